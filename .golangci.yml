@@ -290,7 +290,7 @@ linters:
       - path: (^|/)(fsm|scheduler)/.*_test\.go$
         linters: [forbidigo]
         text: fsm and scheduler (read no clock|use no randomness)
-      - path: ^(cmd|test/bench/hearth-bench|test/repeat|test/skips)/
+      - path: ^(cmd|deploy/dist|test/bench/hearth-bench|test/repeat|test/skips)/
         linters: [forbidigo]
         text: only cmd
       # Example functions print their expected output.
@@ -302,6 +302,6 @@ linters:
         linters: [forbidigo]
         text: only cmd exits|settings come through
       # Archtest lets only tests import test/testcluster.
-      - path: ^(cmd|test/bench/hearth-bench|test/e2e|test/testcluster|test/testtier)/
+      - path: ^(cmd|deploy/dist|test/bench/hearth-bench|test/e2e|test/testcluster|test/testtier)/
         linters: [forbidigo]
         text: settings come through

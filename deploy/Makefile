@@ -7,19 +7,19 @@ PACKAGES_FOR ?= amd64 arm64
 PACKAGE_DIR  ?= $(ROOT)/dist
 export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 
-package: $(TOOLS)/nfpm ## build archives, deb, rpm and OCI images in dist/ (PACKAGES_FOR=architectures)
+package: $(TOOLS)/nfpm ## build tarballs, deb, rpm and OCI images in dist/ (PACKAGES_FOR=architectures)
 	@rm -rf $(PACKAGE_DIR) $(CACHE)/package && mkdir -p $(PACKAGE_DIR) $(CACHE)/package
 	@for arch in $(PACKAGES_FOR); do \
 		echo "build for $$arch"; \
 		CGO_ENABLED=0 GOOS=linux GOARCH=$$arch $(GO) build -trimpath -buildvcs=true -ldflags '-s -w' -o $(CACHE)/package/hearth-$$arch ./cmd/hearth; \
 	done
 	@GO=$(GO) deploy/package/licenses.sh >$(CACHE)/package/THIRD-PARTY-LICENSES
-	@$(GO) build -o $(CACHE)/package/dist ./cmd/internal/dist
+	@$(GO) build -o $(CACHE)/package/dist ./deploy/dist
 	@version="$$($(GO) version -m $(CACHE)/package/hearth-$(firstword $(PACKAGES_FOR)) | awk '$$1 == "mod" { print $$3 }')"; \
 	version="$${version#v}"; \
 	$(CACHE)/package/dist manual -version "$$version" -configuration docs/configuration.md $(CACHE)/package; \
 	for arch in $(PACKAGES_FOR); do \
-		deploy/package/archive.sh $(CACHE)/package/hearth-$$arch $(CACHE)/package "$(PACKAGE_DIR)/hearth_$${version}_linux_$$arch.tar.gz"; \
+		deploy/package/tarball.sh $(CACHE)/package/hearth-$$arch $(CACHE)/package "$(PACKAGE_DIR)/hearth_$${version}_linux_$$arch.tar.gz"; \
 		for kind in deb rpm; do \
 			VERSION="$$version" ARCH=$$arch BINARY=$(CACHE)/package/hearth-$$arch GENERATED=$(CACHE)/package \
 				$(TOOLS)/nfpm package --config deploy/package/nfpm.yaml --packager $$kind --target $(PACKAGE_DIR)/; \
@@ -34,7 +34,7 @@ package: $(TOOLS)/nfpm ## build archives, deb, rpm and OCI images in dist/ (PACK
 check: package ## check that the packages are reproducible and installable
 	umask 077; $(MAKE) -C deploy package PACKAGE_DIR=$(CACHE)/package-again
 	cmp $(PACKAGE_DIR)/SHA256SUMS $(CACHE)/package-again/SHA256SUMS
-	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 -run '^Test(Deb|Archive|SystemdUnits|RPM)_' ./cmd/internal/dist
+	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 -run '^Test(Deb|Tarball|SystemdUnits|RPM)_' ./deploy/dist
 
 alerts: $(TOOLS)/promtool ## test the Prometheus alert rules
 	$(TOOLS)/promtool check rules deploy/prometheus/alerts.yml

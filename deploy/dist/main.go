@@ -73,7 +73,7 @@ func run(args []string, getenv func(string) string, stderr io.Writer) error {
 func checkVersion(v string) error {
 	if v == "" || v[0] < '0' || v[0] > '9' {
 		return fmt.Errorf("invalid package version %q; "+
-			"build from a git clone, not a linked worktree or source archive", v)
+			"build from a git clone, not a linked worktree or source tarball", v)
 	}
 	return nil
 }

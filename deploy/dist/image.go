@@ -51,7 +51,7 @@ func writeImage(dir string, im image) error {
 	if err != nil {
 		return err
 	}
-	oci, err := im.ociArchive(root)
+	oci, err := im.ociTarball(root)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (im image) root() ([]byte, error) {
 		return nil, fmt.Errorf("read licenses: %w", err)
 	}
 	id := strconv.Itoa(imageUID)
-	t := newArchive(im.at)
+	t := newTarWriter(im.at)
 	t.file("THIRD-PARTY-LICENSES", 0o644, licenses)
 	t.dir("etc/", 0o755, 0)
 	t.file("etc/group", 0o644, []byte("root:x:0:\n"+imageUser+":x:"+id+":\n"))
@@ -107,8 +107,8 @@ func (im image) build(root []byte) (v1.Image, error) {
 	return mutate.Append(base, mutate.Addendum{Layer: layer, History: history})
 }
 
-// ociArchive returns the image as a tar file in the OCI image layout.
-func (im image) ociArchive(root []byte) ([]byte, error) {
+// ociTarball returns the image as a tar file in the OCI image layout.
+func (im image) ociTarball(root []byte) ([]byte, error) {
 	img, err := im.build(root)
 	if err != nil {
 		return nil, fmt.Errorf("build image: %w", err)
@@ -129,7 +129,7 @@ func (im image) ociArchive(root []byte) ([]byte, error) {
 		return nil, fmt.Errorf("write image layout: %w", err)
 	}
 	// tar.Writer.AddFS would record real timestamps and owners, which are not reproducible.
-	t, files := newArchive(im.at), os.DirFS(dir)
+	t, files := newTarWriter(im.at), os.DirFS(dir)
 	err = fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || name == "." {
 			return err
@@ -143,7 +143,7 @@ func (im image) ociArchive(root []byte) ([]byte, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("archive image layout: %w", err)
+		return nil, fmt.Errorf("pack image layout: %w", err)
 	}
 	return t.bytes()
 }
@@ -195,29 +195,29 @@ func (im image) dockerfile() []byte {
 	return b.Bytes()
 }
 
-// archive builds a tar file in which all entries have the same timestamp. Errors are sticky.
-type archive struct {
+// tarWriter builds a tar file in which all entries have the same timestamp. Errors are sticky.
+type tarWriter struct {
 	buf bytes.Buffer
 	w   *tar.Writer
 	at  time.Time
 	err error
 }
 
-func newArchive(at time.Time) *archive {
-	t := &archive{at: at}
+func newTarWriter(at time.Time) *tarWriter {
+	t := &tarWriter{at: at}
 	t.w = tar.NewWriter(&t.buf)
 	return t
 }
 
-func (t *archive) dir(name string, mode int64, owner int) {
+func (t *tarWriter) dir(name string, mode int64, owner int) {
 	t.add(tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, Uid: owner, Gid: owner}, nil)
 }
 
-func (t *archive) file(name string, mode int64, data []byte) {
+func (t *tarWriter) file(name string, mode int64, data []byte) {
 	t.add(tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode, Size: int64(len(data))}, data)
 }
 
-func (t *archive) add(h tar.Header, data []byte) {
+func (t *tarWriter) add(h tar.Header, data []byte) {
 	if t.err != nil {
 		return
 	}
@@ -228,7 +228,7 @@ func (t *archive) add(h tar.Header, data []byte) {
 	}
 }
 
-func (t *archive) bytes() ([]byte, error) {
+func (t *tarWriter) bytes() ([]byte, error) {
 	if t.err == nil {
 		t.err = t.w.Close()
 	}

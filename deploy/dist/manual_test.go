@@ -14,8 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"github.com/hearthd/hearth/cmd/internal/cli"
-	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/commandtree"
 )
 
 // manual runs writeManual and returns the decompressed files.
@@ -23,7 +22,7 @@ func manual(t *testing.T) map[string]string {
 	t.Helper()
 	dir := t.TempDir()
 	at := time.Unix(1700000000, 0).UTC()
-	if err := writeManual(dir, "1.2.3", filepath.Join("..", "..", "..", "docs", "configuration.md"), at); err != nil {
+	if err := writeManual(dir, "1.2.3", filepath.Join("..", "..", "docs", "configuration.md"), at); err != nil {
 		t.Fatal(err)
 	}
 	out := map[string]string{}
@@ -74,9 +73,32 @@ func TestManual_CoversVisibleCommands(t *testing.T) {
 			walk(sub, hidden)
 		}
 	}
-	walk(cli.Tree(cmdutil.Streams{Out: io.Discard, Err: io.Discard}), false)
+	walk(commandtree.New(), false)
 	if pages < 20 {
 		t.Errorf("got only %d pages", pages)
+	}
+}
+
+func TestManual_GroupsFlagsLikeHelp(t *testing.T) {
+	page := manual(t)["man/man1/hearth-spark-submit.1.gz"]
+	cmd, _, err := commandtree.New().Find([]string{"spark", "submit"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{".SH OPTIONS"}
+	for _, group := range commandtree.FlagGroups(cmd) {
+		want = append(want, ".SS "+group.Title)
+		for _, flag := range group.Flags {
+			want = append(want, `\fB--`+flag.Name+`\fP`)
+		}
+	}
+	rest := page
+	for _, text := range append(want, ".SH EXAMPLE") {
+		var found bool
+		_, rest, found = strings.Cut(rest, text)
+		if !found || strings.Contains(rest, text) {
+			t.Fatalf("%q is missing, misplaced or repeated:\n%s", text, page)
+		}
 	}
 }
 

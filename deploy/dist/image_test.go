@@ -26,7 +26,7 @@ type entry struct {
 	Time int64
 }
 
-// untar reads an archive into its entries and the contents of its files.
+// untar reads a tarball into its entries and the contents of its files.
 func untar(t *testing.T, data []byte) (map[string]entry, map[string][]byte) {
 	t.Helper()
 	entries, files := map[string]entry{}, map[string][]byte{}

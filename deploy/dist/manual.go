@@ -2,19 +2,20 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/cpuguy83/go-md2man/v2/md2man"
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+	"github.com/spf13/pflag"
 
-	"github.com/hearthd/hearth/cmd/internal/cli"
-	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/commandtree"
 )
 
 // writeManual writes below dir
@@ -23,7 +24,7 @@ import (
 //	man/man5/hearth.hcl.5.gz the page about the configuration
 //	completions/hearth.bash, _hearth, hearth.fish
 func writeManual(dir, version, configuration string, at time.Time) error {
-	root := cli.Tree(cmdutil.Streams{Out: io.Discard, Err: io.Discard})
+	root := commandtree.New()
 	root.DisableAutoGenTag = true // inherited by subcommands
 	pages, err := commandPages(root, version, at)
 	if err != nil {
@@ -50,14 +51,15 @@ func writeManual(dir, version, configuration string, at time.Time) error {
 			return err
 		}
 	}
-	return writeCompletions(filepath.Join(dir, "completions"), root)
+	return writeCompletions(filepath.Join(dir, "completions"), commandtree.New())
 }
 
-// commandPages returns the man pages of all visible commands, keyed by file name.
+// commandPages returns the man pages of all visible commands, keyed by file name. It modifies root.
 func commandPages(root *cobra.Command, version string, at time.Time) (map[string][]byte, error) {
 	pages := map[string][]byte{}
 	var walk func(cmd *cobra.Command) error
 	walk = func(cmd *cobra.Command) error {
+		moveFlagsToDescription(cmd)
 		var page bytes.Buffer
 		header := doc.GenManHeader{Section: "1", Date: &at, Source: "hearth " + version, Manual: "Hearth"}
 		if err := doc.GenMan(cmd, &header, &page); err != nil {
@@ -79,6 +81,41 @@ func commandPages(root *cobra.Command, version string, at time.Time) (map[string
 		return nil
 	}
 	return pages, walk(root)
+}
+
+// moveFlagsToDescription appends the section OPTIONS to the description of cmd, with the groups of
+// --help. It hides the flags, because cobra would list them again by alphabet.
+func moveFlagsToDescription(cmd *cobra.Command) {
+	cmd.InitDefaultHelpFlag()
+	if !strings.Contains(cmd.Use, "[flags]") {
+		cmd.Use += " [flags]" // cobra adds this only for visible flags
+	}
+	var text strings.Builder
+	text.WriteString(cmp.Or(cmd.Long, cmd.Short) + "\n\n# OPTIONS\n")
+	for _, group := range commandtree.FlagGroups(cmd) {
+		fmt.Fprintf(&text, "\n### %s\n\n", group.Title)
+		for _, flag := range group.Flags {
+			fmt.Fprintf(&text, "%s\n\t%s\n\n", flagSynopsis(flag), flag.Usage)
+			flag.Hidden = true
+		}
+	}
+	cmd.Long = text.String()
+}
+
+// flagSynopsis returns the names and the default of a flag as Markdown, such as **-f**, **--follow**[=false].
+func flagSynopsis(flag *pflag.Flag) string {
+	names := "**--" + flag.Name + "**"
+	if flag.Shorthand != "" {
+		names = "**-" + flag.Shorthand + "**, " + names
+	}
+	value := "=" + flag.DefValue
+	if flag.Value.Type() == "string" {
+		value = fmt.Sprintf("=%q", flag.DefValue)
+	}
+	if flag.NoOptDefVal != "" { // the value is optional
+		value = "[" + value + "]"
+	}
+	return names + value
 }
 
 // dashed returns a man page name such as hearth-operator-raft-list.

@@ -187,10 +187,10 @@ func TestDeb_InstallUpgradeRemove(t *testing.T) {
 	m.sh(t, "dpkg -P hearth && test -e /etc/hearth/secrets.key && test -e /var/lib/hearth-worker/identity")
 }
 
-func TestArchive_InstallsInHome(t *testing.T) {
-	archive, prefix := built(t, "hearth_*_linux_"+runtime.GOARCH+".tar.gz"), t.TempDir()
-	command(t, "tar", "-xzf", archive, "-C", prefix, "--strip-components=1")
-	want := "hearth v" + strings.Split(filepath.Base(archive), "_")[1] + " "
+func TestTarball_InstallsInHome(t *testing.T) {
+	tarball, prefix := built(t, "hearth_*_linux_"+runtime.GOARCH+".tar.gz"), t.TempDir()
+	command(t, "tar", "-xzf", tarball, "-C", prefix, "--strip-components=1")
+	want := "hearth v" + strings.Split(filepath.Base(tarball), "_")[1] + " "
 	if got := command(t, filepath.Join(prefix, "bin/hearth"), "version"); !strings.HasPrefix(got, want) {
 		t.Errorf("got %q, want the prefix %q", got, want)
 	}

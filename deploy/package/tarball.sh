@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds a reproducible archive whose top directory is laid out like /usr/local or ~/.local.
+# Builds a reproducible tarball whose top directory is laid out like /usr/local or ~/.local.
 # "make -C deploy package" runs it, and sets SOURCE_DATE_EPOCH.
 set -euo pipefail
 
-archive=${3:?usage: $0 BINARY GENERATED ARCHIVE} binary=$1 generated=$2
-name=$(basename "$archive" .tar.gz)
+tarball=${3:?usage: $0 BINARY GENERATED TARBALL} binary=$1 generated=$2
+name=$(basename "$tarball" .tar.gz)
 top=$generated/$name
 
 install -D "$binary" "$top/bin/hearth"
@@ -18,4 +18,4 @@ cp -r "$generated/man" "$top/share"
 # Without entries for directories, extraction leaves the modes and symbolic links of existing ones alone.
 (cd "$generated" && find "$name" -type f | LC_ALL=C sort |
 	tar -c --format=gnu --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=u+w,go=rX -T -) |
-	gzip -n >"$archive"
+	gzip -n >"$tarball"
