@@ -133,14 +133,14 @@ func TestKill_NotBlockedByScan(t *testing.T) {
 		poll(t, name, func() bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil })
 	}
 	awaitFile("ready")
-	s.requestKill(e, time.Now().Add(time.Hour), true)
+	s.requestKill(e, time.Now().Add(time.Hour), killRequested)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
 		s.stopProcesses(e)
 	}()
 	awaitFile("term")
-	s.requestKill(e, time.Now(), true)
+	s.requestKill(e, time.Now(), killRequested)
 	waitGone(t, e.proc)
 	s.mu.Lock()
 	e.reaped, e.gone = true, true

@@ -14,13 +14,14 @@ import (
 // setUpCgroups creates the worker's cgroups if it can.
 func (s *Server) setUpCgroups() {
 	var err error
-	if s.cgroup, err = limits.Open(s.cfg.WorkerID + s.cfg.StateDir); err != nil {
+	s.cgroup, err = limits.Open(s.cfg.WorkerID + s.cfg.StateDir)
+	if err != nil {
 		s.info.LimitsError = err.Error()
 	}
 }
 
-// resumeLimits restores limits that were lost during an agent restart, and returns s.info with those that
-// are now enforced. The caller holds mu.
+// resumeLimits writes all cgroup limits again when an agent attaches, because systemd resets them while it restarts
+// the worker's unit. It returns s.info with the kinds of limit that are now enforced. The caller holds mu.
 func (s *Server) resumeLimits(a *agentConn) Info {
 	info := s.info
 	conn, ok := a.c.(*net.UnixConn)
@@ -36,17 +37,22 @@ func (s *Server) resumeLimits(a *agentConn) Info {
 		info.LimitsError = err.Error()
 		return info
 	}
-	info.MemoryLimits, info.CPUWeights, info.ProcessLimits = s.cgroup.Has(limits.Memory), s.cgroup.Has(limits.CPU), s.cgroup.Has(limits.PIDs)
+	info.MemoryLimits = s.cgroup.Has(limits.Memory)
+	info.CPUWeights = s.cgroup.Has(limits.CPU)
+	info.ProcessLimits = s.cgroup.Has(limits.PIDs)
 	return info
 }
 
-// addLimits records which limit, if any, ended the process.
+// addLimits records in x which limit, if any, ended the process: that on processes and threads, its hard memory
+// limit, or a shortage of memory on the host. used is what its cgroup has observed.
 func (x *Exit) addLimits(used limits.Usage, spec limits.Spec) {
+	failed := used.Killed || x.Code != 0
+	mainSurvived := spec.KillOne && !used.Killed && x.Signal != int(unix.SIGKILL)
 	switch {
-	case used.Tasks > 0 && (used.Evicted || x.Code != 0):
+	case used.Tasks > 0 && failed:
 		x.TooManyProcesses = used.Tasks
-	case used.OOM == 0:
-	case spec.KillOne && !used.Evicted && x.Signal != int(unix.SIGKILL): // only one of its tasks was killed
+	case used.OOM == 0: // nothing was killed for memory
+	case mainSurvived: // the kernel killed only one of its children
 	case used.AtLimit:
 		x.OOMKilled, x.OOMLimitMiB = true, toMiB(spec.Limit)
 	default:

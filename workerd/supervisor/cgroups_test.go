@@ -39,7 +39,7 @@ func hold(mib int) string {
 
 const awaitGo = "touch waiting; until [ -e go ]; do sleep 0.05; done; "
 
-func (h smallHost) reserve(key string, mib int64, script string, edits ...func(*StartRequest)) Started {
+func (h smallHost) allocate(key string, mib int64, script string, edits ...func(*StartRequest)) Started {
 	h.t.Helper()
 	req := h.request(key, script)
 	req.MemoryMiB = mib
@@ -88,12 +88,12 @@ func TestLimits_ShortageKillsLargestExcess(t *testing.T) {
 	testtier.Real(t)
 	h := newSmallHost(t)
 	const cache = "f=$(mktemp -p /var/tmp); exec 3>$f; rm $f; head -c 80M /dev/zero >&3; sync /dev/fd/3; " // /tmp may be a tmpfs
-	h.reserve("hog/0", 8, hold(30)+" & "+hold(30))
-	h.reserve("modest/0", 8, cache+hold(12))
+	h.allocate("hog/0", 8, hold(30)+" & "+hold(30))
+	h.allocate("modest/0", 8, cache+hold(12))
 	h.waitFiles("hog/0", "held")
 	h.waitFiles("modest/0", "held")
 	diff(t, "the hog, while memory is idle", h.entry("hog/0").State, StateRunning)
-	h.reserve("large/0", 180, hold(152))
+	h.allocate("large/0", 180, hold(152))
 	if x := h.exit("hog/0"); !x.OOMKilled || x.OOMUsedMiB < 45 || x.MaxRSSMiB < x.OOMUsedMiB {
 		t.Errorf("got %+v, want a kill for the memory of both processes", x)
 	}
@@ -110,8 +110,8 @@ func TestLimits_HogFasterThanPoll(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newSmallHost(t)
-			h.reserve("large/0", 125, hold(120))
-			h.reserve("hog/0", 32, awaitGo+script)
+			h.allocate("large/0", 125, hold(120))
+			h.allocate("hog/0", 32, awaitGo+script)
 			h.waitFiles("large/0", "held")
 			hog := h.group("memory", "hog/0")
 			// The supervisor's own size varies with the build, so no fixed limit shows that it has seen all 120 MiB.
@@ -127,7 +127,7 @@ func TestLimits_HogFasterThanPoll(t *testing.T) {
 				poll(t, "the kernel stops the hog", func() bool { return hog.OOMKills(false) > 0 })
 			}()
 			if x := h.exit("hog/0"); !x.OOMKilled || x.OOMUsedMiB <= 32 {
-				t.Errorf("got %+v, want a kill above the reservation", x)
+				t.Errorf("got %+v, want a kill above the allocation", x)
 			}
 			h.wantUnharmed("large/0")
 		})
@@ -138,8 +138,8 @@ func TestLimits_HardLimit(t *testing.T) {
 	testtier.Real(t)
 	h := newSmallHost(t)
 	limit := func(r *StartRequest) { r.MemoryLimitMiB = 16 }
-	h.reserve("job/0", 8, hold(32), limit)
-	h.reserve("tasks/0", 8, "! dd if=/dev/zero of=/dev/null bs=32M count=1", limit, func(r *StartRequest) { r.SurvivesOOM = true })
+	h.allocate("job/0", 8, hold(32), limit)
+	h.allocate("tasks/0", 8, "! dd if=/dev/zero of=/dev/null bs=32M count=1", limit, func(r *StartRequest) { r.SurvivesOOM = true })
 	diff(t, "limit", h.exit("job/0").OOMLimitMiB, int64(16))
 	if x := h.exit("tasks/0"); x.OOMKilled || x.Code != 0 {
 		t.Errorf("got %+v, want it to survive its child", x)
@@ -150,14 +150,14 @@ func TestLimits_OnlyForkingJobsFail(t *testing.T) {
 	testtier.Real(t)
 	h := newSmallHost(t)
 	forks := func(n int) string { return fmt.Sprintf("for i in $(seq %d); do sleep 60 & done; touch held; wait", n) }
-	h.reserve("neighbor/0", 64, "while sleep 0.05; do :; done")
-	h.reserve("hog/0", 128, forks(500))
+	h.allocate("neighbor/0", 64, "while sleep 0.05; do :; done")
+	h.allocate("hog/0", 128, forks(500))
 	diff(t, "limit", h.exit("hog/0").TooManyProcesses, int64(200))
 
 	// These are within their limits, but too many together.
-	h.reserve("hog/1", 128, forks(180))
+	h.allocate("hog/1", 128, forks(180))
 	h.waitFiles("hog/1", "held")
-	h.reserve("hog/2", 128, forks(120))
+	h.allocate("hog/2", 128, forks(120))
 	if x := h.exit("hog/1"); x.TooManyProcesses < 180 {
 		t.Errorf("got %+v, want a kill for its processes", x)
 	}
@@ -168,7 +168,7 @@ func TestLimits_ApplyFromStartAndSurviveRestart(t *testing.T) {
 	testtier.Real(t)
 	h := newSmallHost(t)
 	const key = "app/0"
-	p := h.reserve(key, 64, "cat /proc/self/cgroup /proc/self/oom_score_adj >seen; exec sleep 60 >held", func(r *StartRequest) { r.Cores = 3 })
+	p := h.allocate(key, 64, "cat /proc/self/cgroup /proc/self/oom_score_adj >seen; exec sleep 60 >held", func(r *StartRequest) { r.Cores = 3 })
 	h.waitFiles(key, "held")
 	if seen := h.content(h.file(key, "seen")); strings.Count(seen, "/x-1\n") != 3 || !strings.HasSuffix(seen, "\n749\n") {
 		t.Errorf("got %s, want three cgroups and the score for a quarter of the memory", seen)

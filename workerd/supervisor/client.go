@@ -199,6 +199,7 @@ func (c *Client) Shutdown(ctx context.Context, grace time.Duration) error {
 	}
 }
 
+// call sends a request to the supervisor and waits for the response with the same ID.
 func (c *Client) call(ctx context.Context, req *request) (*response, error) {
 	recv := make(chan *response, 1)
 	c.mu.Lock()
@@ -248,12 +249,14 @@ func (c *Client) disconnected() error {
 	return fmt.Errorf("%w: %w", ErrDisconnected, c.Err())
 }
 
+// readLoop delivers the supervisor's responses and events until the connection ends, and then records why.
 func (c *Client) readLoop() {
 	var err error
 	in := bufio.NewReaderSize(c.conn, readBufferBytes)
 	for err == nil {
 		var resp *response
-		if resp, err = readResponse(in); err == nil {
+		resp, err = readResponse(in)
+		if err == nil {
 			c.deliver(resp)
 		}
 	}
@@ -264,6 +267,8 @@ func (c *Client) readLoop() {
 	close(c.done)
 }
 
+// deliver passes a response to the call that waits for it. A response with ID 0 is an event, and is queued for
+// eventLoop. It never blocks.
 func (c *Client) deliver(resp *response) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -283,6 +288,7 @@ func (c *Client) deliver(resp *response) {
 	}
 }
 
+// writeLoop sends queued requests, several in one write, until the connection ends.
 func (c *Client) writeLoop() {
 	for {
 		select {
@@ -306,7 +312,8 @@ func (c *Client) writeLoop() {
 	}
 }
 
-// eventLoop buffers events, so that a slow consumer never delays responses.
+// eventLoop moves events from the queue to the Events channel, so that a slow consumer never delays responses. After
+// a disconnect it delivers the rest and closes the channel.
 func (c *Client) eventLoop() {
 	defer close(c.events)
 	for ended := false; ; {

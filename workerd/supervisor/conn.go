@@ -36,6 +36,7 @@ func newAgentConn(c net.Conn) *agentConn {
 	return a
 }
 
+// send queues a response or event for the agent, unless the connection is closed. It never blocks.
 func (a *agentConn) send(r *response) {
 	frame, err := encodeFrame(r)
 	if err != nil {
@@ -104,11 +105,11 @@ func (a *agentConn) close(flush bool) {
 func (s *Server) admit(a *agentConn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	unknown := len(s.conns)
+	withoutHello := len(s.conns)
 	if s.agent != nil {
-		unknown--
+		withoutHello--
 	}
-	if unknown >= maxUnknownConns {
+	if withoutHello >= maxUnknownConns {
 		return false
 	}
 	s.conns[a] = struct{}{}
@@ -148,9 +149,9 @@ func (s *Server) serveConn(a *agentConn) {
 	writer.Wait()
 }
 
-// readRequests handles requests in order, except that a few starts run concurrently, so that one
-// can open its files while another forks. A start reserves its key before the next request is read,
-// so a following kill finds it. No request waits for a start, which may block indefinitely.
+// readRequests performs the handshake and then handles requests in order, except that a few starts run concurrently,
+// so that one can open its files while another forks. A start adds its entry before the next request is read, so a
+// following kill finds it. No request waits for a start, which may block indefinitely.
 func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 	if err := unixsocket.CheckPeer(a.c); err != nil {
 		return err
@@ -191,7 +192,7 @@ func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 			slots <- struct{}{}
 			release := sync.OnceFunc(func() { <-slots })
 			defer release()
-			defer time.AfterFunc(slowStart, release).Stop()
+			defer time.AfterFunc(slowStart, release).Stop() // a blocked start must not keep its slot
 			a.send(s.handleStart(e, req))
 		})
 	}
@@ -203,10 +204,12 @@ func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 func (s *Server) attach(a *agentConn, req *request) error {
 	hello := req.Hello
 	if !slices.Contains(hello.Versions, ProtocolVersion) {
-		return &Error{ReasonVersion, fmt.Sprintf("supervisor uses protocol version %d, agent supports %v", ProtocolVersion, hello.Versions)}
+		detail := fmt.Sprintf("supervisor uses protocol version %d, agent supports %v", ProtocolVersion, hello.Versions)
+		return &Error{ReasonVersion, detail}
 	}
 	if hello.WorkerID != s.cfg.WorkerID {
-		return &Error{ReasonWrongWorker, fmt.Sprintf("supervisor belongs to worker %s, not %q", s.cfg.WorkerID, hello.WorkerID)}
+		detail := fmt.Sprintf("supervisor belongs to worker %s, not %q", s.cfg.WorkerID, hello.WorkerID)
+		return &Error{ReasonWrongWorker, detail}
 	}
 	s.mu.Lock()
 	if s.closing {

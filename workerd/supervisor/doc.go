@@ -22,6 +22,10 @@
 // an opaque key. Its environment must have the marker variables HEARTH_WORKER_ID and either
 // HEARTH_APP_ID with HEARTH_EXECUTOR_ID, or HEARTH_DRIVER_ID with HEARTH_DRIVER_ATTEMPT.
 //
+// An entry's main process is the one that the request started. Its parent is a shim, a small copy of this binary that
+// changes to the entry's user, directory and cgroup before the exec. A scan reads all processes in /proc. A leased
+// entry is a singleton: the supervisor kills it when the agent stops renewing the Lease.
+//
 // Without cgroups, an orphan that leaves its process group and clears its environment between two
 // scans cannot be attributed to an entry. It is killed when the supervisor is idle or exits. Setuid
 // programs lose their Pdeathsig. The package is Linux only.

@@ -67,12 +67,14 @@ func (s *exitStore) load() (entries []Entry, note string, err error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
 		e := found[key]
-		if s.live[key], err = encodeExit(exitRecord{Exit: &e}); err != nil {
+		s.live[key], err = encodeExit(exitRecord{Exit: &e})
+		if err != nil {
 			return nil, "", err
 		}
 		entries = append(entries, e)
 	}
-	if s.log, err = recordlog.Create(s.path, exitFormat(), s.records()...); err != nil {
+	s.log, err = recordlog.Create(s.path, exitFormat(), s.records()...)
+	if err != nil {
 		return nil, "", fmt.Errorf("open exit log: %w", err)
 	}
 	return entries, note, nil
@@ -82,7 +84,8 @@ func (s *exitStore) load() (entries []Entry, note string, err error) {
 func readExits(path string, each func(payload []byte) error) (note string, err error) {
 	note, err = recordlog.Read(path, exitFormat(), each)
 	if errors.Is(err, recordlog.ErrCorrupt) {
-		err = fmt.Errorf("%w; delete it and restart the worker, which reports executors with an unknown exit status as lost", err)
+		err = fmt.Errorf("%w; delete it and restart the worker, "+
+			"which reports executors with an unknown exit status as lost", err)
 	}
 	return note, err
 }
@@ -137,7 +140,8 @@ func (s *exitStore) write(record []byte) error {
 		return errors.New("exit log is not open")
 	}
 	_, records, broken := s.log.Size()
-	if broken || (records >= compactMinRecords && records >= compactGarbage*len(s.live)) {
+	mostlyGarbage := records >= compactMinRecords && records >= compactGarbage*len(s.live)
+	if broken || mostlyGarbage {
 		return s.log.Rewrite(s.records()...)
 	}
 	return s.log.Append(record)
@@ -163,6 +167,7 @@ func encodeExit(r exitRecord) ([]byte, error) {
 	return b, nil
 }
 
+// decodeExit parses and validates one record of the exit log.
 func decodeExit(b []byte) (r exitRecord, err error) {
 	if err := decodeStrict(b, &r); err != nil {
 		return r, err

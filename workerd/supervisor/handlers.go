@@ -43,15 +43,15 @@ func (s *Server) handle(req *request) *response {
 	return resp
 }
 
-// acceptStart validates a start request and reserves its key.
+// acceptStart validates a start request and adds its entry.
 func (s *Server) acceptStart(req *StartRequest) (*entry, error) {
 	if err := checkStart(req, s.cfg.WorkerID); err != nil {
 		return nil, err
 	}
-	return s.reserve(req)
+	return s.addEntry(req)
 }
 
-// handleStart starts the process of a reserved entry and returns the response.
+// handleStart starts the process of an entry that acceptStart has added, and returns the response.
 func (s *Server) handleStart(e *entry, req *request) *response {
 	p, err := s.start(e, req.Start)
 	if err != nil {
@@ -60,7 +60,8 @@ func (s *Server) handleStart(e *entry, req *request) *response {
 	return &response{ID: req.ID, Start: p}
 }
 
-// start returns once the process has called exec, or has been killed while that was blocked.
+// start opens the output files and the cgroup of e, starts its process and begins to supervise it. It returns once
+// the process has called exec, or has been killed while that was blocked. After an error the entry is gone.
 func (s *Server) start(e *entry, req *StartRequest) (*Started, error) {
 	err := s.prepareSpawn(e, req)
 	if err == nil {
@@ -80,14 +81,15 @@ func (s *Server) start(e *entry, req *StartRequest) (*Started, error) {
 	s.mu.Unlock()
 	s.log.Info("process started", "key", e.key, "pid", started.PID)
 	if req.Leased {
-		s.leaseChanged()
+		s.leaseChanged() // the lease may have expired during the start
 	}
 	go s.supervise(e)
 	return started, nil
 }
 
-// reserve adds an entry in StateStarting. Shutdown waits until it has exited or been abandoned.
-func (s *Server) reserve(req *StartRequest) (*entry, error) {
+// addEntry adds an entry in StateStarting, unless its key or the executor that its environment names is in use.
+// Shutdown waits until it has exited or been abandoned.
+func (s *Server) addEntry(req *StartRequest) (*entry, error) {
 	id, err := identityOf(req.Env)
 	if err != nil {
 		return nil, invalid("%s: %v", req.Key, err)
@@ -102,20 +104,25 @@ func (s *Server) reserve(req *StartRequest) (*entry, error) {
 	case req.Leased && !s.leaseValid():
 		return nil, &Error{ReasonLeaseOver, req.Key + " requires a valid lease"}
 	case len(s.entries) >= MaxEntries:
-		return nil, &Error{ReasonTooMany, fmt.Sprintf("limit of %d running or unacknowledged entries reached", len(s.entries))}
+		detail := fmt.Sprintf("limit of %d running or unacknowledged entries reached", len(s.entries))
+		return nil, &Error{ReasonTooMany, detail}
 	}
 	if other := s.byID[id]; other != nil {
 		return nil, invalid("%s: its environment names the same executor or driver as %s", req.Key, other.key)
 	}
 	e := newEntry(req.Key, id)
-	e.user, e.leased, e.manages = req.RunAs, req.Leased, req.ManagesChildren
-	e.limit = limits.Spec{Cores: req.Cores, Reserved: req.MemoryMiB << 20, Limit: req.MemoryLimitMiB << 20, KillOne: req.SurvivesOOM}
+	e.user = req.RunAs
+	e.leased = req.Leased
+	e.managesChildren = req.ManagesChildren
+	e.limit = limits.Spec{
+		Cores: req.Cores, Allocated: req.MemoryMiB << 20, Limit: req.MemoryLimitMiB << 20, KillOne: req.SurvivesOOM,
+	}
 	s.entries[req.Key], s.byID[id] = e, e
 	s.active.Add(1)
 	return e, nil
 }
 
-// abandon undoes reserve and prepareSpawn.
+// abandon removes an entry whose process could not be started, with its output streams and its cgroup.
 func (s *Server) abandon(e *entry) {
 	for _, st := range e.streams {
 		st.Discard()
@@ -141,7 +148,8 @@ func (s *Server) prepareSpawn(e *entry, req *StartRequest) (err error) {
 		e.streams = append(e.streams, st)
 	}
 	if s.limited.Load() {
-		if e.cgroup, err = s.cgroup.Create(e.key, e.limit); err != nil {
+		e.cgroup, err = s.cgroup.Create(e.key, e.limit)
+		if err != nil {
 			return &Error{ReasonSpawnFailed, err.Error()}
 		}
 	}
@@ -177,7 +185,7 @@ func (s *Server) find(key string) (*entry, error) {
 	return nil, &Error{ReasonUnknownKey, fmt.Sprintf("%q", key)}
 }
 
-// handleKill is idempotent and succeeds for an exited process.
+// handleKill starts to kill an entry, and does not wait for that. It is idempotent and succeeds for an exited process.
 func (s *Server) handleKill(req *killRequest) error {
 	grace, err := duration(req.GraceMS, MaxGrace)
 	if err != nil {
@@ -189,10 +197,11 @@ func (s *Server) handleKill(req *killRequest) error {
 	if err != nil {
 		return err
 	}
-	s.requestKill(e, time.Now().Add(grace), true)
+	s.requestKill(e, time.Now().Add(grace), killRequested)
 	return nil
 }
 
+// handleSignal sends one signal to the main process of a running entry.
 func (s *Server) handleSignal(req *signalRequest) error {
 	if req.Signal < 1 || req.Signal > 64 {
 		return invalid("signal %d", req.Signal)
@@ -254,7 +263,7 @@ func (s *Server) forget(key string) error {
 	return nil
 }
 
-// keep implements Client.Keep.
+// keep sets for how long processes survive a disconnect of the agent, for a planned restart. Zero cancels that.
 func (s *Server) keep(req *keepRequest) error {
 	d, err := duration(req.ForMS, MaxKeep)
 	if err != nil {

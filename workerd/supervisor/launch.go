@@ -59,6 +59,8 @@ func Launch(ctx context.Context, exe string, args []string, cfg LaunchConfig) (*
 // logPath returns the file that receives the supervisor's stdout and stderr.
 func logPath(stateDir string) string { return filepath.Join(stateDir, "supervisor.log") }
 
+// supervisorCommand starts the supervisor in its own session, with its output appended to its log. It returns the
+// process and the path of that log.
 func supervisorCommand(exe string, args []string, cfg LaunchConfig) (*exec.Cmd, string, error) {
 	path := logPath(cfg.StateDir)
 	if err := logfile.RotateInPlace(path, DefaultLogBytes); err != nil {

@@ -86,11 +86,11 @@ func (s *Server) enforceLease(stop <-chan struct{}) {
 	}
 }
 
-// checkLease requests any kills that are due and returns the delay until the next check. Go timers
-// pause during suspend, so it polls while any process is leased.
+// checkLease kills the leased processes (singletons) if the lease has expired, and returns the delay until the next
+// check. now is on CLOCK_BOOTTIME. Go timers pause during suspend, so it polls while any process is leased.
 func (s *Server) checkLease(now time.Duration) time.Duration {
 	s.mu.Lock()
-	term, _, next := s.lease.Due(now)
+	expired, _, next := s.lease.Due(now)
 	killAt := time.Now().Add(s.lease.KillAt - now)
 	var leased []*entry
 	for _, e := range s.entries {
@@ -99,15 +99,15 @@ func (s *Server) checkLease(now time.Duration) time.Duration {
 		}
 	}
 	for _, e := range leased {
-		if term && !e.leaseOver && !e.reaped {
+		if expired && !e.leaseOver && !e.reaped {
 			e.leaseOver = true
 			s.log.Warn("lease expired; killing process", "key", e.key, "pid", e.proc.PID)
 		}
 	}
 	s.mu.Unlock()
-	if term {
+	if expired {
 		for _, e := range leased {
-			s.requestKill(e, killAt, true) // repeated on every check, so that a suspend cannot delay SIGKILL
+			s.requestKill(e, killAt, killRequested) // repeated on every check, so that a suspend cannot delay SIGKILL
 		}
 	}
 	if len(leased) == 0 {

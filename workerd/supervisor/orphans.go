@@ -59,8 +59,8 @@ func KillOrphans(ctx context.Context, workerID string, known []Proc) ([]Proc, er
 		}
 		targets := orphansAmong(procs, workerID)
 		for _, p := range procs {
-			is := Proc{PID: p.PID, StartTicks: p.StartTicks, BootID: boot}
-			if !p.Dead() && slices.Contains(known, is) && !slices.Contains(targets, p) {
+			id := Proc{PID: p.PID, StartTicks: p.StartTicks, BootID: boot}
+			if !p.Dead() && slices.Contains(known, id) && !slices.Contains(targets, p) {
 				targets = append(targets, p)
 			}
 		}
@@ -111,6 +111,8 @@ func KillStrays(ctx context.Context, supervisorPID, uid int, exclusive bool) err
 	return nil
 }
 
+// straysAmong selects the live processes of uid that descend from the supervisor. If exclusive says that only Hearth
+// uses the UID, it includes the children of init, which inherits the processes of a supervisor that was killed.
 func straysAmong(procs []proc.Stat, supervisorPID int, uid uint32, exclusive bool) (strays []proc.Stat) {
 	parents := make(map[int]int, len(procs))
 	for _, p := range procs {
@@ -118,23 +120,29 @@ func straysAmong(procs []proc.Stat, supervisorPID int, uid uint32, exclusive boo
 	}
 	isBelow := func(pid int) bool {
 		for range procs { // PID reuse could produce a cycle
-			if pid = parents[pid]; pid == 0 || pid == supervisorPID {
+			pid = parents[pid]
+			if pid == 0 || pid == supervisorPID {
 				return pid != 0
 			}
 		}
 		return false
 	}
 	for _, p := range procs {
-		leftToInit := exclusive && p.PPID == 1 // the next scan finds its children there
-		if !p.Dead() && (leftToInit || isBelow(p.PID)) && proc.RunsAs(p.PID, uid) {
+		if p.Dead() {
+			continue
+		}
+		leftToInit := exclusive && p.PPID == 1 // once it is killed, the next scan finds its children there
+		ours := leftToInit || isBelow(p.PID)
+		if ours && proc.RunsAs(p.PID, uid) {
 			strays = append(strays, p)
 		}
 	}
 	return strays
 }
 
-// mayHaveChildOf detects a process that forks and exits faster than a scan reads it. Each of its incarnations
-// becomes a child of the supervisor, and either has the UID or is gone by the time that it is checked.
+// mayHaveChildOf reports whether the supervisor may have a child that runs as uid. It detects a process that escapes
+// scans by forking and exiting in a loop. Each new copy is orphaned and so becomes a child of the supervisor, where
+// it either has the UID or is already gone when it is checked.
 func mayHaveChildOf(supervisorPID int, uid uint32) bool {
 	children, _ := proc.Children(supervisorPID) // not every kernel lists them
 	return slices.ContainsFunc(children, func(pid int) bool {

@@ -47,7 +47,7 @@ func (s *Server) descendants() ([]proc.Stat, error) {
 	return below, nil
 }
 
-// members returns the live processes of e.
+// members returns the live processes of e. It avoids a scan if e has only its main process.
 func (s *Server) members(e *entry) ([]proc.Stat, error) {
 	if main, ok := s.soleProcess(e); ok {
 		return []proc.Stat{main}, nil
@@ -59,14 +59,15 @@ func (s *Server) members(e *entry) ([]proc.Stat, error) {
 	return s.groupByEntry(below)[e], nil
 }
 
-// groupByEntry groups the descendants by entry, with unattributed ones under nil. A process belongs to
-// its parent's entry. An orphan is attributed by earlier scans, then by process group, cgroup and
-// finally environment.
+// groupByEntry assigns the supervisor's descendants to their entries, with unattributed ones under nil. below lists
+// parents before children. A process belongs to its parent's entry. If the parent has none, because it is the
+// supervisor or a shim, the first of these decides: being an entry's main process, the result of an earlier call,
+// the process group, the cgroup, and the environment. The result is remembered in s.owned.
 func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 	s.mu.Lock()
 	active := make([]*entry, 0, len(s.entries))
 	mains := make(map[proc.ID]*entry, len(s.entries))
-	leads := make(map[int]*entry, len(s.entries))
+	leads := make(map[int]*entry, len(s.entries)) // by process group
 	inCgroup := make(map[int]*entry)
 	for _, e := range s.entries {
 		if e.state != StateRunning {
@@ -126,7 +127,10 @@ func byEnviron(pid int, active []*entry) *entry {
 		return nil
 	}
 	for _, e := range active {
-		if e.id == id && (e.user == nil || proc.RunsAs(pid, e.user.UID)) {
+		if e.id != id {
+			continue
+		}
+		if e.user == nil || proc.RunsAs(pid, e.user.UID) {
 			return e
 		}
 	}
@@ -153,11 +157,14 @@ func (s *Server) sweep(stop <-chan struct{}) {
 	}
 }
 
+// sweepProcesses records which entry each descendant belongs to, while its parent is still alive to tell, and forgets
+// processes that have exited. If no entry is active, it kills the descendants that belong to none.
 func (s *Server) sweepProcesses() {
 	below, ok := proc.Walk(s.info.Proc.PID, maxWalkedThreads)
-	if !ok {
+	if !ok { // the tree is too large to walk, or the kernel does not list children
 		var err error
-		if below, err = s.descendants(); err != nil {
+		below, err = s.descendants()
+		if err != nil {
 			s.log.Warn("failed to scan processes", "err", err)
 			return
 		}
@@ -196,6 +203,7 @@ func (s *Server) sweepProcesses() {
 	}
 }
 
+// saveExits retries writing the exits that could not be written to the exit log, for example on a full disk.
 func (s *Server) saveExits() {
 	s.mu.Lock()
 	var unsaved []*entry
@@ -216,7 +224,7 @@ func (s *Server) saveExits() {
 		e.unsaved = false
 		forgotten := s.entries[e.key] != e
 		s.mu.Unlock()
-		if forgotten {
+		if forgotten { // the agent has deleted the entry during the write, which has added it to the log again
 			_ = s.exits.forget(e.key) // at worst the exit is reported again
 		}
 	}
@@ -242,8 +250,8 @@ func (s *Server) strayChildren() (bool, error) {
 	return slices.ContainsFunc(children, func(pid int) bool { return s.byPID[pid] == nil && s.shims[pid] == nil }), nil
 }
 
-// markGone marks just-reaped entries as gone if they left no processes behind. The caller holds
-// reapMu.
+// markGone sets gone on entries whose main processes were just reaped, if the supervisor has inherited no process
+// from them. That saves the scans that would otherwise confirm their exit. The caller holds reapMu.
 func (s *Server) markGone(ended []*entry) {
 	if !s.childLists {
 		return
@@ -259,7 +267,8 @@ func (s *Server) markGone(ended []*entry) {
 	}
 }
 
-// soleProcess returns the status of e's main process if that is definitely e's only live process.
+// soleProcess returns the status of e's main process if that is definitely e's only live process: it has no
+// children, and the supervisor has inherited no orphans. This costs a few system calls instead of a scan.
 func (s *Server) soleProcess(e *entry) (main proc.Stat, ok bool) {
 	s.mu.Lock()
 	id, reaped := e.proc.id(), e.reaped

@@ -159,7 +159,7 @@ func checkStart(r *StartRequest, workerID string) error {
 		return err
 	}
 	if r.MemoryMiB < 0 || r.MemoryMiB > 1<<40 || r.Cores < 0 {
-		return invalid("%s: reservation of %d cores and %d MiB is out of range", r.Key, r.Cores, r.MemoryMiB)
+		return invalid("%s: allocation of %d cores and %d MiB is out of range", r.Key, r.Cores, r.MemoryMiB)
 	}
 	if r.MemoryLimitMiB < 0 || r.MemoryLimitMiB > 1<<40 {
 		return invalid("%s: memory limit of %d MiB is out of range", r.Key, r.MemoryLimitMiB)
@@ -243,7 +243,9 @@ func identityOf(env []string) (identity, error) {
 	if id.worker == "" {
 		return id, fmt.Errorf("environment must set %s", EnvWorkerID)
 	}
-	if (id.app == "" || id.executor == "") && (id.driver == "" || id.attempt == "") {
+	namesExecutor := id.app != "" && id.executor != ""
+	namesDriver := id.driver != "" && id.attempt != ""
+	if !namesExecutor && !namesDriver {
 		return id, fmt.Errorf("environment must set either %s and %s, or %s and %s",
 			EnvAppID, EnvExecutorID, EnvDriverID, EnvDriverAttempt)
 	}

@@ -29,7 +29,8 @@ func (s *Server) reap(stop <-chan struct{}) {
 	}
 }
 
-// reapAll is the only place that waits for children, including inherited orphans.
+// reapAll reaps all children that have exited, including inherited orphans, and wakes the goroutines that wait for
+// them. It is the only place that waits for children.
 func (s *Server) reapAll() {
 	s.reapMu.Lock()
 	defer s.reapMu.Unlock()
@@ -54,7 +55,8 @@ func (s *Server) reapAll() {
 	}
 }
 
-// announceReaped wakes the goroutines that wait for a process to be reaped. The caller holds reapMu.
+// announceReaped wakes the goroutines that wait for the entries in ended, whose main processes were just reaped, and
+// those that wait for any child to be reaped. The caller holds reapMu.
 func (s *Server) announceReaped(ended []*entry) {
 	if len(ended) > 0 {
 		s.markGone(ended)
@@ -68,7 +70,8 @@ func (s *Server) announceReaped(ended []*entry) {
 	s.reaped = make(chan struct{})
 }
 
-// reapOne reaps the zombie pid and returns its entry, or nil if it is not a main process.
+// reapOne reaps the zombie pid and adds its CPU time and peak memory to the entry that it belonged to. It returns
+// that entry if pid was its main process, and otherwise nil.
 func (s *Server) reapOne(pid int) *entry {
 	owner := s.ownerOfZombie(pid)
 	s.mu.Lock()
@@ -112,11 +115,12 @@ func (s *Server) markReaped(e *entry, status unix.WaitStatus) {
 
 // addUsage counts a reaped process, whose peak memory is in bytes. The caller holds mu.
 func (e *entry) addUsage(cpu time.Duration, maxRSS int64) {
-	e.cpu, e.maxRSS = e.cpu+cpu, max(e.maxRSS, maxRSS)
+	e.cpu += cpu
+	e.maxRSS = max(e.maxRSS, maxRSS)
 }
 
-// ownerOfZombie returns the entry whose resource usage includes the unreaped child pid, or nil. Orphans
-// matter because a kill often ends a shell before the program that did the work.
+// ownerOfZombie returns the entry to charge for the CPU time and memory of the unreaped child pid, or nil. Orphans
+// count too, because a kill often ends a shell first, and the supervisor then inherits the program that did the work.
 func (s *Server) ownerOfZombie(pid int) *entry {
 	s.mu.Lock()
 	e, isShim := s.byPID[pid], s.shims[pid] != nil

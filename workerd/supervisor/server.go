@@ -106,7 +106,7 @@ type Server struct {
 	spawn      func(spawnSpec) (int, error)
 	runSpawner func(stop <-chan struct{})
 
-	// childLists caches proc.HasChildrenFiles. It is set before the first spawn.
+	// childLists is set if the kernel lists each process's children in /proc. It is set before the first spawn.
 	childLists bool
 	strays     *coalescer[bool] // strayChildren
 
@@ -119,8 +119,8 @@ type Server struct {
 	shims     map[int]*shimProc   // unreaped shims
 	idleShims []*shimProc         // see takeShim
 	byID      map[identity]*entry // entries that have not exited
-	owned     map[proc.ID]*entry
-	reaped    chan struct{} // closed and replaced when a child was reaped
+	owned     map[proc.ID]*entry  // descendants that groupByEntry has attributed
+	reaped    chan struct{}       // closed and replaced when a child was reaped
 	closing   bool
 	agent     *agentConn
 	keepUntil time.Time // zero without a Keep
@@ -196,7 +196,8 @@ func (s *Server) Run(ctx context.Context) error {
 			s.log.Error("failed to sync exit log", "err", err)
 		}
 	}()
-	if s.setUpCgroups(); s.cgroup != nil {
+	s.setUpCgroups()
+	if s.cgroup != nil {
 		defer s.cgroup.Close()
 	}
 	listener, err := unixsocket.Listen(SocketPath(s.cfg.StateDir))
@@ -294,6 +295,7 @@ func lockDir(ctx context.Context, stateDir string) (*datadir.Lock, error) {
 	}
 }
 
+// loadExits restores the exits that an earlier supervisor has recorded and the agent has not acknowledged.
 func (s *Server) loadExits() error {
 	exited, note, err := s.exits.load()
 	if err != nil {
@@ -360,7 +362,7 @@ func (s *Server) stopChildren(grace time.Duration) {
 	s.mu.Unlock()
 	deadline := time.Now().Add(grace)
 	for _, e := range all {
-		s.requestKill(e, deadline, true)
+		s.requestKill(e, deadline, killRequested)
 	}
 	gone := make(chan struct{})
 	go func() {
@@ -406,6 +408,7 @@ func (s *Server) awaitReaped(d time.Duration) {
 	}
 }
 
+// accept serves each connection in its own goroutine. When l is closed, it closes them all and waits for them.
 func (s *Server) accept(l net.Listener) {
 	var handlers sync.WaitGroup
 	defer handlers.Wait()

@@ -21,7 +21,8 @@ type shimProc struct {
 	socket *os.File
 }
 
-// reusesShim reports whether the process of e is unable to harm its shim.
+// reusesShim reports whether e's shim can start another process afterwards. It can if e runs as another user, and so
+// is unable to signal or trace it.
 func (e *entry) reusesShim() bool { return e.user != nil && int(e.user.UID) != os.Geteuid() }
 
 // takeShim returns an idle shim if e may use one, or else forks one. The caller holds reapMu.
@@ -50,6 +51,7 @@ func (s *Server) takeShim(e *entry) (*shimProc, error) {
 	return &shimProc{ID: stat.ID, socket: socket}, nil
 }
 
+// takeIdleShim removes the most recently used live shim from the pool, or returns nil.
 func (s *Server) takeIdleShim() *shimProc {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,8 +74,9 @@ func (s *Server) retireShims() {
 	}
 }
 
-// awaitExit waits until sh reports the exit of e's main process, and makes sh idle. If sh exits
-// instead, the supervisor inherits the process and reapAll handles it.
+// awaitExit waits until the reusable shim sh reports the exit of its child, e's main process. It records that exit,
+// lets sh reap the child, and returns sh to the pool. If sh dies first, the supervisor inherits the process and
+// reapAll handles it.
 func (s *Server) awaitExit(e *entry, sh *shimProc) {
 	exit, err := shim.ReadExit(sh.socket)
 	s.reapMu.Lock()

@@ -80,13 +80,14 @@ func sealDescriptors() error {
 	return nil
 }
 
-// WithMounts calls f on a thread that has the mounts m, as do the processes that f starts. It ignores
-// m.Keep, and fails without CAP_SYS_ADMIN. The thread exits when f returns.
+// WithMounts calls f on a thread in a new mount namespace with the private directories m, so that f and the processes
+// that it starts see what a sandboxed job sees. It ignores m.Keep, and fails without CAP_SYS_ADMIN. The thread stays
+// locked, so the Go runtime discards it when f returns.
 func WithMounts(m shim.Mounts, f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread()
-		if syscall.Gettid() == os.Getpid() { // the runtime cannot discard the main thread
+		if syscall.Gettid() == os.Getpid() { // the runtime cannot discard the main thread, so hold it and use another
 			defer runtime.UnlockOSThread()
 			done <- WithMounts(m, f)
 		} else if err := shim.Confine(shim.Command{Mounts: m}); err != nil {

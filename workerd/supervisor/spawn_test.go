@@ -41,7 +41,7 @@ func TestLaunch_ShimWithoutResponse(t *testing.T) {
 	for script, want := range map[string]Reason{"exit 2": ReasonSpawnFailed, "kill -KILL $$": "", "while :; do kill -STOP $$; done": ""} {
 		s := stubServer(t, t.TempDir())
 		req := startRequest(t.TempDir(), 0).Start
-		e, err := s.reserve(req)
+		e, err := s.addEntry(req)
 		if err == nil {
 			err = s.prepareSpawn(e, req)
 		}

@@ -16,16 +16,16 @@ import (
 // entry is a supervised process tree. streams and cgroup belong to the start request until the
 // process runs, then to supervise. The other fields in the first group are immutable.
 type entry struct {
-	key     string
-	id      identity
-	user    *User // nil for the supervisor's own
-	leased  bool
-	manages bool // see StartRequest.ManagesChildren
-	limit   limits.Spec
-	exited  chan struct{} // closed when the main process was reaped
-	killed  chan struct{} // signalled when killAt is set or moved earlier
-	streams []*logfile.Stream
-	cgroup  *limits.Group
+	key             string
+	id              identity
+	user            *User // nil for the supervisor's own
+	leased          bool
+	managesChildren bool // see StartRequest.ManagesChildren
+	limit           limits.Spec
+	exited          chan struct{} // closed when the main process was reaped
+	killed          chan struct{} // signalled when killAt is set or moved earlier
+	streams         []*logfile.Stream
+	cgroup          *limits.Group
 
 	// Guarded by Server.mu.
 	state     State
@@ -68,16 +68,29 @@ func (e *entry) view() Entry {
 	}
 }
 
+// killOrigin says why an entry is killed.
+type killOrigin int
+
+const (
+	// killRequested is a kill by the agent, an expired lease or a shutdown. It sets Exit.KillRequested.
+	killRequested killOrigin = iota
+	// killCleanUp is the supervisor's own removal of leftovers, or of a start that has failed.
+	killCleanUp
+)
+
 // requestKill starts killing e, with SIGKILL due at the given time. Later requests can only move
 // that earlier.
-func (s *Server) requestKill(e *entry, at time.Time, requested bool) {
+func (s *Server) requestKill(e *entry, at time.Time, origin killOrigin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e.state == StateExited || (e.killing && !at.Before(e.killAt)) {
+	alreadyDue := e.killing && !at.Before(e.killAt)
+	if e.state == StateExited || alreadyDue {
 		return
 	}
 	e.killing, e.killAt = true, at
-	e.requested = e.requested || (requested && !e.reaped)
+	if origin == killRequested && !e.reaped {
+		e.requested = true
+	}
 	select {
 	case e.killed <- struct{}{}:
 	default:
@@ -97,7 +110,7 @@ func (s *Server) supervise(e *entry) {
 	defer s.active.Done()
 	select {
 	case <-e.exited:
-		s.requestKill(e, time.Now(), false) // kill any leftovers
+		s.requestKill(e, time.Now(), killCleanUp) // kill any leftovers
 	case <-e.killed:
 	}
 	s.stopProcesses(e)
@@ -108,13 +121,15 @@ func (s *Server) supervise(e *entry) {
 	s.recordExit(e)
 }
 
-// stopProcesses blocks until the main process is reaped and no other process of e remains. Before
-// killAt, a process gets at most one SIGTERM; afterwards all get SIGKILL in every round. Each round
-// scans before signalling, because ancestry is lost when parents die. A scan can miss the child of
-// a process that exits during it, so two empty scans are required.
+// stopProcesses signals the processes of e, and blocks until the main process is reaped and no other remains. During
+// the grace period, until e.killAt, a process gets at most one SIGTERM. Afterwards all get SIGKILL in every round.
+// Each round scans before signalling, because ancestry is lost when parents die. A scan can miss the child of a
+// process that exits during it, so two empty scans are required.
 func (s *Server) stopProcesses(e *entry) {
-	signalled := make(map[proc.ID]bool)
-	emptyScans, failed, rescan := 0, false, false
+	signalled := make(map[proc.ID]bool) // those that got SIGTERM
+	emptyScans := 0
+	scanFailed := false
+	allSignalled := false // an earlier round has signalled all processes that existed then
 	backoff := retry.New(firstMemberPoll, lastMemberPoll)
 	for !s.nothingLeft(e) {
 		poll := backoff.Next()
@@ -122,41 +137,43 @@ func (s *Server) stopProcesses(e *entry) {
 		s.mu.Lock()
 		reaped, killAt, reapedChan := e.reaped, e.killAt, s.reaped
 		s.mu.Unlock()
-		if err != nil && !failed {
+		if err != nil && !scanFailed {
 			s.log.Warn("failed to scan processes", "key", e.key, "err", err)
 		}
-		failed = err != nil
-		if reaped && !failed && len(left) == 0 {
-			if emptyScans++; emptyScans == scansForGone {
+		scanFailed = err != nil
+		if reaped && !scanFailed && len(left) == 0 {
+			emptyScans++
+			if emptyScans == scansForGone {
 				return
 			}
 			continue
 		}
 		emptyScans = 0
+
 		now := time.Now()
-		hard := !now.Before(killAt)
+		graceOver := !now.Before(killAt)
 		switch {
-		case hard:
+		case graceOver:
 			s.kill(e, left)
-		case rescan:
+		case allSignalled: // spare the commands that their signal handlers have started since
 			s.terminate(e, outsideHandlers(left, signalled), signalled)
 		default:
 			s.terminate(e, left, signalled)
 		}
-		rescan = rescan || !failed
+		allSignalled = allSignalled || !scanFailed
+
 		stuckAt := killAt.Add(s.cfg.StuckAfter)
-		if hard && !now.Before(stuckAt) {
+		var wait time.Duration
+		switch {
+		case !graceOver && !reaped: // no need to poll: the exit of the main process ends the wait
+			wait = killAt.Sub(now)
+		case !graceOver:
+			wait = min(poll, killAt.Sub(now))
+		case now.Before(stuckAt):
+			wait = min(poll, stuckAt.Sub(now))
+		default:
 			s.reportStuck(e, left)
-		}
-		// No polling is needed while the main process is alive and within its grace period.
-		wait := killAt.Sub(now)
-		if hard || reaped {
 			wait = poll
-		}
-		if hard && now.Before(stuckAt) {
-			wait = min(wait, stuckAt.Sub(now))
-		} else if !hard {
-			wait = min(wait, killAt.Sub(now))
 		}
 		if e.await(wait, reaped, reapedChan) {
 			backoff.Reset()
@@ -170,16 +187,17 @@ func (s *Server) stopProcesses(e *entry) {
 func outsideHandlers(procs []proc.Stat, signalled map[proc.ID]bool) (others []proc.Stat) {
 	stopping := make(map[int]bool)
 	for _, p := range procs {
-		if stopping[p.PID] = signalled[p.ID] || stopping[p.PPID]; !stopping[p.PID] {
+		stopping[p.PID] = signalled[p.ID] || stopping[p.PPID]
+		if !stopping[p.PID] {
 			others = append(others, p)
 		}
 	}
 	return others
 }
 
-// scan returns the live processes of e. Reading /proc blocks if a process hangs in the kernel with a
-// lock held, so scan meanwhile signals those of e's processes that need no scan. It returns early if
-// that leaves none.
+// scan returns the live processes of e, which is being killed. Reading /proc blocks if any process on the host hangs
+// in the kernel with a lock held. So that this cannot delay the kill, scan meanwhile sends the signal that is due to
+// e's process group, and notes a SIGTERM in signalled. It returns early if that leaves no process.
 func (s *Server) scan(e *entry, signalled map[proc.ID]bool) ([]proc.Stat, error) {
 	var left []proc.Stat
 	done := make(chan error, 1)
@@ -201,15 +219,17 @@ func (s *Server) scan(e *entry, signalled map[proc.ID]bool) ([]proc.Stat, error)
 		case <-tick.C:
 		}
 		s.mu.Lock()
-		gone, hard, main := e.gone, !time.Now().Before(e.killAt), e.proc.id()
+		gone, main := e.gone, e.proc.id()
+		graceOver := !time.Now().Before(e.killAt)
 		s.mu.Unlock()
 		switch {
 		case gone:
 			return nil, nil
-		case hard:
+		case graceOver:
 			s.kill(e, nil)
 		case !signalled[main]:
-			if s.terminate(e, nil, signalled); signalled[main] && !e.manages {
+			s.terminate(e, nil, signalled)
+			if signalled[main] && !e.managesChildren {
 				group = main.PID
 			}
 		}
@@ -223,8 +243,9 @@ func (s *Server) nothingLeft(e *entry) bool {
 	return e.gone
 }
 
-// await sleeps for d or until a rescan is worthwhile. It returns true if e's main process exited or
-// killAt changed.
+// await pauses between two rounds of killing e. It sleeps for d, or until the deadline for SIGKILL moves or the main
+// process exits, in which cases it returns true. If reaped says that the main process has exited already, it instead
+// wakes when the supervisor reaps any child, which may have been e's last.
 func (e *entry) await(d time.Duration, reaped bool, anyReaped <-chan struct{}) bool {
 	exited := e.exited
 	if reaped {
@@ -245,7 +266,7 @@ func (e *entry) await(d time.Duration, reaped bool, anyReaped <-chan struct{}) b
 	return true
 }
 
-// kill sends SIGKILL to all processes of e.
+// kill sends SIGKILL to e's process group, to its cgroup, and to left, the processes that the last scan has found.
 func (s *Server) kill(e *entry, left []proc.Stat) {
 	s.mu.Lock()
 	s.signalGroup(e, unix.SIGKILL)
@@ -261,33 +282,38 @@ func (s *Server) kill(e *entry, left []proc.Stat) {
 	}
 }
 
-// terminate sends SIGTERM once to each process of e, followed by SIGCONT so that a stopped process
-// can handle it.
+// terminate sends SIGTERM once to each process of e, followed by SIGCONT so that a stopped process can handle it.
+// left is the processes that a scan has found, and signalled records those that have had their SIGTERM. If the main
+// process stops its own children, as a Spark JVM does, the others get theirs only after it has exited.
 func (s *Server) terminate(e *entry, left []proc.Stat, signalled map[proc.ID]bool) {
 	s.mu.Lock()
 	main := e.proc.id()
-	if e.manages && !e.reaped { // leftovers get theirs after it has exited
+	if e.managesChildren && !e.reaped {
 		if !signalled[main] {
-			_, _ = unix.Kill(main.PID, unix.SIGTERM), unix.Kill(main.PID, unix.SIGCONT)
+			_ = unix.Kill(main.PID, unix.SIGTERM)
+			_ = unix.Kill(main.PID, unix.SIGCONT)
 		}
 		signalled[main] = true
 		s.mu.Unlock()
 		return
 	}
-	group := !e.reaped && !signalled[main]
-	if group {
+	sentToGroup := !e.reaped && !signalled[main]
+	if sentToGroup {
 		s.signalGroup(e, unix.SIGTERM)
 		s.signalGroup(e, unix.SIGCONT)
 		signalled[main] = true
 	}
 	s.mu.Unlock()
 	for _, p := range left {
-		inGroup := group && p.PGID == main.PID
-		// A main process that left its group must be signalled individually.
-		if !inGroup && (!signalled[p.ID] || (group && p.ID == main)) {
-			if p.Signal(unix.SIGTERM) == nil {
-				_ = p.Signal(unix.SIGCONT)
-			}
+		needsSignal := !signalled[p.ID]
+		switch {
+		case sentToGroup && p.PGID == main.PID:
+			needsSignal = false
+		case sentToGroup && p.ID == main: // it has left its process group, and so has missed the signal
+			needsSignal = true
+		}
+		if needsSignal && p.Signal(unix.SIGTERM) == nil {
+			_ = p.Signal(unix.SIGCONT)
 		}
 		signalled[p.ID] = true
 	}
@@ -302,7 +328,7 @@ func (s *Server) reportStuck(e *entry, left []proc.Stat) {
 	}
 	e.stuck = true
 	view := e.view()
-	if e.reaped {
+	if e.reaped { // name a process that still exists
 		view.Proc = Proc{PID: left[0].PID, StartTicks: left[0].StartTicks, BootID: e.proc.BootID}
 	}
 	s.log.Warn("process still running after SIGKILL", "key", e.key, "pid", view.Proc.PID)
@@ -324,8 +350,9 @@ func (s *Server) collectOutput(e *entry) {
 	}
 }
 
-// recordExit saves the exit and then reports it. It reports the exit even if the write fails, so that a
-// full disk does not block the agent; sweep retries the write.
+// recordExit releases the cgroup of e, whose processes have all exited, and computes its Exit. It writes that to the
+// exit log and then tells the agent. It tells the agent even if the write fails, so that a full disk does not hide
+// exits; sweep retries the write.
 func (s *Server) recordExit(e *entry) {
 	var used limits.Usage
 	if e.cgroup != nil {
@@ -356,7 +383,8 @@ func (s *Server) recordExit(e *entry) {
 			delete(s.owned, id)
 		}
 	}
-	s.log.Info("process exited", "key", e.key, "pid", e.proc.PID, "code", e.exit.Code, "signal", e.exit.Signal, "oom", e.exit.OOMKilled)
+	s.log.Info("process exited",
+		"key", e.key, "pid", e.proc.PID, "code", e.exit.Code, "signal", e.exit.Signal, "oom", e.exit.OOMKilled)
 	s.push(EventExited, view)
 }
 

@@ -32,7 +32,7 @@ type Rotation struct {
 }
 
 // User holds the credentials of a process. Switching users requires a root supervisor. The process
-// gets no_new_privs, and its own session and session keyring.
+// gets no_new_privs, its own session, and its own kernel keyring for that session.
 type User struct {
 	UID    uint32      `json:"uid"`
 	GID    uint32      `json:"gid"`
@@ -60,7 +60,7 @@ type StartRequest struct {
 	Rotation Rotation `json:"rotation"`
 	// Cores sets the CPU weight and the process limit; 0 counts as 1.
 	Cores int `json:"cores,omitempty"`
-	// MemoryMiB is the reservation, above which a shortage may kill the process. A daemon has 0, and is exempt.
+	// MemoryMiB is the allocation, above which a shortage may kill the process. A daemon has 0, and is exempt.
 	MemoryMiB int64 `json:"memory_mib,omitempty"`
 	// MemoryLimitMiB is enforced by a cgroup if Info.MemoryLimits is set; 0 means no limit.
 	MemoryLimitMiB int64 `json:"memory_limit_mib,omitempty"`

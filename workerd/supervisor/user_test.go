@@ -152,11 +152,11 @@ func TestRunAs_OwnKeyring(t *testing.T) {
 	testtier.Real(t)
 	needRoot(t)
 	if _, err := unix.KeyctlGetKeyringID(unix.KEY_SPEC_SESSION_KEYRING, false); err != nil {
-		t.Skipf("no keyrings: %v", err)
+		t.Skipf("no kernel keyrings: %v", err)
 	}
 	r := newRig(t)
 	if first := r.outputAs(ann, "a/0", "role "+roleKeyring); first == r.outputAs(ann, "a/1", "role "+roleKeyring) {
-		t.Errorf("both processes have the session keyring %s", first)
+		t.Errorf("both processes have the kernel keyring %s", first)
 	}
 }
 

@@ -27,7 +27,10 @@ const (
 // The shim is e's main process until it responds. It stays so if it is killed first, by the workload or
 // because the start was blocked. Its exit status is then the one that the workload would have had.
 func (s *Server) launch(e *entry, req *StartRequest) error {
-	c := shim.Command{Dir: req.Dir, Argv: req.Argv, Env: req.Env, Files: []int{int(e.streams[0].Fd()), int(e.streams[1].Fd())}}
+	c := shim.Command{
+		Dir: req.Dir, Argv: req.Argv, Env: req.Env,
+		Files: []int{int(e.streams[0].Fd()), int(e.streams[1].Fd())}, // stdout and stderr
+	}
 	if u := req.RunAs; u != nil {
 		c.User, c.Mounts = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}, u.Mounts
 	}
@@ -40,7 +43,7 @@ func (s *Server) launch(e *entry, req *StartRequest) error {
 	}
 	restoreScore := func() {}
 	if e.cgroup != nil {
-		restoreScore = e.cgroup.LendScore(sh.PID)
+		restoreScore = e.cgroup.LendScore(sh.PID) // the process inherits its oom_score_adj from the shim
 	}
 	response := make(chan shim.Result, 1)
 	go func() {
@@ -67,7 +70,8 @@ func (s *Server) launch(e *entry, req *StartRequest) error {
 	return err
 }
 
-// assignShim makes a shim the main process of e before the reaper can see it.
+// assignShim takes a shim for e and records it as e's main process, until the real one has started. It holds reapMu,
+// so that the reaper cannot see the exit of a shim that belongs to no entry yet.
 func (s *Server) assignShim(e *entry) (*shimProc, error) {
 	s.reapMu.Lock()
 	defer s.reapMu.Unlock()
@@ -100,7 +104,10 @@ func (s *Server) killedEarly(e *entry) error {
 	return &Error{ReasonNotRunning, e.key + " was killed before it started"}
 }
 
-// awaitShim waits for the response of e's shim. The channel is closed if there is none.
+// awaitShim waits until e's shim has started the program or has failed to. response is closed without a value if the
+// shim dies first. It also returns nil if the start is killed or the shim dies of a signal: the shim then remains e's
+// main process, and its death is reported as e's exit. A workload can stop its parent with SIGSTOP before that has
+// responded, so awaitShim resumes the shim, and kills it after maxShimStops.
 func (s *Server) awaitShim(e *entry, response <-chan shim.Result) error {
 	tick := time.NewTicker(shimPoll)
 	defer tick.Stop()
@@ -111,14 +118,14 @@ func (s *Server) awaitShim(e *entry, response <-chan shim.Result) error {
 			switch {
 			case !ok:
 				response, exited = nil, e.exited
-			case r.PID == 0:
+			case r.PID == 0: // the program could not be started
 				return &Error{Reason(r.Reason), r.Detail}
 			default:
 				s.adopt(e, r.PID)
 				return nil
 			}
 		case <-exited:
-			if e.status.Exited() {
+			if e.status.Exited() { // with an exit code, not by a signal
 				return shimError(errors.New("it crashed; check the worker's limits on processes and memory"))
 			}
 			return nil
@@ -128,30 +135,35 @@ func (s *Server) awaitShim(e *entry, response <-chan shim.Result) error {
 			}
 			s.mu.Lock()
 			// A shim that was killed may leave a blocked child, which keeps the socket open.
-			abort := e.killing || stops > maxShimStops || e.reaped && !e.status.Exited()
+			shimKilled := e.reaped && !e.status.Exited()
+			abort := e.killing || stops > maxShimStops || shimKilled
 			s.mu.Unlock()
 			if abort && len(response) == 0 {
-				s.requestKill(e, time.Now(), false) // with a grace period, the program could still start
+				s.requestKill(e, time.Now(), killCleanUp) // with a grace period, the program could still start
 				return nil
 			}
 		}
 	}
 }
 
-// resumeStarting resumes e's shim if it is stopped, and reports whether it was.
+// resumeStarting sends SIGCONT to the shim that is starting e if a signal has stopped it, and reports whether one had.
 func (s *Server) resumeStarting(e *entry) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if e.reaped {
+		return false
+	}
 	var info unix.Siginfo
-	if e.reaped || unix.Waitid(unix.P_PID, e.proc.PID, &info, unix.WSTOPPED|unix.WNOHANG, nil) != nil || info.Signo == 0 {
+	err := unix.Waitid(unix.P_PID, e.proc.PID, &info, unix.WSTOPPED|unix.WNOHANG, nil)
+	if err != nil || info.Signo == 0 {
 		return false
 	}
 	_ = unix.Kill(e.proc.PID, unix.SIGCONT)
 	return true
 }
 
-// adopt makes the child of e's shim the main process, unless the shim has been killed and either of
-// them is already reaped.
+// adopt records pid, which e's shim has just started, as e's main process in place of the shim. It does nothing if
+// the shim has been killed and either of them is already reaped.
 func (s *Server) adopt(e *entry, pid int) {
 	stat, err := proc.ReadStat(pid)
 	s.reapMu.Lock()

@@ -27,8 +27,8 @@ const (
 // Spec is what the processes of a Group may use together.
 type Spec struct {
 	Cores int // 0 counts as 1
-	// Reserved is the memory, in bytes, above which a shortage may kill the Group. 0 exempts it.
-	Reserved int64
+	// Allocated is the memory, in bytes, above which a shortage may kill the Group. 0 exempts it.
+	Allocated int64
 	// Limit is a hard memory limit in bytes, or 0.
 	Limit int64
 	// KillOne lets the Group live on after the kernel's OOM killer has killed one of its processes.
@@ -45,8 +45,8 @@ type Usage struct {
 	AtLimit bool
 	// Tasks is the number of processes and threads at which the Group was refused more, or 0.
 	Tasks int64
-	// Evicted means that Watch killed the Group.
-	Evicted bool
+	// Killed means that Watch killed the Group.
+	Killed bool
 }
 
 // Group is the cgroup of one process tree. It is safe for concurrent use.
@@ -63,7 +63,7 @@ type Group struct {
 	mu         sync.Mutex
 	ceiling    int64 // the memory limit in the kernel, or 0
 	usage      Usage
-	evictedAt  time.Time
+	killedAt   time.Time
 	maxCache   int64 // the largest page cache seen
 	kernelPeak int64 // less maxCache
 	removed    bool  // its cgroup may now belong to another Group
@@ -74,15 +74,16 @@ type Group struct {
 	recountAt time.Time // when to measure that again; zero for never, or while it is being measured
 }
 
+// newGroup computes the limits of a Group from its Spec and from what the host has left. It creates no cgroup.
 func newGroup(t *Tree, key string, spec Spec, s supply) *Group {
 	spec.Cores = max(spec.Cores, 1)
 	g := &Group{tree: t, key: key, spec: spec, score: t.ownScore}
 	g.maxTasks = min(tasksPerCore*int64(spec.Cores), s.tasks.total/2)
 	g.ceiling = spec.ceiling(0, 0, s.memory)
-	if spec.Reserved > 0 {
-		// The kernel adds this many thousandths of all memory to a process's size. It therefore ranks processes
-		// by their size less their reservation, and the daemons last.
-		g.score = max(t.ownScore, maxScore-1-maxScore*(spec.Reserved>>20)/max(1, s.memory.total>>20))
+	if spec.Allocated > 0 {
+		// The kernel's OOM killer adds this many thousandths of all memory to a process's size. It therefore ranks
+		// processes by their size less their allocation, and the daemons last.
+		g.score = max(t.ownScore, maxScore-1-maxScore*(spec.Allocated>>20)/max(1, s.memory.total>>20))
 	}
 	return g
 }
@@ -91,6 +92,7 @@ func (n node) limitFile() string { return n.pick("memory.limit_in_bytes", "memor
 
 func (n node) peakFile() string { return n.pick("memory.max_usage_in_bytes", "memory.peak") }
 
+// configure writes the Group's limits on tasks and memory, and its CPU weight, to its cgroup.
 func (g *Group) configure() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -113,7 +115,7 @@ func (g *Group) configure() error {
 	return errors.Join(errs...)
 }
 
-// create gives the Group a new cgroup.
+// create gives the Group a new cgroup, and opens the files through which a process joins it.
 func (g *Group) create(n node) error {
 	g.node = n
 	for _, dir := range g.distinct() {
@@ -136,7 +138,9 @@ func (g *Group) create(n node) error {
 // takeOver gives the Group the cgroup of a removed one with the same Spec.
 func (g *Group) takeOver(old *Group, tolerance int64) {
 	ceiling := g.ceiling
-	g.node, g.files, g.ceiling, g.cpuBefore = old.node, old.files, old.ceiling, old.cpuBefore+old.usage.CPU
+	g.node, g.files = old.node, old.files
+	g.ceiling = old.ceiling // what the kernel has now
+	g.cpuBefore = old.cpuBefore + old.usage.CPU
 	g.moveCeiling(ceiling, tolerance)
 }
 
@@ -166,6 +170,7 @@ func (g *Group) LendScore(pid int) (restore func()) {
 	}
 }
 
+// setScore sets the oom_score_adj of all processes in the Group.
 func (g *Group) setScore(score int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -181,7 +186,8 @@ func (g *Group) setScore(score int64) {
 
 // openScore returns nil, on which writes fail harmlessly, if the process has exited.
 func openScore(pid int) *os.File {
-	fd, _ := unix.Open(fmt.Sprintf("/proc/%d/oom_score_adj", pid), unix.O_WRONLY|unix.O_CLOEXEC, 0) // os.Open would try to poll it
+	path := fmt.Sprintf("/proc/%d/oom_score_adj", pid)
+	fd, _ := unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC, 0) // os.Open would try to poll it
 	return os.NewFile(uintptr(fd), "oom_score_adj")
 }
 
@@ -219,7 +225,8 @@ func (n node) remove() {
 	}
 }
 
-// observe updates g.usage and returns the memory that is charged to the cgroup. The caller holds mu.
+// observe reads the cgroup's counters into g.usage: its peak memory, and whether the kernel has killed a process for
+// memory or refused a fork. It returns the memory that is charged to the cgroup now. The caller holds mu.
 func (g *Group) observe() (used int64) {
 	u := &g.usage
 	if dir := g.dirs[Memory]; dir != "" {
@@ -231,22 +238,26 @@ func (g *Group) observe() (used int64) {
 		g.maxCache = max(g.maxCache, cache)
 		g.kernelPeak = peak - g.maxCache
 		if u.OOM == 0 && dir.OOMKills(g.v2) > 0 {
-			if !known && dir.Value("memory.events", "oom") > 0 {
+			if !known && dir.Value("memory.events", "oom") > 0 { // it has reached its own limit
 				peak = g.ceiling
 			}
-			u.OOM, u.AtLimit = max(u.Peak, min(peak, g.ceiling)-cache, 1), g.spec.Limit > 0 && g.ceiling == g.spec.Limit
+			u.OOM = max(u.Peak, min(peak, g.ceiling)-cache, 1) // at least 1, because 0 means no kill
+			u.AtLimit = g.spec.Limit > 0 && g.ceiling == g.spec.Limit
 		}
 	}
-	if dir := g.dirs[PIDs]; dir != "" && !u.Evicted && dir.Value("pids.events", "max") > 0 {
-		// The event may be due to the limit of an ancestor. pids.peak exists since Linux 6.1.
-		if peak, known := dir.Int("pids.peak"); peak >= g.maxTasks || !known && !g.crowded {
+	if dir := g.dirs[PIDs]; dir != "" && !u.Killed && dir.Value("pids.events", "max") > 0 {
+		// The refused fork may be due to the limit of an ancestor. pids.peak tells, but exists only since Linux 6.1.
+		peak, known := dir.Int("pids.peak")
+		presumablyOwnLimit := !known && !g.crowded
+		if peak >= g.maxTasks || presumablyOwnLimit {
 			u.Tasks = g.maxTasks
 		}
 	}
 	return used
 }
 
-// unseen returns the memory that the Group uses besides what observe returns. The caller holds mu.
+// unseen returns the memory that the Group uses besides what observe returns: swap, and pages from before the
+// cgroup's counters were reset. It measures the latter again in the background when that is due. The caller holds mu.
 func (g *Group) unseen(s supply) int64 {
 	if !g.recountAt.IsZero() && !s.at.Before(g.recountAt) {
 		g.recountAt = time.Time{}
@@ -258,7 +269,8 @@ func (g *Group) unseen(s supply) int64 {
 	return g.uncharged
 }
 
-// recount measures uncharged. The kernel walks page tables for it, which is slow and can block on a process.
+// recount measures g.uncharged, the memory that the Group's processes hold but its cgroup does not count. The kernel
+// walks page tables for it, which is slow and can block on a process, so it pauses 100 times as long as it took.
 func (g *Group) recount() {
 	began := time.Now()
 	var held int64
@@ -270,16 +282,17 @@ func (g *Group) recount() {
 	charged, _ := g.memoryOf(g.dirs[Memory])
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.uncharged, g.recountAt = max(0, held-charged), time.Now().Add(max(maxPoll, 100*time.Since(began)))
+	g.uncharged = max(0, held-charged)
+	g.recountAt = time.Now().Add(max(maxPoll, 100*time.Since(began)))
 }
 
-// condemn stops the Group from forking, and returns false if it has been removed. The first call records its
-// memory or its tasks as the cause, unless both are 0.
+// condemn marks the Group as killed and stops it from forking, but sends no signal. It returns false if the Group has
+// been removed. The first call records the memory or the number of tasks for which it is killed, unless both are 0.
 func (g *Group) condemn(memory, tasks int64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.removed && !g.usage.Evicted {
-		g.usage.Evicted, g.evictedAt = true, time.Now()
+	if !g.removed && !g.usage.Killed {
+		g.usage.Killed, g.killedAt = true, time.Now()
 		if memory > 0 || tasks > 0 {
 			g.usage.OOM, g.usage.AtLimit, g.usage.Tasks = memory, false, tasks
 		}
@@ -288,7 +301,8 @@ func (g *Group) condemn(memory, tasks int64) bool {
 	return !g.removed
 }
 
-func (g *Group) evict(memory int64) {
+// stop kills all processes of the Group. memory is what it used if that is the cause, and otherwise 0.
+func (g *Group) stop(memory int64) {
 	if g.condemn(memory, 0) {
 		g.Kill()
 	}
@@ -302,7 +316,8 @@ func (g *Group) Remove(succeeded bool) Usage {
 	if !reuse {
 		g.observe()
 	}
-	g.removed, g.usage.CPU = true, g.cpuTime()-g.cpuBefore
+	g.removed = true
+	g.usage.CPU = g.cpuTime() - g.cpuBefore
 	u := g.usage
 	u.Peak = max(u.Peak, g.kernelPeak, u.OOM)
 	g.mu.Unlock()
@@ -319,13 +334,17 @@ func (g *Group) Remove(succeeded bool) Usage {
 	return u
 }
 
-// reusable reports whether the cgroup's counters would mislead no later Group. The caller holds mu.
+// reusable reports whether a later Group can take over the cgroup. Its peak memory and event counters cannot be
+// reset, so they must be negligible. The caller holds mu.
 func (g *Group) reusable() bool {
-	if g.usage.Evicted || !g.Has(Memory) || !g.Has(PIDs) {
+	if g.usage.Killed || !g.Has(Memory) || !g.Has(PIDs) {
 		return false
 	}
 	peak, known := g.dirs[Memory].Int(g.peakFile())
-	return known && peak <= maxReusedPeak && g.dirs[Memory].OOMKills(g.v2) == 0 && g.dirs[PIDs].Value("pids.events", "max") == 0
+	if !known || peak > maxReusedPeak {
+		return false
+	}
+	return g.dirs[Memory].OOMKills(g.v2) == 0 && g.dirs[PIDs].Value("pids.events", "max") == 0
 }
 
 func (n node) cpuTime() time.Duration {

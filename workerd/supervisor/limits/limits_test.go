@@ -96,10 +96,10 @@ func TestCeiling_StopsOnlyTheLargestExcess(t *testing.T) {
 		spec              Spec
 		worst, free, want int64
 	}{
-		"idle memory":             {Spec{Reserved: 100}, 0, 500, 500},
-		"full host":               {Spec{Reserved: 100}, 0, 0, 100},
-		"larger excess elsewhere": {Spec{Reserved: 100}, 300, 0, 400},
-		"hard limit":              {Spec{Reserved: 100, Limit: 120}, 0, 500, 120},
+		"idle memory":             {Spec{Allocated: 100}, 0, 500, 500},
+		"full host":               {Spec{Allocated: 100}, 0, 0, 100},
+		"larger excess elsewhere": {Spec{Allocated: 100}, 300, 0, 400},
+		"hard limit":              {Spec{Allocated: 100, Limit: 120}, 0, 500, 120},
 		"daemon":                  {Spec{}, 0, 0, 0},
 	} {
 		diff(t, name, c.spec.ceiling(50, c.worst, pool{800, c.free}), c.want)
@@ -108,7 +108,7 @@ func TestCeiling_StopsOnlyTheLargestExcess(t *testing.T) {
 
 func TestTaskVictims_OnlyThoseThatCauseTheShortage(t *testing.T) {
 	of := func(cores int, count int64) sample {
-		return sample{Group: &Group{spec: Spec{Cores: cores, Reserved: 1}}, count: count}
+		return sample{Group: &Group{spec: Spec{Cores: cores, Allocated: 1}}, count: count}
 	}
 	var counts []int64
 	for _, v := range taskVictims([]sample{of(8, 400), of(1, 150), of(1, 200), of(1, 140)}, pool{1000, 10}) {
@@ -242,7 +242,7 @@ func TestCreate_ReusesOnlyCleanCgroups(t *testing.T) {
 			t.Fatal(err)
 		}
 		diff(t, file+": reused", g.dirs[Memory] == first, file == "clean")
-		diff(t, file+": a late eviction applies", old.condemn(1, 0), false)
+		diff(t, file+": a late kill applies", old.condemn(1, 0), false)
 		diff(t, file+": usage", g.Remove(true), Usage{})
 		tree.Close()
 	}

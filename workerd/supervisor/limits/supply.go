@@ -60,6 +60,8 @@ func readAmounts(path string) map[string]int64 {
 	return amounts
 }
 
+// measure returns how much memory and how many process IDs are left for the Tree, under the tightest of the limits
+// of the host, of the cgroups above the Tree, and of RLIMIT_NPROC.
 func (t *Tree) measure() supply {
 	s := supply{at: time.Now(), tasks: pool{unlimited, unlimited}}
 	s.memory, s.swap = hostMemory("/proc")
@@ -103,7 +105,8 @@ func (n node) memoryOf(dir cgroup.Dir) (used, cache int64) {
 	for key, value := range dir.Values("memory.stat") {
 		if key, ok := strings.CutPrefix(key, n.pick("total_", "")); ok {
 			switch key {
-			case "active_anon", "inactive_anon", "unevictable", "pagetables", "kernel_stack", "slab_unreclaimable", "sock":
+			case "active_anon", "inactive_anon", "unevictable",
+				"pagetables", "kernel_stack", "slab_unreclaimable", "sock":
 				used += value
 			case "active_file", "inactive_file", "slab_reclaimable":
 				cache += value

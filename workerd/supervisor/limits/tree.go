@@ -99,7 +99,8 @@ func Open(id string) (*Tree, error) {
 	var missing error
 	for _, controller := range []string{Memory, CPU, PIDs} {
 		dir, v2, err := delegated(controller)
-		if missing = errors.Join(missing, err); err == nil {
+		missing = errors.Join(missing, err)
+		if err == nil {
 			base.dirs[controller], base.v2 = dir, v2
 		}
 	}
@@ -122,6 +123,7 @@ func newTree(base node, id string) *Tree {
 	}
 }
 
+// prepare creates the Tree's cgroups. It first kills and removes what a previous supervisor has left in them.
 func (t *Tree) prepare() error {
 	for _, dir := range t.distinct() {
 		if err := t.prepareBase(dir.Parent()); err != nil {
@@ -131,7 +133,7 @@ func (t *Tree) prepare() error {
 	t.Kill()
 	t.remove()
 	for _, dir := range t.distinct() {
-		for _, left := range children(dir, "x-") { // their processes cannot be killed
+		for _, left := range children(dir, "x-") { // their processes cannot be killed, so avoid their names
 			n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Base(string(left)), "x-"))
 			t.serial = max(t.serial, n)
 		}
@@ -140,6 +142,9 @@ func (t *Tree) prepare() error {
 	return t.configure()
 }
 
+// prepareBase prepares the cgroup in which the Tree is created. With v2, the daemons move to a child, because a cgroup
+// with processes cannot enable controllers for its children. With v1, it opens the file through which a shim returns
+// to base after starting a process in a Group.
 func (t *Tree) prepareBase(base cgroup.Dir) error {
 	if t.v2 {
 		pids, err := movable(base)
@@ -174,7 +179,8 @@ func (t *Tree) configure() error {
 	return errors.Join(err, t.set("pids.max", t.supply.tasks.total/8*7))
 }
 
-// claim creates dir and locks it against removeAbandoned.
+// claim creates dir and takes a shared lock on it, so that another supervisor does not remove it as abandoned. It
+// repeats that until the directory that it has locked is the one that exists.
 func (t *Tree) claim(dir cgroup.Dir) error {
 	for {
 		held, _ := t.locks[dir].Stat()
@@ -186,7 +192,8 @@ func (t *Tree) claim(dir cgroup.Dir) error {
 		if err != nil {
 			return err
 		}
-		if t.locks[dir], err = lock(dir, unix.LOCK_SH); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.locks[dir], err = lock(dir, unix.LOCK_SH)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -299,7 +306,8 @@ func GroupFinder() func(pid int) string {
 	}
 }
 
-// Create creates the Group for key. The caller must call Remove.
+// Create creates the Group for key. It reuses the cgroup of a removed Group with the same limits if there is one. The
+// caller must call Remove.
 func (t *Tree) Create(key string, spec Spec) (*Group, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -307,7 +315,8 @@ func (t *Tree) Create(key string, spec Spec) (*Group, error) {
 		t.supply = t.measure()
 	}
 	g := newGroup(t, key, spec, t.supply)
-	if i := slices.IndexFunc(t.idle, func(old *Group) bool { return old.spec == g.spec && old.maxTasks == g.maxTasks }); i >= 0 {
+	sameLimits := func(old *Group) bool { return old.spec == g.spec && old.maxTasks == g.maxTasks }
+	if i := slices.IndexFunc(t.idle, sameLimits); i >= 0 {
 		g.takeOver(t.idle[i], margin(t.supply.memory)/16)
 		t.idle = slices.Delete(t.idle, i, i+1)
 	} else {

@@ -15,7 +15,7 @@ const (
 	minPoll, maxPoll       = 25 * time.Millisecond, time.Second
 	// maxIdle is how many cgroups a poll keeps for reuse.
 	maxIdle = 64
-	// releaseWait is how long an evicted Group may take to free its memory before another is evicted.
+	// releaseWait is how long a killed Group may take to free its memory before another is killed.
 	releaseWait = 5 * time.Second
 )
 
@@ -23,13 +23,13 @@ const (
 func margin(memory pool) int64 { return min(memory.total/8, 256<<20+memory.total/256) }
 
 // ceiling returns the kernel's memory limit for a Group, which stops it if it exhausts the host between two
-// polls. worst is the largest excess of any Group over its reservation. No Group is stopped at a smaller one.
+// polls. worst is the largest excess of any Group over its allocation. No Group is stopped at a smaller one.
 func (s Spec) ceiling(used, worst int64, memory pool) int64 {
-	if s.Reserved == 0 {
+	if s.Allocated == 0 {
 		return s.Limit
 	}
 	idle := memory.free - min(margin(memory), memory.free)/2
-	return min(max(used+idle, s.Reserved+worst), cmp.Or(s.Limit, unlimited))
+	return min(max(used+idle, s.Allocated+worst), cmp.Or(s.Limit, unlimited))
 }
 
 // sample is a Group at one poll.
@@ -40,7 +40,7 @@ type sample struct {
 	dying       bool
 }
 
-func (s sample) excess() int64 { return s.used - s.spec.Reserved }
+func (s sample) excess() int64 { return s.used - s.spec.Allocated }
 
 // watcher is the state that Watch keeps between polls.
 type watcher struct {
@@ -48,12 +48,14 @@ type watcher struct {
 	shortSince time.Time // zero unless memory is short
 }
 
-// Watch evicts Groups that cause a shortage or have run into a limit, until stop is closed.
+// Watch kills Groups that cause a shortage or have run into a limit, until stop is closed. It polls while any cgroup
+// exists, and otherwise sleeps until one is created.
 func (t *Tree) Watch(stop <-chan struct{}) {
 	var w watcher
 	for {
 		t.mu.Lock()
-		if t.dropIdle(maxIdle); time.Since(t.supply.at) > maxPoll { // nothing has started since then
+		t.dropIdle(maxIdle)
+		if time.Since(t.supply.at) > maxPoll { // nothing has started for that long, so keep no cgroup for reuse
 			t.dropIdle(0)
 		}
 		groups, idle := slices.Collect(maps.Values(t.groups)), len(t.idle)
@@ -71,7 +73,8 @@ func (t *Tree) Watch(stop <-chan struct{}) {
 	}
 }
 
-// poll returns the time until the next poll.
+// poll measures the host and each Group once. It kills the Groups that have run into a limit, or that are to blame
+// for a shortage of process IDs or memory. It returns the time until the next poll, which is shorter the less is free.
 func (w *watcher) poll(t *Tree, groups []*Group) time.Duration {
 	s := t.measure()
 	spareTasks := s.tasks.free - s.tasks.total/4
@@ -84,23 +87,26 @@ func (w *watcher) poll(t *Tree, groups []*Group) time.Duration {
 			continue
 		}
 		used, unseen := g.observe(), g.unseen(s)
-		dying := g.usage.Evicted || g.usage.Tasks > 0 || g.usage.OOM > 0 && !g.spec.KillOne
-		stuck := g.usage.Evicted && time.Since(g.evictedAt) > releaseWait
+		lostProcessToOOM := g.usage.OOM > 0 && !g.spec.KillOne
+		dying := g.usage.Killed || g.usage.Tasks > 0 || lostProcessToOOM
+		stuck := g.usage.Killed && time.Since(g.killedAt) > releaseWait // do not count on what it holds any more
 		g.mu.Unlock()
 		if !stuck {
-			samples = append(samples, sample{g, used + unseen, g.tasks(), unseen, dying})
+			samples = append(samples, sample{
+				Group: g, used: used + unseen, count: g.tasks(), unseen: unseen, dying: dying,
+			})
 		}
 	}
 	victims := taskVictims(samples, s.tasks)
 	for _, v := range victims {
-		v.condemn(0, v.count) // stop all of them first, because killing is slow
+		v.condemn(0, v.count) // stop all of them from forking first, because killing is slow
 	}
 	for _, v := range victims {
-		v.evict(0)
+		v.stop(0)
 	}
 	for _, v := range samples {
 		if v.dying {
-			v.evict(0)
+			v.stop(0)
 		}
 	}
 	if t.Has(Memory) {
@@ -121,24 +127,34 @@ func taskVictims(samples []sample, tasks pool) (victims []sample) {
 			held += s.count
 		}
 	}
-	slices.SortFunc(samples, func(a, b sample) int { return cmp.Compare(b.count*int64(a.spec.Cores), a.count*int64(b.spec.Cores)) })
+	mostPerCoreFirst := func(a, b sample) int {
+		return cmp.Compare(b.count*int64(a.spec.Cores), a.count*int64(b.spec.Cores))
+	}
+	slices.SortFunc(samples, mostPerCoreFirst)
+	quarter := tasks.total / 4
 	for _, s := range samples {
-		if !s.dying && s.spec.Reserved > 0 && tasks.free < tasks.total/4 && held > tasks.total/4 {
-			victims, tasks.free, held = append(victims, s), tasks.free+s.count, held-s.count
+		if tasks.free >= quarter || held <= quarter {
+			break
+		}
+		if !s.dying && s.spec.Allocated > 0 { // a daemon has no allocation, and is exempt
+			victims = append(victims, s)
+			tasks.free += s.count
+			held -= s.count
 		}
 	}
 	return victims
 }
 
-// shareMemory evicts the Group furthest above its reservation if memory is short. It also prepares the kernel
-// to make the same choice before the next poll.
+// shareMemory kills the Group furthest above its allocation if memory is short, unless another is already dying and
+// will free some. In case memory runs out before the next poll, it prepares the kernel to make the same choice: that
+// Group gets the highest oom_score_adj, and each Group's limit moves to what it could take.
 func (w *watcher) shareMemory(samples []sample, memory pool) {
 	var worst sample
 	var excess int64
 	releasing := false
 	for _, s := range samples {
 		releasing = releasing || s.dying
-		if s.spec.Reserved > 0 && s.excess() > excess {
+		if s.spec.Allocated > 0 && s.excess() > excess {
 			worst, excess = s, s.excess()
 		}
 	}
@@ -147,15 +163,16 @@ func (w *watcher) shareMemory(samples []sample, memory pool) {
 		w.shortSince = time.Time{}
 	case w.shortSince.IsZero():
 		w.shortSince = time.Now()
-	// A smaller excess waits longer, so that the first of a host's workers to act is the one with the largest.
+	// Several workers may share a host. A smaller excess waits longer, so that the one with the largest acts first.
 	case time.Since(w.shortSince).Seconds() >= min(1, float64(margin(memory))/float64(excess)/4):
-		worst.evict(worst.used)
+		worst.stop(worst.used)
 	}
 	if w.marked != worst.Group {
 		if w.marked != nil {
 			w.marked.setScore(w.marked.score)
 		}
-		if w.marked = worst.Group; w.marked != nil {
+		w.marked = worst.Group
+		if w.marked != nil {
 			w.marked.setScore(maxScore)
 		}
 	}
@@ -164,11 +181,15 @@ func (w *watcher) shareMemory(samples []sample, memory pool) {
 	}
 }
 
-// moveCeiling changes the kernel's limit, except to lower it by at most tolerance bytes.
+// moveCeiling changes the kernel's memory limit for the Group. It skips a decrease of at most tolerance bytes.
 func (g *Group) moveCeiling(to, tolerance int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.removed && (to > g.ceiling || to < g.ceiling-tolerance) && g.set(g.limitFile(), to) == nil { // the next poll retries
+	negligible := to <= g.ceiling && to >= g.ceiling-tolerance
+	if g.removed || negligible {
+		return
+	}
+	if g.set(g.limitFile(), to) == nil { // otherwise the next poll retries
 		g.ceiling = to
 	}
 }

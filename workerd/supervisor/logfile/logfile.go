@@ -30,28 +30,30 @@ type Owner struct{ UID, GID int }
 
 // logFile is a size-rotated output file. It is not safe for concurrent use.
 type logFile struct {
-	path  string
-	owner *Owner
-	max   int64 // 0 means never rotate
-	keep  int
-	f     *os.File // nil after a failed reopen
-	size  int64
-	lost  int64 // bytes dropped since the last successful write
-	bol   bool  // the last byte written ended a line
-	mark  Mark
-	start int64 // offset of the file that mark names
+	path        string
+	owner       *Owner
+	max         int64 // 0 means never rotate
+	keep        int
+	f           *os.File // nil after a failed reopen
+	size        int64
+	lost        int64 // bytes dropped since the last successful write
+	atLineStart bool  // the last byte written ended a line
+	mark        Mark
+	start       int64 // offset of the file that mark names
 }
 
 // openLog opens path for appending. It rejects symlinks and special files, because the directory
 // may be writable by an untrusted user.
 func openLog(path string, opts Options) (*logFile, error) {
-	l := &logFile{path: path, owner: opts.Owner, max: opts.MaxBytes, keep: opts.KeepFiles, bol: true}
+	l := &logFile{path: path, owner: opts.Owner, max: opts.MaxBytes, keep: opts.KeepFiles, atLineStart: true}
 	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("open output file: %w", err)
 	}
 	return l, nil
 }
 
+// open opens the log file for appending, and creates it for its owner if necessary. The supervisor may be root and the
+// process controls the directory, so open refuses symlinks, special files and files of other users.
 func (l *logFile) open() error {
 	flags := os.O_WRONLY | os.O_APPEND | unix.O_NOFOLLOW | unix.O_NONBLOCK
 	f, err := os.OpenFile(l.path, flags|os.O_CREATE|os.O_EXCL, 0o600)
@@ -100,7 +102,8 @@ func (l *logFile) write(p []byte) {
 	}
 }
 
-// cut returns how much of p goes into the current file, 0 if it is full.
+// cut returns how many bytes of p go into the current file, or 0 if it must be rotated first. It ends the file at a
+// line break if it can, and splits a line only if that has already begun in this file or is longer than a file.
 func (l *logFile) cut(p []byte) int {
 	room := l.max - l.size
 	if l.max == 0 || int64(len(p)) <= room {
@@ -115,12 +118,14 @@ func (l *logFile) cut(p []byte) int {
 	if end := bytes.LastIndexByte(p[:room], '\n') + 1; end > 0 {
 		return end
 	}
-	if l.bol && l.size > 0 {
+	if l.atLineStart && l.size > 0 {
 		return 0 // start the line in the next file
 	}
 	return int(room)
 }
 
+// put appends p to the current file. If that fails, for example on a full disk, it drops p so that the process is not
+// blocked. The next write that succeeds begins with a note of how many bytes were lost.
 func (l *logFile) put(p []byte) {
 	if l.f == nil && l.open() != nil {
 		l.lost += int64(len(p))
@@ -140,14 +145,15 @@ func (l *logFile) put(p []byte) {
 		l.lost += int64(len(p) - n)
 		l.size += int64(len(p) - n)
 	}
-	l.bol = p[len(p)-1] == '\n'
+	l.atLineStart = p[len(p)-1] == '\n'
 }
 
-// rotate starts a new file. On failure the current file may grow by another max bytes.
+// rotate starts a new file. The current one becomes PATH.1, the older ones move up by one, and the oldest is dropped.
+// On failure the current file may grow by another max bytes.
 func (l *logFile) rotate() {
 	if l.f != nil {
 		l.markComplete()
-		defer l.f.Close() // late, so that the new file cannot get the marked inode
+		defer l.f.Close() // last, so that the new file cannot reuse the inode number that the mark names
 		l.f = nil
 	}
 	var err error
@@ -164,7 +170,7 @@ func (l *logFile) rotate() {
 	if err != nil || openErr != nil {
 		l.size = 0
 	}
-	l.bol = true
+	l.atLineStart = true
 }
 
 func (l *logFile) generation(i int) string {

@@ -30,11 +30,13 @@ func ParseMark(text string) (m Mark) {
 	return m
 }
 
-// Start returns the offset of the first of a log's files, which are ordered oldest first.
+// Start returns the offset in the process's whole output at which the oldest remaining file of a log begins. files
+// are ordered oldest first.
 func (m Mark) Start(files []fs.FileInfo) int64 {
 	start := m.End
 	for _, f := range files {
-		if start -= f.Size(); inode(f) == m.Inode {
+		start -= f.Size()
+		if inode(f) == m.Inode {
 			return max(0, start)
 		}
 	}
@@ -43,7 +45,8 @@ func (m Mark) Start(files []fs.FileInfo) int64 {
 
 func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
-// markComplete records that the current file is about to be rotated.
+// markComplete writes the Mark for the current file, which is about to be rotated. Readers need it to keep their
+// offsets once older files are deleted.
 func (l *logFile) markComplete() {
 	info, err := l.f.Stat()
 	if err != nil {

@@ -86,6 +86,7 @@ func (st *Stream) Start() {
 	go st.copy()
 }
 
+// copy moves the process's output from its pipe to the log file, until the pipe is closed.
 func (st *Stream) copy() {
 	defer close(st.done)
 	defer st.log.close()
@@ -99,8 +100,9 @@ func (st *Stream) copy() {
 	}
 }
 
-// copyOnce copies at most one buffer. It borrows the buffer only for the read, because there may be
-// thousands of mostly idle streams.
+// copyOnce copies at most one buffer from the pipe fd. more is false at the end of the output, and ready is false if
+// the pipe is empty for now. It borrows the buffer only for the read, because there may be thousands of mostly idle
+// streams.
 func (st *Stream) copyOnce(fd int) (more, ready bool) {
 	buf, ok := st.buffers.Get().(*[copyBufferBytes]byte)
 	if !ok {

@@ -15,5 +15,8 @@
 // After a Command with a User, the shim also writes an Exit. The supervisor may then call Release
 // instead of closing the socket, and send another Command with a User.
 //
+// For a User, the shim can also sandbox the process: it replaces /tmp, /var/tmp and /dev/shm with private
+// directories. Entries of the host's directories that the process needs, such as its program, are kept visible.
+//
 // The package is Linux only.
 package shim

@@ -85,6 +85,7 @@ func mount(source, target, kind string, flags uintptr, options string) error {
 	return nil
 }
 
+// mountReadOnly makes dir read-only in the calling thread's mount namespace, by bind-mounting it on itself.
 func mountReadOnly(dir string) error {
 	var volume syscall.Statfs_t
 	if err := syscall.Statfs(dir, &volume); err != nil {
@@ -98,6 +99,8 @@ func mountReadOnly(dir string) error {
 	return mount("", dir, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY|kept, "")
 }
 
+// replaceEtc mounts dir on /etc, so that the process sees the passwd file that the worker has written for its user.
+// The host's /etc stays reachable below it, at HostEtc. It also hides nscd, which would answer from the host's files.
 func replaceEtc(dir string) error {
 	var info syscall.Stat_t
 	if err := syscall.Lstat(dir, &info); err != nil || info.Uid != 0 || info.Mode&0o022 != 0 {
@@ -119,7 +122,8 @@ func hideProcesses() error {
 		mount("proc", "/proc", "proc", syscall.MS_NOSUID|syscall.MS_NODEV|syscall.MS_NOEXEC, "hidepid=invisible"),
 		syscall.Stat("/proc", &own),
 	)
-	if errors.Is(err, syscall.EINVAL) || err == nil && own.Dev == host.Dev {
+	sharesHostMount := err == nil && own.Dev == host.Dev
+	if errors.Is(err, syscall.EINVAL) || sharesHostMount {
 		return errors.New("hiding other users' processes needs Linux 5.8")
 	}
 	return err

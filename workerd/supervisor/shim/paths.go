@@ -29,10 +29,14 @@ func ResolvePath(name string, check func(at string, info fs.FileInfo) error) (st
 			continue
 		}
 		target, err := os.Readlink(at)
-		if links++; err != nil || links > maxSymlinks {
+		links++
+		if err != nil || links > maxSymlinks {
 			return "", &fs.PathError{Op: "resolve", Path: name, Err: cmp.Or[error](err, syscall.ELOOP)}
 		}
-		if at, rest = path.Dir(at), append(strings.Split(target, "/"), rest...); path.IsAbs(target) {
+		// Continue with the link's target, from the link's directory.
+		rest = append(strings.Split(target, "/"), rest...)
+		at = path.Dir(at)
+		if path.IsAbs(target) {
 			at = "/"
 		}
 	}

@@ -89,6 +89,8 @@ func (c Command) encode() string {
 	return encode(append(append(fields, c.Argv...), c.Env...)...)
 }
 
+// readCommand reads the message that describes a process. Its fields are the working directory, the numeric IDs
+// ("UID GID GROUP...", or empty for the shim's own), the number of arguments, the arguments, and the environment.
 func readCommand(r io.Reader) (Command, error) {
 	fields, err := read(r)
 	if err != nil {
@@ -169,7 +171,7 @@ func ReadResult(r io.Reader) (Result, error) {
 	return Result{PID: pid, Reason: fields[1], Detail: fields[2]}, err
 }
 
-// Exit describes a process that has exited. Its PID stays reserved until Release.
+// Exit describes a process that has exited. Its PID cannot be reused until Release.
 type Exit struct {
 	Status syscall.WaitStatus
 	// CPU and MaxRSS, in bytes, include the descendants that the process has waited for.
@@ -192,7 +194,8 @@ func ReadExit(r io.Reader) (Exit, error) {
 		return Exit{}, errMalformed
 	}
 	for i, text := range fields {
-		if numbers[i], err = strconv.ParseInt(text, 10, 64); err != nil {
+		numbers[i], err = strconv.ParseInt(text, 10, 64)
+		if err != nil {
 			return Exit{}, errMalformed
 		}
 	}
@@ -211,6 +214,7 @@ func encode(fields ...string) string {
 	return strings.Repeat("0", lengthBytes-len(length)) + length + text
 }
 
+// read returns the fields of the next message, which is a decimal length followed by NUL-separated strings.
 func read(r io.Reader) ([]string, error) {
 	var length [lengthBytes]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {

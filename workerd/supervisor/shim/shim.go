@@ -39,6 +39,8 @@ func init() { //nolint:gochecknoinits // see above
 	syscall.Exit(0)
 }
 
+// run is the shim's main function. It starts the supervisor's first command. If that runs as another user, it serves
+// further commands, one after the other, for as long as the supervisor releases each process after its exit.
 func run() error {
 	syscall.CloseOnExec(socketFD)
 	socket := os.NewFile(socketFD, "socket")
@@ -72,8 +74,9 @@ func run() error {
 	return err
 }
 
-// attend reports the result of a start and then the exit. It returns true if the supervisor released
-// the process. Otherwise the shim must exit, so that the supervisor inherits its children.
+// attend tells the supervisor the result of a start, and waits for the process to exit. If the shim can be reused, it
+// reports that exit too, reaps the process when the supervisor releases it, and returns true. Otherwise the shim must
+// exit, so that the supervisor inherits its children and reaps them itself.
 func attend(socket *os.File, c Command, result Result) bool {
 	for _, fd := range c.Files {
 		_ = syscall.Close(fd)
@@ -81,7 +84,9 @@ func attend(socket *os.File, c Command, result Result) bool {
 	if _, err := socket.WriteString(result.encode()); err != nil || result.PID == 0 {
 		return false
 	}
-	if exit, ok := awaitExit(result.PID); ok && c.User != nil && onlyChild(result.PID) {
+	exit, exited := awaitExit(result.PID)
+	reusable := exited && c.User != nil && onlyChild(result.PID)
+	if reusable {
 		_, _ = socket.WriteString(exit.encode()) // if this fails, so does the read
 	} else {
 		_ = syscall.Shutdown(socketFD, syscall.SHUT_WR)
@@ -113,7 +118,7 @@ func awaitExit(pid int) (exit Exit, ok bool) {
 		MaxRSS: int64(used.Maxrss) << 10, //nolint:unconvert // an int32 on 32-bit systems
 	}
 	if info.code == cldExited {
-		exit.Status <<= 8
+		exit.Status <<= 8 // a WaitStatus has the exit code in its second byte
 	}
 	return exit, info.code == cldExited || info.code == cldKilled || info.code == cldDumped
 }

@@ -15,14 +15,17 @@ import (
 	"github.com/hearthd/hearth/internal/trydir"
 )
 
-// start returns after the exec. Any step may block for as long as a file system does.
+// start forks and executes c's program with its user, directory and cgroup, and returns after the exec. Any step may
+// block for as long as a file system does.
 func start(c Command) Result {
 	program, failure := resolveAsUser(&c)
 	if failure.Reason != "" {
 		return failure
 	}
 	// Within one session, a process could join the process group of another user, or send it SIGCONT.
-	sys := &syscall.SysProcAttr{Setsid: c.User != nil, Setpgid: c.User == nil, Pdeathsig: syscall.SIGKILL, Credential: c.User}
+	sys := &syscall.SysProcAttr{
+		Setsid: c.User != nil, Setpgid: c.User == nil, Pdeathsig: syscall.SIGKILL, Credential: c.User,
+	}
 	leave, err := enterCgroup(c.Files[minFiles:], sys)
 	defer leave()
 	if err != nil {
@@ -37,8 +40,9 @@ func start(c Command) Result {
 	return Result{PID: pid}
 }
 
-// tryDirectory moves c to the directory that its environment names, or writes a warning to its stderr. It
-// returns an addition to the message of a failed start.
+// tryDirectory handles a job that asks, through its environment, to run in the submitter's directory if this host has
+// it. If so, that becomes c's working directory. Otherwise c keeps its empty one and gets a warning in its stderr,
+// which tryDirectory also returns, to be appended to the error if the program is then not found.
 func tryDirectory(c *Command) (note string) {
 	dir, err := trydir.Find(c.Env)
 	if err != nil {
@@ -48,7 +52,8 @@ func tryDirectory(c *Command) (note string) {
 	}
 	if dir != "" {
 		c.Dir = dir
-		c.Env = append(slices.DeleteFunc(c.Env, func(entry string) bool { return strings.HasPrefix(entry, "PWD=") }), "PWD="+dir)
+		isPWD := func(entry string) bool { return strings.HasPrefix(entry, "PWD=") }
+		c.Env = append(slices.DeleteFunc(c.Env, isPWD), "PWD="+dir)
 	}
 	return ""
 }
@@ -126,7 +131,8 @@ func execFailure(program string, c Command, err error) Result {
 	case errors.Is(err, syscall.E2BIG):
 		return failed(SpawnFailed, program+": command line and environment are too long")
 	case errors.Is(err, syscall.EPERM) && c.User != nil:
-		return failed(SpawnFailed, program+": the supervisor may not run programs as user "+strconv.Itoa(int(c.User.Uid)))
+		uid := strconv.Itoa(int(c.User.Uid))
+		return failed(SpawnFailed, program+": the supervisor may not run programs as user "+uid)
 	}
 	return failed(SpawnFailed, program+": "+err.Error())
 }

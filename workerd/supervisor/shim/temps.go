@@ -30,6 +30,8 @@ type tempDir struct {
 	kept map[string]*os.File
 }
 
+// replaceTemps mounts private directories on /tmp, /var/tmp and /dev/shm. The host's entries there that the process
+// needs stay visible; see findKept. A directory that is itself the working directory is not replaced.
 func replaceTemps(c Command) error {
 	var dirs []*tempDir
 	defer func() {
@@ -37,14 +39,20 @@ func replaceTemps(c Command) error {
 			d.close()
 		}
 	}()
-	for _, pair := range [][2]string{{"/tmp", c.Mounts.Tmp}, {"/var/tmp", c.Mounts.VarTmp}, {"/dev/shm", c.Mounts.Shm}} {
-		at, err := ResolvePath(pair[0], func(string, fs.FileInfo) error { return nil })
-		if err != nil || slices.ContainsFunc(dirs, func(d *tempDir) bool { return strings.HasPrefix(at+"/", d.path+"/") }) {
+	temps := []struct{ path, source string }{
+		{"/tmp", c.Mounts.Tmp}, {"/var/tmp", c.Mounts.VarTmp}, {"/dev/shm", c.Mounts.Shm},
+	}
+	for _, temp := range temps {
+		at, err := ResolvePath(temp.path, func(string, fs.FileInfo) error { return nil })
+		covers := func(d *tempDir) bool { return strings.HasPrefix(at+"/", d.path+"/") }
+		if err != nil || slices.ContainsFunc(dirs, covers) {
 			continue // the host lacks it, or links it to another
 		}
 		d := &tempDir{path: at, kept: map[string]*os.File{}}
-		if dirs = append(dirs, d); pair[1] != "" {
-			if d.source, err = os.OpenFile(pair[1], openPath|syscall.O_DIRECTORY, 0); err != nil {
+		dirs = append(dirs, d)
+		if temp.source != "" {
+			d.source, err = os.OpenFile(temp.source, openPath|syscall.O_DIRECTORY, 0)
+			if err != nil {
 				return err
 			}
 		}
@@ -66,10 +74,12 @@ func replaceTemps(c Command) error {
 	return nil
 }
 
-// findKept opens the entries of dirs through which the paths of c lead, and returns c.Dir without symlinks.
-// It ignores errors, which the process gets when it uses the path.
+// findKept decides which entries of the host's temporary directories stay visible in the sandbox: those through which
+// the path of c's program, of its working directory, or one in c.Mounts.Keep leads. For a jar at /tmp/lib/a.jar it
+// opens /tmp/lib, and adds that to the kept entries of /tmp. It returns c.Dir without symlinks, and ignores errors,
+// which the process gets when it uses the path.
 //
-// It stops at another user's symlink in dirs. With a link to /tmp/out, that user could otherwise put their own
+// It does not follow another user's symlink in dirs. With a link to /tmp/out, that user could otherwise put their own
 // directory where the process expects a private one.
 func findKept(c Command, dirs []*tempDir) (cwd string) {
 	keep := func(at string, info fs.FileInfo) error {
@@ -101,6 +111,8 @@ func isForeign(info *syscall.Stat_t, user *syscall.Credential) bool {
 	return info.Uid != 0 && info.Uid != user.Uid
 }
 
+// replace mounts the private directory, or a new tmpfs, over the host's, and then makes the kept entries of the
+// host's directory visible in it.
 func (d *tempDir) replace(user *syscall.Credential) error {
 	host, err := os.OpenFile(d.path, openPath, 0)
 	if err != nil {
@@ -124,10 +136,12 @@ func (d *tempDir) replace(user *syscall.Credential) error {
 	return nil
 }
 
-// restore makes a hidden entry visible at its old path. hidden is a path that still leads to it.
+// restore makes an entry of the host's temporary directory visible again, after the private directory has been
+// mounted over it. It bind-mounts a file or directory at its old path, and copies a symlink. hidden is a path that
+// still leads to the entry. An entry is foreign if it belongs to neither the user nor root.
 //
-// The user creates the symlink or mount point. They could move one of root's to a directory of the host, where
-// its owner would make it trusted.
+// The symlink or mount point is created as the user, not as root. The user could move one of root's to a directory
+// of the host, where others would trust it because of its owner.
 func restore(entry *os.File, hidden string, user *syscall.Credential) error {
 	var info syscall.Stat_t
 	err := syscall.Fstat(int(entry.Fd()), &info)
@@ -162,6 +176,7 @@ func hasOwnEntry(path string) bool {
 	return err == nil && info.Mode().Perm() != MountPointMode
 }
 
+// copySymlink creates, as user, a symlink at to with the same target as the one at from.
 func copySymlink(from, to string, user *syscall.Credential) error {
 	target, err := os.Readlink(from)
 	if err != nil {

@@ -18,8 +18,9 @@ const (
 	capabilityVersion = 0x20080522
 )
 
-// resolveAsUser is tryDirectory and resolve with the mounts and file system permissions of c.User. It leaves the
-// calling thread with the mounts and the keyring that the process must inherit.
+// resolveAsUser chooses c's working directory and finds its program, as the process would: with the file system
+// permissions of c.User, and inside its sandbox. It leaves the calling thread with the mounts and the new kernel
+// keyring that the process must inherit.
 func resolveAsUser(c *Command) (program string, failure Result) {
 	var note string
 	defer func() {
@@ -42,10 +43,10 @@ func resolveAsUser(c *Command) (program string, failure Result) {
 	if err := Confine(*c); err != nil {
 		return "", failed(SpawnFailed, err.Error())
 	}
-	// Processes that share a session keyring can read each other's keys, whatever their users.
+	// Processes that share a kernel keyring can read each other's keys, whatever their users.
 	_, _, errno := syscall.Syscall(syscall.SYS_KEYCTL, joinSessionKeyring, 0, 0)
-	if errno == syscall.EDQUOT || errno == syscall.ENOMEM { // other errors mean that keyrings are unavailable
-		return "", failed(SpawnFailed, "create session keyring: "+errno.Error()+"; check kernel.keys.root_maxkeys")
+	if errno == syscall.EDQUOT || errno == syscall.ENOMEM { // other errors mean that there are no kernel keyrings
+		return "", failed(SpawnFailed, "create kernel keyring: "+errno.Error()+"; check kernel.keys.root_maxkeys")
 	}
 	if err := asUser(u, func() { program, failure = resolve(*c) }); err != nil {
 		return "", failed(SpawnFailed, err.Error())
@@ -68,7 +69,8 @@ func WithoutCapabilities(f func()) error {
 	type sets [2]struct{ Effective, Permitted, Inheritable uint32 }
 	call := func(trap uintptr, data *sets) error {
 		header := [2]uint32{capabilityVersion}
-		if _, _, errno := syscall.RawSyscall(trap, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(data)), 0); errno != 0 {
+		_, _, errno := syscall.RawSyscall(trap, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(data)), 0)
+		if errno != 0 {
 			return os.NewSyscallError("change capabilities", errno)
 		}
 		return nil
