@@ -5,5 +5,9 @@
 // Requests may be duplicated or reordered, and the worker may restart between them. An executor
 // still starts at most once, never after a kill request, and its final report never changes.
 //
+// A finished executor stays in the table until the leader has acknowledged its final report. It then becomes a
+// tombstone, which only answers duplicate requests. Its final state says who is at fault: FAILED counts against the
+// application, LOST is the worker's fault and costs no retry, and KILLED was requested by the leader.
+//
 // The package starts no goroutines and reads no clock.
 package reconcile

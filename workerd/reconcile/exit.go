@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -15,48 +14,56 @@ import (
 )
 
 // ReasonSingleton is the exit reason of a singleton whose lease expired.
-const ReasonSingleton = "terminated by disconnect policy (singleton): the worker had no leader contact for half of singleton_lease"
+const ReasonSingleton = "terminated by disconnect policy (singleton): " +
+	"the worker had no leader contact for half of singleton_lease"
 
 // ErrDriverUnreachable is the start error of an executor whose worker cannot connect to its driver.
 var ErrDriverUnreachable = errors.New("cannot connect to driver")
 
-// ErrHostOutOfMemory means that the kernel killed a process that was within its reservation.
+// ErrHostOutOfMemory means that the kernel killed a process that was within its allocation.
 var ErrHostOutOfMemory = errors.New("killed by the kernel: the host ran out of memory")
 
-// HostShortage returns an error that wraps ErrHostOutOfMemory if that explains the exit, and otherwise nil.
+// HostShortage returns an error that wraps ErrHostOutOfMemory if the process was killed for memory although it used
+// less than allocatedMiB and had not reached a hard limit. Otherwise it returns nil.
 func HostShortage(x supervisor.Exit, allocatedMiB int64) error {
 	if !x.OOMKilled || x.OOMLimitMiB > 0 || x.OOMUsedMiB >= allocatedMiB {
 		return nil
 	}
-	return fmt.Errorf("%w, although it used only %d MiB and reserved %d MiB; lower worker.memory",
+	return fmt.Errorf("%w, although it used only %d MiB and was allocated %d MiB; lower worker.memory",
 		ErrHostOutOfMemory, x.OOMUsedMiB, allocatedMiB)
 }
 
-// exitReport converts a process exit to the executor's final report. A process that exited before
-// the shutdown signal keeps its exit status.
+// exitReport converts a process exit to the executor's final report, which says who is at fault. The first case that
+// applies decides. A process that exited by itself before the worker's signal reached it keeps its exit status.
 func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	r := model.ExecutorReport{Ref: e.ref, ExitCode: x.Code, Signal: x.Signal, CPUMs: x.CPUMs, MaxRSSMiB: x.MaxRSSMiB}
 	shortage := HostShortage(x, e.memoryMiB)
+	signalled := x.KillRequested || x.Signal != 0
+	succeeded := !signalled && x.Code == 0
 	switch {
-	case e.kill != nil && e.kill.blame != "" && (x.Signal != 0 || x.Code != 0 || x.KillRequested):
-		r.State, r.Cause, r.ReasonCode, r.Reason = model.ExecutorFailed, model.CauseApp, e.kill.blame, e.kill.reason
-	case e.kill != nil && e.kill.infra && (x.KillRequested || x.Signal != 0):
+	case e.kill != nil && e.kill.blame != "" && !succeeded: // the worker killed it for misbehaving
+		r.State, r.Cause = model.ExecutorFailed, model.CauseApp
+		r.ReasonCode, r.Reason = e.kill.blame, e.kill.reason
+	case e.kill != nil && e.kill.byWorker && signalled: // for example because the worker is stopping
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, e.kill.reason
-	case e.kill != nil && !e.kill.infra:
+	case e.kill != nil && !e.kill.byWorker: // the leader asked for the kill
 		r.State, r.Cause, r.Reason = model.ExecutorKilled, model.CauseKill, clip(e.kill.reason)
 	case x.LeaseOver:
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, ReasonSingleton
 	case x.KillRequested:
 		// The supervisor killed it after losing the worker.
-		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, "terminated because the worker process exited"
+		r.State, r.Cause = model.ExecutorLost, model.CauseInfra
+		r.Reason = "terminated because the worker process exited"
 	case shortage != nil:
 		r.State, r.Cause, r.ReasonCode = model.ExecutorLost, model.CauseInfra, model.ReasonHostOutOfMemory
 		r.Reason = shortage.Error()
 	case x.OOMKilled:
-		r.State, r.Cause, r.ReasonCode, r.Reason = model.ExecutorFailed, model.CauseApp, model.ReasonOverLimit, e.memoryReason(x)
+		r.State, r.Cause, r.ReasonCode = model.ExecutorFailed, model.CauseApp, model.ReasonOverLimit
+		r.Reason = e.memoryReason(x)
 	case x.TooManyProcesses > 0:
 		r.State, r.Cause, r.ReasonCode = model.ExecutorFailed, model.CauseApp, model.ReasonOverLimit
-		r.Reason = fmt.Sprintf("stopped at its limit of %d processes and threads; start fewer, or raise %s", x.TooManyProcesses, e.setting("cores"))
+		r.Reason = fmt.Sprintf("stopped at its limit of %d processes and threads; start fewer, or raise %s",
+			x.TooManyProcesses, e.setting("cores"))
 	case x.Signal != 0:
 		r.State, r.Cause = model.ExecutorFailed, model.CauseApp
 		r.Reason = fmt.Sprintf("terminated by signal %d (%s)", x.Signal, unix.SignalName(unix.Signal(x.Signal)))
@@ -80,25 +87,33 @@ func (e *executor) setting(name string) string {
 	return "spark.executor." + name
 }
 
+// memoryReason explains to the submitter why a process was killed for memory, and names the setting to raise. It has
+// either reached its hard limit, or was above its allocation when the host ran short.
 func (e *executor) memoryReason(x supervisor.Exit) string {
-	limit, reservation := e.setting("memory"), e.setting("memory")
+	limitSetting, allocationSetting := e.setting("memory"), e.setting("memory")
 	if e.spark {
-		limit = "HEARTH_MEMORY_LIMIT"
-		reservation = fmt.Sprintf("%s, or %[1]sOverhead if Python or native code used it", reservation)
+		limitSetting = "HEARTH_MEMORY_LIMIT"
+		allocationSetting = fmt.Sprintf("%s, or %[1]sOverhead if Python or native code used it", allocationSetting)
 	}
 	if x.OOMLimitMiB > 0 {
-		return fmt.Sprintf("killed by the kernel at its memory limit of %d MiB; raise %s", x.OOMLimitMiB, limit)
+		return fmt.Sprintf("killed by the kernel at its memory limit of %d MiB; raise %s", x.OOMLimitMiB, limitSetting)
 	}
-	return fmt.Sprintf("killed when the host ran short of memory: it used %d MiB and reserved %d MiB; raise %s", x.OOMUsedMiB, e.memoryMiB, reservation)
+	return fmt.Sprintf("killed when the host ran short of memory: it used %d MiB and was allocated %d MiB; raise %s",
+		x.OOMUsedMiB, e.memoryMiB, allocationSetting)
 }
 
 // IsFailure reports whether a process failed on its own, rather than being killed by Hearth.
 func IsFailure(x supervisor.Exit) bool {
-	return !x.LeaseOver && !x.KillRequested && (x.OOMKilled || x.TooManyProcesses > 0 || x.Signal != 0 || x.Code != 0)
+	if x.LeaseOver || x.KillRequested {
+		return false
+	}
+	return x.OOMKilled || x.TooManyProcesses > 0 || x.Signal != 0 || x.Code != 0
 }
 
 func lost(ref model.ExecutorRef, reason string) model.ExecutorReport {
-	return model.ExecutorReport{Ref: ref, State: model.ExecutorLost, Cause: model.CauseInfra, ExitCode: -1, Reason: reason}
+	return model.ExecutorReport{
+		Ref: ref, State: model.ExecutorLost, Cause: model.CauseInfra, ExitCode: -1, Reason: reason,
+	}
 }
 
 // OwnerRefusedError is the start error of work whose owner's name the worker refuses.
@@ -155,12 +170,12 @@ func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {
 
 // IsWorkerFault reports whether a start failure is the worker's fault rather than the application's.
 func IsWorkerFault(err error) bool {
-	if slices.Contains([]supervisor.Reason{
-		supervisor.ReasonShuttingDown, supervisor.ReasonTooMany, supervisor.ReasonVersion, supervisor.ReasonWrongWorker, supervisor.ReasonDuplicateKey,
-		supervisor.ReasonLeaseOver,
-	}, supervisor.ReasonOf(err)) {
+	switch supervisor.ReasonOf(err) {
+	case supervisor.ReasonShuttingDown, supervisor.ReasonTooMany, supervisor.ReasonVersion,
+		supervisor.ReasonWrongWorker, supervisor.ReasonDuplicateKey, supervisor.ReasonLeaseOver:
 		return true
+	default:
+		return errors.Is(err, supervisor.ErrDisconnected) || errors.Is(err, ErrHostOutOfMemory) ||
+			errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 	}
-	return errors.Is(err, supervisor.ErrDisconnected) || errors.Is(err, ErrHostOutOfMemory) ||
-		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }

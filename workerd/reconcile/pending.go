@@ -20,19 +20,22 @@ type pendingFetch struct {
 	// handedOver is set once the launch belongs to the next worker process. This process then
 	// neither starts it nor reports a failure.
 	handedOver bool
-	// idle is set if this process abandoned the launch because of the handover. If the handover
-	// is cancelled, the launch must be restarted.
+	// idle is set once the goroutine of a handed-over launch has returned. If the planned restart is canceled,
+	// the launch needs a new one.
 	idle bool
-	// proposal is the Python lock that progress reports carry until lock, the leader's, has arrived.
+	// A Python lock pins the versions of a workload's requirements. proposal is the one that this worker has
+	// resolved, which progress reports carry until lock, the one that the leader has chosen, has arrived.
 	proposal, lock string
 }
 
-// NeedsFetch reports whether a launch must call Proceed before it starts its process.
+// NeedsFetch reports whether a launch may have to download or build something first. Such a launch must call Proceed
+// before it starts its process.
 func NeedsFetch(o *wire.LaunchRequest) bool {
 	return len(o.Spec.Artifacts) > 0 || o.Spec.Python != nil || o.Spec.UsesSpark() || len(o.Spec.Secrets) > 0
 }
 
-// Proceed records that ref's downloads are complete and reports whether to start it now.
+// Proceed records that ref's downloads are complete and reports whether to start its process now. It returns false if
+// a planned restart has handed the launch over to the next worker process.
 func (t *Table) Proceed(ref model.ExecutorRef) bool {
 	e := t.execs[ref]
 	switch {
@@ -46,8 +49,8 @@ func (t *Table) Proceed(ref model.ExecutorRef) bool {
 	return true
 }
 
-// HandOver journals the launches that are still downloading, for the next worker process. A launch
-// that cannot be journaled is reported LOST after the restart.
+// HandOver prepares for a planned restart. It journals the requests of the launches that are still downloading, so
+// that the next worker process can repeat them. A launch that cannot be journaled is reported LOST after the restart.
 func (t *Table) HandOver() {
 	for _, e := range t.sorted() {
 		if e.fetch == nil || e.fetch.handedOver || e.report.State.Terminal() {
@@ -56,14 +59,16 @@ func (t *Table) HandOver() {
 		launch := e.launchRecord()
 		launch.SetRequest(e.fetch.request)
 		if err := t.rec.Append(launch); err != nil {
-			t.log.Error("failed to journal pending launch; it will be reported lost after the restart", "app", e.ref.App, "executor", e.ref.Executor, "err", err)
+			t.log.Error("failed to journal pending launch; it will be reported lost after the restart",
+				"app", e.ref.App, "executor", e.ref.Executor, "err", err)
 			continue
 		}
 		e.fetch.handedOver = true
 	}
 }
 
-// CancelHandOver undoes HandOver and repeats the launches whose goroutines returned in the meantime.
+// CancelHandOver undoes HandOver after a planned restart was aborted. It starts again those launches that have given
+// up in the meantime, because they expected the next worker process to repeat them.
 func (t *Table) CancelHandOver() []Effect {
 	var out []Effect
 	for _, e := range t.sorted() {
@@ -82,13 +87,15 @@ func (t *Table) CancelHandOver() []Effect {
 
 // resume repeats a launch handed over by the previous worker process.
 func (t *Table) resume(e *executor) []Effect {
-	t.record(state.Record{Kind: state.RecordResumed, Ref: e.ref}) // after a crash it is now LOST like any other launch
+	// After this record, a crash makes it LOST like any other launch.
+	t.record(state.Record{Kind: state.RecordResumed, Ref: e.ref})
 	e.starting, e.fetch.handedOver = true, false
 	e.singleton = e.fetch.request.Spec.Disconnect.Singleton()
 	t.log.Info("resuming launch after planned restart", "app", e.ref.App, "executor", e.ref.Executor)
 	return t.relaunch(e)
 }
 
+// relaunch repeats a launch from its first step, unless it was killed meanwhile.
 func (t *Table) relaunch(e *executor) []Effect {
 	if e.kill != nil {
 		return t.StartFailed(e.ref, ErrKilledDuringFetch, false)
@@ -99,7 +106,8 @@ func (t *Table) relaunch(e *executor) []Effect {
 // LeaseExpired cancels the launches of singletons that have no process yet. The leader may have
 // replaced them, and the supervisor would start them under the next lease.
 func (t *Table) LeaseExpired() {
-	t.killAll(ReasonSingleton, 0, func(e *executor) bool { return e.singleton && e.starting }) // no effects while starting
+	// There are no effects to return, because an executor without a process is only marked as killed.
+	t.killAll(ReasonSingleton, 0, func(e *executor) bool { return e.singleton && e.starting })
 }
 
 // Fetching queues a LAUNCHING report for an executor that is waiting for a download.
@@ -115,7 +123,8 @@ func (t *Table) Killed(ref model.ExecutorRef) bool {
 	return e == nil || e.kill != nil || e.report.State.Terminal()
 }
 
-// FetchProgress is like Fetching but includes a progress message in the report.
+// FetchProgress queues a LAUNCHING report that says what a slow launch is doing. Each one extends the leader's
+// deadline for the launch. It also carries this worker's proposed Python lock, until the leader has chosen one.
 func (t *Table) FetchProgress(ref model.ExecutorRef, how string) {
 	if e := t.execs[ref]; e != nil && e.starting && !e.report.State.Terminal() {
 		e.progress++

@@ -18,12 +18,14 @@ const maxReportsPerMessage = 256
 // Reports queues executor reports for the leader and resends them until they are acknowledged. Only
 // the latest report per executor is kept. Not safe for concurrent use.
 type Reports struct {
-	// Archiving is sent with each message. Once it is false again, an empty message says so if no other is due.
-	Archiving bool
-	announced bool   // the leader may have Archiving as true
-	revokedIn uint64 // the unacknowledged message of this session that corrects that, or 0
+	// Archiving means that the worker has output that is not in the log archive yet. It is sent with each message.
+	// When it turns false, the leader must learn that, so an empty message is sent if no other is due.
+	Archiving     bool
+	toldArchiving bool   // the leader may believe that Archiving is true
+	clearedIn     uint64 // sequence number of the unacknowledged message of this session that corrects that, or 0
 
-	// Purged, unless it is 0, is sent once. If that message is lost, the next session repeats the request.
+	// Purged is the generation up to which the worker has purged removed users, or 0 if there is nothing to report.
+	// It is sent once. If that message is lost, the leader repeats its request in the next session.
 	Purged int64
 
 	incarnation uint64
@@ -57,7 +59,8 @@ func (q *Reports) put(r model.ExecutorReport) {
 
 // BeginSession marks all pending reports as unsent. A new incarnation also resets the sequence.
 func (q *Reports) BeginSession(incarnation uint64) {
-	q.announced, q.revokedIn = q.announced || q.Archiving, 0 // the Hello has Archiving too
+	q.toldArchiving = q.toldArchiving || q.Archiving // the Hello has Archiving too
+	q.clearedIn = 0
 	if incarnation != q.incarnation {
 		q.incarnation, q.seq = incarnation, 0
 	}
@@ -66,8 +69,9 @@ func (q *Reports) BeginSession(incarnation uint64) {
 	}
 }
 
-// Peek returns the next message, or nil if none is due. The caller passes it to Sent after sending
-// it. wake is the time of the next resend, or zero.
+// Peek returns the next message for the leader, or nil if none is due. It has the reports that are unsent, or
+// unacknowledged after ResendInterval. The caller passes it to Sent after sending it. wake is the time of the next
+// resend, or zero.
 func (q *Reports) Peek(now time.Time) (message *wire.WorkerReport, wake time.Time) {
 	var batch []model.ExecutorReport
 	for _, ref := range q.order {
@@ -80,12 +84,13 @@ func (q *Reports) Peek(now time.Time) (message *wire.WorkerReport, wake time.Tim
 			continue
 		}
 		batch = append(batch, p.report)
-		if len(batch) == maxReportsPerMessage || p.report.PythonLock != "" { // many locks would not fit in a log entry
+		// A Python lock ends the message, because several would not fit in one Raft log entry.
+		if len(batch) == maxReportsPerMessage || p.report.PythonLock != "" {
 			break
 		}
 	}
-	revoke := q.announced && !q.Archiving && q.revokedIn == 0
-	if len(batch) == 0 && !revoke && q.Purged == 0 {
+	mustClearArchiving := q.toldArchiving && !q.Archiving && q.clearedIn == 0
+	if len(batch) == 0 && !mustClearArchiving && q.Purged == 0 {
 		return nil, wake
 	}
 	return &wire.WorkerReport{
@@ -93,23 +98,26 @@ func (q *Reports) Peek(now time.Time) (message *wire.WorkerReport, wake time.Tim
 	}, wake
 }
 
-// Sent records that the message from the last Peek is in flight.
+// Sent records that the message from the last Peek is in flight, so that its reports are not due until
+// ResendInterval has passed.
 func (q *Reports) Sent(message *wire.WorkerReport, now time.Time) {
-	q.seq, q.Purged = message.Seq, 0
+	q.seq = message.Seq
+	q.Purged = 0
 	if message.Archiving {
-		q.announced, q.revokedIn = true, 0
-	} else if q.announced {
-		q.revokedIn = message.Seq
+		q.toldArchiving, q.clearedIn = true, 0
+	} else if q.toldArchiving {
+		q.clearedIn = message.Seq
 	}
 	for _, r := range message.Executors {
 		q.pending[r.Ref].seq, q.pending[r.Ref].sentAt = message.Seq, now
 	}
 }
 
-// Ack removes the reports committed up to seq and returns their executors.
+// Ack handles the leader's acknowledgement of all messages up to seq. It removes their reports and returns their
+// executors. A report that has changed since it was sent stays.
 func (q *Reports) Ack(seq uint64) []model.ExecutorRef {
-	if q.revokedIn != 0 && seq >= q.revokedIn {
-		q.announced, q.revokedIn = false, 0
+	if q.clearedIn != 0 && seq >= q.clearedIn { // the leader now knows that Archiving is false
+		q.toldArchiving, q.clearedIn = false, 0
 	}
 	var done []model.ExecutorRef
 	q.order = slices.DeleteFunc(q.order, func(ref model.ExecutorRef) bool {

@@ -11,21 +11,22 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
-// Restore rebuilds the table from journal records. Unfinished executors are assumed to be running
-// until Attach is called.
+// Restore rebuilds the table from journal records, and queues again the final reports that the leader has not
+// acknowledged. Unfinished executors are assumed to be running until Attach is called.
 func (t *Table) Restore(records []state.Record) {
 	for _, r := range records {
 		e := t.execs[r.Ref]
 		switch r.Kind {
 		case state.RecordLaunch:
 			if _, tombstoned := t.tombstones[r.Ref]; e == nil && !tombstoned {
-				report := model.ExecutorReport{Ref: r.Ref, State: model.ExecutorLaunching, ExitCode: -1}
-				e = &executor{ref: r.Ref, kind: r.Run, spark: r.Spark, memoryMiB: r.MemoryMiB, stopIfIsolated: r.StopIfIsolated, report: report}
-				e.graceMs, e.resources = r.GraceMS, r.Resources
-				e.owner, e.generation = r.Owner, r.Generation
+				e = &executor{
+					ref: r.Ref, kind: r.Run, spark: r.Spark, memoryMiB: r.MemoryMiB, resources: r.Resources,
+					graceMs: r.GraceMS, stopIfIsolated: r.StopIfIsolated, owner: r.Owner, generation: r.Generation,
+					report: model.ExecutorReport{Ref: r.Ref, State: model.ExecutorLaunching, ExitCode: -1},
+				}
 				t.execs[r.Ref] = e
 			}
-			if e != nil && r.Request != nil {
+			if e != nil && r.Request != nil { // a planned restart has interrupted its downloads
 				r.Request.Secret, r.Request.SparkSecret = model.Secret(r.Secret), model.Secret(r.SparkSecret)
 				e.fetch = &pendingFetch{request: r.Request, handedOver: true}
 			}
@@ -39,7 +40,7 @@ func (t *Table) Restore(records []state.Record) {
 			}
 		case state.RecordKill:
 			if e != nil {
-				e.kill = &killIntent{reason: r.Reason, infra: r.Infra, blame: r.Blame, grace: graceFromMs(r.GraceMS)}
+				e.kill = &killIntent{reason: r.Reason, byWorker: r.Infra, blame: r.Blame, grace: graceFromMs(r.GraceMS)}
 			}
 		case state.RecordEnd:
 			if e == nil {
@@ -64,12 +65,14 @@ func (t *Table) Restore(records []state.Record) {
 	}
 }
 
-// Records returns the shortest journal that restores the table.
+// Records returns the shortest journal from which Restore rebuilds the table, for compaction.
 func (t *Table) Records() []state.Record {
 	var out []state.Record
 	for _, ref := range t.tombstoneOrder {
 		report := t.tombstones[ref]
-		out = append(out, state.Record{Kind: state.RecordEnd, Ref: ref, Report: &report}, state.Record{Kind: state.RecordAck, Ref: ref})
+		out = append(out,
+			state.Record{Kind: state.RecordEnd, Ref: ref, Report: &report},
+			state.Record{Kind: state.RecordAck, Ref: ref})
 	}
 	for _, e := range t.sorted() {
 		if e.report.State.Terminal() {
@@ -115,7 +118,11 @@ func (t *Table) Reattach(entries []supervisor.Entry, now time.Time) []Effect {
 	return t.attach(entries, now, model.ReasonSupervisorCrashed, "the worker's supervisor crashed or was killed")
 }
 
-func (t *Table) attach(entries []supervisor.Entry, now time.Time, lostCode model.ReasonCode, lostReason string) []Effect {
+// attach brings the table in line with entries, the processes that the supervisor has. An unfinished executor that is
+// not among them becomes LOST with lostCode and lostReason, unless it was still downloading and so had no process.
+func (t *Table) attach(
+	entries []supervisor.Entry, now time.Time, lostCode model.ReasonCode, lostReason string,
+) []Effect {
 	var out []Effect
 	seen := make(map[model.ExecutorRef]bool, len(entries))
 	for _, k := range entries {
@@ -131,7 +138,7 @@ func (t *Table) attach(entries []supervisor.Entry, now time.Time, lostCode model
 		switch {
 		case seen[e.ref] || e.report.State.Terminal():
 		case e.fetch != nil && e.starting: // only the supervisor restarted; the download continues
-		case e.fetch != nil:
+		case e.fetch != nil: // handed over by a planned restart
 			out = append(out, t.resume(e)...)
 		default:
 			r := lost(e.ref, lostReason)
@@ -142,6 +149,8 @@ func (t *Table) attach(entries []supervisor.Entry, now time.Time, lostCode model
 	return append(out, t.PendingCleanups()...)
 }
 
+// attachOne handles one process that the supervisor has. It records an exit, adopts a running executor, and kills a
+// process that belongs to no unfinished executor.
 func (t *Table) attachOne(ref model.ExecutorRef, k supervisor.Entry, now time.Time) []Effect {
 	if k.State == supervisor.StateExited && k.Exit != nil {
 		return t.Exited(ref, k.Proc.PID, *k.Exit)

@@ -58,17 +58,18 @@ type executor struct {
 	fetch     *pendingFetch        // nil unless waiting for a download
 	progress  uint64               // counts the calls of FetchProgress
 
-	stopIfIsolated bool
-	owner          string // as in wire.LaunchRequest
-	generation     int64  // as in wire.LaunchRequest
+	stopIfIsolated bool   // see Isolated
+	owner          string // the authenticated user, or empty
+	generation     int64  // of the latest removal of a user named owner, or 0; see Purge
 	exitNote       string // see NoteExit
 }
 
 // launchRecord returns the journal record that restores the executor.
 func (e *executor) launchRecord() state.Record {
 	return state.Record{
-		Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB, StopIfIsolated: e.stopIfIsolated,
-		GraceMS: e.graceMs, Resources: e.resources, Owner: e.owner, Generation: e.generation,
+		Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB,
+		Resources: e.resources, GraceMS: e.graceMs, StopIfIsolated: e.stopIfIsolated,
+		Owner: e.owner, Generation: e.generation,
 	}
 }
 
@@ -76,15 +77,18 @@ func (e *executor) launchRecord() state.Record {
 type killIntent struct {
 	reason string
 	grace  time.Duration
-	// infra is set if the worker, not the leader, requested the kill.
-	infra bool
-	// blame, if set, makes the worker's kill a failure of the process.
+	// byWorker is set if the worker, not the leader, requested the kill.
+	byWorker bool
+	// blame, if set, makes the worker's kill a failure of the process, such as for filling a volume.
 	blame model.ReasonCode
 }
 
 func (e *executor) killRecord() state.Record {
 	k := e.kill
-	return state.Record{Kind: state.RecordKill, Ref: e.ref, Reason: k.reason, Infra: k.infra, Blame: k.blame, GraceMS: k.grace.Milliseconds()}
+	return state.Record{
+		Kind: state.RecordKill, Ref: e.ref,
+		Reason: k.reason, Infra: k.byWorker, Blame: k.blame, GraceMS: k.grace.Milliseconds(),
+	}
 }
 
 // Recorder persists the table's changes. *state.Journal implements it.
@@ -136,7 +140,9 @@ func (t *Table) record(records ...state.Record) {
 	}
 }
 
-// Launch accepts a launch request. For a duplicate it only takes the Python lock and resends the latest report.
+// Launch accepts a launch request, journals it and returns the effect that starts the executor. A duplicate request
+// starts nothing: the latest report is sent again. The leader also repeats a request to deliver the Python lock (the
+// pinned package versions) that a launch is waiting for.
 func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
 	t.setPythonLock(o)
 	if t.resend(o.Ref) {
@@ -148,10 +154,12 @@ func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
 		t.log.Debug("not launching: the worker is stopping", "app", o.Ref.App, "executor", o.Ref.Executor)
 		return nil
 	}
-	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, resources: o.Resources, stopIfIsolated: o.StopIfIsolated, starting: true}
-	e.singleton, e.spark, e.graceMs = o.Spec.Disconnect.Singleton(), o.Spec.UsesSpark(), o.Spec.KillGraceMs
-	e.owner, e.generation = o.Owner, o.Generation
-	e.report = model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1}
+	e := &executor{
+		ref: o.Ref, kind: o.Spec.Kind, spark: o.Spec.UsesSpark(), memoryMiB: o.MemoryMiB, resources: o.Resources,
+		graceMs: o.Spec.KillGraceMs, singleton: o.Spec.Disconnect.Singleton(), stopIfIsolated: o.StopIfIsolated,
+		owner: o.Owner, generation: o.Generation, starting: true,
+		report: model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1},
+	}
 	if NeedsFetch(o) {
 		e.fetch = &pendingFetch{request: o}
 	}
@@ -160,11 +168,12 @@ func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
 	if err := t.rec.Append(e.launchRecord()); err != nil {
 		return t.finish(e, lostLaunch(o.Ref, clip(err.Error()), err))
 	}
-	t.log.Info("launching executor", "app", o.Ref.App, "executor", o.Ref.Executor, "cores", o.Cores, "memory_mib", o.MemoryMiB)
+	t.log.Info("launching executor",
+		"app", o.Ref.App, "executor", o.Ref.Executor, "cores", o.Cores, "memory_mib", o.MemoryMiB)
 	return []Effect{{Kind: EffectStart, Ref: o.Ref, Launch: o}}
 }
 
-// resend queues ref's latest report again and reports whether ref is known.
+// resend queues ref's latest report again, unless it is still starting, and reports whether ref is known.
 func (t *Table) resend(ref model.ExecutorRef) bool {
 	if e := t.execs[ref]; e != nil {
 		if !e.starting {
@@ -201,18 +210,33 @@ func (t *Table) Kill(o *wire.KillRequest) []Effect {
 	return t.requestKill(e, killIntent{reason: o.Reason, grace: e.graceOf(o.GraceMs)})
 }
 
+// requestKill records why e is being killed, which decides its final state, and returns the effect that kills it.
 func (t *Table) requestKill(e *executor, k killIntent) []Effect {
-	// A shutdown remains the cause, so that it costs a gang no retry if a peer's failure is reported first.
-	// The leader kills Spark's executors as a part of the shutdown.
-	if e.kill == nil || (e.kill.infra && e.kill.blame == "" && !k.infra && (!t.stopping || e.spark)) {
+	if t.becomesCause(e, k) {
 		e.kill = &k
 		t.record(e.killRecord())
-		t.log.Info("killing executor", "app", e.ref.App, "executor", e.ref.Executor, "reason", k.reason, "grace", k.grace)
+		t.log.Info("killing executor",
+			"app", e.ref.App, "executor", e.ref.Executor, "reason", k.reason, "grace", k.grace)
 	}
 	if e.starting {
 		return nil // Started issues the kill
 	}
 	return []Effect{{Kind: EffectKill, Ref: e.ref, Grace: k.grace}}
+}
+
+// becomesCause reports whether k is to be recorded as the cause of e's exit. The first request is, and only a request
+// of the leader can replace one of the worker.
+func (t *Table) becomesCause(e *executor, k killIntent) bool {
+	if e.kill == nil {
+		return true
+	}
+	if k.byWorker || !e.kill.byWorker || e.kill.blame != "" {
+		return false
+	}
+	// A shutdown of the worker remains the cause. Otherwise it would cost a gang a retry if the leader first hears
+	// that a peer has failed, and kills the rest. Spark's executors are the exception: the leader kills them as a
+	// part of the shutdown.
+	return !t.stopping || e.spark
 }
 
 // AppEnded records that app has finished. It kills no executors.
@@ -254,7 +278,8 @@ func (t *Table) Cleaned(app model.AppID) {
 	}
 }
 
-// Started records that the supervisor is running ref's process.
+// Started records that the supervisor is running ref's process, and reports its PID. It returns a kill effect if a
+// kill request has arrived during the start.
 func (t *Table) Started(ref model.ExecutorRef, p supervisor.Started, now time.Time) []Effect {
 	e := t.execs[ref]
 	if e == nil || e.report.State.Terminal() {
@@ -263,7 +288,7 @@ func (t *Table) Started(ref model.ExecutorRef, p supervisor.Started, now time.Ti
 	e.starting = false
 	e.report.PID, e.proc = p.PID, &p.Proc
 	t.record(state.Record{Kind: state.RecordStart, Ref: ref, Proc: e.proc})
-	if e.kind.Policy().Ready == model.ReadyAfterSettling {
+	if e.kind.Policy().Ready == model.ReadyAfterSettling { // it counts as RUNNING once it has survived for a moment
 		e.settleAt = now.Add(model.CommandSettleMs * time.Millisecond)
 		t.settling[ref] = e
 	}
@@ -274,23 +299,23 @@ func (t *Table) Started(ref model.ExecutorRef, p supervisor.Started, now time.Ti
 	return nil
 }
 
-// StartFailed records that ref's process could not be started. If outage is set, the worker is at
-// fault and the executor becomes LOST instead of FAILED.
+// StartFailed records that ref's process could not be started. The executor becomes FAILED, or LOST if outage says
+// that the worker is at fault. If it was being killed, the reason for that kill takes precedence.
 func (t *Table) StartFailed(ref model.ExecutorRef, err error, outage bool) []Effect {
 	e := t.execs[ref]
 	if e == nil || e.report.State.Terminal() {
 		return nil
 	}
 	switch {
-	case e.fetch != nil && e.fetch.handedOver:
+	case e.fetch != nil && e.fetch.handedOver: // the next worker process repeats the launch
 		e.fetch.idle = true
 		return nil
-	case e.kill != nil && !e.kill.infra:
+	case e.kill != nil && !e.kill.byWorker:
 		return t.finish(e, model.ExecutorReport{
 			Ref: ref, State: model.ExecutorKilled, Cause: model.CauseKill, ExitCode: -1,
 			Reason: withReason("killed before it was started", e.kill.reason),
 		})
-	case e.kill != nil && e.kill.blame != "":
+	case e.kill != nil && e.kill.blame != "": // for example, its Python build has filled the volume
 		return t.finish(e, e.exitReport(supervisor.Exit{Code: -1}))
 	case e.kill != nil:
 		return t.finish(e, lostLaunch(ref, e.kill.reason, err))
@@ -300,7 +325,8 @@ func (t *Table) StartFailed(ref model.ExecutorRef, err error, outage bool) []Eff
 	return t.finish(e, startFailure(ref, err))
 }
 
-// Exited records that all of ref's processes have exited.
+// Exited records that all of ref's processes have exited, and queues the final report. It adds to the reason what
+// the executor's log says about a failure.
 func (t *Table) Exited(ref model.ExecutorRef, pid int, x supervisor.Exit) []Effect {
 	e := t.execs[ref]
 	if e == nil {
@@ -314,12 +340,15 @@ func (t *Table) Exited(ref model.ExecutorRef, pid int, x supervisor.Exit) []Effe
 	}
 	r := e.exitReport(x)
 	var found diagnose.Finding
+	killedOrClean := r.Cause == model.CauseKill || r.Cause == model.CauseClean
 	switch {
-	case e.kind == model.KindSpark && t.TaskCause != nil && (r.Cause == model.CauseKill || r.Cause == model.CauseClean):
-		if found = t.TaskCause(ref); found.InTask {
+	case killedOrClean && e.kind == model.KindSpark && t.TaskCause != nil:
+		// A failed task does not end its executor, but may be why the application has ended.
+		found = t.TaskCause(ref)
+		if found.InTask {
 			r.Reason = withReason(clip(r.Reason+", after a task had failed"), found.String())
 		}
-	case r.Cause != model.CauseApp, r.ReasonCode == model.ReasonFilledVolume:
+	case r.Cause != model.CauseApp, r.ReasonCode == model.ReasonFilledVolume: // the log has nothing to add
 	case e.spark && t.SparkCause != nil:
 		found = t.sparkCause(e, x, r.ReasonCode)
 		r.Reason = withReason(r.Reason, found.String())
@@ -350,7 +379,8 @@ func (t *Table) Kind(ref model.ExecutorRef) model.Kind {
 	return ""
 }
 
-// sparkCause diagnoses a Spark executor or driver that has failed. known is what Hearth knows about its exit.
+// sparkCause diagnoses a Spark executor or driver that has failed, from its log and its exit code. If the worker
+// already knows the cause, such as a memory limit, known is set and the exit code is not interpreted.
 func (t *Table) sparkCause(e *executor, x supervisor.Exit, known model.ReasonCode) (found diagnose.Finding) {
 	code := diagnose.SignalCode(x.Signal)
 	if x.Signal == 0 { // a JVM that is killed prints nothing, so any error in its log is older
@@ -375,8 +405,8 @@ func (t *Table) Stuck(ref model.ExecutorRef) {
 	t.reports.put(e.report)
 }
 
-// Settle marks commands and JVMs that have survived model.CommandSettleMs as RUNNING. It returns when to
-// call it next, or zero if no command is pending.
+// Settle marks as RUNNING the processes that have survived their first model.CommandSettleMs. They do not tell the
+// worker when they are ready, so surviving counts as that. It returns when to call it next, or zero if none is waiting.
 func (t *Table) Settle(now time.Time) (next time.Time) {
 	for ref, e := range t.settling {
 		if e.settleAt.After(now) {
@@ -419,6 +449,8 @@ func (t *Table) Acknowledged(ref model.ExecutorRef) []Effect {
 	return []Effect{{Kind: EffectForget, Ref: ref}}
 }
 
+// addTombstone replaces a finished executor by its final report, so that a late duplicate of its launch request
+// starts nothing. It keeps the newest maxTombstones.
 func (t *Table) addTombstone(e *executor) {
 	delete(t.execs, e.ref)
 	t.tombstones[e.ref] = e.report
@@ -439,7 +471,8 @@ func (t *Table) Stop() (out []Effect, longest time.Duration) {
 		if !e.report.State.Terminal() {
 			grace := e.graceOf(cmp.Or(e.graceMs, model.DefaultKillGraceMs))
 			longest = max(longest, grace)
-			out = append(out, t.requestKill(e, killIntent{reason: "the worker is stopping", grace: grace, infra: true})...)
+			kill := killIntent{reason: "the worker is stopping", grace: grace, byWorker: true}
+			out = append(out, t.requestKill(e, kill)...)
 		}
 	}
 	return out, longest
@@ -457,21 +490,24 @@ func (t *Table) StopsIfIsolated() bool {
 
 // Isolated kills the processes that must not run on a host that is cut off from all others.
 func (t *Table) Isolated(grace time.Duration) []Effect {
-	return t.killAll("the worker was cut off from all other hosts", grace, func(e *executor) bool { return e.stopIfIsolated })
+	mustStop := func(e *executor) bool { return e.stopIfIsolated }
+	return t.killAll("the worker was cut off from all other hosts", grace, mustStop)
 }
 
 // FilledVolume immediately kills all processes of blamed's application. Only blamed counts as failed.
 func (t *Table) FilledVolume(blamed model.ExecutorRef, reason string) []Effect {
 	var out []Effect
 	if t.Alive(blamed) {
-		out = t.requestKill(t.execs[blamed], killIntent{reason: clip(reason), infra: true, blame: model.ReasonFilledVolume})
+		kill := killIntent{reason: clip(reason), byWorker: true, blame: model.ReasonFilledVolume}
+		out = t.requestKill(t.execs[blamed], kill)
 	}
 	others := func(e *executor) bool { return e.ref.App == blamed.App && e.ref != blamed }
 	return append(out, t.killAll(clip("its application "+reason), 0, others)...)
 }
 
-// Purge kills without grace the unfinished executors of a removed user, except those of the given generation. It
-// returns how many there are.
+// Purge kills without grace the unfinished executors of a user whom an operator has removed, and returns how many
+// there are. generation identifies the removal. Executors that were launched with it belong to a later user of the
+// same name, and are spared.
 func (t *Table) Purge(user string, generation int64) (out []Effect, left int) {
 	for _, e := range t.execs {
 		if e.owner == user && e.generation != generation && !e.report.State.Terminal() {
@@ -487,7 +523,7 @@ func (t *Table) killAll(reason string, grace time.Duration, match func(*executor
 	var out []Effect
 	for _, e := range t.sorted() {
 		if match(e) && !e.report.State.Terminal() {
-			out = append(out, t.requestKill(e, killIntent{reason: reason, grace: grace, infra: true})...)
+			out = append(out, t.requestKill(e, killIntent{reason: reason, grace: grace, byWorker: true})...)
 		}
 	}
 	return out

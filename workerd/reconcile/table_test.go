@@ -171,10 +171,10 @@ func TestExitReport_StateAndCause(t *testing.T) {
 		{"kill request", &killIntent{}, supervisor.Exit{Code: -1, Signal: 15, KillRequested: true}, model.ExecutorKilled, model.CauseKill},
 		{"kill request with exit code 0", &killIntent{}, supervisor.Exit{KillRequested: true}, model.ExecutorKilled, model.CauseKill},
 		{"worker crash", nil, supervisor.Exit{Code: -1, Signal: 9, KillRequested: true}, model.ExecutorLost, model.CauseInfra},
-		{"clean exit before shutdown", &killIntent{infra: true}, supervisor.Exit{}, model.ExecutorExited, model.CauseClean},
-		{"failure before shutdown", &killIntent{infra: true}, supervisor.Exit{Code: 3}, model.ExecutorFailed, model.CauseApp},
-		{"external signal during shutdown", &killIntent{infra: true}, supervisor.Exit{Code: -1, Signal: 15}, model.ExecutorLost, model.CauseInfra},
-		{"killed by shutdown", &killIntent{infra: true}, supervisor.Exit{KillRequested: true}, model.ExecutorLost, model.CauseInfra},
+		{"clean exit before shutdown", &killIntent{byWorker: true}, supervisor.Exit{}, model.ExecutorExited, model.CauseClean},
+		{"failure before shutdown", &killIntent{byWorker: true}, supervisor.Exit{Code: 3}, model.ExecutorFailed, model.CauseApp},
+		{"external signal during shutdown", &killIntent{byWorker: true}, supervisor.Exit{Code: -1, Signal: 15}, model.ExecutorLost, model.CauseInfra},
+		{"killed by shutdown", &killIntent{byWorker: true}, supervisor.Exit{KillRequested: true}, model.ExecutorLost, model.CauseInfra},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			e := &executor{ref: ref(0), kill: c.kill}
@@ -191,7 +191,7 @@ func TestExitReport_NamesLimitAndSetting(t *testing.T) {
 		kind model.Kind
 		exit supervisor.Exit
 	}{
-		"1500 MiB and reserved 600 MiB; raise --memory":                  {model.KindJob, short},
+		"1500 MiB and was allocated 600 MiB; raise --memory":             {model.KindJob, short},
 		"raise spark.executor.memory, or spark.executor.memoryOverhead ": {model.KindSpark, short},
 		"raise spark.driver.memory, or spark.driver.memoryOverhead ":     {model.KindDriver, short},
 		"900 MiB; raise HEARTH_MEMORY_LIMIT":                             {model.KindSpark, supervisor.Exit{OOMKilled: true, OOMLimitMiB: 900}},
@@ -204,7 +204,7 @@ func TestExitReport_NamesLimitAndSetting(t *testing.T) {
 	}
 }
 
-func TestExitReport_OOMWithinReservationIsALoss(t *testing.T) {
+func TestExitReport_OOMWithinAllocationIsALoss(t *testing.T) {
 	got := (&executor{memoryMiB: 600}).exitReport(supervisor.Exit{OOMKilled: true, OOMUsedMiB: 500})
 	if got.State != model.ExecutorLost || got.Cause != model.CauseInfra || got.ReasonCode != model.ReasonHostOutOfMemory {
 		t.Errorf("got %+v, want a loss with %s", got, model.ReasonHostOutOfMemory)
