@@ -27,7 +27,8 @@ import (
 // reuses a connection.
 func (o Owner) client() *http.Client {
 	env := func(name string) string { return cmp.Or(o.Env[name], o.Env[strings.ToLower(name)]) }
-	proxy := (&httpproxy.Config{HTTPProxy: env("HTTP_PROXY"), HTTPSProxy: env("HTTPS_PROXY"), NoProxy: env("NO_PROXY")}).ProxyFunc()
+	config := httpproxy.Config{HTTPProxy: env("HTTP_PROXY"), HTTPSProxy: env("HTTPS_PROXY"), NoProxy: env("NO_PROXY")}
+	proxy := config.ProxyFunc()
 	return &http.Client{Transport: &http.Transport{
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return o.Dial(ctx, addr) },
 		Proxy:             func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
@@ -35,7 +36,7 @@ func (o Owner) client() *http.Client {
 	}}
 }
 
-// growStep is the most space that is reserved ahead of the data received.
+// growStep is the most space that is allocated ahead of the data received.
 const growStep = 16 << 20
 
 // ErrArtifactTimeout fails a download that exceeds ArtifactTimeout. It deliberately does not wrap
@@ -83,7 +84,8 @@ func (d *download) run(ctx context.Context) error {
 			return d.check()
 		}
 	}
-	backoff, last := retry.New(backoffFirst, backoffMax), time.Now()
+	backoff := retry.New(backoffFirst, backoffMax)
+	lastProgress := time.Now()
 	for {
 		before := d.transfer.progress()
 		err := d.attempt(ctx)
@@ -92,20 +94,22 @@ func (d *download) run(ctx context.Context) error {
 		}
 		if d.transfer.progress() > before {
 			backoff.Reset()
-			last = time.Now()
+			lastProgress = time.Now()
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if _, again := errors.AsType[retryableError](err); !again || time.Since(last) > stallTimeout {
+		if _, again := errors.AsType[retryableError](err); !again || time.Since(lastProgress) > stallTimeout {
 			return err
 		}
-		d.cache.log.Debug("artifact download interrupted; retrying", "url", model.RedactURL(d.artifact.URL), "bytes", d.transfer.progress(), "err", err)
+		d.cache.log.Debug("artifact download interrupted; retrying",
+			"url", model.RedactURL(d.artifact.URL), "bytes", d.transfer.progress(), "err", err)
 		_ = backoff.Wait(ctx) // the next attempt reports cancellation
 	}
 }
 
-// attempt makes one request for the remaining bytes.
+// attempt makes one HTTP request for the bytes that are still missing, and appends them to the partial file. It
+// returns a retryableError if another attempt may succeed.
 func (d *download) attempt(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -127,14 +131,16 @@ func (d *download) attempt(ctx context.Context) error {
 		return requestError(ctx, err)
 	}
 	defer resp.Body.Close()
+	status := resp.StatusCode
+	rangeContinues := at > 0 && strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", at))
 	switch {
-	case resp.StatusCode == http.StatusPartialContent && at > 0 && strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", at)):
-	case resp.StatusCode == http.StatusOK:
+	case status == http.StatusPartialContent && rangeContinues:
+	case status == http.StatusOK: // the whole file, even if a range was requested
 		if err := d.restart(); err != nil {
 			return err
 		}
 		at = 0
-	case resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusRequestTimeout:
+	case status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout:
 		return retryableError{fmt.Errorf("%w: server returned %s", model.ErrUnavailable, resp.Status)}
 	default:
 		return fmt.Errorf("%w: server returned %s", model.ErrNotFound, resp.Status)
@@ -182,32 +188,41 @@ func (d *download) readFrom(from io.Reader, onData func()) error {
 	}
 }
 
+// write appends data to the partial file and to its hash.
 func (d *download) write(data []byte) error {
-	over := d.transfer.progress() + int64(len(data))
-	if over > d.transfer.reserved {
-		ahead := over + min(over, growStep)
-		if size := d.transfer.size(); size >= over {
-			ahead = min(ahead, size)
-		}
-		if err := d.cache.reserve(d.transfer, ahead); err != nil {
-			if err := d.cache.reserve(d.transfer, over); err != nil { // the file may fit although a full step does not
-				return err
-			}
-		}
+	total := d.transfer.progress() + int64(len(data))
+	if err := d.allocate(total); err != nil {
+		return err
 	}
 	if _, err := d.part.Write(data); err != nil {
 		return diskError(err)
 	}
-	if over%syncBytes < int64(len(data)) {
+	if total%syncBytes < int64(len(data)) { // this write has crossed a multiple of syncBytes
 		if err := d.part.Sync(); err != nil {
 			return diskError(err)
 		}
 	}
 	_, _ = d.hash.Write(data) // never fails
 	d.transfer.mu.Lock()
-	d.transfer.got = over
+	d.transfer.got = total
 	d.transfer.mu.Unlock()
 	return nil
+}
+
+// allocate makes sure that the cache has room for the first total bytes of the file. Each allocation lists the
+// cache's directory, so it takes up to twice as much as is needed, but not more than the announced size.
+func (d *download) allocate(total int64) error {
+	if total <= d.transfer.allocated {
+		return nil
+	}
+	ahead := total + min(total, growStep)
+	if size := d.transfer.size(); size >= total {
+		ahead = min(ahead, size)
+	}
+	if d.cache.allocate(d.transfer, ahead) == nil {
+		return nil
+	}
+	return d.cache.allocate(d.transfer, total) // the file may fit although a full step does not
 }
 
 // restart discards the partial file because the server is sending from the beginning.
@@ -223,7 +238,8 @@ func (d *download) restart() error {
 	return nil
 }
 
-// copy reads a local file. A link would let the file's owner change it after verification.
+// copy copies the file of a file: URL into the cache, with the owner's permissions. It makes no hard link, which
+// would let the owner change the file after its verification.
 func (d *download) copy(path string) error {
 	in, err := d.artifact.owner.Open(path)
 	if err != nil {

@@ -48,7 +48,7 @@ var errClosed = errors.New("the worker has stopped")
 
 // Cache stores artifacts by owner and SHA-256 digest. A file gets its final name only
 // after it is complete and verified. Concurrent requests for a digest share one transfer. Files
-// survive restarts, and unused ones are evicted in LRU order, or after maxUnused. Safe for concurrent use.
+// survive restarts, and unused ones are removed in LRU order, or after maxUnused. Safe for concurrent use.
 type Cache struct {
 	dir    string
 	budget int64
@@ -133,7 +133,8 @@ type Owner struct {
 	Env map[string]string
 }
 
-// keyOf also keeps uploads apart, or among unverified users any URL with the right digest would yield one.
+// keyOf returns the name of an artifact's file in the cache. It includes the owner, and whether the file was uploaded.
+// Otherwise a user who knows only a digest could get someone else's file by naming it with any URL.
 func keyOf(a model.Artifact, owner string) string {
 	key := a.SHA256
 	if owner != "" {
@@ -147,19 +148,27 @@ func keyOf(a model.Artifact, owner string) string {
 }
 
 // Upload is like Artifact for a file that the masters store.
-func (c *Cache) Upload(ctx context.Context, a model.Artifact, owner Owner, from Masters, fetching func()) (path string, release func(), err error) {
-	// A process's credential ends with it, so each process is a source of its own.
-	return c.get(ctx, request{Artifact: a, owner: owner, key: keyOf(a, owner.Name), source: from.Ref.String(), masters: from}, fetching)
+func (c *Cache) Upload(
+	ctx context.Context, a model.Artifact, owner Owner, from Masters, fetching func(),
+) (path string, release func(), err error) {
+	// The credential for the download is valid only while its process exists, so each process counts as a separate
+	// source: if its transfer fails, other launches try again with their own.
+	r := request{Artifact: a, owner: owner, key: keyOf(a, owner.Name), source: from.Ref.String(), masters: from}
+	return c.get(ctx, r, fetching)
 }
 
 // Artifact blocks until a, which has a URL, is cached and returns its path.
 // The file is pinned until release is called.
 // fetching is called once on a cache miss. Canceling ctx stops the wait, and the transfer too
 // unless another launch waits for the same URL.
-func (c *Cache) Artifact(ctx context.Context, a model.Artifact, owner Owner, fetching func()) (path string, release func(), err error) {
+func (c *Cache) Artifact(
+	ctx context.Context, a model.Artifact, owner Owner, fetching func(),
+) (path string, release func(), err error) {
 	return c.get(ctx, request{Artifact: a, owner: owner, key: keyOf(a, owner.Name), source: a.URL}, fetching)
 }
 
+// get implements Artifact and Upload. It loops until it has pinned a cached file that passes verification: it waits
+// for a transfer if the file is missing, and downloads it again if the cached copy is corrupt.
 func (c *Cache) get(ctx context.Context, a request, fetching func()) (path string, release func(), err error) {
 	path = filepath.Join(c.dir, a.key)
 	for missed := false; ; {
@@ -167,7 +176,7 @@ func (c *Cache) get(ctx context.Context, a request, fetching func()) (path strin
 		if err != nil {
 			return "", nil, fmt.Errorf("artifact %s: %w", a.Name, err)
 		}
-		if pending == nil {
+		if pending == nil { // the file is cached
 			if err = verify(); err == nil {
 				return path, sync.OnceFunc(func() { c.unpin(a.key, true) }), nil
 			}
@@ -209,8 +218,9 @@ func (c *Cache) verify(path, digest string) error {
 	return fs.ErrNotExist
 }
 
-// acquire pins the file and returns its verification if it is cached. Otherwise it joins or starts a
-// transfer, which the caller must pass to await.
+// acquire looks a file up in the cache. If it is there, acquire pins it and returns a function that verifies its
+// digest, which hashes the file only if it has changed since the last verification. Otherwise acquire joins or starts
+// a transfer, which the caller must pass to await.
 func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 	if err := model.ValidDigest(a.SHA256); err != nil { // used as a file name
 		return nil, nil, err
@@ -230,7 +240,7 @@ func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 			known.result = sync.OnceValue(func() error { return c.verify(path, a.SHA256) })
 		}
 		now := time.Now()
-		if err := os.Chtimes(path, now, now); err != nil {
+		if err := os.Chtimes(path, now, now); err != nil { // the mtime is the file's last use
 			return nil, nil, fmt.Errorf("update access time: %w", err)
 		}
 		c.pins[a.key]++
@@ -244,11 +254,11 @@ func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 	if c.ctx.Err() != nil {
 		return nil, nil, errClosed
 	}
-	if err := c.evictLocked(); err != nil {
+	if err := c.makeRoomLocked(); err != nil {
 		return nil, nil, err
 	}
 	ctx, end := context.WithCancel(c.ctx)
-	f := &transfer{source: a.source, cancel: end, done: make(chan struct{}), own: 1}
+	f := &transfer{source: a.source, cancel: end, done: make(chan struct{}), sameSource: 1}
 	c.transfers[a.key] = f
 	c.wg.Go(func() {
 		defer end()
@@ -258,7 +268,8 @@ func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.transfers, a.key)
-		if f.err = err; err == nil { // the download has verified it
+		f.err = err
+		if err == nil { // the download has verified it
 			c.checks[a.key] = check{versionOf(path), func() error { return nil }}
 		}
 		close(f.done)
@@ -266,13 +277,15 @@ func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 	return f, nil, nil
 }
 
+// unpin releases one pin of a cached file. Unless verified is set, the next use hashes the file again.
 func (c *Cache) unpin(key string, verified bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !verified {
 		delete(c.checks, key)
 	}
-	if c.pins[key]--; c.pins[key] <= 0 {
+	c.pins[key]--
+	if c.pins[key] <= 0 {
 		delete(c.pins, key)
 	}
 }
@@ -311,7 +324,8 @@ func (c *Cache) fill(ctx context.Context, a request, f *transfer) (err error) {
 	if err := syncDir(c.dir); err != nil {
 		return diskError(err)
 	}
-	c.log.Info("artifact downloaded", "artifact", a.Name, "bytes", st.Size(), "from", from, "took", time.Since(began).Round(time.Millisecond))
+	c.log.Info("artifact downloaded",
+		"artifact", a.Name, "bytes", st.Size(), "from", from, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
@@ -331,9 +345,9 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// evictLocked evicts the least recently used files until the rest and all transfers fit in the budget.
-// It also evicts those that have been unused for maxUnused.
-func (c *Cache) evictLocked() error {
+// makeRoomLocked removes the least recently used files until the rest and all transfers fit in the budget. It also
+// removes those that have been unused for maxUnused. It never removes a pinned file.
+func (c *Cache) makeRoomLocked() error {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
 		return fmt.Errorf("list download cache: %w", err)
@@ -341,7 +355,7 @@ func (c *Cache) evictLocked() error {
 	var files []fs.FileInfo
 	var used int64
 	for _, f := range c.transfers {
-		used += f.reserved
+		used += f.allocated
 	}
 	for _, e := range entries {
 		info, err := e.Info()
@@ -368,22 +382,25 @@ func (c *Cache) evictLocked() error {
 		c.log.Info("evicted unused artifact", "sha256", info.Name(), "bytes", info.Size())
 	}
 	if used > c.budget {
-		return fmt.Errorf("%w: artifacts in use fill the worker's cache of %d bytes: raise worker.artifact_cache", model.ErrTooLarge, c.budget)
+		return fmt.Errorf("%w: artifacts in use fill the worker's cache of %d bytes: raise worker.artifact_cache",
+			model.ErrTooLarge, c.budget)
 	}
 	return nil
 }
 
 func (c *Cache) checkSize(bytes int64) error {
 	if bytes > model.MaxArtifactBytes {
-		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", model.ErrTooLarge, bytes, int64(model.MaxArtifactBytes))
+		return fmt.Errorf("%w: %d bytes exceeds the limit of %d",
+			model.ErrTooLarge, bytes, int64(model.MaxArtifactBytes))
 	}
 	if bytes > c.budget {
-		return fmt.Errorf("%w: %d bytes exceeds the worker's cache size of %d: raise worker.artifact_cache", model.ErrTooLarge, bytes, c.budget)
+		return fmt.Errorf("%w: %d bytes exceeds the worker's cache size of %d: raise worker.artifact_cache",
+			model.ErrTooLarge, bytes, c.budget)
 	}
 	return nil
 }
 
-// expect records the size that a source announces. It reserves nothing, because the source may lie.
+// expect records the size that a source announces. It allocates nothing, because the source may lie.
 func (c *Cache) expect(f *transfer, bytes int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -391,18 +408,18 @@ func (c *Cache) expect(f *transfer, bytes int64) error {
 	return c.checkSize(bytes)
 }
 
-// reserve sets the space reserved for a transfer to bytes, evicting files if necessary.
-func (c *Cache) reserve(f *transfer, bytes int64) error {
+// allocate sets the space that a transfer may use in the cache to bytes, and removes unused files to make room.
+func (c *Cache) allocate(f *transfer, bytes int64) error {
 	if err := c.checkSize(bytes); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before := f.reserved
-	f.reserved = bytes
-	err := c.evictLocked()
+	before := f.allocated
+	f.allocated = bytes
+	err := c.makeRoomLocked()
 	if err != nil {
-		f.reserved = before
+		f.allocated = before
 	}
 	return err
 }

@@ -171,7 +171,7 @@ func TestCache_DiskFull(t *testing.T) {
 	}
 	defer full.Close()
 	data := []byte("data")
-	w := &download{part: full, hash: sha256.New(), transfer: &transfer{reserved: int64(len(data))}}
+	w := &download{part: full, hash: sha256.New(), transfer: &transfer{allocated: int64(len(data))}}
 	if err := w.write(data); err == nil || !strings.Contains(err.Error(), "no space left") {
 		t.Errorf("writing to a full device: %v", err)
 	}

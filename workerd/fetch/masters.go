@@ -28,15 +28,18 @@ type Masters struct {
 func (d *download) fromMasters(ctx context.Context) error {
 	for backoff := retry.New(backoffFirst, backoffMax); ; {
 		addrs := slices.Clone(d.artifact.masters.Addrs())
-		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] }) //nolint:gosec // spreads the load
+		//nolint:gosec // spreads the load
+		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		var refusals []error
 		for _, addr := range addrs {
 			err := d.fromMaster(ctx, addr)
-			switch _, again := errors.AsType[retryableError](err); {
-			case !again:
+			_, retryable := errors.AsType[retryableError](err)
+			switch {
+			case !retryable: // success, or an error that no other master would avoid
 				return err
 			case errors.Is(err, model.ErrNotFound):
-				refusals = append(refusals, fmt.Errorf("%w: the masters no longer have the uploaded file; submit again", model.ErrNotFound))
+				gone := fmt.Errorf("%w: the masters no longer have the uploaded file; submit again", model.ErrNotFound)
+				refusals = append(refusals, gone)
 			case errors.Is(err, model.ErrRejected):
 				refusals = append(refusals, err)
 			}
@@ -51,7 +54,8 @@ func (d *download) fromMasters(ctx context.Context) error {
 	}
 }
 
-// fromMaster uses a connection of its own, so that the transfer cannot delay heartbeats.
+// fromMaster downloads an uploaded file from one master, from the beginning, and verifies its digest. It uses a
+// connection of its own, so that the transfer cannot delay heartbeats.
 func (d *download) fromMaster(ctx context.Context, addr string) error {
 	m := d.artifact.masters
 	conn, err := rpc.Dial(addr, m.Dial)

@@ -17,23 +17,28 @@ type transfer struct {
 	err    error // read after done
 
 	// Guarded by the cache's mutex.
-	own      int   // waiting launches with this source
-	yielded  bool  // canceled because none is left
-	reserved int64 // bytes of the cache; only the download changes it
+	sameSource int   // waiting launches that name this transfer's source
+	abandoned  bool  // canceled because none of those is left
+	allocated  int64 // bytes of the cache; only the download changes it
 
 	mu    sync.Mutex
 	bytes int64 // expected size; 0 if unknown
 	got   int64
 }
 
-// await waits for a transfer returned by acquire. On nil the caller calls acquire again: either
-// the file is cached, or a's own source has not been tried.
+// await waits for a transfer returned by acquire. If it returns nil, the caller calls acquire again: either the file
+// is cached now, or the transfer's failure says nothing about a's own source.
 func (c *Cache) await(ctx context.Context, a request, f *transfer) error {
 	select {
 	case <-f.done:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if f.err != nil && (c.ctx.Err() != nil || !f.yielded && a.source == f.source) {
+		if f.err == nil {
+			return nil
+		}
+		ownSourceFailed := a.source == f.source && !f.abandoned
+		cacheClosed := c.ctx.Err() != nil
+		if ownSourceFailed || cacheClosed {
 			return fmt.Errorf("artifact %s: %w", a.Name, f.err)
 		}
 		return nil
@@ -42,17 +47,18 @@ func (c *Cache) await(ctx context.Context, a request, f *transfer) error {
 	c.mu.Lock()
 	f.countLocked(a, -1)
 	c.mu.Unlock()
-	return fmt.Errorf("artifact %s: download incomplete, %d of %d bytes received: %w", a.Name, f.progress(), f.size(), context.Cause(ctx))
+	return fmt.Errorf("artifact %s: download incomplete, %d of %d bytes received: %w",
+		a.Name, f.progress(), f.size(), context.Cause(ctx))
 }
 
 // countLocked adjusts the number of waiters. It cancels a transfer when no launch with its source is
 // left, so that an abandoned slow source cannot hold space or block other sources for an hour.
 func (f *transfer) countLocked(a request, by int) {
 	if a.source == f.source {
-		f.own += by
+		f.sameSource += by
 	}
-	if f.own == 0 {
-		f.yielded = true
+	if f.sameSource == 0 {
+		f.abandoned = true
 		f.cancel()
 	}
 }

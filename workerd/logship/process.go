@@ -24,14 +24,14 @@ const (
 	maxReadFailures = 3
 )
 
-// process is the progress of one process.
+// process records how much of one process's output is archived.
 type process struct {
 	ref       model.ExecutorRef
-	ticket    string
+	ticket    string    // from the launch request; authorizes the worker to archive this process's output
 	owner     string    // empty unless it is authenticated
 	lastTurn  time.Time // zero before the first
 	streams   []*stream // those that are not fully archived
-	hasOutput bool      // besides the worker's header
+	hasOutput bool      // besides the header that the worker writes to stderr
 	backlog   bool      // it may have output that no read has reached
 }
 
@@ -42,10 +42,17 @@ type stream struct {
 	failures int
 }
 
+// newProcess returns the progress of a process. offsets has the streams that an earlier worker process has left
+// unfinished. If it is empty, all streams start at 0.
 func newProcess(ref model.ExecutorRef, ticket string, offsets workdir.LogOffsets) *process {
-	p := &process{ref: ref, ticket: ticket, hasOutput: len(offsets) > 0}
+	resumed := len(offsets) > 0
+	p := &process{ref: ref, ticket: ticket, hasOutput: resumed}
 	for _, name := range []api.LogStream{api.LogStdout, api.LogStderr, api.LogEvents} {
-		if from, open := offsets[name]; open || len(offsets) == 0 && (name != api.LogEvents || model.IsDriver(ref.App)) {
+		from, wanted := offsets[name]
+		if !resumed {
+			wanted = name != api.LogEvents || model.IsDriver(ref.App) // only a driver has an event log
+		}
+		if wanted {
 			p.streams = append(p.streams, &stream{name: name, from: from, archived: from})
 		}
 	}
@@ -64,7 +71,9 @@ func (p *process) offsets() workdir.LogOffsets {
 	return offsets
 }
 
-// read returns the next piece of each stream that has grown or ended. A process without output has none.
+// read returns the next piece of each stream that has grown or ended. After the exit, it gives up on a stream whose
+// file is missing or stays unreadable. A process that has printed nothing yields no pieces, so that it costs the
+// archive nothing, and is simply finished when it exits.
 func (p *process) read(dir *workdir.Dir, limits wire.ArchiveLimits, exited bool) (pieces []wire.LogPiece) {
 	p.backlog = false
 	p.streams = slices.DeleteFunc(p.streams, func(st *stream) (abandon bool) {
@@ -73,10 +82,17 @@ func (p *process) read(dir *workdir.Dir, limits wire.ArchiveLimits, exited bool)
 			st.failures++
 			return errors.Is(err, fs.ErrNotExist) || st.failures >= maxReadFailures
 		}
-		if err == nil && (len(piece.Data) > 0 || piece.Final) {
+		if err != nil {
+			return false // the next turn tries again
+		}
+		hasData := len(piece.Data) > 0
+		if hasData || piece.Final {
 			piece.Ticket = p.ticket
-			pieces, p.backlog = append(pieces, piece), p.backlog || more
-			p.hasOutput = p.hasOutput || len(piece.Data) > 0 && !onlyHeader(piece)
+			pieces = append(pieces, piece)
+			p.backlog = p.backlog || more
+		}
+		if !p.hasOutput && hasData {
+			p.hasOutput = !onlyHeader(piece)
 		}
 		return false
 	})
@@ -89,13 +105,18 @@ func (p *process) read(dir *workdir.Dir, limits wire.ArchiveLimits, exited bool)
 	return nil
 }
 
+// onlyHeader reports whether p holds nothing but the header that the worker writes to stderr before a process starts.
 func onlyHeader(p wire.LogPiece) bool {
 	header, rest, found := bytes.Cut(p.Data, []byte("\n"+api.LogHeaderRule+"\n"))
 	return p.Offset == 0 && found && len(rest) == 0 && bytes.HasPrefix(header, []byte(api.LogHeaderStart))
 }
 
-// read skips output that precedes the last tail bytes, which the archive would delete.
-func (st *stream) read(dir *workdir.Dir, ref model.ExecutorRef, tail int64, exited bool) (p wire.LogPiece, more bool, err error) {
+// read returns the next piece of a stream, and whether more output follows it. The piece has no data if the stream
+// has not grown. It is final if the process has exited and nothing follows. If tail is positive, the archive keeps
+// only that many bytes from the end of the stream, so read skips what precedes them.
+func (st *stream) read(
+	dir *workdir.Dir, ref model.ExecutorRef, tail int64, exited bool,
+) (p wire.LogPiece, more bool, err error) {
 	log, err := dir.OpenLog(ref, st.name)
 	if err != nil {
 		return p, false, err
@@ -115,17 +136,22 @@ func (st *stream) read(dir *workdir.Dir, ref model.ExecutorRef, tail int64, exit
 	return p, more, err
 }
 
-// acknowledge records that pieces are archived. It ignores those of other processes.
+// acknowledge records that pieces are archived, and drops the streams whose final piece is among them. It ignores the
+// pieces of other processes.
 func (p *process) acknowledge(pieces []wire.LogPiece) {
 	p.streams = slices.DeleteFunc(p.streams, func(st *stream) (done bool) {
-		i := slices.IndexFunc(pieces, func(x wire.LogPiece) bool { return x.Ref == p.ref && x.Stream == string(st.name) })
+		i := slices.IndexFunc(pieces, func(x wire.LogPiece) bool {
+			return x.Ref == p.ref && x.Stream == string(st.name)
+		})
 		if i < 0 {
 			return false
 		}
-		st.from, st.archived = pieces[i].Offset, pieces[i].Offset+int64(len(pieces[i].Data))
-		if st.archived-st.from >= minPieceBytes {
-			st.from = st.archived
+		piece := pieces[i]
+		st.archived = piece.Offset + int64(len(piece.Data))
+		st.from = st.archived
+		if len(piece.Data) < minPieceBytes { // send it again with the next output, to replace it by a larger piece
+			st.from = piece.Offset
 		}
-		return pieces[i].Final
+		return piece.Final
 	})
 }

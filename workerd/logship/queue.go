@@ -24,7 +24,9 @@ type lane struct {
 
 // newQueue puts the processes first that have waited longest. It sorts list.
 func newQueue(list []*process) *queue {
-	slices.SortFunc(list, func(a, b *process) int { return cmp.Or(a.lastTurn.Compare(b.lastTurn), a.ref.Compare(b.ref)) })
+	slices.SortFunc(list, func(a, b *process) int {
+		return cmp.Or(a.lastTurn.Compare(b.lastTurn), a.ref.Compare(b.ref))
+	})
 	q := &queue{byOwner: map[string]*lane{}}
 	for _, p := range list {
 		q.push(p)
@@ -36,15 +38,19 @@ func (q *queue) push(p *process) {
 	l := q.byOwner[p.owner]
 	if l == nil {
 		l = new(lane)
-		q.byOwner[p.owner], q.lanes = l, append(q.lanes, l)
+		q.byOwner[p.owner] = l
+		q.lanes = append(q.lanes, l)
 	}
 	l.waiting = append(l.waiting, p)
 }
 
-// next returns the waiting lane that was charged least, or nil.
+// next returns the lane of the waiting owner who has sent the fewest bytes in this pass, or nil.
 func (q *queue) next() (least *lane) {
 	for _, l := range q.lanes {
-		if len(l.waiting) > 0 && (least == nil || l.bytes < least.bytes) {
+		if len(l.waiting) == 0 {
+			continue
+		}
+		if least == nil || l.bytes < least.bytes {
 			least = l
 		}
 	}

@@ -56,7 +56,7 @@ type Shipper struct {
 	hurry        atomic.Bool
 	failingSince atomic.Pointer[time.Time]
 	wakes        atomic.Int64 // calls of Wake
-	failedWakes  atomic.Int64 // wakes when the last pass began if it failed, and otherwise 0
+	failedWakes  atomic.Int64 // if the last pass failed, the value of wakes when it began, and otherwise 0; see Stuck
 
 	mu        sync.Mutex
 	processes map[model.ExecutorRef]*process // only Run uses the values
@@ -153,34 +153,41 @@ func (s *Shipper) list() []*process {
 	return slices.Collect(maps.Values(s.processes))
 }
 
-// Run blocks until ctx is canceled.
+// Run sends output to the archive, one pass at a time, until ctx is canceled. It logs when the archive begins to
+// fail and when it works again.
 func (s *Shipper) Run(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	defer s.disconnect()
-	for backlog := false; ctx.Err() == nil; {
+	backlog := false // the last pass has left output unsent
+	for ctx.Err() == nil {
 		all := s.await(ctx, tick.C, backlog)
 		if !s.Pending() {
 			s.disconnect()
 			continue
 		}
-		var err error
 		wakes := s.wakes.Load()
-		if backlog, err = s.pass(ctx, all, s.send); err == nil {
-			wakes = 0
-			if all && s.failingSince.Swap(nil) != nil {
+		var err error
+		backlog, err = s.pass(ctx, all, s.send)
+		if err == nil {
+			if all && s.failingSince.Swap(nil) != nil { // only a pass over all processes proves the recovery
 				s.Log.Info("archiving logs again")
 			}
-		} else if now := time.Now(); ctx.Err() == nil && s.failingSince.CompareAndSwap(nil, &now) {
-			s.Log.Warn("failed to archive logs; retrying", "err", err)
+			s.failedWakes.Store(0)
+		} else {
+			if ctx.Err() == nil && s.failingSince.CompareAndSwap(nil, new(time.Now())) {
+				s.Log.Warn("failed to archive logs; retrying", "err", err)
+			}
+			s.failedWakes.Store(wakes)
 		}
-		s.failedWakes.Store(wakes)
 		s.Changed(ctx)
 	}
 	return nil
 }
 
-// await blocks until the next pass, and reports whether it includes all running processes.
+// await blocks until the next pass is due: at the periodic tick, shortly after a process has exited, or sooner if the
+// last pass has left a backlog or failed. all reports whether the pass must also read the processes that still run,
+// which it must at a tick and while the archive is failing.
 func (s *Shipper) await(ctx context.Context, tick <-chan time.Time, backlog bool) (all bool) {
 	var soon <-chan time.Time
 	if backlog {
@@ -211,8 +218,9 @@ type batch struct {
 	bytes   int
 }
 
-// pass sends the output of the processes that have exited or have a backlog. If all is set, it includes the others.
-// It leaves a backlog after maxPassTime, so that the next pass finds new processes.
+// pass sends, in batches, the output of the processes that have exited or have a backlog. If all is set, it includes
+// the other running processes. It stops at the first failure. It also stops after maxPassTime, once each owner has
+// had a turn, so that the next pass finds the processes that have exited meanwhile. backlog then reports that.
 func (s *Shipper) pass(ctx context.Context, all bool, send sender) (backlog bool, failure error) {
 	list := s.list()
 	running, err := s.Running(ctx) // after the list and before the reads, so that no output is missed
@@ -229,21 +237,23 @@ func (s *Shipper) pass(ctx context.Context, all bool, send sender) (backlog bool
 			break
 		}
 		if err := send(ctx, b.pieces); err != nil {
-			s.maxPieces /= 2
+			s.maxPieces /= 2 // a slow store may manage a smaller batch in time
 			s.finishSilent(q, running)
 			return false, err
 		}
 		s.maxPieces = min(s.maxPieces+maxStreams, wire.MaxLogPieces)
 		s.acknowledge(b, q)
-		if q.empty() || time.Since(began) >= maxPassTime && q.allServed() {
+		outOfTime := time.Since(began) >= maxPassTime && q.allServed()
+		if q.empty() || outOfTime {
 			break
 		}
-		_ = retry.Sleep(ctx, batchPause) // the next send fails
+		_ = retry.Sleep(ctx, batchPause) // if ctx is canceled, the next send fails
 	}
 	return !q.empty(), nil
 }
 
-// fill reads processes until a batch is full or q is empty. Each adds at most one piece of each stream.
+// fill builds the next batch. It gives the processes in q turns until the batch is full or q is empty. Each adds at
+// most one piece of each stream, and its owner is charged for the bytes.
 func (s *Shipper) fill(q *queue, running map[model.ExecutorRef]bool) (b batch) {
 	for !q.empty() {
 		p := q.pop()
@@ -255,7 +265,8 @@ func (s *Shipper) fill(q *queue, running map[model.ExecutorRef]bool) (b batch) {
 		if p.done() || len(own) == 0 {
 			continue
 		}
-		b.pieces, b.senders = append(b.pieces, own...), append(b.senders, p)
+		b.pieces = append(b.pieces, own...)
+		b.senders = append(b.senders, p)
 		for _, piece := range own {
 			b.bytes += len(piece.Data)
 			q.charge(p, len(piece.Data))
@@ -278,7 +289,8 @@ func (s *Shipper) acknowledge(b batch, q *queue) {
 	}
 }
 
-// finishSilent empties q after a failure. It finishes the exited processes that have nothing to send.
+// finishSilent empties q after a failed send. It finishes the processes that have exited without printing anything,
+// so that they need not wait for an archive that is down.
 func (s *Shipper) finishSilent(q *queue, running map[model.ExecutorRef]bool) {
 	for !q.empty() {
 		p := q.pop()
@@ -292,7 +304,8 @@ func (s *Shipper) finishSilent(q *queue, running map[model.ExecutorRef]bool) {
 	}
 }
 
-// save ignores errors, after which a restarted worker only sends some output again.
+// save writes p's offsets to the work directory, or forgets p if all of its output is archived. It ignores errors,
+// after which a restarted worker only sends some output again.
 func (s *Shipper) save(p *process) {
 	if !p.done() {
 		_ = s.Dir.MarkUnarchived(p.source(), p.offsets())
@@ -304,7 +317,7 @@ func (s *Shipper) save(p *process) {
 	delete(s.processes, p.ref)
 }
 
-// send tries each master once, starting with the last that worked.
+// send archives a batch through any master. It tries each once, starting with the last that worked.
 func (s *Shipper) send(ctx context.Context, pieces []wire.LogPiece) error {
 	addrs, err := s.Masters(), model.ErrNoLeader
 	for range addrs {
@@ -317,9 +330,11 @@ func (s *Shipper) send(ctx context.Context, pieces []wire.LogPiece) error {
 	return err
 }
 
+// sendTo archives a batch through the master at addr, and takes the archive's current limits from the response.
 func (s *Shipper) sendTo(ctx context.Context, addr string, pieces []wire.LogPiece) (err error) {
 	if s.conn == nil {
-		if s.conn, err = rpc.Dial(addr, s.Dial); err != nil {
+		s.conn, err = rpc.Dial(addr, s.Dial)
+		if err != nil {
 			return err
 		}
 	}
