@@ -69,7 +69,8 @@ func (c Client) Stop(ctx context.Context) (Status, error) {
 
 // Decommission makes the worker request its own drain, and waits until the leader commits it.
 func (c Client) Decommission(ctx context.Context, t model.DrainTerms) (Status, error) {
-	return c.call(ctx, controlRequest{Op: opDecommission, DeadlineMs: t.DeadlineMs, IdleOnly: t.IdleOnly, Reason: t.Reason})
+	req := controlRequest{Op: opDecommission, DeadlineMs: t.DeadlineMs, IdleOnly: t.IdleOnly, Reason: t.Reason}
+	return c.call(ctx, req)
 }
 
 // Rejoin makes the worker leave cluster, which must be its current one, and join the cluster of its
@@ -78,6 +79,7 @@ func (c Client) Rejoin(ctx context.Context, cluster string) (Status, error) {
 	return c.call(ctx, controlRequest{Op: opRejoin, Cluster: cluster})
 }
 
+// call sends one request to the worker's control socket. It returns ErrNotRunning if no worker listens there.
 func (c Client) call(ctx context.Context, req controlRequest) (Status, error) {
 	resp, err := c.exchange(ctx, req)
 	switch {
@@ -86,7 +88,8 @@ func (c Client) call(ctx context.Context, req controlRequest) (Status, error) {
 	case err != nil:
 		return Status{}, fmt.Errorf("contact the worker in %s: %w", c.dataDir, err)
 	case resp.Version != controlVersion:
-		return Status{}, fmt.Errorf("the worker in %s uses control protocol version %d, this command uses %d", c.dataDir, resp.Version, controlVersion)
+		return Status{}, fmt.Errorf("the worker in %s uses control protocol version %d, this command uses %d",
+			c.dataDir, resp.Version, controlVersion)
 	case resp.Error != nil:
 		return Status{}, resp.Error
 	case resp.Status == nil:
@@ -95,6 +98,7 @@ func (c Client) call(ctx context.Context, req controlRequest) (Status, error) {
 	return *resp.Status, nil
 }
 
+// exchange writes req to a new connection and reads the response. Canceling ctx interrupts both.
 func (c Client) exchange(ctx context.Context, req controlRequest) (resp controlResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout+2*controlReadTimeout)
 	defer cancel()

@@ -127,7 +127,9 @@ type ControlServer struct {
 
 // NewControlServer returns a server for l, which may be nil. check, if set, runs before a restart
 // and cancels it by returning an error.
-func NewControlServer(log hclog.Logger, l net.Listener, worker Worker, check func(context.Context) error) *ControlServer {
+func NewControlServer(
+	log hclog.Logger, l net.Listener, worker Worker, check func(context.Context) error,
+) *ControlServer {
 	return &ControlServer{log: log, listener: l, worker: worker, check: check}
 }
 
@@ -200,7 +202,8 @@ func readControlRequest(r io.Reader) (controlRequest, error) {
 		return req, fmt.Errorf("%w: control request: %w", model.ErrInvalid, err)
 	}
 	if req.Version != controlVersion {
-		return req, fmt.Errorf("%w: control protocol version %d, this worker supports %d", model.ErrInvalid, req.Version, controlVersion)
+		return req, fmt.Errorf("%w: control protocol version %d, this worker supports %d",
+			model.ErrInvalid, req.Version, controlVersion)
 	}
 	return req, nil
 }
@@ -225,6 +228,7 @@ func readControl(r io.Reader, limit int64, into any) error {
 	return nil
 }
 
+// handle performs a control request, and returns the status that the worker had before it.
 func (c *ControlServer) handle(ctx context.Context, req controlRequest) (*Status, error) {
 	s, err := c.worker.Status(ctx)
 	if err != nil {
@@ -241,7 +245,8 @@ func (c *ControlServer) handle(ctx context.Context, req controlRequest) (*Status
 	case opRejoin:
 		return &s, c.worker.Rejoin(ctx, req.Cluster)
 	case opDecommission:
-		return &s, c.worker.Decommission(ctx, model.DrainTerms{Reason: req.Reason, DeadlineMs: req.DeadlineMs, IdleOnly: req.IdleOnly})
+		terms := model.DrainTerms{Reason: req.Reason, DeadlineMs: req.DeadlineMs, IdleOnly: req.IdleOnly}
+		return &s, c.worker.Decommission(ctx, terms)
 	}
 	return nil, fmt.Errorf("%w: unknown control operation %q", model.ErrInvalid, req.Op)
 }
@@ -249,7 +254,8 @@ func (c *ControlServer) handle(ctx context.Context, req controlRequest) (*Status
 // handOver validates a restart or keep request and blocks until the handover completes or fails.
 func (c *ControlServer) handOver(ctx context.Context, req controlRequest) error {
 	if req.WindowMs < 0 || req.WindowMs > MaxRestartWindow.Milliseconds() {
-		return fmt.Errorf("%w: restart window of %d ms: must be at most %d", model.ErrInvalid, req.WindowMs, MaxRestartWindow.Milliseconds())
+		return fmt.Errorf("%w: restart window of %d ms: must be at most %d",
+			model.ErrInvalid, req.WindowMs, MaxRestartWindow.Milliseconds())
 	}
 	restart := req.Op == opRestart
 	h := Handover{Window: time.Duration(req.WindowMs) * time.Millisecond, Force: req.Force}
@@ -261,7 +267,8 @@ func (c *ControlServer) handOver(ctx context.Context, req controlRequest) error 
 		err := c.check(checking)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("%w: restart canceled because the new worker would fail to start: %w", model.ErrRejected, err)
+			return fmt.Errorf("%w: restart canceled because the new worker would fail to start: %w",
+				model.ErrRejected, err)
 		}
 	}
 	return c.worker.HandOver(ctx, h, restart)

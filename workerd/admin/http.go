@@ -79,16 +79,19 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	w := &HTTPServer{log: log, worker: cfg.Worker, logs: cfg.Logs}
 	w.port = limit.Port{Name: "HTTP", Conns: limit.OpenFiles() / httpShare, Observe: cfg.Limited}
 	mux := http.NewServeMux()
-	pages := web.NewWorkerPages(func(ctx context.Context) (web.WorkerSelf, error) { return w.self(ctx, cfg.Hostname, cfg.Version) }, conf != nil, log)
+	self := func(ctx context.Context) (web.WorkerSelf, error) { return w.self(ctx, cfg.Hostname, cfg.Version) }
+	pages := web.NewWorkerPages(self, conf != nil, log)
 	mux.Handle("GET /{$}", w.private(model.RoleViewer, pages.ServeHTTP))
 	mux.Handle("GET /static/{name}", pages)
-	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, func() bool { return true }, useMasterUI))
+	always := func() bool { return true }
+	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, always, useMasterUI))
 	mux.HandleFunc("GET /healthz", func(rw http.ResponseWriter, _ *http.Request) { respond(rw, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", w.ready)
 	mux.HandleFunc("GET /json", w.private(model.RoleViewer, w.status))
 	// A worker cannot tell who owns an executor.
 	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(model.RoleOperator, w.readLog))
-	mux.HandleFunc("GET "+web.PprofPath, requireRole(model.RoleOperator, web.Pprof().ServeHTTP, w.worker.TokensOptional, useMasterRelay))
+	pprof := requireRole(model.RoleOperator, web.Pprof().ServeHTTP, w.worker.TokensOptional, useMasterRelay)
+	mux.HandleFunc("GET "+web.PprofPath, pprof)
 	handler := tlsconf.Reverify(hardened(mux), conf)
 	if !cfg.CertOptional {
 		handler = tlsconf.RequireClientCert(handler, "/healthz", "/readyz")
@@ -115,7 +118,8 @@ func logLink(cfg HTTPConfig) http.HandlerFunc {
 		if cfg.TLS != nil || !cfg.Worker.TokensOptional() {
 			masters := cfg.Masters()
 			if len(masters) == 0 {
-				respond(rw, http.StatusServiceUnavailable, "no master is reachable, and only masters serve logs on this cluster")
+				respond(rw, http.StatusServiceUnavailable,
+					"no master is reachable, and only masters serve logs on this cluster")
 				return
 			}
 			// A stable choice keeps the user on the master where they logged in.
@@ -136,7 +140,9 @@ func (w *HTTPServer) private(role model.Role, next http.HandlerFunc) http.Handle
 
 // requireRole always admits masters and never admits other workers. It admits clients that have the
 // role, but only while open returns true. Otherwise hint tells them where to go instead.
-func requireRole(role model.Role, next http.HandlerFunc, open func() bool, hint func(*http.Request) string) http.HandlerFunc {
+func requireRole(
+	role model.Role, next http.HandlerFunc, open func() bool, hint func(*http.Request) string,
+) http.HandlerFunc {
 	return func(rw http.ResponseWriter, r *http.Request) {
 		switch c, err := auth.AuthorizeHTTP(nil, r, role); {
 		case err != nil:
@@ -144,7 +150,8 @@ func requireRole(role model.Role, next http.HandlerFunc, open func() bool, hint 
 		case c.CertRole != tlsconf.RoleMaster && !open():
 			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; "+hint(r))
 		default:
-			if role == model.RoleOperator { // logs and profiles take long; the other pages can stay anonymous
+			// Logs and profiles take long, so lift the limits on unauthenticated connections. Other pages are quick.
+			if role == model.RoleOperator {
 				_ = limit.AdmitHTTP(r.Context(), limit.Operator) // never fails
 			}
 			next(rw, r)
@@ -258,7 +265,8 @@ func (w *HTTPServer) readLog(rw http.ResponseWriter, r *http.Request) {
 	}
 	req := api.LogRequest{Ref: ref, Stream: api.LogStream(r.PathValue("stream")), Follow: r.FormValue("follow") == "1"}
 	if text := r.FormValue("offset"); text != "" {
-		if req.Offset, err = strconv.ParseInt(text, 10, 64); err != nil {
+		req.Offset, err = strconv.ParseInt(text, 10, 64)
+		if err != nil {
 			respond(rw, http.StatusBadRequest, fmt.Sprintf("offset %q is not a number", text))
 			return
 		}

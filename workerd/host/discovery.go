@@ -31,10 +31,14 @@ const (
 
 // Discover runs the discovery scripts and merges their results with the configured resources. Any
 // script failure is an error, because a worker with missing resources would appear healthy.
-func Discover(ctx context.Context, configured model.Resources, scripts map[string]string, environ []string) (model.Resources, error) {
+func Discover(
+	ctx context.Context, configured model.Resources, scripts map[string]string, environ []string,
+) (model.Resources, error) {
 	return discoverWithin(ctx, DiscoveryTimeout, configured, scripts, environ)
 }
 
+// discoverWithin is Discover with a time limit for each script. A script prints the addresses of one resource, such
+// as the IDs of the host's GPUs.
 func discoverWithin(
 	ctx context.Context, limit time.Duration, configured model.Resources, scripts map[string]string, environ []string,
 ) (model.Resources, error) {
@@ -46,7 +50,8 @@ func discoverWithin(
 	for _, name := range slices.Sorted(maps.Keys(scripts)) {
 		path := scripts[name]
 		if _, twice := out[name]; twice {
-			errs = append(errs, fmt.Errorf("discover resource %s: already configured; remove either the resource or the script %s", name, path))
+			errs = append(errs, fmt.Errorf(
+				"discover resource %s: already configured; remove either the resource or the script %s", name, path))
 			continue
 		}
 		addrs, err := runDiscovery(ctx, limit, name, path, environ)
@@ -120,7 +125,8 @@ func parseDiscovery(name string, text []byte) ([]string, error) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&found); err != nil {
-		return nil, fmt.Errorf(`must print one JSON object such as {"name": "%s", "addresses": ["0", "1"]}: %w`, name, err)
+		return nil, fmt.Errorf(`must print one JSON object such as {"name": "%s", "addresses": ["0", "1"]}: %w`,
+			name, err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return nil, errors.New("unexpected output after the JSON object")

@@ -51,6 +51,8 @@ func (m *MemoryMonitor) Run(ctx context.Context) error {
 	}
 }
 
+// poll publishes the memory in use on the host if it has changed by a step. It warns when other processes have left
+// less memory free than the worker still offers to new executors.
 func (m *MemoryMonitor) poll(ctx context.Context) error {
 	used, err := m.Host.usedMemory()
 	if err != nil {
@@ -61,20 +63,22 @@ func (m *MemoryMonitor) poll(ctx context.Context) error {
 		m.published = used
 		m.Publish(used)
 	}
-	granted, ok := m.Allocated(ctx)
+	allocated, ok := m.Allocated(ctx)
 	if !ok {
 		return nil
 	}
-	free, open := m.TotalMiB-used, m.OfferedMiB-granted
-	switch short := free < open; {
+	free := m.TotalMiB - used
+	unallocated := m.OfferedMiB - allocated
+	switch short := free < unallocated; {
 	case short && !m.short:
 		m.short = true
 		m.Log.Warn("free host memory is below the worker's unallocated memory; other processes are using it",
-			"total_mib", m.TotalMiB, "system_mib", max(0, m.TotalMiB-m.OfferedMiB), "offered_mib", m.OfferedMiB, "granted_mib", granted,
-			"host_used_mib", used, "host_free_mib", free, "free_offer_mib", open)
-	case !short && m.short && free >= open+step:
+			"total_mib", m.TotalMiB, "system_mib", max(0, m.TotalMiB-m.OfferedMiB), "offered_mib", m.OfferedMiB,
+			"granted_mib", allocated, "host_used_mib", used, "host_free_mib", free, "free_offer_mib", unallocated)
+	case !short && m.short && free >= unallocated+step: // the step keeps the warning from flapping
 		m.short = false
-		m.Log.Info("free host memory covers the worker's unallocated memory again", "host_free_mib", free, "free_offer_mib", open)
+		m.Log.Info("free host memory covers the worker's unallocated memory again",
+			"host_free_mib", free, "free_offer_mib", unallocated)
 	}
 	return nil
 }

@@ -71,8 +71,12 @@ type Handler interface {
 }
 
 // opener opens a stream to a master. release closes the underlying connection.
-type opener func(ctx context.Context, addr string, proxied bool) (stream rpc.WorkerSessionClient, release func() error, err error)
+type opener func(
+	ctx context.Context, addr string, proxied bool,
+) (stream rpc.WorkerSessionClient, release func() error, err error)
 
+// dialOpener returns an opener that makes a new connection for each session. With proxied, the master at addr is a
+// standby, and relays the stream to a leader that this worker cannot reach.
 func dialOpener(cfg rpc.DialConfig) opener {
 	return func(ctx context.Context, addr string, proxied bool) (rpc.WorkerSessionClient, func() error, error) {
 		conn, err := rpc.Dial(addr, cfg)
@@ -114,7 +118,9 @@ type Manager struct {
 
 // NewManager returns a Manager that connects to the masters known to finder, passes their messages
 // to handler and records their acks in leases.
-func NewManager(log hclog.Logger, finder *client.LeaderFinder, dial rpc.DialConfig, handler Handler, leases *LeaseTracker) *Manager {
+func NewManager(
+	log hclog.Logger, finder *client.LeaderFinder, dial rpc.DialConfig, handler Handler, leases *LeaseTracker,
+) *Manager {
 	return &Manager{
 		log: log, finder: finder, open: dialOpener(dial), identify: identifier(dial), handler: handler, leases: leases,
 		suspects: make(chan string, 1), reconnect: make(chan struct{}, 1), backoff: retry.New(backoffFirst, backoffMax),
@@ -164,7 +170,8 @@ func (s *Manager) Run(ctx context.Context) {
 	}
 }
 
-// afterAttempt handles the result of an attempt and backs off if sessions keep closing quickly.
+// afterAttempt logs why a session with the master at addr has ended after the time lived, or has failed to open, and
+// tells the finder. It then backs off if the leader keeps closing or rejecting sessions quickly.
 func (s *Manager) afterAttempt(ctx context.Context, addr string, welcomed bool, lived time.Duration, err error) {
 	if ctx.Err() != nil {
 		return
@@ -188,16 +195,18 @@ func (s *Manager) afterAttempt(ctx context.Context, addr string, welcomed bool, 
 	}
 	hint, hinted := rpc.LeaderHint(err)
 	s.trackHint(addr, hint, welcomed, err)
-	rejected := errors.Is(err, model.ErrRejected) // each rejected Hello costs a Raft entry
-	if hinted || (!welcomed && !again && !rejected) || lived > backoffMax {
+	// Each Hello that reaches the leader costs a Raft entry, even if it is rejected. Others are cheap to repeat.
+	reachedLeader := welcomed || again || errors.Is(err, model.ErrRejected)
+	if hinted || !reachedLeader || lived > backoffMax {
 		s.backoff.Reset()
 		return
 	}
 	_ = s.backoff.Wait(ctx)
 }
 
-// trackHint counts failures to dial the leader that standbys redirect to. After
-// dialFailuresBeforeProxy, the session is proxied through a standby.
+// trackHint counts consecutive failures to dial the leader that standbys redirect to. addr is the master that was
+// just tried, and hint the leader that it named, if any. After dialFailuresBeforeProxy failures, the next session is
+// proxied through a standby.
 func (s *Manager) trackHint(addr, hint string, welcomed bool, err error) {
 	switch {
 	case welcomed:
@@ -221,7 +230,8 @@ func (s *Manager) logProblem(ctx context.Context, what string, err error) {
 		return
 	}
 	// During an election every standby returns a different message. Log only the first.
-	if s.lastLogged != "" && (errors.Is(err, model.ErrNotLeader) || errors.Is(err, model.ErrNoLeader)) {
+	noLeaderHere := errors.Is(err, model.ErrNotLeader) || errors.Is(err, model.ErrNoLeader)
+	if s.lastLogged != "" && noLeaderHere {
 		return
 	}
 	s.lastLogged = text
@@ -336,7 +346,9 @@ func (s *Manager) sendError(ctx context.Context, err error) error {
 }
 
 // read forwards received messages to down and cancels ctx with the stream's error.
-func read(ctx context.Context, stream rpc.WorkerSessionClient, down chan<- wire.WorkerDown, end context.CancelCauseFunc) {
+func read(
+	ctx context.Context, stream rpc.WorkerSessionClient, down chan<- wire.WorkerDown, end context.CancelCauseFunc,
+) {
 	for {
 		d, err := stream.Recv()
 		if err != nil {
@@ -375,6 +387,8 @@ func leaderTimeout(heartbeat, lease time.Duration) time.Duration {
 	return min(lease/2, max(missedAcks*heartbeat, lease*leaderTimeoutTenths/10))
 }
 
+// run sends heartbeats and the handler's messages, and delivers the leader's, until the session ends. The watchdog
+// ends it if the leader stays silent. It ends sooner if gossip reports the leader as failed and an ack is overdue.
 func (l *activeSession) run(ctx context.Context) error {
 	select {
 	case <-l.reconnect: // meant for an earlier session
@@ -447,8 +461,9 @@ func (s *Manager) logForeignCluster(ctx context.Context, addr string, err error)
 	}
 	s.loggedForeign = true
 	own := s.handler.ForeignCluster(ctx, theirs)
-	s.log.Error(fmt.Sprintf("registration rejected: the masters belong to cluster %s, this worker to cluster %s; executors keep running; "+
-		"if the worker's cluster is permanently gone, run `hearth worker rejoin`", theirs, own), "master", addr, "err", err)
+	s.log.Error(fmt.Sprintf("registration rejected: the masters belong to cluster %s, this worker to cluster %s; "+
+		"executors keep running; if the worker's cluster is permanently gone, run `hearth worker rejoin`",
+		theirs, own), "master", addr, "err", err)
 }
 
 // identifier returns a function that queries a master's cluster identity.

@@ -59,7 +59,8 @@ func OpenFence(path string, log hclog.Logger) (*Fence, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return f, nil
 	case errors.Is(err, statefile.ErrCorrupt):
-		return nil, fmt.Errorf("%w; delete it and restart the worker, which then accepts the first leader that it reaches", err)
+		return nil, fmt.Errorf(
+			"%w; delete it and restart the worker, which then accepts the first leader that it reaches", err)
 	case err != nil:
 		return nil, fmt.Errorf("fence: %w", err)
 	case state.Version != fenceVersion:
@@ -133,7 +134,10 @@ func (f *Fence) AdmitTerm(o wire.Fence) error {
 // LogRejection logs a rejected request, once per reason and term.
 func (f *Fence) LogRejection(what string, err error) {
 	kind := err
-	for _, k := range []error{errStaleTerm, errStaleView, errIncarnation, errNoCluster, model.ErrForeignCluster, model.ErrStaleEpoch} {
+	kinds := []error{
+		errStaleTerm, errStaleView, errIncarnation, errNoCluster, model.ErrForeignCluster, model.ErrStaleEpoch,
+	}
+	for _, k := range kinds {
 		if errors.Is(err, k) {
 			kind = k
 		}

@@ -81,13 +81,15 @@ func OpenIdentity(dir string, now time.Time) (*Identity, error) {
 	return i, nil
 }
 
+// load reads the identity file, or generates a worker ID if there is none, and then starts a new incarnation.
 func (i *Identity) load(now time.Time) error {
 	boot, err := supervisor.BootID()
 	if err != nil {
 		return err
 	}
 	i.BootID = boot
-	if i.Proc, err = supervisor.ProcOf(os.Getpid()); err != nil {
+	i.Proc, err = supervisor.ProcOf(os.Getpid())
+	if err != nil {
 		return err
 	}
 	var state identityState
@@ -111,7 +113,10 @@ func (i *Identity) load(now time.Time) error {
 		return fmt.Errorf("worker identity: %s: invalid worker ID %q", i.path(), state.Worker)
 	}
 	_, err = os.Stat(filepath.Join(i.dir, JournalFile))
-	i.ID, i.Incarnation, i.NewJournal = state.Worker, state.Incarnation, state.NewJournal || errors.Is(err, fs.ErrNotExist)
+	journalMissing := errors.Is(err, fs.ErrNotExist)
+	i.ID, i.Incarnation = state.Worker, state.Incarnation
+	// The flag outlasts restarts until a leader has seen it, although this start creates a journal.
+	i.NewJournal = state.NewJournal || journalMissing
 	return i.Bump()
 }
 

@@ -158,7 +158,8 @@ func OpenJournal(path string) (OpenedJournal, error) {
 		return err
 	})
 	if errors.Is(err, recordlog.ErrCorrupt) {
-		return OpenedJournal{}, fmt.Errorf("%w; delete it and restart the worker, which terminates any executors that still run here", err)
+		return OpenedJournal{}, fmt.Errorf(
+			"%w; delete it and restart the worker, which terminates any executors that still run here", err)
 	}
 	if err != nil {
 		return OpenedJournal{}, fmt.Errorf("read journal: %w", err)
@@ -211,11 +212,13 @@ func (j *Journal) Append(records ...Record) error {
 	}
 	b := j.pending
 	for _, p := range payloads {
-		if b, err = recordlog.AppendFrame(b, p, maxJournalRecord); err != nil {
+		b, err = recordlog.AppendFrame(b, p, maxJournalRecord)
+		if err != nil {
 			return fmt.Errorf("append to journal: %w", err)
 		}
 	}
-	j.pending, j.pendingRecords = b, j.pendingRecords+len(records)
+	j.pending = b
+	j.pendingRecords += len(records)
 	if j.batching {
 		return nil
 	}
@@ -242,7 +245,8 @@ func (j *Journal) Flush() error {
 // NeedsCompaction reports whether the journal is broken or much larger than its live records.
 func (j *Journal) NeedsCompaction(live int) bool {
 	_, records, broken := j.log.Size()
-	return broken || (records > compactMinRecords && records > compactGarbage*live)
+	mostlyGarbage := records > compactMinRecords && records > compactGarbage*live
+	return broken || mostlyGarbage
 }
 
 // Rewrite atomically replaces the journal's contents.

@@ -51,7 +51,8 @@ func OpenMasters(path string, given []string, log hclog.Logger) (*MasterList, er
 	case err != nil:
 		return nil, fmt.Errorf("cached master addresses: %w", err)
 	case state.Version != mastersVersion:
-		return nil, fmt.Errorf("cached master addresses: %s has version %d, this build reads %d", path, state.Version, mastersVersion)
+		return nil, fmt.Errorf("cached master addresses: %s has version %d, this build reads %d",
+			path, state.Version, mastersVersion)
 	}
 	m.addrs = state.Masters
 	if len(m.addrs) == 0 {
