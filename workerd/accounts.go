@@ -15,6 +15,8 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
+// accounts resolves the Unix accounts under which work runs, and checks that none can read the worker's key files.
+// It returns nil if all work runs as the worker's own user.
 func (c Config) accounts(ctx context.Context, binary string) (*workdir.Accounts, error) {
 	private := c.PrivateFiles
 	if c.OwnerAccounts && c.Spark.SecretFile != "" {
@@ -26,9 +28,11 @@ func (c Config) accounts(ctx context.Context, binary string) (*workdir.Accounts,
 	}.Resolve(ctx)
 }
 
-// openAccounts must run before anything is written to paths that a job might control.
+// openAccounts is the startup step that decides under which Unix accounts work runs, and warns of what this host
+// cannot provide for them. It must run before anything is written to paths that a job might control.
 func (w *Worker) openAccounts(ctx context.Context, p *parts) (err error) {
-	if p.accounts, err = w.cfg.accounts(ctx, w.deps.ExecutorExe[0]); err != nil {
+	p.accounts, err = w.cfg.accounts(ctx, w.deps.ExecutorExe[0])
+	if err != nil {
 		return err
 	}
 	if w.cfg.Sandbox {
@@ -36,7 +40,7 @@ func (w *Worker) openAccounts(ctx context.Context, p *parts) (err error) {
 			w.log.Warn("cannot fully apply worker.sandbox", "missing_capability", model.CapabilitySandbox, "err", err)
 		}
 	}
-	if p.accounts == nil {
+	if p.accounts == nil { // all work runs as the worker's user
 		return nil
 	}
 	if w.cfg.OwnerAccounts {
@@ -45,10 +49,12 @@ func (w *Worker) openAccounts(ctx context.Context, p *parts) (err error) {
 		w.log.Info("executors and drivers run as another user", "user", w.cfg.RunAs)
 	}
 	if names := p.accounts.Withheld(w.deps.Environ); len(names) > 0 {
-		w.log.Info("withholding variables or their credentials from jobs; --pass-env passes them", "names", strings.Join(names, ","))
+		w.log.Info("withholding variables or their credentials from jobs; --pass-env passes them",
+			"names", strings.Join(names, ","))
 	}
 	if err := p.accounts.CheckPasswd(); err != nil {
-		w.log.Warn("Spark will fail for users without a Unix account; give the worker CAP_SYS_ADMIN or create the accounts", "err", err)
+		w.log.Warn("Spark will fail for users without a Unix account; "+
+			"give the worker CAP_SYS_ADMIN or create the accounts", "err", err)
 	}
 	return w.prepareForAccounts(p)
 }

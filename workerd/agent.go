@@ -63,7 +63,7 @@ type agent struct {
 	// disks repairs and checks the work and data directories.
 	disks        func(diskCheck) error
 	diskFaulty   atomic.Bool       // health.disk is set; for other goroutines
-	dirGuard     *hang.Guard       // for each use of dir that would block the agent or the session
+	dirGuard     *hang.Guard       // times out uses of dir, so that a hung volume blocks neither agent nor session
 	helloOffer   model.Offer       // the offer in the last Hello
 	capabilities map[string]string // the part of offer.Labels that offerCapabilities sets
 	takesSecrets bool              // see model.CapabilitySecrets
@@ -153,7 +153,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	for a.fail == nil && !a.handedOver && !a.stopped(time.Now()) {
 		a.advanceHandover(time.Now())
 		message, next := a.outgoing(time.Now())
-		var up chan<- wire.WorkerUp
+		var up chan<- wire.WorkerUp // stays nil, which disables its case, if there is nothing to send
 		if message != nil {
 			up = a.up
 		}
@@ -204,7 +204,9 @@ func (a *agent) waitForBackground(sess *sync.WaitGroup) {
 	}
 }
 
-// outgoing returns the next message for the leader, if any, and the time of the next wake-up.
+// outgoing returns the next message for the leader, if any, and when the event loop must wake up at the latest. In
+// order of priority, the messages are the notice that the worker is stopping, executor reports, a restart request, a
+// drain request, and the Leave that ends a graceful stop.
 func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	next := now.Add(idleWake)
 	sooner := func(t time.Time) {
@@ -228,8 +230,10 @@ func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	if a.stop.begun && !a.stop.notified {
 		return &wire.WorkerUp{Stopping: &wire.WorkerStopping{}}, next
 	}
-	// A stopping worker revokes nothing: the leader rejects a report that its Leave has overtaken.
-	a.reports.Archiving = a.shipper.Pending() || a.stop.begun && a.reports.Archiving
+	// Archiving tells the leader that some output is not in the log archive yet. A stopping worker does not clear
+	// it, because that takes another report, which the leader rejects if the worker's Leave is committed first.
+	staysSet := a.stop.begun && a.reports.Archiving
+	a.reports.Archiving = a.shipper.Pending() || staysSet
 	report, wake := a.reports.Peek(now)
 	sooner(wake)
 	if report != nil {
@@ -241,10 +245,11 @@ func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	if r := a.drainReq.request(); r != nil {
 		return r, next
 	}
-	switch wait := a.archiveWait(now); {
-	case !wait.IsZero():
+	if wait := a.archiveWait(now); !wait.IsZero() {
 		sooner(wait)
-	case a.stop.begun && !a.stop.leaveSent && a.table.Live() == 0 && a.reports.Len() == 0:
+		return nil, next
+	}
+	if a.stop.begun && !a.stop.leaveSent && a.table.Live() == 0 && a.reports.Len() == 0 {
 		return &wire.WorkerUp{Leave: &wire.WorkerLeave{Reason: "stopped"}}, next
 	}
 	return nil, next
@@ -269,7 +274,8 @@ func (a *agent) sent(m *wire.WorkerUp, now time.Time) {
 	}
 }
 
-// beginStop starts a graceful stop. It is idempotent.
+// beginStop starts a graceful stop: it kills all executors, each with its own grace period, and sets the deadline
+// for reporting their exits and leaving the cluster. It is idempotent.
 func (a *agent) beginStop(now time.Time) {
 	if a.stop.begun {
 		return
@@ -304,8 +310,13 @@ func (a *agent) stopped(now time.Time) bool {
 	return false
 }
 
+// compact rewrites the journal from the executor table if the journal has grown too long, or may have missed
+// records during a disk fault. It waits until that fault has cleared.
 func (a *agent) compact() {
-	if a.health.disk != "" || !a.journalStale && !a.journal.NeedsCompaction(a.table.RecordEstimate()) {
+	if a.health.disk != "" {
+		return
+	}
+	if !a.journalStale && !a.journal.NeedsCompaction(a.table.RecordEstimate()) {
 		return
 	}
 	a.journalStale = false
@@ -314,9 +325,12 @@ func (a *agent) compact() {
 	}
 }
 
-// Hello implements session.Handler.
+// Hello implements session.Handler. It returns the first message of a new session, which tells the leader who this
+// worker is, what it offers and which executors it has.
 func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
-	apps, _ := hang.Call(a.dirGuard, func() []model.AppID { // otherwise the next Hello lists them
+	// The leader responds with those of these applications that have terminated, so that the worker can remove their
+	// scratch directories. If the work volume hangs, the list is empty, and the clean-up waits for a later session.
+	apps, _ := hang.Call(a.dirGuard, func() []model.AppID {
 		apps, err := a.dir.ScratchApps()
 		if err != nil {
 			a.log.Warn("failed to list scratch directories", "err", err)
@@ -325,9 +339,9 @@ func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 	})
 	doErr := a.do(ctx, func() {
 		a.fence.SetIncarnation(a.id.Incarnation)
-		a.reports.Archiving = a.shipper.Pending()
+		a.reports.Archiving = a.shipper.Pending() // some output is not in the log archive yet
 		a.reports.BeginSession(a.id.Incarnation)
-		a.helloOffer = a.offer
+		a.helloOffer = a.offer // announceOffer reconnects when the offer differs from this
 		h = wire.WorkerHello{
 			Worker:      a.id.ID,
 			Incarnation: a.id.Incarnation,
@@ -345,7 +359,8 @@ func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 	return h, doErr
 }
 
-// Welcome implements session.Handler.
+// Welcome implements session.Handler. It accepts the leader's response to Hello, unless the fence shows that the
+// leader is deposed or belongs to another cluster. From then on the agent sends its messages on up.
 func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcome, up chan<- wire.WorkerUp) error {
 	var err error
 	doErr := a.do(ctx, func() {
@@ -354,7 +369,9 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 			err = fmt.Errorf("welcome from %s: %w", leader, err)
 			return
 		}
-		if a.leases.Expired() { // this Welcome is about to renew it
+		// This Welcome is about to renew the singleton lease. If the old one has expired, the leader may have
+		// replaced the singletons that are still being launched here, so they must not start under the new one.
+		if a.leases.Expired() {
 			a.table.LeaseExpired()
 		}
 		a.up, a.leader, a.foreign = up, leader, model.ClusterIdentity{}
@@ -371,14 +388,16 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 		}
 		a.failedTimeout.Store(w.FailedTimeoutMs * int64(time.Millisecond))
 		a.metrics.welcomed()
-		a.log.Info("session open", "leader", leader, "term", w.Fence.Term, "cluster", w.Fence.Cluster.ID, "incarnation", a.id.Incarnation)
+		a.log.Info("session open",
+			"leader", leader, "term", w.Fence.Term, "cluster", w.Fence.Cluster.ID, "incarnation", a.id.Incarnation)
 		a.setTags(a.fence.Cluster(), a.id.Incarnation)
 		a.addSeeds(w.SerfSeeds)
 	})
 	return errors.Join(doErr, err)
 }
 
-// Closed implements session.Handler.
+// Closed implements session.Handler. It handles the requests that the session has left in the queue, and marks the
+// worker's own unacknowledged requests to be sent again.
 func (a *agent) Closed() {
 	_ = a.do(context.Background(), func() {
 		a.handleQueued()
@@ -392,7 +411,8 @@ func (a *agent) Closed() {
 	})
 }
 
-// Reregister implements session.Handler.
+// Reregister implements session.Handler. The leader has declared this worker dead, so the worker starts a new
+// incarnation, under which its next Hello registers it again.
 func (a *agent) Reregister(ctx context.Context, r *wire.Reregister) error {
 	var err error
 	doErr := a.do(ctx, func() {
@@ -407,6 +427,7 @@ func (a *agent) Reregister(ctx context.Context, r *wire.Reregister) error {
 	return errors.Join(doErr, err)
 }
 
+// handleRequest applies one message from the leader. It drops requests that the fence rejects.
 func (a *agent) handleRequest(d wire.WorkerDown) {
 	switch {
 	case d.ReportAck != nil:
@@ -451,7 +472,7 @@ func (a *agent) admit(what string, f wire.Fence, ref model.ExecutorRef) bool {
 	return true
 }
 
-// Status implements admin.Worker.
+// Status implements admin.Worker. It returns a snapshot of the worker and its executors.
 func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 	err = a.do(ctx, func() {
 		s = admin.Status{
@@ -468,7 +489,8 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 	return s, err
 }
 
-// Ready implements admin.StatusSource.
+// Ready implements admin.StatusSource. It returns nil if the worker can take work: it has a session with the leader,
+// has no disk fault or failed health command, and is not stopping.
 func (a *agent) Ready(ctx context.Context) error {
 	err := errNoSession
 	if doErr := a.do(ctx, func() {
@@ -537,11 +559,14 @@ func (a *agent) rejoin(cluster string) error {
 	case a.stop.begun || a.handover != nil:
 		return fmt.Errorf("%w: the worker is stopping or being restarted", model.ErrConflict)
 	case a.fence.Cluster().IsZero():
-		return fmt.Errorf("%w: this worker belongs to no cluster and will join its masters' cluster automatically", model.ErrConflict)
+		return fmt.Errorf("%w: this worker belongs to no cluster and will join its masters' cluster automatically",
+			model.ErrConflict)
 	case a.fence.Cluster().ID != cluster:
-		return fmt.Errorf("%w: this worker now belongs to cluster %s, not %s", model.ErrConflict, a.fence.Cluster().ID, cluster)
+		return fmt.Errorf("%w: this worker now belongs to cluster %s, not %s",
+			model.ErrConflict, a.fence.Cluster().ID, cluster)
 	case a.up != nil:
-		return fmt.Errorf("%w: this worker has a session with its cluster %s: there is nothing to rejoin", model.ErrRejected, cluster)
+		return fmt.Errorf("%w: this worker has a session with its cluster %s: there is nothing to rejoin",
+			model.ErrRejected, cluster)
 	}
 	if err := a.persist(a.fence.Reset); err != nil {
 		return err
@@ -582,7 +607,8 @@ func (a *agent) watchCABundle(ctx context.Context) error {
 			continue // the worker is stopping
 		}
 		for _, ref := range drivers {
-			if err := a.launcher.DriverTLS.Refresh(a.dir, ref); err != nil && !errors.Is(err, fs.ErrNotExist) { // no file: the driver configures TLS itself
+			err := a.launcher.DriverTLS.Refresh(a.dir, ref)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) { // no file: the driver configures TLS itself
 				a.log.Warn("failed to update driver's CA bundle", "driver", ref.String(), "err", err)
 			}
 		}

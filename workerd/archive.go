@@ -10,13 +10,15 @@ import (
 	"github.com/hearthd/hearth/workerd/logship"
 )
 
-// leaveMargin is the end of a graceful stop, in which the worker leaves even if output is not archived.
+// leaveMargin is how long before the deadline of a graceful stop the worker leaves, even if output is not archived.
 const leaveMargin = 3 * time.Second
 
+// newShipper returns the component that sends the executors' output to the log archive.
 func (a *agent) newShipper() *logship.Shipper {
 	return logship.New(logship.Deps{
 		Worker: a.id.ID, Dir: a.dir, Masters: a.masters.List, Dial: a.masterDial, Log: a.log.Named("archive"),
-		Changed: func(ctx context.Context) { _ = a.do(ctx, func() {}) }, // outgoing tells the leader
+		// An empty call wakes the event loop, which then tells the leader whether output is pending.
+		Changed: func(ctx context.Context) { _ = a.do(ctx, func() {}) },
 		Running: func(ctx context.Context) (map[model.ExecutorRef]bool, error) {
 			running := map[model.ExecutorRef]bool{}
 			return running, a.do(ctx, func() {
@@ -35,7 +37,8 @@ func (l *launching) archiveOutput(context.Context) error {
 	return nil
 }
 
-// archiveWait returns until when a stopping worker waits for the archive, or zero if it does not.
+// archiveWait returns until when a stopping worker delays its Leave so that output can reach the log archive. It
+// returns zero if the worker is not stopping, has nothing left to send, or has just failed to send it.
 func (a *agent) archiveWait(now time.Time) time.Time {
 	if until := a.stop.deadline.Add(-leaveMargin); now.Before(until) && a.shipper.Pending() && !a.shipper.Stuck() {
 		return until

@@ -10,11 +10,16 @@ import (
 	"github.com/hearthd/hearth/workerd/reconcile"
 )
 
-// do runs f on the agent's goroutine. It returns after f's journal records have been flushed.
+// do runs f on the agent's event loop, where it may use the agent's state. It returns after f's journal records have
+// been flushed. If it returns an error, f has not run.
 func (a *agent) do(ctx context.Context, f func()) error {
 	ran := make(chan struct{})
+	call := func() {
+		f()
+		a.waiting = append(a.waiting, ran) // batch closes it after the flush
+	}
 	select {
-	case a.calls <- func() { f(); a.waiting = append(a.waiting, ran) }:
+	case a.calls <- call:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-a.done:
@@ -34,16 +39,9 @@ func (a *agent) batch(first func()) {
 	a.journal.BeginBatch()
 	first()
 	for n := 1; n < maxBatch; n++ {
-		select {
-		case f := <-a.calls:
-			f()
-			continue
-		case d := <-a.requests:
-			a.handleRequest(d)
-			continue
-		default:
+		if !a.runQueued() {
+			break
 		}
-		break
 	}
 	err := a.journal.Flush()
 	a.batching = false
@@ -62,6 +60,19 @@ func (a *agent) batch(first func()) {
 	a.waiting = a.waiting[:0]
 }
 
+// runQueued runs one waiting call or leader request. It returns false if there is none.
+func (a *agent) runQueued() bool {
+	select {
+	case f := <-a.calls:
+		f()
+	case d := <-a.requests:
+		a.handleRequest(d)
+	default:
+		return false
+	}
+	return true
+}
+
 // failStarts reports launches as LOST after a disk fault, which does not count against their
 // applications. Launches that are not journaled must not start: a crash would leave their processes
 // untracked.
@@ -77,9 +88,9 @@ func (a *agent) failStarts(effects []reconcile.Effect, err error) []reconcile.Ef
 	return out
 }
 
-// Deliver implements session.Handler. It blocks while the queue is full, or while a batch or journal
-// sync has been running for longer than stallThreshold. A hung disk must stall the session too, or
-// the leader would keep placing executors here.
+// Deliver implements session.Handler. It queues a message from the leader for the event loop. It blocks while the
+// queue is full, or while a batch or journal sync has been running for longer than stallThreshold. That stops the
+// heartbeats too, on purpose: otherwise the leader would keep placing executors on a worker with a hung disk.
 func (a *agent) Deliver(ctx context.Context, d wire.WorkerDown) error {
 	if ended := a.journal.Stuck(stallThreshold); ended != nil {
 		select {
@@ -91,7 +102,7 @@ func (a *agent) Deliver(ctx context.Context, d wire.WorkerDown) error {
 		}
 	}
 	if since := a.busy.Load(); since != nil && time.Since(*since) > stallThreshold {
-		if err := a.do(ctx, func() {}); err != nil {
+		if err := a.do(ctx, func() {}); err != nil { // returns once the slow batch has ended
 			return err
 		}
 	}

@@ -43,7 +43,8 @@ func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
 	return labels
 }
 
-// offerCapabilities updates the offer for a newly attached supervisor.
+// offerCapabilities replaces the capability labels in the offer with those that hold under a newly attached
+// supervisor, which may enforce other limits than its predecessor.
 func (a *agent) offerCapabilities(info supervisor.Info) {
 	a.capabilities = a.capabilitiesWith(info)
 	labels := maps.Clone(a.capabilities)
@@ -66,7 +67,8 @@ func (l *launching) checkCapabilities(context.Context) error {
 		}
 	}
 	if spec.UsesSpark() && l.start.MemoryLimitMiB > 0 && !info.MemoryLimits {
-		l.start.Header += "WARNING: Hearth: this worker cannot enforce HEARTH_MEMORY_LIMIT; to avoid such workers, add " +
+		l.start.Header += "WARNING: Hearth: this worker cannot enforce HEARTH_MEMORY_LIMIT; " +
+			"to avoid such workers, add " +
 			model.CapabilityMemoryLimit + "=true to HEARTH_REQUIRE\n"
 	}
 	return nil

@@ -125,6 +125,7 @@ type Deps struct {
 // FromConfig converts a loaded configuration to a Config.
 func FromConfig(c config.WorkerConfig, version string) Config {
 	_, _, key := c.TLS.Paths()
+	privateFiles := slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" })
 	return Config{
 		Masters:   slices.Clone(c.Worker.Masters),
 		Join:      slices.Clone(c.Gossip.Join),
@@ -138,20 +139,22 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 		Name:      c.Name,
 		WorkDir:   c.Worker.WorkDir,
 
-		HealthCommand: c.Worker.HealthCommand, HealthInterval: c.Worker.HealthInterval, HealthTimeout: c.Worker.HealthTimeout,
+		HealthCommand:  c.Worker.HealthCommand,
+		HealthInterval: c.Worker.HealthInterval,
+		HealthTimeout:  c.Worker.HealthTimeout,
 
 		WorkBudgetBytes:    c.Worker.WorkBudgetMiB << 20,
 		ArtifactCacheBytes: c.Worker.ArtifactCacheMiB << 20,
 		Python:             c.Worker.Python,
 
-		// Without TLS, anyone could create a token in any name, or pose as a master.
+		// OwnerAccounts is false without TLS, where anyone could create a token in any name, or pose as a master.
 		OwnerAccounts: c.OwnerAccounts(),
 		MinUID:        c.Worker.MinUID,
 		SharedSecrets: c.Worker.SharedSecrets,
 		Sandbox:       c.Worker.Sandbox,
 		RunAs:         c.Worker.RunAs,
 		PassEnv:       slices.Clone(c.Worker.PassEnv),
-		PrivateFiles:  slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" }),
+		PrivateFiles:  privateFiles,
 
 		Bind:      c.Network.Bind,
 		Advertise: c.Network.Advertise,
@@ -182,7 +185,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.WorkDir == "" {
 		c.WorkDir = filepath.Join(c.DataDir, "work")
 	}
-	c.HealthInterval, c.HealthTimeout = cmp.Or(c.HealthInterval, config.DefaultHealthInterval), cmp.Or(c.HealthTimeout, config.DefaultHealthTimeout)
+	c.HealthInterval = cmp.Or(c.HealthInterval, config.DefaultHealthInterval)
+	c.HealthTimeout = cmp.Or(c.HealthTimeout, config.DefaultHealthTimeout)
 	if c.ArtifactCacheBytes == 0 {
 		c.ArtifactCacheBytes = config.DefaultArtifactCacheMiB << 20
 	}

@@ -159,7 +159,7 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 			}
 			return nil
 		},
-		reserveFile: nil, // its content is never read
+		ballastFile: nil, // its content is never read
 		// Logs are only displayed.
 		"supervisor/supervisor.log": nil,
 		"work/app-*/*/stdout":       nil,

@@ -51,6 +51,7 @@ func (a *agent) Decommission(ctx context.Context, t model.DrainTerms) error {
 	}
 }
 
+// requestDrain queues w for the leader. Only one request can be in flight, and only during a session.
 func (a *agent) requestDrain(w *drainRequest) error {
 	switch {
 	case a.drainReq != nil:
@@ -61,7 +62,8 @@ func (a *agent) requestDrain(w *drainRequest) error {
 		return fmt.Errorf("%w: cannot decommission a worker that has no session", model.ErrNoLeader)
 	}
 	a.drainReq = w
-	a.log.Info("requesting decommission", "deadline_ms", w.terms.DeadlineMs, "idle_only", w.terms.IdleOnly, "reason", w.terms.Reason)
+	a.log.Info("requesting decommission",
+		"deadline_ms", w.terms.DeadlineMs, "idle_only", w.terms.IdleOnly, "reason", w.terms.Reason)
 	return nil
 }
 
@@ -74,6 +76,7 @@ func (w *drainRequest) request() *wire.WorkerUp {
 	return &wire.WorkerUp{Drain: &t}
 }
 
+// handleDrainAck passes the leader's response to the waiting call of Decommission, if there still is one.
 func (a *agent) handleDrainAck(d *wire.DrainAck) {
 	w := a.drainReq
 	if w == nil || !w.sent {

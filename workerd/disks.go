@@ -29,10 +29,11 @@ const (
 	// workDirTimeout is how long the agent or the session waits for optional work directory access.
 	workDirTimeout = 2 * time.Second
 
-	// reserveFile holds space in the data directory for the identity and the fence. Without it, a
-	// worker whose workloads have filled the volume could not start or rejoin, and so could not remove them.
-	reserveFile  = "reserve"
-	reserveBytes = 1 << 20
+	// ballastFile takes up space in the data directory, and is deleted when the identity or the fence must be saved
+	// on a full volume. Without it, a worker whose workloads have filled the volume could not start or rejoin, and so
+	// could not remove them.
+	ballastFile  = "reserve"
+	ballastBytes = 1 << 20
 )
 
 // diskCheck checks one directory.
@@ -49,9 +50,11 @@ func checkWritable(dir string) error {
 
 func checkRecovered(dir string) error { return datadir.CheckRecovered(dir, 0) }
 
-// diskChecker returns agent.disks for a worker.
+// diskChecker returns the function that the agent uses to check its disks. That function repairs the work directory
+// and applies a check to it and to the data directory. If the work volume is full, it wakes the cleaner. A check that
+// hangs for diskCheckTimeout fails.
 func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
-	reserved := false
+	hasBallast := false
 	run := func(check diskCheck) error {
 		err := w.repairWorkDir(p)
 		if err == nil {
@@ -66,10 +69,10 @@ func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 		if err == nil && w.deps.Disk != nil {
 			err = w.deps.Disk()
 		}
-		if err == nil && !reserved {
-			createReserve(w.log, w.cfg.DataDir)
+		if err == nil && !hasBallast {
+			createBallast(w.log, w.cfg.DataDir)
 		}
-		reserved = err == nil // the reserve may be used during a fault
+		hasBallast = err == nil // persist may use it up during a fault
 		return err
 	}
 	guard := hang.NewGuard(diskCheckTimeout)
@@ -77,11 +80,13 @@ func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 		if err, ok := hang.Call(guard, func() error { return run(check) }); ok {
 			return err
 		}
-		return fmt.Errorf("%s or %s is unresponsive: a check has been blocked for over %s", p.dir.Path(), w.cfg.DataDir, diskCheckTimeout)
+		return fmt.Errorf("%s or %s is unresponsive: a check has been blocked for over %s",
+			p.dir.Path(), w.cfg.DataDir, diskCheckTimeout)
 	}
 }
 
-// repairWorkDir recreates a work directory that was removed or emptied, with the checks of a start.
+// repairWorkDir recreates the work directory and its download cache if an operator has removed or emptied them. It
+// checks owners and permissions as the worker does when it starts.
 func (w *Worker) repairWorkDir(p *parts) error {
 	if p.dir.Removed() {
 		if err := w.prepareForAccounts(p); err != nil {
@@ -92,7 +97,7 @@ func (w *Worker) repairWorkDir(p *parts) error {
 		}
 		w.log.Warn("work directory was removed; created it again", "work_dir", p.dir.Path())
 	}
-	_ = p.dir.LinkTemps() // openWorkDir has warned
+	_ = p.dir.LinkTemps() // a failure was already logged at startup
 	artifacts := filepath.Join(p.dir.Path(), workdir.ArtifactsDir)
 	if _, err := os.Lstat(artifacts); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -103,11 +108,11 @@ func (w *Worker) repairWorkDir(p *parts) error {
 	return admitAccounts(p)
 }
 
-// createReserve reserves as much of reserveBytes as fits.
-func createReserve(log hclog.Logger, dataDir string) {
-	f, err := os.OpenFile(filepath.Join(dataDir, reserveFile), os.O_WRONLY|os.O_CREATE, datadir.FileMode)
+// createBallast creates ballastFile, with as much of ballastBytes as fits.
+func createBallast(log hclog.Logger, dataDir string) {
+	f, err := os.OpenFile(filepath.Join(dataDir, ballastFile), os.O_WRONLY|os.O_CREATE, datadir.FileMode)
 	if err == nil {
-		for size := int64(reserveBytes); size > 0; size /= 2 {
+		for size := int64(ballastBytes); size > 0; size /= 2 {
 			if err = unix.Fallocate(int(f.Fd()), 0, 0, size); !datadir.IsFull(err) {
 				break
 			}
@@ -115,17 +120,17 @@ func createReserve(log hclog.Logger, dataDir string) {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		log.Debug("failed to reserve space in the data directory", "err", err)
+		log.Debug("failed to allocate spare space in the data directory", "err", err)
 	}
 }
 
-// persist calls save, which writes the identity or the fence, and repeats it with the reserved space
-// if the volume is full. A write that still fails is a disk fault.
+// persist calls save, which writes the identity or the fence. If the volume is full, it deletes ballastFile to make
+// room and tries again. A system call that still fails is a disk fault.
 func (a *agent) persist(save func() error) error {
 	err := save()
-	if datadir.IsFull(err) && os.Remove(filepath.Join(a.dataDir, reserveFile)) == nil {
+	if datadir.IsFull(err) && os.Remove(filepath.Join(a.dataDir, ballastFile)) == nil {
 		err = save()
-		createReserve(a.log, a.dataDir)
+		createBallast(a.log, a.dataDir)
 	}
 	if _, failed := errors.AsType[unix.Errno](err); failed {
 		a.setDiskFault(err)
@@ -142,19 +147,20 @@ func (a *agent) checkDisks(check diskCheck) error {
 	return a.disks(check)
 }
 
-// setDiskFault updates the offer.
+// setDiskFault records that the worker's disks have failed with err, or have recovered if err is nil. The fault is
+// part of the offer, so the leader places nothing here while it lasts.
 func (a *agent) setDiskFault(err error) {
 	fault := ""
 	if err != nil {
 		fault = diskFaultError(err.Error()).Error()
 	}
 	switch {
-	case fault == a.health.disk:
+	case fault == a.health.disk: // unchanged, so log nothing
 	case err != nil:
 		a.log.Error("disk fault; accepting no launches until it is repaired", "err", err)
 	default:
 		a.log.Info("disk fault cleared")
-		a.journalStale = true
+		a.journalStale = true // appends may have failed, so compact rewrites it
 	}
 	a.health.disk = fault
 	a.diskFaulty.Store(err != nil)

@@ -32,12 +32,12 @@ func TestAgent_SavesNewEpochOnFullVolume(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.id.Close()
-	createReserve(a.log, dir)
+	createBallast(a.log, dir)
 
 	fence := wire.Fence{Cluster: clusterA1, Term: 1, Incarnation: 7}
 	welcome := func() error { return a.Welcome(t.Context(), "m1", &wire.WorkerWelcome{Fence: fence}, nil) }
 	inNewEpoch := func(call func() error) error {
-		if err := os.WriteFile(filepath.Join(dir, "ballast"), make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
 			t.Fatalf("fill the volume: got %v, want ENOSPC", err)
 		}
 		fence.Cluster.Epoch++
@@ -53,10 +53,10 @@ func TestAgent_SavesNewEpochOnFullVolume(t *testing.T) {
 		t.Errorf("Reregister: %v", err)
 	}
 
-	if err := os.Remove(filepath.Join(dir, reserveFile)); err != nil {
+	if err := os.Remove(filepath.Join(dir, ballastFile)); err != nil {
 		t.Fatal(err)
 	}
 	if err := inNewEpoch(welcome); err == nil || a.offer.Fault == "" {
-		t.Errorf("without the reserve: got %v and disk fault %q, want both", err, a.offer.Fault)
+		t.Errorf("without the ballast file: got %v and disk fault %q, want both", err, a.offer.Fault)
 	}
 }

@@ -10,8 +10,13 @@
 //   - fetch downloads and caches artifacts.
 //   - workdir prepares executor directories, reads logs and prunes old data.
 //   - supervisor is the separate process that owns the executors.
+//   - logship sends the executors' output to the log archive.
 //   - host detects the machine's capacity.
 //   - admin serves HTTP and the control socket.
+//
+// "Executor" here means any process that the leader has placed on the worker, including a cluster-mode driver. Code
+// outside the event loop reaches the agent's state through agent.do. Calls that touch the work directory go through
+// hang.Call, which gives up and returns zero values if the volume hangs.
 //
 // The worker never kills an executor because a leader's message omits it; that takes an explicit
 // kill request. Without a leader, executors keep running, except for singletons whose lease

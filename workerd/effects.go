@@ -14,10 +14,12 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// perform executes effects, or defers them to the end of the current batch. It never blocks:
-// supervisor calls run as background goroutines that deliver their results through do.
+// perform carries out the actions that the executor table has returned: starts, kills and clean-ups. During a batch
+// it defers them until the journal is written. It never blocks: supervisor calls run as background goroutines that
+// deliver their results through do.
 func (a *agent) perform(effects []reconcile.Effect) {
-	if len(a.health.missing) > 0 { // the table has changed, and may have released one
+	// A broken GPU stays in the offer while an executor is assigned to it, and that executor may just have exited.
+	if len(a.health.missing) > 0 {
 		a.withdrawResources()
 		a.announceOffer()
 	}
@@ -31,7 +33,7 @@ func (a *agent) perform(effects []reconcile.Effect) {
 			a.background.Go(func() { a.runLaunch(a.backgroundCtx, e.Launch) })
 		case reconcile.EffectKill:
 			a.callSupervisor(func(ctx context.Context) { a.kill(ctx, e) })
-		case reconcile.EffectForget:
+		case reconcile.EffectForget: // the leader has acknowledged the exit
 			a.shipper.Wake()
 			a.background.Go(func() {
 				a.dir.RecordExit(e.Ref)
@@ -53,13 +55,15 @@ func (a *agent) callSupervisor(f func(context.Context)) {
 	})
 }
 
+// kill asks the supervisor to kill an executor. The exit arrives later, as an event.
 func (a *agent) kill(ctx context.Context, e reconcile.Effect) {
-	k := a.supervisor.get()
-	if k == nil {
+	runner := a.supervisor.get()
+	if runner == nil {
 		return // the process died with the supervisor
 	}
-	err := k.Kill(ctx, e.Ref.String(), e.Grace)
-	if reason := supervisor.ReasonOf(err); reason == supervisor.ReasonNotRunning || reason == supervisor.ReasonUnknownKey {
+	err := runner.Kill(ctx, e.Ref.String(), e.Grace)
+	reason := supervisor.ReasonOf(err)
+	if reason == supervisor.ReasonNotRunning || reason == supervisor.ReasonUnknownKey {
 		return // already exited
 	}
 	if err != nil && !errors.Is(err, supervisor.ErrDisconnected) {
@@ -67,17 +71,20 @@ func (a *agent) kill(ctx context.Context, e reconcile.Effect) {
 	}
 }
 
+// forget tells the supervisor to delete its record of an exit that the leader has acknowledged. If that fails, the
+// supervisor lists the exit again when the agent next connects to it, and the agent repeats the call.
 func (a *agent) forget(ctx context.Context, e reconcile.Effect) {
-	k := a.supervisor.get()
-	if k == nil {
-		return // retried after the next attach
+	runner := a.supervisor.get()
+	if runner == nil {
+		return
 	}
-	err := k.Forget(ctx, e.Ref.String())
+	err := runner.Forget(ctx, e.Ref.String())
 	if errors.Is(err, context.Canceled) || errors.Is(err, supervisor.ErrDisconnected) {
-		return // retried after the next attach
+		return
 	}
 	if err != nil && supervisor.ReasonOf(err) != supervisor.ReasonUnknownKey {
-		a.log.Warn("failed to release exit record in supervisor", "app", e.Ref.App, "executor", e.Ref.Executor, "err", err)
+		a.log.Warn("failed to release exit record in supervisor",
+			"app", e.Ref.App, "executor", e.Ref.Executor, "err", err)
 	}
 }
 
@@ -90,6 +97,9 @@ func (a *agent) clean(app model.AppID) {
 	}
 }
 
+// handleEvent handles the supervisor's report that a process has exited or has survived SIGKILL. The process is an
+// executor, the shuffle service or the build of a Python environment. Two kinds of exit need slow disk access to find
+// their reason, and reach the table from the background: a failure on a full volume, and that of a Spark executor.
 func (a *agent) handleEvent(ev supervisor.Event) {
 	if a.shuffle != nil && isShuffleService(ev.Entry) {
 		a.shuffle.notify()
@@ -99,7 +109,7 @@ func (a *agent) handleEvent(ev supervisor.Event) {
 	}
 	ref, err := model.ParseExecutorRef(ev.Entry.Key)
 	if err != nil {
-		return
+		return // not an executor
 	}
 	switch {
 	case ev.Kind == supervisor.EventExited && ev.Entry.Exit != nil:
@@ -128,13 +138,15 @@ func (a *agent) recordFailure(ref model.ExecutorRef) {
 	}
 }
 
+// handleKill handles the leader's request to kill an executor. If the leader asks for a decommission and Spark in
+// that executor supports it, the executor is not killed: it moves its blocks away and then exits by itself.
 func (a *agent) handleKill(o *wire.KillRequest) {
 	p, started := a.table.Process(o.Ref)
 	if o.Decommission && started && decommissionJVM(p) {
 		return
 	}
-	// A kill for exceeding the runtime limit counts as a failure. Only the request carries that flag,
-	// and the worker may restart before the exit, so it is recorded now.
+	// A kill for exceeding the runtime limit counts as a failure, whose logs are kept longer. Only the request
+	// carries that flag, and the worker may restart before the exit, so it is recorded now.
 	if o.Overtime && started {
 		a.recordFailure(o.Ref)
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/hearthd/hearth/spark/launch"
 )
 
-// fetchEventLog writes an archived event log to the directory of its History Server.
+// fetchEventLog is the launch step that downloads a Spark event log from the log archive, for the History Server
+// that is about to start. It tries each master once.
 func (l *launching) fetchEventLog(ctx context.Context) error {
 	if !l.request.Spec.NeedsEventLog {
 		return nil
@@ -31,21 +32,23 @@ func (l *launching) fetchEventLog(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if !errors.Is(cause, model.ErrNotFound) {
+		if !errors.Is(cause, model.ErrNotFound) { // "not found" says more than a master that is down
 			cause = err
 		}
 	}
-	// The cause is not wrapped, because a timeout would then count as the worker's fault.
+	// The cause is not wrapped: reconcile.IsWorkerFault would take a timeout for the worker's fault.
 	return errors.New("cannot read the event log: " + cause.Error())
 }
 
+// eventLogFrom copies the event log from the master at addr into the process's directory.
 func (l *launching) eventLogFrom(ctx context.Context, addr string) error {
 	conn, err := rpc.Dial(addr, l.masterDial)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	f, err := os.OpenFile(filepath.Join(filepath.Dir(l.start.Stdout), launch.EventLogCopy), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	path := filepath.Join(filepath.Dir(l.start.Stdout), launch.EventLogCopy)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,8 @@ type handover struct {
 	done chan error
 }
 
-// HandOver implements admin.Worker.
+// HandOver implements admin.Worker. It prepares the worker to exit while its executors keep running, and blocks until
+// that has succeeded or failed. With restart, Run then returns ErrRestart.
 func (a *agent) HandOver(ctx context.Context, opts admin.Handover, restart bool) error {
 	h := &handover{restart: restart, window: opts.Window, done: make(chan error, 1)}
 	var err error
@@ -56,18 +57,21 @@ func (a *agent) HandOver(ctx context.Context, opts admin.Handover, restart bool)
 func (a *agent) beginHandover(h *handover, force bool, now time.Time) error {
 	switch {
 	case h.window < admin.MinRestartWindow || h.window > admin.MaxRestartWindow:
-		return fmt.Errorf("%w: restart window %s: must be %s to %s", model.ErrInvalid, h.window, admin.MinRestartWindow, admin.MaxRestartWindow)
+		return fmt.Errorf("%w: restart window %s: must be %s to %s",
+			model.ErrInvalid, h.window, admin.MinRestartWindow, admin.MaxRestartWindow)
 	case a.stop.begun:
 		return fmt.Errorf("%w: the worker is stopping", model.ErrConflict)
 	case a.handover != nil:
 		return fmt.Errorf("%w: a planned restart is already in progress", model.ErrConflict)
 	case a.up == nil && !force:
-		return fmt.Errorf("%w: executors may be replaced during an unannounced restart; use --force to restart anyway", model.ErrNoLeader)
+		return fmt.Errorf("%w: executors may be replaced during an unannounced restart; use --force to restart anyway",
+			model.ErrNoLeader)
 	}
 	h.forced = a.up == nil
 	h.deadline = now.Add(handoverTimeout)
 	a.handover = h
-	a.log.Info("planned restart: handing over", "executors", a.table.Live(), "window", h.window, "without_leader", h.forced)
+	a.log.Info("planned restart: handing over",
+		"executors", a.table.Live(), "window", h.window, "without_leader", h.forced)
 	return nil
 }
 
@@ -80,23 +84,27 @@ func (h *handover) request(now time.Duration) *wire.WorkerUp {
 	return &wire.WorkerUp{Restart: &wire.WorkerRestart{WindowMs: h.window.Milliseconds()}}
 }
 
-// advanceHandover runs the next step of the handover, if one is in progress.
+// advanceHandover runs the next step of a planned restart, if one is in progress. Once the leader has acknowledged it
+// and no process is in the middle of starting, it asks the supervisor to keep the processes for the next worker
+// process. It aborts the restart if that has not happened by the deadline.
 func (a *agent) advanceHandover(now time.Time) {
 	h := a.handover
+	if h == nil || a.handedOver || h.keeping {
+		return
+	}
+	leaderDone := h.acked || h.forced
 	switch {
-	case h == nil || a.handedOver:
-	case now.After(h.deadline) && !h.keeping:
-		err := fmt.Errorf("%w: executors are still starting", context.DeadlineExceeded)
-		if !h.acked && !h.forced {
-			err = fmt.Errorf("%w: the leader did not acknowledge the restart", context.DeadlineExceeded)
-		}
-		a.abortHandover(err)
-	case (h.acked || h.forced) && !h.keeping && a.table.Starting() == 0:
+	case now.After(h.deadline) && !leaderDone:
+		a.abortHandover(fmt.Errorf("%w: the leader did not acknowledge the restart", context.DeadlineExceeded))
+	case now.After(h.deadline):
+		a.abortHandover(fmt.Errorf("%w: executors are still starting", context.DeadlineExceeded))
+	case leaderDone && a.table.Starting() == 0:
 		h.keeping = true
 		a.table.HandOver()
 		a.callSupervisor(func(ctx context.Context) {
 			err := a.keepProcesses(ctx, h)
-			_ = a.do(context.WithoutCancel(ctx), func() { a.finishHandover(h, err) }) //nolint:contextcheck // background goroutines outlive the request
+			//nolint:contextcheck // background goroutines outlive the request
+			_ = a.do(context.WithoutCancel(ctx), func() { a.finishHandover(h, err) })
 		})
 	}
 }
@@ -104,22 +112,23 @@ func (a *agent) advanceHandover(now time.Time) {
 // keepProcesses asks the supervisor to wait for the next worker process. The singleton lease is
 // extended to the restart window only if the leader has acknowledged that window.
 func (a *agent) keepProcesses(ctx context.Context, h *handover) error {
-	k := a.supervisor.get()
-	if k == nil {
+	runner := a.supervisor.get()
+	if runner == nil {
 		return supervisor.ErrDisconnected
 	}
 	keep := h.window
 	if h.acked {
 		a.leases.HandOver(h.sentAt, h.window)
-		keep -= a.leases.Now() - h.sentAt
+		keep -= a.leases.Now() - h.sentAt // the leader's window has been running since the request
 	}
-	if err := a.leases.Renew(ctx, k); err != nil {
+	if err := a.leases.Renew(ctx, runner); err != nil {
 		return err
 	}
-	return k.Keep(ctx, max(keep, time.Second))
+	return runner.Keep(ctx, max(keep, time.Second))
 }
 
-// finishHandover handles the result of keepProcesses.
+// finishHandover ends a planned restart after the supervisor has responded with err. On success the event loop exits,
+// and leaves the supervisor and its processes running.
 func (a *agent) finishHandover(h *handover, err error) {
 	if a.handover != h {
 		// A stop aborted the handover. It shuts the supervisor down regardless of Keep.

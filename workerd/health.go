@@ -37,33 +37,40 @@ func (a *agent) setHealth(field *string, failure string) {
 	a.announceOffer()
 }
 
-// announceOffer opens a new session if the offer has changed, because the leader learns an offer only from
-// a Hello. A new text for the same fault is no change: a health command may print the time.
+// announceOffer copies the results of the health checks into the offer. It then opens a new session if the offer has
+// changed, because the leader learns an offer only from a Hello. A new text for the same failed check is no change:
+// a health command may print the time.
 func (a *agent) announceOffer() {
 	a.offer.Fault = model.TrimReason(cmp.Or(a.health.disk, a.health.command))
 	a.offer.Withdrawn = model.TrimReason(strings.Trim(a.health.spark+"; "+a.health.resources, "; "))
 	now, told := &a.offer, &a.helloOffer
-	changed := checkOf(now.Fault) != checkOf(told.Fault) || checkOf(now.Withdrawn) != checkOf(told.Withdrawn) ||
-		!maps.Equal(now.Labels, told.Labels) || !maps.EqualFunc(now.Resources, told.Resources, slices.Equal)
+	sameFailures := checkOf(now.Fault) == checkOf(told.Fault) && checkOf(now.Withdrawn) == checkOf(told.Withdrawn)
+	sameResources := maps.EqualFunc(now.Resources, told.Resources, slices.Equal)
+	changed := !sameFailures || !sameResources || !maps.Equal(now.Labels, told.Labels)
 	if changed && a.up != nil && !a.stop.begun && a.handover == nil {
 		a.reconnect()
 	}
 }
 
+// checkOf returns the name of the check in a failure such as "health command: exit status 1".
 func checkOf(failure string) string {
 	check, _, _ := strings.Cut(failure, ":")
 	return check
 }
 
-// healthCommand returns a function that runs the operator's command, if any, and describes its failure.
+// healthCommand returns a function that runs the operator's health command and describes its failure. That returns
+// "" if the command passes, or if there is none.
 func (w *Worker) healthCommand() func(context.Context) string {
 	guard := hang.NewGuard(w.cfg.HealthTimeout + workDirTimeout) // on a hung mount, it may survive SIGKILL
 	return func(ctx context.Context) string {
 		if w.cfg.HealthCommand == "" {
 			return ""
 		}
-		switch err, ok := hang.Call(guard, func() error { return host.CheckHealth(ctx, w.cfg.HealthTimeout, w.cfg.HealthCommand, w.deps.Environ) }); {
-		case !ok:
+		err, returned := hang.Call(guard, func() error {
+			return host.CheckHealth(ctx, w.cfg.HealthTimeout, w.cfg.HealthCommand, w.deps.Environ)
+		})
+		switch {
+		case !returned:
 			return "health command: timed out and cannot be killed"
 		case err != nil:
 			return "health command: " + err.Error()
@@ -72,9 +79,11 @@ func (w *Worker) healthCommand() func(context.Context) string {
 	}
 }
 
-// firstHealthCheck keeps a host that has booted without a mount from getting any work.
+// firstHealthCheck runs the checks once before the worker registers, so that a host that has booted without a mount
+// gets no work. A failure goes into the offer, and does not stop the worker.
 func (w *Worker) firstHealthCheck(ctx context.Context, p *parts) error {
-	if p.health.command = w.healthCommand()(ctx); p.health.command != "" {
+	p.health.command = w.healthCommand()(ctx)
+	if p.health.command != "" {
 		w.log.Error("health check failed", "err", p.health.command)
 	}
 	firstLocalDirsCheck(p)
@@ -108,7 +117,8 @@ func (w *Worker) watchHealth(ctx context.Context, a *agent) error {
 	return nil
 }
 
-// watchResources offers only those addresses that the discovery scripts still find, until ctx is canceled.
+// watchResources repeats the discovery scripts of resources such as GPUs, until ctx is canceled. It withdraws from
+// the offer each address that was found at startup and is now missing, and offers it again when it returns.
 func (w *Worker) watchResources(ctx context.Context, p *parts) error {
 	a, guard := p.agent, hang.NewGuard(host.DiscoveryTimeout+workDirTimeout)
 	for retry.Sleep(ctx, w.cfg.HealthInterval) == nil {
@@ -124,9 +134,11 @@ func (w *Worker) watchResources(ctx context.Context, p *parts) error {
 				return found
 			})
 			all := p.offer.Resources[name]
-			if gone := slices.DeleteFunc(slices.Clone(all), func(addr string) bool { return slices.Contains(found[name], addr) }); len(gone) > 0 {
+			isFound := func(addr string) bool { return slices.Contains(found[name], addr) }
+			if gone := slices.DeleteFunc(slices.Clone(all), isFound); len(gone) > 0 {
 				missing[name] = gone
-				failures = append(failures, fmt.Sprintf("%d of %d %s: not found by %s", len(gone), len(all), name, script))
+				failure := fmt.Sprintf("%d of %d %s: not found by %s", len(gone), len(all), name, script)
+				failures = append(failures, failure)
 			}
 		}
 		if ctx.Err() == nil {
@@ -140,12 +152,14 @@ func (w *Worker) watchResources(ctx context.Context, p *parts) error {
 	return nil
 }
 
-// withdrawResources removes the missing addresses from the offer. One that is assigned stays until its release,
-// because the leader places nothing on a worker that uses more than it offers.
+// withdrawResources removes from the offer the addresses, such as GPUs, that discovery no longer finds. One that an
+// executor uses stays until that exits, because the leader places nothing on a worker that uses more than it offers.
 func (a *agent) withdrawResources() {
 	offered := a.health.all.Clone()
 	for name, gone := range a.health.missing {
-		offered[name] = slices.DeleteFunc(offered[name], func(addr string) bool { return slices.Contains(gone, addr) && !a.table.Assigned(name, addr) })
+		offered[name] = slices.DeleteFunc(offered[name], func(addr string) bool {
+			return slices.Contains(gone, addr) && !a.table.Assigned(name, addr)
+		})
 	}
 	maps.DeleteFunc(offered, func(_ string, addrs []string) bool { return len(addrs) == 0 })
 	a.offer.Resources = offered

@@ -15,16 +15,17 @@ const (
 	minIsolationProbes = 2
 )
 
-// watchIsolation kills supervised drivers when the host has had no contact with the leader or any
-// other host for worker_failed_timeout. It runs until ctx is canceled.
+// watchIsolation kills supervised drivers when the host has had no contact with the leader or any other host for
+// worker_failed_timeout, so that a driver does not run twice during a network partition. isolated probes the other
+// hosts. It runs until ctx is canceled.
 //
-// The leader marks such a worker DEAD after the same timeout, counted from a later moment, and then
-// waits model.DriverUnconfirmedExitMs before it relaunches them. That covers one probe interval and
-// the kill's grace. If only the masters are down, another host responds and the drivers keep running.
+// The leader marks such a worker DEAD after the same timeout, counted from a later moment, and then waits
+// model.DriverUnconfirmedExitMs before it relaunches the drivers elsewhere. That covers one probe interval and the
+// kill's grace. If only the masters are down, another host responds and the drivers keep running.
 func (a *agent) watchIsolation(ctx context.Context, isolated func(context.Context) bool) error {
 	tick := time.NewTicker(isolationProbeInterval)
 	defer tick.Stop()
-	var contact time.Duration // on the lease clock
+	var contact time.Duration // when another host last responded, on the lease clock
 	failures := 0
 	for {
 		select {
@@ -32,9 +33,10 @@ func (a *agent) watchIsolation(ctx context.Context, isolated func(context.Contex
 			return nil
 		case <-tick.C:
 		}
-		began, timeout := a.leases.Now(), time.Duration(a.failedTimeout.Load())
-		acked := a.leases.LastAck()
-		if timeout == 0 || began-acked < timeout/2 || !a.stopsIfIsolated(ctx) {
+		began := a.leases.Now()
+		timeout := time.Duration(a.failedTimeout.Load()) // 0 before the first session
+		leaderResponds := began-a.leases.LastAck() < timeout/2
+		if timeout == 0 || leaderResponds || !a.stopsIfIsolated(ctx) {
 			failures = 0
 			continue
 		}

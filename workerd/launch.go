@@ -43,7 +43,7 @@ func launchSteps() []launchStep {
 		{run: (*launching).probeDriver},
 		{run: (*launching).fetchSecrets},
 		{run: (*launching).fetchArtifacts}, // the copies stay until the application ends
-		{run: (*launching).preparePython},  // the environment stays until it is evicted
+		{run: (*launching).preparePython},  // the environment stays until the cleaner removes it
 		{run: (*launching).supplementPython},
 		{run: (*launching).endFetch},
 		{run: (*launching).localizeGang},
@@ -84,7 +84,7 @@ type launching struct {
 	start        supervisor.StartRequest // set by prepareDirectory
 }
 
-// errLaunchSettled ends a launch whose outcome is reported elsewhere.
+// errLaunchSettled ends a launch whose outcome is reported elsewhere, so runLaunch must not report a failure.
 var errLaunchSettled = errors.New("the launch needs no report")
 
 // runLaunch runs the steps until one fails. It has no timeout, because on an overloaded host a slow
@@ -103,6 +103,8 @@ func (a *agent) runLaunch(ctx context.Context, request *wire.LaunchRequest) {
 	}
 }
 
+// cleanUpLaunch removes what the launch steps have created for a process that is gone, such as its temporary
+// directory and its secrets.
 func (a *agent) cleanUpLaunch(id workdir.LaunchID) {
 	for _, step := range slices.Backward(launchSteps()) {
 		if step.cleanUp == nil {
@@ -114,17 +116,19 @@ func (a *agent) cleanUpLaunch(id workdir.LaunchID) {
 	}
 }
 
-// cleanUpStaleLaunches completes the clean-ups of an earlier worker process. It must run in the background.
+// cleanUpStaleLaunches cleans up after the launches that have files on disk but are no longer in the executor table.
+// An earlier worker process has exited before it could. It must run in the background.
 func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
-	stale := a.dir.Launches() // first, so that none is newer than the inventory
+	stale := a.dir.Launches() // listed before the table is read, so that a new launch is not taken for a stale one
 	if a.launcher.Spark.ShuffleService {
 		delete(stale, workdir.LaunchOf(workdir.ShuffleName))
 	}
-	if a.do(context.WithoutCancel(ctx), func() {
-		for _, r := range a.table.Inventory() { // EffectForget cleans up theirs
+	err := a.do(context.WithoutCancel(ctx), func() {
+		for _, r := range a.table.Inventory() { // these are cleaned up when the leader acknowledges their exit
 			delete(stale, workdir.LaunchOf(r.Ref.String()))
 		}
-	}) != nil {
+	})
+	if err != nil {
 		return
 	}
 	for id := range stale {
@@ -132,6 +136,8 @@ func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
 	}
 }
 
+// checkFreeSpace ends the launch if the worker's disks are full or broken. That is not the application's fault, so
+// the executor is reported as LOST.
 func (l *launching) checkFreeSpace(ctx context.Context) error {
 	err := l.checkDisks(checkSpace)
 	if err == nil {
@@ -145,7 +151,8 @@ func (l *launching) checkFreeSpace(ctx context.Context) error {
 }
 
 func (l *launching) resolveAccount(ctx context.Context) (err error) {
-	if l.user, err = l.launcher.Account(ctx, l.request); errors.Is(err, workdir.ErrRefused) {
+	l.user, err = l.launcher.Account(ctx, l.request)
+	if errors.Is(err, workdir.ErrRefused) {
 		return reconcile.OwnerRefusedError{Err: err}
 	}
 	return err
@@ -171,7 +178,7 @@ func (l *launching) probeDriver(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	// The cause is not wrapped, because a timeout would then count as the worker's fault.
+	// The cause is not wrapped: reconcile.IsWorkerFault would take a timeout for the worker's fault.
 	cause := err.Error()
 	if sys, ok := errors.AsType[*os.SyscallError](err); ok {
 		cause = sys.Err.Error()
@@ -185,8 +192,9 @@ func (l *launching) probeDriver(ctx context.Context) error {
 	return fmt.Errorf("%w at %s: %s (check %s)", reconcile.ErrDriverUnreachable, spec.DriverAddr, cause, fix)
 }
 
-// fetchArtifacts downloads the artifacts into the cache, and copies them for the application. That can
-// take an hour, so it holds no start slot, and a planned restart hands the launch over.
+// fetchArtifacts downloads the workload's files into the cache, and copies them for the application. That can take an
+// hour, so it does not count against maxStartsInFlight, and a planned restart does not wait for it: the next worker
+// process repeats the launch. A kill request cancels it.
 func (l *launching) fetchArtifacts(ctx context.Context) error {
 	if len(l.request.Spec.Artifacts) == 0 {
 		return nil
@@ -213,22 +221,27 @@ func (l *launching) fetchArtifacts(ctx context.Context) error {
 	return nil
 }
 
-// endFetch ends a launch that a planned restart has handed over during the previous steps.
+// endFetch follows the steps that download or build something. It ends the launch if a planned restart has begun
+// meanwhile, because the next worker process will repeat it.
 func (l *launching) endFetch(ctx context.Context) error {
 	if !reconcile.NeedsFetch(l.request) {
 		return nil
 	}
 	proceed := false
-	if _ = l.do(context.WithoutCancel(ctx), func() { proceed = l.table.Proceed(l.ref) }); !proceed {
+	_ = l.do(context.WithoutCancel(ctx), func() { proceed = l.table.Proceed(l.ref) })
+	if !proceed {
 		return errLaunchSettled
 	}
 	return nil
 }
 
+// download returns the path of x in the cache, where it stays until unpin is called.
 func (l *launching) download(ctx context.Context, x model.Artifact) (path string, unpin func(), err error) {
-	// The leader's deadline is longer for LAUNCHING than for an unreported placement.
+	// Before a download, report LAUNCHING: the leader then waits longer than for a launch that it has not heard of.
 	onMiss := func() { _ = l.do(ctx, func() { l.table.Fetching(l.ref) }) }
-	owner := fetch.Owner{Name: l.request.Owner, Open: l.user.Open, Dial: l.dialAs(l.user), Env: launch.ParseEnv(l.launcher.Environ)}
+	owner := fetch.Owner{
+		Name: l.request.Owner, Open: l.user.Open, Dial: l.dialAs(l.user), Env: launch.ParseEnv(l.launcher.Environ),
+	}
 	if !x.Uploaded() {
 		return l.artifacts.Artifact(ctx, x, owner, onMiss)
 	}
@@ -265,7 +278,8 @@ func fetchingText(name string, got, size int64) string {
 	return fmt.Sprintf("fetching artifact %s: %d bytes received", name, got)
 }
 
-// takeSlot waits for one of maxStartsInFlight slots, which watchStart frees.
+// takeSlot waits until fewer than maxStartsInFlight processes are being started, so that a burst of launches does not
+// overload the host. watchStart frees the slot.
 func (l *launching) takeSlot(ctx context.Context) error {
 	l.queued = time.Now()
 	select {
@@ -273,7 +287,8 @@ func (l *launching) takeSlot(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if l.runner = l.supervisor.get(); l.runner == nil {
+	l.runner = l.supervisor.get()
+	if l.runner == nil {
 		<-l.slots
 		return supervisor.ErrDisconnected
 	}
@@ -282,8 +297,9 @@ func (l *launching) takeSlot(ctx context.Context) error {
 	return l.endIfKilled(ctx)
 }
 
-// watchStart frees the slot when ctx is canceled or the start is slow. It reports a slow start as
-// LAUNCHING, so that the leader's launch deadline applies, and passes on a kill request.
+// watchStart frees the launch's slot when the start has ended, which cancels ctx, or has taken slowStart. It reports
+// a slow start as LAUNCHING, so that the leader waits longer for it, and from then on passes a kill request to the
+// supervisor, because the start may be blocked forever.
 func (l *launching) watchStart(ctx context.Context) {
 	slow := retry.Sleep(ctx, slowStart) == nil
 	<-l.slots
@@ -313,7 +329,8 @@ func (l *launching) assignToUser(context.Context) error {
 	return l.launcher.Assign(l.request, l.user, &l.start)
 }
 
-// renewLease gives the supervisor the lease without which it starts no singleton.
+// renewLease sends the supervisor the current lease if the process is a singleton. The supervisor starts a singleton
+// only under a valid lease, and kills it when that expires.
 func (l *launching) renewLease(ctx context.Context) error {
 	if !l.start.Leased {
 		return nil
@@ -322,9 +339,10 @@ func (l *launching) renewLease(ctx context.Context) error {
 	if err := l.leases.Renew(ctx, l.runner); err != nil {
 		return err
 	}
-	return l.endIfKilled(ctx) // the preparation may have outlasted a lease
+	return l.endIfKilled(ctx) // if the lease has expired during the earlier steps, the launch was killed
 }
 
+// startProcess is the last launch step. It has the supervisor start the process, and records that in the table.
 func (l *launching) startProcess(ctx context.Context) error {
 	l.supervisor.used.Store(true)
 	started, err := l.runner.Start(ctx, l.start)
@@ -336,6 +354,7 @@ func (l *launching) startProcess(ctx context.Context) error {
 		if ctx.Err() != nil { // the process may have started anyway
 			_ = l.runner.Kill(context.WithoutCancel(ctx), l.ref.String(), 0)
 		}
+		// Unless the supervisor has clearly refused it, a process may exist, so a driver must not simply be relaunched.
 		if reason := supervisor.ReasonOf(err); reason == "" || reason == supervisor.ReasonDuplicateKey {
 			err = reconcile.UncertainStartError{Err: err}
 		}
@@ -376,16 +395,25 @@ func (l *launching) endIfKilled(ctx context.Context) (err error) {
 func (a *agent) watchKill(ctx context.Context, ref model.ExecutorRef, kill func()) {
 	for retry.Sleep(ctx, fetchKillPoll) == nil {
 		killed := false
-		if _ = a.do(ctx, func() { killed = a.table.Killed(ref) }); killed {
+		_ = a.do(ctx, func() { killed = a.table.Killed(ref) })
+		if killed {
 			kill()
 		}
 	}
 }
 
+// isOutage reports whether a launch error is by its nature the worker's fault.
+func isOutage(err error) bool {
+	workerErrors := []error{launch.ErrChanged, errCapabilityLost, workdir.ErrReclaimed, workdir.ErrNoLocalRoot}
+	matches := func(target error) bool { return errors.Is(err, target) }
+	return reconcile.IsWorkerFault(err) || slices.ContainsFunc(workerErrors, matches)
+}
+
+// startFailed reports a launch that has failed with err. If the worker is at fault (an outage), the executor is LOST,
+// which costs its application no retry. Otherwise it is FAILED, and its logs are kept longer.
 func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {
 	var fault error
-	outage := reconcile.IsWorkerFault(err) || errors.Is(err, launch.ErrChanged) || errors.Is(err, errCapabilityLost) ||
-		errors.Is(err, workdir.ErrReclaimed) || errors.Is(err, workdir.ErrNoLocalRoot)
+	outage := isOutage(err)
 	if !outage {
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
 		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it

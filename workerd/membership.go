@@ -36,9 +36,12 @@ type membership struct {
 	memory chan struct{} // capacity 1: the memory usage has changed
 }
 
-func newMembership(log hclog.Logger, g *gossip.Gossip, finder *client.LeaderFinder, suspect func(string), stays func() bool, tags gossip.Tags) *membership {
+func newMembership(
+	log hclog.Logger, g *gossip.Gossip, finder *client.LeaderFinder,
+	suspect func(addr string), restarting func() bool, tags gossip.Tags,
+) *membership {
 	return &membership{
-		log: log, gossip: g, finder: finder, suspect: suspect, restarting: stays, tags: tags,
+		log: log, gossip: g, finder: finder, suspect: suspect, restarting: restarting, tags: tags,
 		dirty: make(chan struct{}, 1), memory: make(chan struct{}, 1),
 	}
 }
@@ -129,7 +132,7 @@ func (m *membership) watch(ctx context.Context) {
 // publishTags broadcasts tag changes. It has its own goroutine because SetTags can block. Changes
 // of memory usage are rate-limited, or in a large pool they would crowd out failure detection.
 func (m *membership) publishTags(ctx context.Context) {
-	memory := m.memory
+	memory := m.memory // nil during the pause after a broadcast of the memory usage
 	var resume <-chan time.Time
 	for {
 		select {

@@ -49,26 +49,39 @@ func newMetrics(build string, validity func() (from, until time.Time)) *metrics 
 	m := &metrics{
 		reg: reg, rpc: web.NewRPC(reg),
 		launches: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "hearth_worker_launches_total", Help: "Executor launches by outcome: started, failed (application error) or outage (worker error).",
+			Name: "hearth_worker_launches_total",
+			Help: "Executor launches by outcome: started, failed (application error) or outage (worker error).",
 		}, []string{"outcome"}),
 		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "hearth_worker_launch_seconds", Help: "Time to prepare and start an executor process.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, 1, 5},
 		}),
 		exits: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "hearth_worker_exits_total", Help: "Executor process exits by outcome: clean (code 0), failed (non-zero code) or signal.",
+			Name: "hearth_worker_exits_total",
+			Help: "Executor process exits by outcome: clean (code 0), failed (non-zero code) or signal.",
 		}, []string{"outcome"}),
-		sessions: prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_worker_sessions_total", Help: "Sessions opened with a leader."}),
-		crashes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_worker_supervisor_crashes_total", Help: "Crashes of the process supervisor."}),
-		removed:  prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_worker_work_removed_total", Help: "Directories of finished applications removed."}),
+		sessions: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "hearth_worker_sessions_total",
+			Help: "Sessions opened with a leader.",
+		}),
+		crashes: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "hearth_worker_supervisor_crashes_total",
+			Help: "Crashes of the process supervisor.",
+		}),
+		removed: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "hearth_worker_work_removed_total",
+			Help: "Directories of finished applications removed.",
+		}),
 		freed: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "hearth_worker_work_freed_bytes_total",
 			Help: "Disk space freed by pruning the work directory; 0 without a budget.",
 		}),
 		work: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "hearth_worker_work_bytes", Help: "Disk usage of live and ended applications at the last cleanup; 0 without a budget.",
+			Name: "hearth_worker_work_bytes",
+			Help: "Disk usage of live and ended applications at the last cleanup; 0 without a budget.",
 		}, []string{"of"}),
 	}
+	// Create each series now, so that it is exported as 0 before its first event.
 	for _, outcome := range []string{launchStarted, launchFailed, launchOutage} {
 		m.launches.WithLabelValues(outcome)
 	}
@@ -149,14 +162,23 @@ type agentStats struct {
 	fault             bool
 }
 
+// stats reads the values of the worker's gauges on the event loop.
 func (a *agent) stats(ctx context.Context) (f agentStats, err error) {
 	err = a.do(ctx, func() {
 		journalBytes, journalRecords := a.journal.Size()
 		f = agentStats{
-			executors: make(map[model.ExecutorState]int), session: a.up != nil, stopping: a.stop.begun, restarting: a.handover != nil,
-			cores: a.offer.Cores, memoryMiB: a.offer.MemoryMiB, term: a.fence.Term(),
-			journalBytes: journalBytes, journalRecords: journalRecords, reports: a.reports.Len(), supervisor: a.supervisor.get() != nil,
-			fault: a.offer.Fault != "",
+			executors:      make(map[model.ExecutorState]int),
+			session:        a.up != nil,
+			stopping:       a.stop.begun,
+			restarting:     a.handover != nil,
+			cores:          a.offer.Cores,
+			memoryMiB:      a.offer.MemoryMiB,
+			term:           a.fence.Term(),
+			journalBytes:   journalBytes,
+			journalRecords: journalRecords,
+			reports:        a.reports.Len(),
+			supervisor:     a.supervisor.get() != nil,
+			fault:          a.offer.Fault != "",
 		}
 		for _, r := range a.table.Inventory() {
 			f.executors[r.State]++
@@ -170,19 +192,23 @@ type agentGauges struct {
 	log   hclog.Logger
 	agent *agent
 
-	executors, session, stopping, restarting, cores, memory, term, bytes, records, reports, supervisor, fault *prometheus.Desc
+	executors, session, stopping, restarting, fault          *prometheus.Desc
+	cores, memory, term, bytes, records, reports, supervisor *prometheus.Desc
 }
 
+// watch registers the gauges that are read from a on each scrape.
 func (m *metrics) watch(log hclog.Logger, a *agent) {
 	single := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
 	m.reg.MustRegister(&agentGauges{
 		log: log, agent: a,
 		executors: prometheus.NewDesc("hearth_worker_executors",
-			"Executors by state, including finished ones that the leader has not acknowledged.", []string{"state"}, nil),
+			"Executors by state, including finished ones that the leader has not acknowledged.",
+			[]string{"state"}, nil),
 		session:    single("hearth_worker_session", "1 while a session with the leader is open."),
 		stopping:   single("hearth_worker_stopping", "1 while the worker is stopping."),
 		restarting: single("hearth_worker_restarting", "1 while a planned restart is in progress."),
-		fault:      single("hearth_worker_fault", "1 while the worker accepts no launches because of a disk fault or a failed health command."),
+		fault: single("hearth_worker_fault",
+			"1 while the worker accepts no launches because of a disk fault or a failed health command."),
 		cores:      single("hearth_worker_cores", "Cores offered."),
 		memory:     single("hearth_worker_memory_bytes", "Memory offered."),
 		term:       single("hearth_worker_fence_term", "Highest leader term that the worker has accepted."),
@@ -214,7 +240,8 @@ func (g *agentGauges) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	for _, state := range model.ExecutorStates() {
-		ch <- prometheus.MustNewConstMetric(g.executors, prometheus.GaugeValue, float64(f.executors[state]), string(state))
+		count := float64(f.executors[state])
+		ch <- prometheus.MustNewConstMetric(g.executors, prometheus.GaugeValue, count, string(state))
 	}
 	flag := func(b bool) float64 {
 		if b {
@@ -223,9 +250,17 @@ func (g *agentGauges) Collect(ch chan<- prometheus.Metric) {
 		return 0
 	}
 	for desc, value := range map[*prometheus.Desc]float64{
-		g.session: flag(f.session), g.stopping: flag(f.stopping), g.restarting: flag(f.restarting), g.cores: float64(f.cores),
-		g.memory: float64(f.memoryMiB) * (1 << 20), g.term: float64(f.term), g.bytes: float64(f.journalBytes),
-		g.records: float64(f.journalRecords), g.reports: float64(f.reports), g.supervisor: flag(f.supervisor), g.fault: flag(f.fault),
+		g.session:    flag(f.session),
+		g.stopping:   flag(f.stopping),
+		g.restarting: flag(f.restarting),
+		g.cores:      float64(f.cores),
+		g.memory:     float64(f.memoryMiB) * (1 << 20),
+		g.term:       float64(f.term),
+		g.bytes:      float64(f.journalBytes),
+		g.records:    float64(f.journalRecords),
+		g.reports:    float64(f.reports),
+		g.supervisor: flag(f.supervisor),
+		g.fault:      flag(f.fault),
 	} {
 		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value)
 	}

@@ -12,17 +12,19 @@ import (
 	"github.com/hearthd/hearth/internal/loopback"
 )
 
-// This file keeps a worker's advertised host from processes for which it means something else than for their
-// peers. It may have a loopback address here, as on Debian, or belong to a NAT router.
+// A worker's advertised host can mean something else on the worker than on other hosts: Debian resolves the host's
+// own name to a loopback address, and behind NAT the address belongs to the router. The launch steps in this file
+// give processes the address of a real interface instead.
 
-// localizeGang replaces this worker's host among those of a gang, if a member could not listen on it.
+// localizeGang fixes the list of hosts that a member of a gang gets. A member listens on its own entry, so if this
+// worker's advertised host cannot accept connections here, the entry becomes the address of a local interface.
 func (l *launching) localizeGang(ctx context.Context) error {
 	own, gang := l.launcher.Advertise, l.request.Spec.Gang
 	if gang == nil || own == "" || acceptsPeers(ctx, own) {
 		return nil
 	}
 	local := l.localAddress(ctx, gang.Hosts)
-	request, changed := *l.request, *gang // the table shares the originals
+	request, changed := *l.request, *gang // copies, because the executor table still uses the originals
 	changed.Hosts = slices.Clone(gang.Hosts)
 	for rank, host := range changed.Hosts {
 		if host == own {
@@ -34,8 +36,9 @@ func (l *launching) localizeGang(ctx context.Context) error {
 	return nil
 }
 
-// localizeDriver keeps a Spark executor from reaching a driver on this host over loopback. The driver tells barrier
-// tasks the address that each executor has connected from, and PyTorch and XGBoost then meet there.
+// localizeDriver rewrites the driver URL of a Spark executor that would reach a driver on this host over loopback.
+// The driver tells barrier tasks the address that each executor has connected from, and PyTorch and XGBoost connect
+// to each other there. Tasks on other hosts could not reach a loopback address.
 func (l *launching) localizeDriver(ctx context.Context) error {
 	spec := l.request.Spec
 	host, port, _ := net.SplitHostPort(spec.DriverAddr) // empty without a driver
@@ -47,7 +50,7 @@ func (l *launching) localizeDriver(ctx context.Context) error {
 	if !l.canDial(ctx, addr) { // a driver in client mode may listen only on the name
 		return nil
 	}
-	request, changed := *l.request, *spec.Spark // the table shares the originals
+	request, changed := *l.request, *spec.Spark // copies, because the executor table still uses the originals
 	changed.Args = slices.Clone(changed.Args)
 	for i, arg := range changed.Args {
 		if endpoint, isURL := strings.CutSuffix(arg, "@"+spec.DriverAddr); isURL {

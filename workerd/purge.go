@@ -23,14 +23,16 @@ const (
 	maxPurges = 16
 )
 
-// handlePurge purges removed users in the background, and reports that once it has succeeded for all (ADR 0038).
+// handlePurge handles the leader's request to kill the processes and delete the files of users that an operator has
+// removed (ADR 0038). Each removal has a generation, a number that rises across the cluster. The work runs in the
+// background, and once it has succeeded for all users, the worker reports the highest generation as done.
 func (a *agent) handlePurge(req *wire.PurgeRequest) {
 	if err := a.fence.Admit(req.Fence); err != nil {
 		a.fence.LogRejection("purge of removed users", err)
 		return
 	}
 	if a.stopPurge != nil {
-		a.stopPurge() // req includes whatever is not confirmed yet
+		a.stopPurge() // req repeats every removal that the worker has not reported as done
 	}
 	ctx, cancel := context.WithCancel(a.backgroundCtx)
 	a.stopPurge = cancel
@@ -49,14 +51,14 @@ func (a *agent) handlePurge(req *wire.PurgeRequest) {
 			return
 		}
 		_ = a.do(ctx, func() {
-			if !a.stop.begun { // the leader rejects a report that a Leave has overtaken
+			if !a.stop.begun { // the leader would reject the report if the worker's Leave is committed first
 				a.reports.Purged = max(a.reports.Purged, highest)
 			}
 		})
 	})
 }
 
-// keepPurging returns once purge has succeeded or ctx is canceled.
+// keepPurging retries the purge of a removed user until it succeeds or ctx is canceled.
 func (a *agent) keepPurging(ctx context.Context, user string, generation int64) error {
 	for backoff := retry.New(lastPurgePoll, time.Minute); ; {
 		err := a.purge(ctx, user, generation)
@@ -70,10 +72,11 @@ func (a *agent) keepPurging(ctx context.Context, user string, generation int64) 
 	}
 }
 
-// purgeOwner keeps a launch from meeting the processes and files of an earlier holder of its owner's name. It does
-// not rely on the purge request, because a launch can be resumed before the worker has a session.
+// purgeOwner is the launch step for an owner whose name once belonged to a user who was removed. It makes sure that
+// the processes and files of that earlier user are gone. It does not rely on the leader's purge request, because a
+// launch can be resumed before the worker has a session.
 func (l *launching) purgeOwner(ctx context.Context) error {
-	if l.request.Generation == 0 {
+	if l.request.Generation == 0 { // the name was never removed
 		return nil
 	}
 	if err := l.purge(ctx, l.request.Owner, l.request.Generation); err != nil {
@@ -82,8 +85,9 @@ func (l *launching) purgeOwner(ctx context.Context) error {
 	return nil
 }
 
-// purge kills a user's processes of other generations, and then discards their files. It does so once for each
-// generation. Any goroutine but the agent's may call it.
+// purge kills the processes that a removed user has left on this worker, waits for them, and deletes the user's
+// files. generation identifies the removal: processes that were launched with it belong to a later user of the same
+// name, and are spared. A second call for a generation does nothing. Any goroutine but the agent's may call it.
 func (a *agent) purge(ctx context.Context, user string, generation int64) error {
 	if done, err := a.dir.Purged(user, generation); done || err != nil {
 		return err

@@ -43,7 +43,7 @@ type supervisorRunner struct{ *supervisor.Client }
 
 var _ Runner = supervisorRunner{}
 
-// Shutdown implements Runner.
+// Shutdown implements Runner. It stops all processes, and polls until the supervisor itself has exited.
 func (k supervisorRunner) Shutdown(ctx context.Context, grace time.Duration) error {
 	err := errors.Join(k.Client.Shutdown(ctx, grace), k.Client.Close())
 	tick := time.NewTicker(supervisorPoll)
@@ -88,8 +88,9 @@ func reap(pid int) {
 	}
 }
 
-// supervisorOpener returns an OpenRunner that starts the supervisor with argv, followed by flags
-// for the state directory and worker ID.
+// supervisorOpener returns an OpenRunner that attaches to the supervisor that a planned restart has left running. If
+// there is none, it kills the processes that a crash has left, and starts a new supervisor with argv, followed by
+// flags for the state directory and worker ID.
 func supervisorOpener(log hclog.Logger, argv []string, dataDir string) (OpenRunner, error) {
 	if len(argv) == 0 {
 		return nil, errors.New("supervisor command is required")
@@ -112,10 +113,12 @@ func supervisorOpener(log hclog.Logger, argv []string, dataDir string) (OpenRunn
 			return nil, fmt.Errorf("kill orphaned processes: %w", err)
 		}
 		if len(orphans) > 0 {
-			log.Warn("killed orphaned processes from a previous run", "count", len(orphans), "first_pid", orphans[0].PID)
+			log.Warn("killed orphaned processes from a previous run",
+				"count", len(orphans), "first_pid", orphans[0].PID)
 		}
 		args := append(slices.Clone(argv[1:]), "--state-dir", dir, "--worker-id", worker)
-		if c, err = supervisor.Launch(ctx, argv[0], args, supervisor.LaunchConfig{StateDir: dir, WorkerID: worker}); err != nil {
+		c, err = supervisor.Launch(ctx, argv[0], args, supervisor.LaunchConfig{StateDir: dir, WorkerID: worker})
+		if err != nil {
 			return nil, err
 		}
 		return supervisorRunner{c}, nil

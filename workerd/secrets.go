@@ -22,9 +22,9 @@ const (
 	secretsCallTimeout = 5 * time.Second
 )
 
-// fetchSecrets reads the values from any master that can decrypt them. They are not in the launch request,
-// which the journal may store. While no master can, the process stays LAUNCHING and shows why. After
-// secretsTimeout it is LOST, which uses no retry.
+// fetchSecrets is the launch step that reads the values of the workload's secrets from any master that can decrypt
+// them. They are not in the launch request, which the journal may store. While no master can, the process stays
+// LAUNCHING and shows why. After secretsTimeout it is LOST, which uses no retry.
 func (l *launching) fetchSecrets(ctx context.Context) (err error) {
 	if len(l.request.Spec.Secrets) == 0 {
 		return nil
@@ -34,10 +34,12 @@ func (l *launching) fetchSecrets(ctx context.Context) (err error) {
 	l.background.Go(func() { l.watchKill(ctx, l.ref, cancel) })
 	for backoff := retry.New(time.Second, progressInterval); ; {
 		addrs := slices.Clone(l.masters.List())
-		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] }) //nolint:gosec // spreads the load
+		//nolint:gosec // spreads the load
+		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		var cause error
 		for _, addr := range addrs {
-			if l.secrets, err = l.secretsFrom(ctx, addr); err == nil || errors.Is(err, model.ErrNotFound) || errors.Is(err, model.ErrRejected) {
+			l.secrets, err = l.secretsFrom(ctx, addr)
+			if err == nil || errors.Is(err, model.ErrNotFound) || errors.Is(err, model.ErrRejected) {
 				return err
 			}
 			if !rpc.FromService(cause) { // a master that is down must not hide the response of another

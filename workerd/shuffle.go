@@ -45,7 +45,8 @@ type shuffleManager struct {
 // failing reports whether executors cannot rely on the service. It is safe for concurrent use.
 func (s *shuffleManager) failing() bool {
 	up := s.upSince.Load()
-	return s.starts.Load() >= shuffleMaxStarts && (up == nil || time.Since(*up) < shuffleRecovery)
+	recovered := up != nil && time.Since(*up) >= shuffleRecovery
+	return s.starts.Load() >= shuffleMaxStarts && !recovered
 }
 
 func isShuffleService(e supervisor.Entry) bool {
@@ -60,13 +61,15 @@ func (s *shuffleManager) notify() {
 	}
 }
 
-// run blocks until ctx is canceled. It leaves the service to the supervisor.
+// run starts the shuffle service and restarts it whenever it exits, until ctx is canceled. A restart is immediate
+// after a stable run, and otherwise backs off. When run returns, the service keeps running under the supervisor.
 func (s *shuffleManager) run(ctx context.Context) error {
 	backoff := retry.New(shuffleFirstBackoff, shuffleMaxBackoff)
 	var started time.Time
 	for ctx.Err() == nil {
 		running, err := s.sweep(ctx)
-		if err == nil && (running || s.service == nil) {
+		nothingToStart := running || s.service == nil
+		if err == nil && nothingToStart {
 			s.upSince.CompareAndSwap(nil, new(time.Now()))
 			select {
 			case <-s.changed:
@@ -93,18 +96,18 @@ func (s *shuffleManager) run(ctx context.Context) error {
 	return nil //nolint:nilerr // cancellation is the normal way to stop
 }
 
-// sweep releases a service that has exited and kills one with an outdated configuration. It reports
-// whether any is still running.
+// sweep goes through the shuffle services that the supervisor has. It deletes the record of one that has exited, and
+// kills one with an outdated configuration, which a planned restart has left. It reports whether any still runs.
 func (s *shuffleManager) sweep(ctx context.Context) (running bool, err error) {
-	k := s.supervisor.get()
-	if k == nil {
+	runner := s.supervisor.get()
+	if runner == nil {
 		return false, supervisor.ErrDisconnected
 	}
 	ctx, cancel := context.WithTimeout(ctx, supervisorCallTimeout)
 	defer cancel()
-	entries, err := k.List(ctx)
+	entries, err := runner.List(ctx)
 	for _, e := range entries {
-		current := s.service != nil && e.Key == s.service.Request.Key
+		current := s.service != nil && e.Key == s.service.Request.Key // the key depends on the configuration
 		switch {
 		case !isShuffleService(e):
 		case e.Exit != nil:
@@ -112,20 +115,22 @@ func (s *shuffleManager) sweep(ctx context.Context) (running bool, err error) {
 				s.log.Error("shuffle service exited; restarting it", "code", e.Exit.Code, "signal", e.Exit.Signal,
 					"cause", s.service.Cause(), "log", s.service.Request.Stderr)
 			}
-			err = errors.Join(err, k.Forget(ctx, e.Key))
+			err = errors.Join(err, runner.Forget(ctx, e.Key))
 		case current:
 			running = true
 		default:
 			s.log.Info("stopping shuffle service: its configuration has changed", "pid", e.Proc.PID)
-			running, err = true, errors.Join(err, k.Kill(ctx, e.Key, defaultGrace))
+			running = true // until it has exited, it holds the port
+			err = errors.Join(err, runner.Kill(ctx, e.Key, defaultGrace))
 		}
 	}
 	return running, err
 }
 
+// start starts the shuffle service under the supervisor.
 func (s *shuffleManager) start(ctx context.Context) error {
-	k := s.supervisor.get()
-	if k == nil {
+	runner := s.supervisor.get()
+	if runner == nil {
 		return supervisor.ErrDisconnected
 	}
 	if err := s.service.Prepare(); err != nil {
@@ -133,15 +138,15 @@ func (s *shuffleManager) start(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, supervisorCallTimeout)
 	defer cancel()
-	started, err := k.Start(ctx, s.service.Request)
+	started, err := runner.Start(ctx, s.service.Request)
 	if err == nil {
 		s.log.Info("started shuffle service", "pid", started.PID, "log", s.service.Request.Stderr)
 	}
 	return err
 }
 
-// newShuffleManager returns nil if the service is disabled and the supervisor has none among its
-// entries.
+// newShuffleManager returns the manager of Spark's external shuffle service, after checking that its port is free.
+// entries are the supervisor's processes. It returns nil if the service is disabled and none is left to stop.
 func (w *Worker) newShuffleManager(ctx context.Context, a *agent, entries []supervisor.Entry) (*shuffleManager, error) {
 	conf := w.cfg.Spark
 	if !conf.ShuffleService && !slices.ContainsFunc(entries, isShuffleService) {
@@ -152,7 +157,8 @@ func (w *Worker) newShuffleManager(ctx context.Context, a *agent, entries []supe
 		return s, nil
 	}
 	s.service = a.launcher.ShuffleService(conf.ShufflePort, a.offer.Cores)
-	// After a planned restart the port may be our own, and an error would kill the executors.
+	// Skip the check if processes have survived a planned restart. Our own service may hold the port, and a failed
+	// startup would kill the executors.
 	if slices.ContainsFunc(entries, func(e supervisor.Entry) bool { return e.Exit == nil }) {
 		return s, nil
 	}

@@ -31,12 +31,15 @@ import (
 // sparkCheckInterval is the time between checks of the installations. Each launch checks its own too.
 const sparkCheckInterval = 2 * time.Second
 
-// loadSpark loads the Spark installations and the secret.
+// loadSpark is the startup step that reads Spark's authentication secret and inspects each configured Spark
+// installation, or else the one in SPARK_HOME.
 func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
 	p.spark.ShuffleService = w.cfg.Spark.ShuffleService
 	p.spark.Node = launch.Node{Host: model.SparkHost(w.cfg.Advertise), Bind: model.SparkHost(w.cfg.Bind)}
-	p.spark.Node.DriverHost = model.SparkHost(sparkconf.URLHost(ctx, net.DefaultResolver.LookupNetIP, w.cfg.Advertise, w.cfg.Bind))
-	if p.spark.Node.Secret, err = config.ReadSparkSecret(w.cfg.Spark.SecretFile); err != nil {
+	driverHost := sparkconf.URLHost(ctx, net.DefaultResolver.LookupNetIP, w.cfg.Advertise, w.cfg.Bind)
+	p.spark.Node.DriverHost = model.SparkHost(driverHost)
+	p.spark.Node.Secret, err = config.ReadSparkSecret(w.cfg.Spark.SecretFile)
+	if err != nil {
 		return err
 	}
 	environ := p.accounts.Setup().Environ(p.accounts.Environ(w.deps.Environ))
@@ -93,8 +96,9 @@ func (w *Worker) labels(p *parts, installed []*launch.Installation) map[string]s
 	return labels
 }
 
-// watchSpark keeps the installations that cannot run an executor out of the offer, until ctx is canceled.
-// It does not load their replacements, which may be incomplete.
+// watchSpark checks the Spark installations periodically, until ctx is canceled. It removes from the offer the labels
+// of those that cannot run an executor, so that the leader places no such Spark work here. If an operator replaces an
+// installation on disk, the worker does not load the new one, which may be incomplete.
 func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 	a, guards := p.agent, make(map[*launch.Installation]*hang.Guard)
 	for _, in := range p.spark.Installed {
@@ -128,7 +132,8 @@ func leftOutText(roots workdir.LocalRootProblems) string {
 	return "Spark's local directory " + roots.String()
 }
 
-// firstLocalDirsCheck lets the first offer name the local directories that are left out.
+// firstLocalDirsCheck checks SPARK_LOCAL_DIRS at startup, so that the first offer already names the directories that
+// are full or broken.
 func firstLocalDirsCheck(p *parts) {
 	leftOut := workdir.LocalRootProblems{}
 	for _, in := range p.spark.Installed {
@@ -143,8 +148,9 @@ func firstLocalDirsCheck(p *parts) {
 // checkSpark returns an error if the installation cannot run an executor, and otherwise the local directories that
 // it must do without. It may block, so the event loop must not call it.
 func (a *agent) checkSpark(in *launch.Installation, guard *hang.Guard) (workdir.LocalRootProblems, error) {
-	switch err, ok := hang.Call(guard, in.Check); {
-	case !ok:
+	err, returned := hang.Call(guard, in.Check)
+	switch {
+	case !returned:
 		return nil, fmt.Errorf("%s is unresponsive; check for a hung mount", in.Home)
 	case err != nil:
 		return nil, err

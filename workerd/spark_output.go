@@ -15,7 +15,9 @@ import (
 // outputSearchTimeout is how long the report of a Spark executor's exit waits if the work volume hangs.
 const outputSearchTimeout = 3 * time.Second
 
-// locateDriver prepares for a Spark executor that writes output to a local path, which its driver must then find.
+// locateDriver is the launch step for the case that a Spark executor writes output to a local path such as /tmp, where
+// its driver must find it to commit it. If the driver runs on this host, the executor gets the driver's /tmp.
+// Otherwise the step records that the driver is remote, so that the worker can warn of output that is stranded here.
 func (l *launching) locateDriver(context.Context) error {
 	if l.request.Spec.Kind != model.KindSpark || !l.driverAddr.IsValid() {
 		return nil
@@ -28,10 +30,12 @@ func (l *launching) locateDriver(context.Context) error {
 	return l.dir.RecordRemoteDriver(l.ref.App, l.user)
 }
 
-// exitOfSparkExecutor searches for stranded output before it reports an exit. It must run in the background.
+// exitOfSparkExecutor reports the exit of a Spark executor. It first searches for output that the executor wrote to
+// a local path and its driver never saw, and names that in the exit reason. It must run in the background.
 func (a *agent) exitOfSparkExecutor(ctx context.Context, ref model.ExecutorRef, e supervisor.Entry) {
 	// Each exit has its own guard, so that the searches for an application's executors run concurrently.
-	stranded, _ := hang.Call(hang.NewGuard(outputSearchTimeout), func() string { return a.dir.StrandedOutput(ctx, ref) })
+	guard := hang.NewGuard(outputSearchTimeout)
+	stranded, _ := hang.Call(guard, func() string { return a.dir.StrandedOutput(ctx, ref) })
 	_ = a.do(context.WithoutCancel(ctx), func() { //nolint:contextcheck // the effects have their own timeouts
 		a.table.NoteExit(ref, stranded)
 		a.perform(a.table.Exited(ref, e.Proc.PID, *e.Exit))

@@ -16,14 +16,16 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
-// applyStandalone handles the settings of Spark's own worker. Those for the whole worker come from
-// the first installation.
+// applyStandalone reads the settings that each Spark installation has for Spark Standalone's worker, applies those
+// that Hearth supports, and warns of the others. Settings for the whole worker come from the first installation.
 func (w *Worker) applyStandalone(p *parts) error {
 	warned := make(map[string]bool) // installations may share a configuration directory
 	for i, in := range p.spark.Installed {
 		s := standalone.Read(standalone.Worker, in.Env, p.accounts.Setup().Open)
 		in.DefaultLocalDirs = s.Get("spark.local.dir")
-		p.customEncryption = p.customEncryption || sparkconf.CustomEncryption(s.Get) || strings.EqualFold(s.Get(sparkconf.Encrypt), "false")
+		if sparkconf.CustomEncryption(s.Get) || strings.EqualFold(s.Get(sparkconf.Encrypt), "false") {
+			p.customEncryption = true
+		}
 		if i == 0 {
 			if err := w.applyCapacity(s); err != nil {
 				return err
@@ -42,13 +44,15 @@ func (w *Worker) applyStandalone(p *parts) error {
 // is not oversubscribed.
 func (w *Worker) applyCapacity(s *standalone.Settings) (err error) {
 	if text := s.Get("SPARK_WORKER_CORES"); text != "" && w.cfg.Cores == 0 {
-		if w.cfg.Cores, err = strconv.Atoi(text); err != nil || w.cfg.Cores < 1 || w.cfg.Cores > model.MaxCores {
+		w.cfg.Cores, err = strconv.Atoi(text)
+		if err != nil || w.cfg.Cores < 1 || w.cfg.Cores > model.MaxCores {
 			return fmt.Errorf("SPARK_WORKER_CORES %q: must be an integer between 1 and %d", text, model.MaxCores)
 		}
 		w.log.Info("using SPARK_WORKER_CORES; --cores overrides it", "cores", w.cfg.Cores)
 	}
 	if text := s.Get("SPARK_WORKER_MEMORY"); text != "" && w.cfg.MemoryMiB == 0 {
-		if w.cfg.MemoryMiB, err = model.ParseMemory(text); err != nil {
+		w.cfg.MemoryMiB, err = model.ParseMemory(text)
+		if err != nil {
 			return fmt.Errorf("SPARK_WORKER_MEMORY: %w", err)
 		}
 		w.log.Info("using SPARK_WORKER_MEMORY; --memory overrides it", "memory_mib", w.cfg.MemoryMiB)
@@ -56,7 +60,8 @@ func (w *Worker) applyCapacity(s *standalone.Settings) (err error) {
 	return nil
 }
 
-// applyProperties sets the shuffle port, the retention of directories and the rotation of executor logs.
+// applyProperties takes from Standalone's settings the shuffle port, how long directories and blocks are kept, and
+// the rotation of executor logs. It ignores an invalid number with a warning.
 func (w *Worker) applyProperties(s *standalone.Settings, p *parts) {
 	number := func(name string, fallback, least, most int64) int64 {
 		text := s.Get(name)
@@ -65,7 +70,8 @@ func (w *Worker) applyProperties(s *standalone.Settings, p *parts) {
 		}
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || n < least || n > most {
-			w.log.Warn("ignoring an invalid setting of Spark Standalone", "setting", name, "want", fmt.Sprintf("%d to %d", least, most))
+			w.log.Warn("ignoring an invalid setting of Spark Standalone",
+				"setting", name, "want", fmt.Sprintf("%d to %d", least, most))
 			return fallback
 		}
 		w.log.Info("using a setting of Spark Standalone", "setting", name, "value", n)
@@ -75,20 +81,28 @@ func (w *Worker) applyProperties(s *standalone.Settings, p *parts) {
 		*port = int(number("spark.shuffle.service.port", config.DefaultShufflePort, 1, math.MaxUint16))
 	}
 	if !strings.EqualFold(s.Get("spark.worker.cleanup.enabled"), "false") {
-		p.keptAge = time.Duration(number("spark.worker.cleanup.appDataTtl", 0, 1, int64(math.MaxInt64/time.Second))) * time.Second
+		seconds := number("spark.worker.cleanup.appDataTtl", 0, 1, int64(math.MaxInt64/time.Second))
+		p.keptAge = time.Duration(seconds) * time.Second
 	}
 	const fetchRDDs = "spark.shuffle.service.fetch.rdd.enabled"
 	p.spark.KeepFiles = strings.EqualFold(s.Get("spark.storage.cleanupFilesAfterExecutorExit"), "false")
-	p.spark.KeepRDDs = strings.EqualFold(s.Get(fetchRDDs), "true") || strings.Contains(s.Get("SPARK_SHUFFLE_OPTS"), "-D"+fetchRDDs+"=true")
-	const rolling, sparkMaxSize, older = "spark.executor.logs.rolling.", 1 << 20, supervisor.MaxRotateFiles - 1
+	p.spark.KeepRDDs = strings.EqualFold(s.Get(fetchRDDs), "true") ||
+		strings.Contains(s.Get("SPARK_SHUFFLE_OPTS"), "-D"+fetchRDDs+"=true")
+	const (
+		rolling      = "spark.executor.logs.rolling."
+		sparkMaxSize = 1 << 20                       // Spark's default
+		maxOlder     = supervisor.MaxRotateFiles - 1 // Spark does not count the current file
+	)
 	if s.Get(rolling+"strategy") == "size" {
 		p.spark.Rotation = supervisor.Rotation{
 			MaxBytes:  number(rolling+"maxSize", sparkMaxSize, supervisor.MinRotateBytes, math.MaxInt64),
-			KeepFiles: 1 + int(number(rolling+"maxRetainedFiles", older, 1, older)),
+			KeepFiles: 1 + int(number(rolling+"maxRetainedFiles", maxOlder, 1, maxOlder)),
 		}
 	}
 }
 
+// equivalents returns, for settings of Spark Standalone that Hearth does not read, the value that Hearth's own
+// configuration amounts to. A setting that agrees with it needs no warning.
 func (w *Worker) equivalents(env map[string]string) standalone.Equivalents {
 	c := w.cfg
 	passwords := false

@@ -110,13 +110,15 @@ func (a *agent) replaceSupervisor(c Runner) {
 	err := c.Err()
 	_ = k.take()
 	now := time.Now()
-	// A workload can kill the supervisor, and that must not stop the worker.
+	// Count only crashes of a supervisor that has started no process. A workload can kill the supervisor, and that
+	// must not stop the worker.
 	if !k.used.Swap(false) {
-		k.crashes = append(slices.DeleteFunc(k.crashes, func(t time.Time) bool { return now.Sub(t) > supervisorRestartWindow }), now)
+		expired := func(t time.Time) bool { return now.Sub(t) > supervisorRestartWindow }
+		k.crashes = append(slices.DeleteFunc(k.crashes, expired), now)
 	}
 	if len(k.crashes) > maxSupervisorRestarts {
-		a.fail = fmt.Errorf("%w (%d times within %s, see supervisor/supervisor.log in the data directory): %w", ErrSupervisorLost, len(k.crashes),
-			supervisorRestartWindow, errors.Join(err, c.Close()))
+		a.fail = fmt.Errorf("%w (%d times within %s, see supervisor/supervisor.log in the data directory): %w",
+			ErrSupervisorLost, len(k.crashes), supervisorRestartWindow, errors.Join(err, c.Close()))
 		return
 	}
 	a.metrics.supervisorDied()
@@ -154,8 +156,8 @@ func (k *supervisorConn) close() error {
 	return errors.Join(c.Shutdown(ctx, 0), c.Close())
 }
 
-// renewLeases forwards lease changes to the supervisor until ctx is canceled. A failed renewal is
-// safe: the supervisor kills singletons when the previous lease expires.
+// renewLeases sends the supervisor a new singleton lease after each ack from the leader, until ctx is canceled. A
+// failed renewal is safe: the supervisor kills singletons when the previous lease expires.
 func (a *agent) renewLeases(ctx context.Context) {
 	for {
 		select {
@@ -163,9 +165,9 @@ func (a *agent) renewLeases(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if k := a.supervisor.get(); k != nil && a.leases.Needed() {
+		if runner := a.supervisor.get(); runner != nil && a.leases.Needed() {
 			call, cancel := context.WithTimeout(ctx, supervisorCallTimeout)
-			if err := a.leases.Renew(call, k); err != nil && ctx.Err() == nil {
+			if err := a.leases.Renew(call, runner); err != nil && ctx.Err() == nil {
 				a.log.Debug("failed to renew singleton lease", "err", err)
 			}
 			cancel()

@@ -64,7 +64,7 @@ func TestTempDir_LivesAsLongAsItsProcess(t *testing.T) {
 	waitRemoved(t, filepath.Dir(second))
 }
 
-// A process that runs as root can unpack an archive with its owners.
+// A process that runs as root can unpack a tarball with its owners.
 func TestTempDir_OfRootIsRemovedWithAllOwners(t *testing.T) {
 	testtier.Real(t)
 	if os.Geteuid() != 0 {

@@ -60,7 +60,8 @@ func New(cfg Config, deps Deps) (*Worker, error) {
 		return nil, fmt.Errorf("configure worker: %w", err)
 	}
 	// Restrict gRPC peers to masters. Workers and clients have certificates from the same CA.
-	deps.ServerTLS, deps.ClientTLS = tlsconf.Only(deps.ServerTLS, tlsconf.RoleMaster), tlsconf.Only(deps.ClientTLS, tlsconf.RoleMaster)
+	deps.ServerTLS = tlsconf.Only(deps.ServerTLS, tlsconf.RoleMaster)
+	deps.ClientTLS = tlsconf.Only(deps.ClientTLS, tlsconf.RoleMaster)
 	return &Worker{cfg: cfg, deps: deps, log: deps.Logger.Named("worker"), ready: make(chan struct{})}, nil
 }
 
@@ -194,7 +195,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	group.Add("web server", func(ctx context.Context) error { return p.web.Run(ctx, p.httpL) }, nil)
 	group.Add("gRPC server", p.server.Run, nil)
 	group.Add("gossip", p.members.run, nil)
-	group.Add("isolation", func(ctx context.Context) error { return p.agent.watchIsolation(ctx, p.gossip.Isolated) }, nil)
+	group.Add("isolation", func(ctx context.Context) error {
+		return p.agent.watchIsolation(ctx, p.gossip.Isolated)
+	}, nil)
 	group.Add("cleaner", p.cleaner.Run, nil)
 	group.Add("log archive", p.agent.shipper.Run, nil)
 	if w.deps.Network == nil { // simulated workers have no host
@@ -209,7 +212,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	}
 	w.addChecks(group, &p)
 	if w.cfg.Spark.ClassSharing {
-		group.Add("Spark archives", func(ctx context.Context) error {
+		group.Add("Spark class caches", func(ctx context.Context) error {
 			p.agent.launcher.CreateArchives(ctx, w.log)
 			<-ctx.Done()
 			return nil
@@ -226,8 +229,11 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	return err
 }
 
+// openIdentity locks the data directory and starts a new incarnation of the worker. It also loads the ports that the
+// worker had before a planned restart.
 func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
-	_ = os.Remove(filepath.Join(w.cfg.DataDir, reserveFile)) // the first successful disk check creates it
+	// Make room for the identity on a full volume. The first successful disk check creates the file again.
+	_ = os.Remove(filepath.Join(w.cfg.DataDir, ballastFile))
 	p.id, err = state.OpenIdentity(w.cfg.DataDir, time.Now())
 	if err != nil {
 		return err
@@ -236,14 +242,16 @@ func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
 	if os.Geteuid() == 0 && p.accounts == nil {
 		w.log.Warn("executors will run as root; set worker.run_as to use another user")
 	}
-	if p.ports, err = state.TakePorts(w.cfg.DataDir); err != nil {
+	p.ports, err = state.TakePorts(w.cfg.DataDir)
+	if err != nil {
 		w.log.Warn("failed to load saved ports", "err", err)
 	}
 	return nil
 }
 
 func (w *Worker) openFence(_ context.Context, p *parts) (err error) {
-	if p.fence, err = state.OpenFence(filepath.Join(w.cfg.DataDir, state.FenceFile), w.log); err != nil {
+	p.fence, err = state.OpenFence(filepath.Join(w.cfg.DataDir, state.FenceFile), w.log)
+	if err != nil {
 		return err
 	}
 	p.masters, err = state.OpenMasters(filepath.Join(w.cfg.DataDir, state.MastersFile), w.cfg.Masters, w.log)
@@ -259,15 +267,19 @@ func (w *Worker) openJournal(_ context.Context, p *parts) (err error) {
 }
 
 func (w *Worker) openWorkDir(_ context.Context, p *parts) (err error) {
-	if p.dir, err = workdir.Open(w.cfg.WorkDir); err != nil {
+	p.dir, err = workdir.Open(w.cfg.WorkDir)
+	if err != nil {
 		return err
 	}
 	if err := p.dir.LinkTemps(); err != nil {
-		w.log.Warn("the TMPDIR of processes may be too long for Unix sockets; choose a shorter worker.work_dir", "err", err)
+		w.log.Warn("the TMPDIR of processes may be too long for Unix sockets; choose a shorter worker.work_dir",
+			"err", err)
 	}
 	return nil
 }
 
+// closeWorkDir closes the work directory. Unless processes keep running for a planned restart, it first removes
+// their temporary files and secrets.
 func closeWorkDir(p *parts) error {
 	if a := p.agent; a != nil && !a.handedOver { // the supervisor has killed all processes
 		hang.Call(a.dirGuard, func() (none struct{}) {
@@ -290,7 +302,8 @@ func (w *Worker) listenHTTP(ctx context.Context, p *parts) (err error) {
 	return err
 }
 
-// listen listens on port. If port is 0, it tries last before letting the kernel choose.
+// listen listens on port. If port is 0, it tries last, the port from before a planned restart, and then lets the
+// kernel choose.
 func (w *Worker) listen(ctx context.Context, port, last int) (net.Listener, error) {
 	if port == 0 && last != 0 {
 		if l, err := w.listen(ctx, last, 0); err == nil {
@@ -320,8 +333,10 @@ func (w *Worker) tags(p *parts) gossip.Tags {
 // keyringFile persists the gossip keyring across key rotations.
 const keyringFile = "gossip-keyring.json"
 
+// startGossip starts Serf. Without a configured port it prefers the one from before a planned restart.
 func (w *Worker) startGossip(_ context.Context, p *parts) (err error) {
-	if w.cfg.SerfPort == 0 && p.ports.Serf != 0 && w.gossipOn(p, p.ports.Serf) == nil { //nolint:contextcheck // gossip lives until its Close
+	reusePort := w.cfg.SerfPort == 0 && p.ports.Serf != 0
+	if reusePort && w.gossipOn(p, p.ports.Serf) == nil { //nolint:contextcheck // gossip lives until its Close
 		return nil
 	}
 	return w.gossipOn(p, w.cfg.SerfPort) //nolint:contextcheck // gossip lives until its Close
@@ -330,7 +345,8 @@ func (w *Worker) startGossip(_ context.Context, p *parts) (err error) {
 func (w *Worker) gossipOn(p *parts, port int) (err error) {
 	p.gossip, err = gossip.New(gossip.Config{
 		NodeID: string(p.id.ID), BindHost: w.cfg.Bind, BindPort: port, AdvertiseHost: w.cfg.Advertise,
-		Tags: w.tags(p), Join: w.cfg.Join, Keys: w.deps.GossipKeys, KeyringFile: filepath.Join(w.cfg.DataDir, keyringFile),
+		Tags: w.tags(p), Join: w.cfg.Join,
+		Keys: w.deps.GossipKeys, KeyringFile: filepath.Join(w.cfg.DataDir, keyringFile),
 		Logger: w.log.Named("gossip"), Transport: w.deps.Network, Limited: p.limited,
 	})
 	if err != nil {
@@ -339,6 +355,8 @@ func (w *Worker) gossipOn(p *parts, port int) (err error) {
 	return p.gossip.Start()
 }
 
+// makeOffer determines the cores, memory, resources and labels that the worker offers. What is not configured is
+// detected from the host.
 func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 	machine := host.Local()
 	cores := machine.Cores(w.cfg.Cores)
@@ -382,17 +400,20 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 }
 
 func (w *Worker) openArtifacts(_ context.Context, p *parts) (err error) {
-	p.artifacts, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ArtifactsDir), w.cfg.ArtifactCacheBytes, w.log.Named("artifacts"))
+	dir := filepath.Join(p.dir.Path(), workdir.ArtifactsDir)
+	p.artifacts, err = fetch.Open(dir, w.cfg.ArtifactCacheBytes, w.log.Named("artifacts"))
 	return err
 }
 
-// startSupervisor restores the executor table from the journal and reconciles it with the
-// supervisor.
+// startSupervisor creates the agent and the cleaner, and connects to the supervisor. It restores the executor table
+// from the journal and compares it with the supervisor's processes: executors that still run are adopted, and the
+// others are reported as exited or lost.
 func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 	open := w.deps.Runner
 	if open == nil {
 		var err error
-		if open, err = supervisorOpener(w.log, w.deps.SupervisorExe, w.cfg.DataDir); err != nil {
+		open, err = supervisorOpener(w.log, w.deps.SupervisorExe, w.cfg.DataDir)
+		if err != nil {
 			return err
 		}
 	}
@@ -405,12 +426,14 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 	}
 	a := &agent{
 		log: w.log, id: p.id, offer: p.offer, fence: p.fence, reports: reports, journal: p.journal.Journal,
-		table: reconcile.NewTable(w.log, p.journal.Journal, reports), dir: p.dir, masters: p.masters, supervisor: p.supervisor,
+		table: reconcile.NewTable(w.log, p.journal.Journal, reports),
+		dir:   p.dir, masters: p.masters, supervisor: p.supervisor,
 		leases:       session.NewLeaseTracker(w.deps.SinceBoot),
 		takesSecrets: w.cfg.OwnerAccounts || w.cfg.SharedSecrets,
 		launcher: &workdir.Launcher{
-			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe), Environ: p.accounts.Environ(w.deps.Environ),
-			Accounts: p.accounts, LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
+			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe),
+			Environ: p.accounts.Environ(w.deps.Environ), Accounts: p.accounts, LogURL: w.webURL(p),
+			DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
 		},
 		artifacts:  p.artifacts,
 		members:    p.gossip.Members,
@@ -428,7 +451,8 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		slots:      make(chan struct{}, maxStartsInFlight),
 	}
 	a.table.StderrTail = guardedReader(a.dirGuard, p.dir.StderrTail)
-	a.table.SparkCause, a.table.TaskCause = guardedReader(a.dirGuard, p.dir.SparkCause), guardedReader(a.dirGuard, p.dir.TaskCause)
+	a.table.SparkCause = guardedReader(a.dirGuard, p.dir.SparkCause)
+	a.table.TaskCause = guardedReader(a.dirGuard, p.dir.TaskCause)
 	if w.cfg.Advertise != w.cfg.Bind {
 		a.launcher.Bind, a.launcher.Advertise = w.cfg.Bind, w.cfg.Advertise
 	}
@@ -438,7 +462,8 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		return err
 	}
 	p.supervisor.set(runner)
-	if a.shuffle, err = w.newShuffleManager(ctx, a, entries); err != nil {
+	a.shuffle, err = w.newShuffleManager(ctx, a, entries)
+	if err != nil {
 		return errors.Join(err, p.supervisor.close()) //nolint:contextcheck // it must stop even if ctx is canceled
 	}
 	before := a.table.Live()
@@ -450,7 +475,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 	a.initialEffects = a.table.Attach(slices.DeleteFunc(entries, isShuffleService), time.Now())
 	a.recovered = admin.Recovered{Adopted: a.table.Live(), Ended: before - a.table.Live()}
 	if a.recovered.Adopted > 0 {
-		a.leases.Need()
+		a.leases.Need() // one of them may be a singleton
 	}
 	if before > 0 {
 		w.log.Info("recovered executors", "adopted", a.recovered.Adopted, "exited", a.recovered.Ended)

@@ -12,10 +12,12 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
+// This file connects the agent to the cleaner, which decides whose application is stopped when a volume is full.
+
 // blameTimeout is how long the report of a failure on a full volume waits for the cleaner.
 const blameTimeout = 2 * time.Second
 
-// Processes implements workdir.Apps.
+// Processes implements workdir.Apps. It returns the PID of each running executor and driver.
 func (a *agent) Processes(ctx context.Context) map[model.ExecutorRef]int {
 	pids := map[model.ExecutorRef]int{}
 	_ = a.do(context.WithoutCancel(ctx), func() {
@@ -28,8 +30,11 @@ func (a *agent) Processes(ctx context.Context) map[model.ExecutorRef]int {
 	return pids
 }
 
-// StopWriter implements workdir.Apps.
-func (a *agent) StopWriter(ctx context.Context, blamed model.ExecutorRef, reason string) (killed []model.ExecutorRef, err error) {
+// StopWriter implements workdir.Apps. It kills all processes of blamed's application, which has filled a volume, and
+// returns those that had started. It does not wait for them to exit.
+func (a *agent) StopWriter(
+	ctx context.Context, blamed model.ExecutorRef, reason string,
+) (killed []model.ExecutorRef, err error) {
 	var kills []reconcile.Effect
 	err = a.do(context.WithoutCancel(ctx), func() {
 		kills = a.table.FilledVolume(blamed, reason)
