@@ -6,8 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
@@ -216,5 +219,176 @@ func TestCleaner_FullVolume(t *testing.T) {
 			}
 			run(c.check)
 		})
+	}
+}
+
+// runbookWorker plays the examples of docs/runbooks/full-disk.md on a small volume. 100 KiB stand for 1 GiB.
+type runbookWorker struct {
+	*testing.T
+	dir     *Dir
+	jobs    *fakeJobs
+	cleaner *Cleaner
+	names   map[model.AppID]string
+	prelude string
+}
+
+func newRunbookWorker(t *testing.T) *runbookWorker {
+	t.Helper()
+	w, jobs := smallWorkDir(t), &fakeJobs{running: map[model.ExecutorRef]int{}}
+	return &runbookWorker{
+		T: t, dir: w, jobs: jobs, names: map[model.AppID]string{},
+		cleaner: NewCleaner(hclog.NewNullLogger(), w, 0, 0, jobs, nil, nil),
+		prelude: `w() { head -c ${1}00K /dev/zero >>$2; }; home=homes/5002/home; [ -d $home ] || mkdir -p $home; `,
+	}
+}
+
+// sh runs a script, in which "w N FILE" appends N GiB. $home is Bob's home, and $NAME is the directory of a job.
+func (r *runbookWorker) sh(script string) {
+	r.Helper()
+	machine{T: r.T, dir: r.dir.path}.run(nil, r.prelude+script)
+}
+
+// start starts a job. Its name begins with that of its owner: ann, bob or eve. $tmp becomes the owner's /tmp.
+func (r *runbookWorker) start(name string) {
+	r.Helper()
+	r.sh(`: >tick; until : >tock; find tock -newer tick | grep -q .; do :; done`) // file times are coarse
+	owner := name[:3]
+	user := &Account{UID: map[string]int{"ann": 5001, "bob": 5002, "eve": 5003}[owner]}
+	ref := model.ExecutorRef{App: appN(len(r.names) + 1)}
+	dir, createErr := r.dir.create(ref, owner)
+	tempErr := r.dir.CreateTemp(ref.String(), user)
+	temps, err := r.dir.useUserTemps(ref.String(), owner, user)
+	if err := errors.Join(createErr, tempErr, err, user.give(dir)); err != nil {
+		r.Fatal(err)
+	}
+	r.jobs.running[ref], r.names[ref.App] = -1, name
+	r.prelude += fmt.Sprintf("%s=%s tmp=%s/tmp; ", name, dir, temps)
+}
+
+func (r *runbookWorker) finish(name string) {
+	r.Helper()
+	maps.DeleteFunc(r.jobs.running, func(ref model.ExecutorRef, _ int) bool { return r.names[ref.App] == name })
+	r.sh("rmdir $" + name + "/../" + scratchDir)
+}
+
+// play runs steps that are separated by semicolons: "start JOB", "finish JOB", "poll" or a shell command. It then
+// polls twice, and returns the jobs that were stopped.
+func (r *runbookWorker) play(steps string) (stopped []string) {
+	r.Helper()
+	for step := range strings.SplitSeq(steps+"; poll; poll", "; ") {
+		switch verb, job, _ := strings.Cut(step, " "); verb {
+		case "start":
+			r.start(job)
+		case "finish":
+			r.finish(job)
+		case "poll":
+			r.cleaner.checkVolumes(r.Context(), false)
+		default:
+			r.sh(step)
+		}
+	}
+	for _, app := range r.jobs.stopped {
+		stopped = append(stopped, r.names[app])
+	}
+	return stopped
+}
+
+func TestCleaner_RunbookExamples(t *testing.T) {
+	testtier.Real(t)
+	for name, c := range map[string]struct{ steps, stopped, check string }{
+		"old files in a home count against nobody": {
+			"w 87 $home/f; start ann; poll; w 12 $ann/f", "ann", "test -s $home/f",
+		},
+		"1: unused files go first": {
+			"start bob; w 60 $bob/f; echo >$bob/stdout; finish bob; start ann; poll; w 39 $ann/f",
+			"", "test ! -e $bob/f -a -s $bob/stdout -a -s $ann/f",
+		},
+		"2: others write": {
+			"start ann; w 70 $ann/f; poll; w 1 $ann/f; w 28 backup", "", "test -s $ann/f",
+		},
+		"3: the largest user sleeps": {
+			"start bob; w 87 $bob/f; start ann; poll; w 12 $ann/f", "bob", "test -s $ann/f",
+		},
+		"3: a user's jobs add up": {
+			"start bob1; start bob2; start bob3; w 18 $bob1/f; w 22 $bob2/f; w 20 $bob3/f; start ann; poll; w 39 $ann/f",
+			"bob2", "test -s $ann/f",
+		},
+		"4: small and idle": {
+			"w 57 $home/f; start bob; w 30 $bob/f; start ann; poll; w 12 $ann/f", "ann", "test -s $bob/f",
+		},
+		"4: idle but not small": {
+			"w 47 $home/f; start bob; w 40 $bob/f; start ann; poll; w 12 $ann/f", "bob", "test -s $ann/f",
+		},
+		"5: the growing job is over half as large": {
+			"start bob1; w 54 $bob1/f; start bob2; poll; w 45 $bob2/f", "bob2", "test -s $bob1/f",
+		},
+		"5: the growing job is small": {
+			"start bob1; w 80 $bob1/f; start bob2; poll; w 19 $bob2/f", "bob1", "test -s $bob2/f",
+		},
+		"7: old logs are larger": {
+			"start bob; w 30 $bob/stdout; finish bob; start eve; w 30 $eve/stdout; finish eve; " +
+				"start ann; poll; w 39 $ann/f",
+			"", "test ! -e $bob/stdout -a -s $eve/stdout -a -s $ann/f",
+		},
+		"7: old logs are smaller": {
+			"start bob; w 20 $bob/stdout; finish bob; start ann; poll; w 79 $ann/f", "ann", "test -s $bob/stdout",
+		},
+		"a short log stays": {
+			"start ann; echo >$ann/stdout; poll; w 99 $ann/f", "ann", "test ! -e $ann/f -a -s $ann/stdout",
+		},
+		"an older job has filled /tmp": {
+			"start bob; w 87 $tmp/f; finish bob; start bobA; start bobB; start ann; poll; w 12 $ann/f",
+			"bobB bobA", "test ! -e $tmp/f",
+		},
+		"a new file in a home": {
+			"w 70 $home/old; start bob; poll; w 29 $home/new", "bob", "test -s $home/old -a ! -e $home/new",
+		},
+		"an old file in a home grows": {
+			"w 70 $home/old; start bob1; start bob2; poll; w 29 $home/old", "bob2", "test -s $home/old",
+		},
+		"the worker starts on a full volume": {
+			"w 99 $home/f; start bob", "", "test -s $home/f",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRunbookWorker(t)
+			if got := strings.Join(r.play(c.steps), " "); got != c.stopped {
+				t.Errorf("stopped %q, want %q", got, c.stopped)
+			}
+			r.sh(c.check)
+		})
+	}
+}
+
+// This is rule 6 of the runbook. The test's own process stands for job B, and a PID without counters for the others.
+func TestGauge_AppThatFilledIsNewestThatWroteEnough(t *testing.T) {
+	const size = 99 << 10
+	if err := os.WriteFile(os.DevNull, make([]byte, size), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	job := func(name model.AppID, minute int, pids ...int) *writer {
+		x := &writer{dir: string(name), app: name, changed: 1, pids: pids}
+		x.started = time.Date(2026, 1, 1, 9, minute, 0, 0, time.UTC)
+		if len(pids) > 0 {
+			x.running = map[model.ExecutorRef]int64{{App: name}: 0}
+		}
+		return x
+	}
+	for name, c := range map[string]struct {
+		inodes bool
+		b      *writer
+		want   model.AppID
+	}{
+		"B has written it":  {b: job("B", 10, os.Getpid()), want: "B"},
+		"B has just exited": {b: job("B", 10), want: "B"},
+		"none has written":  {b: job("B", 10, -1), want: "C"},
+		"out of inodes":     {b: job("B", 10, os.Getpid()), inodes: true, want: "C"},
+	} {
+		g := gauge{gaugeID: gaugeID{inodes: c.inodes}}
+		tmp := &writer{dir: "tmp", held: size}
+		if got := g.appThatFilled(tmp, []*writer{job("A", 0, -1), c.b, job("C", 20, -1), tmp}); got.app != c.want {
+			t.Errorf("%s: got job %s, want %s", name, got.app, c.want)
+		}
 	}
 }

@@ -24,62 +24,77 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor/limits"
 )
 
-// An eviction waits this long for killed processes, which may be stuck in the kernel.
 const (
-	evictionWait = 10 * time.Second
-	evictionPoll = 20 * time.Millisecond
+	// The cleaner waits for up to killWait for killed processes, which may be stuck in the kernel.
+	killWait = 10 * time.Second
+	killPoll = 20 * time.Millisecond
+	// regrowthShare is the part of its size, one tenth, by which a user's directory must grow before another
+	// application is stopped for it.
+	regrowthShare = 10
 )
 
-// writer is an application, a driver or a home directory, and what it holds on one volume. An owner's /tmp
-// and an entry of pythonDir count as homes, because the owner can write to them.
+// writer is something that can be blamed for a full volume, and what it holds there in bytes or inodes. It is either
+// an application (a cluster-mode driver counts as one) or a user's directory, which all of the user's applications
+// can write to: a home, a /tmp or /var/tmp, or a Python environment or cache.
 type writer struct {
 	dir     string      // relative to the work directory
-	app     model.AppID // empty for a home
+	app     model.AppID // empty for a user's directory
 	uid     int
 	user    string // the authenticated owner, or else the UID
 	held    int64
-	changed int64 // the part of held that has changed since the gauge's mark
-	// For a home, recent is the part of held that has changed since busySince. That is the start of its user's oldest
-	// running application, or zero without one.
-	recent    int64
-	busySince time.Time
+	changed int64 // the part of held in files that have changed since gauge.baselineAt
 
+	// Only for a home: busySince is the start of its user's oldest running application, or zero without one. recent
+	// is the part of held in files that have changed since then.
+	busySince time.Time
+	recent    int64
+
+	// Only for an application.
 	started  time.Time
 	finished bool                        // its scratch directory is removed
 	running  map[model.ExecutorRef]int64 // the part of held that each running process has to itself
-	pids     []int
+	pids     []int                       // of the running processes and their descendants
 }
+
+func (x *writer) isUserDir() bool { return x.app == "" }
 
 // add counts a file.
 func (x *writer) add(g *gauge, st *unix.Stat_t) {
-	x.held += g.weigh(st)
-	if changedSince(st, g.mark) {
-		x.changed += g.weigh(st)
+	amount := g.weigh(st)
+	x.held += amount
+	if changedSince(st, g.baselineAt) {
+		x.changed += amount
 	}
 	if !x.busySince.IsZero() && changedSince(st, x.busySince) {
-		x.recent += g.weigh(st)
+		x.recent += amount
 	}
 }
 
 // changedSince uses the ctime, which a process cannot set.
 func changedSince(st *unix.Stat_t, t time.Time) bool { return !time.Unix(st.Ctim.Unix()).Before(t) }
 
-// writers measures all directories that the worker has handed out on g's volume. running holds the PID of
-// each running process.
+// writers lists all applications and users' directories, and measures what each holds on g's volume. It walks all
+// of their files, which is slow. running has the PID of each running process.
 func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorRef]int) (list []*writer) {
 	byApp := map[model.AppID]*writer{}
-	users := map[int]string{}
-	apps, _ := w.listApps() // the disk check reports errors
+	users := map[int]string{} // by UID
+	apps, _ := w.listApps()   // the disk check reports errors
 	for _, a := range apps {
-		x := &writer{dir: a.name, app: model.AppID(a.name), uid: w.ownerOf(a.name), finished: !w.complete(a.name), started: a.used}
+		x := &writer{
+			dir: a.name, app: model.AppID(a.name), uid: w.ownerOf(a.name),
+			finished: !w.complete(a.name), started: a.used,
+		}
 		if info, err := w.root().Lstat(filepath.Join(a.name, markerFile)); err == nil {
 			x.started = info.ModTime()
 		}
 		x.user = cmp.Or(w.Owner(x.app), strconv.Itoa(x.uid))
 		users[x.uid] = x.user
 		x.running = map[model.ExecutorRef]int64{}
-		list, byApp[x.app] = append(list, x), x
+		list = append(list, x)
+		byApp[x.app] = x
 	}
+
+	// A deleted file takes up space for as long as a process holds it open, and no walk finds it.
 	families := proc.Families(slices.Collect(maps.Values(running)), limits.GroupFinder())
 	for ref, pid := range running {
 		if x := byApp[ref.App]; x != nil {
@@ -87,22 +102,28 @@ func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorR
 			for _, st := range proc.DeletedFiles(families[pid], g.device) {
 				x.add(g, &st)
 			}
-			x.running[ref], x.pids = x.held-before, append(x.pids, families[pid]...)
+			x.running[ref] = x.held - before
+			x.pids = append(x.pids, families[pid]...)
 		}
+	}
+
+	userDir := func(dir string, uid int) *writer {
+		return &writer{dir: dir, uid: uid, user: cmp.Or(users[uid], strconv.Itoa(uid))}
 	}
 	for _, name := range w.names(homesDir) {
 		if uid, err := strconv.Atoi(name); err == nil {
-			dir := filepath.Join(homesDir, name, "home")
-			list = append(list, &writer{dir: dir, uid: uid, user: cmp.Or(users[uid], name), busySince: busySince(list, uid)})
+			home := userDir(filepath.Join(homesDir, name, "home"), uid)
+			home.busySince = busySince(list, uid)
+			list = append(list, home)
 		}
 	}
 	for _, temp := range w.listUserTemps() {
-		list = append(list, &writer{dir: temp.dir, uid: temp.uid, user: cmp.Or(users[temp.uid], strconv.Itoa(temp.uid))})
+		list = append(list, userDir(temp.dir, temp.uid))
 	}
 	for _, name := range w.names(pythonDir) {
 		dir := filepath.Join(pythonDir, name)
 		if info, err := w.root().Lstat(filepath.Join(dir, ownersDir)); err == nil {
-			list = append(list, &writer{dir: dir, uid: owner(info), user: cmp.Or(users[owner(info)], strconv.Itoa(owner(info)))})
+			list = append(list, userDir(dir, owner(info)))
 		}
 	}
 	for _, x := range list {
@@ -114,14 +135,17 @@ func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorR
 // busySince returns when the oldest running application of a user started, or zero if there is none.
 func busySince(writers []*writer, uid int) (since time.Time) {
 	for _, x := range writers {
-		runs := x.uid == uid && len(x.running) > 0
-		if runs && (since.IsZero() || x.started.Before(since)) {
+		if x.uid != uid || len(x.running) == 0 {
+			continue
+		}
+		if since.IsZero() || x.started.Before(since) {
 			since = x.started
 		}
 	}
 	return since
 }
 
+// measureWriter adds the files of x on g's volume to its totals, and to those of the process that each belongs to.
 func (w *Dir) measureWriter(ctx context.Context, g *gauge, x *writer) {
 	_ = w.eachTree(g, x, func(t tree) error { // what cannot be read is not counted
 		before := x.held
@@ -140,14 +164,16 @@ type tree struct {
 	ref  model.ExecutorRef // zero if processes share it
 }
 
-// eachTree visits the directories of x that are on g's volume.
+// eachTree visits the directories of x that are on g's volume, and returns the first error. An application has a
+// scratch directory, three directories for each process (working, temporary and secrets), and a scratch directory in
+// each of SPARK_LOCAL_DIRS.
 func (w *Dir) eachTree(g *gauge, x *writer, visit func(tree) error) (err error) {
 	onWork := func(name string, ref model.ExecutorRef) {
 		if g.roots[0] == w.path {
 			err = cmp.Or(err, visit(tree{w.root(), name, ref}))
 		}
 	}
-	if x.app == "" {
+	if x.isUserDir() {
 		onWork(x.dir, model.ExecutorRef{})
 		return err
 	}
@@ -168,32 +194,48 @@ func (w *Dir) eachTree(g *gauge, x *writer, visit func(tree) error) (err error) 
 	return err
 }
 
-// homeWriter guesses which application has filled a home, because files do not record that. It is the user's
-// newest one that may have written enough. The result is nil if there is none, or if the home has hardly
-// grown since its last eviction.
-func homeWriter(g *gauge, home *writer, writers []*writer) *writer {
-	apps := slices.DeleteFunc(slices.Clone(writers), func(x *writer) bool {
-		_, evicted := g.evicted[x.dir]
-		return x.app == "" || x.uid != home.uid || len(x.running) == 0 && (x.changed == 0 || evicted)
-	})
-	if len(apps) == 0 || regrowthShare*(home.held-g.evicted[home.dir]) < g.size(home) {
+// appThatFilled guesses which application has filled a user's directory, because files do not record their writer.
+// It is the user's newest application that can have written half of the directory's size, or else simply the newest.
+// The result is nil if the user has no application that can have done it.
+func (g *gauge) appThatFilled(dir *writer, writers []*writer) *writer {
+	// If stopping one application has freed nothing, stop another only if the directory keeps growing.
+	regrowth := dir.held - g.alreadyBlamed[dir.dir]
+	if regrowthShare*regrowth < g.size(dir) {
+		return nil
+	}
+	var apps []*writer
+	for _, x := range writers {
+		if x.isUserDir() || x.uid != dir.uid {
+			continue
+		}
+		// Most programs exit at their first failed write, so an application that has just exited counts too.
+		_, alreadyBlamed := g.alreadyBlamed[x.dir]
+		justExited := x.changed != 0 && !alreadyBlamed
+		if len(x.running) > 0 || justExited {
+			apps = append(apps, x)
+		}
+	}
+	if len(apps) == 0 {
 		return nil
 	}
 	slices.SortFunc(apps, func(a, b *writer) int { return b.started.Compare(a.started) })
-	return apps[max(0, slices.IndexFunc(apps, func(x *writer) bool {
-		return len(x.pids) == 0 || !g.inodes && 2*proc.BytesWritten(x.pids) >= g.size(home)
-	}))]
+	for _, x := range apps {
+		if len(x.pids) == 0 { // it has exited, so its I/O counters cannot rule it out
+			return x
+		}
+		if !g.inodes && 2*proc.BytesWritten(x.pids) >= g.size(dir) {
+			return x
+		}
+	}
+	return apps[0]
 }
 
-// evict stops app and frees the space of x, which is app itself or its user's home.
-func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer, writers []*writer) error {
-	l, what := g.read(), cmp.Or(string(x.app), "the home directory "+x.dir)
-	if strings.HasPrefix(x.dir, userTempsDir+"/") {
-		what = "its user's /" + strings.ReplaceAll(filepath.Base(x.dir), "-", "/")
-	}
-	reason := fmt.Sprintf("filled the volume of %s: %s held %s of %s, and %s were free; write less, or to other storage",
-		g.roots[0], what, g.format(x.held), g.format(l.total), g.format(l.free))
-	c.log.Warn("stopping the largest writer and removing its files", "app", app.app, "uid", x.uid, "reason", reason)
+// stopAndClear kills app's processes on this worker and then removes the files of culprit, which is app itself or a
+// directory of app's user. New launches of app wait until it returns.
+func (c *Cleaner) stopAndClear(ctx context.Context, g *gauge, culprit, app *writer, writers []*writer) error {
+	reason := g.describeCulprit(culprit)
+	c.log.Warn("stopping the largest writer and removing its files",
+		"app", app.app, "uid", culprit.uid, "reason", reason)
 	done := make(chan struct{})
 	c.dir.evictions.Store(app.app, done)
 	defer close(done)
@@ -201,51 +243,68 @@ func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer, writers [
 	if err := c.stop(ctx, app, reason); err != nil {
 		return err
 	}
+
 	remaining := func() int64 {
-		rest := &writer{dir: x.dir, app: x.app}
+		rest := &writer{dir: culprit.dir, app: culprit.app}
 		c.dir.measureWriter(ctx, g, rest)
 		return rest.held
 	}
-	if x != app {
-		var err error
-		switch {
-		case filepath.Dir(x.dir) == pythonDir: // it goes as a whole, once it is unused
-			c.dir.discardPython(x.dir)
-			c.evictPython(ctx, func() bool { return g.read().ample() })
-		case isUserTemp(x.dir):
-			err = c.dir.removeNewTemps(x.dir, app.started)
-			if 2*remaining() > x.held {
-				err = errors.Join(err, c.stopOthers(ctx, app, writers, reason), c.dir.emptyUserTemp(x.dir))
-			}
-		default:
-			err = dirtree.RemoveCreatedSince(c.dir.root(), x.dir, app.started)
+	overHalfRemains := func() bool { return 2*remaining() > culprit.held }
+	var err error
+	switch {
+	case culprit == app:
+		volume, _ := datadir.SpaceOf(g.roots[0])
+		isSmallLog := func(name string, st *unix.Stat_t) bool {
+			return isOutput(name) && dirtree.Bytes(st, 0) <= volume.Bytes/keptVolumeShare
 		}
-		g.evicted[app.dir] = app.held
-		g.setEvicted(x, remaining())
-		return err
+		err = c.dir.empty(g, app, isSmallLog)
+		if overHalfRemains() { // it has filled the volume with files that are named like logs
+			err = errors.Join(err, c.dir.empty(g, app, func(string, *unix.Stat_t) bool { return false }))
+		}
+	case filepath.Dir(culprit.dir) == pythonDir: // removed as a whole, once no process uses it
+		c.dir.discardPython(culprit.dir)
+		c.evictPython(ctx, func() bool { return g.read().ample() })
+	case isUserTemp(culprit.dir):
+		err = c.dir.removeNewTemps(culprit.dir, app.started)
+		if overHalfRemains() { // an earlier application has written most of it
+			err = errors.Join(err, c.stopOthers(ctx, app, writers, reason), c.dir.emptyUserTemp(culprit.dir))
+		}
+	default: // a home keeps its older files
+		err = dirtree.RemoveCreatedSince(c.dir.root(), culprit.dir, app.started)
 	}
-	volume, _ := datadir.SpaceOf(g.roots[0])
-	err := c.dir.empty(g, x, func(name string, st *unix.Stat_t) bool {
-		return isOutput(name) && dirtree.Bytes(st, 0) <= volume.Bytes/keptVolumeShare
-	})
-	if 2*remaining() > x.held {
-		err = errors.Join(err, c.dir.empty(g, x, func(string, *unix.Stat_t) bool { return false }))
+	if culprit != app {
+		g.alreadyBlamed[app.dir] = app.held
 	}
-	g.setEvicted(x, remaining())
+	g.recordCleared(culprit, remaining())
 	return err
 }
 
-// setEvicted records what remains of x, so that all of its later growth counts.
-func (g *gauge) setEvicted(x *writer, rest int64) {
-	g.evicted[x.dir], g.baseline[x.dir] = rest, min(rest, g.baseline[x.dir])
+// describeCulprit returns the failure reason that the owner of a stopped application sees.
+func (g *gauge) describeCulprit(x *writer) string {
+	what := cmp.Or(string(x.app), "the home directory "+x.dir)
+	if strings.HasPrefix(x.dir, userTempsDir+"/") {
+		what = "its user's /" + strings.ReplaceAll(filepath.Base(x.dir), "-", "/")
+	}
+	l := g.read()
+	return fmt.Sprintf("filled the volume of %s: %s held %s of %s, and %s were free; write less, or to other storage",
+		g.roots[0], what, g.format(x.held), g.format(l.total), g.format(l.free))
+}
+
+// recordCleared records that x holds only rest after the removal of its files. It lowers the earlier measurements
+// of x to that, so that whatever x writes next counts as growth.
+func (g *gauge) recordCleared(x *writer, rest int64) {
+	g.alreadyBlamed[x.dir] = rest
+	g.baseline[x.dir] = min(rest, g.baseline[x.dir])
 	if g.survey.held[x.dir] > rest {
 		g.survey.held[x.dir] = rest
 	}
 }
 
-// stop kills all processes of an application, because they share its scratch directories, and waits for them.
+// stop kills all processes of an application, because they share its scratch directories, and waits for up to
+// killWait for them to exit. Only the process that holds the most counts as failed.
 func (c *Cleaner) stop(ctx context.Context, app *writer, reason string) error {
-	blamed, most := model.ExecutorRef{App: app.app, Executor: -1}, int64(-1)
+	blamed := model.ExecutorRef{App: app.app, Executor: -1} // names no process, in case all have exited
+	most := int64(-1)
 	for ref, held := range app.running {
 		if held > most {
 			blamed, most = ref, held
@@ -254,14 +313,15 @@ func (c *Cleaner) stop(ctx context.Context, app *writer, reason string) error {
 	killed, err := c.apps.StopWriter(ctx, blamed, reason)
 	killed = append(killed, blamed) // a launch that is building its Python environment has not started
 	running := func(ref model.ExecutorRef) bool { return c.apps.Running(ctx, ref) }
-	for began := time.Now(); err == nil && slices.ContainsFunc(killed, running) && time.Since(began) < evictionWait; {
-		err = retry.Sleep(ctx, evictionPoll)
+	deadline := time.Now().Add(killWait)
+	for err == nil && slices.ContainsFunc(killed, running) && time.Now().Before(deadline) {
+		err = retry.Sleep(ctx, killPoll)
 	}
 	return err
 }
 
-// stopOthers stops the other running applications of app's user. They share its /tmp, and could take what remains
-// of a table there for all of it.
+// stopOthers stops the other running applications of app's user, before their shared /tmp is emptied. One that kept
+// running could read a half-deleted Spark table there without an error, and compute a wrong result.
 func (c *Cleaner) stopOthers(ctx context.Context, app *writer, writers []*writer, reason string) (err error) {
 	for _, other := range writers {
 		if other.app != app.app && other.user == app.user && len(other.running) > 0 {
@@ -271,7 +331,8 @@ func (c *Cleaner) stopOthers(ctx context.Context, app *writer, writers []*writer
 	return err
 }
 
-// empty removes the files of x on g's volume. Its top directories stay, with their owners and ACLs.
+// empty removes the files of x on g's volume, except those that keep accepts. Its top directories stay, with their
+// owners and ACLs.
 func (w *Dir) empty(g *gauge, x *writer, keep func(string, *unix.Stat_t) bool) error {
 	return w.eachTree(g, x, func(t tree) error { return dirtree.RemoveExcept(t.root, t.name, keep) })
 }
