@@ -96,6 +96,7 @@ linters:
             - "!**/test/hungfile/*.go"
             - "!**/test/leaktest/*.go"
             - "!**/test/powercut/*.go"
+            - "!**/test/testhost/*.go"
             - "!**/test/testport/*.go"
             - "!**/test/teststate/*.go"
             - "!**/test/testtier/*.go"

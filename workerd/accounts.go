@@ -12,17 +12,17 @@ import (
 
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/workerd/workdir"
+	"github.com/hearthd/hearth/workerd/account"
 )
 
 // accounts resolves the Unix accounts under which work runs, and checks that none can read the worker's key files.
 // It returns nil if all work runs as the worker's own user.
-func (c Config) accounts(ctx context.Context, binary string) (*workdir.Accounts, error) {
+func (c Config) accounts(ctx context.Context, binary string) (*account.Accounts, error) {
 	private := c.PrivateFiles
 	if c.OwnerAccounts && c.Spark.SecretFile != "" {
 		private = append(slices.Clip(private), c.Spark.SecretFile)
 	}
-	return workdir.AccountConfig{
+	return account.Config{
 		PerOwner: c.OwnerAccounts, RunAs: c.RunAs, MinUID: c.MinUID, DataDir: c.DataDir, WorkDir: c.WorkDir,
 		Binary: binary, Scripts: slices.Sorted(maps.Values(c.Discovery)), PrivateFiles: private, PassEnv: c.PassEnv,
 	}.Resolve(ctx)
@@ -77,5 +77,5 @@ func admitAccounts(p *parts) error {
 		p.dir.RunAsWorker()
 		return nil
 	}
-	return os.Chmod(p.dir.Path(), workdir.TraverseMode)
+	return os.Chmod(p.dir.Path(), account.TraverseMode)
 }

@@ -21,9 +21,15 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/admin"
+	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/fetch"
+	"github.com/hearthd/hearth/workerd/launcher"
+	"github.com/hearthd/hearth/workerd/localoutput"
 	"github.com/hearthd/hearth/workerd/logship"
+	"github.com/hearthd/hearth/workerd/purge"
+	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/session"
 	"github.com/hearthd/hearth/workerd/state"
@@ -48,11 +54,11 @@ type agent struct {
 	journal  *state.Journal
 	dataDir  string
 	dir      *workdir.Dir
-	launcher *workdir.Launcher
+	launcher *launcher.Launcher
 	masters  *state.MasterList
 	leases   *session.LeaseTracker
 	cleanup  chan<- model.AppID
-	reclaim  func() // workdir.Cleaner.Reclaim
+	reclaim  func() // diskspace.Cleaner.Reclaim
 	// setTags publishes the cluster and incarnation in the gossip tags. It never blocks.
 	setTags func(cluster model.ClusterIdentity, incarnation uint64)
 	// addSeeds passes the masters' Serf addresses to gossip. It never blocks.
@@ -75,10 +81,15 @@ type agent struct {
 	artifacts      *fetch.Cache
 	shipper        *logship.Shipper
 	noOutput       bool // see Deps.NoOutput
-	python         pythonBuilds
+	python         python.Builder
+	buildExits     sync.Map // for each running Python build's key, a chan supervisor.Exit with capacity 1
+	stager         *launcher.Stager
+	localRoots     *diskspace.LocalRoots
+	localOutput    *localoutput.Finder
+	purger         *purge.Purger
 	masterDial     rpc.DialConfig  // for downloads of uploaded files
 	shuffle        *shuffleManager // may be nil
-	dialAs         func(*workdir.Account) rpc.DialFunc
+	dialAs         func(*account.Account) rpc.DialFunc
 	initialEffects []reconcile.Effect // performed when run starts
 	recovered      admin.Recovered
 	foreign        model.ClusterIdentity // cluster of the masters that rejected this worker, if any
@@ -513,26 +524,26 @@ func (a *agent) alive(ctx context.Context, ref model.ExecutorRef) bool {
 	return alive
 }
 
-// InUse implements workdir.Apps. It returns true if the agent is unavailable.
+// InUse implements diskspace.Apps. It returns true if the agent is unavailable.
 func (a *agent) InUse(ctx context.Context, app model.AppID) bool {
 	used := true
 	_ = a.do(ctx, func() { used = a.table.Uses(app) })
 	return used
 }
 
-// Running implements workdir.Apps. It returns true if the agent is unavailable.
+// Running implements diskspace.Apps. It returns true if the agent is unavailable.
 func (a *agent) Running(ctx context.Context, ref model.ExecutorRef) bool {
 	running := true
 	_ = a.do(ctx, func() { running = a.table.Alive(ref) })
 	return running
 }
 
-// Cleaned implements workdir.Apps.
+// Cleaned implements diskspace.Apps.
 func (a *agent) Cleaned(ctx context.Context, app model.AppID) {
 	_ = a.do(ctx, func() { a.table.Cleaned(app) })
 }
 
-// RequeueCleanups implements workdir.Apps.
+// RequeueCleanups implements diskspace.Apps.
 func (a *agent) RequeueCleanups(ctx context.Context) {
 	_ = a.do(ctx, func() { a.perform(a.table.PendingCleanups()) })
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/hearthd/hearth/internal/recordlog"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/logship"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/session"
 	"github.com/hearthd/hearth/workerd/state"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // batchAgent returns an agent with a real journal and no supervisor. The test drives its loop.
@@ -34,7 +34,7 @@ func batchAgent(t *testing.T) (*agent, string) {
 	t.Cleanup(func() { _ = opened.Journal.Close() })
 	rep := reconcile.NewReports(1)
 	a := &agent{
-		launcher: &workdir.Launcher{},
+		launcher: &launcher.Launcher{},
 		log:      discardLogger(), fence: testFence(t, filepath.Join(t.TempDir(), "fence")), reports: rep, journal: opened.Journal,
 		table: reconcile.NewTable(discardLogger(), opened.Journal, rep), supervisor: newSupervisorConn(discardLogger(), nil, "worker-1"),
 		calls: make(chan func()), requests: make(chan wire.WorkerDown, maxDownQueue), done: make(chan struct{}), slots: make(chan struct{}, 1),

@@ -31,7 +31,7 @@ func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
 	if !a.offer.SharedAccount {
 		labels[model.CapabilityOwnerAccount] = model.CapabilityValue
 	}
-	if a.launcher.Python.Path != "" {
+	if a.python.HasUV() {
 		labels[model.CapabilityPython] = model.CapabilityValue
 	}
 	if a.takesSecrets {

@@ -11,8 +11,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/supervisor"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 type infoRunner struct {
@@ -24,7 +24,7 @@ func (r infoRunner) Info() supervisor.Info { return r.info }
 
 func TestCapabilities_FollowTheSupervisor(t *testing.T) {
 	a := &agent{offer: model.Offer{Labels: map[string]string{"zone": "a"}}}
-	a.launcher = &workdir.Launcher{}
+	a.launcher = &launcher.Launcher{}
 	want := map[string]string{"zone": "a", model.CapabilityOwnerAccount: "true", model.CapabilityMemoryLimit: "true"}
 	for _, info := range []supervisor.Info{{MemoryLimits: true}, {}} {
 		a.offerCapabilities(info)

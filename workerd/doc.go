@@ -8,11 +8,23 @@
 //   - state persists the worker's identity, fence and journal.
 //   - reconcile is the executor state machine. It returns effects, which the agent performs.
 //   - fetch downloads and caches artifacts.
-//   - workdir prepares executor directories, reads logs and prunes old data.
 //   - supervisor is the separate process that owns the executors.
 //   - logship sends the executors' output to the log archive.
 //   - host detects the machine's capacity.
 //   - admin serves HTTP and the control socket.
+//
+// These packages share the work directory, and storage.go connects them:
+//
+//   - workdir has the layout of the directory, and the retention of each process's part.
+//   - account chooses the Unix account of a process, and its sandbox.
+//   - launcher prepares the files, command and environment of a process.
+//   - python builds and caches Python environments.
+//   - usertmp keeps the /tmp of each owner.
+//   - proclog reads the logs of processes, and finds the cause of a failure.
+//   - localoutput finds Spark output that its driver cannot see.
+//   - diskspace removes old files, and stops the job that has filled a volume.
+//   - purge clears what a removed user has left.
+//   - jobfile opens and writes files where a job could have planted a symlink.
 //
 // "Executor" here means any process that the leader has placed on the worker, including a cluster-mode driver. Code
 // outside the event loop reaches the agent's state through agent.do. Calls that touch the work directory go through

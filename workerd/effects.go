@@ -9,6 +9,8 @@ import (
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/diskspace"
+	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -104,7 +106,7 @@ func (a *agent) handleEvent(ev supervisor.Event) {
 	if a.shuffle != nil && isShuffleService(ev.Entry) {
 		a.shuffle.notify()
 	}
-	if workdir.IsPythonBuild(ev.Entry.Key) && ev.Entry.Exit != nil {
+	if python.IsBuild(ev.Entry.Key) && ev.Entry.Exit != nil {
 		a.buildExited(ev.Entry)
 	}
 	ref, err := model.ParseExecutorRef(ev.Entry.Key)
@@ -116,7 +118,7 @@ func (a *agent) handleEvent(ev supervisor.Event) {
 		a.metrics.exited(*ev.Entry.Exit)
 		if reconcile.IsFailure(*ev.Entry.Exit) {
 			a.recordFailure(ref)
-			if low, _ := hang.Call(a.dirGuard, a.dir.Low); low {
+			if low, _ := hang.Call(a.dirGuard, func() bool { return diskspace.Low(a.dir) }); low {
 				a.background.Go(func() { a.exitOnFullVolume(a.backgroundCtx, ref, ev.Entry) })
 				return
 			}

@@ -19,7 +19,11 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/account"
+	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/fetch"
+	"github.com/hearthd/hearth/workerd/launcher"
+	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -34,7 +38,7 @@ type launchStep struct {
 }
 
 // launchSteps lists the steps of every executor and driver. Clean-ups run in reverse order. What outlives
-// the process is left to workdir.Cleaner.
+// the process is left to diskspace.Cleaner.
 func launchSteps() []launchStep {
 	return []launchStep{
 		{run: (*launching).checkFreeSpace},
@@ -44,7 +48,6 @@ func launchSteps() []launchStep {
 		{run: (*launching).fetchSecrets},
 		{run: (*launching).fetchArtifacts}, // the copies stay until the application ends
 		{run: (*launching).preparePython},  // the environment stays until the cleaner removes it
-		{run: (*launching).supplementPython},
 		{run: (*launching).endFetch},
 		{run: (*launching).localizeGang},
 		{run: (*launching).localizeDriver},
@@ -55,9 +58,9 @@ func launchSteps() []launchStep {
 		{run: (*launching).fetchEventLog}, // the server deletes it
 		{run: (*launching).activatePython},
 		{run: (*launching).checkCapabilities},
-		{run: (*launching).recordBlocks, cleanUp: (*workdir.Dir).RemoveBlocks},
-		{run: (*launching).placeArtifacts, cleanUp: (*workdir.Dir).RemoveArtifacts},
-		{run: (*launching).placeSecrets, cleanUp: (*workdir.Dir).RemoveSecrets},
+		{run: (*launching).recordBlocks, cleanUp: launcher.RemoveBlocks},
+		{run: (*launching).placeArtifacts, cleanUp: launcher.RemoveArtifacts},
+		{run: (*launching).placeSecrets, cleanUp: launcher.RemoveSecrets},
 		{run: (*launching).assignToUser}, // no later step may write to the directory
 		{run: (*launching).archiveOutput},
 		{run: (*launching).renewLease},
@@ -71,12 +74,10 @@ type launching struct {
 	ref     model.ExecutorRef
 	request *wire.LaunchRequest
 
-	user         *workdir.Account        // set by resolveAccount
+	user         *account.Account        // set by resolveAccount
 	driverAddr   netip.AddrPort          // set by probeDriver
 	ownAddr      netip.AddrPort          // set by probeDriver
-	lock, venv   string                  // set by preparePython
-	pythonPath   string                  // set by supplementPython
-	warning      string                  // set by supplementPython
+	pythonEnv    python.Env              // set by preparePython
 	secrets      map[string]model.Secret // set by fetchSecrets
 	queued       time.Time               // set by takeSlot
 	runner       Runner                  // set by takeSlot
@@ -121,7 +122,7 @@ func (a *agent) cleanUpLaunch(id workdir.LaunchID) {
 func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
 	stale := a.dir.Launches() // listed before the table is read, so that a new launch is not taken for a stale one
 	if a.launcher.Spark.ShuffleService {
-		delete(stale, workdir.LaunchOf(workdir.ShuffleName))
+		delete(stale, workdir.LaunchOf(launcher.ShuffleName))
 	}
 	err := a.do(context.WithoutCancel(ctx), func() {
 		for _, r := range a.table.Inventory() { // these are cleaned up when the leader acknowledges their exit
@@ -152,7 +153,7 @@ func (l *launching) checkFreeSpace(ctx context.Context) error {
 
 func (l *launching) resolveAccount(ctx context.Context) (err error) {
 	l.user, err = l.launcher.Account(ctx, l.request)
-	if errors.Is(err, workdir.ErrRefused) {
+	if errors.Is(err, account.ErrRefused) {
 		return reconcile.OwnerRefusedError{Err: err}
 	}
 	return err
@@ -214,7 +215,7 @@ func (l *launching) fetchArtifacts(ctx context.Context) error {
 		}
 		defer unpin()
 		current.Store(nil)
-		if err := l.dir.StageArtifact(ctx, l.request, x, cached); err != nil {
+		if err := l.stager.StageArtifact(ctx, l.request, x, cached); err != nil {
 			return fmt.Errorf("copy artifact %s: %w", x.Name, err)
 		}
 	}
@@ -323,7 +324,7 @@ func (l *launching) prepareDirectory(context.Context) (err error) {
 
 func (l *launching) recordBlocks(context.Context) error { return l.launcher.RecordBlocks(l.request) }
 
-func (l *launching) placeArtifacts(context.Context) error { return l.dir.PlaceArtifacts(l.request) }
+func (l *launching) placeArtifacts(context.Context) error { return l.stager.PlaceArtifacts(l.request) }
 
 func (l *launching) assignToUser(context.Context) error {
 	return l.launcher.Assign(l.request, l.user, &l.start)
@@ -366,7 +367,7 @@ func (l *launching) startProcess(ctx context.Context) error {
 }
 
 // withDirHint adds the user and the fix to an error about the working directory that a submitter chose.
-func withDirHint(o *wire.LaunchRequest, user *workdir.Account, err error) error {
+func withDirHint(o *wire.LaunchRequest, user *account.Account, err error) error {
 	if o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory {
 		return err
 	}
@@ -404,7 +405,7 @@ func (a *agent) watchKill(ctx context.Context, ref model.ExecutorRef, kill func(
 
 // isOutage reports whether a launch error is by its nature the worker's fault.
 func isOutage(err error) bool {
-	workerErrors := []error{launch.ErrChanged, errCapabilityLost, workdir.ErrReclaimed, workdir.ErrNoLocalRoot}
+	workerErrors := []error{launch.ErrChanged, errCapabilityLost, launcher.ErrReclaimed, diskspace.ErrNoLocalRoot}
 	matches := func(target error) bool { return errors.Is(err, target) }
 	return reconcile.IsWorkerFault(err) || slices.ContainsFunc(workerErrors, matches)
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/hearthd/hearth/internal/recordlog"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/supervisor"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // The first argument makes the test binary act as a supervisor, worker or executor.
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 		case "as-worker":
 			os.Exit(workerMain(os.Args[2], os.Args[3]))
 		case "as-executor":
-			fmt.Fprintln(os.Stdout, "executor of", os.Getenv(supervisor.EnvAppID), "with", os.Getenv(workdir.EnvDriverAddr))
+			fmt.Fprintln(os.Stdout, "executor of", os.Getenv(supervisor.EnvAppID), "with", os.Getenv(launcher.EnvDriverAddr))
 			ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 			defer stop()
 			<-ctx.Done()

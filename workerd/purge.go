@@ -89,7 +89,7 @@ func (l *launching) purgeOwner(ctx context.Context) error {
 // files. generation identifies the removal: processes that were launched with it belong to a later user of the same
 // name, and are spared. A second call for a generation does nothing. Any goroutine but the agent's may call it.
 func (a *agent) purge(ctx context.Context, user string, generation int64) error {
-	if done, err := a.dir.Purged(user, generation); done || err != nil {
+	if done, err := a.purger.Purged(user, generation); done || err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
@@ -115,5 +115,5 @@ func (a *agent) purge(ctx context.Context, user string, generation int64) error 
 	if runner == nil {
 		return supervisor.ErrDisconnected
 	}
-	return a.launcher.Purge(ctx, user, generation, runner.Info().Proc.PID)
+	return a.purger.Purge(ctx, user, generation, runner.Info().Proc.PID)
 }

@@ -66,5 +66,5 @@ func (l *launching) secretsFrom(ctx context.Context, addr string) (map[string]mo
 }
 
 func (l *launching) placeSecrets(context.Context) error {
-	return l.dir.PlaceSecrets(l.request, l.user, l.secrets, &l.start)
+	return l.launcher.PlaceSecrets(l.request, l.user, l.secrets, &l.start)
 }

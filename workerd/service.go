@@ -8,13 +8,13 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/wire"
-	"github.com/hearthd/hearth/workerd/workdir"
+	"github.com/hearthd/hearth/workerd/proclog"
 )
 
 // service implements the worker's gRPC API.
 type service struct {
 	agent *agent
-	logs  *workdir.LogReader
+	logs  *proclog.Reader
 }
 
 var _ rpc.WorkerService = (*service)(nil)

@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/supervisor"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // Restart policy of the shuffle service. The first restart after a stable run is immediate, because
@@ -35,7 +35,7 @@ type shuffleManager struct {
 	log        hclog.Logger
 	supervisor *supervisorConn
 	// service is nil if the service is disabled. The manager then only stops one that it inherited.
-	service *workdir.ShuffleService
+	service *launcher.ShuffleService
 	changed chan struct{} // capacity 1
 
 	starts  atomic.Int32              // since the last stable run
@@ -50,7 +50,7 @@ func (s *shuffleManager) failing() bool {
 }
 
 func isShuffleService(e supervisor.Entry) bool {
-	return strings.HasPrefix(e.Key, workdir.ShuffleName+"/")
+	return strings.HasPrefix(e.Key, launcher.ShuffleName+"/")
 }
 
 // notify makes the manager check the service. It never blocks.

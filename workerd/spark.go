@@ -24,8 +24,9 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/workerd/account"
+	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/supervisor"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // sparkCheckInterval is the time between checks of the installations. Each launch checks its own too.
@@ -106,7 +107,7 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 	}
 	for retry.Sleep(ctx, sparkCheckInterval) == nil {
 		var failures []string
-		leftOut := workdir.LocalRootProblems{}
+		leftOut := diskspace.LocalRootProblems{}
 		usable := slices.DeleteFunc(slices.Clone(p.spark.Installed), func(in *launch.Installation) bool {
 			roots, err := a.checkSpark(in, guards[in])
 			maps.Copy(leftOut, roots)
@@ -128,16 +129,16 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 	return nil
 }
 
-func leftOutText(roots workdir.LocalRootProblems) string {
+func leftOutText(roots diskspace.LocalRootProblems) string {
 	return "Spark's local directory " + roots.String()
 }
 
 // firstLocalDirsCheck checks SPARK_LOCAL_DIRS at startup, so that the first offer already names the directories that
 // are full or broken.
 func firstLocalDirsCheck(p *parts) {
-	leftOut := workdir.LocalRootProblems{}
+	leftOut := diskspace.LocalRootProblems{}
 	for _, in := range p.spark.Installed {
-		_, roots, _ := p.dir.UsableLocalRoots(in.LocalDirs()) // watchSpark withdraws an installation without any
+		_, roots, _ := p.localRoots.Usable(in.LocalDirs()) // watchSpark withdraws an installation without any
 		maps.Copy(leftOut, roots)
 	}
 	if len(leftOut) > 0 {
@@ -147,7 +148,7 @@ func firstLocalDirsCheck(p *parts) {
 
 // checkSpark returns an error if the installation cannot run an executor, and otherwise the local directories that
 // it must do without. It may block, so the event loop must not call it.
-func (a *agent) checkSpark(in *launch.Installation, guard *hang.Guard) (workdir.LocalRootProblems, error) {
+func (a *agent) checkSpark(in *launch.Installation, guard *hang.Guard) (diskspace.LocalRootProblems, error) {
 	err, returned := hang.Call(guard, in.Check)
 	switch {
 	case !returned:
@@ -157,7 +158,7 @@ func (a *agent) checkSpark(in *launch.Installation, guard *hang.Guard) (workdir.
 	case a.shuffle != nil && a.shuffle.failing():
 		return nil, errors.New("the shuffle service keeps failing; see the worker's log")
 	}
-	_, leftOut, err := a.dir.UsableLocalRoots(in.LocalDirs())
+	_, leftOut, err := a.localRoots.Usable(in.LocalDirs())
 	return leftOut, err
 }
 
@@ -170,7 +171,7 @@ func decommissionJVM(p supervisor.Proc) bool {
 }
 
 // dialAs connects as user, or through the simulated network if there is one.
-func (w *Worker) dialAs(user *workdir.Account) rpc.DialFunc {
+func (w *Worker) dialAs(user *account.Account) rpc.DialFunc {
 	if w.deps.Network != nil {
 		return w.deps.Network.Dial
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/localoutput"
 	"github.com/hearthd/hearth/workerd/supervisor"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // outputSearchTimeout is how long the report of a Spark executor's exit waits if the work volume hangs.
@@ -24,10 +24,10 @@ func (l *launching) locateDriver(context.Context) error {
 	}
 	driver := l.driverAddr.Addr()
 	local := driver.IsLoopback() || driver == l.ownAddr.Addr()
-	if local && workdir.ShareDriversTemps(&l.start, l.driverAddr) {
+	if local && localoutput.ShareDriversTemps(&l.start, l.driverAddr) {
 		return nil
 	}
-	return l.dir.RecordRemoteDriver(l.ref.App, l.user)
+	return l.localOutput.RecordRemoteDriver(l.ref.App, l.user)
 }
 
 // exitOfSparkExecutor reports the exit of a Spark executor. It first searches for output that the executor wrote to
@@ -35,7 +35,7 @@ func (l *launching) locateDriver(context.Context) error {
 func (a *agent) exitOfSparkExecutor(ctx context.Context, ref model.ExecutorRef, e supervisor.Entry) {
 	// Each exit has its own guard, so that the searches for an application's executors run concurrently.
 	guard := hang.NewGuard(outputSearchTimeout)
-	stranded, _ := hang.Call(guard, func() string { return a.dir.StrandedOutput(ctx, ref) })
+	stranded, _ := hang.Call(guard, func() string { return a.localOutput.StrandedOutput(ctx, ref) })
 	_ = a.do(context.WithoutCancel(ctx), func() { //nolint:contextcheck // the effects have their own timeouts
 		a.table.NoteExit(ref, stranded)
 		a.perform(a.table.Exited(ref, e.Proc.PID, *e.Exit))

@@ -28,9 +28,14 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/web"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/admin"
+	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/host"
+	"github.com/hearthd/hearth/workerd/launcher"
+	"github.com/hearthd/hearth/workerd/proclog"
+	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/session"
 	"github.com/hearthd/hearth/workerd/state"
@@ -94,8 +99,8 @@ func (w *Worker) Control() (admin.Worker, error) {
 
 // parts holds the components created during startup.
 type parts struct {
-	accounts   *workdir.Accounts
-	spark      workdir.Spark
+	accounts   *account.Accounts
+	spark      launcher.Spark
 	keptAge    time.Duration // of finished applications' directories; 0 selects the default
 	id         *state.Identity
 	ports      state.Ports // saved by a planned restart
@@ -104,6 +109,7 @@ type parts struct {
 	journal    state.OpenedJournal
 	masters    *state.MasterList
 	dir        *workdir.Dir
+	localRoots *diskspace.LocalRoots
 	artifacts  *fetch.Cache
 	supervisor *supervisorConn
 	grpcL      net.Listener
@@ -116,11 +122,12 @@ type parts struct {
 	agent      *agent
 	sessions   *session.Manager
 	members    *membership
-	cleaner    *workdir.Cleaner
+	cleaner    *diskspace.Cleaner
 	server     *rpc.Server
 	web        *admin.HTTPServer
 
-	controller *admin.ControlServer
+	pythonCache *python.Cache
+	controller  *admin.ControlServer
 	// customEncryption means that the shuffle service may reject applications with default settings.
 	customEncryption bool
 }
@@ -201,7 +208,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	group.Add("cleaner", p.cleaner.Run, nil)
 	group.Add("log archive", p.agent.shipper.Run, nil)
 	if w.deps.Network == nil { // simulated workers have no host
-		p.cleaner.WatchVolumes(p.spark)
+		p.cleaner.WatchVolumes(p.spark.Installed)
 		group.Add("host memory", w.hostMemory(&p).Run, nil)
 	}
 	if p.agent.launcher.DriverTLS != nil {
@@ -213,7 +220,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	w.addChecks(group, &p)
 	if w.cfg.Spark.ClassSharing {
 		group.Add("Spark class caches", func(ctx context.Context) error {
-			p.agent.launcher.CreateArchives(ctx, w.log)
+			p.agent.launcher.CreateStartupCaches(ctx, w.log)
 			<-ctx.Done()
 			return nil
 		}, nil)
@@ -271,6 +278,7 @@ func (w *Worker) openWorkDir(_ context.Context, p *parts) (err error) {
 	if err != nil {
 		return err
 	}
+	p.localRoots = diskspace.NewLocalRoots(p.dir)
 	if err := p.dir.LinkTemps(); err != nil {
 		w.log.Warn("the TMPDIR of processes may be too long for Unix sockets; choose a shorter worker.work_dir",
 			"err", err)
@@ -420,7 +428,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 	p.supervisor = newSupervisorConn(w.log, open, string(p.id.ID))
 	cleanup := make(chan model.AppID, maxDownQueue)
 	reports := reconcile.NewReports(p.id.Incarnation)
-	drivers, err := workdir.NewDriverTLS(w.deps.ClientTLS, w.deps.CABundle)
+	drivers, err := launcher.NewDriverTLS(w.deps.ClientTLS, w.deps.CABundle)
 	if err != nil {
 		return err
 	}
@@ -430,7 +438,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		dir:   p.dir, masters: p.masters, supervisor: p.supervisor,
 		leases:       session.NewLeaseTracker(w.deps.SinceBoot),
 		takesSecrets: w.cfg.OwnerAccounts || w.cfg.SharedSecrets,
-		launcher: &workdir.Launcher{
+		launcher: &launcher.Launcher{
 			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe),
 			Environ: p.accounts.Environ(w.deps.Environ), Accounts: p.accounts, LogURL: w.webURL(p),
 			DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
@@ -450,9 +458,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		done:       make(chan struct{}),
 		slots:      make(chan struct{}, maxStartsInFlight),
 	}
-	a.table.StderrTail = guardedReader(a.dirGuard, p.dir.StderrTail)
-	a.table.SparkCause = guardedReader(a.dirGuard, p.dir.SparkCause)
-	a.table.TaskCause = guardedReader(a.dirGuard, p.dir.TaskCause)
+	w.connectStorage(p, a, cleanup)
 	if w.cfg.Advertise != w.cfg.Bind {
 		a.launcher.Bind, a.launcher.Advertise = w.cfg.Bind, w.cfg.Advertise
 	}
@@ -481,8 +487,6 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		w.log.Info("recovered executors", "adopted", a.recovered.Adopted, "exited", a.recovered.Ended)
 	}
 	p.agent = a
-	p.cleaner = workdir.NewCleaner(w.log, p.dir, w.cfg.WorkBudgetBytes, p.keptAge, a, cleanup, a.metrics.cleaned)
-	a.reclaim = p.cleaner.Reclaim
 	return nil
 }
 
@@ -514,7 +518,7 @@ func (w *Worker) assemble(p *parts) {
 	p.agent.setTags = p.members.setIdentity
 	p.agent.addSeeds = p.members.gossip.AddSeeds
 	p.agent.reconnect = p.sessions.Reconnect
-	logs := workdir.NewLogReader(p.dir, p.agent.alive, p.limited)
+	logs := proclog.NewReader(p.dir, p.agent.alive, p.limited)
 	p.server = rpc.NewServer(rpc.ServerConfig{
 		Listener: p.grpcL, TLS: w.deps.ServerTLS, Logger: w.log.Named("rpc"), Observe: p.agent.metrics.rpc.Observe,
 		Ready: func(ctx context.Context) bool { return p.agent.Ready(ctx) == nil }, Limited: p.limited,

@@ -17,7 +17,7 @@ import (
 // blameTimeout is how long the report of a failure on a full volume waits for the cleaner.
 const blameTimeout = 2 * time.Second
 
-// Processes implements workdir.Apps. It returns the PID of each running executor and driver.
+// Processes implements diskspace.Apps. It returns the PID of each running executor and driver.
 func (a *agent) Processes(ctx context.Context) map[model.ExecutorRef]int {
 	pids := map[model.ExecutorRef]int{}
 	_ = a.do(context.WithoutCancel(ctx), func() {
@@ -30,7 +30,7 @@ func (a *agent) Processes(ctx context.Context) map[model.ExecutorRef]int {
 	return pids
 }
 
-// StopWriter implements workdir.Apps. It kills all processes of blamed's application, which has filled a volume, and
+// StopWriter implements diskspace.Apps. It kills all processes of blamed's application, which has filled a volume, and
 // returns those that had started. It does not wait for them to exit.
 func (a *agent) StopWriter(
 	ctx context.Context, blamed model.ExecutorRef, reason string,

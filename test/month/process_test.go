@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/fetch"
+	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
@@ -79,7 +80,7 @@ func (w *worker) exit(ref model.ExecutorRef, code int) {
 	w.table.Exited(ref, 1, exit)
 	w.dir.RecordExit(ref)
 	launch := workdir.LaunchOf(ref.String())
-	must(w.t, w.dir.RemoveBlocks(launch))
+	must(w.t, launcher.RemoveBlocks(w.dir, launch))
 	must(w.t, w.dir.RemoveTemp(launch))
 	w.promises.exited(p, code != 0 && !exit.KillRequested)
 }

@@ -18,9 +18,14 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/fetch"
+	"github.com/hearthd/hearth/workerd/launcher"
+	"github.com/hearthd/hearth/workerd/purge"
+	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/state"
+	"github.com/hearthd/hearth/workerd/usertmp"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
@@ -36,9 +41,9 @@ type worker struct {
 	table    *reconcile.Table
 	reports  *reconcile.Reports
 	dir      *workdir.Dir
-	launcher *workdir.Launcher
+	launcher *launcher.Launcher
 	cache    *fetch.Cache
-	cleaner  *workdir.Cleaner
+	cleaner  *diskspace.Cleaner
 	clean    chan model.AppID
 }
 
@@ -56,8 +61,12 @@ func (s *simulation) addWorker(cores int) *worker {
 	w.cache, err = fetch.Open(filepath.Join(w.dir.Path(), workdir.ArtifactsDir), defaults.ArtifactCacheMiB<<20, log)
 	must(s.t, err)
 	w.table = reconcile.NewTable(log, w, w.reports)
-	w.launcher = &workdir.Launcher{Worker: w.id, Dir: w.dir}
-	w.cleaner = workdir.NewCleaner(log, w.dir, defaults.WorkBudgetMiB<<20, 0, w, w.clean, nil)
+	w.launcher = &launcher.Launcher{Worker: w.id, Dir: w.dir}
+	temps, envs := usertmp.New(w.dir), python.NewCache(log, w.dir, 0, w.InUse)
+	w.cleaner = diskspace.NewCleaner(diskspace.Config{
+		Log: log, Dir: w.dir, Temps: temps, Python: envs, Purger: purge.New(w.dir, nil, temps, envs),
+		Apps: w, Finished: w.clean, Budget: defaults.WorkBudgetMiB << 20,
+	})
 	w.changes, w.unwatch = s.master.hub.WatchWorker(w.id)
 	s.workers[w.id] = w
 	s.master.commit(command.RegisterWorker(wire.WorkerHello{Worker: w.id, Incarnation: 1, Offer: model.Offer{
@@ -151,7 +160,7 @@ func (w *worker) count(c census) {
 // Append implements reconcile.Recorder. Workers never restart here, so they need no journal.
 func (*worker) Append(...state.Record) error { return nil }
 
-// The remaining methods implement workdir.Apps.
+// The remaining methods implement diskspace.Apps.
 
 func (w *worker) InUse(_ context.Context, app model.AppID) bool { return w.table.Uses(app) }
 

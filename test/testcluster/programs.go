@@ -18,8 +18,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/supervisor"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // program is the body of a simulated process.
@@ -192,7 +192,7 @@ func executorOf(req supervisor.StartRequest, host *simnet.Host, history *observa
 }
 
 func executorConfig(env map[string]string, dir string) (executor.Config, error) {
-	cores, err := strconv.Atoi(env[workdir.EnvCores])
+	cores, err := strconv.Atoi(env[launcher.EnvCores])
 	if err != nil {
 		return executor.Config{}, err
 	}
@@ -200,14 +200,14 @@ func executorConfig(env map[string]string, dir string) (executor.Config, error) 
 	if err != nil {
 		return executor.Config{}, err
 	}
-	secret, err := os.ReadFile(env[workdir.EnvSecretFile])
+	secret, err := os.ReadFile(env[launcher.EnvSecretFile])
 	if err != nil {
 		return executor.Config{}, err
 	}
 	return executor.Config{
 		App: model.AppID(env[supervisor.EnvAppID]), Executor: model.ExecutorID(id), //nolint:gosec // an id
-		DriverAddr: env[workdir.EnvDriverAddr], Secret: model.Secret(strings.TrimSpace(string(secret))), Cores: cores,
+		DriverAddr: env[launcher.EnvDriverAddr], Secret: model.Secret(strings.TrimSpace(string(secret))), Cores: cores,
 		Worker: model.WorkerID(env[supervisor.EnvWorkerID]), Host: "simulated", WorkDir: dir,
-		TLS: tlsconf.Pinned(env[workdir.EnvDriverCert]),
+		TLS: tlsconf.Pinned(env[launcher.EnvDriverCert]),
 	}, nil
 }

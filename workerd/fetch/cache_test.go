@@ -24,12 +24,13 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // anyone is an unverified owner on a worker that does not switch users.
-var anyone = Owner{Open: (*workdir.Account)(nil).Open, Dial: (*workdir.Account)(nil).Dial}
+var anyone = Owner{Open: (*account.Account)(nil).Open, Dial: (*account.Account)(nil).Dial}
 
 func testCache(t *testing.T, budget int64) *Cache {
 	t.Helper()

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/proclog"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
@@ -44,7 +45,7 @@ type stream struct {
 
 // newProcess returns the progress of a process. offsets has the streams that an earlier worker process has left
 // unfinished. If it is empty, all streams start at 0.
-func newProcess(ref model.ExecutorRef, ticket string, offsets workdir.LogOffsets) *process {
+func newProcess(ref model.ExecutorRef, ticket string, offsets logOffsets) *process {
 	resumed := len(offsets) > 0
 	p := &process{ref: ref, ticket: ticket, hasOutput: resumed}
 	for _, name := range []api.LogStream{api.LogStdout, api.LogStderr, api.LogEvents} {
@@ -59,12 +60,12 @@ func newProcess(ref model.ExecutorRef, ticket string, offsets workdir.LogOffsets
 	return p
 }
 
-func (p *process) source() workdir.LogSource { return workdir.LogSource{Ref: p.ref, Ticket: p.ticket} }
+func (p *process) source() logSource { return logSource{Ref: p.ref, Ticket: p.ticket} }
 
 func (p *process) done() bool { return len(p.streams) == 0 }
 
-func (p *process) offsets() workdir.LogOffsets {
-	offsets := workdir.LogOffsets{}
+func (p *process) offsets() logOffsets {
+	offsets := logOffsets{}
 	for _, st := range p.streams {
 		offsets[st.name] = st.from
 	}
@@ -117,7 +118,7 @@ func onlyHeader(p wire.LogPiece) bool {
 func (st *stream) read(
 	dir *workdir.Dir, ref model.ExecutorRef, tail int64, exited bool,
 ) (p wire.LogPiece, more bool, err error) {
-	log, err := dir.OpenLog(ref, st.name)
+	log, err := proclog.Open(dir, ref, st.name)
 	if err != nil {
 		return p, false, err
 	}

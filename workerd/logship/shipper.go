@@ -75,7 +75,7 @@ func New(deps Deps) *Shipper {
 		Deps: deps, wake: make(chan struct{}, 1), maxPieces: wire.MaxLogPieces,
 		processes: map[model.ExecutorRef]*process{}, master: crc32.ChecksumIEEE([]byte(deps.Worker)),
 	}
-	for source, offsets := range s.Dir.Unarchived() {
+	for source, offsets := range loadUnarchived(s.Dir) {
 		p := newProcess(source.Ref, source.Ticket, offsets)
 		p.owner = s.Dir.Owner(p.ref.App)
 		s.processes[p.ref] = p
@@ -88,7 +88,7 @@ func New(deps Deps) *Shipper {
 func (s *Shipper) Track(ref model.ExecutorRef, ticket string) {
 	p := newProcess(ref, ticket, nil)
 	p.owner = s.Dir.Owner(ref.App)
-	if err := s.Dir.MarkUnarchived(p.source(), nil); err != nil {
+	if err := markUnarchived(s.Dir, p.source(), nil); err != nil {
 		s.Log.Warn("failed to record a process for the log archive", "executor", ref.String(), "err", err)
 	}
 	s.mu.Lock()
@@ -308,10 +308,10 @@ func (s *Shipper) finishSilent(q *queue, running map[model.ExecutorRef]bool) {
 // after which a restarted worker only sends some output again.
 func (s *Shipper) save(p *process) {
 	if !p.done() {
-		_ = s.Dir.MarkUnarchived(p.source(), p.offsets())
+		_ = markUnarchived(s.Dir, p.source(), p.offsets())
 		return
 	}
-	_ = s.Dir.MarkArchived(p.source())
+	_ = markArchived(s.Dir, p.source())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.processes, p.ref)

@@ -8,28 +8,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/dirtree"
-	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/state"
-)
-
-// ArtifactsDir is the subdirectory that holds the download cache. It is never pruned.
-const ArtifactsDir = "artifacts"
-
-const (
-	// markerFile marks application directories created by a worker. Others are never removed. It holds
-	// the name of the authenticated owner, if any.
-	markerFile = ".hearth"
-	// scratchDir is shared by an application's executors.
-	scratchDir = "scratch"
-	secretFile = ".hearth-secret"
 )
 
 // Dir is the work directory. Executors run in <work>/<app>/<executor>. It is locked against
@@ -41,26 +26,10 @@ type Dir struct {
 	sameUser atomic.Bool // set by RunAsWorker
 
 	tempsLink atomic.Pointer[string] // set by LinkTemps
-	userTemps sync.Mutex             // orders the use and the removal of entries in userTempsDir
 
-	apps       sync.Mutex // serializes createApp and linkLocalDir
+	apps       sync.Mutex // serializes CreateApp, LinkLocalDir and GrantShuffle
 	localRoots sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
-	lowRoots   sync.Map   // those of them that are nearly full
-	evictions  sync.Map   // for an application whose files the Cleaner is removing, a channel that it closes afterwards
-
-	outputGuard *hang.Guard // for the paths to which executors have written
-
-	python       sync.Mutex                     // orders the use and the eviction of entries in pythonDir
-	pythonBuilds map[string][]model.ExecutorRef // see holdPython
-
-	purges      sync.Map      // for each removed user, a channel of capacity 1 that serializes Purge
-	generations sync.Map      // for each removed user, the int64 in generationsDir
-	purged      chan struct{} // capacity 1; purgedDir has new entries
-
-	staging sync.Map // for each copy that StageArtifact works on, a channel that it closes afterwards
-	// stagedAt is the mtime of an intact staged copy. A write changes a copy's mtime. A restart changes
-	// stagedAt, so copies need no fsync.
-	stagedAt time.Time
+	paused     sync.Map   // for each application in PauseLaunches, a channel that is closed afterwards
 }
 
 // Open creates path with mode 0700 if necessary and locks it.
@@ -69,8 +38,7 @@ func Open(path string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open work directory: %w", err)
 	}
-	w := &Dir{path: path, pythonBuilds: map[string][]model.ExecutorRef{}, stagedAt: time.Unix(time.Now().Unix()-1, 0)}
-	w.outputGuard, w.purged = hang.NewGuard(strandedTimeout), make(chan struct{}, 1)
+	w := &Dir{path: path}
 	if err := w.Reopen(); err != nil {
 		return nil, err
 	}
@@ -84,7 +52,8 @@ type openDir struct {
 	locked fs.FileInfo // of the lock file
 }
 
-func (w *Dir) root() dirtree.Root { return w.below(w.open.Load().root) }
+// Root returns the directory that is open now. Reopen closes it.
+func (w *Dir) Root() dirtree.Root { return w.below(w.open.Load().root) }
 
 func (w *Dir) below(root *os.Root) dirtree.Root {
 	return dirtree.Root{Root: root, SameUser: w.sameUser.Load()}
@@ -114,7 +83,8 @@ func (w *Dir) Reopen() error {
 		return fmt.Errorf("work directory: %w", err)
 	}
 	next := &openDir{lock: lock}
-	if next.locked, err = os.Stat(filepath.Join(w.path, state.LockFile)); err == nil {
+	next.locked, err = os.Stat(filepath.Join(w.path, state.LockFile))
+	if err == nil {
 		next.root, err = os.OpenRoot(w.path)
 	}
 	if err != nil {
@@ -137,65 +107,56 @@ func (w *Dir) Close() error {
 	return w.open.Load().close()
 }
 
-// RefPath returns an executor's directory relative to the work directory. IDs come from the
-// network, so it rejects malformed ones to prevent path traversal.
-func RefPath(ref model.ExecutorRef) (string, error) {
-	if err := checkApp(ref.App); err != nil {
-		return "", err
-	}
-	if ref.Executor < 0 {
-		return "", fmt.Errorf("executor id %d: %w", ref.Executor, model.ErrInvalid)
-	}
-	return filepath.Join(string(ref.App), strconv.Itoa(int(ref.Executor))), nil
-}
-
-func checkApp(app model.AppID) error {
-	if _, err := app.Number(); err != nil || !filepath.IsLocal(string(app)) || filepath.Base(string(app)) != string(app) {
-		return fmt.Errorf("application id %q: %w", string(app), model.ErrInvalid)
-	}
-	return nil
-}
-
-// create creates an executor's directory, and its application's if necessary.
-func (w *Dir) create(ref model.ExecutorRef, user string) (dir string, err error) {
+// Create creates an executor's directory, and its application's if necessary.
+func (w *Dir) Create(ref model.ExecutorRef, user string) (dir string, err error) {
 	rel, err := RefPath(ref)
 	if err != nil {
 		return "", err
 	}
-	if done, ok := w.evictions.Load(ref.App); ok {
+	if done, ok := w.paused.Load(ref.App); ok {
 		<-done.(chan struct{})
 	}
-	if err := w.createApp(string(ref.App), user); err != nil {
+	if err := w.CreateApp(string(ref.App), user); err != nil {
 		return "", err
 	}
-	if err := w.root().Mkdir(rel, 0o700); err != nil {
+	if err := w.Root().Mkdir(rel, 0o700); err != nil {
 		return "", fmt.Errorf("create directory of %s: %w", ref, err)
 	}
 	return filepath.Join(w.path, rel), nil
 }
 
-// createApp creates an application's directory, marker and scratch directory. Calls are serialized
+// PauseLaunches makes Create wait for app until resume is called, so that its files can be removed meanwhile.
+func (w *Dir) PauseLaunches(app model.AppID) (resume func()) {
+	done := make(chan struct{})
+	w.paused.Store(app, done)
+	return func() {
+		w.paused.Delete(app)
+		close(done)
+	}
+}
+
+// CreateApp creates an application's directory, marker and scratch directory. Calls are serialized
 // so that a half-created directory is not mistaken for a foreign one.
-func (w *Dir) createApp(app, user string) error {
+func (w *Dir) CreateApp(app, user string) error {
 	w.apps.Lock()
 	defer w.apps.Unlock()
-	marker := filepath.Join(app, markerFile)
-	if w.complete(app) {
+	marker := filepath.Join(app, MarkerFile)
+	if w.Complete(app) {
 		return nil
 	}
-	err := w.root().Mkdir(app, 0o700)
+	err := w.Root().Mkdir(app, 0o700)
 	switch {
 	case err == nil:
-		err = w.root().WriteFile(marker, []byte(user), 0o600)
+		err = w.Root().WriteFile(marker, []byte(user), 0o600)
 	case errors.Is(err, fs.ErrExist):
 		// A crash may have left it without a marker. It is foreign only if it has other contents.
 		err = w.checkOurs(app)
 		if err == nil {
-			err = w.root().WriteFile(marker, []byte(user), 0o600)
+			err = w.Root().WriteFile(marker, []byte(user), 0o600)
 		}
 	}
 	if err == nil {
-		err = w.root().Mkdir(filepath.Join(app, scratchDir), 0o700)
+		err = w.Root().Mkdir(filepath.Join(app, ScratchDir), 0o700)
 		if errors.Is(err, fs.ErrExist) {
 			err = nil
 		}
@@ -206,21 +167,21 @@ func (w *Dir) createApp(app, user string) error {
 	return nil
 }
 
-// complete reports whether an application's marker and scratch directory exist.
-func (w *Dir) complete(app string) bool {
-	scratch, err := w.root().Lstat(filepath.Join(app, scratchDir))
+// Complete reports whether an application's marker and scratch directory exist.
+func (w *Dir) Complete(app string) bool {
+	scratch, err := w.Root().Lstat(filepath.Join(app, ScratchDir))
 	if err != nil || !scratch.IsDir() {
 		return false
 	}
-	_, err = w.root().Lstat(filepath.Join(app, markerFile))
+	_, err = w.Root().Lstat(filepath.Join(app, MarkerFile))
 	return err == nil
 }
 
 func (w *Dir) checkOurs(app string) error {
-	if _, err := w.root().Lstat(filepath.Join(app, markerFile)); err == nil {
+	if _, err := w.Root().Lstat(filepath.Join(app, MarkerFile)); err == nil {
 		return nil
 	}
-	f, err := w.root().Open(app)
+	f, err := w.Root().Open(app)
 	if err != nil {
 		return err
 	}
@@ -230,8 +191,8 @@ func (w *Dir) checkOurs(app string) error {
 		return err
 	}
 	for _, n := range names {
-		if n != markerFile && n != scratchDir {
-			return fmt.Errorf("directory exists but was not created by a worker (no %s file)", markerFile)
+		if n != MarkerFile && n != ScratchDir {
+			return fmt.Errorf("directory exists but was not created by a worker (no %s file)", MarkerFile)
 		}
 	}
 	return nil
@@ -239,10 +200,11 @@ func (w *Dir) checkOurs(app string) error {
 
 // Owner returns the authenticated owner of an application that has a directory, or "".
 func (w *Dir) Owner(app model.AppID) string {
-	name, _ := w.root().ReadFile(filepath.Join(string(app), markerFile))
+	name, _ := w.Root().ReadFile(filepath.Join(string(app), MarkerFile))
 	return string(name)
 }
 
-func (w *Dir) scratch(app model.AppID) string {
-	return filepath.Join(w.path, string(app), scratchDir)
+// Scratch returns the absolute path of an application's scratch directory.
+func (w *Dir) Scratch(app model.AppID) string {
+	return filepath.Join(w.path, string(app), ScratchDir)
 }

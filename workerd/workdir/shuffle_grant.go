@@ -10,22 +10,23 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/workerd/account"
 )
 
-// grantShuffle tells the shuffle service an application's secret and directories. service is its
+// GrantShuffle tells the shuffle service an application's secret and directories. service is its
 // account, or nil if that is the worker's own.
-func (w *Dir) grantShuffle(app model.AppID, secret model.Secret, service *Account) error {
+func (w *Dir) GrantShuffle(app model.AppID, secret model.Secret, service *account.Account) error {
 	w.apps.Lock()
 	defer w.apps.Unlock()
-	dirs := []string{w.scratch(app)}
-	for _, dir := range w.linkedDirs(app) {
-		dirs = append(dirs, filepath.Join(dir, scratchDir))
+	dirs := []string{w.Scratch(app)}
+	for _, dir := range w.LinkedDirs(app) {
+		dirs = append(dirs, filepath.Join(dir, ScratchDir))
 	}
-	root, name := w.root(), filepath.Join(string(app), launch.GrantFile)
+	root, name := w.Root(), filepath.Join(string(app), launch.GrantFile)
 	temp := name + ".new" // the service may be reading the file
 	err := root.WriteFile(temp, launch.Grant(secret, dirs), 0o600)
 	if err == nil && service != nil {
-		err = root.Lchown(temp, service.UID, service.gid)
+		err = root.Lchown(temp, service.UID, service.GID)
 	}
 	if err == nil {
 		err = root.Rename(temp, name)
@@ -38,7 +39,7 @@ func (w *Dir) grantShuffle(app model.AppID, secret model.Secret, service *Accoun
 
 // revokeShuffle makes the shuffle service forget an application.
 func (w *Dir) revokeShuffle(app model.AppID) error {
-	if err := w.root().Remove(filepath.Join(string(app), launch.GrantFile)); !errors.Is(err, fs.ErrNotExist) {
+	if err := w.Root().Remove(filepath.Join(string(app), launch.GrantFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

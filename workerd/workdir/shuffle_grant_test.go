@@ -20,19 +20,19 @@ func TestGrantShuffle_CoversLocalDirsUntilTheApplicationEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	_, createErr := w.create(model.ExecutorRef{App: app}, "")
-	dirs, err := w.localDirs(app, []string{t.TempDir()}, func(dir string) error { return os.MkdirAll(dir, 0o700) })
-	if err := errors.Join(createErr, err, w.grantShuffle(app, "secret", nil)); err != nil {
+	_, createErr := w.Create(model.ExecutorRef{App: app}, "")
+	dirs, err := w.LocalDirs(app, []string{t.TempDir()}, func(dir string) error { return os.MkdirAll(dir, 0o700) })
+	if err := errors.Join(createErr, err, w.GrantShuffle(app, "secret", nil)); err != nil {
 		t.Fatal(err)
 	}
-	path, want := filepath.Join(w.Path(), app, launch.GrantFile), "secret\x00"+w.scratch(app)+"\x00"+dirs[0]
+	path, want := filepath.Join(w.Path(), app, launch.GrantFile), "secret\x00"+w.Scratch(app)+"\x00"+dirs[0]
 	if got, err := os.ReadFile(path); string(got) != want {
 		t.Errorf("got %q (error %v), want %q", got, err, want)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
 		t.Errorf("got %v (error %v), want mode 0600", info, err)
 	}
-	if err := w.removeScratch(app); err != nil {
+	if err := w.RemoveScratch(app); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {

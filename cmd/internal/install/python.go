@@ -13,8 +13,8 @@ import (
 
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
-	"github.com/hearthd/hearth/workerd/uv"
-	"github.com/hearthd/hearth/workerd/workdir"
+	"github.com/hearthd/hearth/workerd/python"
+	"github.com/hearthd/hearth/workerd/python/uv"
 )
 
 const installUV = "put a current uv in /usr/local/bin, then run hearth cluster install"
@@ -56,7 +56,7 @@ func (in *installer) checkUVIsTrusted(ctx context.Context) {
 	if !filepath.IsAbs(tool.Path) {
 		tool.Path = in.findUV(ctx)
 	}
-	err := workdir.CheckPythonTool(tool, in.worker.Worker.MinUID)
+	err := python.CheckTool(tool, in.worker.Worker.MinUID)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // checkWheels has reported that
 		in.warn("uv", "--requirements will not work, because all users run these files: %v", err)
 	}

@@ -81,7 +81,7 @@ func historyCluster(t *testing.T, s e2e.SparkInstall, sharing bool, masterFlags 
 func awaitClassSharing(t *testing.T, c *e2e.Cluster) {
 	w := c.RestartWith(t, c.Workers[0], "--spark-class-sharing")
 	e2e.Eventually(t, 3*e2e.SparkWithin, "the worker has its classes", func() string {
-		if c.LogLines(t, w, "archive is ready") == 0 {
+		if c.LogLines(t, w, "class cache is ready") == 0 {
 			return "not yet"
 		}
 		return ""

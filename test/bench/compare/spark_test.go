@@ -147,7 +147,7 @@ func defaultHearthManager(t *testing.T, h *e2e.SparkHosts, s e2e.SparkInstall) f
 func awaitArchives(t *testing.T, h *e2e.SparkHosts) {
 	for _, log := range e2e.Glob(t, h.Dir, "worker-*.log") {
 		e2e.Eventually(t, 3*e2e.SparkWithin, "the worker has its archive", func() string {
-			if text := e2e.ReadText(t, log); !strings.Contains(text, "archive is ready") {
+			if text := e2e.ReadText(t, log); !strings.Contains(text, "class cache is ready") {
 				return text
 			}
 			return ""

@@ -24,7 +24,7 @@ func TestSparkDeployment_OwnerWithoutAccount(t *testing.T) {
 				t.Fatal(log)
 			}
 			service, _ := os.ReadFile(h.path("/var/lib/hearth-work/shuffle-service/stderr")) // retried
-			if !strings.Contains(log, "archive is ready") || !strings.Contains(string(service), "Shuffle service listening") {
+			if !strings.Contains(log, "class cache is ready") || !strings.Contains(string(service), "Shuffle service listening") {
 				return "not yet"
 			}
 			return ""

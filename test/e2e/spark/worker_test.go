@@ -311,12 +311,12 @@ func TestSparkResources_ClassSharing(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, "# the directory is not empty\n"))
 		sharing := c.RestartWith(t, c.Workers[0], "--spark-class-sharing", "--label", "sharing=on")
-		e2e.Eventually(t, 2*e2e.SparkWithin, "the archive is ready", func() string {
+		e2e.Eventually(t, 2*e2e.SparkWithin, "the class cache is ready", func() string {
 			log, _ := os.ReadFile(filepath.Join(c.Dir, sharing.Name+".log")) // retried
 			if failure := regexp.MustCompile(`will start without a .*`).Find(log); failure != nil {
 				t.Fatal(string(failure))
 			}
-			if !strings.Contains(string(log), "archive is ready") {
+			if !strings.Contains(string(log), "class cache is ready") {
 				return "not yet"
 			}
 			return ""

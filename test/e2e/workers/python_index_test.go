@@ -19,7 +19,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
-	"github.com/hearthd/hearth/workerd/uv"
+	"github.com/hearthd/hearth/workerd/python/uv"
 )
 
 // tunnel is a proxy that connects every client to addr.

@@ -15,7 +15,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
-	"github.com/hearthd/hearth/workerd/uv"
+	"github.com/hearthd/hearth/workerd/python/uv"
 )
 
 // indexPassword starts with the user's name. Each of its parts contains passwordMark.

@@ -1,0 +1,240 @@
+//go:build linux
+
+package diskspace
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/internal/dirtree"
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/purge"
+	"github.com/hearthd/hearth/workerd/python"
+	"github.com/hearthd/hearth/workerd/usertmp"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+const (
+	cleanupInterval   = 10 * time.Minute
+	minPruneInterval  = time.Minute // pruning walks the whole work directory
+	maxCleanupRetries = 3
+	cleanupRetryDelay = time.Second
+)
+
+// Cleaner removes scratch directories, enforces the retention policy and frees full volumes, in the background.
+type Cleaner struct {
+	// Held, if set before Run, returns the applications whose logs are not archived yet. Only a full volume
+	// removes those.
+	Held func() map[model.AppID]bool
+	// Holds is like Held for one process.
+	Holds func(model.ExecutorRef) bool
+
+	dir    *workdir.Dir
+	temps  *usertmp.Store
+	python *python.Cache
+	purger *purge.Purger
+	log    hclog.Logger
+	clean  <-chan model.AppID // applications whose scratch directory can be removed
+	apps   Apps
+	keep   workdir.Retention
+	report func(workdir.PruneStats) // may be nil
+	full   chan struct{}            // capacity 1; see Reclaim
+
+	pruned     time.Time // start of the last prune
+	foreign    int       // entries of dirtree.ForeignDir at the last prune
+	watch      bool      // see WatchVolumes
+	localRoots []string
+	gauges     map[gaugeID]*gauge
+}
+
+// Apps is the Cleaner's view of the applications on the worker. Its methods may block.
+type Apps interface {
+	// InUse reports whether an application's directory is still needed.
+	InUse(ctx context.Context, app model.AppID) bool
+	// Running reports whether an executor's directory is still needed.
+	Running(ctx context.Context, ref model.ExecutorRef) bool
+	// Processes returns the PID of each running process.
+	Processes(ctx context.Context) map[model.ExecutorRef]int
+	// StopWriter kills all processes of blamed's application, and returns those that had started.
+	StopWriter(ctx context.Context, blamed model.ExecutorRef, reason string) ([]model.ExecutorRef, error)
+	// Cleaned records that an application's scratch directory was removed.
+	Cleaned(ctx context.Context, app model.AppID)
+	// RequeueCleanups queues all outstanding cleanups again.
+	RequeueCleanups(ctx context.Context)
+}
+
+// Config holds what a Cleaner works on. Only Report is optional.
+type Config struct {
+	Log    hclog.Logger
+	Dir    *workdir.Dir
+	Temps  *usertmp.Store
+	Python *python.Cache
+	Purger *purge.Purger
+	Apps   Apps
+	// Finished delivers the applications whose scratch directories can be removed.
+	Finished <-chan model.AppID
+	// Budget limits the bytes of the work directory. 0 means no limit.
+	Budget int64
+	// Age is how long the directories of finished applications are kept. 0 selects the default.
+	Age time.Duration
+	// Report is called after each prune.
+	Report func(workdir.PruneStats)
+}
+
+// NewCleaner returns a Cleaner, which does nothing before Run.
+func NewCleaner(conf Config) *Cleaner {
+	age := cmp.Or(conf.Age, workdir.MaxKeptAge)
+	return &Cleaner{
+		log: conf.Log, dir: conf.Dir, temps: conf.Temps, python: conf.Python, purger: conf.Purger,
+		apps: conf.Apps, clean: conf.Finished, report: conf.Report,
+		keep:   workdir.Retention{Apps: workdir.MaxKeptApps, Age: age, Budget: conf.Budget},
+		gauges: map[gaugeID]*gauge{},
+		full:   make(chan struct{}, 1),
+	}
+}
+
+// WatchVolumes makes Run poll the volumes of the work directory and of Spark's local directories. It must
+// precede Run.
+func (c *Cleaner) WatchVolumes(installed []*launch.Installation) {
+	c.watch = true
+	for _, in := range installed {
+		c.localRoots = append(c.localRoots, in.LocalDirs()...)
+	}
+	slices.Sort(c.localRoots)
+	c.localRoots = slices.Compact(c.localRoots)
+}
+
+// Reclaim makes the cleaner free the work volume now, regardless of the retention policy. It never blocks.
+func (c *Cleaner) Reclaim() {
+	select {
+	case c.full <- struct{}{}:
+	default:
+	}
+}
+
+// Run blocks until ctx is canceled. A failed removal is retried a few times, logged, and then left
+// for the next periodic pass.
+func (c *Cleaner) Run(ctx context.Context) error {
+	tick := time.NewTicker(cleanupInterval)
+	defer tick.Stop()
+	var poll <-chan time.Time
+	if c.watch {
+		poll = time.Tick(volumePollInterval)
+		c.checkVolumes(ctx, false)
+	}
+	var slow sync.WaitGroup
+	defer slow.Wait()
+	slow.Go(func() { c.runSlow(ctx) })
+	c.prune(ctx)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			c.apps.RequeueCleanups(ctx)
+			c.prune(ctx)
+			if err := c.temps.Expire(ctx, time.Now()); err != nil {
+				c.log.Warn("failed to remove old temporary files", "err", err)
+			}
+		case <-c.full:
+			c.checkVolumes(ctx, true)
+		case <-poll:
+			c.checkVolumes(ctx, false)
+		case app := <-c.clean:
+			if err := c.scratch(ctx, app); err != nil {
+				c.log.Warn("failed to remove scratch directory", "app", app, "err", err)
+				continue
+			}
+			c.apps.Cleaned(ctx, app)
+			if time.Since(c.pruned) >= minPruneInterval {
+				c.prune(ctx)
+			}
+		}
+	}
+}
+
+func (c *Cleaner) scratch(ctx context.Context, app model.AppID) error {
+	var err error
+	for range maxCleanupRetries {
+		if err = c.dir.RemoveScratch(app); err == nil {
+			return nil
+		}
+		if retry.Sleep(ctx, cleanupRetryDelay) != nil {
+			break
+		}
+	}
+	return err
+}
+
+func (c *Cleaner) prune(ctx context.Context) {
+	c.pruned = time.Now()
+	var held map[model.AppID]bool
+	if c.Held != nil {
+		held = c.Held()
+	}
+	inUse := func(app model.AppID) bool { return held[app] || c.apps.InUse(ctx, app) }
+	needed := func(ref model.ExecutorRef) bool {
+		if c.apps.Running(ctx, ref) {
+			return true
+		}
+		return c.Holds != nil && c.Holds(ref)
+	}
+	k, err := c.dir.Prune(ctx, time.Now(), c.keep, inUse, needed)
+	if err != nil {
+		c.log.Warn("failed to prune work directory", "err", err)
+	}
+	if k.Removed > 0 {
+		c.log.Info("removed directories of finished applications", "count", k.Removed, "freed_bytes", k.Freed)
+	}
+	if over := k.Live + k.Ended - c.keep.Budget; c.keep.Budget > 0 && over > 0 && err == nil {
+		c.log.Warn("work directory exceeds its budget and nothing can be removed yet",
+			"budget_bytes", c.keep.Budget, "running_bytes", k.Live, "ended_bytes", k.Ended)
+	}
+	c.warnOfForeign()
+	if c.report != nil {
+		c.report(k)
+	}
+}
+
+// warnOfForeign logs once for each growth of dirtree.ForeignDir, which only an operator can empty.
+func (c *Cleaner) warnOfForeign() {
+	count := len(jobfile.Names(c.dir.Root(), dirtree.ForeignDir))
+	if count > c.foreign {
+		c.log.Warn("jobs have left other users' directories in their own; return them to their owners or remove them",
+			"dir", filepath.Join(c.dir.Path(), dirtree.ForeignDir), "count", count)
+	}
+	c.foreign = count
+}
+
+// runSlow has its own goroutine, because measuring environments or deleting a home would delay the polls of volumes.
+func (c *Cleaner) runSlow(ctx context.Context) {
+	for ctx.Err() == nil {
+		c.purger.DeleteDiscarded(c.log)
+		c.python.Prune(ctx)
+		select {
+		case <-ctx.Done():
+		case <-c.python.Grown():
+		case <-c.purger.Discarded():
+		case <-time.After(cleanupInterval):
+		}
+	}
+}
+
+// pythonBuilder returns the oldest launch that is building in an entry of the Python cache, or nil.
+func (c *Cleaner) pythonBuilder(entry string) *writer {
+	refs := c.python.Builds(entry)
+	if len(refs) == 0 {
+		return nil
+	}
+	oldest := refs[0]
+	return &writer{dir: string(oldest.App), app: oldest.App, running: map[model.ExecutorRef]int64{oldest: 0}}
+}

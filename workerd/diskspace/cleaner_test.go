@@ -1,0 +1,145 @@
+//go:build linux
+
+package diskspace
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/workerd/account"
+	"github.com/hearthd/hearth/workerd/python"
+	"github.com/hearthd/hearth/workerd/usertmp"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+func newTestCleaner(w *workdir.Dir, apps Apps) *Cleaner {
+	log := hclog.NewNullLogger()
+	cache := python.NewCache(log, w, 0, apps.InUse)
+	return NewCleaner(Config{Log: log, Dir: w, Temps: usertmp.New(w), Python: cache, Apps: apps})
+}
+
+type idleApps struct{ Apps }
+
+func (idleApps) InUse(context.Context, model.AppID) bool { return false }
+
+func (idleApps) Running(_ context.Context, ref model.ExecutorRef) bool { return ref.Executor == 0 }
+
+func TestPrune_KeepsUnarchivedLogs(t *testing.T) {
+	w := testhost.WorkDir(t)
+	for n := range 2 {
+		testhost.EndedApp(t, w, n, 1, time.Now(), time.Hour)
+	}
+	c := newTestCleaner(w, idleApps{})
+	c.keep.Budget = 1
+	c.Held = func() map[model.AppID]bool { return map[model.AppID]bool{testhost.App(1): true} }
+	c.prune(t.Context())
+	if diff := cmp.Diff([]string{string(testhost.App(1))}, testhost.Entries(t, w.Path())); diff != "" {
+		t.Errorf("directories (-want +got):\n%s", diff)
+	}
+}
+
+func TestPrune_ExpiresTerminatedProcessesOfActiveApplication(t *testing.T) {
+	const old = workdir.MaxKeptAge + time.Hour
+	const running, expired, recent, failed, unarchived, justExited = 0, 1, 2, 3, 4, 5
+	w := testhost.WorkDir(t)
+	testhost.ActiveApp(t, w, old, old, workdir.MaxKeptAge-time.Hour, old, old, old)
+	if err := w.RecordFailure(model.ExecutorRef{App: testhost.App(1), Executor: failed}); err != nil {
+		t.Fatal(err)
+	}
+	w.RecordExit(model.ExecutorRef{App: testhost.App(1), Executor: justExited})
+	c := newTestCleaner(w, idleApps{})
+	c.Holds = func(ref model.ExecutorRef) bool { return ref.Executor == unarchived }
+	c.prune(t.Context())
+	want := strings.Fields(fmt.Sprint(running, recent, failed, unarchived, justExited))
+	if diff := cmp.Diff(want, testhost.ExecutorDirs(w, testhost.App(1))); diff != "" {
+		t.Errorf("only executor %d should go (-want +got):\n%s", expired, diff)
+	}
+}
+
+// Ann's job runs. Bob's and Carol's have exited. The volume has 100 units.
+func TestUserTemp_FullVolume(t *testing.T) {
+	testtier.Real(t)
+	for name, c := range map[string]struct {
+		before, fill, check string
+		want                []model.AppID
+	}{
+		"writer":     {"", "mkdir -m 0 $ann/mounted; w 96 $ann/f", "test -d $ann/mounted -a ! -e $ann/f", []model.AppID{testhost.App(1)}},
+		"idle owner": {"w 90 $bob/stdout; echo >$carol/f", "w 6 $ann/f", "test -d $bob -a ! -e $bob/stdout -a -s $ann/f -a -s $carol/f", nil},
+	} {
+		w, ref := testhost.SmallWorkDir(t), model.ExecutorRef{App: testhost.App(1)}
+		prelude := `w() { head -c ${1}00K /dev/zero >>$2; }; `
+		for owner, uid := range map[string]int{"ann": 5001, "bob": 5002, "carol": 5003} {
+			user := &account.Account{UID: uid}
+			if err := w.CreateTemp(owner, user); err != nil {
+				t.Fatal(err)
+			}
+			dir, err := usertmp.New(w).Use(owner, owner, user)
+			if err == nil && owner != "ann" {
+				err = w.RemoveTemp(workdir.LaunchOf(owner))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			prelude += fmt.Sprintf("%s=%s/tmp; ", owner, dir)
+		}
+		dir, err := w.Create(ref, "ann")
+		if err == nil {
+			err = os.Chown(dir, 5001, -1)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		jobs := &fakeJobs{running: map[model.ExecutorRef]int{ref: -1}}
+		cleaner := newTestCleaner(w, jobs)
+		for _, script := range []string{c.before, c.fill, c.check} {
+			testhost.Sh(t, w.Path(), prelude+script)
+			cleaner.checkVolumes(t.Context(), false)
+		}
+		if diff := cmp.Diff(c.want, jobs.stopped); diff != "" {
+			t.Errorf("%s: stopped (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func (j *fakeJobs) InUse(context.Context, model.AppID) bool { return true }
+
+func TestCleaner_StopsPythonBuildThatFillsVolume(t *testing.T) {
+	testtier.Real(t)
+	for _, dir := range []string{"a/files", "a/tmp", "a.cache/files"} {
+		w, neighbor := testhost.SmallWorkDir(t), model.ExecutorRef{App: testhost.App(1)}
+		if _, err := w.Create(neighbor, "ann"); err != nil {
+			t.Fatal(err)
+		}
+		jobs := &fakeJobs{running: map[model.ExecutorRef]int{neighbor: -1}}
+		cleaner := newTestCleaner(w, jobs)
+		cleaner.python.Hold(model.ExecutorRef{App: testhost.App(2)}, "python-envs/a", "python-envs/a.cache")
+		for _, script := range []string{"mkdir -p python-envs/a/files $d", "head -c 9600K /dev/zero >$d/f"} {
+			testhost.Sh(t, w.Path(), "d=python-envs/"+dir+"; "+script)
+			cleaner.checkVolumes(t.Context(), false)
+		}
+		if !slices.Equal(jobs.stopped, []model.AppID{testhost.App(2)}) {
+			t.Errorf("%s: stopped %v, want %s", dir, jobs.stopped, testhost.App(2))
+		}
+	}
+}
+
+func TestCleaner_SetsForeignDirectoryAside(t *testing.T) {
+	testhost.NewMover(t, 5001).WantSetAside("$cwd", func(m testhost.Mover) error {
+		w, app := m.Worker.Dir, m.Request.Ref.App
+		keepNothing := func(string, *unix.Stat_t) bool { return false }
+		x := &writer{dir: string(app), app: app}
+		return newTestCleaner(w, idleApps{}).empty(&gauge{roots: []string{w.Path()}}, x, keepNothing)
+	})
+}

@@ -1,0 +1,25 @@
+//go:build linux
+
+package jobfile
+
+import (
+	"io/fs"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// CtimeLag covers the coarse clock of file times.
+const CtimeLag = 20 * time.Millisecond
+
+// Owner returns the UID that owns a file, or -1 if it is unknown.
+func Owner(info fs.FileInfo) int {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return int(st.Uid)
+	}
+	return -1
+}
+
+// ChangedSince reports whether a file has changed at or after t. It uses the ctime, which a process cannot set.
+func ChangedSince(st *unix.Stat_t, t time.Time) bool { return !time.Unix(st.Ctim.Unix()).Before(t) }

@@ -1,0 +1,381 @@
+//go:build linux
+
+package launcher
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/account"
+	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/usertmp"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+// Environment variables set for launched processes, in addition to those in package supervisor.
+const (
+	EnvCores          = "HEARTH_CORES"
+	EnvMemoryMiB      = "HEARTH_MEMORY_MIB"
+	EnvKillGraceMs    = "HEARTH_KILL_GRACE_MS"
+	EnvDriverAddr     = "HEARTH_DRIVER_ADDR"
+	EnvDriverCert     = "HEARTH_DRIVER_CERT" // SHA-256 of the driver's certificate
+	EnvMasters        = "HEARTH_MASTERS"
+	EnvSecretFile     = "HEARTH_SECRET_FILE"
+	EnvLocalDirs      = "HEARTH_LOCAL_DIRS" // separated by commas
+	EnvLogURLStdout   = "HEARTH_LOG_URL_STDOUT"
+	EnvLogURLStderr   = "HEARTH_LOG_URL_STDERR"
+	EnvResourcesFile  = "HEARTH_RESOURCES_FILE" // Spark's format; set only if resources are assigned
+	EnvResourcePrefix = "HEARTH_RESOURCE_"      // followed by the name in upper case; addresses separated by commas
+
+	envPrefix = "HEARTH_"
+	// ownVariables is a capacity hint for the variables above.
+	ownVariables = 16
+)
+
+const (
+	maxHeaderArgBytes = 32 << 10
+	secretFile        = ".hearth-secret"
+)
+
+// Launcher prepares the directory and environment for launch requests. Safe for concurrent use as
+// long as its fields are not modified.
+type Launcher struct {
+	Worker    model.WorkerID
+	Dir       *workdir.Dir
+	Accounts  *account.Accounts
+	Temps     *usertmp.Store // needed only with a sandbox
+	Executor  []string       // executor command for applications with a driver
+	Environ   []string       // the worker's environment
+	LogURL    string         // "http://host:port", "" without a web server
+	DriverTLS *DriverTLS
+	// Bind and Advertise are the worker's hosts. Both are empty if they are equal.
+	Bind, Advertise string
+	Spark           Spark
+	GPUs            bool // the worker offers the resource "gpu"
+	// UsableRoots returns those directories in SPARK_LOCAL_DIRS that a new Spark process should get.
+	UsableRoots func(roots []string) ([]string, error)
+
+	caches startupCaches
+}
+
+// command holds the parts of a launch that depend on the kind of application.
+type command struct {
+	argv      []string
+	inherited []string // the worker's environment
+	env       []string // the application's variables
+	files     []model.File
+	limitMiB  int64
+	warnings  []string
+	paths     []string // what a sandbox must not hide
+}
+
+// preamble returns the first lines of stderr.
+func (c command) preamble(o *wire.LaunchRequest) string {
+	var shown []string
+	if o.Spec.Kind == model.KindJob {
+		shown = []string{model.EnvJobIndex + "=" + strconv.Itoa(o.Index)}
+	}
+	lines := []string{header(c.argv, shown...)}
+	for _, w := range c.warnings {
+		lines = append(lines, "WARNING: Hearth: "+jobfile.SanitizeLine(w)+"\n")
+	}
+	return strings.Join(lines, "")
+}
+
+func (l *Launcher) command(o *wire.LaunchRequest, user *account.Account, dir string) (command, error) {
+	if o.Spec.UsesSpark() {
+		return l.sparkCommand(o, user, dir)
+	}
+	c := command{argv: o.Spec.Command.Argv, inherited: l.Environ, env: o.Spec.Command.Env, files: o.Spec.Files}
+	if o.Spec.EnforceMemory {
+		c.limitMiB = o.MemoryMiB
+	}
+	if o.Spec.Kind == model.KindTasks {
+		c.argv = l.Executor
+	}
+	if len(c.argv) == 0 {
+		return command{}, fmt.Errorf("empty command: %w", model.ErrInvalid)
+	}
+	return c, nil
+}
+
+// Account returns the account for o; see account.Accounts.ForApp.
+func (l *Launcher) Account(ctx context.Context, o *wire.LaunchRequest) (*account.Account, error) {
+	return l.Accounts.ForApp(ctx, o.Owner, func() int {
+		scratch, err := l.Dir.Root().Lstat(filepath.Join(string(o.Ref.App), workdir.ScratchDir))
+		if err != nil {
+			return -1
+		}
+		return jobfile.Owner(scratch)
+	})
+}
+
+// Prepare creates the executor's directory and files and returns the request for the supervisor.
+// masters is the default if o lists no master addresses. Assign must follow.
+func (l *Launcher) Prepare(
+	o *wire.LaunchRequest, user *account.Account, masters []string,
+) (supervisor.StartRequest, error) {
+	dir, err := l.Dir.Create(o.Ref, o.Owner)
+	if err != nil {
+		return supervisor.StartRequest{}, err
+	}
+	c, err := l.command(o, user, dir)
+	if err != nil {
+		return supervisor.StartRequest{}, err
+	}
+	c.inherited = append(slices.Clip(user.Environ(c.inherited)), "TMPDIR="+l.Dir.TempPath(o.Ref.String(), user))
+	if err := writeFiles(dir, o.Secret, c.files); err != nil {
+		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
+	}
+	if err := writeResources(dir, o); err != nil {
+		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
+	}
+	tlsDir := ""
+	if l.DriverTLS.wanted(o) {
+		tlsDir, err = l.DriverTLS.write(dir, o)
+		if err != nil {
+			return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
+		}
+	}
+	if len(o.MasterAddr) > 0 {
+		masters = o.MasterAddr
+	}
+	cwd := dir
+	if o.Spec.Command.Dir != "" {
+		cwd = o.Spec.Command.Dir
+	}
+	var rotation supervisor.Rotation
+	if o.Spec.Kind == model.KindSpark {
+		rotation = l.Spark.Rotation
+	}
+	env := l.environment(o, c, dir, tlsDir, masters)
+	runAs, err := l.runAs(o, user, c, env)
+	if err != nil {
+		return supervisor.StartRequest{}, fmt.Errorf("prepare the sandbox of %s: %w", o.Ref, err)
+	}
+	sparkWithLimit := o.Spec.UsesSpark() && c.limitMiB > 0
+	return supervisor.StartRequest{
+		Key:             o.Ref.String(),
+		Rotation:        rotation,
+		Argv:            c.argv,
+		Env:             env,
+		RunAs:           runAs,
+		Dir:             cwd,
+		Stdout:          filepath.Join(dir, "stdout"),
+		Stderr:          filepath.Join(dir, "stderr"),
+		Header:          c.preamble(o),
+		Cores:           o.Cores,
+		MemoryMiB:       o.MemoryMiB,
+		MemoryLimitMiB:  c.limitMiB,
+		SurvivesOOM:     o.Spec.Kind == model.KindTasks || sparkWithLimit,
+		ManagesChildren: o.Spec.UsesSpark(),
+		Leased:          o.Spec.Disconnect.Singleton(),
+	}, nil
+}
+
+// Assign gives user the executor directory and the scratch directory. It must be
+// the last preparation step, because the user can then plant symlinks. The application's directory stays
+// root's, so that neither directory can be replaced.
+func (l *Launcher) Assign(o *wire.LaunchRequest, user *account.Account, req *supervisor.StartRequest) error {
+	if user == nil {
+		return nil
+	}
+	err := errors.Join(
+		l.Accounts.Provision(user),
+		user.MkdirPrivate(l.Dir.Scratch(o.Ref.App), l.blockReader(o)),
+		user.Give(filepath.Dir(req.Stdout)),
+	)
+	if err != nil {
+		return fmt.Errorf("prepare the directories of user %s: %w", user.Name, err)
+	}
+	return nil
+}
+
+// writeFiles writes the secret, if any, and the application's files.
+func writeFiles(dir string, secret model.Secret, files []model.File) error {
+	if secret != "" {
+		own := model.File{Name: secretFile, Mode: 0o600, Data: []byte(secret.Reveal())}
+		files = append([]model.File{own}, files...)
+	}
+	return jobfile.WriteAll(dir, files)
+}
+
+// environment merges, in increasing precedence, the worker's environment without HEARTH_ variables,
+// defaults that follow the allocation, the application's variables and Hearth's. tlsDir may be empty.
+func (l *Launcher) environment(o *wire.LaunchRequest, c command, dir, tlsDir string, masters []string) []string {
+	env := make(map[string]string, len(c.inherited)+len(c.env)+ownVariables)
+	for _, kv := range c.inherited {
+		if name, value, ok := strings.Cut(kv, "="); ok && name != "" && !strings.HasPrefix(name, envPrefix) {
+			env[name] = value
+		}
+	}
+	if !o.Spec.UsesSpark() {
+		env["OMP_NUM_THREADS"] = strconv.Itoa(o.Cores) // Spark sets it for each task
+		l.selectGPUs(env, o)
+		// Python buffers output to a file, and loses it when it is killed. Spark sets this for its own.
+		env["PYTHONUNBUFFERED"] = "1"
+	}
+	if o.Spec.Command.Dir != "" {
+		env["PWD"] = o.Spec.Command.Dir
+	}
+	for _, kv := range c.env {
+		if name, value, ok := strings.Cut(kv, "="); ok && name != "" {
+			env[name] = value
+		}
+	}
+	if o.Spec.UsesSpark() { // last, because spark-submit forwards the variables of the submitter's host
+		l.selectGPUs(env, o)
+	}
+	env[supervisor.EnvWorkerID] = string(l.Worker)
+	if o.Spec.Kind == model.KindDriver {
+		env[supervisor.EnvDriverID] = string(o.Ref.App)
+		env[supervisor.EnvDriverAttempt] = strconv.Itoa(int(o.Ref.Executor))
+		if l.Advertise != "" {
+			env[config.EnvDriverBind], env[config.EnvDriverAdvertise] = l.Bind, l.Advertise
+		}
+	} else {
+		env[supervisor.EnvAppID] = string(o.Ref.App)
+		env[supervisor.EnvExecutorID] = strconv.Itoa(int(o.Ref.Executor))
+	}
+	setJobVariables(env, o)
+	env[EnvCores] = strconv.Itoa(o.Cores)
+	env[EnvMemoryMiB] = strconv.FormatInt(o.MemoryMiB, 10)
+	env[EnvMasters] = strings.Join(masters, ",")
+	env[EnvLocalDirs] = l.Dir.Scratch(o.Ref.App)
+	if o.Spec.KillGraceMs > 0 {
+		env[EnvKillGraceMs] = strconv.FormatInt(o.Spec.KillGraceMs, 10)
+	}
+	if o.Spec.DriverAddr != "" {
+		env[EnvDriverAddr] = o.Spec.DriverAddr
+	}
+	if o.Spec.DriverCert != "" {
+		env[EnvDriverCert] = o.Spec.DriverCert
+	}
+	if o.Secret != "" {
+		env[EnvSecretFile] = filepath.Join(dir, secretFile)
+	}
+	if tlsDir != "" {
+		env[config.EnvTLSDir] = tlsDir
+	}
+	if l.LogURL != "" {
+		env[EnvLogURLStdout] = l.LogURL + logPath(o.Ref, "stdout")
+		env[EnvLogURLStderr] = l.LogURL + logPath(o.Ref, "stderr")
+	}
+	if len(o.Resources) > 0 {
+		env[EnvResourcesFile] = filepath.Join(dir, resourcesFile)
+	}
+	for name, addrs := range o.Resources {
+		env[EnvResourcePrefix+envName(name)] = strings.Join(addrs, ",")
+	}
+	out := make([]string, 0, len(env))
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		out = append(out, name+"="+env[name])
+	}
+	return out
+}
+
+// setJobVariables tells the executor of a job its index, and the member of a gang its peers.
+func setJobVariables(env map[string]string, o *wire.LaunchRequest) {
+	index, count := strconv.Itoa(o.Index), strconv.Itoa(o.Spec.Completions)
+	if o.Spec.Kind == model.KindJob {
+		env[model.EnvJobIndex], env[model.EnvJobCount] = index, count
+	}
+	if g := o.Spec.Gang; g != nil && len(g.Hosts) > 0 {
+		env["HEARTH_GANG_RANK"], env["HEARTH_GANG_SIZE"] = index, count
+		env["HEARTH_GANG_HOSTS"], env["HEARTH_GANG_ADDR"] = strings.Join(g.Hosts, ","), g.Hosts[0]
+		env["HEARTH_GANG_PORT"], env["HEARTH_GANG_ATTEMPT"] = strconv.Itoa(g.Port), strconv.Itoa(g.Attempt)
+	}
+}
+
+// envName converts a resource name to a variable name: "gpu.a100" becomes "GPU_A100".
+func envName(s string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r >= 'a' && r <= 'z':
+			return r - 'a' + 'A'
+		case r >= 'A' && r <= 'Z', r >= '0' && r <= '9':
+			return r
+		}
+		return '_'
+	}, s)
+}
+
+// header returns the first lines of stderr: env, the redacted command line and a separator.
+func header(argv []string, env ...string) string {
+	var b strings.Builder
+	b.WriteString(api.LogHeaderStart)
+	for _, kv := range env {
+		b.WriteString(" " + kv)
+	}
+	for _, word := range model.Redact(argv) {
+		b.WriteByte(' ')
+		b.WriteString(strconv.Quote(word))
+		if b.Len() > maxHeaderArgBytes {
+			return b.String()[:maxHeaderArgBytes] + " ...\n" + api.LogHeaderRule + "\n"
+		}
+	}
+	b.WriteString("\n" + api.LogHeaderRule + "\n")
+	return b.String()
+}
+
+// Component names in Spark's resources file format.
+const (
+	componentExecutor = "spark.executor"
+	componentDriver   = "spark.driver"
+)
+
+// resourcesFile lists the resource addresses assigned to a process.
+const resourcesFile = "hearth-resources.json"
+
+// resourceEntry is one element of a resources file.
+type resourceEntry struct {
+	ID struct {
+		ComponentName string `json:"componentName"`
+		ResourceName  string `json:"resourceName"`
+	} `json:"id"`
+	Addresses []string `json:"addresses"`
+}
+
+// writeResources writes the process's resource addresses, if any, in Spark's resources file format.
+func writeResources(dir string, o *wire.LaunchRequest) error {
+	if len(o.Resources) == 0 {
+		return nil
+	}
+	component := componentExecutor
+	if o.Spec.Kind == model.KindDriver {
+		component = componentDriver
+	}
+	list := make([]resourceEntry, 0, len(o.Resources))
+	for _, name := range slices.Sorted(maps.Keys(o.Resources)) {
+		e := resourceEntry{Addresses: addressesOf(o, name)}
+		e.ID.ComponentName, e.ID.ResourceName = component, name
+		list = append(list, e)
+	}
+	data, err := json.Marshal(list)
+	if err != nil {
+		return fmt.Errorf("write %s: %w", resourcesFile, err)
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(jobfile.WriteNew(root, resourcesFile, append(data, '\n'), 0o600), root.Close())
+}
+
+// logPath returns the URL path at which the worker's HTTP server serves an executor's log.
+func logPath(ref model.ExecutorRef, stream string) string {
+	return "/logs/" + ref.String() + "/" + stream
+}

@@ -1,0 +1,75 @@
+//go:build linux
+
+package launcher
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/hearthd/hearth/internal/dirtree"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/account"
+	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+// PlaceSecrets writes the secret files of o, and adds its secret variables to req. values holds the secrets
+// by name. It must follow CreateTemp.
+func (l *Launcher) PlaceSecrets(
+	o *wire.LaunchRequest, user *account.Account, values map[string]model.Secret, req *supervisor.StartRequest,
+) error {
+	if len(o.Spec.Secrets) == 0 {
+		return nil
+	}
+	dir := filepath.Join(l.Dir.Path(), workdir.LaunchOf(o.Ref.String()).SecretsDir(), "files") // see MkdirPrivate
+	env, props := map[string]string{}, map[string]string{}
+	var files []model.File
+	addFile := func(variable string, data []byte) {
+		files = append(files, model.File{Name: variable, Mode: 0o400, Data: data})
+		env[variable] = filepath.Join(dir, variable)
+	}
+	for target, name := range o.Spec.Secrets {
+		value := values[name].Reveal()
+		switch variable, file := strings.CutPrefix(target, model.SecretFilePrefix); {
+		case file:
+			addFile(variable, []byte(value))
+		case !utf8.ValidString(value) || strings.Contains(value, "\x00"):
+			return fmt.Errorf("secret %s is binary, so %s cannot hold it; use a target of the form file:VARIABLE",
+				name, target)
+		case model.IsPropertyTarget(target):
+			props[target] = value
+		default:
+			env[target] = value
+		}
+	}
+	env[model.EnvSecretVariables] = strings.Join(slices.Sorted(maps.Keys(env)), ",")
+	if len(props) > 0 && o.Spec.Kind == model.KindDriver { // executors get properties from their driver
+		addFile(model.EnvSecretProperties, sparkconf.Encode(props))
+	}
+	err := errors.Join(os.MkdirAll(dir, 0o700), jobfile.WriteAll(dir, files))
+	if err == nil && user != nil {
+		err = errors.Join(user.Give(dir), user.MkdirPrivate(dir, nil))
+	}
+	if err != nil {
+		return fmt.Errorf("write the secrets of %s: %w", o.Ref, err)
+	}
+	for name, value := range env {
+		req.Env = slices.DeleteFunc(req.Env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
+		req.Env = append(req.Env, name+"="+value)
+	}
+	return nil
+}
+
+// RemoveSecrets undoes PlaceSecrets.
+func RemoveSecrets(w *workdir.Dir, id workdir.LaunchID) error {
+	return dirtree.Remove(w.Root(), id.SecretsDir())
+}

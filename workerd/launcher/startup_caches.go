@@ -1,0 +1,140 @@
+//go:build linux
+
+package launcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/internal/dirtree"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/workerd/jobfile"
+)
+
+const (
+	startupCachesDir = "spark-cds"
+	createTimeout    = 15 * time.Minute
+)
+
+// The kinds of cache, as the log names them. The class cache is the JVM's file for class data sharing (CDS).
+const (
+	classCache    = "class cache"
+	bytecodeCache = "PySpark bytecode cache"
+)
+
+// startupCaches holds the files that shorten the startup of each Spark installation's executors and drivers.
+// The zero value has none. Safe for concurrent use.
+type startupCaches struct {
+	ready sync.Map // cacheKey to a path
+}
+
+type cacheKey struct {
+	in   *launch.Installation
+	kind string
+}
+
+func (c *startupCaches) path(in *launch.Installation, kind string) string {
+	value, _ := c.ready.Load(cacheKey{in, kind})
+	path, _ := value.(string)
+	return path
+}
+
+// cacheBuilder names and creates one cache.
+type cacheBuilder struct {
+	cacheKey
+	name   func() (string, error) // "" if the cache does not apply
+	create func(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error)
+}
+
+// CreateStartupCaches creates the caches that do not exist yet, one at a time, and removes outdated
+// ones. Executors start without a cache until it is ready, or if it cannot be created.
+func (l *Launcher) CreateStartupCaches(ctx context.Context, log hclog.Logger) {
+	var keep []string
+	for _, in := range l.Spark.Installed {
+		for _, b := range []cacheBuilder{
+			{cacheKey{in, bytecodeCache}, in.BytecodeName, in.CreateBytecode},
+			{cacheKey{in, classCache}, in.ArchiveName, in.CreateArchive},
+		} {
+			switch path, err := l.ensureCache(ctx, b, log); {
+			case ctx.Err() != nil:
+				return
+			case err != nil:
+				log.Warn("executors and drivers will start without a "+b.kind, "home", in.Home, "err", err)
+			case path != "":
+				keep = append(keep, filepath.Base(path))
+				l.caches.ready.Store(b.cacheKey, path)
+				log.Info(b.kind+" is ready", "home", in.Home, "path", path)
+			}
+		}
+	}
+	isCurrent := func(name string) bool { return slices.Contains(keep, name) }
+	if err := jobfile.RemoveBut(l.Dir.Root(), startupCachesDir, isCurrent); err != nil {
+		log.Warn("failed to remove outdated class caches and bytecode caches", "err", err)
+	}
+}
+
+// ensureCache returns the path of a cache, or "" if it does not apply.
+func (l *Launcher) ensureCache(ctx context.Context, b cacheBuilder, log hclog.Logger) (string, error) {
+	name, err := b.name()
+	if name == "" || err != nil {
+		return "", err
+	}
+	if user := l.Accounts.Setup(); user != nil { // a cache from a shared account cannot be trusted
+		name = fmt.Sprintf("%d-%s", user.UID, name)
+	}
+	path := filepath.Join(l.Dir.Path(), startupCachesDir, name)
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	log.Info("creating "+b.kind, "home", b.in.Home)
+	return path, l.createCache(ctx, b, path)
+}
+
+func (l *Launcher) createCache(ctx context.Context, b cacheBuilder, path string) error {
+	user, build := l.Accounts.Setup(), path+".build"
+	relative := filepath.Join(startupCachesDir, filepath.Base(build))
+	remove := func() error { return dirtree.Remove(l.Dir.Root(), relative) }
+	if err := errors.Join(l.Accounts.MkdirTrusted(filepath.Dir(path)), remove(), os.Mkdir(build, 0o700)); err != nil {
+		return err
+	}
+	defer func() { _ = remove() }() // the next start removes what is left
+	if err := errors.Join(b.in.PrepareArchive(build), user.Give(build)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, createTimeout)
+	defer cancel()
+	var made string
+	err := l.Accounts.WithPasswd(user, func() (err error) {
+		made, err = b.create(ctx, build, user.Configure)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// Copy it, so that only the worker can change it later. A JVM crashes on a truncated class cache,
+	// so it must be on disk before it gets its name.
+	src, err := user.Open(made)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	dst, err := os.CreateTemp(filepath.Dir(path), "new")
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, src)
+	if err := errors.Join(err, dst.Chmod(0o444), dst.Sync(), dst.Close()); err != nil {
+		return err
+	}
+	return os.Rename(dst.Name(), path)
+}

@@ -1,0 +1,11 @@
+//go:build linux
+
+package localoutput
+
+import (
+	"testing"
+
+	"github.com/hearthd/hearth/test/leaktest"
+)
+
+func TestMain(m *testing.M) { leaktest.Main(m) }

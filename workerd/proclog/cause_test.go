@@ -1,0 +1,65 @@
+//go:build linux
+
+package proclog
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+func TestCause_WithSecretsHasRemedyButNoOutput(t *testing.T) {
+	const task = "Exception in task 0.0\nLost task 0.0 in stage 0.0 (TID 0) (sesame executor 0): \n"
+	for line, want := range map[string]string{
+		"ModuleNotFoundError: No module named 'sesame'": "a Python module is missing; add it with --requirements",
+		"ValueError: sesame":                            withheldTail,
+	} {
+		for _, r := range []model.ExecutorRef{ref(0), model.DriverIDFor(0, 1).Ref(1)} {
+			w := testWorkDir(t)
+			dir, err := w.Create(r, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(os.WriteFile(filepath.Join(dir, "stderr"), []byte(task+line), 0o600),
+				w.Root().MkdirAll(workdir.LaunchOf(r.String()).SecretsDir(), 0o700)); err != nil {
+				t.Fatal(err)
+			}
+			for _, got := range []string{(Diagnoser{w}).StderrTail(r), (Diagnoser{w}).SparkCause(r).String() + (Diagnoser{w}).TaskCause(r).String()} {
+				if strings.Contains(got, "sesame") || !strings.Contains(got, want) {
+					t.Errorf("%s: got %q, want %q and no output", r, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestCause_DoesNotBlameCaughtError(t *testing.T) {
+	const traceback = "Traceback (most recent call last):\n  File \"job.py\", line 1\n    run()\nValueError: x\n"
+	w, err := workdir.Open(filepath.Join(t.TempDir(), "work"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	ref := model.ExecutorRef{App: "driver-20260101000000-0001", Executor: 1}
+	dir := filepath.Join(w.Path(), ref.String())
+	os.MkdirAll(dir, 0o700)
+	for _, tc := range []struct{ stdout, stderr, want string }{
+		{traceback + "no input\n", "", "no input (earlier, the program caught ValueError: x)"},
+		{traceback + "INFO:job:done\n", "", "the last error that the program caught: ValueError: x"},
+		{traceback, `Exception in thread "main" java.lang.Error: y`, "java.lang.Error: y"},
+		{"no input\n", "", "no input"},
+	} {
+		for name, text := range map[string]string{"stdout": tc.stdout, "stderr": tc.stderr, launch.NoExceptionFile: ""} {
+			os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)
+		}
+		if got := (Diagnoser{w}).SparkCause(ref).String(); got != tc.want {
+			t.Errorf("got %q, want %q", got, tc.want)
+		}
+	}
+}

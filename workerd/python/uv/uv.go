@@ -1,0 +1,174 @@
+package uv
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// Venv is the virtual environment that a Command creates in its working directory.
+const Venv = "venv"
+
+// The scripts get the path of uv as $0, the Python version or interpreter as $1, and then uv's flags.
+const (
+	// By default, uv trusts only the CAs that it was built with. Older releases know the second variable.
+	trustHost = `[ -z "$(ls /etc/ssl/certs 2>/dev/null)" ] || export UV_SYSTEM_CERTS=1 UV_NATIVE_TLS=1
+`
+	createVenv = `uv=$0 version=$1; shift
+"$uv" venv -q --no-project --python "$version" venv
+export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
+`
+	// impatient is for packages that the work may not need. An index that drops packets then costs seconds.
+	impatient    = `export UV_HTTP_CONNECT_TIMEOUT=3 UV_HTTP_RETRIES=1`
+	printVersion = `venv/bin/python -IS -c 'import sys; print("# python %d.%d" % sys.version_info[:2])'
+`
+	compile = `"$uv" pip compile "$@" --no-header --no-annotate ` +
+		`--excludes excludes.txt -c constraints.txt requirements.txt`
+	// PyArrow 26 cannot be imported with NumPy 1, and its metadata does not say so.
+	suitNumPy     = `if grep -q '^numpy==1\.' frozen.txt; then sed -i 's/^pyarrow>.*/&,<26/' spark.txt; fi`
+	extendCompile = compile + ` spark.txt >frozen.txt && ` + suitNumPy + ` && ` + compile + ` spark.txt`
+
+	// uv expands variables only in a requirements file.
+	expandVariables = `venv/bin/python -IS -c 'import os, re, sys
+value = lambda m: os.environb.get(m[1], m[0])
+sys.stdout.buffer.write(re.sub(rb"\$\{([A-Z0-9_]+)\}", value, sys.stdin.buffer.read()))'`
+	installPylock = expandVariables + ` <pylock.toml >pylock.expanded.toml &&
+"$uv" pip install -q "$@" -r pylock.expanded.toml && rm pylock.expanded.toml`
+	// uv cannot resolve against a pylock.toml, only against what it has installed from one.
+	extendPylock = `"$uv" pip freeze >frozen.txt && ` + suitNumPy + ` &&
+"$uv" pip install -q "$@" -c frozen.txt -r spark.txt && "$uv" pip freeze`
+
+	// The lock is only a constraint, so it cannot add a package.
+	installLocked = `"$uv" pip install -q "$@" -c lock.txt -r spark.txt`
+	// seal makes an environment read-only. Python then cannot cache bytecode, so this compiles all modules but the
+	// packages' tests, which are most of the code of pandas. Some packages have files that do not compile.
+	seal = `
+venv/bin/python -IS -m compileall -qq -j "${UV_CONCURRENT_BUILDS:-1}" -x 'site-packages/.*/tests/' "$PWD/venv/lib" \
+	>/dev/null 2>&1 || true
+chmod -R a-w venv`
+)
+
+// sparkPackages come from the worker's Spark installation, whose JVM they must match.
+const sparkPackages = "pyspark|pyspark-client|pyspark-connect|py4j"
+
+var (
+	lockedSpark       = regexp.MustCompile(`(?m)^name\s*=\s*["'](` + sparkPackages + `)["']`)
+	lockedVersion     = regexp.MustCompile(`^# python (3\.\d+)\n`)
+	variableReference = regexp.MustCompile(`\$\{([A-Z0-9_]+)\}`)
+)
+
+// Tool is a worker's uv.
+type Tool struct {
+	Path string
+	// Index is the URL of a package index, or an absolute directory of wheels. If it is empty, uv decides.
+	Index string
+}
+
+// CheckIndex fails if Index is a directory without files, such as an unused mount point. uv would blame the
+// requirements.
+func (t Tool) CheckIndex() error {
+	if !path.IsAbs(t.Index) {
+		return nil
+	}
+	if entries, err := os.ReadDir(t.Index); err == nil && len(entries) == 0 {
+		return fmt.Errorf("worker.python_index %s is empty; mount it, or add wheels", t.Index)
+	}
+	return nil
+}
+
+// Command is to run in an empty directory with the given files.
+type Command struct {
+	Argv  []string
+	Files map[string]string // content by name
+	// Optional means that the work also starts without the result.
+	Optional bool
+}
+
+// DependsOn reports whether a variable may select the packages that c installs. A URL's password does not.
+func (c Command) DependsOn(variable string) bool {
+	plain, escaped := "${"+variable+"}", "${"+variable+escapedSuffix+"}"
+	for _, text := range c.Files {
+		if strings.Contains(text, plain) || strings.Count(text, escaped) > strings.Count(text, ":"+escaped+"@") {
+			return true
+		}
+	}
+	return strings.HasPrefix(variable, "UV_")
+}
+
+// Resolve returns the command that prints the input of Lock. spark is the release of a Spark driver or executor, and
+// otherwise empty. The result includes what PySpark needs. Only a Connect server fails if that is impossible.
+func (t Tool) Resolve(p *model.Python, spark string) Command {
+	pip := parsePip(p)
+	files := requirementFiles(p, pip, spark)
+	files["spark.txt"] = sparkRequirements(p, spark)
+	with, without := extendCompile, compile
+	if p.IsPylock() {
+		with, without = installPylock+" && "+extendPylock, "true"
+	}
+	script := "(" + impatient + "; " + with + ") 2>/dev/null || " + without
+	if files["spark.txt"] == "" {
+		script = without
+	} else if p.Connect {
+		script = with
+	}
+	return t.command(cmp.Or(p.Version, "3"), pip, printVersion+script, files)
+}
+
+// Install returns the command that installs p in the versions of a lock, which must pass model.CheckPythonLock.
+func (t Tool) Install(p *model.Python, spark, lock string) Command {
+	pip := parsePip(p)
+	pip.pinCommits(lock)
+	files := requirementFiles(p, pip, spark)
+	files["lock.txt"], files["spark.txt"] = lock, lockedSparkPackages(p, spark, lock)
+	script := installLocked + " --excludes excludes.txt -c constraints.txt -r requirements.txt"
+	if p.IsPylock() {
+		script = installPylock + ` && "$uv" pip freeze >frozen.txt && ` + installLocked + " -c frozen.txt"
+		script += " || exit" // sh -e ignores a failure before &&
+	}
+	version := "3"
+	if m := lockedVersion.FindStringSubmatch(lock); m != nil {
+		version = m[1]
+	}
+	return t.command(cmp.Or(p.Version, version), pip, script+seal, files)
+}
+
+func (t Tool) command(python string, pip pipFile, script string, files map[string]string) Command {
+	for name, text := range files {
+		files[name] = useEscapedVariables(text)
+	}
+	files["uv.toml"] = "" // otherwise uv looks for one in the parent directories
+	argv := []string{"/bin/sh", "-ec", trustHost + createVenv + script, t.Path, python}
+	if path.IsAbs(t.Index) {
+		argv = append(argv, "--no-index", "--find-links", t.Index)
+	} else if t.Index != "" && !pip.ownIndex {
+		argv = append(argv, "--default-index", t.Index)
+	}
+	slices.Sort(pip.flags) // uv rejects a repeated flag
+	return Command{Argv: append(argv, slices.Compact(pip.flags)...), Files: files}
+}
+
+func requirementFiles(p *model.Python, pip pipFile, spark string) map[string]string {
+	if p.IsPylock() { // to which --excludes does not apply
+		const table = "\n[[packages]]"
+		packages := slices.DeleteFunc(strings.Split(p.Requirements, table), func(text string) bool {
+			own, _, _ := strings.Cut(text, "\n[") // without its sub-tables
+			return spark != "" && lockedSpark.MatchString(own)
+		})
+		return map[string]string{"pylock.toml": strings.Join(packages, table)}
+	}
+	files := map[string]string{
+		"requirements.txt": strings.Join(slices.Concat(pip.options, pip.packages), "\n"),
+		"constraints.txt":  strings.Join(pip.constraints, "\n"),
+		"excludes.txt":     "",
+	}
+	if spark != "" {
+		files["excludes.txt"] = strings.ReplaceAll(sparkPackages, "|", "\n")
+	}
+	return files
+}
