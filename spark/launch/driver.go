@@ -133,9 +133,7 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 // withSizeVariables returns props with the variables that SparkSubmit reads in place of missing properties.
 func (in *Installation) withSizeVariables(props map[string]string, o *wire.LaunchRequest) map[string]string {
 	all, env := maps.Clone(props), ParseEnv(o.Spec.Command.Env)
-	for property, variable := range map[string]string{
-		sizing.CoresProperty: "SPARK_EXECUTOR_CORES", sizing.MemoryProperty: "SPARK_EXECUTOR_MEMORY",
-	} {
+	for property, variable := range sizing.Variables() {
 		all[property] = cmp.Or(all[property], env[variable], in.Env[variable])
 	}
 	return all

@@ -26,6 +26,11 @@ const (
 	Property = "spark.executorEnv." + Variable
 )
 
+// Variables returns, by property, the environment variable that spark-submit reads if that property is missing.
+func Variables() map[string]string {
+	return map[string]string{CoresProperty: "SPARK_EXECUTOR_CORES", MemoryProperty: "SPARK_EXECUTOR_MEMORY"}
+}
+
 // Defaults holds the values that Hearth has chosen. A zero field means that somebody else has.
 type Defaults struct {
 	Size

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -194,10 +195,11 @@ func checkClusterMode(given map[string]string) error {
 
 // sparkVariables maps the variables that spark-submit reads as a last resort to their properties.
 func sparkVariables() map[string]string {
-	return map[string]string{
-		"MASTER": masterProperty, "SPARK_DRIVER_MEMORY": "spark.driver.memory",
-		"SPARK_EXECUTOR_MEMORY": "spark.executor.memory", "SPARK_EXECUTOR_CORES": "spark.executor.cores",
+	properties := map[string]string{"MASTER": masterProperty, "SPARK_DRIVER_MEMORY": "spark.driver.memory"}
+	for property, variable := range sizing.Variables() {
+		properties[variable] = property
 	}
+	return properties
 }
 
 // defaults returns the properties from variables and files. Later sources override earlier ones.

@@ -181,8 +181,9 @@ func (p propertiesSite) executorDefaults(
 	}
 	// spark-submit reads these variables too, but the file would override them.
 	chosen := maps.Clone(props)
-	chosen[sizing.CoresProperty] = cmp.Or(props[sizing.CoresProperty], getenv(env, "SPARK_EXECUTOR_CORES"))
-	chosen[sizing.MemoryProperty] = cmp.Or(props[sizing.MemoryProperty], getenv(env, "SPARK_EXECUTOR_MEMORY"))
+	for property, variable := range sizing.Variables() {
+		chosen[property] = cmp.Or(props[property], getenv(env, variable))
+	}
 	return submit.SizeProperties(chosen, site)
 }
 
