@@ -49,7 +49,7 @@ func (in *Installation) BytecodeName() (string, error) {
 	return in.nameAfter(append(libraries, python), ".zip")
 }
 
-// CreateBytecode is like CreateArchive, but compiles PySpark, which takes a few seconds. The result is safe
+// CreateBytecode is like CreateClassCache, but compiles PySpark, which takes a few seconds. The result is safe
 // to use with any interpreter; see sitecustomize.py.
 func (in *Installation) CreateBytecode(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error) {
 	const output = "bytecode.zip"

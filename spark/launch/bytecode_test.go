@@ -27,7 +27,7 @@ func TestBytecode_SparesCompiling(t *testing.T) {
 	}), t.TempDir()
 	library, venv := home+"/python/lib/pyspark.zip", filepath.Join(t.TempDir(), "venv")
 	in := &Installation{Home: home, Env: Env{"PYSPARK_PYTHON": string(python)}}
-	must(in.PrepareArchive(dir))
+	must(in.PrepareClassCache(dir))
 	cache, err := in.CreateBytecode(t.Context(), dir, func(*exec.Cmd) {})
 	must(err)
 	must(exec.Command(string(python), "-m", "venv", "--without-pip", venv).Run())
@@ -73,7 +73,7 @@ func TestBytecode_ReportsWhetherAnExceptionEndedTheDriver(t *testing.T) {
 		t.Skipf("needs python3: %v", err)
 	}
 	in, dir, env := &Installation{Env: Env{"PYSPARK_PYTHON": string(python)}}, t.TempDir(), Env{"PYSPARK_GATEWAY_PORT": "1"}
-	if err := in.PrepareArchive(dir); err != nil {
+	if err := in.PrepareClassCache(dir); err != nil {
 		t.Fatal(err)
 	}
 	cache, err := in.CreateBytecode(t.Context(), dir, func(*exec.Cmd) {})

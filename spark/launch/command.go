@@ -55,7 +55,7 @@ type Paths struct {
 	LocalDirs     []string
 	TempDir       string // private to the process
 	ResourcesFile string // empty without resources
-	Archive       string // class-data-sharing archive; may be empty
+	ClassCache    string // the JVM's class data sharing file; may be empty
 	Bytecode      string // compiled PySpark; may be empty
 	// LogURL is the address of the process's logs, to which "/stdout" or "/stderr" is appended.
 	LogURL string

@@ -2,5 +2,5 @@
 // environment, for executors, cluster-mode drivers and the external shuffle service.
 //
 // It replaces Spark's ExecutorRunner, DriverRunner and CommandUtils. The worker starts and
-// supervises those commands. Only Load, CreateArchive and CreateBytecode run programs.
+// supervises those commands. Only Load, CreateClassCache and CreateBytecode run programs.
 package launch

@@ -211,10 +211,10 @@ func TestDriver_PreparesFirstIfJVMNeedsFiles(t *testing.T) {
 
 func TestDriver_SharesClasses(t *testing.T) {
 	paths := testPaths()
-	paths.Archive = "/a.jsa"
+	paths.ClassCache = "/a.jsa"
 	p, err := testInstallation().Process(driverRequest(nil), Node{}, paths)
 	if err != nil || !slices.Contains(p.Argv, "-XX:SharedArchiveFile=/a.jsa") {
-		t.Errorf("got %q, %v; want the archive", p.Argv, err)
+		t.Errorf("got %q, %v; want the class cache", p.Argv, err)
 	}
 }
 

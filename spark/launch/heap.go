@@ -58,8 +58,8 @@ func youngMiB(heapMiB int64) int64 {
 // heapCeilingMiB returns the size to which the heap may grow.
 func (j jvmSpec) heapCeilingMiB() int64 {
 	ceiling := min(heapGrowth*j.heapMiB, j.heapLimitMiB)
-	if j.heapMiB <= maxArchiveHeapMiB { // beyond it, every object would be larger, and classes would not be shared
-		ceiling = min(ceiling, maxArchiveHeapMiB)
+	if j.heapMiB <= maxClassCacheHeapMiB { // beyond it, every object would be larger, and classes would not be shared
+		ceiling = min(ceiling, maxClassCacheHeapMiB)
 	}
 	return ceiling
 }

@@ -50,8 +50,8 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	argv := slices.Concat([]string{java, j.agentOption()}, tempOptions(paths.TempDir), j.defaults, siteOptions)
 	first := j.classPath
 	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
-	if paths.Archive != "" && sameSetup && canShareClasses(j, siteOptions) {
-		argv, first = append(argv, archiveOptions(paths.Archive)...), []string{in.allJars()}
+	if paths.ClassCache != "" && sameSetup && canShareClasses(j, siteOptions) {
+		argv, first = append(argv, classCacheOptions(paths.ClassCache)...), []string{in.allJars()}
 	}
 	classPath := in.classPath(first, env)
 	fromEnv := []string{env["JAVA_TOOL_OPTIONS"], env["JDK_JAVA_OPTIONS"], env["_JAVA_OPTIONS"]}

@@ -224,7 +224,7 @@ func TestShuffleService_AuthenticatesWithTLSOrSecret(t *testing.T) {
 	}
 }
 
-func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
+func TestProcess_UsesClassCacheOnlyWhereItMatches(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*wire.LaunchRequest)
 		want   string
@@ -238,14 +238,14 @@ func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 	} {
 		o := &wire.LaunchRequest{Spec: wire.LaunchSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
-		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa", Open: os.Open})
+		p, err := testInstallation().Process(o, Node{}, Paths{ClassCache: "/a.jsa", Open: os.Open})
 		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[2+len(tempOptions(""))+len(migrationOptions()):], " "), c.want) {
 			t.Errorf("%s: got %q, %v; want options that start with %q", name, p.Argv, err, c.want)
 		}
 	}
 }
 
-func TestArchiveName_FollowsJarsAndProtectsConfiguration(t *testing.T) {
+func TestClassCacheName_FollowsJarsAndProtectsConfiguration(t *testing.T) {
 	jar := jarOf(t, "log4j2.properties", "")
 	home := newHome(t, map[string]string{coreJar: jar, "conf/core-site.xml": ""})
 	in := &Installation{Home: home, Java: home + "/jdk/bin/java", Env: Env{"SPARK_CONF_DIR": home + "/conf"}}
@@ -253,9 +253,9 @@ func TestArchiveName_FollowsJarsAndProtectsConfiguration(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(home, file), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return in.ArchiveName()
+		return in.ClassCacheName()
 	}
-	first, _ := in.ArchiveName()
+	first, _ := in.ClassCacheName()
 	if second, err := after("jars/new.jar", jar); err != nil || second == first {
 		t.Errorf("after adding a jar: got %q, %v; want another name than %q", second, err, first)
 	}
@@ -268,7 +268,7 @@ func TestHelperJVMs_HavePrivateTempDir(t *testing.T) {
 	home := newHome(t, map[string]string{"bin/spark-submit": "#!/bin/sh\necho $TMPDIR $JAVA_TOOL_OPTIONS; exit 1"})
 	in, dir := &Installation{Home: home, Env: Env{"TMPDIR": "/tmp"}}, t.TempDir()
 	want := dir + ` -Djava.io.tmpdir="` + dir + `"`
-	if _, err := in.CreateArchive(t.Context(), dir, func(*exec.Cmd) {}); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := in.CreateClassCache(t.Context(), dir, func(*exec.Cmd) {}); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("training: got %v, want %s", err, want)
 	}
 	env := in.ShuffleService(Shuffle{TempDir: dir}, Node{}).Env

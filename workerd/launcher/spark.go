@@ -51,12 +51,12 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *account.Account, di
 		return command{}, err
 	}
 	paths := launch.Paths{
-		TempDir:  l.Dir.TempPath(o.Ref.String(), user),
-		Archive:  l.caches.path(in, classCache),
-		Bytecode: l.caches.path(in, bytecodeCache),
-		LogURL:   l.LogURL + "/link/logs/" + o.Ref.String(),
-		Open:     user.Open,
-		Dir:      dir,
+		TempDir:    l.Dir.TempPath(o.Ref.String(), user),
+		ClassCache: l.caches.path(in, classCache),
+		Bytecode:   l.caches.path(in, bytecodeCache),
+		LogURL:     l.LogURL + "/link/logs/" + o.Ref.String(),
+		Open:       user.Open,
+		Dir:        dir,
 	}
 	mkdir := func(dir string) error { return l.mkdirLocal(dir, o, user) }
 	roots, err := l.UsableRoots(in.LocalDirs())

@@ -63,7 +63,7 @@ func (l *Launcher) CreateStartupCaches(ctx context.Context, log hclog.Logger) {
 	for _, in := range l.Spark.Installed {
 		for _, b := range []cacheBuilder{
 			{cacheKey{in, bytecodeCache}, in.BytecodeName, in.CreateBytecode},
-			{cacheKey{in, classCache}, in.ArchiveName, in.CreateArchive},
+			{cacheKey{in, classCache}, in.ClassCacheName, in.CreateClassCache},
 		} {
 			switch path, err := l.ensureCache(ctx, b, log); {
 			case ctx.Err() != nil:
@@ -108,7 +108,7 @@ func (l *Launcher) createCache(ctx context.Context, b cacheBuilder, path string)
 		return err
 	}
 	defer func() { _ = remove() }() // the next start removes what is left
-	if err := errors.Join(b.in.PrepareArchive(build), user.Give(build)); err != nil {
+	if err := errors.Join(b.in.PrepareClassCache(build), user.Give(build)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)

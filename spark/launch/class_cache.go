@@ -18,14 +18,14 @@ import (
 	"github.com/hearthd/hearth/spark/jvm"
 )
 
-// maxArchiveHeapMiB is about where the JVM stops compressing pointers and rejects the archive.
-const maxArchiveHeapMiB = 31 << 10
+// maxClassCacheHeapMiB is about where the JVM stops compressing pointers and rejects the class cache.
+const maxClassCacheHeapMiB = 31 << 10
 
 func (in *Installation) allJars() string { return filepath.Join(in.Home, "jars", "*") }
 
-// ArchiveName returns a file name for the installation's class-data-sharing archive, which changes
-// when Java or a jar does. It fails if JVMs cannot safely use an archive.
-func (in *Installation) ArchiveName() (string, error) {
+// ClassCacheName returns a file name for the installation's class cache (class data sharing), which changes
+// when Java or a jar does. It fails if JVMs cannot safely use a class cache.
+func (in *Installation) ClassCacheName() (string, error) {
 	dir := filepath.Dir(in.allJars())
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -60,7 +60,7 @@ func (in *Installation) nameAfter(files []string, extension string) (string, err
 }
 
 // checkShadowing verifies that the configuration directory can follow the jars on the class path.
-// The JVM uses an archive only if the class path starts with the archived jars.
+// The JVM uses a class cache only if the class path starts with the cached jars.
 func (in *Installation) checkShadowing(jars []string) error {
 	conf, _ := os.ReadDir(in.Env["SPARK_CONF_DIR"]) // it need not exist
 	if len(conf) == 0 {
@@ -82,8 +82,8 @@ func (in *Installation) checkShadowing(jars []string) error {
 	return nil
 }
 
-// PrepareArchive writes the input of CreateArchive or CreateBytecode to the empty directory dir.
-func (in *Installation) PrepareArchive(dir string) error {
+// PrepareClassCache writes the input of CreateClassCache or CreateBytecode to the empty directory dir.
+func (in *Installation) PrepareClassCache(dir string) error {
 	for _, file := range jvm.StartupFiles(in.Version) {
 		path := filepath.Join(dir, file.Name)
 		if err := os.WriteFile(path, file.Data, 0o644); err != nil { //nolint:gosec // another account runs them
@@ -93,11 +93,11 @@ func (in *Installation) PrepareArchive(dir string) error {
 	return nil
 }
 
-// CreateArchive runs a local job with SQL, PySpark and Spark Connect in the prepared directory dir, and archives the
-// classes that it loaded. No application contributes to the archive. It takes about a minute of CPU time, at the
+// CreateClassCache runs a local job with SQL, PySpark and Spark Connect in the prepared directory dir, and caches the
+// classes that it loaded. No application contributes to the class cache. It takes about a minute of CPU time, at the
 // lowest priority, and returns the path of a file in dir. configure is as for Load.
-func (in *Installation) CreateArchive(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error) {
-	const classes, archive = "classes.txt", "classes.jsa"
+func (in *Installation) CreateClassCache(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error) {
+	const classes, cache = "classes.txt", "classes.jsa"
 	// The site's configuration could make the job contact a metastore or write an event log.
 	env := maps.Clone(in.Env)
 	maps.Copy(env, Env{
@@ -115,16 +115,16 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 		},
 		{
 			in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump",
-			"-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + archive,
+			"-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + cache,
 		},
 		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"},
-			archiveOptions(archive), []string{"-version"}),
+			classCacheOptions(cache), []string{"-version"}),
 	} {
 		if err := runNice(ctx, argv, env, dir, configure); err != nil {
 			return "", err
 		}
 	}
-	return filepath.Join(dir, archive), nil
+	return filepath.Join(dir, cache), nil
 }
 
 // runNice runs a program at the lowest priority.
@@ -139,15 +139,15 @@ func runNice(ctx context.Context, argv []string, env Env, dir string, configure 
 	return nil
 }
 
-// archiveOptions make a JVM use an archive. It ignores one that is missing or does not match, and would
+// classCacheOptions make a JVM use a class cache. It ignores one that is missing or does not match, and would
 // say so on the application's stdout.
-func archiveOptions(path string) []string {
+func classCacheOptions(path string) []string {
 	return []string{"-XX:SharedArchiveFile=" + path, "-Xlog:cds*=off"}
 }
 
-// canShareClasses reports whether a JVM can use the installation's archive.
+// canShareClasses reports whether a JVM can use the installation's class cache.
 func canShareClasses(j jvmSpec, siteOptions []string) bool {
-	return len(j.classPath) == 0 && j.heapMiB <= maxArchiveHeapMiB &&
+	return len(j.classPath) == 0 && j.heapMiB <= maxClassCacheHeapMiB &&
 		!slices.ContainsFunc(slices.Concat(siteOptions, j.options), func(opt string) bool {
 			cacheOption := strings.HasPrefix(opt, "-XX:") && strings.Contains(opt, "Archive")
 			return strings.HasPrefix(opt, "-Xshare") || cacheOption
