@@ -143,7 +143,8 @@ func (a *assignment) round() {
 	}
 	if !a.demand.oneEach() && rounds*takers > a.bound-a.started {
 		a.cut = true
-		if rounds = (a.bound - a.started) / takers; rounds <= 0 {
+		rounds = (a.bound - a.started) / takers
+		if rounds <= 0 {
 			return
 		}
 	}

@@ -126,7 +126,8 @@ func processesOf(a *model.App, profile int) int {
 func contested(
 	requests []request, offers []model.Amount, rival func(model.Tenant) model.Tenant, of func(model.Amount) int64,
 ) bool {
-	requests = slices.DeleteFunc(slices.Clone(requests), func(a request) bool { return a.count == 0 || of(a.size) == 0 })
+	needsNone := func(a request) bool { return a.count == 0 || of(a.size) == 0 }
+	requests = slices.DeleteFunc(slices.Clone(requests), needsNone)
 	if !slices.ContainsFunc(requests, func(a request) bool { return rival(a.tenant) != rival(requests[0].tenant) }) {
 		return false
 	}

@@ -75,8 +75,9 @@ func (q *driverQueue) set(d *model.Driver) {
 		return
 	}
 	size := driverSize{
-		driver: sizeOf(d.Spec.Profile(), d.Spec.Require), executor: sizeOf(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire),
-		spark: d.Spec.Spark,
+		driver:   sizeOf(d.Spec.Profile(), d.Spec.Require),
+		executor: sizeOf(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire),
+		spark:    d.Spec.Spark,
 	}
 	if q.byTenant {
 		size.tenant = d.Tenant()
@@ -144,7 +145,8 @@ func (q *driverQueue) read(v View, id model.DriverID) {
 func (q *driverQueue) begin() {
 	q.order = q.order[:0]
 	for size, l := range q.sizes {
-		if l.pos = 0; len(l.waiting) == 0 {
+		l.pos = 0
+		if len(l.waiting) == 0 {
 			delete(q.sizes, size)
 		} else {
 			q.order = append(q.order, l)
@@ -178,7 +180,8 @@ func (l *driverBucket) front() *model.Driver { return l.waiting[l.pos] }
 // served advances past the next driver.
 func (o *driverOrder) served() {
 	l := (*o)[0]
-	if l.pos++; l.pos == len(l.waiting) {
+	l.pos++
+	if l.pos == len(l.waiting) {
 		heap.Pop(o)
 	} else {
 		heap.Fix(o, 0)
@@ -228,11 +231,16 @@ func (ps *pass) serveDriver(order *driverOrder) {
 // deterministic.
 func (ps *pass) workerFor(d *model.Driver) (at int32, ok bool) {
 	p, s, state := ps.ix.pool, &ps.ix.settings, &ps.drivers
-	prof, headroom := d.Spec.Profile(), s.DriverHeadroom && d.Spec.Spark
+	prof := d.Spec.Profile()
+	needsHeadroom := s.DriverHeadroom && d.Spec.Spark
 	if state.count <= 0 || state.cores < prof.Cores {
 		return 0, false
 	}
-	if as := ps.scopesOf(d.Tenant()); !as.allow(prof.Amount(prof.Cores)) || headroom && !as.leaveRoom(&d.Spec) {
+	limits := ps.scopesOf(d.Tenant())
+	if !limits.allow(prof.Amount(prof.Cores)) {
+		return 0, false
+	}
+	if needsHeadroom && !limits.leaveRoom(&d.Spec) {
 		return 0, false
 	}
 	from := 0
@@ -241,7 +249,7 @@ func (ps *pass) workerFor(d *model.Driver) (at int32, ok bool) {
 	}
 	excluded := ps.opt.barred(d.ID.Owner(), ps.view.DriverExcluded(d))
 	at, ok = p.firstFit(&prof, d.Spec.Require, from, excluded, ps.opt.WorkerBlocked)
-	if !ok || !headroom {
+	if !ok || !needsHeadroom {
 		return at, ok
 	}
 	if state.room == nil {
@@ -267,10 +275,13 @@ func (ps *pass) placeDriver(d *model.Driver, at int32) {
 	if state.room != nil {
 		state.room.Add(&d.Spec, w.ID)
 	}
-	state.after, state.count, state.cores = w.ID, state.count-1, state.cores-prof.Cores
+	state.after = w.ID
+	state.count--
+	state.cores -= prof.Cores
 	state.placed = append(state.placed,
 		model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation, Resources: addrs})
-	ix.workers, ix.placed = append(ix.workers, w.ID), append(ix.placed, d.ID)
+	ix.workers = append(ix.workers, w.ID)
+	ix.placed = append(ix.placed, d.ID)
 }
 
 // firstAfter returns the position in p.ids of the first worker with an ID greater than id.
@@ -288,7 +299,8 @@ func (p *Pool) firstAfter(id model.WorkerID) int {
 // searching by ID from position from and wrapping around. It checks the main ranking first, so that
 // unplaceable drivers do not cause the ID ranking to be built.
 func (p *Pool) firstFit(
-	prof *model.Profile, require map[string]string, from int, barred map[model.WorkerID]bool, blocked func(model.WorkerID) bool,
+	prof *model.Profile, require map[string]string, from int,
+	barred map[model.WorkerID]bool, blocked func(model.WorkerID) bool,
 ) (int32, bool) {
 	d := Demand{Profile: *prof, CoresLeft: prof.Cores, Wanted: 1, Require: require}
 	if shares, _ := p.assign(&d, 1, barred, blocked); len(shares) == 0 {

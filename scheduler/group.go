@@ -83,7 +83,8 @@ func (g *group) reserved() int64 {
 // skip advances past the head.
 func (g *group) skip() {
 	l := g.order[0]
-	if l.pos++; l.pos == len(l.waiting) {
+	l.pos++
+	if l.pos == len(l.waiting) {
 		g.drop()
 		return
 	}

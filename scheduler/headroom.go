@@ -31,7 +31,11 @@ type room struct {
 
 // NewHeadroom returns the headroom of workers that run no drivers. It retains the slice.
 func NewHeadroom(workers []*model.Worker) *Headroom {
-	return &Headroom{workers: workers, allocated: make(map[model.WorkerID]model.Profile), rooms: make(map[processSize]*room)}
+	return &Headroom{
+		workers:   workers,
+		allocated: make(map[model.WorkerID]model.Profile),
+		rooms:     make(map[processSize]*room),
+	}
 }
 
 // Add records a placed driver of any kind. Its worker need not be one of the Headroom's.
@@ -49,13 +53,16 @@ func (h *Headroom) Add(spec *model.DriverSpec, worker model.WorkerID) {
 func (h *Headroom) Barred(spec *model.DriverSpec) (workers map[model.WorkerID]bool, all bool) {
 	rooms := h.wanted
 	if own := h.roomOf(spec); own != nil {
-		if h.search(own); own.idle && len(own.spots) == 0 {
+		h.search(own)
+		if own.idle && len(own.spots) == 0 {
 			return nil, true
 		}
 		rooms = append(slices.Clip(rooms), own)
 	}
 	for _, r := range rooms {
-		if h.search(r); len(r.spots) == 1 && !h.fits(r.spots[0], plus(r.profile, spec.Profile())) {
+		h.search(r)
+		takesLastRoom := len(r.spots) == 1 && !h.fits(r.spots[0], plus(r.profile, spec.Profile()))
+		if takesLastRoom {
 			if workers == nil {
 				workers = make(map[model.WorkerID]bool)
 			}

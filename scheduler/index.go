@@ -44,7 +44,9 @@ type Outcome struct {
 func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 	settings := v.Settings()
 	if v.HasWorkerExclusions() != ix.excluding {
-		ix.excluding, changed.All, ix.queue = !ix.excluding, true, nil
+		ix.excluding = !ix.excluding
+		ix.queue = nil // its buckets depend on ix.excluding
+		changed.All = true
 	}
 	if changed.All || !ix.read || !settings.Equal(ix.settings) {
 		ix.readAll(v, settings)
@@ -73,7 +75,9 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 // readAll synchronizes the index with v. An unchanged record costs only a comparison.
 func (ix *Index) readAll(v View, settings model.Settings) {
 	if !ix.read || !settings.Equal(ix.settings) {
-		ix.settings, ix.pool, ix.queue, ix.read = settings, nil, nil, true
+		ix.settings = settings
+		ix.pool, ix.queue = nil, nil
+		ix.read = true
 	}
 	if ix.queue == nil {
 		ix.queue = newQueue(settings)
@@ -90,7 +94,8 @@ func (ix *Index) readAll(v View, settings model.Settings) {
 	if ix.pool == nil {
 		return
 	}
-	if ix.pool.dropUnusedIDRanking(); !ix.pool.setAll(v.SchedulableWorkers) {
+	ix.pool.dropUnusedIDRanking()
+	if !ix.pool.setAll(v.SchedulableWorkers) {
 		ix.pool = nil
 	}
 }

@@ -56,7 +56,10 @@ func (ps *pass) measure(g *group) {
 func (ps *pass) next() (g *group, shared bool) {
 	var first *lane
 	for _, l := range ps.lanes {
-		if len(l.groups) > 0 && (first == nil || ps.compare(l, first) < 0) {
+		if len(l.groups) == 0 {
+			continue
+		}
+		if first == nil || ps.compare(l, first) < 0 {
 			first = l
 		}
 	}

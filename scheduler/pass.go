@@ -88,8 +88,10 @@ func (ps *pass) skipped(c *claim) bool {
 		return c.skipped
 	}
 	c.asked = ps.ix.passes
-	if c.skipped = ps.opt.SkipApp != nil && ps.opt.SkipApp(c.app.ID); !c.skipped {
-		c.excluded, c.scopes = ps.opt.barred(c.app.ID, ps.view.Excluded(c.app)), ps.scopesOf(c.app.Tenant())
+	c.skipped = ps.opt.SkipApp != nil && ps.opt.SkipApp(c.app.ID)
+	if !c.skipped {
+		c.excluded = ps.opt.barred(c.app.ID, ps.view.Excluded(c.app))
+		c.scopes = ps.scopesOf(c.app.Tenant())
 	}
 	return c.skipped
 }
@@ -109,8 +111,9 @@ func (ps *pass) serve(w waiter) outcome {
 		return did
 	}
 	now := &ps.ix.pool.now
-	if len(ps.placed) > 0 && (now.cut || now.started > room) {
-		return passOver
+	exceedsPlan := now.cut || now.started > room
+	if exceedsPlan && len(ps.placed) > 0 {
+		return passOver // the next pass places this profile whole
 	}
 	ps.ix.apps = append(ps.ix.apps, w.claim.app.ID)
 	for _, s := range shares {
@@ -122,7 +125,8 @@ func (ps *pass) serve(w waiter) outcome {
 		}
 		ps.ix.pool.reindex(share.at)
 	}
-	if ps.opt.MaxPlacements > 0 && (now.cut || len(ps.placed) >= ps.opt.MaxPlacements) {
+	planFull := now.cut || len(ps.placed) >= ps.opt.MaxPlacements
+	if ps.opt.MaxPlacements > 0 && planFull {
 		return passOver
 	}
 	return served
@@ -181,7 +185,8 @@ func (ps *pass) placeNext(g *group, w waiter, gang uint32) bool {
 		ok = ps.place(w, &g.plan.demand, share, gang)
 		ps.ix.pool.reindex(share.at)
 	}
-	if share.Executors--; share.Executors == 0 || !ok {
+	share.Executors--
+	if share.Executors == 0 || !ok {
 		g.plan.shares = g.plan.shares[1:]
 	}
 	return ok

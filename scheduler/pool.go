@@ -111,10 +111,12 @@ func (p *Pool) Set(w *model.Worker, used model.Usage) {
 func (p *Pool) update(at int32, w *model.Worker, used *model.Usage) {
 	s := &p.slots[at]
 	cores, memory := int32(w.Offer.Cores-used.Cores), int32(w.Offer.MemoryMiB-used.MemoryMiB)
-	if s.worker == w && s.free[dimCores] == cores && s.free[dimMemory] == memory && s.place != outside && s.addresses == 0 && len(w.Offer.Resources) == 0 {
-		return // unchanged: the common case in a full read
+	unchanged := s.worker == w && s.free[dimCores] == cores && s.free[dimMemory] == memory
+	if unchanged && s.place != outside && s.addresses == 0 && len(w.Offer.Resources) == 0 {
+		return // the common case in a full read
 	}
-	s.worker, s.free[dimCores], s.free[dimMemory], s.gone = w, cores, memory, false
+	s.worker, s.gone = w, false
+	s.free[dimCores], s.free[dimMemory] = cores, memory
 	if len(w.Offer.Resources) > 0 || s.addresses > 0 {
 		p.setAddresses(s, w.Offer.Resources, used.Resources)
 	}
@@ -307,7 +309,9 @@ type Share struct {
 // assign selects workers for d without charging them. fits is false if no worker has capacity,
 // including excluded ones. Blocked workers are parked until unpark. The shares are valid until the
 // next call.
-func (p *Pool) assign(d *Demand, bound int, excluded map[model.WorkerID]bool, blocked func(model.WorkerID) bool) (shares []share, fits bool) {
+func (p *Pool) assign(
+	d *Demand, bound int, excluded map[model.WorkerID]bool, blocked func(model.WorkerID) bool,
+) (shares []share, fits bool) {
 	p.now.reset(d, bound)
 	if !p.now.open() {
 		return nil, true // no worker was checked

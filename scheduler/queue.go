@@ -103,7 +103,10 @@ func newQueue(s model.Settings) *queue {
 }
 
 func (q *queue) sizeOf(a *model.App, profile int, p *model.Profile) sizeKey {
-	k := sizeKey{cores: p.Cores, memoryMiB: p.MemoryMiB, resources: joined(p.Resources), require: joined(a.Spec.Require)}
+	k := sizeKey{
+		cores: p.Cores, memoryMiB: p.MemoryMiB,
+		resources: joined(p.Resources), require: joined(a.Spec.Require),
+	}
 	if q.byTenant {
 		k.tenant = a.Tenant()
 	}
@@ -130,8 +133,11 @@ func joined[V any](m map[string]V) string {
 func (q *queue) wanting(a *model.App, left int) []want {
 	out := q.now[:0]
 	for id, p := range a.Profiles {
+		if left < max(p.Cores, 1) {
+			continue
+		}
 		held := model.HoldCount(a, id)
-		if left < max(p.Cores, 1) || held > 0 && id == model.ProfileDefault && model.GangNeeds(a) > 0 {
+		if held > 0 && id == model.ProfileDefault && model.GangNeeds(a) > 0 {
 			continue // a gang with holds starts on them
 		}
 		if live, wanted := a.Live[id]+held, model.Wanted(a, id); live < wanted {

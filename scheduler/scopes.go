@@ -22,7 +22,8 @@ func (as scopes) member() *scope { return as[2] }
 
 // needsScopes reports whether a limit or the order depends on who holds what.
 func needsScopes(s *model.Settings) bool {
-	return s.Policy == model.PolicyFair || len(s.Queues) > 0 || s.UserCores > 0 || s.UserMemoryMiB > 0 || len(s.Users) > 0
+	limitsUsers := s.UserCores > 0 || s.UserMemoryMiB > 0 || len(s.Users) > 0
+	return s.Policy == model.PolicyFair || len(s.Queues) > 0 || limitsUsers
 }
 
 // scopesOf returns a tenant's scopes. A pass reads each one from the view once.
@@ -37,8 +38,13 @@ func (ps *pass) scopesOf(t model.Tenant) scopes {
 	limits := [3]model.Limit{s.Queue(t.Queue).Limit(), s.UserLimit(t.User)}
 	as := make(scopes, len(limits))
 	for i, name := range t.Scopes() {
-		if as[i] = ps.scopes[name]; as[i] == nil {
-			as[i] = &scope{allocated: ps.view.Allocated(name), drivers: ps.view.AllocatedToDrivers(name), limit: limits[i]}
+		as[i] = ps.scopes[name]
+		if as[i] == nil {
+			as[i] = &scope{
+				allocated: ps.view.Allocated(name),
+				drivers:   ps.view.AllocatedToDrivers(name),
+				limit:     limits[i],
+			}
 			ps.scopes[name] = as[i]
 		}
 	}

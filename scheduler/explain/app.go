@@ -63,7 +63,8 @@ func (x *Explainer) App(a *model.App) api.Why { return withHeapRemedy(x.app(a), 
 
 func (x *Explainer) app(a *model.App) api.Why {
 	out := api.Why{
-		ID: string(a.ID), Kind: api.WhyApp, Name: a.Spec.Name, User: a.Spec.User, Queue: a.Spec.QueueName(), State: string(a.State),
+		ID: string(a.ID), Kind: api.WhyApp, Name: a.Spec.Name, State: string(a.State),
+		User: a.Spec.User, Queue: a.Spec.QueueName(),
 		Reasons: []api.WhyReason{}, Cores: a.CoresGranted, SubmittedAt: model.RFC3339(a.SubmittedWall),
 	}
 	stopped := *a
@@ -79,21 +80,27 @@ func (x *Explainer) app(a *model.App) api.Why {
 		return out
 	}
 	var reasons []api.WhyReason
-	if out.Waiting = x.waits(a); out.Waiting {
+	out.Waiting = x.waits(a)
+	if out.Waiting {
 		reasons = x.withYield(a.ID, x.blockers(a))
 	} else {
 		reasons = slices.Concat(x.full(a), x.starting(a))
 	}
 	if wanted, _ := totals(a); wanted < out.Wanted && out.Live < out.Wanted {
-		out.Waiting, reasons = true, append(x.stoppingSingletons(a), reasons...)
+		out.Waiting = true
+		reasons = append(x.stoppingSingletons(a), reasons...)
 	}
 	if g := a.Gang(); g != nil && g.Aborted {
-		out.Waiting, out.Wanted, reasons = true, a.Spec.Completions, []api.WhyReason{x.abortedGang(a)}
+		out.Waiting, out.Wanted = true, a.Spec.Completions
+		reasons = []api.WhyReason{x.abortedGang(a)}
 	}
 	if a.Spec.Kind.HasDriver() {
 		// An attempt in flight counts as live, but it will probably fail like the previous one.
-		if unreachable, running := x.unreachable(a); len(unreachable) > 0 && (out.Waiting || !running) {
-			out.Waiting, reasons = true, append(unreachable, reasons...)
+		unreachable, running := x.unreachable(a)
+		lacksExecutors := out.Waiting || !running
+		if len(unreachable) > 0 && lacksExecutors {
+			out.Waiting = true
+			reasons = append(unreachable, reasons...)
 		}
 	}
 	if a.Spec.Kind == model.KindSpark && !anyWithNever(reasons, true) {
@@ -128,7 +135,8 @@ func (x *Explainer) abortedGang(a *model.App) api.WhyReason {
 	})
 	r.Workers = len(r.WorkerIDs)
 	r.WorkerIDs = r.WorkerIDs[:min(r.Workers, maxNamed)]
-	r.Text = fmt.Sprintf("rank %d stopped the gang, which restarts or fails once all members have exited; %s still stopping on %s%s",
+	r.Text = fmt.Sprintf(
+		"rank %d stopped the gang, which restarts or fails once all members have exited; %s still stopping on %s%s",
 		a.Gang().Rank(a.Gang().Culprit), isAre(a.Stopping, "member"), x.joinWorkers(r.WorkerIDs), x.lastFailure(a))
 	return r
 }
@@ -243,7 +251,8 @@ func (x *Explainer) avoided(a *model.App) []api.WhyReason {
 
 func (x *Explainer) textBackoff(a *model.App, left int64) string {
 	if n := len(a.Failures); n > 0 {
-		text := fmt.Sprintf("backing off for %s after %s within %s", seconds(left), count(int64(n), "failure"), model.FormatMs(model.FailureWindowMs))
+		text := fmt.Sprintf("backing off for %s after %s within %s",
+			seconds(left), count(int64(n), "failure"), model.FormatMs(model.FailureWindowMs))
 		return text + x.lastFailure(a)
 	}
 	return fmt.Sprintf("backing off for %s after an executor exited", seconds(left))

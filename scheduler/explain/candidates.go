@@ -68,7 +68,8 @@ func (x *Explainer) noCapability(require map[string]string) (api.WhyReason, bool
 		return api.WhyReason{}, false
 	}
 	for _, name := range slices.Sorted(maps.Keys(require)) {
-		if wanted[name] = require[name]; !slices.ContainsFunc(x.workers, matches) {
+		wanted[name] = require[name]
+		if !slices.ContainsFunc(x.workers, matches) {
 			fix := cmp.Or(model.Capabilities()[name], "check its name, or upgrade the cluster")
 			text := fmt.Sprintf("needs the capability %s, which no matching worker has: %s", name, fix)
 			return api.WhyReason{Code: api.WhyNoCapability, Never: true, Workers: len(x.workers), Text: text}, true
@@ -114,9 +115,10 @@ func (x *Explainer) evaluate(f *fitting, c requester) (room bool, reasons []api.
 		}
 	}
 	if now >= max(n.gang, 1) {
+		ids := x.named(available)
 		return true, []api.WhyReason{{
-			Code: api.WhyNext, Workers: len(available), WorkerIDs: x.named(available),
-			Text: fmt.Sprintf("capacity is available on %s; waiting for the next scheduler pass", x.joinWorkers(x.named(available))),
+			Code: api.WhyNext, Workers: len(available), WorkerIDs: ids,
+			Text: fmt.Sprintf("capacity is available on %s; waiting for the next scheduler pass", x.joinWorkers(ids)),
 		}}
 	}
 	if n.gang > 1 {
@@ -129,12 +131,14 @@ func (x *Explainer) evaluate(f *fitting, c requester) (room bool, reasons []api.
 // follows and this one must list the holders.
 func (x *Explainer) gang(n *need, now int, available []int, alone bool) api.WhyReason {
 	r := api.WhyReason{
-		Code: api.WhyGang, Need: int64(n.gang), Have: int64(now), Missing: int64(n.gang - now), Workers: len(available), WorkerIDs: x.named(available),
+		Code: api.WhyGang, Need: int64(n.gang), Have: int64(now), Missing: int64(n.gang - now),
+		Workers: len(available), WorkerIDs: x.named(available),
 		Text: fmt.Sprintf("gang needs %s; there is capacity for %d", count(int64(n.gang), n.what), now),
 	}
 	if alone {
 		var more int
-		if r.Holders, more = x.holders(api.ResourceCores, available); len(r.Holders) > 0 {
+		r.Holders, more = x.holders(api.ResourceCores, available)
+		if len(r.Holders) > 0 {
 			r.Text = fmt.Sprintf("waiting behind %s: %s", textHolders(r.Holders, more, api.ResourceCores), r.Text)
 		}
 	}
@@ -151,8 +155,10 @@ func (x *Explainer) tooMany(f *fitting) (api.WhyReason, bool) {
 		return api.WhyReason{}, false
 	}
 	return api.WhyReason{
-		Code: api.WhyGang, Never: true, Need: int64(f.need.gang), Have: int64(most), Missing: int64(f.need.gang - most), Workers: len(f.eligible),
-		Text: fmt.Sprintf("gang needs %s; an idle cluster has capacity for only %d", count(int64(f.need.gang), f.need.what), most),
+		Code: api.WhyGang, Never: true, Workers: len(f.eligible),
+		Need: int64(f.need.gang), Have: int64(most), Missing: int64(f.need.gang - most),
+		Text: fmt.Sprintf("gang needs %s; an idle cluster has capacity for only %d",
+			count(int64(f.need.gang), f.need.what), most),
 	}, true
 }
 
@@ -205,7 +211,8 @@ func (x *Explainer) exclusions(c requester, at []int, of int) (out []api.WhyReas
 		} else if len(out) < maxNamed {
 			r := api.WhyReason{
 				Code: api.WhyExcluded, Workers: 1, WorkerIDs: []model.WorkerID{w.ID},
-				LeftMs: max(0, w.Exclusions[k].UntilTick-x.v.Tick()), Text: fmt.Sprintf("%s is %s", x.workerText(w.ID), w.Exclusions[k]),
+				LeftMs: max(0, w.Exclusions[k].UntilTick-x.v.Tick()),
+				Text:   fmt.Sprintf("%s is %s", x.workerText(w.ID), w.Exclusions[k]),
 			}
 			if r.LeftMs > 0 {
 				r.Text += "; next trial in " + seconds(r.LeftMs)
@@ -222,8 +229,12 @@ func (x *Explainer) exclusions(c requester, at []int, of int) (out []api.WhyReas
 func (x *Explainer) excluded(a *model.App, at []int, of int) api.WhyReason {
 	r := api.WhyReason{Code: api.WhyExcluded, Workers: len(at), WorkerIDs: x.named(at)}
 	for _, e := range a.Excluded {
-		hit := slices.ContainsFunc(at, func(i int) bool { return x.workers[i].rec.ID == e.Worker })
-		if left := e.UntilTick - x.v.Tick(); hit && left > 0 && (r.LeftMs == 0 || left < r.LeftMs) {
+		relevant := slices.ContainsFunc(at, func(i int) bool { return x.workers[i].rec.ID == e.Worker })
+		left := e.UntilTick - x.v.Tick()
+		if !relevant || left <= 0 {
+			continue
+		}
+		if r.LeftMs == 0 || left < r.LeftMs {
 			r.LeftMs = left
 		}
 	}
@@ -245,7 +256,8 @@ func (x *Explainer) unavailableReason(at []int, of int) api.WhyReason {
 	if len(at) == 1 {
 		verb = "is"
 	}
-	r.Text = fmt.Sprintf("%s %s unavailable: %s (%s)", capable(len(at), of), verb, states(causes), x.joinWorkers(r.WorkerIDs))
+	r.Text = fmt.Sprintf("%s %s unavailable: %s (%s)",
+		capable(len(at), of), verb, states(causes), x.joinWorkers(r.WorkerIDs))
 	return r
 }
 
@@ -296,7 +308,8 @@ func (x *Explainer) leftOver(n *need, open []int) []api.WhyReason {
 	r.Workers, r.WorkerIDs = len(at), x.named(at)
 	r.Text = fmt.Sprintf("%s can't be used: %s needs %d", count(r.Have, "core"), n.what, n.cores)
 	if len(at) > 1 {
-		r.Text = fmt.Sprintf("%s on %d workers can't be used: %s needs %d on one", count(r.Have, "core"), len(at), n.what, n.cores)
+		r.Text = fmt.Sprintf("%s on %d workers can't be used: %s needs %d on one",
+			count(r.Have, "core"), len(at), n.what, n.cores)
 	}
 	return []api.WhyReason{r}
 }

@@ -48,12 +48,14 @@ func (x *Explainer) driver(d *model.Driver) api.Why {
 	switch {
 	case d.State.Terminal():
 		out = finish(out, x.terminatedDriver(d))
-		out.Text = fmt.Sprintf("%s: %s", d.State, cmp.Or(x.opt.Reader.Reason(api.DriverOwner(d), d.Reason), "terminated"))
+		reason := x.opt.Reader.Reason(api.DriverOwner(d), d.Reason)
+		out.Text = fmt.Sprintf("%s: %s", d.State, cmp.Or(reason, "terminated"))
 		return out
 	case d.State.Queued():
 		out.Waiting = true
 		out.AgeMs = max(0, x.v.Tick()-d.WaitingSince())
-		reasons, demand := x.queued(d), fairshare.DriverDemand(d)
+		reasons := x.queued(d)
+		demand := fairshare.DriverDemand(d)
 		reasons = slices.Concat(reasons, x.preemption(&demand, d.WaitingSince(), reasons), x.oversizedExecutors(d))
 		return finish(out, x.withYield(d.ID.Owner(), reasons))
 	}
@@ -66,7 +68,9 @@ func (x *Explainer) driver(d *model.Driver) api.Why {
 		expected = nil
 		if app := x.App(a); app.Waiting && len(app.Reasons) > 0 {
 			app.Reasons[0].Text = fmt.Sprintf("application %s: %s", a.ID, app.Reasons[0].Text)
-			out.Waiting, out.AgeMs, reasons = true, max(out.AgeMs, app.AgeMs), append(reasons, app.Reasons...)
+			out.Waiting = true
+			out.AgeMs = max(out.AgeMs, app.AgeMs)
+			reasons = append(reasons, app.Reasons...)
 		} else if a.Spec.Kind == model.KindSpark {
 			reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
 		}
@@ -89,7 +93,8 @@ func (x *Explainer) process(d *model.Driver) []api.WhyReason {
 			at.Text = fmt.Sprintf("driver is %s on %s", model.PreparingPython, x.workerText(e.Worker))
 		}
 	case model.ExecutorKilling, model.ExecutorStuck:
-		at.Code, at.Text = api.WhyEnding, fmt.Sprintf("driver is terminating on %s (%s)", x.workerText(e.Worker), e.State)
+		at.Code = api.WhyEnding
+		at.Text = fmt.Sprintf("driver is terminating on %s (%s)", x.workerText(e.Worker), e.State)
 	case model.ExecutorRunning, model.ExecutorDecommissioning,
 		model.ExecutorExited, model.ExecutorFailed, model.ExecutorKilled, model.ExecutorLost:
 		return nil
@@ -103,24 +108,26 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
+		reason := x.opt.Reader.Reason(api.DriverOwner(d), d.Reason)
 		out = append(out, api.WhyReason{
 			Code: api.WhyBackoff, LeftMs: left,
-			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(x.opt.Reader.Reason(api.DriverOwner(d), d.Reason), "previous attempt exited")),
+			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(reason, "previous attempt exited")),
 		})
 	}
-	if out = append(out, x.stopping(d.Holds)...); len(out) > 0 {
+	out = append(out, x.stopping(d.Holds)...)
+	if len(out) > 0 {
 		return out
 	}
 	ahead := x.waitingDrivers().ahead(string(d.ID), "driver")
 	n := needOfDriver(d)
-	if out = x.tenantLimits(d.Tenant(), &n); len(out) > 0 {
-		return out
+	if reasons := x.tenantLimits(d.Tenant(), &n); len(reasons) > 0 {
+		return reasons
 	}
-	if out = x.limitHeadroom(d); len(out) > 0 {
-		return out
+	if reasons := x.limitHeadroom(d); len(reasons) > 0 {
+		return reasons
 	}
-	if out = x.driverLimits(&n); len(out) > 0 {
-		return append(out, ahead...)
+	if reasons := x.driverLimits(&n); len(reasons) > 0 {
+		return append(reasons, ahead...)
 	}
 	room, out := x.place(&n, requester{user: d.Tenant().User, barred: x.v.DriverExcluded(d)})
 	switch headroom := x.driverHeadroom(d, &n); {
@@ -143,7 +150,8 @@ func (x *Explainer) driverLimits(n *need) []api.WhyReason {
 	var out []api.WhyReason
 	if most, placed := x.settings.MaxDrivers, x.v.PlacedDrivers(); most > 0 && placed >= most {
 		out = append(out, api.WhyReason{
-			Code: api.WhyMaxDrivers, Need: 1, Have: int64(placed), Missing: int64(placed - most + 1), Limit: int64(most),
+			Code: api.WhyMaxDrivers, Need: 1, Have: int64(placed),
+			Missing: int64(placed - most + 1), Limit: int64(most),
 			Text: fmt.Sprintf("%s placed; max_drivers is %d", isAre(placed, "driver"), most),
 		})
 	}

@@ -86,8 +86,12 @@ type worker struct {
 
 // New returns an Explainer for v.
 func New(v View, opt Options) *Explainer {
-	x := &Explainer{v: v, opt: opt, settings: v.Settings(), sizes: make(map[string]*fitting), shares: make(map[string][]api.WhyHolder)}
-	x.releases = make(map[string]string)
+	x := &Explainer{
+		v: v, opt: opt, settings: v.Settings(),
+		sizes:    make(map[string]*fitting),
+		shares:   make(map[string][]api.WhyHolder),
+		releases: make(map[string]string),
+	}
 	v.PresentWorkers(func(w *model.Worker, used model.Usage) bool {
 		x.workers = append(x.workers, worker{rec: w, free: model.FreeOf(w.Offer, used), unavailable: x.unavailable(w)})
 		return true

@@ -121,7 +121,8 @@ func fill(left fractions, claimants []*claimant) {
 	}
 	// Each round satisfies a claimant or exhausts a resource.
 	for active := slices.Clone(claimants); ; {
-		if active = slices.DeleteFunc(active, done); len(active) == 0 {
+		active = slices.DeleteFunc(active, done)
+		if len(active) == 0 {
 			return
 		}
 		rate, step, scarce := left.times(0), math.Inf(1), 0

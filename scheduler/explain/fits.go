@@ -26,7 +26,8 @@ type need struct {
 
 func needOf(a *model.App, w *want) need {
 	n := need{
-		cores: max(w.size.Cores, 1), memoryMiB: w.size.MemoryMiB, overhead: w.size.Overhead, resources: w.size.Resources,
+		cores: max(w.size.Cores, 1), memoryMiB: w.size.MemoryMiB,
+		overhead: w.size.Overhead, resources: w.size.Resources,
 		require: a.Spec.Require, what: "executor", oneEach: w.size.Cores == 0,
 		spark: a.Spec.Kind == model.KindSpark, profile: w.profile,
 	}
@@ -38,7 +39,8 @@ func needOf(a *model.App, w *want) need {
 
 func needOfDriver(d *model.Driver) need {
 	return need{
-		cores: max(d.Spec.Cores, 1), memoryMiB: d.Spec.MemoryMiB, overhead: d.Spec.Overhead, resources: d.Spec.Resources,
+		cores: max(d.Spec.Cores, 1), memoryMiB: d.Spec.MemoryMiB,
+		overhead: d.Spec.Overhead, resources: d.Spec.Resources,
 		require: d.Spec.Require, what: "driver", spark: d.Spec.Spark,
 	}
 }
@@ -180,10 +182,8 @@ func (x *Explainer) tooLarge(f *fitting) []api.WhyReason {
 	if len(out) > 0 {
 		return out
 	}
-	return []api.WhyReason{{
-		Code: api.WhyNeverFits, Never: true, Workers: f.labelled,
-		Text: fmt.Sprintf("no single worker%s offers all resources for one %s: %s", which, n.what, textNeed(n)) + sparkFix(n, ""),
-	}}
+	text := fmt.Sprintf("no single worker%s offers all resources for one %s: %s", which, n.what, textNeed(n))
+	return []api.WhyReason{{Code: api.WhyNeverFits, Never: true, Workers: f.labelled, Text: text + sparkFix(n, "")}}
 }
 
 // short is a shortage of one resource.

@@ -29,10 +29,15 @@ func (x *Explainer) newHeadroom() *headroom {
 		open = append(open, w)
 		return true
 	})
-	h := &headroom{now: scheduler.NewHeadroom(open), alone: scheduler.NewHeadroom(all), reasons: make(map[string][]api.WhyReason)}
+	h := &headroom{
+		now:     scheduler.NewHeadroom(open),
+		alone:   scheduler.NewHeadroom(all),
+		reasons: make(map[string][]api.WhyReason),
+	}
 	x.v.HoldingDrivers(func(d *model.Driver) bool {
 		h.now.Add(&d.Spec, d.Worker)
-		h.holders = append(h.holders, api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: int64(d.Spec.Cores)})
+		holder := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: int64(d.Spec.Cores)}
+		h.holders = append(h.holders, holder)
 		return true
 	})
 	return h
@@ -62,7 +67,8 @@ func (x *Explainer) lackOfHeadroom(d *model.Driver, n, executor *need) []api.Why
 	if len(eligible) > 0 && !slices.ContainsFunc(eligible, func(i int) bool { return !barred[x.workers[i].rec.ID] }) {
 		return []api.WhyReason{{
 			Code: api.WhyDriverHeadroom, Never: true, Workers: len(eligible), WorkerIDs: x.named(eligible),
-			Text: fmt.Sprintf("the driver (%s) would leave no room for its executors (%s each), even in an idle cluster: %s",
+			Text: fmt.Sprintf(
+				"the driver (%s) would leave no room for its executors (%s each), even in an idle cluster: %s",
 				textNeed(n), textNeed(executor), textHeadroomFix),
 		}}
 	}
@@ -80,9 +86,11 @@ func (x *Explainer) lackOfHeadroom(d *model.Driver, n, executor *need) []api.Why
 	if len(at) == 0 {
 		return nil
 	}
+	workers := x.named(at)
+	text := fmt.Sprintf("starting the driver on %s would leave no room for Spark executors", x.joinWorkers(workers))
 	r := api.WhyReason{
-		Code: api.WhyDriverHeadroom, Workers: len(at), WorkerIDs: x.named(at), Holders: h.holders[:min(len(h.holders), maxNamed)],
-		Text: fmt.Sprintf("starting the driver on %s would leave no room for Spark executors", x.joinWorkers(x.named(at))),
+		Code: api.WhyDriverHeadroom, Workers: len(at), WorkerIDs: workers, Text: text,
+		Holders: h.holders[:min(len(h.holders), maxNamed)],
 	}
 	if len(h.holders) > 0 {
 		var ids []string

@@ -43,7 +43,8 @@ func Queues(v View) api.QueuesView {
 		c.queues[name] = make(map[string]*load)
 	}
 	v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
-		c.total, c.workers = c.total.Plus(1, w.Offer.Amount()), c.workers+1
+		c.total = c.total.Plus(1, w.Offer.Amount())
+		c.workers++
 		return true
 	})
 	c.addUse()
@@ -69,7 +70,8 @@ func (c *census) load(t model.Tenant) *load {
 func (c *census) addUse() {
 	c.v.HoldingDrivers(func(d *model.Driver) bool {
 		l := c.load(d.Tenant())
-		l.used, l.running = l.used.Plus(1, d.Spec.Profile().Amount(d.Spec.Cores)), l.running+1
+		l.used = l.used.Plus(1, d.Spec.Profile().Amount(d.Spec.Cores))
+		l.running++
 		return true
 	})
 	var owner model.AppID
@@ -80,8 +82,7 @@ func (c *census) addUse() {
 		}
 		if e.App != owner {
 			owner, l = e.App, nil
-			// The last executors of a terminated application do not bring back a deleted queue.
-			if a, ok := c.v.App(owner); ok && (!a.State.Terminal() || c.settings.HasQueue(a.Spec.QueueName())) {
+			if a, ok := c.v.App(owner); ok && c.counts(a) {
 				l = c.load(a.Tenant())
 			}
 		}
@@ -97,6 +98,12 @@ func (c *census) addUse() {
 	}
 }
 
+// counts reports whether an application's executors count as use. The last executors of a terminated
+// application do not bring back a deleted queue.
+func (c *census) counts(a *model.App) bool {
+	return !a.State.Terminal() || c.settings.HasQueue(a.Spec.QueueName())
+}
+
 func (c *census) charge(t model.Tenant, a model.Amount) {
 	for _, scope := range []model.Scope{model.QueueScope(t.Queue), model.UserScope(t.User)} {
 		c.charged[scope] = c.charged[scope].Plus(1, a)
@@ -110,7 +117,8 @@ func (c *census) addQueuedDrivers() {
 	}
 	c.v.QueuedDrivers(func(d *model.Driver) bool {
 		l, n := c.load(d.Tenant()), needOfDriver(d)
-		l.waiting, l.idle = l.waiting.Plus(1, n.size()), l.idle+1
+		l.waiting = l.waiting.Plus(1, n.size())
+		l.idle++
 		if d.BackoffUntil <= c.v.Tick() && slots > 0 {
 			c.addUsable(l, &n, n.size())
 			slots -= c.admit(d.Tenant(), &n, 1, len(d.Holds))
@@ -155,7 +163,8 @@ func (c *census) addApp(a *model.App) {
 // their number depends on the workers, it counts the fewest that can start.
 func missing(w *want, n *need, left int) (count int, amount model.Amount) {
 	count = min(w.wanted-w.live, left/n.cores)
-	if w.wanted >= model.MaxExecutors && (n.oneEach || left == math.MaxInt) {
+	dependsOnWorkers := n.oneEach || left == math.MaxInt
+	if w.wanted >= model.MaxExecutors && dependsOnWorkers {
 		count = max(n.gang, 1)
 	}
 	amount = amount.Plus(count, n.size())
@@ -244,7 +253,9 @@ func (c *census) queueView(q model.Queue, fairShare float64) api.QueueView {
 			Name: user, MaxCores: limit.Cores, MaxMemoryMiB: limit.MemoryMiB, Load: l.view(c.total),
 		})
 		sum.used, sum.waiting = sum.used.Plus(1, l.used), sum.waiting.Plus(1, l.waiting)
-		sum.running, sum.idle, sum.wantsAll = sum.running+l.running, sum.idle+l.idle, sum.wantsAll || l.wantsAll
+		sum.running += l.running
+		sum.idle += l.idle
+		sum.wantsAll = sum.wantsAll || l.wantsAll
 	}
 	out.Load = sum.view(c.total)
 	return out

@@ -10,7 +10,7 @@ import (
 // minBorrowedMiB is the smallest excess that is worth advice. A JVM's own overhead varies by about as much.
 const minBorrowedMiB = 128
 
-// appBorrowedMemory reports executors that have exited after using more memory than they reserved.
+// appBorrowedMemory reports executors that have exited after using more memory than their allocation.
 func appBorrowedMemory(a *model.App) []api.WhyReason {
 	setting := "--memory "
 	if a.Spec.Kind == model.KindSpark {
@@ -35,7 +35,10 @@ func borrowedMemory(who, setting string, allocatedMiB int64, used model.Footprin
 	const step = 256
 	peakMiB := allocatedMiB + used.MaxBorrowedMiB
 	enough := model.FormatMemory((peakMiB + step - 1) / step * step)
-	text := fmt.Sprintf("%s borrowed %d MiB of idle memory beyond its reservation of %d MiB, and would be killed if its host "+
-		"ran short; %s%s would guarantee it", who, used.MaxBorrowedMiB, allocatedMiB, setting, enough)
-	return []api.WhyReason{{Code: api.WhyBorrowedMemory, Resource: api.ResourceMemory, Need: peakMiB, Have: allocatedMiB, Text: text}}
+	text := fmt.Sprintf("%s borrowed %d MiB of idle memory beyond its allocation of %d MiB, "+
+		"and would be killed if its host ran short; %s%s would guarantee it",
+		who, used.MaxBorrowedMiB, allocatedMiB, setting, enough)
+	return []api.WhyReason{{
+		Code: api.WhyBorrowedMemory, Resource: api.ResourceMemory, Need: peakMiB, Have: allocatedMiB, Text: text,
+	}}
 }

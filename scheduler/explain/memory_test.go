@@ -14,7 +14,7 @@ func TestOutcome_BorrowedMemory(t *testing.T) {
 		borrowedMiB int64
 		want        string
 	}{
-		"Spark":    {model.KindSpark, 1000, "borrowed 1000 MiB of idle memory beyond its reservation of 1408 MiB"},
+		"Spark":    {model.KindSpark, 1000, "borrowed 1000 MiB of idle memory beyond its allocation of 1408 MiB"},
 		"its fix":  {model.KindSpark, 1000, "spark.executor.memory=2560m would guarantee it"},
 		"job":      {model.KindJob, 600, "--memory 2g would guarantee it"},
 		"a little": {model.KindSpark, 100, ""},

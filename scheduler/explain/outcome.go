@@ -52,7 +52,8 @@ func (x *Explainer) earlierFailure(d *model.Driver) []api.WhyReason {
 	if d.Finished[0].ID > 1 {
 		first = "is the first failure still on record"
 	}
-	what := fmt.Sprintf("%s, in attempt %d of %d, at %s: %s", first, e.ID, d.Attempt, model.RFC3339(e.EndedWall), e.Reason)
+	what := fmt.Sprintf("%s, in attempt %d of %d, at %s: %s",
+		first, e.ID, d.Attempt, model.RFC3339(e.EndedWall), e.Reason)
 	return []api.WhyReason{x.processReason(api.WhyFirstFailure, e, what)}
 }
 
@@ -67,7 +68,8 @@ func attemptOf(d *model.Driver, attempt int) *model.Executor {
 // appFailures explains the failures in an application, unless it is known to have succeeded.
 func (x *Explainer) appFailures(a *model.App) []api.WhyReason {
 	_, retained := x.v.App(a.ID)
-	if !retained || a.State == model.AppFinished && a.ExitCode == 0 || !x.opt.Reader.Sees(api.AppOwner(a)) {
+	succeeded := a.State == model.AppFinished && a.ExitCode == 0
+	if !retained || succeeded || !x.opt.Reader.Sees(api.AppOwner(a)) {
 		return nil
 	}
 	var attempt *model.Executor
@@ -126,7 +128,10 @@ func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*m
 }
 
 func failed(e *model.Executor) bool {
-	return !e.Leaving && (e.Cause == model.CauseApp || e.Cause == model.CauseStart || e.Cause == model.CauseInfra)
+	if e.Leaving {
+		return false
+	}
+	return e.Cause == model.CauseApp || e.Cause == model.CauseStart || e.Cause == model.CauseInfra
 }
 
 // recovered reports whether a is known to have overcome the failure of e.
@@ -159,7 +164,7 @@ func (x *Explainer) processReason(code api.WhyCode, e *model.Executor, what stri
 	return api.WhyReason{Code: code, Text: text, Profile: e.Profile, Workers: 1, WorkerIDs: []model.WorkerID{e.Worker}}
 }
 
-// minIdleCoreMs is the smallest reservation that is worth advice.
+// minIdleCoreMs is the smallest allocation, in cores times ms, that is worth advice.
 const minIdleCoreMs = 60_000
 
 // idleCores reports finished work that used less than half of its cores.
@@ -170,8 +175,9 @@ func (x *Explainer) idleCores(id model.AppID) []api.WhyReason {
 	}
 	used := rec.Footprint
 	// The CPU time of a lost process is unknown. The history does not say how a driver's earlier attempts ended.
-	unknown := used.MaxRSSMiB == 0 || rec.FinishedCount[model.CauseInfra] > 0 || rec.Last.Cause == model.CauseInfra ||
-		rec.Kind == model.KindDriver && rec.Last.ID > 1
+	lostProcess := rec.FinishedCount[model.CauseInfra] > 0 || rec.Last.Cause == model.CauseInfra
+	relaunchedDriver := rec.Kind == model.KindDriver && rec.Last.ID > 1
+	unknown := used.MaxRSSMiB == 0 || lostProcess || relaunchedDriver
 	if unknown || used.PeakCores < 2 || rec.CoreMs < minIdleCoreMs || 2*used.CPUMs >= rec.CoreMs {
 		return nil
 	}
@@ -192,5 +198,7 @@ func (x *Explainer) idleCores(id model.AppID) []api.WhyReason {
 	}
 	text := fmt.Sprintf("%s left %d %% of up to %d cores idle (%d CPU seconds in %d core-seconds); %s",
 		who, 100*(rec.CoreMs-used.CPUMs)/rec.CoreMs, used.PeakCores, used.CPUMs/1000, rec.CoreMs/1000, remedy)
-	return []api.WhyReason{{Code: api.WhyIdleCores, Resource: api.ResourceCores, Have: int64(used.PeakCores), Text: text}}
+	return []api.WhyReason{{
+		Code: api.WhyIdleCores, Resource: api.ResourceCores, Have: int64(used.PeakCores), Text: text,
+	}}
 }

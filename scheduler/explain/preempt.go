@@ -20,11 +20,13 @@ func (x *Explainer) stopping(holds []model.Hold) []api.WhyReason {
 	var victims []*model.Executor
 	seen := make(map[model.WorkerID]bool)
 	for _, h := range holds {
-		if r.Have += int64(h.Cores); seen[h.Worker] {
+		r.Have += int64(h.Cores)
+		if seen[h.Worker] {
 			continue
 		}
 		seen[h.Worker] = true
-		if r.Workers++; r.Workers <= maxNamed {
+		r.Workers++
+		if r.Workers <= maxNamed {
 			r.WorkerIDs = append(r.WorkerIDs, h.Worker)
 		}
 		x.v.WorkerExecutors(h.Worker, func(e *model.Executor) bool {
@@ -87,7 +89,8 @@ func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.W
 	case !x.fair():
 		return no("policy is fifo, so nothing is preempted (an operator can run `hearth settings set policy=fair`)")
 	case !x.settings.Preempts():
-		return no("preempt_after is 0, so nothing is preempted (an operator can run `hearth settings set preempt_after=5s`)")
+		return no("preempt_after is 0, so nothing is preempted " +
+			"(an operator can run `hearth settings set preempt_after=5s`)")
 	case d.NotBefore > x.v.Tick():
 		return no("cannot preempt for another " + seconds(d.NotBefore-x.v.Tick()) + " after repeated failures")
 	case d.Count == 0:
@@ -98,7 +101,8 @@ func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.W
 		return append(x.reserved(d), no("cannot preempt: "+x.obstacles(d, holders))...)
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, since+x.settings.PreemptAfterMs-x.v.Tick())}
-	if r.Text = "preemption is due"; r.LeftMs > 0 {
+	r.Text = "preemption is due"
+	if r.LeftMs > 0 {
 		r.Text = "preemption starts in " + seconds(r.LeftMs)
 	}
 	if len(p.victims) > 0 {

@@ -128,11 +128,13 @@ func (x *Explainer) Waiting() []api.Why {
 	out, tenants := []api.Why{}, make(map[string]model.Tenant)
 	x.waitingDrivers()
 	for _, d := range x.drivers {
-		out, tenants[string(d.ID)] = append(out, x.Driver(d)), d.Tenant()
+		out = append(out, x.Driver(d))
+		tenants[string(d.ID)] = d.Tenant()
 	}
 	x.waiting()
 	for _, a := range x.apps {
-		out, tenants[string(a.ID)] = append(out, x.App(a)), a.Tenant()
+		out = append(out, x.App(a))
+		tenants[string(a.ID)] = a.Tenant()
 	}
 	if x.fair() {
 		sortByTenant(x, out, func(w api.Why) model.Tenant { return tenants[w.ID] })
@@ -153,7 +155,9 @@ func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason
 		h := x.waiter(against[0].For)
 		return append([]api.WhyReason{{
 			Code: api.WhyWithheld, Holders: []api.WhyHolder{h},
-			Text: fmt.Sprintf("free capacity is reserved for %s of user %s, and is lent only to work that it can preempt", h.ID, h.User),
+			Text: fmt.Sprintf(
+				"free capacity is reserved for %s of user %s, and is lent only to work that it can preempt",
+				h.ID, h.User),
 		}}, ahead...)
 	}
 	if len(ahead) > 0 {

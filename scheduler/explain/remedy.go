@@ -28,7 +28,9 @@ func withHeapRemedy(why api.Why, apps ...*model.App) api.Why {
 		return why
 	}
 	for _, a := range apps {
-		i := slices.IndexFunc(a.Finished, func(e *model.Executor) bool { return strings.Contains(e.Reason, diagnose.HeapRemedy) })
+		i := slices.IndexFunc(a.Finished, func(e *model.Executor) bool {
+			return strings.Contains(e.Reason, diagnose.HeapRemedy)
+		})
 		if i < 0 {
 			continue
 		}

@@ -36,7 +36,8 @@ func Removable(v View, workers iter.Seq[*model.Worker]) map[string]bool {
 	removable := make(map[string]bool)
 	v.PresentWorkers(func(w *model.Worker, used model.Usage) bool {
 		host := w.Offer.Hostname
-		serves := w.Offer.Labels[model.SparkLabelShuffle] != "" && (anywhere || output[host])
+		mayHaveOutput := anywhere || output[host]
+		serves := w.Offer.Labels[model.SparkLabelShuffle] != "" && mayHaveOutput
 		busy[host] = busy[host] || used.Holds() || serves || AwaitsArchive(w, v.Tick())
 		removable[host] = !busy[host]
 		return true
@@ -50,5 +51,6 @@ const archiveGraceMs = 60_000
 // AwaitsArchive reports whether an empty worker must stay for its logs. A drain's deadline ends the
 // wait, but no sooner than archiveGraceMs after the worker became empty.
 func AwaitsArchive(w *model.Worker, tick int64) bool {
-	return w.Archiving && (w.Drain == nil || !w.Drain.Due(tick) || tick < w.StateTick+archiveGraceMs)
+	overdue := w.Drain != nil && w.Drain.Due(tick) && tick >= w.StateTick+archiveGraceMs
+	return w.Archiving && !overdue
 }

@@ -37,7 +37,8 @@ func (x *Explainer) reserved(d *fairshare.Demand) []api.WhyReason {
 	}
 	return []api.WhyReason{{
 		Code: api.WhyReserved, Resource: api.ResourceCores, Need: int64(d.Least().Cores),
-		Text: fmt.Sprintf("reserved %s %s ago; once enough older work has ended, it preempts the executors that started since",
+		Text: fmt.Sprintf(
+			"reserved %s %s ago; once enough older work has ended, it preempts the executors that started since",
 			count(int64(d.Least().Cores), "core"), seconds(x.v.Tick()-d.ReservedTick)),
 	}}
 }
@@ -66,7 +67,8 @@ func (x *Explainer) borrowing(a *model.App) []api.WhyReason {
 		if h := x.waiter(r.Claimant); n > 0 {
 			return []api.WhyReason{{
 				Code: api.WhyBorrowing, Have: int64(n), Holders: []api.WhyHolder{h},
-				Text: fmt.Sprintf("%s borrowing capacity that is reserved for %s of user %s, and may be preempted for it",
+				Text: fmt.Sprintf(
+					"%s borrowing capacity that is reserved for %s of user %s, and may be preempted for it",
 					isAre(n, "executor"), h.ID, h.User),
 			}}
 		}

@@ -31,8 +31,9 @@ func (x *Explainer) noSpark(require map[string]string) (api.WhyReason, bool) {
 		if reason, missing := x.noSpark(wanted); missing {
 			return reason, true
 		}
-		text := fmt.Sprintf("needs the shuffle service on port %s, but no worker with %s offers it: start workers with "+
-			"--spark-shuffle-service, or run `hearth spark properties` and submit again", port, textSpark(wanted))
+		text := fmt.Sprintf("needs the shuffle service on port %s, but no worker with %s offers it: "+
+			"start workers with --spark-shuffle-service, or run `hearth spark properties` and submit again",
+			port, textSpark(wanted))
 		return api.WhyReason{Code: api.WhyNoSpark, Never: true, Workers: len(x.workers), Text: text}, true
 	}
 	installed := make(map[string]bool)
@@ -45,8 +46,9 @@ func (x *Explainer) noSpark(require map[string]string) (api.WhyReason, bool) {
 	}
 	text := fmt.Sprintf("needs %s, but no worker has Spark: start workers with --spark-home DIR", textSpark(wanted))
 	if len(installed) > 0 {
-		text = fmt.Sprintf("needs %s, but workers have only %s: add it to a worker with --spark-home DIR, or submit with an installed "+
-			"release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)", textSpark(wanted), joinIDs(slices.Sorted(maps.Keys(installed))))
+		text = fmt.Sprintf("needs %s, but workers have only %s: add it to a worker with --spark-home DIR, "+
+			"or submit with an installed release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)",
+			textSpark(wanted), joinIDs(slices.Sorted(maps.Keys(installed))))
 	}
 	return api.WhyReason{Code: api.WhyNoSpark, Never: true, Workers: len(x.workers), Text: text}, true
 }
@@ -114,7 +116,9 @@ func (x *Explainer) unreachable(a *model.App) (reasons []api.WhyReason, running 
 	note := func(e *model.Executor) bool {
 		running = running || e.State == model.ExecutorRunning
 		conclusive := driverUnreachable(e) || e.RunningTick > 0
-		if old := latest[e.Worker]; conclusive && (old == nil || old.ID < e.ID) {
+		old := latest[e.Worker]
+		newest := old == nil || old.ID < e.ID
+		if conclusive && newest {
 			latest[e.Worker] = e
 		}
 		return true
@@ -129,8 +133,8 @@ func (x *Explainer) unreachable(a *model.App) (reasons []api.WhyReason, running 
 	}
 	ids := slices.Sorted(maps.Keys(latest))
 	r := api.WhyReason{Code: api.WhyDriverUnreachable, Workers: len(ids), WorkerIDs: ids[:min(len(ids), maxNamed)]}
-	r.Text = fmt.Sprintf("%s (%s) %s",
-		count(int64(len(ids)), "worker"), x.joinWorkers(r.WorkerIDs), strings.TrimPrefix(latest[ids[0]].Reason, "could not be started: "))
+	cause := strings.TrimPrefix(latest[ids[0]].Reason, "could not be started: ")
+	r.Text = fmt.Sprintf("%s (%s) %s", count(int64(len(ids)), "worker"), x.joinWorkers(r.WorkerIDs), cause)
 	if a.Spec.Kind == model.KindSpark {
 		r.Text += "; the firewall must allow spark.driver.port"
 	}

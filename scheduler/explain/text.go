@@ -62,7 +62,9 @@ func (x *Explainer) textEnd(e *model.Executor) string {
 
 // workerText returns the name that the operator gave a worker, or else its ID.
 func (x *Explainer) workerText(id model.WorkerID) string {
-	i, ok := slices.BinarySearchFunc(x.workers, id, func(w worker, id model.WorkerID) int { return cmp.Compare(w.rec.ID, id) })
+	i, ok := slices.BinarySearchFunc(x.workers, id, func(w worker, id model.WorkerID) int {
+		return cmp.Compare(w.rec.ID, id)
+	})
 	if ok && x.workers[i].rec.Offer.Name != "" {
 		return x.workers[i].rec.Offer.Name
 	}
@@ -101,7 +103,8 @@ func textTooLarge(n *need, which, resource string, most int64) string {
 	if most == 0 && resource != api.ResourceMemory {
 		return fmt.Sprintf("needs %s per %s; no worker%s offers any", n.quantity(resource), n.what, which)
 	}
-	return fmt.Sprintf("needs %s per %s; the largest worker%s offers %s", n.quantity(resource), n.what, which, quantity(resource, most))
+	return fmt.Sprintf("needs %s per %s; the largest worker%s offers %s",
+		n.quantity(resource), n.what, which, quantity(resource, most))
 }
 
 // textNeed lists a need: "4 cores, 16 GiB, 2 gpu".

@@ -41,6 +41,9 @@ func (x *Explainer) withYield(id model.AppID, reasons []api.WhyReason) []api.Why
 		when = "in " + seconds(r.LeftMs) + ", unless used again"
 	}
 	r.Text = "idle " + joinIDs(names) + " will yield " + when
+	others := slices.DeleteFunc(slices.Clone(reasons), func(r api.WhyReason) bool {
+		return r.Code == api.WhyNoPreemption
+	})
 	// It comes first, because the summary may be cut short.
-	return append([]api.WhyReason{r}, slices.DeleteFunc(slices.Clone(reasons), func(r api.WhyReason) bool { return r.Code == api.WhyNoPreemption })...)
+	return append([]api.WhyReason{r}, others...)
 }
