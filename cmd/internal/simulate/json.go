@@ -154,7 +154,8 @@ func (f *fields) get(name string) any {
 func (f *fields) done() error {
 	for _, name := range f.o.names {
 		if f.err == nil && !slices.Contains(f.known, name) {
-			f.err = fmt.Errorf("%w: unknown field %q; valid fields are %s", model.ErrInvalid, name, strings.Join(f.known, ", "))
+			f.err = fmt.Errorf("%w: unknown field %q; valid fields are %s",
+				model.ErrInvalid, name, strings.Join(f.known, ", "))
 		}
 	}
 	return f.err

@@ -40,17 +40,28 @@ func (w *world) pass() (out []Placement, again bool, err error) {
 		out = append(out, placed)
 	}
 	for rest := plan.Executors; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && (n < maxPlacedTogether && rest[n].Gang == 0 || rest[n].Gang != 0 && rest[n].Gang == rest[n-1].Gang) {
-			n++
-		}
+		n := commandLength(rest)
 		placed, err := w.placeExecutors(rest[:n])
 		if err != nil {
 			return nil, false, err
 		}
-		out, rest = append(out, placed...), rest[n:]
+		out = append(out, placed...)
+		rest = rest[n:]
 	}
 	return out, len(out) > 0 && len(view.Holders()) > 0, nil
+}
+
+// commandLength returns how many placements from the start of plan go into one command. It is at least 1.
+func commandLength(plan []model.Placement) int {
+	for n := 1; n < len(plan); n++ {
+		gang := plan[n].Gang
+		continuesGang := gang != 0 && gang == plan[n-1].Gang
+		fitsAlone := gang == 0 && n < maxPlacedTogether
+		if !continuesGang && !fitsAlone {
+			return n
+		}
+	}
+	return len(plan)
 }
 
 func (w *world) placeDriver(p model.DriverPlacement) (Placement, error) {
@@ -70,7 +81,8 @@ func (w *world) placeDriver(p model.DriverPlacement) (Placement, error) {
 		return Placement{}, fmt.Errorf("%w: driver %s has no process", ErrRejected, w.names[string(p.Driver)])
 	}
 	out := Placement{
-		Driver: w.names[string(p.Driver)], Worker: p.Worker, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: addresses(e.Resources),
+		Driver: w.names[string(p.Driver)], Worker: p.Worker,
+		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: addresses(e.Resources),
 	}
 	w.ranOn[out.Driver] = p.Worker
 	return out, w.report(e, model.ExecutorLaunching, model.ExecutorRunning)
@@ -116,9 +128,11 @@ func (w *world) start(e *model.Executor) error {
 	if err := w.report(e, model.ExecutorLaunching); err != nil {
 		return err
 	}
-	_, err := w.commit(&replogv1.Command{Principal: string(e.App), Kind: &replogv1.Command_ConfirmExecutors{ConfirmExecutors: &replogv1.ConfirmExecutors{
-		App: string(e.App), Executors: []int32{int32(e.ID)},
-	}}})
+	confirm := &replogv1.ConfirmExecutors{App: string(e.App), Executors: []int32{int32(e.ID)}}
+	_, err := w.commit(&replogv1.Command{
+		Principal: string(e.App),
+		Kind:      &replogv1.Command_ConfirmExecutors{ConfirmExecutors: confirm},
+	})
 	return err
 }
 

@@ -13,7 +13,8 @@ import (
 func (w *world) settle(step *Step) error {
 	for {
 		placed, again, err := w.pass()
-		if step.Placements = append(step.Placements, placed...); err != nil {
+		step.Placements = append(step.Placements, placed...)
+		if err != nil {
 			return err
 		}
 		if again {

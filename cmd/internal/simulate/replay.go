@@ -113,7 +113,9 @@ func (r *replay) admit(t *Trace, workers []WorkerGroup) (jobs []*job) {
 		together := 1
 		if t.swf {
 			together = divideUp(rec.cores, workers[0].Cores)
-			rec.processes, rec.cores, rec.memoryMiB = together, divideUp(rec.cores, together), divideUp(rec.memoryMiB, int64(together))
+			rec.processes = together
+			rec.cores = divideUp(rec.cores, together)
+			rec.memoryMiB = divideUp(rec.memoryMiB, int64(together))
 		}
 		if !settings.HasQueue(rec.queue) {
 			rec.queue = model.QueueDefault
@@ -144,9 +146,11 @@ func (r *replay) scale(jobs []*job, load float64) error {
 	}
 	if load > 0 {
 		if r.out.OfferedLoad == 0 {
-			return fmt.Errorf("%w: all jobs have the same submit time, so the load cannot change; omit --load", model.ErrInvalid)
+			return fmt.Errorf("%w: all jobs have the same submit time, so the load cannot change; omit --load",
+				model.ErrInvalid)
 		}
-		factor, r.out.OfferedLoad = r.out.OfferedLoad/load, load
+		factor = r.out.OfferedLoad / load
+		r.out.OfferedLoad = load
 	}
 	for _, j := range jobs {
 		j.submitMs = 1 + int64(math.Round(float64(j.submitMs-first)*factor)) // tick 0 means unset in the FSM

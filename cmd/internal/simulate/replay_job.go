@@ -72,7 +72,8 @@ func (r *replay) started(j *job, e *model.Executor) {
 		if !r.running[e.Ref()] { // preempted
 			return nil
 		}
-		if j.workedMs += j.runMs; j.leftMs() == 0 {
+		j.workedMs += j.runMs
+		if j.leftMs() == 0 {
 			j.endMs = r.tick
 		}
 		return r.report(e, model.ExecutorExited)
@@ -93,11 +94,13 @@ func (r *replay) kill(j *job, e *model.Executor) error {
 // resize changes the number of executors that share j's work, and schedules its completion.
 func (r *replay) resize(j *job, by int) {
 	j.update(r.tick)
-	if j.running += by; j.running == 0 {
+	j.running += by
+	if j.running == 0 {
 		return
 	}
 	r.at(r.tick+divideUp(j.leftMs(), int64(j.running)), func() error {
-		if j.update(r.tick); j.endMs > 0 || j.leftMs() > 0 { // resized since
+		j.update(r.tick)
+		if j.endMs > 0 || j.leftMs() > 0 { // resized since
 			return nil
 		}
 		j.endMs = r.tick

@@ -76,8 +76,11 @@ func (r *replay) summarize(jobs []*job) {
 			out.Omitted.add("waits forever", j.name+": "+r.finalApp(view, x, j.name).Why)
 		default:
 			// A victim in its grace can work beside its replacement, which would make the wait negative.
-			wait, size := max(0, j.endMs-j.submitMs-j.runMs), 1<<bits.Len(uint(j.totalCores()-1))
-			all, bySize[size], byUser[j.user] = append(all, wait), append(bySize[size], wait), append(byUser[j.user], wait)
+			wait := max(0, j.endMs-j.submitMs-j.runMs)
+			size := 1 << bits.Len(uint(j.totalCores()-1)) // rounded up to a power of two
+			all = append(all, wait)
+			bySize[size] = append(bySize[size], wait)
+			byUser[j.user] = append(byUser[j.user], wait)
 			work += j.coreMs()
 			out.ElapsedMs = max(out.ElapsedMs, j.endMs-jobs[0].submitMs)
 		}
@@ -110,5 +113,8 @@ func waitsOf(group string, waits []int64) Waits {
 		sum += w
 	}
 	percentile := func(p int) int64 { return waits[divideUp(n*p, 100)-1] }
-	return Waits{Group: group, Jobs: n, MeanMs: sum / int64(n), MedianMs: percentile(50), P95Ms: percentile(95), MaxMs: waits[n-1]}
+	return Waits{
+		Group: group, Jobs: n,
+		MeanMs: sum / int64(n), MedianMs: percentile(50), P95Ms: percentile(95), MaxMs: waits[n-1],
+	}
 }

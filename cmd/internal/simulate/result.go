@@ -118,7 +118,10 @@ func (w *world) final() Final {
 	view.Workers(func(rec *model.Worker) bool {
 		if _, present := w.workers[string(rec.ID)]; present {
 			u := view.Usage(rec.ID)
-			out.Workers = append(out.Workers, Worker{rec.ID, u.Cores, u.MemoryMiB, inOrder(rec.Offer.Resources, u.Resources)})
+			out.Workers = append(out.Workers, Worker{
+				ID: rec.ID, CoresUsed: u.Cores, MemoryUsedMiB: u.MemoryMiB,
+				ResourcesUsed: inOrder(rec.Offer.Resources, u.Resources),
+			})
 		}
 		return true
 	})

@@ -63,7 +63,8 @@ func Read(data []byte) (*Scenario, error) {
 	f := fieldsOf(v)
 	s := &Scenario{settings: model.DefaultSettings()}
 	if v := f.get("settings"); v != nil {
-		if s.settings, err = readSettings(v); err != nil {
+		s.settings, err = readSettings(v)
+		if err != nil {
 			return nil, fmt.Errorf("settings: %w", err)
 		}
 	}
@@ -122,7 +123,9 @@ func readSettings(v any) (model.Settings, error) {
 }
 
 // readObjects applies the list of queues or users under key. Each has a name and options.
-func readObjects(f *fields, s *model.Settings, key string, setting func(name, option string) string, options ...string) {
+func readObjects(
+	f *fields, s *model.Settings, key string, setting func(name, option string) string, options ...string,
+) {
 	seen := make(map[string]bool)
 	for i, v := range f.list(key) {
 		o := fieldsOf(v)
@@ -236,7 +239,11 @@ func readSubmitApp(f *fields) func(w *world) error {
 // profile reads an executor size. As in Spark, cores and memory default to those of base, but
 // custom resources are not inherited.
 func (f *fields) profile(base model.Profile) model.Profile {
-	p := model.Profile{Cores: base.Cores, MemoryMiB: f.number("executor_memory_mib", 1, base.MemoryMiB), Resources: f.amounts("executor_resources")}
+	p := model.Profile{
+		Cores:     base.Cores,
+		MemoryMiB: f.number("executor_memory_mib", 1, base.MemoryMiB),
+		Resources: f.amounts("executor_resources"),
+	}
 	if n, ok := f.optional("executor_cores", 1); ok {
 		p.Cores = f.cores("executor_cores", n)
 	}
@@ -308,7 +315,8 @@ func readKill(f *fields) func(w *world) error {
 func readSubmitDriver(f *fields) func(w *world) error {
 	name := f.need("driver")
 	spec := model.DriverSpec{
-		Name: name, Cores: f.cores("cores", f.number("cores", 1, 1)), MemoryMiB: f.number("memory_mib", 1, defaultMemoryMiB),
+		Name:  name,
+		Cores: f.cores("cores", f.number("cores", 1, 1)), MemoryMiB: f.number("memory_mib", 1, defaultMemoryMiB),
 		Resources: f.amounts("resources"), Supervise: f.boolean("supervise", false),
 		User: f.text("user", ""), Queue: f.text("queue", ""),
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"simulated"}}},

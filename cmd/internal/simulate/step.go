@@ -18,9 +18,11 @@ func (w *world) addWorker(id string, o model.Offer) error {
 		return err
 	}
 	w.seq++
-	_, err := w.commit(&replogv1.Command{Principal: id, Kind: &replogv1.Command_RegisterWorker{RegisterWorker: &replogv1.RegisterWorker{
-		Id: id, Incarnation: w.seq, BootId: "boot", Offer: codec.OfferToProto(o),
-	}}})
+	register := &replogv1.RegisterWorker{Id: id, Incarnation: w.seq, BootId: "boot", Offer: codec.OfferToProto(o)}
+	_, err := w.commit(&replogv1.Command{
+		Principal: id,
+		Kind:      &replogv1.Command_RegisterWorker{RegisterWorker: register},
+	})
 	if err == nil {
 		w.workers[id] = w.seq
 	}
@@ -33,9 +35,8 @@ func (w *world) removeWorker(id string) error {
 		return fmt.Errorf("%w: unknown worker %q", model.ErrInvalid, id)
 	}
 	delete(w.workers, id)
-	_, err := w.commit(&replogv1.Command{Principal: id, Kind: &replogv1.Command_LeaveWorker{LeaveWorker: &replogv1.LeaveWorker{
-		Id: id, Incarnation: incarnation, Reason: "removed",
-	}}})
+	leave := &replogv1.LeaveWorker{Id: id, Incarnation: incarnation, Reason: "removed"}
+	_, err := w.commit(&replogv1.Command{Principal: id, Kind: &replogv1.Command_LeaveWorker{LeaveWorker: leave}})
 	return err
 }
 
@@ -63,7 +64,8 @@ func (w *world) request(name string, totals map[int]int, profiles map[int]any) e
 	for _, id := range slices.Sorted(maps.Keys(totals)) {
 		_, known := a.Profiles[id]
 		if _, given := profiles[id]; !known && !given {
-			return fmt.Errorf("%w: totals: application %q has no profile %d; define it in profiles", model.ErrInvalid, name, id)
+			return fmt.Errorf("%w: totals: application %q has no profile %d; define it in profiles",
+				model.ErrInvalid, name, id)
 		}
 		set.Totals = append(set.Totals, &replogv1.ProfileCount{Id: int32(id), Count: int32(totals[id])})
 	}

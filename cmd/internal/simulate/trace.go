@@ -77,11 +77,13 @@ func decompress(r io.Reader) (data []byte, err error) {
 	buffered := bufio.NewReader(r)
 	r = buffered
 	if magic, _ := buffered.Peek(2); string(magic) == "\x1f\x8b" {
-		if r, err = gzip.NewReader(buffered); err != nil {
+		r, err = gzip.NewReader(buffered)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if data, err = io.ReadAll(io.LimitReader(r, maxTraceBytes+1)); len(data) > maxTraceBytes {
+	data, err = io.ReadAll(io.LimitReader(r, maxTraceBytes+1))
+	if len(data) > maxTraceBytes {
 		return nil, fmt.Errorf("%w: the limit is %d bytes; replay a part of it", model.ErrTooLarge, maxTraceBytes)
 	}
 	return data, err
@@ -110,7 +112,8 @@ func (t *Trace) addSWF(name string, columns []string) error {
 	for i, text := range columns {
 		v, err := strconv.ParseFloat(text, 64)
 		if err != nil || math.IsNaN(v) || math.Abs(v) > maxTraceValue {
-			return fmt.Errorf("%w: field %d: %.32q: must be a number of at most %d", model.ErrInvalid, i+1, text, maxTraceValue)
+			return fmt.Errorf("%w: field %d: %.32q: must be a number of at most %d",
+				model.ErrInvalid, i+1, text, maxTraceValue)
 		}
 		f[i+1] = v
 	}
@@ -163,8 +166,8 @@ func readHistory(data []byte) (*Trace, error) {
 		return nil, fmt.Errorf("line %d: %w: %w", 1+bytes.Count(data[:offset], []byte("\n")), model.ErrInvalid, err)
 	}
 	if v.Records == nil {
-		return nil, fmt.Errorf("%w: no \"records\": want the output of `hearth history -o json`; for a scenario, omit --workers",
-			model.ErrInvalid)
+		return nil, fmt.Errorf("%w: no \"records\": want the output of `hearth history -o json`; "+
+			"for a scenario, omit --workers", model.ErrInvalid)
 	}
 	t := &Trace{Truncated: v.More}
 	for n := len(v.Records); n > 0; n-- { // oldest first

@@ -28,8 +28,10 @@ func ParseWorkerGroup(text string) (WorkerGroup, error) {
 	if hasMemory {
 		g.MemoryMiB, errs[2] = model.ParseMemory(memory)
 	}
-	if errors.Join(errs[:]...) != nil || g.Count < 1 || g.Count > maxGroupWorkers || g.Cores < 1 || g.MemoryMiB < 1 {
-		return g, fmt.Errorf("%q: must be COUNTxCORES[xMEMORY] with 1 to %d workers, such as 8x16x64g", text, maxGroupWorkers)
+	inRange := g.Count >= 1 && g.Count <= maxGroupWorkers && g.Cores >= 1 && g.MemoryMiB >= 1
+	if errors.Join(errs[:]...) != nil || !inRange {
+		return g, fmt.Errorf("%q: must be COUNTxCORES[xMEMORY] with 1 to %d workers, such as 8x16x64g",
+			text, maxGroupWorkers)
 	}
 	return g, nil
 }
@@ -46,7 +48,8 @@ func (r *replay) addWorkers(groups []WorkerGroup) error {
 	for _, g := range groups {
 		for range g.Count {
 			id := fmt.Sprint("w", len(r.workers)+1)
-			if err := r.addWorker(id, model.Offer{Hostname: id, GRPCAddr: id + ":1", Cores: g.Cores, MemoryMiB: g.MemoryMiB}); err != nil {
+			offer := model.Offer{Hostname: id, GRPCAddr: id + ":1", Cores: g.Cores, MemoryMiB: g.MemoryMiB}
+			if err := r.addWorker(id, offer); err != nil {
 				return fmt.Errorf("worker %s: %w", id, err)
 			}
 			r.out.Cores += g.Cores

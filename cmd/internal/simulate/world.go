@@ -128,7 +128,10 @@ func (w *world) report(e *model.Executor, states ...model.ExecutorState) error {
 	for _, s := range states {
 		r.Executors = append(r.Executors, codec.ReportToProto(model.ExecutorReport{Ref: e.Ref(), State: s}))
 	}
-	_, err := w.commit(&replogv1.Command{Principal: string(e.Worker), Kind: &replogv1.Command_ReportExecutors{ReportExecutors: r}})
+	_, err := w.commit(&replogv1.Command{
+		Principal: string(e.Worker),
+		Kind:      &replogv1.Command_ReportExecutors{ReportExecutors: r},
+	})
 	return err
 }
 
