@@ -54,7 +54,9 @@ type AutopilotDeps struct {
 	// counts as not alive. It must not block.
 	KnownServers func() []KnownServer
 	// PeerStats fetches another master's Raft statistics.
-	PeerStats func(ctx context.Context, id model.MasterID, addr string) (lastIndex, lastTerm uint64, lastContact time.Duration, err error)
+	PeerStats func(
+		ctx context.Context, id model.MasterID, addr string,
+	) (lastIndex, lastTerm uint64, lastContact time.Duration, err error)
 	// MinQuorum is the number of voters that removals must leave. It defaults to DefaultMinQuorum.
 	MinQuorum int
 	// ServerStabilization is how long a non-voter must be healthy before it is promoted. It
@@ -89,7 +91,11 @@ func (n *Node) StartAutopilot(ctx context.Context, deps AutopilotDeps) (stop fun
 		deps.Logger = n.log
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	p := &pilot{n: n, deps: deps, deadSince: make(map[model.MasterID]time.Time), heard: make(map[model.MasterID]peerProgress)}
+	p := &pilot{
+		n: n, deps: deps,
+		deadSince: make(map[model.MasterID]time.Time),
+		heard:     make(map[model.MasterID]peerProgress),
+	}
 	p.withTimeout = func(limit time.Duration) (context.Context, context.CancelFunc) {
 		return context.WithTimeout(ctx, limit)
 	}
@@ -223,7 +229,8 @@ type peerProgress struct {
 // growing. Both are needed: a master with a hung disk still handles heartbeats, and a partitioned
 // master's log stays current in an idle cluster.
 func (f peerProgress) record(now time.Time, index, leader uint64, contact, limit time.Duration) peerProgress {
-	if contact <= limit && (index >= leader || index > f.index) {
+	keepsUp := index >= leader || index > f.index
+	if contact <= limit && keepsUp {
 		f.works = now
 	}
 	f.index = index
@@ -304,7 +311,9 @@ func (p *pilot) noteDead(servers map[raft.ServerID]*autopilot.Server) {
 }
 
 // FetchServerStats implements autopilot.ApplicationIntegration. It also queries failed servers.
-func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
+func (p *pilot) FetchServerStats(
+	ctx context.Context, servers map[raft.ServerID]*autopilot.Server,
+) map[raft.ServerID]*autopilot.ServerStats {
 	ctx, cancel := context.WithTimeout(ctx, pilotStatsTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -327,7 +336,8 @@ func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]
 				return
 			}
 			p.mu.Lock()
-			p.heard[model.MasterID(id)] = p.heard[model.MasterID(id)].record(time.Now(), index, leader, contact, p.contactLimit())
+			before := p.heard[model.MasterID(id)]
+			p.heard[model.MasterID(id)] = before.record(time.Now(), index, leader, contact, p.contactLimit())
 			p.mu.Unlock()
 			mu.Lock()
 			defer mu.Unlock()
@@ -339,7 +349,9 @@ func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]
 }
 
 // FilterFailedServerRemovals implements autopilot.Promoter with the rules of StartAutopilot.
-func (p *pilot) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.State, failed *autopilot.FailedServers) *autopilot.FailedServers {
+func (p *pilot) FilterFailedServerRemovals(
+	_ *autopilot.Config, _ *autopilot.State, failed *autopilot.FailedServers,
+) *autopilot.FailedServers {
 	members, _, err := p.n.Servers()
 	if err != nil {
 		return &autopilot.FailedServers{}

@@ -69,7 +69,8 @@ func (n *Node) Restore(ctx context.Context, rewrite Rewrite) error {
 		if err != nil {
 			return err
 		}
-		err = n.raft.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: next.Index(), Size: size}, &data, 0)
+		meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: next.Index(), Size: size}
+		err = n.raft.Restore(meta, &data, 0)
 		if err != nil && n.AppliedIndex() >= next.Index() {
 			// Not wrapped: raft.ErrNotLeader would claim that nothing has changed.
 			return fmt.Errorf("%w: %s", model.ErrOutcomeUnknown, err.Error())

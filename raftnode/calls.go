@@ -132,7 +132,9 @@ func (t *transferCheck) record(err error) {
 		return
 	}
 	t.last = now
-	if t.seen++; t.seen > transferStuckChecks {
-		t.fail(fmt.Errorf("%w: an unfinished leadership transfer has blocked all commands for %s", ErrStuck, transferStuckLimit))
+	t.seen++
+	if t.seen > transferStuckChecks {
+		t.fail(fmt.Errorf("%w: an unfinished leadership transfer has blocked all commands for %s",
+			ErrStuck, transferStuckLimit))
 	}
 }

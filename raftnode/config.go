@@ -93,7 +93,8 @@ func (c Config) validate() error {
 		errs = append(errs, fmt.Errorf("snapshot interval %s: want at least 5ms", c.SnapshotInterval))
 	}
 	if c.MaxInflight < 1 || c.MaxBatchBytes < 1 {
-		errs = append(errs, fmt.Errorf("max inflight %d, max batch bytes %d: want at least 1", c.MaxInflight, c.MaxBatchBytes))
+		errs = append(errs,
+			fmt.Errorf("max inflight %d, max batch bytes %d: want at least 1", c.MaxInflight, c.MaxBatchBytes))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("raft configuration: %w", err)

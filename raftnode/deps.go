@@ -68,8 +68,10 @@ func (d Deps) withDefaults() Deps {
 }
 
 func (d Deps) validate() error {
-	if f := d.Failover; f != nil && (f.Peers == nil || f.Ports == nil || f.Dial == nil) {
-		return errors.New("raft node: fast failover requires Peers, Ports and Dial")
+	if f := d.Failover; f != nil {
+		if f.Peers == nil || f.Ports == nil || f.Dial == nil {
+			return errors.New("raft node: fast failover requires Peers, Ports and Dial")
+		}
 	}
 	if d.FSM == nil || d.Stream == nil || d.Identity == nil || d.Logger == nil {
 		return errors.New("raft node: the state machine, the stream layer, the identity and the logger are required")

@@ -46,7 +46,8 @@ func peerKey(message string) (key string, repetitive bool) {
 		return "target", true
 	case "failed to contact":
 		return "server-id", true
-	case "rejecting vote request since node is not in configuration", "rejecting pre-vote request since node is not in configuration":
+	case "rejecting vote request since node is not in configuration",
+		"rejecting pre-vote request since node is not in configuration":
 		return "from", true
 	case "failed to decode incoming command", "failed to flush response", "no known peers, aborting election",
 		"not part of stable configuration, aborting election", "heartbeat timeout reached, starting election",

@@ -74,7 +74,10 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 		appending: make(chan struct{}, 1),
 	}
 	n.transfer = &transferCheck{fail: n.fail}
-	n.state = &adapter{fsm: deps.FSM, onApplied: deps.OnApplied, onOutcome: deps.OnOutcome, fail: n.fail, snapshots: st, observer: deps.Observer}
+	n.state = &adapter{
+		fsm: deps.FSM, snapshots: st, observer: deps.Observer,
+		onApplied: deps.OnApplied, onOutcome: deps.OnOutcome, fail: n.fail,
+	}
 	if err := n.state.readConfigIndex(); err != nil {
 		return nil, errors.Join(err, st.Close())
 	}
@@ -191,7 +194,8 @@ func (n *Node) Bootstrap(servers []Server) error {
 // that there is no leader: it has just bootstrapped the cluster, or it is the only voter.
 func (n *Node) campaign() {
 	leaderless := failover.Position{State: raft.Follower, Term: n.Term()}
-	if err := n.trans.StartElection(func() error { return n.replica.CanCampaign(leaderless) }, transport.TransferTimeout); err != nil {
+	stillLeaderless := func() error { return n.replica.CanCampaign(leaderless) }
+	if err := n.trans.StartElection(stillLeaderless, transport.TransferTimeout); err != nil {
 		n.log.Debug("early election not started", "err", err)
 	}
 }
@@ -317,7 +321,8 @@ func (n *Node) close() error {
 		}()
 		close(n.done)
 		n.tasks.Wait()
-		return errors.Join(transErr, fmt.Errorf("close raft: %w: shutdown timed out after %s", model.ErrUnavailable, closeLimit))
+		timeout := fmt.Errorf("close raft: %w: shutdown timed out after %s", model.ErrUnavailable, closeLimit)
+		return errors.Join(transErr, timeout)
 	}
 	if !drained && !n.calls.wait(drainLimit) {
 		n.log.Warn("raft shut down with calls still pending")

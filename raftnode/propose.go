@@ -66,7 +66,9 @@ func (n *Node) ProposeAll(ctx context.Context, cmds []*replogv1.Command) ([]fsm.
 // ProposeDeferred queues low-priority commands, which must fit in one entry. They are sent with the
 // next proposal, or after maxWait, and keep their order. It does not block; wait returns the
 // results.
-func (n *Node) ProposeDeferred(ctx context.Context, cmds []*replogv1.Command, maxWait time.Duration) (wait func() ([]fsm.Result, error), err error) {
+func (n *Node) ProposeDeferred(
+	ctx context.Context, cmds []*replogv1.Command, maxWait time.Duration,
+) (wait func() ([]fsm.Result, error), err error) {
 	if err := n.mayPropose(ctx, cmds); err != nil {
 		return nil, err
 	}
@@ -75,7 +77,8 @@ func (n *Node) ProposeDeferred(ctx context.Context, cmds []*replogv1.Command, ma
 		size += proto.Size(cmd) + commandOverhead
 	}
 	if size > n.cfg.MaxBatchBytes {
-		return nil, fmt.Errorf("propose: %w: %d commands of %d bytes; the limit is %d", model.ErrTooLarge, len(cmds), size, n.cfg.MaxBatchBytes)
+		return nil, fmt.Errorf("propose: %w: %d commands of %d bytes; the limit is %d",
+			model.ErrTooLarge, len(cmds), size, n.cfg.MaxBatchBytes)
 	}
 	p := newProposal(cmds, size)
 	if err := n.queue.putDeferred(p, maxWait); err != nil {
@@ -91,7 +94,8 @@ func (n *Node) propose(ctx context.Context, cmds []*replogv1.Command, size int) 
 	}
 	p := newProposal(cmds, size)
 	if p.bytes > n.cfg.MaxBatchBytes {
-		return nil, fmt.Errorf("propose: %w: a command of %d bytes; the limit is %d", model.ErrTooLarge, p.bytes, n.cfg.MaxBatchBytes)
+		return nil, fmt.Errorf("propose: %w: a command of %d bytes; the limit is %d",
+			model.ErrTooLarge, p.bytes, n.cfg.MaxBatchBytes)
 	}
 	if err := n.queue.put(p); err != nil {
 		return nil, fmt.Errorf("propose: %w", err)
@@ -283,7 +287,8 @@ func (n *Node) deliver(batch []*proposal, future raft.ApplyFuture, began time.Ti
 	rest := result.results
 	for _, p := range batch {
 		if len(rest) < len(p.cmds) {
-			p.respond(nil, fmt.Errorf("propose: %w: the FSM returned %d results too few", model.ErrOutcomeUnknown, len(p.cmds)-len(rest)))
+			p.respond(nil, fmt.Errorf("propose: %w: the FSM returned %d results too few",
+				model.ErrOutcomeUnknown, len(p.cmds)-len(rest)))
 			rest = nil
 			continue
 		}

@@ -119,7 +119,10 @@ func (q *proposalQueue) take(limit int) []*proposal {
 		return nil
 	}
 	total, n := 0, 0
-	for n < len(q.waiting) && (n == 0 || total+q.waiting[n].bytes <= limit) {
+	for n < len(q.waiting) {
+		if n > 0 && total+q.waiting[n].bytes > limit { // the first proposal always goes
+			break
+		}
 		total += q.waiting[n].bytes
 		q.dequeuedLocked(q.waiting[n])
 		n++

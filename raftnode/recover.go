@@ -42,9 +42,11 @@ func Recover(dataDir string, id model.MasterID, rewrite Rewrite) (removed []mode
 	}
 	i := slices.IndexFunc(members.Servers, func(s raft.Server) bool { return s.ID == conf.LocalID })
 	if i < 0 {
-		return nil, fmt.Errorf("%w: master %s is not a member of a cluster; recover from another master, or restore a snapshot", model.ErrRejected, id)
+		return nil, fmt.Errorf("%w: master %s is not a member of a cluster; "+
+			"recover from another master, or restore a snapshot", model.ErrRejected, id)
 	}
-	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: conf.LocalID, Address: members.Servers[i].Address}}}
+	self := raft.Server{Suffrage: raft.Voter, ID: conf.LocalID, Address: members.Servers[i].Address}
+	alone := raft.Configuration{Servers: []raft.Server{self}}
 	if err := raft.RecoverCluster(conf, r, st, st, r, trans, alone); err != nil {
 		if r.failure != nil {
 			return nil, r.failure // hashicorp/raft does not wrap errors
@@ -83,7 +85,8 @@ func (r *recovery) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 // Create implements raft.SnapshotStore. The log continues after the rewritten state's index.
-func (r *recovery) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
+func (r *recovery) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
 	return r.Store.Create(version, max(index, r.index), term, members, membersIndex, trans)

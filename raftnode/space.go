@@ -145,7 +145,12 @@ func (n *Node) CatchingUp() bool {
 	g := &n.watchdog.space
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.full == nil && (n.raft.State() == raft.Leader || g.leaderCommit > 0 && n.raft.AppliedIndex() >= g.leaderCommit) {
+	if g.full != nil {
+		return g.behind
+	}
+	leads := n.raft.State() == raft.Leader
+	caughtUp := g.leaderCommit > 0 && n.raft.AppliedIndex() >= g.leaderCommit
+	if leads || caughtUp {
 		g.behind, g.wasFull = false, false
 	}
 	return g.behind

@@ -32,7 +32,8 @@ func (n *Node) Stats() Stats {
 	s := Stats{
 		State: raw["state"], Term: number("term"),
 		LastIndex: max(number("last_log_index"), number("last_snapshot_index")), LastTerm: number("last_log_term"),
-		CommitIndex: number("commit_index"), AppliedIndex: n.AppliedIndex(), SnapshotIndex: number("last_snapshot_index"),
+		CommitIndex: number("commit_index"), AppliedIndex: n.AppliedIndex(),
+		SnapshotIndex: number("last_snapshot_index"),
 	}
 	if s.LastTerm == 0 {
 		s.LastTerm = number("last_snapshot_term")

@@ -65,7 +65,8 @@ func (w *watchdog) run(done <-chan struct{}) {
 			// A follower can be elected while a compaction hangs, so check leadership every time.
 			w.check()
 			if stall, ok := w.stalled(); ok && w.leading() {
-				w.fail(fmt.Errorf("raft store stalled: the leader's call to %s has not returned for %s", stall.What, storeStallLimit))
+				w.fail(fmt.Errorf("raft store stalled: the leader's call to %s has not returned for %s",
+					stall.What, storeStallLimit))
 				return
 			}
 		}
@@ -85,7 +86,8 @@ func (w *watchdog) stalled() (stall Stall, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, call := range w.pending {
-		if call.seen > storeStallChecks && (!ok || call.since.Before(stall.Since)) {
+		oldest := !ok || call.since.Before(stall.Since)
+		if call.seen > storeStallChecks && oldest {
 			stall, ok = Stall{What: call.what, Since: call.since}, true
 		}
 	}
@@ -223,7 +225,8 @@ type watchedSnapshots struct {
 }
 
 // Create implements raft.SnapshotStore.
-func (s watchedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
+func (s watchedSnapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
 	began := time.Now()

@@ -25,7 +25,8 @@ func (f *Monitor) LeaderGone(ctx context.Context, q Request) Response {
 	at := f.replica.Position()
 	// A candidate created by Raft's own timer is still in pre-vote, which fails while any voter
 	// follows the unresponsive leader. That does not count as an election.
-	reply.Begun = at.Term > q.Term || !q.Silent && at.State != raft.Follower
+	campaigning := !q.Silent && at.State != raft.Follower
+	reply.Begun = at.Term > q.Term || campaigning
 	reply.Gone, reply.Last = true, f.replica.LastLog()
 	notify(f.wake)
 	return reply
@@ -49,8 +50,12 @@ func (f *Monitor) agree(ctx context.Context, q Request) error {
 		}
 		return f.mayAgree(q, target)
 	}
-	// The sender may have seen the connections close slightly earlier.
-	if !f.portsRefuse(ctx, target) && (!f.awaitUnlinked(ctx, target.leader, lastReprobe) || !f.portsRefuse(ctx, target)) {
+	refused := f.portsRefuse(ctx, target)
+	if !refused && f.awaitUnlinked(ctx, target.leader, lastReprobe) {
+		// The sender may have seen the connections close slightly earlier.
+		refused = f.portsRefuse(ctx, target)
+	}
+	if !refused {
 		return fmt.Errorf("%w: the leader's ports do not both refuse connections", model.ErrRejected)
 	}
 	if !f.awaitUnlinked(ctx, target.leader, f.times.ask) {
@@ -65,7 +70,8 @@ func (f *Monitor) mayAgree(q Request, target suspect) error {
 	if err != nil {
 		return err
 	}
-	if q.From == f.replica.id || q.From == q.Leader || !slices.Contains(voters, q.From) || !slices.Contains(voters, f.replica.id) {
+	bothVote := slices.Contains(voters, q.From) && slices.Contains(voters, f.replica.id)
+	if q.From == f.replica.id || q.From == q.Leader || !bothVote {
 		return fmt.Errorf("%w: sender and receiver must be two different voting followers", model.ErrRejected)
 	}
 	at := f.replica.Position()

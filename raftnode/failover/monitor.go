@@ -74,7 +74,10 @@ type LogEnd struct{ Index, Term uint64 }
 
 // newer reports whether e is more up to date (Raft paper, section 5.4.1).
 func (e LogEnd) newer(than LogEnd) bool {
-	return e.Term > than.Term || e.Term == than.Term && e.Index > than.Index
+	if e.Term != than.Term {
+		return e.Term > than.Term
+	}
+	return e.Index > than.Index
 }
 
 // timings are the failover timeouts. They scale up with election timeouts above one second.
@@ -179,9 +182,10 @@ func New(cfg Config) *Monitor {
 	f := &Monitor{
 		replica: cfg.Replica, trans: cfg.Transport, cluster: cfg.Cluster, onTakeover: cfg.OnTakeover,
 		log: cfg.Logger, peers: cfg.Network.Peers, times: timingsFor(cfg.ElectionTimeout),
-		wake: make(chan struct{}, 1), silent: make(chan struct{}, 1), changed: make(chan struct{}, 1), pinging: make(map[model.MasterID]bool),
-		ctx:    func() (context.Context, context.CancelFunc) { return context.WithCancel(ctx) },
-		cancel: cancel,
+		wake: make(chan struct{}, 1), silent: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		pinging: make(map[model.MasterID]bool),
+		ctx:     func() (context.Context, context.CancelFunc) { return context.WithCancel(ctx) },
+		cancel:  cancel,
 	}
 	f.silence.limit = cfg.ElectionTimeout
 	f.ports = &portProbe{dial: cfg.Network.Dial, ports: cfg.Network.Ports, limit: f.times.ask, ctx: f.ctx, log: f.log}

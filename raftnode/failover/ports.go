@@ -94,7 +94,8 @@ func (p *portProbe) run(at *probe) {
 	raft := p.dialPort(ctx, raftAddr)
 	other.Wait()
 	at.refused = errors.Is(raft, syscall.ECONNREFUSED) && errors.Is(grpc, syscall.ECONNREFUSED)
-	p.log.Debug("probed the leader's ports", "leader", string(at.target.leader), "refused", at.refused, "raft", raft, "grpc", grpc)
+	p.log.Debug("probed the leader's ports",
+		"leader", string(at.target.leader), "refused", at.refused, "raft", raft, "grpc", grpc)
 }
 
 func (p *portProbe) dialPort(ctx context.Context, addr string) error {

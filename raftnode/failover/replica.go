@@ -54,7 +54,8 @@ func (s Position) lost(target suspect) bool {
 func (r *Replica) CanCampaign(then Position) error {
 	now := r.Position()
 	if now.State != raft.Follower || now != then {
-		return fmt.Errorf("%w: this master is now a %s in term %d with leader %q", model.ErrRejected, now.State, now.Term, now.Leader)
+		return fmt.Errorf("%w: this master is now a %s in term %d with leader %q",
+			model.ErrRejected, now.State, now.Term, now.Leader)
 	}
 	return r.hasVote()
 }
@@ -63,7 +64,8 @@ func (r *Replica) CanCampaign(then Position) error {
 func (r *Replica) AllowTransfer(sender raft.ServerID) error {
 	now := r.Position()
 	if now.State != raft.Follower || now.Leader == "" || now.Leader != model.MasterID(sender) {
-		return fmt.Errorf("%w: this master is a %s in term %d with the leader %q", model.ErrRejected, now.State, now.Term, now.Leader)
+		return fmt.Errorf("%w: this master is a %s in term %d with the leader %q",
+			model.ErrRejected, now.State, now.Term, now.Leader)
 	}
 	return r.hasVote()
 }

@@ -101,7 +101,10 @@ func (f *Monitor) portsRefuse(ctx context.Context, target suspect) bool {
 		if f.ports.refused(ctx, target, f.tasks.Go) {
 			return true
 		}
-		if open, _ := f.trans.InboundConns(target.leader); open > 0 || wait > lastReprobe || retry.Sleep(ctx, wait) != nil {
+		if open, _ := f.trans.InboundConns(target.leader); open > 0 || wait > lastReprobe {
+			return false
+		}
+		if retry.Sleep(ctx, wait) != nil {
 			return false
 		}
 		f.ports.invalidate(target.leader)
@@ -171,7 +174,8 @@ func (f *Monitor) replace(ctx context.Context, l *attempt, at Position) (over bo
 	if now := f.replica.Position(); now != at {
 		return false // an election failed in the meantime
 	}
-	f.log.Info(l.evidence(), "leader", string(target.leader), "term", target.term, "agreed", len(agreed), "needed", need, "rank", place+1,
+	f.log.Info(l.evidence(), "leader", string(target.leader), "term", target.term,
+		"agreed", len(agreed), "needed", need, "rank", place+1,
 		"found_after", found.String(), "after", time.Since(l.began).String())
 	if err := f.trans.StartElection(func() error { return f.replica.CanCampaign(at) }, f.times.retry); err != nil {
 		f.log.Warn("failed to start election", "leader", string(target.leader), "term", target.term, "err", err)
@@ -214,11 +218,13 @@ func (f *Monitor) logNoQuorum(l *attempt, agreed, need int) {
 		return
 	}
 	if l.silent {
-		f.log.Info("leader is unresponsive, but a majority has not confirmed it", "leader", string(l.target.leader), "term", l.target.term,
-			"agreed", agreed, "needed", need, "after", time.Since(l.began).String(), "others", strings.Join(l.others, "; "))
+		f.log.Info("leader is unresponsive, but a majority has not confirmed it",
+			"leader", string(l.target.leader), "term", l.target.term, "agreed", agreed, "needed", need,
+			"after", time.Since(l.began).String(), "others", strings.Join(l.others, "; "))
 		return
 	}
-	f.log.Warn("leader refuses connections, but a majority has not confirmed its failure; check the firewalls between the masters",
+	f.log.Warn("leader refuses connections, but a majority has not confirmed its failure; "+
+		"check the firewalls between the masters",
 		"leader", string(l.target.leader), "term", l.target.term, "agreed", agreed, "needed", need)
 }
 
@@ -230,7 +236,8 @@ func (f *Monitor) ask(ctx context.Context, l *attempt) (agreed []voter, need int
 		return nil, 0, err
 	}
 	if !slices.Contains(voters, f.replica.id) || len(voters) > maxVoters {
-		return nil, 0, fmt.Errorf("%w: this master is not a voter, or there are more than %d voters", model.ErrRejected, maxVoters)
+		return nil, 0, fmt.Errorf("%w: this master is not a voter, or there are more than %d voters",
+			model.ErrRejected, maxVoters)
 	}
 	need = len(voters)/2 + 1
 	agreed = []voter{{f.replica.id, f.replica.LastLog()}}
@@ -271,7 +278,8 @@ func (f *Monitor) ask(ctx context.Context, l *attempt) (agreed []voter, need int
 
 func (f *Monitor) request(l *attempt) Request {
 	return Request{
-		From: f.replica.id, Cluster: f.cluster(), Leader: l.target.leader, Term: l.target.term, Last: f.replica.LastLog(), Silent: l.silent,
+		From: f.replica.id, Cluster: f.cluster(), Last: f.replica.LastLog(),
+		Leader: l.target.leader, Term: l.target.term, Silent: l.silent,
 	}
 }
 

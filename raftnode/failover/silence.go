@@ -119,8 +119,11 @@ func (f *Monitor) handleSilence(ctx context.Context) {
 	l := &attempt{target: target, silent: true, began: time.Now()}
 	for range MaxRounds {
 		at := f.replica.Position()
-		if at.State != raft.Follower || !at.lost(target) || f.silence.remaining(time.Now(), f.replica.raft.LastContact()) > 0 {
+		if at.State != raft.Follower || !at.lost(target) {
 			return
+		}
+		if f.silence.remaining(time.Now(), f.replica.raft.LastContact()) > 0 {
+			return // the leader has been in contact again
 		}
 		if f.replace(ctx, l, at) || f.awaitChange(ctx, target, f.times.retry) {
 			return

@@ -81,7 +81,8 @@ func (w *pageWalker) checkPage(id uint64, first, limit []byte) error {
 
 func (w *pageWalker) checkElements(page, first, limit []byte) error {
 	kind, count := binary.NativeEndian.Uint16(page[8:]), int(binary.NativeEndian.Uint16(page[10:]))
-	if kind != leafPage && (kind != branchPage || count == 0) {
+	validBranch := kind == branchPage && count > 0
+	if kind != leafPage && !validBranch {
 		return fmt.Errorf("invalid page of type %d with %d elements", kind, count)
 	}
 	// Backwards, so that each key is the limit for the element before it.
@@ -103,7 +104,9 @@ func (w *pageWalker) checkElements(page, first, limit []byte) error {
 		if err != nil {
 			return err
 		}
-		if len(key) == 0 || limit != nil && bytes.Compare(key, limit) >= 0 || i == 0 && first != nil && !bytes.Equal(key, first) {
+		pastLimit := limit != nil && bytes.Compare(key, limit) >= 0
+		wrongFirst := i == 0 && first != nil && !bytes.Equal(key, first)
+		if len(key) == 0 || pastLimit || wrongFirst {
 			return errors.New("database keys are out of order")
 		}
 		limit = key

@@ -16,7 +16,9 @@ import (
 
 // metaChecksum covers a snapshot's metadata, which raft.FileSnapshotStore leaves unprotected. It is
 // stored at the start of the snapshot's data, which that store does checksum.
-func metaChecksum(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64) []byte {
+func metaChecksum(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
+) []byte {
 	parts := [][]byte{encodeUint64s(uint64(version), index, term, membersIndex)}
 	for _, m := range members.Servers {
 		parts = append(parts, fmt.Appendf(nil, "%d %s %s\n", m.Suffrage, m.ID, m.Address))
@@ -25,7 +27,8 @@ func metaChecksum(version raft.SnapshotVersion, index, term uint64, members raft
 }
 
 // Create implements raft.SnapshotStore.
-func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
+func (s *Store) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
 	sink, err := s.snapshots.Create(version, index, term, members, membersIndex, trans)
@@ -33,7 +36,8 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, members
 		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index)))
 	}
 	k := &snapshotSink{SnapshotSink: sink, store: s, index: index}
-	if k.data, err = os.OpenFile(s.path(snapshotsDir, sink.ID()+unfinishedSuffix, snapshotData), os.O_WRONLY, 0); err == nil {
+	k.data, err = os.OpenFile(s.path(snapshotsDir, sink.ID()+unfinishedSuffix, snapshotData), os.O_WRONLY, 0)
+	if err == nil {
 		_, err = sink.Write(metaChecksum(version, index, term, members, membersIndex))
 	}
 	if err != nil {
@@ -107,7 +111,9 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	if err != nil {
 		return nil, err
 	}
-	if want := s.mark.snapshotIndex; want > 0 && (len(list) == 0 || list[0].Index < want) {
+	want := s.mark.snapshotIndex
+	hasNewest := len(list) > 0 && list[0].Index >= want
+	if want > 0 && !hasNewest {
 		return nil, corrupt(s.path(snapshotsDir), fmt.Errorf("the snapshot at index %d is missing or unreadable", want))
 	}
 	for i, meta := range list {
@@ -132,7 +138,10 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		_ = data.Close() // read-only
 	}
 	// EINVAL is a NUL byte in an id that was read from corrupt metadata.
-	if isSystemError(err) && !errors.Is(err, syscall.EINVAL) || errors.Is(err, fs.ErrNotExist) && s.reaped(id) {
+	if isSystemError(err) && !errors.Is(err, syscall.EINVAL) {
+		return nil, nil, err
+	}
+	if errors.Is(err, fs.ErrNotExist) && s.reaped(id) {
 		return nil, nil, err
 	}
 	return nil, nil, corrupt(s.path(snapshotsDir, id), err)
@@ -153,7 +162,8 @@ func (s *Store) verifySnapshotMeta(m *raft.SnapshotMeta, data io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if info.Size() != m.Size || !bytes.Equal(stored, metaChecksum(m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex)) {
+	want := metaChecksum(m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex)
+	if info.Size() != m.Size || !bytes.Equal(stored, want) {
 		return fmt.Errorf("metadata: %w", errChecksum)
 	}
 	return nil
@@ -170,7 +180,8 @@ func (s *Store) verifyNewestSnapshot() error {
 	}
 	_ = data.Close() // read-only
 	if meta.Term > s.state.term {
-		return corrupt(s.path(databaseFile), fmt.Errorf("it is at term %d, older than snapshot %s at term %d", s.state.term, meta.ID, meta.Term))
+		return corrupt(s.path(databaseFile),
+			fmt.Errorf("it is at term %d, older than snapshot %s at term %d", s.state.term, meta.ID, meta.Term))
 	}
 	s.mark.snapshotIndex = meta.Index
 	return nil

@@ -75,10 +75,12 @@ func (s *Store) open(logger hclog.Logger) (err error) {
 	if err = s.removeUnfinished("*"); err != nil {
 		return fmt.Errorf("remove unfinished Raft snapshots: %w", err)
 	}
-	if s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(s.dir, snapshotsRetained, logger); err != nil {
+	s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(s.dir, snapshotsRetained, logger)
+	if err != nil {
 		return fmt.Errorf("open Raft snapshots in %s: %w", s.dir, err)
 	}
-	if s.mark, err = openWatermark(s.path(watermarkFile)); err != nil {
+	s.mark, err = openWatermark(s.path(watermarkFile))
+	if err != nil {
 		return err
 	}
 	if err = s.loadHardState(); err != nil {
@@ -101,7 +103,9 @@ func (s *Store) openDatabase() error {
 			Path: path, MsgpackUseNewTimeFormat: true,
 			// As in Consul and Vault: log compaction leaves a large freelist, which bbolt would
 			// otherwise rewrite on every commit.
-			BoltOptions: &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
+			BoltOptions: &bbolt.Options{
+				Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
+			},
 		})
 	}
 	switch {

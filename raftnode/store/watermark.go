@@ -38,7 +38,8 @@ func openWatermark(path string) (*watermark, error) {
 		return nil, corrupt(path, err)
 	}
 	decodeUint64s(data, &w.logIndex, &w.snapshotIndex, &w.stateVersion)
-	if w.file, err = os.OpenFile(path, os.O_WRONLY, 0); err != nil {
+	w.file, err = os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
 		return nil, fmt.Errorf("open Raft watermark: %w", err)
 	}
 	return w, nil

@@ -55,7 +55,12 @@ func (h hello) append(b []byte) []byte {
 	for _, field := range []struct {
 		text string
 		max  int
-	}{{h.Cluster.ID, MaxIDBytes}, {string(h.From), MaxIDBytes}, {string(h.To), MaxIDBytes}, {h.Reason, maxReasonBytes}} {
+	}{
+		{h.Cluster.ID, MaxIDBytes},
+		{string(h.From), MaxIDBytes},
+		{string(h.To), MaxIDBytes},
+		{h.Reason, maxReasonBytes},
+	} {
 		text := field.text[:min(len(field.text), field.max)]
 		body = binary.BigEndian.AppendUint16(body, uint16(len(text)))
 		body = append(body, text...)
@@ -107,7 +112,8 @@ func decodeHelloBody(body []byte) (hello, error) {
 		to  *string
 		max int
 	}{{&cluster, MaxIDBytes}, {&from, MaxIDBytes}, {&to, MaxIDBytes}, {&h.Reason, maxReasonBytes}} {
-		if *field.to, rest, ok = cutText(rest, field.max); !ok {
+		*field.to, rest, ok = cutText(rest, field.max)
+		if !ok {
 			return hello{}, errBadHello
 		}
 	}

@@ -190,7 +190,8 @@ func (s *handshakeStream) dialHandshake(conn net.Conn, to model.MasterID) error 
 	// Check even after a rejection: that is how a superseded master learns of the newer epoch.
 	mismatch := s.identity.Check(theirs.Cluster, theirs.From)
 	if theirs.Status == statusRejected {
-		return fmt.Errorf("%w by the peer: %s", model.ErrRejected, strings.TrimPrefix(theirs.Reason, model.ErrRejected.Error()+": "))
+		reason := strings.TrimPrefix(theirs.Reason, model.ErrRejected.Error()+": ")
+		return fmt.Errorf("%w by the peer: %s", model.ErrRejected, reason)
 	}
 	if theirs.From != to {
 		return fmt.Errorf("%w: the address belongs to master %s", model.ErrRejected, theirs.From)
@@ -202,7 +203,9 @@ func (s *handshakeStream) dialHandshake(conn net.Conn, to model.MasterID) error 
 }
 
 func isRejection(err error) bool {
-	return errors.Is(err, model.ErrRejected) || errors.Is(err, model.ErrForeignCluster) || errors.Is(err, model.ErrStaleEpoch)
+	return errors.Is(err, model.ErrRejected) ||
+		errors.Is(err, model.ErrForeignCluster) ||
+		errors.Is(err, model.ErrStaleEpoch)
 }
 
 // Accept returns the next connection that has completed the handshake.
@@ -301,7 +304,8 @@ func (s *handshakeStream) unlinkLocked(conn *trackedConn) {
 		return
 	}
 	conn.peer = ""
-	if s.links[peer]--; s.links[peer] == 0 {
+	s.links[peer]--
+	if s.links[peer] == 0 {
 		delete(s.links, peer)
 	}
 	s.notifyLocked(peer, false)

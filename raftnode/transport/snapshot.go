@@ -14,8 +14,9 @@ import (
 
 // ErrUncommittedSnapshot means that the leader's log contradicts the local snapshot. Only raft.Restore
 // installs a snapshot before it is committed.
-var ErrUncommittedSnapshot = errors.New("this master holds a snapshot restore that was interrupted, and the cluster has continued without it; " +
-	"repeat the restore and start this master again, or move its data directory aside")
+var ErrUncommittedSnapshot = errors.New(
+	"this master holds a snapshot restore that was interrupted, and the cluster has continued without it; " +
+		"repeat the restore and start this master again, or move its data directory aside")
 
 // OnUncommittedSnapshot registers a callback for [ErrUncommittedSnapshot]. It must not block.
 func (t *Transport) OnUncommittedSnapshot(fail func(error)) { t.uncommitted.Store(&fail) }

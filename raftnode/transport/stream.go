@@ -47,7 +47,8 @@ func (a advertised) String() string { return string(a) }
 // NewStream builds a StreamLayer. advertise is the host:port that other masters dial, and defaults
 // to the listener's address. listener should come from limit.Listen.
 func NewStream(listener net.Listener, dial DialFunc, advertise string, secure TLS) StreamLayer {
-	secure.Server, secure.Client = tlsconf.Only(secure.Server, tlsconf.RoleMaster), tlsconf.Only(secure.Client, tlsconf.RoleMaster)
+	secure.Server = tlsconf.Only(secure.Server, tlsconf.RoleMaster)
+	secure.Client = tlsconf.Only(secure.Client, tlsconf.RoleMaster)
 	s := &stream{Listener: listener, dial: dial, advertise: listener.Addr(), tls: secure}
 	if advertise != "" {
 		s.advertise = advertised(advertise)
@@ -95,7 +96,8 @@ func (s *stream) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	cfg := tlsconf.ForHost(s.tls.Client, host)
 	secured := tls.Client(conn, cfg)
 	if err := secured.HandshakeContext(ctx); err != nil {
-		return nil, joinClose(conn, fmt.Errorf("tls handshake with raft peer %s: %w", addr, tlsconf.Explain(s.tls.Client, err)))
+		err = tlsconf.Explain(s.tls.Client, err)
+		return nil, joinClose(conn, fmt.Errorf("tls handshake with raft peer %s: %w", addr, err))
 	}
 	return tlsconf.MonitorPeer(tlsconf.ExplainConn(secured, s.tls.Client), cfg, secured.ConnectionState), nil
 }

@@ -55,7 +55,10 @@ var (
 
 // New starts a transport for the master id and takes ownership of inner. resolve returns a member's
 // current address, if known, and must not block.
-func New(inner StreamLayer, id model.MasterID, identity Identity, resolve func(model.MasterID) (string, bool), log hclog.Logger) *Transport {
+func New(
+	inner StreamLayer, id model.MasterID, identity Identity,
+	resolve func(model.MasterID) (string, bool), log hclog.Logger,
+) *Transport {
 	stream := newHandshakeStream(inner, id, identity, log)
 	t := &Transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -112,17 +115,23 @@ func (t *Transport) route(id raft.ServerID, configured raft.ServerAddress) raft.
 }
 
 // AppendEntries implements raft.Transport.
-func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	return t.send(func() error { return t.NetworkTransport.AppendEntries(id, t.route(id, target), args, resp) })
 }
 
 // RequestVote implements raft.Transport.
-func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t *Transport) RequestVote(
+	id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	return t.send(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t *Transport) RequestPreVote(
+	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	return t.send(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
 }
 
@@ -135,7 +144,9 @@ func (t *Transport) InstallSnapshot(
 }
 
 // TimeoutNow implements raft.Transport.
-func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t *Transport) TimeoutNow(
+	id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
 	return t.send(func() error { return t.NetworkTransport.TimeoutNow(id, t.route(id, target), args, resp) })
 }
 
@@ -158,7 +169,8 @@ func (t *Transport) Ping(id model.MasterID) {
 	if !ok {
 		return
 	}
-	err := t.AppendEntries(raft.ServerID(id), Route(id, addr), &raft.AppendEntriesRequest{RPCHeader: t.header()}, &raft.AppendEntriesResponse{})
+	ping := &raft.AppendEntriesRequest{RPCHeader: t.header()}
+	err := t.AppendEntries(raft.ServerID(id), Route(id, addr), ping, &raft.AppendEntriesResponse{})
 	if err != nil {
 		t.log.Debug("failed to ping voter", "voter", string(id), "err", err)
 	}
@@ -231,10 +243,16 @@ func (t *Transport) intercept(rpc raft.RPC) bool {
 			rpc.Respond(nil, fmt.Errorf("%w: raft has not started", model.ErrUnavailable))
 			return true
 		}
-		return t.rejectContradiction(r, rpc, req.Term, req.LastLogIndex, req.LastLogTerm) || t.skipRedundantSnapshot(rpc, req)
-	case *raft.AppendEntriesRequest:
-		if n := len(req.Entries); n > 0 && t.rejectContradiction(r, rpc, req.Term, req.Entries[n-1].Index, req.Entries[n-1].Term) {
+		if t.rejectContradiction(r, rpc, req.Term, req.LastLogIndex, req.LastLogTerm) {
 			return true
+		}
+		return t.skipRedundantSnapshot(rpc, req)
+	case *raft.AppendEntriesRequest:
+		if n := len(req.Entries); n > 0 {
+			last := req.Entries[n-1]
+			if t.rejectContradiction(r, rpc, req.Term, last.Index, last.Term) {
+				return true
+			}
 		}
 		t.recordReceived(req)
 		skipCompacted(r, req)
