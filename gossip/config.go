@@ -65,7 +65,7 @@ const (
 	MaxSeeds = 64
 	// MaxAddrsPerSeed bounds the addresses tried per host name.
 	MaxAddrsPerSeed = 16
-	// MaxKeys bounds the key ring.
+	// MaxKeys bounds the keyring.
 	MaxKeys = 8
 )
 
@@ -156,7 +156,9 @@ func (c Config) tags() Tags {
 func (c Config) bindAddr() string { return net.JoinHostPort(c.BindHost, strconv.Itoa(c.BindPort)) }
 
 // serfConfig builds the Serf and memberlist configuration from a valid Config.
-func (c Config) serfConfig(w *netTransport, a *admission, events chan<- serf.Event, udpFailed func(id string)) (*serf.Config, error) {
+func (c Config) serfConfig(
+	w *netTransport, a *admission, events chan<- serf.Event, udpFailed func(id string),
+) (*serf.Config, error) {
 	tags, err := encodeTags(c.tags())
 	if err != nil {
 		return nil, fmt.Errorf("encode tags of %s: %w", c.NodeID, err)
@@ -186,8 +188,9 @@ func (c Config) serfConfig(w *netTransport, a *admission, events chan<- serf.Eve
 		if err != nil {
 			return nil, err
 		}
-		if m.Keyring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
-			return nil, fmt.Errorf("make key ring of %s: %w", c.NodeID, err)
+		m.Keyring, err = memberlist.NewKeyring(keys, keys[0])
+		if err != nil {
+			return nil, fmt.Errorf("make keyring of %s: %w", c.NodeID, err)
 		}
 	}
 

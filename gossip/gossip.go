@@ -112,8 +112,8 @@ func (g *Gossip) Start() error {
 		return errors.Join(err, w.Shutdown())
 	}
 	if err := w.resolveError(); err != nil {
-		g.cfg.Logger.Warn("advertised name does not resolve locally; it only needs to resolve on peers", "node", g.cfg.NodeID,
-			"name", g.cfg.AdvertiseHost, "setting", "network.advertise", "err", err)
+		g.cfg.Logger.Warn("advertised name does not resolve locally; it only needs to resolve on peers",
+			"node", g.cfg.NodeID, "name", g.cfg.AdvertiseHost, "setting", "network.advertise", "err", err)
 	}
 	raw := make(chan serf.Event, serfEventBuffer)
 	conf, err := g.cfg.serfConfig(w, g.admission, raw, g.noteLostDatagrams)
@@ -404,6 +404,7 @@ func (g *Gossip) collect(ev serf.MemberEvent) {
 		if kind == MemberUpdated || m.ID == g.cfg.NodeID {
 			log = g.cfg.Logger.Debug
 		}
-		log("gossip member "+string(kind), "node", g.cfg.NodeID, "member", m.ID, "role", string(m.Role), "addr", m.SerfAddr)
+		log("gossip member "+string(kind),
+			"node", g.cfg.NodeID, "member", m.ID, "role", string(m.Role), "addr", m.SerfAddr)
 	}
 }

@@ -64,7 +64,8 @@ func (g *Gossip) remotePeers() []peer {
 	var peers []peer
 	for _, m := range g.others(s) {
 		_, port, _ := net.SplitHostPort(m.SerfAddr)
-		addr, err := netip.ParseAddrPort(g.names.find(memberlist.Address{Name: m.ID, Addr: net.JoinHostPort(m.Addr, port)}))
+		gossiped := memberlist.Address{Name: m.ID, Addr: net.JoinHostPort(m.Addr, port)}
+		addr, err := netip.ParseAddrPort(g.names.find(gossiped))
 		if err == nil && m.Host() != own && !addr.Addr().IsLoopback() && !slices.Contains(local, addr.Addr()) {
 			peers = append(peers, peer{m.Member, addr})
 		}

@@ -22,9 +22,11 @@ func ReadKeyFile(path string) ([][]byte, error) {
 	}
 	switch mode := info.Mode(); {
 	case !mode.IsRegular() || info.Size() > maxKeyFileBytes:
-		return nil, fmt.Errorf("read gossip keys: %s: must be a regular file of at most %d bytes", path, maxKeyFileBytes)
+		return nil, fmt.Errorf("read gossip keys: %s: must be a regular file of at most %d bytes",
+			path, maxKeyFileBytes)
 	case mode.Perm()&0o077 != 0:
-		return nil, fmt.Errorf("read gossip keys: %s: must be readable only by its owner (mode %04o); run chmod 600 %s and rotate the key", path, mode.Perm(), path)
+		return nil, fmt.Errorf("read gossip keys: %s: must be readable only by its owner (mode %04o); "+
+			"run chmod 600 %s and rotate the key", path, mode.Perm(), path)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -47,9 +49,11 @@ func ParseKeys(text []byte) ([][]byte, error) {
 		}
 		key, err := base64.StdEncoding.DecodeString(string(line))
 		if err != nil || memberlist.ValidateKey(key) != nil {
-			return nil, fmt.Errorf("line %d: must be 16, 24 or 32 bytes in base64; create one with hearth operator gossip keys generate", i+1)
+			return nil, fmt.Errorf("line %d: must be 16, 24 or 32 bytes in base64; "+
+				"create one with hearth operator gossip keys generate", i+1)
 		}
-		if keys = append(keys, key); len(keys) > MaxKeys {
+		keys = append(keys, key)
+		if len(keys) > MaxKeys {
 			return nil, fmt.Errorf("must hold at most %d keys", MaxKeys)
 		}
 	}

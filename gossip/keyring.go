@@ -89,7 +89,8 @@ func saveKeyrings(s *serf.Serf) (problems []string, err error) {
 		if len(r.Payload) > 0 {
 			problems = append(problems, fmt.Sprintf("%s: cannot save its keyring: %q", r.From, r.Payload))
 		}
-		if delete(pending, r.From); len(pending) == 0 {
+		delete(pending, r.From)
+		if len(pending) == 0 {
 			break
 		}
 	}

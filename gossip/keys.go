@@ -70,7 +70,7 @@ func (g *Gossip) listKeys(s *serf.Serf) (KeyReport, error) {
 		return KeyReport{}, err
 	}
 	resp, err := s.KeyManager().ListKeys()
-	if resp == nil || err != nil && resp.NumResp == 0 {
+	if nobodyResponded(resp, err) {
 		return KeyReport{}, fmt.Errorf("list gossip keys: %w", err)
 	}
 	r := g.report(s, resp)
@@ -117,7 +117,9 @@ func (g *Gossip) InstallKey(key []byte) (KeyReport, error) {
 	}
 	g.keysMu.Lock()
 	defer g.keysMu.Unlock()
-	if ring := g.ring.GetKeys(); len(ring) >= MaxKeys && !slices.ContainsFunc(ring, func(k []byte) bool { return KeyID(k) == KeyID(key) }) {
+	ring := g.ring.GetKeys()
+	installed := slices.ContainsFunc(ring, func(k []byte) bool { return KeyID(k) == KeyID(key) })
+	if len(ring) >= MaxKeys && !installed {
 		return KeyReport{}, fmt.Errorf("%s: there are %d keys, limit %d: remove one first", what, len(ring), MaxKeys)
 	}
 	return g.change(s, what, func(m *serf.KeyManager) (*serf.KeyResponse, error) {
@@ -139,7 +141,8 @@ func (g *Gossip) RemoveKey(id string, force bool) (KeyReport, error) {
 	return g.switchKey("remove gossip key "+id, id, force, func(r KeyReport) error {
 		for _, k := range r.Keys {
 			if k.ID == id && k.Primary > 0 {
-				return fmt.Errorf("%w: %d of %d members encrypt with it: use another one first", ErrMembersMissing, k.Primary, r.Members)
+				return fmt.Errorf("%w: %d of %d members encrypt with it: use another one first",
+					ErrMembersMissing, k.Primary, r.Members)
 			}
 		}
 		return r.absence()
@@ -160,7 +163,8 @@ func (r KeyReport) lacking(id string) error {
 func (r KeyReport) absence() error {
 	switch {
 	case len(r.Absent) > 0:
-		return fmt.Errorf("%w: %s is failed and may return with other keys; wait for it or use --force", ErrMembersMissing, strings.Join(r.Absent, ", "))
+		return fmt.Errorf("%w: %s is failed and may return with other keys; wait for it or use --force",
+			ErrMembersMissing, strings.Join(r.Absent, ", "))
 	case r.Responded < r.Members:
 		return fmt.Errorf("%w: only %d of %d members responded; try again", ErrMembersMissing, r.Responded, r.Members)
 	}
@@ -169,7 +173,8 @@ func (r KeyReport) absence() error {
 
 // switchKey lists the keys, checks a precondition and then runs the operation.
 func (g *Gossip) switchKey(
-	what, id string, force bool, evaluate func(KeyReport) error, op func(*serf.KeyManager, string) (*serf.KeyResponse, error),
+	what, id string, force bool,
+	evaluate func(KeyReport) error, op func(*serf.KeyManager, string) (*serf.KeyResponse, error),
 ) (KeyReport, error) {
 	s, err := g.keyed()
 	if err != nil {
@@ -194,10 +199,21 @@ func (g *Gossip) switchKey(
 	})
 }
 
+// nobodyResponded reports whether a keyring operation failed as a whole. Serf also returns an error if
+// only some members failed.
+func nobodyResponded(resp *serf.KeyResponse, err error) bool {
+	if resp == nil {
+		return true
+	}
+	return err != nil && resp.NumResp == 0
+}
+
 // change runs a keyring operation and lists the keys. Errors of single members go in the report.
-func (g *Gossip) change(s *serf.Serf, what string, op func(*serf.KeyManager) (*serf.KeyResponse, error)) (KeyReport, error) {
+func (g *Gossip) change(
+	s *serf.Serf, what string, op func(*serf.KeyManager) (*serf.KeyResponse, error),
+) (KeyReport, error) {
 	resp, err := op(s.KeyManager())
-	if resp == nil || err != nil && resp.NumResp == 0 {
+	if nobodyResponded(resp, err) {
 		return KeyReport{}, fmt.Errorf("%s: %w", what, err)
 	}
 	done := g.report(s, resp)

@@ -68,10 +68,11 @@ func openTransport(t Transport, addr string, n *resolver, limited limit.Observer
 			size /= 2 // the kernel may allow less
 		}
 	}
+	limits := limit.Port{Name: "gossip", Conns: MaxInboundStreams, Bytes: maxInboundBytes, Observe: limited}
 	w := &netTransport{
 		transport: t,
 		names:     n,
-		listener:  limit.Listen(listener, limit.Port{Name: "gossip", Conns: MaxInboundStreams, Bytes: maxInboundBytes, Observe: limited}),
+		listener:  limit.Listen(listener, limits),
 		socket:    socket,
 		packets:   make(chan *memberlist.Packet),
 		streams:   make(chan net.Conn),
@@ -104,7 +105,8 @@ func bind(t Transport, addr string) (net.Listener, net.PacketConn, error) {
 		if err == nil {
 			return listener, socket, nil
 		}
-		errs = append(errs, fmt.Errorf("listen for gossip packets on port %s of %q: %w", bound, host, err), listener.Close())
+		err = fmt.Errorf("listen for gossip packets on port %s of %q: %w", bound, host, err)
+		errs = append(errs, err, listener.Close())
 		if port != "0" {
 			break
 		}
@@ -208,17 +210,21 @@ func (w *netTransport) FinalAdvertiseAddr(host string, port int) (net.IP, int, e
 		ctx, cancel := context.WithTimeout(w.ctx, nameTimeout)
 		defer cancel()
 		var ips []netip.Addr
-		if ips, resolveErr = resolve(ctx, host, w.names.lookup); resolveErr == nil && !slices.Contains(ips, ip) {
+		ips, resolveErr = resolve(ctx, host, w.names.lookup)
+		if resolveErr == nil && !slices.Contains(ips, ip) {
 			ip = sameFamily(ips, ip)
 		}
 	}
-	if ip.IsUnspecified() && (host == "" || resolveErr != nil) {
-		if ip, err = machineAddr(); err != nil {
+	resolved := host != "" && resolveErr == nil
+	if ip.IsUnspecified() && !resolved {
+		ip, err = machineAddr()
+		if err != nil {
 			return nil, 0, errors.Join(err, resolveErr)
 		}
 	}
 	if ip.IsUnspecified() {
-		return nil, 0, fmt.Errorf("advertised gossip address %s cannot be reached by others: set an advertise address", ip)
+		return nil, 0, fmt.Errorf(
+			"advertised gossip address %s cannot be reached by others: set an advertise address", ip)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -303,8 +309,8 @@ func (w *netTransport) Shutdown() error {
 	return err
 }
 
-// machineAddr picks the address to advertise for a bind to all interfaces: the first private one, else the first that is
-// routable at all.
+// machineAddr picks the address to advertise for a bind to all interfaces: the first private one, else
+// the first that is routable at all.
 func machineAddr() (netip.Addr, error) {
 	routable, err := hostAddrs()
 	if err != nil {

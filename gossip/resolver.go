@@ -199,13 +199,13 @@ func (n *resolver) entry(m located, host string) *resolverEntry {
 	if e != nil && e.host != host {
 		e = nil
 	}
-	switch {
-	case m.Status == StatusAlive || m.Status == StatusFailed && e != nil && !e.once:
-	case m.Status == StatusFailed && e != nil:
+	knownAndFailed := m.Status == StatusFailed && e != nil
+	if knownAndFailed && e.once {
 		e.err, e.loggedErr = nil, "" // reconnects use the last address
 		e.next, e.last = time.Now().Add(nameRefresh), m
 		return e
-	default:
+	}
+	if m.Status != StatusAlive && !knownAndFailed {
 		return nil
 	}
 	if e == nil {

@@ -125,7 +125,8 @@ func encodeTags(t Tags) (map[string]string, error) {
 		size += len(key) + len(value) + tagPairOverhead
 	}
 	if size > MaxTagBytes {
-		return nil, fmt.Errorf("tags take %d bytes, limit %d: use shorter addresses or a shorter --name", size, MaxTagBytes)
+		return nil, fmt.Errorf("tags take %d bytes, limit %d: use shorter addresses or a shorter --name",
+			size, MaxTagBytes)
 	}
 	return tags, nil
 }
@@ -198,7 +199,8 @@ func (t Tags) check() error {
 	if err := checkText("cluster id", t.Cluster.ID, MaxClusterIDBytes); err != nil {
 		return err
 	}
-	if t.Cluster.IsZero() && (t.Cluster.Epoch != 0 || t.Cluster.EpochID != 0) {
+	hasEpoch := t.Cluster.Epoch != 0 || t.Cluster.EpochID != 0
+	if t.Cluster.IsZero() && hasEpoch {
 		return fmt.Errorf("epoch %d without a cluster id", t.Cluster.Epoch)
 	}
 	if err := checkText("version", t.Version, MaxVersionBytes); err != nil {
@@ -241,7 +243,9 @@ func checkID(id string) error {
 		return fmt.Errorf("member id %.*q: want 1 to %d bytes", MaxIDBytes, id, MaxIDBytes)
 	}
 	for _, r := range id {
-		if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '.' {
+		switch {
+		case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9', r == '-', r == '.':
+		default:
 			return fmt.Errorf("member id %q: only letters, digits, '-' and '.' are allowed", id)
 		}
 	}
