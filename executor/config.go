@@ -81,10 +81,12 @@ func ConfigFromEnv(env []string) (Config, error) {
 	}
 	cfg.TLS = tlsconf.Pinned(e.pin(cfg.DriverAddr))
 	var err error
-	if cfg.WorkDir, err = os.Getwd(); err != nil {
+	cfg.WorkDir, err = os.Getwd()
+	if err != nil {
 		e.errs = append(e.errs, fmt.Errorf("get working directory: %w", err))
 	}
-	if cfg.Host, err = os.Hostname(); err != nil {
+	cfg.Host, err = os.Hostname()
+	if err != nil {
 		e.errs = append(e.errs, fmt.Errorf("get host name: %w", err))
 	}
 	if len(e.errs) > 0 {
@@ -144,7 +146,9 @@ func (e *envReader) pin(driver string) string {
 		return pin
 	}
 	if driver != "" && !loopback.Addr(driver) {
-		e.errs = append(e.errs, fmt.Errorf("%w: HEARTH_DRIVER_CERT is not set: refusing a plaintext connection to the driver at %s", model.ErrInvalid, driver))
+		e.errs = append(e.errs, fmt.Errorf(
+			"%w: HEARTH_DRIVER_CERT is not set: refusing a plaintext connection to the driver at %s",
+			model.ErrInvalid, driver))
 	}
 	return ""
 }
@@ -156,7 +160,8 @@ func (e *envReader) number(name string, low, high int64) int64 {
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil || n < low || n > high {
-		e.errs = append(e.errs, fmt.Errorf("%w: %s=%q: want a number from %d to %d", model.ErrInvalid, name, v, low, high))
+		e.errs = append(e.errs,
+			fmt.Errorf("%w: %s=%q: want a number from %d to %d", model.ErrInvalid, name, v, low, high))
 		return 0
 	}
 	return n

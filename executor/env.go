@@ -35,8 +35,10 @@ func baseEnv(env []string) []string {
 		switch {
 		case name == "PATH":
 			hasPath = true
-		case name == "HOME", name == "LANG", name == "TMPDIR", name == "PYTHONUNBUFFERED", slices.Contains(secrets, name):
-		case strings.HasSuffix(name, "_VISIBLE_DEVICES"), name == "GPU_DEVICE_ORDINAL", name == "OMP_NUM_THREADS": // they follow the allocation
+		case name == "HOME", name == "LANG", name == "TMPDIR", name == "PYTHONUNBUFFERED":
+		case slices.Contains(secrets, name):
+		case strings.HasSuffix(name, "_VISIBLE_DEVICES"), name == "GPU_DEVICE_ORDINAL", name == "OMP_NUM_THREADS":
+			// These follow the allocation.
 		case strings.HasPrefix(name, "HEARTH_") && !isSecret(name):
 		default:
 			continue

@@ -26,7 +26,8 @@ type oomTracker struct {
 
 // explain sets res.Error if the task appears to have been OOM-killed.
 func (m *oomTracker) explain(res *wire.TaskResult) {
-	if res.Outcome != wire.TaskDone || res.Error != "" || res.Signal != int(syscall.SIGKILL) && res.ExitCode != killedInShell {
+	killed := res.Signal == int(syscall.SIGKILL) || res.ExitCode == killedInShell
+	if res.Outcome != wire.TaskDone || res.Error != "" || !killed {
 		return
 	}
 	dir, v2, err := cgroup.Self(cmp.Or(m.root, "/"), "memory")
@@ -46,14 +47,15 @@ func (m *oomTracker) explain(res *wire.TaskResult) {
 	defer m.mu.Unlock()
 	if kills > m.attributed {
 		m.attributed++
-		res.Error = fmt.Sprintf("out of memory: the task exceeded its memory limit of %d MiB; raise --memory", limit>>20)
+		res.Error = fmt.Sprintf("out of memory: the task exceeded its memory limit of %d MiB; raise --memory",
+			limit>>20)
 		if limit>>20 > m.allocatedMiB {
 			peak, known := dir.Int(peakFile)
 			if !known {
 				peak = limit
 			}
-			res.Error = fmt.Sprintf("out of memory: the host ran short, and the task used up to %d MiB and reserved %d MiB; raise --memory",
-				min(peak, limit)>>20, m.allocatedMiB)
+			res.Error = fmt.Sprintf("out of memory: the host ran short, and the task used up to %d MiB "+
+				"and was allocated %d MiB; raise --memory", min(peak, limit)>>20, m.allocatedMiB)
 		}
 	}
 }

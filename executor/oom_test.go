@@ -35,7 +35,7 @@ func TestOOMTracker_AttributesEachKillOnce(t *testing.T) {
 	}
 	res := wire.TaskResult{Outcome: wire.TaskDone, Signal: 9}
 	(&oomTracker{root: m.root, allocatedMiB: 16}).explain(&res)
-	if want := "64 MiB and reserved 16 MiB"; !strings.Contains(res.Error, want) {
+	if want := "64 MiB and was allocated 16 MiB"; !strings.Contains(res.Error, want) {
 		t.Errorf("without a hard limit: error = %q, want %q in it", res.Error, want)
 	}
 }

@@ -23,7 +23,7 @@ import (
 //
 // Two rules protect against PID reuse. First, a leader is reaped and removed from leaders in one
 // step that excludes orphan scans. Second, only direct children are signalled, since their PIDs
-// stay reserved until they are reaped here. The executor is a child subreaper, so deeper
+// cannot be reused until they are reaped here. The executor is a child subreaper, so deeper
 // descendants become direct children as their parents die.
 type processes struct {
 	logger hclog.Logger
@@ -132,7 +132,8 @@ func (ps *processes) start(run *program, marks []string) (*process, error) {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	var err error
-	if p.pid, err = syscall.ForkExec(run.path, run.argv, attr); err != nil {
+	p.pid, err = syscall.ForkExec(run.path, run.argv, attr)
+	if err != nil {
 		return nil, fmt.Errorf("start process: %w", &fs.PathError{Op: "fork/exec", Path: run.path, Err: err})
 	}
 	if p.fd < 0 {
@@ -264,7 +265,9 @@ func (ps *processes) sweep() int {
 // killOrphans makes one pass over the non-leader children returned by list. It reaps zombies and
 // kills those matched by mine. A non-zero result means that another pass is needed. The caller
 // holds mu.
-func (ps *processes) killOrphans(list func(pid int) ([]int, error), mine func(proc.Stat) bool, descendants map[int]uint64) int {
+func (ps *processes) killOrphans(
+	list func(pid int) ([]int, error), mine func(proc.Stat) bool, descendants map[int]uint64,
+) int {
 	children, err := list(os.Getpid())
 	if err != nil {
 		ps.logger.Error("failed to list orphaned processes", "err", err)

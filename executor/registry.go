@@ -66,7 +66,8 @@ func newRegistry(run func(*heldTask) (wire.TaskResult, [2]*capture), discard fun
 }
 
 // errTooMany is fatal: the driver ignored the limit in Hello.
-var errTooMany = fmt.Errorf("%w: driver sent more than %d tasks without acknowledging results", model.ErrTooLarge, 2*MaxHeldTasks)
+var errTooMany = fmt.Errorf("%w: driver sent more than %d tasks without acknowledging results",
+	model.ErrTooLarge, 2*MaxHeldTasks)
 
 // add queues tasks and takes ownership of them. A duplicate attempt is not run again. A later
 // attempt replaces an earlier one, whose result is discarded.
@@ -252,7 +253,8 @@ func (r *registry) fetch(f wire.OutputFetch) wire.OutputChunk {
 	t := r.held[f.ID]
 	switch {
 	case t == nil:
-		out.Error = fmt.Sprintf("task %d: %v: its result was acknowledged or it never ran here", f.ID, model.ErrNotFound)
+		out.Error = fmt.Sprintf("task %d: %v: its result was acknowledged or it never ran here",
+			f.ID, model.ErrNotFound)
 		return out
 	case !t.finished:
 		out.Error = fmt.Sprintf("task %d: %v: it is still running", f.ID, model.ErrConflict)

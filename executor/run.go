@@ -83,8 +83,8 @@ func (x *executor) exitError(ctx context.Context, err error) error {
 		x.logger.Info("shutting down at the driver's request")
 		return nil
 	case errors.Is(err, errDriverTimeout):
-		return fmt.Errorf(
-			"cannot connect to driver at %s: %w for %s (check that it is running and its advertised address is reachable)",
+		return fmt.Errorf("cannot connect to driver at %s: %w for %s "+
+			"(check that it is running and its advertised address is reachable)",
 			x.cfg.DriverAddr, err, x.cfg.timing.driver)
 	case ctx.Err() == nil:
 		return err

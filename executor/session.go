@@ -121,7 +121,8 @@ func awaitWelcome(s rpc.ExecutorSessionClient, onContact func()) (*wire.Executor
 			onContact()
 			return m.Welcome, nil
 		case m.HeartbeatAck == nil:
-			return nil, fmt.Errorf("%w: the driver's first message is neither a welcome nor a heartbeat", model.ErrInvalid)
+			return nil, fmt.Errorf("%w: the driver's first message is neither a welcome nor a heartbeat",
+				model.ErrInvalid)
 		}
 		onContact()
 	}
@@ -149,7 +150,9 @@ func heartbeatInterval(w *wire.ExecutorWelcome) time.Duration {
 var errReaderEnded = errors.New("read loop exited")
 
 // readLoop handles messages from the driver until the stream ends.
-func (x *executor) readLoop(ctx context.Context, s rpc.ExecutorSessionClient, onContact func(), fetches chan<- wire.OutputFetch) error {
+func (x *executor) readLoop(
+	ctx context.Context, s rpc.ExecutorSessionClient, onContact func(), fetches chan<- wire.OutputFetch,
+) error {
 	for {
 		m, err := s.Recv()
 		if err != nil {
@@ -208,7 +211,8 @@ func (x *executor) writeLoop(
 			chunk := x.tasks.fetch(f)
 			up.Chunk = &chunk
 		case <-x.tasks.ready:
-			if up.Results = x.tasks.unsent(); len(up.Results) == 0 {
+			up.Results = x.tasks.unsent()
+			if len(up.Results) == 0 {
 				continue
 			}
 		}

@@ -28,7 +28,8 @@ func (r *registry) nextLocked() *heldTask {
 	for len(r.waiting) > 0 && !r.closed {
 		t := r.waiting[0]
 		r.waiting[0] = nil
-		if r.waiting = r.waiting[1:]; !t.finished && !t.abandoned {
+		r.waiting = r.waiting[1:]
+		if !t.finished && !t.abandoned {
 			t.started = true
 			return t
 		}

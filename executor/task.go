@@ -56,7 +56,8 @@ func (x *executor) execute(t *heldTask, dir string, res *wire.TaskResult) (outpu
 	marks := x.cfg.taskMarks(&t.spec)
 	run := program{argv: t.spec.Argv, env: taskEnv(x.base, &t.spec, dir, marks), dir: dir}
 	var err error
-	if run.path, err = lookPath(t.spec.Argv[0], run.env, dir); err != nil {
+	run.path, err = lookPath(t.spec.Argv[0], run.env, dir)
+	if err != nil {
 		res.ErrorCode = wire.TaskNoProgram
 		return fail(err)
 	}

@@ -93,7 +93,7 @@ func (c *Config) prepare() error {
 		bad("listen address %q: want host:port", c.Listen)
 	}
 	if c.Advertise == "" {
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		if host == "" || net.ParseIP(host).IsUnspecified() {
 			bad("listen address %q: a wildcard address requires an advertise host", c.Listen)
 		}
 		c.Advertise = host

@@ -60,7 +60,8 @@ func New(cfg Config) (*Driver, error) {
 	})
 	if !cfg.plain {
 		var err error
-		if d.tls, d.pin, err = tlsconf.Ephemeral(cfg.Spec.Name); err != nil {
+		d.tls, d.pin, err = tlsconf.Ephemeral(cfg.Spec.Name)
+		if err != nil {
 			return nil, fmt.Errorf("driver: generate certificate: %w", err)
 		}
 	}

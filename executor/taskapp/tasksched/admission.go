@@ -23,7 +23,8 @@ var errNoSecret = errors.New("the leader announced no secret for this executor")
 func (l *loop) hello(h helloMsg) {
 	id := h.hello.Executor
 	if h.hello.App != l.cfg.App() {
-		h.reply <- fmt.Errorf("%w: executor %d belongs to application %s, not %s", model.ErrRejected, id, h.hello.App, l.cfg.App())
+		h.reply <- fmt.Errorf("%w: executor %d belongs to application %s, not %s",
+			model.ErrRejected, id, h.hello.App, l.cfg.App())
 		return
 	}
 	if l.gone.has(id) {
@@ -61,7 +62,8 @@ func (l *loop) park(h helloMsg) {
 	if !seen {
 		since = now
 	}
-	if len(l.parked) >= maxParked || !seen && len(l.unknown) >= maxParked {
+	tooManyUnknown := !seen && len(l.unknown) >= maxParked
+	if len(l.parked) >= maxParked || tooManyUnknown {
 		h.reply <- fmt.Errorf("executor %d: %w: too many unannounced executors", id, model.ErrUnavailable)
 		return
 	}
@@ -136,9 +138,12 @@ func (l *loop) accept(ex *executorEntry, h helloMsg) {
 		}
 	}
 	ex.conn, ex.pid = h.c, h.hello.PID
-	ex.canPrefetch, ex.progress = h.hello.MaxTasks > 2*maxPrefetch, time.Now()
+	ex.canPrefetch = h.hello.MaxTasks > 2*maxPrefetch
+	ex.progress = time.Now()
 	l.byConn[h.c] = ex
-	i, _ := slices.BinarySearchFunc(l.order, ex.info.ID, func(o *executorEntry, id model.ExecutorID) int { return int(o.info.ID - id) })
+	i, _ := slices.BinarySearchFunc(l.order, ex.info.ID, func(o *executorEntry, id model.ExecutorID) int {
+		return int(o.info.ID - id)
+	})
 	l.order = slices.Insert(l.order, i, ex)
 	h.c.out.put(func(o *outbox) {
 		o.welcome, o.tasks, o.cancels = welcome, again, cancels
@@ -155,7 +160,8 @@ func (l *loop) accept(ex *executorEntry, h helloMsg) {
 	if !ex.info.State.Confirmed() {
 		l.session.Confirm(ex.info.ID)
 	}
-	l.log.Info("executor connected", "executor", int(ex.info.ID), "host", ex.info.Host, "slots", ex.slots, "adopted", len(welcome.Adopted))
+	l.log.Info("executor connected",
+		"executor", int(ex.info.ID), "host", ex.info.Host, "slots", ex.slots, "adopted", len(welcome.Adopted))
 	l.event(ex, Event{Kind: kind})
 }
 

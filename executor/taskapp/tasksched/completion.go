@@ -80,8 +80,8 @@ func (l *loop) result(ex *executorEntry, r *wire.TaskResult) {
 		l.refused(ex, t, r)
 		return
 	}
-	long := r.StdoutBytes > int64(len(r.Stdout)) || r.StderrBytes > int64(len(r.Stderr))
-	if long && l.cfg.Spill != nil || r.TarballBytes > 0 {
+	spillsOutput := hasLongOutput(r) && l.cfg.Spill != nil
+	if spillsOutput || r.TarballBytes > 0 {
 		t.pauses = t.pauses || l.pause(r) // pause now: the slot is freed before the result is delivered
 		ex.toFetching(t)
 		l.running--
@@ -107,13 +107,19 @@ func (l *loop) fetched(f fetchedMsg) {
 	r.StdoutFile, r.StderrFile, r.Files, r.OutputErr = f.files[0], f.files[1], f.returned, f.err
 }
 
+// hasLongOutput reports whether a task wrote more to stdout or stderr than its result carries.
+func hasLongOutput(r *wire.TaskResult) bool {
+	return r.StdoutBytes > int64(len(r.Stdout)) || r.StderrBytes > int64(len(r.Stderr))
+}
+
 func (l *loop) complete(ex *executorEntry, t *task, res *wire.TaskResult) *Result {
 	// Ack spilled results immediately so that the executor deletes their files.
-	spilled := res.TarballBytes > 0 || res.StdoutBytes > int64(len(res.Stdout)) || res.StderrBytes > int64(len(res.Stderr))
+	spilled := res.TarballBytes > 0 || hasLongOutput(res)
 	l.ack(ex, t.spec.ID, spilled, len(res.Stdout)+len(res.Stderr))
 	l.release(t)
 	r := l.deliver(t, res)
-	r.Host, r.Worker, l.idleCrashes = ex.info.Host, ex.info.Worker, 0
+	r.Host, r.Worker = ex.info.Host, ex.info.Worker
+	l.idleCrashes = 0
 	if res.Outcome == wire.TaskDone && res.ExitCode == 0 && res.Signal == 0 {
 		l.succeeded(ex, t)
 	} else {

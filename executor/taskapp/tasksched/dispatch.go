@@ -5,7 +5,8 @@ import "time"
 // dispatch assigns queued tasks to the least loaded executors, so that even a few tasks are spread
 // out.
 func (l *loop) dispatch() {
-	if l.finishing || l.pauses > 0 || l.queued() == 0 || l.out.full() || l.awaitingMove() {
+	paused := l.finishing || l.pauses > 0
+	if paused || l.queued() == 0 || l.out.full() || l.awaitingMove() {
 		return
 	}
 	l.rules.refresh(l)

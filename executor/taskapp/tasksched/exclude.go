@@ -48,7 +48,8 @@ func (l *loop) succeeded(ex *executorEntry, t *task) {
 		if w == ex.info.Worker {
 			continue
 		}
-		if x.strikes[w]++; x.strikes[w] == maxStrikes {
+		x.strikes[w]++
+		if x.strikes[w] == maxStrikes {
 			x.until[w], x.dirty = time.Now().Add(excludeFor), true
 			l.markExcluded(w, true)
 			cause := "failed there and succeeded elsewhere"
@@ -91,8 +92,9 @@ func (l *loop) expireExclusions(now time.Time) {
 	case x.starved.IsZero():
 		x.starved = now
 	}
+	starvedTooLong := starved && now.Sub(x.starved) >= moveTimeout
 	for w, until := range x.until {
-		if now.After(until) || starved && now.Sub(x.starved) >= moveTimeout {
+		if now.After(until) || starvedTooLong {
 			l.readmit(w)
 		}
 	}

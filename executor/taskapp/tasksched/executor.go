@@ -59,12 +59,16 @@ func (ex *executorEntry) update(info wire.DriverExecutor) {
 // leaving reports whether the executor is being killed or preempted, or is on a draining worker and
 // has a replacement.
 func (ex *executorEntry) leaving() bool {
-	return ex.decommissioning() && !ex.spared || ex.info.State == model.ExecutorKilling || ex.info.State == model.ExecutorStuck
+	if ex.info.State == model.ExecutorKilling || ex.info.State == model.ExecutorStuck {
+		return true
+	}
+	return ex.decommissioning() && !ex.spared
 }
 
 // usable reports whether the executor can run tasks, now or once it has connected and has a free slot.
 func (ex *executorEntry) usable() bool {
-	return ex.slots > 0 && !ex.suspect && !ex.retired && !ex.excluded && !ex.leaving()
+	healthy := !ex.suspect && !ex.excluded
+	return ex.slots > 0 && healthy && !ex.retired && !ex.leaving()
 }
 
 // isolated reports whether the executor holds a task that must run alone.

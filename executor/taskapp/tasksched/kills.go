@@ -49,7 +49,10 @@ func (l *loop) killIfDrained(ex *executorEntry) {
 }
 
 func newKillList() *killList {
-	return &killList{timeout: killTimeout, retryDelay: killRetry, reasons: make(map[model.ExecutorID]string), wake: make(chan struct{}, 1)}
+	return &killList{
+		timeout: killTimeout, retryDelay: killRetry,
+		reasons: make(map[model.ExecutorID]string), wake: make(chan struct{}, 1),
+	}
 }
 
 func (k *killList) add(id model.ExecutorID, reason string) {

@@ -50,7 +50,8 @@ func (l *loop) announced(e wire.DriverExecutor) {
 		l.executors[e.ID] = ex
 		l.event(ex, Event{Kind: EventExecutorAdded})
 		if ex.slots == 0 {
-			l.log.Warn("executor has too few cores to run a task", "executor", int(e.ID), "cores", e.Cores, "cores_per_task", l.cfg.CoresPerTask)
+			l.log.Warn("executor has too few cores to run a task",
+				"executor", int(e.ID), "cores", e.Cores, "cores_per_task", l.cfg.CoresPerTask)
 		}
 	default:
 		ex.update(e)
@@ -74,11 +75,14 @@ func (l *loop) reportStartFailure(e wire.DriverExecutor) {
 // checkCrashLoop stops the driver if executors keep crashing without a task to blame. The leader
 // replaces executors that had connected without delay or limit.
 func (l *loop) checkCrashLoop(ex *executorEntry, e wire.DriverExecutor) {
-	if e.Cause != model.CauseApp || !ex.ready || ex.count > 0 || time.Since(ex.readyAt) > model.QuickExitMs*time.Millisecond {
+	crashedIdle := e.Cause == model.CauseApp && ex.ready && ex.count <= 0
+	if !crashedIdle || time.Since(ex.readyAt) > model.QuickExitMs*time.Millisecond {
 		return
 	}
-	if l.idleCrashes++; l.idleCrashes >= model.FailuresLimit {
-		l.err = fmt.Errorf("%d idle executors crashed; see hearth logs %s/%d: %s", l.idleCrashes, l.cfg.App(), e.ID, exitReason(e))
+	l.idleCrashes++
+	if l.idleCrashes >= model.FailuresLimit {
+		l.err = fmt.Errorf("%d idle executors crashed; see hearth logs %s/%d: %s",
+			l.idleCrashes, l.cfg.App(), e.ID, exitReason(e))
 	}
 }
 
@@ -148,7 +152,8 @@ func (l *loop) checkTimeouts(now time.Time) {
 			lost = append(lost, ex)
 		case elapsed >= l.cfg.SuspectAfter && !ex.suspect:
 			ex.suspect = true
-			l.event(ex, Event{Kind: EventExecutorSuspect, Reason: fmt.Sprintf("no heartbeat for %s", elapsed.Round(time.Millisecond))})
+			reason := fmt.Sprintf("no heartbeat for %s", elapsed.Round(time.Millisecond))
+			l.event(ex, Event{Kind: EventExecutorSuspect, Reason: reason})
 		}
 	}
 	for _, ex := range lost {
@@ -184,9 +189,12 @@ func (l *loop) removeExecutor(ex *executorEntry, reason string, crashed bool) {
 	delete(l.executors, ex.info.ID)
 	l.gone.add(ex.info.ID)
 	held := ex.tasks()
-	l.log.Info("executor removed", "executor", int(ex.info.ID), "host", ex.info.Host, "tasks", len(held), "reason", reason)
+	l.log.Info("executor removed",
+		"executor", int(ex.info.ID), "host", ex.info.Host, "tasks", len(held), "reason", reason)
 	l.event(ex, Event{Kind: EventExecutorEnded, Tasks: len(held), Ready: ex.ready, Reason: reason})
-	l.rules.crashed = l.rules.crashed || crashed && len(held) > 0
+	if crashed && len(held) > 0 {
+		l.rules.crashed = true
+	}
 	var again []*task
 	for _, t := range held {
 		l.release(t)
@@ -194,7 +202,8 @@ func (l *loop) removeExecutor(ex *executorEntry, reason string, crashed bool) {
 		case t.cancelled:
 			l.drop(t, wire.TaskKilled, "cancelled; executor terminated: "+reason)
 		case crashed && t.blame(ex.info.Worker, len(held) == 1):
-			res := notDone(t, wire.TaskFailed, fmt.Sprintf("crashed its executor %d times; last exit: %s", MaxCrashes, reason))
+			text := fmt.Sprintf("crashed its executor %d times; last exit: %s", MaxCrashes, reason)
+			res := notDone(t, wire.TaskFailed, text)
 			res.Executor = ex.info.ID
 			r := l.deliver(t, &res)
 			r.Host, r.Worker, r.FailedOn = ex.info.Host, ex.info.Worker, t.past.failedOn

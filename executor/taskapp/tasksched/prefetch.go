@@ -37,8 +37,9 @@ func (ex *executorEntry) window() int { return ex.slots + ex.prefetchLimit() }
 
 // prefetchLimit returns how many tasks may wait on the executor for a slot.
 func (ex *executorEntry) prefetchLimit() int {
+	allowed := ex.canPrefetch && !ex.load.noPrefetch && !ex.load.bounded
 	short := ex.taskMicros >= 0 && ex.taskMicros <= shortTaskMicros
-	if !ex.canPrefetch || !short || ex.stalled || ex.load.noPrefetch || ex.load.bounded || ex.bytes >= maxPrefetchBytes {
+	if !allowed || !short || ex.stalled || ex.bytes >= maxPrefetchBytes {
 		return 0
 	}
 	return max(ex.slots, min(maxPrefetch, int(float64(ex.slots)*prefetchMicros/max(1, ex.taskMicros))))
@@ -70,7 +71,11 @@ func (ex *executorEntry) observe(results []wire.TaskResult) {
 // full batch can be sent.
 func (ex *executorEntry) wantsTasks(waiting int) bool {
 	free := ex.free()
-	return free > 0 && (ex.busy <= ex.slots+ex.prefetchLimit()/2 || min(free, waiting) >= fullBatch)
+	if free <= 0 {
+		return false
+	}
+	runningLow := ex.busy <= ex.slots+ex.prefetchLimit()/2
+	return runningLow || min(free, waiting) >= fullBatch
 }
 
 // rebalance checks every executor for tasks to recall, including those that have sent no messages.
@@ -88,8 +93,10 @@ func (l *loop) maybeRecall(ex *executorEntry, now time.Time) {
 	if waiting <= 0 || !ex.canPrefetch || l.queue.size > 0 || l.finishing {
 		return
 	}
-	slow := !ex.stalled && float64(waiting)*ex.taskMicros > float64(ex.slots)*recallMicros && waiting > ex.prefetchLimit()
-	if !slow && now.Sub(ex.progress) < recallAfter || !l.hasIdleSlot() {
+	longBacklog := float64(waiting)*ex.taskMicros > float64(ex.slots)*recallMicros
+	slow := !ex.stalled && longBacklog && waiting > ex.prefetchLimit()
+	needsRecall := slow || now.Sub(ex.progress) >= recallAfter
+	if !needsRecall || !l.hasIdleSlot() {
 		return
 	}
 	for _, o := range l.order {

@@ -66,7 +66,8 @@ func (q *queue) pop() *task {
 			q.retries = q.retries[1:]
 		} else {
 			t, q.fresh[q.head] = q.fresh[q.head], nil
-			if q.head++; q.head > len(q.fresh)/2 {
+			q.head++
+			if q.head > len(q.fresh)/2 {
 				q.fresh = append(q.fresh[:0], q.fresh[q.head:]...)
 				q.head = 0
 			}

@@ -28,7 +28,9 @@ func (r *reachability) record(e wire.DriverExecutor) {
 		return
 	}
 	if len(r.failed) == 0 {
-		r.since, r.cause = time.Now(), fmt.Sprintf("worker %s (%s) %s", e.Worker, e.Host, strings.TrimPrefix(e.Reason, "could not be started: "))
+		reason := strings.TrimPrefix(e.Reason, "could not be started: ")
+		r.since = time.Now()
+		r.cause = fmt.Sprintf("worker %s (%s) %s", e.Worker, e.Host, reason)
 	}
 	r.failed = union(r.failed, e.Worker)
 }

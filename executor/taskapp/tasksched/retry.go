@@ -63,9 +63,11 @@ func (l *loop) enqueueRetry(t *task) {
 		return q.alone == h.alone && q.required == required && slices.Equal(q.avoid, avoid)
 	})
 	if i < 0 {
-		i, l.retries = len(l.retries), append(l.retries, &retryQueue{avoid: avoid, required: required, alone: h.alone})
+		i = len(l.retries)
+		l.retries = append(l.retries, &retryQueue{avoid: avoid, required: required, alone: h.alone})
 	}
-	if h.queue = l.retries[i]; h.queue.size == 0 {
+	h.queue = l.retries[i]
+	if h.queue.size == 0 {
 		h.queue.since = time.Now()
 	}
 	h.queue.push(t)
@@ -136,14 +138,17 @@ func (l *loop) reviewRetries() {
 }
 
 func (l *loop) review(q *retryQueue, now time.Time) {
-	stranded, resting := !l.hasUsable(q.allows), now.Before(q.restUntil)
+	stranded := !l.hasUsable(q.allows)
+	resting := now.Before(q.restUntil)
+	mayGiveUp := q.exhausted || !q.required
+	idleButAvoided := func(ex *executorEntry) bool { return ex.count == 0 && !q.allows(ex) }
 	switch {
-	case stranded && resting && (q.exhausted || !q.required):
+	case stranded && resting && mayGiveUp:
 		l.giveUp(q)
-	case l.move.queue != nil:
+	case l.move.queue != nil: // one move at a time
 	case stranded,
 		// The allowed executors are busy, but the cluster may have room for another.
-		!resting && now.Sub(q.since) >= moveAfter && l.hasUsable(func(ex *executorEntry) bool { return ex.count == 0 && !q.allows(ex) }):
+		!resting && now.Sub(q.since) >= moveAfter && l.hasUsable(idleButAvoided):
 		l.setMove(move{queue: q, stranded: stranded, deadline: now.Add(moveTimeout)})
 	}
 }
@@ -158,15 +163,17 @@ func (l *loop) advanceMove(now time.Time) {
 	case now.After(m.deadline):
 		if q := m.queue; m.stranded && q.required && !q.reported {
 			q.reported = true
-			l.warn(Event{Kind: EventTaskBlocked, Worker: q.avoid[0], Tasks: q.size, Reason: fmt.Sprintf(
-				"%d task(s) wait for a busy worker, because they cannot start on %d other(s): %s", q.size, len(q.avoid), l.exclusions.refusal[q.avoid[0]])})
+			reason := fmt.Sprintf("%d task(s) wait for a busy worker, because they cannot start on %d other(s): %s",
+				q.size, len(q.avoid), l.exclusions.refusal[q.avoid[0]])
+			l.warn(Event{Kind: EventTaskBlocked, Worker: q.avoid[0], Tasks: q.size, Reason: reason})
 		}
 		l.abandonMove(now, false)
 	case m.accepted && m.evicted == nil:
 		for _, ex := range l.executors {
 			// Draining a busy executor with many slots would cost more than the retry gains.
 			cheap := ex.count == 0 || ex.slots == 1
-			if ex.usable() && !m.queue.allows(ex) && cheap && (m.evicted == nil || ex.count < m.evicted.count) {
+			leastBusy := m.evicted == nil || ex.count < m.evicted.count
+			if ex.usable() && !m.queue.allows(ex) && cheap && leastBusy {
 				m.evicted = ex
 			}
 		}

@@ -18,7 +18,8 @@ var (
 	errReplaced   = fmt.Errorf("%w: the executor has opened another stream", model.ErrConflict)
 	errEnded      = fmt.Errorf("%w: the executor has been removed", model.ErrEnded)
 	errClosing    = fmt.Errorf("%w: the driver is shutting down", model.ErrUnavailable)
-	errNotReading = fmt.Errorf("%w: the executor is not reading its stream: more than %d acks are pending", model.ErrUnavailable, maxPendingAcks)
+	errNotReading = fmt.Errorf("%w: the executor is not reading its stream: more than %d acks are pending",
+		model.ErrUnavailable, maxPendingAcks)
 )
 
 // conn is the driver's state for one executor stream.
@@ -134,7 +135,9 @@ func (s *Scheduler) ExecutorSession(parent context.Context, stream rpc.ExecutorS
 }
 
 // receive reads a stream until it ends; the first message is a Hello.
-func (s *Scheduler) receive(ctx context.Context, c *conn, stream rpc.ExecutorSessionStream, hello chan<- wire.ExecutorHello) error {
+func (s *Scheduler) receive(
+	ctx context.Context, c *conn, stream rpc.ExecutorSessionStream, hello chan<- wire.ExecutorHello,
+) error {
 	first, err := stream.Recv()
 	switch {
 	case err != nil:

@@ -26,7 +26,8 @@ type submitQueue struct {
 func (sq *submitQueue) put(t *task) (id wire.TaskID, space <-chan struct{}) {
 	sq.mu.Lock()
 	defer sq.mu.Unlock()
-	if sq.closed || !t.retry && sq.queued+len(sq.tasks) >= MaxQueued {
+	full := !t.retry && sq.queued+len(sq.tasks) >= MaxQueued // a retry always fits
+	if sq.closed || full {
 		if sq.space == nil {
 			sq.space = make(chan struct{})
 		}

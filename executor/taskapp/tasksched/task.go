@@ -67,14 +67,16 @@ func (t *Task) check() error {
 		}
 	}
 	if size > wire.MaxTaskBytes {
-		return fmt.Errorf("submit task: %w: arguments and environment total %d bytes, limit is %d", model.ErrTooLarge, size, wire.MaxTaskBytes)
+		return fmt.Errorf("submit task: %w: arguments and environment total %d bytes, limit is %d",
+			model.ErrTooLarge, size, wire.MaxTaskBytes)
 	}
 	size = 0
 	for i := range t.Files {
 		size += len(t.Files[i].Name) + len(t.Files[i].Data)
 	}
 	if size > MaxTaskFileBytes {
-		return fmt.Errorf("submit task: %w: files total %d bytes, limit is %d", model.ErrTooLarge, size, MaxTaskFileBytes)
+		return fmt.Errorf("submit task: %w: files total %d bytes, limit is %d",
+			model.ErrTooLarge, size, MaxTaskFileBytes)
 	}
 	return nil
 }
