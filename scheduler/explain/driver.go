@@ -131,6 +131,9 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 	}
 	room, out := x.place(&n, requester{user: d.Tenant().User, barred: x.v.DriverExcluded(d)})
 	switch headroom := x.driverHeadroom(d, &n); {
+	case room && x.placedNext(string(d.ID)):
+		// Headroom need not bar it: a driver that is placed earlier in the pass may take the room in question.
+		return out
 	case len(headroom) > 0 && headroom[0].Never:
 		return headroom
 	case len(headroom) > 0 && room:

@@ -145,10 +145,7 @@ func (x *Explainer) Waiting() []api.Why {
 // next explains a request that fits now. A dry run of the scheduler determines whether it would be
 // placed or lose the capacity to other work.
 func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason {
-	if x.planned == nil {
-		x.plan()
-	}
-	if x.planned[id] {
+	if x.placedNext(id) {
 		return room
 	}
 	if against := x.closed.Against(x.v, model.AppID(id), false); len(against) > 0 {
@@ -164,6 +161,14 @@ func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason
 		return ahead
 	}
 	return room
+}
+
+// placedNext reports whether the next pass places a driver, or any executor of an application.
+func (x *Explainer) placedNext(id string) bool {
+	if x.planned == nil {
+		x.plan()
+	}
+	return x.planned[id]
 }
 
 // plan runs the scheduler without applying the result.
