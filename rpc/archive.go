@@ -66,12 +66,12 @@ func (s *archiveServer) PutObjects(ctx context.Context, in *pb.ArchiveObjects) (
 	return &pb.Empty{}, s.svc.PutObjects(ctx, convert.ArchiveObjectsFromProto(in.GetObjects()))
 }
 
-func (s *archiveServer) GetObject(ctx context.Context, in *pb.ClassCacheName) (*pb.ArchiveObject, error) {
+func (s *archiveServer) GetObject(ctx context.Context, in *pb.ArchiveName) (*pb.ArchiveObject, error) {
 	data, err := s.svc.GetObject(ctx, in.GetName())
 	return &pb.ArchiveObject{Data: data}, err
 }
 
-func (s *archiveServer) ListObjects(in *pb.ClassCacheName, ss grpc.ServerStreamingServer[pb.ArchiveNames]) error {
+func (s *archiveServer) ListObjects(in *pb.ArchiveName, ss grpc.ServerStreamingServer[pb.ArchiveNames]) error {
 	names, err := s.svc.ListObjects(ss.Context(), in.GetName())
 	if err != nil {
 		return err
@@ -122,13 +122,13 @@ func (c *archiveClient) PutObjects(ctx context.Context, objects []wire.ArchiveOb
 }
 
 func (c *archiveClient) GetObject(ctx context.Context, name string) ([]byte, error) {
-	out, err := callRead(ctx, c.pb.GetObject, &pb.ClassCacheName{Name: name})
+	out, err := callRead(ctx, c.pb.GetObject, &pb.ArchiveName{Name: name})
 	return out.GetData(), err
 }
 
 func (c *archiveClient) ListObjects(ctx context.Context, shard string) ([]string, error) {
 	var names []string
-	err := receiveListing(ctx, c.pb.ListObjects, &pb.ClassCacheName{Name: shard}, func(part *pb.ArchiveNames) {
+	err := receiveListing(ctx, c.pb.ListObjects, &pb.ArchiveName{Name: shard}, func(part *pb.ArchiveNames) {
 		names = append(names, part.GetNames()...)
 	})
 	if err != nil {

@@ -310,27 +310,27 @@ func (x *ArchiveObjects) GetObjects() []*ArchiveObject {
 	return nil
 }
 
-type ClassCacheName struct {
+type ArchiveName struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ClassCacheName) Reset() {
-	*x = ClassCacheName{}
+func (x *ArchiveName) Reset() {
+	*x = ArchiveName{}
 	mi := &file_cluster_v1_archive_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ClassCacheName) String() string {
+func (x *ArchiveName) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ClassCacheName) ProtoMessage() {}
+func (*ArchiveName) ProtoMessage() {}
 
-func (x *ClassCacheName) ProtoReflect() protoreflect.Message {
+func (x *ArchiveName) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_archive_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -342,12 +342,12 @@ func (x *ClassCacheName) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ClassCacheName.ProtoReflect.Descriptor instead.
-func (*ClassCacheName) Descriptor() ([]byte, []int) {
+// Deprecated: Use ArchiveName.ProtoReflect.Descriptor instead.
+func (*ArchiveName) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_archive_proto_rawDescGZIP(), []int{5}
 }
 
-func (x *ClassCacheName) GetName() string {
+func (x *ArchiveName) GetName() string {
 	if x != nil {
 		return x.Name
 	}
@@ -557,8 +557,8 @@ const file_cluster_v1_archive_proto_rawDesc = "" +
 	"\vArchiveLogs\x12\x1b.hearth.cluster.v1.LogBatch\x1a .hearth.cluster.v1.ArchiveLimits\x12I\n" +
 	"\n" +
 	"PutObjects\x12!.hearth.cluster.v1.ArchiveObjects\x1a\x18.hearth.cluster.v1.Empty\x12M\n" +
-	"\tGetObject\x12\x1e.hearth.cluster.v1.ClassCacheName\x1a .hearth.cluster.v1.ArchiveObject\x12P\n" +
-	"\vListObjects\x12\x1e.hearth.cluster.v1.ClassCacheName\x1a\x1f.hearth.cluster.v1.ArchiveNames0\x01\x12T\n" +
+	"\tGetObject\x12\x1e.hearth.cluster.v1.ArchiveName\x1a .hearth.cluster.v1.ArchiveObject\x12P\n" +
+	"\vListObjects\x12\x1e.hearth.cluster.v1.ArchiveName\x1a\x1f.hearth.cluster.v1.ArchiveNames0\x01\x12T\n" +
 	"\vListChanges\x12 .hearth.cluster.v1.ArchiveCursor\x1a!.hearth.cluster.v1.ArchiveChanges0\x01B6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
@@ -580,7 +580,7 @@ var file_cluster_v1_archive_proto_goTypes = []any{
 	(*ArchiveLimits)(nil),  // 2: hearth.cluster.v1.ArchiveLimits
 	(*ArchiveObject)(nil),  // 3: hearth.cluster.v1.ArchiveObject
 	(*ArchiveObjects)(nil), // 4: hearth.cluster.v1.ArchiveObjects
-	(*ClassCacheName)(nil),    // 5: hearth.cluster.v1.ClassCacheName
+	(*ArchiveName)(nil),    // 5: hearth.cluster.v1.ArchiveName
 	(*ArchiveNames)(nil),   // 6: hearth.cluster.v1.ArchiveNames
 	(*ArchiveCursor)(nil),  // 7: hearth.cluster.v1.ArchiveCursor
 	(*ArchiveChanges)(nil), // 8: hearth.cluster.v1.ArchiveChanges
@@ -596,8 +596,8 @@ var file_cluster_v1_archive_proto_depIdxs = []int32{
 	9,  // 4: hearth.cluster.v1.ArchiveChanges.shards:type_name -> hearth.cluster.v1.ArchiveChanges.ShardsEntry
 	0,  // 5: hearth.cluster.v1.Archive.ArchiveLogs:input_type -> hearth.cluster.v1.LogBatch
 	4,  // 6: hearth.cluster.v1.Archive.PutObjects:input_type -> hearth.cluster.v1.ArchiveObjects
-	5,  // 7: hearth.cluster.v1.Archive.GetObject:input_type -> hearth.cluster.v1.ClassCacheName
-	5,  // 8: hearth.cluster.v1.Archive.ListObjects:input_type -> hearth.cluster.v1.ClassCacheName
+	5,  // 7: hearth.cluster.v1.Archive.GetObject:input_type -> hearth.cluster.v1.ArchiveName
+	5,  // 8: hearth.cluster.v1.Archive.ListObjects:input_type -> hearth.cluster.v1.ArchiveName
 	7,  // 9: hearth.cluster.v1.Archive.ListChanges:input_type -> hearth.cluster.v1.ArchiveCursor
 	2,  // 10: hearth.cluster.v1.Archive.ArchiveLogs:output_type -> hearth.cluster.v1.ArchiveLimits
 	11, // 11: hearth.cluster.v1.Archive.PutObjects:output_type -> hearth.cluster.v1.Empty

@@ -38,9 +38,9 @@ type ArchiveClient interface {
 	ArchiveLogs(ctx context.Context, in *LogBatch, opts ...grpc.CallOption) (*ArchiveLimits, error)
 	// The other calls access this master's own copies. For masters only.
 	PutObjects(ctx context.Context, in *ArchiveObjects, opts ...grpc.CallOption) (*Empty, error)
-	GetObject(ctx context.Context, in *ClassCacheName, opts ...grpc.CallOption) (*ArchiveObject, error)
+	GetObject(ctx context.Context, in *ArchiveName, opts ...grpc.CallOption) (*ArchiveObject, error)
 	// Lists the objects of one shard, or all if the name is empty.
-	ListObjects(ctx context.Context, in *ClassCacheName, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveNames], error)
+	ListObjects(ctx context.Context, in *ArchiveName, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveNames], error)
 	// Lists the shards that this master has written to since an earlier call.
 	ListChanges(ctx context.Context, in *ArchiveCursor, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveChanges], error)
 }
@@ -73,7 +73,7 @@ func (c *archiveClient) PutObjects(ctx context.Context, in *ArchiveObjects, opts
 	return out, nil
 }
 
-func (c *archiveClient) GetObject(ctx context.Context, in *ClassCacheName, opts ...grpc.CallOption) (*ArchiveObject, error) {
+func (c *archiveClient) GetObject(ctx context.Context, in *ArchiveName, opts ...grpc.CallOption) (*ArchiveObject, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ArchiveObject)
 	err := c.cc.Invoke(ctx, Archive_GetObject_FullMethodName, in, out, cOpts...)
@@ -83,13 +83,13 @@ func (c *archiveClient) GetObject(ctx context.Context, in *ClassCacheName, opts 
 	return out, nil
 }
 
-func (c *archiveClient) ListObjects(ctx context.Context, in *ClassCacheName, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveNames], error) {
+func (c *archiveClient) ListObjects(ctx context.Context, in *ArchiveName, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveNames], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Archive_ServiceDesc.Streams[0], Archive_ListObjects_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[ClassCacheName, ArchiveNames]{ClientStream: stream}
+	x := &grpc.GenericClientStream[ArchiveName, ArchiveNames]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -131,9 +131,9 @@ type ArchiveServer interface {
 	ArchiveLogs(context.Context, *LogBatch) (*ArchiveLimits, error)
 	// The other calls access this master's own copies. For masters only.
 	PutObjects(context.Context, *ArchiveObjects) (*Empty, error)
-	GetObject(context.Context, *ClassCacheName) (*ArchiveObject, error)
+	GetObject(context.Context, *ArchiveName) (*ArchiveObject, error)
 	// Lists the objects of one shard, or all if the name is empty.
-	ListObjects(*ClassCacheName, grpc.ServerStreamingServer[ArchiveNames]) error
+	ListObjects(*ArchiveName, grpc.ServerStreamingServer[ArchiveNames]) error
 	// Lists the shards that this master has written to since an earlier call.
 	ListChanges(*ArchiveCursor, grpc.ServerStreamingServer[ArchiveChanges]) error
 	mustEmbedUnimplementedArchiveServer()
@@ -152,10 +152,10 @@ func (UnimplementedArchiveServer) ArchiveLogs(context.Context, *LogBatch) (*Arch
 func (UnimplementedArchiveServer) PutObjects(context.Context, *ArchiveObjects) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method PutObjects not implemented")
 }
-func (UnimplementedArchiveServer) GetObject(context.Context, *ClassCacheName) (*ArchiveObject, error) {
+func (UnimplementedArchiveServer) GetObject(context.Context, *ArchiveName) (*ArchiveObject, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetObject not implemented")
 }
-func (UnimplementedArchiveServer) ListObjects(*ClassCacheName, grpc.ServerStreamingServer[ArchiveNames]) error {
+func (UnimplementedArchiveServer) ListObjects(*ArchiveName, grpc.ServerStreamingServer[ArchiveNames]) error {
 	return status.Error(codes.Unimplemented, "method ListObjects not implemented")
 }
 func (UnimplementedArchiveServer) ListChanges(*ArchiveCursor, grpc.ServerStreamingServer[ArchiveChanges]) error {
@@ -219,7 +219,7 @@ func _Archive_PutObjects_Handler(srv interface{}, ctx context.Context, dec func(
 }
 
 func _Archive_GetObject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ClassCacheName)
+	in := new(ArchiveName)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -231,17 +231,17 @@ func _Archive_GetObject_Handler(srv interface{}, ctx context.Context, dec func(i
 		FullMethod: Archive_GetObject_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ArchiveServer).GetObject(ctx, req.(*ClassCacheName))
+		return srv.(ArchiveServer).GetObject(ctx, req.(*ArchiveName))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Archive_ListObjects_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(ClassCacheName)
+	m := new(ArchiveName)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(ArchiveServer).ListObjects(m, &grpc.GenericServerStream[ClassCacheName, ArchiveNames]{ServerStream: stream})
+	return srv.(ArchiveServer).ListObjects(m, &grpc.GenericServerStream[ArchiveName, ArchiveNames]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
