@@ -163,7 +163,7 @@ func (h *hasher) usageRecord(r *model.UsageRecord) Hash {
 	return h.sum(tagLedger, codec.UsageRecordToProto(r))
 }
 
-func (h *hasher) connectServer(s *model.UserServer) Hash {
+func (h *hasher) userServer(s *model.UserServer) Hash {
 	return h.sum(tagUserServer, codec.UserServerToProto(s))
 }
 

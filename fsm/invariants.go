@@ -237,8 +237,8 @@ func (c *checker) checkExecutors() {
 			c.bad("executor %s: profile %d does not exist", e.Ref(), e.Profile)
 		}
 		liveButLeaving := e.Leaving && e.State.Live()
-		decommissionedButStaying := e.State == model.ExecutorDecommissioning && !e.Leaving
-		if liveButLeaving || decommissionedButStaying {
+		decommissioningButStaying := e.State == model.ExecutorDecommissioning && !e.Leaving
+		if liveButLeaving || decommissioningButStaying {
 			c.bad("executor %s: is %s with leaving=%t", e.Ref(), e.State, e.Leaving)
 		}
 		replaceable := e.PreemptTick == 0 || model.Unmet(a, e.Profile) > 0
@@ -353,7 +353,7 @@ func (s *state) recomputeHash() Hash {
 	s.executors.walk(nil, func(e *model.Executor) bool { h.add(hr.executor(e)); return true })
 	s.requests.walk(nil, func(r *cachedResult) bool { h.add(hr.request(r)); return true })
 	s.audit.walk(nil, func(l *model.AuditLine) bool { h.add(hr.auditLine(l)); return true })
-	s.servers.walk(nil, func(c *model.UserServer) bool { h.add(hr.connectServer(c)); return true })
+	s.servers.walk(nil, func(c *model.UserServer) bool { h.add(hr.userServer(c)); return true })
 	s.secrets.walk(nil, func(x *model.StoredSecret) bool { h.add(hr.secret(x)); return true })
 	s.removals.walk(nil, func(r *model.Removal) bool { h.add(hr.removal(r)); return true })
 	s.tokens.walk(nil, func(t *model.Token) bool { h.add(hr.token(t)); return true })

@@ -114,8 +114,8 @@ func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 		x.Failures++
 	}
 	final := x.Failures > a.Spec.Retries
-	nowhereLeft := final || !untried
-	if e.Cause == model.CauseApp && len(x.FailedOn) > 1 && nowhereLeft {
+	noRetryElsewhere := final || !untried
+	if e.Cause == model.CauseApp && len(x.FailedOn) > 1 && noRetryElsewhere {
 		acquit(j, x.FailedOn[0]) // the index fails elsewhere too
 	}
 	if final {

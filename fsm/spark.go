@@ -60,8 +60,8 @@ func (t *tx) killContext(c *replogv1.Command, d *model.Driver, a *model.App, rea
 // lostItsContext reports whether e is a driver attempt that failApp or killContext is stopping. Its
 // program hears of that from Spark, and may exit with 0 before the signal arrives.
 func lostItsContext(e *model.Executor) bool {
-	stopped := e.Cause == model.CauseApp || e.Cause == model.CauseKill
-	return model.IsDriver(e.App) && stopped
+	failedOrKilled := e.Cause == model.CauseApp || e.Cause == model.CauseKill
+	return model.IsDriver(e.App) && failedOrKilled
 }
 
 // endStoppedContexts ends the applications that wait for d's exit, because d starts another one.

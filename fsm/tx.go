@@ -92,7 +92,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.audit = s.audit.begin(t, nil, t.hasher.auditLine)
 	t.tokens = s.tokens.begin(t, (*model.Token).Clone, t.hasher.token)
 	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
-	t.servers = s.servers.begin(t, nil, t.hasher.connectServer)
+	t.servers = s.servers.begin(t, nil, t.hasher.userServer)
 	t.secrets = s.secrets.begin(t, nil, t.hasher.secret)
 	t.removals = s.removals.begin(t, nil, t.hasher.removal)
 	t.history = s.history.begin(t, nil, t.hasher.history)

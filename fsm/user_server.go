@@ -18,7 +18,7 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 	next := codec.UserServerFromProto(&replogv1.UserServer{
 		User: c.GetPrincipal(), Verified: t.verified(c), Properties: p.GetProperties(),
 	})
-	old, running := t.connectDriver(next.Owner())
+	old, running := t.serverDriver(next.Owner())
 	if running && !p.GetRestart() {
 		return Result{Driver: old.ID}
 	}
@@ -50,7 +50,7 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 			app, model.RemovedReason(r.User))
 	}
 	next := &model.UserServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
-	if old, running := t.connectDriver(next.Key()); running {
+	if old, running := t.serverDriver(next.Key()); running {
 		return Result{Driver: old.ID}
 	}
 	if len(t.servers.collect(historyServersPrefix(next.Owner()))) >= model.MaxHistoryServers {
@@ -69,8 +69,8 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 	return res
 }
 
-// connectDriver returns the driver of a user's server, unless it is being killed.
-func (t *tx) connectDriver(key string) (*model.Driver, bool) {
+// serverDriver returns the driver of a user's server, unless it is being killed.
+func (t *tx) serverDriver(key string) (*model.Driver, bool) {
 	s, ok := t.servers.get([]byte(key))
 	if !ok {
 		return nil, false

@@ -90,7 +90,9 @@ func (s Settings) Equal(o Settings) bool {
 	history := s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords &&
 		s.HistoryServerURL == o.HistoryServerURL
 	spark := s.SparkOverhead == o.SparkOverhead && maps.Equal(s.SparkDefaults, o.SparkDefaults)
-	return !slices.Contains([]bool{order, placement, drivers, delays, limits, users, history, spark}, false)
+	scheduling := order && placement && drivers && delays
+	tenants := limits && users
+	return scheduling && tenants && history && spark
 }
 
 // Setting names, as used in the CLI and in log commands.

@@ -202,8 +202,8 @@ func (c Command) validate() []error {
 func (f File) validate() error {
 	clean := path.Clean(f.Name)
 	canonical := f.Name != "" && clean == f.Name && !strings.ContainsRune(f.Name, 0)
-	outside := path.IsAbs(clean) || clean == "." || clean == ".." || strings.HasPrefix(clean, "../")
-	if !canonical || outside {
+	notBelowDir := path.IsAbs(clean) || clean == "." || clean == ".." || strings.HasPrefix(clean, "../")
+	if !canonical || notBelowDir {
 		return fmt.Errorf("%w: file %q: must be a clean relative path inside the executor's directory",
 			ErrInvalid, f.Name)
 	}

@@ -73,8 +73,8 @@ func (h *Handler) readLog(r *http.Request, req api.LogRequest, limit int64) (log
 		}
 		return nil
 	})
-	timedOutWithText := begun && ctx.Err() != nil
-	if err != nil && !errors.Is(err, errLimitReached) && !timedOutWithText {
+	interruptedAfterStart := begun && ctx.Err() != nil
+	if err != nil && !errors.Is(err, errLimitReached) && !interruptedAfterStart {
 		return logPart{}, err
 	}
 	return part, nil

@@ -186,8 +186,8 @@ func (o Options) prepare() (*plan, error) {
 		bad("joblog -: standard output is not supported; name a file")
 	}
 	dir := o.ResultsDir
-	isTable := slices.Contains([]string{".csv", ".tsv", ".json"}, filepath.Ext(dir))
-	if dir == "-" || placeholders.MatchString(dir) || isTable {
+	namesResultFile := slices.Contains([]string{".csv", ".tsv", ".json"}, filepath.Ext(dir))
+	if dir == "-" || placeholders.MatchString(dir) || namesResultFile {
 		bad("results %q: must be a directory; placeholders, CSV and JSON are not supported", dir)
 	}
 	if p.Name == "" {

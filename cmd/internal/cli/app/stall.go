@@ -62,9 +62,9 @@ func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
 			return e.Reason + " on " + cmp.Or(e.WorkerName, string(e.Worker))
 		}
 	}
-	isLive := func(e api.ExecutorView) bool { return !e.Terminal }
+	isActive := func(e api.ExecutorView) bool { return !e.Terminal }
 	// awaitPlacement reports on a workload that has not started.
-	if err != nil || !p.placed || slices.ContainsFunc(p.executors, isLive) {
+	if err != nil || !p.placed || slices.ContainsFunc(p.executors, isActive) {
 		return ""
 	}
 	if why, err := c.Why(ctx, id); err == nil && why.Waiting {
