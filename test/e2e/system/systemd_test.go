@@ -171,11 +171,11 @@ func TestSystemd_GreedyJobsHarmNobody(t *testing.T) {
 	neighbor := in.awaitRunning(t, app, 0)
 	job(touch(200)).WantCode(t, 0)
 	const hog = "for i in $(seq 24); do dd if=/dev/zero bs=200M count=1 | sleep 100 & done; wait" // more than the VM has
-	job(hog).WantStderr(t, "reserved 64 MiB; raise --memory")
+	job(hog).WantStderr(t, "was allocated 64 MiB; raise --memory")
 
 	t.Cleanup(func() { asRoot(t, "systemctl revert "+workerUnit) })
 	asRoot(t, "systemctl set-property --runtime "+workerUnit+" MemoryMax=800M TasksMax=300")
-	job(hog).WantStderr(t, "reserved 64 MiB; raise --memory")
+	job(hog).WantStderr(t, "was allocated 64 MiB; raise --memory")
 	job("for i in $(seq 400); do sleep 100 & done; wait").WantStderr(t, "limit of 150 processes")
 	if now := in.awaitRunning(t, app, 0); now.PID != neighbor.PID || !neighbor.Alive() {
 		t.Error("the neighbor did not survive")
