@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/session"
 	"github.com/hearthd/hearth/masterd/uploads"
+	"github.com/hearthd/hearth/masterd/userserver"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
@@ -43,7 +44,9 @@ type components struct {
 	uploads      *uploads.Service
 	archive      *archive.Service
 	views        *endpoint.Views
+	cluster      *endpoint.ClusterService
 	webSource    *endpoint.WebSource
+	userServers  *userserver.Manager
 	services     rpc.Services
 	server       *rpc.Server
 }
@@ -86,7 +89,9 @@ func (m *Master) openServices() error {
 	if err := m.wireArchive(); err != nil {
 		return err
 	}
-	m.wireAPI()
+	m.wireViews()
+	m.wireUserServers()
+	m.wireServices()
 	monitor := m.monitor
 	serverTLS := tlsconf.Drivers(m.deps.ServerTLS, m.access.DriverSecret)
 	if m.cfg.TokensRequired {
@@ -146,7 +151,9 @@ func (m *Master) wireLeader() {
 	sessionDeps := session.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub,
 		Members: m.goss.Members, Merge: m.goss.Merge, Dial: m.deps.dial, Conn: m.conns.Get,
-		SparkSecret: func(ref model.ExecutorRef) model.Secret { return m.access.LaunchSparkSecret(ref) }, // wireACL runs later
+		SparkSecret: func(ref model.ExecutorRef) model.Secret {
+			return m.access.LaunchSparkSecret(ref) // wireACL runs later
+		},
 	}
 	m.leader = leader.NewRunner(leader.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub, GRPCAddr: m.directory.GRPCAddr,
@@ -156,10 +163,12 @@ func (m *Master) wireLeader() {
 			return session.NewManager(ctx, sessionCfg, sessionDeps, l)
 		},
 		Loops: map[string]leader.Loop{
-			"membership":    m.reconciler.Run,
-			"autopilot":     m.reconciler.RunAutopilot,
-			"first token":   m.firstToken.Run,
-			"Spark Connect": m.retireConnectServers,
+			"membership":  m.reconciler.Run,
+			"autopilot":   m.reconciler.RunAutopilot,
+			"first token": m.firstToken.Run,
+			"user servers": func(ctx context.Context) error {
+				return m.userServers.Retire(ctx) // wireUserServers runs later
+			},
 		},
 	})
 	// A term outlives Raft leadership briefly, which covers the entries applied while stepping down.
@@ -178,7 +187,7 @@ func (m *Master) wireHealth() {
 		Removed:    m.removal.Err,
 		Masters:    goss.Masters,
 		Unresolved: goss.Unresolved,
-		Quorum:     func() api.Quorum { return m.views.Quorum() }, // wireAPI runs later
+		Quorum:     func() api.Quorum { return m.views.Quorum() }, // wireViews runs later
 
 		TokensRequired: m.cfg.TokensRequired,
 		Workers:        func(visit func(*model.Worker) bool) { m.fsm.View().Workers(visit) },
@@ -198,14 +207,14 @@ func (m *Master) wireACL() {
 	m.audit = &acl.AuditWriter{ID: m.ID(), Queue: queue, Node: m.node, Leader: m.leader, Conn: m.conns.Get, Log: m.log}
 }
 
-func (m *Master) wireAPI() {
+// wireViews builds the read side of the API, and the cluster service through which the web UI reads logs.
+func (m *Master) wireViews() {
 	view := m.fsm.View
-	committer := &endpoint.Committer{Node: m.node, View: view, Leader: m.leader}
 	m.views = &endpoint.Views{
 		ID: m.ID(), Node: m.node, View: view, Leader: m.leader, Gossip: m.goss,
 		GRPCAddr: m.directory.GRPCAddr, Alarms: m.monitor.Alarms, Unready: m.monitor.Unready,
 		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
-		Connected: m.voters.Connected, Yield: m.connectYield,
+		Connected: m.voters.Connected,
 	}
 	if m.cfg.SparkProxy.Open {
 		m.views.ProxyURL = m.webURL()
@@ -213,44 +222,54 @@ func (m *Master) wireAPI() {
 	if m.servesHistory() {
 		m.views.HistoryProxyURL = m.webURL()
 	}
-	cluster := &endpoint.ClusterService{
-		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
-		Leader: m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Uploads: m.uploads, Log: m.log,
+	m.cluster = &endpoint.ClusterService{
+		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views,
+		Committer: &endpoint.Committer{Node: m.node, View: view, Leader: m.leader},
+		Leader:    m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Uploads: m.uploads, Log: m.log,
 		RaiseFeatureLevel: m.reconciler.RaiseFeatureLevel, Archive: m.archive,
 	}
+	m.webSource = &endpoint.WebSource{
+		View: view, Views: m.views, Hub: m.hub, Cluster: m.cluster, Policy: m.access, Wall: m.deps.Wall,
+	}
+	m.metrics.board = web.NewSnapshotCache(m.webSource.Snapshot)
+	web.RegisterCluster(m.metrics.reg, m.metrics.board, m.views.NodeStats, m.log)
+}
+
+// wireServices builds the remaining gRPC services.
+func (m *Master) wireServices() {
+	view := m.fsm.View
+	committer := m.cluster.Committer
 	secrets := &endpoint.SecretService{
-		KeyFile: m.cfg.SecretsKeyFile, Secured: m.deps.ServerTLS != nil || m.cfg.TokensRequired,
+		KeyFile: m.cfg.SecretsKeyFile, Secured: m.usersHaveCredentials(),
 		View: view, Committer: committer, CatchUp: m.access.CatchUp, Log: m.log,
 	}
-	local, monitor := m.local, m.monitor
-	monitor.CheckSecretKeys = func() error {
+	m.monitor.CheckSecretKeys = func() error {
 		if err := secrets.CheckKeys(); err != nil {
 			return fmt.Errorf("this master cannot decrypt secrets: %w", err)
 		}
-		return local.CompareSecretsKeys(monitor.Masters())
+		return m.local.CompareSecretsKeys(m.monitor.Masters())
 	}
 	m.services = rpc.Services{
-		Cluster: cluster,
+		Cluster: m.cluster,
 		Workers: m.leader,
 		Drivers: m.leader,
 		Peer: &endpoint.PeerService{
 			Node: m.node, View: view, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log,
 		},
 		Access: &endpoint.AccessService{
-			Node: m.node, View: view, Committer: committer, Leader: m.leader, Policy: m.access, SparkTLS: m.cfg.Spark.TLS != nil,
-			SecretService: secrets,
+			Node: m.node, View: view, Committer: committer, Leader: m.leader, Policy: m.access,
+			SparkTLS: m.cfg.Spark.TLS != nil, SecretService: secrets,
 		},
-		Explain:   &endpoint.ExplainService{View: view, Views: m.views, Wall: m.deps.Wall},
-		Snapshots: &endpoint.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
+		Explain: &endpoint.ExplainService{View: view, Views: m.views, Wall: m.deps.Wall},
+		Snapshots: &endpoint.SnapshotService{
+			Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log,
+		},
 		Submitted: &endpoint.DriversService{
 			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
-			Leader: m.leader, Hub: m.hub, Uploads: m.uploads, ConnectSpec: m.connectSpec,
-			HistorySpec: m.historySpec, Cluster: cluster, CatchUp: m.access.CatchUp,
+			Leader: m.leader, Hub: m.hub, Uploads: m.uploads, Cluster: m.cluster, CatchUp: m.access.CatchUp,
+			ConnectSpec: m.userServers.ConnectSpec, HistorySpec: m.userServers.HistorySpec,
 		},
 		Uploads: m.uploads,
 		Archive: m.archive,
 	}
-	m.webSource = &endpoint.WebSource{View: view, Views: m.views, Hub: m.hub, Cluster: cluster, Policy: m.access, Wall: m.deps.Wall}
-	m.metrics.board = web.NewSnapshotCache(m.webSource.Snapshot)
-	web.RegisterCluster(m.metrics.reg, m.metrics.board, m.views.NodeStats, m.log)
 }

@@ -66,7 +66,7 @@ type Config struct {
 	Spark   SparkConfig
 	Uploads config.Uploads
 	Archive config.Archive
-	// SecretsKeyFile holds the keys of users' secrets; see keyring.Load. It may be empty.
+	// SecretsKeyFile holds the key set of users' secrets; see secretkeys.Load. It may be empty.
 	SecretsKeyFile string
 
 	Version string
@@ -115,6 +115,9 @@ func (c Config) withDefaults() Config {
 	}
 	return c
 }
+
+// usersHaveCredentials reports whether users authenticate, with a certificate or a token.
+func (m *Master) usersHaveCredentials() bool { return m.deps.ServerTLS != nil || m.cfg.TokensRequired }
 
 // advertised returns the advertised host with the listener's port.
 func (c Config) advertised(l net.Listener) string {

@@ -35,7 +35,7 @@ func healthPaths() []string { return []string{"/healthz", "/readyz"} }
 
 // openProxy opens the reverse proxy's own port if viewers have credentials to protect.
 func (m *Master) openProxy() (err error) {
-	if m.deps.ServerTLS != nil || m.cfg.TokensRequired {
+	if m.usersHaveCredentials() {
 		m.uiLis, err = m.listenSpark(m.cfg.SparkProxy, "--spark-reverse-proxy-port", "proxy", proxyShare)
 	}
 	return err
@@ -78,13 +78,16 @@ func (m *Master) webURL() string {
 // serveHTTP serves the web UI, JSON API, metrics and health checks until ctx is canceled.
 func (m *Master) serveHTTP(ctx context.Context) error {
 	usage := web.NewUsageHistory(m.webSource.Usage)
+	gate := endpoint.WebGate{Policy: m.access}
+	dialSelf := func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }
 	handler := web.New(web.Config{
-		Source: m.webSource, Cache: m.metrics.board, Usage: usage, Metrics: m.metrics.handler(), Gate: endpoint.WebGate{Policy: m.access},
-		Actions: endpoint.WebActions{Policy: m.access, Conn: func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }},
-		Proxy:   m.proxyConfig(), History: m.historyUI, Audit: m.access.Note, Limited: m.limited, PublicURL: m.cfg.PublicURL,
+		Source: m.webSource, Cache: m.metrics.board, Usage: usage, Metrics: m.metrics.handler(),
+		Gate: gate, Actions: endpoint.WebActions{Policy: m.access, Conn: dialSelf},
+		Proxy: m.proxyConfig(), History: m.userServers.HistoryUI,
+		Audit: m.access.Note, Limited: m.limited, PublicURL: m.cfg.PublicURL,
 		SparkAddr: m.SparkAddr(), Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
 		Profiles: &web.ProfileConfig{
-			Admit: endpoint.WebGate{Policy: m.access}.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
+			Admit: gate.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
 			Dial: m.deps.dial, TLS: m.deps.ClientTLS,
 		},
 	})
@@ -113,7 +116,8 @@ func (m *Master) withTLS(lis net.Listener) net.Listener {
 
 // serveOn serves handler on a listener of withTLS until ctx is canceled.
 func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Handler) error {
-	handler = tlsconf.Reverify(m.redirectIfRemoved(handler), m.deps.ServerTLS)
+	handler = m.removal.Redirect(handler, m.deps.ServerTLS != nil, healthPaths())
+	handler = tlsconf.Reverify(handler, m.deps.ServerTLS)
 	if !m.cfg.TokensRequired {
 		handler = web.RequireLocalHost(handler, m.cfg.Advertise)
 	}
@@ -121,10 +125,14 @@ func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Han
 		handler = tlsconf.RequireClientCert(handler, healthPaths()...)
 	}
 	srv := &http.Server{
-		Handler: handler, ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
-		WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader,
-		ConnState: limit.ConnState(tlsconf.NewRejectionLog(m.log.Named("http")).ConnState),
-		ErrorLog:  m.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		Handler:           handler,
+		ReadHeaderTimeout: httpHeaderTimeout,
+		ReadTimeout:       httpReadTimeout,
+		IdleTimeout:       httpIdleTimeout,
+		WriteTimeout:      httpWriteTimeout,
+		MaxHeaderBytes:    httpMaxHeader,
+		ConnState:         limit.ConnState(tlsconf.NewRejectionLog(m.log.Named("http")).ConnState),
+		ErrorLog:          m.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	stop := context.AfterFunc(ctx, func() {
 		if err := srv.Close(); err != nil {

@@ -51,8 +51,6 @@ type Master struct {
 	uiLis      net.Listener // of the isolated reverse proxy, or nil
 	restLis    net.Listener // nil if the Spark REST port is closed
 	connectLis net.Listener // nil if Spark Connect is off
-	activity   connectActivity
-	history    historyServers
 	voters     *peer.Voters
 	conns      *peer.Pool
 	fsm        *fsm.FSM
@@ -123,7 +121,8 @@ func withRepair(err error) error {
 		return fmt.Errorf("%w; to repair, move the whole data directory aside and restart this master "+
 			"with the same --join addresses: it will copy the state from the leader", err)
 	case errors.Is(err, membership.ErrInvalidIdentity):
-		return fmt.Errorf("%w; restore the file from a backup, or move the data directory aside and restart the master to join as a new member", err)
+		return fmt.Errorf("%w; restore the file from a backup, or move the data directory aside "+
+			"and restart the master to join as a new member", err)
 	}
 	return err
 }
@@ -173,13 +172,16 @@ func (m *Master) openIdentity() (err error) {
 }
 
 func (m *Master) openListeners() (err error) {
-	if m.grpcLis, err = m.listen(m.cfg.GRPCPort); err != nil {
+	m.grpcLis, err = m.listen(m.cfg.GRPCPort)
+	if err != nil {
 		return err
 	}
-	if m.raftLis, err = m.listenLimited(m.cfg.RaftPort, "Raft", raftShare); err != nil {
+	m.raftLis, err = m.listenLimited(m.cfg.RaftPort, "Raft", raftShare)
+	if err != nil {
 		return errors.Join(err, m.grpcLis.Close())
 	}
-	if m.httpLis, err = m.listenLimited(m.cfg.HTTPPort, "HTTP", httpShare); err != nil {
+	m.httpLis, err = m.listenLimited(m.cfg.HTTPPort, "HTTP", httpShare)
+	if err != nil {
 		return errors.Join(err, m.grpcLis.Close(), m.raftLis.Close())
 	}
 	return nil
@@ -305,9 +307,10 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("grpc", m.server.Run, nil)
 	g.Add("voter connections", func(ctx context.Context) error { return m.voters.KeepWarm(ctx, m.node) }, nil)
 	g.Add("terms", m.leader.Run, nil)
-	g.Add("Spark gateway", m.whileMember(m.serveSpark), nil)
-	g.Add("Spark Connect", m.whileMember(m.serveConnect), nil)
-	g.Add("History Servers", m.whileMember(m.watchHistoryServers), nil)
+	// Spark's protocols have no redirect, but their clients try another master if a port refuses connections.
+	g.Add("Spark gateway", m.removal.WhileMember(m.serveSpark), nil)
+	g.Add("Spark Connect", m.removal.WhileMember(m.serveConnect), nil)
+	g.Add("History Servers", m.removal.WhileMember(m.userServers.WatchHistoryServers), nil)
 	g.Add("faults", m.waitFault, nil)
 	m.log.Info("master started",
 		"grpc", m.GRPCAddr(), "raft", m.RaftAddr(), "serf", m.SerfAddr(), "http", m.HTTPAddr(),

@@ -34,5 +34,9 @@ func (x *metrics) handler() http.Handler { return web.MetricsHandler(x.reg) }
 
 // raft returns the hooks that record Raft activity.
 func (x *metrics) raft() raftnode.Observer {
-	return raftnode.Observer{Committed: x.activity.Committed, Snapshot: x.activity.Snapshot, TookOver: x.activity.TookOver}
+	return raftnode.Observer{
+		Committed: x.activity.Committed,
+		Snapshot:  x.activity.Snapshot,
+		TookOver:  x.activity.TookOver,
+	}
 }

@@ -24,7 +24,8 @@ func Serve(ctx context.Context, m *Master, replaced func(*Master)) error {
 		if cfgErr != nil {
 			return errors.Join(err, cfgErr)
 		}
-		if m, cfgErr = New(again, m.deps); cfgErr != nil {
+		m, cfgErr = New(again, m.deps)
+		if cfgErr != nil {
 			return errors.Join(err, fmt.Errorf("restart the master: %w", cfgErr))
 		}
 		replaced(m)
@@ -34,7 +35,8 @@ func Serve(ctx context.Context, m *Master, replaced func(*Master)) error {
 // restartConfig returns the configuration with ephemeral ports replaced by the ports in use.
 func (m *Master) restartConfig() (Config, error) {
 	cfg := m.cfg
-	cfg.Spark.RPC, cfg.Spark.REST = cfg.Spark.RPC.pinned(m.sparkLis), cfg.Spark.REST.pinned(m.restLis)
+	cfg.Spark.RPC = cfg.Spark.RPC.pinned(m.sparkLis)
+	cfg.Spark.REST = cfg.Spark.REST.pinned(m.restLis)
 	cfg.Spark.Connect.Port = cfg.Spark.Connect.Port.pinned(m.connectLis)
 	cfg.SparkProxy = cfg.SparkProxy.pinned(m.uiLis)
 	var errs []error

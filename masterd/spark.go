@@ -4,17 +4,15 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
-	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/spark/gateway"
@@ -63,7 +61,8 @@ func (m *Master) openSparkListeners() (err error) {
 		return err
 	}
 	m.sparkHost = sparkconf.URLHost(context.Background(), net.DefaultResolver.LookupNetIP, m.cfg.Advertise, m.cfg.Bind)
-	if m.restLis, err = m.listenSpark(m.cfg.Spark.REST, "--spark-rest-port", "Spark REST", restShare); err != nil {
+	m.restLis, err = m.listenSpark(m.cfg.Spark.REST, "--spark-rest-port", "Spark REST", restShare)
+	if err != nil {
 		return errors.Join(err, m.sparkLis.Close())
 	}
 	return nil
@@ -76,8 +75,10 @@ func (m *Master) listenSpark(p SparkPort, flag, name string, share int) (net.Lis
 	}
 	l, err := m.listenLimited(p.Number, name, share)
 	if p.Fallback && errors.Is(err, unix.EADDRINUSE) {
-		if l, err = m.listenLimited(0, name, share); err == nil {
-			m.log.Warn("default Spark port is in use; listening on a random port (set "+flag+" to choose one)", "default", p.Number, "addr", m.cfg.advertised(l))
+		l, err = m.listenLimited(0, name, share)
+		if err == nil {
+			m.log.Warn("default Spark port is in use; listening on a random port (set "+flag+" to choose one)",
+				"default", p.Number, "addr", m.cfg.advertised(l))
 		}
 	}
 	return l, err
@@ -113,15 +114,18 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		return nil
 	}
 	return gateway.New(gateway.Config{
-		Listener: m.sparkLis, Address: gateway.AddressOf(m.SparkAddr()), WebUIURL: m.webURL(), ProxiesUIs: m.cfg.SparkProxy.Open,
+		Listener: m.sparkLis, Address: gateway.AddressOf(m.SparkAddr()),
+		WebUIURL: m.webURL(), ProxiesUIs: m.cfg.SparkProxy.Open,
 		Secrets: m.access, TLS: m.cfg.Spark.TLS, ClusterTLS: m.deps.ServerTLS != nil,
-		Dial: m.deps.dial, Connect: m.localClient, Apps: m.sparkApps, Log: m.log.Named("spark"),
+		Dial: m.deps.dial, Connect: m.localClient, Log: m.log.Named("spark"),
 		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(), Limited: m.limited,
+		Apps: func() []*model.App { return endpoint.SparkApps(m.fsm.View()) },
 		App:  func(id model.AppID) (*model.App, bool) { return m.fsm.View().App(id) },
 		Site: func(t model.Tenant) (sizing.Site, bool) { return endpoint.SizingSite(m.fsm.View(), t) },
 	}).Run(ctx)
 }
 
+// sparkREST chooses the handlers of the REST submission API, for its own port and for the Spark RPC port.
 func (m *Master) sparkREST() (r gateway.REST) {
 	if m.sparkSecured() {
 		r.OnRPCPort = rest.Handler{Service: m.sparkDrivers(true), BySubmissionID: true}
@@ -130,12 +134,13 @@ func (m *Master) sparkREST() (r gateway.REST) {
 		return r
 	}
 	// REST has no client certificates, so with TLS the caller needs a token or its own Spark secret.
-	needsToken := m.cfg.TokensRequired || m.deps.ServerTLS != nil
-	r.Listener = m.restLis
-	r.Handler = rest.Handler{Service: m.sparkDrivers(needsToken), User: m.restUser, Ready: func() bool {
+	needsToken := m.usersHaveCredentials()
+	knowsLeader := func() bool {
 		leader, _ := m.node.Leader()
 		return leader != ""
-	}}
+	}
+	r.Listener = m.restLis
+	r.Handler = rest.Handler{Service: m.sparkDrivers(needsToken), User: m.access.RESTUser, Ready: knowsLeader}
 	if !needsToken {
 		r.Handler = web.RequireLocalHost(r.Handler, m.cfg.Advertise)
 	}
@@ -149,24 +154,16 @@ func (m *Master) sparkREST() (r gateway.REST) {
 	return r
 }
 
-// restUser verifies the Spark secret or access token of a REST request.
-func (m *Master) restUser(ctx context.Context, token model.Secret) (limit.User, error) {
-	if model.SparkCredential(token) != "" {
-		name, err := m.access.SparkUser(ctx, token)
-		return limit.User(name), err
-	}
-	t, err := m.access.Token(ctx, model.HashBearer(token))
-	return limit.UserOf(t.Name, string(t.ID), t.Role), err
-}
-
 // sparkSecured reports whether Spark's clients need any credential.
 func (m *Master) sparkSecured() bool {
-	return m.cfg.TokensRequired || m.deps.ServerTLS != nil || m.cfg.Spark.Secret != "" || m.cfg.Spark.TLS != nil
+	return m.usersHaveCredentials() || m.cfg.Spark.Secret != "" || m.cfg.Spark.TLS != nil
 }
 
 func (m *Master) sparkDrivers(needsToken bool) submit.Service {
 	return submit.Service{
-		Connect:       func(token model.Secret, user string) (submit.Cluster, error) { return m.localClient(token, user) },
+		Connect: func(token model.Secret, user string) (submit.Cluster, error) {
+			return m.localClient(token, user)
+		},
 		TokenRequired: needsToken,
 		Secured:       m.sparkSecured(),
 		Masters:       m.sparkMasters,
@@ -181,50 +178,20 @@ func (m *Master) sparkDrivers(needsToken bool) submit.Service {
 	}
 }
 
-// sparkWorkers returns the labels of the workers in the local replica.
-func (m *Master) sparkWorkers() (workers release.Workers) {
-	m.fsm.View().Workers(func(w *model.Worker) bool {
-		workers = workers.With(w.State, w.Offer.Labels)
-		return true
-	})
-	return workers
-}
+func (m *Master) sparkWorkers() release.Workers { return endpoint.SparkWorkers(m.fsm.View()) }
 
-// sparkMasters returns the Spark addresses of all masters, sorted. It includes this master even if
-// its replica is still empty.
 func (m *Master) sparkMasters() []string {
-	addrs := []string{m.SparkAddr()}
-	m.fsm.View().Masters(func(rec *model.Master) bool {
-		if rec.ID != m.ID() && !rec.Removed && rec.SparkAddr != "" {
-			addrs = append(addrs, rec.SparkAddr)
-		}
-		return true
-	})
-	slices.Sort(addrs)
-	return slices.Compact(addrs)
+	return endpoint.SparkMasters(m.fsm.View(), m.ID(), m.SparkAddr())
 }
 
 // localClient returns a client that finds the leader through this master, and calls it for a Spark
 // client with the given token or, without one, the unverified name user.
 func (m *Master) localClient(token model.Secret, user string) (*client.Client, error) {
-	// The leader would take a blank token for none.
-	isSpark := model.SparkCredential(token) != ""
-	if _, _, isSubmission := model.ParseSubmissionID(token); token != "" && !isSpark && !isSubmission {
-		if _, err := model.ParseBearer(token.Reveal()); err != nil {
-			return nil, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
-		}
+	if err := acl.CheckSparkToken(token); err != nil {
+		return nil, err
 	}
 	return client.New(client.Config{
 		Masters: []string{m.GRPCAddr()}, TLS: m.deps.ClientTLS, Dialer: m.dialSelfDirectly,
 		Gateway: true, Token: token, Principal: user,
 	})
-}
-
-// sparkApps lists the active Spark applications in the local replica.
-func (m *Master) sparkApps() (apps []*model.App) {
-	m.fsm.View().SparkApps(func(a *model.App) bool {
-		apps = append(apps, a)
-		return true
-	})
-	return apps
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // Each token that may submit, and each attempt of a cluster-mode driver, has a Spark secret of its own.
@@ -103,7 +104,11 @@ func (a *Policy) eachSparkSecret(ctx context.Context, v *fsm.View, visit func(st
 	}
 	v.Tokens(func(t *model.Token) bool { return t.Expired(tick) || try(string(t.ID)) })
 	v.ActiveDrivers(func(d *model.Driver) bool {
-		return more && (!d.Spec.Spark || d.State.Queued() || try(d.Ref().String()))
+		hasSparkSecret := d.Spec.Spark && !d.State.Queued()
+		if !more || !hasSparkSecret {
+			return more
+		}
+		return try(d.Ref().String())
 	})
 	return more
 }
@@ -116,7 +121,8 @@ func (a *Policy) AwaitSparkSecret(ctx context.Context, credential string) (model
 		if err := a.CatchUp(ctx); err != nil {
 			return "", err
 		}
-		if secret = a.ownSparkSecret(a.View(), credential); secret == "" {
+		secret = a.ownSparkSecret(a.View(), credential)
+		if secret == "" {
 			return "", errBadSparkSecret
 		}
 	}
@@ -141,4 +147,30 @@ func (a *Policy) SparkUser(ctx context.Context, secret model.Secret) (string, er
 		return "", errBadSparkSecret
 	}
 	return t.Name, nil
+}
+
+// RESTUser verifies the Spark secret or access token of a REST request, and returns the user whose limits
+// the request counts against.
+func (a *Policy) RESTUser(ctx context.Context, token model.Secret) (limit.User, error) {
+	if model.SparkCredential(token) != "" {
+		name, err := a.SparkUser(ctx, token)
+		return limit.User(name), err
+	}
+	t, err := a.Token(ctx, model.HashBearer(token))
+	return limit.UserOf(t.Name, string(t.ID), t.Role), err
+}
+
+// CheckSparkToken checks the form of a Spark client's token before a master forwards it, because the leader
+// would take a blank token for none. It accepts no token, a Spark secret, a submission ID and an access
+// token. The error wraps model.ErrUnauthenticated.
+func CheckSparkToken(token model.Secret) error {
+	isSparkSecret := model.SparkCredential(token) != ""
+	_, _, isSubmissionID := model.ParseSubmissionID(token)
+	if token == "" || isSparkSecret || isSubmissionID {
+		return nil
+	}
+	if _, err := model.ParseBearer(token.Reveal()); err != nil {
+		return fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
+	}
+	return nil
 }

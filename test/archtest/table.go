@@ -61,6 +61,7 @@ func HearthRules() Rules {
 			{"model", "internal/safetext", "names and reasons are safe to display"},
 			{"wire", "model", "messages carry domain types"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
+			{"masterd", "masterd/userserver", "the daemon runs user servers, whose pages sit above web"},
 			{"executor/taskapp/dynalloc", "executor/taskapp/tasksched", "allocation follows the task load"},
 			{"scheduler/fairshare", "scheduler", "claims and placements measure shares alike"},
 			{"scheduler/explain", "scheduler/preempt", "an explanation searches for victims"},
@@ -195,6 +196,7 @@ func layers() map[string]Layer {
 		"masterd/recovery":           {6, "offline snapshot inspection and quorum recovery"},
 		"masterd/session":            {4, "worker and driver sessions, liveness"},
 		"masterd/uploads":            {5, "uploaded files, replicated outside the Raft log"},
+		"masterd/userserver":         {6, "starts and retires Spark Connect and History Servers"},
 		"masterd/watch":              {3, "state change notifications"},
 		"model":                      {0, "domain types and validation"},
 		"model/release":              {1, "matches Spark drivers with the releases that workers offer"},
@@ -286,7 +288,7 @@ func layers() map[string]Layer {
 		"workerd/supervisor/logfile": {1, "rotated output files of supervised processes"},
 		"workerd/supervisor/shim":    {1, "the parent process of one executor"},
 		"workerd/usertmp":            {5, "the /tmp of each owner"},
-		"workerd/workdir":            {5, "layout, ownership and retention of process directories"},
+		"workerd/workdir":            {5, "executor directories and logs"},
 	}
 }
 

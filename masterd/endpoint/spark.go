@@ -1,0 +1,43 @@
+package endpoint
+
+import (
+	"slices"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
+)
+
+// This file reads the state for the packages under spark, which do not import fsm.
+
+// SparkWorkers returns the labels of the workers, from which a driver's Spark release is chosen.
+func SparkWorkers(v *fsm.View) (workers release.Workers) {
+	v.Workers(func(w *model.Worker) bool {
+		workers = workers.With(w.State, w.Offer.Labels)
+		return true
+	})
+	return workers
+}
+
+// SparkMasters returns the Spark addresses of all masters, sorted. It includes selfAddr, the address of
+// master self, even if the replica is still empty.
+func SparkMasters(v *fsm.View, self model.MasterID, selfAddr string) []string {
+	addrs := []string{selfAddr}
+	v.Masters(func(rec *model.Master) bool {
+		if rec.ID != self && !rec.Removed && rec.SparkAddr != "" {
+			addrs = append(addrs, rec.SparkAddr)
+		}
+		return true
+	})
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
+}
+
+// SparkApps lists the active Spark applications.
+func SparkApps(v *fsm.View) (apps []*model.App) {
+	v.SparkApps(func(a *model.App) bool {
+		apps = append(apps, a)
+		return true
+	})
+	return apps
+}

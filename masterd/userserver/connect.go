@@ -1,0 +1,145 @@
+package userserver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/spark/connect"
+)
+
+// ConnectSpec returns the driver of a user's Spark Connect server, given the user's own Spark properties.
+// The error wraps model.ErrInvalid if Spark Connect is off.
+func (m *Manager) ConnectSpec(user string, properties map[string]string) (model.DriverSpec, error) {
+	if !m.cfg.ServesConnect {
+		return model.DriverSpec{}, fmt.Errorf("%w: Spark Connect is off on the leader at %s: "+
+			"set spark.connect_port on all masters", model.ErrInvalid, m.deps.Addr)
+	}
+	return m.cfg.Connect.Spec(user, properties, m.deps.Site())
+}
+
+// ConnectCluster returns the cluster as this master's Spark Connect proxy needs to see it.
+func (m *Manager) ConnectCluster() connect.Cluster { return connectCluster{m} }
+
+// connectCluster implements connect.Cluster with the local replica.
+type connectCluster struct{ *Manager }
+
+var errConnectNeedsToken = fmt.Errorf("%w: this cluster requires an access token: "+
+	"connect to sc://HOST:PORT/;token=TOKEN, or set SPARK_CONNECT_AUTHENTICATE_TOKEN", model.ErrUnauthenticated)
+
+func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
+	token := auth.BearerOfHTTP(r)
+	if token == "" && c.cfg.ConnectNeedsToken {
+		return connect.Caller{}, errConnectNeedsToken
+	}
+	who, err := auth.AuthorizeHTTP(c.deps.Access, r, model.RoleSubmitter)
+	return connect.Caller{
+		User:  who.Principal,
+		Token: token,
+		From:  who.From,
+		Share: limit.UserOf(who.Principal, who.Credential, who.Role),
+	}, err
+}
+
+func (c connectCluster) Current(caller connect.Caller) model.DriverID {
+	if d, ok := serverDriver(c.deps.View(), caller.Owner()); ok {
+		return d.ID
+	}
+	return ""
+}
+
+func (c connectCluster) Properties(caller connect.Caller) map[string]string {
+	if s, ok := c.deps.View().UserServer(caller.Owner()); ok {
+		return s.Properties
+	}
+	return nil
+}
+
+func (c connectCluster) Start(ctx context.Context, caller connect.Caller) (model.DriverID, error) {
+	leader, err := c.deps.Client(caller.Token, caller.User)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = leader.Close() }()
+	ctx, cancel := context.WithTimeout(auth.WithOrigin(ctx, caller.From), submitTimeout)
+	defer cancel()
+	resp, err := leader.StartConnectServer(ctx, api.StartConnectServerRequest{})
+	return resp.Driver, err
+}
+
+func (c connectCluster) CatchUp(ctx context.Context) error { return c.deps.Access.CatchUp(ctx) }
+
+// Server returns a result without an address or a failure for as long as calls should wait.
+func (c connectCluster) Server(id model.DriverID) connect.Server {
+	v := c.deps.View()
+	d, ok := v.Driver(id)
+	if !ok {
+		return connect.Server{}
+	}
+	if failedOrKilled(d) {
+		return connect.Server{Failure: cmp.Or(d.Reason, string(d.State))}
+	}
+	if d.State == model.DriverKilling || c.strandedReason(v, d) != "" {
+		return connect.Server{} // calls wait for its replacement
+	}
+	if d.State.Queued() {
+		return connect.Server{Age: time.Duration(c.msSince(d.WaitingSince())) * time.Millisecond}
+	}
+	attempt, running := v.Attempt(d)
+	worker, known := v.Worker(d.Worker)
+	app := connectApp(v, id)
+	exiting := app != nil && app.ContextStopped
+	if !running || !known || exiting {
+		return connect.Server{} // calls wait for its replacement
+	}
+	age := time.Duration(c.msSince(attempt.PlacedTick)) * time.Millisecond
+	if !readyForCalls(d, app) {
+		return connect.Server{Age: age}
+	}
+	// The host is the worker's, so that a user cannot point a master at another machine.
+	host := model.SparkHost(worker.Offer.GRPCAddr)
+	return connect.Server{
+		Addr:    host + ":" + strconv.Itoa(app.Spec.Spark.ConnectPort),
+		Age:     age,
+		Attempt: d.Ref(),
+		Secret:  attempt.Secret,
+		OtherHosts: anyWorker(v, func(w *model.Worker) bool {
+			return model.HasLabels(w, app.Spec.Require) && model.SparkHost(w.Offer.GRPCAddr) != host
+		}),
+	}
+}
+
+func (c connectCluster) Why(caller connect.Caller, id model.DriverID) string {
+	who := api.Reader{Principal: caller.User, Role: model.RoleSubmitter}
+	why, _ := c.deps.Why(c.deps.View(), who, string(id)) // empty on error
+	return why.Text
+}
+
+func (c connectCluster) Report(id model.DriverID, activity connect.Activity) {
+	c.activity.report(id, activity)
+}
+
+// connectApp returns the application that a Spark Connect server has registered, or nil.
+func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
+	v.DriverApps(id, func(a *model.App) bool {
+		if a.Spec.Spark != nil && a.Spec.Spark.ConnectPort != 0 {
+			app = a
+		}
+		return app == nil
+	})
+	return app
+}
+
+// readyForCalls reports whether a Spark Connect server has registered its application, and no longer waits
+// for its first executor. app is the result of connectApp.
+func readyForCalls(d *model.Driver, app *model.App) bool {
+	return app != nil && !connect.AwaitsFirstExecutor(d, app)
+}
