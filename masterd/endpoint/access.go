@@ -38,7 +38,8 @@ func (s *AccessService) CreateToken(ctx context.Context, call rpc.CallInfo, req 
 
 // RevokeToken revokes a token.
 func (s *AccessService) RevokeToken(ctx context.Context, call rpc.CallInfo, id model.TokenID) error {
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_RevokeToken{RevokeToken: &replogv1.RevokeToken{Id: string(id)}}})
+	revoke := &replogv1.Command_RevokeToken{RevokeToken: &replogv1.RevokeToken{Id: string(id)}}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: revoke})
 	return err
 }
 

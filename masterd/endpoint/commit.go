@@ -53,7 +53,10 @@ func (c *Committer) commit(ctx context.Context, call rpc.CallInfo, cmd *replogv1
 // not wait for its barrier, because the FSM validates commands in log order. It does wait below the
 // highest feature level: it may be about to raise the level, or to apply an earlier leader's raise.
 func (c *Committer) accepting() bool {
-	return c.Leader.Leading() || c.Leader.Elected() && c.View().FeatureLevel() == fsm.MaxFeatureLevel
+	if c.Leader.Leading() {
+		return true
+	}
+	return c.Leader.Elected() && c.View().FeatureLevel() == fsm.MaxFeatureLevel
 }
 
 // stamp copies the request ID and caller identity into cmd.

@@ -15,9 +15,13 @@ import (
 )
 
 // StartConnectServer submits the caller's Spark Connect server with the caller's saved properties.
-func (s *DriversService) StartConnectServer(ctx context.Context, call rpc.CallInfo, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
-	if !req.Restart && (req.ResetProperties || len(req.Properties) > 0) {
-		return api.SubmitDriverResponse{}, fmt.Errorf("%w: a running server cannot change its properties: also set restart", model.ErrInvalid)
+func (s *DriversService) StartConnectServer(
+	ctx context.Context, call rpc.CallInfo, req api.StartConnectServerRequest,
+) (api.SubmitDriverResponse, error) {
+	changesProperties := req.ResetProperties || len(req.Properties) > 0
+	if changesProperties && !req.Restart {
+		return api.SubmitDriverResponse{}, fmt.Errorf(
+			"%w: a running server cannot change its properties: also set restart", model.ErrInvalid)
 	}
 	if !s.Leader.Leading() { // a new leader may not have applied the saved properties yet
 		return api.SubmitDriverResponse{}, s.Leader.NotLeader()
@@ -37,10 +41,11 @@ func (s *DriversService) StartConnectServer(ctx context.Context, call rpc.CallIn
 	if err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
-	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
+	start := &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
 		Spec: codec.DriverSpecToProto(spec), Restart: req.Restart,
 		Properties: codec.UserServerToProto(&model.UserServer{Properties: props}).GetProperties(),
-	}}})
+	}}
+	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: start})
 	if hadServer && saved.Driver == res.Driver { // it is still running, with the size that it has
 		sizing = ""
 	}
@@ -55,9 +60,12 @@ func (s *DriversService) ConnectServers(ctx context.Context) (api.ConnectServers
 		if server.HistoryOf != "" {
 			return true
 		}
-		view := api.ConnectServerView{User: server.User, Own: server.Owner() == caller.QualifiedName(), Driver: server.Driver}
+		own := server.Owner() == caller.QualifiedName()
+		view := api.ConnectServerView{User: server.User, Own: own, Driver: server.Driver}
 		if d, ok := v.Driver(server.Driver); ok {
-			view.State, view.Queue, view.SubmittedAt = d.State, d.Spec.QueueName(), model.RFC3339(d.SubmittedWall)
+			view.State = d.State
+			view.Queue = d.Spec.QueueName()
+			view.SubmittedAt = model.RFC3339(d.SubmittedWall)
 		}
 		if caller.Reader().Owns(api.Owner{User: server.User}) {
 			for _, name := range slices.Sorted(maps.Keys(server.Properties)) {

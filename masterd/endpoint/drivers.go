@@ -37,7 +37,9 @@ type DriversService struct {
 var _ rpc.DriversService = (*DriversService)(nil)
 
 // SubmitDriver queues a driver for placement.
-func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
+func (s *DriversService) SubmitDriver(
+	ctx context.Context, call rpc.CallInfo, spec model.DriverSpec,
+) (api.SubmitDriverResponse, error) {
 	spec.User = userOf(call, spec.User)
 	spec.RequireCapabilities()
 	sizing, err := sizeExecutors(s.View(), &spec, cmp.Or(call.Principal, spec.User))
@@ -54,7 +56,8 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 	if forSpark {
 		cmd.Key = command.NewSubmissionKey()
 	}
-	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: cmd}})
+	submit := &replogv1.Command_SubmitDriver{SubmitDriver: cmd}
+	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: submit})
 	if err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
@@ -72,7 +75,8 @@ func bySubmissionID(v *fsm.View, submission model.Secret, id model.DriverID) (*m
 	if d, err := driverOrEvicted(v, id); err == nil && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
 		return d, nil
 	}
-	return nil, fmt.Errorf("%w: unknown submission ID for driver %.64q: use the whole ID that spark-submit printed", model.ErrUnauthenticated, id)
+	return nil, fmt.Errorf("%w: unknown submission ID for driver %.64q: use the whole ID that spark-submit printed",
+		model.ErrUnauthenticated, id)
 }
 
 // KillDriver kills a driver.
@@ -86,24 +90,25 @@ func (s *DriversService) KillDriver(ctx context.Context, call rpc.CallInfo, id m
 			return err
 		}
 	}
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{
-		Driver: string(id), Reason: killReason(call, reason),
-	}}})
+	kill := &replogv1.KillDriver{Driver: string(id), Reason: killReason(call, reason)}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: kill}})
 	return err
 }
 
 // KillDrivers kills all drivers.
 func (s *DriversService) KillDrivers(ctx context.Context, call rpc.CallInfo, reason string) error {
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDrivers{KillDrivers: &replogv1.KillDrivers{
-		Reason: killReason(call, reason),
-	}}})
+	kill := &replogv1.KillDrivers{Reason: killReason(call, reason)}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDrivers{KillDrivers: kill}})
 	return err
 }
 
 // Drivers lists drivers from this replica.
 func (s *DriversService) Drivers(ctx context.Context, req api.DriversRequest) (api.DriversResponse, error) {
 	v := s.View()
-	return api.DriversResponse{Staleness: s.Views.staleness(v), Drivers: s.Views.driverViews(v, req.Ended, readerOf(ctx))}, nil
+	return api.DriversResponse{
+		Staleness: s.Views.staleness(v),
+		Drivers:   s.Views.driverViews(v, req.Ended, readerOf(ctx)),
+	}, nil
 }
 
 // Driver describes one driver. A strong read requires the leader to confirm its quorum first.
@@ -137,8 +142,11 @@ func (s *DriversService) WaitDriver(ctx context.Context, req api.WaitDriverReque
 	return awaitChange(ctx, s.Hub, req.ID.Owner(), func() (api.DriverView, bool, error) {
 		v := s.View()
 		d, err := driverOrEvicted(v, req.ID)
-		if err != nil || !d.State.Terminal() && d.ChangeIndex <= req.After {
+		if err != nil {
 			return api.DriverView{}, false, err
+		}
+		if !d.State.Terminal() && d.ChangeIndex <= req.After {
+			return api.DriverView{}, false, nil
 		}
 		return s.Views.driverDetail(v, d, readerOf(ctx)), true, nil
 	})

@@ -58,7 +58,11 @@ func (vs *Views) explain(v *fsm.View, who api.Reader, id string) (api.Why, error
 }
 
 func (vs *Views) waiting(v *fsm.View, who api.Reader) api.WaitingView {
-	out := api.WaitingView{Version: api.ViewVersion, Staleness: vs.staleness(v), Waiting: vs.explainer(v, who).Waiting()}
+	out := api.WaitingView{
+		Version:   api.ViewVersion,
+		Staleness: vs.staleness(v),
+		Waiting:   vs.explainer(v, who).Waiting(),
+	}
 	for i := range out.Waiting {
 		out.Waiting[i].Version = api.ViewVersion
 	}

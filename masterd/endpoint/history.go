@@ -21,7 +21,11 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 	if v.Cluster().IsZero() {
 		return api.HistoryView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
 	}
-	out := api.HistoryView{Version: api.ViewVersion, Staleness: s.Views.staleness(v), Full: v.CountHistory() >= v.Settings().HistoryMaxRecords}
+	out := api.HistoryView{
+		Version:   api.ViewVersion,
+		Staleness: s.Views.staleness(v),
+		Full:      v.CountHistory() >= v.Settings().HistoryMaxRecords,
+	}
 	if rec, ok := v.OldestInHistory(); ok {
 		out.OldestAt = model.RFC3339(rec.EndedWall)
 	}
@@ -34,10 +38,12 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 				return true
 			}
 		}
-		if out.More = len(out.Records) == cmp.Or(req.Limit, model.MaxHistoryPage); !out.More {
-			out.Records = append(out.Records, s.Views.historyRecordView(v, rec, who))
+		if len(out.Records) == cmp.Or(req.Limit, model.MaxHistoryPage) {
+			out.More = true
+			return false
 		}
-		return !out.More
+		out.Records = append(out.Records, s.Views.historyRecordView(v, rec, who))
+		return true
 	})
 	if req.Merge {
 		mergeApps(v, out.Records)
@@ -57,10 +63,12 @@ func mergeApps(v *fsm.View, page []api.HistoryRecordView) {
 		if row, ok := drivers[app.Driver]; ok {
 			d, _ := v.HistoryRecord(app.Driver.Owner())
 			row.Apps = append(row.Apps, app.ID)
-			row.CoreMs, row.MemoryMiBMs = row.CoreMs+app.CoreMs, row.MemoryMiBMs+app.MemoryMiBMs
+			row.CoreMs += app.CoreMs
+			row.MemoryMiBMs += app.MemoryMiBMs
 			sum, used := &row.Footprint, app.Footprint
 			sum.CPUMs += used.CPUMs
-			sum.MaxRSSMiB, sum.PeakExecutors = max(sum.MaxRSSMiB, used.MaxRSSMiB), max(sum.PeakExecutors, used.PeakExecutors)
+			sum.MaxRSSMiB = max(sum.MaxRSSMiB, used.MaxRSSMiB)
+			sum.PeakExecutors = max(sum.PeakExecutors, used.PeakExecutors)
 			sum.MaxBorrowedMiB = max(sum.MaxBorrowedMiB, used.MaxBorrowedMiB)
 			sum.PeakCores = max(sum.PeakCores, d.Cores+used.PeakCores)
 			sum.PeakMemoryMiB = max(sum.PeakMemoryMiB, d.MemoryMiB+used.PeakMemoryMiB)
@@ -73,7 +81,8 @@ func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who ap
 	view := api.HistoryRecordView{
 		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind,
 		State: rec.State, Reason: who.Reason(api.RecordOwner(rec), rec.Reason), ExitCode: rec.ExitCode,
-		SubmittedAt: model.RFC3339(rec.SubmittedWall), StartedAt: model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
+		SubmittedAt: model.RFC3339(rec.SubmittedWall),
+		StartedAt:   model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
 		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),
 		HistoryURL: vs.historyURL(v, rec.EventLogApp),
 	}
@@ -103,7 +112,8 @@ func appOrEvicted(v *fsm.View, id model.AppID) (*model.App, error) {
 	if rec, ok := v.HistoryRecord(id); ok && !model.IsDriver(id) {
 		return rec.AsApp(), nil
 	}
-	return nil, model.RejectUnknownApp.Err(fmt.Sprintf("application %.64q not found: %s", id, whyUnknown(v, id, !model.IsDriver(id))))
+	why := whyUnknown(v, id, !model.IsDriver(id))
+	return nil, model.RejectUnknownApp.Err(fmt.Sprintf("application %.64q not found: %s", id, why))
 }
 
 // driverOrEvicted is like appOrEvicted for a driver.
@@ -115,7 +125,8 @@ func driverOrEvicted(v *fsm.View, id model.DriverID) (*model.Driver, error) {
 	if rec, ok := v.HistoryRecord(id.Owner()); ok && isDriver {
 		return rec.AsDriver(), nil
 	}
-	return nil, model.RejectUnknownDriver.Err(fmt.Sprintf("driver %.64q not found: %s", id, whyUnknown(v, id.Owner(), isDriver)))
+	why := whyUnknown(v, id.Owner(), isDriver)
+	return nil, model.RejectUnknownDriver.Err(fmt.Sprintf("driver %.64q not found: %s", id, why))
 }
 
 // whyUnknown explains a failed lookup. rightKind is false if id is of the other kind of workload.

@@ -34,17 +34,25 @@ func seesApp(v *fsm.View, who api.Reader, app model.AppID) bool {
 	return !ok || who.Sees(api.RecordOwner(rec))
 }
 
-var errNoHistoryUI = fmt.Errorf("%w: no finished application with this ID has an event log that this master can show", model.ErrNotFound)
+var errNoHistoryUI = fmt.Errorf("%w: no finished application with this ID has an event log that this master can show",
+	model.ErrNotFound)
 
 // shownOnDemand returns an application's record, if any, and an error unless Hearth starts its History Server.
-// An external server wins, except for archived logs, which it cannot read.
+// If the cluster has an external History Server, Hearth only starts one for an event log in the log archive,
+// which the external server cannot read.
 func (vs *Views) shownOnDemand(v *fsm.View, app model.AppID) (*model.HistoryRecord, error) {
 	rec, ok := v.HistoryRecord(app)
-	if !ok || rec.EventLog == nil || vs.HistoryProxyURL == "" || v.Settings().HistoryServerURL != "" && !rec.EventLog.Archived() {
+	if !ok || rec.EventLog == nil || vs.HistoryProxyURL == "" {
 		return rec, errNoHistoryUI
 	}
-	if v.RemovedSince(rec.Principal, app) { // the server would load a file that a thief may have written
-		return rec, fmt.Errorf("%w: application %s has no History Server, because %s", model.ErrNotFound, app, model.RemovedReason(rec.Principal))
+	if v.Settings().HistoryServerURL != "" && !rec.EventLog.Archived() {
+		return rec, errNoHistoryUI
+	}
+	// The server would load a file that someone with the removed user's token may have written. The FSM also
+	// refuses to start one, but this check hides the link and costs no Raft entry.
+	if v.RemovedSince(rec.Principal, app) {
+		return rec, fmt.Errorf("%w: application %s has no History Server, because %s",
+			model.ErrNotFound, app, model.RemovedReason(rec.Principal))
 	}
 	return rec, nil
 }
@@ -60,7 +68,9 @@ func (s *WebSource) SparkHistory(who api.Reader, app model.AppID) (*model.Histor
 }
 
 // StartHistoryServer submits an application's History Server unless it has one.
-func (s *DriversService) StartHistoryServer(ctx context.Context, app model.AppID, viewer string) (model.DriverID, error) {
+func (s *DriversService) StartHistoryServer(
+	ctx context.Context, app model.AppID, viewer string,
+) (model.DriverID, error) {
 	if !s.Leader.Leading() {
 		return "", s.Leader.NotLeader()
 	}
@@ -87,7 +97,9 @@ func (s *DriversService) StartHistoryServer(ctx context.Context, app model.AppID
 }
 
 // ReadEventLog streams an archived event log to the worker that is launching its History Server.
-func (s *DriversService) ReadEventLog(ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error) error {
+func (s *DriversService) ReadEventLog(
+	ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error,
+) error {
 	if _, known := s.View().Executor(server); !known {
 		if err := s.CatchUp(ctx); err != nil {
 			return err
@@ -96,11 +108,13 @@ func (s *DriversService) ReadEventLog(ctx context.Context, server model.Executor
 	v := s.View()
 	d, isDriver := v.Driver(model.DriverID(server.App))
 	if _, ok := launchingWorker(ctx, v, server, credential); !ok || !isDriver {
-		return fmt.Errorf("%w: only the worker that is launching %s may read its event log", model.ErrUnauthenticated, server)
+		return fmt.Errorf("%w: only the worker that is launching %s may read its event log",
+			model.ErrUnauthenticated, server)
 	}
 	rec, ok := v.HistoryRecord(d.HistoryOf)
 	if !ok || !rec.EventLog.Archived() {
 		return errNoHistoryUI
 	}
-	return s.Cluster.fetchLog(ctx, api.LogRequest{Ref: rec.Driver.Ref(rec.EventLog.Attempt), Stream: api.LogEvents}, send)
+	req := api.LogRequest{Ref: rec.Driver.Ref(rec.EventLog.Attempt), Stream: api.LogEvents}
+	return s.Cluster.fetchLog(ctx, req, send)
 }

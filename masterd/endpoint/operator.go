@@ -89,7 +89,8 @@ func (s *ClusterService) GossipMembers(context.Context) ([]api.GossipMemberView,
 	var out []api.GossipMemberView
 	for _, mb := range s.Gossip.Members() {
 		out = append(out, api.GossipMemberView{
-			ID: mb.ID, Role: string(mb.Role), Status: string(mb.Status), SerfAddr: mb.SerfAddr, GRPCAddr: mb.Tags.GRPCAddr,
+			ID: mb.ID, Role: string(mb.Role), Status: string(mb.Status),
+			SerfAddr: mb.SerfAddr, GRPCAddr: mb.Tags.GRPCAddr,
 		})
 	}
 	return out, nil
@@ -149,14 +150,17 @@ func gossipKeysView(r gossip.KeyReport) api.GossipKeysView {
 }
 
 // DrainWorkers takes workers out of service.
-func (s *ClusterService) DrainWorkers(ctx context.Context, call rpc.CallInfo, req api.DrainRequest) (api.DrainResponse, error) {
+func (s *ClusterService) DrainWorkers(
+	ctx context.Context, call rpc.CallInfo, req api.DrainRequest,
+) (api.DrainResponse, error) {
 	ids, err := s.chosenWorkers(req.Workers)
 	if err != nil {
 		return api.DrainResponse{}, err
 	}
 	var deaths []*replogv1.Command
 	if req.Dead {
-		if deaths, err = s.deathsOf(ctx, call, ids); err != nil {
+		deaths, err = s.deathsOf(ctx, call, ids)
+		if err != nil {
 			return api.DrainResponse{}, err
 		}
 	}
@@ -195,7 +199,9 @@ func (s *ClusterService) deathsOf(
 }
 
 // UndrainWorkers returns workers to service.
-func (s *ClusterService) UndrainWorkers(ctx context.Context, call rpc.CallInfo, choice api.WorkerChoice) (api.DrainResponse, error) {
+func (s *ClusterService) UndrainWorkers(
+	ctx context.Context, call rpc.CallInfo, choice api.WorkerChoice,
+) (api.DrainResponse, error) {
 	ids, err := s.chosenWorkers(choice)
 	if err != nil {
 		return api.DrainResponse{}, err
@@ -246,7 +252,8 @@ func findWorker(v *fsm.View, name string) (model.WorkerID, error) {
 	case len(named) == 1:
 		return named[0], nil
 	case len(named) > 1:
-		return "", fmt.Errorf("%w: %d workers are named %q, including %s and %s: use an ID, or give them different names with --name",
+		return "", fmt.Errorf("%w: %d workers are named %q, including %s and %s: "+
+			"use an ID, or give them different names with --name",
 			model.ErrInvalid, len(named), name, named[0], named[1])
 	}
 	var found []model.WorkerID
@@ -262,7 +269,8 @@ func findWorker(v *fsm.View, name string) (model.WorkerID, error) {
 	case 1:
 		return found[0], nil
 	}
-	return "", fmt.Errorf("%w: prefix %q matches %d workers, including %s and %s: use a longer prefix", model.ErrInvalid, name, len(found), found[0], found[1])
+	return "", fmt.Errorf("%w: prefix %q matches %d workers, including %s and %s: use a longer prefix",
+		model.ErrInvalid, name, len(found), found[0], found[1])
 }
 
 // workersNamed ignores case. A worker that is gone matches only if no other does, so that a

@@ -30,7 +30,8 @@ var _ rpc.PeerService = (*PeerService)(nil)
 // Promise handles a bootstrap proposer's request.
 func (s *PeerService) Promise(_ context.Context, req wire.PromiseRequest) (wire.PromiseResponse, error) {
 	resp, err := s.Bootstrapper.GrantPromise(req)
-	s.Log.Debug("bootstrap promise requested", "from", string(req.From), "granted", resp.Granted, "reason", resp.Reason, "err", err)
+	s.Log.Debug("bootstrap promise requested",
+		"from", string(req.From), "granted", resp.Granted, "reason", resp.Reason, "err", err)
 	return resp, err
 }
 

@@ -31,11 +31,13 @@ type SecretService struct {
 	Log       hclog.Logger
 }
 
-var errUnverifiedOwner = fmt.Errorf("%w: on a secured cluster, only an authenticated user has secrets: use an access token", model.ErrRejected)
+var errUnverifiedOwner = fmt.Errorf(
+	"%w: on a secured cluster, only an authenticated user has secrets: use an access token", model.ErrRejected)
 
 func (s *SecretService) loadKeys() (*secretkeys.Set, error) {
 	if s.KeyFile == "" {
-		return nil, errors.New("secrets.key_file is not set; an operator must give all masters the file from `hearth operator secrets keygen`")
+		return nil, errors.New("secrets.key_file is not set; " +
+			"an operator must give all masters the file from `hearth operator secrets keygen`")
 	}
 	keys, err := secretkeys.Load(s.KeyFile)
 	if err != nil {
@@ -53,7 +55,8 @@ func (s *SecretService) allKeys() (*secretkeys.Set, error) {
 	}
 	for secret := range s.View().Secrets {
 		if !keys.Has(secret.KeyID) {
-			return nil, fmt.Errorf("secrets.key_file lacks key %s; an operator must restore it, or delete the secrets that need it", secret.KeyID)
+			return nil, fmt.Errorf("secrets.key_file lacks key %s; "+
+				"an operator must restore it, or delete the secrets that need it", secret.KeyID)
 		}
 	}
 	return keys, nil
@@ -93,15 +96,17 @@ func (s *SecretService) SetSecret(ctx context.Context, call rpc.CallInfo, name s
 	if err != nil {
 		return fmt.Errorf("%w: on the leader, %w", model.ErrRejected, err)
 	}
-	_, err = s.Committer.commit(ctx, call, setSecretCommand(keys.Encrypt(auth.CallerOf(ctx).QualifiedName(), name, value), nil))
+	encrypted := keys.Encrypt(auth.CallerOf(ctx).QualifiedName(), name, value)
+	_, err = s.Committer.commit(ctx, call, setSecretCommand(encrypted, nil))
 	return err
 }
 
 // DeleteSecrets deletes one or all of a user's secrets. It needs no key.
 func (s *SecretService) DeleteSecrets(ctx context.Context, call rpc.CallInfo, req api.DeleteSecretsRequest) error {
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_DeleteSecrets{DeleteSecrets: &replogv1.DeleteSecrets{
+	deletion := &replogv1.Command_DeleteSecrets{DeleteSecrets: &replogv1.DeleteSecrets{
 		Owner: cmp.Or(req.User, auth.CallerOf(ctx).QualifiedName()), Name: req.Name, All: req.All,
-	}}})
+	}}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: deletion})
 	return err
 }
 
@@ -110,7 +115,10 @@ func (s *SecretService) Secrets(ctx context.Context) (out []api.SecretView, _ er
 	caller := auth.CallerOf(ctx)
 	for secret := range s.View().Secrets {
 		if caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName() {
-			out = append(out, api.SecretView{User: secret.Owner, Name: secret.Name, KeyID: secret.KeyID, UpdatedAt: model.RFC3339(secret.UpdatedWall)})
+			out = append(out, api.SecretView{
+				User: secret.Owner, Name: secret.Name, KeyID: secret.KeyID,
+				UpdatedAt: model.RFC3339(secret.UpdatedWall),
+			})
 		}
 	}
 	return out, nil
@@ -133,7 +141,8 @@ func (s *SecretService) RekeySecrets(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if err := command.Commit(ctx, s.Committer.Node, setSecretCommand(keys.Encrypt(old.Owner, old.Name, value), old.Ciphertext)); err != nil {
+		cmd := setSecretCommand(keys.Encrypt(old.Owner, old.Name, value), old.Ciphertext)
+		if err := command.Commit(ctx, s.Committer.Node, cmd); err != nil {
 			return "", err
 		}
 	}
@@ -142,7 +151,9 @@ func (s *SecretService) RekeySecrets(ctx context.Context) (string, error) {
 
 // ProcessSecrets decrypts the secrets of a process for its worker. Any master may serve it: one that has
 // applied the placement has applied every earlier change of a secret.
-func (s *SecretService) ProcessSecrets(ctx context.Context, ref model.ExecutorRef, credential model.Secret) (map[string]model.Secret, error) {
+func (s *SecretService) ProcessSecrets(
+	ctx context.Context, ref model.ExecutorRef, credential model.Secret,
+) (map[string]model.Secret, error) {
 	if _, known := s.View().Executor(ref); !known {
 		if err := s.CatchUp(ctx); err != nil {
 			return nil, err
@@ -151,7 +162,8 @@ func (s *SecretService) ProcessSecrets(ctx context.Context, ref model.ExecutorRe
 	v := s.View()
 	worker, ok := launchingWorker(ctx, v, ref, credential)
 	if !ok {
-		return nil, fmt.Errorf("%w: only the worker that is launching %s may read its secrets", model.ErrUnauthenticated, ref)
+		return nil, fmt.Errorf("%w: only the worker that is launching %s may read its secrets",
+			model.ErrUnauthenticated, ref)
 	}
 	if s.Secured && v.VerifiedOwner(ref.App) == "" {
 		return nil, errUnverifiedOwner
@@ -165,19 +177,24 @@ func (s *SecretService) ProcessSecrets(ctx context.Context, ref model.ExecutorRe
 	for _, name := range targets {
 		secret, ok := v.Secret(owner, name)
 		if !ok {
-			return nil, fmt.Errorf("%w: secret %s was deleted; create it with `hearth secret set`", model.ErrNotFound, name)
+			return nil, fmt.Errorf("%w: secret %s was deleted; create it with `hearth secret set`",
+				model.ErrNotFound, name)
 		}
-		if values[name], err = keys.Decrypt(secret); err != nil {
+		values[name], err = keys.Decrypt(secret)
+		if err != nil {
 			return nil, err
 		}
 	}
-	s.Log.Info("sent secrets to a worker", "process", ref.String(), "worker", string(worker), "user", owner, "secrets", model.FormatSecrets(targets))
+	s.Log.Info("sent secrets to a worker",
+		"process", ref.String(), "worker", string(worker), "user", owner, "secrets", model.FormatSecrets(targets))
 	return values, nil
 }
 
 // launchingWorker returns the worker of a process that has yet to run, if the caller has that worker's
 // certificate and the process's credential. Without TLS, the credential is enough.
-func launchingWorker(ctx context.Context, v *fsm.View, ref model.ExecutorRef, credential model.Secret) (model.WorkerID, bool) {
+func launchingWorker(
+	ctx context.Context, v *fsm.View, ref model.ExecutorRef, credential model.Secret,
+) (model.WorkerID, bool) {
 	e, ok := v.Executor(ref)
 	if !ok || e.State.Terminal() || e.RunningTick != 0 || !e.Secret.Is(credential) {
 		return "", false
@@ -186,8 +203,11 @@ func launchingWorker(ctx context.Context, v *fsm.View, ref model.ExecutorRef, cr
 		return "", false
 	}
 	w, ok := v.Worker(e.Worker)
+	if !ok {
+		return e.Worker, false
+	}
 	name := auth.CertificateOf(ctx)
-	return e.Worker, ok && (name == "" || w.Certificate == name)
+	return e.Worker, name == "" || w.Certificate == name
 }
 
 func secretsOf(v *fsm.View, id model.AppID) (owner string, targets map[string]string) {

@@ -51,7 +51,9 @@ func (s *SnapshotService) RestoreSnapshot(ctx context.Context, snapshot []byte) 
 	err = s.Leader.Suspend(ctx, func() error {
 		return s.Node.Restore(ctx, func(current *fsm.View) (*fsm.Snapshot, error) {
 			return current.Restored(backup, fsm.Rollback{
-				Wall: s.Wall().UnixMilli(), Tick: s.Node.ClusterTick(), SingletonLeaseMs: s.SingletonLease.Milliseconds(),
+				Wall:             s.Wall().UnixMilli(),
+				Tick:             s.Node.ClusterTick(),
+				SingletonLeaseMs: s.SingletonLease.Milliseconds(),
 			})
 		})
 	})

@@ -151,7 +151,10 @@ func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 			mv.Healthy = mv.Alive
 		}
 		if leader == "" && s.Voter {
-			mv.Healthy = mv.Alive && (s.ID == vs.ID || vs.Connected(s.ID))
+			mv.Healthy = mv.Alive
+			if mv.Alive && s.ID != vs.ID {
+				mv.Healthy = vs.Connected(s.ID)
+			}
 		}
 		if s.ID == vs.ID {
 			mv.LastIndex = vs.Node.LastIndex()
@@ -172,7 +175,8 @@ func (vs *Views) workerViews(v *fsm.View) []api.WorkerView {
 	}
 	out := workerViews(v)
 	for i := range out {
-		if w, ok := v.Worker(out[i].ID); ok && w.State == model.WorkerDrained && explain.AwaitsArchive(w, vs.Node.ClusterTick()) {
+		w, ok := v.Worker(out[i].ID)
+		if ok && w.State == model.WorkerDrained && explain.AwaitsArchive(w, vs.Node.ClusterTick()) {
 			out[i].State = model.WorkerDraining
 		}
 		if mib, known := used[out[i].ID]; known && out[i].Active {
@@ -188,7 +192,8 @@ func workerViews(v *fsm.View) []api.WorkerView {
 		u := v.Usage(w.ID)
 		out = append(out, withFree(w, api.WorkerView{
 			ID: w.ID, Name: w.Offer.DisplayName(), State: w.State, Active: !w.State.Gone(), Reason: workerReason(v, w),
-			Hostname: w.Offer.Hostname, GRPCAddr: w.Offer.GRPCAddr, SerfAddr: w.Offer.SerfAddr, HTTPAddr: w.Offer.HTTPAddr,
+			Hostname: w.Offer.Hostname,
+			GRPCAddr: w.Offer.GRPCAddr, SerfAddr: w.Offer.SerfAddr, HTTPAddr: w.Offer.HTTPAddr,
 			Incarnation: w.Incarnation,
 			Cores:       w.Offer.Cores, CoresUsed: u.Cores,
 			MemoryMiB: w.Offer.MemoryMiB, MemoryUsedMiB: u.MemoryMiB,
@@ -223,7 +228,8 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 	if len(apps) == 0 {
 		return w.StateReason
 	}
-	return model.TrimReason("Spark may have to recompute shuffle data if this worker stops; its shuffle service serves " + strings.Join(apps, ", "))
+	return model.TrimReason("Spark may have to recompute shuffle data if this worker stops; " +
+		"its shuffle service serves " + strings.Join(apps, ", "))
 }
 
 // needsShuffleService reports whether an application may have shuffle output on a host. All workers of
@@ -248,7 +254,8 @@ func withFree(w *model.Worker, view api.WorkerView) api.WorkerView {
 		view.Reason = "overcommitted: executors use more than the worker now offers; no placements until they exit"
 	}
 	if w.Schedulable() {
-		view.CoresFree, view.MemoryFreeMiB = max(0, view.Cores-view.CoresUsed), max(0, view.MemoryMiB-view.MemoryUsedMiB)
+		view.CoresFree = max(0, view.Cores-view.CoresUsed)
+		view.MemoryFreeMiB = max(0, view.MemoryMiB-view.MemoryUsedMiB)
 	}
 	return view
 }
@@ -283,9 +290,11 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		State: a.State, Active: !a.State.Terminal(), Terminal: a.State.Terminal(),
 		Reason: a.Reason, ExitCode: a.ExitCode,
 		Cores: a.CoresGranted, CoresMax: a.Spec.CoresMax,
-		MemoryMiB: a.Spec.Profile.MemoryMiB, Overhead: api.OverheadView(a.Spec.Profile.Overhead), ExecutorCores: a.Spec.Profile.Cores,
-		Completed: a.Completed, Completions: a.Spec.Completions, Failures: len(a.Failures),
-		SubmittedAt: model.RFC3339(a.SubmittedWall), StartedAt: model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
+		MemoryMiB: a.Spec.Profile.MemoryMiB, Overhead: api.OverheadView(a.Spec.Profile.Overhead),
+		ExecutorCores: a.Spec.Profile.Cores,
+		Completed:     a.Completed, Completions: a.Spec.Completions, Failures: len(a.Failures),
+		SubmittedAt: model.RFC3339(a.SubmittedWall),
+		StartedAt:   model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
 		AppSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
 		ChangeIndex: a.ChangeIndex,
 	}
@@ -299,7 +308,9 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		av.HistoryURL = vs.appHistoryURL(v, a)
 	}
 	if j := a.Job; j != nil {
-		av.Job = &api.JobView{Retries: a.Spec.Retries, Gang: j.Gang != nil, Failed: j.Failed, FailedIndexes: j.FailedIndexes}
+		av.Job = &api.JobView{
+			Retries: a.Spec.Retries, Gang: j.Gang != nil, Failed: j.Failed, FailedIndexes: j.FailedIndexes,
+		}
 	}
 	for _, n := range a.Live {
 		av.Live += n
@@ -422,12 +433,15 @@ func (vs *Views) driverViews(v *fsm.View, ended bool, who api.Reader) []api.Driv
 func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 	view := api.DriverView{
 		Version: api.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
-		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(), Reason: d.Reason, ExitCode: d.ExitCode,
+		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(),
+		Reason: d.Reason, ExitCode: d.ExitCode,
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
-		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Overhead: api.OverheadView(d.Spec.Overhead), Resources: d.Spec.Resources,
+		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
+		Overhead: api.OverheadView(d.Spec.Overhead), Resources: d.Spec.Resources,
 		Supervise: d.Spec.Supervise, ProcessView: api.ProcessViewOf(&d.Spec.ProcessSpec), Failures: len(d.Failures),
 		Command:     model.Redact(d.Spec.Command.Argv),
-		SubmittedAt: model.RFC3339(d.SubmittedWall), StartedAt: model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
+		SubmittedAt: model.RFC3339(d.SubmittedWall),
+		StartedAt:   model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
 		Apps: []model.AppID{}, Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
 	}
 	if view.Resources == nil {
@@ -484,7 +498,8 @@ func findDriver(v *fsm.View, id string) (*model.Driver, error) {
 	case len(ids) == 0:
 		return nil, err
 	case len(ids) > 1:
-		return nil, fmt.Errorf("%w: prefix %q matches %d drivers, including %s and %s: use a longer prefix", model.ErrInvalid, id, len(ids), ids[0], ids[1])
+		return nil, fmt.Errorf("%w: prefix %q matches %d drivers, including %s and %s: use a longer prefix",
+			model.ErrInvalid, id, len(ids), ids[0], ids[1])
 	}
 	return driverOrEvicted(v, ids[0])
 }

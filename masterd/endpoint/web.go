@@ -129,7 +129,9 @@ func (s *WebSource) WorkerHTTPAddr(id model.WorkerID) (string, error) {
 }
 
 // ReadLog streams the output of an executor from its worker.
-func (s *WebSource) ReadLog(ctx context.Context, who api.Reader, req api.LogRequest, send func(api.LogChunk) error) error {
+func (s *WebSource) ReadLog(
+	ctx context.Context, who api.Reader, req api.LogRequest, send func(api.LogChunk) error,
+) error {
 	return s.Cluster.readLogAs(ctx, who, req, send)
 }
 
@@ -174,7 +176,8 @@ func (s *WebSource) Usage() web.Usage {
 	held := make(map[model.Tenant]model.Amount)
 	v.ActiveApps(func(a *model.App) bool {
 		if a.CoresGranted > 0 {
-			held[a.Tenant()] = held[a.Tenant()].Plus(1, model.Amount{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB})
+			granted := model.Amount{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB}
+			held[a.Tenant()] = held[a.Tenant()].Plus(1, granted)
 		}
 		return true
 	})

@@ -39,7 +39,9 @@ func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.
 }
 
 // SubmitDriver submits a cluster-mode driver.
-func (k WebActions) SubmitDriver(r *http.Request, token, requestID string, spec model.DriverSpec) (id model.DriverID, err error) {
+func (k WebActions) SubmitDriver(
+	r *http.Request, token, requestID string, spec model.DriverSpec,
+) (id model.DriverID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
 		resp, err := master.SubmitDriver(ctx, call, spec)
@@ -67,7 +69,8 @@ func (k WebActions) KillDriver(r *http.Request, token string, id model.DriverID)
 func (k WebActions) Drain(r *http.Request, token string, workers api.WorkerChoice) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		_, err := master.DrainWorkers(ctx, call, api.DrainRequest{
-			Workers: workers, Terms: model.DrainTerms{Reason: "requested over HTTP", DeadlineMs: webDrainDeadline.Milliseconds()},
+			Workers: workers,
+			Terms:   model.DrainTerms{Reason: "requested over HTTP", DeadlineMs: webDrainDeadline.Milliseconds()},
 		})
 		return err
 	})
