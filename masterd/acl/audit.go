@@ -79,8 +79,7 @@ func (b *AuditQueue) addLocked(l model.AuditLine) {
 		known.Wall = min(known.Wall, l.Wall)
 		return
 	}
-	sameUser := func(k auditKind) bool { return k.credential != "" && k.principal == l.Principal }
-	if n := len(b.denied); n < auditKinds || n < auditUsers && l.Credential != "" && !slices.ContainsFunc(b.order, sameUser) {
+	if b.hasRoomFor(l) {
 		b.denied[kind] = &l
 		b.order = append(b.order, kind)
 		return
@@ -89,7 +88,21 @@ func (b *AuditQueue) addLocked(l model.AuditLine) {
 		b.overflow = model.AuditLine{Wall: l.Wall, Action: "many calls", Outcome: model.AuditRefused}
 	}
 	b.overflow.Count += l.Count
-	b.overflow.Reason = fmt.Sprintf("%d more denied calls; only the first %d distinct ones were recorded", b.overflow.Count, auditKinds)
+	b.overflow.Reason = fmt.Sprintf("%d more denied calls; only the first %d distinct ones were recorded",
+		b.overflow.Count, auditKinds)
+}
+
+// hasRoomFor reports whether a new kind of denial gets an event of its own. Beyond auditKinds, only the
+// first denial of an authenticated user does.
+func (b *AuditQueue) hasRoomFor(l model.AuditLine) bool {
+	if len(b.denied) < auditKinds {
+		return true
+	}
+	if len(b.denied) >= auditUsers || l.Credential == "" {
+		return false
+	}
+	sameUser := func(k auditKind) bool { return k.credential != "" && k.principal == l.Principal }
+	return !slices.ContainsFunc(b.order, sameUser)
 }
 
 // addChange queues an authorized call. If its owner has too many queued, it counts the call in their

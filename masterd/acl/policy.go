@@ -85,7 +85,8 @@ func (a *Policy) Token(ctx context.Context, h model.TokenHash) (model.Token, err
 		if err := a.CatchUp(ctx); err != nil {
 			return model.Token{}, err
 		}
-		if tok, ok = a.View().Token(h); !ok {
+		tok, ok = a.View().Token(h)
+		if !ok {
 			return model.Token{}, model.ErrNotFound
 		}
 	}
@@ -166,16 +167,20 @@ func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
 	case !ok:
 		return "", fmt.Errorf("%w: driver %s is not known to this master", model.ErrUnauthenticated, ref.App)
 	case d.HistoryOf != "": // it reads an untrusted file
-		return "", fmt.Errorf("%w: driver %s is a History Server, which cannot act for its owner", model.ErrUnauthenticated, d.ID)
+		return "", fmt.Errorf("%w: driver %s is a History Server, which cannot act for its owner",
+			model.ErrUnauthenticated, d.ID)
 	case v.RemovedSince(d.Principal, ref.App):
-		return "", fmt.Errorf("%w: driver %s was killed: %s", model.ErrUnauthenticated, d.ID, model.RemovedReason(d.Principal))
+		return "", fmt.Errorf("%w: driver %s was killed: %s",
+			model.ErrUnauthenticated, d.ID, model.RemovedReason(d.Principal))
 	case d.State.Terminal():
 		return "", fmt.Errorf("%w: driver %s is %s: %s", model.ErrUnauthenticated, d.ID, d.State, d.Reason)
 	case ref != d.Ref():
-		return "", fmt.Errorf("%w: attempt %d of driver %s has ended: superseded by attempt %d", model.ErrUnauthenticated, ref.Executor, d.ID, d.Attempt)
+		return "", fmt.Errorf("%w: attempt %d of driver %s has ended: superseded by attempt %d",
+			model.ErrUnauthenticated, ref.Executor, d.ID, d.Attempt)
 	}
 	if _, live := v.Attempt(d); live {
 		return d.Principal, nil
 	}
-	return "", fmt.Errorf("%w: attempt %d of driver %s has ended: %s", model.ErrUnauthenticated, ref.Executor, d.ID, d.Reason)
+	return "", fmt.Errorf("%w: attempt %d of driver %s has ended: %s",
+		model.ErrUnauthenticated, ref.Executor, d.ID, d.Reason)
 }

@@ -22,7 +22,8 @@ func InitCluster(c model.ClusterIdentity, s model.Settings) *replogv1.Command {
 
 // RaiseFeatureLevel enables the next feature level. All Raft members must have recorded it.
 func RaiseFeatureLevel(level uint32) *replogv1.Command {
-	return &replogv1.Command{Kind: &replogv1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &replogv1.RaiseFeatureLevel{Level: level}}}
+	raise := &replogv1.RaiseFeatureLevel{Level: level}
+	return &replogv1.Command{Kind: &replogv1.Command_RaiseFeatureLevel{RaiseFeatureLevel: raise}}
 }
 
 // RegisterMaster creates or updates a master's record.
@@ -42,7 +43,8 @@ func RegisterWorker(h wire.WorkerHello) *replogv1.Command {
 	return &replogv1.Command{
 		Principal: string(h.Worker),
 		Kind: &replogv1.Command_RegisterWorker{RegisterWorker: &replogv1.RegisterWorker{
-			Id: string(h.Worker), Incarnation: h.Incarnation, BootId: h.BootID, NewJournal: h.NewJournal, Archiving: h.Archiving,
+			Id: string(h.Worker), Incarnation: h.Incarnation, BootId: h.BootID,
+			NewJournal: h.NewJournal, Archiving: h.Archiving,
 			Offer: codec.OfferToProto(h.Offer), Inventory: codec.ReportsToProto(h.Inventory),
 		}},
 	}
@@ -60,10 +62,11 @@ func LeaveWorker(id model.WorkerID, incarnation uint64, reason string) *replogv1
 
 // RestartWorker marks a worker RESTARTING at its own request.
 func RestartWorker(w *model.Worker, windowMs int64) *replogv1.Command {
-	return &replogv1.Command{Principal: string(w.ID), Kind: &replogv1.Command_MarkWorker{MarkWorker: &replogv1.MarkWorker{
+	mark := &replogv1.MarkWorker{
 		Id: string(w.ID), Incarnation: w.Incarnation, ReportSeq: w.ReportSeq,
 		State: string(model.WorkerRestarting), Reason: "restarting; executors keep running", RestartWindowMs: windowMs,
-	}}}
+	}
+	return &replogv1.Command{Principal: string(w.ID), Kind: &replogv1.Command_MarkWorker{MarkWorker: mark}}
 }
 
 // ReportExecutors applies the executor states that a worker reported.
@@ -160,7 +163,8 @@ func ExpireDrivers(drivers []model.DriverID) *replogv1.Command {
 	for _, id := range drivers {
 		names = append(names, string(id))
 	}
-	return &replogv1.Command{Kind: &replogv1.Command_ExpireDrivers{ExpireDrivers: &replogv1.ExpireDrivers{Drivers: names}}}
+	expire := &replogv1.ExpireDrivers{Drivers: names}
+	return &replogv1.Command{Kind: &replogv1.Command_ExpireDrivers{ExpireDrivers: expire}}
 }
 
 // DrainWorkers takes workers out of service.
@@ -172,7 +176,8 @@ func DrainWorkers(ids []model.WorkerID, t model.DrainTerms) *replogv1.Command {
 
 // UndrainWorkers returns workers to service.
 func UndrainWorkers(ids []model.WorkerID) *replogv1.Command {
-	return &replogv1.Command{Kind: &replogv1.Command_UndrainWorkers{UndrainWorkers: &replogv1.UndrainWorkers{Workers: workerNames(ids)}}}
+	undrain := &replogv1.UndrainWorkers{Workers: workerNames(ids)}
+	return &replogv1.Command{Kind: &replogv1.Command_UndrainWorkers{UndrainWorkers: undrain}}
 }
 
 func workerNames(ids []model.WorkerID) []string {

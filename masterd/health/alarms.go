@@ -45,7 +45,8 @@ func (b *Alarms) set(kind api.AlarmKind, texts map[string]string) {
 	for key, a := range b.active {
 		if _, still := texts[key.subject]; key.kind == kind && !still {
 			delete(b.active, key)
-			b.log.Info("alarm cleared", "alarm", string(kind), "about", key.subject, "after", time.Since(a.since).Round(time.Second).String())
+			lasted := time.Since(a.since).Round(time.Second)
+			b.log.Info("alarm cleared", "alarm", string(kind), "about", key.subject, "after", lasted.String())
 		}
 	}
 	for subject, text := range texts {
@@ -68,12 +69,17 @@ func (b *Alarms) List() []api.AlarmView {
 		keys = append(keys, key)
 	}
 	slices.SortFunc(keys, func(x, y alarmKey) int {
-		return cmp.Or(b.active[x].since.Compare(b.active[y].since), cmp.Compare(x.kind, y.kind), cmp.Compare(x.subject, y.subject))
+		return cmp.Or(
+			b.active[x].since.Compare(b.active[y].since),
+			cmp.Compare(x.kind, y.kind),
+			cmp.Compare(x.subject, y.subject),
+		)
 	})
 	out := make([]api.AlarmView, 0, len(keys))
 	for _, key := range keys {
 		a := b.active[key]
-		out = append(out, api.AlarmView{Kind: key.kind, Subject: key.subject, Since: model.RFC3339(a.wall.UnixMilli()), Text: a.text})
+		since := model.RFC3339(a.wall.UnixMilli())
+		out = append(out, api.AlarmView{Kind: key.kind, Subject: key.subject, Since: since, Text: a.text})
 	}
 	return out
 }

@@ -63,9 +63,10 @@ func (h *HashLog) Observe(v *fsm.View) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	index, tick := v.Index(), v.Tick()
-	crossed := h.index != 0 && (index/checkpointEvery != h.index/checkpointEvery || tick/checkpointMs != h.tick/checkpointMs)
+	firstEntry := h.index == 0
+	crossed := index/checkpointEvery != h.index/checkpointEvery || tick/checkpointMs != h.tick/checkpointMs
 	h.index, h.tick = index, tick
-	if !crossed {
+	if firstEntry || !crossed {
 		return
 	}
 	c := checkpoint{index: index, hash: v.Hash()}
@@ -203,11 +204,12 @@ func (h *HashChecker) Compare(r wire.HashReport) (wire.HashComparison, error) {
 	case hashAgrees:
 		h.Alarms.set(api.AlarmStatesDiffer, nil)
 	case hashesSplit:
-		h.Alarms.set(api.AlarmStatesDiffer, map[string]string{
-			h.View().Cluster().ID: fmt.Sprintf("master states differ at index %d and no majority agrees; compare the masters manually", r.Index),
-		})
+		text := fmt.Sprintf("master states differ at index %d and no majority agrees; compare the masters manually",
+			r.Index)
+		h.Alarms.set(api.AlarmStatesDiffer, map[string]string{h.View().Cluster().ID: text})
 	case hashDiffers:
-		return wire.HashComparison{Differs: true, Reason: fmt.Sprintf("a majority of %d voters has a different state at index %d", len(voters), r.Index)}, nil
+		reason := fmt.Sprintf("a majority of %d voters has a different state at index %d", len(voters), r.Index)
+		return wire.HashComparison{Differs: true, Reason: reason}, nil
 	}
 	return wire.HashComparison{}, nil
 }
@@ -219,5 +221,6 @@ func (h *HashChecker) stopOnDifference(ctx context.Context, c checkpoint, v wire
 			h.Log.Warn("failed to transfer leadership before stopping", "err", err)
 		}
 	}
-	return fmt.Errorf("state hash %x at index %d has diverged: %s; move the data directory aside and restart this master to rejoin", c.hash, c.index, v.Reason)
+	return fmt.Errorf("state hash %x at index %d has diverged: %s; "+
+		"move the data directory aside and restart this master to rejoin", c.hash, c.index, v.Reason)
 }

@@ -108,7 +108,9 @@ func (m *Monitor) Unready() string {
 	}
 	voter := false
 	for _, s := range servers {
-		voter = voter || (s.ID == m.ID && s.Voter)
+		if s.ID == m.ID && s.Voter {
+			voter = true
+		}
 	}
 	switch {
 	case !voter:
@@ -116,7 +118,8 @@ func (m *Monitor) Unready() string {
 	case id == m.ID && !m.Leader.Leading():
 		return "this master was elected and is preparing to lead"
 	case id != m.ID && time.Since(m.Node.LastContact()) > readyLag:
-		return fmt.Sprintf("no contact with the leader for %s", time.Since(m.Node.LastContact()).Round(time.Millisecond))
+		silence := time.Since(m.Node.LastContact()).Round(time.Millisecond)
+		return fmt.Sprintf("no contact with the leader for %s", silence)
 	case m.Node.CatchingUp():
 		return "this master is catching up with the leader"
 	}
@@ -190,7 +193,8 @@ func (m *Monitor) sharedAccounts() map[string]string {
 	count := 0
 	for w := range m.Workers {
 		if w.Offer.SharedAccount && !w.State.Gone() {
-			if count++; count <= maxNamedWorkers {
+			count++
+			if count <= maxNamedWorkers {
 				names = append(names, w.Offer.DisplayName())
 			}
 		}
@@ -207,10 +211,12 @@ func (m *Monitor) sharedAccounts() map[string]string {
 
 // unhealthyWorkers returns an alarm with the evidence for each unhealthy worker in service.
 func (m *Monitor) unhealthyWorkers() map[string]string {
-	out, count := make(map[string]string), 0
+	out := make(map[string]string)
+	count := 0
 	for w := range m.Workers {
 		if w.State == model.WorkerAlive && w.Unhealthy() {
-			if count++; count <= maxWorkerAlarms {
+			count++
+			if count <= maxWorkerAlarms {
 				out[string(w.ID)] = w.Offer.DisplayName() + ": " + w.Health()
 			}
 		}
@@ -225,13 +231,15 @@ func (m *Monitor) unhealthyWorkers() map[string]string {
 func unresolvedNames(members []gossip.Unresolved) map[string]string {
 	out := make(map[string]string)
 	for _, u := range members {
-		out[u.ID] = fmt.Sprintf("this master cannot resolve %q, which that %s advertises: fix DNS here or change network.advertise there (%s)", u.Host, u.Role, u.Err)
+		out[u.ID] = fmt.Sprintf("this master cannot resolve %q, which that %s advertises: "+
+			"fix DNS here or change network.advertise there (%s)", u.Host, u.Role, u.Err)
 	}
 	return out
 }
 
 func stallText(stall raftnode.Stall) string {
-	return fmt.Sprintf("disk is unresponsive: a call to %s has been blocked for %s", stall.What, time.Since(stall.Since).Round(time.Second))
+	blocked := time.Since(stall.Since).Round(time.Second)
+	return fmt.Sprintf("disk is unresponsive: a call to %s has been blocked for %s", stall.What, blocked)
 }
 
 // stuckVoters finds voters that are alive in gossip but whose log lags and does not advance. This
@@ -258,7 +266,8 @@ func (m *Monitor) stuckVoters(p *progress) (map[string]string, error) {
 	local := m.Node.LastIndex()
 	out := make(map[string]string)
 	for id, index := range p.observe(time.Now(), local, seen) {
-		out[string(id)] = fmt.Sprintf("replication is stuck at index %d while the leader is at %d; check that master's logs and disk", index, local)
+		out[string(id)] = fmt.Sprintf("replication is stuck at index %d while the leader is at %d; "+
+			"check that master's logs and disk", index, local)
 	}
 	return out, nil
 }
@@ -307,7 +316,9 @@ func (m *Monitor) missingKeys() map[string]string {
 func (m *Monitor) failingArchive() map[string]string {
 	if m.CheckArchive != nil {
 		if err := m.CheckArchive(); err != nil {
-			return map[string]string{string(m.ID): "the log archive is failing: " + err.Error() + "; repair or enlarge the store, or change archive.store"}
+			text := "the log archive is failing: " + err.Error() +
+				"; repair or enlarge the store, or change archive.store"
+			return map[string]string{string(m.ID): text}
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -40,7 +39,7 @@ func (d *deadlines) run(ctx context.Context) error {
 		d.take(touched)
 		v := d.view()
 		err := d.check(ctx, v)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrOutcomeUnknown) && !errors.Is(err, model.ErrUnavailable) {
+		if err != nil && ctx.Err() == nil && !transient(err) {
 			return err
 		}
 		busy = err != nil || len(d.pending) > 0 || v.HasDeadlines()
@@ -81,11 +80,17 @@ func hasDeadline(e *model.Executor) bool {
 // must wait for its lease.
 func (d *deadlines) suspended(v *fsm.View, e *model.Executor) bool {
 	w, ok := v.Worker(e.Worker)
+	restarting := ok && w.State == model.WorkerRestarting
 	unreachable := ok && w.State == model.WorkerUnreachable
-	if ok && w.State == model.WorkerRestarting || unreachable && e.State == model.ExecutorLaunching {
+	switch {
+	case restarting:
 		return true
+	case unreachable && e.State == model.ExecutorLaunching:
+		return true
+	case v.Policy(e.App).Singleton:
+		return unreachable || d.workers.Disconnected(e.Worker)
 	}
-	return v.Policy(e.App).Singleton && (unreachable || d.workers.Disconnected(e.Worker))
+	return false
 }
 
 // missed reports whether e has been in its state for longer than limit ms. The time restarts when
@@ -119,12 +124,12 @@ func (d *deadlines) check(ctx context.Context, v *fsm.View) error {
 			}
 			switch {
 			case e.State == model.ExecutorPlaced && d.missed(v, e, now, model.PlacedLostMs):
-				expired = append(expired, expiry{
-					ref: ref, change: e.ChangeIndex,
-					reason: fmt.Sprintf("worker %s did not acknowledge the launch within %d s", e.Worker, model.PlacedLostMs/1000),
-				})
+				reason := fmt.Sprintf("worker %s did not acknowledge the launch within %d s",
+					e.Worker, model.PlacedLostMs/1000)
+				expired = append(expired, expiry{ref: ref, change: e.ChangeIndex, reason: reason})
 			case e.State == model.ExecutorLaunching && d.missed(v, e, now, model.LaunchingMs):
-				cmds = append(cmds, command.FailLaunch(ref, fmt.Sprintf("did not start within %d s", model.LaunchingMs/1000)))
+				reason := fmt.Sprintf("did not start within %d s", model.LaunchingMs/1000)
+				cmds = append(cmds, command.FailLaunch(ref, reason))
 			}
 		})
 	}
@@ -157,7 +162,8 @@ func expireExecutorsCommand(list []expiry) *replogv1.Command {
 	cmd := &replogv1.ExpireExecutors{}
 	for _, e := range list {
 		cmd.Executors = append(cmd.Executors, &replogv1.Expiry{
-			App: string(e.ref.App), Executor: int32(e.ref.Executor), ChangeIndex: e.change, Reason: model.TrimReason(e.reason),
+			App: string(e.ref.App), Executor: int32(e.ref.Executor),
+			ChangeIndex: e.change, Reason: model.TrimReason(e.reason),
 		})
 	}
 	return &replogv1.Command{Kind: &replogv1.Command_ExpireExecutors{ExpireExecutors: cmd}}

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -34,7 +33,7 @@ func (d *drainer) run(ctx context.Context) error {
 		pctx, cancel := context.WithTimeout(ctx, command.Timeout)
 		_, err := d.node.ProposeAll(pctx, cmds)
 		cancel()
-		if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrOutcomeUnknown) && !errors.Is(err, model.ErrUnavailable) {
+		if err != nil && ctx.Err() == nil && !transient(err) {
 			return fmt.Errorf("stop executors on draining workers: %w", err)
 		}
 	}
@@ -68,7 +67,10 @@ func (d *drainer) commands(v *fsm.View, tick int64) []*replogv1.Command {
 		var stop []model.ExecutorRef
 		v.WorkerExecutors(w.ID, func(e *model.Executor) bool {
 			d.quarantine.shield(e.App, "drain check", func() {
-				if e.State.CanBecome(model.ExecutorKilling) && (due || r.replaced(e)) {
+				if !e.State.CanBecome(model.ExecutorKilling) {
+					return
+				}
+				if due || r.replaced(e) {
 					stop = append(stop, e.Ref())
 				}
 			})
@@ -76,7 +78,8 @@ func (d *drainer) commands(v *fsm.View, tick int64) []*replogv1.Command {
 		})
 		reason := "replaced on another worker"
 		if due {
-			reason = fmt.Sprintf("the deadline of %s has passed", model.FormatMs(w.Drain.DeadlineTick-w.Drain.SinceTick))
+			deadline := model.FormatMs(w.Drain.DeadlineTick - w.Drain.SinceTick)
+			reason = fmt.Sprintf("the deadline of %s has passed", deadline)
 		}
 		for part := range slices.Chunk(stop, command.MaxBatch) {
 			cmds = append(cmds, stopDrainedCommand(w, part, reason))
@@ -125,7 +128,8 @@ func (r replacements) count(a *model.App, profile int) int {
 	}
 	there := 0
 	r.v.Executors(a.ID, func(e *model.Executor) bool {
-		if e.Profile == profile && (e.State == model.ExecutorRunning || e.State == model.ExecutorDecommissioning) {
+		serving := e.State == model.ExecutorRunning || e.State == model.ExecutorDecommissioning
+		if serving && e.Profile == profile {
 			there++
 		}
 		return true

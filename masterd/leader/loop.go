@@ -55,6 +55,11 @@ type loopEnv struct {
 	log  hclog.Logger
 }
 
+// transient reports whether a proposal failed in a way that a loop's next round can repair.
+func transient(err error) bool {
+	return errors.Is(err, model.ErrOutcomeUnknown) || errors.Is(err, model.ErrUnavailable)
+}
+
 // transferLimiter rate-limits leadership transfers caused by failures, across terms.
 type transferLimiter struct {
 	mu         sync.Mutex

@@ -103,7 +103,8 @@ func (l *OutcomeLog) flush(log hclog.Logger) {
 // auditFields quotes what a client may have chosen, so that it cannot forge a line.
 func auditFields(l model.AuditLine) []any {
 	out := []any{"principal", hclog.Quote(l.Principal), "action", hclog.Quote(l.Action), "outcome", l.Outcome}
-	for _, field := range [][2]string{{"object", l.Object}, {"credential", l.Credential}, {"from", l.From}, {"reason", l.Reason}} {
+	optional := [][2]string{{"object", l.Object}, {"credential", l.Credential}, {"from", l.From}, {"reason", l.Reason}}
+	for _, field := range optional {
 		if field[1] != "" {
 			out = append(out, field[0], hclog.Quote(field[1]))
 		}

@@ -45,7 +45,12 @@ type quarantined struct {
 }
 
 func newQuarantine(env loopEnv, hooks Hooks) *quarantine {
-	return &quarantine{loopEnv: env, hooks: hooks, changed: watch.NewNotifier(), apps: make(map[model.AppID]*quarantined)}
+	return &quarantine{
+		loopEnv: env,
+		hooks:   hooks,
+		changed: watch.NewNotifier(),
+		apps:    make(map[model.AppID]*quarantined),
+	}
 }
 
 // add quarantines an application. It returns false if the quarantine is full.
@@ -115,7 +120,8 @@ func (q *quarantine) shield(id model.AppID, what string, fn func()) {
 
 // isolate quarantines an application after a panic. It returns false if the quarantine is full.
 func (q *quarantine) isolate(id model.AppID, err error) bool {
-	if !q.add(id, model.TrimReason(fmt.Sprintf("quarantined by the leader, which will retry periodically: %v", err)), time.Now()) {
+	reason := model.TrimReason(fmt.Sprintf("quarantined by the leader, which will retry periodically: %v", err))
+	if !q.add(id, reason, time.Now()) {
 		q.log.Error("too many quarantined applications", "app", string(id), "limit", maxQuarantined)
 		return false
 	}

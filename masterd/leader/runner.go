@@ -200,19 +200,22 @@ func (r *Runner) syncWithRaft(ctx context.Context, cur *runningTerm) *runningTer
 	if id, _ := r.Node.Leader(); id != "" {
 		r.lastLeader.Store(r.sinceStart())
 	}
-	switch {
-	case cur == nil && leading:
+	if cur == nil {
+		if !leading {
+			return nil
+		}
 		r.Log.Warn("leader loops are not running on the Raft leader; starting them", "term", term)
 		return r.startTerm(ctx, term)
-	case cur != nil && (!leading || term != cur.number):
-		r.Log.Warn("leader loops are running for a stale term; stopping them", "term", cur.number, "raft_term", term)
-		cur.stop()
-		if leading {
-			return r.startTerm(ctx, term)
-		}
-		return nil
 	}
-	return cur
+	if leading && term == cur.number {
+		return cur
+	}
+	r.Log.Warn("leader loops are running for a stale term; stopping them", "term", cur.number, "raft_term", term)
+	cur.stop()
+	if leading {
+		return r.startTerm(ctx, term)
+	}
+	return nil
 }
 
 // handOver stops the term at shutdown and transfers leadership if there are other servers. ctx is

@@ -61,7 +61,8 @@ func (p *planner) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if watch.Sleep(ctx, min(p.took, maxPassPause)) != nil || watch.Await(ctx, next, changes.Notifier, p.wake) == watch.ByCancel {
+		canceled := watch.Sleep(ctx, min(p.took, maxPassPause)) != nil
+		if canceled || watch.Await(ctx, next, changes.Notifier, p.wake) == watch.ByCancel {
 			return nil
 		}
 	}
@@ -69,12 +70,16 @@ func (p *planner) run(ctx context.Context) error {
 
 // changed returns the records that the next pass must read, or all of them if a full pass is due.
 func (p *planner) changed(view *fsm.Scheduling, now int64, what scheduler.Changes) scheduler.Changes {
-	if what.All || time.Since(p.read) >= watch.Tick || p.wakeAt > 0 && p.wakeAt <= now {
-		p.read, p.wakeAt = time.Now(), view.NextWake()
+	wakeDue := p.wakeAt > 0 && p.wakeAt <= now
+	if what.All || wakeDue || time.Since(p.read) >= watch.Tick {
+		p.read = time.Now()
+		p.wakeAt = view.NextWake()
 		return scheduler.Changes{All: true}
 	}
 	for _, id := range what.Apps {
-		if at := view.NextWakeOf(id); at > 0 && (p.wakeAt == 0 || at < p.wakeAt) {
+		at := view.NextWakeOf(id)
+		earliest := p.wakeAt == 0 || at < p.wakeAt
+		if at > 0 && earliest {
 			p.wakeAt = at
 		}
 	}
@@ -98,7 +103,11 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 			return 0, err
 		}
 		more := p.changes.Drain()
-		what = scheduler.Changes{All: what.All || more.All, Workers: slices.Concat(what.Workers, more.Workers), Apps: slices.Concat(what.Apps, more.Apps)}
+		what = scheduler.Changes{
+			All:     what.All || more.All,
+			Workers: slices.Concat(what.Workers, more.Workers),
+			Apps:    slices.Concat(what.Apps, more.Apps),
+		}
 		state, now = p.view(), p.node.ClusterTick()
 	}
 	view := state.At(now)
@@ -117,8 +126,10 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 	if p.wakeAt > now {
 		next = min(next, time.Duration(p.wakeAt-now)*time.Millisecond)
 	}
-	if p.outliers.Admit(state, &plan); len(plan.Drivers)+len(plan.Executors) > 0 {
-		if next, err = p.place(ctx, plan); err != nil {
+	p.outliers.Admit(state, &plan)
+	if len(plan.Drivers)+len(plan.Executors) > 0 {
+		next, err = p.place(ctx, plan)
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -183,7 +194,10 @@ func placements(plan []model.Placement) []*replogv1.Command {
 	var cmds []*replogv1.Command
 	for len(plan) > 0 {
 		n, size := 0, 0
-		for n < len(plan) && (n < maxPlacementsCmd || sameGang(plan, n)) {
+		for n < len(plan) {
+			if n >= maxPlacementsCmd && !sameGang(plan, n) {
+				break
+			}
 			size += proto.Size(codec.PlacementToProto(plan[n]))
 			if n > 0 && size > maxPlacementsSize && !sameGang(plan, n) {
 				break
@@ -236,7 +250,11 @@ func driverPlacements(plan []model.DriverPlacement) []*replogv1.Command {
 func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan scheduler.Outcome, err error) {
 	for {
 		v := &shieldedView{Scheduling: view, q: p.quarantine}
-		opt := scheduler.Options{MaxPlacements: maxPlacementsPass, WorkerBlocked: p.workers.WorkerBlocked, SkipApp: v.skipped}
+		opt := scheduler.Options{
+			MaxPlacements: maxPlacementsPass,
+			WorkerBlocked: p.workers.WorkerBlocked,
+			SkipApp:       v.skipped,
+		}
 		err := panics.Guard(p.log, "scheduler", func() error {
 			plan = p.claims.Pass(p.index, v, changed, opt)
 			return nil

@@ -97,11 +97,14 @@ func (b *Bootstrapper) initialVoters() (ids []model.MasterID, why string) {
 		if mb.Status != gossip.StatusAlive {
 			continue
 		}
-		if mb.ID != string(b.Local.Record.ID) && (mb.Tags.Bootstrapped || !mb.Tags.Cluster.IsZero()) {
-			return nil, fmt.Sprintf("master %s already belongs to a cluster; waiting for its leader to add this master", mb.ID)
+		inCluster := mb.Tags.Bootstrapped || !mb.Tags.Cluster.IsZero()
+		if inCluster && mb.ID != string(b.Local.Record.ID) {
+			return nil, fmt.Sprintf(
+				"master %s already belongs to a cluster; waiting for its leader to add this master", mb.ID)
 		}
 		if mb.Tags.BootstrapExpect != b.Local.BootstrapExpect {
-			return nil, fmt.Sprintf("bootstrap_expect mismatch: master %s has %d, this master has %d", mb.ID, mb.Tags.BootstrapExpect, b.Local.BootstrapExpect)
+			return nil, fmt.Sprintf("bootstrap_expect mismatch: master %s has %d, this master has %d",
+				mb.ID, mb.Tags.BootstrapExpect, b.Local.BootstrapExpect)
 		}
 		if _, ok := b.Directory.lookup(model.MasterID(mb.ID)); !ok {
 			return nil, fmt.Sprintf("master %s is not yet authenticated at %s", mb.ID, mb.Tags.GRPCAddr)
@@ -135,8 +138,11 @@ func (b *Bootstrapper) followCluster() error {
 		found = mb
 		void = void || mb.ID == string(p.From) // the proposer joined another cluster
 	}
-	if found.ID == "" || (!void && !b.promiseExpired(*p)) {
+	if found.ID == "" {
 		return nil
+	}
+	if !void && !b.promiseExpired(*p) {
+		return nil // the promise still binds this master
 	}
 	c := found.Tags.Cluster
 	b.Log.Warn("abandoning bootstrap promise to join an existing cluster", "promised", p.Cluster.ID, "cluster", c.ID)
@@ -208,9 +214,10 @@ func (b *Bootstrapper) GrantPromise(req wire.PromiseRequest) (wire.PromiseRespon
 	if req.Expect != b.Local.BootstrapExpect {
 		return reject("bootstrap_expect is %d, not %d", b.Local.BootstrapExpect, req.Expect)
 	}
-	if req.Cluster.IsZero() || len(req.Members) != req.Expect || !slices.IsSorted(req.Members) ||
-		!slices.Contains(req.Members, b.Local.Record.ID) || req.Members[0] != req.From {
-		return reject("member list must have exactly %d sorted masters, start with the proposer and include the recipient", req.Expect)
+	wellFormed := !req.Cluster.IsZero() && len(req.Members) == req.Expect && slices.IsSorted(req.Members)
+	if !wellFormed || !slices.Contains(req.Members, b.Local.Record.ID) || req.Members[0] != req.From {
+		return reject("member list must have exactly %d sorted masters, "+
+			"start with the proposer and include the recipient", req.Expect)
 	}
 	seen, why := b.initialVoters()
 	if why != "" {
@@ -224,7 +231,8 @@ func (b *Bootstrapper) GrantPromise(req wire.PromiseRequest) (wire.PromiseRespon
 		return reject("already promised to %s", p.From)
 	}
 	b.promiseSeen.Store(b.sinceStart()) // initialVoters just saw the proposer
-	if err := b.Local.Identity.SwapPromise(p, Promise{From: req.From, Cluster: req.Cluster, Members: req.Members}); err != nil {
+	promise := Promise{From: req.From, Cluster: req.Cluster, Members: req.Members}
+	if err := b.Local.Identity.SwapPromise(p, promise); err != nil {
 		return wire.PromiseResponse{}, err
 	}
 	return wire.PromiseResponse{Granted: true}, nil

@@ -52,8 +52,10 @@ func (c *Verifier) challenge(ctx context.Context, addr string) (wire.Authenticat
 	if err != nil {
 		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master at %s: %w", addr, err)
 	}
-	if len(r.Master.Key) != model.MasterKeyBytes || !ed25519.Verify(ed25519.PublicKey(r.Master.Key), Statement(nonce, r), r.Signature) {
-		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master at %s: %w: invalid signature", addr, model.ErrRejected)
+	key := ed25519.PublicKey(r.Master.Key)
+	if len(key) != model.MasterKeyBytes || !ed25519.Verify(key, Statement(nonce, r), r.Signature) {
+		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master at %s: %w: invalid signature",
+			addr, model.ErrRejected)
 	}
 	return r, nil
 }
@@ -63,12 +65,14 @@ func (c *Verifier) challenge(ctx context.Context, addr string) (wire.Authenticat
 func checkClaim(claim endpoints, r wire.AuthenticateResponse, rec model.Master, local model.ClusterIdentity) error {
 	switch got := endpointsOf(r.Master); {
 	case r.Master.ID != claim.id:
-		return fmt.Errorf("%w: gossip lists master %s at %s, but %.64q responded", model.ErrRejected, claim.id, claim.grpc, string(r.Master.ID))
+		return fmt.Errorf("%w: gossip lists master %s at %s, but %.64q responded",
+			model.ErrRejected, claim.id, claim.grpc, string(r.Master.ID))
 	case got.grpc != claim.grpc || got.raft != claim.raft:
 		return fmt.Errorf("%w: gossip lists master %s at %s (raft %s), but it reports %.64q (raft %.64q)",
 			model.ErrRejected, claim.id, claim.grpc, claim.raft, got.grpc, got.raft)
 	case rec.Key != "" && rec.Key != r.Master.Key:
-		return fmt.Errorf("%w: peer at %s claims to be master %s but has a different key", model.ErrRejected, claim.grpc, claim.id)
+		return fmt.Errorf("%w: peer at %s claims to be master %s but has a different key",
+			model.ErrRejected, claim.grpc, claim.id)
 	case !local.IsZero() && !r.Cluster.IsZero() && r.Cluster != local:
 		return fmt.Errorf("%w: master %s at %s belongs to %s", model.ErrForeignCluster, claim.id, claim.grpc, r.Cluster)
 	}

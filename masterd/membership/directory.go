@@ -20,7 +20,15 @@ func endpointsOf(r model.Master) endpoints {
 
 // claimOf returns the unverified endpoints in a member's gossip tags.
 func claimOf(mb gossip.Member) endpoints {
-	return endpoints{model.MasterID(mb.ID), mb.Tags.GRPCAddr, mb.Tags.RaftAddr, mb.Tags.HTTPAddr, mb.Tags.SparkAddr, mb.Tags.Version, mb.Tags.Name}
+	return endpoints{
+		id:      model.MasterID(mb.ID),
+		grpc:    mb.Tags.GRPCAddr,
+		raft:    mb.Tags.RaftAddr,
+		http:    mb.Tags.HTTPAddr,
+		spark:   mb.Tags.SparkAddr,
+		version: mb.Tags.Version,
+		name:    mb.Tags.Name,
+	}
 }
 
 // Directory resolves master IDs to addresses, preferring authenticated gossip over the replicated

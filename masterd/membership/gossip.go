@@ -129,8 +129,11 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 func (a *Announcer) warnSeeds() bool {
 	now := a.View().Settings()
 	// The block cannot set the limits of the history, the History Server, groups or Spark defaults.
-	now.HistoryRetentionMs, now.HistoryMaxRecords = a.Seeds.HistoryRetentionMs, a.Seeds.HistoryMaxRecords
-	now.HistoryServerURL, now.Groups, now.SparkDefaults = a.Seeds.HistoryServerURL, a.Seeds.Groups, a.Seeds.SparkDefaults
+	now.HistoryRetentionMs = a.Seeds.HistoryRetentionMs
+	now.HistoryMaxRecords = a.Seeds.HistoryMaxRecords
+	now.HistoryServerURL = a.Seeds.HistoryServerURL
+	now.Groups = a.Seeds.Groups
+	now.SparkDefaults = a.Seeds.SparkDefaults
 	if !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
 		a.Log.Warn("ignoring cluster {} block that differs from the current settings; "+
 			"use `hearth settings set` and `hearth queues set` to change them",

@@ -103,7 +103,8 @@ func (i *Identity) load() error {
 			"a finalized upgrade cannot be rolled back, so run the newer version of Hearth",
 			i.path, i.rec.FeatureLevel, fsm.MaxFeatureLevel)
 	case i.rec.ID == "" || len(i.rec.Seed) != ed25519.SeedSize:
-		return fmt.Errorf("%w: %s must hold a master ID and a %d-byte seed", ErrInvalidIdentity, i.path, ed25519.SeedSize)
+		return fmt.Errorf("%w: %s must hold a master ID and a %d-byte seed",
+			ErrInvalidIdentity, i.path, ed25519.SeedSize)
 	}
 	i.key = ed25519.NewKeyFromSeed(i.rec.Seed)
 	return nil
@@ -193,7 +194,8 @@ func (i *Identity) fencedLocked() error {
 		return nil
 	}
 	return fmt.Errorf("%w: this master is in epoch %d, but the cluster was recovered without it and is in epoch %d; "+
-		"to rejoin, move %s aside and restart the master, or, if the recovery was a mistake, run `hearth operator recover` on it",
+		"to rejoin, move %s aside and restart the master, "+
+		"or, if the recovery was a mistake, run `hearth operator recover` on it",
 		model.ErrStaleEpoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch, filepath.Dir(i.path))
 }
 

@@ -62,11 +62,13 @@ func (rc *Reconciler) admit(ctx context.Context, rec model.Master) (bool, error)
 	defer rc.admission.Unlock()
 	// The recorded level also covers a raise that has been proposed but not yet applied.
 	if level := max(rc.Local.Identity.FeatureLevel(), rc.View().FeatureLevel()); level > fsm.BaseFeatureLevel {
-		err := rc.callPeer(ctx, rec.GRPCAddr, wire.FeatureLevelRequest{Master: rec.ID, Level: level}, checkSupport, requireLevel)
+		req := wire.FeatureLevelRequest{Master: rec.ID, Level: level}
+		err := rc.callPeer(ctx, rec.GRPCAddr, req, checkSupport, requireLevel)
 		if err != nil {
 			if ctx.Err() == nil && !slices.Contains(rc.refused, rec.ID) {
 				rc.refused = append(rc.refused[max(0, len(rc.refused)-maxClaims):], rec.ID)
-				rc.Log.Warn("not adding master", "master", string(rec.ID), "version", rec.Version, "leader_version", rc.Local.Record.Version, "err", err)
+				rc.Log.Warn("not adding master", "master", string(rec.ID),
+					"version", rec.Version, "leader_version", rc.Local.Record.Version, "err", err)
 			}
 			return false, nil
 		}
@@ -90,7 +92,8 @@ func checkSupport(ctx context.Context, peer rpc.PeerService, req wire.FeatureLev
 		return fmt.Errorf("found %s at its address", stats.ID)
 	}
 	if supported := stats.MaxFeatureLevel; supported < req.Level {
-		return fmt.Errorf("master %s supports feature level %d, not %d: %w", req.Master, supported, req.Level, errTooOld)
+		return fmt.Errorf("master %s supports feature level %d, not %d: %w",
+			req.Master, supported, req.Level, errTooOld)
 	}
 	return nil
 }
@@ -106,7 +109,8 @@ func (rc *Reconciler) onMembers(ctx context.Context, servers []raftnode.Server, 
 	for i, s := range servers {
 		if s.ID != rc.Local.Record.ID {
 			group.Go(func() {
-				errs[i] = rc.callPeer(ctx, rc.Directory.GRPCAddr(s.ID), wire.FeatureLevelRequest{Master: s.ID, Level: level}, call)
+				req := wire.FeatureLevelRequest{Master: s.ID, Level: level}
+				errs[i] = rc.callPeer(ctx, rc.Directory.GRPCAddr(s.ID), req, call)
 			})
 		}
 	}
@@ -119,7 +123,9 @@ func (rc *Reconciler) onMembers(ctx context.Context, servers []raftnode.Server, 
 }
 
 // callPeer runs calls on a dedicated connection that accepts only master certificates.
-func (rc *Reconciler) callPeer(ctx context.Context, addr string, req wire.FeatureLevelRequest, calls ...levelCall) error {
+func (rc *Reconciler) callPeer(
+	ctx context.Context, addr string, req wire.FeatureLevelRequest, calls ...levelCall,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, peerCallTimeout)
 	defer cancel()
 	conn, err := rpc.Dial(addr, rc.Verifier.Dial)
@@ -140,7 +146,8 @@ func (rc *Reconciler) callPeer(ctx context.Context, addr string, req wire.Featur
 // RequireFeatureLevel handles the leader's request to record a feature level.
 func (l *Local) RequireFeatureLevel(req wire.FeatureLevelRequest) error {
 	if req.Master != l.Record.ID || req.Level > l.MaxFeatureLevel {
-		return fmt.Errorf("%w: this is master %s, which supports feature level %d", model.ErrRejected, l.Record.ID, l.MaxFeatureLevel)
+		return fmt.Errorf("%w: this is master %s, which supports feature level %d",
+			model.ErrRejected, l.Record.ID, l.MaxFeatureLevel)
 	}
 	return l.Identity.RequireFeatureLevel(req.Level)
 }

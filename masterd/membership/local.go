@@ -83,7 +83,8 @@ func (l *Local) CompareSecretsKeys(masters []gossip.Member) error {
 	own := l.Tags()
 	var others []string
 	for _, m := range masters {
-		if m.ID != own.ID && m.Status == gossip.StatusAlive && m.Tags.Cluster == own.Cluster && m.Tags.SecretsKeyID != own.SecretsKeyID {
+		livePeer := m.ID != own.ID && m.Status == gossip.StatusAlive && m.Tags.Cluster == own.Cluster
+		if livePeer && m.Tags.SecretsKeyID != own.SecretsKeyID {
 			others = append(others, cmp.Or(m.Tags.Name, m.ID)+" has "+cmp.Or(m.Tags.SecretsKeyID, "none"))
 		}
 	}
@@ -91,7 +92,8 @@ func (l *Local) CompareSecretsKeys(masters []gossip.Member) error {
 		return nil
 	}
 	slices.Sort(others)
-	return fmt.Errorf("the masters' keys for secrets differ: this one has %s, %s; merge the lines of their secrets.key_file and install it on all",
+	return fmt.Errorf("the masters' keys for secrets differ: this one has %s, %s; "+
+		"merge the lines of their secrets.key_file and install it on all",
 		cmp.Or(own.SecretsKeyID, "none"), strings.Join(others, ", "))
 }
 
@@ -109,7 +111,8 @@ func (l *Local) HasState() bool {
 // Authenticate responds to a challenge with this master's signed ID and addresses.
 func (l *Local) Authenticate(req wire.AuthenticateRequest) (wire.AuthenticateResponse, error) {
 	if len(req.Nonce) != nonceSize {
-		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master: %w: nonce has %d bytes, want %d", model.ErrInvalid, len(req.Nonce), nonceSize)
+		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master: %w: nonce has %d bytes, want %d",
+			model.ErrInvalid, len(req.Nonce), nonceSize)
 	}
 	local := l.Record
 	local.SerfAddr = "" // not signed; peers take it from gossip

@@ -152,11 +152,15 @@ func (rc *Reconciler) verified(mb gossip.Member, known map[model.MasterID]raftno
 }
 
 // addOrUpdate applies a master's record to the Raft configuration and the replicated state.
-func (rc *Reconciler) addOrUpdate(ctx context.Context, rec model.Master, known map[model.MasterID]raftnode.Server) (err error) {
+func (rc *Reconciler) addOrUpdate(
+	ctx context.Context, rec model.Master, known map[model.MasterID]raftnode.Server,
+) (err error) {
 	s, ok := known[rec.ID]
 	switch {
 	case !ok:
-		if ok, err = rc.admit(ctx, rec); !ok {
+		var admitted bool
+		admitted, err = rc.admit(ctx, rec)
+		if !admitted {
 			return nil
 		}
 	case s.Addr != rec.RaftAddr && s.Voter:
@@ -205,14 +209,18 @@ func (rc *Reconciler) knownServers() []raftnode.KnownServer {
 		}
 		_, ok := alive[rec.ID]
 		_, waits := ms.predecessor(raftnode.Server{ID: rec.ID, Addr: rec.RaftAddr})
-		out = append(out, raftnode.KnownServer{ID: rec.ID, Addr: rec.RaftAddr, Alive: ok, Version: rec.Version, NoVote: waits})
+		out = append(out, raftnode.KnownServer{
+			ID: rec.ID, Addr: rec.RaftAddr, Alive: ok, Version: rec.Version, NoVote: waits,
+		})
 		return true
 	})
 	return out
 }
 
 // peerStats fetches a master's replication state.
-func (rc *Reconciler) peerStats(ctx context.Context, id model.MasterID, _ string) (lastIndex, lastTerm uint64, lastContact time.Duration, err error) {
+func (rc *Reconciler) peerStats(
+	ctx context.Context, id model.MasterID, _ string,
+) (lastIndex, lastTerm uint64, lastContact time.Duration, err error) {
 	conn, err := rc.Conn(rc.Directory.GRPCAddr(id))
 	if err != nil {
 		return 0, 0, 0, err
@@ -224,7 +232,8 @@ func (rc *Reconciler) peerStats(ctx context.Context, id model.MasterID, _ string
 		return 0, 0, 0, fmt.Errorf("fetch replication state of master %s: %w", id, err)
 	}
 	if r.ID != id {
-		return 0, 0, 0, fmt.Errorf("fetch replication state of master %s: %w: found %s at its address", id, model.ErrUnavailable, r.ID)
+		return 0, 0, 0, fmt.Errorf("fetch replication state of master %s: %w: found %s at its address",
+			id, model.ErrUnavailable, r.ID)
 	}
 	return r.LastIndex, r.LastTerm, time.Duration(r.LastContactMs) * time.Millisecond, nil
 }

@@ -94,7 +94,8 @@ func (rc *Reconciler) replaceWiped(ctx context.Context, ms members) error {
 		return nil
 	}
 	if s.out != "" {
-		rc.Log.Warn("replacing master that lost its data and rejoined with a new ID", "old", string(s.out), "new", string(s.in.ID), "raft", s.in.Addr)
+		rc.Log.Warn("replacing master that lost its data and rejoined with a new ID",
+			"old", string(s.out), "new", string(s.in.ID), "raft", s.in.Addr)
 		if err := command.Commit(ctx, rc.Node, command.RemoveMaster(s.out)); err != nil {
 			return fmt.Errorf("replace master %s by %s: %w", s.out, s.in.ID, err)
 		}

@@ -72,8 +72,11 @@ type VerifierDeps struct {
 // NewVerifier returns a Verifier that has not authenticated any master yet.
 func NewVerifier(deps VerifierDeps) *Verifier {
 	return &Verifier{
-		VerifierDeps: deps, verified: make(map[model.MasterID]wire.AuthenticateResponse), attempts: make(map[model.MasterID]*attempt),
-		wake: watch.NewNotifier(), changed: watch.NewSignal(),
+		VerifierDeps: deps,
+		verified:     make(map[model.MasterID]wire.AuthenticateResponse),
+		attempts:     make(map[model.MasterID]*attempt),
+		wake:         watch.NewNotifier(),
+		changed:      watch.NewSignal(),
 	}
 }
 
@@ -154,8 +157,8 @@ func (c *Verifier) unverified() map[model.MasterID]endpoints {
 	out := make(map[model.MasterID]endpoints)
 	for _, mb := range c.Gossip.Masters() {
 		claim := claimOf(mb)
-		if mb.Status != gossip.StatusAlive || claim.raft == "" || claim.grpc == "" ||
-			claim.id == c.Local.Record.ID || recorded(c.View(), claim, mb.SerfAddr, members) {
+		dialable := mb.Status == gossip.StatusAlive && claim.raft != "" && claim.grpc != ""
+		if !dialable || claim.id == c.Local.Record.ID || recorded(c.View(), claim, mb.SerfAddr, members) {
 			continue
 		}
 		if _, ok := c.lookup(claim); !ok {
@@ -201,7 +204,8 @@ func (c *Verifier) verify(ctx context.Context, t *attempt) {
 	defer c.wake.Notify()
 	switch {
 	case report:
-		c.Log.Warn("failed to authenticate master; ignoring its gossip tags", "master", string(t.claim.id), "grpc", t.claim.grpc, "raft", t.claim.raft, "err", err)
+		c.Log.Warn("failed to authenticate master; ignoring its gossip tags",
+			"master", string(t.claim.id), "grpc", t.claim.grpc, "raft", t.claim.raft, "err", err)
 	case err == nil:
 		c.Log.Debug("authenticated master", "master", string(t.claim.id), "grpc", t.claim.grpc, "raft", t.claim.raft)
 		c.RefreshDirectory()
@@ -226,7 +230,15 @@ func (c *Verifier) raftMembers() map[model.MasterID]raftnode.Server {
 // master has been removed.
 func recorded(v *fsm.View, claim endpoints, serf string, members map[model.MasterID]raftnode.Server) bool {
 	rec, ok := v.Master(claim.id)
-	return ok && (rec.Removed || rec.Key != "" && endpointsOf(*rec) == claim && rec.SerfAddr == serf && members[claim.id].Addr == claim.raft)
+	if !ok {
+		return false
+	}
+	if rec.Removed {
+		return true
+	}
+	matchesRecord := rec.Key != "" && endpointsOf(*rec) == claim && rec.SerfAddr == serf
+	matchesRaft := members[claim.id].Addr == claim.raft
+	return matchesRecord && matchesRaft
 }
 
 // RefreshDirectory publishes the gossip addresses that are authenticated or match the replicated
@@ -240,7 +252,8 @@ func (c *Verifier) RefreshDirectory() {
 		claim := claimOf(mb)
 		_, verified := c.lookup(claim)
 		rec, ok := view.Master(claim.id)
-		if verified || claim.id == c.Local.Record.ID || ok && rec.GRPCAddr == claim.grpc && rec.RaftAddr == claim.raft {
+		matchesRecord := ok && rec.GRPCAddr == claim.grpc && rec.RaftAddr == claim.raft
+		if verified || matchesRecord || claim.id == c.Local.Record.ID {
 			dir[claim.id] = claim
 		}
 	}

@@ -27,8 +27,9 @@ func Guard(log hclog.Logger, what string, run func() error) (err error) {
 			return
 		}
 		stack := debug.Stack()
+		stack = stack[:min(len(stack), maxStackBytes)]
 		err = &Error{what: what, value: fmt.Sprint(p)}
-		log.Error("recovered from panic", "in", what, "panic", fmt.Sprint(p), "stack", string(stack[:min(len(stack), maxStackBytes)]))
+		log.Error("recovered from panic", "in", what, "panic", fmt.Sprint(p), "stack", string(stack))
 	}()
 	return run()
 }

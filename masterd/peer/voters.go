@@ -37,7 +37,9 @@ type Voters struct {
 var _ failover.PeerAsker = (*Voters)(nil)
 
 // NewVoters returns a Voters without connections. resolve maps a master to its gRPC address.
-func NewVoters(self model.MasterID, resolve func(model.MasterID) string, dial rpc.DialConfig, log hclog.Logger) *Voters {
+func NewVoters(
+	self model.MasterID, resolve func(model.MasterID) string, dial rpc.DialConfig, log hclog.Logger,
+) *Voters {
 	return &Voters{self: self, resolve: resolve, log: log, failovers: NewPool(dial, log), forwards: NewPool(dial, log)}
 }
 
@@ -94,14 +96,16 @@ func (v *Voters) warm(node Node) {
 
 // AskLeaderGone implements failover.PeerAsker. It redials and retries once, because a connection
 // that predates the peer's restart fails immediately.
-func (v *Voters) AskLeaderGone(ctx context.Context, peer model.MasterID, q failover.Request) (failover.Response, error) {
+func (v *Voters) AskLeaderGone(
+	ctx context.Context, peer model.MasterID, q failover.Request,
+) (failover.Response, error) {
 	conn, err := v.failovers.Get(v.resolve(peer))
 	if err != nil {
 		return failover.Response{}, err
 	}
 	req := wire.LeaderGoneRequest{
-		From: q.From, Cluster: q.Cluster, Leader: q.Leader, Term: q.Term, LastIndex: q.Last.Index, LastTerm: q.Last.Term,
-		Silent: q.Silent,
+		From: q.From, Cluster: q.Cluster, Leader: q.Leader, Term: q.Term,
+		LastIndex: q.Last.Index, LastTerm: q.Last.Term, Silent: q.Silent,
 	}
 	resp, err := rpc.PeerClient(conn).LeaderGone(ctx, req)
 	if errors.Is(err, model.ErrUnavailable) && ctx.Err() == nil {

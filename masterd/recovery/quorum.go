@@ -42,7 +42,8 @@ func DryRun(dataDir string, now time.Time) (_ Report, err error) {
 	}
 	report, err := recoverInPlace(temp, now)
 	if errors.Is(err, store.ErrCorrupt) || errors.Is(err, membership.ErrInvalidIdentity) {
-		err = fmt.Errorf("%w; recover from another surviving master, or start new masters and run `hearth operator snapshot restore`", err)
+		err = fmt.Errorf("%w; recover from another surviving master, "+
+			"or start new masters and run `hearth operator snapshot restore`", err)
 	}
 	// A system error, such as a full disk, concerns the copy. Any other concerns the original.
 	if _, system := errors.AsType[syscall.Errno](err); err != nil && !system && strings.Contains(err.Error(), temp) {
@@ -64,7 +65,8 @@ func Recover(dataDir string, now time.Time) (Report, error) {
 	syscall.Sync() // the copy must be durable before the log is deleted
 	report, err := recoverInPlace(dataDir, now)
 	if err != nil {
-		return Report{}, fmt.Errorf("%w; do not start the master before this command has succeeded (the previous files are in %s)", err, kept)
+		return Report{}, fmt.Errorf("%w; do not start the master before this command has succeeded "+
+			"(the previous files are in %s)", err, kept)
 	}
 	report.Copy = kept
 	return report, nil
@@ -79,12 +81,14 @@ func recoverInPlace(dataDir string, now time.Time) (_ Report, err error) {
 	report := Report{Master: id.ID()}
 	report.Removed, err = raftnode.Recover(dataDir, id.ID(), func(v *fsm.View) (*fsm.Snapshot, error) {
 		if v.Cluster().IsZero() {
-			return nil, fmt.Errorf("%w: master %s has not received the cluster's state; recover from another master, or restore a snapshot",
-				model.ErrRejected, id.ID())
+			return nil, fmt.Errorf("%w: master %s has not received the cluster's state; "+
+				"recover from another master, or restore a snapshot", model.ErrRejected, id.ID())
 		}
 		cluster := id.NextEpoch(v.Cluster())
-		report.State, report.NewEpoch = summarize(v), cluster.Epoch
-		next, err := v.Recovered(id.ID(), cluster, fsm.Rollback{Wall: now.UnixMilli()}) // leases expired without a leader
+		report.State = summarize(v)
+		report.NewEpoch = cluster.Epoch
+		rollback := fsm.Rollback{Wall: now.UnixMilli()} // leases expired without a leader
+		next, err := v.Recovered(id.ID(), cluster, rollback)
 		if err != nil {
 			return nil, err
 		}
@@ -99,14 +103,15 @@ func copyState(dataDir, to string) (err error) {
 	identity := filepath.Join(dataDir, membership.IdentityFile)
 	info, err := os.Stat(identity)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %s has no %s; --data-dir must be the surviving master's data directory", model.ErrInvalid, dataDir, membership.IdentityFile)
+		return fmt.Errorf("%w: %s has no %s; --data-dir must be the surviving master's data directory",
+			model.ErrInvalid, dataDir, membership.IdentityFile)
 	}
 	if err != nil {
 		return err
 	}
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) != os.Geteuid() {
-		return fmt.Errorf("%w: %s belongs to user %d, who must be able to read the new files; run this command with sudo -u '#%[3]d'",
-			model.ErrRejected, dataDir, stat.Uid)
+		return fmt.Errorf("%w: %s belongs to user %d, who must be able to read the new files; "+
+			"run this command with sudo -u '#%[3]d'", model.ErrRejected, dataDir, stat.Uid)
 	}
 	lock, err := datadir.TryLock(filepath.Join(dataDir, membership.LockFile))
 	if errors.Is(err, datadir.ErrLocked) {

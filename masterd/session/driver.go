@@ -64,7 +64,8 @@ func (s *driverSession) serve(ctx context.Context) error {
 	a, ok := s.m.View().App(s.hello.App)
 	switch {
 	case !ok && s.m.View().CountActive()+s.m.View().CountEnded() == 0:
-		return fmt.Errorf("%w: the cluster is empty; application %s waits for a snapshot to be restored", model.ErrUnavailable, s.hello.App)
+		return fmt.Errorf("%w: the cluster is empty; application %s waits for a snapshot to be restored",
+			model.ErrUnavailable, s.hello.App)
 	case !ok:
 		return fmt.Errorf("%w: application %s", model.ErrNotFound, s.hello.App)
 	case !a.Token.Is(s.hello.Token):
@@ -100,7 +101,9 @@ func (s *driverSession) run(ctx context.Context) error {
 	changes, unwatch := s.m.Hub.WatchExecutors(s.hello.App)
 	defer unwatch()
 	s.m.Log.Info("driver session open", "app", string(s.hello.App))
-	err = s.m.detached(ctx, "driver session sync loop", func(ctx context.Context) error { return s.syncLoop(ctx, changes) })
+	err = s.m.detached(ctx, "driver session sync loop", func(ctx context.Context) error {
+		return s.syncLoop(ctx, changes)
+	})
 	s.m.Log.Info("driver session closed", "app", string(s.hello.App), "reason", cmp.Or(context.Cause(ctx), err))
 	return err
 }
@@ -122,7 +125,8 @@ func (s *driverSession) recvLoop(ctx context.Context) error {
 				return ctx.Err()
 			}
 		case len(up.Confirm) > rpc.MaxConfirm:
-			return fmt.Errorf("%w: %d executors in one message: confirm at most %d", model.ErrInvalid, len(up.Confirm), rpc.MaxConfirm)
+			return fmt.Errorf("%w: %d executors in one message: confirm at most %d",
+				model.ErrInvalid, len(up.Confirm), rpc.MaxConfirm)
 		case up.Confirm != nil:
 			select {
 			case s.confirms <- up.Confirm:
@@ -152,7 +156,8 @@ func (s *driverSession) confirmLoop(ctx context.Context) error {
 				}
 			}
 			err := s.confirm(ctx, ids)
-			if err != nil && !command.IsRejected(err, model.RejectAppEnded, model.RejectUnknownExecutor, model.RejectUnknownApp) {
+			gone := command.IsRejected(err, model.RejectAppEnded, model.RejectUnknownExecutor, model.RejectUnknownApp)
+			if err != nil && !gone {
 				return fmt.Errorf("confirm executors of %s: %w", s.hello.App, err)
 			}
 		}
@@ -164,7 +169,8 @@ func (s *driverSession) confirmLoop(ctx context.Context) error {
 func (s *driverSession) confirm(ctx context.Context, ids []model.ExecutorID) error {
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
-	wait, err := s.m.Node.ProposeDeferred(ctx, []*replogv1.Command{command.ConfirmExecutors(s.hello.App, ids)}, lazyCommitDelay)
+	cmds := []*replogv1.Command{command.ConfirmExecutors(s.hello.App, ids)}
+	wait, err := s.m.Node.ProposeDeferred(ctx, cmds, lazyCommitDelay)
 	if err != nil {
 		return err
 	}
@@ -183,7 +189,11 @@ var errAppOver = errors.New("the application has ended")
 func (s *driverSession) syncLoop(ctx context.Context, changes *watch.ExecutorWatch) error {
 	touched, _ := changes.Drain(nil) // drain first, so the view includes these changes
 	v := s.m.View()
-	list := &wire.DriverExecutors{Index: v.Index(), HeartbeatMs: s.m.driverHeartbeat().Milliseconds(), Resumed: s.resumed}
+	list := &wire.DriverExecutors{
+		Index:       v.Index(),
+		HeartbeatMs: s.m.driverHeartbeat().Milliseconds(),
+		Resumed:     s.resumed,
+	}
 	v.Executors(s.hello.App, func(e *model.Executor) bool {
 		s.sent[e.ID] = e.ChangeIndex
 		list.Executors = append(list.Executors, s.describe(v, e))
@@ -247,7 +257,9 @@ func (s *driverSession) diff(v *fsm.View, refs []model.ExecutorRef) (changes []w
 }
 
 // appendChanged appends an unfinished executor if it changed since it was last sent.
-func (s *driverSession) appendChanged(v *fsm.View, e *model.Executor, changes []wire.DriverExecutor) []wire.DriverExecutor {
+func (s *driverSession) appendChanged(
+	v *fsm.View, e *model.Executor, changes []wire.DriverExecutor,
+) []wire.DriverExecutor {
 	if at, ok := s.sent[e.ID]; ok && at >= e.ChangeIndex {
 		return changes
 	}
@@ -256,7 +268,9 @@ func (s *driverSession) appendChanged(v *fsm.View, e *model.Executor, changes []
 }
 
 // appendEnded appends a terminated executor and stops tracking it.
-func (s *driverSession) appendEnded(v *fsm.View, id model.ExecutorID, changes []wire.DriverExecutor) []wire.DriverExecutor {
+func (s *driverSession) appendEnded(
+	v *fsm.View, id model.ExecutorID, changes []wire.DriverExecutor,
+) []wire.DriverExecutor {
 	delete(s.sent, id)
 	return append(changes, s.describeEnded(v, model.ExecutorRef{App: s.hello.App, Executor: id}))
 }

@@ -63,7 +63,8 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 		}
 	}
 	// The gateway reports a kill before the exit, unless the whole application is ending.
-	if a, ok := v.App(s.hello.App); ok && a.NeedsSession() && d.State == model.ExecutorKilling && d.Cause == model.CauseNone {
+	killing := d.State == model.ExecutorKilling && d.Cause == model.CauseNone
+	if a, ok := v.App(s.hello.App); ok && a.NeedsSession() && killing {
 		d.Cause = model.CauseKill
 	}
 }
@@ -99,7 +100,14 @@ func (s *driverSession) recentExits(v *fsm.View) (exits []wire.DriverExecutor) {
 	for _, e := range a.Finished {
 		if e.StateTick >= since {
 			exits = append(exits, s.describe(v, e))
-		} else if w, ok := v.Worker(e.Worker); ok && (!w.State.Gone() || w.StateTick >= since) {
+			continue
+		}
+		w, ok := v.Worker(e.Worker)
+		if !ok {
+			continue
+		}
+		goneLongAgo := w.State.Gone() && w.StateTick < since
+		if !goneLongAgo {
 			s.hosts[w.ID] = struct{}{}
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // Timing of worker liveness checks.
 const (
 	unreachableAfter      = time.Second            // from a closed session to UNREACHABLE
-	unreachableHeartbeats = 3                      // missed heartbeats that make a worker with an open session UNREACHABLE
+	unreachableHeartbeats = 3                      // missed heartbeats from an open session to UNREACHABLE
 	refuteWait            = time.Second            // for a live worker to refute a Serf failure
 	reconnectGrace        = 10 * time.Second       // for workers to reconnect after an election or a mass failure
 	livenessTick          = 100 * time.Millisecond // check interval while a heartbeat is overdue
@@ -29,7 +29,7 @@ const (
 	stallNoticed          = 500 * time.Millisecond // a longer gap between checks is a process stall
 	stallSettles          = 20 * time.Millisecond  // to read queued heartbeats after a stall
 	confirmChecks         = 2                      // consecutive checks required before executors are LOST
-	overdueFifths         = 2                      // a heartbeat is overdue when it is this many fifths of its interval late
+	overdueFifths         = 2                      // fifths of its interval by which an overdue heartbeat is late
 	maxProbeFailures      = 3                      // consecutive failed dial-backs that outweigh a successful one
 	maxMarks              = 256                    // concurrent commits of worker states
 	maxMerges             = 3                      // concurrent gossip merges; one that succeeds is enough
@@ -103,7 +103,8 @@ func (m *Manager) RunLiveness(ctx context.Context) error {
 		stalled := m.clock.advance()
 		if stalled > 0 && time.Since(warned) > repeatedWarning {
 			warned = time.Now()
-			m.Log.Warn("process stall detected; extending heartbeat deadlines", "for", stalled.Round(time.Millisecond).String())
+			m.Log.Warn("process stall detected; extending heartbeat deadlines",
+				"for", stalled.Round(time.Millisecond).String())
 		}
 		if stalled > 0 && watch.Sleep(ctx, stallSettles) != nil {
 			return nil
@@ -245,9 +246,13 @@ type decision struct {
 
 // evidenceLocked returns a decision that has the current evidence but no state.
 func (m *Manager) evidenceLocked(s *workerState, w *model.Worker) decision {
+	silence := m.clock.now() - s.lastHeartbeat
 	return decision{
-		worker: w, lastHeartbeat: s.lastHeartbeat, heartbeat: s.heartbeat, heartbeatTick: max(s.heartbeatTick, w.LastContactTick),
-		leaseExpired: m.clock.now()-s.lastHeartbeat > m.cfg.SingletonLease && !s.mayHoldRestartLease(w, m.Node.ClusterTick()),
+		worker:        w,
+		lastHeartbeat: s.lastHeartbeat,
+		heartbeat:     s.heartbeat,
+		heartbeatTick: max(s.heartbeatTick, w.LastContactTick),
+		leaseExpired:  silence > m.cfg.SingletonLease && !s.mayHoldRestartLease(w, m.Node.ClusterTick()),
 	}
 }
 
@@ -321,7 +326,8 @@ func (m *Manager) guardMassFailureLocked(v *fsm.View, now time.Duration, tick in
 	}
 	if now >= m.massUntil {
 		m.Log.Warn("lost contact with many workers; assuming a network fault and keeping their executors",
-			"silent", silent, "workers", len(m.workers), "worker_unreachable_timeout", m.cfg.WorkerUnreachableTimeout.String())
+			"silent", silent, "workers", len(m.workers),
+			"worker_unreachable_timeout", m.cfg.WorkerUnreachableTimeout.String())
 	}
 	m.massUntil = now + reconnectGrace
 }
@@ -340,20 +346,24 @@ func (m *Manager) guardOverloadLocked(now time.Duration) {
 		return
 	}
 	if now >= m.overloadUntil {
-		m.Log.Warn("many workers accept connections but send no heartbeats; assuming overload and keeping their executors",
-			"silent", slow, "workers", len(m.workers), "at_most", (MaxExtension * m.cfg.WorkerUnreachableTimeout).String())
+		atMost := MaxExtension * m.cfg.WorkerUnreachableTimeout
+		m.Log.Warn("many workers accept connections but send no heartbeats; "+
+			"assuming overload and keeping their executors",
+			"silent", slow, "workers", len(m.workers), "at_most", atMost.String())
 	}
 	m.overloadUntil = now + m.cfg.WorkerUnreachableTimeout // the rest get the usual time to reconnect
 }
 
 // checkWorkerLocked returns the state change for one worker, if there is one.
 func (m *Manager) checkWorkerLocked(v *fsm.View, s *workerState, w *model.Worker, now time.Duration) (decision, bool) {
-	d, overdue := m.evidenceLocked(s, w), m.overdueLocked(s)
+	d := m.evidenceLocked(s, w)
+	overdue := m.overdueLocked(s)
 	if overdue && s.suspect(w) && s.probe == nil {
 		m.probeWorkerLocked(s, 0) // it may only be starved of CPU, or its stream in retransmission backoff
 	}
 	if expired, ok := m.timeoutLocked(v, s, d, now); ok {
-		if s.expiredChecks++; s.expiredChecks < confirmChecks {
+		s.expiredChecks++
+		if s.expiredChecks < confirmChecks {
 			return decision{}, false
 		}
 		if s.session != nil {
@@ -386,10 +396,12 @@ func (m *Manager) timeoutLocked(v *fsm.View, s *workerState, d decision, now tim
 	if now < m.overloadUntil && s.acceptsProbes() {
 		unreachable *= MaxExtension
 	}
-	failsProbes := now-s.lastContact() > cfg.WorkerFailedTimeout && s.probeFailed > s.lastContact() && !s.acceptsProbes()
+	contact := s.lastContact()
+	failsProbes := now-contact > cfg.WorkerFailedTimeout && s.probeFailed > contact && !s.acceptsProbes()
 	switch {
 	case failed && failsProbes:
-		return d.withState(model.WorkerDead, "Serf reports it down and it sent no heartbeat for %s", cfg.WorkerFailedTimeout), true
+		const reason = "Serf reports it down and it sent no heartbeat for %s"
+		return d.withState(model.WorkerDead, reason, cfg.WorkerFailedTimeout), true
 	case s.successor != "" && failsProbes && now-s.lastHeartbeat > reconnectGrace:
 		return d.withState(model.WorkerDead, "it was replaced: %s", s.successor), true
 	case now-s.lastHeartbeat > unreachable:
@@ -411,7 +423,8 @@ func restarting(w *model.Worker, tick int64) bool {
 func (m *Manager) warnDetectorLocked(s *workerState, w *model.Worker) {
 	if s.serfFailed(w) && s.lastHeartbeat > s.serfDownAt && time.Since(s.warned) > repeatedWarning {
 		s.warned = time.Now()
-		m.Log.Warn("Serf reports a worker down but its heartbeats arrive; check that its Serf port is open for UDP and TCP",
+		m.Log.Warn("Serf reports a worker down but its heartbeats arrive; "+
+			"check that its Serf port is open for UDP and TCP",
 			"worker", string(s.id), "serf_addr", w.Offer.SerfAddr)
 	}
 }
@@ -424,7 +437,8 @@ func (m *Manager) markWorkers(ctx context.Context, list []decision) {
 		g.Go(func() error {
 			err := panics.Guard(m.Log, "worker state change", func() error { return m.markWorker(ctx, d) })
 			if err != nil && ctx.Err() == nil {
-				m.Log.Warn("failed to commit worker state", "worker", string(d.worker.ID), "state", string(d.state), "err", err)
+				m.Log.Warn("failed to commit worker state",
+					"worker", string(d.worker.ID), "state", string(d.state), "err", err)
 			}
 			return nil
 		})
@@ -435,11 +449,16 @@ func (m *Manager) markWorkers(ctx context.Context, list []decision) {
 // markWorker commits a decision, unless it would change nothing or a heartbeat has refuted it.
 func (m *Manager) markWorker(ctx context.Context, d decision) error {
 	id := d.worker.ID
-	if !d.changes(m.View()) || d.state != model.WorkerAlive && m.heartbeatSince(id, d.lastHeartbeat) {
+	if !d.changes(m.View()) {
+		return nil
+	}
+	refuted := d.state != model.WorkerAlive && m.heartbeatSince(id, d.lastHeartbeat)
+	if refuted {
 		return nil
 	}
 	err := command.Commit(ctx, m.Node, markCommand(d))
-	if command.IsRejected(err, model.RejectEvidence, model.RejectIncarnation, model.RejectTransition, model.RejectUnknownWorker) {
+	if command.IsRejected(err,
+		model.RejectEvidence, model.RejectIncarnation, model.RejectTransition, model.RejectUnknownWorker) {
 		return nil // the record changed; the next check uses the new one
 	}
 	if err != nil {
@@ -459,7 +478,9 @@ func (d decision) changes(v *fsm.View) bool {
 	}
 	if w.State == model.WorkerUnreachable && d.state != model.WorkerAlive {
 		if singletons, others := countExecutors(v, w.ID); singletons > 0 {
-			return d.leaseExpired || d.state == model.WorkerDead && others > 0
+			// Singletons are only lost with their lease. Until then, DEAD affects just the other executors.
+			losesOthers := d.state == model.WorkerDead && others > 0
+			return d.leaseExpired || losesOthers
 		}
 	}
 	return w.State != d.state

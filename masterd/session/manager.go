@@ -48,7 +48,9 @@ type Node interface {
 	ClusterTick() int64
 	Propose(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error)
 	ProposeAll(ctx context.Context, cmds []*replogv1.Command) ([]fsm.Result, error)
-	ProposeDeferred(ctx context.Context, cmds []*replogv1.Command, maxWait time.Duration) (wait func() ([]fsm.Result, error), err error)
+	ProposeDeferred(
+		ctx context.Context, cmds []*replogv1.Command, maxWait time.Duration,
+	) (wait func() ([]fsm.Result, error), err error)
 }
 
 // Deps holds the dependencies of a Manager that outlive a term.

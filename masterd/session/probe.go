@@ -142,7 +142,8 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	if port != portprobe.Refused {
 		return nil
 	}
-	return m.refusedWorker(ctx, s, dead.withState(model.WorkerDead, "process exited: gRPC and Serf ports refuse connections"))
+	dead = dead.withState(model.WorkerDead, "process exited: gRPC and Serf ports refuse connections")
+	return m.refusedWorker(ctx, s, dead)
 }
 
 // refusedWorker marks a worker DEAD after its ports refused connections. During a mass failure it
@@ -157,7 +158,8 @@ func (m *Manager) refusedWorker(ctx context.Context, s *workerState, dead decisi
 		return nil //nolint:nilerr // the worker reconnected or the term ended
 	}
 	m.mu.Lock()
-	mass := m.lostWorkers.mass(func(id model.WorkerID) bool { return m.workers[id] != nil }, len(m.workers), massFloorWorkers, time.Now())
+	tracked := func(id model.WorkerID) bool { return m.workers[id] != nil }
+	mass := m.lostWorkers.mass(tracked, len(m.workers), massFloorWorkers, time.Now())
 	open := s.session != nil
 	m.mu.Unlock()
 	if mass || open {

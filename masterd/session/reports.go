@@ -61,7 +61,8 @@ func (s *workerSession) reportLoop(ctx context.Context) error {
 		}
 		if late == nil && len(held) > 0 {
 			var err error
-			if late, err = s.commitLazily(ctx, held); err != nil {
+			late, err = s.commitLazily(ctx, held)
+			if err != nil {
 				return err
 			}
 			held = nil
@@ -86,8 +87,9 @@ func (s *workerSession) gather(first wire.WorkerReport) []wire.WorkerReport {
 // urgent reports whether the batch has anything other than process starts. A start can wait: it
 // frees no resources, and the executor contacts its driver directly.
 func urgent(batch []wire.WorkerReport) bool {
+	notAStart := func(x model.ExecutorReport) bool { return x.State != model.ExecutorLaunching }
 	return slices.ContainsFunc(batch, func(r wire.WorkerReport) bool {
-		return len(r.Executors) == 0 || slices.ContainsFunc(r.Executors, func(x model.ExecutorReport) bool { return x.State != model.ExecutorLaunching })
+		return len(r.Executors) == 0 || slices.ContainsFunc(r.Executors, notAStart)
 	})
 }
 

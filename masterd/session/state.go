@@ -251,7 +251,8 @@ func (m *Manager) WorkerBlocked(id model.WorkerID) bool {
 }
 
 func (m *Manager) blockedLocked(s *workerState) bool {
-	return s == nil || s.session == nil || s.stopping || m.overdueLocked(s) || time.Now().Before(s.excludedUntil)
+	disconnected := s == nil || s.session == nil
+	return disconnected || s.stopping || m.overdueLocked(s) || time.Now().Before(s.excludedUntil)
 }
 
 // AnyBlocked reports whether any tracked worker is blocked. The scheduler must then poll, because

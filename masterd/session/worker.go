@@ -90,13 +90,15 @@ func (s *workerSession) serve(ctx context.Context) error {
 	if reregister, err := s.register(ctx); err != nil {
 		return err
 	} else if reregister != "" {
-		return s.stream.Send(wire.WorkerDown{Reregister: &wire.Reregister{Fence: s.fence(s.m.View()), Reason: reregister}})
+		again := &wire.Reregister{Fence: s.fence(s.m.View()), Reason: reregister}
+		return s.stream.Send(wire.WorkerDown{Reregister: again})
 	}
 	changes, unwatch := s.m.Hub.WatchWorker(s.hello.Worker)
 	defer unwatch()
 	detach := s.m.attachWorker(s.hello.Worker, s.cancel) //nolint:contextcheck // the probe outlives the session
 	defer detach()
-	s.m.Log.Info("worker session open", "worker", string(s.hello.Worker), "incarnation", s.hello.Incarnation, "inventory", len(s.hello.Inventory))
+	s.m.Log.Info("worker session open",
+		"worker", string(s.hello.Worker), "incarnation", s.hello.Incarnation, "inventory", len(s.hello.Inventory))
 
 	if err := s.stream.Send(wire.WorkerDown{Welcome: s.welcome()}); err != nil {
 		return err
@@ -121,16 +123,19 @@ func (s *workerSession) admit() error {
 	local, theirs := s.m.View().Cluster(), s.hello.Cluster
 	switch err := local.Accepts(theirs); {
 	case theirs.ID == local.ID && theirs.Epoch > local.Epoch:
-		return fmt.Errorf("%w: worker %s is in epoch %d, but this master is in epoch %d", model.ErrStaleEpoch, s.hello.Worker, theirs.Epoch, local.Epoch)
+		return fmt.Errorf("%w: worker %s is in epoch %d, but this master is in epoch %d",
+			model.ErrStaleEpoch, s.hello.Worker, theirs.Epoch, local.Epoch)
 	case theirs.ID == local.ID && theirs.Epoch < local.Epoch, theirs.ID == s.m.View().Predecessor():
 		// The Welcome moves the worker to the recovered or restored cluster.
 	case err != nil:
 		return fmt.Errorf("worker %s with %d processes belongs to cluster %s, not %s; "+
-			"if its cluster is permanently gone, run `hearth worker rejoin` to move the worker and its processes to this one: %w",
+			"if its cluster is permanently gone, "+
+			"run `hearth worker rejoin` to move the worker and its processes to this one: %w",
 			s.hello.Worker, len(s.hello.Inventory), s.hello.Cluster, local, err)
 	}
 	if s.hello.Cluster == local && s.hello.HighestTerm > s.m.Term {
-		return fmt.Errorf("%w: worker %s has seen term %d, but this master leads term %d", model.ErrNotLeader, s.hello.Worker, s.hello.HighestTerm, s.m.Term)
+		return fmt.Errorf("%w: worker %s has seen term %d, but this master leads term %d",
+			model.ErrNotLeader, s.hello.Worker, s.hello.HighestTerm, s.m.Term)
 	}
 	w, known := s.m.View().Worker(s.hello.Worker)
 	if known && w.Incarnation == s.hello.Incarnation && w.ReportSeq > s.hello.ReportSeq {
@@ -225,7 +230,8 @@ func (s *workerSession) takeReport(ctx context.Context, r wire.WorkerReport) err
 	case r.Seq < due:
 		return nil // duplicate
 	case r.Seq > due:
-		return fmt.Errorf("%w: worker %s: received report %d, expected %d", model.ErrUnavailable, s.hello.Worker, r.Seq, due)
+		return fmt.Errorf("%w: worker %s: received report %d, expected %d",
+			model.ErrUnavailable, s.hello.Worker, r.Seq, due)
 	}
 	s.reported = r.Seq
 	select {
@@ -319,7 +325,9 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 		if err := s.sync(ctx, touched, all || due); err != nil {
 			return err
 		}
-		if now := time.Now(); due || at.IsZero() || s.unsettled && at.Sub(now) > watch.Tick {
+		now := time.Now()
+		needsEarlierScan := s.unsettled && at.Sub(now) > watch.Tick
+		if due || at.IsZero() || needsEarlierScan {
 			at = now.Add(watch.Interval(s.unsettled))
 		}
 		why := watch.Await(ctx, time.Until(at), changes.Notifier, nil)
@@ -483,7 +491,8 @@ func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
 		return
 	}
 	had.decommissioned = true
-	kill := killRequest(o.v, o.fence, e.Ref(), e.Reason+"; leave spark.decommission.enabled on to let executors finish and migrate their blocks")
+	reason := e.Reason + "; leave spark.decommission.enabled on to let executors finish and migrate their blocks"
+	kill := killRequest(o.v, o.fence, e.Ref(), reason)
 	kill.Decommission = true
 	o.list = append(o.list, wire.WorkerDown{Kill: kill})
 }
@@ -494,7 +503,9 @@ func (o *syncPass) notifyIfEnded(id model.AppID) {
 	if o.s.apps[id] > 0 {
 		return
 	}
-	if a, ok := o.v.App(id); ok && !a.State.Terminal() || driverActive(o.v, id) {
+	a, ok := o.v.App(id)
+	appActive := ok && !a.State.Terminal()
+	if appActive || driverActive(o.v, id) {
 		o.s.unsettled = true // the worker watch does not fire when the application terminates
 		return
 	}
@@ -538,7 +549,8 @@ func heapLimitMiB(v *fsm.View, spec *wire.LaunchSpec, e *model.Executor) int64 {
 
 // leave commits LEFT and acknowledges it.
 func (s *workerSession) leave(ctx context.Context, reason string) error {
-	if err := command.Commit(ctx, s.m.Node, command.LeaveWorker(s.hello.Worker, s.hello.Incarnation, reason)); err != nil {
+	cmd := command.LeaveWorker(s.hello.Worker, s.hello.Incarnation, reason)
+	if err := command.Commit(ctx, s.m.Node, cmd); err != nil {
 		return fmt.Errorf("commit leave of worker %s: %w", s.hello.Worker, err)
 	}
 	return s.push(ctx, wire.WorkerDown{LeaveAck: &wire.LeaveAck{}})
@@ -562,10 +574,12 @@ func (s *workerSession) restart(ctx context.Context, windowMs int64) error {
 		if err != nil {
 			return fmt.Errorf("commit restart of worker %s: %w", s.hello.Worker, err)
 		}
-		s.m.Log.Info("worker is restarting; keeping its executors", "worker", string(s.hello.Worker), "window_ms", windowMs)
+		s.m.Log.Info("worker is restarting; keeping its executors",
+			"worker", string(s.hello.Worker), "window_ms", windowMs)
 		return s.push(ctx, wire.WorkerDown{RestartAck: &wire.RestartAck{}})
 	}
-	return fmt.Errorf("%w: restart of worker %s conflicted with reports %d times", model.ErrUnavailable, s.hello.Worker, restartTries)
+	return fmt.Errorf("%w: restart of worker %s conflicted with reports %d times",
+		model.ErrUnavailable, s.hello.Worker, restartTries)
 }
 
 // drain handles a worker's request to drain itself.
@@ -590,7 +604,9 @@ func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason st
 	if e, ok := v.Executor(ref); ok && e.PreemptTick > 0 { // its owner must not keep the claimant waiting
 		spec.KillGraceMs = min(spec.KillGraceMs, v.Settings().KillGraceMs)
 	}
-	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: spec.KillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
+	return &wire.KillRequest{
+		Fence: fence, Ref: ref, GraceMs: spec.KillGraceMs, Reason: reason, Overtime: overtime(v, ref),
+	}
 }
 
 // overtime reports whether the process is being killed because its application or driver exceeded
@@ -598,8 +614,12 @@ func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason st
 // qualify: their output would displace that of the executor that actually failed.
 func overtime(v *fsm.View, ref model.ExecutorRef) bool {
 	if d, ok := v.Driver(model.DriverID(ref.App)); ok {
-		return d.Ref() == ref &&
-			(d.State == model.DriverKilling && d.Overtime(v.Tick()) || d.State == model.DriverFailed && d.Overtime(d.EndedTick))
+		if d.Ref() != ref {
+			return false // an earlier attempt
+		}
+		beingKilled := d.State == model.DriverKilling && d.Overtime(v.Tick())
+		wasKilled := d.State == model.DriverFailed && d.Overtime(d.EndedTick)
+		return beingKilled || wasKilled
 	}
 	a, ok := v.App(ref.App)
 	return ok && a.State == model.AppFailed && a.Overtime(a.EndedTick)

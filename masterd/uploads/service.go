@@ -95,7 +95,9 @@ func (s *Service) ReadUpload(_ context.Context, key model.Upload) (rpc.UploadedF
 }
 
 // Download opens a file of the user who submitted the process.
-func (s *Service) Download(ctx context.Context, ref model.ExecutorRef, secret model.Secret, sha256 string) (rpc.UploadedFile, error) {
+func (s *Service) Download(
+	ctx context.Context, ref model.ExecutorRef, secret model.Secret, sha256 string,
+) (rpc.UploadedFile, error) {
 	if _, known := s.View().Executor(ref); !known { // a standby may not have applied the placement yet
 		if err := s.CatchUp(ctx); err != nil {
 			return rpc.UploadedFile{}, err
@@ -116,14 +118,18 @@ func (s *Service) Download(ctx context.Context, ref model.ExecutorRef, secret mo
 			return s.Store.Open(key)
 		}
 	}
-	return rpc.UploadedFile{}, fmt.Errorf("%w: only the worker of an unfinished process whose spec lists a file may download it", model.ErrRejected)
+	return rpc.UploadedFile{}, fmt.Errorf(
+		"%w: only the worker of an unfinished process whose spec lists a file may download it", model.ErrRejected)
 }
 
 // calledBy reports whether the caller has the worker's certificate. Without TLS, any caller passes.
 func calledBy(ctx context.Context, v *fsm.View, id model.WorkerID) bool {
-	w, ok := v.Worker(id)
 	name := auth.CertificateOf(ctx)
-	return name == "" || ok && w.Certificate == name
+	if name == "" {
+		return true
+	}
+	w, ok := v.Worker(id)
+	return ok && w.Certificate == name
 }
 
 func keysOf(owner string, artifacts []model.Artifact) (keys []model.Upload) {
@@ -229,11 +235,13 @@ func (t *tally) result() error {
 	case t.stored >= t.majority():
 		return nil
 	case t.stored+t.notFound >= t.majority():
-		return fmt.Errorf("%w: user %q has no uploaded file with digest %s: upload it first", model.ErrNotFound, t.key.Owner, t.key.SHA256)
+		return fmt.Errorf("%w: user %q has no uploaded file with digest %s: upload it first",
+			model.ErrNotFound, t.key.Owner, t.key.SHA256)
 	case t.full > 0 && t.voters-t.full < t.majority():
 		kind = model.ErrTooLarge
 	}
-	return fmt.Errorf("%w: the file is on %d of %d masters and needs a majority: %s", kind, t.stored, t.voters, strings.Join(t.failures, "; "))
+	return fmt.Errorf("%w: the file is on %d of %d masters and needs a majority: %s",
+		kind, t.stored, t.voters, strings.Join(t.failures, "; "))
 }
 
 // ReplicateUpload copies the file from another master, unless this one has it. Concurrent calls share
@@ -353,7 +361,8 @@ func (s *Service) sweep(ctx context.Context) {
 		if err := s.ReplicateUpload(ctx, key); err == nil {
 			s.missing.Add(-1)
 		} else if int64(len(missing)) > before && ctx.Err() == nil { // not at every sweep
-			s.Log.Warn("failed to copy an uploaded file that active work needs", "owner", key.Owner, "sha256", key.SHA256, "err", err)
+			s.Log.Warn("failed to copy an uploaded file that active work needs",
+				"owner", key.Owner, "sha256", key.SHA256, "err", err)
 		}
 	}
 }

@@ -55,8 +55,8 @@ type file struct {
 	used time.Time // also the modification time
 }
 
-// reservation is the space promised to an upload in flight.
-type reservation struct {
+// allocation is the disk space set aside for an upload in flight.
+type allocation struct {
 	size    int64
 	written atomic.Int64
 	done    chan struct{}
@@ -76,7 +76,7 @@ type Store struct {
 
 	mu       sync.Mutex
 	files    map[fileID]file
-	inFlight map[fileID][]*reservation
+	inFlight map[fileID][]*allocation
 	swept    time.Time      // when Sweep last marked all referenced files as used
 	missing  []model.Upload // the result of that Sweep
 }
@@ -84,7 +84,10 @@ type Store struct {
 // OpenStore loads the files in dir and removes incomplete ones. The first upload creates dir. quota is
 // in bytes per owner; 0 means no limit.
 func OpenStore(dir string, quota int64, log hclog.Logger) (*Store, error) {
-	s := &Store{dir: dir, quota: quota, log: log, space: datadir.SpaceOf, files: map[fileID]file{}, inFlight: map[fileID][]*reservation{}}
+	s := &Store{
+		dir: dir, quota: quota, log: log, space: datadir.SpaceOf,
+		files: map[fileID]file{}, inFlight: map[fileID][]*allocation{},
+	}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -164,7 +167,8 @@ func (s *Store) Put(key model.Upload, size int64, data io.Reader) error {
 		return err
 	}
 	if size < 0 || size > model.MaxArtifactBytes {
-		return fmt.Errorf("%w: a file of %d bytes: the limit is %d", model.ErrInvalid, size, int64(model.MaxArtifactBytes))
+		return fmt.Errorf("%w: a file of %d bytes: the limit is %d",
+			model.ErrInvalid, size, int64(model.MaxArtifactBytes))
 	}
 	if s.Touch(key) {
 		return nil
@@ -172,26 +176,27 @@ func (s *Store) Put(key model.Upload, size int64, data io.Reader) error {
 	if err := datadir.Prepare(s.dir); err != nil {
 		return diskError(err)
 	}
-	r, reserved, err := s.reserve(key, size)
+	a, allocated, err := s.allocate(key, size)
 	if err != nil {
 		return err
 	}
-	if !reserved {
+	if !allocated { // a belongs to another upload of the same file: wait for its result
 		_, err := io.CopyN(io.Discard, data, size) // the sender would take a wait for a stall
 		if err == nil {
-			<-r.done
+			<-a.done
 		}
 		if s.Touch(key) {
 			return nil
 		}
 		return diskError(cmp.Or(err, errors.New("a concurrent upload of the same file failed: send it again")))
 	}
-	defer close(r.done)
+	defer close(a.done)
 	id := idOf(key)
-	err = s.write(id, r, data)
+	err = s.write(id, a, data)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.inFlight[id] = slices.DeleteFunc(s.inFlight[id], func(other *reservation) bool { return other == r }); len(s.inFlight[id]) == 0 {
+	s.inFlight[id] = slices.DeleteFunc(s.inFlight[id], func(other *allocation) bool { return other == a })
+	if len(s.inFlight[id]) == 0 {
 		delete(s.inFlight, id)
 	}
 	if err == nil {
@@ -201,30 +206,34 @@ func (s *Store) Put(key model.Upload, size int64, data io.Reader) error {
 	return err
 }
 
-func (s *Store) write(id fileID, r *reservation, data io.Reader) error {
+func (s *Store) write(id fileID, a *allocation, data io.Reader) error {
 	part, err := os.CreateTemp(s.dir, id.String()+".*.part")
 	if err != nil {
 		return diskError(err)
 	}
-	defer func() { _, _ = part.Close(), os.Remove(part.Name()) }() // the data is synced or unwanted
+	defer func() { // the data is synced or unwanted
+		_ = part.Close()
+		_ = os.Remove(part.Name())
+	}()
 	sum := sha256.New()
-	data = io.TeeReader(io.LimitReader(data, r.size+1), sum)
+	data = io.TeeReader(io.LimitReader(data, a.size+1), sum)
 	for n := int64(syncBytes); n == syncBytes; {
-		if n, err = io.Copy(part, io.LimitReader(data, syncBytes)); err != nil {
+		n, err = io.Copy(part, io.LimitReader(data, syncBytes))
+		if err != nil {
 			return diskError(err)
 		}
 		if err := part.Sync(); err != nil {
 			return diskError(err)
 		}
-		r.written.Add(n)
+		a.written.Add(n)
 		// Something else may be filling the volume.
 		if v, err := s.space(s.dir); err == nil && v.FreeBytes < v.MinFreeBytes()/2 {
-			return errNoSpace(r.size, v)
+			return errNoSpace(a.size, v)
 		}
 	}
-	if got := hex.EncodeToString(sum.Sum(nil)); got != id.digest || r.written.Load() != r.size {
+	if got := hex.EncodeToString(sum.Sum(nil)); got != id.digest || a.written.Load() != a.size {
 		return fmt.Errorf("%w: received %d bytes with digest %s, want %d bytes with digest %s: "+
-			"the file must not change during the upload", model.ErrInvalid, r.written.Load(), got, r.size, id.digest)
+			"the file must not change during the upload", model.ErrInvalid, a.written.Load(), got, a.size, id.digest)
 	}
 	if err := os.Rename(part.Name(), s.path(id)); err != nil {
 		return diskError(err)
@@ -246,8 +255,10 @@ func diskError(err error) error {
 func mib(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
 func errNoSpace(size int64, v datadir.Space) error {
-	return fmt.Errorf("%w: no room for a file of %d MiB: the master's volume has %d MiB free and keeps %d MiB for Raft: "+
-		"free space on the master or change its uploads.dir", model.ErrTooLarge, mib(size), v.FreeBytes>>20, mib(v.MinFreeBytes()))
+	return fmt.Errorf("%w: no room for a file of %d MiB: "+
+		"the master's volume has %d MiB free and keeps %d MiB for Raft: "+
+		"free space on the master or change its uploads.dir",
+		model.ErrTooLarge, mib(size), v.FreeBytes>>20, mib(v.MinFreeBytes()))
 }
 
 // charge returns what a file counts against the quota.
@@ -261,13 +272,14 @@ func (s *Store) quotaOn(v datadir.Space) (quota int64, fix string) {
 	return s.quota, "raise uploads.user_quota on the masters"
 }
 
-// reserve claims room for a file. It evicts idle files, least recently used first, but only if that
-// makes enough room. If the file is in flight and another copy does not fit, it returns the latest
-// reservation and false.
-func (s *Store) reserve(key model.Upload, size int64) (r *reservation, reserved bool, err error) {
+// allocate sets aside room for a file. It evicts idle files, least recently used first, but only if that
+// makes enough room. If the file is in flight and another copy does not fit, it returns the allocation of the
+// latest copy and false.
+func (s *Store) allocate(key model.Upload, size int64) (a *allocation, allocated bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own, needed := idOf(key), size
+	own := idOf(key)
+	needed := size
 	for _, other := range slices.Concat(slices.Collect(maps.Values(s.inFlight))...) {
 		needed += other.size - other.written.Load()
 	}
@@ -276,7 +288,8 @@ func (s *Store) reserve(key model.Upload, size int64) (r *reservation, reserved 
 		return nil, false, diskError(err)
 	}
 	if v.FreeInodes < v.MinFreeInodes() {
-		return nil, false, fmt.Errorf("%w: the master's volume has only %d free inodes: free some or change its uploads.dir", model.ErrTooLarge, v.FreeInodes)
+		return nil, false, fmt.Errorf("%w: the master's volume has only %d free inodes: "+
+			"free some or change its uploads.dir", model.ErrTooLarge, v.FreeInodes)
 	}
 	var overQuota, overDisk int64
 	quota, fix := s.quotaOn(v)
@@ -286,8 +299,11 @@ func (s *Store) reserve(key model.Upload, size int64) (r *reservation, reserved 
 	if v.Bytes > 0 {
 		overDisk = needed + v.MinFreeBytes() - v.FreeBytes
 	}
-	if n := len(s.inFlight[own]); n >= maxCopies || n > 0 && max(overQuota, overDisk) > 0 {
-		return s.inFlight[own][n-1], false, nil
+	if copies := s.inFlight[own]; len(copies) > 0 {
+		lacksRoom := overQuota > 0 || overDisk > 0
+		if lacksRoom || len(copies) >= maxCopies {
+			return copies[len(copies)-1], false, nil
+		}
 	}
 	evict, overQuota, overDisk := s.victimsLocked(own.owner, overQuota, overDisk)
 	switch {
@@ -301,9 +317,9 @@ func (s *Store) reserve(key model.Upload, size int64) (r *reservation, reserved 
 	for _, id := range evict {
 		s.removeLocked(id, "evicted")
 	}
-	r = &reservation{size: size, done: make(chan struct{})}
-	s.inFlight[own] = append(s.inFlight[own], r)
-	return r, true, nil
+	a = &allocation{size: size, done: make(chan struct{})}
+	s.inFlight[own] = append(s.inFlight[own], a)
+	return a, true, nil
 }
 
 // ownedLocked returns the quota that an owner uses with the added file. All copies of a file count as one.
@@ -335,11 +351,16 @@ func (s *Store) victimsLocked(owner string, quota, disk int64) (evict []fileID, 
 		return cmp.Or(s.files[a].used.Compare(s.files[b].used), cmp.Compare(a.digest, b.digest))
 	})
 	for _, id := range oldestFirst {
-		f, own := s.files[id], id.owner == owner
-		if s.swept.Sub(f.used) < minIdle || disk <= 0 && (!own || quota <= 0) {
+		f := s.files[id]
+		own := id.owner == owner
+		idle := s.swept.Sub(f.used) >= minIdle
+		freesQuota := own && quota > 0
+		helps := disk > 0 || freesQuota
+		if !idle || !helps {
 			continue
 		}
-		evict, disk = append(evict, id), disk-f.size
+		evict = append(evict, id)
+		disk -= f.size
 		if own {
 			quota -= s.charge(f.size)
 		}
@@ -362,7 +383,8 @@ func (s *Store) Open(key model.Upload) (rpc.UploadedFile, error) {
 	if err != nil {
 		return rpc.UploadedFile{}, diskError(errors.Join(err, f.Close()))
 	}
-	return rpc.UploadedFile{ReadCloser: &verifier{ReadCloser: f, store: s, id: id, sum: sha256.New()}, Size: info.Size()}, nil
+	verified := &verifier{ReadCloser: f, store: s, id: id, sum: sha256.New()}
+	return rpc.UploadedFile{ReadCloser: verified, Size: info.Size()}, nil
 }
 
 // verifier checks a file's digest while it is read.

@@ -202,7 +202,7 @@ func TestStore_ChargesConcurrentUploadsOfAFileOnce(t *testing.T) {
 	}
 }
 
-func TestStore_RepairObeysOnlyTheDiskReserve(t *testing.T) {
+func TestStore_RepairObeysOnlyTheMinimumFreeSpace(t *testing.T) {
 	s := testStore(t, 2, 8) // 6 bytes of room
 	s.Sweep([]model.Upload{keyOf("ann", "1111"), keyOf("ann", "2222")}, time.Hour)
 	want(t, "an unreferenced file", put(s, "ann", "3333"), model.ErrTooLarge)

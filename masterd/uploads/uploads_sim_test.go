@@ -296,7 +296,7 @@ func TestSimUpload_ExpiresOnceUnreferenced(t *testing.T) {
 	})
 }
 
-func TestSimUpload_StalledClientLosesItsReservation(t *testing.T) {
+func TestSimUpload_StalledClientLosesItsAllocation(t *testing.T) {
 	simulate(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.UserQuotaMiB = 2 }, func(r rig) {
 		data, stalled := io.Pipe()
 		defer stalled.Close()
