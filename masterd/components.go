@@ -181,7 +181,8 @@ func (m *Master) wireLeader() {
 }
 
 func (m *Master) wireHealth() {
-	alarms, goss := health.NewAlarms(m.log, m.deps.Wall), m.goss
+	alarms := health.NewAlarms(m.log, m.deps.Wall)
+	goss := m.goss
 	m.monitor = &health.Monitor{
 		ID: m.ID(), Node: m.node, Leader: m.leader, Alarms: alarms, Log: m.log,
 		Removed:    m.removal.Err,

@@ -108,7 +108,8 @@ func (b *AuditQueue) hasRoomFor(l model.AuditLine) bool {
 // addChange queues an authorized call. If its owner has too many queued, it counts the call in their
 // latest event with the same action.
 func (b *AuditQueue) addChange(l model.AuditLine) {
-	owner, queued := l.Owner(), 0
+	owner := l.Owner()
+	queued := 0
 	var sameAction *model.AuditLine
 	for i := range b.changes {
 		other := &b.changes[i]
@@ -138,8 +139,10 @@ func ClipAudit(l *model.AuditLine) {
 	if l.Outcome != model.AuditOK {
 		l.Outcome = model.AuditRefused
 	}
-	l.Object, l.Reason = model.TrimReason(l.Object), model.TrimReason(l.Reason)
-	l.Index, l.Count = 0, max(l.Count, 0)
+	l.Object = model.TrimReason(l.Object)
+	l.Reason = model.TrimReason(l.Reason)
+	l.Index = 0
+	l.Count = max(l.Count, 0)
 }
 
 // take dequeues up to model.MaxAuditLines events and reports whether they include denials.
@@ -154,7 +157,8 @@ func (b *AuditQueue) take() (lines []model.AuditLine, denials bool) {
 	}
 	denials = len(lines) > 0
 	clear(b.denied)
-	b.order, b.overflow = nil, model.AuditLine{}
+	b.order = nil
+	b.overflow = model.AuditLine{}
 	n := min(len(b.changes), model.MaxAuditLines-len(lines))
 	lines = append(lines, b.changes[:n]...)
 	b.changes = slices.Delete(b.changes, 0, n)

@@ -65,7 +65,8 @@ func (f *FirstToken) Run(ctx context.Context) error {
 
 // Exists reports whether there is a valid operator token.
 func (f *FirstToken) Exists() bool {
-	found, tick := false, f.Node.ClusterTick()
+	found := false
+	tick := f.Node.ClusterTick()
 	f.View().Tokens(func(t *model.Token) bool {
 		found = t.Role == model.RoleOperator && !t.Expired(tick)
 		return !found

@@ -73,7 +73,8 @@ func (a *Policy) Granted(user string, access model.Access, work model.Tenant) bo
 // Note queues an audit event. It never blocks.
 func (a *Policy) Note(line model.AuditLine) {
 	// A denied request may have named a driver by its submission ID.
-	line.Object, line.Reason = model.WithoutSubmissionKeys(line.Object), model.WithoutSubmissionKeys(line.Reason)
+	line.Object = model.WithoutSubmissionKeys(line.Object)
+	line.Reason = model.WithoutSubmissionKeys(line.Reason)
 	a.Audit.add(line, a.Wall())
 }
 
@@ -105,7 +106,8 @@ func (a *Policy) CatchUp(ctx context.Context) error {
 	if a.Leader.Leading() {
 		return nil
 	}
-	addr, why := a.Leader.LeaderAddr(), a.Unready()
+	addr := a.Leader.LeaderAddr()
+	why := a.Unready()
 	if why != "" && addr == "" {
 		return fmt.Errorf("%w: token validation is %w: %s", model.ErrNoLeader, model.ErrUnavailable, why)
 	}

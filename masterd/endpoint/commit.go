@@ -62,7 +62,10 @@ func (c *Committer) accepting() bool {
 // stamp copies the request ID and caller identity into cmd.
 func stamp(cmd *replogv1.Command, call rpc.CallInfo) {
 	cmd.RequestId, cmd.Base = call.RequestID, call.Base
-	cmd.Principal, cmd.Credential, cmd.From, cmd.OwnOnly = call.Principal, call.Credential, call.From, call.OwnOnly
+	cmd.Principal = call.Principal
+	cmd.Credential = call.Credential
+	cmd.From = call.From
+	cmd.OwnOnly = call.OwnOnly
 }
 
 // userOf returns the authenticated principal, or the name the caller supplied if there is none.

@@ -52,7 +52,8 @@ func (s *DriversService) SubmitDriver(
 	if err := checkUploads(ctx, s.Uploads, spec.Artifacts); err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
-	cmd, forSpark := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}, auth.CallerOf(ctx).Gateway
+	cmd := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}
+	forSpark := auth.CallerOf(ctx).Gateway
 	if forSpark {
 		cmd.Key = command.NewSubmissionKey()
 	}

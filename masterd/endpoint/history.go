@@ -53,7 +53,8 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 
 // mergeApps adds to each driver in page what its applications used. The peaks count the largest one.
 func mergeApps(v *fsm.View, page []api.HistoryRecordView) {
-	drivers, since := map[model.DriverID]*api.HistoryRecordView{}, int64(math.MaxInt64)
+	drivers := map[model.DriverID]*api.HistoryRecordView{}
+	since := int64(math.MaxInt64)
 	for i := range page {
 		if d, ok := v.HistoryRecord(model.AppID(page[i].ID)); ok && d.Kind == model.KindDriver {
 			drivers[model.DriverID(d.ID)], since = &page[i], min(since, d.SubmittedWall)

@@ -57,7 +57,8 @@ func (vs *Views) Quorum() api.Quorum {
 	defer vs.quorumMu.Unlock()
 	if time.Since(vs.quorumAt) >= quorumFresh {
 		if masters, err := vs.masterViews(vs.View()); err == nil { // it fails only during shutdown
-			vs.quorum, vs.quorumAt = api.ClusterView{Masters: masters}.Quorum(), time.Now()
+			vs.quorum = api.ClusterView{Masters: masters}.Quorum()
+			vs.quorumAt = time.Now()
 		}
 	}
 	return vs.quorum
@@ -142,8 +143,12 @@ func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 			mv.Role = model.MasterLeader
 		}
 		if rec, ok := v.Master(s.ID); ok {
-			mv.GRPCAddr, mv.SerfAddr, mv.HTTPAddr, mv.Version = rec.GRPCAddr, rec.SerfAddr, rec.HTTPAddr, rec.Version
-			mv.SparkAddr, mv.Name = rec.SparkAddr, rec.Name
+			mv.GRPCAddr = rec.GRPCAddr
+			mv.SerfAddr = rec.SerfAddr
+			mv.HTTPAddr = rec.HTTPAddr
+			mv.Version = rec.Version
+			mv.SparkAddr = rec.SparkAddr
+			mv.Name = rec.Name
 		}
 		if h, ok := health[s.ID]; ok {
 			mv.Healthy, mv.LastIndex = h.Healthy, h.LastIndex
@@ -384,7 +389,8 @@ func executorView(e *model.Executor) api.ExecutorView {
 	}
 	// Only launched executors have output. The exit of a short one can be its first report.
 	if e.LaunchTick > 0 || e.PID > 0 || e.State == model.ExecutorExited || e.State == model.ExecutorFailed {
-		view.StdoutPath, view.StderrPath = web.LogPath(e.App, e.ID, "stdout"), web.LogPath(e.App, e.ID, "stderr")
+		view.StdoutPath = web.LogPath(e.App, e.ID, "stdout")
+		view.StderrPath = web.LogPath(e.App, e.ID, "stderr")
 	}
 	return view
 }

@@ -34,7 +34,8 @@ var _ web.Source = (*WebSource)(nil)
 
 // Snapshot describes the cluster at one index, as an operator sees it.
 func (s *WebSource) Snapshot() (web.Snapshot, error) {
-	v, who := s.View(), api.Reader{Role: model.RoleOperator}
+	v := s.View()
+	who := api.Reader{Role: model.RoleOperator}
 	cluster, err := s.Views.clusterViewAt(v, who)
 	if err != nil {
 		return web.Snapshot{}, err
@@ -110,7 +111,8 @@ func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 
 // OnWorker lists a worker's unfinished executors, newest first.
 func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView {
-	v, out := s.View(), []api.ExecutorView{}
+	v := s.View()
+	out := []api.ExecutorView{}
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
 		out = append(out, who.Executor(ownerOf(v, e.App), executorView(e)))
 		return true
@@ -167,10 +169,13 @@ func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 // Usage sums the offers and allocations of the workers, and the allocations by queue and user. It is
 // much cheaper than Snapshot.
 func (s *WebSource) Usage() web.Usage {
-	v, u := s.View(), web.Usage{At: s.Wall()}
+	v := s.View()
+	u := web.Usage{At: s.Wall()}
 	v.At(v.Tick()).PresentWorkers(func(w *model.Worker, used model.Usage) bool {
-		u.Cores, u.CoresUsed = u.Cores+int64(w.Offer.Cores), u.CoresUsed+int64(used.Cores)
-		u.MemoryMiB, u.MemoryUsedMiB = u.MemoryMiB+w.Offer.MemoryMiB, u.MemoryUsedMiB+used.MemoryMiB
+		u.Cores += int64(w.Offer.Cores)
+		u.CoresUsed += int64(used.Cores)
+		u.MemoryMiB += w.Offer.MemoryMiB
+		u.MemoryUsedMiB += used.MemoryMiB
 		return true
 	})
 	held := make(map[model.Tenant]model.Amount)

@@ -31,7 +31,8 @@ type deadlines struct {
 func (d *deadlines) run(ctx context.Context) error {
 	touched, unwatch := d.hub.WatchTouched()
 	defer unwatch()
-	d.since, d.pending = d.node.ClusterTick(), make(map[model.ExecutorRef]int64)
+	d.since = d.node.ClusterTick()
+	d.pending = make(map[model.ExecutorRef]int64)
 	pace, release := d.hub.NewPacer()
 	defer release()
 	busy := true

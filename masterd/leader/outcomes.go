@@ -155,7 +155,8 @@ func (e *Exits) Add(list []fsm.Termination) {
 func (e *Exits) collect(on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.collecting, e.queue = on, nil
+	e.collecting = on
+	e.queue = nil
 }
 
 func (e *Exits) drain() (list []fsm.Termination) {

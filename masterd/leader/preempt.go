@@ -20,7 +20,8 @@ const searchPauses = 10
 // preempt proposes the claims that are due, and returns the longest wait before it must be called again.
 // It reads a new view, which includes the placements of the pass.
 func (p *planner) preempt(ctx context.Context) (time.Duration, error) {
-	now, began := p.node.ClusterTick(), time.Now()
+	now := p.node.ClusterTick()
+	began := time.Now()
 	state := p.view()
 	view := state.At(now)
 	opt := preempt.Options{MaxHolds: maxPlacementsPass, WorkerBlocked: p.workers.WorkerBlocked}

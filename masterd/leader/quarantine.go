@@ -67,7 +67,8 @@ func (q *quarantine) add(id model.AppID, reason string, now time.Time) bool {
 	case now.Before(e.until):
 		return true
 	}
-	e.reason, e.until = reason, now.Add(e.backoff.Next())
+	e.reason = reason
+	e.until = now.Add(e.backoff.Next())
 	q.changed.Notify()
 	return true
 }

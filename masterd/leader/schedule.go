@@ -55,7 +55,8 @@ func (p *planner) run(ctx context.Context) error {
 	defer unwatch()
 	p.exits.collect(true)
 	defer p.exits.collect(false)
-	p.index, p.changes = scheduler.NewIndex(), changes
+	p.index = scheduler.NewIndex()
+	p.changes = changes
 	for {
 		next, err := p.pass(ctx)
 		if err != nil {
@@ -262,7 +263,8 @@ func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan sc
 		if err == nil {
 			return plan, nil
 		}
-		p.index, changed = scheduler.NewIndex(), scheduler.Changes{All: true}
+		p.index = scheduler.NewIndex()
+		changed = scheduler.Changes{All: true}
 		if v.at == "" || !p.quarantine.isolate(v.at, err) {
 			return scheduler.Outcome{}, err
 		}

@@ -50,7 +50,8 @@ func (r *Runner) lead(ctx context.Context, term uint64) (err error) {
 	loops := map[string]Loop{
 		"scheduler": func(ctx context.Context) error {
 			p := planner{loopEnv: env, quarantine: q, workers: sessions, metrics: r.Metrics, wake: schedule}
-			p.exits, p.outliers = r.Exits, outlier.New(r.View())
+			p.exits = r.Exits
+			p.outliers = outlier.New(r.View())
 			return p.run(ctx)
 		},
 		"deadlines": func(ctx context.Context) error {

@@ -218,7 +218,8 @@ func (i *Identity) MarkRemoved() error {
 func (i *Identity) NextEpoch(c model.ClusterIdentity) model.ClusterIdentity {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	c.Epoch, c.EpochID = max(c.Epoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch)+1, NewCluster().EpochID
+	c.Epoch = max(c.Epoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch) + 1
+	c.EpochID = NewCluster().EpochID
 	return c
 }
 

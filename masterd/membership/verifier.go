@@ -132,7 +132,8 @@ func (c *Verifier) scan(ctx context.Context) time.Duration {
 			c.attempts[id] = t
 		}
 		if t.claim != claim && !t.running {
-			t.claim, t.backoff = claim, retry.New(retryFirst, retryMax)
+			t.claim = claim
+			t.backoff = retry.New(retryFirst, retryMax)
 			if soon := now.Add(retryFirst); t.after.After(soon) {
 				t.after = soon
 			}
@@ -142,7 +143,8 @@ func (c *Verifier) scan(ctx context.Context) time.Duration {
 		case now.Before(t.after):
 			next = min(next, t.after.Sub(now))
 		default:
-			t.running, t.after = true, now.Add(t.backoff.Next())
+			t.running = true
+			t.after = now.Add(t.backoff.Next())
 			c.running++
 			c.work.Go(func() { c.verify(ctx, t) })
 		}

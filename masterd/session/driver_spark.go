@@ -72,7 +72,8 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 // announceStop marks the Spark executors and gang members of a stopping worker as KILLING. The
 // worker has already signalled them; see model.StopAnnounce.
 func (s *workerSession) announceStop(ctx context.Context) error {
-	v, byApp := s.m.View(), map[model.AppID][]model.ExecutorID{}
+	v := s.m.View()
+	byApp := map[model.AppID][]model.ExecutorID{}
 	v.WorkerExecutors(s.hello.Worker, func(e *model.Executor) bool {
 		if v.Policy(e.App).Stop == model.StopAnnounce && e.State.CanBecome(model.ExecutorKilling) {
 			byApp[e.App] = append(byApp[e.App], e.ID)

@@ -133,7 +133,8 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	}
 	if port == portprobe.Open && other == "" {
 		m.lostWorkers.remove(w.ID)
-		s.probed, s.probeFailures = m.clock.now(), 0
+		s.probed = m.clock.now()
+		s.probeFailures = 0
 	} else if ctx.Err() == nil {
 		s.probeFailed = m.clock.now()
 		s.probeFailures++

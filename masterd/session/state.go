@@ -125,8 +125,13 @@ func (m *Manager) attachWorker(id model.WorkerID, cancel context.CancelFunc) (de
 	}
 	s.gen++
 	gen := s.gen
-	s.session, s.stopping, s.handedOver, s.expiredChecks = cancel, false, false, 0
-	s.lastHeartbeat, s.heartbeat, s.heartbeatTick = m.clock.now(), 0, m.Node.ClusterTick()
+	s.session = cancel
+	s.stopping = false
+	s.handedOver = false
+	s.expiredChecks = 0
+	s.lastHeartbeat = m.clock.now()
+	s.heartbeat = 0
+	s.heartbeatTick = m.Node.ClusterTick()
 	s.successor = ""
 	m.lostWorkers.remove(id)
 	s.probe = stopped(s.probe)
@@ -142,7 +147,8 @@ func (m *Manager) detachWorker(s *workerState, gen uint64) {
 	if s.gen != gen {
 		return
 	}
-	s.session, s.closed = nil, m.clock.now()
+	s.session = nil
+	s.closed = m.clock.now()
 	w, ok := m.View().Worker(s.id)
 	if !ok || w.State.Gone() || m.ctx.Err() != nil {
 		return
@@ -170,7 +176,9 @@ func (m *Manager) attachDriver(ds *driverSession) (detach func(), free <-chan st
 	ds.resumed = s.inherited || s.gen > 0
 	s.gen++
 	gen := s.gen
-	s.session, s.lastHeartbeat, s.addr = ds.cancel, m.clock.now(), ds.hello.Addr
+	s.session = ds.cancel
+	s.lastHeartbeat = m.clock.now()
+	s.addr = ds.hello.Addr
 	m.lostDrivers.remove(s.app)
 	s.probe = stopped(s.probe)
 	return func() { m.detachDriver(s, gen) }, nil
@@ -214,7 +222,9 @@ func (m *Manager) recordWorkerHeartbeat(id model.WorkerID, heartbeat uint64) {
 		s.late = time.Now()
 		m.Schedule.Notify() // the worker is eligible for placements again
 	}
-	s.lastHeartbeat, s.heartbeat, s.heartbeatTick = m.clock.now(), heartbeat, m.Node.ClusterTick()
+	s.lastHeartbeat = m.clock.now()
+	s.heartbeat = heartbeat
+	s.heartbeatTick = m.Node.ClusterTick()
 	s.successor = ""
 	if s.session != nil {
 		s.probe = stopped(s.probe)

@@ -65,7 +65,7 @@ type workerSession struct {
 	// apps holds the applications that still need an AppEnded notice, with their counts in open.
 	apps map[model.AppID]int
 	scan uint64 // number of the last full scan
-	// purging is the highest generation in the purge requests that the session has sent.
+	// purging is the generation of the latest removal of a user that this session has told the worker to purge.
 	purging int64
 	// unsettled means that the session must poll: a request may need resending, or an application
 	// with no executors here may terminate.
@@ -448,7 +448,8 @@ func (o *syncPass) request(e *model.Executor) {
 		switch {
 		case o.worker.State != model.WorkerRestarting && o.launchDue(e, had):
 			if spec, ok := launchSpec(o.v, e.App); ok {
-				had.launched, had.locked = o.now, spec.PythonLock != ""
+				had.launched = o.now
+				had.locked = spec.PythonLock != ""
 				launch := s.launch(o.fence, spec, e)
 				launch.Generation = o.v.Generation(launch.Owner) // a later view could have the owner's removal
 				o.list = append(o.list, wire.WorkerDown{Launch: launch})
@@ -629,7 +630,8 @@ func overtime(v *fsm.View, ref model.ExecutorRef) bool {
 // grace is set even if owner is unknown.
 func launchSpec(v *fsm.View, owner model.AppID) (spec wire.LaunchSpec, found bool) {
 	if d, ok := v.Driver(model.DriverID(owner)); ok {
-		spec, found = wire.LaunchSpec{ProcessSpec: d.Spec.ProcessSpec, Kind: model.KindDriver}, true
+		spec = wire.LaunchSpec{ProcessSpec: d.Spec.ProcessSpec, Kind: model.KindDriver}
+		found = true
 		if d.Spec.Spark {
 			spec.Spark = &model.SparkSpec{}
 		}

@@ -116,7 +116,8 @@ func (s *Store) path(id fileID) string { return filepath.Join(s.dir, id.String()
 func (s *Store) Touch(key model.Upload) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id, now := idOf(key), time.Now()
+	id := idOf(key)
+	now := time.Now()
 	f, ok := s.files[id]
 	if !ok {
 		return false
