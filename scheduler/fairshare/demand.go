@@ -2,71 +2,106 @@ package fairshare
 
 import "github.com/hearthd/hearth/model"
 
-// Demand is what a driver, or one profile of an application, may claim.
+// Demand is what a waiting driver, or one profile of an application, may claim.
 type Demand struct {
-	Claimant model.AppID // or DriverID.Owner
+	// Claimant is the ID of the application, or DriverID.Owner of the driver.
+	Claimant model.AppID
 	Tenant   model.Tenant
 	Profile  int
-	Size     model.Profile
-	Require  map[string]string
-	// Count and Cores bound the processes and their total cores. Count is 0 if nothing may be claimed.
-	Count, Cores int
+	// Size is that of one process. Its Cores are 0 if unset: the process then takes what it can get.
+	Size model.Profile
+	// Require has the labels that a worker needs.
+	Require map[string]string
+	// Count is the most processes that may be claimed. It is 0 if nothing may be.
+	Count int
+	// Cores is the most cores that those processes may have in total.
+	Cores int
 	// Gang is the number of processes that must be claimed together, at least 1.
 	Gang int
 	// NotBefore is the tick before which recent failures rule out a claim.
 	NotBefore int64
-	// Starved is set if the claimant cannot run at all without this demand. Only then may it have a
-	// reservation, which began at ReservedTick.
-	Starved      bool
+	// CannotRun is set if the claimant makes no progress without this demand: it has no process, or
+	// its gang is incomplete. An application that runs 2 executors and wants 10 can run.
+	CannotRun bool
+	// ReservedTick is when the claimant's reservation began, or 0. It is set only with CannotRun.
 	ReservedTick int64
 }
 
-// Least returns the smallest amount that can be claimed.
-func (d *Demand) Least() model.Amount {
-	return model.Amount{}.Plus(d.Gang, d.Size.Amount(max(d.Size.Cores, 1)))
-}
+// MinCores returns the fewest cores with which one process can start: 1 if its cores are unset.
+func (d *Demand) MinCores() int { return max(d.Size.Cores, 1) }
 
-// cooldown returns for how many ms after its last failure work with the given backoff may not claim. One
-// failure costs nothing. A crash loop evicts ever more rarely, but a ban would starve work that has recovered.
-func cooldown(backoffMs int64) int64 {
+// MinProcess returns the smallest amount with which one process can start.
+func (d *Demand) MinProcess() model.Amount { return d.Size.Amount(d.MinCores()) }
+
+// Least returns the smallest amount that can be claimed: 12 cores for a gang of three executors
+// with 4 cores each.
+func (d *Demand) Least() model.Amount { return model.Amount{}.Plus(d.Gang, d.MinProcess()) }
+
+// cooldownMs returns how long after its last failure work may not claim, given its restart backoff.
+// Work in a crash loop would otherwise stop other users' processes for nothing, again and again. The
+// delay is bounded, because work that has recovered must not starve.
+//
+// The first backoff, of 1 s, causes no delay. One of 4 s causes 90 s, and the most is 10 minutes.
+func cooldownMs(backoffMs int64) int64 {
 	const factor = 30
-	return min(factor*max(backoffMs-model.BackoffFirstMs, 0), model.FailureWindowMs)
+	beyondFirstMs := max(backoffMs-model.BackoffFirstMs, 0)
+	return min(factor*beyondFirstMs, model.FailureWindowMs)
 }
 
-// AppDemand returns the demand of one profile.
-func AppDemand(a *model.App, profile int, s model.Settings) Demand {
+// AppDemand returns what an application may claim for one of its profiles. Holds count like
+// executors: an application that wants 10, runs 2 and has holds for 3 may claim 5.
+func AppDemand(app *model.App, profile int, settings model.Settings) Demand {
 	d := Demand{
-		Claimant: a.ID, Tenant: a.Tenant(), Profile: profile, Size: a.Profiles[profile], Require: a.Spec.Require,
-		Count: model.Unmet(a, profile), Cores: model.UnheldCores(a, s), Gang: 1,
+		Claimant: app.ID,
+		Tenant:   app.Tenant(),
+		Profile:  profile,
+		Size:     app.Profiles[profile],
+		Require:  app.Spec.Require,
+		Count:    model.Unmet(app, profile),
+		Cores:    model.UnheldCores(app, settings),
+		Gang:     1,
 	}
-	if profile == model.ProfileDefault {
-		d.Gang = max(model.GangNeeds(a)-model.HoldCount(a, profile), 1)
+	gangIncomplete := false
+	if profile == model.ProfileDefault { // other profiles have no gang
+		missing := model.GangNeeds(app)
+		gangIncomplete = missing > 0
+		d.Gang = max(missing-model.HoldCount(app, profile), 1)
 	}
-	if n := len(a.Failures); n > 0 {
-		d.NotBefore = a.Failures[n-1].Tick + cooldown(a.Backoff)
+	if n := len(app.Failures); n > 0 {
+		d.NotBefore = app.Failures[n-1].Tick + cooldownMs(app.Backoff)
 	}
-	if a.Quarantined || d.Count < 0 || d.Cores < d.Gang*max(d.Size.Cores, 1) {
+	atCoreLimit := d.Cores < d.Gang*d.MinCores()
+	if app.Quarantined || d.Count < 0 || atCoreLimit {
 		d.Count = 0
 	}
-	incomplete := profile == model.ProfileDefault && model.GangNeeds(a) > 0
-	if d.Count > 0 && len(a.Holds) == 0 && (len(a.Live) == 0 || incomplete) {
-		d.Starved, d.ReservedTick = true, a.ReservedTick
+	if d.Count == 0 || len(app.Holds) > 0 {
+		return d // it may not claim, or is about to start on its holds
+	}
+	if len(app.Live) == 0 || gangIncomplete {
+		d.CannotRun = true
+		d.ReservedTick = app.ReservedTick
 	}
 	return d
 }
 
-// DriverDemand returns the demand of a driver. It does not apply max_drivers, driver_share or
-// driver_headroom.
-func DriverDemand(d *model.Driver) Demand {
-	out := Demand{
-		Claimant: d.ID.Owner(), Tenant: d.Tenant(), Size: d.Spec.Profile(), Require: d.Spec.Require,
-		Cores: d.Spec.Cores, Gang: 1,
+// DriverDemand returns what a driver may claim: one process while it is queued and has no hold, and
+// otherwise nothing. The caller must apply max_drivers, driver_share and driver_headroom.
+func DriverDemand(driver *model.Driver) Demand {
+	d := Demand{
+		Claimant: driver.ID.Owner(),
+		Tenant:   driver.Tenant(),
+		Size:     driver.Spec.Profile(),
+		Require:  driver.Spec.Require,
+		Cores:    driver.Spec.Cores,
+		Gang:     1,
 	}
-	if n := len(d.Failures); n > 0 {
-		out.NotBefore = d.Failures[n-1] + cooldown(d.Backoff)
+	if n := len(driver.Failures); n > 0 {
+		d.NotBefore = driver.Failures[n-1] + cooldownMs(driver.Backoff)
 	}
-	if d.State.Queued() && len(d.Holds) == 0 {
-		out.Count, out.Starved, out.ReservedTick = 1, true, d.ReservedTick
+	if driver.State.Queued() && len(driver.Holds) == 0 {
+		d.Count = 1
+		d.CannotRun = true
+		d.ReservedTick = driver.ReservedTick
 	}
-	return out
+	return d
 }

@@ -31,7 +31,7 @@ func (s *Search) Closed() Closures { return s.closed }
 // it started. That time grows until it exceeds the run time of any stream.
 func (s *Search) closeFor(r *request) {
 	c := Closure{For: r.Claimant, waiter: s.trial.Owner(r.Claimant), workers: make(map[model.WorkerID]bool), claims: true}
-	if s.trial.Senior(&r.Demand, model.MemberScope(r.Tenant)).Cores > 0 || s.limited(r) {
+	if s.trial.OlderWork(&r.Demand, model.MemberScope(r.Tenant)).Cores > 0 || s.limited(r) {
 		return
 	}
 	priority, held := c.waiter.Queue.Priority, false

@@ -65,7 +65,7 @@ type wait struct {
 	mark   uint64
 	// notBefore is fairshare.Demand.NotBefore.
 	notBefore int64
-	// starved is fairshare.Demand.Starved, and reserved the ReservedTick of the record.
+	// starved is fairshare.Demand.CannotRun, and reserved the ReservedTick of the record.
 	starved  bool
 	reserved int64
 	// searched lets a wave resume where the previous one ran out of steps.
@@ -129,7 +129,7 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 func (p *Planner) observeApp(v View, a *model.App, s model.Settings) {
 	for profile := range a.Profiles {
 		if d := fairshare.AppDemand(a, profile, s); d.Count > 0 && a.BackoffUntil <= v.Tick() || a.ReservedTick > 0 && len(a.Holds) == 0 {
-			d.Starved, d.ReservedTick = len(a.Live) == 0 || model.GangNeeds(a) > 0, a.ReservedTick
+			d.CannotRun, d.ReservedTick = len(a.Live) == 0 || model.GangNeeds(a) > 0, a.ReservedTick
 			p.keep(v, a.Number, d)
 			return
 		}
@@ -145,7 +145,7 @@ func (p *Planner) keep(v View, number uint64, d fairshare.Demand) {
 		p.tenants[w.tenant]++
 	}
 	w.mark, w.notBefore = p.mark, d.NotBefore
-	w.starved, w.reserved = d.Starved, d.ReservedTick
+	w.starved, w.reserved = d.CannotRun, d.ReservedTick
 }
 
 func (p *Planner) forget(id model.AppID) {

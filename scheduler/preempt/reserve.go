@@ -102,9 +102,9 @@ func (s *Search) borrowers(r *request) []*model.Executor {
 			s.youngest = append(s.youngest, e)
 			return true
 		})
-		slices.SortFunc(s.youngest, func(a, b *model.Executor) int { return cmp.Compare(fairshare.Seniority(b), fairshare.Seniority(a)) })
+		slices.SortFunc(s.youngest, func(a, b *model.Executor) int { return cmp.Compare(fairshare.EffectiveStart(b), fairshare.EffectiveStart(a)) })
 	}
-	return s.youngest[:sort.Search(len(s.youngest), func(i int) bool { return fairshare.Seniority(s.youngest[i]) <= r.ReservedTick })]
+	return s.youngest[:sort.Search(len(s.youngest), func(i int) bool { return fairshare.EffectiveStart(s.youngest[i]) <= r.ReservedTick })]
 }
 
 // reservable returns the first demand of an application or driver that a reservation could satisfy. A service
@@ -151,7 +151,7 @@ func (s *Search) Review(ids []model.AppID) (waiting []Reservation, released []mo
 		if s.trial.Owner(id).ReservedTick == 0 {
 			continue // the last pass has placed it
 		}
-		if r, ok := s.reservable(id); ok && r.Starved && !s.expired(r) {
+		if r, ok := s.reservable(id); ok && r.CannotRun && !s.expired(r) {
 			waiting = append(waiting, Reservation{r.Demand, s.stalled(r)})
 			s.closeFor(r)
 		} else if a, ok := s.v.App(id); !ok || len(a.Holds) == 0 {
@@ -171,7 +171,7 @@ func (s *Search) limited(r *request) bool {
 	if d, ok := s.v.WaitingDriver(model.DriverID(r.Claimant)); ok && s.driverRequest(d).Count == 0 {
 		return true
 	}
-	return !s.withinLimits(r, func(a model.Scope) model.Amount { return s.trial.Senior(&r.Demand, a) })
+	return !s.withinLimits(r, func(a model.Scope) model.Amount { return s.trial.OlderWork(&r.Demand, a) })
 }
 
 // stalled returns Reservation.Stalled.
@@ -253,7 +253,7 @@ func (s *Search) applicants(due map[model.Tenant][]*wait, occupied map[slot]bool
 				continue
 			}
 			if r, ok := s.reservable(w.id); ok {
-				if occupied[s.slotOf(w.id)] = true; r.Starved {
+				if occupied[s.slotOf(w.id)] = true; r.CannotRun {
 					out = append(out, r)
 				}
 			}

@@ -193,7 +193,7 @@ func (s *Search) assemble(r *request, next func(i int) (draft, bool), more func(
 			return draft{}, false
 		}
 		effect := s.weigh(r, c)
-		for i := len(done.holds) + 1; i < r.Gang && len(effect.Returns) > 0; i++ {
+		for i := len(done.holds) + 1; i < r.Gang && len(effect.Replacements) > 0; i++ {
 			longer, ok := more(i, c)
 			if !ok {
 				break
@@ -354,8 +354,8 @@ func (s *Search) widen(r *request, narrow draft) draft {
 // would be preempted again for each executor.
 func (s *Search) repeat(r *request, c draft) draft {
 	effect := s.trial.Weigh(&r.Demand, c.holds, c.victims)
-	for len(effect.Returns) > 0 && len(c.holds) < min(r.Count, r.Cores/r.Size.Cores) {
-		h := effect.Returns[0].Hold
+	for len(effect.Replacements) > 0 && len(c.holds) < min(r.Count, r.Cores/r.Size.Cores) {
+		h := effect.Replacements[0].Hold
 		if !slices.ContainsFunc(c.holds, func(own model.Hold) bool { return own.Worker == h.Worker }) {
 			h = c.holds[0] // the victim only relieves a limit, and its worker may not suit the claimant
 		}

@@ -157,7 +157,7 @@ func (s *Search) addVictims(r *request, c draft, list []*model.Executor, effect 
 // without it. It returns a nil effect if the rules do not allow that.
 func (s *Search) take(r *request, c draft, effect *fairshare.Effect, e *model.Executor) (draft, *fairshare.Effect) {
 	a, isApp := s.trial.App(e.App)
-	whole, before := isApp && e.State.Live() && model.BreaksGang(a, e.Profile, effect.Taken(e)+1), c.victims
+	whole, before := isApp && e.State.Live() && model.BreaksGang(a, e.Profile, effect.CountLiveVictims(e)+1), c.victims
 	if whole && r.weighed[e.App] > maxWeighedMembers {
 		return c, nil
 	}

@@ -129,7 +129,7 @@ func (s *Search) apply(r *request, c draft) model.Claim {
 		s.taken[e] = true
 		s.roomy = append(s.roomy, e.Worker)
 	}
-	for _, back := range effect.Returns {
+	for _, back := range effect.Replacements {
 		out.Victims[slices.Index(c.victims, back.Victim)].ReturnedCores = back.Hold.Cores
 	}
 	return out
