@@ -9,14 +9,20 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// Closure keeps work that a reservation cannot preempt off some workers. A stream of it would starve the waiter.
+// Closure closes the workers that a reservation needs to new work that it could not preempt.
+//
+// Suppose that Ann has reserved all 8 cores of a worker, and Ben submits a short driver every minute.
+// Drivers of her priority are exempt, so she would never start if one of them always ran there. The
+// closure keeps new ones away. Executors that she can preempt still use the worker.
 type Closure struct {
+	// For is the application or driver that has the reservation.
 	For model.AppID
 
-	waiter  fairshare.Owner
+	waiter  fairshare.Owner // describes For
 	workers map[model.WorkerID]bool
-	// claims is set if only the holds of others are in the way. It bars further ones.
-	claims bool
+	// barsAllClaims is set if only the holds of other work are in the way. A hold cannot be preempted
+	// either, so other work may then claim nothing on these workers, even if it is not exempt.
+	barsAllClaims bool
 }
 
 // Closures lists the closures of all reservations, oldest first.
@@ -25,54 +31,108 @@ type Closures []Closure
 // Closed returns the closures that Review has found.
 func (s *Search) Closed() Closures { return s.closed }
 
-// closeFor closes the workers on which a reservation waits only for holds and for borrowers that are exempt.
-//
-// Such a borrower may never end. It is therefore awaited only for as long as the reservation had waited before
-// it started. That time grows until it exceeds the run time of any stream.
-func (s *Search) closeFor(r *request) {
-	c := Closure{For: r.Claimant, waiter: s.trial.Owner(r.Claimant), workers: make(map[model.WorkerID]bool), claims: true}
-	if s.trial.OlderWork(&r.Demand, model.MemberScope(r.Tenant)).Cores > 0 || s.limited(r) {
+// closeWorkersFor adds a closure if only exempt borrowers or holds keep a reservation from starting.
+// Closed workers may stand idle, so none is closed while the reservation has to wait for something else
+// anyway: for older work on those workers, for its own tenant's older work, or for a limit.
+func (s *Search) closeWorkersFor(req *request) {
+	hasOlderWork := s.trial.OlderWork(&req.Demand, model.MemberScope(req.Tenant)).Cores > 0
+	if hasOlderWork || s.blockedByLimit(req) {
 		return
 	}
-	priority, held := c.waiter.Queue.Priority, false
-	awaited := func(p *process) bool {
-		return r.LendsTo(p.Executor) && p.owner.Exempt(priority) && p.owner.Queue.Priority <= priority &&
-			s.v.Tick()-p.PlacedTick <= p.PlacedTick-r.ReservedTick
+	waiter := s.trial.Owner(req.Claimant)
+	priority := waiter.Queue.Priority
+	stays := func(p *ownedProcess) bool {
+		return !p.preemptibleBy(req, priority) && !s.worthWaitingFor(req, priority, p)
 	}
-	for _, w := range s.sitesFor(r, func(p *process) bool { return !yields(r, priority, p) && !awaited(p) }) {
-		unused := w.Offer.Cores
-		for i := range w.processes {
-			unused -= w.processes[i].Cores
-			c.claims = c.claims && !awaited(&w.processes[i])
+
+	workers := make(map[model.WorkerID]bool)
+	waitsForBorrower, waitsForHold := false, false
+	for _, w := range s.workersThatWouldFit(req, stays) {
+		workers[w.ID] = true
+		unusedCores := w.Offer.Cores
+		processes := s.processesOn(w)
+		for i := range processes {
+			unusedCores -= processes[i].Cores
+			waitsForBorrower = waitsForBorrower || s.worthWaitingFor(req, priority, &processes[i])
 		}
-		c.workers[w.ID], held = true, held || s.v.Room(w.ID).Cores < unused
+		// Cores that no process uses are room, unless they are held.
+		waitsForHold = waitsForHold || s.v.Room(w.ID).Cores < unusedCores
 	}
-	if held || !c.claims {
-		s.closed = append(s.closed, c)
+	if waitsForBorrower || waitsForHold {
+		closure := Closure{For: req.Claimant, waiter: waiter, workers: workers, barsAllClaims: !waitsForBorrower}
+		s.closed = append(s.closed, closure)
 	}
 }
 
-// Against returns the closures that apply to the placements of an application or driver, or to its claims.
-func (cs Closures) Against(v View, id model.AppID, claim bool) Closures {
+// worthWaitingFor reports whether a process is an exempt borrower for whose exit a reservation of the given
+// priority keeps a worker closed.
+//
+// Such a borrower may never exit, so the wait has a timeout: the age that the reservation had when the
+// borrower started. If Ann reserves at 10:00 and Ben's driver starts at 10:10, the worker is closed until
+// 10:20. For a driver that starts then, it is closed until 10:40. The timeout keeps growing, so in the end
+// it outlasts any driver that does exit.
+func (s *Search) worthWaitingFor(req *request, priority int, p *ownedProcess) bool {
+	if !req.LendsTo(p.Executor) || !p.owner.Exempt(priority) {
+		return false
+	}
+	if p.owner.Queue.Priority > priority {
+		return false // a closure does not keep a higher priority away
+	}
+	ranMs := s.v.Tick() - p.PlacedTick
+	timeoutMs := p.PlacedTick - req.ReservedTick
+	return ranMs <= timeoutMs
+}
+
+// Against returns the closures that an application or driver must obey: in its claims if forClaim is set,
+// and otherwise in its placements on free capacity.
+func (cs Closures) Against(v View, id model.AppID, forClaim bool) Closures {
 	if len(cs) == 0 {
 		return nil
 	}
-	o := fairshare.OwnerOf(v, id)
-	driver, driven := v.Driver(o.Driver)
-	return slices.DeleteFunc(slices.Clone(cs), func(c Closure) bool {
-		priority := c.waiter.Queue.Priority
-		ahead := o.Queue.Priority > priority || o.Queue.Priority == priority && o.ReservedTick > 0 && o.ReservedTick <= c.waiter.ReservedTick
-		applies := o.Exempt(priority) || claim && c.claims
-		return ahead || !applies || driven && c.workers[driver.Worker] // that driver needs executors to finish
+	owner := fairshare.OwnerOf(v, id)
+	driver, hasDriver := v.Driver(owner.Driver)
+	return slices.DeleteFunc(slices.Clone(cs), func(c Closure) (ignored bool) {
+		switch {
+		case c.givesWayTo(owner):
+			return true
+		case hasDriver && c.workers[driver.Worker]:
+			return true // the reservation waits for this application's driver, which needs executors to finish
+		case forClaim && c.barsAllClaims:
+			return false
+		}
+		return !owner.Exempt(c.waiter.Queue.Priority) // work that can be preempted may still borrow
 	})
 }
 
-// unions caches the unions of sets of workers, so that work with the same exclusions shares one set.
-type unions map[[2]scheduler.SetID]map[model.WorkerID]bool
+// givesWayTo reports whether work is at least as far ahead in line as the closure's reservation. It has a
+// higher priority, or the same priority and a reservation that is no newer. That includes the waiter itself.
+func (c *Closure) givesWayTo(other fairshare.Owner) bool {
+	if other.Queue.Priority != c.waiter.Queue.Priority {
+		return other.Queue.Priority > c.waiter.Queue.Priority
+	}
+	return other.ReservedTick > 0 && other.ReservedTick <= c.waiter.ReservedTick
+}
 
-// with returns barred plus the workers of some closures.
-func (u unions) with(barred map[model.WorkerID]bool, cs Closures) map[model.WorkerID]bool {
-	for _, c := range cs {
+// Restrict returns the options for a scheduling pass that obeys the closures.
+func (cs Closures) Restrict(v View, opt scheduler.Options) scheduler.Options {
+	if len(cs) == 0 {
+		return opt
+	}
+	unions := make(unionCache)
+	opt.Withhold = func(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
+		return unions.addClosed(barred, cs.Against(v, id, false))
+	}
+	return opt
+}
+
+// unionCache has the union of each pair of sets of workers. A thousand jobs with the same exclusions and
+// closures so get the same set, which is built once and lets other caches recognize them as equal.
+type unionCache map[[2]scheduler.SetID]map[model.WorkerID]bool
+
+// addClosed returns the barred workers plus those of the closures. It does not modify barred, and the
+// caller must not modify the result.
+func (u unionCache) addClosed(barred map[model.WorkerID]bool, closures Closures) map[model.WorkerID]bool {
+	for _, c := range closures {
 		key := [2]scheduler.SetID{scheduler.IDOf(barred), scheduler.IDOf(c.workers)}
 		if u[key] == nil {
 			u[key] = maps.Clone(c.workers)
@@ -81,15 +141,4 @@ func (u unions) with(barred map[model.WorkerID]bool, cs Closures) map[model.Work
 		barred = u[key]
 	}
 	return barred
-}
-
-// Restrict returns the options for a pass that obeys the closures.
-func (cs Closures) Restrict(v View, opt scheduler.Options) scheduler.Options {
-	if len(cs) > 0 {
-		cache := make(unions)
-		opt.Withhold = func(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
-			return cache.with(barred, cs.Against(v, id, false))
-		}
-	}
-	return opt
 }

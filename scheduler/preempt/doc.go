@@ -1,6 +1,25 @@
-// Package preempt plans preemption: Planner.Plan chooses victims for work that has waited, and
-// Planner.Pass places that work once they have exited. Work that cannot claim gets a reservation.
-// The rules are in package fairshare, and the reasons in docs/adr/0026-fair-shares.md.
+// Package preempt chooses which processes to stop so that waiting work can start. It proposes victims,
+// and package fairshare judges them.
 //
-// Like package scheduler, it is deterministic and uses no clock, goroutines or I/O.
+// The leader calls Planner.Pass for each scheduling pass and Planner.Plan after it. Pass notes which
+// work waits. After preempt_after, Plan returns claims for that work, and once the victims have exited,
+// Pass places the work on the freed capacity.
+//
+// # Terms
+//
+//   - A tenant is one user in one queue. A process is an executor or a cluster-mode driver.
+//   - A claim stops some processes, its victims, for waiting work, its claimant. The claimant gets a
+//     hold for each process that it will start, which keeps others from using the freed capacity.
+//   - The room of a worker is what is free or being freed by victims, minus the holds.
+//   - A wave is the claims of one call of Plan. A Search finds them, one request after another. A
+//     request is what one driver or one profile of an application wants.
+//   - A victim with unset cores is split: a smaller executor replaces it on the cores that are left.
+//   - A reservation is the place in line of work that is too large to claim by shares. Processes that
+//     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
+//   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
+//     A Closure closes workers to new exempt borrowers, so that a reservation gets its turn.
+//   - An idle Spark Connect server yields: it stops for waiting work regardless of shares. See Yield.
+//
+// Like package scheduler, it is deterministic and uses no clock, goroutines or I/O. DESIGN.md has the
+// invariants, a worked example and a map of the files.
 package preempt

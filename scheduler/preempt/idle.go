@@ -11,53 +11,64 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// Idle is a process that does no work, and so yields regardless of shares and priorities.
+// Idle is a Spark Connect server that does no work, or one of its executors. It yields, that is, stops for
+// waiting work, regardless of shares and priorities.
 type Idle struct {
 	// Process is the attempt of Driver, or one of its executors.
 	Process model.ExecutorRef
 	Driver  model.DriverID
-	// LeftMs is how much longer it must stay idle before it may yield.
+	// LeftMs is how much longer it must stay idle before it may yield. At 0 it is due.
 	LeftMs int64
 }
 
-// Yield chooses the idle processes whose exit lets waiting work start. It searches views that lack them, so
-// it follows every rule that a claim follows. It is not safe for concurrent use.
+// Yield chooses the idle processes whose exit lets waiting work start. If Ann's idle server has 2 cores of
+// a full worker, it is chosen for Ben's job of 2 cores, but not for one of 4 that still could not start.
+//
+// It has no rules of its own for what can start. It removes idle processes from a copy of the view, and
+// asks a Search. It is not safe for concurrent use.
 type Yield struct {
-	idle    []Idle
-	due     int // number of idle processes without LeftMs
-	drivers map[model.DriverID]bool
-	without func([]model.ExecutorRef) View
-	opt     Options
-	after   map[int]*Search // by the number of leading idle processes that are gone
+	idle        []Idle // by ascending LeftMs
+	dueCount    int    // so many at the front of idle may yield now
+	idleDrivers map[model.DriverID]bool
+	viewWithout func([]model.ExecutorRef) View
+	opt         Options
+	searches    map[int]*Search // cache of searchWithoutFirst
 }
 
-// NewYield returns a Yield that prefers the processes which come first in idle. without returns the view
-// after the exit of the given processes, and of all that are already stopping.
-func NewYield(idle []Idle, without func([]model.ExecutorRef) View, opt Options) *Yield {
-	y := &Yield{idle: slices.Clone(idle), drivers: make(map[model.DriverID]bool), without: without, opt: opt, after: make(map[int]*Search)}
+// NewYield returns a Yield that prefers to stop the processes which come first in idle. viewWithout returns
+// the view after the exit of the given processes, and of all that are already stopping.
+func NewYield(idle []Idle, viewWithout func([]model.ExecutorRef) View, opt Options) *Yield {
+	y := &Yield{
+		idle:        slices.Clone(idle),
+		idleDrivers: make(map[model.DriverID]bool),
+		viewWithout: viewWithout,
+		opt:         opt,
+		searches:    make(map[int]*Search),
+	}
 	slices.SortStableFunc(y.idle, func(a, b Idle) int { return cmp.Compare(a.LeftMs, b.LeftMs) })
-	for _, p := range idle {
-		if y.drivers[p.Driver] = true; p.LeftMs == 0 {
-			y.due++
+	for _, process := range idle {
+		y.idleDrivers[process.Driver] = true
+		if process.LeftMs == 0 {
+			y.dueCount++
 		}
 	}
 	return y
 }
 
-// outlook says how waiting work can get its next process. Greater is better.
+// outlook says what it takes for waiting work to get its next process. Greater is better.
 type outlook int
 
 const (
-	cannotStart       outlook = iota
-	startsWithDrivers         // among its victims
-	startsWithVictims
-	startsFreely
+	cannotStart outlook = iota
+	startsByPreemptingDrivers
+	startsByPreemptingExecutors
+	startsOnFreeCapacity
 )
 
-// Next returns the first work in the order of service that idle processes can help now, and those
-// processes. It returns none if there is no such work.
+// Next returns the first waiting work, in the order of service, that idle processes can help now, and the
+// processes that should yield to it. It returns none if there is no such work.
 func (y *Yield) Next() (model.AppID, []Idle) {
-	if y.due == 0 {
+	if y.dueCount == 0 {
 		return "", nil
 	}
 	type waiter struct {
@@ -65,103 +76,146 @@ func (y *Yield) Next() (model.AppID, []Idle) {
 		standing fairshare.Standing
 	}
 	var waiters []waiter
-	now := y.searchAfter(0)
-	now.v.WaitingDrivers(func(d *model.Driver) bool {
-		waiters = append(waiters, waiter{d.ID.Owner(), now.trial.Standing(d.Tenant())})
+	current := y.searchWithoutFirst(0)
+	current.v.WaitingDrivers(func(driver *model.Driver) bool {
+		waiters = append(waiters, waiter{id: driver.ID.Owner(), standing: current.trial.Standing(driver.Tenant())})
 		return true
 	})
-	now.v.ActiveApps(func(a *model.App) bool {
-		if len(y.lacking(a)) > 0 {
-			waiters = append(waiters, waiter{a.ID, now.trial.Standing(a.Tenant())})
+	current.v.ActiveApps(func(app *model.App) bool {
+		if len(y.waitingProfiles(app)) > 0 {
+			waiters = append(waiters, waiter{id: app.ID, standing: current.trial.Standing(app.Tenant())})
 		}
 		return true
 	})
 	slices.SortStableFunc(waiters, func(a, b waiter) int { return a.standing.Compare(b.standing) })
 	for _, w := range waiters {
-		if chosen := y.dueFor(w.id); len(chosen) > 0 {
+		if chosen := y.chooseDue(w.id); len(chosen) > 0 {
 			return w.id, chosen
 		}
 	}
 	return "", nil
 }
 
-// For returns the processes that will yield to an application or driver if they stay idle, the one with the
-// greatest LeftMs first.
+// For returns the processes that yield to an application or driver now, or else those that will if they
+// stay idle. The one with the greatest LeftMs is first, so it tells how long the work still has to wait.
 func (y *Yield) For(id model.AppID) []Idle {
-	chosen := y.dueFor(id)
-	if all := len(y.idle); len(chosen) == 0 && y.outlook(y.searchAfter(0), id) == cannotStart && y.outlook(y.searchAfter(all), id) != cannotStart {
-		return y.fewest(id, all, startsWithDrivers)
+	if chosen := y.chooseDue(id); len(chosen) > 0 {
+		return chosen
 	}
-	return chosen
+	if y.outlookOf(id, y.searchWithoutFirst(0)) != cannotStart {
+		return nil // it will not wait for them
+	}
+	all := len(y.idle)
+	if y.outlookOf(id, y.searchWithoutFirst(all)) == cannotStart {
+		return nil // they cannot help
+	}
+	return y.chooseNeeded(id, all, startsByPreemptingDrivers) // any way to start will do
 }
 
-// dueFor returns the processes that should yield now: they let the work start, or spare it a preemption.
-func (y *Yield) dueFor(id model.AppID) []Idle {
-	if best := y.outlook(y.searchAfter(y.due), id); best != cannotStart && best > y.outlook(y.searchAfter(0), id) {
-		return y.fewest(id, y.due, best)
+// chooseDue returns the processes that should yield to an application or driver now. They do if that
+// improves its outlook: it can start at all, or without preempting processes that are doing work.
+func (y *Yield) chooseDue(id model.AppID) []Idle {
+	ifAllYield := y.outlookOf(id, y.searchWithoutFirst(y.dueCount))
+	if ifAllYield == cannotStart {
+		return nil
 	}
-	return nil
+	ifNoneYields := y.outlookOf(id, y.searchWithoutFirst(0))
+	if ifAllYield <= ifNoneYields {
+		return nil
+	}
+	return y.chooseNeeded(id, y.dueCount, ifAllYield)
 }
 
-// fewest returns processes that reach a goal and are all needed for it, given that the first n reach it. The
-// last process of the shortest sufficient prefix is needed, so each one costs a binary search.
-func (y *Yield) fewest(id model.AppID, n int, goal outlook) (chosen []Idle) {
+// chooseNeeded returns idle processes whose exit gives some work the outlook goal, and none of which can be
+// left out. The exit of the first n idle processes must be enough for that.
+//
+// Each round finds the shortest prefix of the list that is enough, together with those already chosen. The
+// last process of that prefix is needed. Suppose that the list is A, B, C, D, and the work needs the worker
+// of A and C. The first round finds A, B, C and chooses C. The second chooses A, and the third needs no more.
+func (y *Yield) chooseNeeded(id model.AppID, n int, goal outlook) (chosen []Idle) {
+	prefixIsEnough := func(length int) bool {
+		gone := slices.Concat(chosen, y.idle[:length])
+		return y.outlookOf(id, y.searchWithout(gone)) >= goal
+	}
 	for {
-		n = sort.Search(n, func(i int) bool { return y.outlook(y.search(slices.Concat(chosen, y.idle[:i])), id) >= goal })
-		if n == 0 {
+		shortest := sort.Search(n, prefixIsEnough)
+		if shortest == 0 {
 			return chosen
 		}
-		n--
-		chosen = append(chosen, y.idle[n])
+		chosen = append(chosen, y.idle[shortest-1])
+		n = shortest - 1
 	}
 }
 
-func (y *Yield) searchAfter(n int) *Search {
-	if y.after[n] == nil {
-		y.after[n] = y.search(y.idle[:n])
+// searchWithoutFirst returns a search of the cluster as it would be after the first n idle processes have
+// exited. It is cached, because all waiting work asks about the same few values of n.
+func (y *Yield) searchWithoutFirst(n int) *Search {
+	if y.searches[n] == nil {
+		y.searches[n] = y.searchWithout(y.idle[:n])
 	}
-	return y.after[n]
+	return y.searches[n]
 }
 
-func (y *Yield) search(gone []Idle) *Search {
+// searchWithout returns a search of the cluster as it would be after the given processes have exited.
+func (y *Yield) searchWithout(gone []Idle) *Search {
 	refs := make([]model.ExecutorRef, len(gone))
-	for i, p := range gone {
-		refs[i] = p.Process
+	for i, process := range gone {
+		refs[i] = process.Process
 	}
-	s := NewSearch(y.without(refs), y.opt)
-	s.Review(Reserved(s.v)) // nothing should yield on a worker that is closed to the waiter
+	s := NewSearch(y.viewWithout(refs), y.opt)
+	s.Review(Reserved(s.v)) // finds the closures: nothing should yield on a worker that the waiter may not use
 	return s
 }
 
-func (y *Yield) outlook(s *Search, id model.AppID) (best outlook) {
-	if d, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
-		return outlookOf(s.ForDriver(d))
+// outlookOf returns the outlook of an application or driver in a search. An application has that of its
+// best profile.
+func (y *Yield) outlookOf(id model.AppID, s *Search) outlook {
+	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
+		return outlookOfClaim(s.ForDriver(driver))
 	}
-	if a, ok := s.v.ActiveApp(id); ok && !s.v.AppBlocked(id) {
-		for _, profile := range y.lacking(a) {
-			best = max(best, outlookOf(s.ForApp(a, profile)))
+	best := cannotStart
+	if app, ok := s.v.ActiveApp(id); ok && !s.v.AppBlocked(id) {
+		for _, profile := range y.waitingProfiles(app) {
+			best = max(best, outlookOfClaim(s.ForApp(app, profile)))
 		}
 	}
 	return best
 }
 
-func outlookOf(victims []*model.Executor, ok bool) outlook {
+// outlookOfClaim classifies the result of Search.ForApp or Search.ForDriver.
+func outlookOfClaim(victims []*model.Executor, found bool) outlook {
+	isLiveDriver := func(victim *model.Executor) bool { return model.IsDriver(victim.App) && victim.State.Live() }
 	switch {
-	case !ok:
+	case !found:
 		return cannotStart
-	case slices.ContainsFunc(victims, func(e *model.Executor) bool { return model.IsDriver(e.App) && e.State.Live() }):
-		return startsWithDrivers
+	case slices.ContainsFunc(victims, isLiveDriver):
+		return startsByPreemptingDrivers
 	case len(victims) > 0:
-		return startsWithVictims
+		return startsByPreemptingExecutors
 	}
-	return startsFreely
+	return startsOnFreeCapacity
 }
 
-// lacking returns the profiles for which an application waits. One that is idle itself does not wait, and
-// neither does one that has an executor and would take the whole cluster.
-func (y *Yield) lacking(a *model.App) []int {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.Profiles)), func(profile int) bool {
-		unbounded := model.Wanted(a, profile) >= model.MaxExecutors && model.CoresLeft(a, y.searchAfter(0).settings) == math.MaxInt
-		return y.drivers[a.Spec.Driver] || model.Unmet(a, profile) <= 0 || unbounded && len(a.Live) > 0
+// waitingProfiles returns the profiles of an application for whose executors idle processes should yield.
+//
+// Nothing yields to the application of a server that is idle itself. Nor does anything yield to one that
+// already runs and has no upper bound, such as a Spark shell without spark.cores.max. It always wants more,
+// so it would stop every idle server.
+func (y *Yield) waitingProfiles(app *model.App) []int {
+	if y.idleDrivers[app.Spec.Driver] {
+		return nil
+	}
+	profiles := slices.Sorted(maps.Keys(app.Profiles))
+	return slices.DeleteFunc(profiles, func(profile int) bool {
+		if model.Unmet(app, profile) <= 0 {
+			return true
+		}
+		return len(app.Live) > 0 && y.wantsWholeCluster(app, profile)
 	})
+}
+
+// wantsWholeCluster reports whether an application limits neither a profile's executors nor its cores.
+func (y *Yield) wantsWholeCluster(app *model.App, profile int) bool {
+	return model.Wanted(app, profile) >= model.MaxExecutors &&
+		model.CoresLeft(app, y.searchWithoutFirst(0).settings) == math.MaxInt
 }

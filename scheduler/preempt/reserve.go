@@ -2,7 +2,6 @@ package preempt
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"sort"
@@ -11,261 +10,190 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// exclusiveMs is the longest time for which a reservation delays the next one. Concurrent reservations
-// preempt each other's work, which lengthens all waits.
-const exclusiveMs = 30 * 60 * 1000
-
-// Reservation is a demand that may preempt the processes that were placed after its ReservedTick.
+// Reservation is a demand that may preempt the processes that started after its ReservedTick.
 type Reservation struct {
 	fairshare.Demand
-	// Stalled is set if it waits for more than jobs, so it may wait for ever.
+	// Stalled is set if it may wait for ever, because a limit or work that need not end is in its way.
+	// It then does not keep other work from getting a reservation.
 	Stalled bool
 }
 
-// site is a schedulable worker.
-type site struct {
-	*model.Worker
-	offer     model.Amount
-	processes []process // that no claim has taken; loaded on first use
+// Reserved returns the applications and drivers that have a reservation. It visits all active
+// applications and waiting drivers.
+func Reserved(v View) (ids []model.AppID) {
+	v.ActiveApps(func(app *model.App) bool {
+		if app.ReservedTick > 0 {
+			ids = append(ids, app.ID)
+		}
+		return true
+	})
+	v.WaitingDrivers(func(driver *model.Driver) bool {
+		if driver.ReservedTick > 0 {
+			ids = append(ids, driver.ID.Owner())
+		}
+		return true
+	})
+	return ids
 }
 
-type process struct {
-	*model.Executor
-	owner fairshare.Owner
-}
-
-func (s *Search) processesOn(w *site) []process {
-	if w.processes == nil {
-		w.processes = []process{}
-		s.v.WorkerExecutors(w.ID, func(e *model.Executor) bool {
-			if e.PreemptTick == 0 || e.State == model.ExecutorStuck {
-				w.processes = append(w.processes, process{e, s.trial.Owner(e.App)})
-			}
-			return true
-		})
-	}
-	return w.processes
-}
-
-// sitesFor returns the first workers that would fit a request if only the processes that stay selects
-// remained, or nil. A nil stay selects none.
-func (s *Search) sitesFor(r *request, stay func(*process) bool) (out []*site) {
-	size, need := r.Size.Amount(max(r.Size.Cores, 1)), r.Gang
-	for i := range s.sites {
-		w := &s.sites[i]
-		s.visits++
-		tooSmall := w.offer.Cores < size.Cores || w.offer.MemoryMiB < size.MemoryMiB
-		if tooSmall || r.bars(w.ID) || !model.HasLabels(w.Worker, r.Require) {
+// Review checks the reservations of the given applications and drivers, and closes workers for those that
+// need it. It returns the reservations that go on, oldest first, and claims that release the others: their
+// work runs, has no demand, can no longer fit, or has been blocked by its own user for too long.
+//
+// Call it once, before any search. It sorts ids.
+func (s *Search) Review(ids []model.AppID) (waiting []Reservation, releases []model.Claim) {
+	reservedTick := func(id model.AppID) int64 { return s.trial.Owner(id).ReservedTick }
+	slices.SortFunc(ids, func(a, b model.AppID) int {
+		return cmp.Or(cmp.Compare(reservedTick(a), reservedTick(b)), cmp.Compare(a, b))
+	})
+	for _, id := range ids {
+		if reservedTick(id) == 0 {
+			continue // the last pass has placed it
+		}
+		req, ok := s.reservableRequest(id)
+		if ok && req.CannotRun && !s.blockedByOwnUserTooLong(req) {
+			waiting = append(waiting, Reservation{Demand: req.Demand, Stalled: s.isStalled(req)})
+			s.closeWorkersFor(req)
 			continue
 		}
-		room := w.offer
-		for j := 0; stay != nil && j < len(s.processesOn(w)) && room.Covers(size); j++ {
-			if p := &w.processes[j]; stay(p) {
-				room = room.Plus(-1, p.Amount())
-			}
+		// An application with holds keeps its reservation until it is placed, so that its executors inherit it.
+		if app, isApp := s.v.App(id); isApp && len(app.Holds) > 0 {
+			continue
 		}
-		if room.Covers(size) {
-			out = append(out, w)
-		}
-		for ; room.Covers(size); room = room.Plus(-1, size) {
-			if need--; need == 0 {
-				return out
-			}
-		}
+		releases = append(releases, model.Claim{Claimant: id, Release: true})
 	}
-	return nil
+	return waiting, releases
 }
 
-// fitsIdle reports whether a request would fit on an idle cluster, and within its limits.
-func (s *Search) fitsIdle(r *request) bool {
-	key := r.shape()
-	fits, known := s.idle[key]
-	if !known {
-		fits = s.sitesFor(r, nil) != nil
-		s.idle[key] = fits
+// reservableRequest returns the request of a driver, or of an application's first profile that lacks
+// executors, for which a reservation could succeed and is allowed. It returns false if there is none.
+func (s *Search) reservableRequest(id model.AppID) (*request, bool) {
+	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
+		// Not driverRequest: a driver keeps its place in line while max_drivers or the like holds it back.
+		req := &request{Demand: fairshare.DriverDemand(driver), barred: s.v.DriverExcluded(driver)}
+		return req, s.fitsEmptyCluster(req)
 	}
-	return fits && s.withinLimits(r, func(model.Scope) model.Amount { return model.Amount{} })
-}
-
-func (s *Search) withinLimits(r *request, used func(model.Scope) model.Amount) bool {
-	return s.settings.Queue(r.Tenant.Queue).Limit().Allows(used(model.QueueScope(r.Tenant.Queue)), r.Least()) &&
-		s.settings.UserLimit(r.Tenant.User).Allows(used(model.UserScope(r.Tenant.User)), r.Least())
-}
-
-// borrowers returns the processes that borrow from a request, youngest first.
-func (s *Search) borrowers(r *request) []*model.Executor {
-	if r.ReservedTick == 0 {
-		return nil
-	}
-	if s.youngest == nil {
-		s.v.HoldingExecutors(func(e *model.Executor) bool {
-			s.youngest = append(s.youngest, e)
-			return true
-		})
-		slices.SortFunc(s.youngest, func(a, b *model.Executor) int { return cmp.Compare(fairshare.EffectiveStart(b), fairshare.EffectiveStart(a)) })
-	}
-	return s.youngest[:sort.Search(len(s.youngest), func(i int) bool { return fairshare.EffectiveStart(s.youngest[i]) <= r.ReservedTick })]
-}
-
-// reservable returns the first demand of an application or driver that a reservation could satisfy. A service
-// never ends, so it may not reserve more than half of the cores or memory.
-func (s *Search) reservable(id model.AppID) (*request, bool) {
-	if d, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
-		r := &request{Demand: fairshare.DriverDemand(d), barred: s.v.DriverExcluded(d)}
-		return r, s.fitsIdle(r)
-	}
-	a, ok := s.v.ActiveApp(id)
+	app, ok := s.v.ActiveApp(id)
 	if !ok {
 		return nil, false
 	}
-	for _, profile := range slices.Sorted(maps.Keys(a.Profiles)) {
-		r := s.appRequest(a, profile)
-		rest := s.v.Offered().Plus(-2, r.Least())
-		if r.Count > 0 && (a.Spec.Kind != model.KindService || rest.Cores >= 0 && rest.MemoryMiB >= 0) && s.fitsIdle(&r) {
-			return &r, true
+	for _, profile := range slices.Sorted(maps.Keys(app.Profiles)) {
+		req := s.appRequest(app, profile)
+		if req.Count == 0 {
+			continue
+		}
+		if app.Spec.Kind == model.KindService && s.exceedsHalfOfCluster(req.Least()) {
+			continue // a service never ends, so it would keep more than its share for ever
+		}
+		if s.fitsEmptyCluster(&req) {
+			return &req, true
 		}
 	}
 	return nil, false
 }
 
-// Reserved returns the applications and drivers that have a reservation. It visits all of them.
-func Reserved(v View) (ids []model.AppID) {
-	note := func(id model.AppID, reservedTick int64) bool {
-		if reservedTick > 0 {
-			ids = append(ids, id)
-		}
-		return true
-	}
-	v.ActiveApps(func(a *model.App) bool { return note(a.ID, a.ReservedTick) })
-	v.WaitingDrivers(func(d *model.Driver) bool { return note(d.ID.Owner(), d.ReservedTick) })
-	return ids
+// exceedsHalfOfCluster reports whether an amount is more than half of the cluster's cores or memory.
+func (s *Search) exceedsHalfOfCluster(amount model.Amount) bool {
+	cluster := s.v.Offered()
+	return 2*amount.Cores > cluster.Cores || 2*amount.MemoryMiB > cluster.MemoryMiB
 }
 
-// Review checks the reservations of the given applications and drivers, and closes workers for them. It returns
-// those that still wait, oldest first, and claims that release the useless ones. Call it once, before any search.
-func (s *Search) Review(ids []model.AppID) (waiting []Reservation, released []model.Claim) {
-	slices.SortFunc(ids, func(a, b model.AppID) int {
-		return cmp.Or(cmp.Compare(s.trial.Owner(a).ReservedTick, s.trial.Owner(b).ReservedTick), cmp.Compare(a, b))
+// borrowersOf returns the processes that started after the reservation of a request began, newest first.
+// A request without a reservation has none.
+func (s *Search) borrowersOf(req *request) []*model.Executor {
+	if req.ReservedTick == 0 {
+		return nil
+	}
+	if s.newestFirst == nil {
+		s.v.HoldingExecutors(func(process *model.Executor) bool {
+			s.newestFirst = append(s.newestFirst, process)
+			return true
+		})
+		slices.SortFunc(s.newestFirst, func(a, b *model.Executor) int {
+			return cmp.Compare(fairshare.EffectiveStart(b), fairshare.EffectiveStart(a))
+		})
+	}
+	firstOlder := sort.Search(len(s.newestFirst), func(i int) bool {
+		return fairshare.EffectiveStart(s.newestFirst[i]) <= req.ReservedTick
 	})
-	for _, id := range ids {
-		if s.trial.Owner(id).ReservedTick == 0 {
-			continue // the last pass has placed it
-		}
-		if r, ok := s.reservable(id); ok && r.CannotRun && !s.expired(r) {
-			waiting = append(waiting, Reservation{r.Demand, s.stalled(r)})
-			s.closeFor(r)
-		} else if a, ok := s.v.App(id); !ok || len(a.Holds) == 0 {
-			released = append(released, model.Claim{Claimant: id, Release: true})
-		}
+	return s.newestFirst[:firstOlder]
+}
+
+// preemptibleBy reports whether a reservation with the given priority can count on preempting the process:
+// it has a lower priority or is a borrower, and is not exempt.
+func (p *ownedProcess) preemptibleBy(req *request, priority int) bool {
+	if !p.Claimable() || p.owner.Exempt(priority) {
+		return false
 	}
-	return waiting, released
+	return p.owner.Queue.Priority < priority || req.LendsTo(p.Executor)
 }
 
-// yields reports whether a reservation may preempt a process, if the shares allow it.
-func yields(r *request, priority int, p *process) bool {
-	return p.Claimable() && !p.owner.Exempt(priority) && (p.owner.Queue.Priority < priority || r.LendsTo(p.Executor))
-}
-
-// limited reports whether a limit would hold a reservation back even without its borrowers.
-func (s *Search) limited(r *request) bool {
-	if d, ok := s.v.WaitingDriver(model.DriverID(r.Claimant)); ok && s.driverRequest(d).Count == 0 {
+// blockedByLimit reports whether a limit would keep a reservation from starting even if all of its borrowers
+// were gone. An example is a reservation of 8 cores by Ann, who is limited to 10 and has 4 in older work.
+// For a driver, max_drivers, driver_share and driver_headroom count as limits too.
+func (s *Search) blockedByLimit(req *request) bool {
+	driver, isDriver := s.v.WaitingDriver(model.DriverID(req.Claimant))
+	if isDriver && s.driverRequest(driver).Count == 0 {
 		return true
 	}
-	return !s.withinLimits(r, func(a model.Scope) model.Amount { return s.trial.OlderWork(&r.Demand, a) })
+	olderWork := func(scope model.Scope) model.Amount { return s.trial.OlderWork(&req.Demand, scope) }
+	return !s.fitsLimits(req, olderWork)
 }
 
-// stalled returns Reservation.Stalled.
-func (s *Search) stalled(r *request) bool {
-	if s.limited(r) {
+// isStalled reports whether a reservation may wait for ever. Only jobs are expected to end by themselves.
+// If Ben reserves a whole worker on which Ann runs an older job, he just has to wait. If she runs a service
+// or a Spark shell there, he is stalled.
+func (s *Search) isStalled(req *request) bool {
+	if s.blockedByLimit(req) {
 		return true
 	}
-	priority := s.settings.Queue(r.Tenant.Queue).Priority
-	lasts := func(p *process) bool { return p.owner.Kind != model.KindJob && !yields(r, priority, p) }
-	rivals := slices.ContainsFunc(s.settings.QueueNames(), func(q string) bool {
-		return q != r.Tenant.Queue && s.settings.Queue(q).Priority == priority && s.v.Allocated(model.QueueScope(q)).Cores > 0
-	})
-	for i := range s.sites {
-		for j := range s.processesOn(&s.sites[i]) {
-			p := &s.sites[i].processes[j]
-			// Such work counts against the reservation: its user's always, and its queue's against other queues.
-			if t := p.owner.Tenant; (t == r.Tenant || t.Queue == r.Tenant.Queue && rivals) && lasts(p) {
+	priority := s.settings.Queue(req.Tenant.Queue).Priority
+	mayStayForEver := func(p *ownedProcess) bool {
+		return p.owner.Kind != model.KindJob && !p.preemptibleBy(req, priority)
+	}
+
+	// The reservation's own older work is in the way on any worker, because its borrowers may keep as much.
+	// Against other queues, the work of its whole queue counts as its own.
+	wholeQueueCounts := s.hasRivalQueue(req.Tenant.Queue)
+	isOwn := func(tenant model.Tenant) bool {
+		if wholeQueueCounts {
+			return tenant.Queue == req.Tenant.Queue
+		}
+		return tenant == req.Tenant
+	}
+	for i := range s.workers {
+		processes := s.processesOn(&s.workers[i])
+		for j := range processes {
+			if p := &processes[j]; isOwn(p.owner.Tenant) && mayStayForEver(p) {
 				return true
 			}
 		}
 	}
-	return s.sitesFor(r, lasts) == nil
+	return s.workersThatWouldFit(req, mayStayForEver) == nil
 }
 
-// slot holds one reservation. The applications of a tenant's running drivers have their own, because the
-// tenant's other work may be waiting for those drivers.
-type slot struct {
-	tenant model.Tenant
-	driven bool
-}
-
-func (s *Search) slotOf(id model.AppID) slot {
-	o := s.trial.Owner(id)
-	return slot{o.Tenant, o.Driver != ""}
-}
-
-// class is equal for the demands that take turns: those with the same priority, labels and resource names.
-func (s *Search) class(d *fairshare.Demand) string {
-	return fmt.Sprint(s.settings.Queue(d.Tenant.Queue).Priority, d.Require, slices.Sorted(maps.Keys(d.Size.Resources)))
-}
-
-// grant returns the claims that start new reservations, and the tick at which a further one may start, or 0.
-func (p *Planner) grant(s *Search, due map[model.Tenant][]*wait, current []Reservation) (claims []model.Claim, wakeAt int64) {
-	now, occupied, busyUntil := s.v.Tick(), make(map[slot]bool), make(map[string]int64)
-	note := func(r *Reservation) {
-		if occupied[s.slotOf(r.Claimant)] = true; !r.Stalled {
-			busyUntil[s.class(&r.Demand)] = r.ReservedTick + exclusiveMs
-		}
-	}
-	for i := range current {
-		if !s.served[current[i].Claimant] {
-			note(&current[i])
-		}
-	}
-	next := s.applicants(due, occupied)
-	// Work counts as submitted no earlier than its tenant's last reservation, so a backlog earns no extra turns.
-	since := func(r *request) int64 { return max(s.trial.Owner(r.Claimant).SubmittedTick, p.granted[r.Tenant]) }
-	slices.SortFunc(next, func(a, b *request) int {
-		return cmp.Or(cmp.Compare(since(a), since(b)), compareWaits(p.waits[a.Claimant], p.waits[b.Claimant]))
+// hasRivalQueue reports whether another queue with the same priority holds anything.
+func (s *Search) hasRivalQueue(queue string) bool {
+	priority := s.settings.Queue(queue).Priority
+	return slices.ContainsFunc(s.settings.QueueNames(), func(other string) bool {
+		isRival := other != queue && s.settings.Queue(other).Priority == priority
+		return isRival && s.v.Allocated(model.QueueScope(other)).Cores > 0
 	})
-	for _, r := range next {
-		if until := busyUntil[s.class(&r.Demand)]; until > now {
-			wakeAt = sooner(wakeAt, until)
-			continue
-		}
-		r.ReservedTick, p.granted[r.Tenant] = now, now
-		note(&Reservation{r.Demand, s.stalled(r)})
-		claims = append(claims, model.Claim{Claimant: r.Claimant, Reserve: true})
-	}
-	return claims, wakeAt
 }
 
-// applicants returns the first waiting work of each free slot, if it is starved. Later work must not overtake it.
-func (s *Search) applicants(due map[model.Tenant][]*wait, occupied map[slot]bool) (out []*request) {
-	for _, waits := range due {
-		slices.SortFunc(waits, compareWaits)
-		for _, w := range waits {
-			if s.served[w.id] || w.reserved > 0 || occupied[s.slotOf(w.id)] {
-				continue
-			}
-			if r, ok := s.reservable(w.id); ok {
-				if occupied[s.slotOf(w.id)] = true; r.CannotRun {
-					out = append(out, r)
-				}
-			}
-		}
+// blockedByOwnUserTooLong reports whether a reservation has had its turn, and its own user's executors are
+// still in its way. It is then released, and the work must apply for a new one.
+//
+// Otherwise Ann could run 1 core of a worker with 8, and reserve all 8. After a week, all other work there
+// would be her borrower, and she could preempt it at any time by killing her own process.
+func (s *Search) blockedByOwnUserTooLong(req *request) bool {
+	if s.v.Tick() < req.ReservedTick+turnMs {
+		return false
 	}
-	return out
-}
-
-// expired reports whether a reservation has had its turn, and its own user's executors still block it. That
-// user could otherwise wait until all other work is a borrower, and then choose when to preempt it.
-func (s *Search) expired(r *request) bool {
-	return s.v.Tick() >= r.ReservedTick+exclusiveMs && s.sitesFor(r, func(p *process) bool {
-		return p.owner.Tenant.User == r.Tenant.User && p.owner.Kind != model.KindDriver && !yields(r, s.settings.Queue(r.Tenant.Queue).Priority, p)
-	}) == nil
+	priority := s.settings.Queue(req.Tenant.Queue).Priority
+	ownOlderExecutor := func(p *ownedProcess) bool {
+		isOwnExecutor := p.owner.Tenant.User == req.Tenant.User && p.owner.Kind != model.KindDriver
+		return isOwnExecutor && !p.preemptibleBy(req, priority)
+	}
+	return s.workersThatWouldFit(req, ownOlderExecutor) == nil
 }

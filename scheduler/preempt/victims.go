@@ -8,188 +8,262 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-func (s *Search) executorsOf(o *owner) []*model.Executor {
-	if o.executors == nil {
-		add := func(e *model.Executor) bool {
-			if e.Claimable() {
-				o.executors = append(o.executors, e)
-			}
-			return true
-		}
-		for _, id := range o.apps {
-			if d, ok := s.v.Driver(model.DriverID(id)); !ok {
-				s.v.ExecutorsOf(id, add)
-			} else if e, ok := s.v.Attempt(d); ok {
-				add(e)
-			}
-		}
-		s.sortVictims(o.executors, &fairshare.Demand{})
-	}
-	return o.executors
-}
+// maxVictimsInQueue bounds the processes that one hold tries as victims to get under its queue's limit.
+// The queue may have a process on every core of the cluster.
+const maxVictimsInQueue = 256
 
-// sortVictims puts the best victim first: one that is already stopping, then one with a resource that is
-// needed, then no driver, then by priority, then no whole gang, then by the share of its tenant, then one
-// above its application's target, then the youngest, which has the least data.
-// A reservation ignores shares.
-func (s *Search) sortVictims(list []*model.Executor, d *fairshare.Demand) {
-	type rank struct {
-		standing        fairshare.Standing
-		needed, surplus bool
-		executor, alone bool
-	}
-	type kind struct {
-		app     model.AppID
-		profile int
-	}
-	ranks := make(map[kind]rank)
-	for _, e := range list {
-		if _, known := ranks[kind{e.App, e.Profile}]; known {
-			continue
-		}
-		r := rank{standing: s.trial.Standing(s.trial.Owner(e.App).Tenant)}
-		if d.ReservedTick > 0 {
-			r.standing = fairshare.Standing{Priority: r.standing.Priority}
-		}
-		if a, ok := s.trial.App(e.App); ok {
-			r.executor, r.alone, r.surplus = true, !model.BreaksGang(a, e.Profile, 1), a.Live[e.Profile] > model.Wanted(a, e.Profile)
-		}
-		for name := range d.Size.Resources {
-			r.needed = r.needed || len(e.Resources[name]) > 0
-		}
-		ranks[kind{e.App, e.Profile}] = r
-	}
-	slices.SortFunc(list, func(a, b *model.Executor) int {
-		x, y := ranks[kind{a.App, a.Profile}], ranks[kind{b.App, b.Profile}]
-		return cmp.Or(firstIf(!a.State.Live(), !b.State.Live()), firstIf(x.needed, y.needed), firstIf(x.executor, y.executor),
-			cmp.Compare(x.standing.Priority, y.standing.Priority), firstIf(x.alone, y.alone), y.standing.Compare(x.standing), firstIf(x.surplus, y.surplus),
-			cmp.Compare(b.PlacedTick, a.PlacedTick), b.Ref().Compare(a.Ref()))
-	})
-}
+// maxWeighedMembers bounds how many members of one gang a request weighs as victims, counting repeats. A
+// gang with a member on every worker would otherwise be weighed whole once for each worker.
+const maxWeighedMembers = 1 << 14
 
-// holdOn adds a hold on one worker to a claim, with the victims that it needs there.
-func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draft, bool) {
-	w, _, ok := s.v.SchedulableWorker(id)
-	if !ok || r.bars(id) || !model.HasLabels(w, r.Require) || s.opt.WorkerBlocked != nil && s.opt.WorkerBlocked(id) ||
-		!w.Offer.Amount().Covers(r.Size.Amount(cores)) {
+// addHold returns a draft with one more hold on the given worker, and with the victims that this needs.
+// It returns false if the worker does not suit the request, or if no allowed victims are enough.
+func (s *Search) addHold(req *request, d draft, id model.WorkerID, cores int) (draft, bool) {
+	w, ok := s.suitableWorker(req, id, cores)
+	if !ok {
 		return draft{}, false
 	}
-	c = c.with(model.Hold{Profile: r.Profile, Worker: id, Incarnation: w.Incarnation, Cores: cores})
-	c, effect := s.trim(r, c)
+	d = d.withHold(model.Hold{Profile: req.Profile, Worker: id, Incarnation: w.Incarnation, Cores: cores})
+	d, effect := s.dropSpareVictims(req, d)
 	if effect.Problem != "" {
-		c.victims, effect = s.addVictims(r, c, s.victimsOn(r, c, id, effect.Room(id)), effect)
+		onWorker := s.possibleVictimsOn(req, d, id, effect.Room(id))
+		d, effect = s.addVictims(req, d, effect, onWorker)
 	}
-	if effect.Problem == fairshare.OverLimit && r.capped != cores {
-		if c.victims, effect = s.addVictims(r, c, s.victimsInQueue(r, c), effect); effect.Problem != "" {
-			r.capped = cores
+	if effect.Problem == fairshare.OverLimit && req.overLimitAtCores != cores {
+		inQueue := s.possibleVictimsInQueue(req, d)
+		d, effect = s.addVictims(req, d, effect, inQueue)
+		if effect.Problem != "" {
+			req.overLimitAtCores = cores
 		}
 	}
-	return c, effect.Problem == ""
+	return d, effect.Problem == ""
 }
 
-// victimsOn returns the executors on a worker that a claim could add, best victim first. It returns none if
-// even all of them would leave the room overdrawn.
-func (s *Search) victimsOn(r *request, c draft, id model.WorkerID, room model.Amount) (list []*model.Executor) {
-	s.v.WorkerExecutors(id, func(e *model.Executor) bool {
-		if s.available(r, e) && !slices.Contains(c.victims, e) {
-			list = append(list, e)
+// suitableWorker looks up a worker. It returns false unless a process of the request with so many cores
+// could run there if the worker were empty.
+func (s *Search) suitableWorker(req *request, id model.WorkerID, cores int) (*model.Worker, bool) {
+	w, _, schedulable := s.v.SchedulableWorker(id)
+	if !schedulable || req.avoids(id) || !model.HasLabels(w, req.Require) {
+		return nil, false
+	}
+	if s.opt.WorkerBlocked != nil && s.opt.WorkerBlocked(id) {
+		return nil, false
+	}
+	return w, w.Offer.Amount().Covers(req.Size.Amount(cores))
+}
+
+// canBeVictim reports whether a request may try a process as a victim. It must be eligible, and not be the
+// victim of another claim in this wave or of an earlier member of the same gang.
+func (s *Search) canBeVictim(req *request, process *model.Executor) bool {
+	return !s.isVictim[process] && !req.earlier.isVictim[process] && s.trial.Eligible(&req.Demand, process)
+}
+
+// possibleVictimsOn returns the processes on a worker that a draft could add as victims, best first. room
+// is the worker's room after the draft. It returns none if even all of them would not free enough.
+func (s *Search) possibleVictimsOn(req *request, d draft, id model.WorkerID, room model.Amount) []*model.Executor {
+	var possible []*model.Executor
+	s.v.WorkerExecutors(id, func(process *model.Executor) bool {
+		if s.canBeVictim(req, process) && !slices.Contains(d.victims, process) {
+			possible = append(possible, process)
 		}
 		return true
 	})
-	for _, e := range list {
-		room = room.Plus(1, e.Amount())
+	for _, process := range possible {
+		room = room.Plus(1, process.Amount())
 	}
 	if room.Overdrawn() {
 		return nil
 	}
-	s.sortVictims(list, &r.Demand)
-	return list
+	s.sortVictims(possible, &req.Demand)
+	return possible
 }
 
-// victimsInQueue is like victimsOn for the claimant's queue, whose limit a victim on any worker relieves.
-func (s *Search) victimsInQueue(r *request, c draft) (list []*model.Executor) {
-	sources, seen := [][]*model.Executor{s.trial.Stopping, s.borrowers(r)}, make(map[*model.Executor]bool)
-	for _, o := range s.takeable(r.Tenant, r.Size.Amount(max(r.Size.Cores, 1))) {
-		if o.tenant.Queue == r.Tenant.Queue {
-			sources = append(sources, s.executorsOf(o))
+// possibleVictimsInQueue returns processes of the claimant's own queue, on any worker, that a draft could
+// add as victims: those that are stopping anyway, then borrowers, then those of users with larger shares.
+//
+// They help if the obstacle is the queue's limit and not a full worker. Suppose that a queue is limited to
+// 4 cores, and Ann runs 1 core on each of four workers. Ben's executor of 2 cores fits anywhere, but only
+// after two of hers have stopped, on two different workers.
+func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*model.Executor) {
+	queue := req.Tenant.Queue
+	sources := [][]*model.Executor{s.trial.Stopping, s.borrowersOf(req)}
+	for _, t := range s.tenantsToPreempt(req.Tenant, req.MinProcess()) {
+		if t.tenant.Queue == queue {
+			sources = append(sources, s.processesOf(t))
 		}
 	}
+	listed := make(map[*model.Executor]bool) // a process may be in several sources
 	for _, source := range sources {
-		for _, e := range source {
-			if len(list) == maxInQueue {
-				return list
+		for _, process := range source {
+			if len(possible) == maxVictimsInQueue {
+				return possible
 			}
-			if !seen[e] && s.available(r, e) && s.trial.Owner(e.App).Tenant.Queue == r.Tenant.Queue && !slices.Contains(c.victims, e) {
-				list, seen[e] = append(list, e), true
+			if listed[process] || !s.canBeVictim(req, process) {
+				continue
+			}
+			if s.trial.Owner(process.App).Tenant.Queue == queue && !slices.Contains(d.victims, process) {
+				possible = append(possible, process)
+				listed[process] = true
 			}
 		}
 	}
-	return list
+	return possible
 }
 
-// addVictims adds those of list that help and are allowed, until the claim has no problem.
-func (s *Search) addVictims(r *request, c draft, list []*model.Executor, effect *fairshare.Effect) ([]*model.Executor, *fairshare.Effect) {
-	before, first, refused := c, effect, false
-	for _, e := range list {
-		if !helps(effect, r.Tenant, s.trial.Owner(e.App).Tenant, e) || slices.Contains(c.victims, e) {
+// addVictims adds victims to a draft until it has no problem. It tries the possible ones in order, and skips
+// those that do not help or that the rules refuse. It takes and returns a draft with its effect, which
+// still has a problem if the victims were not enough.
+func (s *Search) addVictims(
+	req *request, start draft, startEffect *fairshare.Effect, possible []*model.Executor,
+) (draft, *fairshare.Effect) {
+	d, effect := start, startEffect
+	anyRefused := false
+	for _, victim := range possible {
+		if !s.helps(req, effect, victim) || slices.Contains(d.victims, victim) {
 			continue
 		}
-		more, next := s.take(r, c, effect, e)
-		if next == nil {
-			refused = true
-		} else if c, effect = more, next; effect.Problem == "" {
-			return c.victims, effect
+		next, nextEffect, allowed := s.tryVictim(req, d, effect, victim)
+		if !allowed {
+			anyRefused = true
+			continue
+		}
+		d, effect = next, nextEffect
+		if effect.Problem == "" {
+			return d, effect
 		}
 	}
-	if !refused || len(c.victims) == len(before.victims) {
-		return c.victims, effect
+	if !anyRefused || len(d.victims) == len(start.victims) {
+		return d, effect
 	}
+
 	// Small victims may have used up what their tenant may lose, although a large one would do alone.
-	for _, e := range list {
-		if alone, next := s.take(r, before, first, e); next != nil && next.Problem == "" {
-			return alone.victims, next
+	// Suppose that Ben needs 4 cores, Ann may lose 4, and her best victims have 1 and 4. The second was
+	// refused as a loss of 5. So try each victim by itself.
+	for _, victim := range possible {
+		alone, aloneEffect, allowed := s.tryVictim(req, start, startEffect, victim)
+		if allowed && aloneEffect.Problem == "" {
+			return alone, aloneEffect
 		}
 	}
-	return c.victims, effect
+	return d, effect
 }
 
-// take adds a victim to a claim that has the given effect, and the rest of its gang if that cannot run
-// without it. It returns a nil effect if the rules do not allow that.
-func (s *Search) take(r *request, c draft, effect *fairshare.Effect, e *model.Executor) (draft, *fairshare.Effect) {
-	a, isApp := s.trial.App(e.App)
-	whole, before := isApp && e.State.Live() && model.BreaksGang(a, e.Profile, effect.CountLiveVictims(e)+1), c.victims
-	if whole && r.weighed[e.App] > maxWeighedMembers {
-		return c, nil
-	}
-	if c.victims = append(slices.Clip(before), e); whole {
-		s.v.ExecutorsOf(e.App, func(m *model.Executor) bool {
-			if m != e && m.Profile == e.Profile && m.State.Live() && s.available(r, m) && !slices.Contains(before, m) {
-				c.victims = append(c.victims, m)
-			}
-			return true
-		})
-		if r.weighed == nil {
-			r.weighed = make(map[model.AppID]int)
-		}
-		r.weighed[e.App] += a.Live[e.Profile]
-	}
-	if c, effect = s.trim(r, c); effect.Problem == fairshare.Exempted || effect.Problem == fairshare.Unfair {
-		return c, nil
-	}
-	return c, effect
-}
-
-// helps reports whether a victim frees something that the claim lacks.
-func helps(effect *fairshare.Effect, claimant, victim model.Tenant, e *model.Executor) bool {
+// helps reports whether stopping a process would free something that a draft with the given effect lacks.
+func (s *Search) helps(req *request, effect *fairshare.Effect, process *model.Executor) bool {
 	if effect.Problem == fairshare.OverLimit {
-		// Users must not exceed their own limit by killing processes that are slow to exit.
-		return claimant.User == victim.User && e.State.Live() || claimant.User != victim.User && claimant.Queue == victim.Queue
+		tenant := s.trial.Owner(process.App).Tenant
+		if tenant.User == req.Tenant.User {
+			// A stopping process does not help, or users could exceed their own limit by killing
+			// processes that are slow to exit.
+			return process.State.Live()
+		}
+		return tenant.Queue == req.Tenant.Queue
 	}
-	room := effect.Room(e.Worker)
-	for name := range e.Resources {
+	room := effect.Room(process.Worker)
+	for name := range process.Resources {
 		if room.Resources[name] < 0 {
 			return true
 		}
 	}
-	return room.Cores < 0 || room.MemoryMiB < 0
+	return room.Cores < 0 || room.MemoryMiB < 0 // every process frees both
+}
+
+// tryVictim returns a draft with one more victim, and its new effect. If the victim's gang cannot run
+// without it, the whole gang is added. Victims that are then no longer needed are dropped.
+//
+// allowed is false if a victim is exempt or the result is unfair. It is true if the draft merely needs more.
+func (s *Search) tryVictim(
+	req *request, d draft, effect *fairshare.Effect, victim *model.Executor,
+) (next draft, nextEffect *fairshare.Effect, allowed bool) {
+	app, isExecutor := s.trial.App(victim.App)
+	breaksGang := isExecutor && victim.State.Live() &&
+		model.BreaksGang(app, victim.Profile, effect.CountLiveVictims(victim)+1)
+	if breaksGang && req.weighedMembers[app.ID] > maxWeighedMembers {
+		return draft{}, nil, false
+	}
+	next = d.withVictim(victim)
+	if breaksGang {
+		next.victims = append(next.victims, s.restOfGang(req, d, victim)...)
+		if req.weighedMembers == nil {
+			req.weighedMembers = make(map[model.AppID]int)
+		}
+		req.weighedMembers[app.ID] += app.Live[victim.Profile]
+	}
+	next, nextEffect = s.dropSpareVictims(req, next)
+	if nextEffect.Problem == fairshare.Exempted || nextEffect.Problem == fairshare.Unfair {
+		return draft{}, nil, false
+	}
+	return next, nextEffect, true
+}
+
+// restOfGang returns the other live members of a victim's gang, on any worker, that a draft could add.
+func (s *Search) restOfGang(req *request, d draft, victim *model.Executor) (members []*model.Executor) {
+	s.v.ExecutorsOf(victim.App, func(other *model.Executor) bool {
+		isMember := other != victim && other.Profile == victim.Profile && other.State.Live()
+		if isMember && s.canBeVictim(req, other) && !slices.Contains(d.victims, other) {
+			members = append(members, other)
+		}
+		return true
+	})
+	return members
+}
+
+// sortVictims puts the best victim for a demand first. Each comparison breaks the ties of those before it.
+func (s *Search) sortVictims(victims []*model.Executor, demand *fairshare.Demand) {
+	type appProfile struct {
+		app     model.AppID
+		profile int
+	}
+	ranks := make(map[appProfile]victimRank)
+	for _, victim := range victims {
+		key := appProfile{victim.App, victim.Profile}
+		if _, known := ranks[key]; !known {
+			ranks[key] = s.rankOf(victim, demand)
+		}
+	}
+	slices.SortFunc(victims, func(a, b *model.Executor) int {
+		rankA := ranks[appProfile{a.App, a.Profile}]
+		rankB := ranks[appProfile{b.App, b.Profile}]
+		return cmp.Or(
+			trueFirst(!a.State.Live(), !b.State.Live()), // it is stopping anyway
+			trueFirst(rankA.hasWantedResource, rankB.hasWantedResource),
+			trueFirst(rankA.isExecutor, rankB.isExecutor),
+			cmp.Compare(rankA.standing.Priority, rankB.standing.Priority), // the lowest priority
+			trueFirst(rankA.stopsAlone, rankB.stopsAlone),
+			rankB.standing.Compare(rankA.standing), // the largest share
+			trueFirst(rankA.aboveTarget, rankB.aboveTarget),
+			cmp.Compare(b.PlacedTick, a.PlacedTick), // the newest, which has the least work and data to lose
+			b.Ref().Compare(a.Ref()),                // the order must be deterministic
+		)
+	})
+}
+
+// victimRank is what makes a process a good victim. It is the same for all executors of one application
+// and profile, so it is computed once for them.
+type victimRank struct {
+	hasWantedResource bool // it has a named resource, such as a GPU, that the claimant asks for
+	isExecutor        bool // and not a driver
+	stopsAlone        bool // no gang has to stop with it
+	aboveTarget       bool // its application has more executors than it wants
+	standing          fairshare.Standing
+}
+
+// rankOf returns the rank of a process as a victim of a demand.
+func (s *Search) rankOf(victim *model.Executor, demand *fairshare.Demand) victimRank {
+	rank := victimRank{standing: s.trial.Standing(s.trial.Owner(victim.App).Tenant)}
+	if demand.ReservedTick > 0 {
+		// A reservation ignores shares, so that its newest borrowers come first, whoever owns them.
+		rank.standing = fairshare.Standing{Priority: rank.standing.Priority}
+	}
+	if app, ok := s.trial.App(victim.App); ok {
+		rank.isExecutor = true
+		rank.stopsAlone = !model.BreaksGang(app, victim.Profile, 1)
+		rank.aboveTarget = app.Live[victim.Profile] > model.Wanted(app, victim.Profile)
+	}
+	for name := range demand.Size.Resources {
+		if len(victim.Resources[name]) > 0 {
+			rank.hasWantedResource = true
+		}
+	}
+	return rank
 }

@@ -2,254 +2,157 @@ package preempt
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// line is the work of one tenant that is due, in the order of service.
-type line struct {
+// maxSteps bounds the CPU time of a wave, because the leader places nothing meanwhile. A step is the
+// weighing of one hold or victim; see fairshare.Trial.Steps. The bound is checked between claims.
+const maxSteps = 1 << 17
+
+// visitsPerStep is how many workers or processes a search can look at in the time of one step.
+const visitsPerStep = 8
+
+func (s *Search) outOfSteps() bool { return s.trial.Steps+s.visits/visitsPerStep > maxSteps }
+
+// backlog is the work of one tenant for which a wave has yet to search. The first wait is next.
+type backlog struct {
 	tenant   model.Tenant
 	standing fairshare.Standing
 	waits    []*wait
 }
 
-func compareWaits(a, b *wait) int {
-	return cmp.Or(firstIf(model.IsDriver(a.id), model.IsDriver(b.id)), cmp.Compare(a.number, b.number))
-}
-
-// firstIf orders true before false.
-func firstIf(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
-}
-
-// maxSteps bounds the work of a wave, in fairshare.Trial.Steps. It is checked between claims.
-const maxSteps = 1 << 17
-
-// visitsPerStep is how many workers or processes a search passes over in the time of one step.
-const visitsPerStep = 8
-
-func (s *Search) outOfSteps() bool { return s.trial.Steps+s.visits/visitsPerStep > maxSteps }
-
-// serve plans one claim at a time: within a priority for the oldest reservation, and then for the tenant that
-// a scheduling pass would serve next. It marks the waits that it is done with. complete is false if it ran
-// out of steps.
-func (s *Search) serve(due map[model.Tenant][]*wait) (wave []model.Claim, complete bool) {
-	s.visits = 0 // Review cannot resume, so it must not use up the budget
-	var lines []*line
-	for t, waits := range due {
-		waits = slices.DeleteFunc(slices.Clone(waits), func(w *wait) bool { return w.searched })
-		slices.SortFunc(waits, func(a, b *wait) int { return cmp.Or(cmp.Compare(s.turn(a), s.turn(b)), compareWaits(a, b)) })
-		if len(waits) > 0 && (waits[0].reserved > 0 || len(s.roomy) > 0 || len(s.takeable(t, model.Amount{Cores: 1})) > 0) {
-			lines = append(lines, &line{tenant: t, waits: waits})
+// planWave returns the claims for the waits that are due. It plans one claim at a time, and chooses the
+// tenant anew for each. If Ann runs all 9 cores and Ben and Cy both wait, they claim a core in turns
+// until each has 3.
+//
+// finished is false if it ran out of steps. The next wave then continues with the waits that are not
+// marked as searched.
+func (s *Search) planWave(due map[model.Tenant][]*wait) (wave []model.Claim, finished bool) {
+	s.visits = 0 // Review repeats all of its visits in each wave, so they must not use up the steps
+	backlogs := s.backlogsOf(due)
+	holds := 0
+	for len(backlogs) > 0 {
+		if s.opt.MaxHolds != 0 && holds >= s.opt.MaxHolds {
+			break
 		}
-	}
-	for holds := 0; len(lines) > 0 && (s.opt.MaxHolds == 0 || holds < s.opt.MaxHolds); {
 		if s.outOfSteps() {
 			return wave, false
 		}
-		for _, l := range lines {
-			l.standing = s.trial.Standing(l.tenant)
+		for _, b := range backlogs {
+			b.standing = s.trial.Standing(b.tenant) // the last claim may have changed it
 		}
-		l := slices.MinFunc(lines, func(a, b *line) int {
-			return cmp.Or(cmp.Compare(b.standing.Priority, a.standing.Priority), cmp.Compare(s.turn(a.waits[0]), s.turn(b.waits[0])),
-				a.standing.Compare(b.standing), compareWaits(a.waits[0], b.waits[0]))
-		})
-		if c, ok := s.serveLine(l); ok {
-			wave, holds = append(wave, c), holds+len(c.Holds)
+		next := slices.MinFunc(backlogs, s.compareBacklogs)
+		if claim, ok := s.claimFromBacklog(next); ok {
+			wave = append(wave, claim)
+			holds += len(claim.Holds)
 		}
-		lines = slices.DeleteFunc(lines, func(l *line) bool { return len(l.waits) == 0 })
+		backlogs = slices.DeleteFunc(backlogs, func(b *backlog) bool { return len(b.waits) == 0 })
 	}
 	return wave, true
 }
 
-// turn returns the tick of a reservation that has no claim yet, or math.MaxInt64.
-func (s *Search) turn(w *wait) int64 {
-	if w.reserved == 0 || s.served[w.id] {
-		return math.MaxInt64
+// backlogsOf sorts each tenant's waits, reservations first. It leaves out the waits that an unfinished
+// wave has searched, and the tenants that cannot get a single core.
+func (s *Search) backlogsOf(due map[model.Tenant][]*wait) (backlogs []*backlog) {
+	for tenant, waits := range due {
+		waits = slices.DeleteFunc(slices.Clone(waits), func(w *wait) bool { return w.searched })
+		if len(waits) == 0 {
+			continue
+		}
+		slices.SortFunc(waits, func(a, b *wait) int {
+			return cmp.Or(s.compareReservations(a, b), compareWaits(a, b))
+		})
+		hasReservation := waits[0].reservedTick > 0
+		if hasReservation || len(s.withRoom) > 0 || len(s.tenantsToPreempt(tenant, model.Amount{Cores: 1})) > 0 {
+			backlogs = append(backlogs, &backlog{tenant: tenant, waits: waits})
+		}
 	}
-	return w.reserved
+	return backlogs
 }
 
-// serveLine applies the next claim of a line. It stops after a reservation, which was served out of order.
-func (s *Search) serveLine(l *line) (model.Claim, bool) {
-	for len(l.waits) > 0 && !s.outOfSteps() {
-		w := l.waits[0]
-		if c, ok := s.claim(w.id); ok {
-			return c, true
+// compareBacklogs orders tenants by who claims next: the highest priority, then the oldest reservation,
+// then the smallest share, then the work that a scheduling pass would place first.
+func (s *Search) compareBacklogs(a, b *backlog) int {
+	return cmp.Or(
+		cmp.Compare(b.standing.Priority, a.standing.Priority),
+		s.compareReservations(a.waits[0], b.waits[0]),
+		a.standing.Compare(b.standing),
+		compareWaits(a.waits[0], b.waits[0]),
+	)
+}
+
+// compareReservations orders the older reservation first, and work without one last. A reservation is
+// good for one claim, so work that has claimed in this wave counts as having none.
+func (s *Search) compareReservations(a, b *wait) int {
+	reservedTick := func(w *wait) int64 {
+		if w.reservedTick == 0 || s.hasClaim[w.id] {
+			return math.MaxInt64
 		}
-		if w.searched, l.waits = true, l.waits[1:]; w.reserved > 0 {
-			break
+		return w.reservedTick
+	}
+	return cmp.Compare(reservedTick(a), reservedTick(b))
+}
+
+// claimFromBacklog plans a claim for the first wait that can make one, and removes those before it. That
+// wait stays in the backlog, because it may want more.
+func (s *Search) claimFromBacklog(b *backlog) (model.Claim, bool) {
+	for len(b.waits) > 0 && !s.outOfSteps() {
+		w := b.waits[0]
+		if claim, ok := s.claimFor(w.id); ok {
+			return claim, true
+		}
+		w.searched = true
+		b.waits = b.waits[1:]
+		if w.reservedTick > 0 {
+			break // the reservation put this tenant first, but the tenant's other work must wait its turn
 		}
 	}
 	return model.Claim{}, false
 }
 
-// claim finds and applies the next claim of an application or driver.
-func (s *Search) claim(id model.AppID) (model.Claim, bool) {
-	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok && !s.served[id] {
-		r := s.driverRequest(driver)
-		c, found := s.find(&r)
-		if !found {
+// claimFor finds the next claim of an application or driver, and adds it to the wave.
+func (s *Search) claimFor(id model.AppID) (model.Claim, bool) {
+	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok && !s.hasClaim[id] {
+		req := s.driverRequest(driver)
+		found, ok := s.find(&req)
+		if !ok {
 			return model.Claim{}, false
 		}
-		s.admit(driver, c.holds[0].Worker)
-		return s.apply(&r, c), true
+		s.countAsPlaced(driver, found.holds[0].Worker)
+		return s.accept(&req, found), true
 	}
 	if _, active := s.v.ActiveApp(id); !active || s.v.AppBlocked(id) {
 		return model.Claim{}, false
 	}
-	a, _ := s.trial.App(id)
-	for _, profile := range slices.Sorted(maps.Keys(a.Profiles)) {
-		r := s.appRequest(a, profile)
-		if c, found := s.find(&r); found {
-			return s.apply(&r, c), true
+	app, _ := s.trial.App(id) // with the holds that it has gained in this wave
+	for _, profile := range slices.Sorted(maps.Keys(app.Profiles)) {
+		req := s.appRequest(app, profile)
+		if found, ok := s.find(&req); ok {
+			return s.accept(&req, found), true
 		}
 	}
 	return model.Claim{}, false
 }
 
-func (s *Search) apply(r *request, c draft) model.Claim {
-	effect := s.trial.Apply(&r.Demand, c.holds, c.victims)
-	out := model.Claim{Claimant: r.Claimant, Holds: c.holds}
-	s.served[r.Claimant] = true
-	for _, e := range c.victims {
-		out.Victims = append(out.Victims, model.Victim{Ref: e.Ref()})
-		s.taken[e] = true
-		s.roomy = append(s.roomy, e.Worker)
+// accept makes a draft part of the wave, so that later claims see its holds and cannot choose its victims
+// again. It returns the claim for the FSM.
+func (s *Search) accept(req *request, found draft) model.Claim {
+	effect := s.trial.Apply(&req.Demand, found.holds, found.victims)
+	s.hasClaim[req.Claimant] = true
+	claim := model.Claim{Claimant: req.Claimant, Holds: found.holds}
+	for _, victim := range found.victims {
+		claim.Victims = append(claim.Victims, model.Victim{Ref: victim.Ref()})
+		s.isVictim[victim] = true
+		s.withRoom = append(s.withRoom, victim.Worker) // the victim may free more than the claim needs
 	}
-	for _, back := range effect.Replacements {
-		out.Victims[slices.Index(c.victims, back.Victim)].ReturnedCores = back.Hold.Cores
+	for _, replacement := range effect.Replacements {
+		i := slices.Index(found.victims, replacement.Victim)
+		claim.Victims[i].ReturnedCores = replacement.Hold.Cores
 	}
-	return out
-}
-
-// ForApp returns the victims of the next claim for a profile of an application, regardless of how long
-// it has waited. ok is false if no claim is allowed.
-func (s *Search) ForApp(a *model.App, profile int) (victims []*model.Executor, ok bool) {
-	r := s.appRequest(a, profile)
-	c, ok := s.find(&r)
-	return c.victims, ok
-}
-
-// ForDriver is like ForApp for a waiting driver.
-func (s *Search) ForDriver(d *model.Driver) (victims []*model.Executor, ok bool) {
-	r := s.driverRequest(d)
-	c, ok := s.find(&r)
-	return c.victims, ok
-}
-
-// request is a demand and the workers that it must not use.
-type request struct {
-	fairshare.Demand
-	barred map[model.WorkerID]bool // shared with other requests
-	// crowded has the few workers on which a driver would leave no room for executors.
-	crowded map[model.WorkerID]bool
-	// capped is the size in cores for which no victims relieved the queue's limit, or 0. The search does
-	// not try them again for each worker.
-	capped  int
-	sealed  sealed
-	weighed map[model.AppID]int // see maxWeighedMembers
-}
-
-func (r *request) bars(id model.WorkerID) bool { return r.barred[id] || r.crowded[id] }
-
-// shape is what decides where a request fits.
-type shape struct {
-	cores, gang int
-	memoryMiB   int64
-	barred      scheduler.SetID
-	rest        string
-}
-
-func (r *request) shape() shape {
-	out := shape{cores: r.Size.Cores, gang: r.Gang, memoryMiB: r.Size.MemoryMiB, barred: scheduler.IDOf(r.barred)}
-	if len(r.Size.Resources)+len(r.Require)+len(r.crowded) > 0 {
-		out.rest = fmt.Sprint(r.Size.Resources, r.Require, r.crowded)
-	}
-	return out
-}
-
-func (s *Search) appRequest(a *model.App, profile int) request {
-	return request{Demand: fairshare.AppDemand(a, profile, s.settings), barred: s.v.Excluded(a)}
-}
-
-// drivers is what the claims of this wave have added to the placed drivers.
-type drivers struct {
-	count, cores int
-	admitted     []*model.Driver             // as if they were placed
-	headroom     map[int]*scheduler.Headroom // by the priority of the claimant; built on first use
-}
-
-// driverRequest applies max_drivers, driver_share and driver_headroom to a driver's demand.
-func (s *Search) driverRequest(d *model.Driver) request {
-	r := request{Demand: fairshare.DriverDemand(d), barred: s.v.DriverExcluded(d)}
-	if most := s.settings.MaxDrivers; most > 0 && s.v.PlacedDrivers()+s.count >= most {
-		return request{}
-	}
-	if s.settings.DriverShareMilli > 0 {
-		if cores, most := s.v.DriverCores(); cores+s.cores+d.Spec.Cores > most {
-			return request{}
-		}
-	}
-	if !s.settings.DriverHeadroom || !d.Spec.Spark {
-		return r
-	}
-	limits := [3]model.Limit{s.settings.Queue(r.Tenant.Queue).Limit(), s.settings.UserLimit(r.Tenant.User)}
-	for i, scope := range r.Tenant.Scopes() {
-		if !scheduler.LeavesRoom(limits[i], s.trial.AllocatedToDrivers(scope), &d.Spec) {
-			return request{}
-		}
-	}
-	crowded, all := s.room(s.settings.Queue(r.Tenant.Queue).Priority).Barred(&d.Spec)
-	if all {
-		return request{}
-	}
-	r.crowded = crowded
-	return r
-}
-
-// room returns the headroom for a priority. It leaves out the drivers that its executors could preempt.
-func (s *Search) room(priority int) *scheduler.Headroom {
-	if s.headroom[priority] == nil {
-		workers := make([]*model.Worker, len(s.sites))
-		for i := range s.sites {
-			workers[i] = s.sites[i].Worker
-		}
-		s.headroom[priority] = scheduler.NewHeadroom(workers)
-		s.v.HoldingDrivers(func(d *model.Driver) bool {
-			s.occupy(priority, d)
-			return true
-		})
-		for _, d := range s.admitted {
-			s.occupy(priority, d)
-		}
-	}
-	return s.headroom[priority]
-}
-
-func (s *Search) occupy(priority int, d *model.Driver) {
-	if s.trial.Owner(d.ID.Owner()).Exempt(priority) {
-		s.headroom[priority].Add(&d.Spec, d.Worker)
-	}
-}
-
-func (s *Search) admit(d *model.Driver, worker model.WorkerID) {
-	placed := *d
-	placed.Worker = worker
-	s.count, s.cores, s.admitted = s.count+1, s.cores+d.Spec.Cores, append(s.admitted, &placed)
-	for priority := range s.headroom {
-		s.occupy(priority, &placed)
-	}
+	return claim
 }

@@ -1,0 +1,102 @@
+package preempt
+
+import (
+	"slices"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/fairshare"
+)
+
+// victimTenant is a tenant that has processes in a preemptible queue. It lets the search rule out all of
+// them with one comparison of shares.
+type victimTenant struct {
+	tenant model.Tenant
+	owners []model.AppID // its applications and drivers
+	// smallestLoss is a lower bound for what the tenant loses with one victim.
+	smallestLoss model.Amount
+	standing     fairshare.Standing // as of the last call of tenantsToPreempt
+	processes    []*model.Executor  // cache of processesOf
+}
+
+// listVictimTenants returns the tenants that have processes in a preemptible queue. It reads their
+// applications and drivers, and not each executor.
+func (s *Search) listVictimTenants() (tenants []*victimTenant) {
+	byTenant := make(map[model.Tenant]*victimTenant)
+	listed := make(map[model.AppID]bool)
+	// add notes that an application or driver has a process with which it would lose so much.
+	add := func(id model.AppID, tenant model.Tenant, cores int, memoryMiB int64) {
+		if s.settings.Queue(tenant.Queue).Protected {
+			return
+		}
+		t := byTenant[tenant]
+		if t == nil {
+			largest := model.Amount{Cores: model.MaxCores, MemoryMiB: model.MaxMemoryMiB}
+			t = &victimTenant{tenant: tenant, smallestLoss: largest}
+			byTenant[tenant] = t
+			tenants = append(tenants, t)
+		}
+		if !listed[id] {
+			listed[id] = true
+			t.owners = append(t.owners, id)
+		}
+		t.smallestLoss.Cores = min(t.smallestLoss.Cores, max(cores, 1))
+		t.smallestLoss.MemoryMiB = min(t.smallestLoss.MemoryMiB, memoryMiB)
+	}
+
+	s.v.ActiveApps(func(app *model.App) bool {
+		for profile := range app.Live {
+			loss := app.Profiles[profile]
+			if fairshare.Splits(app, profile) {
+				loss.MemoryMiB = 0 // its replacement gets the memory back
+			}
+			add(app.ID, app.Tenant(), loss.Cores, loss.MemoryMiB)
+		}
+		return true
+	})
+	s.v.HoldingDrivers(func(driver *model.Driver) bool {
+		// A driver must not lower smallestLoss. That matters only at equal priority, where it is exempt.
+		add(driver.ID.Owner(), driver.Tenant(), model.MaxCores, model.MaxMemoryMiB)
+		return true
+	})
+	for _, process := range s.trial.Stopping {
+		add(process.App, s.trial.Owner(process.App).Tenant, process.Cores, process.MemoryMiB)
+	}
+	return tenants
+}
+
+// tenantsToPreempt returns the tenants from which the shares might let a claimant gain an amount: the
+// lowest priority first, and then the largest share. If Ann has 6 cores, Ben 4 and Cy 2, Cy can gain a core
+// from Ann or Ben, in that order. With 4 each the list is empty, so a fair cluster costs no search.
+func (s *Search) tenantsToPreempt(claimant model.Tenant, gain model.Amount) (tenants []*victimTenant) {
+	for _, t := range s.tenants {
+		if s.trial.MayTake(claimant, gain, t.tenant, t.smallestLoss) {
+			t.standing = s.trial.Standing(t.tenant)
+			tenants = append(tenants, t)
+		}
+	}
+	slices.SortStableFunc(tenants, func(a, b *victimTenant) int { return b.standing.Compare(a.standing) })
+	return tenants
+}
+
+// processesOf returns the processes of a tenant whose state lets them be victims, best victim first.
+func (s *Search) processesOf(t *victimTenant) []*model.Executor {
+	if t.processes != nil {
+		return t.processes
+	}
+	add := func(process *model.Executor) bool {
+		if process.Claimable() {
+			t.processes = append(t.processes, process)
+		}
+		return true
+	}
+	for _, id := range t.owners {
+		driver, isDriver := s.v.Driver(model.DriverID(id))
+		if !isDriver {
+			s.v.ExecutorsOf(id, add)
+		} else if attempt, placed := s.v.Attempt(driver); placed {
+			add(attempt)
+		}
+	}
+	s.sortVictims(t.processes, &fairshare.Demand{}) // all requests share the list, so it is sorted for none
+	return t.processes
+}

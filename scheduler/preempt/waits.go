@@ -1,0 +1,196 @@
+package preempt
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/fairshare"
+)
+
+// wait is the planner's note that an application or driver lacks capacity, and since when.
+type wait struct {
+	id     model.AppID
+	number uint64 // in the order of submission
+	tenant model.Tenant
+	since  int64 // tick at which the planner first saw it wait
+
+	notBefore    int64 // tick before which recent failures rule out a claim
+	cannotRun    bool  // it has no process, or its gang is incomplete
+	reservedTick int64 // when its reservation began, or 0
+
+	// seenInRead is Planner.fullReads at the last update. It shows which waits a full read has missed.
+	seenInRead uint64
+	// searched is set once a wave has no further claim for it. If that wave runs out of steps, the next
+	// one skips it, so that the end of a long backlog is reached too.
+	searched bool
+}
+
+// compareWaits orders work as a scheduling pass does: drivers before applications, then by submission.
+func compareWaits(a, b *wait) int {
+	return cmp.Or(trueFirst(model.IsDriver(a.id), model.IsDriver(b.id)), cmp.Compare(a.number, b.number))
+}
+
+// trueFirst is a comparison function that orders true before false.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// observe brings the waits up to date. It reads only the records that have changed, if it can.
+func (p *Planner) observe(v View, changed scheduler.Changes) {
+	settings := v.Settings()
+	if !settings.Preempts() {
+		p.waits = nil
+		p.tenantWaits = nil
+		p.Closed = nil
+		p.Uncontested = scheduler.Uncontested{}
+		return
+	}
+	if p.waits == nil || changed.All {
+		p.observeAll(v, settings)
+		return
+	}
+	for _, id := range changed.Apps {
+		if app, ok := v.ActiveApp(id); ok {
+			p.observeApp(v, app, settings)
+		} else if driver, ok := v.WaitingDriver(model.DriverID(id)); ok {
+			p.noteWait(v, driver.Number, fairshare.DriverDemand(driver))
+		} else {
+			p.forgetWait(id)
+		}
+	}
+}
+
+// observeAll reads every active application and waiting driver, and forgets the waits of all others.
+func (p *Planner) observeAll(v View, settings model.Settings) {
+	if p.waits == nil {
+		p.waits = make(map[model.AppID]*wait)
+		p.tenantWaits = make(map[model.Tenant]int)
+		p.granted = make(map[model.Tenant]int64)
+	}
+	p.fullReads++
+	v.ActiveApps(func(app *model.App) bool {
+		p.observeApp(v, app, settings)
+		return true
+	})
+	v.WaitingDrivers(func(driver *model.Driver) bool {
+		p.noteWait(v, driver.Number, fairshare.DriverDemand(driver))
+		return true
+	})
+	for id, w := range p.waits {
+		if w.seenInRead != p.fullReads {
+			p.forgetWait(id)
+		}
+	}
+	maps.DeleteFunc(p.granted, func(_ model.Tenant, tick int64) bool { return v.Tick()-tick > forgetGrantMs })
+}
+
+// observeApp notes that an application waits, or forgets that it did. It waits if it lacks executors of
+// any profile, and is not backing off after a failure.
+//
+// It also counts as waiting while it has a reservation, even if it wants nothing any more, because Plan
+// releases only the reservations of waits. With holds there is nothing to release: the application is
+// about to be placed, and that ends the reservation.
+func (p *Planner) observeApp(v View, app *model.App, settings model.Settings) {
+	unusedReservation := app.ReservedTick > 0 && len(app.Holds) == 0
+	for profile := range app.Profiles {
+		demand := fairshare.AppDemand(app, profile, settings)
+		mayClaim := demand.Count > 0 && app.BackoffUntil <= v.Tick()
+		if !mayClaim && !unusedReservation {
+			continue
+		}
+		// One wait stands for all profiles, so it must not depend on which of them came first.
+		demand.CannotRun = len(app.Live) == 0 || model.GangNeeds(app) > 0
+		demand.ReservedTick = app.ReservedTick
+		p.noteWait(v, app.Number, demand)
+		return
+	}
+	p.forgetWait(app.ID)
+}
+
+// noteWait starts the wait of a demand's claimant, or updates it without restarting its time. number is
+// that of the application or driver.
+func (p *Planner) noteWait(v View, number uint64, demand fairshare.Demand) {
+	w := p.waits[demand.Claimant]
+	if w == nil {
+		w = &wait{id: demand.Claimant, number: number, tenant: demand.Tenant, since: v.Tick()}
+		p.waits[w.id] = w
+		p.tenantWaits[w.tenant]++
+	}
+	w.seenInRead = p.fullReads
+	w.notBefore = demand.NotBefore
+	w.cannotRun = demand.CannotRun
+	w.reservedTick = demand.ReservedTick
+}
+
+// forgetWait ends the wait of an application or driver, if it has one, and reopens the workers that
+// were closed for it.
+func (p *Planner) forgetWait(id model.AppID) {
+	w := p.waits[id]
+	if w == nil {
+		return
+	}
+	delete(p.waits, id)
+	p.Closed = slices.DeleteFunc(p.Closed, func(c Closure) bool { return c.For == id })
+	p.tenantWaits[w.tenant]--
+	if p.tenantWaits[w.tenant] == 0 {
+		delete(p.tenantWaits, w.tenant)
+	}
+}
+
+// withReservation returns the waiting applications and drivers that have a reservation, in no order.
+func (p *Planner) withReservation() (ids []model.AppID) {
+	for _, w := range p.waits {
+		if w.reservedTick > 0 {
+			ids = append(ids, w.id)
+		}
+	}
+	return ids
+}
+
+// dueWaits returns, by tenant, the waits that have lasted for preempt_after and so may claim now.
+// nextDueAt is the tick at which the next of the others may, or 0.
+func (p *Planner) dueWaits(v View, settings model.Settings) (due map[model.Tenant][]*wait, nextDueAt int64) {
+	couldGain := p.tenantsThatCouldGain(v, settings)
+	due = make(map[model.Tenant][]*wait)
+	for _, w := range p.waits {
+		if !couldGain[w.tenant] {
+			continue
+		}
+		dueAt := max(w.since+settings.PreemptAfterMs, w.notBefore)
+		if dueAt <= v.Tick() {
+			due[w.tenant] = append(due[w.tenant], w)
+		} else {
+			nextDueAt = sooner(nextDueAt, dueAt)
+		}
+	}
+	return due, nextDueAt
+}
+
+// tenantsThatCouldGain reports for each waiting tenant whether a search is worthwhile. If Ann runs
+// everything on the cluster and wants more, she has nobody to preempt, and no search runs for her. The
+// exception is work of hers that has or may get a reservation.
+func (p *Planner) tenantsThatCouldGain(v View, settings model.Settings) map[model.Tenant]bool {
+	coresInUse := 0
+	for _, queue := range settings.QueueNames() {
+		coresInUse += v.Allocated(model.QueueScope(queue)).Cores
+	}
+	couldGain := make(map[model.Tenant]bool)
+	for tenant := range p.tenantWaits {
+		couldGain[tenant] = v.Allocated(model.MemberScope(tenant)).Cores != coresInUse
+	}
+	for _, w := range p.waits {
+		if w.cannotRun || w.reservedTick > 0 {
+			couldGain[w.tenant] = true
+		}
+	}
+	return couldGain
+}
