@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"strings"
 )
@@ -19,9 +20,10 @@ const (
 func HostPort(text string, defaultPort int) (string, error) {
 	s := strings.TrimSpace(text)
 	host, port := s, strconv.Itoa(defaultPort)
-	if _, err := netip.ParseAddr(s); err != nil && (strings.Count(s, ":") == 1 || strings.Contains(s, "]:")) {
+	if hasPort(s) {
 		var err error
-		if host, port, err = net.SplitHostPort(s); err != nil {
+		host, port, err = net.SplitHostPort(s)
+		if err != nil {
 			return "", fmt.Errorf("invalid address %q: must be host or host:port", clip(s))
 		}
 	}
@@ -36,12 +38,20 @@ func HostPort(text string, defaultPort int) (string, error) {
 	return net.JoinHostPort(host, strconv.Itoa(n)), nil
 }
 
+// hasPort reports whether an address includes a port. The colons inside an IPv6 literal do not separate one.
+func hasPort(address string) bool {
+	if _, err := netip.ParseAddr(address); err == nil {
+		return false
+	}
+	return strings.Count(address, ":") == 1 || strings.Contains(address, "]:")
+}
+
 // unbracket removes the brackets of an IPv6 literal.
 func unbracket(host string) string {
-	if inner, ok := strings.CutPrefix(host, "["); ok {
-		if inner, ok = strings.CutSuffix(inner, "]"); ok && strings.Contains(inner, ":") {
-			return inner
-		}
+	inner, opened := strings.CutPrefix(host, "[")
+	inner, closed := strings.CutSuffix(inner, "]")
+	if opened && closed && strings.Contains(inner, ":") {
+		return inner
 	}
 	return host
 }
@@ -58,13 +68,28 @@ func checkHost(host string) error {
 		return fmt.Errorf("host must be at most %d bytes", maxHost)
 	}
 	for _, r := range host {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		lower := r >= 'a' && r <= 'z'
+		upper := r >= 'A' && r <= 'Z'
 		digit := r >= '0' && r <= '9'
-		if !letter && !digit && r != '-' && r != '.' && r != '_' {
+		allowed := lower || upper || digit || strings.ContainsRune("-._", r)
+		if !allowed {
 			return fmt.Errorf("invalid address %q: must be a host name or IP address", clip(host))
 		}
 	}
 	return nil
+}
+
+// isHTTP reports whether a URL has the scheme http or https.
+func isHTTP(u *url.URL) bool { return u.Scheme == "http" || u.Scheme == "https" }
+
+// parseOrigin parses http[s]://HOST[:PORT]. ok is false if text has anything more than that and a final
+// slash, such as a user, a path or a query.
+func parseOrigin(text string) (u *url.URL, ok bool) {
+	u, err := url.Parse(text)
+	if err != nil || !isHTTP(u) {
+		return nil, false
+	}
+	return u, strings.TrimSuffix(text, "/") == u.Scheme+"://"+u.Host
 }
 
 // isUnspecified reports whether host means all interfaces.

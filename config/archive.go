@@ -1,7 +1,6 @@
 package config
 
 import (
-	"net/url"
 	"path/filepath"
 	"strings"
 	"time"
@@ -41,14 +40,16 @@ func archiveKeys(a *Archive) []key {
 	return []key{
 		{
 			section: "archive", name: "store", flag: "archive-store", value: stringValue(&a.Store),
-			usage: "s3://BUCKET/PREFIX, or a directory that all masters share, for archived logs (default: a copy in each master's data directory)",
+			usage: "s3://BUCKET/PREFIX, or a directory that all masters share, for archived logs " +
+				"(default: a copy in each master's data directory)",
 		},
 		{
 			section: "archive", name: "s3_endpoint", flag: "archive-s3-endpoint", value: stringValue(&a.S3Endpoint),
 			usage: "URL of the S3 service for archived logs",
 		},
 		{
-			section: "archive", name: "retention", flag: "archive-retention", value: durationValue(&a.Retention, time.Minute, maxRetention),
+			section: "archive", name: "retention", flag: "archive-retention",
+			value: durationValue(&a.Retention, time.Minute, maxRetention),
 			usage: "how long the archived logs of a process are kept after its exit",
 		},
 		{
@@ -56,7 +57,8 @@ func archiveKeys(a *Archive) []key {
 			usage: "compressed size above which a user's oldest archived logs are deleted; 0 means unlimited",
 		},
 		{
-			section: "archive", name: "executor_tail", flag: "archive-executor-tail", value: memoryValue(&a.ExecutorTailMiB),
+			section: "archive", name: "executor_tail", flag: "archive-executor-tail",
+			value: memoryValue(&a.ExecutorTailMiB),
 			usage: "how much of the end of an executor's stdout and stderr is archived",
 		},
 		{
@@ -70,8 +72,7 @@ func (v *validator) archive(a Archive) {
 	if bucket, _ := a.Bucket(); a.Store != "" && bucket == "" && !filepath.IsAbs(a.Store) {
 		v.bad("archive.store", a.Store, "must be s3://BUCKET/PREFIX or an absolute path")
 	}
-	u, err := url.Parse(a.S3Endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Scheme+"://"+u.Host != strings.TrimSuffix(a.S3Endpoint, "/") {
+	if _, ok := parseOrigin(a.S3Endpoint); !ok {
 		v.bad("archive.s3_endpoint", a.S3Endpoint, "must be http[s]://HOST[:PORT]")
 	}
 	if a.ExecutorTailMiB < 1 {

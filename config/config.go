@@ -147,7 +147,10 @@ type HTTP struct {
 
 // HTTPCertOptional reports whether the master serves HTTPS clients that have no certificate.
 func (c MasterConfig) HTTPCertOptional() bool {
-	return c.HTTP.ClientAuth == ClientAuthOptional || c.HTTP.ClientAuth == ClientAuthAuto && c.Access.Tokens == TokensRequired
+	if c.HTTP.ClientAuth == ClientAuthAuto {
+		return c.Access.Tokens == TokensRequired
+	}
+	return c.HTTP.ClientAuth == ClientAuthOptional
 }
 
 // Values of Access.Tokens.
@@ -335,7 +338,7 @@ type WorkerSpark struct {
 	// ShuffleService runs Spark's external shuffle service on ShufflePort.
 	ShuffleService bool
 	ShufflePort    int
-	// ClassSharing keeps a JVM class-data-sharing archive and PySpark's bytecode for each installation.
+	// ClassSharing keeps a class cache (the JVM's CDS file) and PySpark's bytecode for each installation.
 	ClassSharing bool
 }
 
@@ -392,7 +395,12 @@ func DefaultMaster() MasterConfig {
 		Archive: DefaultArchive(),
 		Spark: MasterSpark{
 			Port: SparkPort{Number: DefaultSparkPort}, RESTPort: SparkPort{Number: DefaultSparkRESTPort},
-			Connect:          SparkConnect{Port: SparkPort{Off: true}, IdleTimeout: time.Hour, YieldAfter: 10 * time.Minute, StartTimeout: 3 * time.Minute},
+			Connect: SparkConnect{
+				Port:         SparkPort{Off: true},
+				IdleTimeout:  time.Hour,
+				YieldAfter:   10 * time.Minute,
+				StartTimeout: 3 * time.Minute,
+			},
 			ReverseProxyPort: SparkPort{Number: DefaultSparkProxyPort},
 			HistoryMemoryMiB: 1 << 10, HistoryIdleTimeout: 10 * time.Minute,
 		},

@@ -51,11 +51,13 @@ func (l *loader) file(src []byte, path string) {
 func (l *loader) section(path, name string, body *hclsyntax.Body) {
 	l.attributes(path, name, body)
 	for _, inner := range body.Blocks {
-		if name == "cluster" && (inner.Type == "queue" || inner.Type == "user") {
+		queueOrUser := inner.Type == "queue" || inner.Type == "user"
+		if name == "cluster" && queueOrUser {
 			l.object(path, inner)
 			continue
 		}
-		l.bad(at(path, inner.TypeRange.Ptr()), name+"."+inner.Type, "", "sections must not be nested"+l.keyHint(name, inner.Type))
+		rule := "sections must not be nested" + l.keyHint(name, inner.Type)
+		l.bad(at(path, inner.TypeRange.Ptr()), name+"."+inner.Type, "", rule)
 	}
 }
 
@@ -135,9 +137,10 @@ func texts(val cty.Value, v value) (parts []string, rule string) {
 			parts = append(parts, s)
 		}
 		return parts, ""
-	case v.shape == mapping && (t.IsObjectType() || t.IsMapType()):
-		return pairs(val)
 	case v.shape == mapping:
+		if t.IsObjectType() || t.IsMapType() {
+			return pairs(val)
+		}
 		return nil, fmt.Sprintf("must be an object, as in { name = \"value\" }, not %s", t.FriendlyName())
 	default:
 		return nil, fmt.Sprintf("must be a list of strings, not %s", t.FriendlyName())

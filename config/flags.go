@@ -60,7 +60,8 @@ func bindFlags(fs *pflag.FlagSet, keys []key) {
 		if k.flag == "" {
 			continue
 		}
-		flag := fs.VarPF(&flagValue{kind: k.value.kind, def: k.value.text(), repeated: k.value.shape != scalar}, k.flag, "", k.usage)
+		recorder := &flagValue{kind: k.value.kind, def: k.value.text(), repeated: k.value.shape != scalar}
+		flag := fs.VarPF(recorder, k.flag, "", k.usage)
 		if k.value.kind == "bool" {
 			flag.NoOptDefVal = "true"
 		}

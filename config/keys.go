@@ -67,12 +67,20 @@ func (k key) envName() string {
 
 // masterKeys binds every setting of a master to c.
 func masterKeys(c *MasterConfig) []key {
-	keys := []key{{name: "data_dir", flag: "data-dir", usage: "directory for the node identity, Raft log and snapshots", value: stringValue(&c.DataDir)}}
+	keys := []key{{
+		name: "data_dir", flag: "data-dir",
+		usage: "directory for the node identity, Raft log and snapshots",
+		value: stringValue(&c.DataDir),
+	}}
 	keys = append(keys, nameKey(&c.Name))
 	keys = append(keys, networkKeys(&c.Network.Network)...)
 	keys = append(
 		keys,
-		key{section: "network", name: "raft_port", flag: "raft-port", usage: "Raft port", value: portValue(&c.Network.RaftPort)},
+		key{
+			section: "network", name: "raft_port", flag: "raft-port",
+			usage: "Raft port",
+			value: portValue(&c.Network.RaftPort),
+		},
 	)
 	keys = append(keys, clusterKeys(c)...)
 	keys = append(keys, sharingKeys(&c.Cluster)...)
@@ -125,7 +133,11 @@ func masterKeys(c *MasterConfig) []key {
 
 // workerKeys binds every setting of a worker to c.
 func workerKeys(c *WorkerConfig) []key {
-	keys := []key{{name: "data_dir", flag: "data-dir", usage: "directory for the node identity and journal", value: stringValue(&c.DataDir)}}
+	keys := []key{{
+		name: "data_dir", flag: "data-dir",
+		usage: "directory for the node identity and journal",
+		value: stringValue(&c.DataDir),
+	}}
 	keys = append(keys, nameKey(&c.Name))
 	keys = append(keys, networkKeys(&c.Network)...)
 	keys = append(
@@ -139,8 +151,16 @@ func workerKeys(c *WorkerConfig) []key {
 			usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)",
 			value: stringValue(&c.Gossip.KeyFile),
 		},
-		key{section: "worker", name: "masters", flag: "masters", usage: "gRPC addresses of masters", value: addressesValue(&c.Worker.Masters, DefaultMasterGRPCPort)},
-		key{section: "worker", name: "cores", flag: "cores", usage: "cores to offer; 0 offers all", value: intValue(&c.Worker.Cores, 0, model.MaxCores)},
+		key{
+			section: "worker", name: "masters", flag: "masters",
+			usage: "gRPC addresses of masters",
+			value: addressesValue(&c.Worker.Masters, DefaultMasterGRPCPort),
+		},
+		key{
+			section: "worker", name: "cores", flag: "cores",
+			usage: "cores to offer; 0 offers all",
+			value: intValue(&c.Worker.Cores, 0, model.MaxCores),
+		},
 		key{
 			section: "worker", name: "memory", flag: "memory",
 			usage: "memory to offer, such as 4g (default: total memory minus 1 GiB, but at least half)",
@@ -157,10 +177,15 @@ func workerKeys(c *WorkerConfig) []key {
 				"[…]} within 30s (repeatable)",
 			value: scriptsValue(&c.Worker.Discovery),
 		},
-		key{section: "worker", name: "labels", flag: "label", usage: "worker label as name=value (repeatable)", value: labelsValue(&c.Worker.Labels)},
+		key{
+			section: "worker", name: "labels", flag: "label",
+			usage: "worker label as name=value (repeatable)",
+			value: labelsValue(&c.Worker.Labels),
+		},
 		key{
 			section: "worker", name: "work_dir", flag: "work-dir",
-			usage: "parent directory of executor working directories (default: DATA_DIR/work, or DATA_DIR-work if work runs under other accounts)",
+			usage: "parent directory of executor working directories " +
+				"(default: DATA_DIR/work, or DATA_DIR-work if work runs under other accounts)",
 			value: stringValue(&c.Worker.WorkDir),
 		},
 		key{
@@ -187,8 +212,9 @@ func accountKeys(w *Worker) []key {
 	return []key{
 		{
 			section: "worker", name: "run_as", flag: "run-as",
-			usage: "account for work without an authenticated owner, and for all work without TLS; requires root and a " +
-				"work directory outside the data directory (default: hearth-jobs for a root worker with TLS)",
+			usage: "account for work without an authenticated owner, and for all work without TLS; " +
+				"requires root and a work directory outside the data directory " +
+				"(default: hearth-jobs for a root worker with TLS)",
 			value: stringValue(&w.RunAs),
 		},
 		{
@@ -208,11 +234,13 @@ func accountKeys(w *Worker) []key {
 		},
 		{
 			section: "worker", name: "min_uid", flag: "min-uid",
-			usage: "refuse work whose owner has an account with a lower UID", value: intValue(&w.MinUID, 1, math.MaxInt32),
+			usage: "refuse work whose owner has an account with a lower UID",
+			value: intValue(&w.MinUID, 1, math.MaxInt32),
 		},
 		{
 			section: "worker", name: "pass_env", flag: "pass-env",
-			usage: "further variables of the worker that work under another account inherits, as names or patterns such as 'AWS_*'",
+			usage: "further variables of the worker that work under another account inherits, " +
+				"as names or patterns such as 'AWS_*'",
 			value: namesValue(&w.PassEnv),
 		},
 	}
@@ -242,7 +270,8 @@ func clusterKeys(c *MasterConfig) []key {
 		},
 		{
 			section: "cluster", name: "worker_selection_policy",
-			usage: "order in which eligible workers are considered", value: policyValue(&c.Cluster.WorkerSelectionPolicy),
+			usage: "order in which eligible workers are considered",
+			value: policyValue(&c.Cluster.WorkerSelectionPolicy),
 		},
 		{
 			section: "cluster", name: "default_cores",
@@ -266,7 +295,8 @@ func clusterKeys(c *MasterConfig) []key {
 		},
 		{
 			section: "cluster", name: "driver_headroom",
-			usage: "hold back drivers that would leave no room for Spark executors", value: boolValue(&c.Cluster.DriverHeadroom),
+			usage: "hold back drivers that would leave no room for Spark executors",
+			value: boolValue(&c.Cluster.DriverHeadroom),
 		},
 		{
 			section: "cluster", name: "kill_grace",
@@ -279,7 +309,8 @@ func clusterKeys(c *MasterConfig) []key {
 func schedulerKeys(c *MasterConfig) []key {
 	return []key{
 		{
-			section: "scheduler", name: "worker_heartbeat", flag: "worker-heartbeat", usage: "worker heartbeat interval",
+			section: "scheduler", name: "worker_heartbeat", flag: "worker-heartbeat",
+			usage: "worker heartbeat interval",
 			value: durationValue(&c.Scheduler.WorkerHeartbeat, minHeartbeat, maxHeartbeat),
 		},
 		{
@@ -308,7 +339,8 @@ func schedulerKeys(c *MasterConfig) []key {
 func secretsKey(s *Secrets) key {
 	return key{
 		section: "secrets", name: "key_file", flag: "secrets-key-file", value: stringValue(&s.KeyFile),
-		usage: "file (mode 0600) with the keys that encrypt users' secrets, the same on all masters; see hearth operator secrets",
+		usage: "file (mode 0600) with the keys that encrypt users' secrets, the same on all masters; " +
+			"see hearth operator secrets",
 	}
 }
 
@@ -316,7 +348,8 @@ func uploadKeys(u *Uploads) []key {
 	return []key{
 		{
 			section: "uploads", name: "dir", flag: "upload-dir",
-			usage: "directory for the files that submitters upload (default: uploads in the data directory)", value: stringValue(&u.Dir),
+			usage: "directory for the files that submitters upload (default: uploads in the data directory)",
+			value: stringValue(&u.Dir),
 		},
 		{
 			section: "uploads", name: "user_quota", flag: "upload-user-quota",
@@ -324,7 +357,8 @@ func uploadKeys(u *Uploads) []key {
 		},
 		{
 			section: "uploads", name: "retention", flag: "upload-retention",
-			usage: "how long an uploaded file is kept after its last use", value: durationValue(&u.Retention, time.Minute, maxRetention),
+			usage: "how long an uploaded file is kept after its last use",
+			value: durationValue(&u.Retention, time.Minute, maxRetention),
 		},
 	}
 }
@@ -337,16 +371,18 @@ func workerSparkKeys(c *WorkerConfig) []key {
 				"the first that suits an application is used (repeatable; default: $SPARK_HOME)",
 			value: pathsValue(&c.Spark.Homes),
 		},
-		sparkSecretKey(&c.Spark.SecretFile, "file (mode 0600) with the shared spark.authenticate.secret; not needed with TLS and required tokens"),
+		sparkSecretKey(&c.Spark.SecretFile,
+			"file (mode 0600) with the shared spark.authenticate.secret; not needed with TLS and required tokens"),
 		{
 			section: "spark", name: "class_sharing", flag: "spark-class-sharing",
-			usage: "start executors and drivers faster with a JVM class-data-sharing archive and compiled PySpark, " +
+			usage: "start executors and drivers faster with a JVM class cache (CDS) and compiled PySpark, " +
 				"created once per installation in the background",
 			value: boolValue(&c.Spark.ClassSharing),
 		},
 		{
 			section: "spark", name: "shuffle_service", flag: "spark-shuffle-service",
-			usage: "run the external shuffle service of the first Spark installation", value: boolValue(&c.Spark.ShuffleService),
+			usage: "run the external shuffle service of the first Spark installation",
+			value: boolValue(&c.Spark.ShuffleService),
 		},
 		{
 			section: "spark", name: "shuffle_port", flag: "spark-shuffle-port",
@@ -369,14 +405,19 @@ func masterSparkKeys(s *MasterSpark) []key {
 				"tokens or a Spark secret it is closed unless set",
 			value: sparkPortValue(&s.RESTPort),
 		},
-		sparkSecretKey(&s.SecretFile, "file (mode 0600) with the key of users' Spark secrets, the same on all masters; "+
-			"with optional tokens, also the shared spark.authenticate.secret"),
+		sparkSecretKey(&s.SecretFile,
+			"file (mode 0600) with the key of users' Spark secrets, the same on all masters; "+
+				"with optional tokens, also the shared spark.authenticate.secret"),
 		{
 			section: "spark", name: "tls_cert_file", flag: "spark-tls-cert-file",
 			usage: "certificate (PEM) for Spark RPC over TLS; drivers must then set spark.ssl.rpc.enabled",
 			value: stringValue(&s.TLS.CertFile),
 		},
-		{section: "spark", name: "tls_key_file", flag: "spark-tls-key-file", usage: "private key (PEM) for Spark RPC over TLS", value: stringValue(&s.TLS.KeyFile)},
+		{
+			section: "spark", name: "tls_key_file", flag: "spark-tls-key-file",
+			usage: "private key (PEM) for Spark RPC over TLS",
+			value: stringValue(&s.TLS.KeyFile),
+		},
 		{
 			section: "spark", name: "tls_ca_file", flag: "spark-tls-ca-file",
 			usage: "CA certificates (PEM) of Spark drivers (default: trust only spark.tls_cert_file)",
@@ -396,7 +437,8 @@ func masterSparkKeys(s *MasterSpark) []key {
 		},
 		{
 			section: "spark", name: "history_memory", flag: "spark-history-memory",
-			usage: "heap of the History Server that shows a finished application's Spark UI", value: memoryValue(&s.HistoryMemoryMiB),
+			usage: "heap of the History Server that shows a finished application's Spark UI",
+			value: memoryValue(&s.HistoryMemoryMiB),
 		},
 		{
 			section: "spark", name: "history_idle_timeout", flag: "spark-history-idle-timeout",
@@ -414,12 +456,14 @@ func sparkConnectKeys(c *SparkConnect) []key {
 		},
 		{
 			section: "spark", name: "connect_version", flag: "spark-connect-version",
-			usage: "Spark release or series of Spark Connect servers (default: the series from 4.0 on that most workers have)",
+			usage: "Spark release or series of Spark Connect servers " +
+				"(default: the series from 4.0 on that most workers have)",
 			value: stringValue(&c.Version),
 		},
 		{
 			section: "spark", name: "connect_properties_file", flag: "spark-connect-properties-file",
-			usage: "default properties of Spark Connect servers, in the format of spark-defaults.conf", value: stringValue(&c.PropertiesFile),
+			usage: "default properties of Spark Connect servers, in the format of spark-defaults.conf",
+			value: stringValue(&c.PropertiesFile),
 		},
 		{
 			section: "spark", name: "connect_idle_timeout", flag: "spark-connect-idle-timeout",
@@ -428,13 +472,15 @@ func sparkConnectKeys(c *SparkConnect) []key {
 		},
 		{
 			section: "spark", name: "connect_yield_after", flag: "spark-connect-yield-after",
-			usage: "idle time after which a Spark Connect server with open sessions stops for waiting work, with policy=fair",
+			usage: "idle time after which a Spark Connect server with open sessions stops for waiting work, " +
+				"with policy=fair",
 			value: durationValue(&c.YieldAfter, 5*time.Second, 365*24*time.Hour),
 		},
 		{
 			section: "spark", name: "connect_start_timeout", flag: "spark-connect-start-timeout",
 			usage: "time that a Spark Connect client waits for its server",
-			value: durationValue(&c.StartTimeout, time.Second, 9*time.Minute), // clients have their own deadline of 10 minutes
+			// The maximum is below the clients' own deadline of 10 minutes.
+			value: durationValue(&c.StartTimeout, time.Second, 9*time.Minute),
 		},
 	}
 }
@@ -446,13 +492,15 @@ func sparkSecretKey(file *string, usage string) key {
 func nameKey(name *string) key {
 	set := func(s string) error {
 		if model.ValidNodeName(s) != nil {
-			return fmt.Errorf("must be at most %d letters, digits, '.', '_' or '-', and begin with a letter or digit", model.MaxNodeNameBytes)
+			return fmt.Errorf("must be at most %d letters, digits, '.', '_' or '-', and begin with a letter or digit",
+				model.MaxNodeNameBytes)
 		}
 		*name = s
 		return nil
 	}
 	return key{
-		name: "name", flag: "name", usage: "name of this node in listings, accepted in place of its ID (default: the host name)",
+		name: "name", flag: "name",
+		usage: "name of this node in listings, accepted in place of its ID (default: the host name)",
 		value: scalarValue("string", set, func() string { return *name }),
 	}
 }
@@ -460,13 +508,21 @@ func nameKey(name *string) key {
 func networkKeys(n *Network) []key {
 	keys := []key{
 		{section: "network", name: "bind", flag: "bind", usage: "address to listen on", value: stringValue(&n.Bind)},
-		{section: "network", name: "advertise", flag: "advertise", usage: "host advertised to peers (default: the bind address)", value: stringValue(&n.Advertise)},
+		{
+			section: "network", name: "advertise", flag: "advertise",
+			usage: "host advertised to peers (default: the bind address)",
+			value: stringValue(&n.Advertise),
+		},
 		{
 			section: "network", name: "allow_insecure", flag: "allow-insecure",
 			usage: "allow listening on a non-loopback address without TLS", value: boolValue(&n.AllowInsecure),
 		},
 		{section: "network", name: "grpc_port", flag: "grpc-port", usage: "gRPC port", value: portValue(&n.GRPCPort)},
-		{section: "network", name: "serf_port", flag: "serf-port", usage: "gossip (Serf) port", value: portValue(&n.SerfPort)},
+		{
+			section: "network", name: "serf_port", flag: "serf-port",
+			usage: "gossip (Serf) port",
+			value: portValue(&n.SerfPort),
+		},
 		{section: "network", name: "http_port", flag: "http-port", usage: "HTTP port", value: portValue(&n.HTTPPort)},
 	}
 	return append(keys, proxyKeys(&n.Proxy)...)
@@ -476,12 +532,25 @@ func tlsKeys(t *TLS) []key {
 	return []key{
 		{
 			section: "tls", name: "dir", flag: "tls-dir",
-			usage: "certificate directory created by hearth ca issue; replaces the CA, certificate and key file settings",
+			usage: "certificate directory created by hearth ca issue; " +
+				"replaces the CA, certificate and key file settings",
 			value: stringValue(&t.Dir),
 		},
-		{section: "tls", name: "ca_file", flag: "tls-ca-file", usage: "cluster CA certificates (PEM)", value: stringValue(&t.CAFile)},
-		{section: "tls", name: "cert_file", flag: "tls-cert-file", usage: "TLS certificate (PEM)", value: stringValue(&t.CertFile)},
-		{section: "tls", name: "key_file", flag: "tls-key-file", usage: "TLS private key (PEM)", value: stringValue(&t.KeyFile)},
+		{
+			section: "tls", name: "ca_file", flag: "tls-ca-file",
+			usage: "cluster CA certificates (PEM)",
+			value: stringValue(&t.CAFile),
+		},
+		{
+			section: "tls", name: "cert_file", flag: "tls-cert-file",
+			usage: "TLS certificate (PEM)",
+			value: stringValue(&t.CertFile),
+		},
+		{
+			section: "tls", name: "key_file", flag: "tls-key-file",
+			usage: "TLS private key (PEM)",
+			value: stringValue(&t.KeyFile),
+		},
 	}
 }
 
@@ -499,7 +568,11 @@ func masterHTTPKeys(h *HTTP) []key {
 				"reloaded when it changes",
 			value: stringValue(&h.CertFile),
 		},
-		{section: "http", name: "key_file", flag: "http-key-file", usage: "private key (PEM) of http.cert_file", value: stringValue(&h.KeyFile)},
+		{
+			section: "http", name: "key_file", flag: "http-key-file",
+			usage: "private key (PEM) of http.cert_file",
+			value: stringValue(&h.KeyFile),
+		},
 		{
 			section: "http", name: "public_url", flag: "http-public-url",
 			usage: "address of the web UI in links, such as that of a load balancer (default: this master's own)",
@@ -524,7 +597,11 @@ func logKeys(l *Log) []key {
 			section: "log", name: "level", flag: "log-level", usage: "log level: trace, debug, info, warn or error",
 			value: enumValue(&l.Level, "trace", "debug", "info", "warn", "error"),
 		},
-		{section: "log", name: "format", flag: "log-format", usage: "log format: text or json", value: enumValue(&l.Format, LogFormatText, LogFormatJSON)},
+		{
+			section: "log", name: "format", flag: "log-format",
+			usage: "log format: text or json",
+			value: enumValue(&l.Format, LogFormatText, LogFormatJSON),
+		},
 	}
 }
 
@@ -554,11 +631,13 @@ func healthKeys(w *Worker) []key {
 			usage: "shell command that checks this host; the worker accepts no work while it fails",
 		},
 		{
-			section: "worker", name: "health_interval", flag: "health-interval", value: durationValue(&w.HealthInterval, time.Second, maxInterval),
+			section: "worker", name: "health_interval", flag: "health-interval",
+			value: durationValue(&w.HealthInterval, time.Second, maxInterval),
 			usage: "time between runs of the health command and of the discovery scripts",
 		},
 		{
-			section: "worker", name: "health_timeout", flag: "health-timeout", value: durationValue(&w.HealthTimeout, time.Second, maxInterval),
+			section: "worker", name: "health_timeout", flag: "health-timeout",
+			value: durationValue(&w.HealthTimeout, time.Second, maxInterval),
 			usage: "time after which the health command is killed and has failed",
 		},
 	}

@@ -27,9 +27,11 @@ func labelsValue(p *map[string]string) value {
 			case !ok || name == "":
 				return fmt.Errorf("must be name=value, got %q", clip(part))
 			case strings.HasPrefix(name, model.SparkLabelPrefix):
-				return fmt.Errorf("names that start with %s are reserved for Spark installations; use --spark-home", model.SparkLabelPrefix)
+				return fmt.Errorf("names that start with %s are built in, for Spark installations; use --spark-home",
+					model.SparkLabelPrefix)
 			case model.IsCapability(name):
-				return fmt.Errorf("names that start with %s are reserved for the capabilities that a worker detects", model.CapabilityPrefix)
+				return fmt.Errorf("names that start with %s are built in, for the capabilities that a worker detects",
+					model.CapabilityPrefix)
 			case len(name) > model.MaxNameBytes || len(val) > model.MaxNameBytes:
 				return fmt.Errorf("name and value must be at most %d bytes", model.MaxNameBytes)
 			}
@@ -55,7 +57,8 @@ func scriptsValue(p *map[string]string) value {
 			name, path = strings.TrimSpace(name), strings.TrimSpace(path)
 			switch {
 			case !ok || name == "" || len(name) > model.MaxNameBytes:
-				return fmt.Errorf("must be name=/path with a name of at most %d bytes, got %q", model.MaxNameBytes, clip(part))
+				return fmt.Errorf("must be name=/path with a name of at most %d bytes, got %q",
+					model.MaxNameBytes, clip(part))
 			case !filepath.IsAbs(path):
 				return fmt.Errorf("script path for %q must be absolute, got %q", clip(name), clip(path))
 			}

@@ -57,22 +57,26 @@ func (f *PlacementFlags) Apply(p *model.Placing, resources *map[string]int) erro
 	if f.fs.Changed("min-executors") {
 		p.MinExecutors = f.minExecutors
 		if f.minExecutors < 1 || f.minExecutors > model.MaxGang {
-			errs = append(errs, fmt.Errorf("--min-executors %d: %w: must be between 1 and %d", f.minExecutors, model.ErrInvalid, model.MaxGang))
+			errs = append(errs, fmt.Errorf("--min-executors %d: %w: must be between 1 and %d",
+				f.minExecutors, model.ErrInvalid, model.MaxGang))
 		}
 	}
 	var err error
 	if len(f.require) > 0 {
-		if p.Require, err = ParseLabels("--require", f.require); err != nil {
+		p.Require, err = ParseLabels("--require", f.require)
+		if err != nil {
 			errs = append(errs, err)
 		}
 	}
 	if len(f.prefer) > 0 {
-		if p.Prefer, err = ParseLabels("--prefer", f.prefer); err != nil {
+		p.Prefer, err = ParseLabels("--prefer", f.prefer)
+		if err != nil {
 			errs = append(errs, err)
 		}
 	}
 	if len(f.resources) > 0 {
-		if *resources, err = ParseAmounts(f.resources); err != nil {
+		*resources, err = ParseAmounts(f.resources)
+		if err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -88,7 +92,8 @@ func ParseLabels(flag string, list []string) (map[string]string, error) {
 			return nil, fmt.Errorf("%s %q: %w: want NAME=VALUE", flag, clip(l), model.ErrInvalid)
 		}
 		if old, twice := out[name]; twice && old != value {
-			return nil, fmt.Errorf("%s %q: %w: conflicts with earlier value %q", flag, clip(l), model.ErrInvalid, clip(old))
+			return nil, fmt.Errorf("%s %q: %w: conflicts with earlier value %q",
+				flag, clip(l), model.ErrInvalid, clip(old))
 		}
 		out[name] = value
 	}
@@ -107,7 +112,8 @@ func ParseKillGrace(text string) (int64, error) {
 	if ms := d.Milliseconds(); err == nil && ms >= 1 && ms <= model.MaxKillGraceMs {
 		return ms, nil
 	}
-	return 0, fmt.Errorf("%w: %q: must be a duration from 1ms to %s, such as 30s", model.ErrInvalid, clip(text), model.FormatMs(model.MaxKillGraceMs))
+	return 0, fmt.Errorf("%w: %q: must be a duration from 1ms to %s, such as 30s",
+		model.ErrInvalid, clip(text), model.FormatMs(model.MaxKillGraceMs))
 }
 
 // ParseAmounts parses NAME=AMOUNT resource requests. Errors wrap model.ErrInvalid.
@@ -116,8 +122,10 @@ func ParseAmounts(list []string) (map[string]int, error) {
 	for _, r := range list {
 		name, amount, ok := strings.Cut(r, "=")
 		n, err := strconv.Atoi(amount)
-		if !ok || name == "" || err != nil || n < 1 || n > model.MaxAddresses {
-			return nil, fmt.Errorf("--resource %q: %w: want NAME=AMOUNT with an amount from 1 to %d", clip(r), model.ErrInvalid, model.MaxAddresses)
+		validAmount := err == nil && n >= 1 && n <= model.MaxAddresses
+		if !ok || name == "" || !validAmount {
+			return nil, fmt.Errorf("--resource %q: %w: want NAME=AMOUNT with an amount from 1 to %d",
+				clip(r), model.ErrInvalid, model.MaxAddresses)
 		}
 		out[name] = n
 	}

@@ -21,10 +21,11 @@ func pythonKeys(p *WorkerPython) []key {
 		u, err := url.Parse(text)
 		switch {
 		case text == "" || filepath.IsAbs(text):
-		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
+		case err != nil || u.Host == "" || !isHTTP(u):
 			return errors.New("must be an http or https URL, or an absolute directory")
 		case u.User != nil:
-			return errors.New("must not contain a password or token, which would appear on command lines; use a netrc file")
+			return errors.New("must not contain a password or token, which would appear on command lines; " +
+				"use a netrc file")
 		}
 		p.Index = text
 		return nil
@@ -32,7 +33,8 @@ func pythonKeys(p *WorkerPython) []key {
 	return []key{
 		{
 			section: "worker", name: "uv", flag: "uv",
-			usage: "absolute path of uv, which builds Python environments (default: from PATH)", value: stringValue(&p.UV),
+			usage: "absolute path of uv, which builds Python environments (default: from PATH)",
+			value: stringValue(&p.UV),
 		},
 		{
 			section: "worker", name: "python_index", flag: "python-index",
@@ -41,7 +43,8 @@ func pythonKeys(p *WorkerPython) []key {
 		},
 		{
 			section: "worker", name: "python_cache", flag: "python-cache",
-			usage: "disk space for unused Python environments; the least recently used are removed first", value: memoryValue(&p.CacheMiB),
+			usage: "disk space for unused Python environments; the least recently used are removed first",
+			value: memoryValue(&p.CacheMiB),
 		},
 	}
 }

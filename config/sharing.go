@@ -29,7 +29,7 @@ func sharingKeys(s *model.Settings) []key {
 		},
 		{
 			section: "cluster", name: model.SettingSparkOverhead,
-			usage: "reserve Spark's memory overhead besides its heap: on, off, or auto (on with the fair policy)",
+			usage: "allocate Spark's memory overhead besides its heap: on, off, or auto (on with the fair policy)",
 			value: enumValue(&s.SparkOverhead, model.OverheadAuto, model.OverheadOn, model.OverheadOff),
 		},
 		{

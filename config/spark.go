@@ -24,11 +24,13 @@ func ReadSparkSecret(path string) (model.Secret, error) {
 		return "", fmt.Errorf("spark.secret_file %s: %w", path, err)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o007 != 0 {
-		return "", fmt.Errorf("spark.secret_file %s: mode %04o allows access by all users; run chmod 600", path, info.Mode().Perm())
+		return "", fmt.Errorf("spark.secret_file %s: mode %04o allows access by all users; run chmod 600",
+			path, info.Mode().Perm())
 	}
 	secret := strings.TrimSpace(string(text))
 	if secret == "" || strings.ContainsAny(secret, "\x00\r\n") || secret != strings.ToValidUTF8(secret, "") {
-		return "", fmt.Errorf("spark.secret_file %s: must contain the value of spark.authenticate.secret as one line of text", path)
+		return "", fmt.Errorf(
+			"spark.secret_file %s: must contain the value of spark.authenticate.secret as one line of text", path)
 	}
 	return model.Secret(secret), nil
 }
@@ -96,8 +98,10 @@ func (v *validator) masterSpark(c *MasterConfig) {
 		v.bad("spark.connect_port", strconv.Itoa(s.Connect.Port.Number),
 			"requires spark.port, where the users' servers register; with TLS or tokens, also set spark.secret_file")
 	}
-	if s.TLS.Enabled() && (s.TLS.CertFile == "" || s.TLS.KeyFile == "") {
-		v.bad("spark.tls_cert_file", s.TLS.CertFile, "Spark RPC over TLS requires both spark.tls_cert_file and spark.tls_key_file")
+	hasKeyPair := s.TLS.CertFile != "" && s.TLS.KeyFile != ""
+	if s.TLS.Enabled() && !hasKeyPair {
+		v.bad("spark.tls_cert_file", s.TLS.CertFile,
+			"Spark RPC over TLS requires both spark.tls_cert_file and spark.tls_key_file")
 	}
 }
 
@@ -109,7 +113,9 @@ func (v *validator) sparkREST(c *MasterConfig) {
 		v.bad("spark.rest_port", strconv.Itoa(s.RESTPort.Number),
 			"requires spark.port, where the submitted drivers register; with TLS or tokens, also set spark.secret_file")
 	}
-	if s.Port.Off || !explicit && (c.Secured() || s.SecretFile != "" || s.TLS.Enabled()) {
+	otherPortsAuthenticate := c.Secured() || s.SecretFile != "" || s.TLS.Enabled()
+	closedByDefault := otherPortsAuthenticate && !explicit
+	if s.Port.Off || closedByDefault {
 		s.RESTPort.Off = true
 	}
 	if !explicit && c.Network.GRPCPort == 0 {

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"net"
-	"net/url"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -114,8 +113,10 @@ func (v *validator) worker(c *WorkerConfig) {
 	if c.Worker.WorkDir != "" && filepath.Clean(c.Worker.WorkDir) == filepath.Clean(c.DataDir) {
 		v.bad("worker.work_dir", c.Worker.WorkDir, "must differ from data_dir; omit it to use a subdirectory")
 	}
-	if c.Worker.RunAs != "" && (c.Worker.WorkDir == "" || inside(c.DataDir, c.Worker.WorkDir)) {
-		v.bad("worker.run_as", c.Worker.RunAs, "requires a worker.work_dir outside data_dir, which that user cannot access")
+	workInDataDir := c.Worker.WorkDir == "" || inside(c.DataDir, c.Worker.WorkDir)
+	if c.Worker.RunAs != "" && workInDataDir {
+		v.bad("worker.run_as", c.Worker.RunAs,
+			"requires a worker.work_dir outside data_dir, which that user cannot access")
 	}
 }
 
@@ -139,7 +140,8 @@ func (v *validator) client(c *ClientConfig) {
 func (v *validator) tokens(c *MasterConfig) {
 	switch required := c.Access.Tokens == TokensRequired; {
 	case c.TLS.Enabled() && !required && !loopback.Host(c.Network.Bind):
-		v.warn(`access.tokens is not "required": every client certificate grants operator access; require tokens on all masters for per-user roles`)
+		v.warn(`access.tokens is not "required": every client certificate grants operator access; ` +
+			"require tokens on all masters for per-user roles")
 	case required && !c.TLS.Enabled():
 		v.warn("access.tokens is required without TLS: clients need a token, " +
 			"which the CLI sends only to a loopback address, and anyone who can reach this address can impersonate " +
@@ -152,10 +154,12 @@ func (v *validator) secrets(c *MasterConfig) {
 		return
 	}
 	if rel, err := filepath.Rel(realPath(c.DataDir), realPath(c.Secrets.KeyFile)); err == nil && filepath.IsLocal(rel) {
-		v.bad("secrets.key_file", c.Secrets.KeyFile, "must be outside the data directory, or a copy of that would reveal the secrets")
+		v.bad("secrets.key_file", c.Secrets.KeyFile,
+			"must be outside the data directory, or a copy of that would reveal the secrets")
 	}
 	if !c.TLS.Enabled() && !loopback.Host(c.Network.Bind) {
-		v.bad("secrets.key_file", c.Secrets.KeyFile, "requires TLS when bind is not a loopback address, because anyone could read the secrets")
+		v.bad("secrets.key_file", c.Secrets.KeyFile,
+			"requires TLS when bind is not a loopback address, because anyone could read the secrets")
 	}
 }
 
@@ -190,7 +194,8 @@ func (v *validator) network(n Network, t TLS) {
 		return
 	}
 	if !n.AllowInsecure {
-		v.bad("network.bind", n.Bind, "must be a loopback address unless TLS is configured; on a trusted network, set allow_insecure = true")
+		v.bad("network.bind", n.Bind,
+			"must be a loopback address unless TLS is configured; on a trusted network, set allow_insecure = true")
 		return
 	}
 	v.warn("listening on %s without TLS: anyone who reaches this address can run code on the cluster", n.Bind)
@@ -200,7 +205,8 @@ func (v *validator) network(n Network, t TLS) {
 // through gossip.
 func (v *validator) gossipKey(n Network, t TLS, file string) {
 	if file == "" && t.Enabled() && !n.AllowInsecure && !loopback.Host(n.Bind) {
-		v.bad("gossip.key_file", "", "required when bind is not a loopback address; create a key with hearth operator gossip keys generate and use it on all nodes")
+		v.bad("gossip.key_file", "", "required when bind is not a loopback address; "+
+			"create a key with hearth operator gossip keys generate and use it on all nodes")
 	}
 }
 
@@ -251,8 +257,7 @@ func (v *validator) publicURL(text string) {
 	if text == "" {
 		return
 	}
-	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.TrimSuffix(text, "/") != u.Scheme+"://"+u.Host {
+	if u, ok := parseOrigin(text); !ok || u.Hostname() == "" {
 		v.bad("http.public_url", "", "must be http[s]://HOST[:PORT] without a path, such as https://hearth.example.org")
 	}
 }
