@@ -36,7 +36,8 @@ func (c *Client) RemoveUser(ctx context.Context, name string) error {
 // UnpurgedWorkers lists the workers that may still have processes or files from before a user's latest removal. It
 // includes those that are DEAD or LEFT.
 func (c *Client) UnpurgedWorkers(ctx context.Context, name string) ([]model.WorkerID, error) {
-	return read(ctx, c, "check the removal of "+name, func(ctx context.Context, m rpc.MasterClient) ([]model.WorkerID, error) {
+	what := "check the removal of " + name
+	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) ([]model.WorkerID, error) {
 		return m.UnpurgedWorkers(ctx, name)
 	})
 }
@@ -51,7 +52,8 @@ func (c *Client) Tokens(ctx context.Context) ([]api.TokenView, error) {
 // SparkSecret returns the spark.authenticate.secret that identifies the user of the client's token.
 // It is valid for as long as that token is.
 func (c *Client) SparkSecret(ctx context.Context) (api.SparkSecretResponse, error) {
-	return read(ctx, c, "get Spark secret", func(ctx context.Context, m rpc.MasterClient) (api.SparkSecretResponse, error) {
+	const what = "get Spark secret"
+	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.SparkSecretResponse, error) {
 		return m.SparkSecret(ctx)
 	})
 }

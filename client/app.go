@@ -15,7 +15,9 @@ func (c *Client) RegisterApp(ctx context.Context, spec model.AppSpec) (api.Regis
 
 // RegisterAppWithID registers an application. Calls with the same request ID return the same
 // application, even from different clients.
-func (c *Client) RegisterAppWithID(ctx context.Context, requestID string, spec model.AppSpec) (api.RegisterAppResponse, error) {
+func (c *Client) RegisterAppWithID(
+	ctx context.Context, requestID string, spec model.AppSpec,
+) (api.RegisterAppResponse, error) {
 	spec = c.owned(spec)
 	var out api.RegisterAppResponse
 	err := c.mutate(ctx, "register application "+spec.Name, requestID,
@@ -98,7 +100,8 @@ func (c *Client) WaitApp(ctx context.Context, id model.AppID, after uint64) (api
 }
 
 func (c *Client) strongApp(ctx context.Context, id string) (api.AppView, error) {
-	return readLeader(ctx, c, "describe application "+id, func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) {
+	what := "describe application " + id
+	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) {
 		return m.App(ctx, api.AppRequest{ID: id, Strong: true})
 	})
 }

@@ -143,8 +143,10 @@ func (t *attemptHistory) misconfigured(f *LeaderFinder, addr string, err error) 
 func (t *attemptHistory) record(err error, v errorClass) {
 	// Prefer an earlier, more specific error to a timeout. A master that explains why there is no leader
 	// says more than the failed connections to the others, and so does one that needs TLS.
-	explained := (errors.Is(t.last, model.ErrNoLeader) || len(t.refusing) > 0) && !rpc.FromService(err)
-	if t.last == nil || !explained && !errors.Is(err, context.DeadlineExceeded) {
+	haveExplanation := errors.Is(t.last, model.ErrNoLeader) || len(t.refusing) > 0
+	hidesExplanation := haveExplanation && !rpc.FromService(err)
+	lessSpecific := hidesExplanation || errors.Is(err, context.DeadlineExceeded)
+	if t.last == nil || !lessSpecific {
 		t.last = err
 	}
 	t.unknown = t.unknown || v == ambiguous

@@ -79,11 +79,18 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("cluster client: %w: no master address given", model.ErrInvalid)
 	}
 	if len(cfg.Masters) > MaxSeeds {
-		return nil, fmt.Errorf("cluster client: %w: %d master addresses, the limit is %d", model.ErrInvalid, len(cfg.Masters), MaxSeeds)
+		return nil, fmt.Errorf("cluster client: %w: %d master addresses, the limit is %d",
+			model.ErrInvalid, len(cfg.Masters), MaxSeeds)
 	}
 	// Workers and clients have certificates from the same CA, so check the server's role.
 	cfg.TLS = tlsconf.Only(cfg.TLS, tlsconf.RoleMaster)
-	c := &Client{cfg: cfg, log: cfg.Logger, rnd: cfg.Rand, conns: map[string]*rpc.Conn{}, watches: map[string]*stuckWatch{}}
+	c := &Client{
+		cfg:     cfg,
+		log:     cfg.Logger,
+		rnd:     cfg.Rand,
+		conns:   map[string]*rpc.Conn{},
+		watches: map[string]*stuckWatch{},
+	}
 	if c.log == nil {
 		c.log = hclog.NewNullLogger()
 	}

@@ -62,7 +62,8 @@ func (c *Client) SetSettings(ctx context.Context, values map[string]string) erro
 
 // RaftServers returns the leader's Raft configuration.
 func (c *Client) RaftServers(ctx context.Context) ([]api.MasterView, error) {
-	return readLeader(ctx, c, "list Raft servers", func(ctx context.Context, m rpc.MasterClient) ([]api.MasterView, error) {
+	const what = "list Raft servers"
+	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) ([]api.MasterView, error) {
 		return m.RaftServers(ctx)
 	})
 }
@@ -94,7 +95,8 @@ func (c *Client) FinalizeUpgrade(ctx context.Context) (uint32, error) {
 
 // GossipMembers lists the Serf members known to the responding master.
 func (c *Client) GossipMembers(ctx context.Context) ([]api.GossipMemberView, error) {
-	return read(ctx, c, "list gossip members", func(ctx context.Context, m rpc.MasterClient) ([]api.GossipMemberView, error) {
+	const what = "list gossip members"
+	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) ([]api.GossipMemberView, error) {
 		return m.GossipMembers(ctx)
 	})
 }
@@ -109,7 +111,8 @@ func (c *Client) GossipKeys(ctx context.Context) (api.GossipKeysView, error) {
 // ChangeGossipKeys installs, activates or removes a gossip key on all members. It is idempotent and
 // needs no leader, so it is retried like a read.
 func (c *Client) ChangeGossipKeys(ctx context.Context, change api.GossipKeyChange) (api.GossipKeysView, error) {
-	return read(ctx, c, string(change.Action)+" a gossip key", func(ctx context.Context, m rpc.MasterClient) (api.GossipKeysView, error) {
+	what := string(change.Action) + " a gossip key"
+	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.GossipKeysView, error) {
 		return m.ChangeGossipKeys(ctx, change)
 	})
 }

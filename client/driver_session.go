@@ -140,7 +140,8 @@ func (d *DriverSession) Run(ctx context.Context) error {
 			return fmt.Errorf("driver session of %s: %w", d.cfg.App, err)
 		}
 		if own := tlsconf.LocalCert(d.c.cfg.TLS); own != nil && time.Since(own.NotAfter) > lockedOutAfter {
-			return fmt.Errorf("driver session of %s: %w: client certificate expired at %s: renew it before expiry with hearth ca renew",
+			return fmt.Errorf("driver session of %s: %w: client certificate expired at %s: "+
+				"renew it before expiry with hearth ca renew",
 				d.cfg.App, model.ErrUnauthenticated, own.NotAfter.UTC().Format(time.RFC3339))
 		}
 		d.finder.Failed(addr, err)
@@ -153,9 +154,16 @@ func (d *DriverSession) Run(ctx context.Context) error {
 
 // rejected reports whether err is permanent, so that reconnecting cannot help.
 func rejected(err error) bool {
-	return errors.Is(err, errClosed) || rpc.FromService(err) && classify(err) == permanent &&
-		(errors.Is(err, model.ErrUnauthenticated) || errors.Is(err, model.ErrNotFound) ||
-			errors.Is(err, model.ErrEnded) || errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrRejected))
+	if errors.Is(err, errClosed) {
+		return true
+	}
+	if !rpc.FromService(err) || classify(err) != permanent {
+		return false
+	}
+	refusals := []error{
+		model.ErrUnauthenticated, model.ErrNotFound, model.ErrEnded, model.ErrInvalid, model.ErrRejected,
+	}
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // handleDisconnect marks the session as down and logs, with rate limiting.
@@ -206,7 +214,14 @@ func (d *DriverSession) session(ctx context.Context, addr string, proxy bool) er
 	if err != nil {
 		return err
 	}
-	l := &driverStream{d: d, s: s, r: newReceiver(s), addr: addr, proxy: proxy, heartbeat: time.NewTicker(defaultHeartbeat)}
+	l := &driverStream{
+		d:         d,
+		s:         s,
+		r:         newReceiver(s),
+		addr:      addr,
+		proxy:     proxy,
+		heartbeat: time.NewTicker(defaultHeartbeat),
+	}
 	defer l.r.stop()
 	defer l.heartbeat.Stop()
 	hello := wire.DriverHello{App: d.cfg.App, Token: d.cfg.Token, Addr: d.cfg.Addr}
@@ -370,8 +385,10 @@ func (d *DriverSession) sendConfirm(s rpc.DriverSessionClient, all bool) error {
 	d.mu.Lock()
 	ids := make([]model.ExecutorID, 0, len(d.pending))
 	for id, unsent := range d.pending {
-		// Skip unknown executors: they have terminated or have not been announced yet.
-		if _, ok := d.known[id]; ok && (all || unsent) {
+		if _, known := d.known[id]; !known {
+			continue // the executor has terminated, or has not been announced yet
+		}
+		if all || unsent {
 			ids = append(ids, id)
 			d.pending[id] = false
 		}

@@ -43,7 +43,9 @@ func (c *Client) SubmitDriver(ctx context.Context, spec model.DriverSpec) (api.S
 
 // SubmitDriverWithID queues a driver. Calls with the same request ID return the same driver, even
 // from different clients.
-func (c *Client) SubmitDriverWithID(ctx context.Context, requestID string, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
+func (c *Client) SubmitDriverWithID(
+	ctx context.Context, requestID string, spec model.DriverSpec,
+) (api.SubmitDriverResponse, error) {
 	var out api.SubmitDriverResponse
 	err := c.mutate(ctx, "submit driver "+spec.Name, requestID,
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {
@@ -101,14 +103,17 @@ func (c *Client) WaitDriver(ctx context.Context, id model.DriverID, after uint64
 
 // DriverFromLeader is like Driver, but the result is never stale. It needs a leader.
 func (c *Client) DriverFromLeader(ctx context.Context, id string) (api.DriverView, error) {
-	return readLeader(ctx, c, "describe driver "+id, func(ctx context.Context, m rpc.MasterClient) (api.DriverView, error) {
+	what := "describe driver " + id
+	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.DriverView, error) {
 		return m.Driver(ctx, api.DriverRequest{ID: id, Strong: true})
 	})
 }
 
 // StartConnectServer returns the driver of the caller's Spark Connect server, which it queues if necessary.
 // It does not wait for the driver to start. Stop the server with KillDriver.
-func (c *Client) StartConnectServer(ctx context.Context, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
+func (c *Client) StartConnectServer(
+	ctx context.Context, req api.StartConnectServerRequest,
+) (api.SubmitDriverResponse, error) {
 	var out api.SubmitDriverResponse
 	err := c.mutate(ctx, "start your Spark Connect server", c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {
@@ -121,7 +126,8 @@ func (c *Client) StartConnectServer(ctx context.Context, req api.StartConnectSer
 
 // ConnectServers lists the Spark Connect servers of all users.
 func (c *Client) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
-	return read(ctx, c, "list Spark Connect servers", func(ctx context.Context, m rpc.MasterClient) (api.ConnectServersView, error) {
+	const what = "list Spark Connect servers"
+	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.ConnectServersView, error) {
 		return m.ConnectServers(ctx)
 	})
 }

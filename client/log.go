@@ -50,7 +50,8 @@ func (c *Client) ReadLog(ctx context.Context, req api.LogRequest, w func(api.Log
 			refusals = 0
 		}
 		if rpc.FromService(err) && errors.Is(err, model.ErrUnavailable) {
-			if refusals++; refusals >= maxLogRefusals {
+			refusals++
+			if refusals >= maxLogRefusals {
 				return t.finalError(err)
 			}
 		}
@@ -61,7 +62,9 @@ func (c *Client) ReadLog(ctx context.Context, req api.LogRequest, w func(api.Log
 	}
 }
 
-func (c *Client) readLogOnce(ctx context.Context, addr string, req api.LogRequest, send func(api.LogChunk) error) error {
+func (c *Client) readLogOnce(
+	ctx context.Context, addr string, req api.LogRequest, send func(api.LogChunk) error,
+) error {
 	conn, err := c.conn(addr)
 	if err != nil {
 		return err

@@ -18,7 +18,10 @@ import (
 // Open returns a client configured from conf and env (NAME=value pairs). It reads the token and TLS
 // files, and reloads the TLS files until Close because a driver can outlive its certificate. log
 // and dial may be nil. Open does not connect, so any error is a configuration error.
-func Open(conf config.ClientConfig, env []string, log hclog.Logger, dial func(ctx context.Context, addr string) (net.Conn, error)) (*Client, error) {
+func Open(
+	conf config.ClientConfig, env []string, log hclog.Logger,
+	dial func(ctx context.Context, addr string) (net.Conn, error),
+) (*Client, error) {
 	return OpenWithToken(conf, "", env, log, dial)
 }
 
@@ -37,7 +40,14 @@ func OpenWithToken(
 	if err != nil {
 		return nil, err
 	}
-	cfg := Config{Masters: conf.Masters, TLS: source.Client(), Principal: UserName(), Token: cmp.Or(token, fallback), Logger: log, Dialer: dial}
+	cfg := Config{
+		Masters:   conf.Masters,
+		TLS:       source.Client(),
+		Principal: UserName(),
+		Token:     cmp.Or(token, fallback),
+		Logger:    log,
+		Dialer:    dial,
+	}
 	cfg.Driver, cfg.Attempt = DriverFromEnv(env)
 	c, err := New(cfg)
 	if err != nil || source == nil || conf.Login { // the next login may be to another cluster

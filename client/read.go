@@ -58,7 +58,9 @@ func (c *Client) ReadCurrent(ctx context.Context, reads func() error) error {
 		if err != nil {
 			return err
 		}
-		if addr := c.reader.Leader(); leader != "" && (st.Master == leader || st.AppliedIndex >= index) {
+		caughtUp := st.Master == leader || st.AppliedIndex >= index
+		if leader != "" && caughtUp {
+			addr := c.reader.Leader()
 			if err := reads(); err != nil || c.reader.Leader() == addr {
 				return err
 			}
@@ -71,7 +73,9 @@ func (c *Client) ReadCurrent(ctx context.Context, reads func() error) error {
 
 // getView reads from any replica and confirms ErrNotFound with the leader, because the replica may
 // lag. If the leader is unavailable, the replica's result stands.
-func getView[V any](ctx context.Context, c *Client, action, id string, strong lookupFunc[V], fn readFunc[V]) (V, error) {
+func getView[V any](
+	ctx context.Context, c *Client, action, id string, strong lookupFunc[V], fn readFunc[V],
+) (V, error) {
 	out, err := read(ctx, c, action+id, fn)
 	if !errors.Is(err, model.ErrNotFound) {
 		return out, err

@@ -14,16 +14,18 @@ func (c *Client) SetSecret(ctx context.Context, name string, value model.Secret)
 	if err := model.ValidSecretName(name); err != nil {
 		return err
 	}
-	return c.mutate(ctx, "set secret "+name, c.NewRequestID(), func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
-		return m.SetSecret(ctx, info, name, value)
-	})
+	return c.mutate(ctx, "set secret "+name, c.NewRequestID(),
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
+			return m.SetSecret(ctx, info, name, value)
+		})
 }
 
 // DeleteSecrets deletes one or all of a user's secrets. The error wraps model.ErrNotFound if there are none.
 func (c *Client) DeleteSecrets(ctx context.Context, req api.DeleteSecretsRequest) error {
-	return c.mutate(ctx, "delete secret", c.NewRequestID(), func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
-		return m.DeleteSecrets(ctx, info, req)
-	})
+	return c.mutate(ctx, "delete secret", c.NewRequestID(),
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
+			return m.DeleteSecrets(ctx, info, req)
+		})
 }
 
 // Secrets lists the caller's secrets, or for an operator those of all users. No call returns their values.

@@ -32,7 +32,9 @@ const (
 // standby that is waiting for an election.
 //
 // stop cancels the watch and waits for it. A fast call costs only one timer.
-func (c *Client) watchAttempt(ctx context.Context, f *LeaderFinder, addr string, giveUp context.CancelFunc) (stop func()) {
+func (c *Client) watchAttempt(
+	ctx context.Context, f *LeaderFinder, addr string, giveUp context.CancelFunc,
+) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	timer := time.AfterFunc(recheckAfter, func() {

@@ -38,7 +38,8 @@ func HashFile(path string) (LocalFile, error) {
 		return LocalFile{}, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > model.MaxArtifactBytes {
-		return LocalFile{}, fmt.Errorf("%w: must be a regular file of at most %d GiB", model.ErrInvalid, model.MaxArtifactBytes>>30)
+		return LocalFile{}, fmt.Errorf("%w: must be a regular file of at most %d GiB",
+			model.ErrInvalid, model.MaxArtifactBytes>>30)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -47,7 +48,12 @@ func HashFile(path string) (LocalFile, error) {
 	defer f.Close()
 	sum := sha256.New()
 	size, err := io.Copy(sum, f)
-	return LocalFile{Path: path, SHA256: hex.EncodeToString(sum.Sum(nil)), Size: size, Executable: info.Mode()&0o100 != 0}, err
+	return LocalFile{
+		Path:       path,
+		SHA256:     hex.EncodeToString(sum.Sum(nil)),
+		Size:       size,
+		Executable: info.Mode()&0o100 != 0,
+	}, err
 }
 
 // Artifact returns the entry for a spec that puts the file at name, a path in the process's directory.
@@ -68,19 +74,21 @@ func (c *Client) Upload(ctx context.Context, file LocalFile, progress func(sent 
 		return err
 	}
 	defer f.Close()
-	u := &upload{key: model.Upload{Owner: c.cfg.Principal, SHA256: file.SHA256}, data: f, size: file.Size, progress: progress}
+	key := model.Upload{Owner: c.cfg.Principal, SHA256: file.SHA256}
+	u := &upload{key: key, data: f, size: file.Size, progress: progress}
 	var final error
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	what := "upload " + file.Path
-	err = c.loop(ctx, c.reader, call{what: what, timeout: uploadTimeout, idempotent: true, fn: func(ctx context.Context, m rpc.MasterClient) error {
+	attempt := func(ctx context.Context, m rpc.MasterClient) error {
 		err := u.attempt(ctx, m, len(c.reader.Seeds()))
 		if err != nil && u.exhausted() {
 			final = fmt.Errorf("%s: %w", what, err)
 			giveUp()
 		}
 		return err
-	}})
+	}
+	err = c.loop(ctx, c.reader, call{what: what, timeout: uploadTimeout, idempotent: true, fn: attempt})
 	if err != nil && final != nil {
 		return final
 	}
@@ -106,7 +114,8 @@ func (u *upload) attempt(ctx context.Context, m rpc.UploadService, masters int) 
 	u.sent, u.failingSince = 0, time.Time{}
 	err := m.Upload(ctx, u.key, u.size, u)
 	if errors.Is(err, model.ErrTooLarge) {
-		if u.refusals++; u.refusals < masters { // the others may have room
+		u.refusals++
+		if u.refusals < masters { // the others may have room
 			return fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 		}
 		return err
@@ -116,7 +125,8 @@ func (u *upload) attempt(ctx context.Context, m rpc.UploadService, masters int) 
 		return err
 	}
 	if err = m.CommitUpload(ctx, u.key); errors.Is(err, model.ErrNotFound) {
-		return fmt.Errorf("%w: the other masters cannot copy the file from the one that received it", model.ErrUnavailable)
+		return fmt.Errorf("%w: the other masters cannot copy the file from the one that received it",
+			model.ErrUnavailable)
 	}
 	return err
 }

@@ -23,19 +23,24 @@ func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 
 // Waiting lists the waiting applications and drivers.
 func (c *Client) Waiting(ctx context.Context) (api.WaitingView, error) {
-	return read(ctx, c, "list waiting applications and drivers", func(ctx context.Context, m rpc.MasterClient) (api.WaitingView, error) {
+	const what = "list waiting applications and drivers"
+	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.WaitingView, error) {
 		return m.Waiting(ctx)
 	})
 }
 
 // Queues returns the shares and the demand of all queues and users.
 func (c *Client) Queues(ctx context.Context) (api.QueuesView, error) {
-	return read(ctx, c, "list queues", func(ctx context.Context, m rpc.MasterClient) (api.QueuesView, error) { return m.Queues(ctx) })
+	return read(ctx, c, "list queues", func(ctx context.Context, m rpc.MasterClient) (api.QueuesView, error) {
+		return m.Queues(ctx)
+	})
 }
 
 // Usage sums past and current allocations.
 func (c *Client) Usage(ctx context.Context, req api.UsageRequest) (api.UsageView, error) {
-	return read(ctx, c, "read usage", func(ctx context.Context, m rpc.MasterClient) (api.UsageView, error) { return m.Usage(ctx, req) })
+	return read(ctx, c, "read usage", func(ctx context.Context, m rpc.MasterClient) (api.UsageView, error) {
+		return m.Usage(ctx, req)
+	})
 }
 
 const reasonTimeout = time.Second

@@ -14,7 +14,9 @@ import (
 const maxRenewals = 3
 
 // mutate retries a write at the leader under one request ID.
-func (c *Client) mutate(ctx context.Context, what, requestID string, fn func(context.Context, rpc.MasterClient, rpc.CallInfo) error) error {
+func (c *Client) mutate(
+	ctx context.Context, what, requestID string, fn func(context.Context, rpc.MasterClient, rpc.CallInfo) error,
+) error {
 	for renewal := 0; ; renewal++ {
 		base, err := c.ensureBase(ctx, what, renewal > 0)
 		if err != nil {
@@ -26,14 +28,18 @@ func (c *Client) mutate(ctx context.Context, what, requestID string, fn func(con
 			fn: func(ctx context.Context, m rpc.MasterClient) error { return fn(ctx, m, info) },
 		})
 		// An idle client has an old base. Renewing it is safe only if no attempt took effect.
-		if !errors.Is(err, model.ErrRequestExpired) || errors.Is(err, model.ErrOutcomeUnknown) || renewal >= maxRenewals {
+		canRenew := errors.Is(err, model.ErrRequestExpired) && !errors.Is(err, model.ErrOutcomeUnknown)
+		if !canRenew || renewal >= maxRenewals {
 			return err
 		}
 	}
 }
 
 // write is mutate for calls that return a value.
-func write[V any](ctx context.Context, c *Client, what, requestID string, fn func(context.Context, rpc.MasterClient, rpc.CallInfo) (V, error)) (V, error) {
+func write[V any](
+	ctx context.Context, c *Client, what, requestID string,
+	fn func(context.Context, rpc.MasterClient, rpc.CallInfo) (V, error),
+) (V, error) {
 	var out V
 	err := c.mutate(ctx, what, requestID, func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {
 		out, err = fn(ctx, m, info)
