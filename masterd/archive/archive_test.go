@@ -23,17 +23,17 @@ import (
 const mib = 1 << 20
 
 // applyPolicy returns what a sweep keeps of the objects, but looks at all of them together.
-func applyPolicy(p policy, budget int64, objects []object) (kept map[object]bool, full bool) {
+func applyPolicy(p policy, capacity int64, objects []object) (kept map[object]bool, full bool) {
 	kept = map[object]bool{}
-	accounts, used := map[account][]entry{}, map[account]int64{}
+	accounts, used := map[account][]keptObject{}, map[account]int64{}
 	for _, e := range p.keep(objects) {
 		kept[e.object] = true
 		accounts[e.account()] = append(accounts[e.account()], e)
-		used[e.account()] += e.charge()
+		used[e.account()] += e.chargedBytes()
 	}
-	excess, full := p.excess(used, budget)
+	excess, full := p.excess(used, capacity)
 	for a, bytes := range excess {
-		for _, e := range leastValuable(accounts[a], bytes) {
+		for _, e := range takeOldest(accounts[a], bytes) {
 			delete(kept, e.object)
 		}
 	}
@@ -42,13 +42,13 @@ func applyPolicy(p policy, budget int64, objects []object) (kept map[object]bool
 
 func TestPolicy_Keep(t *testing.T) {
 	const driver = "driver-20260101000000-0001"
-	chunk := func(app model.AppID, owner string, from, to, wallMs int64) object {
-		return object{app: app, owner: owner, from: from * mib, to: to * mib, size: (to - from) * mib, wallMs: wallMs, stream: "stdout"}
+	chunk := func(app model.AppID, owner string, from, to, writtenMs int64) object {
+		return object{app: app, ownerHash: owner, from: from * mib, to: to * mib, size: (to - from) * mib, writtenMs: writtenMs, stream: "stdout"}
 	}
 	of := func(stream string, o object) object { o.stream = stream; return o }
 	for name, c := range map[string]struct {
 		kept, dropped []object
-		budget        int64
+		capacity      int64
 	}{
 		"a resent chunk": {kept: []object{chunk("a", "ann", 0, 2, 12)}, dropped: []object{chunk("a", "ann", 0, 1, 11), chunk("a", "ann", 0, 2, 13)}},
 		"a resent pack":  {kept: []object{of(packStream, chunk("a", "ann", 0, 1, 11))}, dropped: []object{of(packStream, chunk("a", "ann", 0, 1, 12))}},
@@ -74,26 +74,26 @@ func TestPolicy_Keep(t *testing.T) {
 			dropped: []object{of("events", chunk(driver, "ann", 0, 1, 11))},
 		},
 		"the largest user pays for a small volume": {
-			kept: []object{chunk("a", "ann", 0, 1, 11), chunk("c", "bob", 0, 3, 13)}, dropped: []object{chunk("b", "bob", 0, 3, 12)}, budget: 5 * mib,
+			kept: []object{chunk("a", "ann", 0, 1, 11), chunk("c", "bob", 0, 3, 13)}, dropped: []object{chunk("b", "bob", 0, 3, 12)}, capacity: 5 * mib,
 		},
 	} {
 		p := policy{
-			ArchiveLimits: wire.ArchiveLimits{ExecutorTail: 16 * mib, DriverTail: 64 * mib},
-			expiredMs:     10, quota: 8 * mib, ranUntilMs: func(model.ExecutorRef) int64 { return 0 },
+			tails:          wire.ArchiveLimits{ExecutorTail: 16 * mib, DriverTail: 64 * mib},
+			expiryCutoffMs: 10, quota: 8 * mib, ranUntilMs: func(model.ExecutorRef) int64 { return 0 },
 		}
-		budget := int64(math.MaxInt64)
-		if c.budget > 0 {
-			budget = c.budget
+		capacity := int64(math.MaxInt64)
+		if c.capacity > 0 {
+			capacity = c.capacity
 		}
-		got, full := applyPolicy(p, budget, slices.Concat(c.kept, c.dropped))
-		if len(got) != len(c.kept) || slices.ContainsFunc(c.kept, func(o object) bool { return !got[o] }) || full != (c.budget > 0) {
+		got, full := applyPolicy(p, capacity, slices.Concat(c.kept, c.dropped))
+		if len(got) != len(c.kept) || slices.ContainsFunc(c.kept, func(o object) bool { return !got[o] }) || full != (c.capacity > 0) {
 			t.Errorf("%s: kept %v, full %t; want %v", name, got, full, c.kept)
 		}
 	}
 }
 
 func TestSendChunks_MarksGapsAndRepeatsNothing(t *testing.T) {
-	chunks := uncovered([]object{{from: 8, to: 10}, {from: 1, to: 3}, {from: 1, to: 4}, {from: 2, to: 6}})
+	chunks := dropCovered([]object{{from: 8, to: 10}, {from: 1, to: 3}, {from: 1, to: 4}, {from: 2, to: 6}})
 	content := func(o object) ([]byte, error) { return []byte("0123456789"[o.from:o.to]), nil }
 	all := []api.LogChunk{
 		{Offset: 1, Data: []byte("123"), Truncated: true},
@@ -127,7 +127,7 @@ func TestRead_PackPinsTheWriter(t *testing.T) {
 	s.Config.Store = "shared"
 	ref := model.ExecutorRef{App: "driver-20260101000000-0001"}
 	for i, stream := range []string{"stdout", "events"} {
-		from := object{app: ref.App, owner: nameHash("ann"), worker: nameHash(stream), wallMs: int64(i)}
+		from := object{app: ref.App, ownerHash: nameHash("ann"), workerHash: nameHash(stream), writtenMs: int64(i)}
 		if err := s.PutObjects(t.Context(), s.encoder.encode(from, []wire.LogPiece{{Ref: ref, Stream: stream, Final: true}})); err != nil {
 			t.Fatal(err)
 		}

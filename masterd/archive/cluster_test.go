@@ -128,7 +128,7 @@ func (c *cluster) plant(s *Service, o object) {
 }
 
 func dirOf(s *Service) string {
-	if s.shared() {
+	if s.sharesStore() {
 		return s.Config.Store
 	}
 	return filepath.Join(s.DataDir, privateDir)
@@ -164,9 +164,9 @@ func processOf(app, executor int) model.ExecutorRef {
 // output returns the nth MiB of a stream, which was written age ago.
 func output(ref model.ExecutorRef, stream api.LogStream, n int, age time.Duration) object {
 	return object{
-		app: ref.App, first: ref.Executor, last: ref.Executor, stream: string(stream),
-		from: int64(n) << 20, to: int64(n+1) << 20, size: 1 << 20, wallMs: time.Now().Add(-age).UnixMilli(),
-		owner: nameHash("ann"), worker: nameHash("worker"),
+		app: ref.App, firstID: ref.Executor, lastID: ref.Executor, stream: string(stream),
+		from: int64(n) << 20, to: int64(n+1) << 20, size: 1 << 20, writtenMs: time.Now().Add(-age).UnixMilli(),
+		ownerHash: nameHash("ann"), workerHash: nameHash("worker"),
 	}
 }
 

@@ -1,10 +1,30 @@
-// Package archive keeps the output of processes after their workers are gone (ADR 0035).
+// Package archive is the log archive. It keeps the output of processes after their workers are gone.
+// DESIGN.md has the invariants and follows one log through the code.
 //
-// The archive is a set of immutable objects whose names are its only durable index. They are on a majority
-// of masters, or in one S3 bucket or directory that the masters share.
+// What is stored (object.go):
 //
-// Objects are grouped into shards, which have up to 256 processes of one application. A master keeps a
-// summary of each shard in memory, and remembers the shards that it has recently written to (index.go).
-// A sweep lists only the shards that have changed or have something to delete (sweep.go). It then copies
-// what this master lacks from the shards that the others have changed (repair.go).
+//   - A stream is the stdout, the stderr or the Spark event log of one process.
+//   - An object is an immutable gzip file. Its name describes its content, and there is no other index on
+//     disk. An object is a chunk or a pack.
+//   - A chunk is a byte range of one stream. A pack is a tarball of small, complete streams of several
+//     processes.
+//   - A shard is a directory with the objects of up to 256 processes of one application.
+//   - A store holds shards. By default each master has a private store in its data directory. A shared store
+//     is one directory or S3 bucket that all masters use.
+//
+// What limits it (retention.go):
+//
+//   - The quota bounds the logs of one owner, who is the user that submitted the work.
+//   - The capacity of a store bounds the logs of all owners. It follows from the size of the volume.
+//   - An account is one owner's output of one class, such as Ann's event logs. An account that exceeds its
+//     part of the quota or the capacity loses its oldest objects.
+//
+// What runs in the background:
+//
+//   - A sweep (sweep.go) runs about every five minutes, and deletes what has expired or exceeds a limit.
+//     It consults the inventory (index.go), an in-memory summary of each shard, to list only a few shards.
+//     A scan lists all shards, and rebuilds the inventory.
+//   - A repair (repair.go) ends the sweep of a private store. It copies what only the other masters have.
+//   - An evacuation (evacuate.go) copies the objects of a master that is about to be removed.
+//   - A pass is one sweep or one evacuation. A master runs one pass at a time.
 package archive

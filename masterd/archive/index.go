@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -15,179 +14,216 @@ import (
 	"github.com/hearthd/hearth/rpc"
 )
 
-// writeMemory is how long a master remembers a write. A master that asks less often compares all shards.
-const writeMemory = time.Hour
+const (
+	// rememberWritesFor is how long a master can tell others which shards it has written to. A master that
+	// asks less often must compare all shards.
+	rememberWritesFor = time.Hour
+	// unknownDigest is reported for a shard that has no current summary. The other master must list it.
+	unknownDigest = 0
+)
 
-// summary is all that a master remembers of a shard. It tells a sweep whether to list the shard.
+// summary is all that a master remembers of a shard. It tells a sweep whether the shard is worth listing.
 type summary struct {
-	owner    string
-	digest   uint64 // of the names
-	bytes    int64
-	activeMs int64 // the earliest entry.activeMs
-	classes  [classCount]classSummary
+	ownerHash string
+	digest    uint64 // of the names; two masters with the same digest have the same objects
+	bytes     int64
+	// earliestActiveMs is the least keptObject.lastActiveMs. It shows when the first object expires.
+	earliestActiveMs int64
+	classes          [classCount]classSummary
 }
 
+// classSummary describes the objects of one class in a shard.
 type classSummary struct {
-	charge int64
-	rankMs int64 // the earliest entry.rankMs
+	chargedBytes int64 // 0 if there are none
+	oldestMs     int64 // the least keptObject.ageFromMs
 }
 
-// summarize returns the zero value for an empty shard.
-func summarize(entries []entry) summary {
-	if len(entries) == 0 {
+// summarize returns the summary of a shard with these objects, or the zero value if there are none.
+func summarize(objects []keptObject) summary {
+	if len(objects) == 0 {
 		return summary{}
 	}
-	sum := summary{owner: strings.Clone(entries[0].owner), activeMs: math.MaxInt64} // the original is part of a name
-	for _, e := range entries {
-		hash := sha256.Sum256([]byte(e.String()))
-		sum.digest += binary.BigEndian.Uint64(hash[:])
-		sum.bytes += e.size
-		sum.activeMs = min(sum.activeMs, e.activeMs)
-		c := &sum.classes[e.class]
-		if c.charge == 0 || e.rankMs < c.rankMs {
-			c.rankMs = e.rankMs
+	sum := summary{
+		ownerHash:        strings.Clone(objects[0].ownerHash), // a substring would keep the whole name in memory
+		earliestActiveMs: math.MaxInt64,
+	}
+	for _, o := range objects {
+		hash := sha256.Sum256([]byte(o.String()))
+		sum.digest += binary.BigEndian.Uint64(hash[:]) // a sum does not depend on the order of the objects
+		sum.bytes += o.size
+		sum.earliestActiveMs = min(sum.earliestActiveMs, o.lastActiveMs)
+
+		ofClass := &sum.classes[o.class]
+		firstOfClass := ofClass.chargedBytes == 0
+		if firstOfClass || o.ageFromMs < ofClass.oldestMs {
+			ofClass.oldestMs = o.ageFromMs
 		}
-		c.charge += e.charge()
+		ofClass.chargedBytes += o.chargedBytes()
 	}
 	return sum
 }
 
-// inventory has the summaries of a store, and their totals.
+// inventory has the summary of each shard in a store, and their totals.
 type inventory struct {
-	shards map[string]summary
-	used   map[account]int64
-	bytes  int64
+	shards  map[string]summary
+	charged map[account]int64 // the bytes that count against the quotas
+	bytes   int64             // the real size of all objects
 }
 
 func newInventory() *inventory {
-	return &inventory{shards: map[string]summary{}, used: map[account]int64{}}
+	return &inventory{shards: map[string]summary{}, charged: map[account]int64{}}
 }
 
-func (v *inventory) set(shard string, sum summary) {
-	v.count(v.shards[shard], -1)
-	v.count(sum, 1)
+// set replaces the summary of a shard, and updates the totals. The zero summary removes the shard.
+func (inv *inventory) set(shard string, sum summary) {
+	inv.addToTotals(inv.shards[shard], -1)
+	inv.addToTotals(sum, +1)
 	if sum == (summary{}) {
-		delete(v.shards, shard)
+		delete(inv.shards, shard)
 	} else {
-		v.shards[strings.Clone(shard)] = sum
+		inv.shards[strings.Clone(shard)] = sum // a substring would keep a whole name in memory
 	}
 }
 
-// count adds a summary to the totals if sign is 1, and subtracts it if sign is -1.
-func (v *inventory) count(sum summary, sign int64) {
-	v.bytes += sign * sum.bytes
-	for c, part := range sum.classes {
-		a := account{sum.owner, class(c)}
-		v.used[a] += sign * part.charge
-		if v.used[a] == 0 {
-			delete(v.used, a)
+// addToTotals adds a summary to the totals if sign is +1, and subtracts it if sign is -1.
+func (inv *inventory) addToTotals(sum summary, sign int64) {
+	inv.bytes += sign * sum.bytes
+	for c, ofClass := range sum.classes {
+		acct := account{ownerHash: sum.ownerHash, class: class(c)}
+		inv.charged[acct] += sign * ofClass.chargedBytes
+		if inv.charged[acct] == 0 {
+			delete(inv.charged, acct)
 		}
 	}
 }
 
-type rankedShard struct {
-	shard  string
-	rankMs int64
+// shardAge is a shard, and the keptObject.ageFromMs of the oldest object that some account has in it.
+type shardAge struct {
+	shard    string
+	oldestMs int64
 }
 
-// oldestFirst returns the shards with entries of an account, ordered by their earliest entry.
-func (v *inventory) oldestFirst(a account) []rankedShard {
-	var shards []rankedShard
-	for shard, sum := range v.shards {
-		if sum.owner == a.owner && sum.classes[a.class].charge > 0 {
-			shards = append(shards, rankedShard{shard, sum.classes[a.class].rankMs})
+// shardsOldestFirst returns the shards in which an account has objects. The one with its oldest object comes
+// first, because the account loses that object first if it exceeds its limit.
+func (inv *inventory) shardsOldestFirst(acct account) []shardAge {
+	var shards []shardAge
+	for shard, sum := range inv.shards {
+		ofClass := sum.classes[acct.class]
+		if sum.ownerHash == acct.ownerHash && ofClass.chargedBytes > 0 {
+			shards = append(shards, shardAge{shard: shard, oldestMs: ofClass.oldestMs})
 		}
 	}
-	slices.SortFunc(shards, func(x, y rankedShard) int { return cmp.Compare(x.rankMs, y.rankMs) })
+	slices.SortFunc(shards, func(a, b shardAge) int { return cmp.Compare(a.oldestMs, b.oldestMs) })
 	return shards
 }
 
-// index is the inventory of a store, and the recent writes to it. It is safe for concurrent use. Only
-// a pass changes the inventory, so a pass may read it without the lock.
+// index holds the inventory of a store, and a numbered list of the recent writes to it. The writes tell this
+// master which summaries are out of date, and other masters which shards to compare with theirs.
+//
+// It is safe for concurrent use. Only a pass changes the inventory, so a pass may read it without the lock.
 type index struct {
 	mu        sync.Mutex
 	inventory *inventory // nil before the first scan
-	cursor    rpc.ArchiveCursor
-	writes    map[string]write // the last one to each shard
-	settled   uint64           // the inventory includes the writes up to this sequence number
-	forgotten uint64           // writes lacks some up to this one
+	// cursor has the sequence number of the latest write. Its epoch is random, so that other masters notice a
+	// restart, after which the numbers begin again.
+	cursor         rpc.ArchiveCursor
+	lastWrites     map[string]shardWrite // by shard
+	summarizedUpTo uint64                // the inventory includes all writes up to this sequence number
+	forgottenUpTo  uint64                // lastWrites may lack the writes up to this one
 }
 
-type write struct {
+// shardWrite is the latest write to a shard.
+type shardWrite struct {
 	sequence uint64
 	at       time.Time
 }
 
 func newIndex() *index {
-	return &index{cursor: rpc.ArchiveCursor{Epoch: rand.Text()}, writes: map[string]write{}}
+	return &index{cursor: rpc.ArchiveCursor{Epoch: rand.Text()}, lastWrites: map[string]shardWrite{}}
 }
 
-// recordWrite must be called after the write, so that a listing that it causes includes it.
+// recordWrite notes that a shard has changed, so that the next sweep lists it. Call it after the write. A
+// sweep could otherwise list the shard too early, and take its summary for current.
 func (x *index) recordWrite(shard string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.cursor.Sequence++
-	x.writes[strings.Clone(shard)] = write{x.cursor.Sequence, time.Now()}
+	x.lastWrites[strings.Clone(shard)] = shardWrite{sequence: x.cursor.Sequence, at: time.Now()}
 }
 
-// unsettled returns the shards whose summaries lack a write, and the sequence number of the last write.
-func (x *index) unsettled() (shards map[string]bool, sequence uint64) {
+// latestSequence returns the sequence number of the latest write.
+func (x *index) latestSequence() uint64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.cursor.Sequence
+}
+
+// staleShards returns the shards that were written to since their summaries were made, and the sequence
+// number of the latest write. After it has listed those shards, the caller passes that number to setInventory.
+func (x *index) staleShards() (shards map[string]bool, sequence uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	shards = map[string]bool{}
-	for shard, w := range x.writes {
-		if w.sequence > x.settled {
+	for shard, write := range x.lastWrites {
+		if write.sequence > x.summarizedUpTo {
 			shards[shard] = true
 		}
 	}
 	return shards, x.cursor.Sequence
 }
 
-func (x *index) set(shard string, sum summary) {
+// setSummary replaces the summary of one shard in the inventory.
+func (x *index) setSummary(shard string, sum summary) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.inventory.set(shard, sum)
 }
 
-// settle installs an inventory that includes the writes up to sequence, and forgets the old ones among them.
-func (x *index) settle(v *inventory, sequence uint64) {
+// setInventory installs an inventory that includes all writes up to sequence. This master has no more use
+// for those writes, so it forgets the ones that the other masters have had time to ask for.
+func (x *index) setInventory(inv *inventory, sequence uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.inventory, x.settled = v, sequence
-	maps.DeleteFunc(x.writes, func(_ string, w write) bool {
-		old := w.sequence <= sequence && time.Since(w.at) > writeMemory
-		if old {
-			x.forgotten = max(x.forgotten, w.sequence)
+	x.inventory = inv
+	x.summarizedUpTo = sequence
+	for shard, write := range x.lastWrites {
+		if write.sequence <= sequence && time.Since(write.at) > rememberWritesFor {
+			delete(x.lastWrites, shard)
+			x.forgottenUpTo = max(x.forgottenUpTo, write.sequence)
 		}
-		return old
-	})
+	}
 }
 
-// changes returns the shards that were written to after since. If it does not remember since, it returns
-// all shards that it knows. scanned is false if there is no inventory.
-func (x *index) changes(since rpc.ArchiveCursor) (c rpc.ArchiveChanges, scanned bool) {
+// changesSince tells another master which shards this one has written to since that master's last call, and
+// their digests. If this master has restarted since then, or has forgotten some of those writes, it returns
+// all shards that it knows. scanned is false if it has no inventory, and so knows only its recent writes.
+func (x *index) changesSince(since rpc.ArchiveCursor) (changes rpc.ArchiveChanges, scanned bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	c = rpc.ArchiveChanges{Next: x.cursor, Shards: map[string]uint64{}}
-	c.Restarted = since.Epoch != x.cursor.Epoch || since.Sequence < x.forgotten
 	var summaries map[string]summary
 	if x.inventory != nil {
 		summaries = x.inventory.shards
 	}
-	if c.Restarted {
+	changes = rpc.ArchiveChanges{
+		Next:      x.cursor,
+		Restarted: since.Epoch != x.cursor.Epoch || since.Sequence < x.forgottenUpTo,
+		Shards:    map[string]uint64{},
+	}
+	if changes.Restarted {
 		since.Sequence = 0
 		for shard, sum := range summaries {
-			c.Shards[shard] = sum.digest
+			changes.Shards[shard] = sum.digest
 		}
 	}
-	for shard, w := range x.writes {
-		switch {
-		case w.sequence <= since.Sequence:
-		case w.sequence <= x.settled:
-			c.Shards[shard] = summaries[shard].digest
-		default:
-			c.Shards[shard] = 0
+	for shard, write := range x.lastWrites {
+		if write.sequence <= since.Sequence {
+			continue // the caller knows of it
+		}
+		if write.sequence <= x.summarizedUpTo {
+			changes.Shards[shard] = summaries[shard].digest
+		} else {
+			changes.Shards[shard] = unknownDigest
 		}
 	}
-	return c, x.inventory != nil
+	return changes, x.inventory != nil
 }

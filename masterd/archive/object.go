@@ -1,59 +1,65 @@
 package archive
 
 import (
-	"archive/tar"
-	"bytes"
 	"cmp"
-	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/wire"
 )
 
 const (
-	// packStream is the stream name of a pack.
+	// packStream takes the place of the stream in the name of a pack.
 	packStream = "tar"
-	// maxPackedBytes is the size up to which a complete log goes into a pack.
-	maxPackedBytes = 16 << 10
-	// maxObjectBytes bounds an object, also after decompression.
-	maxObjectBytes = 8 << 20
-	// maxOffset keeps offsets within objectName.
+	// maxOffset is the largest offset in a stream. It keeps offsets within the 18 digits of objectName.
 	maxOffset = 1 << 59
 	// shardProcesses is how many consecutive processes of an application share a shard. It bounds the
 	// listing that a read or a write causes, however many executors the application has had.
 	shardProcesses = 256
 )
 
-// object is a parsed name. An object is a chunk, which is a byte range of one stream, or a pack, which
-// is a tar file of small, complete logs of one shard. Both are compressed with gzip.
+// object describes a chunk or a pack. All of its fields are in the object's name, so a listing is enough to
+// decide what to read, copy or delete.
 type object struct {
-	app         model.AppID
-	first, last model.ExecutorID // equal in a chunk
-	from, to    int64            // the range of a chunk; in a pack, to is a checksum that identifies a resent one
-	final       bool             // the stream ends with this chunk
-	wallMs      int64            // when it was written
-	size        int64            // compressed
-	owner       string           // see nameHash
-	worker      string           // see nameHash
-	stream      string
+	app model.AppID
+	// firstID and lastID are the lowest and the highest process in a pack. In a chunk they are equal.
+	firstID, lastID model.ExecutorID
+	// from and to are the byte range of a chunk. A pack has no range. Its to is a checksum of the content
+	// instead, which shows that a worker has sent the same pack twice.
+	from, to   int64
+	final      bool   // the stream ends with this chunk
+	writtenMs  int64  // when a master received it, in Unix ms
+	size       int64  // compressed, in bytes
+	ownerHash  string // nameHash of the user whose quota it counts against
+	workerHash string // nameHash of the worker that sent it
+	stream     string // an api.LogStream, or packStream
 }
 
+func (o object) isPack() bool { return o.stream == packStream }
+
+func (o object) shard() string { return shardOf(o.app, o.firstID) }
+
+// process returns the process whose output is in a chunk.
+func (o object) process() model.ExecutorRef {
+	return model.ExecutorRef{App: o.app, Executor: o.firstID}
+}
+
+// mayContain reports whether the object can have output of a process. For a pack, only the content tells for
+// sure, because a process between its first and its last may have run on another worker.
+func (o object) mayContain(id model.ExecutorID) bool { return o.firstID <= id && id <= o.lastID }
+
+// shardPattern matches the name of a shard, and captures the ID of its application or driver.
 const shardPattern = `((?:app|driver)-\d{14}-\d+)(?:\.\d{1,7})?`
 
 // shardName matches the result of shardOf.
 var shardName = regexp.MustCompile(`^` + shardPattern + `$`)
 
-// shardOf returns the directory of a process: APP for the first shardProcesses, then APP.1, and so on.
+// shardOf returns the shard of a process: APP for the first shardProcesses, then APP.1, and so on.
 func shardOf(app model.AppID, id model.ExecutorID) string {
 	if id < shardProcesses {
 		return string(app)
@@ -61,146 +67,105 @@ func shardOf(app model.AppID, id model.ExecutorID) string {
 	return fmt.Sprintf("%s.%d", app, id/shardProcesses)
 }
 
-// shardOfName returns the directory of a name, and whether that is a shard.
+// shardOfName returns the shard that a file of a store is in. ok is false if the file is in none.
 func shardOfName(name string) (shard string, ok bool) {
 	shard, _, found := strings.Cut(name, "/")
 	return shard, found && shardName.MatchString(shard)
 }
 
-func (o object) shard() string { return shardOf(o.app, o.first) }
-
-// process returns the writer of a chunk.
-func (o object) process() model.ExecutorRef { return model.ExecutorRef{App: o.app, Executor: o.first} }
-
 // objectName matches the result of object.String. Other files in a store are not the archive's.
-var objectName = regexp.MustCompile(`^` + shardPattern + `/(\d{1,9})-(\d{1,9})\.(\d{1,18})-(\d{1,18})\.(part|end)\.` +
-	`(\d{1,18})\.(\d{1,9})\.([0-9a-f]{16})\.([0-9a-f]{16})\.(stdout|stderr|events|tar)\.gz$`)
+var objectName = regexp.MustCompile(`^` + shardPattern + // 1: app
+	`/(\d{1,9})-(\d{1,9})` + // 2, 3: firstID, lastID
+	`\.(\d{1,18})-(\d{1,18})` + // 4, 5: from, to
+	`\.(part|end)` + // 6: final
+	`\.(\d{1,18})\.(\d{1,9})` + // 7, 8: writtenMs, size
+	`\.([0-9a-f]{16})\.([0-9a-f]{16})` + // 9, 10: ownerHash, workerHash
+	`\.(stdout|stderr|events|tar)\.gz$`) // 11: stream
 
+// String returns the object's name, which is its path in a store.
 func (o object) String() string {
 	state := "part"
 	if o.final {
 		state = "end"
 	}
 	return fmt.Sprintf("%s/%d-%d.%d-%d.%s.%d.%d.%s.%s.%s.gz",
-		o.shard(), o.first, o.last, o.from, o.to, state, o.wallMs, o.size, o.owner, o.worker, o.stream)
+		o.shard(), o.firstID, o.lastID, o.from, o.to, state, o.writtenMs, o.size, o.ownerHash, o.workerHash, o.stream)
 }
 
-// parseNames sorts names and returns the distinct objects among them.
+// parseName is the inverse of object.String. ok is false for a file that is not an object, and for an object
+// in the wrong shard, where no read would find it.
+func parseName(name string) (o object, ok bool) {
+	groups := objectName.FindStringSubmatch(name)
+	if groups == nil {
+		return object{}, false
+	}
+	number := func(group int) int64 {
+		n, _ := strconv.ParseInt(groups[group], 10, 64) // the pattern allows only numbers that fit
+		return n
+	}
+	o = object{
+		app:        model.AppID(groups[1]),
+		firstID:    model.ExecutorID(number(2)),
+		lastID:     model.ExecutorID(number(3)),
+		from:       number(4),
+		to:         number(5),
+		final:      groups[6] == "end",
+		writtenMs:  number(7),
+		size:       number(8),
+		ownerHash:  groups[9],
+		workerHash: groups[10],
+		stream:     groups[11],
+	}
+	return o, strings.HasPrefix(name, o.shard()+"/")
+}
+
+// parseNames returns the objects in a listing, each once, although the listings of several masters repeat
+// names. It sorts names in place.
 func parseNames(names []string) (objects []object) {
 	slices.Sort(names)
 	for i, name := range names {
-		m := objectName.FindStringSubmatch(name)
-		if m == nil || i > 0 && name == names[i-1] {
+		if i > 0 && name == names[i-1] {
 			continue
 		}
-		number := func(i int) int64 {
-			n, _ := strconv.ParseInt(m[i], 10, 64) // the pattern bounds it
-			return n
-		}
-		o := object{
-			app: model.AppID(m[1]), first: model.ExecutorID(number(2)), last: model.ExecutorID(number(3)), from: number(4), to: number(5),
-			final: m[6] == "end", wallMs: number(7), size: number(8), owner: m[9], worker: m[10], stream: m[11],
-		}
-		if strings.HasPrefix(name, o.shard()+"/") {
+		if o, ok := parseName(name); ok {
 			objects = append(objects, o)
 		}
 	}
 	return objects
 }
 
-// nameHash stands for a user or a worker, whose name may not be valid in a file name.
+// nameHash stands for a user or a worker in the name of an object. Their own names may not be valid in a path.
 func nameHash(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return hex.EncodeToString(sum[:8])
 }
 
-// reach orders chunks by their end. A final chunk reaches further than another with the same end.
-func (o object) reach() int64 {
-	if o.final {
-		return o.to<<1 + 1
+// compareEnds orders the chunks of one stream by how far they reach. Of two that end at the same offset, a
+// final one reaches further, because it also says that nothing follows.
+func compareEnds(a, b object) int {
+	switch {
+	case a.to != b.to:
+		return cmp.Compare(a.to, b.to)
+	case a.final == b.final:
+		return 0
+	case a.final:
+		return 1
 	}
-	return o.to << 1
+	return -1
 }
 
-// uncovered sorts the chunks of one stream by offset, and removes those that another one contains.
-func uncovered(chunks []object) []object {
-	slices.SortStableFunc(chunks, func(a, b object) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(b.reach(), a.reach())) })
+// dropCovered sorts the chunks of one stream by offset, and removes those whose range another chunk contains.
+// Such chunks are common, because a worker sends a short range again together with the output that follows
+// it. The result shares the memory of chunks.
+func dropCovered(chunks []object) []object {
+	slices.SortStableFunc(chunks, func(a, b object) int {
+		return cmp.Or(cmp.Compare(a.from, b.from), compareEnds(b, a)) // at one offset, the longest first
+	})
 	kept := chunks[:0]
-	for _, c := range chunks {
-		if len(kept) == 0 || c.reach() > kept[len(kept)-1].reach() {
-			kept = append(kept, c)
+	for _, chunk := range chunks {
+		if len(kept) == 0 || compareEnds(chunk, kept[len(kept)-1]) > 0 {
+			kept = append(kept, chunk)
 		}
 	}
 	return kept
-}
-
-// encoder builds objects. It reuses its compressor, which takes a megabyte. It writes only to memory,
-// which cannot fail.
-type encoder struct{ zip *gzip.Writer }
-
-// encode turns the pieces of one shard into objects. common has the fields that they share.
-func (e *encoder) encode(common object, pieces []wire.LogPiece) (objects []wire.ArchiveObject) {
-	var packed bytes.Buffer
-	pack, files := common, tar.NewWriter(&packed)
-	for _, p := range pieces {
-		id, size := p.Ref.Executor, int64(len(p.Data))
-		if p.Offset > 0 || !p.Final || size > maxPackedBytes {
-			c := common
-			c.first, c.last, c.stream, c.from, c.to, c.final = id, id, p.Stream, p.Offset, p.Offset+size, p.Final
-			objects = append(objects, e.compress(c, p.Data))
-			continue
-		}
-		if pack.stream == "" {
-			pack.stream, pack.first, pack.final = packStream, id, true
-		}
-		pack.first, pack.last = min(pack.first, id), max(pack.last, id)
-		_ = files.WriteHeader(&tar.Header{Name: packedName(id, p.Stream), Size: size, Mode: 0o600})
-		_, _ = files.Write(p.Data)
-	}
-	if pack.stream != "" {
-		_ = files.Close()
-		pack.to = int64(crc32.ChecksumIEEE(packed.Bytes()))
-		objects = append(objects, e.compress(pack, packed.Bytes()))
-	}
-	return objects
-}
-
-func (e *encoder) compress(o object, data []byte) wire.ArchiveObject {
-	var out bytes.Buffer
-	if e.zip == nil {
-		e.zip, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed)
-	}
-	e.zip.Reset(&out)
-	_, _ = e.zip.Write(data)
-	_ = e.zip.Close()
-	o.size = int64(out.Len())
-	return wire.ArchiveObject{Name: o.String(), Data: out.Bytes()}
-}
-
-// decompress also verifies the checksum.
-func decompress(data []byte) ([]byte, error) {
-	r, err := gzip.NewReader(bytes.NewReader(data))
-	if err != nil {
-		return nil, err
-	}
-	return io.ReadAll(io.LimitReader(r, maxObjectBytes))
-}
-
-func packedName(id model.ExecutorID, stream string) string { return fmt.Sprintf("%d/%s", id, stream) }
-
-// unpack returns the streams of one process in a decompressed pack.
-func unpack(pack []byte, id model.ExecutorID) (map[string][]byte, error) {
-	streams, prefix := map[string][]byte{}, packedName(id, "")
-	for files := tar.NewReader(bytes.NewReader(pack)); ; {
-		switch h, err := files.Next(); {
-		case errors.Is(err, io.EOF):
-			return streams, nil
-		case err != nil:
-			return nil, err
-		case strings.HasPrefix(h.Name, prefix):
-			if streams[h.Name[len(prefix):]], err = io.ReadAll(files); err != nil {
-				return nil, err
-			}
-		}
-	}
 }

@@ -15,215 +15,253 @@ import (
 )
 
 const (
-	// unknown is the value of Missing while this master cannot tell.
-	unknown = -1
+	// missingUnknown is the value of Missing while this master cannot tell what it lacks.
+	missingUnknown = -1
 	// listTimeout is how long another master may take to list a shard or its changes.
 	listTimeout = 30 * time.Second
-	// copyBatch is the number of objects that a repair writes together.
+	// copyBatch is the number of copied objects that are written, and synced, together.
 	copyBatch = 16
 )
 
-// peer is how far this master has compared its copy with another master's.
-type peer struct {
-	cursor  rpc.ArchiveCursor
-	pending map[string]uint64 // the shards that are left to compare, with the other master's digests
-	// compared is set once this master has had all of the other's objects.
-	compared bool
+// peerProgress is how far this master has compared its store with that of one other master, its peer.
+type peerProgress struct {
+	// cursor marks the last write that the peer has reported.
+	cursor rpc.ArchiveCursor
+	// pendingShards has the shards that are left to compare, with the peer's digest of each.
+	pendingShards map[string]uint64
+	// everCaughtUp is set once this master has had all of the peer's objects.
+	everCaughtUp bool
+}
+
+// requireFullComparison makes the peer report all of its shards next time, as it does for an unknown cursor.
+func (peer *peerProgress) requireFullComparison() { peer.cursor.Epoch = "" }
+
+// awaitsFullComparison reports whether the peer has yet to report all of its shards.
+func (peer *peerProgress) awaitsFullComparison() bool { return peer.cursor.Epoch == "" }
+
+// unreadableObjects has the objects that a pass failed to fetch from another master, each with its error.
+type unreadableObjects map[object]error
+
+// err returns an error with their number and one of the causes, or nil if there are none.
+func (u unreadableObjects) err() error {
+	for _, err := range u {
+		return fmt.Errorf("cannot read %d objects: %w", len(u), err)
+	}
+	return nil
 }
 
 // Missing returns how many objects of other masters this one lacked at its last sweep. It returns -1 if
 // a master did not respond to that sweep, and while objects are being copied.
 func (s *Service) Missing() int64 { return s.missing.Load() }
 
-// updatePeers makes peers the other masters. A master that autopilot has removed stays one while it may have
-// the only copy of an object, so that Missing does not become 0 because of its failure.
+// updatePeers adds the masters that have joined Raft to p.peers, and drops those that have left it.
 func (p *pass) updatePeers() error {
 	servers, _, err := p.Servers()
 	if len(servers) == 0 {
 		return cmp.Or(err, model.ErrNoLeader)
 	}
-	members := map[model.MasterID]bool{}
+	inRaft := map[model.MasterID]bool{}
 	for _, server := range servers {
-		members[server.ID] = true
+		inRaft[server.ID] = true
 		if server.ID != p.ID && p.peers[server.ID] == nil {
-			p.peers[server.ID] = &peer{pending: map[string]uint64{}}
+			p.peers[server.ID] = &peerProgress{pendingShards: map[string]uint64{}}
 		}
 	}
-	maps.DeleteFunc(p.peers, func(id model.MasterID, other *peer) bool {
-		record, registered := p.View().Master(id)
-		mayReturn := registered && !record.Removed
-		awaited := mayReturn && !other.compared && len(other.pending) > 0
-		return !members[id] && !awaited
-	})
+	for id := range p.peers {
+		if !inRaft[id] && !p.awaitsReturnOf(id) {
+			delete(p.peers, id)
+		}
+	}
 	return nil
 }
 
-// changesOf returns another master's store, and what it has written since the last call.
-func (p *pass) changesOf(ctx context.Context, id model.MasterID) (rpc.ObjectStore, rpc.ArchiveChanges, error) {
-	from, err := p.Peer(id)
+// awaitsReturnOf reports whether to keep a peer that has left Raft. Autopilot removes a master that fails,
+// but it may come back unless an operator has removed it too. If it failed before this master had copied its
+// logs, it may have the only copies, and Missing must not drop to 0 just because it is gone.
+func (p *pass) awaitsReturnOf(id model.MasterID) bool {
+	record, registered := p.View().Master(id)
+	mayReturn := registered && !record.Removed
+	peer := p.peers[id]
+	firstCopyUnfinished := !peer.everCaughtUp && len(peer.pendingShards) > 0
+	return mayReturn && firstCopyUnfinished
+}
+
+// fetchChanges asks another master which shards it has written to since the last call. It also returns that
+// master's store, from which the caller can copy them.
+func (p *pass) fetchChanges(ctx context.Context, id model.MasterID) (rpc.ObjectStore, rpc.ArchiveChanges, error) {
+	source, err := p.Peer(id)
 	if err != nil {
 		return nil, rpc.ArchiveChanges{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	changes, err := from.ListChanges(ctx, p.peers[id].cursor)
+	changes, err := source.ListChanges(ctx, p.peers[id].cursor)
 	if err == nil {
 		p.peers[id].cursor = changes.Next
 	}
-	return from, changes, err
+	return source, changes, err
 }
 
-// followWriters records the other masters' writes to a shared store as if they were this master's.
-func (p *pass) followWriters(ctx context.Context) error {
-	failure := p.updatePeers()
+// recordStandbyWrites asks the standbys which shards of the shared store they have written to, and marks
+// those as changed. Every master writes to a shared store, but only the leader sweeps it.
+func (p *pass) recordStandbyWrites(ctx context.Context) error {
+	failures := p.updatePeers()
 	for id := range p.peers {
-		_, changes, err := p.changesOf(ctx, id)
-		failure = errors.Join(failure, err)
+		_, changes, err := p.fetchChanges(ctx, id)
+		failures = errors.Join(failures, err)
 		if changes.Restarted {
-			p.nextScan = time.Time{}
+			p.nextScan = time.Time{} // the standby has forgotten its writes, so only a scan can find them
 			continue
 		}
 		for shard := range changes.Shards {
 			p.index.recordWrite(shard)
 		}
 	}
-	return failure
+	return failures
 }
 
-// repair copies the objects that this master lacks from all others, and sets Missing.
+// repair copies the objects that this master lacks from all other masters, and sets Missing. Operators rely
+// on a 0 there before they replace the next master, so any doubt makes it unknown.
 func (p *pass) repair(ctx context.Context) error {
-	failure := p.updatePeers()
-	failed := map[object]error{}
+	failures := p.updatePeers()
+	unreadable := unreadableObjects{}
 	for _, id := range slices.Sorted(maps.Keys(p.peers)) {
-		if err := p.repairFrom(ctx, id, failed); err != nil {
-			p.missing.Store(unknown) // the next master may take long
-			failure = errors.Join(failure, fmt.Errorf("master %s: %w", id, err))
+		if err := p.repairFrom(ctx, id, unreadable); err != nil {
+			p.missing.Store(missingUnknown) // already now, because the next master may take long
+			failures = errors.Join(failures, fmt.Errorf("master %s: %w", id, err))
 		}
 	}
-	if failure != nil || p.lostObjects() {
-		p.missing.Store(unknown)
-		return failure
+	if failures != nil || p.comparisonIsOutdated() {
+		p.missing.Store(missingUnknown)
+		return failures
 	}
-	p.missing.Store(int64(len(failed)))
-	return anyError(failed)
+	p.missing.Store(int64(len(unreadable)))
+	return unreadable.err()
 }
 
-// lostObjects reports whether this master may have lost objects since it compared its copy with another's.
-func (p *pass) lostObjects() bool {
-	for _, other := range p.peers {
-		if other.cursor.Epoch == "" { // see scan
+// comparisonIsOutdated reports whether this master may have lost objects while the repair was running. Either
+// a scan has rebuilt the inventory after some peer was compared, or a read has deleted a corrupt object.
+func (p *pass) comparisonIsOutdated() bool {
+	for _, peer := range p.peers {
+		if peer.awaitsFullComparison() {
 			return true
 		}
 	}
-	return p.corrupt.Load()
+	return p.foundCorrupt.Load()
 }
 
-// repairFrom compares the shards that another master has changed, and copies what this one lacks. It adds
-// the objects that it cannot read to failed.
-func (p *pass) repairFrom(ctx context.Context, id model.MasterID, failed map[object]error) error {
-	from, changes, err := p.changesOf(ctx, id)
+// repairFrom copies what this master lacks from one other master. It looks only at the shards which that
+// master has written to, and lists only those whose digests differ. An object that it cannot fetch goes into
+// unreadable, and its shard stays pending for the next repair.
+func (p *pass) repairFrom(ctx context.Context, id model.MasterID, unreadable unreadableObjects) error {
+	source, changes, err := p.fetchChanges(ctx, id)
 	if err != nil {
 		return err
 	}
-	other := p.peers[id]
-	maps.Copy(other.pending, changes.Shards)
-	maps.DeleteFunc(other.pending, func(shard string, digest uint64) bool {
-		return digest != 0 && digest == p.index.inventory.shards[shard].digest
-	})
-	for _, shard := range newestFirst(other.pending) {
-		limited, cancel := context.WithTimeout(ctx, listTimeout)
-		names, err := from.ListObjects(limited, shard)
+	peer := p.peers[id]
+	maps.Copy(peer.pendingShards, changes.Shards)
+	for shard, digest := range peer.pendingShards {
+		identical := digest != unknownDigest && digest == p.index.inventory.shards[shard].digest
+		if identical {
+			delete(peer.pendingShards, shard)
+		}
+	}
+
+	for _, shard := range newestShardsFirst(peer.pendingShards) {
+		listCtx, cancel := context.WithTimeout(ctx, listTimeout)
+		names, err := source.ListObjects(listCtx, shard)
 		cancel()
 		if err != nil {
 			return err
 		}
-		complete, err := p.copyShard(ctx, from, shard, names, failed)
+		complete, err := p.copyShard(ctx, source, shard, names, unreadable)
 		if err != nil {
 			return err
 		}
 		if complete {
-			delete(other.pending, shard)
+			delete(peer.pendingShards, shard)
 		}
 	}
-	if len(other.pending) == 0 {
-		other.compared = true
-		other.pending = map[string]uint64{} // frees the memory of a full comparison
+	if len(peer.pendingShards) == 0 {
+		peer.everCaughtUp = true
+		peer.pendingShards = map[string]uint64{} // an emptied map would keep the memory of a full comparison
 	}
-	return p.trimAfterCopies(ctx, 0)
+	return p.enforceLimitsIfCopiedOver(ctx, 0)
 }
 
-// newestFirst orders shards so that a master with too little room copies few logs that it then deletes.
-func newestFirst[V any](shards map[string]V) []string {
+// newestShardsFirst returns the keys of shards in descending order. An ID contains the time of submission, so
+// recent work comes first, and a master with too little room copies few logs that it must then delete.
+func newestShardsFirst[V any](shards map[string]V) []string {
 	return slices.SortedFunc(maps.Keys(shards), func(a, b string) int { return cmp.Compare(b, a) })
 }
 
-// copyShard copies those of another master's names that this one lacks and would keep. complete is false
-// if it has added an object to failed.
+// copyShard copies objects of one shard from another master. sourceNames is that master's listing of the
+// shard. An object that cannot be fetched goes into unreadable and makes complete false, but the others are
+// still copied. An error means that this master's own store has failed.
 func (p *pass) copyShard(
-	ctx context.Context, from rpc.ObjectStore, shard string, names []string, failed map[object]error,
+	ctx context.Context, source rpc.ObjectStore, shard string, sourceNames []string, unreadable unreadableObjects,
 ) (complete bool, err error) {
-	wanted, err := p.lacking(ctx, shard, names)
+	wanted, err := p.objectsToCopy(ctx, shard, sourceNames)
 	if err != nil {
 		return false, err
 	}
 	complete = true
 	for batch := range slices.Chunk(wanted, copyBatch) {
-		p.missing.Store(unknown)
+		p.missing.Store(missingUnknown) // the count of the last repair is evidently wrong
 		var copies []wire.ArchiveObject
 		for _, o := range batch {
-			data, err := getObject(ctx, from, o)
+			data, err := fetchObject(ctx, source, o)
 			if err != nil {
-				failed[o], complete = err, false
+				unreadable[o] = err
+				complete = false
 				continue
 			}
-			delete(failed, o)
+			delete(unreadable, o) // in case another master has failed to provide it
 			copies = append(copies, wire.ArchiveObject{Name: o.String(), Data: data})
-			p.copied += o.charge()
+			p.uncheckedBytes += o.chargedBytes()
 		}
-		if err := p.put(ctx, copies); err != nil {
+		if err := p.writeToStore(ctx, copies); err != nil {
 			return false, err
 		}
 	}
-	return complete, p.trimAfterCopies(ctx, sweepBytes)
+	return complete, p.enforceLimitsIfCopiedOver(ctx, sweepBytes)
 }
 
-// lacking returns the objects among names that this master does not have and would keep.
-func (p *pass) lacking(ctx context.Context, shard string, names []string) ([]object, error) {
-	own, err := p.store.ListObjects(ctx, shard)
+// objectsToCopy returns the objects in another master's listing of a shard that this master lacks. It omits
+// those that its next sweep would delete again. It overwrites sourceNames.
+func (p *pass) objectsToCopy(ctx context.Context, shard string, sourceNames []string) ([]object, error) {
+	ownNames, err := p.store.ListObjects(ctx, shard)
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(own)
-	names = slices.DeleteFunc(names, func(name string) bool {
-		_, have := slices.BinarySearch(own, name)
-		return have
-	})
-	if len(names) == 0 {
+	slices.Sort(ownNames)
+	have := func(name string) bool {
+		_, found := slices.BinarySearch(ownNames, name)
+		return found
+	}
+	lacking := slices.DeleteFunc(sourceNames, have)
+	if len(lacking) == 0 {
 		return nil, nil
 	}
+
+	// Apply the policy to the shard as it would be after the copy: a chunk here may cover one there.
+	merged := parseNames(slices.Concat(ownNames, lacking))
 	var wanted []object
-	for _, e := range p.keep(parseNames(slices.Concat(own, names))) {
-		_, have := slices.BinarySearch(own, e.String())
-		lost, overQuota := p.evicted[e.account()]
-		tooOld := overQuota && byValue(e, lost) <= 0
-		if !have && !tooOld {
-			wanted = append(wanted, e.object)
+	for _, o := range p.policy.keep(merged) {
+		newestDeleted, wasOverLimit := p.newestDeleted[o.account()]
+		tooOld := wasOverLimit && compareAge(o, newestDeleted) <= 0
+		if !have(o.String()) && !tooOld {
+			wanted = append(wanted, o.object)
 		}
 	}
 	return wanted, nil
 }
 
-// trimAfterCopies trims if more than bytes were copied since the last trim.
-func (p *pass) trimAfterCopies(ctx context.Context, bytes int64) error {
-	if p.copied-p.trimmedAt <= bytes {
+// enforceLimitsIfCopiedOver enforces the limits again if the pass has copied more than bytes since it last
+// did. The first copy of a large archive could otherwise fill the volume before anything is deleted.
+func (p *pass) enforceLimitsIfCopiedOver(ctx context.Context, bytes int64) error {
+	if p.uncheckedBytes <= bytes {
 		return nil
 	}
-	return p.trim(ctx)
-}
-
-func anyError(failed map[object]error) error {
-	for _, err := range failed {
-		return fmt.Errorf("cannot read %d objects: %w", len(failed), err)
-	}
-	return nil
+	return p.enforceLimits(ctx)
 }

@@ -12,171 +12,215 @@ import (
 )
 
 const (
-	// minCharge is the least that an object counts, so that a quota also bounds inodes and listings.
-	minCharge = 16 << 10
-	// essentialTail is the end of a log, which is the last part that a quota deletes.
+	// minChargedBytes is the least that an object counts, so that a quota also bounds inodes and listings.
+	minChargedBytes = 16 << 10
+	// essentialTail is the end of stdout or stderr, where the reason for a failure usually is. A quota deletes
+	// it last.
 	essentialTail = 64 << 10
 	// eventLogTail is the same for an event log. It spans two of the driver's files, because a History Server
 	// can start reading only at the beginning of one.
 	eventLogTail = 64 << 20
 )
 
-// policy decides what the archive keeps. It depends only on names and on the replicated state, so masters
-// agree without talking.
+// policy decides what the archive keeps. It depends only on the names of objects and on the replicated state,
+// so masters agree without talking.
 type policy struct {
-	wire.ArchiveLimits
-	expiredMs int64 // processes that were not active after this time have expired
-	quota     int64 // bytes for one owner
+	tails          wire.ArchiveLimits // how much of the end of each stream is kept
+	expiryCutoffMs int64              // the present minus the retention period, in Unix ms
+	quota          int64              // bytes for one owner
 	// ranUntilMs returns the present for a running process, the time of its exit, or 0 if it has no record.
 	ranUntilMs func(model.ExecutorRef) int64
 }
 
+// hasExpired reports whether the retention period is over for a process that last ran or wrote at lastActiveMs.
+func (p policy) hasExpired(lastActiveMs int64) bool { return lastActiveMs <= p.expiryCutoffMs }
+
 // class is a kind of output. The classes share an owner's quota fairly, so that neither noisy executors
-// nor a stream's event log can displace the reason for a failure.
+// nor the event log of a streaming job can displace the reason for a failure.
 type class int
 
 const (
-	classEssential class = iota // drivers' logs, and the tails of the others
+	classEssential class = iota // drivers' logs, and the essentialTail of executors' logs
 	classBulk                   // the rest of executors' logs
 	classEvents                 // event logs
 	classCount
 )
 
+// account is one owner's output of one class. Limits are enforced for each account.
 type account struct {
-	owner string
-	class class
+	ownerHash string
+	class     class
 }
 
-// entry is an object that is kept unless its account is too large.
-type entry struct {
+// keptObject is an object that stays in the archive unless its account exceeds its limit.
+type keptObject struct {
 	object
-	class    class
-	activeMs int64 // when its process last ran or wrote; the retention counts from then
-	rankMs   int64 // a quota deletes the earliest first
+	class class
+	// lastActiveMs is when its process last ran or wrote. The retention period counts from then.
+	lastActiveMs int64
+	// ageFromMs is the time from which its age counts when an account must lose its oldest objects.
+	ageFromMs int64
 }
 
-func (e entry) account() account { return account{e.owner, e.class} }
+func (o keptObject) account() account { return account{ownerHash: o.ownerHash, class: o.class} }
 
-func (o object) charge() int64 { return max(o.size, minCharge) }
+// chargedBytes returns how much an object counts against its owner's quota.
+func (o object) chargedBytes() int64 { return max(o.size, minChargedBytes) }
 
-// byValue sorts the least valuable entry first.
-func byValue(x, y entry) int {
+// compareAge sorts the oldest object first, which is the order in which an account loses them. The further
+// keys only break ties, so that all masters delete the same objects.
+func compareAge(a, b keptObject) int {
 	return cmp.Or(
-		cmp.Compare(x.rankMs, y.rankMs), cmp.Compare(x.app, y.app), cmp.Compare(x.wallMs, y.wallMs),
-		cmp.Compare(x.from, y.from), cmp.Compare(x.first, y.first), cmp.Compare(y.stream, x.stream),
+		cmp.Compare(a.ageFromMs, b.ageFromMs),
+		cmp.Compare(a.app, b.app),
+		cmp.Compare(a.writtenMs, b.writtenMs),
+		cmp.Compare(a.from, b.from),
+		cmp.Compare(a.firstID, b.firstID),
+		cmp.Compare(b.stream, a.stream), // reversed, so that stdout is deleted before stderr
 	)
 }
 
-// keep returns the objects of a shard, without those that have expired, are redundant or precede the
-// tail of their stream.
-func (p policy) keep(objects []object) (kept []entry) {
-	activity := p.activity(objects)
-	for _, chunks := range streamsOf(objects) {
-		chunks = uncovered(chunks)
+// keep takes all objects of a shard, and returns those that are worth keeping if there is room. It omits an
+// object if its process has expired, if another object has the same output, or if so much output follows it
+// that it is outside the tail that is kept of each stream.
+func (p policy) keep(objects []object) (kept []keptObject) {
+	lastActive := p.lastActiveByProcess(objects)
+	for _, chunks := range groupByStream(objects) {
+		chunks = dropCovered(chunks)
 		last := chunks[len(chunks)-1]
-		activeMs := activity[last.process()]
-		if last.stream == packStream {
-			activeMs = last.wallMs // its streams had all ended by then
+		lastActiveMs := lastActive[last.process()]
+		if last.isPack() {
+			lastActiveMs = last.writtenMs // all of its processes had exited by then
 		}
-		if activeMs <= p.expiredMs {
+		if p.hasExpired(lastActiveMs) {
 			continue
 		}
-		for _, c := range chunks {
-			after := last.to - c.to
-			if after < p.Tail(c.app, c.stream) {
-				kept = append(kept, newEntry(c, after, activeMs))
+		for _, chunk := range chunks {
+			bytesAfter := last.to - chunk.to
+			if bytesAfter < p.tails.Tail(chunk.app, chunk.stream) {
+				kept = append(kept, classify(chunk, bytesAfter, lastActiveMs))
 			}
 		}
 	}
 	return kept
 }
 
-// newEntry classifies a chunk that is followed by after bytes. The end of a stream is as recent as its
-// process. Earlier output has its own age, or a process that has run for a month would displace everything
-// newer with it.
-func newEntry(c object, after, activeMs int64) entry {
-	e := entry{object: c, class: classBulk, activeMs: activeMs, rankMs: c.wallMs}
-	atEnd := after < essentialTail
+// classify gives an object its class and its age, which decide how soon a quota deletes it. bytesAfter is how
+// much of its stream follows it, and lastActiveMs is when its process last ran or wrote.
+//
+// The end of a stream is as young as its process, so a silent service keeps its last lines. Earlier output
+// ages from when it was written. Otherwise a process that has run for a month would displace the logs of all
+// the jobs that have ended in that month.
+func classify(o object, bytesAfter, lastActiveMs int64) keptObject {
+	isEventLog := o.stream == string(api.LogEvents)
+	nearEnd := bytesAfter < essentialTail
+	if isEventLog {
+		nearEnd = bytesAfter < eventLogTail
+	}
+
+	kept := keptObject{object: o, lastActiveMs: lastActiveMs, ageFromMs: o.writtenMs}
+	if nearEnd {
+		kept.ageFromMs = lastActiveMs
+	}
 	switch {
-	case c.stream == string(api.LogEvents):
-		e.class, atEnd = classEvents, after < eventLogTail
-	case atEnd || model.IsDriver(c.app):
-		e.class = classEssential
+	case isEventLog:
+		kept.class = classEvents
+	case nearEnd || model.IsDriver(o.app):
+		kept.class = classEssential
+	default:
+		kept.class = classBulk
 	}
-	if atEnd {
-		e.rankMs = activeMs
-	}
-	return e
+	return kept
 }
 
-// activity returns when each process that has a chunk last ran or wrote to any of its streams.
-func (p policy) activity(objects []object) map[model.ExecutorRef]int64 {
-	activity := map[model.ExecutorRef]int64{}
+// lastActiveByProcess returns when each process that has a chunk last ran or wrote, in Unix ms. All streams
+// of a process count, so its old stderr does not expire while it still writes to stdout.
+func (p policy) lastActiveByProcess(objects []object) map[model.ExecutorRef]int64 {
+	lastActive := map[model.ExecutorRef]int64{}
 	for _, o := range objects {
-		if o.stream == packStream {
+		if o.isPack() {
 			continue
 		}
-		activeMs, seen := activity[o.process()]
+		activeMs, seen := lastActive[o.process()]
 		if !seen {
 			activeMs = p.ranUntilMs(o.process())
 		}
-		activity[o.process()] = max(activeMs, o.wallMs)
+		lastActive[o.process()] = max(activeMs, o.writtenMs)
 	}
-	return activity
+	return lastActive
 }
 
-// streamsOf groups the chunks of each stream, and the copies of each pack.
-func streamsOf(objects []object) map[object][]object {
-	streams := map[object][]object{}
+// streamKey is equal for the chunks of one stream, and for the copies of a pack that was sent twice.
+type streamKey struct {
+	app             model.AppID
+	firstID, lastID model.ExecutorID
+	stream          string
+	workerHash      string
+	packChecksum    int64 // 0 for chunks
+}
+
+// groupByStream groups the objects that can make each other redundant: the chunks of one stream, or the
+// copies of one pack.
+func groupByStream(objects []object) map[streamKey][]object {
+	streams := map[streamKey][]object{}
 	for _, o := range objects {
-		id := object{app: o.app, first: o.first, last: o.last, stream: o.stream, worker: o.worker}
-		if o.stream == packStream {
-			id.to = o.to
+		key := streamKey{app: o.app, firstID: o.firstID, lastID: o.lastID, stream: o.stream, workerHash: o.workerHash}
+		if o.isPack() {
+			key.packChecksum = o.to
 		}
-		streams[id] = append(streams[id], o)
+		streams[key] = append(streams[key], o)
 	}
 	return streams
 }
 
-// excess returns how many bytes each account must lose so that its owner stays within the quota, and all
-// owners within budget. full is set if the budget displaces logs that the quota allows.
-func (p policy) excess(used map[account]int64, budget int64) (excess map[account]int64, full bool) {
-	amounts, demand := map[string][]int64{}, map[string]int64{}
-	for a, bytes := range used {
-		amounts[a.owner] = append(amounts[a.owner], bytes)
-		demand[a.owner] = min(p.quota, demand[a.owner]+bytes)
+// excess returns how many bytes each account must lose, given how many it is charged. Room is divided fairly
+// twice: the store's capacity among the owners, none of whom gets more than the quota, and then each owner's
+// part among that owner's classes. volumeTooSmall is set if the capacity leaves an owner less than the quota.
+func (p policy) excess(charged map[account]int64, capacity int64) (excess map[account]int64, volumeTooSmall bool) {
+	classSizes := map[string][]int64{} // by owner
+	wanted := map[string]int64{}       // by owner: the size of all classes, up to the quota
+	for acct, bytes := range charged {
+		owner := acct.ownerHash
+		classSizes[owner] = append(classSizes[owner], bytes)
+		wanted[owner] = min(p.quota, wanted[owner]+bytes)
 	}
-	share := fairShare(budget, slices.Collect(maps.Values(demand)))
+	ownerLimit := min(p.quota, fairLimit(capacity, slices.Collect(maps.Values(wanted))))
+
 	excess = map[account]int64{}
-	for a, bytes := range used {
-		room := fairShare(min(p.quota, share), amounts[a.owner])
-		if bytes > room {
-			excess[a] = bytes - room
+	for acct, bytes := range charged {
+		classLimit := fairLimit(ownerLimit, classSizes[acct.ownerHash])
+		if bytes > classLimit {
+			excess[acct] = bytes - classLimit
 		}
 	}
-	return excess, share < p.quota
+	return excess, ownerLimit < p.quota
 }
 
-// leastValuable sorts entries and returns the first that together count for at least bytes, or all.
-func leastValuable(entries []entry, bytes int64) []entry {
-	slices.SortFunc(entries, byValue)
-	for i, e := range entries {
-		bytes -= e.charge()
-		if bytes <= 0 {
-			return entries[:i+1]
+// takeOldest returns the oldest objects that together count for at least bytes, or all if they count for
+// less. It sorts objects in place, oldest first.
+func takeOldest(objects []keptObject, bytes int64) []keptObject {
+	slices.SortFunc(objects, compareAge)
+	var taken int64
+	for i, o := range objects {
+		taken += o.chargedBytes()
+		if taken >= bytes {
+			return objects[:i+1]
 		}
 	}
-	return entries
+	return objects
 }
 
-// fairShare returns the largest limit under which the amounts sum to at most total (max-min fairness).
-func fairShare(total int64, amounts []int64) int64 {
-	slices.Sort(amounts)
-	for i, amount := range amounts {
-		if share := total / int64(len(amounts)-i); amount > share {
-			return share
+// fairLimit returns the size to which the largest of sizes must be cut so that all fit into total (max-min
+// fairness), or math.MaxInt64 if they already fit. For a total of 10 and the sizes 2, 5 and 9, it returns 4:
+// 2 + 4 + 4 = 10. It sorts sizes in place.
+func fairLimit(total int64, sizes []int64) int64 {
+	slices.Sort(sizes)
+	for i, size := range sizes {
+		equalShare := total / int64(len(sizes)-i)
+		if size > equalShare {
+			return equalShare
 		}
-		total -= amount
+		total -= size // this one fits, and leaves the rest of its share to the larger ones
 	}
 	return math.MaxInt64
 }

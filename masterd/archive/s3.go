@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -22,46 +23,56 @@ const (
 	s3Requests = 16
 	// s3Attempts is low so that the alarm shows the cause instead of a timeout. Workers retry.
 	s3Attempts = 3
+	// iamTimeout bounds a request for the machine's role. Outside a cloud, nothing responds to it.
+	iamTimeout = time.Second
 )
 
-// s3Store keeps objects in a bucket.
+// s3Store keeps objects in a bucket. The key of an object is its name after the prefix.
 type s3Store struct {
 	client         *minio.Client
 	bucket, prefix string
 }
 
-// newS3Store makes no request. Credentials come from AWS's variables, its credentials file or the machine's role.
+// newS3Store returns a store for a bucket without making a request, so a master starts even if S3 is down.
+// Credentials come from AWS's environment variables, its credentials file or the machine's role, in that order.
 func newS3Store(endpoint, bucket, prefix string) (*s3Store, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil {
 		return nil, fmt.Errorf("archive.s3_endpoint: %w", err)
 	}
 	creds := credentials.NewChainCredentials([]credentials.Provider{
-		&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{Client: &http.Client{Timeout: peerTimeout}},
+		&credentials.EnvAWS{},
+		&credentials.FileAWSCredentials{},
+		&credentials.IAM{Client: &http.Client{Timeout: iamTimeout}},
 	})
 	client, err := minio.New(u.Host, &minio.Options{Creds: creds, Secure: u.Scheme == "https", MaxRetries: s3Attempts})
 	if err != nil {
 		return nil, fmt.Errorf("archive.s3_endpoint: %w", err)
 	}
-	return &s3Store{client, bucket, prefix}, nil
+	return &s3Store{client: client, bucket: bucket, prefix: prefix}, nil
 }
 
-func forEach[T any](ctx context.Context, list []T, request func(context.Context, T) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(s3Requests)
-	for _, item := range list {
-		g.Go(func() error { return request(ctx, item) })
+// requestEach makes one request for each item, up to s3Requests concurrently. The first error cancels the
+// other requests, and is returned.
+func requestEach[T any](ctx context.Context, items []T, request func(context.Context, T) error) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(s3Requests)
+	for _, item := range items {
+		group.Go(func() error { return request(ctx, item) })
 	}
-	return g.Wait()
+	return group.Wait()
 }
 
+// PutObjects implements store.
 func (s *s3Store) PutObjects(ctx context.Context, objects []wire.ArchiveObject) error {
-	return forEach(ctx, objects, func(ctx context.Context, o wire.ArchiveObject) error {
-		_, err := s.client.PutObject(ctx, s.bucket, s.prefix+o.Name, bytes.NewReader(o.Data), int64(len(o.Data)), minio.PutObjectOptions{})
+	return requestEach(ctx, objects, func(ctx context.Context, o wire.ArchiveObject) error {
+		body := bytes.NewReader(o.Data)
+		_, err := s.client.PutObject(ctx, s.bucket, s.prefix+o.Name, body, body.Size(), minio.PutObjectOptions{})
 		return err
 	})
 }
 
+// GetObject implements store.
 func (s *s3Store) GetObject(ctx context.Context, name string) ([]byte, error) {
 	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
 	if err != nil {
@@ -71,48 +82,58 @@ func (s *s3Store) GetObject(ctx context.Context, name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(body, maxObjectBytes))
 }
 
-// list calls add for each name with a prefix.
-func (s *s3Store) list(ctx context.Context, prefix string, add func(name string)) error {
-	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
+// eachName calls visit with each name in the store that begins with namePrefix, in sorted order. S3 returns
+// 1,000 names for each request.
+func (s *s3Store) eachName(ctx context.Context, namePrefix string, visit func(name string)) error {
+	options := minio.ListObjectsOptions{Prefix: s.prefix + namePrefix, Recursive: true}
 	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
 		if o.Err != nil {
 			return o.Err
 		}
-		add(strings.TrimPrefix(o.Key, s.prefix))
+		visit(strings.TrimPrefix(o.Key, s.prefix))
 	}
-	return ctx.Err()
+	return ctx.Err() // a canceled listing just ends, and must not pass for a complete one
 }
 
+// ListObjects implements store.
 func (s *s3Store) ListObjects(ctx context.Context, shard string) (names []string, err error) {
-	err = s.list(ctx, shard+"/", func(name string) { names = append(names, name) })
+	err = s.eachName(ctx, shard+"/", func(name string) { names = append(names, name) })
 	return names, err
 }
 
-// scan takes one request for 1,000 objects. A listing is sorted, so the names of a shard are adjacent.
+// scan implements store: it calls visit with the names in each shard. It lists the whole bucket once, which
+// takes far fewer requests than a listing of each shard. The listing is sorted, so a shard is complete when
+// the next one begins.
 func (s *s3Store) scan(ctx context.Context, visit func(shard string, names []string)) error {
-	var current string
-	var names []string
-	err := s.list(ctx, "", func(name string) {
+	var currentShard string
+	var names []string // in currentShard
+	err := s.eachName(ctx, "", func(name string) {
 		shard, ok := shardOfName(name)
 		if !ok {
 			return
 		}
-		if shard != current && len(names) > 0 {
-			visit(current, names)
+		if shard != currentShard && len(names) > 0 {
+			visit(currentShard, names)
 			names = nil
 		}
-		current, names = shard, append(names, name)
+		currentShard = shard
+		names = append(names, name)
 	})
-	if err == nil && len(names) > 0 {
-		visit(current, names)
+	if err != nil {
+		return err // the last shard may be incomplete
 	}
-	return err
+	if len(names) > 0 {
+		visit(currentShard, names)
+	}
+	return nil
 }
 
+// remove implements store.
 func (s *s3Store) remove(ctx context.Context, names []string) error {
-	return forEach(ctx, names, func(ctx context.Context, name string) error {
+	return requestEach(ctx, names, func(ctx context.Context, name string) error {
 		return s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
 	})
 }
 
-func (*s3Store) budget(context.Context, int64) int64 { return math.MaxInt64 }
+// capacity implements store. A bucket has no size, so only the quotas limit the archive.
+func (*s3Store) capacity(context.Context, int64) int64 { return math.MaxInt64 }

@@ -3,49 +3,46 @@ package archive
 import (
 	"cmp"
 	"context"
-	"crypto/hmac"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/wire"
 )
 
 const (
-	// privateDir holds a master's copy, in its data directory.
+	// privateDir is a master's private store, in its data directory.
 	privateDir = "archive"
 	// storeTimeout is how long a store may take for a batch or a read.
 	storeTimeout = 8 * time.Second
-	// peerTimeout is how long a listing waits for more masters once it has enough.
-	peerTimeout = time.Second
-	// maxBatches bounds the memory of the batches in flight.
-	maxBatches = 32
+	// stragglerWait is how long the slower masters get for a write or a listing, once enough have responded.
+	stragglerWait = time.Second
 )
 
-// store is this master's copy of the archive, or the shared one.
+// store holds objects. It is a directory (dirStore) or a bucket (s3Store).
 type store interface {
+	// PutObjects blocks until the objects are durable. If it fails, it may have stored some.
 	PutObjects(ctx context.Context, objects []wire.ArchiveObject) error
+	// GetObject returns the compressed content of an object.
 	GetObject(ctx context.Context, name string) ([]byte, error)
 	// ListObjects returns the names in one shard.
 	ListObjects(ctx context.Context, shard string) ([]string, error)
-	// scan calls visit with the names in each shard. visit may remove those.
+	// scan calls visit once for each shard, with its names. visit may remove those objects.
 	scan(ctx context.Context, visit func(shard string, names []string)) error
+	// remove deletes objects. A missing one is not an error.
 	remove(ctx context.Context, names []string) error
-	// budget returns the bytes that the archive may fill, of which it has used some.
-	budget(ctx context.Context, used int64) int64
+	// capacity returns how many bytes the archive may fill in all, given that it fills used bytes now.
+	capacity(ctx context.Context, used int64) int64
 }
 
 // Deps holds a Service's dependencies.
@@ -53,12 +50,15 @@ type Deps struct {
 	Config  config.Archive
 	DataDir string
 	ID      model.MasterID
-	View    func() *fsm.View
+	// View returns this master's replica of the cluster state, which may lag behind the leader's.
+	View func() *fsm.View
+	// Servers returns the Raft configuration and its log index.
 	Servers func() ([]raftnode.Server, uint64, error)
-	// Peer returns another master's copy. Its connection must not carry urgent calls.
+	// Peer returns another master's store. Its connection must not carry urgent calls.
 	Peer func(model.MasterID) (rpc.ObjectStore, error)
 	// CatchUp waits until View is as recent as the leader's.
 	CatchUp func(context.Context) error
+	// Leading reports whether this master is the leader.
 	Leading func() bool
 	Log     hclog.Logger
 }
@@ -68,130 +68,61 @@ type Service struct {
 	Deps
 	store store
 	index *index
-	state chan *sweepState // capacity 1; empty while a pass runs
+	// passLock has capacity 1. A pass takes the state out while it runs, so no other pass can start.
+	passLock chan *passState
 
 	ctx         context.Context //nolint:containedctx // an evacuation outlives the call that starts it
 	stop        context.CancelFunc
 	evacuations sync.Map // model.MasterID to *evacuation
 
-	batches atomic.Int32 // in flight
-	written atomic.Int64 // bytes since the last sweep
-	bytes   atomic.Int64
-	missing atomic.Int64
-	corrupt atomic.Bool // a read has deleted a corrupt object since the last scan
+	batchesInFlight atomic.Int32
+	bytesSinceSweep atomic.Int64 // received from workers, directly or through another master
+	storedBytes     atomic.Int64 // see Bytes
+	missing         atomic.Int64 // see Missing
+	foundCorrupt    atomic.Bool  // a read has deleted a corrupt object since the last scan
 
-	writeErr, sweepErr atomic.Pointer[error] // the last results
-	refusedAt          atomic.Int64          // when a batch last exceeded maxBatches, in Unix ms
+	// Problem reports these.
+	lastWriteErr  atomic.Pointer[error] // nil before the first write; points to nil after a success
+	lastSweepErr  atomic.Pointer[error] // likewise for sweeps
+	lastRefusalMs atomic.Int64          // when a batch last exceeded maxBatches, in Unix ms
 
-	encoding sync.Mutex // also limits compression to one core
+	encoding sync.Mutex // guards encoder, and so limits compression to one core
 	encoder  encoder
 }
 
 var _ rpc.ArchiveService = (*Service)(nil)
 
-var errOverloaded = fmt.Errorf("%w: output arrives faster than the store takes it", model.ErrUnavailable)
-
 // NewService returns a Service without accessing the store. Call Run to repair and expire logs.
 func NewService(deps Deps) (s *Service, err error) {
-	s = &Service{Deps: deps, index: newIndex(), state: make(chan *sweepState, 1)}
+	s = &Service{Deps: deps, index: newIndex(), passLock: make(chan *passState, 1)}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.state <- &sweepState{peers: map[model.MasterID]*peer{}, evicted: map[account]entry{}}
+	s.passLock <- &passState{peers: map[model.MasterID]*peerProgress{}, newestDeleted: map[account]keptObject{}}
+
+	private := !s.sharesStore()
+	if private {
+		s.missing.Store(missingUnknown) // until the first repair
+	}
 	if bucket, prefix := s.Config.Bucket(); bucket != "" {
 		s.store, err = newS3Store(s.Config.S3Endpoint, bucket, prefix)
-	} else {
-		s.store = newDirStore(cmp.Or(s.Config.Store, filepath.Join(s.DataDir, privateDir)), !s.shared())
+		return s, err
 	}
-	if !s.shared() {
-		s.missing.Store(unknown)
-	}
-	return s, err
+	dir := cmp.Or(s.Config.Store, filepath.Join(s.DataDir, privateDir))
+	s.store = newDirStore(dir, private)
+	return s, nil
 }
 
-func (s *Service) shared() bool { return s.Config.Store != "" }
+// sharesStore reports whether all masters use one store. Otherwise each has a private one.
+func (s *Service) sharesStore() bool { return s.Config.Store != "" }
 
-func (s *Service) limits() wire.ArchiveLimits {
+// tailLimits returns how much of the end of each stream the archive keeps.
+func (s *Service) tailLimits() wire.ArchiveLimits {
 	return wire.ArchiveLimits{ExecutorTail: s.Config.ExecutorTailMiB << 20, DriverTail: s.Config.DriverTailMiB << 20}
 }
 
-// ArchiveLogs implements rpc.ArchiveService.
-func (s *Service) ArchiveLogs(ctx context.Context, batch wire.LogBatch) (wire.ArchiveLimits, error) {
-	defer s.batches.Add(-1)
-	if s.batches.Add(1) > maxBatches {
-		s.refusedAt.Store(time.Now().UnixMilli())
-		return wire.ArchiveLimits{}, errOverloaded
-	}
-	v, err := s.admit(ctx, batch)
-	if err != nil {
-		return wire.ArchiveLimits{}, err
-	}
-	return s.limits(), s.replicate(ctx, s.encode(v, batch))
-}
-
-// admit validates a batch and its sender. The view has all placements that the sender can know.
-func (s *Service) admit(ctx context.Context, batch wire.LogBatch) (*fsm.View, error) {
-	if len(batch.Pieces) > wire.MaxLogPieces || slices.ContainsFunc(batch.Pieces, func(p wire.LogPiece) bool {
-		return !api.LogStream(p.Stream).Valid() || p.Offset < 0 || p.Offset > maxOffset || len(p.Data) > wire.MaxLogPieceBytes
-	}) {
-		return nil, fmt.Errorf("%w: a batch of logs has an unknown stream or exceeds a limit", model.ErrInvalid)
-	}
-	v := s.View()
-	if slices.ContainsFunc(batch.Pieces, func(p wire.LogPiece) bool { _, ok := ownerOn(v, batch.Worker, p); return !ok }) {
-		if err := s.CatchUp(ctx); err != nil {
-			return nil, err
-		}
-		v = s.View()
-	}
-	w, ok := v.Worker(batch.Worker)
-	if name := auth.CertificateOf(ctx); !ok || name != "" && w.Certificate != name {
-		return nil, fmt.Errorf("%w: worker %.64q is not registered with the caller's certificate", model.ErrRejected, batch.Worker)
-	}
-	return v, nil
-}
-
-// ownerOn returns the object.owner of a piece, and whether its process was placed on worker. The ticket decides
-// that once the record of the process is evicted.
-func ownerOn(v *fsm.View, worker model.WorkerID, p wire.LogPiece) (owner string, ok bool) {
-	if a, ok := v.App(p.Ref.App); ok {
-		owner = model.QualifiedName(a.Principal, a.Verified)
-	} else if d, ok := v.Driver(model.DriverID(p.Ref.App)); ok {
-		owner = model.QualifiedName(d.Principal, d.Verified)
-	} else if rec, ok := v.HistoryRecord(p.Ref.App); ok {
-		owner = model.QualifiedName(rec.Principal, rec.Verified)
-	} else {
-		return "", false
-	}
-	if e, recorded := v.Executor(p.Ref); recorded {
-		return nameHash(owner), e.Worker == worker
-	}
-	return nameHash(owner), hmac.Equal([]byte(p.Ticket), []byte(wire.LogTicket(v.TicketKey(), worker, p.Ref)))
-}
-
-func (s *Service) encode(v *fsm.View, batch wire.LogBatch) (objects []wire.ArchiveObject) {
-	shards, discarded := map[object][]wire.LogPiece{}, 0
-	common := object{worker: nameHash(string(batch.Worker)), wallMs: time.Now().UnixMilli()}
-	for _, p := range batch.Pieces {
-		if owner, ok := ownerOn(v, batch.Worker, p); ok {
-			common.app, common.owner = p.Ref.App, owner
-			common.first = p.Ref.Executor - p.Ref.Executor%shardProcesses // encode replaces it
-			shards[common] = append(shards[common], p)
-		} else {
-			discarded++
-		}
-	}
-	if discarded > 0 {
-		s.Log.Warn("discarding output of processes that are unknown or ran on another worker", "worker", batch.Worker, "streams", discarded)
-	}
-	s.encoding.Lock()
-	defer s.encoding.Unlock()
-	for common, pieces := range shards {
-		objects = append(objects, s.encoder.encode(common, pieces)...)
-	}
-	return objects
-}
-
-// replicas returns the masters whose stores make up the archive.
+// replicas returns the masters that a write or a read must go to. With private stores, those are Raft's
+// voters. A shared store is reached through this master alone.
 func (s *Service) replicas() (ids []model.MasterID, err error) {
-	if s.shared() {
+	if s.sharesStore() {
 		return []model.MasterID{s.ID}, nil
 	}
 	servers, _, err := s.Servers()
@@ -206,6 +137,7 @@ func (s *Service) replicas() (ids []model.MasterID, err error) {
 	return ids, nil
 }
 
+// storeOf returns the store of any master. This master's own needs no connection.
 func (s *Service) storeOf(id model.MasterID) (rpc.ObjectStore, error) {
 	if id == s.ID {
 		return s, nil
@@ -213,37 +145,8 @@ func (s *Service) storeOf(id model.MasterID) (rpc.ObjectStore, error) {
 	return s.Peer(id)
 }
 
-// replicate sends objects to all replicas, and returns once a majority has them.
-func (s *Service) replicate(ctx context.Context, objects []wire.ArchiveObject) error {
-	ids, err := s.replicas()
-	if err != nil || len(objects) == 0 {
-		return err
-	}
-	// The stragglers get a moment. A sweep copies what they miss.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout+peerTimeout)
-	defer func() { time.AfterFunc(peerTimeout, cancel) }()
-	results := make(chan error, len(ids))
-	for _, id := range ids {
-		go func() {
-			to, err := s.storeOf(id)
-			if err == nil {
-				err = to.PutObjects(ctx, objects)
-			}
-			results <- err
-		}()
-	}
-	stored := 0
-	for range ids {
-		if failure := <-results; failure != nil {
-			err = failure
-		} else if stored++; stored > len(ids)/2 {
-			return nil
-		}
-	}
-	return fmt.Errorf("stored %d of %d copies: %w", stored, len(ids), err)
-}
-
-// unavailable hides the kind of a store's error, such as a timeout, from the caller's retry logic.
+// unavailable turns any error of a store into model.ErrUnavailable, and leaves nil alone. It keeps only the
+// text of err, so that the caller's retry logic does not mistake a store's timeout for its own.
 func unavailable(err error) error {
 	if err == nil {
 		return nil
@@ -251,55 +154,64 @@ func unavailable(err error) error {
 	return fmt.Errorf("%w: log archive: %s", model.ErrUnavailable, err.Error())
 }
 
+// invalidName returns the error for a name that is neither an object's nor a shard's. Names from other
+// masters must be checked, because they become paths.
 func invalidName(name string) error {
 	return fmt.Errorf("%w: %.200q is not a name in the log archive", model.ErrInvalid, name)
 }
 
-// PutObjects implements rpc.ObjectStore.
+// PutObjects implements rpc.ObjectStore. It writes to this master's store only.
 func (s *Service) PutObjects(ctx context.Context, objects []wire.ArchiveObject) error {
 	for _, o := range objects {
 		if !objectName.MatchString(o.Name) {
 			return invalidName(o.Name)
 		}
-		s.written.Add(int64(len(o.Data)))
+		s.bytesSinceSweep.Add(int64(len(o.Data)))
 	}
-	return unavailable(s.put(ctx, objects))
+	return unavailable(s.writeToStore(ctx, objects))
 }
 
-// put records its result for the alarm, and the shards for the next sweep.
-func (s *Service) put(ctx context.Context, objects []wire.ArchiveObject) error {
+// writeToStore writes objects to this master's store, and gives up after storeTimeout. All writes pass here,
+// so that the next sweep knows which shards have changed, and Problem knows whether the store works.
+func (s *Service) writeToStore(ctx context.Context, objects []wire.ArchiveObject) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	err := s.store.PutObjects(ctx, objects)
-	for _, o := range objects { // a failed call may have stored some
+
+	// Record the shards even after an error, because the store may have taken some of the objects.
+	for _, o := range objects {
 		if shard, ok := shardOfName(o.Name); ok {
 			s.index.recordWrite(shard)
 		}
 	}
-	if !errors.Is(ctx.Err(), context.Canceled) {
-		s.writeErr.Store(&err)
+	// A timeout is the fault of the store. A caller that cancels says nothing about it.
+	callerCanceled := errors.Is(ctx.Err(), context.Canceled)
+	if !callerCanceled {
+		s.lastWriteErr.Store(&err)
 	}
 	return err
 }
 
-// GetObject implements rpc.ObjectStore.
+// GetObject implements rpc.ObjectStore. A private store deletes an object that it finds corrupt. The next
+// sweep then scans the store, and copies the object from another master.
 func (s *Service) GetObject(ctx context.Context, name string) ([]byte, error) {
 	if !objectName.MatchString(name) {
 		return nil, invalidName(name)
 	}
 	data, err := s.store.GetObject(ctx, name)
 	if errors.Is(err, errCorrupt) {
-		s.corrupt.Store(true)
-		s.missing.Store(unknown)
+		s.foundCorrupt.Store(true)
+		s.missing.Store(missingUnknown)
 	}
 	return data, unavailable(err)
 }
 
-// ListObjects implements rpc.ObjectStore.
+// ListObjects implements rpc.ObjectStore. It returns the names in one shard of this master's store. If shard
+// is empty it returns all names, which an evacuation needs.
 func (s *Service) ListObjects(ctx context.Context, shard string) (names []string, err error) {
 	switch {
 	case shard == "":
-		err = s.store.scan(ctx, func(_ string, more []string) { names = append(names, more...) })
+		err = s.store.scan(ctx, func(_ string, inShard []string) { names = append(names, inShard...) })
 	case shardName.MatchString(shard):
 		names, err = s.store.ListObjects(ctx, shard)
 	default:
@@ -308,10 +220,11 @@ func (s *Service) ListObjects(ctx context.Context, shard string) (names []string
 	return names, unavailable(err)
 }
 
-// ListChanges implements rpc.ObjectStore.
+// ListChanges implements rpc.ObjectStore. With a private store it fails until the first scan, because the
+// caller would take an empty response to mean that this master has nothing to copy.
 func (s *Service) ListChanges(_ context.Context, since rpc.ArchiveCursor) (rpc.ArchiveChanges, error) {
-	changes, scanned := s.index.changes(since)
-	if !scanned && !s.shared() {
+	changes, scanned := s.index.changesSince(since)
+	if !scanned && !s.sharesStore() {
 		return rpc.ArchiveChanges{}, unavailable(errors.New("this master has not scanned its copy yet"))
 	}
 	return changes, nil

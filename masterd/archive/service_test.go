@@ -63,7 +63,7 @@ func archiveAs(t *testing.T, s *Service, caller model.WorkerID, ref model.Execut
 	piece := wire.LogPiece{Ref: ref, Stream: string(api.LogStdout), Data: []byte("output")}
 	batch := wire.LogBatch{Worker: teststate.Worker, Pieces: []wire.LogPiece{piece}}
 	_, err := s.ArchiveLogs(teststate.AsWorker(t, caller), batch)
-	time.Sleep(peerTimeout) // for the stragglers
+	time.Sleep(stragglerWait) // for the stragglers
 	return err
 }
 

@@ -8,349 +8,313 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/wire"
 )
 
 const (
-	checkInterval = 10 * time.Second
-	// A sweep starts after sweepInterval, or after sweepBytes were written.
-	sweepInterval = 5 * time.Minute
-	sweepBytes    = 256 << 20
-	sweepTimeout  = 30 * time.Minute
-	// sweepPause is the least pause after a sweep, as a multiple of its duration, up to sweepInterval.
-	sweepPause = 10
+	// passTimeout bounds a pass, including its wait for the previous one.
+	passTimeout = 30 * time.Minute
 	// scanInterval is how often a sweep lists all shards, to find changes that no master has reported.
 	scanInterval = 24 * time.Hour
-	// probeName is the object that tests whether the store accepts writes.
-	probeName = ".hearth-probe"
 )
 
-var errFull = errors.New("its volume is too small for the users' quotas, so logs are deleted early")
+var errVolumeTooSmall = errors.New("its volume is too small for the users' quotas, so logs are deleted early")
 
-// Run checks the store, expires logs and copies those that this master lacks, until ctx is canceled.
-func (s *Service) Run(ctx context.Context) error {
-	defer s.stop()
-	var earliest, next time.Time
-	var swept role
-	for retry.Sleep(ctx, checkInterval) == nil {
-		began := time.Now()
-		due := !began.Before(next)
-		if s.needsProbe(due) {
-			_ = s.put(ctx, []wire.ArchiveObject{{Name: probeName, Data: []byte("ok\n")}}) // raises or clears the alarm
-		}
-		current := s.role()
-		urgent := current != swept || s.written.Load() > sweepBytes || s.Missing() != 0 || s.Problem() != nil
-		wanted := due || urgent
-		if !wanted || began.Before(earliest) {
-			continue
-		}
-		s.written.Store(0)
-		swept = current
-		err := s.sweep(ctx)
-		s.sweepErr.Store(&err)
-		earliest = time.Now().Add(min(sweepPause*time.Since(began), sweepInterval))
-		next = time.Now().Add(sweepInterval)
-	}
-	return nil
+// passState is what one pass leaves for the next.
+type passState struct {
+	nextScan time.Time // the zero value makes the next sweep scan
+	peers    map[model.MasterID]*peerProgress
+	// newestDeleted has the newest object that each account has lost for exceeding its limit. A repair copies
+	// nothing that is as old. It would otherwise copy back what another master has not deleted yet.
+	newestDeleted map[account]keptObject
 }
 
-// role is what a sweep depends on in Raft.
-type role struct {
-	configuration uint64 // its log index; a new member may have logs that this master lacks
-	sweepsShared  bool
-}
-
-func (s *Service) role() role {
-	_, configuration, _ := s.Servers() // a sweep reports the error
-	return role{configuration, s.shared() && s.Leading()}
-}
-
-// needsProbe reports whether to test the store with a write. A failing store is tested at every check.
-// A private one is not tested before its first write, which creates its directory.
-func (s *Service) needsProbe(sweepDue bool) bool {
-	lastWrite := s.writeErr.Load()
-	failing := lastWrite != nil && *lastWrite != nil
-	inUse := s.shared() || lastWrite != nil
-	return failing || (inUse && sweepDue)
-}
-
-// Problem returns the cause of api.AlarmLogArchive, or nil. It never blocks.
-func (s *Service) Problem() error {
-	for _, err := range []*error{s.writeErr.Load(), s.sweepErr.Load()} {
-		if err != nil && *err != nil {
-			return *err
-		}
-	}
-	if time.Since(time.UnixMilli(s.refusedAt.Load())) < checkInterval {
-		return errOverloaded
-	}
-	return nil
-}
-
-// Bytes returns the size of the archive at the last sweep. Only the leader sweeps a shared store.
-func (s *Service) Bytes() int64 { return s.bytes.Load() }
-
-// sweepState is what a pass leaves for the next one.
-type sweepState struct {
-	nextScan time.Time
-	peers    map[model.MasterID]*peer
-	// evicted has the most valuable entry that each account has lost. Repairs do not copy it back.
-	evicted map[account]entry
-}
-
-// pass is a sweep or an evacuation. Only one runs at a time.
+// pass is one sweep or one evacuation.
 type pass struct {
 	*Service
-	*sweepState
-	policy
-	full      bool  // the budget has displaced logs that the quota allows
-	removeErr error // the last failure to delete, which does not end the pass
-	copied    int64 // the charge of the objects that it has copied
-	trimmedAt int64 // copied at the last trim
+	*passState
+	policy policy
+	// volumeTooSmall is set once the pass has deleted logs that were within their owner's quota.
+	volumeTooSmall bool
+	// removeErr is the last failure to delete. It does not end the pass, so that one file cannot stop expiry.
+	removeErr error
+	// uncheckedBytes is how much the pass has copied from other masters since it last enforced the limits.
+	uncheckedBytes int64
 }
 
-// inPass waits for the pass that is running, and then runs work.
-func (s *Service) inPass(ctx context.Context, work func(context.Context, *pass) error) error {
-	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+// runPass waits until no other pass is running, and then runs work as a new pass.
+func (s *Service) runPass(ctx context.Context, work func(context.Context, *pass) error) error {
+	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
 	select {
-	case state := <-s.state:
-		defer func() { s.state <- state }()
-		return work(ctx, &pass{Service: s, sweepState: state, policy: s.currentPolicy(ctx)})
+	case state := <-s.passLock:
+		defer func() { s.passLock <- state }()
+		return work(ctx, &pass{Service: s, passState: state, policy: s.currentPolicy(ctx)})
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
+// currentPolicy returns the retention rules as of now. If this master cannot catch up with the leader, the
+// policy expires nothing, because a stale replica may not know that a silent process is still running.
 func (s *Service) currentPolicy(ctx context.Context) policy {
 	now := time.Now()
-	expiredMs := now.Add(-s.Config.Retention).UnixMilli()
-	if s.CatchUp(ctx) != nil {
-		expiredMs = math.MinInt64 // a stale replica does not know which processes run
+	expiryCutoffMs := now.Add(-s.Config.Retention).UnixMilli()
+	if err := s.CatchUp(ctx); err != nil {
+		expiryCutoffMs = math.MinInt64
 	}
-	v := s.View()
+	view := s.View()
 	return policy{
-		ArchiveLimits: s.limits(), expiredMs: expiredMs, quota: cmp.Or(s.Config.UserQuotaMiB<<20, math.MaxInt64),
+		tails:          s.tailLimits(),
+		expiryCutoffMs: expiryCutoffMs,
+		quota:          cmp.Or(s.Config.UserQuotaMiB<<20, math.MaxInt64), // a setting of 0 means unlimited
 		ranUntilMs: func(ref model.ExecutorRef) int64 {
-			e, recorded := v.Executor(ref)
+			process, recorded := view.Executor(ref)
 			switch {
 			case !recorded:
 				return 0
-			case e.State.Terminal():
-				return e.EndedWall
+			case process.State.Terminal():
+				return process.EndedWall
 			}
 			return now.UnixMilli()
 		},
 	}
 }
 
-// sweep judges this master's copy by itself, so it never deletes a chunk for one that only others have.
+// sweep runs one sweep of this master's store. Its error becomes the cause of the alarm; see Problem.
 func (s *Service) sweep(ctx context.Context) error {
-	return s.inPass(ctx, func(ctx context.Context, p *pass) error {
-		if !s.shared() {
-			return p.sweepOwnCopy(ctx)
+	return s.runPass(ctx, func(ctx context.Context, p *pass) error {
+		if s.sharesStore() {
+			return p.sweepSharedStore(ctx)
 		}
-		return p.sweepSharedStore(ctx)
+		return p.sweepPrivateStore(ctx)
 	})
 }
 
-func (p *pass) sweepOwnCopy(ctx context.Context) error {
-	if err := p.trim(ctx); err != nil {
-		p.missing.Store(unknown)
+// sweepPrivateStore deletes what the policy does not keep, and then copies what only other masters have.
+// Deletion looks only at this master's store, so a chunk is never dropped in favor of one that is elsewhere.
+func (p *pass) sweepPrivateStore(ctx context.Context) error {
+	if err := p.enforceLimits(ctx); err != nil {
+		p.missing.Store(missingUnknown)
 		return err
 	}
-	if err := p.repair(ctx); err != nil { // Missing shows it
+	// Another master's failure is no fault of this store, so it raises no alarm here. Missing shows it.
+	if err := p.repair(ctx); err != nil {
 		p.Log.Debug("failed to copy archived logs from other masters", "err", err)
 	}
-	return p.result()
+	return p.deferredErr()
 }
 
+// sweepSharedStore deletes what the policy does not keep, if this master is the leader. A standby drops its
+// inventory instead, because it does not see the leader's deletions. It scans the store if it is elected.
 func (p *pass) sweepSharedStore(ctx context.Context) error {
 	if !p.Leading() {
-		_, sequence := p.index.unsettled()
-		p.index.settle(nil, sequence)
-		p.bytes.Store(0)
+		p.index.setInventory(nil, p.index.latestSequence())
+		p.storedBytes.Store(0)
 		return nil
 	}
-	if err := p.followWriters(ctx); err != nil { // the next sweep or scan finds their writes
+	if err := p.recordStandbyWrites(ctx); err != nil { // a later sweep or scan finds their writes
 		p.Log.Debug("failed to ask other masters for their writes to the log archive", "err", err)
 	}
-	if err := p.trim(ctx); err != nil {
+	if err := p.enforceLimits(ctx); err != nil {
 		return err
 	}
-	return p.result()
+	return p.deferredErr()
 }
 
-// result is the error of a sweep that has run to its end.
-func (p *pass) result() error {
-	if p.removeErr == nil && p.full {
-		return errFull
+// deferredErr returns a problem that did not stop the sweep but needs an operator, or nil.
+func (p *pass) deferredErr() error {
+	if p.removeErr != nil {
+		return p.removeErr
 	}
-	return p.removeErr
-}
-
-// trim updates the inventory, and deletes what has expired or exceeds a quota or the budget.
-func (p *pass) trim(ctx context.Context) error {
-	p.trimmedAt = p.copied
-	update := p.refresh
-	if p.needsScan(ctx) {
-		update = p.scan
+	if p.volumeTooSmall {
+		return errVolumeTooSmall
 	}
-	if err := update(ctx); err != nil {
-		return err
-	}
-	v := p.index.inventory
-	excess, full := p.excess(v.used, p.store.budget(ctx, v.bytes))
-	p.full = p.full || full
-	if err := p.evict(ctx, excess); err != nil {
-		return err
-	}
-	p.bytes.Store(v.bytes)
 	return nil
 }
 
-// needsScan reports whether the inventory is absent, old or wrong.
-func (p *pass) needsScan(ctx context.Context) bool {
-	corrupt := p.corrupt.Swap(false)
-	return corrupt || p.index.inventory == nil || time.Now().After(p.nextScan) || p.emptied(ctx)
+// enforceLimits deletes everything that this master's store should not hold, in two steps. It first brings
+// the inventory up to date, which deletes the expired and redundant objects in each shard that it lists. The
+// inventory then shows which accounts exceed their owner's quota or the store's capacity, and those lose
+// their oldest objects.
+func (p *pass) enforceLimits(ctx context.Context) error {
+	p.uncheckedBytes = 0
+	var err error
+	if p.needsScan(ctx) {
+		err = p.rebuildInventory(ctx)
+	} else {
+		err = p.updateInventory(ctx)
+	}
+	if err != nil {
+		return err
+	}
+
+	inv := p.index.inventory
+	capacity := p.store.capacity(ctx, inv.bytes)
+	excess, volumeTooSmall := p.policy.excess(inv.charged, capacity)
+	if volumeTooSmall {
+		p.volumeTooSmall = true
+	}
+	if err := p.deleteExcess(ctx, excess); err != nil {
+		return err
+	}
+	p.storedBytes.Store(inv.bytes)
+	return nil
 }
 
-// emptied lists any one shard, to notice that the store was erased or is not mounted.
-func (p *pass) emptied(ctx context.Context) bool {
+// needsScan reports whether the inventory must be rebuilt from a listing of the whole store, because it is
+// wrong, absent or a day old. It resets foundCorrupt, so the caller must scan if the result is true.
+func (p *pass) needsScan(ctx context.Context) bool {
+	foundCorrupt := p.foundCorrupt.Swap(false)
+	return foundCorrupt || p.index.inventory == nil || time.Now().After(p.nextScan) || p.storeLooksErased(ctx)
+}
+
+// storeLooksErased lists one arbitrary shard that the inventory knows, and reports whether its objects are
+// gone. That is a cheap way to notice that the store was erased or its volume is not mounted.
+func (p *pass) storeLooksErased(ctx context.Context) bool {
 	for shard := range p.index.inventory.shards {
-		objects, _ := p.objectsIn(ctx, shard) // the scan reports a failure
+		objects, _ := p.listOwnShard(ctx, shard) // an error causes a scan, which reports it
 		return len(objects) == 0
 	}
 	return false
 }
 
-// scan builds a new inventory. It holds the names of one shard at a time.
-func (p *pass) scan(ctx context.Context) error {
-	p.nextScan = time.Time{} // in case it fails
-	_, sequence := p.index.unsettled()
-	v := newInventory()
+// rebuildInventory scans the whole store, deletes the obsolete objects, and summarizes the others in a new
+// inventory. It holds the names of only one shard at a time, because a store can have millions.
+func (p *pass) rebuildInventory(ctx context.Context) error {
+	p.nextScan = time.Time{} // if this scan fails, the next sweep repeats it
+	// The scan may miss the writes that arrive while it runs, so their shards must stay stale.
+	sequence := p.index.latestSequence()
+	inv := newInventory()
 	err := p.store.scan(ctx, func(shard string, names []string) {
-		v.set(shard, p.prune(ctx, parseNames(names)))
+		inv.set(shard, p.deleteObsolete(ctx, parseNames(names)))
 	})
 	if err != nil {
 		return err
 	}
-	p.index.settle(v, sequence)
+	p.index.setInventory(inv, sequence)
 	p.nextScan = time.Now().Add(scanInterval)
-	if !p.shared() { // this master may have lost objects that it had compared before
-		clear(p.evicted)
-		for _, other := range p.peers {
-			other.cursor.Epoch = ""
+
+	// A private store may have lost objects since the last repair, so the next one starts from scratch.
+	if !p.sharesStore() {
+		clear(p.newestDeleted)
+		for _, peer := range p.peers {
+			peer.requireFullComparison()
 		}
 	}
 	return nil
 }
 
-// refresh updates the summaries of the shards that were written to, or in which something has expired.
-func (p *pass) refresh(ctx context.Context) error {
-	shards, sequence := p.index.unsettled()
+// updateInventory is the cheap alternative to rebuildInventory. It lists only the shards that were written
+// to since the last sweep, and those whose summaries show that an object has expired.
+func (p *pass) updateInventory(ctx context.Context) error {
+	shards, sequence := p.index.staleShards()
 	for shard, sum := range p.index.inventory.shards {
-		if sum.activeMs <= p.expiredMs {
+		if p.policy.hasExpired(sum.earliestActiveMs) {
 			shards[shard] = true
 		}
 	}
-	if err := p.resummarize(ctx, shards); err != nil {
+	if err := p.refreshShards(ctx, shards); err != nil {
 		return err
 	}
-	p.index.settle(p.index.inventory, sequence)
+	p.index.setInventory(p.index.inventory, sequence)
 	return nil
 }
 
-func (p *pass) resummarize(ctx context.Context, shards map[string]bool) error {
+// refreshShards lists each shard, deletes its obsolete objects, and replaces its summary in the inventory.
+func (p *pass) refreshShards(ctx context.Context, shards map[string]bool) error {
 	for shard := range shards {
-		objects, err := p.objectsIn(ctx, shard)
+		objects, err := p.listOwnShard(ctx, shard)
 		if err != nil {
 			return err
 		}
-		p.index.set(shard, p.prune(ctx, objects))
+		p.index.setSummary(shard, p.deleteObsolete(ctx, objects))
 	}
 	return nil
 }
 
-func (p *pass) objectsIn(ctx context.Context, shard string) ([]object, error) {
+// listOwnShard returns the objects that this master's store has in a shard.
+func (p *pass) listOwnShard(ctx context.Context, shard string) ([]object, error) {
 	names, err := p.store.ListObjects(ctx, shard)
 	return parseNames(names), err
 }
 
-// prune deletes the objects of a shard that the policy does not keep, and summarizes the others.
-func (p *pass) prune(ctx context.Context, objects []object) summary {
-	entries := p.keep(objects)
-	sum := summarize(entries)
-	if len(entries) == len(objects) {
+// deleteObsolete takes all objects of one shard, and deletes those that are expired, redundant or too far
+// from the end of their stream; see policy.keep. It returns the summary of the others.
+func (p *pass) deleteObsolete(ctx context.Context, objects []object) summary {
+	kept := p.policy.keep(objects)
+	sum := summarize(kept)
+	if len(kept) == len(objects) {
 		return sum
 	}
-	kept := map[object]bool{}
-	for _, e := range entries {
-		kept[e.object] = true
+	isKept := map[object]bool{}
+	for _, o := range kept {
+		isKept[o.object] = true
 	}
-	var unwanted []string
+	var obsolete []string
 	for _, o := range objects {
-		if !kept[o] {
-			unwanted = append(unwanted, o.String())
+		if !isKept[o] {
+			obsolete = append(obsolete, o.String())
 		}
 	}
-	if err := p.store.remove(ctx, unwanted); err != nil {
+	if err := p.store.remove(ctx, obsolete); err != nil {
 		p.removeErr = err
-		sum.activeMs = math.MinInt64 // the next sweep tries again
+		sum.earliestActiveMs = math.MinInt64 // the shard looks expired, so the next sweep lists it and tries again
 	}
 	return sum
 }
 
-// evict deletes the excess of each account. It first chooses all victims, because the deletion of a log's
-// end changes the class of what precedes it.
-func (p *pass) evict(ctx context.Context, excess map[account]int64) error {
+// deleteExcess deletes the oldest objects of each account, until it has lost the given number of bytes.
+//
+// It chooses the objects of all accounts before it deletes any. An object's class depends on its distance
+// from the end of its stream, so a deletion could move other objects to another account.
+func (p *pass) deleteExcess(ctx context.Context, excess map[account]int64) error {
 	var names []string
-	shards := map[string]bool{}
-	for a, bytes := range excess {
-		victims, err := p.victims(ctx, a, bytes)
+	changedShards := map[string]bool{}
+	for acct, bytes := range excess {
+		oldest, err := p.findOldest(ctx, acct, bytes)
 		if err != nil {
 			return err
 		}
-		for _, e := range victims {
-			names = append(names, e.String())
-			shards[e.shard()] = true
-			p.evicted[a] = e // the last is the most valuable
+		for _, o := range oldest {
+			names = append(names, o.String())
+			changedShards[o.shard()] = true
+			p.newestDeleted[acct] = o // they are sorted, so the newest stays
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	slices.Sort(names)
+	slices.Sort(names) // so that the store sees each shard's names together, and can remove an emptied shard
 	if err := p.store.remove(ctx, names); err != nil {
 		p.removeErr = err
 	}
-	return p.resummarize(ctx, shards)
+	return p.refreshShards(ctx, changedShards)
 }
 
-// victims returns the least valuable bytes of an account. It lists the account's shards, oldest first,
-// until the next one has only newer entries than it needs.
-func (p *pass) victims(ctx context.Context, a account, bytes int64) ([]entry, error) {
-	var victims []entry
-	var found int64
-	for _, next := range p.index.inventory.oldestFirst(a) {
-		if found >= bytes && next.rankMs > victims[len(victims)-1].rankMs {
+// findOldest returns the oldest objects of an account that together count for at least bytes, oldest first.
+// To list few shards, it begins with the shard that has the oldest object. It stops when it has enough, and
+// even the oldest object of the next shard is newer than all that it has chosen.
+func (p *pass) findOldest(ctx context.Context, acct account, bytes int64) ([]keptObject, error) {
+	var chosen []keptObject // sorted once foundBytes has reached bytes
+	var foundBytes int64
+	for _, next := range p.index.inventory.shardsOldestFirst(acct) {
+		if foundBytes >= bytes && next.oldestMs > chosen[len(chosen)-1].ageFromMs {
 			break
 		}
-		objects, err := p.objectsIn(ctx, next.shard)
+		objects, err := p.listOwnShard(ctx, next.shard)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range p.keep(objects) {
-			if e.class == a.class {
-				victims = append(victims, e)
-				found += e.charge()
+		for _, o := range p.policy.keep(objects) {
+			if o.class == acct.class { // a shard has only one owner
+				chosen = append(chosen, o)
+				foundBytes += o.chargedBytes()
 			}
 		}
-		if found >= bytes {
-			victims = leastValuable(victims, bytes)
+		if foundBytes >= bytes {
+			chosen = takeOldest(chosen, bytes)
 		}
 	}
-	return leastValuable(victims, bytes), nil
+	return takeOldest(chosen, bytes), nil
 }

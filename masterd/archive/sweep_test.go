@@ -97,7 +97,7 @@ func TestSweep_WorkFollowsChanges(t *testing.T) {
 		c.wantWork("after a restart", work{scans: 1, reportedShards: 2 * 19})
 
 		c.put(c.masters[0], logOf(10, 2, 0), logOf(10, 3, 0))
-		// The written shard, and the oldest one before and after the eviction.
+		// The written shard, and the oldest one before and after the deletion.
 		c.wantWork("one log exceeds the quota", work{listings: 1 + 1 + 2})
 	})
 }
@@ -120,7 +120,7 @@ func TestSweep_LeaderFollowsOtherWritersOfASharedStore(t *testing.T) {
 	})
 }
 
-func TestSweep_EvictsAsIfItHadListedEverything(t *testing.T) {
+func TestSweep_DeletesAsIfItHadListedEverything(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *config.Archive) { cfg.UserQuotaMiB = 70 })
 		s, random := c.masters[0], rand.New(rand.NewPCG(1, 2))
