@@ -1,296 +1,218 @@
 package outlier
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/scheduler"
 )
 
 // Durations are on the cluster clock.
 const (
-	scanMs = 1000
-	// firstPeriodMs is the time until the first trial. Each of the next maxGrowth trials waits four times as long.
-	firstPeriodMs = 60 * 1000
-	maxGrowth     = 4
-	// forgetMs ends a streak that has had neither a failure nor a trial.
-	forgetMs = 24 * 60 * 60 * 1000
-
-	// minWitnesses is the number of users with confirmed streaks that sets a worker aside.
-	minWitnesses = 2
-	// crowdUsers and crowdFailures exclude all users without confirmation, which those with one job cannot give.
-	crowdUsers    = 4
-	crowdFailures = 6
+	// scanIntervalMs is how often Decide looks for what only the passing of time changes.
+	scanIntervalMs = 1000
+	// forgetAfterMs ends a streak that has had neither a failure nor a trial for this long.
+	forgetAfterMs = 24 * 60 * 60 * 1000
 )
 
-// Detector holds the evidence of one term. It is not safe for concurrent use.
+// Detector holds the evidence that one leader has gathered. It is not safe for concurrent use.
 type Detector struct {
-	workers map[model.WorkerID]map[model.ExclusionScope]*streak
-	users   map[string]*user
-	dirty   map[model.WorkerID]bool // workers to decide again
-	now     int64
-	scanned int64 // tick of the last scan of all streaks and processes
-	busy    bool
+	streaks map[model.WorkerID]map[model.ExclusionScope]*streak
+	users   map[string]*userRecord // those who have a streak, or had one in the last day
+	// toReview has the workers whose exclusions may not match their streaks.
+	toReview map[model.WorkerID]bool
+	now      int64 // the tick of the latest Decide
+	lastScan int64 // the tick of the latest scan
+	busy     bool  // see Busy
 }
 
-// streak is a run of quick failures on one worker. UntilTick is 0 until it is long enough for an exclusion.
-type streak struct {
-	model.WorkerExclusion
-	failed     []run  // the latest failures
-	passed     []run  // the user's latest successes on other workers
-	retestAt   int    // the value of Failures that ends a retest, or 0 if there was none; see contrast
-	class      string // of the latest failure; "" if an earlier leader saw it
-	failedTick int64
-	unrefuted  int  // failures since any user's success on the worker
-	paused     bool // the work in flight could complete the streak
-	replicated bool
-}
-
-// limit returns the value of Failures that excludes the streak's user.
-func (d *Detector) limit(s *streak) int { return max(d.users[s.User].limit(), s.retestAt) }
-
-func allUsers() model.ExclusionScope { return model.ExclusionScope{AllUsers: true} }
-
-// New returns a Detector that continues with the exclusions in v.
+// New returns a Detector for a new leader. It resumes a streak for each exclusion in v. The streaks that had
+// not led to an exclusion were only in the previous leader's memory, and are lost.
 func New(v *fsm.View) *Detector {
 	d := &Detector{
-		now: v.Tick(), users: make(map[string]*user), dirty: make(map[model.WorkerID]bool),
-		workers: make(map[model.WorkerID]map[model.ExclusionScope]*streak),
+		streaks:  make(map[model.WorkerID]map[model.ExclusionScope]*streak),
+		users:    make(map[string]*userRecord),
+		toReview: make(map[model.WorkerID]bool),
+		now:      v.Tick(),
 	}
-	for w := range v.At(d.now).ExcludingWorkers {
-		for _, x := range w.Exclusions {
-			if s := d.open(w.ID, x.ExclusionScope, x.SinceTick); s != nil {
-				s.WorkerExclusion, s.replicated = x, true
+	for worker := range v.At(d.now).ExcludingWorkers {
+		for _, exclusion := range worker.Exclusions {
+			if s := d.findOrStartStreak(worker.ID, exclusion.ExclusionScope, exclusion.SinceTick); s != nil {
+				s.WorkerExclusion = exclusion
+				s.replicated = true
 			}
 		}
 	}
 	return d
 }
 
-// open returns a streak, which it begins if necessary, or nil if the worker has too many.
-func (d *Detector) open(id model.WorkerID, scope model.ExclusionScope, since int64) *streak {
-	if s := d.workers[id][scope]; s != nil || !scope.AllUsers && len(d.workers[id]) >= model.MaxWorkerExclusions {
-		return s
+// findOrStartStreak returns a worker's streak for one user or for all users. If there is none, it starts one
+// that dates from sinceTick.
+//
+// It returns nil if the worker has no room for another user's streak. Each streak can become an exclusion,
+// and the FSM accepts only so many for one worker. There is always room for the all-users streak.
+func (d *Detector) findOrStartStreak(id model.WorkerID, scope model.ExclusionScope, sinceTick int64) *streak {
+	if existing := d.streaks[id][scope]; existing != nil {
+		return existing
 	}
-	s := &streak{WorkerExclusion: model.WorkerExclusion{ExclusionScope: scope, SinceTick: since}, failedTick: d.now}
-	if d.workers[id] == nil {
-		d.workers[id] = make(map[model.ExclusionScope]*streak)
+	if !scope.AllUsers && len(d.streaks[id]) >= model.MaxWorkerExclusions {
+		return nil
 	}
-	d.workers[id][scope], d.dirty[id] = s, true
+
+	s := &streak{
+		WorkerExclusion: model.WorkerExclusion{ExclusionScope: scope, SinceTick: sinceTick},
+		lastFailureTick: d.now,
+	}
+	if d.streaks[id] == nil {
+		d.streaks[id] = make(map[model.ExclusionScope]*streak)
+	}
+	d.streaks[id][scope] = s
+	d.toReview[id] = true
 	if !scope.AllUsers {
 		if d.users[scope.User] == nil {
-			d.users[scope.User] = &user{streaks: make(map[model.WorkerID]*streak)}
+			d.users[scope.User] = &userRecord{streaks: make(map[model.WorkerID]*streak)}
 		}
 		d.users[scope.User].streaks[id] = s
 	}
 	return s
 }
 
-func (d *Detector) end(id model.WorkerID, s *streak) {
-	delete(d.workers[id], s.ExclusionScope)
-	if d.dirty[id] = true; !s.AllUsers {
+// endStreak forgets a streak. The next review of the worker lifts its exclusion, if it has one.
+func (d *Detector) endStreak(id model.WorkerID, s *streak) {
+	delete(d.streaks[id], s.ExclusionScope)
+	if !s.AllUsers {
 		delete(d.users[s.User].streaks, id)
 	}
+	d.toReview[id] = true
 }
 
-// Decide takes the terminations since its last call, and returns the commands to commit before the next
-// scheduling pass. It repeats those that were not committed.
+// allUsersStreak returns a worker's all-users streak, or nil.
+func (d *Detector) allUsersStreak(id model.WorkerID) *streak {
+	return d.streaks[id][model.ExclusionScope{AllUsers: true}]
+}
+
+// Decide takes the terminations since its last call, and returns the commands that add, change or lift
+// exclusions. The caller commits them before the next scheduling pass. If it fails to, the next call
+// returns them again.
 func (d *Detector) Decide(v *fsm.View, now int64, ended []fsm.Termination) (cmds []*replogv1.Command) {
 	d.now = now
 	for _, t := range ended {
-		d.observe(v, t)
+		d.observeTermination(v, t)
 	}
-	if d.busy = len(d.workers) > 0; now-d.scanned >= scanMs {
-		d.busy = d.busy && d.observeSurvivors(v)
-		d.scanned = now
-		for id := range d.workers {
-			d.dirty[id] = true
-		}
-		maps.DeleteFunc(d.users, func(_ string, u *user) bool { return len(u.streaks) == 0 && now-u.failedTick > forgetMs })
+	d.busy = len(d.streaks) > 0
+	if now-d.lastScan >= scanIntervalMs {
+		d.scan(v)
 	}
-	for id := range d.dirty {
-		changes := d.decide(v, id)
-		if cmds = append(cmds, changes...); len(changes) > 0 {
-			continue
+	for id := range d.toReview {
+		changes := d.review(v, id)
+		if len(changes) > 0 {
+			cmds = append(cmds, changes...)
+			continue // the worker stays in toReview until a view shows that these are committed
 		}
-		if delete(d.dirty, id); len(d.workers[id]) == 0 {
-			delete(d.workers, id)
+		delete(d.toReview, id)
+		if len(d.streaks[id]) == 0 {
+			delete(d.streaks, id)
 		}
 	}
 	return cmds
 }
 
-// Busy reports whether Decide may have work to do without a change of the state.
+// scan handles what no termination announces: processes that have run long enough to be successes, trials
+// that are due, and users who have not failed for a day.
+func (d *Detector) scan(v *fsm.View) {
+	if len(d.streaks) > 0 { // otherwise no success matters, and a healthy cluster is spared the visit
+		d.busy = d.observeSurvivors(v)
+	}
+	d.lastScan = d.now
+	for id := range d.streaks {
+		d.toReview[id] = true
+	}
+	for name, user := range d.users {
+		if len(user.streaks) == 0 && d.now-user.lastFailureTick > forgetAfterMs {
+			delete(d.users, name)
+		}
+	}
+}
+
+// Busy reports whether the caller should call Decide again soon, even if the cluster's state does not change.
+// That is so while an exclusion waits for its trial, or a young process may still become a success.
 func (d *Detector) Busy() bool { return d.busy }
 
-func (d *Detector) decide(v *fsm.View, id model.WorkerID) []*replogv1.Command {
-	w, known := v.Worker(id)
-	cleared := !known
-	for _, s := range d.workers[id] {
-		cleared = cleared || s.replicated && len(w.Exclusions) == 0 // by an operator
-	}
-	for _, s := range d.workers[id] {
+// review brings one worker's streaks up to date, and returns the commands that make its exclusions match them.
+func (d *Detector) review(v *fsm.View, id model.WorkerID) []*replogv1.Command {
+	worker, registered := v.Worker(id)
+	forgetAll := !registered || d.clearedByOperator(worker)
+	for _, s := range d.streaks[id] {
+		idleMs := d.now - max(s.lastFailureTick, s.UntilTick)
 		switch {
-		case cleared, d.now-max(s.failedTick, s.UntilTick) > forgetMs:
-			d.end(id, s)
-		case s.UntilTick > 0:
+		case forgetAll || idleMs > forgetAfterMs:
+			d.endStreak(id, s)
+		case s.isComplete():
 			s.OnTrial = d.now >= s.UntilTick
-		case s.Failures >= d.limit(s):
-			s.UntilTick, s.paused = d.now+firstPeriodMs, false
+		case s.Failures >= d.limitOf(s): // it is complete now
+			s.UntilTick = d.now + firstWaitMs
+			s.paused = false
 		default:
-			s.paused = d.allowance(v, id, s) <= 0
+			s.paused = d.placementsLeft(v, id, s) <= 0
 		}
 	}
-	if !known {
+	if !registered {
 		return nil
 	}
-	d.decideForAll(v, id)
-	return d.changes(w)
+	d.reviewAllUsersStreak(v, id)
+	return d.syncExclusions(worker)
 }
 
-// allowance returns how many more of its user's applications could fail before a streak is complete.
-func (d *Detector) allowance(v *fsm.View, id model.WorkerID, s *streak) int {
-	inFlight := placedSince(v, id, s.User, max(s.SinceTick, d.now-model.SparkQuickExitMs))
-	for _, f := range s.failed {
-		delete(inFlight, f.app)
+// clearedByOperator reports whether exclusions that were committed have vanished from a worker. Only
+// "hearth undrain" does that, and the streaks must then end, or they would bring the exclusions back.
+func (d *Detector) clearedByOperator(worker *model.Worker) bool {
+	if len(worker.Exclusions) > 0 {
+		return false
 	}
-	return d.limit(s) - s.Failures - len(inFlight)
-}
-
-// decideForAll excludes all users from a worker if several have failed there since anyone succeeded.
-func (d *Detector) decideForAll(v *fsm.View, id model.WorkerID) {
-	all := d.workers[id][allUsers()]
-	users, witnesses, failures := 0, 0, 0
-	var latest *streak
-	for _, s := range d.workers[id] {
-		if s.unrefuted == 0 || s.awaitsRetest() {
-			continue
-		}
-		users, failures = users+1, failures+s.unrefuted
-		if s.Confirmed && (s.unrefuted >= d.users[s.User].limit() || all != nil) {
-			witnesses++
-		}
-		if latest == nil || s.Latest > latest.Latest {
-			latest = s
-		}
-	}
-	confirmed := witnesses >= minWitnesses
-	switch {
-	case all == nil && !confirmed && (users < crowdUsers || failures < crowdFailures):
-		return
-	case !d.canSpare(v, id):
-		if all != nil {
-			d.end(id, all)
-		}
-		return
-	case all == nil:
-		all = d.open(id, allUsers(), d.now)
-		all.UntilTick = d.now + firstPeriodMs
-	}
-	if all.Confirmed = all.Confirmed || confirmed; failures > all.Failures {
-		all.Failures, all.Users, all.Latest = failures, max(all.Users, users), latest.Latest
-	}
-}
-
-// canSpare reports whether at least half of the workers would remain for all users without this one.
-func (d *Detector) canSpare(v *fsm.View, id model.WorkerID) bool {
-	need := 1
-	for other, streaks := range d.workers {
-		if other != id && streaks[allUsers()] != nil {
-			need++
-		}
-	}
-	for w := range v.Workers {
-		if w.ID != id && w.Schedulable() && d.workers[w.ID][allUsers()] == nil {
-			if need--; need == 0 {
-				return true
-			}
+	for _, s := range d.streaks[worker.ID] {
+		if s.replicated {
+			return true
 		}
 	}
 	return false
 }
 
-// changes returns the commands that make a worker's exclusions match its streaks.
-func (d *Detector) changes(w *model.Worker) (cmds []*replogv1.Command) {
-	for _, x := range w.Exclusions {
-		if s := d.workers[w.ID][x.ExclusionScope]; s == nil || s.UntilTick == 0 && !s.paused {
-			cmds = append(cmds, command.ExcludeWorker(w.ID, x, true))
+// limitOf returns the number of failures that completes one user's streak.
+func (d *Detector) limitOf(s *streak) int { return max(d.users[s.User].streakLimit(), s.retestLimit) }
+
+// placementsLeft returns how many more applications of a streak's user the worker may get for now. It assumes
+// that those which have just started there will fail too. If Ann has failed once and one more of her jobs is
+// starting, her limit of three leaves one.
+func (d *Detector) placementsLeft(v *fsm.View, id model.WorkerID, s *streak) int {
+	// A process that is older than the longest quick exit has already succeeded.
+	undecided := workPlacedSince(v, id, s.User, max(s.SinceTick, d.now-model.SparkQuickExitMs))
+	for _, failure := range s.recentFailures {
+		delete(undecided, failure.app) // it is in s.Failures already
+	}
+	return d.limitOf(s) - s.Failures - len(undecided)
+}
+
+// syncExclusions returns the commands that make a worker's replicated exclusions match its streaks.
+func (d *Detector) syncExclusions(worker *model.Worker) (cmds []*replogv1.Command) {
+	const lift, set = true, false
+	for _, exclusion := range worker.Exclusions {
+		s := d.streaks[worker.ID][exclusion.ExclusionScope]
+		if s == nil || !s.needsExclusion() {
+			cmds = append(cmds, command.ExcludeWorker(worker.ID, exclusion, lift))
 		}
 	}
-	for scope, s := range d.workers[w.ID] {
-		have, found := w.Exclusion(scope)
-		want, excludes := s.WorkerExclusion, s.UntilTick > 0 || s.paused
-		want.Confirmed = want.Confirmed && !s.paused
-		s.replicated, d.busy = found && excludes, d.busy || excludes && !s.OnTrial
-		if excludes && (!found || have != want) {
-			cmds = append(cmds, command.ExcludeWorker(w.ID, want, false))
+	for scope, s := range d.streaks[worker.ID] {
+		have, found := worker.Exclusion(scope)
+		s.replicated = found && s.needsExclusion()
+		if !s.needsExclusion() {
+			continue
+		}
+		if !s.OnTrial {
+			d.busy = true // time alone will make its trial due, or end its pause
+		}
+		if want := s.exclusion(); !found || have != want {
+			cmds = append(cmds, command.ExcludeWorker(worker.ID, want, set))
 		}
 	}
 	return cmds
-}
-
-// Admit removes from a plan what exceeds a trial or could fail beyond a streak's limit. The next Decide
-// excludes those workers, so the next pass places that work elsewhere.
-func (d *Detector) Admit(v *fsm.View, plan *scheduler.Outcome) {
-	if len(d.workers) == 0 {
-		return
-	}
-	a := admission{d, v, make(map[*streak][]model.AppID)}
-	plan.Drivers = slices.DeleteFunc(plan.Drivers, func(p model.DriverPlacement) bool { return !a.admit(p.Driver.Owner(), p.Worker) })
-	plan.Executors = slices.DeleteFunc(plan.Executors, func(p model.Placement) bool {
-		return !a.admit(p.App, p.Worker) && !isPartOfGang(v, p)
-	})
-}
-
-// isPartOfGang reports whether other placements would be rejected without p.
-func isPartOfGang(v *fsm.View, p model.Placement) bool {
-	a, ok := v.App(p.App)
-	return ok && p.Gang != 0 && model.GangNeeds(a) > 1
-}
-
-// admission is the state of one call of Admit.
-type admission struct {
-	*Detector
-	view     *fsm.View
-	admitted map[*streak][]model.AppID
-}
-
-func (a admission) admit(owner model.AppID, id model.WorkerID) bool {
-	if len(a.workers[id]) == 0 {
-		return true
-	}
-	w, _ := workOf(a.view, owner)
-	own, all := a.workers[id][w.scope()], a.workers[id][allUsers()]
-	a.dirty[id] = true
-	switch n := len(a.admitted[own]); {
-	case len(a.admitted[all]) > 0, n > 0 && own.UntilTick > 0: // this plan has the trial already
-		return false
-	case own != nil && !own.OnTrial && (own.UntilTick > 0 || own.paused): // no other worker could run it
-	case all != nil && all.OnTrial:
-		a.beginTrial(all, owner)
-		// The next trial is another user's, so that one user's broken jobs cannot prolong the exclusion.
-		if own = a.open(id, w.scope(), a.now); own != nil {
-			a.beginTrial(own, owner)
-			own.UntilTick = all.UntilTick + (all.UntilTick - a.now)
-		}
-	case own == nil, slices.Contains(a.admitted[own], owner):
-	case own.OnTrial:
-		a.beginTrial(own, owner)
-	case n > 0 && n >= a.allowance(a.view, id, own):
-		return false
-	default:
-		a.admitted[own] = append(a.admitted[own], owner)
-	}
-	return true
-}
-
-// beginTrial renews an exclusion as if the trial had failed. Only its success needs to be noticed then.
-func (a admission) beginTrial(s *streak, owner model.AppID) {
-	s.Trials++
-	s.OnTrial, s.UntilTick = false, a.now+firstPeriodMs<<(2*min(s.Trials, maxGrowth))
-	a.admitted[s] = append(a.admitted[s], owner)
 }

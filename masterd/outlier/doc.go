@@ -1,6 +1,22 @@
 // Package outlier finds workers on which work fails although it succeeds on others. Such a worker is
 // always the emptiest, so it would otherwise attract and fail the whole queue.
 //
-// The leader's scheduling loop runs a Detector before each pass and replicates its decisions as
-// model.WorkerExclusion. See docs/adr/0032-unhealthy-workers.md.
+// The leader's scheduling loop calls Detector.Decide before each pass, and Detector.Admit after it.
+// docs/scheduling.md has the rules with examples, and DESIGN.md follows one through the code.
+//
+// Terms:
+//
+//   - A failure is a process that cannot start, or exits with an error within seconds. A success is one
+//     that exits with code 0, or outlives those seconds. A later crash is neither.
+//   - A streak is one user's failures in a row on one worker. It is complete at that user's limit, usually
+//     three, and the user then avoids the worker. The user's next success on the worker ends it.
+//   - A streak is confirmed once the same work has succeeded on another worker, which shows that this worker
+//     is to blame and not the user.
+//   - A retest lets a user back on the worker for one more failure. It decides whether a success elsewhere
+//     came from a better worker or from a fixed mistake.
+//   - A worker has an all-users streak while several users fail on it. If that is confirmed, the worker is
+//     set aside, and gets no placements.
+//   - An exclusion (model.WorkerExclusion) is the part of a streak that is replicated, and that the scheduler
+//     obeys. Its scope is one user or all users.
+//   - A trial is the one process that an excluded worker gets after a wait, to see whether it was repaired.
 package outlier

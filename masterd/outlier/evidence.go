@@ -2,279 +2,219 @@ package outlier
 
 import (
 	"cmp"
-	"fmt"
-	"hash/maphash"
-	"maps"
-	"math"
 	"slices"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 )
 
-const (
-	// streakOdds is how unlikely a streak must be, at its user's usual failure rate, to exclude a worker.
-	streakOdds = 0.002
-	// rateWeight is the weight of one outcome in that rate.
-	rateWeight = 0.1
-	// maxStreak is the longest streak that any user needs.
-	maxStreak = 20
-	// manyWorkers is the number of workers with failures that blames the user if they are over a quarter of all.
-	manyWorkers = 8
-)
+// manyFailingWorkers is the number of workers on which a user must fail, in a large cluster, for the user's
+// work to be blamed. They must also be over a quarter of the workers that could run it.
+const manyFailingWorkers = 8
 
-// work describes the processes of an application or driver.
-type work struct {
-	id      model.AppID
-	user    string
-	profile model.Profile
-	spec    *model.ProcessSpec
-	quickMs int64 // an earlier failure counts against the worker, and a longer run is a success
-}
-
-func workOf(v *fsm.View, id model.AppID) (w work, ok bool) {
-	if a, ok := v.App(id); ok {
-		return work{id, model.AppUser(a), a.Spec.Profile, &a.Spec.ProcessSpec, a.Spec.Policy().Failure.QuickExitMs}, true
-	}
-	d, ok := v.Driver(model.DriverID(id))
-	if !ok {
-		return w, false
-	}
-	w = work{id, d.Tenant().User, d.Spec.Profile(), &d.Spec.ProcessSpec, model.QuickExitMs}
-	if d.Spec.Spark {
-		w.quickMs = model.SparkQuickExitMs
-	}
-	return w, true
-}
-
-// class is equal for work that needs the same kind of worker. A job that succeeds without a GPU says
-// nothing about the worker on which a GPU job has failed.
-func (w work) class() string {
-	return fmt.Sprint(w.spec.Require, slices.Sorted(maps.Keys(w.profile.Resources)))
-}
-
-func (w work) scope() model.ExclusionScope { return model.ExclusionScope{User: w.user} }
-
-// run is a process that has failed or succeeded.
-type run struct {
-	app     model.AppID
-	command uint64 // a hash of what it has run
-	placed  int64
-}
-
-var commandSeed = maphash.MakeSeed() //nolint:gochecknoglobals // constant for the life of the process
-
-func (w work) run(placed int64) run {
-	var h maphash.Hash
-	h.SetSeed(commandSeed)
-	_, _ = fmt.Fprintf(&h, "%q %v %v", w.spec.Command.Argv, w.spec.Artifacts, w.spec.Python) // a Hash never fails
-	for _, f := range w.spec.Files {
-		_, _ = h.Write(f.Data)
-	}
-	return run{w.id, h.Sum64(), placed}
-}
-
-// blamesWorker reports whether a failure and a success on another worker differ only in the worker. If the
-// success came later, the user may have fixed the command, its script or its input in between.
-func blamesWorker(failure, success run) bool {
-	return failure.app == success.app || failure.command == success.command && success.placed <= failure.placed
-}
-
-// appendRun keeps the latest runs.
-func appendRun(runs []run, r run) []run { return append(runs[max(0, len(runs)-maxStreak):], r) }
-
-// user is the record of a user who has had a failure.
-type user struct {
-	streaks map[model.WorkerID]*streak
-	// failureRate is a moving average over the workers that have proved healthy.
-	failureRate float64
-	// failsEverywhere is set until the next success, which then shows a repair and not a better worker.
-	failsEverywhere bool
-	failedTick      int64
-}
-
-// limit returns the length of a streak that excludes the user from a worker.
-func (u *user) limit() int {
-	return max(model.QuickFailuresLimit, int(min(maxStreak, math.Ceil(math.Log(streakOdds)/math.Log(min(u.failureRate, 0.9))))))
-}
-
-// isEvidence reports whether t is a failure that the worker may have caused.
-func isEvidence(t fsm.Termination) bool {
-	if slices.Contains([]model.ReasonCode{
+// mayBeWorkersFault reports whether a process ended in a way that a broken worker can cause: it could not
+// start, it exited with an error, or the host ran out of memory. Failures that are known to be the user's
+// own, such as exceeding a limit, say nothing about the worker.
+func mayBeWorkersFault(t fsm.Termination) bool {
+	usersOwnFaults := []model.ReasonCode{
 		model.ReasonOwnerRefused, model.ReasonFilledVolume, model.ReasonOverLimit, model.ReasonBadRequirements,
-	}, t.ReasonCode) {
+	}
+	if slices.Contains(usersOwnFaults, t.ReasonCode) {
 		return false
 	}
 	return t.Cause == model.CauseApp || t.Cause == model.CauseStart || t.ReasonCode == model.ReasonHostOutOfMemory
 }
 
-func (d *Detector) observe(v *fsm.View, t fsm.Termination) {
-	failed := isEvidence(t)
-	if !failed && (t.Cause != model.CauseClean || len(d.users)+len(d.workers) == 0) {
+// observeTermination counts a process that has ended as a failure, as a success, or not at all. It ignores
+// kills, lost workers and late crashes, for example.
+func (d *Detector) observeTermination(v *fsm.View, t fsm.Termination) {
+	failed := mayBeWorkersFault(t)
+	anyoneHasFailed := len(d.users) > 0 || len(d.streaks) > 0
+	usefulSuccess := t.Cause == model.CauseClean && anyoneHasFailed
+	if !failed && !usefulSuccess {
 		return
 	}
-	switch w, ok := workOf(v, cmp.Or(t.App, t.Driver.Owner())); {
-	case !ok:
+	w, ok := findWork(v, cmp.Or(t.App, t.Driver.Owner()))
+	if !ok {
+		return
+	}
+	switch {
 	case !failed:
-		d.succeeded(w, t.Worker, t.PlacedTick)
-	case t.Cause == model.CauseStart || t.RanMs < w.quickMs:
-		d.failed(v, w, t.Worker, t.PlacedTick)
+		d.recordSuccess(w, t.Worker, t.PlacedTick)
+	case t.Cause == model.CauseStart || t.RanMs < w.quickExitMs:
+		d.recordFailure(v, w, t.Worker, t.PlacedTick)
 	}
 }
 
-// observeSurvivors counts the processes that have outlived a quick failure since the last scan. It
-// reports whether others still may.
-func (d *Detector) observeSurvivors(v *fsm.View) (more bool) {
+// observeSurvivors counts as a success each running process that has outlived its quickExitMs since the last
+// scan. A service never exits, so it could not pass a trial otherwise. The result is whether any process is
+// still too young, and so needs another scan.
+func (d *Detector) observeSurvivors(v *fsm.View) (someTooYoung bool) {
 	for e := range v.AllExecutors {
-		if e.State != model.ExecutorRunning || d.scanned > 0 && e.RunningTick+model.SparkQuickExitMs <= d.scanned {
+		// No work has a longer quickExitMs than Spark, so most processes need no lookup.
+		countedEarlier := d.lastScan > 0 && e.RunningTick+model.SparkQuickExitMs <= d.lastScan
+		if e.State != model.ExecutorRunning || countedEarlier {
 			continue
 		}
-		w, _ := workOf(v, e.App) // an owner outlives its unfinished processes
-		if at := e.RunningTick + w.quickMs; at > d.now {
-			more = true
-		} else if at > d.scanned {
-			d.succeeded(w, e.Worker, e.PlacedTick)
+		w, _ := findWork(v, e.App) // work is not evicted while it has a running process
+		succeedsAt := e.RunningTick + w.quickExitMs
+		switch {
+		case succeedsAt > d.now:
+			someTooYoung = true
+		case succeedsAt > d.lastScan:
+			d.recordSuccess(w, e.Worker, e.PlacedTick)
 		}
 	}
-	return more
+	return someTooYoung
 }
 
-func (d *Detector) failed(v *fsm.View, w work, id model.WorkerID, placed int64) {
-	if a, ok := v.App(w.id); ok && len(a.Failures) > 0 && a.Failures[0].Tick < placed {
-		return // a crash loop would begin and end exclusions with each restart
+// recordFailure adds a failed process of w to its user's streak on the worker, unless the failure tells
+// nothing new. If the user now fails on most workers, it ends the user's streaks instead.
+func (d *Detector) recordFailure(v *fsm.View, w work, id model.WorkerID, placedTick int64) {
+	if isRestartAfterFailure(v, w, placedTick) {
+		return // a crash loop would begin and end exclusions with each restart, and flood the Raft log
 	}
-	if !v.At(d.now).FitsExcept(1, w.profile, w.spec.Require, map[model.WorkerID]bool{id: true}) {
+	couldRunElsewhere := v.At(d.now).FitsExcept(1, w.profile, w.spec.Require, map[model.WorkerID]bool{id: true})
+	if !couldRunElsewhere {
 		return // there is no worker to compare this one with
 	}
-	s := d.open(id, w.scope(), placed)
+	s := d.findOrStartStreak(id, w.userScope(), placedTick)
 	if s == nil {
 		return
 	}
-	// An application has its own exclusions, so it counts once. A driver has none.
-	if !model.IsDriver(w.id) && slices.ContainsFunc(s.failed, func(f run) bool { return f.app == w.id }) {
+	// An application counts once, however many of its executors fail, because the FSM already keeps it off a
+	// worker on which it fails. It does not do that for a driver, so each attempt of a driver counts.
+	alreadyCounted := slices.ContainsFunc(s.recentFailures, func(p process) bool { return p.app == w.id })
+	if alreadyCounted && !model.IsDriver(w.id) {
 		return
 	}
-	failure := w.run(placed)
-	s.Confirmed = s.Confirmed || s.confirmedBy(failure)
-	s.failed = appendRun(s.failed, failure)
-	s.Failures, s.Latest, s.SinceTick = s.Failures+1, w.id, min(s.SinceTick, placed)
-	s.unrefuted, s.class, s.failedTick = s.unrefuted+1, w.class(), d.now
-	d.dirty[id] = true
-	u := d.users[w.user]
-	if u.failedTick = d.now; failsEverywhere(v, u, w) {
-		u.failsEverywhere = true
-		d.acquit(u)
+	s.addFailure(w.process(placedTick), d.now)
+	s.workerKind = w.workerKind()
+	d.toReview[id] = true
+
+	user := d.users[w.user]
+	user.lastFailureTick = d.now
+	if failsOnMostWorkers(v, user, w) {
+		user.failsEverywhere = true
+		d.blameUser(user)
 	}
 }
 
-// confirmedBy reports whether a further failure shows that the worker is to blame. Some users never run a
-// command twice. For them, a new command must fail its trial while their other work succeeds elsewhere.
-func (s *streak) confirmedBy(failure run) bool {
-	repeated := slices.ContainsFunc(s.failed, func(f run) bool { return f.command == failure.command })
-	if s.Trials > 0 && len(s.passed) > 0 && !repeated {
-		return true
-	}
-	return slices.ContainsFunc(s.passed, func(success run) bool { return blamesWorker(failure, success) })
+// isRestartAfterFailure reports whether w is an application that had already failed, on any worker, when the
+// process was placed.
+func isRestartAfterFailure(v *fsm.View, w work, placedTick int64) bool {
+	app, ok := v.App(w.id)
+	return ok && len(app.Failures) > 0 && app.Failures[0].Tick < placedTick
 }
 
-// contrast records a success on another worker. If that does not confirm a complete streak, the user has
-// probably fixed a mistake. The exclusion then ends once, for a retest: one more failure renews it.
-func (s *streak) contrast(success run) {
-	s.passed = appendRun(s.passed, success)
-	s.Confirmed = slices.ContainsFunc(s.failed, func(failure run) bool { return blamesWorker(failure, success) })
-	firstExclusion := s.UntilTick > 0 && s.Trials == 0 && s.retestAt == 0
-	if firstExclusion && !s.Confirmed {
-		s.retestAt, s.UntilTick, s.OnTrial = s.Failures+1, 0, false
-	}
-}
-
-func (s *streak) awaitsRetest() bool { return s.Failures < s.retestAt }
-
-// uncontrasted reports whether the user has had no success elsewhere since the streak began.
-func (s *streak) uncontrasted() bool { return !s.Confirmed && len(s.passed) == 0 }
-
-// failsEverywhere reports whether work like w fails on so many workers that they are not to blame. In a
-// small cluster that is most of them, unless one of the others may yet show a success.
-func failsEverywhere(v *fsm.View, u *user, w work) bool {
-	failing, others, pending := 0, 0, false
-	for _, s := range u.streaks {
-		if s.uncontrasted() {
+// failsOnMostWorkers reports whether a user's work, such as w, fails on so many workers that the work must be
+// broken and not the workers. It compares the failing workers, where the user has a streak and no success
+// elsewhere, with the untried ones, which could run w and have no streak of the user.
+//
+// The failing ones must outnumber the untried ones, and none of those may be about to show a success. In a
+// large cluster that would take too long, so manyFailingWorkers are enough if they are over a quarter.
+func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
+	failing := 0
+	for _, s := range user.streaks {
+		if s.noSuccessElsewhere() {
 			failing++
 		}
 	}
 	if failing < 2 {
 		return false
 	}
-	fits := func(worker *model.Worker, used model.Usage) bool {
-		return model.Fits(model.FreeOf(worker.Offer, used), max(1, w.profile.Cores), w.profile.MemoryMiB, w.profile.Resources)
+
+	hasRoom := func(worker *model.Worker, used model.Usage) bool {
+		free := model.FreeOf(worker.Offer, used)
+		return model.Fits(free, max(1, w.profile.Cores), w.profile.MemoryMiB, w.profile.Resources)
 	}
+	untried := 0
+	successMayFollow := false // an untried worker has room for the user's next job, or has just started one
 	for worker, used := range v.At(v.Tick()).SchedulableWorkers {
-		if u.streaks[worker.ID] != nil || !model.HasLabels(worker, w.spec.Require) || !fits(worker, model.Usage{}) {
+		if user.streaks[worker.ID] != nil {
 			continue
 		}
-		if others++; others >= 3*failing {
-			return false
+		couldRunIt := model.HasLabels(worker, w.spec.Require) && hasRoom(worker, model.Usage{})
+		if !couldRunIt {
+			continue
 		}
-		pending = pending || fits(worker, used) || len(placedSince(v, worker.ID, w.user, v.Tick()-w.quickMs)) > 0
+		untried++
+		if untried >= 3*failing {
+			return false // the failing workers are at most a quarter
+		}
+		if !successMayFollow {
+			successMayFollow = hasRoom(worker, used) ||
+				len(workPlacedSince(v, worker.ID, w.user, v.Tick()-w.quickExitMs)) > 0
+		}
 	}
-	return failing >= manyWorkers || others < failing && !pending
-}
-
-// placedSince returns the user's applications and drivers with a process on a worker that is no older than tick.
-func placedSince(v *fsm.View, id model.WorkerID, user string, tick int64) map[model.AppID]bool {
-	owners := make(map[model.AppID]bool)
-	v.WorkerExecutors(id, func(e *model.Executor) bool {
-		if e.PlacedTick >= tick {
-			if w, _ := workOf(v, e.App); w.user == user {
-				owners[e.App] = true
-			}
-		}
+	if failing >= manyFailingWorkers {
 		return true
-	})
-	return owners
+	}
+	return failing > untried && !successMayFollow
 }
 
-// acquit ends the uncontrasted streaks that include the user's failures.
-func (d *Detector) acquit(u *user) {
-	for id, s := range u.streaks {
-		if !s.uncontrasted() {
+// blameUser takes a user's failures off the workers, once it is clear that the user's work is broken. It ends
+// the user's streaks, except those for which a success elsewhere still points at the worker.
+//
+// The same failures may have helped to exclude all users from a worker. That streak ends too, unless it is
+// confirmed. The next review starts it again if the other users' failures are enough.
+func (d *Detector) blameUser(user *userRecord) {
+	for id, s := range user.streaks {
+		if !s.noSuccessElsewhere() {
 			continue
 		}
-		d.end(id, s)
-		if all := d.workers[id][allUsers()]; all != nil && !all.Confirmed {
-			d.end(id, all)
+		d.endStreak(id, s)
+		if all := d.allUsersStreak(id); all != nil && !all.Confirmed {
+			d.endStreak(id, all)
 		}
 	}
 }
 
-// succeeded ends the streaks that a success on a worker refutes, and contrasts those on other workers. A
-// process that was placed before a streak began may predate the fault, so it does neither.
-func (d *Detector) succeeded(w work, id model.WorkerID, placed int64) {
-	u := d.users[w.user]
-	for _, s := range d.workers[id] {
-		if placed < s.SinceTick {
-			continue
-		}
-		s.unrefuted = 0
-		own := s.ExclusionScope == w.scope()
-		if own && s.Trials == 0 {
-			u.failureRate = 1 - (1-u.failureRate)*math.Pow(1-rateWeight, float64(s.Failures))
-		}
-		if own || s.AllUsers {
-			d.end(id, s)
-		}
-	}
-	if u == nil {
+// recordSuccess applies a successful process of w. It speaks for the worker on which it ran, and against the
+// other workers on which the same user has streaks.
+//
+// It affects only the streaks that began before the process was placed. An older process may have started
+// while the worker was still healthy, or before the user broke something.
+func (d *Detector) recordSuccess(w work, id model.WorkerID, placedTick int64) {
+	d.creditWorker(w, id, placedTick)
+	user := d.users[w.user]
+	if user == nil {
 		return
 	}
-	if u.failureRate *= 1 - rateWeight; u.failsEverywhere {
-		u.failsEverywhere = false
-		d.acquit(u)
+	user.countSuccess()
+	if user.failsEverywhere {
+		// The user has fixed the work. The streaks since the last blameUser come from the same mistake.
+		user.failsEverywhere = false
+		d.blameUser(user)
 	}
-	for other, s := range u.streaks {
-		if !s.Confirmed && placed >= s.SinceTick && (s.class == "" || s.class == w.class()) {
-			s.contrast(w.run(placed))
-			d.dirty[other] = true
+	for other, s := range user.streaks {
+		sameKindOfWorker := s.workerKind == "" || s.workerKind == w.workerKind()
+		if !s.Confirmed && placedTick >= s.SinceTick && sameKindOfWorker {
+			s.addSuccessElsewhere(w.process(placedTick))
+			d.toReview[other] = true
+		}
+	}
+}
+
+// creditWorker applies a success of w to the streaks on the worker where it ran. The worker evidently can run
+// work, so the streak of w's user ends, and so does the all-users streak. Other users keep their streaks,
+// because the fault may hit only their work, but their failures so far no longer count against everyone.
+func (d *Detector) creditWorker(w work, id model.WorkerID, placedTick int64) {
+	for _, s := range d.streaks[id] {
+		if placedTick < s.SinceTick {
+			continue // the process may have started before the worker broke
+		}
+		switch {
+		case s.AllUsers:
+			d.endStreak(id, s)
+		case s.User == w.user:
+			// Without a trial in between, nobody has repaired the worker, so the work had failed by itself.
+			if s.Trials == 0 {
+				d.users[w.user].countOwnFailures(s.Failures)
+			}
+			d.endStreak(id, s)
+		default:
+			s.failuresSinceAnySuccess = 0
 		}
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-func TestIsEvidence_IgnoresGreed(t *testing.T) {
+func TestMayBeWorkersFault_IgnoresGreed(t *testing.T) {
 	for code, want := range map[model.ReasonCode]bool{
 		model.ReasonFilledVolume: false, model.ReasonOverLimit: false, model.ReasonHostOutOfMemory: true,
 	} {
-		if got := isEvidence(fsm.Termination{Cause: code.Cause(), ReasonCode: code}); got != want {
+		if got := mayBeWorkersFault(fsm.Termination{Cause: code.Cause(), ReasonCode: code}); got != want {
 			t.Errorf("%s: got %t, want %t", code, got, want)
 		}
 	}

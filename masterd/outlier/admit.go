@@ -1,0 +1,136 @@
+package outlier
+
+import (
+	"slices"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
+)
+
+const (
+	// firstWaitMs is the time from an exclusion to its first trial.
+	firstWaitMs = 60 * 1000
+	// Each trial multiplies the wait by waitFactor, up to maxWaitMs: 1, 4, 16, 64 and 256 minutes.
+	waitFactor = 4
+	maxWaitMs  = 256 * firstWaitMs
+)
+
+// Admit removes placements from a plan that would risk too much work on a suspect worker. The scheduler knows
+// only whether a worker is excluded, and fills one that is not. But a worker on trial must get only one
+// process, and one with an incomplete streak only as many applications as would complete it.
+//
+// The next Decide excludes those workers, so the next pass places the removed work elsewhere.
+func (d *Detector) Admit(v *fsm.View, plan *scheduler.Outcome) {
+	if len(d.streaks) == 0 {
+		return
+	}
+	a := admission{Detector: d, view: v, admitted: make(map[*streak][]model.AppID)}
+	plan.Drivers = slices.DeleteFunc(plan.Drivers, func(p model.DriverPlacement) bool {
+		return !a.admit(p.Driver.Owner(), p.Worker)
+	})
+	plan.Executors = slices.DeleteFunc(plan.Executors, func(p model.Placement) bool {
+		return !a.admit(p.App, p.Worker) && !neededByGang(v, p)
+	})
+}
+
+// neededByGang reports whether p is one of several executors that must start together. It must then stay in
+// the plan, or the FSM would reject the others too.
+func neededByGang(v *fsm.View, p model.Placement) bool {
+	app, ok := v.App(p.App)
+	return ok && p.Gang != 0 && model.GangNeeds(app) > 1
+}
+
+// admission is the state of one call of Admit.
+type admission struct {
+	*Detector
+	view *fsm.View
+	// admitted has, for each streak, the work that this plan has already put on the streak's worker. The view
+	// does not show those placements yet.
+	admitted map[*streak][]model.AppID
+}
+
+// admit reports whether the plan may place one process of an application or driver on a worker. If a trial is
+// due there, this process becomes the trial.
+func (a admission) admit(app model.AppID, id model.WorkerID) bool {
+	if len(a.streaks[id]) == 0 {
+		return true
+	}
+	a.toReview[id] = true
+	w, _ := findWork(a.view, app) // the plan was made from this view
+	own := a.streaks[id][w.userScope()]
+	all := a.allUsersStreak(id)
+
+	if a.planHasTrial(all) || a.planHasTrial(own) {
+		return false
+	}
+	if own != nil && own.needsExclusion() && !own.OnTrial {
+		return true // the scheduler ignores a user's exclusion only if no other worker could run the work
+	}
+	if all != nil && all.OnTrial {
+		a.beginAllUsersTrial(all, w, id)
+		return true
+	}
+	if own == nil {
+		return true
+	}
+	if own.OnTrial {
+		a.beginTrial(own, app)
+		return true
+	}
+	return a.admitWithinLimit(own, app, id)
+}
+
+// planHasTrial reports whether this plan already has the trial for a streak, which may be nil. The worker of a
+// complete streak admits nothing but trials.
+func (a admission) planHasTrial(s *streak) bool {
+	return len(a.admitted[s]) > 0 && s.isComplete()
+}
+
+// admitWithinLimit reports whether a worker on which a user has an incomplete streak may get a process of one
+// of that user's applications. It may unless the applications in flight could complete the streak already.
+func (a admission) admitWithinLimit(s *streak, app model.AppID, id model.WorkerID) bool {
+	admitted := a.admitted[s]
+	if slices.Contains(admitted, app) {
+		return true // an application counts once, however many executors it has
+	}
+	// The first always fits, or Decide would have paused the streak.
+	if len(admitted) > 0 && len(admitted) >= a.placementsLeft(a.view, id, s) {
+		return false
+	}
+	a.admitted[s] = append(admitted, app)
+	return true
+}
+
+// beginAllUsersTrial makes a process of w the trial of a worker that excludes all users. It also excludes w's
+// user for twice as long as the others. The next trial is then another user's, so one user's broken jobs
+// cannot keep a repaired worker out of service.
+func (a admission) beginAllUsersTrial(all *streak, w work, id model.WorkerID) {
+	a.beginTrial(all, w.id)
+	own := a.findOrStartStreak(id, w.userScope(), a.now)
+	if own == nil {
+		return
+	}
+	a.beginTrial(own, w.id)
+	waitMs := all.UntilTick - a.now
+	own.UntilTick = a.now + 2*waitMs
+}
+
+// beginTrial makes a process of app the trial of a streak. It renews the exclusion right away, with a longer
+// wait, as if the trial had failed. Only a success then needs to be noticed, and a trial that is killed, or
+// whose leader fails, leaves nothing to clean up.
+func (a admission) beginTrial(s *streak, app model.AppID) {
+	s.Trials++
+	s.OnTrial = false
+	s.UntilTick = a.now + waitAfterTrials(s.Trials)
+	a.admitted[s] = append(a.admitted[s], app)
+}
+
+// waitAfterTrials returns how many ms an exclusion lasts after that many trials have failed.
+func waitAfterTrials(trials int) int64 {
+	waitMs := int64(firstWaitMs)
+	for range trials {
+		waitMs = min(waitMs*waitFactor, maxWaitMs)
+	}
+	return waitMs
+}
