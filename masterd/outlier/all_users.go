@@ -26,8 +26,6 @@ type tally struct {
 // tallyFailures sums up the users' streaks on a worker. It omits a user who is in a retest, because that user
 // has probably fixed a mistake.
 func (d *Detector) tallyFailures(id model.WorkerID) (t tally) {
-	// Once all users avoid the worker, their streaks can hardly grow. A confirmed one then counts at any length.
-	allAvoidIt := d.allUsersStreak(id) != nil
 	for _, s := range d.streaks[id] {
 		if s.AllUsers || s.failuresSinceAnySuccess == 0 || s.inRetest() {
 			continue
@@ -35,7 +33,7 @@ func (d *Detector) tallyFailures(id model.WorkerID) (t tally) {
 		t.users++
 		t.failures += s.failuresSinceAnySuccess
 		t.latest = max(t.latest, s.Latest)
-		longEnough := allAvoidIt || s.failuresSinceAnySuccess >= d.users[s.User].streakLimit()
+		longEnough := s.failuresSinceAnySuccess >= d.users[s.User].streakLimit()
 		if s.Confirmed && longEnough {
 			t.confirmedUsers++
 		}

@@ -10,8 +10,8 @@
 //     that exits with code 0, or outlives those seconds. A later crash is neither.
 //   - A streak is one user's failures in a row on one worker. It is complete at that user's limit, usually
 //     three, and the user then avoids the worker. The user's next success on the worker ends it.
-//   - A streak is confirmed once the same work has succeeded on another worker, which shows that this worker
-//     is to blame and not the user.
+//   - A streak is confirmed once a command has failed on this worker while or after it succeeded on
+//     another. That shows that the worker is to blame and not the user.
 //   - A retest lets a user back on the worker for one more failure. It decides whether a success elsewhere
 //     came from a better worker or from a fixed mistake.
 //   - A worker has an all-users streak while several users fail on it. If that is confirmed, the worker is

@@ -8,10 +8,6 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// manyFailingWorkers is the number of workers on which a user must fail, in a large cluster, for the user's
-// work to be blamed. They must also be over a quarter of the workers that could run it.
-const manyFailingWorkers = 8
-
 // mayBeWorkersFault reports whether a process ended in a way that a broken worker can cause: it could not
 // start, it exited with an error, or the host ran out of memory. Failures that are known to be the user's
 // own, such as exceeding a limit, say nothing about the worker.
@@ -89,13 +85,11 @@ func (d *Detector) recordFailure(v *fsm.View, w work, id model.WorkerID, placedT
 		return
 	}
 	s.addFailure(w.process(placedTick), d.now)
-	s.workerKind = w.workerKind()
 	d.toReview[id] = true
 
 	user := d.users[w.user]
 	user.lastFailureTick = d.now
 	if failsOnMostWorkers(v, user, w) {
-		user.failsEverywhere = true
 		d.blameUser(user)
 	}
 }
@@ -111,8 +105,8 @@ func isRestartAfterFailure(v *fsm.View, w work, placedTick int64) bool {
 // broken and not the workers. It compares the failing workers, where the user has a streak and no success
 // elsewhere, with the untried ones, which could run w and have no streak of the user.
 //
-// The failing ones must outnumber the untried ones, and none of those may be about to show a success. In a
-// large cluster that would take too long, so manyFailingWorkers are enough if they are over a quarter.
+// The failing ones must outnumber the untried ones. Even then, the user first gets the chance to succeed on an
+// untried one. With two broken workers of three, the work would otherwise never reach the third.
 func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 	failing := 0
 	for _, s := range user.streaks {
@@ -121,7 +115,7 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 		}
 	}
 	if failing < 2 {
-		return false
+		return false // one broken worker explains it
 	}
 
 	hasRoom := func(worker *model.Worker, used model.Usage) bool {
@@ -129,7 +123,6 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 		return model.Fits(free, max(1, w.profile.Cores), w.profile.MemoryMiB, w.profile.Resources)
 	}
 	untried := 0
-	successMayFollow := false // an untried worker has room for the user's next job, or has just started one
 	for worker, used := range v.At(v.Tick()).SchedulableWorkers {
 		if user.streaks[worker.ID] != nil {
 			continue
@@ -139,18 +132,17 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 			continue
 		}
 		untried++
-		if untried >= 3*failing {
-			return false // the failing workers are at most a quarter
+		if untried >= failing {
+			return false
 		}
-		if !successMayFollow {
-			successMayFollow = hasRoom(worker, used) ||
-				len(workPlacedSince(v, worker.ID, w.user, v.Tick()-w.quickExitMs)) > 0
+		if hasRoom(worker, used) {
+			return false // the user's next job may succeed there
+		}
+		if justStarted := workPlacedSince(v, worker.ID, w.user, v.Tick()-w.quickExitMs); len(justStarted) > 0 {
+			return false // one of those may succeed
 		}
 	}
-	if failing >= manyFailingWorkers {
-		return true
-	}
-	return failing > untried && !successMayFollow
+	return true
 }
 
 // blameUser takes a user's failures off the workers, once it is clear that the user's work is broken. It ends
@@ -182,14 +174,8 @@ func (d *Detector) recordSuccess(w work, id model.WorkerID, placedTick int64) {
 		return
 	}
 	user.countSuccess()
-	if user.failsEverywhere {
-		// The user has fixed the work. The streaks since the last blameUser come from the same mistake.
-		user.failsEverywhere = false
-		d.blameUser(user)
-	}
 	for other, s := range user.streaks {
-		sameKindOfWorker := s.workerKind == "" || s.workerKind == w.workerKind()
-		if !s.Confirmed && placedTick >= s.SinceTick && sameKindOfWorker {
+		if !s.Confirmed && placedTick >= s.SinceTick {
 			s.addSuccessElsewhere(w.process(placedTick))
 			d.toReview[other] = true
 		}

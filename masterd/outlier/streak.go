@@ -24,9 +24,7 @@ type streak struct {
 
 	recentFailures     []process // the latest failures of the streak
 	successesElsewhere []process // the user's latest successes on other workers since it began
-	// workerKind is the work.workerKind of the latest failure, or "" if an earlier leader saw that.
-	workerKind      string
-	lastFailureTick int64
+	lastFailureTick    int64
 	// failuresSinceAnySuccess is like Failures, but any user's success on the worker resets it. Only these
 	// failures count towards excluding all users.
 	failuresSinceAnySuccess int
@@ -76,7 +74,7 @@ func (s *streak) addFailure(failure process, now int64) {
 }
 
 // confirmedByFailure reports whether a new failure shows that the worker is to blame. It does if the same
-// work has already succeeded on another worker.
+// command has already succeeded on another worker.
 //
 // Some users never run the same command twice. For them it is enough that a new command fails after a trial
 // has begun, while their other work succeeds elsewhere. A command that has failed here before does not count,
@@ -93,8 +91,8 @@ func (s *streak) confirmedByFailure(failure process) bool {
 	return s.Trials > 0 && newCommand && len(s.successesElsewhere) > 0
 }
 
-// addSuccessElsewhere records that the user of an unconfirmed streak has succeeded on another worker. If that
-// was the same work as one of the failures, the streak is confirmed.
+// addSuccessElsewhere records that the user of an unconfirmed streak has succeeded on another worker. If one
+// of the failures differs from that success only in the worker, the streak is confirmed.
 //
 // Otherwise the user has probably fixed a mistake, and should not have to avoid a healthy worker. So a
 // complete streak gets a retest: its exclusion ends, and one more failure brings it back. There is only one
@@ -132,8 +130,6 @@ type userRecord struct {
 	// 1. A failure enters it only when the user later succeeds on the same worker, which shows that the
 	// worker was not the cause.
 	failureRate float64
-	// failsEverywhere is set when the user's work has failed on most workers, until its next success.
-	failsEverywhere bool
 }
 
 // streakLimit returns how many failures in a row make the user avoid a worker. That is three, unless the

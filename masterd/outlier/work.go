@@ -3,8 +3,6 @@ package outlier
 import (
 	"fmt"
 	"hash/maphash"
-	"maps"
-	"slices"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
@@ -50,12 +48,6 @@ func findWork(v *fsm.View, id model.AppID) (w work, ok bool) {
 	return w, true
 }
 
-// workerKind is equal for work that needs the same kind of worker. A job that succeeds without a GPU says
-// nothing about the worker on which a GPU job has failed.
-func (w work) workerKind() string {
-	return fmt.Sprint(w.spec.Require, slices.Sorted(maps.Keys(w.profile.Resources)))
-}
-
 // userScope returns the scope of the streaks and exclusions of the work's user.
 func (w work) userScope() model.ExclusionScope { return model.ExclusionScope{User: w.user} }
 
@@ -80,13 +72,10 @@ func (w work) process(placedTick int64) process {
 	return process{app: w.id, commandHash: hash.Sum64(), placedTick: placedTick}
 }
 
-// onlyWorkerDiffers reports whether a failure on one worker and a success on another were the same work, so
-// that the first worker is to blame. They were if they belong to one application. They also were if they ran
-// the same command, unless the success was placed later: the user may have fixed its input in between.
+// onlyWorkerDiffers reports whether a failure on one worker and a success on another show that the first
+// worker is to blame. They must have run the same command. The success must not have been placed later,
+// because the user may have fixed the command's input in between.
 func onlyWorkerDiffers(failure, success process) bool {
-	if failure.app == success.app {
-		return true
-	}
 	return failure.commandHash == success.commandHash && success.placedTick <= failure.placedTick
 }
 
