@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 )
 
-// workerLookupTimeout bounds Writers. It is short, because the caller can ask all workers instead.
+// workerLookupTimeout bounds PossibleWorkers. It is short, because the caller can ask all workers instead.
 const workerLookupTimeout = 2 * time.Second
 
 // listing is the union of what the replicas have in one shard.
@@ -207,12 +207,12 @@ func (l listing) findStream(ctx context.Context, req api.LogRequest, worker mode
 	return found, nil
 }
 
-// Writers returns a function that reports whether a worker may have run a process. Once the record of a
-// process is evicted, the caller uses it to choose the workers to ask for the log.
+// PossibleWorkers returns a function that reports whether a worker may have run a process. Once the
+// record of a process is evicted, the caller uses it to choose the workers to ask for the log.
 //
 // The name of each object has a hash of the worker that sent it, so any object with output of the process
 // identifies the worker. If the archive has none, or does not respond in time, every worker is possible.
-func (s *Service) Writers(ctx context.Context, ref model.ExecutorRef) func(model.WorkerID) bool {
+func (s *Service) PossibleWorkers(ctx context.Context, ref model.ExecutorRef) func(model.WorkerID) bool {
 	ctx, cancel := context.WithTimeout(ctx, workerLookupTimeout)
 	defer cancel()
 	shard := s.listReplicas(ctx, ref)

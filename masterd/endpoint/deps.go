@@ -63,7 +63,7 @@ type Uploads interface {
 
 // Archive is the log archive. *archive.Service implements it.
 type Archive interface {
-	Writers(ctx context.Context, ref model.ExecutorRef) func(model.WorkerID) bool
+	PossibleWorkers(ctx context.Context, ref model.ExecutorRef) func(model.WorkerID) bool
 	Read(ctx context.Context, req api.LogRequest, worker model.WorkerID, send func(api.LogChunk) error) error
 	Evacuate(ctx context.Context, leaving model.MasterID) error
 }

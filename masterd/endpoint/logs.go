@@ -202,7 +202,7 @@ func (s *ClusterService) searchLog(
 ) error {
 	var workers []*model.Worker
 	seen := make(map[model.WorkerID]bool)
-	mayHaveRun := s.Archive.Writers(ctx, req.Ref)
+	mayHaveRun := s.Archive.PossibleWorkers(ctx, req.Ref)
 	add := func(w *model.Worker) bool {
 		if !seen[w.ID] && w.State.Up() && len(workers) < maxLogSearch && mayHaveRun(w.ID) {
 			seen[w.ID] = true
