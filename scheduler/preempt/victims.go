@@ -251,10 +251,6 @@ type victimRank struct {
 // rankOf returns the rank of a process as a victim of a demand.
 func (s *Search) rankOf(victim *model.Executor, demand *fairshare.Demand) victimRank {
 	rank := victimRank{standing: s.trial.Standing(s.trial.Owner(victim.App).Tenant)}
-	if demand.ReservedTick > 0 {
-		// A reservation ignores shares, so that its newest borrowers come first, whoever owns them.
-		rank.standing = fairshare.Standing{Priority: rank.standing.Priority}
-	}
 	if app, ok := s.trial.App(victim.App); ok {
 		rank.isExecutor = true
 		rank.stopsAlone = !model.BreaksGang(app, victim.Profile, 1)
