@@ -230,8 +230,7 @@ func (s *Search) sortVictims(victims []*model.Executor, demand *fairshare.Demand
 			trueFirst(rankA.isExecutor, rankB.isExecutor),
 			cmp.Compare(rankA.standing.Priority, rankB.standing.Priority), // the lowest priority
 			trueFirst(rankA.stopsAlone, rankB.stopsAlone),
-			rankB.standing.Compare(rankA.standing), // the largest share
-			trueFirst(rankA.aboveTarget, rankB.aboveTarget),
+			rankB.standing.Compare(rankA.standing),  // the largest share
 			cmp.Compare(b.PlacedTick, a.PlacedTick), // the newest, which has the least work and data to lose
 			b.Ref().Compare(a.Ref()),                // the order must be deterministic
 		)
@@ -244,7 +243,6 @@ type victimRank struct {
 	hasWantedResource bool // it has a named resource, such as a GPU, that the claimant asks for
 	isExecutor        bool // and not a driver
 	stopsAlone        bool // no gang has to stop with it
-	aboveTarget       bool // its application has more executors than it wants
 	standing          fairshare.Standing
 }
 
@@ -254,7 +252,6 @@ func (s *Search) rankOf(victim *model.Executor, demand *fairshare.Demand) victim
 	if app, ok := s.trial.App(victim.App); ok {
 		rank.isExecutor = true
 		rank.stopsAlone = !model.BreaksGang(app, victim.Profile, 1)
-		rank.aboveTarget = app.Live[victim.Profile] > model.Wanted(app, victim.Profile)
 	}
 	for name := range demand.Size.Resources {
 		if len(victim.Resources[name]) > 0 {
