@@ -113,36 +113,23 @@ func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*mode
 // addVictims adds victims to a draft until it has no problem. It tries the possible ones in order, and skips
 // those that do not help or that the rules refuse. It takes and returns a draft with its effect, which
 // still has a problem if the victims were not enough.
+//
+// Suppose that Ben needs 4 cores, and the possible victims have 1, 4 and 2. The first is added but is not
+// enough. The second is added, which makes the first spare. The third is never tried.
 func (s *Search) addVictims(
-	req *request, start draft, startEffect *fairshare.Effect, possible []*model.Executor,
+	req *request, d draft, effect *fairshare.Effect, possible []*model.Executor,
 ) (draft, *fairshare.Effect) {
-	d, effect := start, startEffect
-	anyRefused := false
 	for _, victim := range possible {
 		if !s.helps(req, effect, victim) || slices.Contains(d.victims, victim) {
 			continue
 		}
 		next, nextEffect, allowed := s.tryVictim(req, d, effect, victim)
 		if !allowed {
-			anyRefused = true
 			continue
 		}
 		d, effect = next, nextEffect
 		if effect.Problem == "" {
-			return d, effect
-		}
-	}
-	if !anyRefused || len(d.victims) == len(start.victims) {
-		return d, effect
-	}
-
-	// Small victims may have used up what their tenant may lose, although a large one would do alone.
-	// Suppose that Ben needs 4 cores, Ann may lose 4, and her best victims have 1 and 4. The second was
-	// refused as a loss of 5. So try each victim by itself.
-	for _, victim := range possible {
-		alone, aloneEffect, allowed := s.tryVictim(req, start, startEffect, victim)
-		if allowed && aloneEffect.Problem == "" {
-			return alone, aloneEffect
+			break
 		}
 	}
 	return d, effect
