@@ -151,34 +151,7 @@ func (s *Search) isStalled(req *request) bool {
 	mayStayForEver := func(p *ownedProcess) bool {
 		return p.owner.Kind != model.KindJob && !p.preemptibleBy(req, priority)
 	}
-
-	// The reservation's own older work is in the way on any worker, because its borrowers may keep as much.
-	// Against other queues, the work of its whole queue counts as its own.
-	wholeQueueCounts := s.hasRivalQueue(req.Tenant.Queue)
-	isOwn := func(tenant model.Tenant) bool {
-		if wholeQueueCounts {
-			return tenant.Queue == req.Tenant.Queue
-		}
-		return tenant == req.Tenant
-	}
-	for i := range s.workers {
-		processes := s.processesOn(&s.workers[i])
-		for j := range processes {
-			if p := &processes[j]; isOwn(p.owner.Tenant) && mayStayForEver(p) {
-				return true
-			}
-		}
-	}
 	return s.workersThatWouldFit(req, mayStayForEver) == nil
-}
-
-// hasRivalQueue reports whether another queue with the same priority holds anything.
-func (s *Search) hasRivalQueue(queue string) bool {
-	priority := s.settings.Queue(queue).Priority
-	return slices.ContainsFunc(s.settings.QueueNames(), func(other string) bool {
-		isRival := other != queue && s.settings.Queue(other).Priority == priority
-		return isRival && s.v.Allocated(model.QueueScope(other)).Cores > 0
-	})
 }
 
 // blockedByOwnUserTooLong reports whether a reservation has had its turn, and its own user's executors are
