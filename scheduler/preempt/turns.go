@@ -81,11 +81,10 @@ func (p *Planner) grantReservations(
 	return grants, nextTurnAt
 }
 
-// applicants returns the requests that should get a reservation when it is their turn: at most one for
-// each free slot. It marks the slots that it has decided as taken.
+// applicants returns the requests that should get a reservation when it is their turn: for each free slot,
+// the first waiting work that cannot run. It marks their slots as taken.
 //
-// Only the first waiting work of a slot is considered, so that a tenant's later work cannot overtake it.
-// If that work already runs and merely wants to grow, the slot has no applicant.
+// If Ann has a shell that runs and wants more executors, and then two jobs that wait, her first job applies.
 func (s *Search) applicants(due map[model.Tenant][]*wait, slotTaken map[slot]bool) (applicants []*request) {
 	for _, waits := range due {
 		slices.SortFunc(waits, compareWaits)
@@ -94,13 +93,11 @@ func (s *Search) applicants(due map[model.Tenant][]*wait, slotTaken map[slot]boo
 				continue
 			}
 			req, ok := s.reservableRequest(w.id)
-			if !ok {
+			if !ok || !req.CannotRun {
 				continue
 			}
 			slotTaken[s.slotOf(w.id)] = true
-			if req.CannotRun {
-				applicants = append(applicants, req)
-			}
+			applicants = append(applicants, req)
 		}
 	}
 	return applicants
