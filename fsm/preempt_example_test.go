@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -39,4 +40,21 @@ func TestPreemption_ExampleOfTheDesignNotes(t *testing.T) {
 	if s.victims != 9 {
 		t.Errorf("%d victims, want 9: 4 for ben, 4 for cy and 1 for ann", s.victims)
 	}
+}
+
+// Ann may lose two cores. If her newest executors were tried first, they would use that up and free no GPU.
+func TestPreemption_TakesVictimsWithTheWantedGPUsFirst(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 4)
+	s.must(fromUser("ann", regApp(sized(serviceSpec(2), 512, 1))))
+	s.expect(2, "ann", 2)
+	s.must(fromUser("ann", regApp(serviceSpec(2))))
+	s.expect(2, "ann", 4)
+	for i := range 3 { // too small for ben, but with their GPUs his share is that of his cores
+		s.must(regWorker(fmt.Sprint("w", i+2), 1, 1))
+	}
+	job := sized(jobSpecOf(1, 1), 512, 2)
+	job.Profile.Cores = 2
+	s.must(fromUser("ben", regApp(job)))
+	s.expect(120, "ben", 2)
 }

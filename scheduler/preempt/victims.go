@@ -227,10 +227,13 @@ func (s *Search) sortVictims(victims []*model.Executor, demand *fairshare.Demand
 // victimRank is what makes a process a good victim. It is the same for all executors of one application
 // and profile, so it is computed once for them.
 type victimRank struct {
-	hasWantedResource bool // it has a named resource, such as a GPU, that the claimant asks for
-	isExecutor        bool // and not a driver
-	stopsAlone        bool // no gang has to stop with it
-	standing          fairshare.Standing
+	// hasWantedResource is set if it has a named resource that the claimant asks for. Suppose that Ben needs
+	// 2 cores and 2 GPUs, and Ann may lose 2 cores. Victims without a GPU would use that up in vain.
+	hasWantedResource bool
+
+	isExecutor bool // and not a driver
+	stopsAlone bool // no gang has to stop with it
+	standing   fairshare.Standing
 }
 
 // rankOf returns the rank of a process as a victim of a demand.
