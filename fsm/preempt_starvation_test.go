@@ -196,6 +196,22 @@ func TestPreemption_UsesCapacityThatIsBeingFreed(t *testing.T) {
 	}
 }
 
+// Cy is below her share, but her process exits anyway.
+func TestPreemption_TakesAStoppingProcessRegardlessOfShares(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 4)
+	s.must(regApp(serviceSpec(3)))
+	cys := s.submit("cy", 1, 0)
+	s.expect(2, "cy", 1)
+	s.submit("ben", 1, 0)
+	s.expect(5, "ben", 0)
+	s.must(killApp(cys))
+	wave, _ := s.planner.Plan(s.after(1000).v().At(s.tick), preempt.Options{})
+	if len(wave) != 1 || len(wave[0].Victims) != 1 || wave[0].Victims[0].Ref.App != cys {
+		t.Errorf("claims = %+v, want one that takes only the process of %s", wave, cys)
+	}
+}
+
 // gangWave returns a function that plans the claim of an urgent gang on full workers of 16 cores.
 func gangWave(tb testing.TB, workers, members, cores int) func() []model.Claim {
 	tb.Helper()

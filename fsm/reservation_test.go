@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -284,3 +285,30 @@ func TestYield_IdleDriverGoesBeforeABusyOne(t *testing.T) {
 		t.Errorf("%v yield to %q, want the idle driver to yield to %s", chosen, id, urgent)
 	}
 }
+
+// New users keep preempting dee, so some worker would always have a hold for one of them.
+func TestReservation_StreamOfClaimsDoesNotStarveIt(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 4, 16)
+	s.f.check = false // for speed
+	s.rnd = rand.New(slowExits{})
+	anns := s.submit("ann", 1, 0)
+	gang := gangOf(jobSpecOf(4, 4))
+	gang.Profile.Cores = 16
+	s.must(fromUser("ben", regApp(gang)))
+	s.expect(10, "ben", 0)
+	s.must(fromUser("dee", regApp(sparkSpec())))
+	for round := range 60 {
+		if round == 15 {
+			s.runMs[anns] = 1
+		}
+		s.submit(fmt.Sprint("user", round), 1, 0)
+		s.second()
+	}
+	s.expect(0, "ben", 64)
+}
+
+// slowExits is a source of randomness with which every process that is stopped takes as long as it may.
+type slowExits struct{}
+
+func (slowExits) Uint64() uint64 { return math.MaxUint64 }
