@@ -1,0 +1,369 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/scheduler/fairshare"
+)
+
+// example is an example of docs/scheduling.md. Each worker has 16 GiB and two GPUs.
+type example struct {
+	workers, cores int
+	settings       string // NAME=VALUE, separated by spaces
+	timeline       []moment
+}
+
+// moment is a line of a timeline. Work is named after its user, with a digit if the user has several.
+type moment struct {
+	minute int
+	events []event
+	// want lists the unfinished work 40 s later, with its running cores, "waits" or "reserved".
+	want string
+}
+
+type event func(*exampleRun)
+
+type exampleRun struct {
+	*sharing
+	names []string // in submission order
+	ids   map[string]model.AppID
+}
+
+func atMinute(minute int, want string, events ...event) moment { return moment{minute, events, want} }
+
+func (r *exampleRun) add(name string, submit *replogv1.Command) {
+	res := r.must(fromUser(strings.TrimRight(name, "0123456789"), submit))
+	r.names = append(r.names, name)
+	r.ids[name] = res.App
+	if res.App == "" {
+		r.ids[name] = res.Driver.Owner()
+	}
+}
+
+func submits(name string, spec model.AppSpec) event {
+	return func(r *exampleRun) { r.add(name, regApp(spec)) }
+}
+
+func submitsDriver(name string, spec model.DriverSpec) event {
+	return func(r *exampleRun) { r.add(name, submitDriver(spec)) }
+}
+
+// registers submits an application of a running driver.
+func registers(name, driver string, spec model.AppSpec) event {
+	return func(r *exampleRun) {
+		spec.Driver, spec.Attempt = model.DriverID(r.ids[driver]), 1
+		r.add(name, regApp(spec))
+	}
+}
+
+func succeeds(name string) event {
+	return func(r *exampleRun) { r.runMs[r.ids[name]] = 1 }
+}
+
+func withCores(spec model.AppSpec, cores int) model.AppSpec {
+	spec.Profile.Cores = cores
+	return spec
+}
+
+func jobWith(cores int) model.AppSpec { return withCores(jobSpecOf(1, 1), cores) }
+
+func driverWith(cores int) model.DriverSpec {
+	d := driverOf(false)
+	d.Cores = cores
+	return d
+}
+
+func sparkDriverWith(cores, executorCores int) model.DriverSpec {
+	d := driverWith(cores)
+	d.Spark = true
+	d.ExecutorProfile = model.Profile{Cores: executorCores, MemoryMiB: 512}
+	return d
+}
+
+// state returns the text for moment.want.
+func (r *exampleRun) state() string {
+	running := make(map[model.AppID]int)
+	r.v().AllExecutors(func(e *model.Executor) bool {
+		if e.State == model.ExecutorRunning {
+			running[e.App] += e.Cores
+		}
+		return true
+	})
+	var parts []string
+	for _, name := range r.names {
+		id := r.ids[name]
+		switch {
+		case r.finished(id):
+		case running[id] > 0:
+			parts = append(parts, fmt.Sprint(name, ":", running[id]))
+		case fairshare.OwnerOf(r.v().At(r.tick), id).ReservedTick > 0:
+			parts = append(parts, name+":reserved")
+		default:
+			parts = append(parts, name+":waits")
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func (ex example) run(t *testing.T) {
+	t.Parallel()
+	r := &exampleRun{sharing: fairCluster(t, ex.workers, ex.cores), ids: make(map[string]model.AppID)}
+	r.f.check = false // for speed
+	for pair := range strings.FieldsSeq(ex.settings) {
+		name, value, _ := strings.Cut(pair, "=")
+		r.must(setting(name, value))
+	}
+	start := r.tick
+	for _, m := range ex.timeline {
+		r.tick = start + int64(m.minute)*60_000
+		for _, happen := range m.events {
+			happen(r)
+		}
+		r.seconds(40)
+		if got := r.state(); got != m.want {
+			t.Fatalf("in minute %d: got %q, want %q", m.minute, got, m.want)
+		}
+	}
+}
+
+// The names are the headings of docs/scheduling.md. Change the page and the test together. The page's
+// example of taking cores back is TestReservation_LaterWorkOfItsUserDoesNotExposeIt.
+func TestScheduling_DocumentedExamples(t *testing.T) {
+	t.Parallel()
+	for _, examples := range []map[string]example{
+		shareExamples(), preemptionExamples(), reservationExamples(), turnExamples(), reservationLimitExamples(),
+		driverReservationExamples(), headroomExamples(),
+	} {
+		for name, ex := range examples {
+			t.Run(name, ex.run)
+		}
+	}
+}
+
+func shareExamples() map[string]example {
+	eight := serviceSpec(8)
+	bothGPUs := sized(jobSpecOf(1, 1), 512, 2)
+	return map[string]example{
+		"Fair shares/dominant resource": {1, 16, "", []moment{
+			atMinute(0, "ann:10 bob:5",
+				submits("ann", withCores(sized(serviceSpec(16), 1024, 0), 2)),
+				submits("bob", sized(serviceSpec(16), 2048, 0))),
+		}},
+		"Fair shares/weights": {1, 16, "queue.etl.weight=3", []moment{
+			atMinute(0, "ann:6 bob:6 cy:4", submits("ann", inQueue(serviceSpec(16), "etl")),
+				submits("bob", inQueue(serviceSpec(16), "etl")), submits("cy", serviceSpec(16))),
+		}},
+		"Fair shares/unset cores": {1, 8, "", []moment{
+			atMinute(0, "ann:4 bob:4",
+				submits("ann", withCores(serviceSpec(1), 0)), submits("bob", withCores(serviceSpec(1), 0))),
+		}},
+		"Users who run only drivers": {1, 12, "", []moment{
+			atMinute(0, "ann1:3 ann2:3 bob:6",
+				submitsDriver("ann1", driverWith(3)), submitsDriver("ann2", driverWith(3)),
+				submits("bob", serviceSpec(12))),
+			atMinute(1, "ann1:3 ann2:3 bob:4 ann3:2", submits("ann3", withCores(serviceSpec(4), 2))),
+		}},
+		"Resources that nobody else wants/no rival": {1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", eight)),
+			atMinute(1, "ann:7 bob:1", submits("bob", bothGPUs)),
+		}},
+		"Resources that nobody else wants/a rival": {1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", eight)),
+			atMinute(1, "ann:7 bob:reserved cy:1", submits("bob", bothGPUs), submits("cy", bothGPUs)),
+			atMinute(2, "ann:7 bob:1", succeeds("cy")),
+		}},
+	}
+}
+
+func preemptionExamples() map[string]example {
+	const priorities = "queue.normal.priority=5 queue.urgent.priority=10"
+	eight := serviceSpec(8)
+	pair := inQueue(serviceSpec(2), "urgent")
+	driver := driverWith(1)
+	return map[string]example{
+		"Who may preempt whom/small executors": {1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", eight)),
+			atMinute(1, "ann:4 bob:4", submits("bob", eight)),
+			atMinute(2, "ann:3 bob:3 cy:2", submits("cy", eight)),
+		}},
+		"Who may preempt whom/a large process": {1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", eight)),
+			atMinute(1, "ann:8 bob:reserved", submits("bob", jobWith(5))),
+		}},
+		"Who may preempt whom/a higher priority": {1, 8, priorities, []moment{
+			atMinute(0, "ann:8", submits("ann", eight)),
+			atMinute(1, "ann:reserved bob:8", submits("bob", inQueue(eight, "urgent"))),
+		}},
+		"Who may preempt whom/drivers": {1, 4, priorities, []moment{
+			atMinute(0, "ann1:1 ann2:1 ann3:1 ann4:1", submitsDriver("ann1", driver), submitsDriver("ann2", driver),
+				submitsDriver("ann3", driver), submitsDriver("ann4", driver)),
+			atMinute(1, "ann1:1 ann2:1 ann3:1 bob:1", submits("bob", inQueue(eight, "urgent"))),
+		}},
+		"Which processes are chosen/lowest priority": {1, 8, priorities, []moment{
+			atMinute(0, "ann:3 bob:5",
+				submits("ann", serviceSpec(3)), submits("bob", inQueue(serviceSpec(5), "normal"))),
+			atMinute(1, "ann:1 bob:5 cy:2", submits("cy", pair)),
+		}},
+		"Which processes are chosen/drivers last": {1, 8, priorities, []moment{
+			atMinute(0, "ann:3 bob:5",
+				submitsDriver("ann", driverWith(3)), submits("bob", inQueue(serviceSpec(5), "normal"))),
+			atMinute(1, "ann:3 bob:3 cy:2", submits("cy", pair)),
+		}},
+		"Which processes are chosen/a gang is spared": {1, 8, "", []moment{
+			atMinute(0, "ann1:4", submits("ann1", serviceSpec(4))),
+			atMinute(1, "ann1:4 ann2:4", submits("ann2", gangOf(serviceSpec(4)))),
+			atMinute(2, "ann1:3 ann2:4 bob:1", submits("bob", jobWith(1))),
+		}},
+		"Which processes are chosen/queue at its limit": {4, 4, "queue.default.max_cores=4", []moment{
+			atMinute(0, "ann:4", submits("ann", eight)),
+			atMinute(1, "ann:2 bob:2", submits("bob", jobWith(2))),
+		}},
+		"What a victim loses/unset cores": {1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", withCores(serviceSpec(1), 0))),
+			atMinute(1, "ann:6 bob:2", submits("bob", jobWith(2))),
+		}},
+	}
+}
+
+func reservationExamples() map[string]example {
+	olderWork := func(cores int, outcome string) example {
+		return example{1, 16, "", []moment{
+			atMinute(0, "ann1:4 cy1:6 cy2:6",
+				submits("ann1", gangOf(jobSpecOf(4, 4))), submits("cy1", jobWith(6)), submits("cy2", jobWith(6))),
+			atMinute(1, "ann1:4 cy1:6 cy2:6 ann2:reserved", submits("ann2", jobWith(cores))),
+			atMinute(2, "ann1:4 cy2:6 ann2:reserved bob:6", succeeds("cy1"), submits("bob", serviceSpec(6))),
+			atMinute(3, outcome, succeeds("cy2")),
+		}}
+	}
+	return map[string]example{
+		"Reservations": {1, 8, "", []moment{
+			atMinute(0, "ann:4", submits("ann", jobWith(4))),
+			atMinute(1, "ann:4 bob:reserved", submits("bob", jobWith(8))),
+			atMinute(2, "ann:4 bob:reserved cy:4", submits("cy", jobWith(4))),
+			atMinute(10, "bob:8 cy:reserved", succeeds("ann")),
+			atMinute(20, "cy:4", succeeds("bob")),
+		}},
+		"Reservations/own borrowers": {1, 8, "", []moment{
+			atMinute(0, "ann:4 bob1:reserved", submits("ann", jobWith(4)), submits("bob1", jobWith(8))),
+			atMinute(2, "ann:4 bob1:reserved bob2:4", submits("bob2", jobWith(4))),
+			atMinute(10, "bob1:8 bob2:reserved", succeeds("ann")),
+		}},
+		"A waiter who already runs work/8 cores": olderWork(8, "ann1:4 ann2:8 bob:4"),
+		"A waiter who already runs work/9 cores": olderWork(9, "ann1:4 ann2:reserved bob:6"),
+		"Borrowers that cannot be preempted": {1, 8, "", []moment{
+			atMinute(0, "ann:4 bob:reserved", submits("ann", jobWith(4)), submits("bob", jobWith(8))),
+			atMinute(10, "ann:4 bob:reserved cy:1", submitsDriver("cy", driverWith(1))),
+			atMinute(15, "bob:reserved cy:1", succeeds("ann")),
+			atMinute(16, "bob:reserved cy:1 dee:reserved", submitsDriver("dee", driverWith(1))),
+			atMinute(19, "bob:reserved cy:1 dee:reserved"),
+			atMinute(20, "bob:reserved cy:1 dee:1"),
+		}},
+	}
+}
+
+func turnExamples() map[string]example {
+	all := jobWith(8)
+	bothGPUs := sized(jobSpecOf(1, 1), 512, 2)
+	return map[string]example{
+		"Users take turns": {1, 8, "", []moment{
+			atMinute(0, "dee:8", submits("dee", all)),
+			atMinute(1, "dee:8 cy:reserved", submits("cy", all)),
+			atMinute(2, "dee:8 cy:reserved ann1:waits ann2:waits", submits("ann1", all), submits("ann2", all)),
+			atMinute(3, "dee:8 cy:reserved ann1:waits ann2:waits bob:waits", submits("bob", all)),
+			atMinute(10, "cy:8 ann1:reserved ann2:waits bob:waits", succeeds("dee")),
+			atMinute(20, "ann1:8 ann2:waits bob:reserved", succeeds("cy")),
+		}},
+		"Users take turns/separate lines": {1, 8, "", []moment{
+			atMinute(0, "ann:1 bob:reserved", submits("ann", bothGPUs), submits("bob", bothGPUs)),
+			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
+		}},
+		"When the next turn begins/behind a limit": {1, 8, "user_cores=6", []moment{
+			atMinute(0, "ann1:4 ann2:reserved", submits("ann1", jobWith(4)), submits("ann2", jobWith(4))),
+			atMinute(1, "ann1:4 ann2:reserved cy:reserved", submits("cy", jobWith(6))),
+		}},
+		"When the next turn begins/behind a job": {1, 8, "", []moment{
+			atMinute(0, "ann:1 bob:reserved", submits("ann", jobWith(1)), submits("bob", all)),
+			atMinute(1, "ann:1 bob:reserved cy:waits", submits("cy", all)),
+			atMinute(29, "ann:1 bob:reserved cy:waits"),
+			atMinute(30, "ann:1 bob:reserved cy:reserved"),
+		}},
+		"When the next turn begins/behind a service": {1, 8, "", []moment{
+			atMinute(0, "ann:1 bob:reserved", submits("ann", serviceSpec(1)), submits("bob", all)),
+			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
+		}},
+	}
+}
+
+func reservationLimitExamples() map[string]example {
+	blocked := func(rest ...moment) example {
+		return example{1, 8, "", append([]moment{
+			atMinute(0, "ann1:1 ann2:reserved", submits("ann1", jobWith(1)), submits("ann2", jobWith(8))),
+			atMinute(5, "ann1:1 ann2:reserved bob:4", submits("bob", jobWith(4))),
+		}, rest...)}
+	}
+	service := func(cores int, outcome string) example {
+		return example{1, 8, "", []moment{
+			atMinute(0, outcome, submits("ann", jobWith(6)), submits("bob", withCores(serviceSpec(1), cores))),
+		}}
+	}
+	return map[string]example{
+		"Limits on reservations/service of half":      service(4, "ann:6 bob:reserved"),
+		"Limits on reservations/service of more":      service(5, "ann:6 bob:waits"),
+		"Limits on reservations/own job ends in time": blocked(atMinute(20, "ann2:8 bob:reserved", succeeds("ann1"))),
+		"Limits on reservations/own job ends late": blocked(
+			atMinute(30, "ann1:1 ann2:reserved bob:4"),
+			atMinute(40, "ann2:reserved bob:4", succeeds("ann1")),
+		),
+	}
+}
+
+func driverReservationExamples() map[string]example {
+	protected := driverWith(1)
+	protected.Queue = "safe"
+	return map[string]example{
+		"Reservations of users with drivers/application of a driver": {1, 8, "", []moment{
+			atMinute(0, "ann1:1 bob:4", submitsDriver("ann1", driverWith(1)), submits("bob", jobWith(4))),
+			atMinute(1, "ann1:1 bob:4 ann2:reserved", submits("ann2", jobWith(8))),
+			atMinute(2, "ann1:1 bob:4 ann2:reserved ann3:reserved", registers("ann3", "ann1", jobWith(6))),
+			atMinute(3, "ann1:1 bob:4 ann2:reserved ann3:reserved cy:3", submits("cy", jobWith(3))),
+			atMinute(4, "ann1:1 ann2:reserved ann3:6 cy:reserved", succeeds("bob")),
+		}},
+		"Reservations of users with drivers/second driver": {1, 4, "", []moment{
+			atMinute(0, "ann1:1 bob:2", submitsDriver("ann1", driverWith(1)), submits("bob", jobWith(2))),
+			atMinute(1, "ann1:1 bob:2 ann2:reserved", submitsDriver("ann2", driverWith(3))),
+			atMinute(2, "ann1:1 bob:2 ann2:reserved ann3:1", registers("ann3", "ann1", jobWith(1))),
+			atMinute(3, "ann1:1 ann2:reserved ann3:1", succeeds("bob")),
+		}},
+		"Borrowers that cannot be preempted/executors of a driver": {1, 8, "queue.safe.preemptible=false", []moment{
+			atMinute(0, "ann:4 bob:reserved", submits("ann", jobWith(4)), submits("bob", jobWith(8))),
+			atMinute(10, "ann:4 bob:reserved cy1:1", submitsDriver("cy1", protected)),
+			atMinute(11, "bob:reserved cy1:1", succeeds("ann")),
+			atMinute(12, "bob:reserved cy1:1 cy2:2", registers("cy2", "cy1", jobWith(2))),
+		}},
+		"Borrowers that cannot be preempted/waiter with older work": {1, 8, "", []moment{
+			atMinute(0, "bob1:1 ann:4", submits("bob1", jobWith(1)), submits("ann", jobWith(4))),
+			atMinute(1, "bob1:1 ann:4 bob2:reserved", submits("bob2", jobWith(7))),
+			atMinute(10, "bob1:1 ann:4 bob2:reserved cy:1", submitsDriver("cy", driverWith(1))),
+			atMinute(11, "bob1:1 bob2:reserved cy:1", succeeds("ann")),
+			atMinute(12, "bob1:1 bob2:reserved cy:1 dee:1", submitsDriver("dee", driverWith(1))),
+		}},
+	}
+}
+
+func headroomExamples() map[string]example {
+	three := func(cores int, settings string, executorCores int, outcome string) example {
+		d := sparkDriverWith(2, executorCores)
+		return example{1, cores, "policy=fifo " + settings, []moment{
+			atMinute(0, outcome, submitsDriver("ann1", d), submitsDriver("ann2", d), submitsDriver("ann3", d)),
+		}}
+	}
+	return map[string]example{
+		"Room for Spark executors/worker":     three(8, "", 4, "ann1:2 ann2:2 ann3:waits"),
+		"Room for Spark executors/limit":      three(16, "user_cores=8", 4, "ann1:2 ann2:2 ann3:waits"),
+		"Room for Spark executors/never fits": three(8, "", 16, "ann1:2 ann2:2 ann3:2"),
+	}
+}
