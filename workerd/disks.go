@@ -32,7 +32,7 @@ const (
 	// ballastFile takes up space in the data directory, and is deleted when the identity or the fence must be saved
 	// on a full volume. Without it, a worker whose workloads have filled the volume could not start or rejoin, and so
 	// could not remove them.
-	ballastFile  = "reserve"
+	ballastFile  = "ballast"
 	ballastBytes = 1 << 20
 )
 
