@@ -27,10 +27,10 @@ func labelsValue(p *map[string]string) value {
 			case !ok || name == "":
 				return fmt.Errorf("must be name=value, got %q", clip(part))
 			case strings.HasPrefix(name, model.SparkLabelPrefix):
-				return fmt.Errorf("names that start with %s are built in, for Spark installations; use --spark-home",
+				return fmt.Errorf("must not start with %s, which is for Spark installations; use --spark-home",
 					model.SparkLabelPrefix)
 			case model.IsCapability(name):
-				return fmt.Errorf("names that start with %s are built in, for the capabilities that a worker detects",
+				return fmt.Errorf("must not start with %s, which is for the capabilities that a worker detects",
 					model.CapabilityPrefix)
 			case len(name) > model.MaxNameBytes || len(val) > model.MaxNameBytes:
 				return fmt.Errorf("name and value must be at most %d bytes", model.MaxNameBytes)

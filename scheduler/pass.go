@@ -125,8 +125,8 @@ func (ps *pass) serve(w waiter) outcome {
 		}
 		ps.ix.pool.reindex(share.at)
 	}
-	planFull := now.cut || len(ps.placed) >= ps.opt.MaxPlacements
-	if ps.opt.MaxPlacements > 0 && planFull {
+	atLimit := now.cut || len(ps.placed) >= ps.opt.MaxPlacements
+	if ps.opt.MaxPlacements > 0 && atLimit {
 		return passOver
 	}
 	return served

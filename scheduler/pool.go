@@ -111,8 +111,8 @@ func (p *Pool) Set(w *model.Worker, used model.Usage) {
 func (p *Pool) update(at int32, w *model.Worker, used *model.Usage) {
 	s := &p.slots[at]
 	cores, memory := int32(w.Offer.Cores-used.Cores), int32(w.Offer.MemoryMiB-used.MemoryMiB)
-	unchanged := s.worker == w && s.free[dimCores] == cores && s.free[dimMemory] == memory
-	if unchanged && s.place != outside && s.addresses == 0 && len(w.Offer.Resources) == 0 {
+	sameCoresAndMemory := s.worker == w && s.free[dimCores] == cores && s.free[dimMemory] == memory
+	if sameCoresAndMemory && s.place != outside && s.addresses == 0 && len(w.Offer.Resources) == 0 {
 		return // the common case in a full read
 	}
 	s.worker, s.gone = w, false

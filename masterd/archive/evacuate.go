@@ -70,8 +70,8 @@ func (s *Service) runEvacuation(leaving model.MasterID, e *evacuation) {
 	time.AfterFunc(evacuationResultLifetime, func() { s.evacuations.CompareAndDelete(leaving, e) })
 }
 
-// evacuate copies every object that the leaving master has and this one lacks. It fails if an object is
-// unreadable or does not fit.
+// evacuate copies every object that the leaving master has and this one lacks and would keep. It fails if
+// an object is unreadable or does not fit.
 //
 // Unlike a repair, it compares real listings of both stores and trusts no summary. A summary misses files
 // that were added or deleted by hand, and a mistake here loses logs for good.

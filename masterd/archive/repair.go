@@ -190,7 +190,8 @@ func (p *pass) repairFrom(ctx context.Context, id model.MasterID, unreadable unr
 }
 
 // newestShardsFirst returns the keys of shards in descending order. An ID contains the time of submission, so
-// recent work comes first, and a master with too little room copies few logs that it must then delete.
+// recent work comes first among drivers, and then among applications. A master with too little room thus
+// copies few logs that it must then delete.
 func newestShardsFirst[V any](shards map[string]V) []string {
 	return slices.SortedFunc(maps.Keys(shards), func(a, b string) int { return cmp.Compare(b, a) })
 }

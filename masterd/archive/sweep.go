@@ -34,7 +34,7 @@ type pass struct {
 	*Service
 	*passState
 	policy policy
-	// volumeTooSmall is set once the pass has deleted logs that were within their owner's quota.
+	// volumeTooSmall is set once the capacity has left an owner less than the quota.
 	volumeTooSmall bool
 	// removeErr is the last failure to delete. It does not end the pass, so that one file cannot stop expiry.
 	removeErr error

@@ -5,8 +5,8 @@ import "time"
 // dispatch assigns queued tasks to the least loaded executors, so that even a few tasks are spread
 // out.
 func (l *loop) dispatch() {
-	paused := l.finishing || l.pauses > 0
-	if paused || l.queued() == 0 || l.out.full() || l.awaitingMove() {
+	halted := l.finishing || l.pauses > 0
+	if halted || l.queued() == 0 || l.out.full() || l.awaitingMove() {
 		return
 	}
 	l.rules.refresh(l)
