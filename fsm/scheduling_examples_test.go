@@ -147,6 +147,13 @@ func TestScheduling_DocumentedExamples(t *testing.T) {
 func shareExamples() map[string]example {
 	eight := serviceSpec(8)
 	bothGPUs := sized(jobSpecOf(1, 1), 512, 2)
+	largeExecutors := func(count int, outcome string) example {
+		return example{1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", sized(eight, 512, 0))),
+			atMinute(1, outcome, submits("bob", sized(serviceSpec(count), 3<<10, 0))),
+			atMinute(2, outcome),
+		}}
+	}
 	return map[string]example{
 		"Fair shares/dominant resource": {1, 16, "", []moment{
 			atMinute(0, "ann:10 bob:5",
@@ -175,6 +182,12 @@ func shareExamples() map[string]example {
 			atMinute(0, "ann:8", submits("ann", eight)),
 			atMinute(1, "ann:7 bob:reserved cy:1", submits("bob", bothGPUs), submits("cy", bothGPUs)),
 			atMinute(2, "ann:7 bob:1", succeeds("cy")),
+		}},
+		"Resources that nobody else wants/enough memory":    largeExecutors(4, "ann:4 bob:4"),
+		"Resources that nobody else wants/contested memory": largeExecutors(5, "ann:5 bob:3"),
+		"Resources that nobody else wants/partly free memory": {1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", sized(eight, 1<<10, 0))),
+			atMinute(1, "ann:8 bob:reserved", submits("bob", sized(jobSpecOf(1, 1), 12<<10, 0))),
 		}},
 	}
 }
@@ -261,6 +274,10 @@ func reservationExamples() map[string]example {
 			atMinute(16, "bob:reserved cy:1 dee:reserved", submitsDriver("dee", driverWith(1))),
 			atMinute(19, "bob:reserved cy:1 dee:reserved"),
 			atMinute(20, "bob:reserved cy:1 dee:1"),
+			atMinute(25, "bob:reserved dee:1", succeeds("cy")),
+			atMinute(26, "bob:reserved dee:1 eve:reserved", submitsDriver("eve", driverWith(1))),
+			atMinute(39, "bob:reserved dee:1 eve:reserved"),
+			atMinute(40, "bob:reserved dee:1 eve:1"),
 		}},
 	}
 }
