@@ -292,18 +292,18 @@ func TestCleaner_RunbookExamples(t *testing.T) {
 		"2: others write": {
 			"start ann; w 70 $ann/f; poll; w 1 $ann/f; w 28 backup", "", "test -s $ann/f",
 		},
-		"3: the largest user sleeps": {
-			"start bob; w 87 $bob/f; start ann; poll; w 12 $ann/f", "bob", "test -s $ann/f",
-		},
-		"3: a user's jobs add up": {
-			"start bob1; start bob2; start bob3; w 18 $bob1/f; w 22 $bob2/f; w 20 $bob3/f; start ann; poll; w 39 $ann/f",
-			"bob2", "test -s $ann/f",
-		},
-		"4: small and idle": {
+		"3: small and idle": {
 			"w 57 $home/f; start bob; w 30 $bob/f; start ann; poll; w 12 $ann/f", "ann", "test -s $bob/f",
 		},
-		"4: idle but not small": {
+		"3: idle but not small": {
 			"w 47 $home/f; start bob; w 40 $bob/f; start ann; poll; w 12 $ann/f", "bob", "test -s $ann/f",
+		},
+		"4: the largest user sleeps": {
+			"start bob; w 87 $bob/f; start ann; poll; w 12 $ann/f", "bob", "test -s $ann/f",
+		},
+		"4: a user's jobs add up": {
+			"start bob1; start bob2; start bob3; w 18 $bob1/f; w 22 $bob2/f; w 20 $bob3/f; start ann; poll; w 39 $ann/f",
+			"bob2", "test -s $ann/f",
 		},
 		"5: the growing job is over half as large": {
 			"start bob1; w 54 $bob1/f; start bob2; poll; w 45 $bob2/f", "bob2", "test -s $bob1/f",
