@@ -5,5 +5,8 @@
 // protocol and its memory does not depend on their size. It has no state that a session needs: Spark's
 // client reattaches to a query through any master. See docs/adr/0029-spark-connect.md.
 //
+// A server's idle timeout is the master's setting spark.connect_idle_timeout (package config), which template.go
+// passes as an argument to the server's JVM, where spark/jvm/server/ConnectServer.java enforces it by exiting.
+//
 // A finished application's History Server is the same kind of server: see [HistoryTemplate].
 package connect
