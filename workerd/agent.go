@@ -57,17 +57,17 @@ type agent struct {
 	launcher *launcher.Launcher
 	masters  *state.MasterList
 	leases   *session.LeaseTracker
-	cleanup  chan<- model.AppID
-	reclaim  func() // diskspace.Cleaner.Reclaim
-	// setTags publishes the cluster and incarnation in the gossip tags. It never blocks.
-	setTags func(cluster model.ClusterIdentity, incarnation uint64)
+	cleanup  chan<- model.AppID // tells the cleaner that an application's scratch directory can be removed
+	reclaim  func()             // makes the cleaner free the work volume now
+	// publishIdentity publishes the cluster and incarnation in the gossip tags. It never blocks.
+	publishIdentity func(cluster model.ClusterIdentity, incarnation uint64)
 	// addSeeds passes the masters' Serf addresses to gossip. It never blocks.
 	addSeeds func(serfSeeds []string)
 	// members lists the members of the cluster. Any goroutine may call it.
 	members func() []gossip.Member
 
-	// disks repairs and checks the work and data directories.
-	disks        func(diskCheck) error
+	// runDiskCheck repairs and checks the work and data directories.
+	runDiskCheck func(diskCheck) error
 	diskFaulty   atomic.Bool       // health.disk is set; for other goroutines
 	dirGuard     *hang.Guard       // times out uses of dir, so that a hung volume blocks neither agent nor session
 	helloOffer   model.Offer       // the offer in the last Hello
@@ -80,7 +80,7 @@ type agent struct {
 	metrics        *metrics // may be nil
 	artifacts      *fetch.Cache
 	shipper        *logship.Shipper
-	noOutput       bool // see Deps.NoOutput
+	skipArchive    bool // simulated processes have no logs; see Deps.NoOutput
 	python         python.Builder
 	buildExits     sync.Map // for each running Python build's key, a chan supervisor.Exit with capacity 1
 	stager         *launcher.Stager
@@ -92,34 +92,34 @@ type agent struct {
 	dialAs         func(*account.Account) rpc.DialFunc
 	initialEffects []reconcile.Effect // performed when run starts
 	recovered      admin.Recovered
-	foreign        model.ClusterIdentity // cluster of the masters that rejected this worker, if any
+	foreignCluster model.ClusterIdentity // cluster of the masters that rejected this worker, if any
 	// tokensOptional is set if the last leader does not require access tokens.
 	tokensOptional atomic.Bool
 	// failedTimeout is the last leader's worker_failed_timeout, as a time.Duration.
 	failedTimeout atomic.Int64
 
-	calls chan func()
+	calls chan func() // from do
 	// requests queues messages from the leader.
 	requests      chan wire.WorkerDown
 	done          chan struct{} // closed when run has returned
-	fail          error         // fatal error; stops run
+	fatalErr      error         // stops run
 	background    sync.WaitGroup
 	backgroundCtx context.Context //nolint:containedctx // goroutines outlive the request that starts them; set by run
-	slots         chan struct{}   // semaphore for concurrent starts
+	startSlots    chan struct{}   // semaphore for concurrent starts
 
 	// During a batch, effects and callers of do wait here until the journal is written.
 	batching bool
 	effects  []reconcile.Effect
 	waiting  []chan struct{}
-	// busy is the start time of the current batch, or nil when idle.
-	busy atomic.Pointer[time.Time]
+	// batchStart is the start time of the current batch, or nil when idle.
+	batchStart atomic.Pointer[time.Time]
 
-	up     chan<- wire.WorkerUp // nil without a session
+	up     chan<- wire.WorkerUp // messages to the leader; nil without a session
 	leader string               // gRPC address, "" without a session
 	stop   stopState
 	// handover is the planned restart in progress, if any.
 	handover   *handover
-	handedOver bool // stops run
+	handedOver bool // the supervisor keeps the processes for the next worker process; stops run
 	// drainReq is the unacknowledged drain request, if any.
 	drainReq *drainRequest
 	// stopPurge cancels the work on the last purge request, if any.
@@ -161,7 +161,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 		a.waitForBackground(&sess)
 	}()
 	stopping := ctx.Done()
-	for a.fail == nil && !a.handedOver && !a.stopped(time.Now()) {
+	for a.fatalErr == nil && !a.handedOver && !a.stopped(time.Now()) {
 		a.advanceHandover(time.Now())
 		message, next := a.outgoing(time.Now())
 		var up chan<- wire.WorkerUp // stays nil, which disables its case, if there is nothing to send
@@ -174,7 +174,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 			a.batch(f)
 		case d := <-a.requests:
 			a.batch(func() { a.handleRequest(d) })
-		case up <- deref(message):
+		case up <- valueOrZero(message):
 			a.sent(message, time.Now())
 		case <-timer.C:
 		case <-stopping:
@@ -182,15 +182,16 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 			a.beginStop(time.Now())
 		}
 		timer.Stop()
-		a.compact()
+		a.compactJournal()
 	}
 	if a.handedOver && a.handover.restart {
 		return ErrRestart
 	}
-	return a.fail
+	return a.fatalErr
 }
 
-func deref(m *wire.WorkerUp) wire.WorkerUp {
+// valueOrZero exists because select evaluates the value of a send even if that case is disabled.
+func valueOrZero(m *wire.WorkerUp) wire.WorkerUp {
 	if m == nil {
 		return wire.WorkerUp{}
 	}
@@ -297,7 +298,7 @@ func (a *agent) beginStop(now time.Time) {
 	kills, grace := a.table.Stop()
 	timeout := max(grace, defaultGrace) + stopMargin
 	a.log.Info("stopping: terminating executors", "executors", a.table.Live(), "timeout", timeout)
-	a.stop = stopState{begun: true, deadline: now.Add(timeout), leaderless: now.Add(leaderlessStop)}
+	a.stop = stopState{begun: true, deadline: now.Add(timeout), leaderless: now.Add(leaderlessStopTimeout)}
 	a.extendStop(timeout)
 	a.shipper.Hurry()
 	a.perform(kills)
@@ -321,9 +322,9 @@ func (a *agent) stopped(now time.Time) bool {
 	return false
 }
 
-// compact rewrites the journal from the executor table if the journal has grown too long, or may have missed
+// compactJournal rewrites the journal from the executor table if the journal has grown too long, or may have missed
 // records during a disk fault. It waits until that fault has cleared.
-func (a *agent) compact() {
+func (a *agent) compactJournal() {
 	if a.health.disk != "" {
 		return
 	}
@@ -385,7 +386,7 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 		if a.leases.Expired() {
 			a.table.LeaseExpired()
 		}
-		a.up, a.leader, a.foreign = up, leader, model.ClusterIdentity{}
+		a.up, a.leader, a.foreignCluster = up, leader, model.ClusterIdentity{}
 		a.stop.notified, a.stop.leaveSent = false, false
 		if err := a.masters.Update(w.Masters); err != nil {
 			a.log.Warn("failed to save master addresses", "err", err)
@@ -401,7 +402,7 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 		a.metrics.welcomed()
 		a.log.Info("session open",
 			"leader", leader, "term", w.Fence.Term, "cluster", w.Fence.Cluster.ID, "incarnation", a.id.Incarnation)
-		a.setTags(a.fence.Cluster(), a.id.Incarnation)
+		a.publishIdentity(a.fence.Cluster(), a.id.Incarnation)
 		a.addSeeds(w.SerfSeeds)
 	})
 	return errors.Join(doErr, err)
@@ -432,7 +433,7 @@ func (a *agent) Reregister(ctx context.Context, r *wire.Reregister) error {
 			return
 		}
 		if err = a.persist(a.id.Bump); err == nil {
-			a.setTags(a.fence.Cluster(), a.id.Incarnation)
+			a.publishIdentity(a.fence.Cluster(), a.id.Incarnation)
 		}
 	})
 	return errors.Join(doErr, err)
@@ -460,7 +461,7 @@ func (a *agent) handleRequest(d wire.WorkerDown) {
 	case d.Purge != nil:
 		a.handlePurge(d.Purge)
 	case d.LeaveAck != nil:
-		a.stop.left = a.stop.begun
+		a.stop.left = a.stop.begun // only a stopping worker has sent a Leave
 	case d.RestartAck != nil:
 		if a.handover != nil && a.handover.sent {
 			a.handover.acked = true
@@ -490,7 +491,7 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 			Worker: a.id.ID, Incarnation: a.id.Incarnation, Cluster: a.fence.Cluster().ID, Term: a.fence.Term(),
 			Leader: a.leader, Ready: a.up != nil && !a.stop.begun && a.offer.Fault == "",
 			Stopping: a.stop.begun, Restarting: a.handover != nil, Archiving: a.shipper.Pending(),
-			Process: a.id.Proc, Epoch: a.fence.Cluster().Epoch, ForeignCluster: a.foreign.ID,
+			Process: a.id.Proc, Epoch: a.fence.Cluster().Epoch, ForeignCluster: a.foreignCluster.ID,
 			Recovered: a.recovered, Offer: admin.NewStatusOffer(a.offer), Executors: []admin.StatusExecutor{},
 		}
 		for _, r := range a.table.Inventory() {
@@ -584,14 +585,14 @@ func (a *agent) rejoin(cluster string) error {
 	}
 	a.log.Warn("left cluster for `hearth worker rejoin`; executors run until the new leader kills them",
 		"cluster", cluster, "executors", a.table.Live())
-	a.foreign = model.ClusterIdentity{}
-	a.setTags(a.fence.Cluster(), a.id.Incarnation)
+	a.foreignCluster = model.ClusterIdentity{}
+	a.publishIdentity(a.fence.Cluster(), a.id.Incarnation)
 	return nil
 }
 
 // ForeignCluster implements session.Handler.
 func (a *agent) ForeignCluster(ctx context.Context, theirs model.ClusterIdentity) (own model.ClusterIdentity) {
-	_ = a.do(ctx, func() { a.foreign, own = theirs, a.fence.Cluster() })
+	_ = a.do(ctx, func() { a.foreignCluster, own = theirs, a.fence.Cluster() })
 	return own
 }
 

@@ -31,7 +31,7 @@ func sessionAgent(t *testing.T) *agent {
 	if a.masters, err = state.OpenMasters(filepath.Join(dir, "masters"), nil, a.log); err != nil {
 		t.Fatal(err)
 	}
-	a.setTags = func(model.ClusterIdentity, uint64) {}
+	a.publishIdentity = func(model.ClusterIdentity, uint64) {}
 	a.addSeeds = func([]string) {}
 	if err := a.fence.Admit(currentFence); err != nil {
 		t.Fatal(err)

@@ -30,8 +30,9 @@ func (a *agent) newShipper() *logship.Shipper {
 	})
 }
 
+// archiveOutput is the launch step that makes the shipper send the process's output to the log archive.
 func (l *launching) archiveOutput(context.Context) error {
-	if !l.noOutput {
+	if !l.skipArchive {
 		l.shipper.Track(l.ref, l.request.LogTicket)
 	}
 	return nil
@@ -46,7 +47,8 @@ func (a *agent) archiveWait(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// leaderlessDeadline returns when a stopping worker without a session exits. The archive needs no session.
+// leaderlessDeadline returns when a stopping worker without a session exits. That is later while it has output to
+// send, because any master accepts that without a session.
 func (a *agent) leaderlessDeadline(now time.Time) time.Time {
 	if until := a.archiveWait(now); until.After(a.stop.leaderless) {
 		return until

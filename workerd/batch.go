@@ -33,8 +33,8 @@ func (a *agent) do(ctx context.Context, f func()) error {
 // reports and callers of do wait for that write.
 func (a *agent) batch(first func()) {
 	began := time.Now()
-	a.busy.Store(&began)
-	defer a.busy.Store(nil)
+	a.batchStart.Store(&began)
+	defer a.batchStart.Store(nil)
 	a.batching = true
 	a.journal.BeginBatch()
 	first()
@@ -80,7 +80,7 @@ func (a *agent) failStarts(effects []reconcile.Effect, err error) []reconcile.Ef
 	var out []reconcile.Effect
 	for _, e := range effects {
 		if e.Kind == reconcile.EffectStart {
-			out = append(out, a.table.StartFailed(e.Ref, err, true)...)
+			out = append(out, a.table.StartFailed(e.Ref, err, workerAtFault)...)
 			continue
 		}
 		out = append(out, e)
@@ -101,7 +101,7 @@ func (a *agent) Deliver(ctx context.Context, d wire.WorkerDown) error {
 			return errStopped
 		}
 	}
-	if since := a.busy.Load(); since != nil && time.Since(*since) > stallThreshold {
+	if since := a.batchStart.Load(); since != nil && time.Since(*since) > stallThreshold {
 		if err := a.do(ctx, func() {}); err != nil { // returns once the slow batch has ended
 			return err
 		}

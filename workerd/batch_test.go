@@ -37,10 +37,10 @@ func batchAgent(t *testing.T) (*agent, string) {
 		launcher: &launcher.Launcher{},
 		log:      discardLogger(), fence: testFence(t, filepath.Join(t.TempDir(), "fence")), reports: rep, journal: opened.Journal,
 		table: reconcile.NewTable(discardLogger(), opened.Journal, rep), supervisor: newSupervisorConn(discardLogger(), nil, "worker-1"),
-		calls: make(chan func()), requests: make(chan wire.WorkerDown, maxDownQueue), done: make(chan struct{}), slots: make(chan struct{}, 1),
+		calls: make(chan func()), requests: make(chan wire.WorkerDown, maxQueuedRequests), done: make(chan struct{}), startSlots: make(chan struct{}, 1),
 		leases: session.NewLeaseTracker(nil), shipper: &logship.Shipper{},
 	}
-	a.disks = func(diskCheck) error { return nil }
+	a.runDiskCheck = func(diskCheck) error { return nil }
 	a.backgroundCtx = t.Context()
 	a.fence.SetIncarnation(1)
 	return a, path
@@ -223,12 +223,12 @@ func TestStart_SkipsKilledLaunch(t *testing.T) {
 	a, _ := batchAgent(t)
 	launch := launchesFrom(1)[0]
 	a.supervisor.client = struct{ Runner }{} // any use of it panics
-	a.slots <- struct{}{}
+	a.startSlots <- struct{}{}
 	a.batch(func() { a.handleRequest(launch) })
 	a.batch(func() {
 		a.handleRequest(wire.WorkerDown{Kill: &wire.KillRequest{Fence: launch.Launch.Fence, Ref: launch.Launch.Ref}})
 	})
-	<-a.slots
+	<-a.startSlots
 	a.batch(<-a.calls)
 	a.background.Wait()
 	if got := a.table.Inventory(); len(got) != 1 || got[0].State != model.ExecutorKilled {

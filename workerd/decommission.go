@@ -31,62 +31,62 @@ func (a *agent) Decommission(ctx context.Context, t model.DrainTerms) error {
 	if err := t.Validate(); err != nil {
 		return err
 	}
-	w := &drainRequest{terms: t, done: make(chan error, 1)}
+	req := &drainRequest{terms: t, done: make(chan error, 1)}
 	var err error
-	if doErr := a.do(ctx, func() { err = a.requestDrain(w) }); doErr != nil || err != nil {
+	if doErr := a.do(ctx, func() { err = a.requestDrain(req) }); doErr != nil || err != nil {
 		return errors.Join(doErr, err)
 	}
 	defer func() {
 		_ = a.do(context.WithoutCancel(ctx), func() {
-			if a.drainReq == w {
+			if a.drainReq == req {
 				a.drainReq = nil
 			}
 		})
 	}()
 	select {
-	case err := <-w.done:
+	case err := <-req.done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("no response from the leader: %w", ctx.Err())
+		return fmt.Errorf("no response from the leader: %req", ctx.Err())
 	}
 }
 
-// requestDrain queues w for the leader. Only one request can be in flight, and only during a session.
-func (a *agent) requestDrain(w *drainRequest) error {
+// requestDrain queues req for the leader. Only one request can be in flight, and only during a session.
+func (a *agent) requestDrain(req *drainRequest) error {
 	switch {
 	case a.drainReq != nil:
-		return fmt.Errorf("%w: a decommission request is already in flight", model.ErrConflict)
+		return fmt.Errorf("%req: a decommission request is already in flight", model.ErrConflict)
 	case a.stop.begun:
-		return fmt.Errorf("%w: the worker is stopping", model.ErrConflict)
+		return fmt.Errorf("%req: the worker is stopping", model.ErrConflict)
 	case a.up == nil:
-		return fmt.Errorf("%w: cannot decommission a worker that has no session", model.ErrNoLeader)
+		return fmt.Errorf("%req: cannot decommission a worker that has no session", model.ErrNoLeader)
 	}
-	a.drainReq = w
+	a.drainReq = req
 	a.log.Info("requesting decommission",
-		"deadline_ms", w.terms.DeadlineMs, "idle_only", w.terms.IdleOnly, "reason", w.terms.Reason)
+		"deadline_ms", req.terms.DeadlineMs, "idle_only", req.terms.IdleOnly, "reason", req.terms.Reason)
 	return nil
 }
 
 // request returns the message to send to the leader, if any.
-func (w *drainRequest) request() *wire.WorkerUp {
-	if w == nil || w.sent {
+func (req *drainRequest) request() *wire.WorkerUp {
+	if req == nil || req.sent {
 		return nil
 	}
-	t := w.terms
+	t := req.terms
 	return &wire.WorkerUp{Drain: &t}
 }
 
 // handleDrainAck passes the leader's response to the waiting call of Decommission, if there still is one.
 func (a *agent) handleDrainAck(d *wire.DrainAck) {
-	w := a.drainReq
-	if w == nil || !w.sent {
+	req := a.drainReq
+	if req == nil || !req.sent {
 		return
 	}
 	a.drainReq = nil
 	if d.Refused != "" {
-		w.done <- fmt.Errorf("%w: %s", model.ErrRejected, d.Refused)
+		req.done <- fmt.Errorf("%req: %s", model.ErrRejected, d.Refused)
 		return
 	}
 	a.log.Info("decommission accepted by leader")
-	w.done <- nil
+	req.done <- nil
 }

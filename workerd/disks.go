@@ -138,13 +138,14 @@ func (a *agent) persist(save func() error) error {
 	return err
 }
 
-// checkDisks returns the reason why the worker cannot launch processes, if any. It blocks for up to
-// diskCheckTimeout, so the event loop must not call it.
+// checkDisks returns the reason why the worker cannot launch processes, if any. During a disk fault it applies
+// checkRecovered instead of check. It blocks for up to diskCheckTimeout, so only run's first check, which precedes
+// the event loop, and other goroutines may call it.
 func (a *agent) checkDisks(check diskCheck) error {
 	if a.diskFaulty.Load() {
 		check = checkRecovered
 	}
-	return a.disks(check)
+	return a.runDiskCheck(check)
 }
 
 // setDiskFault records that the worker's disks have failed with err, or have recovered if err is nil. The fault is
@@ -160,7 +161,7 @@ func (a *agent) setDiskFault(err error) {
 		a.log.Error("disk fault; accepting no launches until it is repaired", "err", err)
 	default:
 		a.log.Info("disk fault cleared")
-		a.journalStale = true // appends may have failed, so compact rewrites it
+		a.journalStale = true // appends may have failed, so compactJournal rewrites it
 	}
 	a.health.disk = fault
 	a.diskFaulty.Store(err != nil)

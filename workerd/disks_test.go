@@ -25,7 +25,7 @@ func TestAgent_SavesNewEpochOnFullVolume(t *testing.T) {
 	defer func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }()
 	a, _ := batchAgent(t)
 	a.dataDir, a.fence = dir, testFence(t, filepath.Join(dir, state.FenceFile))
-	a.setTags, a.addSeeds = func(model.ClusterIdentity, uint64) {}, func([]string) {}
+	a.publishIdentity, a.addSeeds = func(model.ClusterIdentity, uint64) {}, func([]string) {}
 	a.masters = &state.MasterList{}
 	var err error
 	if a.id, err = state.OpenIdentity(dir, time.Now()); err != nil {

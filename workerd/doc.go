@@ -1,7 +1,7 @@
 // Package workerd is the worker daemon. It offers a machine's cores, memory and named resources to
 // the cluster, and starts and kills processes at the leader's request.
 //
-// This package holds the startup wiring (worker.go), the steps of a launch (launch.go) and the agent
+// This package holds the startup wiring (worker.go), the steps of a launch (launch_steps.go) and the agent
 // (agent.go), an event loop that connects these components:
 //
 //   - session finds the leader, sends heartbeats and tracks the singleton lease.
@@ -13,7 +13,7 @@
 //   - host detects the machine's capacity.
 //   - admin serves HTTP and the control socket.
 //
-// These packages share the work directory, and storage.go connects them:
+// These packages share the work directory, and storage_wiring.go connects them:
 //
 //   - workdir has the layout of the directory, and the retention of each process's part.
 //   - account chooses the Unix account of a process, and its sandbox.
@@ -25,6 +25,14 @@
 //   - diskspace removes old files, and stops the job that has filled a volume.
 //   - purge clears what a removed user has left.
 //   - jobfile opens and writes files where a job could have planted a symlink.
+//
+// These terms recur:
+//
+//   - The offer is what the worker tells the leader that it has: cores, memory, resources, labels and faults.
+//   - A session is the worker's stream to the leader. It opens with the worker's Hello and the leader's Welcome.
+//   - The fence is the cluster and the highest term that the worker has accepted. It rejects deposed leaders.
+//   - In a planned restart, the worker hands its running processes over to the next worker process (handover.go).
+//   - A disk fault is a full or broken work or data directory. It stops all launches (disk_faults.go).
 //
 // "Executor" here means any process that the leader has placed on the worker, including a cluster-mode driver. Code
 // outside the event loop reaches the agent's state through agent.do. Calls that touch the work directory go through

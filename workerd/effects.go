@@ -21,7 +21,7 @@ import (
 // deliver their results through do.
 func (a *agent) perform(effects []reconcile.Effect) {
 	// A broken GPU stays in the offer while an executor is assigned to it, and that executor may just have exited.
-	if len(a.health.missing) > 0 {
+	if len(a.health.missingResources) > 0 {
 		a.withdrawResources()
 		a.announceOffer()
 	}
@@ -142,15 +142,15 @@ func (a *agent) recordFailure(ref model.ExecutorRef) {
 
 // handleKill handles the leader's request to kill an executor. If the leader asks for a decommission and Spark in
 // that executor supports it, the executor is not killed: it moves its blocks away and then exits by itself.
-func (a *agent) handleKill(o *wire.KillRequest) {
-	p, started := a.table.Process(o.Ref)
-	if o.Decommission && started && decommissionJVM(p) {
+func (a *agent) handleKill(req *wire.KillRequest) {
+	p, started := a.table.Process(req.Ref)
+	if req.Decommission && started && decommissionJVM(p) {
 		return
 	}
 	// A kill for exceeding the runtime limit counts as a failure, whose logs are kept longer. Only the request
 	// carries that flag, and the worker may restart before the exit, so it is recorded now.
-	if o.Overtime && started {
-		a.recordFailure(o.Ref)
+	if req.Overtime && started {
+		a.recordFailure(req.Ref)
 	}
-	a.perform(a.table.Kill(o))
+	a.perform(a.table.Kill(req))
 }

@@ -18,7 +18,8 @@ import (
 )
 
 // fetchEventLog is the launch step that downloads a Spark event log from the log archive, for the History Server
-// that is about to start. It tries each master once.
+// that is about to start. An event log is a driver's record of its jobs and tasks, with one JSON object on each line.
+// The step tries each master once.
 func (l *launching) fetchEventLog(ctx context.Context) error {
 	if !l.request.Spec.NeedsEventLog {
 		return nil
@@ -65,13 +66,16 @@ func (l *launching) eventLogFrom(ctx context.Context, addr string) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeEvents writes a chunk of an event log, and marks where events are missing. A gap can split a line.
+// writeEvents writes a chunk of an event log, with a marker line wherever the log archive has lost events. A loss can
+// begin or end in the middle of a line, so each marker has a newline on both sides.
 func writeEvents(w io.Writer, c api.LogChunk) error {
+	lostBeforeChunk := c.Truncated
+	lostEndOfLog := c.Unfinished
 	var before, after string
-	if c.Truncated {
+	if lostBeforeChunk {
 		before = "\n" + launch.EventLogGap + "\n"
 	}
-	if c.Unfinished {
+	if lostEndOfLog {
 		after = "\n" + launch.EventLogUnfinished + "\n"
 	}
 	_, err := fmt.Fprintf(w, "%s%s%s", before, c.Data, after)

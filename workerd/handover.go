@@ -25,9 +25,9 @@ var ErrRestart = errors.New("worker restart requested")
 type handover struct {
 	// restart makes Run return ErrRestart instead of nil.
 	restart bool
-	window  time.Duration
+	window  time.Duration // how long the leader and the supervisor wait for the next worker process
 
-	deadline time.Time
+	deadline time.Time     // for the handover itself
 	sent     bool          // on the current session
 	sentAt   time.Duration // CLOCK_BOOTTIME before sending, so before the leader's window starts
 	acked    bool          // by the leader
@@ -139,7 +139,7 @@ func (a *agent) finishHandover(h *handover, err error) {
 		return
 	}
 	a.handedOver = true
-	a.supervisor.kept = true
+	a.supervisor.handedOver = true
 	a.log.Info("planned restart: handover complete", "executors", a.table.Live(), "window", h.window)
 	h.done <- nil
 }

@@ -22,8 +22,9 @@ type health struct {
 	disk, command    string // make up Offer.Fault
 	spark, resources string // make up Offer.Withdrawn
 
-	// all holds the addresses at the worker's start, and missing those that discovery no longer finds.
-	all, missing model.Resources
+	// allResources holds the addresses of resources such as GPUs at the worker's start, and missingResources those
+	// that discovery no longer finds.
+	allResources, missingResources model.Resources
 }
 
 // setHealth stores the result of a check in its field of a.health, and updates the offer.
@@ -43,17 +44,18 @@ func (a *agent) setHealth(field *string, failure string) {
 func (a *agent) announceOffer() {
 	a.offer.Fault = model.TrimReason(cmp.Or(a.health.disk, a.health.command))
 	a.offer.Withdrawn = model.TrimReason(strings.Trim(a.health.spark+"; "+a.health.resources, "; "))
-	now, told := &a.offer, &a.helloOffer
-	sameFailures := checkOf(now.Fault) == checkOf(told.Fault) && checkOf(now.Withdrawn) == checkOf(told.Withdrawn)
-	sameResources := maps.EqualFunc(now.Resources, told.Resources, slices.Equal)
-	changed := !sameFailures || !sameResources || !maps.Equal(now.Labels, told.Labels)
+	current, told := &a.offer, &a.helloOffer
+	sameFailures := checkName(current.Fault) == checkName(told.Fault) &&
+		checkName(current.Withdrawn) == checkName(told.Withdrawn)
+	sameResources := maps.EqualFunc(current.Resources, told.Resources, slices.Equal)
+	changed := !sameFailures || !sameResources || !maps.Equal(current.Labels, told.Labels)
 	if changed && a.up != nil && !a.stop.begun && a.handover == nil {
 		a.reconnect()
 	}
 }
 
-// checkOf returns the name of the check in a failure such as "health command: exit status 1".
-func checkOf(failure string) string {
+// checkName returns the name of the check in a failure such as "health command: exit status 1".
+func checkName(failure string) string {
 	check, _, _ := strings.Cut(failure, ":")
 	return check
 }
@@ -143,7 +145,7 @@ func (w *Worker) watchResources(ctx context.Context, p *parts) error {
 		}
 		if ctx.Err() == nil {
 			_ = a.do(ctx, func() {
-				a.health.all, a.health.missing = p.offer.Resources, missing
+				a.health.allResources, a.health.missingResources = p.offer.Resources, missing
 				a.withdrawResources()
 				a.setHealth(&a.health.resources, strings.Join(failures, "; "))
 			})
@@ -155,8 +157,8 @@ func (w *Worker) watchResources(ctx context.Context, p *parts) error {
 // withdrawResources removes from the offer the addresses, such as GPUs, that discovery no longer finds. One that an
 // executor uses stays until that exits, because the leader places nothing on a worker that uses more than it offers.
 func (a *agent) withdrawResources() {
-	offered := a.health.all.Clone()
-	for name, gone := range a.health.missing {
+	offered := a.health.allResources.Clone()
+	for name, gone := range a.health.missingResources {
 		offered[name] = slices.DeleteFunc(offered[name], func(addr string) bool {
 			return slices.Contains(gone, addr) && !a.table.Assigned(name, addr)
 		})

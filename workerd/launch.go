@@ -88,6 +88,12 @@ type launching struct {
 // errLaunchSettled ends a launch whose outcome is reported elsewhere, so runLaunch must not report a failure.
 var errLaunchSettled = errors.New("the launch needs no report")
 
+// Values for the outage parameter of reconcile.Table.StartFailed.
+const (
+	workerAtFault    = true // the executor is LOST, which costs its application no retry
+	workerNotAtFault = false
+)
+
 // runLaunch runs the steps until one fails. It has no timeout, because on an overloaded host a slow
 // start is better than another one. The leader enforces the deadline.
 func (a *agent) runLaunch(ctx context.Context, request *wire.LaunchRequest) {
@@ -146,7 +152,7 @@ func (l *launching) checkFreeSpace(ctx context.Context) error {
 	}
 	_ = l.do(context.WithoutCancel(ctx), func() {
 		l.setDiskFault(err)
-		l.perform(l.table.StartFailed(l.ref, diskFaultError(err.Error()), true))
+		l.perform(l.table.StartFailed(l.ref, diskFaultError(err.Error()), workerAtFault))
 	})
 	return errLaunchSettled
 }
@@ -284,13 +290,13 @@ func fetchingText(name string, got, size int64) string {
 func (l *launching) takeSlot(ctx context.Context) error {
 	l.queued = time.Now()
 	select {
-	case l.slots <- struct{}{}:
+	case l.startSlots <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	l.runner = l.supervisor.get()
 	if l.runner == nil {
-		<-l.slots
+		<-l.startSlots
 		return supervisor.ErrDisconnected
 	}
 	ctx, l.stopWatching = context.WithCancel(ctx)
@@ -303,7 +309,7 @@ func (l *launching) takeSlot(ctx context.Context) error {
 // supervisor, because the start may be blocked forever.
 func (l *launching) watchStart(ctx context.Context) {
 	slow := retry.Sleep(ctx, slowStart) == nil
-	<-l.slots
+	<-l.startSlots
 	if slow {
 		_ = l.do(ctx, func() {
 			l.table.FetchProgress(l.ref, "the process is slow to start; check for overload or a hung mount")
@@ -345,7 +351,7 @@ func (l *launching) renewLease(ctx context.Context) error {
 
 // startProcess is the last launch step. It has the supervisor start the process, and records that in the table.
 func (l *launching) startProcess(ctx context.Context) error {
-	l.supervisor.used.Store(true)
+	l.supervisor.hasStarted.Store(true)
 	started, err := l.runner.Start(ctx, l.start)
 	l.stopWatching()
 	if errors.Is(err, supervisor.ErrDisconnected) {
@@ -367,14 +373,14 @@ func (l *launching) startProcess(ctx context.Context) error {
 }
 
 // withDirHint adds the user and the fix to an error about the working directory that a submitter chose.
-func withDirHint(o *wire.LaunchRequest, user *account.Account, err error) error {
-	if o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory {
+func withDirHint(req *wire.LaunchRequest, user *account.Account, err error) error {
+	if req.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory {
 		return err
 	}
 	if user != nil {
 		err = fmt.Errorf("%w for user %s", err, user.Name)
 	}
-	if o.Spec.Kind == model.KindDriver {
+	if req.Spec.Kind == model.KindDriver {
 		return fmt.Errorf("%w (change or omit --chdir)", err)
 	}
 	return fmt.Errorf("%w (pass --chdir DIR or --private-dir)", err)
@@ -384,7 +390,7 @@ func withDirHint(o *wire.LaunchRequest, user *account.Account, err error) error 
 func (l *launching) endIfKilled(ctx context.Context) (err error) {
 	_ = l.do(context.WithoutCancel(ctx), func() {
 		if l.table.Killed(l.ref) {
-			l.perform(l.table.StartFailed(l.ref, context.Canceled, false))
+			l.perform(l.table.StartFailed(l.ref, context.Canceled, workerNotAtFault))
 			err = errLaunchSettled
 		}
 	})
@@ -394,7 +400,7 @@ func (l *launching) endIfKilled(ctx context.Context) (err error) {
 // watchKill calls kill once ref is killed. It repeats that until ctx is canceled, because the
 // supervisor may not have the start request yet.
 func (a *agent) watchKill(ctx context.Context, ref model.ExecutorRef, kill func()) {
-	for retry.Sleep(ctx, fetchKillPoll) == nil {
+	for retry.Sleep(ctx, killPollInterval) == nil {
 		killed := false
 		_ = a.do(ctx, func() { killed = a.table.Killed(ref) })
 		if killed {

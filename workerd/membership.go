@@ -30,10 +30,10 @@ type membership struct {
 	// restarting reports whether the worker is exiting for a planned restart.
 	restarting func() bool
 
-	tagsMu sync.Mutex
-	tags   gossip.Tags
-	dirty  chan struct{} // capacity 1: the identity has changed
-	memory chan struct{} // capacity 1: the memory usage has changed
+	tagsMu          sync.Mutex
+	tags            gossip.Tags
+	identityChanged chan struct{} // capacity 1
+	memoryChanged   chan struct{} // capacity 1
 }
 
 func newMembership(
@@ -42,12 +42,12 @@ func newMembership(
 ) *membership {
 	return &membership{
 		log: log, gossip: g, finder: finder, suspect: suspect, restarting: restarting, tags: tags,
-		dirty: make(chan struct{}, 1), memory: make(chan struct{}, 1),
+		identityChanged: make(chan struct{}, 1), memoryChanged: make(chan struct{}, 1),
 	}
 }
 
-// setIdentity updates the cluster and incarnation tags. It never blocks.
-func (m *membership) setIdentity(cluster model.ClusterIdentity, incarnation uint64) {
+// publishIdentity updates the cluster and incarnation tags. It never blocks.
+func (m *membership) publishIdentity(cluster model.ClusterIdentity, incarnation uint64) {
 	m.tagsMu.Lock()
 	same := m.tags.Cluster == cluster && m.tags.Incarnation == incarnation
 	m.tags.Cluster, m.tags.Incarnation = cluster, incarnation
@@ -56,7 +56,7 @@ func (m *membership) setIdentity(cluster model.ClusterIdentity, incarnation uint
 		return
 	}
 	select {
-	case m.dirty <- struct{}{}:
+	case m.identityChanged <- struct{}{}:
 	default:
 	}
 }
@@ -67,7 +67,7 @@ func (m *membership) setMemoryUsed(memoryMiB int64) {
 	m.tags.MemoryUsedMiB = uint64(max(0, memoryMiB))
 	m.tagsMu.Unlock()
 	select {
-	case m.memory <- struct{}{}:
+	case m.memoryChanged <- struct{}{}:
 	default:
 	}
 }
@@ -94,7 +94,7 @@ func (m *membership) run(ctx context.Context) error {
 	err := m.gossip.Run(ctx)
 	cancel()
 	if err == nil && !m.restarting() {
-		leave, stop := context.WithTimeout(context.WithoutCancel(ctx), gossipTimeout)
+		leave, stop := context.WithTimeout(context.WithoutCancel(ctx), gossipLeaveTimeout)
 		if err := m.gossip.Leave(leave); err != nil {
 			m.log.Warn("failed to leave gossip; peers will report this worker as failed", "err", err)
 		}
@@ -132,18 +132,18 @@ func (m *membership) watch(ctx context.Context) {
 // publishTags broadcasts tag changes. It has its own goroutine because SetTags can block. Changes
 // of memory usage are rate-limited, or in a large pool they would crowd out failure detection.
 func (m *membership) publishTags(ctx context.Context) {
-	memory := m.memory // nil during the pause after a broadcast of the memory usage
+	memory := m.memoryChanged // nil during the pause after a broadcast of the memory usage
 	var resume <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-resume:
-			memory = m.memory
+			memory = m.memoryChanged
 			continue
 		case <-memory:
 			memory, resume = nil, time.After(m.gossip.Pace(memoryTagInterval))
-		case <-m.dirty:
+		case <-m.identityChanged:
 		}
 		m.tagsMu.Lock()
 		tags := m.tags

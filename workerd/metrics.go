@@ -132,12 +132,12 @@ func (m *metrics) welcomed() {
 	}
 }
 
-func (m *metrics) cleaned(k workdir.PruneStats) {
+func (m *metrics) cleaned(stats workdir.PruneStats) {
 	if m != nil {
-		m.removed.Add(float64(k.Removed))
-		m.freed.Add(float64(max(k.Freed, 0)))
-		m.work.WithLabelValues("live").Set(float64(max(k.Live, 0)))
-		m.work.WithLabelValues("ended").Set(float64(max(k.Ended, 0)))
+		m.removed.Add(float64(stats.Removed))
+		m.freed.Add(float64(max(stats.Freed, 0)))
+		m.work.WithLabelValues("live").Set(float64(max(stats.Live, 0)))
+		m.work.WithLabelValues("ended").Set(float64(max(stats.Ended, 0)))
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 // localizeGang fixes the list of hosts that a member of a gang gets. A member listens on its own entry, so if this
 // worker's advertised host cannot accept connections here, the entry becomes the address of a local interface.
 func (l *launching) localizeGang(ctx context.Context) error {
-	own, gang := l.launcher.Advertise, l.request.Spec.Gang
+	own, gang := l.launcher.Advertise, l.request.Spec.Gang // own is empty if it equals the bind address
 	if gang == nil || own == "" || acceptsPeers(ctx, own) {
 		return nil
 	}

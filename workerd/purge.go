@@ -18,7 +18,7 @@ const (
 	// purgeTimeout bounds one attempt. It takes that long only if a process survives SIGKILL.
 	purgeTimeout   = 10 * time.Second
 	firstPurgePoll = 10 * time.Millisecond
-	lastPurgePoll  = time.Second
+	maxPurgePoll   = time.Second
 	// maxPurges is how many users are purged concurrently, so that a stuck process of one does not delay the others.
 	maxPurges = 16
 )
@@ -60,7 +60,7 @@ func (a *agent) handlePurge(req *wire.PurgeRequest) {
 
 // keepPurging retries the purge of a removed user until it succeeds or ctx is canceled.
 func (a *agent) keepPurging(ctx context.Context, user string, generation int64) error {
-	for backoff := retry.New(lastPurgePoll, time.Minute); ; {
+	for backoff := retry.New(maxPurgePoll, time.Minute); ; {
 		err := a.purge(ctx, user, generation)
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -94,7 +94,7 @@ func (a *agent) purge(ctx context.Context, user string, generation int64) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
 	defer cancel()
-	for backoff := retry.New(firstPurgePoll, lastPurgePoll); ; {
+	for backoff := retry.New(firstPurgePoll, maxPurgePoll); ; {
 		left := 0
 		err := a.do(ctx, func() { //nolint:contextcheck // kills are background goroutines
 			kills, n := a.table.Purge(user, generation)

@@ -23,7 +23,7 @@ func (w *Worker) setUpPython(_ context.Context, p *parts) error {
 	path, err := python.FindUV(cmp.Or(conf.UV, "uv"), environ, p.accounts)
 	if err != nil {
 		w.log.Warn("not using uv", "missing_capability", model.CapabilityPython, "err", err)
-	} else if path == "" && conf.UV+conf.Index != "" {
+	} else if configured := conf.UV != "" || conf.Index != ""; path == "" && configured {
 		w.log.Warn("found no uv that jobs can run; install it or set worker.uv",
 			"missing_capability", model.CapabilityPython)
 	}
@@ -54,7 +54,7 @@ func (l *launching) WatchBuild(ctx context.Context) (_ context.Context, stop fun
 	ctx, kill := context.WithCancelCause(ctx)
 	l.background.Go(func() { l.watchKill(ctx, l.ref, func() { kill(reconcile.ErrKilledDuringFetch) }) })
 	l.background.Go(func() { // each report extends the leader's launch deadline
-		for delay := fetchKillPoll; retry.Sleep(ctx, delay) == nil; delay = progressInterval {
+		for delay := killPollInterval; retry.Sleep(ctx, delay) == nil; delay = progressInterval {
 			_ = l.do(ctx, func() { l.table.FetchProgress(l.ref, model.PreparingPython) })
 		}
 	})
@@ -80,7 +80,7 @@ func (a *agent) RunBuild(ctx context.Context, req supervisor.StartRequest) (supe
 	}
 	a.buildExits.Store(req.Key, exited)
 	defer a.buildExits.Delete(req.Key)
-	a.supervisor.used.Store(true)
+	a.supervisor.hasStarted.Store(true)
 	_, err := runner.Start(ctx, req)
 	for err == nil {
 		select {
@@ -88,7 +88,7 @@ func (a *agent) RunBuild(ctx context.Context, req supervisor.StartRequest) (supe
 			return exit, nil
 		case <-ctx.Done():
 			err = context.Cause(ctx)
-		case <-time.After(fetchKillPoll):
+		case <-time.After(killPollInterval):
 			if a.supervisor.get() != runner {
 				err = supervisor.ErrDisconnected
 			}

@@ -117,7 +117,7 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 			return err != nil
 		})
 		if len(leftOut) > 0 {
-			failures = append(failures, leftOutText(leftOut))
+			failures = append(failures, unusableRootsText(leftOut))
 		}
 		labels := w.labels(p, usable)
 		_ = a.do(ctx, func() {
@@ -129,7 +129,7 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 	return nil
 }
 
-func leftOutText(roots diskspace.LocalRootProblems) string {
+func unusableRootsText(roots diskspace.LocalRootProblems) string {
 	return "Spark's local directory " + roots.String()
 }
 
@@ -142,7 +142,7 @@ func firstLocalDirsCheck(p *parts) {
 		maps.Copy(leftOut, roots)
 	}
 	if len(leftOut) > 0 {
-		p.health.spark = leftOutText(leftOut)
+		p.health.spark = unusableRootsText(leftOut)
 	}
 }
 

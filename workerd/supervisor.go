@@ -22,7 +22,7 @@ const supervisorDir = "supervisor"
 // ErrSupervisorLost is returned by Run if the supervisor crashes repeatedly without starting a process.
 var ErrSupervisorLost = errors.New("process supervisor crashed too often")
 
-// supervisorConn holds the connection to the current supervisor. get and used are safe for concurrent use;
+// supervisorConn holds the connection to the current supervisor. get and hasStarted are safe for concurrent use;
 // only the agent and its goroutines may use the other methods.
 type supervisorConn struct {
 	log      hclog.Logger
@@ -32,9 +32,9 @@ type supervisorConn struct {
 	mu     sync.Mutex
 	client Runner // nil while there is none
 
-	used    atomic.Bool // a process was started since the last crash
-	crashes []time.Time // of unused supervisors, within supervisorRestartWindow
-	kept    bool        // handed over to the next worker process
+	hasStarted atomic.Bool // a process was started since the last crash
+	crashes    []time.Time // of supervisors that had started none, within supervisorRestartWindow
+	handedOver bool        // to the next worker process
 }
 
 func newSupervisorConn(log hclog.Logger, open OpenRunner, workerID string) *supervisorConn {
@@ -74,6 +74,7 @@ func (k *supervisorConn) get() Runner {
 	return k.client
 }
 
+// take is like get, but leaves no connection behind.
 func (k *supervisorConn) take() Runner {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -112,12 +113,12 @@ func (a *agent) replaceSupervisor(c Runner) {
 	now := time.Now()
 	// Count only crashes of a supervisor that has started no process. A workload can kill the supervisor, and that
 	// must not stop the worker.
-	if !k.used.Swap(false) {
+	if !k.hasStarted.Swap(false) {
 		expired := func(t time.Time) bool { return now.Sub(t) > supervisorRestartWindow }
 		k.crashes = append(slices.DeleteFunc(k.crashes, expired), now)
 	}
 	if len(k.crashes) > maxSupervisorRestarts {
-		a.fail = fmt.Errorf("%w (%d times within %s, see supervisor/supervisor.log in the data directory): %w",
+		a.fatalErr = fmt.Errorf("%w (%d times within %s, see supervisor/supervisor.log in the data directory): %w",
 			ErrSupervisorLost, len(k.crashes), supervisorRestartWindow, errors.Join(err, c.Close()))
 		return
 	}
@@ -129,7 +130,7 @@ func (a *agent) replaceSupervisor(c Runner) {
 		next, entries, err := k.connect(a.backgroundCtx, known)
 		_ = a.do(context.WithoutCancel(a.backgroundCtx), func() {
 			if err != nil {
-				a.fail = fmt.Errorf("replace the supervisor: %w", err)
+				a.fatalErr = fmt.Errorf("replace the supervisor: %w", err)
 				return
 			}
 			k.set(next) // not earlier, or Reattach would report a process that has just started as lost
@@ -148,7 +149,7 @@ func (k *supervisorConn) close() error {
 	if c == nil {
 		return nil
 	}
-	if k.kept {
+	if k.handedOver {
 		return c.Close()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), supervisorCallTimeout)

@@ -101,7 +101,7 @@ func (w *Worker) Control() (admin.Worker, error) {
 type parts struct {
 	accounts   *account.Accounts
 	spark      launcher.Spark
-	keptAge    time.Duration // of finished applications' directories; 0 selects the default
+	keptAge    time.Duration // how long the directories of finished applications are kept; 0 selects the default
 	id         *state.Identity
 	ports      state.Ports // saved by a planned restart
 	control    net.Listener
@@ -115,10 +115,10 @@ type parts struct {
 	grpcL      net.Listener
 	httpL      net.Listener
 	metrics    *metrics
-	limited    limit.Observer
+	onRefusal  limit.Observer // counts and logs what is refused for exceeding a limit, such as one on connections
 	gossip     *gossip.Gossip
 	offer      model.Offer
-	health     health // at the start
+	health     health // results of the checks at startup
 	agent      *agent
 	sessions   *session.Manager
 	members    *membership
@@ -126,9 +126,10 @@ type parts struct {
 	server     *rpc.Server
 	web        *admin.HTTPServer
 
-	pythonCache *python.Cache
-	controller  *admin.ControlServer
-	// customEncryption means that the shuffle service may reject applications with default settings.
+	pythonCache   *python.Cache
+	controlServer *admin.ControlServer
+	// customEncryption means that Spark's configuration changes or disables network encryption, so the shuffle
+	// service may reject applications with default settings.
 	customEncryption bool
 }
 
@@ -173,10 +174,10 @@ func ignoreClosed(err error) error {
 // gossip, the servers and the supervisor stop.
 func (w *Worker) Run(ctx context.Context) (err error) {
 	p := parts{metrics: newMetrics(w.cfg.Version, w.deps.Certificate)}
-	p.limited = web.ObserveLimits(p.metrics.reg, w.log)
-	var taken []step
+	p.onRefusal = web.ObserveLimits(p.metrics.reg, w.log)
+	var toUndo []step
 	defer func() {
-		for _, s := range slices.Backward(taken) {
+		for _, s := range slices.Backward(toUndo) {
 			if undoErr := s.undo(&p); undoErr != nil {
 				err = errors.Join(err, fmt.Errorf("stop worker: %s: %w", s.name, undoErr))
 			}
@@ -191,14 +192,14 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 			return fmt.Errorf("start worker: %s: %w", s.name, err)
 		}
 		if s.undo != nil {
-			taken = append(taken, s)
+			toUndo = append(toUndo, s)
 		}
 	}
 	w.assemble(&p)
-	w.announce(&p)
+	w.markReady(&p)
 	group := lifecycle.New(stopMargin + supervisorCallTimeout)
 	p.agent.extendStop = group.Extend
-	group.Add("control socket", p.controller.Run, nil)
+	group.Add("control socket", p.controlServer.Run, nil)
 	group.Add("web server", func(ctx context.Context) error { return p.web.Run(ctx, p.httpL) }, nil)
 	group.Add("gRPC server", p.server.Run, nil)
 	group.Add("gossip", p.members.run, nil)
@@ -256,6 +257,7 @@ func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
 	return nil
 }
 
+// openFence loads the fence, and the saved addresses of the masters.
 func (w *Worker) openFence(_ context.Context, p *parts) (err error) {
 	p.fence, err = state.OpenFence(filepath.Join(w.cfg.DataDir, state.FenceFile), w.log)
 	if err != nil {
@@ -355,7 +357,7 @@ func (w *Worker) gossipOn(p *parts, port int) (err error) {
 		NodeID: string(p.id.ID), BindHost: w.cfg.Bind, BindPort: port, AdvertiseHost: w.cfg.Advertise,
 		Tags: w.tags(p), Join: w.cfg.Join,
 		Keys: w.deps.GossipKeys, KeyringFile: filepath.Join(w.cfg.DataDir, keyringFile),
-		Logger: w.log.Named("gossip"), Transport: w.deps.Network, Limited: p.limited,
+		Logger: w.log.Named("gossip"), Transport: w.deps.Network, Limited: p.onRefusal,
 	})
 	if err != nil {
 		return err
@@ -426,7 +428,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		}
 	}
 	p.supervisor = newSupervisorConn(w.log, open, string(p.id.ID))
-	cleanup := make(chan model.AppID, maxDownQueue)
+	cleanup := make(chan model.AppID, maxQueuedRequests)
 	reports := reconcile.NewReports(p.id.Incarnation)
 	drivers, err := launcher.NewDriverTLS(w.deps.ClientTLS, w.deps.CABundle)
 	if err != nil {
@@ -443,20 +445,20 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 			Environ: p.accounts.Environ(w.deps.Environ), Accounts: p.accounts, LogURL: w.webURL(p),
 			DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
 		},
-		artifacts:  p.artifacts,
-		members:    p.gossip.Members,
-		health:     p.health,
-		masterDial: rpc.DialConfig{TLS: w.deps.ClientTLS, Dial: w.dialer(), Principal: string(p.id.ID)},
-		disks:      w.diskChecker(p),
-		dataDir:    w.cfg.DataDir,
-		dirGuard:   hang.NewGuard(workDirTimeout),
-		dialAs:     w.dialAs,
-		metrics:    p.metrics,
-		cleanup:    cleanup,
-		calls:      make(chan func()),
-		requests:   make(chan wire.WorkerDown, maxDownQueue),
-		done:       make(chan struct{}),
-		slots:      make(chan struct{}, maxStartsInFlight),
+		artifacts:    p.artifacts,
+		members:      p.gossip.Members,
+		health:       p.health,
+		masterDial:   rpc.DialConfig{TLS: w.deps.ClientTLS, Dial: w.dialer(), Principal: string(p.id.ID)},
+		runDiskCheck: w.diskChecker(p),
+		dataDir:      w.cfg.DataDir,
+		dirGuard:     hang.NewGuard(workDirTimeout),
+		dialAs:       w.dialAs,
+		metrics:      p.metrics,
+		cleanup:      cleanup,
+		calls:        make(chan func()),
+		requests:     make(chan wire.WorkerDown, maxQueuedRequests),
+		done:         make(chan struct{}),
+		startSlots:   make(chan struct{}, maxStartsInFlight),
 	}
 	w.connectStorage(p, a, cleanup)
 	if w.cfg.Advertise != w.cfg.Bind {
@@ -506,35 +508,57 @@ func (w *Worker) webURL(p *parts) string {
 	return scheme + w.advertised(p.httpL)
 }
 
-// assemble wires together the components that the startup steps opened.
+// assemble creates the components that need the agent, and gives the agent its callbacks into them.
 func (w *Worker) assemble(p *parts) {
-	p.agent.shipper, p.agent.noOutput = p.agent.newShipper(), w.deps.NoOutput
-	p.cleaner.Held, p.cleaner.Holds = p.agent.shipper.Held, p.agent.shipper.Holds
+	connectLogArchive(p, w.deps.NoOutput)
+	w.connectCluster(p)
+	w.createServers(p)
+}
+
+// connectLogArchive creates the log shipper, and keeps the cleaner from pruning logs that it has yet to send.
+func connectLogArchive(p *parts, skipArchive bool) {
+	p.agent.shipper = p.agent.newShipper()
+	p.agent.skipArchive = skipArchive
+	p.cleaner.AppsAwaitingArchive = p.agent.shipper.AppsAwaitingArchive
+	p.cleaner.AwaitsArchive = p.agent.shipper.AwaitsArchive
+}
+
+// connectCluster creates the manager of sessions with the leader, and the link between those and gossip.
+func (w *Worker) connectCluster(p *parts) {
 	finder := client.NewLeaderFinder(w.cfg.Masters, nil)
 	finder.AddSeeds(p.masters.List())
 	p.sessions = session.NewManager(w.log, finder, p.agent.masterDial, p.agent, p.agent.leases)
-	p.members = newMembership(w.log, p.gossip, finder, p.sessions.Suspect,
-		func() bool { return p.agent.handedOver }, w.tags(p))
-	p.agent.setTags = p.members.setIdentity
-	p.agent.addSeeds = p.members.gossip.AddSeeds
 	p.agent.reconnect = p.sessions.Reconnect
-	logs := proclog.NewReader(p.dir, p.agent.alive, p.limited)
+
+	inPlannedRestart := func() bool { return p.agent.handedOver }
+	p.members = newMembership(w.log, p.gossip, finder, p.sessions.Suspect, inPlannedRestart, w.tags(p))
+	p.agent.publishIdentity = p.members.publishIdentity
+	p.agent.addSeeds = p.members.gossip.AddSeeds
+}
+
+// createServers creates the servers for gRPC, the control socket and HTTP. Run starts them.
+func (w *Worker) createServers(p *parts) {
+	logs := proclog.NewReader(p.dir, p.agent.alive, p.onRefusal)
 	p.server = rpc.NewServer(rpc.ServerConfig{
 		Listener: p.grpcL, TLS: w.deps.ServerTLS, Logger: w.log.Named("rpc"), Observe: p.agent.metrics.rpc.Observe,
-		Ready: func(ctx context.Context) bool { return p.agent.Ready(ctx) == nil }, Limited: p.limited,
+		Ready: func(ctx context.Context) bool { return p.agent.Ready(ctx) == nil }, Limited: p.onRefusal,
 	}, rpc.Services{Worker: &service{agent: p.agent, logs: logs}})
-	p.controller = admin.NewControlServer(w.log.Named("control"), p.control, p.agent, w.deps.CheckSuccessor)
+
+	p.controlServer = admin.NewControlServer(w.log.Named("control"), p.control, p.agent, w.deps.CheckSuccessor)
+
 	p.agent.metrics.watch(w.log, p.agent)
-	p.agent.tokensOptional.Store(w.deps.HTTPTLS == nil) // until the first Welcome
+	// The leader says whether access tokens are required when a session opens. Until then, assume so with HTTPS.
+	p.agent.tokensOptional.Store(w.deps.HTTPTLS == nil)
 	p.web = admin.NewHTTPServer(admin.HTTPConfig{
 		Logger: w.log.Named("web"), Worker: p.agent, Logs: logs, Metrics: p.agent.metrics.handler(),
 		Masters: func() []string { return p.members.masterHTTPAddrs(p.masters.List()) },
-		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional, Limited: p.limited,
+		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional, Limited: p.onRefusal,
 		Advertise: w.cfg.Advertise, Hostname: p.offer.DisplayName(), Version: w.cfg.Version,
 	})
 }
 
-func (w *Worker) announce(p *parts) {
+// markReady makes the accessors valid, and closes the Ready channel.
+func (w *Worker) markReady(p *parts) {
 	w.mu.Lock()
 	w.id, w.grpc, w.serf, w.http = p.id.ID, p.offer.GRPCAddr, p.offer.SerfAddr, p.offer.HTTPAddr
 	w.agent = p.agent

@@ -50,8 +50,9 @@ func (a *agent) StopWriter(
 // fill a volume exit at their first failed write, which can be sooner than the next poll.
 func (a *agent) exitOnFullVolume(ctx context.Context, ref model.ExecutorRef, e supervisor.Entry) {
 	a.reclaim()
-	wait, blamed := context.WithTimeout(ctx, blameTimeout)
-	defer blamed()
-	a.watchKill(wait, ref, blamed)
+	// Wait until the cleaner kills the process, which records that it has filled the volume, or until the timeout.
+	wait, stopWaiting := context.WithTimeout(ctx, blameTimeout)
+	defer stopWaiting()
+	a.watchKill(wait, ref, stopWaiting)
 	_ = a.do(context.WithoutCancel(ctx), func() { a.perform(a.table.Exited(ref, e.Proc.PID, *e.Exit)) })
 }

@@ -107,6 +107,7 @@ func (c Client) exchange(ctx context.Context, req controlRequest) (resp controlR
 		return resp, err
 	}
 	defer func() { _ = conn.Close() }()
+	// A deadline in the past interrupts blocked reads and writes.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	req.Version = controlVersion

@@ -29,7 +29,7 @@ import (
 const (
 	httpHeaderTimeout = 5 * time.Second
 	httpTimeout       = 30 * time.Second // to read a request, and to write a response or a chunk of a log
-	httpShare         = 32               // the port gets this fraction of the open files
+	httpShare         = 32               // connections to the port may use 1/32 of the limit on open files
 	httpIdleTimeout   = time.Minute
 	maxHTTPHeader     = 16 << 10
 	shutdownTimeout   = 2 * time.Second
@@ -38,7 +38,7 @@ const (
 // StatusSource is the read-only view of the worker that the HTTP server needs.
 type StatusSource interface {
 	Status(ctx context.Context) (Status, error)
-	// Ready returns nil if the worker has a session and is not stopping.
+	// Ready returns nil if the worker has a session, has no fault, and is not stopping.
 	Ready(ctx context.Context) error
 	// TokensOptional reports whether the cluster admits clients without an access token.
 	TokensOptional() bool
@@ -83,12 +83,12 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	pages := web.NewWorkerPages(self, conf != nil, log)
 	mux.Handle("GET /{$}", w.private(model.RoleViewer, pages.ServeHTTP))
 	mux.Handle("GET /static/{name}", pages)
-	always := func() bool { return true }
-	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, always, useMasterUI))
+	evenIfTokensRequired := func() bool { return true }
+	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, evenIfTokensRequired, useMasterUI))
 	mux.HandleFunc("GET /healthz", func(rw http.ResponseWriter, _ *http.Request) { respond(rw, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", w.ready)
 	mux.HandleFunc("GET /json", w.private(model.RoleViewer, w.status))
-	// A worker cannot tell who owns an executor.
+	// A worker cannot tell who owns an executor, so only operators may read logs here.
 	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(model.RoleOperator, w.readLog))
 	pprof := requireRole(model.RoleOperator, web.Pprof().ServeHTTP, w.worker.TokensOptional, useMasterRelay)
 	mux.HandleFunc("GET "+web.PprofPath, pprof)
@@ -139,15 +139,15 @@ func (w *HTTPServer) private(role model.Role, next http.HandlerFunc) http.Handle
 }
 
 // requireRole always admits masters and never admits other workers. It admits clients that have the
-// role, but only while open returns true. Otherwise hint tells them where to go instead.
+// role, but only while admitClients returns true. Otherwise hint tells them where to go instead.
 func requireRole(
-	role model.Role, next http.HandlerFunc, open func() bool, hint func(*http.Request) string,
+	role model.Role, next http.HandlerFunc, admitClients func() bool, hint func(*http.Request) string,
 ) http.HandlerFunc {
 	return func(rw http.ResponseWriter, r *http.Request) {
 		switch c, err := auth.AuthorizeHTTP(nil, r, role); {
 		case err != nil:
 			respond(rw, http.StatusForbidden, err.Error())
-		case c.CertRole != tlsconf.RoleMaster && !open():
+		case c.CertRole != tlsconf.RoleMaster && !admitClients():
 			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; "+hint(r))
 		default:
 			// Logs and profiles take long, so lift the limits on unauthenticated connections. Other pages are quick.
@@ -285,7 +285,7 @@ func (w *HTTPServer) readLog(rw http.ResponseWriter, r *http.Request) {
 		}
 		return flush.Flush()
 	})
-	if err == nil || begun {
+	if err == nil || begun { // once output is sent, the status can no longer change
 		return
 	}
 	switch {

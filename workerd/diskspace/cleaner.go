@@ -32,28 +32,28 @@ const (
 
 // Cleaner removes scratch directories, enforces the retention policy and frees full volumes, in the background.
 type Cleaner struct {
-	// Held, if set before Run, returns the applications whose logs are not archived yet. Only a full volume
-	// removes those.
-	Held func() map[model.AppID]bool
-	// Holds is like Held for one process.
-	Holds func(model.ExecutorRef) bool
+	// AppsAwaitingArchive, if set before Run, returns the applications whose logs are not in the log archive yet.
+	// Only a full volume removes those.
+	AppsAwaitingArchive func() map[model.AppID]bool
+	// AwaitsArchive is like AppsAwaitingArchive for one process.
+	AwaitsArchive func(model.ExecutorRef) bool
 
-	dir    *workdir.Dir
-	temps  *usertmp.Store
-	python *python.Cache
-	purger *purge.Purger
-	log    hclog.Logger
-	clean  <-chan model.AppID // applications whose scratch directory can be removed
-	apps   Apps
-	keep   workdir.Retention
-	report func(workdir.PruneStats) // may be nil
-	full   chan struct{}            // capacity 1; see Reclaim
+	dir        *workdir.Dir
+	temps      *usertmp.Store
+	python     *python.Cache
+	purger     *purge.Purger
+	log        hclog.Logger
+	finished   <-chan model.AppID // applications whose scratch directory can be removed
+	apps       Apps
+	keep       workdir.Retention
+	report     func(workdir.PruneStats) // may be nil
+	reclaimNow chan struct{}            // capacity 1; see Reclaim
 
-	pruned     time.Time // start of the last prune
-	foreign    int       // entries of dirtree.ForeignDir at the last prune
-	watch      bool      // see WatchVolumes
-	localRoots []string
-	gauges     map[gaugeID]*gauge
+	lastPrune    time.Time // when it started
+	foreignCount int       // entries of dirtree.ForeignDir at the last prune
+	pollVolumes  bool      // see WatchVolumes
+	localRoots   []string  // the directories in SPARK_LOCAL_DIRS
+	gauges       map[gaugeID]*gauge
 }
 
 // Apps is the Cleaner's view of the applications on the worker. Its methods may block.
@@ -95,17 +95,17 @@ func NewCleaner(conf Config) *Cleaner {
 	age := cmp.Or(conf.Age, workdir.MaxKeptAge)
 	return &Cleaner{
 		log: conf.Log, dir: conf.Dir, temps: conf.Temps, python: conf.Python, purger: conf.Purger,
-		apps: conf.Apps, clean: conf.Finished, report: conf.Report,
-		keep:   workdir.Retention{Apps: workdir.MaxKeptApps, Age: age, Budget: conf.Budget},
-		gauges: map[gaugeID]*gauge{},
-		full:   make(chan struct{}, 1),
+		apps: conf.Apps, finished: conf.Finished, report: conf.Report,
+		keep:       workdir.Retention{Apps: workdir.MaxKeptApps, Age: age, Budget: conf.Budget},
+		gauges:     map[gaugeID]*gauge{},
+		reclaimNow: make(chan struct{}, 1),
 	}
 }
 
 // WatchVolumes makes Run poll the volumes of the work directory and of Spark's local directories. It must
 // precede Run.
 func (c *Cleaner) WatchVolumes(installed []*launch.Installation) {
-	c.watch = true
+	c.pollVolumes = true
 	for _, in := range installed {
 		c.localRoots = append(c.localRoots, in.LocalDirs()...)
 	}
@@ -116,7 +116,7 @@ func (c *Cleaner) WatchVolumes(installed []*launch.Installation) {
 // Reclaim makes the cleaner free the work volume now, regardless of the retention policy. It never blocks.
 func (c *Cleaner) Reclaim() {
 	select {
-	case c.full <- struct{}{}:
+	case c.reclaimNow <- struct{}{}:
 	default:
 	}
 }
@@ -127,9 +127,9 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	tick := time.NewTicker(cleanupInterval)
 	defer tick.Stop()
 	var poll <-chan time.Time
-	if c.watch {
+	if c.pollVolumes {
 		poll = time.Tick(volumePollInterval)
-		c.checkVolumes(ctx, false)
+		c.checkVolumes(ctx, routinePoll)
 	}
 	var slow sync.WaitGroup
 	defer slow.Wait()
@@ -145,24 +145,24 @@ func (c *Cleaner) Run(ctx context.Context) error {
 			if err := c.temps.Expire(ctx, time.Now()); err != nil {
 				c.log.Warn("failed to remove old temporary files", "err", err)
 			}
-		case <-c.full:
-			c.checkVolumes(ctx, true)
+		case <-c.reclaimNow:
+			c.checkVolumes(ctx, afterFault)
 		case <-poll:
-			c.checkVolumes(ctx, false)
-		case app := <-c.clean:
-			if err := c.scratch(ctx, app); err != nil {
+			c.checkVolumes(ctx, routinePoll)
+		case app := <-c.finished:
+			if err := c.removeScratch(ctx, app); err != nil {
 				c.log.Warn("failed to remove scratch directory", "app", app, "err", err)
 				continue
 			}
 			c.apps.Cleaned(ctx, app)
-			if time.Since(c.pruned) >= minPruneInterval {
+			if time.Since(c.lastPrune) >= minPruneInterval {
 				c.prune(ctx)
 			}
 		}
 	}
 }
 
-func (c *Cleaner) scratch(ctx context.Context, app model.AppID) error {
+func (c *Cleaner) removeScratch(ctx context.Context, app model.AppID) error {
 	var err error
 	for range maxCleanupRetries {
 		if err = c.dir.RemoveScratch(app); err == nil {
@@ -176,43 +176,43 @@ func (c *Cleaner) scratch(ctx context.Context, app model.AppID) error {
 }
 
 func (c *Cleaner) prune(ctx context.Context) {
-	c.pruned = time.Now()
-	var held map[model.AppID]bool
-	if c.Held != nil {
-		held = c.Held()
+	c.lastPrune = time.Now()
+	var awaitingArchive map[model.AppID]bool
+	if c.AppsAwaitingArchive != nil {
+		awaitingArchive = c.AppsAwaitingArchive()
 	}
-	inUse := func(app model.AppID) bool { return held[app] || c.apps.InUse(ctx, app) }
+	inUse := func(app model.AppID) bool { return awaitingArchive[app] || c.apps.InUse(ctx, app) }
 	needed := func(ref model.ExecutorRef) bool {
 		if c.apps.Running(ctx, ref) {
 			return true
 		}
-		return c.Holds != nil && c.Holds(ref)
+		return c.AwaitsArchive != nil && c.AwaitsArchive(ref)
 	}
-	k, err := c.dir.Prune(ctx, time.Now(), c.keep, inUse, needed)
+	stats, err := c.dir.Prune(ctx, time.Now(), c.keep, inUse, needed)
 	if err != nil {
 		c.log.Warn("failed to prune work directory", "err", err)
 	}
-	if k.Removed > 0 {
-		c.log.Info("removed directories of finished applications", "count", k.Removed, "freed_bytes", k.Freed)
+	if stats.Removed > 0 {
+		c.log.Info("removed directories of finished applications", "count", stats.Removed, "freed_bytes", stats.Freed)
 	}
-	if over := k.Live + k.Ended - c.keep.Budget; c.keep.Budget > 0 && over > 0 && err == nil {
+	if over := stats.Live + stats.Ended - c.keep.Budget; c.keep.Budget > 0 && over > 0 && err == nil {
 		c.log.Warn("work directory exceeds its budget and nothing can be removed yet",
-			"budget_bytes", c.keep.Budget, "running_bytes", k.Live, "ended_bytes", k.Ended)
+			"budget_bytes", c.keep.Budget, "running_bytes", stats.Live, "ended_bytes", stats.Ended)
 	}
 	c.warnOfForeign()
 	if c.report != nil {
-		c.report(k)
+		c.report(stats)
 	}
 }
 
 // warnOfForeign logs once for each growth of dirtree.ForeignDir, which only an operator can empty.
 func (c *Cleaner) warnOfForeign() {
 	count := len(jobfile.Names(c.dir.Root(), dirtree.ForeignDir))
-	if count > c.foreign {
+	if count > c.foreignCount {
 		c.log.Warn("jobs have left other users' directories in their own; return them to their owners or remove them",
 			"dir", filepath.Join(c.dir.Path(), dirtree.ForeignDir), "count", count)
 	}
-	c.foreign = count
+	c.foreignCount = count
 }
 
 // runSlow has its own goroutine, because measuring environments or deleting a home would delay the polls of volumes.

@@ -43,7 +43,7 @@ func TestPrune_KeepsUnarchivedLogs(t *testing.T) {
 	}
 	c := newTestCleaner(w, idleApps{})
 	c.keep.Budget = 1
-	c.Held = func() map[model.AppID]bool { return map[model.AppID]bool{testhost.App(1): true} }
+	c.AppsAwaitingArchive = func() map[model.AppID]bool { return map[model.AppID]bool{testhost.App(1): true} }
 	c.prune(t.Context())
 	if diff := cmp.Diff([]string{string(testhost.App(1))}, testhost.Entries(t, w.Path())); diff != "" {
 		t.Errorf("directories (-want +got):\n%s", diff)
@@ -60,7 +60,7 @@ func TestPrune_ExpiresTerminatedProcessesOfActiveApplication(t *testing.T) {
 	}
 	w.RecordExit(model.ExecutorRef{App: testhost.App(1), Executor: justExited})
 	c := newTestCleaner(w, idleApps{})
-	c.Holds = func(ref model.ExecutorRef) bool { return ref.Executor == unarchived }
+	c.AwaitsArchive = func(ref model.ExecutorRef) bool { return ref.Executor == unarchived }
 	c.prune(t.Context())
 	want := strings.Fields(fmt.Sprint(running, recent, failed, unarchived, justExited))
 	if diff := cmp.Diff(want, testhost.ExecutorDirs(w, testhost.App(1))); diff != "" {

@@ -5,4 +5,8 @@
 // full volume it removes what terminated executors have left (leftovers.go), decides who has filled
 // it (pressure.go), and stops that application (writers.go). LocalRoots keeps new Spark processes off
 // volumes that are full or hung (local_roots.go).
+//
+// A writer is anything that can be blamed: an application, or a user's home, /tmp or Python environment. A gauge
+// follows the bytes or the inodes of one volume. Its baseline is what each writer held when free space was last
+// ample, and the culprit is the writer that is blamed.
 package diskspace

@@ -17,8 +17,8 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// keptVolumeShare is the part of a full volume, one hundredth, that users' terminated executors keep.
-const keptVolumeShare = 100
+// keptVolumeDivisor is the part of a full volume, one hundredth, that users' terminated executors keep.
+const keptVolumeDivisor = 100
 
 // leftover is a directory that no running process needs. It is a terminated executor's, an application's staged
 // artifacts, which the next launch copies again, or the /tmp of an owner without processes.
@@ -26,7 +26,7 @@ type leftover struct {
 	dir       string
 	uid       int
 	bytes     int64
-	protected bool // see RecordFailure
+	protected bool // its logs stay, because it has failed; see workdir.Dir.RecordFailure
 	temp      bool // the directory itself must stay, because a launch may be about to mount it
 }
 
@@ -54,14 +54,14 @@ func (c *Cleaner) leftovers(now time.Time, running func(model.ExecutorRef) bool)
 
 // removeLeftovers frees space until enough returns true. It removes the files of terminated executors, oldest
 // application first, and unless keepLogs is set, the logs that RecordFailure does not protect. Accounts other
-// than the worker's keep their fair share of keptVolumeShare. Otherwise one user could erase all logs by
+// than the worker's keep their fair share of a hundredth of the volume. Otherwise one user could erase all logs by
 // filling the volume.
 func (c *Cleaner) removeLeftovers(
 	ctx context.Context, now time.Time, volume datadir.Space, keepLogs bool,
 	running func(model.ExecutorRef) bool, enough func() bool,
 ) error {
-	var inodeBytes int64
-	if volume.Inodes > 0 { // the volume may be out of those
+	var inodeBytes int64 // the bytes that an inode counts as, because the volume may have run out of inodes
+	if volume.Inodes > 0 {
 		inodeBytes = volume.Bytes / volume.Inodes
 	}
 	users := workdir.Usage{}
@@ -76,12 +76,12 @@ func (c *Cleaner) removeLeftovers(
 	for _, l := range list {
 		measure(l)
 	}
-	kept := users.FairShare(volume.Bytes / keptVolumeShare)
+	keptPerUser := users.FairShare(volume.Bytes / keptVolumeDivisor)
 	for _, l := range list {
 		switch bytes, measured := users[l.uid]; {
 		case enough() || ctx.Err() != nil:
 			return err
-		case measured && bytes <= kept:
+		case measured && bytes <= keptPerUser: // the worker's own account is not measured, and keeps nothing
 			continue
 		case l.temp:
 			err = cmp.Or(err, c.temps.EmptyIfIdle(l.dir))

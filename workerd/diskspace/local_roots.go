@@ -17,9 +17,9 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// lastResortShare is the part of a volume's minimum, one sixteenth, below which Spark does not get it even if all
+// lastResortDivisor is the part of a volume's minimum, one sixteenth, below which Spark does not get it even if all
 // others are low too. That is at most 64 MiB, as for a disk fault.
-const lastResortShare = 16
+const lastResortDivisor = 16
 
 // ErrNoLocalRoot means that Spark has nowhere to write. That is the worker's fault.
 var ErrNoLocalRoot = errors.New("no directory in SPARK_LOCAL_DIRS is usable")
@@ -92,7 +92,7 @@ func (r *LocalRoots) checkLocalRoot(root string) error {
 	if err != nil {
 		return err
 	}
-	bytes, inodes := levelOf(space, false), levelOf(space, true)
+	bytes, inodes := levelOf(space, countBytes), levelOf(space, countInodes)
 	// A root that was low needs twice the minimum, so that the worker's offer does not flap.
 	if bytes.low() || inodes.low() {
 		r.lowRoots.Store(root, true)
@@ -108,4 +108,4 @@ func (r *LocalRoots) checkLocalRoot(root string) error {
 	return nil
 }
 
-func (l level) exhausted() bool { return lastResortShare*l.free < l.minimum }
+func (l level) exhausted() bool { return lastResortDivisor*l.free < l.minimum }

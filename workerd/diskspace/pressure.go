@@ -34,11 +34,11 @@ const (
 	volumePollInterval = time.Second
 	// The minimum free space is a twentieth of a volume, up to these amounts. They exceed those of a disk fault, so
 	// that a writer is usually stopped before its neighbors' writes fail.
-	lowShare  = 20
-	lowBytes  = 1 << 30
-	lowInodes = 1 << 14
-	// surveyShare is the part by which free space must change, one eighth, before the next survey.
-	surveyShare = 8
+	lowDivisor = 20
+	lowBytes   = 1 << 30
+	lowInodes  = 1 << 14
+	// surveyDivisor is the part by which free space must change, one eighth, before the next survey.
+	surveyDivisor = 8
 	// pauseFactor makes the cleaner pause ten times as long as a walk of all directories has taken.
 	pauseFactor = 10
 )
@@ -71,13 +71,19 @@ type survey struct {
 // due reports whether free space has changed so much that the survey is outdated.
 func (s survey) due(free int64) bool {
 	change := max(free-s.free, s.free-free)
-	return change > s.free/surveyShare && !time.Now().Before(s.next)
+	return change > s.free/surveyDivisor && !time.Now().Before(s.next)
 }
 
 type gaugeID struct {
 	device uint64
-	inodes bool
+	inodes bool // countInodes or countBytes
 }
+
+// The units of a gauge.
+const (
+	countBytes  = false
+	countInodes = true
+)
 
 // level is the reading of a gauge. All amounts are 0 if the file system does not report them.
 type level struct{ total, free, minimum int64 }
@@ -96,15 +102,15 @@ func (l level) full(diskFault bool) bool {
 
 func levelOf(s datadir.Space, inodes bool) level {
 	if inodes {
-		return level{total: s.Inodes, free: s.FreeInodes, minimum: min(lowInodes, s.Inodes/lowShare)}
+		return level{total: s.Inodes, free: s.FreeInodes, minimum: min(lowInodes, s.Inodes/lowDivisor)}
 	}
-	return level{total: s.Bytes, free: s.FreeBytes, minimum: min(lowBytes, s.Bytes/lowShare)}
+	return level{total: s.Bytes, free: s.FreeBytes, minimum: min(lowBytes, s.Bytes/lowDivisor)}
 }
 
 // Low reports whether the work volume is so full that the Cleaner looks for a writer to stop.
 func Low(w jobfile.Tree) bool {
 	s, _ := datadir.SpaceOf(w.Path()) // the disk check reports errors
-	return levelOf(s, false).low() || levelOf(s, true).low()
+	return levelOf(s, countBytes).low() || levelOf(s, countInodes).low()
 }
 
 func (g *gauge) read() level {
@@ -161,9 +167,9 @@ func (g *gauge) setBaseline(writers []*writer, growth int64) {
 // written returns by how much x has grown since the baseline.
 func (g *gauge) written(x *writer) int64 { return max(0, x.held-g.baseline[x.dir]) }
 
-// size returns the amount for which x can be blamed. That is all of an application or a /tmp. A home or a Python
+// blamable returns the amount for which x can be blamed. That is all of an application or a /tmp. A home or a Python
 // environment is meant to keep files, so only its new ones count.
-func (g *gauge) size(x *writer) int64 {
+func (g *gauge) blamable(x *writer) int64 {
 	if x.app != "" || usertmp.IsDir(x.dir) {
 		return x.held
 	}
@@ -190,7 +196,7 @@ func (g *gauge) userToBlame(writers []*writer, volume int64) string {
 	wrote := map[string]int64{}
 	var mostWritten int64
 	for _, x := range writers {
-		holds[x.user] += g.size(x)
+		holds[x.user] += g.blamable(x)
 		wrote[x.user] += g.written(x)
 		mostWritten = max(mostWritten, wrote[x.user])
 	}
@@ -205,14 +211,20 @@ func (g *gauge) userToBlame(writers []*writer, volume int64) string {
 // writerToBlame returns the writer of user that has grown the most, among those that are at least half as large as
 // the user's largest. The larger one wins a tie. The user must have a writer.
 func (g *gauge) writerToBlame(writers []*writer, user string) *writer {
-	bySize := func(a, b *writer) int { return cmp.Compare(g.size(a), g.size(b)) }
+	bySize := func(a, b *writer) int { return cmp.Compare(g.blamable(a), g.blamable(b)) }
 	byGrowth := func(a, b *writer) int { return cmp.Or(cmp.Compare(g.written(a), g.written(b)), bySize(a, b)) }
 
 	own := slices.DeleteFunc(slices.Clone(writers), func(x *writer) bool { return x.user != user })
-	largest := g.size(slices.MaxFunc(own, bySize))
-	large := slices.DeleteFunc(own, func(x *writer) bool { return 2*g.size(x) < largest })
+	largest := g.blamable(slices.MaxFunc(own, bySize))
+	large := slices.DeleteFunc(own, func(x *writer) bool { return 2*g.blamable(x) < largest })
 	return slices.MaxFunc(large, byGrowth)
 }
+
+// Values for the fault parameter of checkVolumes.
+const (
+	routinePoll = false
+	afterFault  = true
+)
 
 // checkVolumes polls the bytes and the inodes of each volume that holds the work directory or one of Spark's local
 // directories, and frees space on those that are full. fault means that the worker has a disk fault, or that a
@@ -228,12 +240,13 @@ func (c *Cleaner) checkVolumes(ctx context.Context, fault bool) {
 		}
 	}
 	for device, roots := range volumes {
-		for _, id := range []gaugeID{{device, false}, {device, true}} {
+		for _, id := range []gaugeID{{device, countBytes}, {device, countInodes}} {
 			if c.gauges[id] == nil {
 				c.gauges[id] = &gauge{gaugeID: id, alreadyBlamed: map[string]int64{}}
 			}
 			c.gauges[id].roots = roots
-			c.checkGauge(ctx, c.gauges[id], fault && roots[0] == c.dir.Path())
+			isWorkVolume := roots[0] == c.dir.Path()
+			c.checkGauge(ctx, c.gauges[id], fault && isWorkVolume)
 		}
 	}
 }

@@ -33,9 +33,9 @@ const (
 	// The cleaner waits for up to killWait for killed processes, which may be stuck in the kernel.
 	killWait = 10 * time.Second
 	killPoll = 20 * time.Millisecond
-	// regrowthShare is the part of its size, one tenth, by which a user's directory must grow before another
+	// regrowthDivisor is the part of its size, one tenth, by which a user's directory must grow before another
 	// application is stopped for it.
-	regrowthShare = 10
+	regrowthDivisor = 10
 )
 
 // writer is something that can be blamed for a full volume, and what it holds there in bytes or inodes. It is either
@@ -202,7 +202,7 @@ func (c *Cleaner) eachTree(g *gauge, x *writer, visit func(tree) error) (err err
 func (g *gauge) appThatFilled(dir *writer, writers []*writer) *writer {
 	// If stopping one application has freed nothing, stop another only if the directory keeps growing.
 	regrowth := dir.held - g.alreadyBlamed[dir.dir]
-	if regrowthShare*regrowth < g.size(dir) {
+	if regrowthDivisor*regrowth < g.blamable(dir) {
 		return nil
 	}
 	var apps []*writer
@@ -210,7 +210,8 @@ func (g *gauge) appThatFilled(dir *writer, writers []*writer) *writer {
 		if x.isUserDir() || x.uid != dir.uid {
 			continue
 		}
-		// Most programs exit at their first failed write, so an application that has just exited counts too.
+		// Most programs exit at their first failed write, so an application that has just exited counts too. The
+		// sign of that is that some of its files have changed since the baseline.
 		_, alreadyBlamed := g.alreadyBlamed[x.dir]
 		justExited := x.changed != 0 && !alreadyBlamed
 		if len(x.running) > 0 || justExited {
@@ -225,7 +226,7 @@ func (g *gauge) appThatFilled(dir *writer, writers []*writer) *writer {
 		if len(x.pids) == 0 { // it has exited, so its I/O counters cannot rule it out
 			return x
 		}
-		if !g.inodes && 2*proc.BytesWritten(x.pids) >= g.size(dir) {
+		if !g.inodes && 2*proc.BytesWritten(x.pids) >= g.blamable(dir) {
 			return x
 		}
 	}
@@ -255,7 +256,7 @@ func (c *Cleaner) stopAndClear(ctx context.Context, g *gauge, culprit, app *writ
 	case culprit == app:
 		volume, _ := datadir.SpaceOf(g.roots[0])
 		isSmallLog := func(name string, st *unix.Stat_t) bool {
-			return workdir.IsOutput(name) && dirtree.Bytes(st, 0) <= volume.Bytes/keptVolumeShare
+			return workdir.IsOutput(name) && dirtree.Bytes(st, 0) <= volume.Bytes/keptVolumeDivisor
 		}
 		err = c.empty(g, app, isSmallLog)
 		if overHalfRemains() { // it has filled the volume with files that are named like logs

@@ -81,7 +81,7 @@ func (d *download) run(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return d.check()
+			return d.checkDigest()
 		}
 	}
 	backoff := retry.New(backoffFirst, backoffMax)
@@ -90,7 +90,7 @@ func (d *download) run(ctx context.Context) error {
 		before := d.transfer.progress()
 		err := d.attempt(ctx)
 		if err == nil {
-			return d.check()
+			return d.checkDigest()
 		}
 		if d.transfer.progress() > before {
 			backoff.Reset()
@@ -151,7 +151,7 @@ func (d *download) attempt(ctx context.Context) error {
 		}
 	}
 	err = d.readFrom(resp.Body, func() { stalled.Reset(stallTimeout) })
-	if _, read := errors.AsType[retryableError](err); read {
+	if _, readFailed := errors.AsType[retryableError](err); readFailed {
 		return requestError(ctx, err)
 	}
 	return err
@@ -204,7 +204,7 @@ func (d *download) write(data []byte) error {
 	}
 	_, _ = d.hash.Write(data) // never fails
 	d.transfer.mu.Lock()
-	d.transfer.got = total
+	d.transfer.received = total
 	d.transfer.mu.Unlock()
 	return nil
 }
@@ -233,7 +233,7 @@ func (d *download) restart() error {
 	}
 	d.hash.Reset()
 	d.transfer.mu.Lock()
-	d.transfer.got = 0
+	d.transfer.received = 0
 	d.transfer.mu.Unlock()
 	return nil
 }
@@ -259,7 +259,7 @@ func (d *download) copy(path string) error {
 	return d.readFrom(in, func() {})
 }
 
-func (d *download) check() error {
+func (d *download) checkDigest() error {
 	if got := hex.EncodeToString(d.hash.Sum(nil)); got != d.artifact.SHA256 {
 		return fmt.Errorf("%w: digest mismatch: got %s, want %s", model.ErrInvalid, got, d.artifact.SHA256)
 	}

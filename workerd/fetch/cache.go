@@ -40,7 +40,8 @@ const (
 	uploadSuffix = ".upload"
 	// syncBytes limits unsynced data, so that the last fsync does not look like a stall.
 	syncBytes = 64 << 20
-	// maxUnused bounds the number of files, which every download lists. Small ones would never fill the budget.
+	// maxUnused is how long an unused file stays. That bounds the number of files, which every download lists: small
+	// ones would never fill the budget.
 	maxUnused = 7 * 24 * time.Hour
 )
 
@@ -178,9 +179,9 @@ func (c *Cache) get(ctx context.Context, a request, fetching func()) (path strin
 		}
 		if pending == nil { // the file is cached
 			if err = verify(); err == nil {
-				return path, sync.OnceFunc(func() { c.unpin(a.key, true) }), nil
+				return path, sync.OnceFunc(func() { c.unpin(a.key, passedCheck) }), nil
 			}
-			c.unpin(a.key, false)
+			c.unpin(a.key, failedCheck)
 			if !errors.Is(err, fs.ErrNotExist) {
 				return "", nil, fmt.Errorf("artifact %s: verify the cached copy: %w", a.Name, err)
 			}
@@ -228,7 +229,7 @@ func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f := c.transfers[a.key]; f != nil {
-		f.countLocked(a, 1)
+		f.addWaitersLocked(a, 1)
 		return f, nil, nil
 	}
 	path := filepath.Join(c.dir, a.key)
@@ -276,6 +277,12 @@ func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 	})
 	return f, nil, nil
 }
+
+// Values for the verified parameter of unpin.
+const (
+	passedCheck = true
+	failedCheck = false
+)
 
 // unpin releases one pin of a cached file. Unless verified is set, the next use hashes the file again.
 func (c *Cache) unpin(key string, verified bool) {
@@ -404,7 +411,7 @@ func (c *Cache) checkSize(bytes int64) error {
 func (c *Cache) expect(f *transfer, bytes int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.bytes = bytes
+	f.expected = bytes
 	return c.checkSize(bytes)
 }
 

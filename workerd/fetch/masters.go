@@ -74,5 +74,5 @@ func (d *download) fromMaster(ctx context.Context, addr string) error {
 	if err := d.readFrom(f, func() {}); err != nil {
 		return err
 	}
-	return d.check()
+	return d.checkDigest()
 }

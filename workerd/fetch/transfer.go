@@ -21,9 +21,9 @@ type transfer struct {
 	abandoned  bool  // canceled because none of those is left
 	allocated  int64 // bytes of the cache; only the download changes it
 
-	mu    sync.Mutex
-	bytes int64 // expected size; 0 if unknown
-	got   int64
+	mu       sync.Mutex
+	expected int64 // bytes; 0 if unknown
+	received int64
 }
 
 // await waits for a transfer returned by acquire. If it returns nil, the caller calls acquire again: either the file
@@ -45,15 +45,15 @@ func (c *Cache) await(ctx context.Context, a request, f *transfer) error {
 	case <-ctx.Done():
 	}
 	c.mu.Lock()
-	f.countLocked(a, -1)
+	f.addWaitersLocked(a, -1)
 	c.mu.Unlock()
 	return fmt.Errorf("artifact %s: download incomplete, %d of %d bytes received: %w",
 		a.Name, f.progress(), f.size(), context.Cause(ctx))
 }
 
-// countLocked adjusts the number of waiters. It cancels a transfer when no launch with its source is
+// addWaitersLocked adjusts the number of waiters. It cancels a transfer when no launch with its source is
 // left, so that an abandoned slow source cannot hold space or block other sources for an hour.
-func (f *transfer) countLocked(a request, by int) {
+func (f *transfer) addWaitersLocked(a request, by int) {
 	if a.source == f.source {
 		f.sameSource += by
 	}
@@ -66,11 +66,11 @@ func (f *transfer) countLocked(a request, by int) {
 func (f *transfer) size() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.bytes
+	return f.expected
 }
 
 func (f *transfer) progress() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.got
+	return f.received
 }

@@ -38,9 +38,9 @@ type process struct {
 
 type stream struct {
 	name     api.LogStream
-	from     int64 // where the next piece starts
-	archived int64 // where the last one ended
-	failures int
+	from     int64 // where the next piece starts; before archived if the last piece is to be sent again
+	archived int64 // where the last piece ended
+	failures int   // of reads after the exit
 }
 
 // newProcess returns the progress of a process. offsets has the streams that an earlier worker process has left
@@ -101,7 +101,7 @@ func (p *process) read(dir *workdir.Dir, limits wire.ArchiveLimits, exited bool)
 		return pieces
 	}
 	if exited {
-		p.acknowledge(pieces)
+		p.acknowledge(pieces) // finishes the streams without sending them
 	}
 	return nil
 }

@@ -32,8 +32,8 @@ const (
 	batchPause = 50 * time.Millisecond
 	// maxPassTime is how long a backlog can keep a process that has just exited waiting, besides the batch in flight.
 	maxPassTime = time.Second
-	// maxHold is how long a failing archive keeps directories from being pruned.
-	maxHold = 24 * time.Hour
+	// maxPruneDelay is how long a failing archive keeps directories from being pruned.
+	maxPruneDelay = 24 * time.Hour
 )
 
 // Deps holds a Shipper's dependencies.
@@ -62,9 +62,9 @@ type Shipper struct {
 	processes map[model.ExecutorRef]*process // only Run uses the values
 
 	// Run owns the rest.
-	limits wire.ArchiveLimits // zero until a master has responded
-	master uint32             // selects one of Masters
-	conn   *rpc.Conn          // separate from the session's, so that it cannot delay heartbeats
+	limits      wire.ArchiveLimits // zero until a master has responded
+	masterIndex uint32             // into Masters, modulo its length
+	conn        *rpc.Conn          // separate from the session's, so that it cannot delay heartbeats
 	// maxPieces bounds a batch. It shrinks after a failure, so that a slow store makes progress.
 	maxPieces int
 }
@@ -73,7 +73,7 @@ type Shipper struct {
 func New(deps Deps) *Shipper {
 	s := &Shipper{
 		Deps: deps, wake: make(chan struct{}, 1), maxPieces: wire.MaxLogPieces,
-		processes: map[model.ExecutorRef]*process{}, master: crc32.ChecksumIEEE([]byte(deps.Worker)),
+		processes: map[model.ExecutorRef]*process{}, masterIndex: crc32.ChecksumIEEE([]byte(deps.Worker)),
 	}
 	for source, offsets := range loadUnarchived(s.Dir) {
 		p := newProcess(source.Ref, source.Ticket, offsets)
@@ -123,28 +123,29 @@ func (s *Shipper) Stuck() bool { return s.failedWakes.Load() == s.wakes.Load() }
 
 func (s *Shipper) failing() bool { return s.failingSince.Load() != nil }
 
-// Held returns the applications whose directories must not be pruned yet.
-func (s *Shipper) Held() map[model.AppID]bool {
-	held := map[model.AppID]bool{}
-	if s.holding() {
+// AppsAwaitingArchive returns the applications whose directories must not be pruned yet, because they have output
+// that is not archived. It returns none once the archive has been failing for maxPruneDelay.
+func (s *Shipper) AppsAwaitingArchive() map[model.AppID]bool {
+	apps := map[model.AppID]bool{}
+	if s.delaysPruning() {
 		for _, p := range s.list() {
-			held[p.ref.App] = true
+			apps[p.ref.App] = true
 		}
 	}
-	return held
+	return apps
 }
 
-// Holds reports whether the directory of a process must not be pruned yet.
-func (s *Shipper) Holds(ref model.ExecutorRef) bool {
+// AwaitsArchive is like AppsAwaitingArchive for the directory of one process.
+func (s *Shipper) AwaitsArchive(ref model.ExecutorRef) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.processes[ref] != nil && s.holding()
+	return s.processes[ref] != nil && s.delaysPruning()
 }
 
-// holding reports whether unarchived output still delays pruning.
-func (s *Shipper) holding() bool {
+// delaysPruning reports whether unarchived output still delays pruning.
+func (s *Shipper) delaysPruning() bool {
 	since := s.failingSince.Load()
-	return since == nil || time.Since(*since) < maxHold
+	return since == nil || time.Since(*since) < maxPruneDelay
 }
 
 func (s *Shipper) list() []*process {
@@ -213,9 +214,9 @@ type sender func(context.Context, []wire.LogPiece) error
 
 // batch is the pieces that are sent together.
 type batch struct {
-	pieces  []wire.LogPiece
-	senders []*process
-	bytes   int
+	pieces    []wire.LogPiece
+	processes []*process // that the pieces belong to
+	bytes     int
 }
 
 // pass sends, in batches, the output of the processes that have exited or have a backlog. If all is set, it includes
@@ -266,7 +267,7 @@ func (s *Shipper) fill(q *queue, running map[model.ExecutorRef]bool) (b batch) {
 			continue
 		}
 		b.pieces = append(b.pieces, own...)
-		b.senders = append(b.senders, p)
+		b.processes = append(b.processes, p)
 		for _, piece := range own {
 			b.bytes += len(piece.Data)
 			q.charge(p, len(piece.Data))
@@ -280,7 +281,7 @@ func (s *Shipper) fill(q *queue, running map[model.ExecutorRef]bool) (b batch) {
 
 // acknowledge records that b is archived, and queues the processes that have more to send.
 func (s *Shipper) acknowledge(b batch, q *queue) {
-	for _, p := range b.senders {
+	for _, p := range b.processes {
 		p.acknowledge(b.pieces)
 		s.save(p)
 		if p.backlog && !p.done() {
@@ -297,7 +298,8 @@ func (s *Shipper) finishSilent(q *queue, running map[model.ExecutorRef]bool) {
 		if running[p.ref] || p.hasOutput {
 			continue
 		}
-		p.read(s.Dir, s.limits, true)
+		const exited = true
+		p.read(s.Dir, s.limits, exited)
 		if p.done() {
 			s.save(p)
 		}
@@ -321,11 +323,11 @@ func (s *Shipper) save(p *process) {
 func (s *Shipper) send(ctx context.Context, pieces []wire.LogPiece) error {
 	addrs, err := s.Masters(), model.ErrNoLeader
 	for range addrs {
-		if err = s.sendTo(ctx, addrs[s.master%uint32(len(addrs))], pieces); err == nil {
+		if err = s.sendTo(ctx, addrs[s.masterIndex%uint32(len(addrs))], pieces); err == nil {
 			break
 		}
 		s.disconnect()
-		s.master++
+		s.masterIndex++
 	}
 	return err
 }

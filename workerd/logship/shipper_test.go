@@ -74,7 +74,7 @@ func TestShipper_BacklogDoesNotDelayOtherOwners(t *testing.T) {
 					time.Sleep(c.sendTime)
 					return nil
 				}
-				waiting := func() bool { return !exited || s.Held()[anns] }
+				waiting := func() bool { return !exited || s.AppsAwaitingArchive()[anns] }
 				limit := 3*maxPassTime + 3*c.sendTime
 				for waiting() && time.Since(began) < limit {
 					s.pass(t.Context(), false, send)
@@ -128,21 +128,21 @@ func TestShipper_HoldsUnarchivedLogsWhileArchiveFails(t *testing.T) {
 		if !s.failing() {
 			t.Fatal("precondition failed: the archive is not failing")
 		}
-		time.Sleep(maxHold - time.Minute)
-		if held := s.Held(); len(held) != 1 {
-			t.Errorf("before maxHold: got %v held, want one application", held)
+		time.Sleep(maxPruneDelay - time.Minute)
+		if held := s.AppsAwaitingArchive(); len(held) != 1 {
+			t.Errorf("before maxPruneDelay: got %v held, want one application", held)
 		}
 		ref := s.list()[0].ref
 		other := model.ExecutorRef{App: ref.App, Executor: ref.Executor + 1}
-		if !s.Holds(ref) || s.Holds(other) {
-			t.Errorf("before maxHold: got %t for %s and %t for %s, want only the first", s.Holds(ref), ref, s.Holds(other), other)
+		if !s.AwaitsArchive(ref) || s.AwaitsArchive(other) {
+			t.Errorf("before maxPruneDelay: got %t for %s and %t for %s, want only the first", s.AwaitsArchive(ref), ref, s.AwaitsArchive(other), other)
 		}
 		time.Sleep(time.Minute)
-		if s.Holds(ref) {
-			t.Errorf("after maxHold: %s is still held", ref)
+		if s.AwaitsArchive(ref) {
+			t.Errorf("after maxPruneDelay: %s is still held", ref)
 		}
-		if held := s.Held(); len(held) != 0 {
-			t.Errorf("after maxHold: got %v held, want none", held)
+		if held := s.AppsAwaitingArchive(); len(held) != 0 {
+			t.Errorf("after maxPruneDelay: got %v held, want none", held)
 		}
 	})
 }
