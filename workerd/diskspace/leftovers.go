@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// keptVolumeDivisor is the part of a full volume, one hundredth, that users' terminated executors keep.
+// Users' terminated executors keep 1/keptVolumeDivisor of a full volume.
 const keptVolumeDivisor = 100
 
 // leftover is a directory that no running process needs. It is a terminated executor's, an application's staged

@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// lastResortDivisor is the part of a volume's minimum, one sixteenth, below which Spark does not get it even if all
+// With less than 1/lastResortDivisor of its minimum free space, Spark does not get a volume even if all
 // others are low too. That is at most 64 MiB, as for a disk fault.
 const lastResortDivisor = 16
 

@@ -37,7 +37,7 @@ const (
 	lowDivisor = 20
 	lowBytes   = 1 << 30
 	lowInodes  = 1 << 14
-	// surveyDivisor is the part by which free space must change, one eighth, before the next survey.
+	// Free space must change by 1/surveyDivisor before the next survey.
 	surveyDivisor = 8
 	// pauseFactor makes the cleaner pause ten times as long as a walk of all directories has taken.
 	pauseFactor = 10

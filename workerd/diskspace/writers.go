@@ -33,7 +33,7 @@ const (
 	// The cleaner waits for up to killWait for killed processes, which may be stuck in the kernel.
 	killWait = 10 * time.Second
 	killPoll = 20 * time.Millisecond
-	// regrowthDivisor is the part of its size, one tenth, by which a user's directory must grow before another
+	// A user's directory must grow by 1/regrowthDivisor of its size before another
 	// application is stopped for it.
 	regrowthDivisor = 10
 )
