@@ -110,7 +110,7 @@ func runDiscovery(ctx context.Context, limit time.Duration, name, path string, e
 	switch err := runScript(ctx, limit, []string{path}, environ, stdout, stderr); {
 	case err != nil:
 		return nil, fmt.Errorf("%w%s", err, stderrSuffix(stderr))
-	case stdout.over:
+	case stdout.truncated:
 		return nil, fmt.Errorf("output must be at most %d bytes", maxDiscoveryBytes)
 	}
 	return parseDiscovery(name, stdout.buf.Bytes())
@@ -146,15 +146,15 @@ func parseDiscovery(name string, text []byte) ([]string, error) {
 
 // limitedBuffer keeps the first limit bytes written to it.
 type limitedBuffer struct {
-	buf   bytes.Buffer
-	limit int
-	over  bool
+	buf       bytes.Buffer
+	limit     int
+	truncated bool
 }
 
 func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if room := b.limit - b.buf.Len(); len(p) > room {
 		b.buf.Write(p[:room])
-		b.over = true
+		b.truncated = true
 	} else {
 		b.buf.Write(p)
 	}

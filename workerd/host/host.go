@@ -100,7 +100,8 @@ func (h Host) usedMemory() (int64, error) {
 			continue
 		}
 		if n, ok := g.memoryUsedMiB(); ok {
-			total, used, found = limit, n, true
+			total = limit // only a tighter limit replaces this one
+			used, found = n, true
 		}
 	}
 	if found {

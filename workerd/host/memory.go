@@ -13,8 +13,8 @@ const (
 	hostMemoryInterval = 10 * time.Second
 	// hostMemoryStepMiB is the smallest change that is published, to limit gossip traffic.
 	hostMemoryStepMiB = 64
-	// hostMemoryShare raises that threshold to 1% of the total on large hosts.
-	hostMemoryShare = 100
+	// hostMemoryStepDivisor raises that threshold to 1% of the total on large hosts.
+	hostMemoryStepDivisor = 100
 )
 
 // MemoryMonitor publishes the host's memory usage. It warns when less memory is free than the worker
@@ -22,19 +22,19 @@ const (
 type MemoryMonitor struct {
 	Log        hclog.Logger
 	Host       Host
-	TotalMiB   int64 // MiB
-	OfferedMiB int64 // MiB
+	TotalMiB   int64 // see Host.TotalMemory
+	OfferedMiB int64 // what the worker offers to executors in total
 	// Allocated returns the MiB allocated to executors. ok is false once the worker has stopped.
 	Allocated func(ctx context.Context) (mib int64, ok bool)
 	Publish   func(mib int64) // must not block
 
-	published int64 // -1 before the first poll
-	short     bool
+	publishedMiB int64 // -1 before the first poll
+	warned       bool  // the last message said that memory is short
 }
 
 // Run polls until ctx is canceled.
 func (m *MemoryMonitor) Run(ctx context.Context) error {
-	m.published = -1
+	m.publishedMiB = -1
 	tick := time.NewTicker(hostMemoryInterval)
 	defer tick.Stop()
 	for {
@@ -58,9 +58,9 @@ func (m *MemoryMonitor) poll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	step := max(hostMemoryStepMiB, m.TotalMiB/hostMemoryShare)
-	if m.published < 0 || used >= m.published+step || used <= m.published-step {
-		m.published = used
+	step := max(hostMemoryStepMiB, m.TotalMiB/hostMemoryStepDivisor)
+	if m.publishedMiB < 0 || used >= m.publishedMiB+step || used <= m.publishedMiB-step {
+		m.publishedMiB = used
 		m.Publish(used)
 	}
 	allocated, ok := m.Allocated(ctx)
@@ -70,13 +70,13 @@ func (m *MemoryMonitor) poll(ctx context.Context) error {
 	free := m.TotalMiB - used
 	unallocated := m.OfferedMiB - allocated
 	switch short := free < unallocated; {
-	case short && !m.short:
-		m.short = true
+	case short && !m.warned:
+		m.warned = true
 		m.Log.Warn("free host memory is below the worker's unallocated memory; other processes are using it",
 			"total_mib", m.TotalMiB, "system_mib", max(0, m.TotalMiB-m.OfferedMiB), "offered_mib", m.OfferedMiB,
 			"granted_mib", allocated, "host_used_mib", used, "host_free_mib", free, "free_offer_mib", unallocated)
-	case !short && m.short && free >= unallocated+step: // the step keeps the warning from flapping
-		m.short = false
+	case !short && m.warned && free >= unallocated+step: // the step keeps the warning from flapping
+		m.warned = false
 		m.Log.Info("free host memory covers the worker's unallocated memory again",
 			"host_free_mib", free, "free_offer_mib", unallocated)
 	}

@@ -20,9 +20,9 @@ func TestMemoryMonitor_WarnsWhenOvercommitted(t *testing.T) {
 	granted := int64(0)
 	m := &MemoryMonitor{
 		Log: hclog.New(&hclog.LoggerOptions{Output: &log}), Host: Host{root: root, cpus: 8}, TotalMiB: 16384, OfferedMiB: 12288,
-		Allocated: func(context.Context) (int64, bool) { return granted, true },
-		Publish:   func(mib int64) { reported = append(reported, mib) },
-		published: -1,
+		Allocated:    func(context.Context) (int64, bool) { return granted, true },
+		Publish:      func(mib int64) { reported = append(reported, mib) },
+		publishedMiB: -1,
 	}
 	for range 3 {
 		if err := m.poll(t.Context()); err != nil {
@@ -46,7 +46,7 @@ func TestMemoryMonitor_WarnsWhenOvercommitted(t *testing.T) {
 	if err := m.poll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if m.short || !strings.Contains(log.String(), "[INFO]") {
+	if m.warned || !strings.Contains(log.String(), "[INFO]") {
 		t.Errorf("still short of memory:\n%s", log.String())
 	}
 }

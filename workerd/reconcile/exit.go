@@ -41,13 +41,13 @@ func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	signalled := x.KillRequested || x.Signal != 0
 	succeeded := !signalled && x.Code == 0
 	switch {
-	case e.kill != nil && e.kill.blame != "" && !succeeded: // the worker killed it for misbehaving
+	case e.kill != nil && e.kill.failureCode != "" && !succeeded: // the worker killed it for misbehaving
 		r.State, r.Cause = model.ExecutorFailed, model.CauseApp
-		r.ReasonCode, r.Reason = e.kill.blame, e.kill.reason
+		r.ReasonCode, r.Reason = e.kill.failureCode, e.kill.reason
 	case e.kill != nil && e.kill.byWorker && signalled: // for example because the worker is stopping
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, e.kill.reason
 	case e.kill != nil && !e.kill.byWorker: // the leader asked for the kill
-		r.State, r.Cause, r.Reason = model.ExecutorKilled, model.CauseKill, clip(e.kill.reason)
+		r.State, r.Cause, r.Reason = model.ExecutorKilled, model.CauseKill, clipReason(e.kill.reason)
 	case x.LeaseOver:
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, ReasonSingleton
 	case x.KillRequested:
@@ -63,7 +63,7 @@ func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	case x.TooManyProcesses > 0:
 		r.State, r.Cause, r.ReasonCode = model.ExecutorFailed, model.CauseApp, model.ReasonOverLimit
 		r.Reason = fmt.Sprintf("stopped at its limit of %d processes and threads; start fewer, or raise %s",
-			x.TooManyProcesses, e.setting("cores"))
+			x.TooManyProcesses, e.sizeSetting("cores"))
 	case x.Signal != 0:
 		r.State, r.Cause = model.ExecutorFailed, model.CauseApp
 		r.Reason = fmt.Sprintf("terminated by signal %d (%s)", x.Signal, unix.SignalName(unix.Signal(x.Signal)))
@@ -76,8 +76,8 @@ func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	return r
 }
 
-// setting returns the flag or Spark property with which the submitter sizes the process.
-func (e *executor) setting(name string) string {
+// sizeSetting returns the flag or Spark property with which the submitter sizes the process.
+func (e *executor) sizeSetting(name string) string {
 	switch {
 	case !e.spark:
 		return "--" + name
@@ -90,7 +90,7 @@ func (e *executor) setting(name string) string {
 // memoryReason explains to the submitter why a process was killed for memory, and names the setting to raise. It has
 // either reached its hard limit, or was above its allocation when the host ran short.
 func (e *executor) memoryReason(x supervisor.Exit) string {
-	limitSetting, allocationSetting := e.setting("memory"), e.setting("memory")
+	limitSetting, allocationSetting := e.sizeSetting("memory"), e.sizeSetting("memory")
 	if e.spark {
 		limitSetting = "HEARTH_MEMORY_LIMIT"
 		allocationSetting = fmt.Sprintf("%s, or %[1]sOverhead if Python or native code used it", allocationSetting)
@@ -156,7 +156,7 @@ func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {
 	}
 	r := model.ExecutorReport{
 		Ref: ref, State: model.ExecutorFailed, Cause: model.CauseStart, ExitCode: code,
-		Reason: clip("could not be started: " + model.RedactText(err.Error())),
+		Reason: clipReason("could not be started: " + model.RedactText(err.Error())),
 	}
 	if errors.Is(err, ErrDriverUnreachable) {
 		r.ReasonCode = model.ReasonDriverUnreachable

@@ -20,18 +20,18 @@ type pendingFetch struct {
 	// handedOver is set once the launch belongs to the next worker process. This process then
 	// neither starts it nor reports a failure.
 	handedOver bool
-	// idle is set once the goroutine of a handed-over launch has returned. If the planned restart is canceled,
-	// the launch needs a new one.
-	idle bool
-	// A Python lock pins the versions of a workload's requirements. proposal is the one that this worker has
-	// resolved, which progress reports carry until lock, the one that the leader has chosen, has arrived.
-	proposal, lock string
+	// needsRelaunch is set once the goroutine of a handed-over launch has returned. If the planned restart is
+	// canceled, the launch needs a new one.
+	needsRelaunch bool
+	// A Python lock pins the versions of a workload's requirements. This worker resolves proposedLock, and its
+	// progress reports carry that until the leader has sent chosenLock.
+	proposedLock, chosenLock string
 }
 
 // NeedsFetch reports whether a launch may have to download or build something first. Such a launch must call Proceed
 // before it starts its process.
-func NeedsFetch(o *wire.LaunchRequest) bool {
-	return len(o.Spec.Artifacts) > 0 || o.Spec.Python != nil || o.Spec.UsesSpark() || len(o.Spec.Secrets) > 0
+func NeedsFetch(req *wire.LaunchRequest) bool {
+	return len(req.Spec.Artifacts) > 0 || req.Spec.Python != nil || req.Spec.UsesSpark() || len(req.Spec.Secrets) > 0
 }
 
 // Proceed records that ref's downloads are complete and reports whether to start its process now. It returns false if
@@ -42,7 +42,7 @@ func (t *Table) Proceed(ref model.ExecutorRef) bool {
 	case e == nil || e.fetch == nil:
 		return true // if the executor has finished, Started kills the process
 	case e.fetch.handedOver:
-		e.fetch.idle = true
+		e.fetch.needsRelaunch = true
 		return false
 	}
 	e.fetch = nil
@@ -77,8 +77,8 @@ func (t *Table) CancelHandOver() []Effect {
 		}
 		e.fetch.handedOver = false
 		t.record(state.Record{Kind: state.RecordResumed, Ref: e.ref})
-		if e.fetch.idle {
-			e.fetch.idle = false
+		if e.fetch.needsRelaunch {
+			e.fetch.needsRelaunch = false
 			out = append(out, t.relaunch(e)...)
 		}
 	}
@@ -98,7 +98,8 @@ func (t *Table) resume(e *executor) []Effect {
 // relaunch repeats a launch from its first step, unless it was killed meanwhile.
 func (t *Table) relaunch(e *executor) []Effect {
 	if e.kill != nil {
-		return t.StartFailed(e.ref, ErrKilledDuringFetch, false)
+		const workerAtFault = false
+		return t.StartFailed(e.ref, ErrKilledDuringFetch, workerAtFault)
 	}
 	return []Effect{{Kind: EffectStart, Ref: e.ref, Launch: e.fetch.request}}
 }
@@ -107,7 +108,7 @@ func (t *Table) relaunch(e *executor) []Effect {
 // replaced them, and the supervisor would start them under the next lease.
 func (t *Table) LeaseExpired() {
 	// There are no effects to return, because an executor without a process is only marked as killed.
-	t.killAll(ReasonSingleton, 0, func(e *executor) bool { return e.singleton && e.starting })
+	t.killAll(ReasonSingleton, noGrace, func(e *executor) bool { return e.singleton && e.starting })
 }
 
 // Fetching queues a LAUNCHING report for an executor that is waiting for a download.
@@ -130,8 +131,8 @@ func (t *Table) FetchProgress(ref model.ExecutorRef, how string) {
 		e.progress++
 		r := e.report
 		r.Progress, r.Reason = e.progress, how
-		if e.fetch != nil && e.fetch.lock == "" {
-			r.PythonLock = e.fetch.proposal
+		if e.fetch != nil && e.fetch.chosenLock == "" {
+			r.PythonLock = e.fetch.proposedLock
 		}
 		t.reports.put(r)
 	}
@@ -140,19 +141,19 @@ func (t *Table) FetchProgress(ref model.ExecutorRef, how string) {
 // ProposePythonLock reports the result of resolving ref's requirements.
 func (t *Table) ProposePythonLock(ref model.ExecutorRef, lock string) {
 	if e := t.execs[ref]; e != nil && e.fetch != nil {
-		e.fetch.proposal = lock
+		e.fetch.proposedLock = lock
 		t.FetchProgress(ref, model.PreparingPython)
 	}
 }
 
-// setPythonLock passes the lock in o, if any, to the waiting launches of its application.
-func (t *Table) setPythonLock(o *wire.LaunchRequest) {
-	if o.Spec.PythonLock == "" {
+// setPythonLock passes the lock in req, if any, to the waiting launches of its application.
+func (t *Table) setPythonLock(req *wire.LaunchRequest) {
+	if req.Spec.PythonLock == "" {
 		return
 	}
 	for ref, e := range t.execs {
-		if ref.App == o.Ref.App && e.fetch != nil {
-			e.fetch.lock = o.Spec.PythonLock
+		if ref.App == req.Ref.App && e.fetch != nil {
+			e.fetch.chosenLock = req.Spec.PythonLock
 		}
 	}
 }
@@ -160,7 +161,7 @@ func (t *Table) setPythonLock(o *wire.LaunchRequest) {
 // PythonLock returns the lock that the leader has sent since ref's launch request, or "".
 func (t *Table) PythonLock(ref model.ExecutorRef) string {
 	if e := t.execs[ref]; e != nil && e.fetch != nil {
-		return e.fetch.lock
+		return e.fetch.chosenLock
 	}
 	return ""
 }

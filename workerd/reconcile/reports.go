@@ -22,7 +22,7 @@ type Reports struct {
 	// When it turns false, the leader must learn that, so an empty message is sent if no other is due.
 	Archiving     bool
 	toldArchiving bool   // the leader may believe that Archiving is true
-	clearedIn     uint64 // sequence number of the unacknowledged message of this session that corrects that, or 0
+	clearingSeq   uint64 // sequence number of the unacknowledged message of this session that corrects that, or 0
 
 	// Purged is the generation up to which the worker has purged removed users, or 0 if there is nothing to report.
 	// It is sent once. If that message is lost, the leader repeats its request in the next session.
@@ -60,7 +60,7 @@ func (q *Reports) put(r model.ExecutorReport) {
 // BeginSession marks all pending reports as unsent. A new incarnation also resets the sequence.
 func (q *Reports) BeginSession(incarnation uint64) {
 	q.toldArchiving = q.toldArchiving || q.Archiving // the Hello has Archiving too
-	q.clearedIn = 0
+	q.clearingSeq = 0
 	if incarnation != q.incarnation {
 		q.incarnation, q.seq = incarnation, 0
 	}
@@ -89,7 +89,7 @@ func (q *Reports) Peek(now time.Time) (message *wire.WorkerReport, wake time.Tim
 			break
 		}
 	}
-	mustClearArchiving := q.toldArchiving && !q.Archiving && q.clearedIn == 0
+	mustClearArchiving := q.toldArchiving && !q.Archiving && q.clearingSeq == 0
 	if len(batch) == 0 && !mustClearArchiving && q.Purged == 0 {
 		return nil, wake
 	}
@@ -104,9 +104,9 @@ func (q *Reports) Sent(message *wire.WorkerReport, now time.Time) {
 	q.seq = message.Seq
 	q.Purged = 0
 	if message.Archiving {
-		q.toldArchiving, q.clearedIn = true, 0
+		q.toldArchiving, q.clearingSeq = true, 0
 	} else if q.toldArchiving {
-		q.clearedIn = message.Seq
+		q.clearingSeq = message.Seq
 	}
 	for _, r := range message.Executors {
 		q.pending[r.Ref].seq, q.pending[r.Ref].sentAt = message.Seq, now
@@ -116,8 +116,8 @@ func (q *Reports) Sent(message *wire.WorkerReport, now time.Time) {
 // Ack handles the leader's acknowledgement of all messages up to seq. It removes their reports and returns their
 // executors. A report that has changed since it was sent stays.
 func (q *Reports) Ack(seq uint64) []model.ExecutorRef {
-	if q.clearedIn != 0 && seq >= q.clearedIn { // the leader now knows that Archiving is false
-		q.toldArchiving, q.clearedIn = false, 0
+	if q.clearingSeq != 0 && seq >= q.clearingSeq { // the leader now knows that Archiving is false
+		q.toldArchiving, q.clearingSeq = false, 0
 	}
 	var done []model.ExecutorRef
 	q.order = slices.DeleteFunc(q.order, func(ref model.ExecutorRef) bool {

@@ -20,7 +20,7 @@ func (t *Table) Restore(records []state.Record) {
 		case state.RecordLaunch:
 			if _, tombstoned := t.tombstones[r.Ref]; e == nil && !tombstoned {
 				e = &executor{
-					ref: r.Ref, kind: r.Run, spark: r.Spark, memoryMiB: r.MemoryMiB, resources: r.Resources,
+					ref: r.Ref, kind: r.WorkloadKind, spark: r.Spark, memoryMiB: r.MemoryMiB, resources: r.Resources,
 					graceMs: r.GraceMS, stopIfIsolated: r.StopIfIsolated, owner: r.Owner, generation: r.Generation,
 					report: model.ExecutorReport{Ref: r.Ref, State: model.ExecutorLaunching, ExitCode: -1},
 				}
@@ -40,7 +40,9 @@ func (t *Table) Restore(records []state.Record) {
 			}
 		case state.RecordKill:
 			if e != nil {
-				e.kill = &killIntent{reason: r.Reason, byWorker: r.Infra, blame: r.Blame, grace: graceFromMs(r.GraceMS)}
+				e.kill = &killIntent{
+					reason: r.Reason, byWorker: r.ByWorker, failureCode: r.FailureCode, grace: graceFromMs(r.GraceMS),
+				}
 			}
 		case state.RecordEnd:
 			if e == nil {
@@ -53,9 +55,9 @@ func (t *Table) Restore(records []state.Record) {
 				t.addTombstone(e)
 			}
 		case state.RecordAppEnded:
-			t.ended[r.App] = true
+			t.endedApps[r.App] = true
 		case state.RecordAppCleaned:
-			delete(t.ended, r.App)
+			delete(t.endedApps, r.App)
 		}
 	}
 	for _, e := range t.sorted() {
@@ -93,7 +95,7 @@ func (t *Table) Records() []state.Record {
 		}
 	}
 	var apps []model.AppID
-	for app := range t.ended {
+	for app := range t.endedApps {
 		apps = append(apps, app)
 	}
 	slices.Sort(apps)
@@ -104,7 +106,7 @@ func (t *Table) Records() []state.Record {
 }
 
 // RecordEstimate approximates len(t.Records()) in constant time.
-func (t *Table) RecordEstimate() int { return 2*len(t.tombstones) + 2*len(t.execs) + len(t.ended) }
+func (t *Table) RecordEstimate() int { return 2*len(t.tombstones) + 2*len(t.execs) + len(t.endedApps) }
 
 // Attach reconciles the table with the supervisor's process list after the worker has restarted.
 // It adopts running processes, records exits, and marks executors that the supervisor does not know
@@ -125,14 +127,14 @@ func (t *Table) attach(
 ) []Effect {
 	var out []Effect
 	seen := make(map[model.ExecutorRef]bool, len(entries))
-	for _, k := range entries {
-		ref, err := model.ParseExecutorRef(k.Key)
+	for _, entry := range entries {
+		ref, err := model.ParseExecutorRef(entry.Key)
 		if err != nil {
-			t.log.Warn("ignoring supervised process with an invalid executor ID", "key", k.Key)
+			t.log.Warn("ignoring supervised process with an invalid executor ID", "key", entry.Key)
 			continue
 		}
 		seen[ref] = true
-		out = append(out, t.attachOne(ref, k, now)...)
+		out = append(out, t.attachOne(ref, entry, now)...)
 	}
 	for _, e := range t.sorted() {
 		switch {
@@ -151,17 +153,17 @@ func (t *Table) attach(
 
 // attachOne handles one process that the supervisor has. It records an exit, adopts a running executor, and kills a
 // process that belongs to no unfinished executor.
-func (t *Table) attachOne(ref model.ExecutorRef, k supervisor.Entry, now time.Time) []Effect {
-	if k.State == supervisor.StateExited && k.Exit != nil {
-		return t.Exited(ref, k.Proc.PID, *k.Exit)
+func (t *Table) attachOne(ref model.ExecutorRef, entry supervisor.Entry, now time.Time) []Effect {
+	if entry.State == supervisor.StateExited && entry.Exit != nil {
+		return t.Exited(ref, entry.Proc.PID, *entry.Exit)
 	}
 	e := t.execs[ref]
 	if e == nil || e.report.State.Terminal() {
 		// The leader does not count this process as running.
 		return []Effect{{Kind: EffectKill, Ref: ref}}
 	}
-	out := t.Started(ref, supervisor.Started{Proc: k.Proc}, now)
-	if k.Stuck {
+	out := t.Started(ref, supervisor.Started{Proc: entry.Proc}, now)
+	if entry.Stuck {
 		t.Stuck(ref)
 	}
 	return out

@@ -21,6 +21,9 @@ import (
 // maxTombstones is how many finished executors are kept to deduplicate late requests.
 const maxTombstones = 10_000
 
+// noGrace is the grace period of a kill that sends SIGKILL immediately.
+const noGrace time.Duration = 0
+
 // EffectKind is the type of an Effect.
 type EffectKind int
 
@@ -50,7 +53,7 @@ type executor struct {
 	resources model.Resources
 	graceMs   int64                // the workload's kill grace at launch
 	report    model.ExecutorReport // current state
-	singleton bool                 // valid while starting
+	singleton bool                 // needs the singleton lease; valid only while starting
 	starting  bool                 // no process yet
 	settleAt  time.Time            // when a surviving process becomes RUNNING; zero for never
 	kill      *killIntent          // nil unless a kill was requested
@@ -67,7 +70,7 @@ type executor struct {
 // launchRecord returns the journal record that restores the executor.
 func (e *executor) launchRecord() state.Record {
 	return state.Record{
-		Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB,
+		Kind: state.RecordLaunch, Ref: e.ref, WorkloadKind: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB,
 		Resources: e.resources, GraceMS: e.graceMs, StopIfIsolated: e.stopIfIsolated,
 		Owner: e.owner, Generation: e.generation,
 	}
@@ -79,15 +82,15 @@ type killIntent struct {
 	grace  time.Duration
 	// byWorker is set if the worker, not the leader, requested the kill.
 	byWorker bool
-	// blame, if set, makes the worker's kill a failure of the process, such as for filling a volume.
-	blame model.ReasonCode
+	// failureCode, if set, makes the worker's kill a failure of the process, such as for filling a volume.
+	failureCode model.ReasonCode
 }
 
 func (e *executor) killRecord() state.Record {
 	k := e.kill
 	return state.Record{
 		Kind: state.RecordKill, Ref: e.ref,
-		Reason: k.reason, Infra: k.byWorker, Blame: k.blame, GraceMS: k.grace.Milliseconds(),
+		Reason: k.reason, ByWorker: k.byWorker, FailureCode: k.failureCode, GraceMS: k.grace.Milliseconds(),
 	}
 }
 
@@ -117,7 +120,7 @@ type Table struct {
 	// tombstones holds acknowledged final reports. tombstoneOrder lists them oldest first.
 	tombstones     map[model.ExecutorRef]model.ExecutorReport
 	tombstoneOrder []model.ExecutorRef
-	ended          map[model.AppID]bool // finished applications awaiting cleanup
+	endedApps      map[model.AppID]bool // finished applications awaiting cleanup
 	stopping       bool
 }
 
@@ -128,7 +131,7 @@ func NewTable(log hclog.Logger, rec Recorder, reports *Reports) *Table {
 		execs:      make(map[model.ExecutorRef]*executor),
 		settling:   make(map[model.ExecutorRef]*executor),
 		tombstones: make(map[model.ExecutorRef]model.ExecutorReport),
-		ended:      make(map[model.AppID]bool),
+		endedApps:  make(map[model.AppID]bool),
 	}
 }
 
@@ -143,34 +146,35 @@ func (t *Table) record(records ...state.Record) {
 // Launch accepts a launch request, journals it and returns the effect that starts the executor. A duplicate request
 // starts nothing: the latest report is sent again. The leader also repeats a request to deliver the Python lock (the
 // pinned package versions) that a launch is waiting for.
-func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
-	t.setPythonLock(o)
-	if t.resend(o.Ref) {
+func (t *Table) Launch(req *wire.LaunchRequest) []Effect {
+	t.setPythonLock(req)
+	if t.resend(req.Ref) {
 		return nil
 	}
 	if t.stopping {
 		// Report nothing: after a failure the leader would keep placing replacements here. It
 		// replaces them elsewhere once the worker is LEFT.
-		t.log.Debug("not launching: the worker is stopping", "app", o.Ref.App, "executor", o.Ref.Executor)
+		t.log.Debug("not launching: the worker is stopping", "app", req.Ref.App, "executor", req.Ref.Executor)
 		return nil
 	}
 	e := &executor{
-		ref: o.Ref, kind: o.Spec.Kind, spark: o.Spec.UsesSpark(), memoryMiB: o.MemoryMiB, resources: o.Resources,
-		graceMs: o.Spec.KillGraceMs, singleton: o.Spec.Disconnect.Singleton(), stopIfIsolated: o.StopIfIsolated,
-		owner: o.Owner, generation: o.Generation, starting: true,
-		report: model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1},
+		ref: req.Ref, kind: req.Spec.Kind, spark: req.Spec.UsesSpark(),
+		memoryMiB: req.MemoryMiB, resources: req.Resources,
+		graceMs: req.Spec.KillGraceMs, singleton: req.Spec.Disconnect.Singleton(), stopIfIsolated: req.StopIfIsolated,
+		owner: req.Owner, generation: req.Generation, starting: true,
+		report: model.ExecutorReport{Ref: req.Ref, State: model.ExecutorLaunching, ExitCode: -1},
 	}
-	if NeedsFetch(o) {
-		e.fetch = &pendingFetch{request: o}
+	if NeedsFetch(req) {
+		e.fetch = &pendingFetch{request: req}
 	}
-	t.execs[o.Ref] = e
+	t.execs[req.Ref] = e
 	// Journal before starting, so that a crash cannot leave an untracked process.
 	if err := t.rec.Append(e.launchRecord()); err != nil {
-		return t.finish(e, lostLaunch(o.Ref, clip(err.Error()), err))
+		return t.finish(e, lostLaunch(req.Ref, clipReason(err.Error()), err))
 	}
 	t.log.Info("launching executor",
-		"app", o.Ref.App, "executor", o.Ref.Executor, "cores", o.Cores, "memory_mib", o.MemoryMiB)
-	return []Effect{{Kind: EffectStart, Ref: o.Ref, Launch: o}}
+		"app", req.Ref.App, "executor", req.Ref.Executor, "cores", req.Cores, "memory_mib", req.MemoryMiB)
+	return []Effect{{Kind: EffectStart, Ref: req.Ref, Launch: req}}
 }
 
 // resend queues ref's latest report again, unless it is still starting, and reports whether ref is known.
@@ -190,24 +194,24 @@ func (t *Table) resend(ref model.ExecutorRef) bool {
 
 // Kill accepts a kill request. An unknown executor is recorded as KILLED, so that a delayed
 // launch request starts nothing.
-func (t *Table) Kill(o *wire.KillRequest) []Effect {
-	e := t.execs[o.Ref]
+func (t *Table) Kill(req *wire.KillRequest) []Effect {
+	e := t.execs[req.Ref]
 	if e == nil {
-		if t.resend(o.Ref) {
+		if t.resend(req.Ref) {
 			return nil
 		}
-		e = &executor{ref: o.Ref}
-		t.execs[o.Ref] = e
+		e = &executor{ref: req.Ref}
+		t.execs[req.Ref] = e
 		return t.finish(e, model.ExecutorReport{
-			Ref: o.Ref, State: model.ExecutorKilled, Cause: model.CauseKill, ExitCode: -1,
-			Reason: withReason("killed before it was launched", o.Reason),
+			Ref: req.Ref, State: model.ExecutorKilled, Cause: model.CauseKill, ExitCode: -1,
+			Reason: withReason("killed before it was launched", req.Reason),
 		})
 	}
 	if e.report.State.Terminal() {
 		t.reports.put(e.report)
 		return nil
 	}
-	return t.requestKill(e, killIntent{reason: o.Reason, grace: e.graceOf(o.GraceMs)})
+	return t.requestKill(e, killIntent{reason: req.Reason, grace: e.gracePeriod(req.GraceMs)})
 }
 
 // requestKill records why e is being killed, which decides its final state, and returns the effect that kills it.
@@ -225,12 +229,13 @@ func (t *Table) requestKill(e *executor, k killIntent) []Effect {
 }
 
 // becomesCause reports whether k is to be recorded as the cause of e's exit. The first request is, and only a request
-// of the leader can replace one of the worker.
+// of the leader can replace one of the worker, unless the worker is killing e for misbehaving.
 func (t *Table) becomesCause(e *executor, k killIntent) bool {
 	if e.kill == nil {
 		return true
 	}
-	if k.byWorker || !e.kill.byWorker || e.kill.blame != "" {
+	leaderAfterWorker := e.kill.byWorker && !k.byWorker
+	if !leaderAfterWorker || e.kill.failureCode != "" {
 		return false
 	}
 	// A shutdown of the worker remains the cause. Otherwise it would cost a gang a retry if the leader first hears
@@ -241,16 +246,16 @@ func (t *Table) becomesCause(e *executor, k killIntent) bool {
 
 // AppEnded records that app has finished. It kills no executors.
 func (t *Table) AppEnded(app model.AppID) []Effect {
-	if !t.ended[app] {
-		t.ended[app] = true
+	if !t.endedApps[app] {
+		t.endedApps[app] = true
 		t.record(state.Record{Kind: state.RecordAppEnded, App: app})
 	}
-	return t.cleanable(app)
+	return t.cleanUpIfDone(app)
 }
 
-// cleanable returns a cleanup effect if app has finished and has no live executors here.
-func (t *Table) cleanable(app model.AppID) []Effect {
-	if !t.ended[app] {
+// cleanUpIfDone returns a cleanup effect if app has finished and has no live executors here.
+func (t *Table) cleanUpIfDone(app model.AppID) []Effect {
+	if !t.endedApps[app] {
 		return nil
 	}
 	for ref, e := range t.execs {
@@ -264,16 +269,16 @@ func (t *Table) cleanable(app model.AppID) []Effect {
 // PendingCleanups returns the cleanup effects of all finished applications without live executors.
 func (t *Table) PendingCleanups() []Effect {
 	var out []Effect
-	for app := range t.ended {
-		out = append(out, t.cleanable(app)...)
+	for app := range t.endedApps {
+		out = append(out, t.cleanUpIfDone(app)...)
 	}
 	return out
 }
 
 // Cleaned records that app's scratch directory was removed.
 func (t *Table) Cleaned(app model.AppID) {
-	if t.ended[app] {
-		delete(t.ended, app)
+	if t.endedApps[app] {
+		delete(t.endedApps, app)
 		t.record(state.Record{Kind: state.RecordAppCleaned, App: app})
 	}
 }
@@ -299,28 +304,28 @@ func (t *Table) Started(ref model.ExecutorRef, p supervisor.Started, now time.Ti
 	return nil
 }
 
-// StartFailed records that ref's process could not be started. The executor becomes FAILED, or LOST if outage says
-// that the worker is at fault. If it was being killed, the reason for that kill takes precedence.
-func (t *Table) StartFailed(ref model.ExecutorRef, err error, outage bool) []Effect {
+// StartFailed records that ref's process could not be started. The executor becomes FAILED, or LOST if
+// workerAtFault is set. If it was being killed, the reason for that kill takes precedence.
+func (t *Table) StartFailed(ref model.ExecutorRef, err error, workerAtFault bool) []Effect {
 	e := t.execs[ref]
 	if e == nil || e.report.State.Terminal() {
 		return nil
 	}
 	switch {
 	case e.fetch != nil && e.fetch.handedOver: // the next worker process repeats the launch
-		e.fetch.idle = true
+		e.fetch.needsRelaunch = true
 		return nil
 	case e.kill != nil && !e.kill.byWorker:
 		return t.finish(e, model.ExecutorReport{
 			Ref: ref, State: model.ExecutorKilled, Cause: model.CauseKill, ExitCode: -1,
 			Reason: withReason("killed before it was started", e.kill.reason),
 		})
-	case e.kill != nil && e.kill.blame != "": // for example, its Python build has filled the volume
+	case e.kill != nil && e.kill.failureCode != "": // for example, its Python build has filled the volume
 		return t.finish(e, e.exitReport(supervisor.Exit{Code: -1}))
 	case e.kill != nil:
 		return t.finish(e, lostLaunch(ref, e.kill.reason, err))
-	case outage:
-		return t.finish(e, lostLaunch(ref, clip(err.Error()), err))
+	case workerAtFault:
+		return t.finish(e, lostLaunch(ref, clipReason(err.Error()), err))
 	}
 	return t.finish(e, startFailure(ref, err))
 }
@@ -346,7 +351,7 @@ func (t *Table) Exited(ref model.ExecutorRef, pid int, x supervisor.Exit) []Effe
 		// A failed task does not end its executor, but may be why the application has ended.
 		found = t.TaskCause(ref)
 		if found.InTask {
-			r.Reason = withReason(clip(r.Reason+", after a task had failed"), found.String())
+			r.Reason = withReason(clipReason(r.Reason+", after a task had failed"), found.String())
 		}
 	case r.Cause != model.CauseApp, r.ReasonCode == model.ReasonFilledVolume: // the log has nothing to add
 	case e.spark && t.SparkCause != nil:
@@ -359,7 +364,7 @@ func (t *Table) Exited(ref model.ExecutorRef, pid int, x supervisor.Exit) []Effe
 		r.ReasonCode = model.ReasonTaskFailed
 	}
 	if e.exitNote != "" {
-		r.Reason = clip(r.Reason + "; it " + e.exitNote)
+		r.Reason = clipReason(r.Reason + "; it " + e.exitNote)
 	}
 	return t.finish(e, r)
 }
@@ -380,13 +385,13 @@ func (t *Table) Kind(ref model.ExecutorRef) model.Kind {
 }
 
 // sparkCause diagnoses a Spark executor or driver that has failed, from its log and its exit code. If the worker
-// already knows the cause, such as a memory limit, known is set and the exit code is not interpreted.
-func (t *Table) sparkCause(e *executor, x supervisor.Exit, known model.ReasonCode) (found diagnose.Finding) {
+// already knows the cause, such as a memory limit, knownCause is set and the exit code is not interpreted.
+func (t *Table) sparkCause(e *executor, x supervisor.Exit, knownCause model.ReasonCode) (found diagnose.Finding) {
 	code := diagnose.SignalCode(x.Signal)
 	if x.Signal == 0 { // a JVM that is killed prints nothing, so any error in its log is older
 		found, code = t.SparkCause(e.ref), x.Code
 	}
-	if known != "" {
+	if knownCause != "" {
 		return found
 	}
 	return found.WithExitCode(code, e.kind == model.KindDriver)
@@ -434,7 +439,7 @@ func (t *Table) finish(e *executor, r model.ExecutorReport) []Effect {
 	t.record(state.Record{Kind: state.RecordEnd, Ref: e.ref, Report: &r})
 	t.reports.put(r)
 	t.log.Info("executor finished", "app", e.ref.App, "executor", e.ref.Executor, "state", r.State, "reason", r.Reason)
-	return t.cleanable(e.ref.App)
+	return t.cleanUpIfDone(e.ref.App)
 }
 
 // Acknowledged records that the leader has committed ref's latest report. A finished executor
@@ -469,7 +474,7 @@ func (t *Table) Stop() (out []Effect, longest time.Duration) {
 	t.stopping = true
 	for _, e := range t.sorted() {
 		if !e.report.State.Terminal() {
-			grace := e.graceOf(cmp.Or(e.graceMs, model.DefaultKillGraceMs))
+			grace := e.gracePeriod(cmp.Or(e.graceMs, model.DefaultKillGraceMs))
 			longest = max(longest, grace)
 			kill := killIntent{reason: "the worker is stopping", grace: grace, byWorker: true}
 			out = append(out, t.requestKill(e, kill)...)
@@ -498,11 +503,11 @@ func (t *Table) Isolated(grace time.Duration) []Effect {
 func (t *Table) FilledVolume(blamed model.ExecutorRef, reason string) []Effect {
 	var out []Effect
 	if t.Alive(blamed) {
-		kill := killIntent{reason: clip(reason), byWorker: true, blame: model.ReasonFilledVolume}
+		kill := killIntent{reason: clipReason(reason), byWorker: true, failureCode: model.ReasonFilledVolume}
 		out = t.requestKill(t.execs[blamed], kill)
 	}
 	others := func(e *executor) bool { return e.ref.App == blamed.App && e.ref != blamed }
-	return append(out, t.killAll(clip("its application "+reason), 0, others)...)
+	return append(out, t.killAll(clipReason("its application "+reason), noGrace, others)...)
 }
 
 // Purge kills without grace the unfinished executors of a user whom an operator has removed, and returns how many
@@ -594,7 +599,7 @@ func (t *Table) Uses(app model.AppID) bool {
 			return true
 		}
 	}
-	return t.ended[app]
+	return t.endedApps[app]
 }
 
 // Processes returns the processes of unfinished executors.
@@ -625,10 +630,11 @@ func withReason(what, reason string) string {
 	if reason == "" {
 		return what
 	}
-	return clip(fmt.Sprintf("%s: %s", what, reason))
+	return clipReason(fmt.Sprintf("%s: %s", what, reason))
 }
 
-func clip(s string) string {
+// clipReason shortens s to the longest reason that a report may have.
+func clipReason(s string) string {
 	if len(s) > model.MaxReasonBytes {
 		return s[:model.MaxReasonBytes-3] + "..."
 	}
@@ -638,8 +644,8 @@ func clip(s string) string {
 // taskCleanup is the time that a task executor gets beyond the grace of its tasks, to remove their files.
 const taskCleanup = 5 * time.Second
 
-// graceOf returns the time between e's SIGTERM and SIGKILL for a workload's kill grace.
-func (e *executor) graceOf(ms int64) time.Duration {
+// gracePeriod returns the time between e's SIGTERM and SIGKILL for a workload's kill grace.
+func (e *executor) gracePeriod(ms int64) time.Duration {
 	if e.kind == model.KindTasks && ms > 0 {
 		return min(graceFromMs(ms)+taskCleanup, supervisor.MaxGrace)
 	}

@@ -127,8 +127,8 @@ func (c *LeaseTracker) Notify() {
 	}
 }
 
-// Renew sends the current lease, if there is one, to k.
-func (c *LeaseTracker) Renew(ctx context.Context, k Enforcer) error {
+// Renew sends the current lease, if there is one, to enforcer.
+func (c *LeaseTracker) Renew(ctx context.Context, enforcer Enforcer) error {
 	c.renewMu.Lock()
 	defer c.renewMu.Unlock()
 	c.mu.Lock()
@@ -137,7 +137,7 @@ func (c *LeaseTracker) Renew(ctx context.Context, k Enforcer) error {
 	if lease == (supervisor.Lease{}) {
 		return nil
 	}
-	return k.Lease(ctx, lease)
+	return enforcer.Lease(ctx, lease)
 }
 
 // heartbeats records the send times of a session's heartbeats. Not safe for concurrent use.

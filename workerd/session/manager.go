@@ -110,10 +110,10 @@ type Manager struct {
 	loggedForeign bool           // a cluster mismatch was logged
 	lastLogged    string         // suppresses duplicate log lines
 	backoff       *retry.Backoff // between short-lived sessions
-	slack         retry.Slack    // from the leader's response times
+	slack         retry.Slack    // lengthens timeouts when the leader responds slowly
 
-	hint         string // leader named by a standby, "" = none
-	dialFailures int    // consecutive failures to reach hint
+	hintedLeader string // leader named by a standby, "" = none
+	dialFailures int    // consecutive failures to reach hintedLeader
 }
 
 // NewManager returns a Manager that connects to the masters known to finder, passes their messages
@@ -177,11 +177,11 @@ func (s *Manager) afterAttempt(ctx context.Context, addr string, welcomed bool, 
 		return
 	}
 	var reregister *reregisterError
-	again := errors.As(err, &reregister) || errors.Is(err, errReconnect)
+	helloRequested := errors.As(err, &reregister) || errors.Is(err, errReconnect)
 	switch {
 	case errors.Is(err, errReconnect):
 		s.log.Info("reconnecting to leader", "leader", addr)
-	case again:
+	case helloRequested:
 		s.log.Warn("declared dead by the leader; re-registering", "leader", addr, "err", err)
 	case welcomed:
 		s.log.Warn("session lost, looking for the leader", "leader", addr, "err", err)
@@ -196,7 +196,7 @@ func (s *Manager) afterAttempt(ctx context.Context, addr string, welcomed bool, 
 	hint, hinted := rpc.LeaderHint(err)
 	s.trackHint(addr, hint, welcomed, err)
 	// Each Hello that reaches the leader costs a Raft entry, even if it is rejected. Others are cheap to repeat.
-	reachedLeader := welcomed || again || errors.Is(err, model.ErrRejected)
+	reachedLeader := welcomed || helloRequested || errors.Is(err, model.ErrRejected)
 	if hinted || !reachedLeader || lived > backoffMax {
 		s.backoff.Reset()
 		return
@@ -210,12 +210,12 @@ func (s *Manager) afterAttempt(ctx context.Context, addr string, welcomed bool, 
 func (s *Manager) trackHint(addr, hint string, welcomed bool, err error) {
 	switch {
 	case welcomed:
-		s.hint, s.dialFailures = "", 0
-	case hint != "" && hint != s.hint:
-		s.hint, s.dialFailures = hint, 0
-	case addr == s.hint && !rpc.FromService(err):
+		s.hintedLeader, s.dialFailures = "", 0
+	case hint != "" && hint != s.hintedLeader:
+		s.hintedLeader, s.dialFailures = hint, 0
+	case addr == s.hintedLeader && !rpc.FromService(err): // a transport error, not a response
 		s.dialFailures++
-	case addr != s.hint && hint == "":
+	case addr != s.hintedLeader && hint == "":
 		s.dialFailures = 0 // the standby could not proxy it either
 	}
 }
@@ -250,7 +250,7 @@ func (s *Manager) logProblem(ctx context.Context, what string, err error) {
 func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	proxied := s.dialFailures >= dialFailuresBeforeProxy && addr != s.hint
+	proxied := s.dialFailures >= dialFailuresBeforeProxy && addr != s.hintedLeader
 	stream, release, err := s.open(ctx, addr, proxied)
 	if err != nil {
 		return false, err
@@ -292,26 +292,26 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 	s.finder.Reached(addr)
 	s.finder.AddSeeds(welcome.Masters)
 	s.lastLogged, s.loggedForeign = "", false
-	l := activeSession{
+	a := activeSession{
 		Manager: s, addr: addr, stream: stream, down: down, up: up, watchdog: watchdog,
-		heartbeat: clampMs(welcome.HeartbeatMs, minHeartbeat, maxHeartbeat), lastContact: time.Now(),
+		heartbeatInterval: clampMs(welcome.HeartbeatMs, minHeartbeat, maxHeartbeat), lastContact: time.Now(),
 		lease: clampMs(welcome.LeaseMs, minLease, maxLease),
 	}
-	l.timeout = leaderTimeout(l.heartbeat, l.lease)
-	s.leases.acked(sent, l.lease)
-	return true, l.run(ctx)
+	a.timeout = leaderTimeout(a.heartbeatInterval, a.lease)
+	s.leases.acked(sent, a.lease)
+	return true, a.run(ctx)
 }
 
-// extra returns how much longer than usual to wait for a leader that has been slow. A worker with
+// extraWait returns how much longer than usual to wait for a leader that has been slow. A worker with
 // singletons cannot afford that: it must find another leader before their lease expires.
-func (s *Manager) extra() time.Duration {
+func (s *Manager) extraWait() time.Duration {
 	if s.leases.Needed() {
 		return 0
 	}
 	return s.slack.Extra()
 }
 
-// handshakeTimeout returns how long to wait for a Welcome. See extra for singletons.
+// handshakeTimeout returns how long to wait for a Welcome. See extraWait for singletons.
 func (s *Manager) handshakeTimeout() time.Duration {
 	if s.leases.Needed() {
 		return helloTimeout
@@ -369,16 +369,16 @@ func read(
 // activeSession is a session after a successful handshake.
 type activeSession struct {
 	*Manager
-	addr        string
-	stream      rpc.WorkerSessionClient
-	down        <-chan wire.WorkerDown
-	up          <-chan wire.WorkerUp
-	watchdog    *time.Timer
-	heartbeat   time.Duration
-	lease       time.Duration // singleton_lease
-	timeout     time.Duration
-	lastContact time.Time // last message from the leader
-	heartbeats  heartbeats
+	addr              string
+	stream            rpc.WorkerSessionClient
+	down              <-chan wire.WorkerDown
+	up                <-chan wire.WorkerUp
+	watchdog          *time.Timer
+	heartbeatInterval time.Duration
+	lease             time.Duration // singleton_lease
+	timeout           time.Duration // see leaderTimeout
+	lastContact       time.Time     // last message from the leader
+	heartbeats        heartbeats
 }
 
 // leaderTimeout returns how long to wait for a silent leader before reconnecting. It tolerates a
@@ -389,54 +389,55 @@ func leaderTimeout(heartbeat, lease time.Duration) time.Duration {
 
 // run sends heartbeats and the handler's messages, and delivers the leader's, until the session ends. The watchdog
 // ends it if the leader stays silent. It ends sooner if gossip reports the leader as failed and an ack is overdue.
-func (l *activeSession) run(ctx context.Context) error {
+func (a *activeSession) run(ctx context.Context) error {
 	select {
-	case <-l.reconnect: // meant for an earlier session
+	case <-a.reconnect: // meant for an earlier session
 	default:
 	}
-	l.watchdog.Reset(l.timeout + l.extra())
-	due := time.NewTicker(l.heartbeat)
+	a.watchdog.Reset(a.timeout + a.extraWait())
+	due := time.NewTicker(a.heartbeatInterval)
 	defer due.Stop()
 	for {
 		var up wire.WorkerUp
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case d := <-l.down:
-			l.lastContact = time.Now()
+		case d := <-a.down:
+			a.lastContact = time.Now()
 			if ack := d.HeartbeatAck; ack != nil {
-				l.acked(ack.Number)
+				a.acked(ack.Number)
 			}
-			l.watchdog.Reset(l.timeout + l.extra())
-			if err := l.received(ctx, d); err != nil {
+			a.watchdog.Reset(a.timeout + a.extraWait())
+			if err := a.received(ctx, d); err != nil {
 				return err
 			}
 			continue
-		case <-l.reconnect:
+		case <-a.reconnect:
 			return errReconnect
-		case addr := <-l.suspects:
-			if addr == l.addr && time.Since(l.lastContact) > l.heartbeat+l.heartbeat/2+l.extra() {
+		case addr := <-a.suspects:
+			ackOverdue := time.Since(a.lastContact) > a.heartbeatInterval+a.heartbeatInterval/2+a.extraWait()
+			if addr == a.addr && ackOverdue {
 				return errSuspect
 			}
 			continue
 		case <-due.C:
-			up = wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: l.heartbeats.next(l.leases.Now())}}
-		case up = <-l.up:
+			up = wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: a.heartbeats.next(a.leases.Now())}}
+		case up = <-a.up:
 		}
-		if err := l.stream.Send(up); err != nil {
-			return l.sendError(ctx, err)
+		if err := a.stream.Send(up); err != nil {
+			return a.sendError(ctx, err)
 		}
 	}
 }
 
-func (l *activeSession) acked(heartbeat uint64) {
-	if sent, ok := l.heartbeats.acked(heartbeat); ok {
-		l.leases.acked(sent, l.lease)
-		l.slack.Observe(l.leases.Now() - sent)
+func (a *activeSession) acked(heartbeat uint64) {
+	if sent, ok := a.heartbeats.acked(heartbeat); ok {
+		a.leases.acked(sent, a.lease)
+		a.slack.Observe(a.leases.Now() - sent)
 	}
 }
 
-func (l *activeSession) received(ctx context.Context, d wire.WorkerDown) error {
+func (a *activeSession) received(ctx context.Context, d wire.WorkerDown) error {
 	switch {
 	case d.HeartbeatAck != nil:
 		return nil
@@ -445,7 +446,7 @@ func (l *activeSession) received(ctx context.Context, d wire.WorkerDown) error {
 	case d.Welcome != nil:
 		return fmt.Errorf("second Welcome: %w", errUnexpected)
 	}
-	return l.handler.Deliver(ctx, d)
+	return a.handler.Deliver(ctx, d)
 }
 
 // logForeignCluster logs a rejection by masters of another cluster or an earlier epoch, once until

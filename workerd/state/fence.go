@@ -39,7 +39,7 @@ type Fence struct {
 	term    uint64
 
 	incarnation uint64
-	view        uint64 // highest index seen on any session
+	viewIndex   uint64 // the highest seen in any session
 
 	logged map[error]bool // rejection reasons already logged in this term
 }
@@ -81,53 +81,54 @@ func (f *Fence) SetIncarnation(incarnation uint64) {
 	f.incarnation = incarnation
 }
 
-// Admit returns nil if a request with the fencing token o may be executed. It first persists a new
+// Admit returns nil if a request with the given fencing token may be executed. It first persists a new
 // cluster, epoch or term, and rejects the request if a new cluster or epoch cannot be persisted.
-func (f *Fence) Admit(o wire.Fence) error {
-	if o.Incarnation != f.incarnation {
-		return fmt.Errorf("%w: got %d, want %d", errIncarnation, o.Incarnation, f.incarnation)
+func (f *Fence) Admit(token wire.Fence) error {
+	if token.Incarnation != f.incarnation {
+		return fmt.Errorf("%w: got %d, want %d", errIncarnation, token.Incarnation, f.incarnation)
 	}
-	if err := f.AdmitTerm(o); err != nil {
+	if err := f.AdmitTerm(token); err != nil {
 		return err
 	}
 	// The view index never decreases, even across leaders, so a lower index means a lagging master.
 	// Only cluster recovery resets it.
-	if o.ViewIndex < f.view {
-		return fmt.Errorf("%w: %d after %d", errStaleView, o.ViewIndex, f.view)
+	if token.ViewIndex < f.viewIndex {
+		return fmt.Errorf("%w: %d after %d", errStaleView, token.ViewIndex, f.viewIndex)
 	}
-	f.view = o.ViewIndex
+	f.viewIndex = token.ViewIndex
 	return nil
 }
 
 // AdmitTerm is like Admit but checks only the cluster, epoch and term. It is for messages such as
 // Reregister, whose sender may not know the current incarnation.
-func (f *Fence) AdmitTerm(o wire.Fence) error {
-	if o.Cluster.IsZero() {
+func (f *Fence) AdmitTerm(token wire.Fence) error {
+	if token.Cluster.IsZero() {
 		return errNoCluster
 	}
-	if err := f.cluster.Accepts(o.Cluster); err != nil && o.Predecessor != f.cluster.ID {
+	restoredFromOurs := token.Predecessor == f.cluster.ID // the worker follows its cluster's snapshot to a new cluster
+	if err := f.cluster.Accepts(token.Cluster); err != nil && !restoredFromOurs {
 		return err
 	}
 	// Terms are comparable only within an epoch: cluster recovery may reset them.
-	if o.Cluster == f.cluster && o.Term < f.term {
-		return fmt.Errorf("%w: %d after %d", errStaleTerm, o.Term, f.term)
+	if token.Cluster == f.cluster && token.Term < f.term {
+		return fmt.Errorf("%w: %d after %d", errStaleTerm, token.Term, f.term)
 	}
-	if o.Cluster == f.cluster && o.Term == f.term {
+	if token.Cluster == f.cluster && token.Term == f.term {
 		return nil
 	}
-	if o.Cluster != f.cluster {
-		f.view = 0
+	if token.Cluster != f.cluster {
+		f.viewIndex = 0
 	}
-	next := fenceState{Version: fenceVersion, Cluster: o.Cluster, Term: o.Term}
+	next := fenceState{Version: fenceVersion, Cluster: token.Cluster, Term: token.Term}
 	if err := f.save(f.path, next); err != nil {
-		if o.Cluster != f.cluster {
-			return fmt.Errorf("persist term %d: %w", o.Term, err)
+		if token.Cluster != f.cluster {
+			return fmt.Errorf("persist term %d: %w", token.Term, err)
 		}
 		// Otherwise a failover would cost a worker with a full disk its executors. Forgetting the term
 		// is safe: a restart begins a new incarnation, which a deposed leader cannot register.
-		f.log.Warn("failed to persist term", "term", o.Term, "err", err)
+		f.log.Warn("failed to persist term", "term", token.Term, "err", err)
 	}
-	f.cluster, f.term, f.logged = o.Cluster, o.Term, nil
+	f.cluster, f.term, f.logged = token.Cluster, token.Term, nil
 	return nil
 }
 
@@ -157,6 +158,6 @@ func (f *Fence) Reset() error {
 	if err := f.save(f.path, fenceState{Version: fenceVersion}); err != nil {
 		return fmt.Errorf("leave cluster %s: %w", f.cluster.ID, err)
 	}
-	f.cluster, f.term, f.view = model.ClusterIdentity{}, 0, 0
+	f.cluster, f.term, f.viewIndex = model.ClusterIdentity{}, 0, 0
 	return nil
 }

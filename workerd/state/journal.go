@@ -20,7 +20,7 @@ const JournalFile = "journal"
 const (
 	maxJournalRecord  = 4 << 20
 	compactMinRecords = 4096 // smaller journals are never compacted
-	compactGarbage    = 4    // compact above this ratio of total to live records
+	compactMinRatio   = 4    // compact above this ratio of total to live records
 )
 
 // journalHeader identifies the journal, a recordlog file with one JSON Record per frame.
@@ -55,16 +55,16 @@ const (
 
 // Record is one journal entry. Kind determines which fields are set.
 type Record struct {
-	Kind      RecordKind            `json:"kind"`
-	Ref       model.ExecutorRef     `json:"ref"`
-	App       model.AppID           `json:"app,omitempty"`
-	Run       model.Kind            `json:"run,omitempty"`
-	Spark     bool                  `json:"spark,omitempty"`
-	Report    *model.ExecutorReport `json:"report,omitempty"`
-	Proc      *supervisor.Proc      `json:"proc,omitempty"`
-	Reason    string                `json:"reason,omitempty"`
-	MemoryMiB int64                 `json:"memory_mib,omitempty"`
-	Resources model.Resources       `json:"resources,omitempty"`
+	Kind         RecordKind            `json:"kind"`
+	Ref          model.ExecutorRef     `json:"ref"`
+	App          model.AppID           `json:"app,omitempty"`
+	WorkloadKind model.Kind            `json:"run,omitempty"`
+	Spark        bool                  `json:"spark,omitempty"`
+	Report       *model.ExecutorReport `json:"report,omitempty"`
+	Proc         *supervisor.Proc      `json:"proc,omitempty"`
+	Reason       string                `json:"reason,omitempty"`
+	MemoryMiB    int64                 `json:"memory_mib,omitempty"`
+	Resources    model.Resources       `json:"resources,omitempty"`
 	// Owner and Generation are copied from the launch request.
 	Owner      string `json:"owner,omitempty"`
 	Generation int64  `json:"generation,omitempty"`
@@ -72,10 +72,10 @@ type Record struct {
 	GraceMS int64 `json:"grace_ms,omitempty"`
 	// StopIfIsolated is copied from the launch request.
 	StopIfIsolated bool `json:"stop_if_isolated,omitempty"`
-	// Infra marks a kill caused by worker shutdown or isolation.
-	Infra bool `json:"infra,omitempty"`
-	// Blame makes such a kill a failure of the process.
-	Blame model.ReasonCode `json:"blame,omitempty"`
+	// ByWorker marks a kill that the worker decided on, not the leader, for example at shutdown.
+	ByWorker bool `json:"infra,omitempty"`
+	// FailureCode, if set, makes such a kill a failure of the process.
+	FailureCode model.ReasonCode `json:"blame,omitempty"`
 	// Request and its secrets are set for a launch that the next worker process must repeat. The secrets
 	// are stored separately because encoding the request redacts them.
 	Request     *wire.LaunchRequest `json:"request,omitempty"`
@@ -245,7 +245,7 @@ func (j *Journal) Flush() error {
 // NeedsCompaction reports whether the journal is broken or much larger than its live records.
 func (j *Journal) NeedsCompaction(live int) bool {
 	_, records, broken := j.log.Size()
-	mostlyGarbage := records > compactMinRecords && records > compactGarbage*live
+	mostlyGarbage := records > compactMinRecords && records > compactMinRatio*live
 	return broken || mostlyGarbage
 }
 

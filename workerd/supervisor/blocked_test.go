@@ -143,7 +143,7 @@ func TestKill_NotBlockedByScan(t *testing.T) {
 	s.requestKill(e, time.Now(), killRequested)
 	waitGone(t, e.proc)
 	s.mu.Lock()
-	e.reaped, e.gone = true, true
+	e.reaped, e.treeGone = true, true
 	s.mu.Unlock()
 	_, _ = p.Wait()
 	<-stopped

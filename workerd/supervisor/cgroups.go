@@ -32,7 +32,7 @@ func (s *Server) resumeLimits(a *agentConn) Info {
 	if err == nil {
 		err = s.cgroup.Resume(int(peer.Pid))
 	}
-	s.limited.Store(err == nil)
+	s.cgroupsEnabled.Store(err == nil)
 	if err != nil {
 		info.LimitsError = err.Error()
 		return info
@@ -43,20 +43,21 @@ func (s *Server) resumeLimits(a *agentConn) Info {
 	return info
 }
 
-// addLimits records in x which limit, if any, ended the process: that on processes and threads, its hard memory
+// recordLimitHit records in x which limit, if any, ended the process: that on processes and threads, its hard memory
 // limit, or a shortage of memory on the host. used is what its cgroup has observed.
-func (x *Exit) addLimits(used limits.Usage, spec limits.Spec) {
-	failed := used.Killed || x.Code != 0
-	mainSurvived := spec.KillOne && !used.Killed && x.Signal != int(unix.SIGKILL)
+func (x *Exit) recordLimitHit(used limits.Usage, spec limits.Spec) {
+	failed := used.KilledByWatch || x.Code != 0 // a process may cope with a refused fork, and still succeed
+	// The OOM killer sends SIGKILL, so a main process that ended in another way was not its victim.
+	mainSurvivedOOM := spec.SurvivesOOM && !used.KilledByWatch && x.Signal != int(unix.SIGKILL)
 	switch {
-	case used.Tasks > 0 && failed:
-		x.TooManyProcesses = used.Tasks
-	case used.OOM == 0: // nothing was killed for memory
-	case mainSurvived: // the kernel killed only one of its children
-	case used.AtLimit:
-		x.OOMKilled, x.OOMLimitMiB = true, toMiB(spec.Limit)
-	default:
-		x.OOMKilled, x.OOMUsedMiB = true, toMiB(used.OOM)
+	case used.TaskLimitHit > 0 && failed:
+		x.TooManyProcesses = used.TaskLimitHit
+	case used.BytesAtOOMKill == 0: // nothing was killed for memory
+	case mainSurvivedOOM: // the kernel killed only one of its children
+	case used.HitHardLimit:
+		x.OOMKilled, x.OOMLimitMiB = true, toMiB(spec.HardLimitBytes)
+	default: // the host was short of memory
+		x.OOMKilled, x.OOMUsedMiB = true, toMiB(used.BytesAtOOMKill)
 	}
 }
 

@@ -13,8 +13,8 @@ type coalescer[T any] struct {
 	mu       sync.Mutex
 	finished sync.Cond
 	running  bool
-	begun    uint64
-	done     uint64
+	begun    uint64 // number of the last read that has started
+	done     uint64 // number of the read that value and err are from
 	value    T
 	err      error
 }
@@ -29,7 +29,7 @@ func newCoalescer[T any](read func() (T, error)) *coalescer[T] {
 func (s *coalescer[T]) get() (T, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	need := s.begun + 1
+	need := s.begun + 1 // a read in flight may predate this call
 	for s.done < need {
 		if s.running {
 			s.finished.Wait()

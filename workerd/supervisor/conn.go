@@ -78,22 +78,30 @@ func (a *agentConn) writeLoop() {
 			return
 		}
 		if _, err := (*net.Buffers)(&batch).WriteTo(a.c); err != nil {
-			a.close(false)
+			a.close(dropQueued)
 			return
 		}
 	}
 }
 
-// close closes the connection. With flush, queued messages first get flushTimeout to be written.
-func (a *agentConn) close(flush bool) {
+// closeMode says what happens to the queued messages of a connection that is closed.
+type closeMode int
+
+const (
+	dropQueued  closeMode = iota
+	flushQueued           // they get flushTimeout to be written
+)
+
+// close closes the connection. It does not wait for a flush.
+func (a *agentConn) close(mode closeMode) {
 	a.mu.Lock()
 	a.closed = true
-	if !flush {
+	if mode == dropQueued {
 		a.queue, a.broken = nil, true
 	}
 	a.changed.Broadcast()
 	a.mu.Unlock()
-	if flush {
+	if mode == flushQueued {
 		_ = a.c.SetDeadline(time.Now().Add(flushTimeout))
 	} else {
 		_ = a.c.Close()
@@ -109,7 +117,7 @@ func (s *Server) admit(a *agentConn) bool {
 	if s.agent != nil {
 		withoutHello--
 	}
-	if withoutHello >= maxUnknownConns {
+	if withoutHello >= maxConnsWithoutHello {
 		return false
 	}
 	s.conns[a] = struct{}{}
@@ -125,7 +133,7 @@ func (s *Server) closeConns() {
 	}
 	s.mu.Unlock()
 	for _, a := range conns {
-		a.close(true)
+		a.close(flushQueued)
 	}
 }
 
@@ -135,15 +143,16 @@ func (s *Server) serveConn(a *agentConn) {
 	writer.Go(a.writeLoop)
 	var starts sync.WaitGroup
 	err := s.readRequests(a, &starts)
+	mode := flushQueued // so that a rejected hello gets its response
 	clean := err == nil || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed)
 	if !clean {
+		mode = dropQueued
 		s.log.Warn("agent connection failed", "err", err)
 	}
 	s.mu.Lock()
 	delete(s.conns, a)
 	s.mu.Unlock()
-	// Flush so that a rejected hello gets its response, but not after a protocol error.
-	a.close(clean)
+	a.close(mode)
 	s.detach(a)
 	starts.Wait()
 	writer.Wait()
@@ -219,12 +228,12 @@ func (s *Server) attach(a *agentConn, req *request) error {
 	older := s.agent
 	s.agent = a
 	s.keepUntil = time.Time{}
-	s.disarmIdle()
+	s.stopAttachTimer()
 	info := s.resumeLimits(a)
 	a.send(&response{ID: req.ID, Hello: &info})
 	s.mu.Unlock()
 	if older != nil {
-		older.close(false)
+		older.close(dropQueued)
 	}
 	s.log.Info("agent attached", "worker", s.cfg.WorkerID, "replaced_another", older != nil)
 	return nil
@@ -241,7 +250,7 @@ func (s *Server) detach(a *agentConn) {
 	s.agent = nil
 	if left := time.Until(s.keepUntil); left > 0 && !s.closing {
 		s.log.Info("agent disconnected; keeping processes running", "for", left.Round(time.Millisecond))
-		s.armIdle(left, "agent did not reconnect in time")
+		s.startAttachTimer(left, "agent did not reconnect in time")
 		return
 	}
 	const why = "agent disconnected"

@@ -82,7 +82,7 @@ func TestStart_Concurrent(t *testing.T) {
 	<-served
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disarmIdle()
+	s.stopAttachTimer()
 	if len(s.entries) != 0 || len(s.byID) != 0 {
 		t.Errorf("leaked %d entries and %d identities", len(s.entries), len(s.byID))
 	}

@@ -22,9 +22,14 @@
 // an opaque key. Its environment must have the marker variables HEARTH_WORKER_ID and either
 // HEARTH_APP_ID with HEARTH_EXECUTOR_ID, or HEARTH_DRIVER_ID with HEARTH_DRIVER_ATTEMPT.
 //
-// An entry's main process is the one that the request started. Its parent is a shim, a small copy of this binary that
-// changes to the entry's user, directory and cgroup before the exec. A scan reads all processes in /proc. A leased
-// entry is a singleton: the supervisor kills it when the agent stops renewing the Lease.
+// An entry's main process is the one that the request started. Its parent is a shim, a small copy
+// of this binary that changes to the entry's user, directory and cgroup before the exec. A scan
+// reads all processes in /proc. A leased entry is a singleton: the supervisor kills it when the
+// agent stops renewing the Lease.
+//
+// If cgroups are available, each entry has one, which limits its memory and its number of processes
+// and threads. Package limits watches them, and kills an entry that runs into a limit or causes a
+// shortage on the host. The entry's Exit then says so.
 //
 // Without cgroups, an orphan that leaves its process group and clears its environment between two
 // scans cannot be attributed to an entry. It is killed when the supervisor is idle or exits. Setuid

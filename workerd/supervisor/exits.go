@@ -140,7 +140,7 @@ func (s *exitStore) write(record []byte) error {
 		return errors.New("exit log is not open")
 	}
 	_, records, broken := s.log.Size()
-	mostlyGarbage := records >= compactMinRecords && records >= compactGarbage*len(s.live)
+	mostlyGarbage := records >= compactMinRecords && records >= compactMinRatio*len(s.live)
 	if broken || mostlyGarbage {
 		return s.log.Rewrite(s.records()...)
 	}

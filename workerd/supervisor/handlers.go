@@ -114,8 +114,11 @@ func (s *Server) addEntry(req *StartRequest) (*entry, error) {
 	e.user = req.RunAs
 	e.leased = req.Leased
 	e.managesChildren = req.ManagesChildren
-	e.limit = limits.Spec{
-		Cores: req.Cores, Allocated: req.MemoryMiB << 20, Limit: req.MemoryLimitMiB << 20, KillOne: req.SurvivesOOM,
+	e.limitSpec = limits.Spec{
+		Cores:          req.Cores,
+		AllocatedBytes: req.MemoryMiB << 20,
+		HardLimitBytes: req.MemoryLimitMiB << 20,
+		SurvivesOOM:    req.SurvivesOOM,
 	}
 	s.entries[req.Key], s.byID[id] = e, e
 	s.active.Add(1)
@@ -128,7 +131,8 @@ func (s *Server) abandon(e *entry) {
 		st.Discard()
 	}
 	if e.cgroup != nil {
-		e.cgroup.Remove(false)
+		const succeeded = false
+		e.cgroup.Remove(succeeded)
 	}
 	s.mu.Lock()
 	delete(s.entries, e.key)
@@ -147,8 +151,8 @@ func (s *Server) prepareSpawn(e *entry, req *StartRequest) (err error) {
 		st.Print(out.header)
 		e.streams = append(e.streams, st)
 	}
-	if s.limited.Load() {
-		e.cgroup, err = s.cgroup.Create(e.key, e.limit)
+	if s.cgroupsEnabled.Load() {
+		e.cgroup, err = s.cgroup.Create(e.key, e.limitSpec)
 		if err != nil {
 			return &Error{ReasonSpawnFailed, err.Error()}
 		}
@@ -174,7 +178,8 @@ func logStartError(e *entry, err error) {
 	if typed, ok := errors.AsType[*Error](err); ok {
 		text = typed.Detail
 	}
-	e.streams[1].Print("could not be started: " + model.RedactText(text) + "\n")
+	stderr := e.streams[1]
+	stderr.Print("could not be started: " + model.RedactText(text) + "\n")
 }
 
 // find returns the entry for key. The caller holds mu.

@@ -39,7 +39,7 @@ func (l Lease) check() error {
 func (l Lease) Due(now time.Duration) (term, kill bool, next time.Duration) {
 	switch {
 	case now >= l.KillAt:
-		return true, true, leaseIdle
+		return true, true, leaseIdlePoll
 	case now >= l.TermAt:
 		return true, false, l.KillAt - now
 	}
@@ -111,7 +111,7 @@ func (s *Server) checkLease(now time.Duration) time.Duration {
 		}
 	}
 	if len(leased) == 0 {
-		return leaseIdle
+		return leaseIdlePoll
 	}
 	return min(next, leasePoll)
 }

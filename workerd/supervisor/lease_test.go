@@ -35,8 +35,8 @@ func TestLease_Due(t *testing.T) {
 		{49, false, false, 1},
 		{50, true, false, 20},
 		{69, true, false, 1},
-		{70, true, true, leaseIdle},
-		{1 << 50, true, true, leaseIdle},
+		{70, true, true, leaseIdlePoll},
+		{1 << 50, true, true, leaseIdlePoll},
 	} {
 		if term, kill, next := l.Due(c.now); term != c.term || kill != c.kill || next != c.next {
 			t.Errorf("at %d: %v, %v, %d; want %v, %v, %d", c.now, term, kill, next, c.term, c.kill, c.next)

@@ -29,17 +29,17 @@ const (
 	// DefaultLogBytes is the size at which the supervisor's own log is rotated; one older file is kept.
 	DefaultLogBytes = 8 << 20
 
-	listPageEntries    = 1_000    // keeps a List response well below MaxFrameBytes
-	maxQueuedResponses = 64       // unsent responses before the server stops reading
-	maxUnknownConns    = 8        // connections that have not sent a hello
-	maxExitBytes       = 64 << 10 // size of one exit record
-	compactMinRecords  = 4096     // minimum exit log length for compaction
-	compactGarbage     = 4        // minimum ratio of records to live exits for compaction
-	maxQueuedCalls     = 256      // unsent client requests
-	maxExtraGroups     = 65_536   // NGROUPS_MAX
-	smallFrameBytes    = 16 << 10 // larger frames are not preallocated
-	readBufferBytes    = 16 << 10 // per connection
-	scansForGone       = 2        // consecutive empty scans that confirm an exit
+	listPageEntries      = 1_000    // keeps a List response well below MaxFrameBytes
+	maxQueuedResponses   = 64       // unsent responses before the server stops reading
+	maxConnsWithoutHello = 8        // connections that have not sent a hello
+	maxExitBytes         = 64 << 10 // size of one exit record
+	compactMinRecords    = 4096     // minimum exit log length for compaction
+	compactMinRatio      = 4        // minimum ratio of records to live exits for compaction
+	maxQueuedCalls       = 256      // unsent client requests
+	maxExtraGroups       = 65_536   // NGROUPS_MAX
+	smallFrameBytes      = 16 << 10 // larger frames are not preallocated
+	readBufferBytes      = 16 << 10 // per connection
+	emptyScansForExit    = 2        // consecutive empty scans that confirm an exit
 )
 
 // Output rotation defaults and limits.
@@ -65,21 +65,21 @@ const (
 	// DefaultStopGrace is the grace period for children when a signal stops the supervisor.
 	DefaultStopGrace = 5 * time.Second
 
-	helloTimeout    = 5 * time.Second
-	launchTimeout   = 20 * time.Second
-	lockWait        = 15 * time.Second // long enough for a previous supervisor to shut down
-	flushTimeout    = 2 * time.Second
-	sweepInterval   = 5 * time.Second
-	retryInterval   = 10 * time.Millisecond
-	firstMemberPoll = 5 * time.Millisecond
-	lastMemberPoll  = time.Second
-	orphanPoll      = 20 * time.Millisecond
-	acceptBackoff   = 50 * time.Millisecond
-	finalKillBound  = 5 * time.Second
-	slowStart       = 100 * time.Millisecond // after this, a start no longer counts against parallelStarts
-	scanWait        = 500 * time.Millisecond // maximum delay of a signal by a scan
-	leasePoll       = 100 * time.Millisecond // maximum delay of a lease expiry after a suspend
-	leaseIdle       = time.Hour              // check interval when no lease action is pending
+	helloTimeout     = 5 * time.Second
+	launchTimeout    = 20 * time.Second
+	lockWait         = 15 * time.Second // long enough for a previous supervisor to shut down
+	flushTimeout     = 2 * time.Second
+	sweepInterval    = 5 * time.Second
+	retryInterval    = 10 * time.Millisecond
+	firstMemberPoll  = 5 * time.Millisecond
+	lastMemberPoll   = time.Second
+	orphanPoll       = 20 * time.Millisecond
+	acceptBackoff    = 50 * time.Millisecond
+	finalKillTimeout = 5 * time.Second
+	slowStart        = 100 * time.Millisecond // after this, a start no longer counts against parallelStarts
+	scanWait         = 500 * time.Millisecond // maximum delay of a signal by a scan
+	leasePoll        = 100 * time.Millisecond // maximum delay of a lease expiry after a suspend
+	leaseIdlePoll    = time.Hour              // check interval when no lease action is pending
 )
 
 // parallelStarts returns the limit on concurrent starts. More than one per core only adds latency.

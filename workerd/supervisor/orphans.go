@@ -88,7 +88,7 @@ func KillOrphans(ctx context.Context, workerID string, known []Proc) ([]Proc, er
 func KillStrays(ctx context.Context, supervisorPID, uid int, exclusive bool) error {
 	tick := time.NewTicker(orphanPoll)
 	defer tick.Stop()
-	for emptyScans := 0; emptyScans < scansForGone; {
+	for emptyScans := 0; emptyScans < emptyScansForExit; {
 		procs, err := proc.Scan()
 		if err != nil {
 			return err
@@ -97,7 +97,7 @@ func KillStrays(ctx context.Context, supervisorPID, uid int, exclusive bool) err
 		for _, p := range strays {
 			_ = p.Signal(unix.SIGKILL) // retried in the next round
 		}
-		if len(strays) == 0 && !mayHaveChildOf(supervisorPID, uint32(uid)) { //nolint:gosec // ids have 32 bits
+		if len(strays) == 0 && !mayHaveChildWithUID(supervisorPID, uint32(uid)) { //nolint:gosec // ids have 32 bits
 			emptyScans++
 			continue
 		}
@@ -140,10 +140,10 @@ func straysAmong(procs []proc.Stat, supervisorPID int, uid uint32, exclusive boo
 	return strays
 }
 
-// mayHaveChildOf reports whether the supervisor may have a child that runs as uid. It detects a process that escapes
-// scans by forking and exiting in a loop. Each new copy is orphaned and so becomes a child of the supervisor, where
-// it either has the UID or is already gone when it is checked.
-func mayHaveChildOf(supervisorPID int, uid uint32) bool {
+// mayHaveChildWithUID reports whether the supervisor may have a child that runs as uid. It detects a process that
+// escapes scans by forking and exiting in a loop. Each new copy is orphaned and so becomes a child of the supervisor,
+// where it either has the UID or is already gone when it is checked.
+func mayHaveChildWithUID(supervisorPID int, uid uint32) bool {
 	children, _ := proc.Children(supervisorPID) // not every kernel lists them
 	return slices.ContainsFunc(children, func(pid int) bool {
 		if proc.RunsAs(pid, uid) {

@@ -3,6 +3,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -67,7 +68,7 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 	s.mu.Lock()
 	active := make([]*entry, 0, len(s.entries))
 	mains := make(map[proc.ID]*entry, len(s.entries))
-	leads := make(map[int]*entry, len(s.entries)) // by process group
+	byProcessGroup := make(map[int]*entry, len(s.entries))
 	inCgroup := make(map[int]*entry)
 	for _, e := range s.entries {
 		if e.state != StateRunning {
@@ -75,7 +76,7 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 		}
 		active = append(active, e)
 		mains[e.proc.id()] = e
-		leads[e.proc.PID] = e
+		byProcessGroup[e.proc.PID] = e // the main process leads its group
 	}
 	known := maps.Clone(s.owned)
 	s.mu.Unlock()
@@ -92,17 +93,11 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 	owned := make(map[proc.ID]*entry, len(below))
 	for _, p := range below {
 		e := owner[p.PPID]
-		for _, guess := range []func() *entry{
-			func() *entry { return mains[p.ID] },
-			func() *entry { return known[p.ID] },
-			func() *entry { return leads[p.PGID] },
-			func() *entry { return inCgroup[p.PID] },
-			func() *entry { return byEnviron(p.PID, active) },
-		} {
-			if e != nil {
-				break
-			}
-			e = guess()
+		if e == nil {
+			e = cmp.Or(mains[p.ID], known[p.ID], byProcessGroup[p.PGID], inCgroup[p.PID])
+		}
+		if e == nil {
+			e = byEnviron(p.PID, active)
 		}
 		groups[e] = append(groups[e], p)
 		if e != nil {
@@ -234,13 +229,13 @@ func (s *Server) saveExits() {
 // calls, whereas a scan reads every process on the machine. The supervisor falls back to a scan if
 // the kernel lacks those files or any other descendant exists.
 
-// strayChildren reports whether the supervisor has a child that is not an entry's main process or
+// hasStrayChildren reports whether the supervisor has a child that is not an entry's main process or
 // shim. The caller holds reapMu, so no child is spawned or reaped meanwhile.
 //
 // The supervisor is a subreaper, so it inherits whatever a main process leaves behind, even from
 // another process group, session or namespace. If a main process has exited and there are no
 // strays, its whole tree has exited.
-func (s *Server) strayChildren() (bool, error) {
+func (s *Server) hasStrayChildren() (bool, error) {
 	children, err := proc.Children(s.info.Proc.PID)
 	if err != nil {
 		return false, err
@@ -250,20 +245,20 @@ func (s *Server) strayChildren() (bool, error) {
 	return slices.ContainsFunc(children, func(pid int) bool { return s.byPID[pid] == nil && s.shims[pid] == nil }), nil
 }
 
-// markGone sets gone on entries whose main processes were just reaped, if the supervisor has inherited no process
-// from them. That saves the scans that would otherwise confirm their exit. The caller holds reapMu.
-func (s *Server) markGone(ended []*entry) {
-	if !s.childLists {
+// markTreesGone sets treeGone on entries whose main processes were just reaped, if the supervisor has inherited no
+// process from them. That saves the scans that would otherwise confirm their exit. The caller holds reapMu.
+func (s *Server) markTreesGone(ended []*entry) {
+	if !s.hasChildrenFiles {
 		return
 	}
-	stray, err := s.strayChildren()
+	stray, err := s.hasStrayChildren()
 	if err != nil || stray {
 		return // fall back to a scan
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range ended {
-		e.gone = true
+		e.treeGone = true
 	}
 }
 
@@ -273,10 +268,10 @@ func (s *Server) soleProcess(e *entry) (main proc.Stat, ok bool) {
 	s.mu.Lock()
 	id, reaped := e.proc.id(), e.reaped
 	s.mu.Unlock()
-	if !s.childLists || reaped {
+	if !s.hasChildrenFiles || reaped {
 		return proc.Stat{}, false
 	}
-	if stray, err := s.strays.get(); err != nil || stray {
+	if stray, err := s.strayCheck.get(); err != nil || stray {
 		return proc.Stat{}, false
 	}
 	if children, err := proc.Children(id.PID); err != nil || len(children) > 0 {

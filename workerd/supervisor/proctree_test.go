@@ -55,7 +55,7 @@ func supervisorOf(t *testing.T, parent int, mains ...int) (*Server, map[int]*ent
 		t.Skip("kernel lacks CONFIG_PROC_CHILDREN")
 	}
 	s := newServer(Config{StateDir: t.TempDir()}, nil)
-	s.childLists = true
+	s.hasChildrenFiles = true
 	s.info.Proc.PID = parent
 	for _, pid := range mains {
 		st, err := proc.ReadStat(pid)
@@ -132,21 +132,21 @@ func TestMarkGone_BlockedByStrayChild(t *testing.T) {
 	parent, lone, shell, _ := startFamily(t)
 	s, mains := supervisorOf(t, parent, lone)
 	ended := newEntry("ended", identity{})
-	s.markGone([]*entry{ended})
-	if ended.gone {
+	s.markTreesGone([]*entry{ended})
+	if ended.treeGone {
 		t.Errorf("marked gone despite stray process %d", shell)
 	}
 	if _, ok := s.soleProcess(mains[lone]); ok {
 		t.Errorf("sole process = true despite stray process %d", shell)
 	}
 	s.byPID[shell] = mains[lone]
-	s.markGone([]*entry{ended})
-	if !ended.gone {
+	s.markTreesGone([]*entry{ended})
+	if !ended.treeGone {
 		t.Error("not marked gone although there are no strays")
 	}
-	s.childLists, ended.gone = false, false
-	s.markGone([]*entry{ended})
-	if ended.gone {
+	s.hasChildrenFiles, ended.treeGone = false, false
+	s.markTreesGone([]*entry{ended})
+	if ended.treeGone {
 		t.Error("marked gone without kernel support for children files")
 	}
 }

@@ -161,7 +161,7 @@ func FuzzServerConnection(f *testing.F) {
 		<-drained
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.disarmIdle()
+		s.stopAttachTimer()
 		if len(s.conns) != 0 || s.agent != nil || len(s.entries) != 0 {
 			t.Errorf("leaked %d connections, agent %v, %d entries", len(s.conns), s.agent, len(s.entries))
 		}
@@ -207,13 +207,13 @@ func TestAttach_RejectsUnknownVersion(t *testing.T) {
 
 func TestAdmit_LimitsPendingConnections(t *testing.T) {
 	s := stubServer(t, t.TempDir())
-	for i := range maxUnknownConns {
+	for i := range maxConnsWithoutHello {
 		if !s.admit(newAgentConn(nil)) {
 			t.Fatalf("connection %d rejected", i)
 		}
 	}
 	if s.admit(newAgentConn(nil)) {
-		t.Errorf("connection %d admitted", maxUnknownConns+1)
+		t.Errorf("connection %d admitted", maxConnsWithoutHello+1)
 	}
 }
 

@@ -59,15 +59,15 @@ func (s *Server) reapAll() {
 // those that wait for any child to be reaped. The caller holds reapMu.
 func (s *Server) announceReaped(ended []*entry) {
 	if len(ended) > 0 {
-		s.markGone(ended)
+		s.markTreesGone(ended)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range ended {
-		close(e.exited)
+		close(e.mainExited)
 	}
-	close(s.reaped)
-	s.reaped = make(chan struct{})
+	close(s.anyReaped)
+	s.anyReaped = make(chan struct{})
 }
 
 // reapOne reaps the zombie pid and adds its CPU time and peak memory to the entry that it belonged to. It returns

@@ -93,45 +93,45 @@ func Main(ctx context.Context, cfg Config) error {
 // spawning a process and recording its PID atomic with respect to the reaper. Acquire reapMu before
 // mu.
 type Server struct {
-	cfg     Config
-	log     hclog.Logger
-	exits   *exitStore
-	scans   *coalescer[[]proc.Stat]
-	cgroup  *limits.Tree // nil without cgroups
-	limited atomic.Bool  // whether new processes get a cgroup
-	info    Info
-	devNull *os.File
-	buffers sync.Pool // shared by all output streams
+	cfg            Config
+	log            hclog.Logger
+	exits          *exitStore
+	scans          *coalescer[[]proc.Stat]
+	cgroup         *limits.Tree // nil without cgroups
+	cgroupsEnabled atomic.Bool  // whether new processes get a cgroup
+	info           Info
+	devNull        *os.File
+	buffers        sync.Pool // shared by all output streams
 	// spawn is replaced in tests.
 	spawn      func(spawnSpec) (int, error)
 	runSpawner func(stop <-chan struct{})
 
-	// childLists is set if the kernel lists each process's children in /proc. It is set before the first spawn.
-	childLists bool
-	strays     *coalescer[bool] // strayChildren
+	// hasChildrenFiles means that /proc lists each process's children. It is set before the first spawn.
+	hasChildrenFiles bool
+	strayCheck       *coalescer[bool] // calls hasStrayChildren
 
 	reapMu sync.Mutex
 	logMu  sync.Mutex // serializes log rotation
 
-	mu        sync.Mutex
-	entries   map[string]*entry
-	byPID     map[int]*entry      // unreaped main processes
-	shims     map[int]*shimProc   // unreaped shims
-	idleShims []*shimProc         // see takeShim
-	byID      map[identity]*entry // entries that have not exited
-	owned     map[proc.ID]*entry  // descendants that groupByEntry has attributed
-	reaped    chan struct{}       // closed and replaced when a child was reaped
-	closing   bool
-	agent     *agentConn
-	keepUntil time.Time // zero without a Keep
-	lease     Lease     // zero until first renewed
-	idle      *time.Timer
-	conns     map[*agentConn]struct{}
+	mu          sync.Mutex
+	entries     map[string]*entry
+	byPID       map[int]*entry      // unreaped main processes
+	shims       map[int]*shimProc   // unreaped shims
+	idleShims   []*shimProc         // see takeShim
+	byID        map[identity]*entry // entries that have not exited
+	owned       map[proc.ID]*entry  // descendants that groupByEntry has attributed
+	anyReaped   chan struct{}       // closed and replaced when a child was reaped
+	closing     bool
+	agent       *agentConn
+	keepUntil   time.Time   // zero without a Keep
+	lease       Lease       // zero until first renewed
+	attachTimer *time.Timer // see startAttachTimer
+	conns       map[*agentConn]struct{}
 
 	leaseUpdated chan struct{} // signals a change to the lease or the leased entries
 
-	active sync.WaitGroup // entries that are not exited; no Add once closing is set
-	end    chan shutdownCause
+	active         sync.WaitGroup     // entries that are not exited; no Add once closing is set
+	shutdownCauses chan shutdownCause // holds the first; see beginShutdown
 }
 
 // shutdownCause is the reason for a shutdown.
@@ -155,26 +155,26 @@ func New(cfg Config) (*Server, error) {
 
 func newServer(cfg Config, spawn func(spawnSpec) (int, error)) *Server {
 	s := &Server{
-		cfg:     cfg,
-		log:     cfg.Logger,
-		exits:   newExitStore(filepath.Join(cfg.StateDir, exitLogName)),
-		scans:   newCoalescer(proc.Scan),
-		spawn:   spawn,
-		entries: make(map[string]*entry),
-		byPID:   make(map[int]*entry),
-		shims:   make(map[int]*shimProc),
-		byID:    make(map[identity]*entry),
-		owned:   make(map[proc.ID]*entry),
-		reaped:  make(chan struct{}),
-		conns:   make(map[*agentConn]struct{}),
-		end:     make(chan shutdownCause, 1),
+		cfg:            cfg,
+		log:            cfg.Logger,
+		exits:          newExitStore(filepath.Join(cfg.StateDir, exitLogName)),
+		scans:          newCoalescer(proc.Scan),
+		spawn:          spawn,
+		entries:        make(map[string]*entry),
+		byPID:          make(map[int]*entry),
+		shims:          make(map[int]*shimProc),
+		byID:           make(map[identity]*entry),
+		owned:          make(map[proc.ID]*entry),
+		anyReaped:      make(chan struct{}),
+		conns:          make(map[*agentConn]struct{}),
+		shutdownCauses: make(chan shutdownCause, 1),
 
 		leaseUpdated: make(chan struct{}, 1),
 	}
-	s.strays = newCoalescer(func() (bool, error) {
+	s.strayCheck = newCoalescer(func() (bool, error) {
 		s.reapMu.Lock()
 		defer s.reapMu.Unlock()
-		return s.strayChildren()
+		return s.hasStrayChildren()
 	})
 	return s
 }
@@ -217,7 +217,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var accepting sync.WaitGroup
 	accepting.Go(func() { s.accept(listener) })
 	s.mu.Lock()
-	s.armIdle(s.cfg.FirstContact, "agent never connected")
+	s.startAttachTimer(s.cfg.FirstContact, "agent never connected")
 	s.mu.Unlock()
 
 	cause := s.awaitShutdown(ctx)
@@ -270,7 +270,7 @@ func (s *Server) prepare(ctx context.Context) (_ *datadir.Lock, err error) {
 	if err := sealDescriptors(); err != nil {
 		return nil, err
 	}
-	s.childLists = proc.HasChildrenFiles()
+	s.hasChildrenFiles = proc.HasChildrenFiles()
 	s.devNull, err = os.Open(os.DevNull)
 	if err != nil {
 		return nil, fmt.Errorf("open stdin for children: %w", err)
@@ -314,7 +314,7 @@ func (s *Server) awaitShutdown(ctx context.Context) shutdownCause {
 	select {
 	case <-ctx.Done():
 		return shutdownCause{why: "received signal", grace: s.cfg.StopGrace}
-	case cause := <-s.end:
+	case cause := <-s.shutdownCauses:
 		return cause
 	}
 }
@@ -322,30 +322,30 @@ func (s *Server) awaitShutdown(ctx context.Context) shutdownCause {
 // beginShutdown triggers shutdown. The first cause wins.
 func (s *Server) beginShutdown(cause shutdownCause) {
 	select {
-	case s.end <- cause:
+	case s.shutdownCauses <- cause:
 	default:
 	}
 }
 
-// armIdle schedules a shutdown after d unless an agent attaches. The caller holds mu.
-func (s *Server) armIdle(d time.Duration, why string) {
+// startAttachTimer schedules a shutdown after d unless an agent attaches. The caller holds mu.
+func (s *Server) startAttachTimer(d time.Duration, why string) {
 	var timer *time.Timer
 	timer = time.AfterFunc(d, func() {
 		s.mu.Lock()
-		current := s.idle == timer
+		current := s.attachTimer == timer
 		s.mu.Unlock()
 		if current {
 			s.beginShutdown(shutdownCause{why: why, err: fmt.Errorf("%w: %s", ErrNoAgent, why)})
 		}
 	})
-	s.idle = timer
+	s.attachTimer = timer
 }
 
-// disarmIdle cancels armIdle. The caller holds mu.
-func (s *Server) disarmIdle() {
-	if s.idle != nil {
-		s.idle.Stop()
-		s.idle = nil
+// stopAttachTimer cancels startAttachTimer. The caller holds mu.
+func (s *Server) stopAttachTimer() {
+	if s.attachTimer != nil {
+		s.attachTimer.Stop()
+		s.attachTimer = nil
 	}
 }
 
@@ -358,7 +358,7 @@ func (s *Server) stopChildren(grace time.Duration) {
 	for _, e := range s.entries {
 		all = append(all, e)
 	}
-	s.disarmIdle()
+	s.stopAttachTimer()
 	s.mu.Unlock()
 	deadline := time.Now().Add(grace)
 	for _, e := range all {
@@ -381,7 +381,7 @@ func (s *Server) stopChildren(grace time.Duration) {
 
 // killDescendants sends SIGKILL to all remaining descendants, attributed or not.
 func (s *Server) killDescendants() {
-	until := time.Now().Add(finalKillBound)
+	until := time.Now().Add(finalKillTimeout)
 	backoff := retry.New(firstMemberPoll, lastMemberPoll)
 	for time.Now().Before(until) {
 		left, err := s.descendants()
@@ -398,7 +398,7 @@ func (s *Server) killDescendants() {
 // awaitReaped returns after d, or sooner if a child was reaped.
 func (s *Server) awaitReaped(d time.Duration) {
 	s.mu.Lock()
-	reaped := s.reaped
+	reaped := s.anyReaped
 	s.mu.Unlock()
 	t := time.NewTimer(d)
 	defer t.Stop()

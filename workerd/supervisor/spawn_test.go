@@ -56,7 +56,7 @@ func TestLaunch_ShimWithoutResponse(t *testing.T) {
 				_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
 				s.reapMu.Lock()
 				defer s.reapMu.Unlock()
-				close(s.reapOne(pid).exited)
+				close(s.reapOne(pid).mainExited)
 			}()
 			return pid, err
 		}

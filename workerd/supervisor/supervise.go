@@ -21,27 +21,27 @@ type entry struct {
 	user            *User // nil for the supervisor's own
 	leased          bool
 	managesChildren bool // see StartRequest.ManagesChildren
-	limit           limits.Spec
-	exited          chan struct{} // closed when the main process was reaped
-	killed          chan struct{} // signalled when killAt is set or moved earlier
-	streams         []*logfile.Stream
+	limitSpec       limits.Spec
+	mainExited      chan struct{}     // closed when the main process was reaped
+	killAtChanged   chan struct{}     // signalled when killAt is set or moved earlier
+	streams         []*logfile.Stream // stdout and stderr
 	cgroup          *limits.Group
 
 	// Guarded by Server.mu.
-	state     State
-	proc      Proc
-	shim      *shimProc // the main process's parent, or nil if that is the supervisor
-	reaped    bool
-	gone      bool // no descendants remained when it was reaped
-	status    unix.WaitStatus
-	reapedAt  time.Time
-	killing   bool      // killAt is valid
-	requested bool      // a kill was requested before the process exited
-	killAt    time.Time // when SIGTERM turns into SIGKILL
-	stuck     bool
-	leaseOver bool // the lease expired while it was running
-	exit      *Exit
-	unsaved   bool // writing the exit log failed; sweep retries
+	state            State
+	proc             Proc
+	shim             *shimProc // the main process's parent, or nil if that is the supervisor
+	reaped           bool      // the main process has exited and been reaped
+	treeGone         bool      // no descendants remained when it was reaped
+	status           unix.WaitStatus
+	reapedAt         time.Time
+	killing          bool      // killAt is valid
+	killWasRequested bool      // a kill was requested before the process exited
+	killAt           time.Time // when SIGTERM turns into SIGKILL
+	stuck            bool      // a process has survived SIGKILL for Config.StuckAfter
+	leaseOver        bool      // the lease expired while it was running
+	exit             *Exit
+	unsaved          bool // writing the exit log failed; sweep retries
 
 	// What the reaped processes used. Guarded by Server.mu.
 	cpu    time.Duration
@@ -51,7 +51,7 @@ type entry struct {
 func newEntry(key string, id identity) *entry {
 	return &entry{
 		key: key, id: id, state: StateStarting,
-		exited: make(chan struct{}), killed: make(chan struct{}, 1),
+		mainExited: make(chan struct{}), killAtChanged: make(chan struct{}, 1),
 	}
 }
 
@@ -89,10 +89,10 @@ func (s *Server) requestKill(e *entry, at time.Time, origin killOrigin) {
 	}
 	e.killing, e.killAt = true, at
 	if origin == killRequested && !e.reaped {
-		e.requested = true
+		e.killWasRequested = true
 	}
 	select {
-	case e.killed <- struct{}{}:
+	case e.killAtChanged <- struct{}{}:
 	default:
 	}
 }
@@ -109,9 +109,9 @@ func (s *Server) signalGroup(e *entry, sig unix.Signal) {
 func (s *Server) supervise(e *entry) {
 	defer s.active.Done()
 	select {
-	case <-e.exited:
+	case <-e.mainExited:
 		s.requestKill(e, time.Now(), killCleanUp) // kill any leftovers
-	case <-e.killed:
+	case <-e.killAtChanged:
 	}
 	s.stopProcesses(e)
 	if !s.nothingLeft(e) {
@@ -135,7 +135,7 @@ func (s *Server) stopProcesses(e *entry) {
 		poll := backoff.Next()
 		left, err := s.scan(e, signalled)
 		s.mu.Lock()
-		reaped, killAt, reapedChan := e.reaped, e.killAt, s.reaped
+		reaped, killAt, anyReaped := e.reaped, e.killAt, s.anyReaped
 		s.mu.Unlock()
 		if err != nil && !scanFailed {
 			s.log.Warn("failed to scan processes", "key", e.key, "err", err)
@@ -143,7 +143,7 @@ func (s *Server) stopProcesses(e *entry) {
 		scanFailed = err != nil
 		if reaped && !scanFailed && len(left) == 0 {
 			emptyScans++
-			if emptyScans == scansForGone {
+			if emptyScans == emptyScansForExit {
 				return
 			}
 			continue
@@ -156,7 +156,7 @@ func (s *Server) stopProcesses(e *entry) {
 		case graceOver:
 			s.kill(e, left)
 		case allSignalled: // spare the commands that their signal handlers have started since
-			s.terminate(e, outsideHandlers(left, signalled), signalled)
+			s.terminate(e, outsideSignalledTrees(left, signalled), signalled)
 		default:
 			s.terminate(e, left, signalled)
 		}
@@ -175,16 +175,16 @@ func (s *Server) stopProcesses(e *entry) {
 			s.reportStuck(e, left)
 			wait = poll
 		}
-		if e.await(wait, reaped, reapedChan) {
+		if changed := e.await(wait, reaped, anyReaped); changed {
 			backoff.Reset()
 		}
 	}
 }
 
-// outsideHandlers returns the processes that neither got SIGTERM nor descend from a live process that
+// outsideSignalledTrees returns the processes that neither got SIGTERM nor descend from a live process that
 // did. Such a descendant is probably a command of a signal handler, which needs the grace period to
 // clean up. procs lists parents before children.
-func outsideHandlers(procs []proc.Stat, signalled map[proc.ID]bool) (others []proc.Stat) {
+func outsideSignalledTrees(procs []proc.Stat, signalled map[proc.ID]bool) (others []proc.Stat) {
 	stopping := make(map[int]bool)
 	for _, p := range procs {
 		stopping[p.PID] = signalled[p.ID] || stopping[p.PPID]
@@ -219,11 +219,11 @@ func (s *Server) scan(e *entry, signalled map[proc.ID]bool) ([]proc.Stat, error)
 		case <-tick.C:
 		}
 		s.mu.Lock()
-		gone, main := e.gone, e.proc.id()
+		treeGone, main := e.treeGone, e.proc.id()
 		graceOver := !time.Now().Before(e.killAt)
 		s.mu.Unlock()
 		switch {
-		case gone:
+		case treeGone:
 			return nil, nil
 		case graceOver:
 			s.kill(e, nil)
@@ -240,14 +240,14 @@ func (s *Server) scan(e *entry, signalled map[proc.ID]bool) ([]proc.Stat, error)
 func (s *Server) nothingLeft(e *entry) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return e.gone
+	return e.treeGone
 }
 
 // await pauses between two rounds of killing e. It sleeps for d, or until the deadline for SIGKILL moves or the main
 // process exits, in which cases it returns true. If reaped says that the main process has exited already, it instead
 // wakes when the supervisor reaps any child, which may have been e's last.
-func (e *entry) await(d time.Duration, reaped bool, anyReaped <-chan struct{}) bool {
-	exited := e.exited
+func (e *entry) await(d time.Duration, reaped bool, anyReaped <-chan struct{}) (changed bool) {
+	exited := e.mainExited
 	if reaped {
 		exited = nil // already closed
 	} else {
@@ -261,7 +261,7 @@ func (e *entry) await(d time.Duration, reaped bool, anyReaped <-chan struct{}) b
 	case <-anyReaped:
 		return false
 	case <-exited:
-	case <-e.killed:
+	case <-e.killAtChanged:
 	}
 	return true
 }
@@ -356,16 +356,17 @@ func (s *Server) collectOutput(e *entry) {
 func (s *Server) recordExit(e *entry) {
 	var used limits.Usage
 	if e.cgroup != nil {
-		used = e.cgroup.Remove(e.status == 0) // the status is final once the process is reaped
+		succeeded := e.status == 0 // the status is final once the process is reaped
+		used = e.cgroup.Remove(succeeded)
 	}
 	s.mu.Lock()
 	view := e.view()
 	view.State, view.Killing, view.Stuck = StateExited, false, false
-	view.Exit = exitOf(e.status, e.reapedAt, e.requested)
-	view.Exit.addLimits(used, e.limit)
+	view.Exit = exitOf(e.status, e.reapedAt, e.killWasRequested)
+	view.Exit.recordLimitHit(used, e.limitSpec)
 	view.Exit.LeaseOver = e.leaseOver
 	view.Exit.CPUMs = max(used.CPU, e.cpu).Milliseconds()
-	view.Exit.MaxRSSMiB = toMiB(max(used.Peak, e.maxRSS))
+	view.Exit.MaxRSSMiB = toMiB(max(used.PeakBytes, e.maxRSS))
 	s.mu.Unlock()
 
 	err := s.exits.save(view)

@@ -43,7 +43,7 @@ func (s *Server) launch(e *entry, req *StartRequest) error {
 	}
 	restoreScore := func() {}
 	if e.cgroup != nil {
-		restoreScore = e.cgroup.LendScore(sh.PID) // the process inherits its oom_score_adj from the shim
+		restoreScore = e.cgroup.LendOOMScore(sh.PID) // the process inherits its oom_score_adj from the shim
 	}
 	response := make(chan shim.Result, 1)
 	go func() {
@@ -60,7 +60,7 @@ func (s *Server) launch(e *entry, req *StartRequest) error {
 	if err == nil {
 		e.state = StateRunning
 	}
-	adopted := e.shim != nil
+	adopted := e.shim != nil // the program has replaced the shim as e's main process
 	s.mu.Unlock()
 	if adopted && e.reusesShim() {
 		go s.awaitExit(e, sh)
@@ -75,7 +75,7 @@ func (s *Server) launch(e *entry, req *StartRequest) error {
 func (s *Server) assignShim(e *entry) (*shimProc, error) {
 	s.reapMu.Lock()
 	defer s.reapMu.Unlock()
-	if err := s.killedEarly(e); err != nil {
+	if err := s.checkNotKilled(e); err != nil {
 		return nil, err
 	}
 	sh, err := s.takeShim(e)
@@ -89,8 +89,8 @@ func (s *Server) assignShim(e *entry) (*shimProc, error) {
 	return sh, nil
 }
 
-// killedEarly returns an error if e was killed before it had a process.
-func (s *Server) killedEarly(e *entry) error {
+// checkNotKilled returns an error if e was killed before it had a process.
+func (s *Server) checkNotKilled(e *entry) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -117,7 +117,7 @@ func (s *Server) awaitShim(e *entry, response <-chan shim.Result) error {
 		case r, ok := <-response:
 			switch {
 			case !ok:
-				response, exited = nil, e.exited
+				response, exited = nil, e.mainExited
 			case r.PID == 0: // the program could not be started
 				return &Error{Reason(r.Reason), r.Detail}
 			default:
@@ -130,7 +130,7 @@ func (s *Server) awaitShim(e *entry, response <-chan shim.Result) error {
 			}
 			return nil
 		case <-tick.C:
-			if s.resumeStarting(e) {
+			if s.resumeStoppedShim(e) {
 				stops++
 			}
 			s.mu.Lock()
@@ -146,8 +146,8 @@ func (s *Server) awaitShim(e *entry, response <-chan shim.Result) error {
 	}
 }
 
-// resumeStarting sends SIGCONT to the shim that is starting e if a signal has stopped it, and reports whether one had.
-func (s *Server) resumeStarting(e *entry) bool {
+// resumeStoppedShim sends SIGCONT to the shim that is starting e if a signal has stopped it, and reports if it did.
+func (s *Server) resumeStoppedShim(e *entry) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e.reaped {

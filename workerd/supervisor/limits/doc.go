@@ -6,7 +6,8 @@
 //	BASE/hearth-x-HASH/x-N      one Group per executor, driver or shuffle service
 //
 // A Group may use idle memory beyond its allocation. What it uses above that is its excess, and when the host runs
-// short, the Group with the largest excess is killed. "Task" has the kernel's meaning: a process or a thread.
+// short, the Group with the largest excess is killed. A Group's ceiling is the memory limit that is set in the kernel,
+// which moves with the idle memory. "Task" has the kernel's meaning: a process or a thread.
 //
 // With v2, BASE must be delegated, like the cgroup of a systemd unit with Delegate=yes.
 package limits

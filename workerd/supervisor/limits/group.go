@@ -17,8 +17,8 @@ import (
 const (
 	// tasksPerCore limits a Group's processes and threads, which the kernel calls tasks.
 	tasksPerCore = 4096
-	// maxScore is the oom_score_adj of the processes that the kernel kills first.
-	maxScore = 1000
+	// maxOOMScore is the oom_score_adj of the processes that the kernel kills first.
+	maxOOMScore = 1000
 	// maxReusedPeak is the most memory that a cgroup may ever have held to be reused. Creating and deleting one
 	// costs more than running a small program, but its peak cannot be reset.
 	maxReusedPeak = 4 << 20
@@ -27,26 +27,26 @@ const (
 // Spec is what the processes of a Group may use together.
 type Spec struct {
 	Cores int // 0 counts as 1
-	// Allocated is the memory, in bytes, above which a shortage may kill the Group. 0 exempts it.
-	Allocated int64
-	// Limit is a hard memory limit in bytes, or 0.
-	Limit int64
-	// KillOne lets the Group live on after the kernel's OOM killer has killed one of its processes.
-	KillOne bool
+	// AllocatedBytes is the memory above which a shortage may kill the Group. 0 exempts it.
+	AllocatedBytes int64
+	// HardLimitBytes is the memory that the Group may not exceed even on an idle host, or 0.
+	HardLimitBytes int64
+	// SurvivesOOM lets the Group live on after the kernel's OOM killer has killed one of its processes.
+	SurvivesOOM bool
 }
 
 // Usage is what a Group has used, and which limit it ran into. Memory is in bytes, without the page cache.
 type Usage struct {
-	CPU  time.Duration // 0 if unknown
-	Peak int64
-	// OOM is the memory in use when a process was killed for memory, or 0. AtLimit means that the cause was
-	// Spec.Limit, and not a shortage.
-	OOM     int64
-	AtLimit bool
-	// Tasks is the number of processes and threads at which the Group was refused more, or 0.
-	Tasks int64
-	// Killed means that Watch killed the Group.
-	Killed bool
+	CPU       time.Duration // 0 if unknown
+	PeakBytes int64
+	// BytesAtOOMKill is the memory in use when the kernel or Watch killed a process for memory, or 0 if neither did.
+	BytesAtOOMKill int64
+	// HitHardLimit means that the cause of that kill was Spec.HardLimitBytes, and not a shortage.
+	HitHardLimit bool
+	// TaskLimitHit is the number of processes and threads at which the Group was refused more, or 0 if it never was.
+	TaskLimitHit int64
+	// KilledByWatch means that Watch has killed the whole Group, because of a limit or a shortage.
+	KilledByWatch bool
 }
 
 // Group is the cgroup of one process tree. It is safe for concurrent use.
@@ -56,18 +56,18 @@ type Group struct {
 	key       string
 	spec      Spec
 	maxTasks  int64
-	score     int64         // the oom_score_adj of its processes
+	oomScore  int64         // the oom_score_adj of its processes
 	files     []*os.File    // see Files
 	cpuBefore time.Duration // used by earlier Groups in the same cgroup
 
-	mu         sync.Mutex
-	ceiling    int64 // the memory limit in the kernel, or 0
-	usage      Usage
-	killedAt   time.Time
-	maxCache   int64 // the largest page cache seen
-	kernelPeak int64 // less maxCache
-	removed    bool  // its cgroup may now belong to another Group
-	crowded    bool  // the host was short of process IDs at some time
+	mu             sync.Mutex
+	ceiling        int64 // the memory limit in the kernel, or 0
+	usage          Usage
+	killedAt       time.Time
+	maxCache       int64 // the largest page cache seen
+	kernelPeak     int64 // the peak memory that the kernel reports, less maxCache
+	removed        bool  // its cgroup may now belong to another Group
+	sawPIDShortage bool  // the host was short of process IDs at some time
 
 	// uncharged is the memory that its processes hold from before its counters were reset; see Tree.Resume.
 	uncharged int64
@@ -77,20 +77,20 @@ type Group struct {
 // newGroup computes the limits of a Group from its Spec and from what the host has left. It creates no cgroup.
 func newGroup(t *Tree, key string, spec Spec, s supply) *Group {
 	spec.Cores = max(spec.Cores, 1)
-	g := &Group{tree: t, key: key, spec: spec, score: t.ownScore}
+	g := &Group{tree: t, key: key, spec: spec, oomScore: t.ownOOMScore}
 	g.maxTasks = min(tasksPerCore*int64(spec.Cores), s.tasks.total/2)
-	g.ceiling = spec.ceiling(0, 0, s.memory)
-	if spec.Allocated > 0 {
+	g.ceiling = spec.ceiling(0, 0, s.memory) // it uses nothing yet; the next poll adds the excess of others
+	if spec.AllocatedBytes > 0 {
 		// The kernel's OOM killer adds this many thousandths of all memory to a process's size. It therefore ranks
 		// processes by their size less their allocation, and the daemons last.
-		g.score = max(t.ownScore, maxScore-1-maxScore*(spec.Allocated>>20)/max(1, s.memory.total>>20))
+		g.oomScore = max(t.ownOOMScore, maxOOMScore-1-maxOOMScore*(spec.AllocatedBytes>>20)/max(1, s.memory.total>>20))
 	}
 	return g
 }
 
-func (n node) limitFile() string { return n.pick("memory.limit_in_bytes", "memory.max") }
+func (n node) limitFile() string { return n.byVersion("memory.limit_in_bytes", "memory.max") }
 
-func (n node) peakFile() string { return n.pick("memory.max_usage_in_bytes", "memory.peak") }
+func (n node) peakFile() string { return n.byVersion("memory.max_usage_in_bytes", "memory.peak") }
 
 // configure writes the Group's limits on tasks and memory, and its CPU weight, to its cgroup.
 func (g *Group) configure() error {
@@ -104,13 +104,13 @@ func (g *Group) configure() error {
 		errs = append(errs, g.set(g.limitFile(), g.ceiling))
 	}
 	// A hard limit must not just push pages to swap. The files are missing without swap accounting.
-	if g.spec.Limit > 0 && g.v2 {
-		errs = append(errs, optional(g.set("memory.swap.max", 0)))
-	} else if g.spec.Limit > 0 && g.set("memory.memsw.limit_in_bytes", g.spec.Limit) != nil {
+	if g.spec.HardLimitBytes > 0 && g.v2 {
+		errs = append(errs, ignoreMissing(g.set("memory.swap.max", 0)))
+	} else if g.spec.HardLimitBytes > 0 && g.set("memory.memsw.limit_in_bytes", g.spec.HardLimitBytes) != nil {
 		errs = append(errs, g.set("memory.swappiness", 0))
 	}
-	if g.v2 && !g.spec.KillOne { // with v1, Watch kills the other processes
-		errs = append(errs, optional(g.set("memory.oom.group", 1)))
+	if g.v2 && !g.spec.SurvivesOOM { // with v1, Watch kills the other processes
+		errs = append(errs, ignoreMissing(g.set("memory.oom.group", 1)))
 	}
 	return errors.Join(errs...)
 }
@@ -118,7 +118,7 @@ func (g *Group) configure() error {
 // create gives the Group a new cgroup, and opens the files through which a process joins it.
 func (g *Group) create(n node) error {
 	g.node = n
-	for _, dir := range g.distinct() {
+	for _, dir := range g.uniqueDirs() {
 		if err := mkdir(dir, 0o755); err != nil {
 			return err
 		}
@@ -135,7 +135,7 @@ func (g *Group) create(n node) error {
 	return g.configure()
 }
 
-// takeOver gives the Group the cgroup of a removed one with the same Spec.
+// takeOver gives the Group the cgroup of a removed one with the same Spec. For tolerance, see moveCeiling.
 func (g *Group) takeOver(old *Group, tolerance int64) {
 	ceiling := g.ceiling
 	g.node, g.files = old.node, old.files
@@ -154,38 +154,38 @@ func (g *Group) destroy() {
 // Files returns the descriptors with which a shim starts a process in the Group; see shim.Command.Files.
 // They are valid until Remove.
 func (g *Group) Files() (fds []int) {
-	for _, f := range slices.Concat(g.files, g.tree.home) {
+	for _, f := range slices.Concat(g.files, g.tree.ownTasksFiles) {
 		fds = append(fds, int(f.Fd()))
 	}
 	return fds
 }
 
-// LendScore gives a shim the Group's oom_score_adj, for its next child to inherit, until restore is called.
-func (g *Group) LendScore(pid int) (restore func()) {
-	f := openScore(pid)
-	fmt.Fprint(f, g.score)
+// LendOOMScore gives a shim the Group's oom_score_adj, for its next child to inherit, until restore is called.
+func (g *Group) LendOOMScore(pid int) (restore func()) {
+	f := openOOMScore(pid)
+	fmt.Fprint(f, g.oomScore)
 	return func() {
-		fmt.Fprint(f, g.tree.ownScore)
+		fmt.Fprint(f, g.tree.ownOOMScore)
 		_ = f.Close()
 	}
 }
 
-// setScore sets the oom_score_adj of all processes in the Group.
-func (g *Group) setScore(score int64) {
+// setOOMScore sets the oom_score_adj of all processes in the Group.
+func (g *Group) setOOMScore(score int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.removed {
 		return
 	}
 	for _, pid := range g.pids() {
-		f := openScore(pid)
+		f := openOOMScore(pid)
 		fmt.Fprint(f, score)
 		_ = f.Close()
 	}
 }
 
-// openScore returns nil, on which writes fail harmlessly, if the process has exited.
-func openScore(pid int) *os.File {
+// openOOMScore returns nil, on which writes fail harmlessly, if the process has exited.
+func openOOMScore(pid int) *os.File {
 	path := fmt.Sprintf("/proc/%d/oom_score_adj", pid)
 	fd, _ := unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC, 0) // os.Open would try to poll it
 	return os.NewFile(uintptr(fd), "oom_score_adj")
@@ -193,13 +193,13 @@ func openScore(pid int) *os.File {
 
 // pids lists the processes in the cgroup and its descendants.
 func (n node) pids() []int {
-	pids, _ := cgroups.GetAllPids(string(n.distinct()[0]))                 // an error means that the cgroup was removed
+	pids, _ := cgroups.GetAllPids(string(n.uniqueDirs()[0]))               // an error means that the cgroup was removed
 	return slices.DeleteFunc(pids, func(pid int) bool { return pid == 0 }) // in another PID namespace
 }
 
 // Kill sends SIGKILL to all processes in the cgroup. With v1 or before Linux 5.14, a concurrent fork can escape it.
 func (n node) Kill() {
-	if n.v2 && n.distinct()[0].Write("cgroup.kill", "1") == nil {
+	if n.v2 && n.uniqueDirs()[0].Write("cgroup.kill", "1") == nil {
 		return
 	}
 	const maxHandles = 512
@@ -220,7 +220,7 @@ func (n node) Kill() {
 
 // remove deletes the cgroup. It waits up to a second for processes that are exiting.
 func (n node) remove() {
-	for _, dir := range n.distinct() {
+	for _, dir := range n.uniqueDirs() {
 		_ = cgroups.RemovePath(string(dir)) // Tree.Close tries again
 	}
 }
@@ -232,25 +232,25 @@ func (g *Group) observe() (used int64) {
 	if dir := g.dirs[Memory]; dir != "" {
 		var cache int64
 		used, cache = g.memoryOf(dir)
-		u.Peak = max(u.Peak, used+g.uncharged)
+		u.PeakBytes = max(u.PeakBytes, used+g.uncharged)
 		// The kernel's peak covers the time between polls, but includes the page cache. v2 has it since Linux 5.19.
 		peak, known := dir.Int(g.peakFile())
 		g.maxCache = max(g.maxCache, cache)
 		g.kernelPeak = peak - g.maxCache
-		if u.OOM == 0 && dir.OOMKills(g.v2) > 0 {
+		if u.BytesAtOOMKill == 0 && dir.OOMKills(g.v2) > 0 {
 			if !known && dir.Value("memory.events", "oom") > 0 { // it has reached its own limit
 				peak = g.ceiling
 			}
-			u.OOM = max(u.Peak, min(peak, g.ceiling)-cache, 1) // at least 1, because 0 means no kill
-			u.AtLimit = g.spec.Limit > 0 && g.ceiling == g.spec.Limit
+			u.BytesAtOOMKill = max(u.PeakBytes, min(peak, g.ceiling)-cache, 1) // at least 1, because 0 means no kill
+			u.HitHardLimit = g.spec.HardLimitBytes > 0 && g.ceiling == g.spec.HardLimitBytes
 		}
 	}
-	if dir := g.dirs[PIDs]; dir != "" && !u.Killed && dir.Value("pids.events", "max") > 0 {
+	if dir := g.dirs[PIDs]; dir != "" && !u.KilledByWatch && dir.Value("pids.events", "max") > 0 {
 		// The refused fork may be due to the limit of an ancestor. pids.peak tells, but exists only since Linux 6.1.
 		peak, known := dir.Int("pids.peak")
-		presumablyOwnLimit := !known && !g.crowded
+		presumablyOwnLimit := !known && !g.sawPIDShortage
 		if peak >= g.maxTasks || presumablyOwnLimit {
-			u.Tasks = g.maxTasks
+			u.TaskLimitHit = g.maxTasks
 		}
 	}
 	return used
@@ -286,24 +286,30 @@ func (g *Group) recount() {
 	g.recountAt = time.Now().Add(max(maxPoll, 100*time.Since(began)))
 }
 
-// condemn marks the Group as killed and stops it from forking, but sends no signal. It returns false if the Group has
-// been removed. The first call records the memory or the number of tasks for which it is killed, unless both are 0.
-func (g *Group) condemn(memory, tasks int64) bool {
+// killCause is the usage for which a shortage kills a Group: bytes of memory, or a number of tasks. The zero value
+// keeps the cause that is already in the Group's Usage.
+type killCause struct{ bytes, tasks int64 }
+
+// markKilled marks the Group as killed and stops it from forking, but sends no signal. It returns false if the Group
+// has been removed. Only the first call records its cause.
+func (g *Group) markKilled(cause killCause) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.removed && !g.usage.Killed {
-		g.usage.Killed, g.killedAt = true, time.Now()
-		if memory > 0 || tasks > 0 {
-			g.usage.OOM, g.usage.AtLimit, g.usage.Tasks = memory, false, tasks
+	if !g.removed && !g.usage.KilledByWatch {
+		g.usage.KilledByWatch, g.killedAt = true, time.Now()
+		if cause.bytes > 0 || cause.tasks > 0 {
+			g.usage.BytesAtOOMKill = cause.bytes
+			g.usage.HitHardLimit = false
+			g.usage.TaskLimitHit = cause.tasks
 		}
-		_ = g.set("pids.max", 0) // otherwise later polls kill what escapes
+		_ = g.set("pids.max", 0) // if this fails, later polls kill the processes that escape
 	}
 	return !g.removed
 }
 
-// stop kills all processes of the Group. memory is what it used if that is the cause, and otherwise 0.
-func (g *Group) stop(memory int64) {
-	if g.condemn(memory, 0) {
+// killFor records cause and kills all processes of the Group, unless it has been removed.
+func (g *Group) killFor(cause killCause) {
+	if g.markKilled(cause) {
 		g.Kill()
 	}
 }
@@ -319,7 +325,7 @@ func (g *Group) Remove(succeeded bool) Usage {
 	g.removed = true
 	g.usage.CPU = g.cpuTime() - g.cpuBefore
 	u := g.usage
-	u.Peak = max(u.Peak, g.kernelPeak, u.OOM)
+	u.PeakBytes = max(u.PeakBytes, g.kernelPeak, u.BytesAtOOMKill)
 	g.mu.Unlock()
 	if !reuse {
 		g.destroy()
@@ -337,7 +343,7 @@ func (g *Group) Remove(succeeded bool) Usage {
 // reusable reports whether a later Group can take over the cgroup. Its peak memory and event counters cannot be
 // reset, so they must be negligible. The caller holds mu.
 func (g *Group) reusable() bool {
-	if g.usage.Killed || !g.Has(Memory) || !g.Has(PIDs) {
+	if g.usage.KilledByWatch || !g.Has(Memory) || !g.Has(PIDs) {
 		return false
 	}
 	peak, known := g.dirs[Memory].Int(g.peakFile())
@@ -349,7 +355,7 @@ func (g *Group) reusable() bool {
 
 func (n node) cpuTime() time.Duration {
 	if n.v2 {
-		return time.Duration(n.distinct()[0].Value("cpu.stat", "usage_usec")) * time.Microsecond
+		return time.Duration(n.uniqueDirs()[0].Value("cpu.stat", "usage_usec")) * time.Microsecond
 	}
 	ns, _ := n.dirs[CPU].Int("cpuacct.usage") // systemd mounts the two controllers together
 	return time.Duration(ns)

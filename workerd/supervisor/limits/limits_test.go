@@ -55,7 +55,7 @@ func TestPrepare_SupervisorOutsideLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	fakeCgroup(t, own, "memory.max")
-	cg, err := tree.Create(key, Spec{Limit: 256 << 20})
+	cg, err := tree.Create(key, Spec{HardLimitBytes: 256 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,10 +96,10 @@ func TestCeiling_StopsOnlyTheLargestExcess(t *testing.T) {
 		spec              Spec
 		worst, free, want int64
 	}{
-		"idle memory":             {Spec{Allocated: 100}, 0, 500, 500},
-		"full host":               {Spec{Allocated: 100}, 0, 0, 100},
-		"larger excess elsewhere": {Spec{Allocated: 100}, 300, 0, 400},
-		"hard limit":              {Spec{Allocated: 100, Limit: 120}, 0, 500, 120},
+		"idle memory":             {Spec{AllocatedBytes: 100}, 0, 500, 500},
+		"full host":               {Spec{AllocatedBytes: 100}, 0, 0, 100},
+		"larger excess elsewhere": {Spec{AllocatedBytes: 100}, 300, 0, 400},
+		"hard limit":              {Spec{AllocatedBytes: 100, HardLimitBytes: 120}, 0, 500, 120},
 		"daemon":                  {Spec{}, 0, 0, 0},
 	} {
 		diff(t, name, c.spec.ceiling(50, c.worst, pool{800, c.free}), c.want)
@@ -108,18 +108,18 @@ func TestCeiling_StopsOnlyTheLargestExcess(t *testing.T) {
 
 func TestTaskVictims_OnlyThoseThatCauseTheShortage(t *testing.T) {
 	of := func(cores int, count int64) sample {
-		return sample{Group: &Group{spec: Spec{Cores: cores, Allocated: 1}}, count: count}
+		return sample{Group: &Group{spec: Spec{Cores: cores, AllocatedBytes: 1}}, taskCount: count}
 	}
 	var counts []int64
 	for _, v := range taskVictims([]sample{of(8, 400), of(1, 150), of(1, 200), of(1, 140)}, pool{1000, 10}) {
-		counts = append(counts, v.count)
+		counts = append(counts, v.taskCount)
 	}
 	diff(t, "victims", counts, []int64{200, 150})
 	diff(t, "victims of another program's shortage", len(taskVictims([]sample{of(1, 100)}, pool{1000, 10})), 0)
 }
 
 func fakeGroup(dir string, spec Spec) *Group {
-	return &Group{node: node{true, map[string]cgroup.Dir{Memory: cgroup.Dir(dir)}}, tree: &Tree{}, spec: spec, ceiling: spec.Limit}
+	return &Group{node: node{true, map[string]cgroup.Dir{Memory: cgroup.Dir(dir)}}, tree: &Tree{}, spec: spec, ceiling: spec.HardLimitBytes}
 }
 
 func TestCheckDelegation_Controllers(t *testing.T) {
@@ -183,7 +183,7 @@ func TestGroup_LimitAndOOMKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	spec := Spec{Limit: 256 << 20}
+	spec := Spec{HardLimitBytes: 256 << 20}
 	if err := fakeGroup(dir, spec).configure(); err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestGroup_LimitAndOOMKilled(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "memory.events"), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got := fakeGroup(dir, spec).Remove(false).AtLimit; got != want {
+		if got := fakeGroup(dir, spec).Remove(false).HitHardLimit; got != want {
 			t.Errorf("oom killed with %q: %v", content, got)
 		}
 	}
@@ -220,8 +220,8 @@ func TestGroup_ReportsUsageWithoutPageCache(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if u := g.Remove(false); u.CPU != 2500*time.Millisecond || u.Peak != 7000 {
-		t.Errorf("got %v and %d bytes, want 2.5s and 7000", u.CPU, u.Peak)
+	if u := g.Remove(false); u.CPU != 2500*time.Millisecond || u.PeakBytes != 7000 {
+		t.Errorf("got %v and %d bytes, want 2.5s and 7000", u.CPU, u.PeakBytes)
 	}
 }
 
@@ -242,7 +242,7 @@ func TestCreate_ReusesOnlyCleanCgroups(t *testing.T) {
 			t.Fatal(err)
 		}
 		diff(t, file+": reused", g.dirs[Memory] == first, file == "clean")
-		diff(t, file+": a late kill applies", old.condemn(1, 0), false)
+		diff(t, file+": a late kill applies", old.markKilled(killCause{bytes: 1}), false)
 		diff(t, file+": usage", g.Remove(true), Usage{})
 		tree.Close()
 	}
@@ -278,7 +278,7 @@ func TestResume_CountsMemoryFromBeforeTheControllerWasDisabled(t *testing.T) {
 		t.Fatal(err)
 	}
 	const testTimeout = 30 * time.Second
-	for began, tick := time.Now(), time.Tick(minPoll); g.usage.Peak == 0; <-tick {
+	for began, tick := time.Now(), time.Tick(minPoll); g.usage.PeakBytes == 0; <-tick {
 		if new(watcher).poll(tree, []*Group{g}); time.Since(began) > testTimeout {
 			t.Fatal("the Group uses no memory, want that of its process")
 		}

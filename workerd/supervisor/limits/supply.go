@@ -20,6 +20,7 @@ const unlimited = 1 << 60
 // pool is a resource under the tightest of several limits.
 type pool struct{ total, free int64 }
 
+// restrict applies another limit, of which used is taken. A limit of 0 is ignored.
 func (p *pool) restrict(limit, used int64) {
 	if limit > 0 {
 		p.total, p.free = min(p.total, limit), min(p.free, max(0, limit-used))
@@ -72,13 +73,13 @@ func (t *Tree) measure() supply {
 		}
 	}
 
-	var running int64
+	var hostTasks int64
 	load, _ := os.ReadFile("/proc/loadavg") // "0.1 0.2 0.3 RUNNABLE/ALL PID"
 	_, all, _ := strings.Cut(string(load), "/")
-	_, _ = fmt.Sscan(all, &running)
-	s.tasks.restrict(1<<22, running) // PID_MAX_LIMIT
-	s.tasks.restrict(readInt("/proc/sys/kernel/pid_max"), running)
-	s.tasks.restrict(readInt("/proc/sys/kernel/threads-max"), running)
+	_, _ = fmt.Sscan(all, &hostTasks)
+	s.tasks.restrict(1<<22, hostTasks) // PID_MAX_LIMIT
+	s.tasks.restrict(readInt("/proc/sys/kernel/pid_max"), hostTasks)
+	s.tasks.restrict(readInt("/proc/sys/kernel/threads-max"), hostTasks)
 	for _, dir := range ancestors(t.dirs[PIDs]) {
 		if limit, ok := dir.Int("pids.max"); ok {
 			used, _ := dir.Int("pids.current")
@@ -103,7 +104,7 @@ func ancestors(dir cgroup.Dir) (dirs []cgroup.Dir) {
 // tmpfs files are on the lists of anonymous pages.
 func (n node) memoryOf(dir cgroup.Dir) (used, cache int64) {
 	for key, value := range dir.Values("memory.stat") {
-		if key, ok := strings.CutPrefix(key, n.pick("total_", "")); ok {
+		if key, ok := strings.CutPrefix(key, n.byVersion("total_", "")); ok {
 			switch key {
 			case "active_anon", "inactive_anon", "unevictable",
 				"pagetables", "kernel_stack", "slab_unreclaimable", "sock":

@@ -49,10 +49,11 @@ func (n node) child(name string) node {
 	return c
 }
 
-func (n node) distinct() []cgroup.Dir { return slices.Compact(slices.Sorted(maps.Values(n.dirs))) }
+// uniqueDirs returns the directories of the cgroup without duplicates. With v2 there is exactly one.
+func (n node) uniqueDirs() []cgroup.Dir { return slices.Compact(slices.Sorted(maps.Values(n.dirs))) }
 
-// pick returns the name that the node's cgroup version uses.
-func (n node) pick(v1, v2 string) string {
+// byVersion returns the name that the node's cgroup version uses.
+func (n node) byVersion(v1, v2 string) string {
 	if n.v2 {
 		return v2
 	}
@@ -80,14 +81,14 @@ func (n node) setWeight(cores int) error {
 // Tree is the parent cgroup of one worker's Groups. It is safe for concurrent use.
 type Tree struct {
 	node
-	home     []*os.File    // the v1 tasks files of this process's cgroups
-	ownScore int64         // its oom_score_adj
-	created  chan struct{} // wakes Watch
+	ownTasksFiles []*os.File    // the v1 tasks files of this process's cgroups
+	ownOOMScore   int64         // this process's oom_score_adj
+	created       chan struct{} // wakes Watch when a Group is created
 
 	mu     sync.Mutex
 	locks  map[cgroup.Dir]*os.File
 	groups map[string]*Group
-	idle   []*Group // removed Groups whose cgroups can be reused
+	idle   []*Group // removed Groups whose cgroups can be reused, oldest first
 	serial int      // names the cgroups
 	supply supply   // the last measurement
 }
@@ -117,22 +118,22 @@ func Open(id string) (*Tree, error) {
 
 func newTree(base node, id string) *Tree {
 	return &Tree{
-		node:     base.child(fmt.Sprintf("%s%.8x", treePrefix, sha256.Sum256([]byte(id)))),
-		ownScore: readInt("/proc/self/oom_score_adj"), created: make(chan struct{}, 1),
+		node:        base.child(fmt.Sprintf("%s%.8x", treePrefix, sha256.Sum256([]byte(id)))),
+		ownOOMScore: readInt("/proc/self/oom_score_adj"), created: make(chan struct{}, 1),
 		locks: map[cgroup.Dir]*os.File{}, groups: map[string]*Group{},
 	}
 }
 
 // prepare creates the Tree's cgroups. It first kills and removes what a previous supervisor has left in them.
 func (t *Tree) prepare() error {
-	for _, dir := range t.distinct() {
+	for _, dir := range t.uniqueDirs() {
 		if err := t.prepareBase(dir.Parent()); err != nil {
 			return err
 		}
 	}
 	t.Kill()
 	t.remove()
-	for _, dir := range t.distinct() {
+	for _, dir := range t.uniqueDirs() {
 		for _, left := range children(dir, "x-") { // their processes cannot be killed, so avoid their names
 			n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Base(string(left)), "x-"))
 			t.serial = max(t.serial, n)
@@ -154,21 +155,21 @@ func (t *Tree) prepareBase(base cgroup.Dir) error {
 		return vacate(base, pids)
 	}
 	tasks, err := base.Open("tasks", os.O_WRONLY)
-	t.home = append(t.home, tasks)
+	t.ownTasksFiles = append(t.ownTasksFiles, tasks)
 	return err
 }
 
 // configure creates the Tree's directories if necessary, and sets the limits of all Groups together.
 func (t *Tree) configure() error {
-	for _, dir := range t.distinct() {
-		if err := t.claim(dir); err != nil {
+	for _, dir := range t.uniqueDirs() {
+		if err := t.createLocked(dir); err != nil {
 			return err
 		}
 	}
 	var err error
 	if t.v2 {
 		// The default weights already give SupervisorCgroup as much CPU time as all Groups together.
-		dir, enable := t.distinct()[0], "+"+strings.Join(slices.Sorted(maps.Keys(t.dirs)), " +")
+		dir, enable := t.uniqueDirs()[0], "+"+strings.Join(slices.Sorted(maps.Keys(t.dirs)), " +")
 		err = errors.Join(dir.Parent().Write(cgroupSubtree, enable), dir.Write(cgroupSubtree, enable))
 	} else {
 		_ = t.set("memory.use_hierarchy", 1) // fails if it is inherited
@@ -176,14 +177,15 @@ func (t *Tree) configure() error {
 		err = t.setWeight(runtime.NumCPU())
 	}
 	t.supply = t.measure()
+	// All Groups together leave an eighth of the process IDs to the rest of the host.
 	return errors.Join(err, t.set("pids.max", t.supply.tasks.total/8*7))
 }
 
-// claim creates dir and takes a shared lock on it, so that another supervisor does not remove it as abandoned. It
-// repeats that until the directory that it has locked is the one that exists.
-func (t *Tree) claim(dir cgroup.Dir) error {
+// createLocked creates dir and takes a shared lock on it, so that another supervisor does not remove it as abandoned.
+// It repeats that until the directory that it has locked is the one that exists.
+func (t *Tree) createLocked(dir cgroup.Dir) error {
 	for {
-		held, _ := t.locks[dir].Stat()
+		held, _ := t.locks[dir].Stat() // nil if dir is not locked yet
 		if now, err := os.Stat(string(dir)); err == nil && os.SameFile(held, now) {
 			return nil
 		}
@@ -244,7 +246,7 @@ func mkdir(dir cgroup.Dir, mode fs.FileMode) error {
 func (t *Tree) Resume(agentPID int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if base := t.distinct()[0].Parent(); t.v2 {
+	if base := t.uniqueDirs()[0].Parent(); t.v2 {
 		if pids, _ := base.PIDs(); slices.Contains(pids, agentPID) {
 			if err := vacate(base, []int{agentPID}); err != nil {
 				return err
@@ -262,7 +264,7 @@ func (t *Tree) Resume(agentPID int) error {
 	}
 	err := t.configure()
 	for _, g := range t.groups {
-		err = errors.Join(err, optional(g.configure())) // its process may have exited
+		err = errors.Join(err, ignoreMissing(g.configure())) // its process may have exited
 	}
 	return err
 }
@@ -273,7 +275,7 @@ func (t *Tree) Close() {
 	defer t.mu.Unlock()
 	t.dropIdle(0)
 	t.remove()
-	for _, f := range slices.AppendSeq(t.home, maps.Values(t.locks)) {
+	for _, f := range slices.AppendSeq(t.ownTasksFiles, maps.Values(t.locks)) {
 		_ = f.Close()
 	}
 }
@@ -317,7 +319,7 @@ func (t *Tree) Create(key string, spec Spec) (*Group, error) {
 	g := newGroup(t, key, spec, t.supply)
 	sameLimits := func(old *Group) bool { return old.spec == g.spec && old.maxTasks == g.maxTasks }
 	if i := slices.IndexFunc(t.idle, sameLimits); i >= 0 {
-		g.takeOver(t.idle[i], margin(t.supply.memory)/16)
+		g.takeOver(t.idle[i], minFreeMemory(t.supply.memory)/16)
 		t.idle = slices.Delete(t.idle, i, i+1)
 	} else {
 		t.serial++
@@ -334,15 +336,15 @@ func (t *Tree) Create(key string, spec Spec) (*Group, error) {
 	return g, nil
 }
 
-// dropIdle deletes the oldest cgroups that await reuse, and keeps the rest. The caller holds mu.
+// dropIdle deletes the cgroups that await reuse, except for the newest keep. The caller holds mu.
 func (t *Tree) dropIdle(keep int) {
 	for ; len(t.idle) > keep; t.idle = t.idle[1:] {
 		t.idle[0].destroy()
 	}
 }
 
-// optional ignores the error for a control file that does not exist.
-func optional(err error) error {
+// ignoreMissing ignores the error for a control file that does not exist.
+func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

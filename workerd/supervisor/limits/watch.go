@@ -10,42 +10,46 @@ import (
 )
 
 const (
-	// Watch polls before these rates per millisecond can cause a shortage, within these bounds.
+	// Watch assumes that usage grows by at most this much per millisecond, and polls again before that could cause a
+	// shortage.
 	bytesPerMs, tasksPerMs = 4 << 20, 50
-	minPoll, maxPoll       = 25 * time.Millisecond, time.Second
+	// minPoll and maxPoll bound the time between two polls.
+	minPoll, maxPoll = 25 * time.Millisecond, time.Second
 	// maxIdle is how many cgroups a poll keeps for reuse.
 	maxIdle = 64
 	// releaseWait is how long a killed Group may take to free its memory before another is killed.
 	releaseWait = 5 * time.Second
 )
 
-// margin returns the free bytes below which memory is short.
-func margin(memory pool) int64 { return min(memory.total/8, 256<<20+memory.total/256) }
+// minFreeMemory returns the free bytes below which memory is short.
+func minFreeMemory(memory pool) int64 { return min(memory.total/8, 256<<20+memory.total/256) }
 
-// ceiling returns the kernel's memory limit for a Group, which stops it if it exhausts the host between two
-// polls. worst is the largest excess of any Group over its allocation. No Group is stopped at a smaller one.
-func (s Spec) ceiling(used, worst int64, memory pool) int64 {
-	if s.Allocated == 0 {
-		return s.Limit
+// ceiling returns the kernel's memory limit for a Group, which stops it if it exhausts the host between two polls.
+// That is what it uses plus the idle memory, but at least its allocation plus largestExcess, so that the kernel does
+// not kill it while another Group is further above its allocation. It is never above the hard limit.
+func (s Spec) ceiling(used, largestExcess int64, memory pool) int64 {
+	if s.AllocatedBytes == 0 {
+		return s.HardLimitBytes
 	}
-	idle := memory.free - min(margin(memory), memory.free)/2
-	return min(max(used+idle, s.Allocated+worst), cmp.Or(s.Limit, unlimited))
+	idle := memory.free - min(minFreeMemory(memory), memory.free)/2
+	return min(max(used+idle, s.AllocatedBytes+largestExcess), cmp.Or(s.HardLimitBytes, unlimited))
 }
 
 // sample is a Group at one poll.
 type sample struct {
 	*Group
-	used, count int64 // bytes and tasks
-	unseen      int64 // the part of used that the kernel's limit does not count
-	dying       bool
+	used      int64 // bytes
+	unseen    int64 // the part of used that the kernel's limit does not count
+	taskCount int64
+	dying     bool // it has been killed, or has run into a limit and is killed in this poll
 }
 
-func (s sample) excess() int64 { return s.used - s.spec.Allocated }
+func (s sample) excess() int64 { return s.used - s.spec.AllocatedBytes }
 
 // watcher is the state that Watch keeps between polls.
 type watcher struct {
-	marked     *Group    // has maxScore
-	shortSince time.Time // zero unless memory is short
+	firstVictim *Group    // has maxOOMScore, so that the kernel kills it first
+	shortSince  time.Time // zero unless memory is short
 }
 
 // Watch kills Groups that cause a shortage or have run into a limit, until stop is closed. It polls while any cgroup
@@ -77,42 +81,42 @@ func (t *Tree) Watch(stop <-chan struct{}) {
 // for a shortage of process IDs or memory. It returns the time until the next poll, which is shorter the less is free.
 func (w *watcher) poll(t *Tree, groups []*Group) time.Duration {
 	s := t.measure()
-	spareTasks := s.tasks.free - s.tasks.total/4
+	spareTasks := s.tasks.free - s.tasks.total/4 // process IDs are short when less than a quarter is free
 	samples := make([]sample, 0, len(groups))
 	for _, g := range groups {
 		g.mu.Lock()
-		g.crowded = g.crowded || spareTasks < 0
+		g.sawPIDShortage = g.sawPIDShortage || spareTasks < 0
 		if g.removed {
 			g.mu.Unlock()
 			continue
 		}
 		used, unseen := g.observe(), g.unseen(s)
-		lostProcessToOOM := g.usage.OOM > 0 && !g.spec.KillOne
-		dying := g.usage.Killed || g.usage.Tasks > 0 || lostProcessToOOM
-		stuck := g.usage.Killed && time.Since(g.killedAt) > releaseWait // do not count on what it holds any more
+		lostProcessToOOM := g.usage.BytesAtOOMKill > 0 && !g.spec.SurvivesOOM
+		dying := g.usage.KilledByWatch || g.usage.TaskLimitHit > 0 || lostProcessToOOM
+		stuck := g.usage.KilledByWatch && time.Since(g.killedAt) > releaseWait // do not count on what it holds any more
 		g.mu.Unlock()
 		if !stuck {
 			samples = append(samples, sample{
-				Group: g, used: used + unseen, count: g.tasks(), unseen: unseen, dying: dying,
+				Group: g, used: used + unseen, taskCount: g.tasks(), unseen: unseen, dying: dying,
 			})
 		}
 	}
 	victims := taskVictims(samples, s.tasks)
 	for _, v := range victims {
-		v.condemn(0, v.count) // stop all of them from forking first, because killing is slow
+		v.markKilled(killCause{tasks: v.taskCount}) // stop all of them from forking first, because killing is slow
 	}
 	for _, v := range victims {
-		v.stop(0)
+		v.killFor(killCause{})
 	}
 	for _, v := range samples {
 		if v.dying {
-			v.stop(0)
+			v.killFor(killCause{})
 		}
 	}
 	if t.Has(Memory) {
 		w.shareMemory(samples, s.memory)
 	}
-	ms := min((s.memory.free-margin(s.memory))/bytesPerMs, spareTasks/tasksPerMs)
+	ms := min((s.memory.free-minFreeMemory(s.memory))/bytesPerMs, spareTasks/tasksPerMs)
 	return min(max(time.Duration(ms)*time.Millisecond, minPoll), maxPoll)
 }
 
@@ -122,13 +126,13 @@ func taskVictims(samples []sample, tasks pool) (victims []sample) {
 	var held int64
 	for _, s := range samples {
 		if s.dying {
-			tasks.free += s.count
+			tasks.free += s.taskCount
 		} else {
-			held += s.count
+			held += s.taskCount
 		}
 	}
 	mostPerCoreFirst := func(a, b sample) int {
-		return cmp.Compare(b.count*int64(a.spec.Cores), a.count*int64(b.spec.Cores))
+		return cmp.Compare(b.taskCount*int64(a.spec.Cores), a.taskCount*int64(b.spec.Cores))
 	}
 	slices.SortFunc(samples, mostPerCoreFirst)
 	quarter := tasks.total / 4
@@ -136,10 +140,10 @@ func taskVictims(samples []sample, tasks pool) (victims []sample) {
 		if tasks.free >= quarter || held <= quarter {
 			break
 		}
-		if !s.dying && s.spec.Allocated > 0 { // a daemon has no allocation, and is exempt
+		if !s.dying && s.spec.AllocatedBytes > 0 { // a daemon has no allocation, and is exempt
 			victims = append(victims, s)
-			tasks.free += s.count
-			held -= s.count
+			tasks.free += s.taskCount
+			held -= s.taskCount
 		}
 	}
 	return victims
@@ -150,34 +154,34 @@ func taskVictims(samples []sample, tasks pool) (victims []sample) {
 // Group gets the highest oom_score_adj, and each Group's limit moves to what it could take.
 func (w *watcher) shareMemory(samples []sample, memory pool) {
 	var worst sample
-	var excess int64
-	releasing := false
+	var largestExcess int64
+	anyDying := false
 	for _, s := range samples {
-		releasing = releasing || s.dying
-		if s.spec.Allocated > 0 && s.excess() > excess {
-			worst, excess = s, s.excess()
+		anyDying = anyDying || s.dying
+		if s.spec.AllocatedBytes > 0 && s.excess() > largestExcess {
+			worst, largestExcess = s, s.excess()
 		}
 	}
 	switch {
-	case memory.free >= margin(memory) || excess == 0 || releasing:
+	case memory.free >= minFreeMemory(memory) || largestExcess == 0 || anyDying:
 		w.shortSince = time.Time{}
 	case w.shortSince.IsZero():
 		w.shortSince = time.Now()
 	// Several workers may share a host. A smaller excess waits longer, so that the one with the largest acts first.
-	case time.Since(w.shortSince).Seconds() >= min(1, float64(margin(memory))/float64(excess)/4):
-		worst.stop(worst.used)
+	case time.Since(w.shortSince).Seconds() >= min(1, float64(minFreeMemory(memory))/float64(largestExcess)/4):
+		worst.killFor(killCause{bytes: worst.used})
 	}
-	if w.marked != worst.Group {
-		if w.marked != nil {
-			w.marked.setScore(w.marked.score)
+	if w.firstVictim != worst.Group {
+		if w.firstVictim != nil {
+			w.firstVictim.setOOMScore(w.firstVictim.oomScore)
 		}
-		w.marked = worst.Group
-		if w.marked != nil {
-			w.marked.setScore(maxScore)
+		w.firstVictim = worst.Group
+		if w.firstVictim != nil {
+			w.firstVictim.setOOMScore(maxOOMScore)
 		}
 	}
 	for _, s := range samples {
-		s.moveCeiling(s.spec.ceiling(s.used-s.unseen, excess, memory), margin(memory)/16)
+		s.moveCeiling(s.spec.ceiling(s.used-s.unseen, largestExcess, memory), minFreeMemory(memory)/16)
 	}
 }
 

@@ -32,20 +32,21 @@ type Owner struct{ UID, GID int }
 type logFile struct {
 	path        string
 	owner       *Owner
-	max         int64 // 0 means never rotate
-	keep        int
+	maxBytes    int64 // 0 means never rotate
+	keepFiles   int
 	f           *os.File // nil after a failed reopen
 	size        int64
 	lost        int64 // bytes dropped since the last successful write
 	atLineStart bool  // the last byte written ended a line
 	mark        Mark
-	start       int64 // offset of the file that mark names
+	markedStart int64 // offset in the whole output of the file that mark names
 }
 
 // openLog opens path for appending. It rejects symlinks and special files, because the directory
 // may be writable by an untrusted user.
 func openLog(path string, opts Options) (*logFile, error) {
-	l := &logFile{path: path, owner: opts.Owner, max: opts.MaxBytes, keep: opts.KeepFiles, atLineStart: true}
+	l := &logFile{path: path, owner: opts.Owner, maxBytes: opts.MaxBytes, keepFiles: opts.KeepFiles}
+	l.atLineStart = true
 	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("open output file: %w", err)
 	}
@@ -92,7 +93,7 @@ func (l *logFile) open() error {
 // succeed again.
 func (l *logFile) write(p []byte) {
 	for len(p) > 0 {
-		n := l.cut(p)
+		n := l.bytesThatFit(p)
 		if n == 0 {
 			l.rotate()
 			continue
@@ -102,11 +103,11 @@ func (l *logFile) write(p []byte) {
 	}
 }
 
-// cut returns how many bytes of p go into the current file, or 0 if it must be rotated first. It ends the file at a
-// line break if it can, and splits a line only if that has already begun in this file or is longer than a file.
-func (l *logFile) cut(p []byte) int {
-	room := l.max - l.size
-	if l.max == 0 || int64(len(p)) <= room {
+// bytesThatFit returns how many bytes of p go into the current file, or 0 if it must be rotated first. It ends the file
+// at a line break if it can, and splits a line only if that has already begun in this file or is longer than a file.
+func (l *logFile) bytesThatFit(p []byte) int {
+	room := l.maxBytes - l.size
+	if l.maxBytes == 0 || int64(len(p)) <= room {
 		return len(p)
 	}
 	if room <= 0 {
@@ -149,7 +150,7 @@ func (l *logFile) put(p []byte) {
 }
 
 // rotate starts a new file. The current one becomes PATH.1, the older ones move up by one, and the oldest is dropped.
-// On failure the current file may grow by another max bytes.
+// On failure the current file may grow by another maxBytes.
 func (l *logFile) rotate() {
 	if l.f != nil {
 		l.markComplete()
@@ -157,10 +158,10 @@ func (l *logFile) rotate() {
 		l.f = nil
 	}
 	var err error
-	if l.keep == 1 {
+	if l.keepFiles == 1 {
 		err = os.Remove(l.path)
 	} else {
-		for i := l.keep - 1; i >= 1; i-- {
+		for i := l.keepFiles - 1; i >= 1; i-- {
 			if e := os.Rename(l.generation(i-1), l.generation(i)); !errors.Is(e, fs.ErrNotExist) {
 				err = errors.Join(err, e)
 			}
@@ -173,6 +174,7 @@ func (l *logFile) rotate() {
 	l.atLineStart = true
 }
 
+// generation returns the path of the file that has been rotated i times.
 func (l *logFile) generation(i int) string {
 	if i == 0 {
 		return l.path

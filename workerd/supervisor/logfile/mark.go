@@ -53,9 +53,9 @@ func (l *logFile) markComplete() {
 		return
 	}
 	if inode(info) != l.mark.Inode { // otherwise the last rotation failed
-		l.start = l.mark.End
+		l.markedStart = l.mark.End
 	}
-	l.mark = Mark{inode(info), l.start + info.Size()}
+	l.mark = Mark{inode(info), l.markedStart + info.Size()}
 	temp := l.path + MarkSuffix + ".new"
 	if os.Symlink(fmt.Sprintf("%d:%d", l.mark.Inode, l.mark.End), temp) == nil {
 		_ = os.Rename(temp, l.path+MarkSuffix)

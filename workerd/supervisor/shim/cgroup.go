@@ -13,7 +13,7 @@ import (
 // cgroup v1 cannot fork into a cgroup, so the thread itself moves. Unlike moving a process, that does not wait
 // for an RCU grace period, which takes milliseconds.
 func enterCgroup(fds []int, sys *syscall.SysProcAttr) (leave func(), err error) {
-	if len(fds) == 1 {
+	if len(fds) == 1 { // the directory of a v2 cgroup
 		sys.UseCgroupFD, sys.CgroupFD = true, fds[0]
 	}
 	if len(fds) <= 1 {
@@ -24,6 +24,7 @@ func enterCgroup(fds []int, sys *syscall.SysProcAttr) (leave func(), err error) 
 	return func() { _ = moveThread(back) }, moveThread(into)
 }
 
+// moveThread moves the calling thread, for which "0" stands, into the cgroups of the given v1 tasks files.
 func moveThread(tasksFiles []int) error {
 	for _, fd := range tasksFiles {
 		if _, err := syscall.Write(fd, []byte("0")); err != nil {

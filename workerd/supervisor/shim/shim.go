@@ -54,17 +54,17 @@ func run() error {
 	if c.User == nil {
 		result := start(c)
 		signal.Ignore(stopSignals...) // after the only fork, because a child would inherit this
-		attend(socket, c, result)
+		reportAndWait(socket, c, result)
 		return nil
 	}
-	signal.Notify(make(chan os.Signal, 1), stopSignals...)
+	signal.Notify(make(chan os.Signal, 1), stopSignals...) // discards them; unlike Ignore, children do not inherit it
 	released := make(chan bool)
 	for err == nil {
 		// Each process gets a thread that the runtime then discards, with its mounts and credentials. A
 		// change of credentials would also clear the main thread's Pdeathsig.
 		go func() {
 			runtime.LockOSThread()
-			released <- attend(socket, c, start(c))
+			released <- reportAndWait(socket, c, start(c))
 		}()
 		if !<-released {
 			return nil
@@ -74,10 +74,10 @@ func run() error {
 	return err
 }
 
-// attend tells the supervisor the result of a start, and waits for the process to exit. If the shim can be reused, it
-// reports that exit too, reaps the process when the supervisor releases it, and returns true. Otherwise the shim must
-// exit, so that the supervisor inherits its children and reaps them itself.
-func attend(socket *os.File, c Command, result Result) bool {
+// reportAndWait tells the supervisor the result of a start, and waits for the process to exit. If the shim can be
+// reused, it reports that exit too, reaps the process when the supervisor releases it, and returns true. Otherwise
+// the shim must exit, so that the supervisor inherits its children and reaps them itself.
+func reportAndWait(socket *os.File, c Command, result Result) (released bool) {
 	for _, fd := range c.Files {
 		_ = syscall.Close(fd)
 	}
@@ -85,7 +85,7 @@ func attend(socket *os.File, c Command, result Result) bool {
 		return false
 	}
 	exit, exited := awaitExit(result.PID)
-	reusable := exited && c.User != nil && onlyChild(result.PID)
+	reusable := exited && c.User != nil && isOnlyChild(result.PID)
 	if reusable {
 		_, _ = socket.WriteString(exit.encode()) // if this fails, so does the read
 	} else {
@@ -123,9 +123,9 @@ func awaitExit(pid int) (exit Exit, ok bool) {
 	return exit, info.code == cldExited || info.code == cldKilled || info.code == cldDumped
 }
 
-// onlyChild reports whether the calling thread is known to have no child but pid. A process can
+// isOnlyChild reports whether the calling thread is known to have no child but pid. A process can
 // create siblings with CLONE_PARENT, and they must not outlive it.
-func onlyChild(pid int) bool {
+func isOnlyChild(pid int) bool {
 	children, _ := os.ReadFile("/proc/thread-self/children")
 	return string(children) == strconv.Itoa(pid)+" "
 }

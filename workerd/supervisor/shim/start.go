@@ -83,7 +83,7 @@ func lookPath(word string, env []string, dir string) (program string, failure Re
 		switch f := checkProgram(candidate); {
 		case f.Reason == "":
 			return candidate, f
-		case f.Reason != CommandNotFound && failure.Reason == CommandNotFound:
+		case f.Reason != CommandNotFound && failure.Reason == CommandNotFound: // report the first unusable match
 			failure = f
 		}
 	}

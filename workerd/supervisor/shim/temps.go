@@ -150,7 +150,7 @@ func restore(entry *os.File, hidden string, user *syscall.Credential) error {
 	case err != nil:
 	case foreign && kind == syscall.S_IFLNK:
 		return nil // a copy would escape fs.protected_symlinks
-	case foreign && hasOwnEntry(entry.Name()):
+	case foreign && hasPrivateEntry(entry.Name()):
 		return nil // otherwise another user could replace the files that an earlier job has left there
 	case kind == syscall.S_IFLNK:
 		return copySymlink(hidden, entry.Name(), user)
@@ -170,8 +170,8 @@ func restore(entry *os.File, hidden string, user *syscall.Credential) error {
 	return syscall.Mount(fdPath(entry), fdPath(point), "", bindTree, "")
 }
 
-// hasOwnEntry reports whether a replacement has more at path than the mount point of an earlier process.
-func hasOwnEntry(path string) bool {
+// hasPrivateEntry reports whether the private directory has a real entry at path, not just an old mount point.
+func hasPrivateEntry(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && info.Mode().Perm() != MountPointMode
 }
@@ -190,7 +190,7 @@ func copySymlink(from, to string, user *syscall.Credential) error {
 	})
 }
 
-// createAs accepts an entry that exists, because processes can share a replacement.
+// createAs calls create as user. It ignores fs.ErrExist, because processes can share a private directory.
 func createAs(user *syscall.Credential, create func() error) (result error) {
 	if err := asUser(user, func() { result = create() }); err != nil || errors.Is(result, fs.ErrExist) {
 		return err
