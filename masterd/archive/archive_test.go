@@ -25,15 +25,15 @@ const mib = 1 << 20
 // applyPolicy returns what a sweep keeps of the objects, but looks at all of them together.
 func applyPolicy(p policy, capacity int64, objects []object) (kept map[object]bool, full bool) {
 	kept = map[object]bool{}
-	accounts, used := map[account][]keptObject{}, map[account]int64{}
-	for _, e := range p.keep(objects) {
+	groups, used := map[quotaGroup][]keptObject{}, map[quotaGroup]int64{}
+	for _, e := range p.worthKeeping(objects) {
 		kept[e.object] = true
-		accounts[e.account()] = append(accounts[e.account()], e)
-		used[e.account()] += e.chargedBytes()
+		groups[e.quotaGroup()] = append(groups[e.quotaGroup()], e)
+		used[e.quotaGroup()] += e.chargedBytes()
 	}
-	excess, full := p.excess(used, capacity)
+	excess, full := p.bytesOverLimit(used, capacity)
 	for a, bytes := range excess {
-		for _, e := range takeOldest(accounts[a], bytes) {
+		for _, e := range takeOldest(groups[a], bytes) {
 			delete(kept, e.object)
 		}
 	}
@@ -140,7 +140,7 @@ func TestRead_PackPinsTheWriter(t *testing.T) {
 func TestDirStore_LeavesRoomForRaft(t *testing.T) {
 	d := newDirStore(t.TempDir(), true)
 	for _, v := range []datadir.Space{{Bytes: 400, FreeBytes: 102}, {Inodes: 400, FreeInodes: 100}} {
-		d.space = func(string) (datadir.Space, error) { return v, nil }
+		d.measureVolume = func(string) (datadir.Space, error) { return v, nil }
 		err := d.PutObjects(t.Context(), []wire.ArchiveObject{{Name: "a/b", Data: []byte("abc")}})
 		if files, _ := os.ReadDir(d.dir); err == nil || !strings.Contains(err.Error(), "is full") || len(files) > 0 {
 			t.Errorf("%+v: got %v and the files %v, want a refusal", v, err, files)
@@ -151,7 +151,7 @@ func TestDirStore_LeavesRoomForRaft(t *testing.T) {
 func TestService_HungStoreIsAProblem(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		d := newDirStore(t.TempDir(), true)
-		d.space = func(string) (datadir.Space, error) { time.Sleep(time.Hour); return datadir.Space{}, nil }
+		d.measureVolume = func(string) (datadir.Space, error) { time.Sleep(time.Hour); return datadir.Space{}, nil }
 		s := &Service{store: d}
 		if err := s.PutObjects(t.Context(), nil); !errors.Is(err, model.ErrUnavailable) || !errors.Is(s.Problem(), context.DeadlineExceeded) {
 			t.Errorf("got %v and the problem %v, want a timeout", err, s.Problem())

@@ -76,7 +76,7 @@ func (c *cluster) start(id model.MasterID, dataDir string) *Service {
 }
 
 func setVolume(s *Service, v datadir.Space) {
-	s.store.(*dirStore).space = func(string) (datadir.Space, error) { return v, nil }
+	s.store.(*dirStore).measureVolume = func(string) (datadir.Space, error) { return v, nil }
 }
 
 func (c *cluster) peer(id model.MasterID) (rpc.ObjectStore, error) {

@@ -36,15 +36,20 @@ type dirStore struct {
 	dir string
 	// private is set for a master's own directory, which the first write creates. A shared directory is never
 	// created: if it is missing, its volume is probably not mounted.
-	private bool
-	space   func(dir string) (datadir.Space, error) // measures the volume; tests replace it
-	calls   chan struct{}                           // a semaphore for maxDirCalls
-	// shardDirs keeps remove from deleting the empty directory of a shard that a write is about to use.
-	shardDirs sync.RWMutex
+	private       bool
+	measureVolume func(dir string) (datadir.Space, error) // tests replace it
+	callSlots     chan struct{}                           // a semaphore for maxDirCalls
+	// shardDirsMu keeps remove from deleting the empty directory of a shard that a write is about to use.
+	shardDirsMu sync.RWMutex
 }
 
 func newDirStore(dir string, private bool) *dirStore {
-	return &dirStore{dir: dir, private: private, space: datadir.SpaceOf, calls: make(chan struct{}, maxDirCalls)}
+	return &dirStore{
+		dir:           dir,
+		private:       private,
+		measureVolume: datadir.SpaceOf,
+		callSlots:     make(chan struct{}, maxDirCalls),
+	}
 }
 
 // callOrAbandon runs a call to the file system, and returns its result, or an error as soon as ctx ends. A
@@ -54,7 +59,7 @@ func callOrAbandon[T any](ctx context.Context, d *dirStore, call func() (T, erro
 	var none T
 	tooSlow := func() error { return fmt.Errorf("%s is too slow: %w", d.dir, ctx.Err()) }
 	select {
-	case d.calls <- struct{}{}:
+	case d.callSlots <- struct{}{}:
 	case <-ctx.Done():
 		return none, tooSlow()
 	}
@@ -64,7 +69,7 @@ func callOrAbandon[T any](ctx context.Context, d *dirStore, call func() (T, erro
 	go func() {
 		var err error
 		result, err = call()
-		<-d.calls
+		<-d.callSlots
 		done <- err
 	}()
 	select {
@@ -89,8 +94,8 @@ func (d *dirStore) PutObjects(ctx context.Context, objects []wire.ArchiveObject)
 // writeObjects writes each object to its file, and then syncs the directories, so that all survive a power
 // cut. It stops before an object that would take the volume's minimum free space, which Raft may need.
 func (d *dirStore) writeObjects(ctx context.Context, objects []wire.ArchiveObject) error {
-	d.shardDirs.RLock()
-	defer d.shardDirs.RUnlock()
+	d.shardDirsMu.RLock()
+	defer d.shardDirsMu.RUnlock()
 	dirsToSync := map[string]bool{d.dir: true}
 	if d.private {
 		created := os.Mkdir(d.dir, 0o700) == nil // it usually exists; any other failure shows below
@@ -98,7 +103,7 @@ func (d *dirStore) writeObjects(ctx context.Context, objects []wire.ArchiveObjec
 			dirsToSync[filepath.Dir(d.dir)] = true
 		}
 	}
-	volume, err := d.space(d.dir)
+	volume, err := d.measureVolume(d.dir)
 	if err != nil {
 		return err
 	}
@@ -251,7 +256,8 @@ func (d *dirStore) remove(ctx context.Context, names []string) error {
 			}
 			shard := filepath.Dir(name)
 			lastOfShard := i+1 == len(names) || filepath.Dir(names[i+1]) != shard
-			if shard != "." && lastOfShard {
+			inShard := shard != "." // a file directly in the store has no directory to delete
+			if inShard && lastOfShard {
 				d.removeShardIfEmpty(shard)
 			}
 		}
@@ -261,8 +267,8 @@ func (d *dirStore) remove(ctx context.Context, names []string) error {
 
 // removeShardIfEmpty deletes the directory of a shard that has no objects. It waits for the writes in flight.
 func (d *dirStore) removeShardIfEmpty(shard string) {
-	d.shardDirs.Lock()
-	defer d.shardDirs.Unlock()
+	d.shardDirsMu.Lock()
+	defer d.shardDirsMu.Unlock()
 	_ = os.Remove(filepath.Join(d.dir, shard)) // fails unless it is empty
 }
 
@@ -273,7 +279,7 @@ func (d *dirStore) removeShardIfEmpty(shard string) {
 // The capacity is at least a hundredth of the volume. Otherwise any other program that fills the volume would
 // make a sweep delete all logs. If the volume cannot be measured, the capacity is unlimited.
 func (d *dirStore) capacity(ctx context.Context, used int64) int64 {
-	volume, err := callOrAbandon(ctx, d, func() (datadir.Space, error) { return d.space(d.dir) })
+	volume, err := callOrAbandon(ctx, d, func() (datadir.Space, error) { return d.measureVolume(d.dir) })
 	if err != nil || volume.Bytes == 0 {
 		return math.MaxInt64
 	}

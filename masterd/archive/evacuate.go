@@ -100,7 +100,7 @@ func (p *pass) evacuate(ctx context.Context, leaving model.MasterID) error {
 			return err
 		}
 	}
-	if err := p.enforceLimitsIfCopiedOver(ctx, 0); err != nil {
+	if err := p.enforceLimitsIfCopied(ctx); err != nil {
 		return err
 	}
 	if p.volumeTooSmall {

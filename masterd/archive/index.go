@@ -65,13 +65,13 @@ func summarize(objects []keptObject) summary {
 
 // inventory has the summary of each shard in a store, and their totals.
 type inventory struct {
-	shards  map[string]summary
-	charged map[account]int64 // the bytes that count against the quotas
-	bytes   int64             // the real size of all objects
+	shards       map[string]summary
+	chargedBytes map[quotaGroup]int64 // the bytes that count against the quotas
+	bytes        int64                // the real size of all objects
 }
 
 func newInventory() *inventory {
-	return &inventory{shards: map[string]summary{}, charged: map[account]int64{}}
+	return &inventory{shards: map[string]summary{}, chargedBytes: map[quotaGroup]int64{}}
 }
 
 // set replaces the summary of a shard, and updates the totals. The zero summary removes the shard.
@@ -89,27 +89,27 @@ func (inv *inventory) set(shard string, sum summary) {
 func (inv *inventory) addToTotals(sum summary, sign int64) {
 	inv.bytes += sign * sum.bytes
 	for c, ofClass := range sum.classes {
-		acct := account{ownerHash: sum.ownerHash, class: class(c)}
-		inv.charged[acct] += sign * ofClass.chargedBytes
-		if inv.charged[acct] == 0 {
-			delete(inv.charged, acct)
+		group := quotaGroup{ownerHash: sum.ownerHash, class: class(c)}
+		inv.chargedBytes[group] += sign * ofClass.chargedBytes
+		if inv.chargedBytes[group] == 0 {
+			delete(inv.chargedBytes, group)
 		}
 	}
 }
 
-// shardAge is a shard, and the keptObject.ageFromMs of the oldest object that some account has in it.
+// shardAge is a shard, and the keptObject.ageFromMs of the oldest object that some quota group has in it.
 type shardAge struct {
 	shard    string
 	oldestMs int64
 }
 
-// shardsOldestFirst returns the shards in which an account has objects. The one with its oldest object comes
-// first, because the account loses that object first if it exceeds its limit.
-func (inv *inventory) shardsOldestFirst(acct account) []shardAge {
+// shardsOldestFirst returns the shards in which a quota group has objects. The one with its oldest object comes
+// first, because the group loses that object first if it exceeds its limit.
+func (inv *inventory) shardsOldestFirst(group quotaGroup) []shardAge {
 	var shards []shardAge
 	for shard, sum := range inv.shards {
-		ofClass := sum.classes[acct.class]
-		if sum.ownerHash == acct.ownerHash && ofClass.chargedBytes > 0 {
+		ofClass := sum.classes[group.class]
+		if sum.ownerHash == group.ownerHash && ofClass.chargedBytes > 0 {
 			shards = append(shards, shardAge{shard: shard, oldestMs: ofClass.oldestMs})
 		}
 	}
@@ -210,7 +210,7 @@ func (x *index) changesSince(since rpc.ArchiveCursor) (changes rpc.ArchiveChange
 		Shards:    map[string]uint64{},
 	}
 	if changes.Restarted {
-		since.Sequence = 0
+		since.Sequence = 0 // so that the loop below reports every write that is still remembered
 		for shard, sum := range summaries {
 			changes.Shards[shard] = sum.digest
 		}

@@ -18,9 +18,9 @@ const (
 	packStream = "tar"
 	// maxOffset is the largest offset in a stream. It keeps offsets within the 18 digits of objectName.
 	maxOffset = 1 << 59
-	// shardProcesses is how many consecutive processes of an application share a shard. It bounds the
+	// processesPerShard is how many consecutive processes of an application share a shard. It bounds the
 	// listing that a read or a write causes, however many executors the application has had.
-	shardProcesses = 256
+	processesPerShard = 256
 )
 
 // object describes a chunk or a pack. All of its fields are in the object's name, so a listing is enough to
@@ -59,12 +59,12 @@ const shardPattern = `((?:app|driver)-\d{14}-\d+)(?:\.\d{1,7})?`
 // shardName matches the result of shardOf.
 var shardName = regexp.MustCompile(`^` + shardPattern + `$`)
 
-// shardOf returns the shard of a process: APP for the first shardProcesses, then APP.1, and so on.
+// shardOf returns the shard of a process: APP for the first processesPerShard, then APP.1, and so on.
 func shardOf(app model.AppID, id model.ExecutorID) string {
-	if id < shardProcesses {
+	if id < processesPerShard {
 		return string(app)
 	}
-	return fmt.Sprintf("%s.%d", app, id/shardProcesses)
+	return fmt.Sprintf("%s.%d", app, id/processesPerShard)
 }
 
 // shardOfName returns the shard that a file of a store is in. ok is false if the file is in none.

@@ -20,8 +20,8 @@ const workerLookupTimeout = 2 * time.Second
 type listing struct {
 	objects []object
 	stores  []rpc.ObjectStore // those that responded, the fastest first
-	// err is set if so few responded that objects may lack an acknowledged write.
-	err error
+	// incompleteErr is set if so few responded that objects may lack an acknowledged write.
+	incompleteErr error
 }
 
 // listReplicas lists the shard of a process on all replicas, and merges the results.
@@ -32,7 +32,7 @@ type listing struct {
 func (s *Service) listReplicas(ctx context.Context, ref model.ExecutorRef) listing {
 	ids, err := s.replicas()
 	if err != nil {
-		return listing{err: err}
+		return listing{incompleteErr: err}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -61,7 +61,7 @@ func (s *Service) listReplicas(ctx context.Context, ref model.ExecutorRef) listi
 	for range ids {
 		r := <-responses
 		if r.err != nil {
-			merged.err = r.err
+			merged.incompleteErr = r.err
 			continue
 		}
 		names = append(names, r.names...)
@@ -72,7 +72,7 @@ func (s *Service) listReplicas(ctx context.Context, ref model.ExecutorRef) listi
 		}
 	}
 	if len(merged.stores) >= half {
-		merged.err = nil // the others may fail
+		merged.incompleteErr = nil // the others may fail
 	}
 	merged.objects = parseNames(names)
 	return merged
@@ -135,8 +135,8 @@ func (s *Service) Read(
 	}
 	listCtx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	shard := s.listReplicas(listCtx, req.Ref)
-	found, err := shard.findStream(ctx, req, worker)
+	listed := s.listReplicas(listCtx, req.Ref)
+	found, err := listed.findStream(ctx, req, worker)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (s *Service) Read(
 			if data, ok := found.unpacked[chunk]; ok {
 				return data, nil
 			}
-			return shard.content(ctx, chunk)
+			return listed.content(ctx, chunk)
 		}
 		return sendChunks(req, dropCovered(found.chunks), content, send)
 	}
@@ -155,7 +155,10 @@ func (s *Service) Read(
 	if found.processHasChunks && req.Stream != api.LogEvents {
 		return send(api.LogChunk{Offset: max(0, req.Offset), Unfinished: true})
 	}
-	return cmp.Or(shard.err, model.ErrNotFound)
+	if listed.incompleteErr != nil {
+		return listed.incompleteErr // a master that has not responded may have the stream
+	}
+	return model.ErrNotFound
 }
 
 // foundStream is what a listing has of one stream.
@@ -199,7 +202,7 @@ func (l listing) findStream(ctx context.Context, req api.LogRequest, worker mode
 		// worker's file, so the chunks that the worker sent before may reach further.
 		if data, ok := streams[string(req.Stream)]; ok {
 			chunk := o
-			chunk.to = int64(len(data))
+			chunk.to = int64(len(data)) // replaces the pack's checksum; from is 0
 			found.chunks = append(found.chunks, chunk)
 			found.unpacked[chunk] = data
 		}
@@ -215,9 +218,9 @@ func (l listing) findStream(ctx context.Context, req api.LogRequest, worker mode
 func (s *Service) PossibleWorkers(ctx context.Context, ref model.ExecutorRef) func(model.WorkerID) bool {
 	ctx, cancel := context.WithTimeout(ctx, workerLookupTimeout)
 	defer cancel()
-	shard := s.listReplicas(ctx, ref)
-	for _, o := range shard.objects {
-		if shard.hasOutputOf(ctx, o, ref.Executor) {
+	listed := s.listReplicas(ctx, ref)
+	for _, o := range listed.objects {
+		if listed.hasOutputOf(ctx, o, ref.Executor) {
 			return func(id model.WorkerID) bool { return nameHash(string(id)) == o.workerHash }
 		}
 	}

@@ -19,8 +19,8 @@ const (
 	missingUnknown = -1
 	// listTimeout is how long another master may take to list a shard or its changes.
 	listTimeout = 30 * time.Second
-	// copyBatch is the number of copied objects that are written, and synced, together.
-	copyBatch = 16
+	// copiesPerWrite is the number of copied objects that are written, and synced, together.
+	copiesPerWrite = 16
 )
 
 // peerProgress is how far this master has compared its store with that of one other master, its peer.
@@ -52,7 +52,7 @@ func (u unreadableObjects) err() error {
 
 // Missing returns how many objects of other masters this one lacked at its last sweep. It returns -1 if
 // a master did not respond to that sweep, and while objects are being copied.
-func (s *Service) Missing() int64 { return s.missing.Load() }
+func (s *Service) Missing() int64 { return s.missingObjects.Load() }
 
 // updatePeers adds the masters that have joined Raft to p.peers, and drops those that have left it.
 func (p *pass) updatePeers() error {
@@ -127,15 +127,15 @@ func (p *pass) repair(ctx context.Context) error {
 	unreadable := unreadableObjects{}
 	for _, id := range slices.Sorted(maps.Keys(p.peers)) {
 		if err := p.repairFrom(ctx, id, unreadable); err != nil {
-			p.missing.Store(missingUnknown) // already now, because the next master may take long
+			p.missingObjects.Store(missingUnknown) // already now, because the next master may take long
 			failures = errors.Join(failures, fmt.Errorf("master %s: %w", id, err))
 		}
 	}
 	if failures != nil || p.comparisonIsOutdated() {
-		p.missing.Store(missingUnknown)
+		p.missingObjects.Store(missingUnknown)
 		return failures
 	}
-	p.missing.Store(int64(len(unreadable)))
+	p.missingObjects.Store(int64(len(unreadable)))
 	return unreadable.err()
 }
 
@@ -186,7 +186,7 @@ func (p *pass) repairFrom(ctx context.Context, id model.MasterID, unreadable unr
 		peer.everCaughtUp = true
 		peer.pendingShards = map[string]uint64{} // an emptied map would keep the memory of a full comparison
 	}
-	return p.enforceLimitsIfCopiedOver(ctx, 0)
+	return p.enforceLimitsIfCopied(ctx)
 }
 
 // newestShardsFirst returns the keys of shards in descending order. An ID contains the time of submission, so
@@ -207,8 +207,8 @@ func (p *pass) copyShard(
 		return false, err
 	}
 	complete = true
-	for batch := range slices.Chunk(wanted, copyBatch) {
-		p.missing.Store(missingUnknown) // the count of the last repair is evidently wrong
+	for batch := range slices.Chunk(wanted, copiesPerWrite) {
+		p.missingObjects.Store(missingUnknown) // this master lacks objects that the last repair did not count
 		var copies []wire.ArchiveObject
 		for _, o := range batch {
 			data, err := fetchObject(ctx, source, o)
@@ -219,13 +219,17 @@ func (p *pass) copyShard(
 			}
 			delete(unreadable, o) // in case another master has failed to provide it
 			copies = append(copies, wire.ArchiveObject{Name: o.String(), Data: data})
-			p.uncheckedBytes += o.chargedBytes()
+			p.copiedSinceLimitCheck += o.chargedBytes()
 		}
 		if err := p.writeToStore(ctx, copies); err != nil {
 			return false, err
 		}
 	}
-	return complete, p.enforceLimitsIfCopiedOver(ctx, sweepBytes)
+	// The first copy of a large archive could otherwise fill the volume before anything is deleted.
+	if p.copiedSinceLimitCheck > earlySweepBytes {
+		return complete, p.enforceLimits(ctx)
+	}
+	return complete, nil
 }
 
 // objectsToCopy returns the objects in another master's listing of a shard that this master lacks. It omits
@@ -248,8 +252,8 @@ func (p *pass) objectsToCopy(ctx context.Context, shard string, sourceNames []st
 	// Apply the policy to the shard as it would be after the copy: a chunk here may cover one there.
 	merged := parseNames(slices.Concat(ownNames, lacking))
 	var wanted []object
-	for _, o := range p.policy.keep(merged) {
-		newestDeleted, wasOverLimit := p.newestDeleted[o.account()]
+	for _, o := range p.policy.worthKeeping(merged) {
+		newestDeleted, wasOverLimit := p.newestDeleted[o.quotaGroup()]
 		tooOld := wasOverLimit && compareAge(o, newestDeleted) <= 0
 		if !have(o.String()) && !tooOld {
 			wanted = append(wanted, o.object)
@@ -258,10 +262,9 @@ func (p *pass) objectsToCopy(ctx context.Context, shard string, sourceNames []st
 	return wanted, nil
 }
 
-// enforceLimitsIfCopiedOver enforces the limits again if the pass has copied more than bytes since it last
-// did. The first copy of a large archive could otherwise fill the volume before anything is deleted.
-func (p *pass) enforceLimitsIfCopiedOver(ctx context.Context, bytes int64) error {
-	if p.uncheckedBytes <= bytes {
+// enforceLimitsIfCopied enforces the limits again if the pass has copied anything since it last did.
+func (p *pass) enforceLimitsIfCopied(ctx context.Context) error {
+	if p.copiedSinceLimitCheck <= 0 {
 		return nil
 	}
 	return p.enforceLimits(ctx)

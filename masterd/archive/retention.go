@@ -14,12 +14,12 @@ import (
 const (
 	// minChargedBytes is the least that an object counts, so that a quota also bounds inodes and listings.
 	minChargedBytes = 16 << 10
-	// essentialTail is the end of stdout or stderr, where the reason for a failure usually is. A quota deletes
-	// it last.
-	essentialTail = 64 << 10
-	// eventLogTail is the same for an event log. It spans two of the driver's files, because a History Server
+	// essentialTailBytes is the size of the end of stdout or stderr, where the reason for a failure usually is.
+	// A quota deletes that part last.
+	essentialTailBytes = 64 << 10
+	// eventLogTailBytes is the same for an event log. It spans two of the driver's files, because a History Server
 	// can start reading only at the beginning of one.
-	eventLogTail = 64 << 20
+	eventLogTailBytes = 64 << 20
 )
 
 // policy decides what the archive keeps. It depends only on the names of objects and on the replicated state,
@@ -40,34 +40,36 @@ func (p policy) hasExpired(lastActiveMs int64) bool { return lastActiveMs <= p.e
 type class int
 
 const (
-	classEssential class = iota // drivers' logs, and the essentialTail of executors' logs
+	classEssential class = iota // drivers' logs, and the essentialTailBytes of executors' logs
 	classBulk                   // the rest of executors' logs
 	classEvents                 // event logs
 	classCount
 )
 
-// account is one owner's output of one class. Limits are enforced for each account.
-type account struct {
+// quotaGroup is one owner's output of one class. Limits are enforced for each group.
+type quotaGroup struct {
 	ownerHash string
 	class     class
 }
 
-// keptObject is an object that stays in the archive unless its account exceeds its limit.
+// keptObject is an object that stays in the archive unless its quota group exceeds its limit.
 type keptObject struct {
 	object
 	class class
 	// lastActiveMs is when its process last ran or wrote. The retention period counts from then.
 	lastActiveMs int64
-	// ageFromMs is the time from which its age counts when an account must lose its oldest objects.
+	// ageFromMs is the time from which its age counts when a quota group must lose its oldest objects.
 	ageFromMs int64
 }
 
-func (o keptObject) account() account { return account{ownerHash: o.ownerHash, class: o.class} }
+func (o keptObject) quotaGroup() quotaGroup {
+	return quotaGroup{ownerHash: o.ownerHash, class: o.class}
+}
 
 // chargedBytes returns how much an object counts against its owner's quota.
 func (o object) chargedBytes() int64 { return max(o.size, minChargedBytes) }
 
-// compareAge sorts the oldest object first, which is the order in which an account loses them. The further
+// compareAge sorts the oldest object first, which is the order in which a quota deletes them. The further
 // keys only break ties, so that all masters delete the same objects.
 func compareAge(a, b keptObject) int {
 	return cmp.Or(
@@ -80,10 +82,10 @@ func compareAge(a, b keptObject) int {
 	)
 }
 
-// keep takes all objects of a shard, and returns those that are worth keeping if there is room. It omits an
-// object if its process has expired, if another object has the same output, or if so much output follows it
-// that it is outside the tail that is kept of each stream.
-func (p policy) keep(objects []object) (kept []keptObject) {
+// worthKeeping takes all objects of a shard, and returns those to keep if there is room. It omits an object
+// if its process has expired, if another object has the same output, or if so much output follows it that it
+// is outside the tail that is kept of each stream.
+func (p policy) worthKeeping(objects []object) (kept []keptObject) {
 	lastActive := p.lastActiveByProcess(objects)
 	for _, chunks := range groupByStream(objects) {
 		chunks = dropCovered(chunks)
@@ -113,9 +115,9 @@ func (p policy) keep(objects []object) (kept []keptObject) {
 // the jobs that have ended in that month.
 func classify(o object, bytesAfter, lastActiveMs int64) keptObject {
 	isEventLog := o.stream == string(api.LogEvents)
-	nearEnd := bytesAfter < essentialTail
+	nearEnd := bytesAfter < essentialTailBytes
 	if isEventLog {
-		nearEnd = bytesAfter < eventLogTail
+		nearEnd = bytesAfter < eventLogTailBytes
 	}
 
 	kept := keptObject{object: o, lastActiveMs: lastActiveMs, ageFromMs: o.writtenMs}
@@ -173,27 +175,32 @@ func groupByStream(objects []object) map[streamKey][]object {
 	return streams
 }
 
-// excess returns how many bytes each account must lose, given how many it is charged. Room is divided fairly
-// twice: the store's capacity among the owners, none of whom gets more than the quota, and then each owner's
-// part among that owner's classes. volumeTooSmall is set if the capacity leaves an owner less than the quota.
-func (p policy) excess(charged map[account]int64, capacity int64) (excess map[account]int64, volumeTooSmall bool) {
+// bytesOverLimit returns how many bytes each quota group must lose, given how many it has now. Room is divided
+// in two steps: the store's capacity among the owners, and then each owner's part among that owner's classes.
+// volumeTooSmall is set if the capacity, and not the quota, is what limits an owner.
+//
+// With a quota of 10 and classes of 1, 3 and 20, the first two lose nothing. The third may keep 6, and loses 14.
+func (p policy) bytesOverLimit(
+	chargedBytes map[quotaGroup]int64, capacity int64,
+) (excess map[quotaGroup]int64, volumeTooSmall bool) {
 	classSizes := map[string][]int64{} // by owner
-	wanted := map[string]int64{}       // by owner: the size of all classes, up to the quota
-	for acct, bytes := range charged {
-		owner := acct.ownerHash
+	ownerSizes := map[string]int64{}   // by owner: the size of all classes, up to the quota
+	for group, bytes := range chargedBytes {
+		owner := group.ownerHash
 		classSizes[owner] = append(classSizes[owner], bytes)
-		wanted[owner] = min(p.quota, wanted[owner]+bytes)
+		ownerSizes[owner] = min(p.quota, ownerSizes[owner]+bytes)
 	}
-	ownerLimit := min(p.quota, fairLimit(capacity, slices.Collect(maps.Values(wanted))))
+	capacityPerOwner := maxMinFairCap(capacity, slices.Collect(maps.Values(ownerSizes))) // unlimited if all fit
+	ownerLimit := min(p.quota, capacityPerOwner)
 
-	excess = map[account]int64{}
-	for acct, bytes := range charged {
-		classLimit := fairLimit(ownerLimit, classSizes[acct.ownerHash])
+	excess = map[quotaGroup]int64{}
+	for group, bytes := range chargedBytes {
+		classLimit := maxMinFairCap(ownerLimit, classSizes[group.ownerHash])
 		if bytes > classLimit {
-			excess[acct] = bytes - classLimit
+			excess[group] = bytes - classLimit
 		}
 	}
-	return excess, ownerLimit < p.quota
+	return excess, capacityPerOwner < p.quota
 }
 
 // takeOldest returns the oldest objects that together count for at least bytes, or all if they count for
@@ -210,10 +217,10 @@ func takeOldest(objects []keptObject, bytes int64) []keptObject {
 	return objects
 }
 
-// fairLimit returns the size to which the largest of sizes must be cut so that all fit into total (max-min
-// fairness), or math.MaxInt64 if they already fit. For a total of 10 and the sizes 2, 5 and 9, it returns 4:
-// 2 + 4 + 4 = 10. It sorts sizes in place.
-func fairLimit(total int64, sizes []int64) int64 {
+// maxMinFairCap returns the size to which the largest of sizes must be cut so that all fit into total, or
+// math.MaxInt64 if they already fit. For a total of 10 and the sizes 2, 5 and 9, it returns 4: 2 + 4 + 4 = 10.
+// It sorts sizes in place.
+func maxMinFairCap(total int64, sizes []int64) int64 {
 	slices.Sort(sizes)
 	for i, size := range sizes {
 		equalShare := total / int64(len(sizes)-i)

@@ -11,9 +11,9 @@ import (
 const (
 	// checkInterval is how often Run decides whether to probe the store, and whether to sweep it.
 	checkInterval = 10 * time.Second
-	// A sweep starts after sweepInterval, or sooner if sweepBytes were written.
-	sweepInterval = 5 * time.Minute
-	sweepBytes    = 256 << 20
+	// A sweep starts after sweepInterval, or sooner if earlySweepBytes were written.
+	sweepInterval   = 5 * time.Minute
+	earlySweepBytes = 256 << 20
 	// sweepPauseFactor keeps a master from sweeping all the time. After a sweep it pauses for this many times
 	// as long as the sweep took, but for at most sweepInterval.
 	sweepPauseFactor = 10
@@ -52,7 +52,7 @@ func (s *Service) Run(ctx context.Context) error {
 // needsEarlySweep reports whether the next sweep should not wait for sweepInterval: much was written, so a
 // quota may be exceeded; this master may lack objects; or there is a problem that a sweep may clear.
 func (s *Service) needsEarlySweep() bool {
-	return s.bytesSinceSweep.Load() > sweepBytes || s.Missing() != 0 || s.Problem() != nil
+	return s.bytesSinceSweep.Load() > earlySweepBytes || s.Missing() != 0 || s.Problem() != nil
 }
 
 // raftRole is the part of Raft's state that decides what a sweep does. A change starts a sweep.

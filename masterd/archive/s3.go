@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// s3Requests bounds the concurrent requests of one call.
-	s3Requests = 16
+	// maxS3Requests bounds the concurrent requests of one call.
+	maxS3Requests = 16
 	// s3Attempts is low so that the alarm shows the cause instead of a timeout. Workers retry.
 	s3Attempts = 3
 	// iamTimeout bounds a request for the machine's role. Outside a cloud, nothing responds to it.
@@ -52,11 +52,11 @@ func newS3Store(endpoint, bucket, prefix string) (*s3Store, error) {
 	return &s3Store{client: client, bucket: bucket, prefix: prefix}, nil
 }
 
-// requestEach makes one request for each item, up to s3Requests concurrently. The first error cancels the
+// requestEach makes one request for each item, up to maxS3Requests concurrently. The first error cancels the
 // other requests, and is returned.
 func requestEach[T any](ctx context.Context, items []T, request func(context.Context, T) error) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(s3Requests)
+	group.SetLimit(maxS3Requests)
 	for _, item := range items {
 		group.Go(func() error { return request(ctx, item) })
 	}

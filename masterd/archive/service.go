@@ -78,16 +78,16 @@ type Service struct {
 	batchesInFlight atomic.Int32
 	bytesSinceSweep atomic.Int64 // received from workers, directly or through another master
 	storedBytes     atomic.Int64 // see Bytes
-	missing         atomic.Int64 // see Missing
+	missingObjects  atomic.Int64 // see Missing
 	foundCorrupt    atomic.Bool  // a read has deleted a corrupt object since the last scan
 
 	// Problem reports these.
 	lastWriteErr  atomic.Pointer[error] // nil before the first write; points to nil after a success
 	lastSweepErr  atomic.Pointer[error] // likewise for sweeps
-	lastRefusalMs atomic.Int64          // when a batch last exceeded maxBatches, in Unix ms
+	lastRefusalMs atomic.Int64          // when a batch last exceeded maxBatchesInFlight, in Unix ms
 
-	encoding sync.Mutex // guards encoder, and so limits compression to one core
-	encoder  encoder
+	encoderMu sync.Mutex // guards encoder, and so limits compression to one core
+	encoder   encoder
 }
 
 var _ rpc.ArchiveService = (*Service)(nil)
@@ -96,11 +96,14 @@ var _ rpc.ArchiveService = (*Service)(nil)
 func NewService(deps Deps) (s *Service, err error) {
 	s = &Service{Deps: deps, index: newIndex(), passLock: make(chan *passState, 1)}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.passLock <- &passState{peers: map[model.MasterID]*peerProgress{}, newestDeleted: map[account]keptObject{}}
+	s.passLock <- &passState{
+		peers:         map[model.MasterID]*peerProgress{},
+		newestDeleted: map[quotaGroup]keptObject{},
+	}
 
 	private := !s.sharesStore()
 	if private {
-		s.missing.Store(missingUnknown) // until the first repair
+		s.missingObjects.Store(missingUnknown) // until the first repair
 	}
 	if bucket, prefix := s.Config.Bucket(); bucket != "" {
 		s.store, err = newS3Store(s.Config.S3Endpoint, bucket, prefix)
@@ -114,8 +117,8 @@ func NewService(deps Deps) (s *Service, err error) {
 // sharesStore reports whether all masters use one store. Otherwise each has a private one.
 func (s *Service) sharesStore() bool { return s.Config.Store != "" }
 
-// tailLimits returns how much of the end of each stream the archive keeps.
-func (s *Service) tailLimits() wire.ArchiveLimits {
+// tailBytesToKeep returns how much of the end of each stream the archive keeps.
+func (s *Service) tailBytesToKeep() wire.ArchiveLimits {
 	return wire.ArchiveLimits{ExecutorTail: s.Config.ExecutorTailMiB << 20, DriverTail: s.Config.DriverTailMiB << 20}
 }
 
@@ -201,7 +204,7 @@ func (s *Service) GetObject(ctx context.Context, name string) ([]byte, error) {
 	data, err := s.store.GetObject(ctx, name)
 	if errors.Is(err, errCorrupt) {
 		s.foundCorrupt.Store(true)
-		s.missing.Store(missingUnknown)
+		s.missingObjects.Store(missingUnknown)
 	}
 	return data, unavailable(err)
 }

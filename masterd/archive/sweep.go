@@ -24,9 +24,9 @@ var errVolumeTooSmall = errors.New("its volume is too small for the users' quota
 type passState struct {
 	nextScan time.Time // the zero value makes the next sweep scan
 	peers    map[model.MasterID]*peerProgress
-	// newestDeleted has the newest object that each account has lost for exceeding its limit. A repair copies
-	// nothing that is as old. It would otherwise copy back what another master has not deleted yet.
-	newestDeleted map[account]keptObject
+	// newestDeleted has the newest object that each quota group has lost for exceeding its limit. A repair
+	// copies nothing that is as old. It would otherwise copy back what another master has not deleted yet.
+	newestDeleted map[quotaGroup]keptObject
 }
 
 // pass is one sweep or one evacuation.
@@ -38,8 +38,8 @@ type pass struct {
 	volumeTooSmall bool
 	// removeErr is the last failure to delete. It does not end the pass, so that one file cannot stop expiry.
 	removeErr error
-	// uncheckedBytes is how much the pass has copied from other masters since it last enforced the limits.
-	uncheckedBytes int64
+	// copiedSinceLimitCheck is how much the pass has copied from other masters since it last enforced the limits.
+	copiedSinceLimitCheck int64
 }
 
 // runPass waits until no other pass is running, and then runs work as a new pass.
@@ -65,7 +65,7 @@ func (s *Service) currentPolicy(ctx context.Context) policy {
 	}
 	view := s.View()
 	return policy{
-		tails:          s.tailLimits(),
+		tails:          s.tailBytesToKeep(),
 		expiryCutoffMs: expiryCutoffMs,
 		quota:          cmp.Or(s.Config.UserQuotaMiB<<20, math.MaxInt64), // a setting of 0 means unlimited
 		ranUntilMs: func(ref model.ExecutorRef) int64 {
@@ -95,14 +95,14 @@ func (s *Service) sweep(ctx context.Context) error {
 // Deletion looks only at this master's store, so a chunk is never dropped in favor of one that is elsewhere.
 func (p *pass) sweepPrivateStore(ctx context.Context) error {
 	if err := p.enforceLimits(ctx); err != nil {
-		p.missing.Store(missingUnknown)
+		p.missingObjects.Store(missingUnknown)
 		return err
 	}
 	// Another master's failure is no fault of this store, so it raises no alarm here. Missing shows it.
 	if err := p.repair(ctx); err != nil {
 		p.Log.Debug("failed to copy archived logs from other masters", "err", err)
 	}
-	return p.deferredErr()
+	return p.nonFatalErr()
 }
 
 // sweepSharedStore deletes what the policy does not keep, if this master is the leader. A standby drops its
@@ -119,11 +119,11 @@ func (p *pass) sweepSharedStore(ctx context.Context) error {
 	if err := p.enforceLimits(ctx); err != nil {
 		return err
 	}
-	return p.deferredErr()
+	return p.nonFatalErr()
 }
 
-// deferredErr returns a problem that did not stop the sweep but needs an operator, or nil.
-func (p *pass) deferredErr() error {
+// nonFatalErr returns a problem that did not stop the sweep but needs an operator, or nil.
+func (p *pass) nonFatalErr() error {
 	if p.removeErr != nil {
 		return p.removeErr
 	}
@@ -135,10 +135,10 @@ func (p *pass) deferredErr() error {
 
 // enforceLimits deletes everything that this master's store should not hold, in two steps. It first brings
 // the inventory up to date, which deletes the expired and redundant objects in each shard that it lists. The
-// inventory then shows which accounts exceed their owner's quota or the store's capacity, and those lose
-// their oldest objects.
+// inventory then shows which quota groups exceed their part of the quota or of the store's capacity, and
+// those lose their oldest objects.
 func (p *pass) enforceLimits(ctx context.Context) error {
-	p.uncheckedBytes = 0
+	p.copiedSinceLimitCheck = 0
 	var err error
 	if p.needsScan(ctx) {
 		err = p.rebuildInventory(ctx)
@@ -151,7 +151,7 @@ func (p *pass) enforceLimits(ctx context.Context) error {
 
 	inv := p.index.inventory
 	capacity := p.store.capacity(ctx, inv.bytes)
-	excess, volumeTooSmall := p.policy.excess(inv.charged, capacity)
+	excess, volumeTooSmall := p.policy.bytesOverLimit(inv.chargedBytes, capacity)
 	if volumeTooSmall {
 		p.volumeTooSmall = true
 	}
@@ -240,9 +240,9 @@ func (p *pass) listOwnShard(ctx context.Context, shard string) ([]object, error)
 }
 
 // deleteObsolete takes all objects of one shard, and deletes those that are expired, redundant or too far
-// from the end of their stream; see policy.keep. It returns the summary of the others.
+// from the end of their stream; see policy.worthKeeping. It returns the summary of the others.
 func (p *pass) deleteObsolete(ctx context.Context, objects []object) summary {
-	kept := p.policy.keep(objects)
+	kept := p.policy.worthKeeping(objects)
 	sum := summarize(kept)
 	if len(kept) == len(objects) {
 		return sum
@@ -264,22 +264,22 @@ func (p *pass) deleteObsolete(ctx context.Context, objects []object) summary {
 	return sum
 }
 
-// deleteExcess deletes the oldest objects of each account, until it has lost the given number of bytes.
+// deleteExcess deletes the oldest objects of each quota group, until it has lost the given number of bytes.
 //
-// It chooses the objects of all accounts before it deletes any. An object's class depends on its distance
-// from the end of its stream, so a deletion could move other objects to another account.
-func (p *pass) deleteExcess(ctx context.Context, excess map[account]int64) error {
+// It chooses the objects of all quota groups before it deletes any. An object's class depends on its distance
+// from the end of its stream, so a deletion could move other objects to another quota group.
+func (p *pass) deleteExcess(ctx context.Context, excess map[quotaGroup]int64) error {
 	var names []string
 	changedShards := map[string]bool{}
-	for acct, bytes := range excess {
-		oldest, err := p.findOldest(ctx, acct, bytes)
+	for group, bytes := range excess {
+		oldest, err := p.findOldest(ctx, group, bytes)
 		if err != nil {
 			return err
 		}
 		for _, o := range oldest {
 			names = append(names, o.String())
 			changedShards[o.shard()] = true
-			p.newestDeleted[acct] = o // they are sorted, so the newest stays
+			p.newestDeleted[group] = o // they are sorted, so the newest stays
 		}
 	}
 	if len(names) == 0 {
@@ -292,13 +292,13 @@ func (p *pass) deleteExcess(ctx context.Context, excess map[account]int64) error
 	return p.refreshShards(ctx, changedShards)
 }
 
-// findOldest returns the oldest objects of an account that together count for at least bytes, oldest first.
-// To list few shards, it begins with the shard that has the oldest object. It stops when it has enough, and
-// even the oldest object of the next shard is newer than all that it has chosen.
-func (p *pass) findOldest(ctx context.Context, acct account, bytes int64) ([]keptObject, error) {
+// findOldest returns the oldest objects of a quota group that together count for at least bytes, oldest
+// first. To list few shards, it begins with the shard that has the oldest object. It stops when it has enough,
+// and even the oldest object of the next shard is newer than all that it has chosen.
+func (p *pass) findOldest(ctx context.Context, group quotaGroup, bytes int64) ([]keptObject, error) {
 	var chosen []keptObject // sorted once foundBytes has reached bytes
 	var foundBytes int64
-	for _, next := range p.index.inventory.shardsOldestFirst(acct) {
+	for _, next := range p.index.inventory.shardsOldestFirst(group) {
 		if foundBytes >= bytes && next.oldestMs > chosen[len(chosen)-1].ageFromMs {
 			break
 		}
@@ -306,8 +306,8 @@ func (p *pass) findOldest(ctx context.Context, acct account, bytes int64) ([]kep
 		if err != nil {
 			return nil, err
 		}
-		for _, o := range p.policy.keep(objects) {
-			if o.class == acct.class { // a shard has only one owner
+		for _, o := range p.policy.worthKeeping(objects) {
+			if o.class == group.class { // a shard has only one owner
 				chosen = append(chosen, o)
 				foundBytes += o.chargedBytes()
 			}

@@ -69,7 +69,7 @@ func (c *cluster) plantShards() {
 	for _, s := range c.masters {
 		for i := range 10 {
 			c.plant(s, logOf(i, 0, (7*day-time.Hour)/time.Duration(i+1)))
-			c.plant(s, logOf(10, i*shardProcesses, time.Hour))
+			c.plant(s, logOf(10, i*processesPerShard, time.Hour))
 		}
 	}
 	c.settle()
@@ -165,7 +165,7 @@ func TestArchiveLogs_PacksEachShardByItself(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		s, app := c.masters[0], c.state.Submit(teststate.DriverSpec()).Owner()
 		batch := wire.LogBatch{Worker: teststate.Worker}
-		for _, id := range []model.ExecutorID{shardProcesses - 1, shardProcesses} {
+		for _, id := range []model.ExecutorID{processesPerShard - 1, processesPerShard} {
 			ref := model.ExecutorRef{App: app, Executor: id}
 			batch.Pieces = append(batch.Pieces, wire.LogPiece{
 				Ref: ref, Stream: string(api.LogStdout), Data: []byte(ref.String()), Final: true,

@@ -13,8 +13,8 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
-// maxBatches bounds the batches that a master handles concurrently, and so their memory.
-const maxBatches = 32
+// maxBatchesInFlight bounds the batches that a master handles concurrently, and so their memory.
+const maxBatchesInFlight = 32
 
 var errOverloaded = fmt.Errorf("%w: output arrives faster than the store takes it", model.ErrUnavailable)
 
@@ -23,7 +23,7 @@ var errOverloaded = fmt.Errorf("%w: output arrives faster than the store takes i
 func (s *Service) ArchiveLogs(ctx context.Context, batch wire.LogBatch) (wire.ArchiveLimits, error) {
 	inFlight := s.batchesInFlight.Add(1)
 	defer s.batchesInFlight.Add(-1)
-	if inFlight > maxBatches {
+	if inFlight > maxBatchesInFlight {
 		s.lastRefusalMs.Store(time.Now().UnixMilli())
 		return wire.ArchiveLimits{}, errOverloaded
 	}
@@ -31,7 +31,7 @@ func (s *Service) ArchiveLogs(ctx context.Context, batch wire.LogBatch) (wire.Ar
 		err := fmt.Errorf("%w: a batch of logs has an unknown stream or exceeds a limit", model.ErrInvalid)
 		return wire.ArchiveLimits{}, err
 	}
-	view, err := s.viewFor(ctx, batch)
+	view, err := s.viewToAuthorize(ctx, batch)
 	if err != nil {
 		return wire.ArchiveLimits{}, err
 	}
@@ -39,7 +39,7 @@ func (s *Service) ArchiveLogs(ctx context.Context, batch wire.LogBatch) (wire.Ar
 		return wire.ArchiveLimits{}, err
 	}
 	objects := s.encodeBatch(view, batch)
-	return s.tailLimits(), s.replicate(ctx, objects)
+	return s.tailBytesToKeep(), s.replicate(ctx, objects)
 }
 
 // wellFormed reports whether a batch names only known streams, and is within the limits of the protocol.
@@ -56,9 +56,10 @@ func wellFormed(batch wire.LogBatch) bool {
 	return true
 }
 
-// viewFor returns a view of the cluster that is recent enough to authorize a batch. A standby may not have
-// applied a placement that the worker already runs, so it catches up with the leader before it rejects a piece.
-func (s *Service) viewFor(ctx context.Context, batch wire.LogBatch) (*fsm.View, error) {
+// viewToAuthorize returns a view of the cluster that is recent enough to authorize a batch. A standby may not
+// have applied a placement that the worker already runs, so it catches up with the leader before it rejects a
+// piece.
+func (s *Service) viewToAuthorize(ctx context.Context, batch wire.LogBatch) (*fsm.View, error) {
 	view := s.View()
 	for _, piece := range batch.Pieces {
 		if _, ok := authorizePiece(view, batch.Worker, piece); ok {
@@ -128,7 +129,7 @@ func (s *Service) encodeBatch(view *fsm.View, batch wire.LogBatch) (objects []wi
 		}
 		template := object{
 			app:        piece.Ref.App,
-			firstID:    piece.Ref.Executor - piece.Ref.Executor%shardProcesses, // the first in the shard
+			firstID:    piece.Ref.Executor - piece.Ref.Executor%processesPerShard, // the first in the shard
 			ownerHash:  ownerHash,
 			workerHash: workerHash,
 			writtenMs:  nowMs,
@@ -140,8 +141,8 @@ func (s *Service) encodeBatch(view *fsm.View, batch wire.LogBatch) (objects []wi
 			"worker", batch.Worker, "streams", discarded)
 	}
 
-	s.encoding.Lock()
-	defer s.encoding.Unlock()
+	s.encoderMu.Lock()
+	defer s.encoderMu.Unlock()
 	for template, pieces := range byShard {
 		objects = append(objects, s.encoder.encode(template, pieces)...)
 	}
