@@ -17,8 +17,8 @@ const (
 )
 
 // Admit removes placements from a plan that would risk too much work on a suspect worker. The scheduler knows
-// only whether a worker is excluded, and fills one that is not. But a worker on trial must get only one
-// process, and one with an incomplete streak only as many applications as would complete it.
+// only whether a worker is excluded, and fills one that is not. But a worker whose trial is due must get only
+// one process, and one with an incomplete streak only as many applications as would complete it.
 //
 // The next Decide excludes those workers, so the next pass places the removed work elsewhere.
 func (d *Detector) Admit(v *fsm.View, plan *scheduler.Outcome) {
@@ -54,31 +54,33 @@ type admission struct {
 // due there, this process becomes the trial.
 func (a admission) admit(app model.AppID, id model.WorkerID) bool {
 	if len(a.streaks[id]) == 0 {
-		return true
+		return true // nothing has failed there lately
 	}
 	a.toReview[id] = true
-	w, _ := findWork(a.view, app) // the plan was made from this view
-	own := a.streaks[id][w.userScope()]
-	all := a.allUsersStreak(id)
+	toPlace, _ := findWork(a.view, app) // it exists, because the plan was made from this view
+	userStreak := a.streaks[id][toPlace.userScope()]
+	allUsersStreak := a.allUsersStreak(id)
 
-	if a.planHasTrial(all) || a.planHasTrial(own) {
-		return false
-	}
-	if own != nil && own.needsExclusion() && !own.OnTrial {
-		return true // the scheduler ignores a user's exclusion only if no other worker could run the work
-	}
-	if all != nil && all.OnTrial {
-		a.beginAllUsersTrial(all, w, id)
+	// The scheduler places work on a worker that its user avoids only if no other worker could run it. Such a
+	// placement stands, because the work would otherwise not run at all.
+	isLastResort := userStreak != nil && userStreak.excludesNow()
+
+	switch {
+	case a.planHasTrial(allUsersStreak) || a.planHasTrial(userStreak):
+		return false // a trial is only one process
+	case isLastResort:
 		return true
-	}
-	if own == nil {
+	case allUsersStreak.trialIsDue():
+		a.beginAllUsersTrial(allUsersStreak, toPlace, id)
 		return true
-	}
-	if own.OnTrial {
-		a.beginTrial(own, app)
+	case userStreak.trialIsDue():
+		a.beginTrial(userStreak, app)
 		return true
+	case userStreak != nil: // it is neither complete nor paused
+		return a.admitWithinLimit(userStreak, app, id)
 	}
-	return a.admitWithinLimit(own, app, id)
+	// The user has no streak here. If all users avoid the worker, this placement is a last resort too.
+	return true
 }
 
 // planHasTrial reports whether this plan already has the trial for a streak, which may be nil. The worker of a
@@ -94,7 +96,7 @@ func (a admission) admitWithinLimit(s *streak, app model.AppID, id model.WorkerI
 	if slices.Contains(admitted, app) {
 		return true // an application counts once, however many executors it has
 	}
-	// The first always fits, or Decide would have paused the streak.
+	// The first application is always within the limit, or Decide would have paused the streak.
 	if len(admitted) > 0 && len(admitted) >= a.placementsLeft(a.view, id, s) {
 		return false
 	}
@@ -102,18 +104,18 @@ func (a admission) admitWithinLimit(s *streak, app model.AppID, id model.WorkerI
 	return true
 }
 
-// beginAllUsersTrial makes a process of w the trial of a worker that excludes all users. It also excludes w's
-// user for twice as long as the others. The next trial is then another user's, so one user's broken jobs
-// cannot keep a repaired worker out of service.
-func (a admission) beginAllUsersTrial(all *streak, w work, id model.WorkerID) {
-	a.beginTrial(all, w.id)
-	own := a.findOrStartStreak(id, w.userScope(), a.now)
-	if own == nil {
-		return
+// beginAllUsersTrial makes a process of toPlace the trial of a worker that excludes all users. It also excludes
+// that work's user for twice as long as the others. The next trial is then another user's, so one user's broken
+// jobs cannot keep a repaired worker out of service.
+func (a admission) beginAllUsersTrial(allUsersStreak *streak, toPlace work, id model.WorkerID) {
+	a.beginTrial(allUsersStreak, toPlace.id)
+	userStreak := a.findOrStartStreak(id, toPlace.userScope(), a.now)
+	if userStreak == nil {
+		return // the worker has no room for another exclusion
 	}
-	a.beginTrial(own, w.id)
-	waitMs := all.UntilTick - a.now
-	own.UntilTick = a.now + 2*waitMs
+	a.beginTrial(userStreak, toPlace.id)
+	othersWaitMs := allUsersStreak.UntilTick - a.now
+	userStreak.UntilTick = a.now + 2*othersWaitMs
 }
 
 // beginTrial makes a process of app the trial of a streak. It renews the exclusion right away, with a longer

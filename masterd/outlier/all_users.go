@@ -9,8 +9,8 @@ const (
 	// minConfirmedUsers is the number of users with confirmed streaks that sets a worker aside. It is more than
 	// one, so that nobody can take a worker from the others with a job that fails there on purpose.
 	minConfirmedUsers = 2
-	// All users avoid a worker on which minCrowdUsers have had minCrowdFailures in all. That protects users who
-	// have only a job or two each, and so never complete or confirm a streak of their own.
+	// A crowd is minCrowdUsers who have had minCrowdFailures in total on one worker. All users then avoid it.
+	// That protects users who have only a job or two each, and so never complete or confirm their own streaks.
 	minCrowdUsers    = 4
 	minCrowdFailures = 6
 )

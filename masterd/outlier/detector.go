@@ -20,10 +20,10 @@ type Detector struct {
 	streaks map[model.WorkerID]map[model.ExclusionScope]*streak
 	users   map[string]*userRecord // those who have a streak, or had one in the last day
 	// toReview has the workers whose exclusions may not match their streaks.
-	toReview map[model.WorkerID]bool
-	now      int64 // the tick of the latest Decide
-	lastScan int64 // the tick of the latest scan
-	busy     bool  // see Busy
+	toReview     map[model.WorkerID]bool
+	now          int64 // the tick of the latest Decide
+	lastScanTick int64
+	busy         bool // see Busy
 }
 
 // New returns a Detector for a new leader. It resumes a streak for each exclusion in v. The streaks that had
@@ -99,8 +99,8 @@ func (d *Detector) Decide(v *fsm.View, now int64, ended []fsm.Termination) (cmds
 	for _, t := range ended {
 		d.observeTermination(v, t)
 	}
-	d.busy = len(d.streaks) > 0
-	if now-d.lastScan >= scanIntervalMs {
+	d.busy = len(d.streaks) > 0 // a scan replaces this guess with what it finds
+	if now-d.lastScanTick >= scanIntervalMs {
 		d.scan(v)
 	}
 	for id := range d.toReview {
@@ -123,7 +123,7 @@ func (d *Detector) scan(v *fsm.View) {
 	if len(d.streaks) > 0 { // otherwise no success matters, and a healthy cluster is spared the visit
 		d.busy = d.observeSurvivors(v)
 	}
-	d.lastScan = d.now
+	d.lastScanTick = d.now
 	for id := range d.streaks {
 		d.toReview[id] = true
 	}
@@ -149,7 +149,7 @@ func (d *Detector) review(v *fsm.View, id model.WorkerID) []*replogv1.Command {
 			d.endStreak(id, s)
 		case s.isComplete():
 			s.OnTrial = d.now >= s.UntilTick
-		case s.Failures >= d.limitOf(s): // it is complete now
+		case s.Failures >= d.limitOf(s): // it has reached its limit; setting UntilTick makes it complete
 			s.UntilTick = d.now + firstWaitMs
 			s.paused = false
 		default:
@@ -184,7 +184,7 @@ func (d *Detector) limitOf(s *streak) int { return max(d.users[s.User].streakLim
 // that those which have just started there will fail too. If Ann has failed once and one more of her jobs is
 // starting, her limit of three leaves one.
 func (d *Detector) placementsLeft(v *fsm.View, id model.WorkerID, s *streak) int {
-	// A process that is older than the longest quick exit has already succeeded.
+	// A process that is older than the longest work.quickExitMs, which is Spark's, has already succeeded.
 	undecided := workPlacedSince(v, id, s.User, max(s.SinceTick, d.now-model.SparkQuickExitMs))
 	for _, failure := range s.recentFailures {
 		delete(undecided, failure.app) // it is in s.Failures already
@@ -194,20 +194,20 @@ func (d *Detector) placementsLeft(v *fsm.View, id model.WorkerID, s *streak) int
 
 // syncExclusions returns the commands that make a worker's replicated exclusions match its streaks.
 func (d *Detector) syncExclusions(worker *model.Worker) (cmds []*replogv1.Command) {
-	const lift, set = true, false
+	const lift, set = true, false // for the last argument of ExcludeWorker
 	for _, exclusion := range worker.Exclusions {
 		s := d.streaks[worker.ID][exclusion.ExclusionScope]
-		if s == nil || !s.needsExclusion() {
+		if s == nil || !s.isCompleteOrPaused() {
 			cmds = append(cmds, command.ExcludeWorker(worker.ID, exclusion, lift))
 		}
 	}
 	for scope, s := range d.streaks[worker.ID] {
 		have, found := worker.Exclusion(scope)
-		s.replicated = found && s.needsExclusion()
-		if !s.needsExclusion() {
+		s.replicated = found && s.isCompleteOrPaused()
+		if !s.isCompleteOrPaused() {
 			continue
 		}
-		if !s.OnTrial {
+		if !s.trialIsDue() {
 			d.busy = true // time alone will make its trial due, or end its pause
 		}
 		if want := s.exclusion(); !found || have != want {

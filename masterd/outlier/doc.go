@@ -6,10 +6,13 @@
 //
 // Terms:
 //
+//   - Work is an application or a cluster-mode driver. A tick is a time on the cluster clock, in ms.
 //   - A failure is a process that cannot start, or exits with an error within seconds. A success is one
 //     that exits with code 0, or outlives those seconds. A later crash is neither.
 //   - A streak is one user's failures in a row on one worker. It is complete at that user's limit, usually
 //     three, and the user then avoids the worker. The user's next success on the worker ends it.
+//   - A streak is paused while it is not complete, but would be if the user's processes that are starting on
+//     the worker failed too. The user avoids the worker until their outcome is known.
 //   - A streak is confirmed once a command has failed on this worker while or after it succeeded on
 //     another. That shows that the worker is to blame and not the user.
 //   - A retest lets a user back on the worker for one more failure. It decides whether a success elsewhere
@@ -19,4 +22,6 @@
 //   - An exclusion (model.WorkerExclusion) is the part of a streak that is replicated, and that the scheduler
 //     obeys. Its scope is one user or all users.
 //   - A trial is the one process that an excluded worker gets after a wait, to see whether it was repaired.
+//     An exclusion is OnTrial while its trial is due, and no longer once that process is placed.
+//   - To avoid a worker is to use it only for work that no other worker could run.
 package outlier

@@ -48,7 +48,7 @@ func (d *Detector) observeTermination(v *fsm.View, t fsm.Termination) {
 func (d *Detector) observeSurvivors(v *fsm.View) (someTooYoung bool) {
 	for e := range v.AllExecutors {
 		// No work has a longer quickExitMs than Spark, so most processes need no lookup.
-		countedEarlier := d.lastScan > 0 && e.RunningTick+model.SparkQuickExitMs <= d.lastScan
+		countedEarlier := d.lastScanTick > 0 && e.RunningTick+model.SparkQuickExitMs <= d.lastScanTick
 		if e.State != model.ExecutorRunning || countedEarlier {
 			continue
 		}
@@ -57,7 +57,7 @@ func (d *Detector) observeSurvivors(v *fsm.View) (someTooYoung bool) {
 		switch {
 		case succeedsAt > d.now:
 			someTooYoung = true
-		case succeedsAt > d.lastScan:
+		case succeedsAt > d.lastScanTick:
 			d.recordSuccess(w, e.Worker, e.PlacedTick)
 		}
 	}
@@ -70,7 +70,9 @@ func (d *Detector) recordFailure(v *fsm.View, w work, id model.WorkerID, placedT
 	if isRestartAfterFailure(v, w, placedTick) {
 		return // a crash loop would begin and end exclusions with each restart, and flood the Raft log
 	}
-	couldRunElsewhere := v.At(d.now).FitsExcept(1, w.profile, w.spec.Require, map[model.WorkerID]bool{id: true})
+	const oneProcess = 1
+	thisWorker := map[model.WorkerID]bool{id: true}
+	couldRunElsewhere := v.At(d.now).FitsExcept(oneProcess, w.profile, w.spec.Require, thisWorker)
 	if !couldRunElsewhere {
 		return // there is no worker to compare this one with
 	}
@@ -110,7 +112,7 @@ func isRestartAfterFailure(v *fsm.View, w work, placedTick int64) bool {
 func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 	failing := 0
 	for _, s := range user.streaks {
-		if s.noSuccessElsewhere() {
+		if !s.userSucceededElsewhere() {
 			failing++
 		}
 	}
@@ -145,15 +147,15 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 	return true
 }
 
-// blameUser takes a user's failures off the workers, once it is clear that the user's work is broken. It ends
-// the user's streaks, except those for which a success elsewhere still points at the worker.
+// blameUser stops counting a user's failures against the workers, once it is clear that the user's work is
+// broken. It ends each streak of the user, unless the user has succeeded on another worker since it began.
 //
 // The same failures may have helped to exclude all users from a worker. That streak ends too, unless it is
 // confirmed. The next review starts it again if the other users' failures are enough.
 func (d *Detector) blameUser(user *userRecord) {
 	for id, s := range user.streaks {
-		if !s.noSuccessElsewhere() {
-			continue
+		if s.userSucceededElsewhere() {
+			continue // the work can succeed, so this worker is still suspect
 		}
 		d.endStreak(id, s)
 		if all := d.allUsersStreak(id); all != nil && !all.Confirmed {
@@ -168,7 +170,7 @@ func (d *Detector) blameUser(user *userRecord) {
 // It affects only the streaks that began before the process was placed. An older process may have started
 // while the worker was still healthy, or before the user broke something.
 func (d *Detector) recordSuccess(w work, id model.WorkerID, placedTick int64) {
-	d.creditWorker(w, id, placedTick)
+	d.creditWorker(w, id, placedTick) // ends the user's streak here, so the loop below meets only other workers
 	user := d.users[w.user]
 	if user == nil {
 		return

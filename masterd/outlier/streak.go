@@ -40,8 +40,14 @@ type streak struct {
 // isComplete reports whether the streak has reached its limit, so that only a trial can end its exclusion.
 func (s *streak) isComplete() bool { return s.UntilTick > 0 }
 
-// needsExclusion reports whether the replicated state should have an exclusion for the streak.
-func (s *streak) needsExclusion() bool { return s.isComplete() || s.paused }
+// isCompleteOrPaused reports whether the replicated state should have an exclusion for the streak.
+func (s *streak) isCompleteOrPaused() bool { return s.isComplete() || s.paused }
+
+// trialIsDue reports whether the streak, which may be nil, has waited long enough and has yet to get its trial.
+func (s *streak) trialIsDue() bool { return s != nil && s.OnTrial }
+
+// excludesNow reports whether the streak keeps work off the worker. Its exclusion does not while a trial is due.
+func (s *streak) excludesNow() bool { return s.isCompleteOrPaused() && !s.trialIsDue() }
 
 // exclusion returns what to replicate for the streak. A pause is never reported as confirmed, because it is
 // only a precaution, and confirmed exclusions raise an alarm.
@@ -56,9 +62,9 @@ func (s *streak) exclusion() model.WorkerExclusion {
 // inRetest reports whether the user is back on the worker for a retest, and has not failed there since.
 func (s *streak) inRetest() bool { return s.Failures < s.retestLimit }
 
-// noSuccessElsewhere reports whether the user's work has not succeeded on any other worker since the streak
-// began. The work itself may then be broken.
-func (s *streak) noSuccessElsewhere() bool { return !s.Confirmed && len(s.successesElsewhere) == 0 }
+// userSucceededElsewhere reports whether the user's work has succeeded on another worker since the streak began.
+// If not, the work itself may be broken. Confirmed implies such a success, even if a failover has lost the list.
+func (s *streak) userSucceededElsewhere() bool { return s.Confirmed || len(s.successesElsewhere) > 0 }
 
 // addFailure extends the streak, and confirms it if this failure shows that the worker is to blame.
 func (s *streak) addFailure(failure process, now int64) {
@@ -113,7 +119,7 @@ func (s *streak) addSuccessElsewhere(success process) {
 	}
 }
 
-// appendRecent appends p to a list of a streak, and drops all but the maxStreakLimit processes before it.
+// appendRecent returns the last maxStreakLimit processes of list, followed by p.
 // A streak can last for days, and its memory must not grow with the user's jobs.
 func appendRecent(list []process, p process) []process {
 	if len(list) > maxStreakLimit {
