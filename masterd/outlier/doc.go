@@ -13,8 +13,9 @@
 //     three, and the user then avoids the worker. The user's next success on the worker ends it.
 //   - A streak is paused while it is not complete, but would be if the user's processes that are starting on
 //     the worker failed too. The user avoids the worker until their outcome is known.
-//   - A streak is confirmed once a command has failed on this worker while or after it succeeded on
-//     another. That shows that the worker is to blame and not the user.
+//   - A streak is confirmed once the worker is shown to be to blame, and not the user: after the streak has
+//     begun, a command succeeds on another worker, and fails on this one at the same time or later. A success
+//     from before the streak does not count. streak.confirmedByFailure has a second way, after a trial.
 //   - A retest lets a user back on the worker for one more failure. It decides whether a success elsewhere
 //     came from a better worker or from a fixed mistake.
 //   - A worker has an all-users streak while several users fail on it. If that is confirmed, the worker is

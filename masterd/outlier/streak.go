@@ -80,7 +80,7 @@ func (s *streak) addFailure(failure process, now int64) {
 }
 
 // confirmedByFailure reports whether a new failure shows that the worker is to blame. It does if the same
-// command has already succeeded on another worker.
+// command has succeeded on another worker since the streak began.
 //
 // Some users never run the same command twice. For them it is enough that a new command fails after a trial
 // has begun, while their other work succeeds elsewhere. A command that has failed here before does not count,
