@@ -286,7 +286,7 @@ func (s *sharing) checkSettled() {
 		d := fairshare.AppDemand(a, model.ProfileDefault, v.Settings())
 		v.HoldingExecutors(func(e *model.Executor) bool {
 			holds := []model.Hold{{Worker: e.Worker, Cores: max(d.Size.Cores, 1)}}
-			if f := trial.Weigh(&d, holds, []*model.Executor{e}); d.Count > 0 && d.Gang == 1 && f.Problem == "" && len(f.Spare) == 0 {
+			if f := trial.Weigh(&d, holds, []*model.Executor{e}); d.MaxProcesses > 0 && d.GangSize == 1 && f.Problem == "" && len(f.UnneededVictims) == 0 {
 				s.t.Fatalf("%s could still preempt %s", a.ID, e.Ref())
 			}
 			return true

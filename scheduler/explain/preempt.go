@@ -93,7 +93,7 @@ func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.W
 			"(an operator can run `hearth settings set preempt_after=5s`)")
 	case d.NotBefore > x.v.Tick():
 		return no("cannot preempt for another " + seconds(d.NotBefore-x.v.Tick()) + " after repeated failures")
-	case d.Count == 0:
+	case d.MaxProcesses == 0:
 		return nil // its own limit or quarantine is among the reasons
 	}
 	p := x.prospectOf(d)
@@ -122,7 +122,7 @@ func (x *Explainer) prospectOf(d *fairshare.Demand) prospect {
 	x.review()
 	x.beginSearch()
 	a, isApp := x.v.App(d.Claimant)
-	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.Gang, d.ReservedTick, isApp)
+	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.GangSize, d.ReservedTick, isApp)
 	if isApp {
 		key += fmt.Sprint(a.Excluded)
 	}
@@ -182,7 +182,7 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 
 // strandsDrivers reports whether preempting any executor of a for d would leave its scope only drivers.
 func (x *Explainer) strandsDrivers(d *fairshare.Demand, a *model.App) bool {
-	_, loser := fairshare.Rivals(d.Tenant, a.Tenant())
+	_, loser := fairshare.ComparedScopes(d.Tenant, a.Tenant())
 	allocated, drivers := x.v.Allocated(loser), x.v.AllocatedToDrivers(loser)
 	strands := drivers.Cores > 0
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
@@ -190,7 +190,7 @@ func (x *Explainer) strandsDrivers(d *fairshare.Demand, a *model.App) bool {
 		if fairshare.Splits(a, e.Profile) {
 			loss.Cores = min(e.Cores, max(d.Size.Cores, 1))
 		}
-		if e.State.Live() && fairshare.KeepsExecutor(allocated.Plus(-1, loss), drivers) {
+		if e.State.Live() && fairshare.IncludesExecutor(allocated.Plus(-1, loss), drivers) {
 			strands = false
 		}
 		return strands

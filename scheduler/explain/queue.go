@@ -148,7 +148,7 @@ func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason
 	if x.placedNext(id) {
 		return room
 	}
-	if against := x.closed.Against(x.v, model.AppID(id), false); len(against) > 0 {
+	if against := x.closed.AgainstPlacements(x.v, model.AppID(id)); len(against) > 0 {
 		h := x.waiter(against[0].For)
 		return append([]api.WhyReason{{
 			Code: api.WhyWithheld, Holders: []api.WhyHolder{h},

@@ -21,29 +21,32 @@ func (d *Demand) LendsTo(process *model.Executor) bool {
 	return d.ReservedTick > 0 && EffectiveStart(process) > d.ReservedTick && process.App != d.Claimant
 }
 
-// mayTakeFromBorrower takes the place of sharesAllow if the victim is a borrower. The victim must keep
-// at least the share of the claimant's OlderWork. What the claimant gains does not count, so no request
-// is too large. Its older work does, so a user cannot collect the cluster one reservation at a time.
+// mayTakeFromBorrower reports whether it is fair to stop a borrower for the reservation of d. The
+// borrower's tenant must keep at least the share that the claimant's tenant has in OlderWork. What the
+// claimant gains does not count, so no request is too large. Its older work does, so a user cannot
+// collect the cluster one reservation at a time.
 //
 // For example, Ann runs 4 cores and reserves 8 more. Bob then starts 6. He must keep 4, so at most 2 of
 // his are preempted for her. If she ran nothing, all 6 could be.
-func (tr *Trial) mayTakeFromBorrower(d *Demand, victim model.Tenant, keeps keepsFunc) bool {
-	gainer, loser := Rivals(d.Tenant, victim)
-	if gainer == loser {
+func (tr *Trial) mayTakeFromBorrower(d *Demand, victimTenant model.Tenant, keptAfterClaim amountByScope) bool {
+	claimantScope, victimScope := ComparedScopes(d.Tenant, victimTenant)
+	if claimantScope == victimScope {
 		return true // the user's own later work, so no share changes hands
 	}
-	victimKeeps := keeps(loser)
-	if !KeepsExecutor(victimKeeps, tr.AllocatedToDrivers(loser)) {
-		// Drivers alone count as nothing when their tenant claims; see countedAfterGain. If they counted
-		// here, the two tenants would take the last executor from each other for ever.
-		victimKeeps = model.Amount{}
+	kept := keptAfterClaim(victimScope)
+	keepsOnlyDrivers := !IncludesExecutor(kept, tr.AllocatedToDrivers(victimScope))
+	if keepsOnlyDrivers {
+		// Bob's drivers must not count as what he keeps. Ann could then take his last executor. He could
+		// claim one back, since a claim for a first executor ignores drivers, and so on for ever.
+		kept = model.Amount{}
 	}
-	return tr.shareAtMost(d.Tenant, tr.OlderWork(d, gainer), victim, victimKeeps)
+	return tr.shareAtMost(d.Tenant, tr.OlderWork(d, claimantScope), victimTenant, kept)
 }
 
-// OlderWork returns what a scope holds that counts against the reservation of d: the live processes
-// that started no later than the reservation, plus what the scope has claimed in this trial. If those
-// processes are all drivers, they do not count against an application, which they may be waiting for.
+// OlderWork returns the part of a scope's allocation that counts against the reservation of d: the live
+// processes that started no later than the reservation, plus the holds that the scope gained in this
+// trial. If the claimant is an application and those processes are all drivers, they are left out,
+// because they may be waiting for its executors.
 func (tr *Trial) OlderWork(d *Demand, scope model.Scope) model.Amount {
 	older := tr.startedBy(scope, d.ReservedTick)
 	if !older.hasExecutor && !model.IsDriver(d.Claimant) {

@@ -12,12 +12,12 @@ type Demand struct {
 	Size model.Profile
 	// Require has the labels that a worker needs.
 	Require map[string]string
-	// Count is the most processes that may be claimed. It is 0 if nothing may be.
-	Count int
-	// Cores is the most cores that those processes may have in total.
-	Cores int
-	// Gang is the number of processes that must be claimed together, at least 1.
-	Gang int
+	// MaxProcesses is the most processes that may be claimed. It is 0 if nothing may be.
+	MaxProcesses int
+	// MaxTotalCores is the most cores that those processes may have together.
+	MaxTotalCores int
+	// GangSize is the number of processes that must be claimed together. It is 1 without a gang.
+	GangSize int
 	// NotBefore is the tick before which recent failures rule out a claim.
 	NotBefore int64
 	// CannotRun is set if the claimant makes no progress without this demand: it has no process, or
@@ -33,9 +33,9 @@ func (d *Demand) MinCores() int { return max(d.Size.Cores, 1) }
 // MinProcess returns the smallest amount with which one process can start.
 func (d *Demand) MinProcess() model.Amount { return d.Size.Amount(d.MinCores()) }
 
-// Least returns the smallest amount that can be claimed: 12 cores for a gang of three executors
+// MinClaim returns the smallest amount that can be claimed: 12 cores for a gang of three executors
 // with 4 cores each.
-func (d *Demand) Least() model.Amount { return model.Amount{}.Plus(d.Gang, d.MinProcess()) }
+func (d *Demand) MinClaim() model.Amount { return model.Amount{}.Plus(d.GangSize, d.MinProcess()) }
 
 // cooldownMs returns how long after its last failure work may not claim, given its restart backoff.
 // Work in a crash loop would otherwise stop other users' processes for nothing, again and again. The
@@ -52,29 +52,29 @@ func cooldownMs(backoffMs int64) int64 {
 // executors: an application that wants 10, runs 2 and has holds for 3 may claim 5.
 func AppDemand(app *model.App, profile int, settings model.Settings) Demand {
 	d := Demand{
-		Claimant: app.ID,
-		Tenant:   app.Tenant(),
-		Profile:  profile,
-		Size:     app.Profiles[profile],
-		Require:  app.Spec.Require,
-		Count:    model.Unmet(app, profile),
-		Cores:    model.UnheldCores(app, settings),
-		Gang:     1,
+		Claimant:      app.ID,
+		Tenant:        app.Tenant(),
+		Profile:       profile,
+		Size:          app.Profiles[profile],
+		Require:       app.Spec.Require,
+		MaxProcesses:  model.Unmet(app, profile),
+		MaxTotalCores: model.UnheldCores(app, settings),
+		GangSize:      1,
 	}
 	gangIncomplete := false
 	if profile == model.ProfileDefault { // other profiles have no gang
 		missing := model.GangNeeds(app)
 		gangIncomplete = missing > 0
-		d.Gang = max(missing-model.HoldCount(app, profile), 1)
+		d.GangSize = max(missing-model.HoldCount(app, profile), 1)
 	}
 	if n := len(app.Failures); n > 0 {
 		d.NotBefore = app.Failures[n-1].Tick + cooldownMs(app.Backoff)
 	}
-	atCoreLimit := d.Cores < d.Gang*d.MinCores()
-	if app.Quarantined || d.Count < 0 || atCoreLimit {
-		d.Count = 0
+	atCoreLimit := d.MaxTotalCores < d.GangSize*d.MinCores()
+	if app.Quarantined || d.MaxProcesses < 0 || atCoreLimit {
+		d.MaxProcesses = 0
 	}
-	if d.Count == 0 || len(app.Holds) > 0 {
+	if d.MaxProcesses == 0 || len(app.Holds) > 0 {
 		return d // it may not claim, or is about to start on its holds
 	}
 	if len(app.Live) == 0 || gangIncomplete {
@@ -88,18 +88,18 @@ func AppDemand(app *model.App, profile int, settings model.Settings) Demand {
 // otherwise nothing. The caller must apply max_drivers, driver_share and driver_headroom.
 func DriverDemand(driver *model.Driver) Demand {
 	d := Demand{
-		Claimant: driver.ID.Owner(),
-		Tenant:   driver.Tenant(),
-		Size:     driver.Spec.Profile(),
-		Require:  driver.Spec.Require,
-		Cores:    driver.Spec.Cores,
-		Gang:     1,
+		Claimant:      driver.ID.Owner(),
+		Tenant:        driver.Tenant(),
+		Size:          driver.Spec.Profile(),
+		Require:       driver.Spec.Require,
+		MaxTotalCores: driver.Spec.Cores,
+		GangSize:      1,
 	}
 	if n := len(driver.Failures); n > 0 {
 		d.NotBefore = driver.Failures[n-1] + cooldownMs(driver.Backoff)
 	}
 	if driver.State.Queued() && len(driver.Holds) == 0 {
-		d.Count = 1
+		d.MaxProcesses = 1
 		d.CannotRun = true
 		d.ReservedTick = driver.ReservedTick
 	}

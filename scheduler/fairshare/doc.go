@@ -16,8 +16,14 @@
 //   - The room of a worker is what is free or being freed by victims, minus the holds.
 //   - A reservation is the place in line of work that is too large to claim by shares. Processes that
 //     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
-//   - A victim is split if it is replaced by a smaller executor; see Splits.
+//   - An executor with unset cores takes all that it can get on its worker. As a victim it may be
+//     split: a smaller executor replaces it on the cores that the claimant does not need.
+//   - A gang is the executors of an application that can run only together, or not at all.
+//   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
+//   - A Demand is what a claimant wants. An Owner is an application or driver, and not a user.
 //   - A Trial is a what-if copy of the cluster, and an Effect is what one claim would change in it.
+//     To weigh a claim is to compute its Effect, which says whether it fits and is fair.
+//   - A tick is a reading of the cluster's clock, in ms.
 //
 // The package is deterministic and uses no clock or I/O. scheduler/preempt/DESIGN.md has the
 // invariants and a worked example.

@@ -7,24 +7,28 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// Problem says why a claim is not allowed. The empty Problem allows it.
+// Problem says why a claim is not allowed.
 type Problem string
 
+// NoProblem allows a claim, unless its Effect has UnneededVictims.
+const NoProblem Problem = ""
+
 // The problems of a claim. If it has several, Weigh reports the first of this list. More victims can
-// cure NoRoom and OverLimit, but not the other two.
+// cure NoRoom and OverLimit, but not the other two. VictimExempt also covers a victim whose gang would
+// be left with members that cannot run.
 const (
-	Exempted  Problem = "a victim is exempt from preemption"
-	Unfair    Problem = "a victim would be left with a smaller share than the claimant, or has a higher priority"
-	NoRoom    Problem = "the victims do not free enough capacity"
-	OverLimit Problem = "the claimant would exceed the limit of its queue or user"
+	VictimExempt Problem = "a victim is exempt from preemption"
+	Unfair       Problem = "a victim would be left with a smaller share than the claimant, or has a higher priority"
+	NoRoom       Problem = "the victims do not free enough capacity"
+	OverLimit    Problem = "the claimant would exceed the limit of its queue or user"
 )
 
 // Effect is what one claim would change in a Trial, and whether it is allowed.
 type Effect struct {
 	Problem Problem
-	// Spare has the victims that the claim does not need. If there are any, fairness was not judged:
-	// weigh the claim again without them.
-	Spare map[*model.Executor]bool
+	// UnneededVictims has the victims without which the claim still fits. If there are any, fairness
+	// was not judged: weigh the claim again without them.
+	UnneededVictims map[*model.Executor]bool
 	// Replacements has a hold for each victim that is split; see Splits.
 	Replacements []Replacement
 
@@ -34,7 +38,7 @@ type Effect struct {
 	earlier     *Effect
 	allocations map[model.Scope]model.Amount    // after the claim
 	rooms       map[model.WorkerID]model.Amount // after the claim
-	liveVictims map[appProfile]int
+	liveVictims map[appProfile]int              // see CountLiveVictims
 }
 
 // Replacement is the hold for the smaller executor that replaces a split victim.
@@ -74,12 +78,12 @@ func (ef *Effect) Room(worker model.WorkerID) model.Amount {
 	return readThrough(ef.rooms, worker, ef.trial.Room)
 }
 
-// CountLiveVictims returns how many live executors the claim stops that have the same application and
-// profile as e.
-func (ef *Effect) CountLiveVictims(e *model.Executor) int {
-	n, ok := ef.liveVictims[appProfileOf(e)]
+// CountLiveVictims returns how many live executors with the given profile the claim takes from an
+// application.
+func (ef *Effect) CountLiveVictims(app model.AppID, profile int) int {
+	n, ok := ef.liveVictims[appProfile{app: app, profile: profile}]
 	if !ok && ef.earlier != nil {
-		return ef.earlier.CountLiveVictims(e)
+		return ef.earlier.CountLiveVictims(app, profile)
 	}
 	return n
 }
@@ -96,8 +100,13 @@ func (ef *Effect) Merge() *Effect {
 	return ef.earlier
 }
 
-// charge adds an amount to a tenant's scopes, and takes it from a worker's room. A sign of -1 does
-// the opposite, and otherwise it is 1.
+// The signs for charge and chargeProcesses.
+const (
+	add      = 1
+	subtract = -1
+)
+
+// charge adds an amount to a tenant's allocation, or subtracts it. The worker's room changes the other way.
 func (ef *Effect) charge(tenant model.Tenant, worker model.WorkerID, sign int, amount model.Amount) {
 	for _, scope := range tenant.Scopes() {
 		ef.allocations[scope] = ef.allocated(scope).Plus(sign, amount)
@@ -106,18 +115,19 @@ func (ef *Effect) charge(tenant model.Tenant, worker model.WorkerID, sign int, a
 }
 
 // stop counts processes as victims: their tenants lose what they hold, and their workers gain room.
-func (ef *Effect) stop(victims []*model.Executor) { ef.chargeProcesses(-1, victims) }
+func (ef *Effect) stop(victims []*model.Executor) { ef.chargeProcesses(subtract, victims) }
 
 // restore undoes stop.
-func (ef *Effect) restore(victims []*model.Executor) { ef.chargeProcesses(1, victims) }
+func (ef *Effect) restore(victims []*model.Executor) { ef.chargeProcesses(add, victims) }
 
-// chargeProcesses takes processes out of all totals of the effect (sign -1), or puts them back (1).
+// chargeProcesses subtracts processes from all totals of the effect, or adds them back.
 func (ef *Effect) chargeProcesses(sign int, processes []*model.Executor) {
 	for _, process := range processes {
 		tenant := ef.trial.Owner(process.App).Tenant
 		ef.charge(tenant, process.Worker, sign, process.Amount())
 		if process.State.Live() {
-			ef.liveVictims[appProfileOf(process)] = ef.CountLiveVictims(process) - sign
+			// Subtracting a process makes one more victim, hence the opposite sign.
+			ef.liveVictims[appProfileOf(process)] = ef.CountLiveVictims(process.App, process.Profile) - sign
 			continue
 		}
 		for _, scope := range tenant.Scopes() {
@@ -142,7 +152,8 @@ func (ef *Effect) withinLimits(tenant model.Tenant) bool {
 	return cores >= 0 && memoryMiB >= 0
 }
 
-// anyRoom reports whether the room on the worker of any hold passes a test, after the claim.
-func (ef *Effect) anyRoom(holds []model.Hold, test func(room model.Amount) bool) bool {
-	return slices.ContainsFunc(holds, func(hold model.Hold) bool { return test(ef.Room(hold.Worker)) })
+// anyWorkerShort reports whether the worker of any hold is short of capacity after the claim. isShort
+// judges the room of one worker.
+func (ef *Effect) anyWorkerShort(holds []model.Hold, isShort func(room model.Amount) bool) bool {
+	return slices.ContainsFunc(holds, func(hold model.Hold) bool { return isShort(ef.Room(hold.Worker)) })
 }

@@ -2,8 +2,8 @@ package fairshare
 
 import "github.com/hearthd/hearth/model"
 
-// Owner describes the application or driver to which a process or a demand belongs. It lets the
-// rules treat the two alike.
+// Owner describes the application or driver (not the user) to which a process or a demand belongs. It
+// lets the rules treat the two alike.
 type Owner struct {
 	Tenant model.Tenant
 	Queue  model.Queue
@@ -72,8 +72,8 @@ func (tr *Trial) Eligible(d *Demand, process *model.Executor) bool {
 	switch {
 	case !process.State.Live():
 		// It exits anyway, so even a driver or the claimant's own user may give up the capacity.
-		queueYields := !owner.Queue.Protected && owner.Queue.Priority <= priority
-		return queueYields && process.Claimable() && process.App != d.Claimant
+		queuePreemptible := !owner.Queue.Protected && owner.Queue.Priority <= priority
+		return queuePreemptible && process.Claimable() && process.App != d.Claimant
 	case owner.Exempt(priority):
 		return false
 	case owner.Tenant != d.Tenant:

@@ -14,12 +14,13 @@ type Standing struct {
 // Standing returns the standing of a tenant after the trial's claims.
 func (tr *Trial) Standing(tenant model.Tenant) Standing {
 	queue := tr.settings.Queue(tenant.Queue)
-	queueHolds := tr.Uncontested.Queues.Strip(tr.Allocated(model.QueueScope(tenant.Queue)))
-	userHolds := tr.Uncontested.Users.Strip(tr.Allocated(model.MemberScope(tenant)))
+	ofQueue := tr.Uncontested.Queues.Strip(tr.Allocated(model.QueueScope(tenant.Queue)))
+	ofUser := tr.Uncontested.Users.Strip(tr.Allocated(model.MemberScope(tenant)))
+	const userWeight = 1 // only queues have weights
 	return Standing{
 		Priority: queue.Priority,
-		Queue:    queueHolds.Share(tr.capacity, queue.Weight),
-		User:     userHolds.Share(tr.capacity, 1),
+		Queue:    ofQueue.Share(tr.capacity, queue.Weight),
+		User:     ofUser.Share(tr.capacity, userWeight),
 	}
 }
 
@@ -41,15 +42,15 @@ type gain struct {
 	// withoutIdle is amount without the memory and named resources that are idle, and so are taken from
 	// nobody. It always has the cores.
 	withoutIdle model.Amount
-	// minimal is set if the claim is for Demand.Least: one process or gang, with the fewest cores.
-	minimal bool
+	// isMinClaim is set if the claim is for Demand.MinClaim: one process or gang, with the fewest cores.
+	isMinClaim bool
 	// forDriver is set if the claimant is a driver.
 	forDriver bool
 }
 
-// keepsFunc returns what counts for one of a victim's scopes after a claim. It is a function because
-// only the rule knows which scope it compares, and between priorities it compares none.
-type keepsFunc func(model.Scope) model.Amount
+// amountByScope returns an amount for any scope. The rules take what a victim's tenant keeps in this
+// form, because only they know whether its queue or its user is compared.
+type amountByScope func(model.Scope) model.Amount
 
 // mayStop reports whether it is fair to stop one victim of the claim, which must be Eligible. The
 // effect includes all victims, so this judges what the victim's tenant loses in total.
@@ -58,14 +59,15 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	owner := tr.Owner(victim.App)
 
 	// A reservation may take from its borrowers what it needs in order to start, even above its share.
-	if gained.minimal && d.LendsTo(victim) && tr.mayTakeFromBorrower(d, owner.Tenant, ef.allocatedAndStaying) {
+	reservationNeedsIt := gained.isMinClaim && d.LendsTo(victim)
+	if reservationNeedsIt && tr.mayTakeFromBorrower(d, owner.Tenant, ef.allocatedAndStaying) {
 		return true
 	}
 
 	// A process that is already stopping loses only the part of its kill grace that exceeds the cluster's.
 	if !victim.State.Live() {
 		losesNothing := owner.KillGraceMs <= tr.settings.KillGraceMs
-		if gained.minimal && losesNothing {
+		if gained.isMinClaim && losesNothing {
 			return true
 		}
 		return tr.sharesAllow(d.Tenant, gained, owner.Tenant, ef.allocated)
@@ -76,11 +78,11 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	}
 
 	// The shares allow it, but three kinds of victim have more protection.
-	app, isExecutor := tr.App(victim.App)
+	app, isApp := tr.App(victim.App)
 	switch {
-	case !isExecutor:
+	case !isApp:
 		// A driver loses all of its work, so it yields to let other work start, but not to let it grow.
-		return d.CannotRun && gained.minimal
+		return d.CannotRun && gained.isMinClaim
 	case app.Job != nil && ef.breaksGang(app, victim):
 		// Every member would lose its work, and a job ends by itself. Only a higher priority need not wait.
 		return owner.Queue.Priority < tr.settings.Queue(d.Tenant.Queue).Priority
@@ -97,31 +99,33 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 // MayTake reports whether the shares could let the claimant gain an amount while the victim loses
 // another. It assumes the best case for the claimant, so a search can skip a tenant for which it is false.
 func (tr *Trial) MayTake(claimant model.Tenant, amount model.Amount, victim model.Tenant, loss model.Amount) bool {
-	bestCase := gain{amount: amount, withoutIdle: model.Amount{Cores: amount.Cores}, minimal: true}
-	keeps := func(scope model.Scope) model.Amount { return tr.Allocated(scope).Plus(-1, loss) }
-	return tr.sharesAllow(claimant, bestCase, victim, keeps)
+	bestCase := gain{amount: amount, withoutIdle: model.Amount{Cores: amount.Cores}, isMinClaim: true}
+	keptAfterClaim := func(scope model.Scope) model.Amount { return tr.Allocated(scope).Plus(-1, loss) }
+	return tr.sharesAllow(claimant, bestCase, victim, keptAfterClaim)
 }
 
 // sharesAllow is the central rule of preemption. A higher priority may always take from a lower one.
-// At equal priority, the victim must keep at least the share that the claimant reaches, or it could take
-// the capacity back. If Ann has 6 cores and Ben 2, he may take 2 (4 against 4), but not 3 (5 against 3).
+// At equal priority, the victim's tenant must keep at least the share that the claimant's reaches, or it
+// could take the capacity back. If Ann has 6 cores and Ben 2, he may take 2 (4 against 4), but not 3.
 //
-// The victim must also keep an executor, because its drivers could not finish without one.
-func (tr *Trial) sharesAllow(claimant model.Tenant, gained gain, victim model.Tenant, keeps keepsFunc) bool {
+// The victim's tenant must also keep an executor, because its drivers could not finish without one.
+func (tr *Trial) sharesAllow(
+	claimant model.Tenant, gained gain, victim model.Tenant, keptAfterClaim amountByScope,
+) bool {
 	claimantPriority := tr.settings.Queue(claimant.Queue).Priority
 	victimPriority := tr.settings.Queue(victim.Queue).Priority
 	if claimantPriority != victimPriority {
 		return claimantPriority > victimPriority
 	}
-	gainer, loser := Rivals(claimant, victim)
-	if gainer == loser {
+	claimantScope, victimScope := ComparedScopes(claimant, victim)
+	if claimantScope == victimScope {
 		return false // a user gains no share by preempting their own work
 	}
-	victimKeeps := keeps(loser)
-	if !KeepsExecutor(victimKeeps, tr.AllocatedToDrivers(loser)) {
+	kept := keptAfterClaim(victimScope)
+	if !IncludesExecutor(kept, tr.AllocatedToDrivers(victimScope)) {
 		return false
 	}
-	return tr.shareAtMost(claimant, tr.countedAfterGain(gainer, gained), victim, victimKeeps)
+	return tr.shareAtMost(claimant, tr.countedAfterGain(claimantScope, gained), victim, kept)
 }
 
 // countedAfterGain returns what counts as a claimant's share after a claim. That is what its scope holds
@@ -134,40 +138,40 @@ func (tr *Trial) sharesAllow(claimant model.Tenant, gained gain, victim model.Te
 //
 // Ben may so end up above Ann. She cannot take the core back, because he must keep an executor.
 func (tr *Trial) countedAfterGain(scope model.Scope, gained gain) model.Amount {
-	holds := tr.Allocated(scope)
-	holdsNothing := holds.Cores == 0
-	firstExecutor := !gained.forDriver && !KeepsExecutor(holds, tr.AllocatedToDrivers(scope))
-	startsToRun := holdsNothing || firstExecutor
-	if gained.minimal && startsToRun {
+	allocated := tr.Allocated(scope)
+	runsNothing := allocated.Cores == 0
+	firstExecutor := !gained.forDriver && !IncludesExecutor(allocated, tr.AllocatedToDrivers(scope))
+	startsToRun := runsNothing || firstExecutor
+	if gained.isMinClaim && startsToRun {
 		return gained.withoutIdle
 	}
-	return holds.Plus(1, gained.amount)
+	return allocated.Plus(1, gained.amount)
 }
 
-// shareAtMost reports whether the claimant's share is at most the victim's, if their Rivals hold the
-// given amounts. Shares are divided by the queue's weight, so 6 cores at weight 3 equal 2 at weight 1.
+// shareAtMost reports whether the claimant's share is at most the victim's, if their ComparedScopes have
+// the given amounts. Shares are divided by the queue's weight, so 6 cores at weight 3 equal 2 at weight 1.
 func (tr *Trial) shareAtMost(
-	claimant model.Tenant, claimantHolds model.Amount, victim model.Tenant, victimHolds model.Amount,
+	claimant model.Tenant, claimantAmount model.Amount, victim model.Tenant, victimAmount model.Amount,
 ) bool {
 	uncontested := tr.Uncontested.Queues
 	if claimant.Queue == victim.Queue {
 		uncontested = tr.Uncontested.Users
 	}
-	share := func(tenant model.Tenant, holds model.Amount) model.Share {
-		return uncontested.Strip(holds).Share(tr.capacity, tr.settings.Queue(tenant.Queue).Weight)
+	share := func(tenant model.Tenant, amount model.Amount) model.Share {
+		return uncontested.Strip(amount).Share(tr.capacity, tr.settings.Queue(tenant.Queue).Weight)
 	}
-	return share(claimant, claimantHolds).Compare(share(victim, victimHolds)) <= 0
+	return share(claimant, claimantAmount).Compare(share(victim, victimAmount)) <= 0
 }
 
-// Rivals returns the scopes whose shares decide a claim at equal priority: those of the two queues, or
-// within one queue those of the two users.
-func Rivals(claimant, victim model.Tenant) (gainer, loser model.Scope) {
+// ComparedScopes returns the scopes whose shares decide a claim at equal priority: those of the two
+// queues, or within one queue those of the two users.
+func ComparedScopes(claimant, victim model.Tenant) (claimantScope, victimScope model.Scope) {
 	if claimant.Queue == victim.Queue {
 		return model.MemberScope(claimant), model.MemberScope(victim)
 	}
 	return model.QueueScope(claimant.Queue), model.QueueScope(victim.Queue)
 }
 
-// KeepsExecutor reports whether a scope has an executor, given its total and the part that belongs to
+// IncludesExecutor reports whether a scope has an executor, given its total and the part that belongs to
 // drivers. Every process has a core, so the totals suffice: 5 cores with 4 in drivers include one.
-func KeepsExecutor(total, drivers model.Amount) bool { return total.Cores > drivers.Cores }
+func IncludesExecutor(total, drivers model.Amount) bool { return total.Cores > drivers.Cores }

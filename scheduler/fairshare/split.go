@@ -14,20 +14,25 @@ func Splits(app *model.App, profile int) bool {
 	return coresUnset && app.Job == nil && !app.Spec.Disconnect.Singleton()
 }
 
-// replaceSplitVictims sets Replacements, and charges each to its owner. A victim gets one if it Splits,
-// its application wants another executor and may use the worker, and a smaller executor fits there.
+// replaceSplitVictims sets Replacements, and charges each to its owner. A victim gets one if it may be
+// split, its application wants another executor and may use the worker, and a smaller executor fits there.
 func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 	replaced := make(map[appProfile]int)
 	for _, victim := range victims {
-		app, isExecutor := ef.trial.App(victim.App)
-		if !isExecutor || !victim.State.Live() || !Splits(app, victim.Profile) {
+		if !victim.State.Live() {
+			continue
+		}
+		app, isApp := ef.trial.App(victim.App) // false if the victim is a driver
+		if !isApp || !Splits(app, victim.Profile) {
 			continue
 		}
 		if ef.breaksGang(app, victim) {
 			continue // the whole gang stops, and waits to start again together
 		}
-		wanted := model.Unmet(app, victim.Profile) + ef.CountLiveVictims(victim)
-		if replaced[appProfileOf(victim)] >= wanted {
+		// unmetBefore is negative if the application runs more executors than it wants.
+		unmetBefore := model.Unmet(app, victim.Profile)
+		unmetAfter := unmetBefore + ef.CountLiveVictims(victim.App, victim.Profile)
+		if replaced[appProfileOf(victim)] >= unmetAfter {
 			continue
 		}
 		if app.Quarantined || ef.trial.state.Excluded(app)[victim.Worker] {
@@ -38,7 +43,7 @@ func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 			continue
 		}
 		replaced[appProfileOf(victim)]++
-		ef.charge(app.Tenant(), victim.Worker, 1, size)
+		ef.charge(app.Tenant(), victim.Worker, add, size)
 		hold := model.Hold{
 			Profile:     victim.Profile,
 			Worker:      victim.Worker,

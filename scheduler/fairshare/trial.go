@@ -66,8 +66,8 @@ func NewTrial(s State) *Trial {
 	}
 	s.HoldingExecutors(func(process *model.Executor) bool {
 		// Victims, and executors that a drain has displaced, no longer count as allocated.
-		uncounted := process.Leaving || process.PreemptTick > 0
-		if process.State.Live() || uncounted {
+		noLongerAllocated := process.Leaving || process.PreemptTick > 0
+		if process.State.Live() || noLongerAllocated {
 			return true
 		}
 		for _, scope := range tr.Owner(process.App).Tenant.Scopes() {
@@ -165,7 +165,7 @@ func (tr *Trial) recordHolds(d *Demand, holds []model.Hold) {
 	}
 	if model.IsDriver(d.Claimant) {
 		for _, scope := range d.Tenant.Scopes() {
-			tr.allocatedToDrivers[scope] = tr.AllocatedToDrivers(scope).Plus(1, d.Size.Amount(d.Cores))
+			tr.allocatedToDrivers[scope] = tr.AllocatedToDrivers(scope).Plus(1, d.Size.Amount(d.MaxTotalCores))
 		}
 		return
 	}

@@ -12,15 +12,18 @@ import (
 // the claimant got the whole gang.
 //
 // For example, Ann fills a worker of 8 cores with executors of 1 core, and Ben asks for a hold of 2.
-// With one victim, the problem is NoRoom. With two there is none, and with three, one is Spare. A hold
-// of 5 cores with five victims is Unfair, because Ann would keep only 3.
+// With one victim, the problem is NoRoom. With two there is none, and with three, one is unneeded. A
+// hold of 5 cores with five victims is Unfair, because Ann would keep only 3.
 func (tr *Trial) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
 	return tr.WeighAfter(nil, d, holds, victims)
 }
 
-// WeighAfter is Weigh for the next members of a gang. earlier is the effect of the members before
-// them, or nil. Their holds and victims count but are not judged again, which keeps the cost of a gang
-// linear. The caller must therefore Weigh the complete claim at the end.
+// WeighAfter judges one part of a claim: whether its victims may be stopped, whether its holds then fit
+// workers and limits, and whether that is fair. If the effect has UnneededVictims, the last is still open.
+//
+// A gang is claimed part by part. earlier is the effect of the parts so far, or nil. Their holds and
+// victims count but are not judged again, which keeps the cost of a gang linear. The caller must
+// therefore Weigh the complete claim at the end.
 func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
 	tr.Steps += len(holds) + len(victims)
 	ef := &Effect{
@@ -31,27 +34,27 @@ func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, vict
 		liveVictims: make(map[appProfile]int),
 	}
 	for _, hold := range holds {
-		ef.charge(d.Tenant, hold.Worker, 1, d.Size.Amount(hold.Cores))
+		ef.charge(d.Tenant, hold.Worker, add, d.Size.Amount(hold.Cores))
 	}
 	gained := ef.gainOf(d, holds)
 	ef.stop(victims)
 
-	groups, ok := ef.groupVictims(victims)
+	gangsAndSingles, strandsGangMember := ef.groupVictimsByGang(victims)
 	ineligible := func(victim *model.Executor) bool { return !tr.Eligible(d, victim) }
-	if !ok || slices.ContainsFunc(victims, ineligible) {
-		ef.Problem = Exempted
+	if strandsGangMember || slices.ContainsFunc(victims, ineligible) {
+		ef.Problem = VictimExempt
 		return ef
 	}
 
 	switch {
-	case ef.anyRoom(holds, model.Amount.Overdrawn):
+	case ef.anyWorkerShort(holds, model.Amount.Overdrawn):
 		ef.Problem = NoRoom
 	case !ef.withinLimits(d.Tenant):
 		ef.Problem = OverLimit
 	default:
-		ef.findSpareVictims(d, groups)
-		if len(ef.Spare) > 0 {
-			return ef
+		ef.findUnneededVictims(d, gangsAndSingles)
+		if len(ef.UnneededVictims) > 0 {
+			return ef // the caller drops them and weighs again, and only then is fairness judged
 		}
 		ef.replaceSplitVictims(victims)
 	}
@@ -70,17 +73,18 @@ func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, vict
 // gainOf returns what the claimant gains with the holds. The effect must have the holds but no victims
 // yet, so that a negative room shows which resources the claim has to take from others.
 func (ef *Effect) gainOf(d *Demand, holds []model.Hold) gain {
-	membersWithoutHold := max(d.Gang-len(holds), 0)
+	membersWithoutHold := max(d.GangSize-len(holds), 0)
 	amount := model.Amount{}.Plus(membersWithoutHold, d.MinProcess())
 	for _, hold := range holds {
 		amount = amount.Plus(1, d.Size.Amount(hold.Cores))
 	}
 
 	_, leftMiB := ef.leftUnderLimits(d.Tenant)
-	workerLacksMemory := ef.anyRoom(holds, func(room model.Amount) bool { return room.MemoryMiB < 0 })
+	workerLacksMemory := ef.anyWorkerShort(holds, func(room model.Amount) bool { return room.MemoryMiB < 0 })
+	// A resource is idle if the claim needs no victim to get it.
 	idle := scheduler.Ignored{Memory: leftMiB >= 0 && !workerLacksMemory}
 	for name := range amount.Resources {
-		workerLacksIt := ef.anyRoom(holds, func(room model.Amount) bool { return room.Resources[name] < 0 })
+		workerLacksIt := ef.anyWorkerShort(holds, func(room model.Amount) bool { return room.Resources[name] < 0 })
 		if !workerLacksIt {
 			idle.Named = append(idle.Named, name)
 		}
@@ -88,27 +92,27 @@ func (ef *Effect) gainOf(d *Demand, holds []model.Hold) gain {
 	return gain{
 		amount:      amount,
 		withoutIdle: idle.Strip(amount),
-		minimal:     amount.Cores == d.Least().Cores,
+		isMinClaim:  amount.Cores == d.MinClaim().Cores,
 		forDriver:   model.IsDriver(d.Claimant),
 	}
 }
 
-// groupVictims puts the victims into groups that must be stopped or spared together. A gang that the
-// claim takes below its minimum is one group, and every other victim is a group of its own.
+// groupVictimsByGang puts the victims into groups that must be stopped or spared together. A gang that
+// the claim takes below its minimum is one group, and every other victim is a group of its own.
 //
-// ok is false if such a gang would keep an executor or a hold, which it could not use. From a gang
-// that runs 5 executors and needs 4, a claim may take 1 or all 5, but not 2.
-func (ef *Effect) groupVictims(victims []*model.Executor) (groups [][]*model.Executor, ok bool) {
+// strandsMember is true if such a gang would keep an executor or a hold, which it could not use. From a
+// gang that runs 5 executors and needs 4, a claim may take 1 or all 5, but not 2.
+func (ef *Effect) groupVictimsByGang(victims []*model.Executor) (groups [][]*model.Executor, strandsMember bool) {
 	groupOfGang := make(map[model.AppID]int) // index in groups
 	for i, victim := range victims {
-		app, isExecutor := ef.trial.App(victim.App)
-		if !isExecutor || !victim.State.Live() || !ef.breaksGang(app, victim) {
+		app, isApp := ef.trial.App(victim.App)
+		if !isApp || !victim.State.Live() || !ef.breaksGang(app, victim) {
 			groups = append(groups, victims[i:i+1])
 			continue
 		}
-		keepsExecutor := ef.CountLiveVictims(victim) < app.Live[victim.Profile]
+		keepsExecutor := ef.CountLiveVictims(victim.App, victim.Profile) < app.Live[victim.Profile]
 		if keepsExecutor || len(app.Holds) > 0 {
-			return nil, false
+			return nil, true
 		}
 		if group, exists := groupOfGang[app.ID]; exists {
 			groups[group] = append(groups[group], victim)
@@ -117,21 +121,21 @@ func (ef *Effect) groupVictims(victims []*model.Executor) (groups [][]*model.Exe
 			groups = append(groups, []*model.Executor{victim})
 		}
 	}
-	return groups, true
+	return groups, false
 }
 
 // breaksGang reports whether the victim is a member of a gang that the claim takes below its minimum.
 func (ef *Effect) breaksGang(app *model.App, victim *model.Executor) bool {
-	return model.BreaksGang(app, victim.Profile, ef.CountLiveVictims(victim))
+	return model.BreaksGang(app, victim.Profile, ef.CountLiveVictims(victim.App, victim.Profile))
 }
 
-// findSpareVictims sets Spare. It restores each group of victims in turn, and stops it again if the
-// claim then no longer fits. It begins with the last group, because a search adds the best victims first.
+// findUnneededVictims sets UnneededVictims. It restores each group of victims in turn, and stops it again
+// if the claim then no longer fits. It begins with the last group, because a search adds the best first.
 //
 // For example, Ben needs 4 cores, and the search has chosen a victim with 1 and then one with 4. The
-// second is enough, so the first is spare.
-func (ef *Effect) findSpareVictims(d *Demand, groups [][]*model.Executor) {
-	ef.Spare = make(map[*model.Executor]bool)
+// second is enough, so the first is unneeded.
+func (ef *Effect) findUnneededVictims(d *Demand, groups [][]*model.Executor) {
+	ef.UnneededVictims = make(map[*model.Executor]bool)
 	overfillsWorker := func(process *model.Executor) bool { return ef.Room(process.Worker).Overdrawn() }
 	for _, group := range slices.Backward(groups) {
 		ef.restore(group)
@@ -141,7 +145,7 @@ func (ef *Effect) findSpareVictims(d *Demand, groups [][]*model.Executor) {
 			continue
 		}
 		for _, victim := range group {
-			ef.Spare[victim] = true
+			ef.UnneededVictims[victim] = true
 		}
 	}
 }

@@ -18,7 +18,7 @@ const driverCost = 1 << 40
 // costs are 4 and 2, so the hold is on w2.
 func (s *Search) cheapestHold(req *request, prog *progress) (best draft, found bool) {
 	cores := req.MinCores()
-	mostCompared := min(maxCompared, max(maxComparedInGang/req.Gang, 1))
+	mostCompared := min(maxCompared, max(maxComparedInGang/req.GangSize, 1))
 	compared := make(map[model.WorkerID]bool)
 	var bestCost int64
 	toTry := candidates{search: s, req: req, prog: prog, size: req.MinProcess()}
@@ -41,7 +41,8 @@ func (s *Search) cheapestHold(req *request, prog *progress) (best draft, found b
 		// The victims lose no more than the hold needs. Only a worker with room or a stopping process
 		// could beat that, and those are offered first.
 		exactFit := bestCost <= int64(cores)
-		if exactFit && s.trial.Room(id).Cores == 0 && prog.nextStopping == len(s.trial.Stopping) {
+		noStoppingLeft := prog.nextStopping == len(s.trial.Stopping)
+		if exactFit && s.trial.Room(id).Cores == 0 && noStoppingLeft {
 			break
 		}
 	}
@@ -127,7 +128,7 @@ func (c *candidates) workers(yield func(model.WorkerID) bool) {
 		return
 	}
 
-	tenants := s.tenantsToPreempt(req.Tenant, req.Least())
+	tenants := s.tenantsToPreempt(req.Tenant, req.MinClaim())
 	borrowers := s.borrowersOf(req)
 	if len(tenants) == 0 && len(borrowers) == 0 {
 		return
@@ -146,7 +147,7 @@ func (c *candidates) workers(yield func(model.WorkerID) bool) {
 
 	// Last come those that need victims by shares: where some of the cores are free already, and then
 	// wherever the tenants that may be preempted have a process.
-	if !yieldUsable(s.withRoom, &prog.nextWithSomeRoom, c.hasTooFewCores, yield) {
+	if !yieldUsable(s.withRoom, &prog.nextWithSomeRoom, c.hasSomeRoom, yield) {
 		return
 	}
 	for _, tenant := range tenants {
@@ -189,8 +190,8 @@ func (c *candidates) freesEnoughRoom(victim *model.Executor) (model.WorkerID, bo
 	return c.hasEnoughRoom(victim.Worker)
 }
 
-// hasTooFewCores is a check for yieldUsable: the worker has room for some of the hold's cores, but not all.
-func (c *candidates) hasTooFewCores(id model.WorkerID) (model.WorkerID, bool) {
+// hasSomeRoom is a check for yieldUsable: the worker has room for some of the hold's cores, but not all.
+func (c *candidates) hasSomeRoom(id model.WorkerID) (model.WorkerID, bool) {
 	if !c.mayTry(id) {
 		return id, false
 	}

@@ -42,7 +42,7 @@ func (s *Search) closeWorkersFor(req *request) {
 	waiter := s.trial.Owner(req.Claimant)
 	priority := waiter.Queue.Priority
 	stays := func(p *ownedProcess) bool {
-		return !p.preemptibleBy(req, priority) && !s.worthWaitingFor(req, priority, p)
+		return !p.preemptibleBy(req, priority) && !s.awaitsBorrower(req, priority, p)
 	}
 
 	workers := make(map[model.WorkerID]bool)
@@ -53,7 +53,7 @@ func (s *Search) closeWorkersFor(req *request) {
 		processes := s.processesOn(w)
 		for i := range processes {
 			unusedCores -= processes[i].Cores
-			waitsForBorrower = waitsForBorrower || s.worthWaitingFor(req, priority, &processes[i])
+			waitsForBorrower = waitsForBorrower || s.awaitsBorrower(req, priority, &processes[i])
 		}
 		// Cores that no process uses are room, unless they are held.
 		waitsForHold = waitsForHold || s.v.Room(w.ID).Cores < unusedCores
@@ -64,14 +64,14 @@ func (s *Search) closeWorkersFor(req *request) {
 	}
 }
 
-// worthWaitingFor reports whether a process is an exempt borrower for whose exit a reservation of the given
-// priority keeps a worker closed.
+// awaitsBorrower reports whether a reservation of the given priority keeps a worker closed until this
+// process exits. It does so only for exempt borrowers.
 //
 // Such a borrower may never exit, so the wait has a timeout: the age that the reservation had when the
 // borrower started. If Ann reserves at 10:00 and Ben's driver starts at 10:10, the worker is closed until
 // 10:20. For a driver that starts then, it is closed until 10:40. The timeout keeps growing, so in the end
 // it outlasts any driver that does exit.
-func (s *Search) worthWaitingFor(req *request, priority int, p *ownedProcess) bool {
+func (s *Search) awaitsBorrower(req *request, priority int, p *ownedProcess) bool {
 	if !req.LendsTo(p.Executor) || !p.owner.Exempt(priority) {
 		return false
 	}
@@ -83,25 +83,37 @@ func (s *Search) worthWaitingFor(req *request, priority int, p *ownedProcess) bo
 	return ranMs <= timeoutMs
 }
 
-// Against returns the closures that an application or driver must obey: in its claims if forClaim is set,
-// and otherwise in its placements on free capacity.
-func (cs Closures) Against(v View, id model.AppID, forClaim bool) Closures {
+// AgainstPlacements returns the closures that keep an application or driver off free capacity.
+func (cs Closures) AgainstPlacements(v View, id model.AppID) Closures {
+	const forClaim = false
+	return cs.against(v, id, forClaim)
+}
+
+// againstClaims returns the closures on whose workers an application or driver may not claim.
+func (cs Closures) againstClaims(v View, id model.AppID) Closures {
+	const forClaim = true
+	return cs.against(v, id, forClaim)
+}
+
+// against returns the closures that an application or driver must obey.
+func (cs Closures) against(v View, id model.AppID, forClaim bool) Closures {
 	if len(cs) == 0 {
 		return nil
 	}
 	owner := fairshare.OwnerOf(v, id)
 	driver, hasDriver := v.Driver(owner.Driver)
-	return slices.DeleteFunc(slices.Clone(cs), func(c Closure) (ignored bool) {
+	mustObey := func(c Closure) bool {
 		switch {
 		case c.givesWayTo(owner):
-			return true
-		case hasDriver && c.workers[driver.Worker]:
-			return true // the reservation waits for this application's driver, which needs executors to finish
-		case forClaim && c.barsAllClaims:
 			return false
+		case hasDriver && c.workers[driver.Worker]:
+			return false // the reservation waits for this application's driver, which needs executors to finish
+		case forClaim && c.barsAllClaims:
+			return true
 		}
-		return !owner.Exempt(c.waiter.Queue.Priority) // work that can be preempted may still borrow
-	})
+		return owner.Exempt(c.waiter.Queue.Priority) // work that can be preempted may still borrow
+	}
+	return slices.DeleteFunc(slices.Clone(cs), func(c Closure) bool { return !mustObey(c) })
 }
 
 // givesWayTo reports whether work is at least as far ahead in line as the closure's reservation. It has a
@@ -120,7 +132,7 @@ func (cs Closures) Restrict(v View, opt scheduler.Options) scheduler.Options {
 	}
 	unions := make(unionCache)
 	opt.Withhold = func(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
-		return unions.addClosed(barred, cs.Against(v, id, false))
+		return unions.addClosed(barred, cs.AgainstPlacements(v, id))
 	}
 	return opt
 }

@@ -29,7 +29,7 @@ func (s *Search) exceedsDriverLimits(driver *model.Driver) bool {
 // its executors beside all of their drivers. If Ann is limited to 4 cores and her drivers run on 3, a
 // fourth driver would leave none for an executor, and all four would wait for ever.
 func (s *Search) limitsLeaveRoomForExecutor(tenant model.Tenant, driver *model.Driver) bool {
-	// In the order of Tenant.Scopes. The third scope, the user in the queue, has no limit.
+	// The limits are in the order of Tenant.Scopes. The third scope, the user in the queue, has none.
 	limits := [3]model.Limit{s.settings.Queue(tenant.Queue).Limit(), s.settings.UserLimit(tenant.User)}
 	for i, scope := range tenant.Scopes() {
 		if !scheduler.LeavesRoom(limits[i], s.trial.AllocatedToDrivers(scope), &driver.Spec) {

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // widenHolds enlarges a claim for executors with unset cores, whose holds have one core each. It gives
@@ -12,7 +13,7 @@ import (
 // Ann fills a worker of 8 cores, Ben's hold grows from 1 core to 4.
 func (s *Search) widenHolds(req *request, narrow draft) draft {
 	const fewestCores = 2
-	mostCores := min(req.Cores/len(narrow.holds), model.MaxCores)
+	mostCores := min(req.MaxTotalCores/len(narrow.holds), model.MaxCores)
 	widest := narrow
 	// A binary search for the first size that fails. After a success it tries only larger sizes, so the
 	// last success is the widest.
@@ -44,7 +45,7 @@ func (s *Search) claimOnSameWorkers(req *request, old []model.Hold, cores int) (
 // claim with four holds restarts her executor once, with 4 cores. Four claims would restart it with 7, 6,
 // 5 and 4.
 func (s *Search) addHoldsOnSplitVictim(req *request, claim draft) draft {
-	mostHolds := min(req.Count, req.Cores/req.Size.Cores)
+	mostHolds := min(req.MaxProcesses, req.MaxTotalCores/req.Size.Cores)
 	effect := s.trial.Weigh(&req.Demand, claim.holds, claim.victims)
 	for len(effect.Replacements) > 0 && len(claim.holds) < mostHolds {
 		hold := effect.Replacements[0].Hold
@@ -58,7 +59,7 @@ func (s *Search) addHoldsOnSplitVictim(req *request, claim draft) draft {
 
 		larger := claim.withHold(hold)
 		effect = s.trial.Weigh(&req.Demand, larger.holds, larger.victims)
-		if effect.Problem != "" || len(effect.Spare) > 0 {
+		if effect.Problem != fairshare.NoProblem || len(effect.UnneededVictims) > 0 {
 			break
 		}
 		claim = larger

@@ -43,7 +43,7 @@ func (s *Search) processesOn(w *worker) []ownedProcess {
 // the first and the third.
 func (s *Search) workersThatWouldFit(req *request, stays func(*ownedProcess) bool) (workers []*worker) {
 	size := req.MinProcess()
-	unplaced := req.Gang
+	unplaced := req.GangSize
 	for i := range s.workers {
 		w := &s.workers[i]
 		s.visits++
@@ -87,11 +87,11 @@ func (s *Search) fitsEmptyCluster(req *request) bool {
 	return fits && s.fitsLimits(req, nothing)
 }
 
-// fitsLimits reports whether the limits of a request's queue and user would allow its smallest claim, if
-// they held what the given function returns for them.
-func (s *Search) fitsLimits(req *request, holds func(model.Scope) model.Amount) bool {
+// fitsLimits reports whether the limits of a request's queue and user would allow its smallest claim, on
+// top of the allocation that assumed returns for each.
+func (s *Search) fitsLimits(req *request, assumed func(model.Scope) model.Amount) bool {
 	queue, user := req.Tenant.Queue, req.Tenant.User
-	least := req.Least()
-	return s.settings.Queue(queue).Limit().Allows(holds(model.QueueScope(queue)), least) &&
-		s.settings.UserLimit(user).Allows(holds(model.UserScope(user)), least)
+	minClaim := req.MinClaim()
+	return s.settings.Queue(queue).Limit().Allows(assumed(model.QueueScope(queue)), minClaim) &&
+		s.settings.UserLimit(user).Allows(assumed(model.UserScope(user)), minClaim)
 }

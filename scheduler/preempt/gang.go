@@ -37,14 +37,15 @@ type addMemberFunc func(member int, part draft) (draft, bool)
 //
 // The claim grows in parts, each on one worker. A part usually has one member.
 func (s *Search) buildClaim(req *request, addMember addMemberFunc) (draft, bool) {
-	if req.Gang == 1 {
-		return addMember(0, draft{})
+	if req.GangSize == 1 {
+		const firstMember = 0
+		return addMember(firstMember, draft{})
 	}
 	earlier := &req.earlier
 	*earlier = earlierMembers{isVictim: make(map[*model.Executor]bool)}
 	defer func() { *earlier = earlierMembers{} }()
 
-	for len(earlier.holds) < req.Gang {
+	for len(earlier.holds) < req.GangSize {
 		part, ok := addMember(len(earlier.holds), draft{})
 		if !ok {
 			return draft{}, false
@@ -52,7 +53,7 @@ func (s *Search) buildClaim(req *request, addMember addMemberFunc) (draft, bool)
 		// If the part splits a victim, it takes further members now. Once the part is added, the rest of
 		// that victim's cores belong to its replacement.
 		effect := s.weigh(req, part)
-		for member := len(earlier.holds) + 1; member < req.Gang && len(effect.Replacements) > 0; member++ {
+		for member := len(earlier.holds) + 1; member < req.GangSize && len(effect.Replacements) > 0; member++ {
 			larger, ok := addMember(member, part)
 			if !ok {
 				break
@@ -63,8 +64,8 @@ func (s *Search) buildClaim(req *request, addMember addMemberFunc) (draft, bool)
 		earlier.add(part, effect)
 	}
 
-	// Judge the whole claim from scratch. A later part may have made an earlier victim spare or unfair.
+	// Judge the whole claim from scratch. A later part may have made an earlier victim unneeded or unfair.
 	earlier.effect = nil
-	claim, effect := s.dropSpareVictims(req, earlier.draft)
-	return claim, effect.Problem == ""
+	claim, effect := s.weighAndPrune(req, earlier.draft)
+	return claim, effect.Problem == fairshare.NoProblem
 }

@@ -28,7 +28,7 @@ type Idle struct {
 // asks a Search. It is not safe for concurrent use.
 type Yield struct {
 	idle        []Idle // by ascending LeftMs
-	dueCount    int    // so many at the front of idle may yield now
+	dueCount    int    // how many at the front of idle may yield now
 	idleDrivers map[model.DriverID]bool
 	viewWithout func([]model.ExecutorRef) View
 	opt         Options

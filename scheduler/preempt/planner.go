@@ -47,12 +47,12 @@ type Planner struct {
 	// measured shares differently, a pass would give free cores to work that the next wave preempts.
 	Uncontested scheduler.Uncontested
 
-	waits       map[model.AppID]*wait // nil until the first full read of the view
-	tenantWaits map[model.Tenant]int  // how many of them each tenant has
-	fullReads   uint64                // counts the calls of observeAll
-	// granted has the tick of each tenant's latest reservation. It is not part of a wait, because a job
-	// array's wait ends and begins anew with each index that starts.
-	granted map[model.Tenant]int64
+	waits      map[model.AppID]*wait // nil until the first full read of the view
+	waitCounts map[model.Tenant]int  // how many waits each tenant has
+	fullReads  uint64                // counts the calls of observeAll
+	// lastReservedTick has the start of each tenant's latest reservation. It is not part of a wait, because
+	// a job array's wait ends and begins anew with each index that starts.
+	lastReservedTick map[model.Tenant]int64
 }
 
 // Pass runs one scheduling pass with ix, and notes which work waits.

@@ -20,9 +20,9 @@ type request struct {
 
 	// earlier is the part of a gang's claim that is already chosen.
 	earlier earlierMembers
-	// overLimitAtCores is the size of a hold for which no victims could bring the queue under its limit,
-	// or 0. The limit is the same on every worker, so the search does not try that again.
-	overLimitAtCores int
+	// limitSearchFailedAtCores is the cores of a hold for which no victims could bring the queue under its
+	// limit, or 0. The limit is the same on every worker, so the search does not try that again.
+	limitSearchFailedAtCores int
 	// weighedMembers counts, for each gang, the members that were tried as victims; see maxWeighedMembers.
 	weighedMembers map[model.AppID]int
 }
@@ -70,7 +70,7 @@ type shape struct {
 func (req *request) shape() shape {
 	key := shape{
 		cores:     req.Size.Cores,
-		gang:      req.Gang,
+		gang:      req.GangSize,
 		memoryMiB: req.Size.MemoryMiB,
 		barred:    scheduler.IDOf(req.barred),
 	}

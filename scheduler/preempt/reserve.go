@@ -79,10 +79,10 @@ func (s *Search) reservableRequest(id model.AppID) (*request, bool) {
 	}
 	for _, profile := range slices.Sorted(maps.Keys(app.Profiles)) {
 		req := s.appRequest(app, profile)
-		if req.Count == 0 {
+		if req.MaxProcesses == 0 {
 			continue
 		}
-		if app.Spec.Kind == model.KindService && s.exceedsHalfOfCluster(req.Least()) {
+		if app.Spec.Kind == model.KindService && s.exceedsHalfOfCluster(req.MinClaim()) {
 			continue // a service never ends, so it would keep more than its share for ever
 		}
 		if s.fitsEmptyCluster(&req) {
@@ -133,16 +133,16 @@ func (p *ownedProcess) preemptibleBy(req *request, priority int) bool {
 // For a driver, max_drivers, driver_share and driver_headroom count as limits too.
 func (s *Search) blockedByLimit(req *request) bool {
 	driver, isDriver := s.v.WaitingDriver(model.DriverID(req.Claimant))
-	if isDriver && s.driverRequest(driver).Count == 0 {
+	if isDriver && s.driverRequest(driver).MaxProcesses == 0 {
 		return true
 	}
 	olderWork := func(scope model.Scope) model.Amount { return s.trial.OlderWork(&req.Demand, scope) }
 	return !s.fitsLimits(req, olderWork)
 }
 
-// isStalled reports whether a reservation may wait for ever. Only jobs are expected to end by themselves.
-// If Ben reserves a whole worker on which Ann runs an older job, he just has to wait. If she runs a service
-// or a Spark shell there, he is stalled.
+// isStalled reports whether a reservation may wait for ever, in which case the next one need not wait for
+// its turn. Only jobs are expected to end by themselves. If Ben reserves a whole worker on which Ann runs
+// an older job, he just has to wait. If she runs a service or a Spark shell there, he is stalled.
 func (s *Search) isStalled(req *request) bool {
 	if s.blockedByLimit(req) {
 		return true

@@ -100,9 +100,9 @@ func (d draft) withVictim(victim *model.Executor) draft {
 // find returns the next claim for a request, without adding it to the wave. It first finds the smallest
 // claim that is of use, one process or one gang, and then enlarges it where that saves preemptions.
 func (s *Search) find(req *request) (draft, bool) {
-	closures := s.closed.Against(s.v, req.Claimant, true)
+	closures := s.closed.againstClaims(s.v, req.Claimant)
 	req.barred = s.unions.addClosed(req.barred, closures)
-	if req.Count == 0 || s.v.Tick() < req.NotBefore {
+	if req.MaxProcesses == 0 || s.v.Tick() < req.NotBefore {
 		return draft{}, false
 	}
 
@@ -113,7 +113,7 @@ func (s *Search) find(req *request) (draft, bool) {
 	}
 	// A gang starts afresh, because a worker that was of no use to one gang may suit the next, whose
 	// other members are elsewhere.
-	if prog == nil || req.Gang > 1 {
+	if prog == nil || req.GangSize > 1 {
 		prog = newProgress()
 		s.progress[key] = prog
 	}
@@ -148,14 +148,15 @@ func (s *Search) weigh(req *request, d draft) *fairshare.Effect {
 	return s.trial.WeighAfter(req.earlier.effect, &req.Demand, d.holds, d.victims)
 }
 
-// dropSpareVictims returns a draft without the victims that it does not need, and its effect.
-func (s *Search) dropSpareVictims(req *request, d draft) (draft, *fairshare.Effect) {
+// weighAndPrune weighs a draft, and drops the victims that it does not need until none is left. It returns
+// the remaining draft and its effect.
+func (s *Search) weighAndPrune(req *request, d draft) (draft, *fairshare.Effect) {
 	for {
 		effect := s.weigh(req, d)
-		if len(effect.Spare) == 0 {
+		if len(effect.UnneededVictims) == 0 {
 			return d, effect
 		}
-		isSpare := func(victim *model.Executor) bool { return effect.Spare[victim] }
-		d.victims = slices.DeleteFunc(slices.Clone(d.victims), isSpare)
+		unneeded := func(victim *model.Executor) bool { return effect.UnneededVictims[victim] }
+		d.victims = slices.DeleteFunc(slices.Clone(d.victims), unneeded)
 	}
 }

@@ -23,7 +23,7 @@ type victimTenant struct {
 func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 	byTenant := make(map[model.Tenant]*victimTenant)
 	listed := make(map[model.AppID]bool)
-	// add notes that an application or driver has a process with which it would lose so much.
+	// add notes that an application or driver has a process, and what its tenant would lose with it.
 	add := func(id model.AppID, tenant model.Tenant, cores int, memoryMiB int64) {
 		if s.settings.Queue(tenant.Queue).Protected {
 			return
@@ -54,7 +54,8 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 		return true
 	})
 	s.v.HoldingDrivers(func(driver *model.Driver) bool {
-		// A driver must not lower smallestLoss. That matters only at equal priority, where it is exempt.
+		// Pass the maximum, so that smallestLoss stays as it is. The bound is used only at equal priority,
+		// where a driver is exempt.
 		add(driver.ID.Owner(), driver.Tenant(), model.MaxCores, model.MaxMemoryMiB)
 		return true
 	})
@@ -97,6 +98,7 @@ func (s *Search) processesOf(t *victimTenant) []*model.Executor {
 			add(attempt)
 		}
 	}
-	s.sortVictims(t.processes, &fairshare.Demand{}) // all requests share the list, so it is sorted for none
+	noDemand := &fairshare.Demand{} // all requests share the list, so no request's resources may affect its order
+	s.sortVictims(t.processes, noDemand)
 	return t.processes
 }

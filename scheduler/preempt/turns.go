@@ -15,7 +15,7 @@ import (
 const turnMs = 30 * 60 * 1000
 
 // forgetGrantMs is how long the planner remembers a tenant's last reservation. Users and queues come and
-// go, so Planner.granted would otherwise grow for ever.
+// go, so Planner.lastReservedTick would otherwise grow for ever.
 const forgetGrantMs = 24 * 3600 * 1000
 
 // slot is the right to one reservation at a time. A tenant has two: one for the applications of its
@@ -72,7 +72,7 @@ func (p *Planner) grantReservations(
 			continue
 		}
 		grants = append(grants, model.Claim{Claimant: req.Claimant, Reserve: true})
-		p.granted[req.Tenant] = now
+		p.lastReservedTick[req.Tenant] = now
 		req.ReservedTick = now
 		if !s.isStalled(req) {
 			turnEndsAt[group] = now + turnMs
@@ -110,7 +110,7 @@ func (s *Search) applicants(due map[model.Tenant][]*wait, slotTaken map[slot]boo
 // at 9:05, the others count from 9:05, and Ben is next.
 func (p *Planner) sortApplicants(s *Search, applicants []*request) {
 	waitingSince := func(req *request) int64 {
-		return max(s.trial.Owner(req.Claimant).SubmittedTick, p.granted[req.Tenant])
+		return max(s.trial.Owner(req.Claimant).SubmittedTick, p.lastReservedTick[req.Tenant])
 	}
 	slices.SortFunc(applicants, func(a, b *request) int {
 		return cmp.Or(

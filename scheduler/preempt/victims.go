@@ -16,7 +16,7 @@ const maxVictimsInQueue = 256
 // gang with a member on every worker would otherwise be weighed whole once for each worker.
 const maxWeighedMembers = 1 << 14
 
-// addHold returns a draft with one more hold on the given worker, and with the victims that this needs.
+// addHold returns the draft d with one more hold on the given worker, and with the victims that this needs.
 // It returns false if the worker does not suit the request, or if no allowed victims are enough.
 func (s *Search) addHold(req *request, d draft, id model.WorkerID, cores int) (draft, bool) {
 	w, ok := s.suitableWorker(req, id, cores)
@@ -24,19 +24,23 @@ func (s *Search) addHold(req *request, d draft, id model.WorkerID, cores int) (d
 		return draft{}, false
 	}
 	d = d.withHold(model.Hold{Profile: req.Profile, Worker: id, Incarnation: w.Incarnation, Cores: cores})
-	d, effect := s.dropSpareVictims(req, d)
-	if effect.Problem != "" {
+	// The victims that the draft already has may be enough. If not, add some on the same worker.
+	d, effect := s.weighAndPrune(req, d)
+	if effect.Problem != fairshare.NoProblem {
 		onWorker := s.possibleVictimsOn(req, d, id, effect.Room(id))
 		d, effect = s.addVictims(req, d, effect, onWorker)
 	}
-	if effect.Problem == fairshare.OverLimit && req.overLimitAtCores != cores {
+	// Against the queue's limit, victims on any worker help. That search does not depend on this worker,
+	// so the request remembers a failure and does not repeat it for the next one.
+	failedBefore := req.limitSearchFailedAtCores == cores
+	if effect.Problem == fairshare.OverLimit && !failedBefore {
 		inQueue := s.possibleVictimsInQueue(req, d)
 		d, effect = s.addVictims(req, d, effect, inQueue)
-		if effect.Problem != "" {
-			req.overLimitAtCores = cores
+		if effect.Problem != fairshare.NoProblem {
+			req.limitSearchFailedAtCores = cores
 		}
 	}
-	return d, effect.Problem == ""
+	return d, effect.Problem == fairshare.NoProblem
 }
 
 // suitableWorker looks up a worker. It returns false unless a process of the request with so many cores
@@ -115,7 +119,7 @@ func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*mode
 // still has a problem if the victims were not enough.
 //
 // Suppose that Ben needs 4 cores, and the possible victims have 1, 4 and 2. The first is added but is not
-// enough. The second is added, which makes the first spare. The third is never tried.
+// enough. The second is added, which makes the first unneeded. The third is never tried.
 func (s *Search) addVictims(
 	req *request, d draft, effect *fairshare.Effect, possible []*model.Executor,
 ) (draft, *fairshare.Effect) {
@@ -128,7 +132,7 @@ func (s *Search) addVictims(
 			continue
 		}
 		d, effect = next, nextEffect
-		if effect.Problem == "" {
+		if effect.Problem == fairshare.NoProblem {
 			break
 		}
 	}
@@ -162,9 +166,9 @@ func (s *Search) helps(req *request, effect *fairshare.Effect, process *model.Ex
 func (s *Search) tryVictim(
 	req *request, d draft, effect *fairshare.Effect, victim *model.Executor,
 ) (next draft, nextEffect *fairshare.Effect, allowed bool) {
-	app, isExecutor := s.trial.App(victim.App)
-	breaksGang := isExecutor && victim.State.Live() &&
-		model.BreaksGang(app, victim.Profile, effect.CountLiveVictims(victim)+1)
+	app, isApp := s.trial.App(victim.App)
+	breaksGang := isApp && victim.State.Live() &&
+		model.BreaksGang(app, victim.Profile, effect.CountLiveVictims(victim.App, victim.Profile)+1)
 	if breaksGang && req.weighedMembers[app.ID] > maxWeighedMembers {
 		return draft{}, nil, false
 	}
@@ -176,8 +180,8 @@ func (s *Search) tryVictim(
 		}
 		req.weighedMembers[app.ID] += app.Live[victim.Profile]
 	}
-	next, nextEffect = s.dropSpareVictims(req, next)
-	if nextEffect.Problem == fairshare.Exempted || nextEffect.Problem == fairshare.Unfair {
+	next, nextEffect = s.weighAndPrune(req, next)
+	if nextEffect.Problem == fairshare.VictimExempt || nextEffect.Problem == fairshare.Unfair {
 		return draft{}, nil, false
 	}
 	return next, nextEffect, true
@@ -241,7 +245,8 @@ func (s *Search) rankOf(victim *model.Executor, demand *fairshare.Demand) victim
 	rank := victimRank{standing: s.trial.Standing(s.trial.Owner(victim.App).Tenant)}
 	if app, ok := s.trial.App(victim.App); ok {
 		rank.isExecutor = true
-		rank.stopsAlone = !model.BreaksGang(app, victim.Profile, 1)
+		const onlyThisVictim = 1
+		rank.stopsAlone = !model.BreaksGang(app, victim.Profile, onlyThisVictim)
 	}
 	for name := range demand.Size.Resources {
 		if len(victim.Resources[name]) > 0 {

@@ -49,7 +49,7 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 	settings := v.Settings()
 	if !settings.Preempts() {
 		p.waits = nil
-		p.tenantWaits = nil
+		p.waitCounts = nil
 		p.Closed = nil
 		p.Uncontested = scheduler.Uncontested{}
 		return
@@ -73,8 +73,8 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 func (p *Planner) observeAll(v View, settings model.Settings) {
 	if p.waits == nil {
 		p.waits = make(map[model.AppID]*wait)
-		p.tenantWaits = make(map[model.Tenant]int)
-		p.granted = make(map[model.Tenant]int64)
+		p.waitCounts = make(map[model.Tenant]int)
+		p.lastReservedTick = make(map[model.Tenant]int64)
 	}
 	p.fullReads++
 	v.ActiveApps(func(app *model.App) bool {
@@ -90,7 +90,9 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 			p.forgetWait(id)
 		}
 	}
-	maps.DeleteFunc(p.granted, func(_ model.Tenant, tick int64) bool { return v.Tick()-tick > forgetGrantMs })
+	maps.DeleteFunc(p.lastReservedTick, func(_ model.Tenant, tick int64) bool {
+		return v.Tick()-tick > forgetGrantMs
+	})
 }
 
 // observeApp notes that an application waits, or forgets that it did. It waits if it lacks executors of
@@ -103,7 +105,7 @@ func (p *Planner) observeApp(v View, app *model.App, settings model.Settings) {
 	unusedReservation := app.ReservedTick > 0 && len(app.Holds) == 0
 	for profile := range app.Profiles {
 		demand := fairshare.AppDemand(app, profile, settings)
-		mayClaim := demand.Count > 0 && app.BackoffUntil <= v.Tick()
+		mayClaim := demand.MaxProcesses > 0 && app.BackoffUntil <= v.Tick()
 		if !mayClaim && !unusedReservation {
 			continue
 		}
@@ -123,7 +125,7 @@ func (p *Planner) noteWait(v View, number uint64, demand fairshare.Demand) {
 	if w == nil {
 		w = &wait{id: demand.Claimant, number: number, tenant: demand.Tenant, since: v.Tick()}
 		p.waits[w.id] = w
-		p.tenantWaits[w.tenant]++
+		p.waitCounts[w.tenant]++
 	}
 	w.seenInRead = p.fullReads
 	w.notBefore = demand.NotBefore
@@ -140,9 +142,9 @@ func (p *Planner) forgetWait(id model.AppID) {
 	}
 	delete(p.waits, id)
 	p.Closed = slices.DeleteFunc(p.Closed, func(c Closure) bool { return c.For == id })
-	p.tenantWaits[w.tenant]--
-	if p.tenantWaits[w.tenant] == 0 {
-		delete(p.tenantWaits, w.tenant)
+	p.waitCounts[w.tenant]--
+	if p.waitCounts[w.tenant] == 0 {
+		delete(p.waitCounts, w.tenant)
 	}
 }
 
@@ -184,8 +186,9 @@ func (p *Planner) tenantsThatCouldGain(v View, settings model.Settings) map[mode
 		coresInUse += v.Allocated(model.QueueScope(queue)).Cores
 	}
 	couldGain := make(map[model.Tenant]bool)
-	for tenant := range p.tenantWaits {
-		couldGain[tenant] = v.Allocated(model.MemberScope(tenant)).Cores != coresInUse
+	for tenant := range p.waitCounts {
+		runsEverything := v.Allocated(model.MemberScope(tenant)).Cores == coresInUse
+		couldGain[tenant] = !runsEverything
 	}
 	for _, w := range p.waits {
 		if w.cannotRun || w.reservedTick > 0 {

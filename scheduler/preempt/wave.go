@@ -68,7 +68,9 @@ func (s *Search) backlogsOf(due map[model.Tenant][]*wait) (backlogs []*backlog) 
 			return cmp.Or(s.compareReservations(a, b), compareWaits(a, b))
 		})
 		hasReservation := waits[0].reservedTick > 0
-		if hasReservation || len(s.withRoom) > 0 || len(s.tenantsToPreempt(tenant, model.Amount{Cores: 1})) > 0 {
+		oneCore := model.Amount{Cores: 1}
+		mayGetCore := hasReservation || len(s.withRoom) > 0 || len(s.tenantsToPreempt(tenant, oneCore)) > 0
+		if mayGetCore {
 			backlogs = append(backlogs, &backlog{tenant: tenant, waits: waits})
 		}
 	}
