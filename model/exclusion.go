@@ -13,7 +13,7 @@ const MaxWorkerExclusions = 64
 // worker could run ignores it.
 type WorkerExclusion struct {
 	ExclusionScope
-	// Confirmed is set once the same users' work has succeeded on another worker.
+	// Confirmed is set once the leader has evidence that the worker is to blame, and not the users' work.
 	Confirmed bool
 	// OnTrial admits one process. The leader sets it at UntilTick, and renews the exclusion when it places one.
 	OnTrial bool

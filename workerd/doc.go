@@ -1,7 +1,7 @@
 // Package workerd is the worker daemon. It offers a machine's cores, memory and named resources to
 // the cluster, and starts and kills processes at the leader's request.
 //
-// This package holds the startup wiring (worker.go), the steps of a launch (launch_steps.go) and the agent
+// This package holds the startup wiring (worker.go), the steps of a launch (launch.go) and the agent
 // (agent.go), an event loop that connects these components:
 //
 //   - session finds the leader, sends heartbeats and tracks the singleton lease.

@@ -14,6 +14,7 @@
 // connect.Notice in a heartbeat (notices.go), and learns from the response how long it has been idle
 // (activity.go). A History Server has no state to lose, and is killed without asking.
 //
-// This package does not enforce the idle timeout. It is part of the driver's spec, which package
-// spark/connect builds, and the server exits by itself. See ADRs 0029 and 0036.
+// This package does not enforce the idle timeout. For a Connect server, that is the setting
+// spark.connect_idle_timeout, whose default is in config/config.go. Package spark/connect puts it into the
+// driver's spec, and the server exits by itself (spark/jvm/server/ConnectServer.java). See ADRs 0029 and 0036.
 package userserver
