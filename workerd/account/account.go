@@ -31,7 +31,7 @@ type Account struct {
 	Name, Home string
 	UID, GID   int
 	Groups     []int
-	allocated  bool // the name service does not have it
+	allocated  bool // the worker chose the UID, because the name service has no such user
 }
 
 // impersonate calls f with the account's filesystem credentials, so that the kernel checks
@@ -51,7 +51,7 @@ func (u *Account) impersonate(f func() error) error {
 		err := setFSCredentials(u.UID, u.GID, u.Groups)
 		if err == nil {
 			if capErr := shim.WithoutCapabilities(func() { err = f() }); capErr != nil {
-				done <- capErr
+				done <- capErr // the thread stays locked, so the runtime discards it
 				return
 			}
 		}
@@ -67,9 +67,9 @@ func (u *Account) impersonate(f func() error) error {
 func setFSCredentials(uid, gid int, groups []int) error {
 	err := errors.Join(unix.Setgroups(groups), unix.Setfsgid(gid), unix.Setfsuid(uid))
 	// setfsuid and setfsgid do not report failure. An invalid ID queries the current value.
-	isUID, _ := unix.SetfsuidRetUid(-1)
-	isGID, _ := unix.SetfsgidRetGid(-1)
-	switched := isUID == uid && isGID == gid
+	currentUID, _ := unix.SetfsuidRetUid(-1)
+	currentGID, _ := unix.SetfsgidRetGid(-1)
+	switched := currentUID == uid && currentGID == gid
 	if err == nil && !switched {
 		err = unix.EPERM
 	}
@@ -99,11 +99,12 @@ func (u *Account) Open(path string) (f *os.File, err error) {
 		}
 		return err
 	})
-	if errno, ok := errors.AsType[unix.Errno](err); ok { // without the targets of links
+	if errno, ok := errors.AsType[unix.Errno](err); ok { // err itself could reveal the target of a link
 		return nil, &fs.PathError{Op: "open", Path: path, Err: errno}
 	} else if err != nil {
 		return nil, err
 	}
+	// Refuse all of /proc, which would show the worker's own process.
 	var volume unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &volume) != nil || volume.Type == unix.PROC_SUPER_MAGIC {
 		return nil, errors.Join(&fs.PathError{Op: "open", Path: path, Err: unix.EACCES}, f.Close())

@@ -59,12 +59,12 @@ type Accounts struct {
 	conf                 Config
 	jobs, shuffle, setup *Account
 
-	lookups singleflight.Group // by owner
-	cache   sync.Map           // owner to lookupResult
-	records sync.Mutex         // serializes changes to the UID records
-	homes   sync.Mutex         // serializes provision
-	// noPasswd is the reason why processes cannot get a private /etc/passwd, if any.
-	noPasswd error
+	lookups   singleflight.Group // by owner
+	cache     sync.Map           // owner to lookupResult
+	recordsMu sync.Mutex         // serializes changes to the UID records
+	homesMu   sync.Mutex         // serializes Provision
+	// passwdErr is the reason why processes cannot get a private /etc/passwd, if any.
+	passwdErr error
 	// The parts of the sandbox that are on.
 	privateTemps, hideProcesses bool
 }
@@ -100,6 +100,7 @@ func (c Config) Resolve(ctx context.Context) (*Accounts, error) {
 	return a, nil
 }
 
+// resolveOwn sets a.jobs, a.shuffle and a.setup. Without PerOwner, all three are the RunAs account.
 func (a *Accounts) resolveOwn(ctx context.Context) error {
 	var own []*Account
 	for i, name := range []string{cmp.Or(a.conf.RunAs, jobsAccount), shuffleAccount, setupAccount} {
@@ -158,8 +159,10 @@ func (a *Accounts) For(ctx context.Context, owner string) (*Account, error) {
 		cached, _ := a.cache.Load(owner)
 		last, _ := cached.(lookupResult)
 		if time.Since(last.at) >= accountTTL {
+			u, err := a.resolveOwner(ctx, owner)
 			// While the name service fails, the last account stays valid.
-			if u, err := a.resolveOwner(ctx, owner); last.account == nil || !errors.Is(err, errNameService) {
+			keepLast := last.account != nil && errors.Is(err, errNameService)
+			if !keepLast {
 				last.account, last.err = u, err
 			}
 			last.at = time.Now()
@@ -180,12 +183,15 @@ func (a *Accounts) ForApp(ctx context.Context, owner string, appUID func() int) 
 	if user == nil || user.allocated || user == a.jobs {
 		return user, err
 	}
-	if uid := appUID(); uid != user.UID && uid >= firstOwnerUID && uid < firstOwnerUID+ownerUIDs {
+	uid := appUID()
+	ranUnderAllocatedUID := uid >= firstOwnerUID && uid < firstOwnerUID+ownerUIDCount
+	if ranUnderAllocatedUID && uid != user.UID {
 		return a.allocatedAccount(owner, uid), nil
 	}
 	return user, nil
 }
 
+// resolveOwner looks up or allocates an owner's account, without the cache, and checks that work may run under it.
 func (a *Accounts) resolveOwner(ctx context.Context, owner string) (*Account, error) {
 	const fix = "(submit with a token or certificate in your own name)"
 	protected := []string{

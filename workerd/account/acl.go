@@ -52,11 +52,11 @@ func (u *Account) MkdirPrivate(dir string, shuffle *Account) error {
 		return err
 	}
 	parent := filepath.Dir(dir)
-	if shuffle == nil || shuffle == u {
+	if shuffle == nil || shuffle == u { // no second account needs access
 		if err := setACL(parent, accessACL, unix.X_OK, u.UID); !errors.Is(err, unix.EOPNOTSUPP) {
 			return err
 		}
-		return os.Chmod(parent, TraverseMode)
+		return os.Chmod(parent, TraverseMode) // without ACLs, every user can pass the parent
 	}
 	// Unlike a setgid directory, a default ACL survives Spark's chmod and overrides the umask.
 	err := setACL(parent, accessACL, unix.X_OK, u.UID, shuffle.UID)

@@ -4,4 +4,6 @@
 // has no account (uids.go, etc.go). It also decides what such a process inherits (environ.go) and
 // sees (sandbox.go), and verifies that no job can replace the worker's files (trust.go). Account acts
 // with one user's permissions. A nil *Accounts or *Account stands for the worker's own user.
+//
+// Unverified work has no authenticated owner, and shares one account. "Job" means any user process here.
 package account

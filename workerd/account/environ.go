@@ -35,18 +35,21 @@ func (a *Accounts) Environ(own []string) []string {
 		case name == "PATH": // an inaccessible entry would turn "not found" into "permission denied"
 			accessible := slices.DeleteFunc(filepath.SplitList(value), a.jobs.CannotEnter)
 			out = append(out, "PATH="+strings.Join(accessible, ":"))
-		case a.passes(name), strings.HasPrefix(name, "_SPARK_SSL_RPC_"): // the latter exist only to be inherited
+		case a.inPassEnv(name), strings.HasPrefix(name, "_SPARK_SSL_RPC_"): // the latter exist only to be inherited
 			out = append(out, kv)
 		case proxyVariable.MatchString(name):
 			out = append(out, name+"="+config.WithoutCredentials(value))
-		case inheritedVariable.MatchString(name) && model.Redact([]string{kv})[0] == kv:
+		case inheritedVariable.MatchString(name) && !looksSecret(kv):
 			out = append(out, kv)
 		}
 	}
 	return out
 }
 
-func (a *Accounts) passes(name string) bool {
+// looksSecret reports whether model.Redact would mask a part of NAME=VALUE.
+func looksSecret(kv string) bool { return model.Redact([]string{kv})[0] != kv }
+
+func (a *Accounts) inPassEnv(name string) bool {
 	return slices.ContainsFunc(a.conf.PassEnv, func(pattern string) bool {
 		ok, _ := path.Match(pattern, name) // a malformed pattern matches nothing
 		return ok

@@ -30,8 +30,8 @@ func (a *Accounts) Provision(u *Account) error {
 	if u == nil || !u.allocated {
 		return nil
 	}
-	a.homes.Lock()
-	defer a.homes.Unlock()
+	a.homesMu.Lock()
+	defer a.homesMu.Unlock()
 	host, err := os.Stat("/etc")
 	if err != nil {
 		return err
@@ -57,10 +57,10 @@ func (a *Accounts) Provision(u *Account) error {
 	if err != nil {
 		return err
 	}
-	return os.Chtimes(u.etc(), time.Time{}, host.ModTime())
+	return os.Chtimes(u.etc(), time.Time{}, host.ModTime()) // marks it as complete; see provisioned
 }
 
-// provisioned reports whether provision has completed since the entries of the host's /etc last changed.
+// provisioned reports whether Provision has completed since the entries of the host's /etc last changed.
 func (u *Account) provisioned(passwd []byte, changed time.Time) bool {
 	has, readErr := os.ReadFile(u.passwd())
 	home, homeErr := os.Lstat(u.Home)

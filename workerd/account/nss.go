@@ -41,7 +41,7 @@ func queryNSS(ctx context.Context, program string, args ...string) (string, erro
 	case err == nil:
 		line, _, _ := strings.Cut(string(out), "\n")
 		return line, nil
-	case ctx.Err() != nil: // not wrapped, or the leader would relaunch the process forever
+	case ctx.Err() != nil: // ctx.Err() is not wrapped, or the leader would relaunch the process forever
 		return "", fmt.Errorf("%w: %s: no response within %s", errNameService, cmd, nssTimeout)
 	case program == "getent" && cmd.ProcessState.ExitCode() == getentNotFound:
 		return "", errNoEntry
@@ -72,7 +72,7 @@ func lookupAccount(ctx context.Context, name string) (*Account, error) {
 }
 
 // checkExpiry refuses an account whose expiry date in shadow(5) has come. It ignores the password, which is
-// often locked or old where people log in with keys. Like pam_unix, it takes day 0 for a date.
+// often locked or old where people log in with keys. Like pam_unix, it takes day 0 for 1970-01-01, not for "never".
 func checkExpiry(ctx context.Context, name string) error {
 	const expiryField, secondsPerDay = 7, 24 * 60 * 60
 	entry, err := queryNSS(ctx, "getent", "shadow", name)

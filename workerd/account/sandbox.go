@@ -17,12 +17,14 @@ var (
 	// pathVariable matches the variables whose paths stay visible in a sandbox.
 	pathVariable = regexp.MustCompile(`^(HOME|TMPDIR|(PYTHON|CLASS|LD_LIBRARY_)?PATH|(JAVA|SPARK|HADOOP)_HOME|` +
 		`(SPARK|HADOOP|YARN)_CONF_DIR|PYSPARK_(DRIVER_)?PYTHON)$`)
+	// hiddenPath matches the host's paths that the private directories of a sandbox cover.
 	hiddenPath = regexp.MustCompile(`^/(tmp|var/tmp|dev/shm)/`)
 )
 
-// probeMounts tries the mounts of a sandbox in a namespace that it then discards. Any directory can stand in for /tmp.
-func probeMounts(hideProcesses bool) error {
-	return supervisor.WithMounts(shim.Mounts{Tmp: "/etc", HideProcesses: hideProcesses}, func() error { return nil })
+// probeMounts tries mounts in a namespace that it then discards.
+func probeMounts(mounts shim.Mounts) error {
+	mounts.Tmp = "/etc" // any directory can stand in for the private /tmp
+	return supervisor.WithMounts(mounts, func() error { return nil })
 }
 
 // EnableSandbox gives executors and drivers as much of the sandbox (docs/security.md) as the host allows, and
@@ -31,8 +33,9 @@ func (a *Accounts) EnableSandbox() error {
 	if a == nil {
 		return errors.New("work runs as the worker's own user; run the worker as root, with TLS or worker.run_as")
 	}
-	err := probeMounts(true)
-	a.hideProcesses, a.privateTemps = err == nil, err == nil || probeMounts(false) == nil
+	err := probeMounts(shim.Mounts{HideProcesses: true})
+	a.hideProcesses = err == nil
+	a.privateTemps = a.hideProcesses || probeMounts(shim.Mounts{}) == nil
 	return err
 }
 
@@ -62,8 +65,8 @@ func hiddenPaths(env []string) (paths []string) {
 	return OnlyHidden(paths)
 }
 
-// OnlyHidden deletes the paths that a sandbox does not hide, because resolving one could block on a mount that the
-// process never uses.
+// OnlyHidden returns those paths that a sandbox would hide, and reuses the slice. The others need no mount, and
+// resolving one could block on a volume that the process never uses.
 func OnlyHidden(paths []string) []string {
 	return slices.DeleteFunc(paths, func(path string) bool { return !hiddenPath.MatchString(path) })
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
-// PerOwnerRules returns Accounts that serve only to check paths as a worker would that runs work as its owner.
-// The accounts of users start at minUID.
+// PerOwnerRules returns Accounts that are only good for checking paths. They apply the rules of a worker that runs
+// work as its owner. The accounts of users start at minUID.
 func PerOwnerRules(minUID int) *Accounts {
 	none := &Account{UID: -1}
 	return &Accounts{conf: Config{PerOwner: true, MinUID: minUID}, jobs: none, shuffle: none, setup: none}
@@ -23,8 +23,8 @@ func PerOwnerRules(minUID int) *Accounts {
 // JobsCannotEnter reports whether the account for unverified work lacks the permission to enter dir.
 func (a *Accounts) JobsCannotEnter(dir string) bool { return a != nil && a.jobs.CannotEnter(dir) }
 
-// CheckTrusted verifies that no job can change what path refers to. The error wraps fs.ErrNotExist if
-// that is true only as far as the path exists.
+// CheckTrusted verifies that no job can change what path refers to. If path does not exist, but the part of it that
+// does is trusted, the error wraps fs.ErrNotExist.
 func (a *Accounts) CheckTrusted(path string) error {
 	abs, err := filepath.Abs(path)
 	if err != nil {
@@ -48,8 +48,10 @@ func (a *Accounts) jobsControl(info fs.FileInfo) bool {
 	if ownedByUser || uid == a.jobs.UID || uid == a.shuffle.UID {
 		return true
 	}
-	sticky := info.IsDir() && info.Mode()&fs.ModeSticky != 0 // users can replace only their own entries
-	return info.Mode()&0o022 != 0 && !sticky && info.Mode()&fs.ModeSymlink == 0
+	// In a sticky directory, users can replace only their own entries.
+	sticky := info.IsDir() && info.Mode()&fs.ModeSticky != 0
+	writableByOthers := info.Mode()&0o022 != 0 && info.Mode()&fs.ModeSymlink == 0 // a symlink's mode means nothing
+	return writableByOthers && !sticky
 }
 
 // MkdirTrusted creates dir and its missing parents with TraverseMode, regardless of the umask. It fails,

@@ -17,15 +17,16 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
 // Allocated UIDs lie above the default ranges of SSSD, FreeIPA, systemd's containers and /etc/subuid, and
 // below 2^31, which some programs take for a negative number.
 const (
-	firstFixedUID = 2_010_000_000
+	firstFixedUID = 2_010_000_000 // for the worker's own accounts
 	firstOwnerUID = firstFixedUID + 100
-	ownerUIDs     = 100_000_000
-	maxUIDProbes  = 16
+	ownerUIDCount = 100_000_000 // the size of the range for owners
+	maxUIDProbes  = 16          // further candidates after a collision; see hashedUID
 )
 
 const (
@@ -49,8 +50,8 @@ var errUIDTaken = errors.New("belongs to another user")
 
 // record saves r, unless another owner has its UID.
 func (a *Accounts) record(owner string, r uidRecord) error {
-	a.records.Lock()
-	defer a.records.Unlock()
+	a.recordsMu.Lock()
+	defer a.recordsMu.Unlock()
 	if err := a.checkUnclaimed(owner, r.UID); err != nil {
 		return err
 	}
@@ -84,7 +85,8 @@ func (a *Accounts) checkUnclaimed(owner string, uid int) error {
 }
 
 // uidsOf returns the UIDs that an owner's work has had to itself on this worker. It does not ask the name service,
-// where the account may be gone. The owner of a home may lack a record, because the data directory was replaced.
+// where the account may be gone. Besides the record, it looks for a home under each candidate UID, because a
+// replaced data directory has lost its records.
 func (a *Accounts) uidsOf(owner string) (uids []uidRecord, err error) {
 	if a == nil {
 		return nil, nil
@@ -129,10 +131,10 @@ func (a *Accounts) KillStrays(ctx context.Context, owner string, supervisorPID i
 	return homes, nil
 }
 
-// hashedUID returns a candidate for an owner's allocated UID.
+// hashedUID returns a candidate for an owner's allocated UID. probe is 0 for the first, and rises after a collision.
 func hashedUID(owner string, probe int) int {
 	digest := sha256.Sum256(fmt.Appendf(nil, "%d:%s", probe, owner))
-	return firstOwnerUID + int(binary.BigEndian.Uint64(digest[:])%ownerUIDs)
+	return firstOwnerUID + int(binary.BigEndian.Uint64(digest[:])%ownerUIDCount)
 }
 
 // claim records that the name service gave uid to owner.
@@ -191,9 +193,9 @@ func (a *Accounts) allocatedAccount(name string, id int) *Account {
 // without one. It must be called before the first launch.
 func (a *Accounts) CheckPasswd() error {
 	if a.conf.PerOwner {
-		a.noPasswd = probeMounts(false)
+		a.passwdErr = probeMounts(shim.Mounts{})
 	}
-	return a.noPasswd
+	return a.passwdErr
 }
 
 // Credentials returns what the supervisor needs to start a process as u, or nil for the worker's user.
@@ -203,7 +205,7 @@ func (a *Accounts) Credentials(u *Account) *supervisor.User {
 	}
 	c := u.credential()
 	user := &supervisor.User{UID: c.Uid, GID: c.Gid, Groups: c.Groups}
-	if u.allocated && a.noPasswd == nil {
+	if u.allocated && a.passwdErr == nil {
 		user.Mounts.Etc = u.etc()
 	}
 	return user

@@ -28,7 +28,7 @@ func Names(root dirtree.Root, dir string) []string {
 	return names
 }
 
-// RemoveBut removes the entries of dir that keep rejects.
+// RemoveBut removes all entries of dir except those for which keep returns true.
 func RemoveBut(root dirtree.Root, dir string, keep func(name string) bool) error {
 	RestoreAccess(root, dir)
 	var errs []error

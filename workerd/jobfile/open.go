@@ -30,7 +30,7 @@ func OpenNoFollow(dir *os.File, path string, flags int) (*os.File, error) {
 			how = flags
 		}
 		next, err := unix.Openat(fd, "./"+name, how|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
-		if i > 0 {
+		if i > 0 { // the first fd is the caller's
 			_ = unix.Close(fd)
 		}
 		if err != nil {
@@ -41,8 +41,8 @@ func OpenNoFollow(dir *os.File, path string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// OpenRegular opens name only if it is a regular file of the directory's user. The executor controls its
-// directory and could substitute a symlink, a FIFO, or a file that it can move but not read.
+// OpenRegular opens name only if it is a regular file. In a user's directory it must also be that user's. A job
+// could substitute a symlink, a FIFO, or a file that it can move but not read.
 func OpenRegular(root dirtree.Root, name string) (*os.File, fs.FileInfo, error) {
 	dir, err := root.OpenDir(filepath.Dir(name))
 	if err != nil {

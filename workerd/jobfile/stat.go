@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CtimeLag covers the coarse clock of file times.
+// CtimeLag is how far a file's ctime can lag behind time.Now, because the kernel takes it from a coarse clock.
 const CtimeLag = 20 * time.Millisecond
 
 // Owner returns the UID that owns a file, or -1 if it is unknown.

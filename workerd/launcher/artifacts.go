@@ -29,8 +29,8 @@ var ErrReclaimed = errors.New("the worker removed its copy to free disk space")
 type Stager struct {
 	dir     *workdir.Dir
 	staging sync.Map // for each copy that StageArtifact works on, a channel that it closes afterwards
-	// stagedAt is the mtime of an intact staged copy. A write changes a copy's mtime. A restart changes
-	// stagedAt, so copies need no fsync.
+	// stagedAt is the mtime that every staged copy is given. A copy with another mtime was written to, or
+	// dates from before the worker's restart, and is staged again. So copies need no fsync.
 	stagedAt time.Time
 }
 
@@ -39,29 +39,31 @@ func NewStager(dir *workdir.Dir) *Stager {
 	return &Stager{dir: dir, stagedAt: time.Unix(time.Now().Unix()-1, 0)}
 }
 
-// placed records the artifacts in a process's directory.
-type placed struct {
+// artifactsRecord tells RemoveArtifacts what to remove.
+type artifactsRecord struct {
 	Dir   string   `json:"dir"`
 	Names []string `json:"names"`
 }
 
-// stagedCopy returns the path and mode of o's copy of x. A workload with a single process has nothing
+// stagedCopy returns the path and mode of lr's copy of x. A workload with a single process has nothing
 // to share, so only its copy is writable.
-func stagedCopy(o *wire.LaunchRequest, x model.Artifact) (path string, mode fs.FileMode, shared bool) {
-	mode, shared = 0o400, o.Spec.Kind != model.KindDriver && o.Spec.Completions != 1
-	if !shared {
+func stagedCopy(lr *wire.LaunchRequest, x model.Artifact) (path string, mode fs.FileMode, shared bool) {
+	singleProcess := lr.Spec.Kind == model.KindDriver || lr.Spec.Completions == 1
+	shared = !singleProcess
+	mode = 0o400
+	if singleProcess {
 		mode = 0o600
 	}
 	if x.Executable {
 		mode |= 0o100
 	}
-	return filepath.Join(string(o.Ref.App), workdir.StagedDir, workdir.ShortName(x.SHA256+x.Name)), mode, shared
+	return filepath.Join(string(lr.Ref.App), workdir.StagedDir, workdir.ShortName(x.SHA256+x.Name)), mode, shared
 }
 
 // StageArtifact copies x from the file cached into the application's directory, unless an intact copy
 // is there. Concurrent calls for one copy take turns.
-func (s *Stager) StageArtifact(ctx context.Context, o *wire.LaunchRequest, x model.Artifact, cached string) error {
-	path, mode, _ := stagedCopy(o, x)
+func (s *Stager) StageArtifact(ctx context.Context, lr *wire.LaunchRequest, x model.Artifact, cached string) error {
+	path, mode, _ := stagedCopy(lr, x)
 	done := make(chan struct{})
 	for other, busy := s.staging.LoadOrStore(path, done); busy; other, busy = s.staging.LoadOrStore(path, done) {
 		select {
@@ -73,13 +75,13 @@ func (s *Stager) StageArtifact(ctx context.Context, o *wire.LaunchRequest, x mod
 	defer close(done)
 	defer s.staging.Delete(path)
 	root, part := s.dir.Root(), path+".part"
-	// Spark adds read and execute permissions, which does no harm.
+	// Spark adds read and execute permissions, which does no harm. Only the owner's write bit must not be added.
 	info, err := root.Lstat(path)
 	intact := err == nil && info.ModTime().Equal(s.stagedAt) && info.Mode()&(mode|0o200) == mode
 	if intact {
 		return nil
 	}
-	if err := s.dir.CreateApp(string(o.Ref.App), o.Owner); err != nil {
+	if err := s.dir.CreateApp(string(lr.Ref.App), lr.Owner); err != nil {
 		return err
 	}
 	defer func() { _ = root.Remove(part) }() // otherwise it goes with the application
@@ -113,14 +115,14 @@ func copyFile(ctx context.Context, from string, root *os.Root, to string) error 
 	return errors.Join(err, out.Close())
 }
 
-// PlaceArtifacts links the staged artifacts of o into its directory. It must follow CreateTemp and Prepare.
-func (s *Stager) PlaceArtifacts(o *wire.LaunchRequest) error {
-	dir, err := workdir.RefPath(o.Ref)
-	if err != nil || len(o.Spec.Artifacts) == 0 {
+// PlaceArtifacts links the staged artifacts of lr into its directory. It must follow CreateTemp and Prepare.
+func (s *Stager) PlaceArtifacts(lr *wire.LaunchRequest) error {
+	dir, err := workdir.RefPath(lr.Ref)
+	if err != nil || len(lr.Spec.Artifacts) == 0 {
 		return err
 	}
-	root, record := s.dir.Root(), placed{Dir: dir}
-	for _, x := range o.Spec.Artifacts {
+	root, record := s.dir.Root(), artifactsRecord{Dir: dir}
+	for _, x := range lr.Spec.Artifacts {
 		if x.Name == "stdout" || x.Name == "stderr" || !filepath.IsLocal(x.Name) {
 			return fmt.Errorf("place artifact %s: %w: name is taken by the output or outside the process's directory",
 				x.Name, model.ErrInvalid)
@@ -129,16 +131,17 @@ func (s *Stager) PlaceArtifacts(o *wire.LaunchRequest) error {
 	}
 	data, err := statefile.Marshal(record)
 	if err == nil { // before the links, so that a crash cannot leak one
-		err = root.WriteFile(workdir.LaunchOf(o.Ref.String()).ArtifactsRecord(), data, 0o600)
+		err = root.WriteFile(workdir.LaunchOf(lr.Ref.String()).ArtifactsRecord(), data, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("record the artifacts of %s: %w", o.Ref, err)
+		return fmt.Errorf("record the artifacts of %s: %w", lr.Ref, err)
 	}
-	for _, x := range o.Spec.Artifacts {
-		staged, _, shared := stagedCopy(o, x)
+	for _, x := range lr.Spec.Artifacts {
+		staged, _, shared := stagedCopy(lr, x)
 		link := filepath.Join(dir, x.Name)
-		if err = errors.Join(root.MkdirAll(filepath.Dir(link), 0o700), root.Link(staged, link)); err == nil && !shared {
-			err = root.Remove(staged)
+		err = errors.Join(root.MkdirAll(filepath.Dir(link), 0o700), root.Link(staged, link))
+		if err == nil && !shared {
+			err = root.Remove(staged) // the process may change its copy, so a retry needs a new one
 		} else if errors.Is(err, fs.ErrNotExist) {
 			err = ErrReclaimed
 		}
@@ -149,8 +152,8 @@ func (s *Stager) PlaceArtifacts(o *wire.LaunchRequest) error {
 	return nil
 }
 
-// RemoveArtifacts undoes PlaceArtifacts. What the process has moved or protected, or a corrupt record
-// has lost, stays until the directory is pruned.
+// RemoveArtifacts undoes PlaceArtifacts. A file stays until the directory is pruned if the process has moved or
+// protected it, or if the record is corrupt.
 func RemoveArtifacts(w *workdir.Dir, id workdir.LaunchID) error {
 	path := id.ArtifactsRecord()
 	data, err := w.Root().ReadFile(path)
@@ -159,7 +162,7 @@ func RemoveArtifacts(w *workdir.Dir, id workdir.LaunchID) error {
 	} else if err != nil {
 		return err
 	}
-	if record := new(placed); statefile.Unmarshal(data, record) == nil {
+	if record := new(artifactsRecord); statefile.Unmarshal(data, record) == nil {
 		for _, name := range record.Names {
 			_ = w.Root().Unlink(filepath.Join(record.Dir, name))
 		}

@@ -25,21 +25,22 @@ type blocksRecord struct {
 	KeepRDDs bool              `json:"keep_rdds"`
 }
 
-// blocksDir returns the subdirectory of a Spark process in each scratch directory. Spark names its own
-// directories randomly, so they could not be told apart. Spark also creates this one: the user controls its parent.
+// blocksDir returns the subdirectory of a Spark process in each scratch directory. Without it, the randomly named
+// directories of different processes could not be told apart. The worker leaves it to Spark to create it, because
+// the user controls its parent.
 func blocksDir(ref model.ExecutorRef) string { return "executor-" + strconv.Itoa(int(ref.Executor)) }
 
-// RecordBlocks makes RemoveBlocks clean up after o, if that is a Spark process. It must follow CreateTemp.
-func (l *Launcher) RecordBlocks(o *wire.LaunchRequest) error {
-	if !o.Spec.UsesSpark() || l.Spark.KeepFiles {
+// RecordBlocks makes RemoveBlocks clean up after lr, if that is a Spark process. It must follow CreateTemp.
+func (l *Launcher) RecordBlocks(lr *wire.LaunchRequest) error {
+	if !lr.Spec.UsesSpark() || l.Spark.KeepFiles {
 		return nil
 	}
-	data, err := statefile.Marshal(blocksRecord{Ref: o.Ref, KeepRDDs: l.Spark.KeepRDDs})
+	data, err := statefile.Marshal(blocksRecord{Ref: lr.Ref, KeepRDDs: l.Spark.KeepRDDs})
 	if err == nil {
-		err = l.Dir.Root().WriteFile(workdir.LaunchOf(o.Ref.String()).BlocksRecord(), data, 0o600)
+		err = l.Dir.Root().WriteFile(workdir.LaunchOf(lr.Ref.String()).BlocksRecord(), data, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("record the local directories of %s: %w", o.Ref, err)
+		return fmt.Errorf("record the local directories of %s: %w", lr.Ref, err)
 	}
 	return nil
 }

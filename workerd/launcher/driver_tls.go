@@ -47,19 +47,19 @@ func NewDriverTLS(client *tls.Config, caBundle func() []byte) (*DriverTLS, error
 	return &DriverTLS{cluster: id.Cluster, caBundle: caBundle}, nil
 }
 
-// wanted reports whether o launches a driver that does not configure TLS itself.
-func (d *DriverTLS) wanted(o *wire.LaunchRequest) bool {
-	if d == nil || o.Spec.Kind != model.KindDriver || o.Secret == "" {
+// wanted reports whether lr launches a driver that does not configure TLS itself.
+func (d *DriverTLS) wanted(lr *wire.LaunchRequest) bool {
+	if d == nil || lr.Spec.Kind != model.KindDriver || lr.Secret == "" {
 		return false
 	}
-	return !slices.ContainsFunc(o.Spec.Command.Env, func(kv string) bool {
+	return !slices.ContainsFunc(lr.Spec.Command.Env, func(kv string) bool {
 		return strings.HasPrefix(kv, config.EnvTLSDir+"=") || strings.HasPrefix(kv, config.EnvPrefix+"TLS_")
 	})
 }
 
 // write creates the TLS directory below dir and returns its path.
-func (d *DriverTLS) write(dir string, o *wire.LaunchRequest) (string, error) {
-	cert, key, err := tlsconf.DriverPair(d.cluster, model.DriverRefName(o.Ref), o.Secret.Reveal())
+func (d *DriverTLS) write(dir string, lr *wire.LaunchRequest) (string, error) {
+	cert, key, err := tlsconf.DriverPair(d.cluster, model.DriverRefName(lr.Ref), lr.Secret.Reveal())
 	if err != nil {
 		return "", err
 	}

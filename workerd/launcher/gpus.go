@@ -11,9 +11,9 @@ import (
 
 const gpuResource = "gpu"
 
-// selectGPUs sets the variables that hide all GPUs but those of o, if the worker offers any.
-func (l *Launcher) selectGPUs(env map[string]string, o *wire.LaunchRequest) {
-	gpus := o.Resources[gpuResource]
+// selectGPUs sets the variables that hide all GPUs but those of lr, if the worker offers any.
+func (l *Launcher) selectGPUs(env map[string]string, lr *wire.LaunchRequest) {
+	gpus := lr.Resources[gpuResource]
 	if !l.GPUs && len(gpus) == 0 {
 		return
 	}
@@ -27,13 +27,13 @@ func (l *Launcher) selectGPUs(env map[string]string, o *wire.LaunchRequest) {
 	}
 }
 
-// addressesOf returns the addresses of a resource for o's resources file. Spark's libraries use those of
+// addressesOf returns the addresses of a resource for lr's resources file. Spark's libraries use those of
 // GPUs as device ordinals, which count only the visible devices.
-func addressesOf(o *wire.LaunchRequest, resource string) []string {
-	if resource != gpuResource || !o.Spec.UsesSpark() {
-		return o.Resources[resource]
+func addressesOf(lr *wire.LaunchRequest, resource string) []string {
+	if resource != gpuResource || !lr.Spec.UsesSpark() {
+		return lr.Resources[resource]
 	}
-	ordinals := make([]string, len(o.Resources[resource]))
+	ordinals := make([]string, len(lr.Resources[resource]))
 	for i := range ordinals {
 		ordinals[i] = strconv.Itoa(i)
 	}

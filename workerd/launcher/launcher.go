@@ -73,20 +73,20 @@ type Launcher struct {
 
 // command holds the parts of a launch that depend on the kind of application.
 type command struct {
-	argv      []string
-	inherited []string // the worker's environment
-	env       []string // the application's variables
-	files     []model.File
-	limitMiB  int64
-	warnings  []string
-	paths     []string // what a sandbox must not hide
+	argv         []string
+	inherited    []string // the variables that come from the worker
+	env          []string // the application's variables
+	files        []model.File
+	limitMiB     int64 // the hard memory limit; 0 means none
+	warnings     []string
+	visiblePaths []string // what a sandbox must not hide
 }
 
 // preamble returns the first lines of stderr.
-func (c command) preamble(o *wire.LaunchRequest) string {
+func (c command) preamble(lr *wire.LaunchRequest) string {
 	var shown []string
-	if o.Spec.Kind == model.KindJob {
-		shown = []string{model.EnvJobIndex + "=" + strconv.Itoa(o.Index)}
+	if lr.Spec.Kind == model.KindJob {
+		shown = []string{model.EnvJobIndex + "=" + strconv.Itoa(lr.Index)}
 	}
 	lines := []string{header(c.argv, shown...)}
 	for _, w := range c.warnings {
@@ -95,15 +95,15 @@ func (c command) preamble(o *wire.LaunchRequest) string {
 	return strings.Join(lines, "")
 }
 
-func (l *Launcher) command(o *wire.LaunchRequest, user *account.Account, dir string) (command, error) {
-	if o.Spec.UsesSpark() {
-		return l.sparkCommand(o, user, dir)
+func (l *Launcher) command(lr *wire.LaunchRequest, user *account.Account, dir string) (command, error) {
+	if lr.Spec.UsesSpark() {
+		return l.sparkCommand(lr, user, dir)
 	}
-	c := command{argv: o.Spec.Command.Argv, inherited: l.Environ, env: o.Spec.Command.Env, files: o.Spec.Files}
-	if o.Spec.EnforceMemory {
-		c.limitMiB = o.MemoryMiB
+	c := command{argv: lr.Spec.Command.Argv, inherited: l.Environ, env: lr.Spec.Command.Env, files: lr.Spec.Files}
+	if lr.Spec.EnforceMemory {
+		c.limitMiB = lr.MemoryMiB
 	}
-	if o.Spec.Kind == model.KindTasks {
+	if lr.Spec.Kind == model.KindTasks {
 		c.argv = l.Executor
 	}
 	if len(c.argv) == 0 {
@@ -112,10 +112,10 @@ func (l *Launcher) command(o *wire.LaunchRequest, user *account.Account, dir str
 	return c, nil
 }
 
-// Account returns the account for o; see account.Accounts.ForApp.
-func (l *Launcher) Account(ctx context.Context, o *wire.LaunchRequest) (*account.Account, error) {
-	return l.Accounts.ForApp(ctx, o.Owner, func() int {
-		scratch, err := l.Dir.Root().Lstat(filepath.Join(string(o.Ref.App), workdir.ScratchDir))
+// Account returns the account for lr; see account.Accounts.ForApp.
+func (l *Launcher) Account(ctx context.Context, lr *wire.LaunchRequest) (*account.Account, error) {
+	return l.Accounts.ForApp(ctx, lr.Owner, func() int {
+		scratch, err := l.Dir.Root().Lstat(filepath.Join(string(lr.Ref.App), workdir.ScratchDir))
 		if err != nil {
 			return -1
 		}
@@ -124,51 +124,51 @@ func (l *Launcher) Account(ctx context.Context, o *wire.LaunchRequest) (*account
 }
 
 // Prepare creates the executor's directory and files and returns the request for the supervisor.
-// masters is the default if o lists no master addresses. Assign must follow.
+// masters is the default if lr lists no master addresses. Assign must follow. A nil user is the worker's own.
 func (l *Launcher) Prepare(
-	o *wire.LaunchRequest, user *account.Account, masters []string,
+	lr *wire.LaunchRequest, user *account.Account, masters []string,
 ) (supervisor.StartRequest, error) {
-	dir, err := l.Dir.Create(o.Ref, o.Owner)
+	dir, err := l.Dir.Create(lr.Ref, lr.Owner)
 	if err != nil {
 		return supervisor.StartRequest{}, err
 	}
-	c, err := l.command(o, user, dir)
+	c, err := l.command(lr, user, dir)
 	if err != nil {
 		return supervisor.StartRequest{}, err
 	}
-	c.inherited = append(slices.Clip(user.Environ(c.inherited)), "TMPDIR="+l.Dir.TempPath(o.Ref.String(), user))
-	if err := writeFiles(dir, o.Secret, c.files); err != nil {
-		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
+	c.inherited = append(slices.Clip(user.Environ(c.inherited)), "TMPDIR="+l.Dir.TempPath(lr.Ref.String(), user))
+	if err := writeFiles(dir, lr.Secret, c.files); err != nil {
+		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", lr.Ref, err)
 	}
-	if err := writeResources(dir, o); err != nil {
-		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
+	if err := writeResources(dir, lr); err != nil {
+		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", lr.Ref, err)
 	}
 	tlsDir := ""
-	if l.DriverTLS.wanted(o) {
-		tlsDir, err = l.DriverTLS.write(dir, o)
+	if l.DriverTLS.wanted(lr) {
+		tlsDir, err = l.DriverTLS.write(dir, lr)
 		if err != nil {
-			return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
+			return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", lr.Ref, err)
 		}
 	}
-	if len(o.MasterAddr) > 0 {
-		masters = o.MasterAddr
+	if len(lr.MasterAddr) > 0 {
+		masters = lr.MasterAddr
 	}
 	cwd := dir
-	if o.Spec.Command.Dir != "" {
-		cwd = o.Spec.Command.Dir
+	if lr.Spec.Command.Dir != "" {
+		cwd = lr.Spec.Command.Dir
 	}
 	var rotation supervisor.Rotation
-	if o.Spec.Kind == model.KindSpark {
+	if lr.Spec.Kind == model.KindSpark {
 		rotation = l.Spark.Rotation
 	}
-	env := l.environment(o, c, dir, tlsDir, masters)
-	runAs, err := l.runAs(o, user, c, env)
+	env := l.environment(lr, c, dir, tlsDir, masters)
+	runAs, err := l.runAs(lr, user, c, env)
 	if err != nil {
-		return supervisor.StartRequest{}, fmt.Errorf("prepare the sandbox of %s: %w", o.Ref, err)
+		return supervisor.StartRequest{}, fmt.Errorf("prepare the sandbox of %s: %w", lr.Ref, err)
 	}
-	sparkWithLimit := o.Spec.UsesSpark() && c.limitMiB > 0
+	sparkWithLimit := lr.Spec.UsesSpark() && c.limitMiB > 0
 	return supervisor.StartRequest{
-		Key:             o.Ref.String(),
+		Key:             lr.Ref.String(),
 		Rotation:        rotation,
 		Argv:            c.argv,
 		Env:             env,
@@ -176,26 +176,26 @@ func (l *Launcher) Prepare(
 		Dir:             cwd,
 		Stdout:          filepath.Join(dir, "stdout"),
 		Stderr:          filepath.Join(dir, "stderr"),
-		Header:          c.preamble(o),
-		Cores:           o.Cores,
-		MemoryMiB:       o.MemoryMiB,
+		Header:          c.preamble(lr),
+		Cores:           lr.Cores,
+		MemoryMiB:       lr.MemoryMiB,
 		MemoryLimitMiB:  c.limitMiB,
-		SurvivesOOM:     o.Spec.Kind == model.KindTasks || sparkWithLimit,
-		ManagesChildren: o.Spec.UsesSpark(),
-		Leased:          o.Spec.Disconnect.Singleton(),
+		SurvivesOOM:     lr.Spec.Kind == model.KindTasks || sparkWithLimit,
+		ManagesChildren: lr.Spec.UsesSpark(),
+		Leased:          lr.Spec.Disconnect.Singleton(),
 	}, nil
 }
 
 // Assign gives user the executor directory and the scratch directory. It must be
 // the last preparation step, because the user can then plant symlinks. The application's directory stays
 // root's, so that neither directory can be replaced.
-func (l *Launcher) Assign(o *wire.LaunchRequest, user *account.Account, req *supervisor.StartRequest) error {
+func (l *Launcher) Assign(lr *wire.LaunchRequest, user *account.Account, req *supervisor.StartRequest) error {
 	if user == nil {
 		return nil
 	}
 	err := errors.Join(
 		l.Accounts.Provision(user),
-		user.MkdirPrivate(l.Dir.Scratch(o.Ref.App), l.blockReader(o)),
+		user.MkdirPrivate(l.Dir.Scratch(lr.Ref.App), l.shuffleAccountFor(lr)),
 		user.Give(filepath.Dir(req.Stdout)),
 	)
 	if err != nil {
@@ -215,69 +215,69 @@ func writeFiles(dir string, secret model.Secret, files []model.File) error {
 
 // environment merges, in increasing precedence, the worker's environment without HEARTH_ variables,
 // defaults that follow the allocation, the application's variables and Hearth's. tlsDir may be empty.
-func (l *Launcher) environment(o *wire.LaunchRequest, c command, dir, tlsDir string, masters []string) []string {
+func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir string, masters []string) []string {
 	env := make(map[string]string, len(c.inherited)+len(c.env)+ownVariables)
 	for _, kv := range c.inherited {
 		if name, value, ok := strings.Cut(kv, "="); ok && name != "" && !strings.HasPrefix(name, envPrefix) {
 			env[name] = value
 		}
 	}
-	if !o.Spec.UsesSpark() {
-		env["OMP_NUM_THREADS"] = strconv.Itoa(o.Cores) // Spark sets it for each task
-		l.selectGPUs(env, o)
+	if !lr.Spec.UsesSpark() {
+		env["OMP_NUM_THREADS"] = strconv.Itoa(lr.Cores) // Spark sets it for each task
+		l.selectGPUs(env, lr)
 		// Python buffers output to a file, and loses it when it is killed. Spark sets this for its own.
 		env["PYTHONUNBUFFERED"] = "1"
 	}
-	if o.Spec.Command.Dir != "" {
-		env["PWD"] = o.Spec.Command.Dir
+	if lr.Spec.Command.Dir != "" {
+		env["PWD"] = lr.Spec.Command.Dir
 	}
 	for _, kv := range c.env {
 		if name, value, ok := strings.Cut(kv, "="); ok && name != "" {
 			env[name] = value
 		}
 	}
-	if o.Spec.UsesSpark() { // last, because spark-submit forwards the variables of the submitter's host
-		l.selectGPUs(env, o)
+	if lr.Spec.UsesSpark() { // last, because spark-submit forwards the variables of the submitter's host
+		l.selectGPUs(env, lr)
 	}
 	env[supervisor.EnvWorkerID] = string(l.Worker)
-	if o.Spec.Kind == model.KindDriver {
-		env[supervisor.EnvDriverID] = string(o.Ref.App)
-		env[supervisor.EnvDriverAttempt] = strconv.Itoa(int(o.Ref.Executor))
+	if lr.Spec.Kind == model.KindDriver {
+		env[supervisor.EnvDriverID] = string(lr.Ref.App)
+		env[supervisor.EnvDriverAttempt] = strconv.Itoa(int(lr.Ref.Executor))
 		if l.Advertise != "" {
 			env[config.EnvDriverBind], env[config.EnvDriverAdvertise] = l.Bind, l.Advertise
 		}
 	} else {
-		env[supervisor.EnvAppID] = string(o.Ref.App)
-		env[supervisor.EnvExecutorID] = strconv.Itoa(int(o.Ref.Executor))
+		env[supervisor.EnvAppID] = string(lr.Ref.App)
+		env[supervisor.EnvExecutorID] = strconv.Itoa(int(lr.Ref.Executor))
 	}
-	setJobVariables(env, o)
-	env[EnvCores] = strconv.Itoa(o.Cores)
-	env[EnvMemoryMiB] = strconv.FormatInt(o.MemoryMiB, 10)
+	setJobVariables(env, lr)
+	env[EnvCores] = strconv.Itoa(lr.Cores)
+	env[EnvMemoryMiB] = strconv.FormatInt(lr.MemoryMiB, 10)
 	env[EnvMasters] = strings.Join(masters, ",")
-	env[EnvLocalDirs] = l.Dir.Scratch(o.Ref.App)
-	if o.Spec.KillGraceMs > 0 {
-		env[EnvKillGraceMs] = strconv.FormatInt(o.Spec.KillGraceMs, 10)
+	env[EnvLocalDirs] = l.Dir.Scratch(lr.Ref.App)
+	if lr.Spec.KillGraceMs > 0 {
+		env[EnvKillGraceMs] = strconv.FormatInt(lr.Spec.KillGraceMs, 10)
 	}
-	if o.Spec.DriverAddr != "" {
-		env[EnvDriverAddr] = o.Spec.DriverAddr
+	if lr.Spec.DriverAddr != "" {
+		env[EnvDriverAddr] = lr.Spec.DriverAddr
 	}
-	if o.Spec.DriverCert != "" {
-		env[EnvDriverCert] = o.Spec.DriverCert
+	if lr.Spec.DriverCert != "" {
+		env[EnvDriverCert] = lr.Spec.DriverCert
 	}
-	if o.Secret != "" {
+	if lr.Secret != "" {
 		env[EnvSecretFile] = filepath.Join(dir, secretFile)
 	}
 	if tlsDir != "" {
 		env[config.EnvTLSDir] = tlsDir
 	}
 	if l.LogURL != "" {
-		env[EnvLogURLStdout] = l.LogURL + logPath(o.Ref, "stdout")
-		env[EnvLogURLStderr] = l.LogURL + logPath(o.Ref, "stderr")
+		env[EnvLogURLStdout] = l.LogURL + logPath(lr.Ref, "stdout")
+		env[EnvLogURLStderr] = l.LogURL + logPath(lr.Ref, "stderr")
 	}
-	if len(o.Resources) > 0 {
+	if len(lr.Resources) > 0 {
 		env[EnvResourcesFile] = filepath.Join(dir, resourcesFile)
 	}
-	for name, addrs := range o.Resources {
+	for name, addrs := range lr.Resources {
 		env[EnvResourcePrefix+envName(name)] = strings.Join(addrs, ",")
 	}
 	out := make([]string, 0, len(env))
@@ -288,12 +288,12 @@ func (l *Launcher) environment(o *wire.LaunchRequest, c command, dir, tlsDir str
 }
 
 // setJobVariables tells the executor of a job its index, and the member of a gang its peers.
-func setJobVariables(env map[string]string, o *wire.LaunchRequest) {
-	index, count := strconv.Itoa(o.Index), strconv.Itoa(o.Spec.Completions)
-	if o.Spec.Kind == model.KindJob {
+func setJobVariables(env map[string]string, lr *wire.LaunchRequest) {
+	index, count := strconv.Itoa(lr.Index), strconv.Itoa(lr.Spec.Completions)
+	if lr.Spec.Kind == model.KindJob {
 		env[model.EnvJobIndex], env[model.EnvJobCount] = index, count
 	}
-	if g := o.Spec.Gang; g != nil && len(g.Hosts) > 0 {
+	if g := lr.Spec.Gang; g != nil && len(g.Hosts) > 0 {
 		env["HEARTH_GANG_RANK"], env["HEARTH_GANG_SIZE"] = index, count
 		env["HEARTH_GANG_HOSTS"], env["HEARTH_GANG_ADDR"] = strings.Join(g.Hosts, ","), g.Hosts[0]
 		env["HEARTH_GANG_PORT"], env["HEARTH_GANG_ATTEMPT"] = strconv.Itoa(g.Port), strconv.Itoa(g.Attempt)
@@ -350,17 +350,17 @@ type resourceEntry struct {
 }
 
 // writeResources writes the process's resource addresses, if any, in Spark's resources file format.
-func writeResources(dir string, o *wire.LaunchRequest) error {
-	if len(o.Resources) == 0 {
+func writeResources(dir string, lr *wire.LaunchRequest) error {
+	if len(lr.Resources) == 0 {
 		return nil
 	}
 	component := componentExecutor
-	if o.Spec.Kind == model.KindDriver {
+	if lr.Spec.Kind == model.KindDriver {
 		component = componentDriver
 	}
-	list := make([]resourceEntry, 0, len(o.Resources))
-	for _, name := range slices.Sorted(maps.Keys(o.Resources)) {
-		e := resourceEntry{Addresses: addressesOf(o, name)}
+	list := make([]resourceEntry, 0, len(lr.Resources))
+	for _, name := range slices.Sorted(maps.Keys(lr.Resources)) {
+		e := resourceEntry{Addresses: addressesOf(lr, name)}
 		e.ID.ComponentName, e.ID.ResourceName = component, name
 		list = append(list, e)
 	}

@@ -19,25 +19,26 @@ import (
 // runAs returns the credentials and the mounts of a process, or nil for the worker's user. It needs the
 // directory of CreateTemp.
 func (l *Launcher) runAs(
-	o *wire.LaunchRequest, user *account.Account, c command, env []string,
+	lr *wire.LaunchRequest, user *account.Account, c command, env []string,
 ) (*supervisor.User, error) {
-	as, sandboxed := l.Accounts.Sandbox(user, l.Dir.Path(), c.paths, env)
+	as, sandboxed := l.Accounts.Sandbox(user, l.Dir.Path(), c.visiblePaths, env)
 	if !sandboxed {
 		return as, nil
 	}
 	m := &as.Mounts
-	// An owner could undo the modes of an environment, or write through its hard links in uv's cache.
+	// Python environments are read-only. Otherwise their owner could chmod them, or change them through the hard
+	// links in uv's cache.
 	m.ReadOnly = filepath.Join(l.Dir.Path(), workdir.PythonDir)
 	if err := l.Accounts.MkdirTrusted(m.ReadOnly); err != nil {
 		return nil, err
 	}
-	temps, err := l.Temps.Use(o.Ref.String(), o.Owner, user)
+	temps, err := l.Temps.Use(lr.Ref.String(), lr.Owner, user)
 	m.Tmp, m.VarTmp = filepath.Join(temps, usertmp.Tmp), filepath.Join(temps, usertmp.VarTmp)
 	// MPI and NCCL reach their peers on the same host through /dev/shm.
-	sparkOnGPUs := o.Spec.Kind == model.KindSpark && len(o.Resources[gpuResource]) > 0
-	sharesShm := o.Spec.Gang != nil || sparkOnGPUs
+	sparkOnGPUs := lr.Spec.Kind == model.KindSpark && len(lr.Resources[gpuResource]) > 0
+	sharesShm := lr.Spec.Gang != nil || sparkOnGPUs
 	if err == nil && sharesShm {
-		m.Shm, err = l.mkdirShm(o.Ref.App, user)
+		m.Shm, err = l.mkdirShm(lr.Ref.App, user)
 	}
 	return as, err
 }

@@ -22,25 +22,26 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// PlaceSecrets writes the secret files of o, and adds its secret variables to req. values holds the secrets
+// PlaceSecrets writes the secret files of lr, and adds its secret variables to req. values holds the secrets
 // by name. It must follow CreateTemp.
 func (l *Launcher) PlaceSecrets(
-	o *wire.LaunchRequest, user *account.Account, values map[string]model.Secret, req *supervisor.StartRequest,
+	lr *wire.LaunchRequest, user *account.Account, values map[string]model.Secret, req *supervisor.StartRequest,
 ) error {
-	if len(o.Spec.Secrets) == 0 {
+	if len(lr.Spec.Secrets) == 0 {
 		return nil
 	}
-	dir := filepath.Join(l.Dir.Path(), workdir.LaunchOf(o.Ref.String()).SecretsDir(), "files") // see MkdirPrivate
+	// The files are one level down, because MkdirPrivate needs a parent that serves only this user.
+	dir := filepath.Join(l.Dir.Path(), workdir.LaunchOf(lr.Ref.String()).SecretsDir(), "files")
 	env, props := map[string]string{}, map[string]string{}
 	var files []model.File
 	addFile := func(variable string, data []byte) {
 		files = append(files, model.File{Name: variable, Mode: 0o400, Data: data})
 		env[variable] = filepath.Join(dir, variable)
 	}
-	for target, name := range o.Spec.Secrets {
+	for target, name := range lr.Spec.Secrets {
 		value := values[name].Reveal()
-		switch variable, file := strings.CutPrefix(target, model.SecretFilePrefix); {
-		case file:
+		switch variable, isFile := strings.CutPrefix(target, model.SecretFilePrefix); {
+		case isFile:
 			addFile(variable, []byte(value))
 		case !utf8.ValidString(value) || strings.Contains(value, "\x00"):
 			return fmt.Errorf("secret %s is binary, so %s cannot hold it; use a target of the form file:VARIABLE",
@@ -52,7 +53,7 @@ func (l *Launcher) PlaceSecrets(
 		}
 	}
 	env[model.EnvSecretVariables] = strings.Join(slices.Sorted(maps.Keys(env)), ",")
-	if len(props) > 0 && o.Spec.Kind == model.KindDriver { // executors get properties from their driver
+	if len(props) > 0 && lr.Spec.Kind == model.KindDriver { // executors get properties from their driver
 		addFile(model.EnvSecretProperties, sparkconf.Encode(props))
 	}
 	err := errors.Join(os.MkdirAll(dir, 0o700), jobfile.WriteAll(dir, files))
@@ -60,7 +61,7 @@ func (l *Launcher) PlaceSecrets(
 		err = errors.Join(user.Give(dir), user.MkdirPrivate(dir, nil))
 	}
 	if err != nil {
-		return fmt.Errorf("write the secrets of %s: %w", o.Ref, err)
+		return fmt.Errorf("write the secrets of %s: %w", lr.Ref, err)
 	}
 	for name, value := range env {
 		req.Env = slices.DeleteFunc(req.Env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })

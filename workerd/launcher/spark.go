@@ -45,63 +45,64 @@ func selectUnchanged(installed []*launch.Installation, require map[string]string
 }
 
 // sparkCommand returns the command of a Spark executor or driver whose directory is dir.
-func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *account.Account, dir string) (command, error) {
-	in, err := l.Spark.Select(o.Spec.Require)
+func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, dir string) (command, error) {
+	in, err := l.Spark.Select(lr.Spec.Require)
 	if err != nil {
 		return command{}, err
 	}
 	paths := launch.Paths{
-		TempDir:    l.Dir.TempPath(o.Ref.String(), user),
+		TempDir:    l.Dir.TempPath(lr.Ref.String(), user),
 		ClassCache: l.caches.path(in, classCache),
 		Bytecode:   l.caches.path(in, bytecodeCache),
-		LogURL:     l.LogURL + "/link/logs/" + o.Ref.String(),
+		LogURL:     l.LogURL + "/link/logs/" + lr.Ref.String(),
 		Open:       user.Open,
 		Dir:        dir,
 	}
-	mkdir := func(dir string) error { return l.mkdirLocal(dir, o, user) }
+	mkdir := func(dir string) error { return l.mkdirLocal(dir, lr, user) }
 	roots, err := l.UsableRoots(in.LocalDirs())
 	if err != nil {
 		return command{}, err
 	}
-	scratch, err := l.Dir.LocalDirs(o.Ref.App, roots, mkdir)
+	scratch, err := l.Dir.LocalDirs(lr.Ref.App, roots, mkdir)
 	if err != nil {
 		return command{}, err
 	}
 	for _, dir := range scratch {
-		paths.LocalDirs = append(paths.LocalDirs, filepath.Join(dir, blocksDir(o.Ref)))
+		paths.LocalDirs = append(paths.LocalDirs, filepath.Join(dir, blocksDir(lr.Ref)))
 	}
-	if len(o.Resources) > 0 {
+	if len(lr.Resources) > 0 {
 		paths.ResourcesFile = filepath.Join(dir, resourcesFile)
 	}
-	p, err := in.Process(o, l.Spark.Node, paths)
+	p, err := in.Process(lr, l.Spark.Node, paths)
 	if err != nil {
 		return command{}, err
 	}
-	if l.Spark.ShuffleService && o.Spec.Kind == model.KindSpark {
-		if err := l.Dir.GrantShuffle(o.Ref.App, l.Spark.Node.SecretOf(o), l.blockReader(o)); err != nil {
+	if l.Spark.ShuffleService && lr.Spec.Kind == model.KindSpark {
+		if err := l.Dir.GrantShuffle(lr.Ref.App, l.Spark.Node.SecretOf(lr), l.shuffleAccountFor(lr)); err != nil {
 			return command{}, err
 		}
 	}
+	sparkDirs := []string{in.Home, in.Env["SPARK_CONF_DIR"]}
 	return command{
-		paths:     slices.Concat([]string{in.Home, in.Env["SPARK_CONF_DIR"]}, scratch, account.OnlyHidden(p.Inputs)),
-		argv:      p.Argv,
-		inherited: in.Env.List(),
-		env:       p.Env.List(),
-		files:     p.Files,
-		limitMiB:  o.Spec.Spark.MemoryLimitMiB,
-		warnings:  p.Warnings,
+		visiblePaths: slices.Concat(sparkDirs, scratch, account.OnlyHidden(p.Inputs)),
+		argv:         p.Argv,
+		inherited:    in.Env.List(),
+		env:          p.Env.List(),
+		files:        p.Files,
+		limitMiB:     lr.Spec.Spark.MemoryLimitMiB,
+		warnings:     p.Warnings,
 	}, nil
 }
 
 // mkdirLocal creates a scratch directory in SPARK_LOCAL_DIRS. As in the work directory, its parent is root's.
-func (l *Launcher) mkdirLocal(dir string, o *wire.LaunchRequest, user *account.Account) error {
+func (l *Launcher) mkdirLocal(dir string, lr *wire.LaunchRequest, user *account.Account) error {
 	if user == nil {
 		return os.MkdirAll(dir, 0o700)
 	}
 	if err := l.Accounts.MkdirTrusted(filepath.Dir(dir)); err != nil {
 		return err
 	}
-	if err := user.MkdirPrivate(dir, l.blockReader(o)); err != nil {
+	if err := user.MkdirPrivate(dir, l.shuffleAccountFor(lr)); err != nil {
 		return err
 	}
 	if user.CannotEnter(dir) {
@@ -110,9 +111,9 @@ func (l *Launcher) mkdirLocal(dir string, o *wire.LaunchRequest, user *account.A
 	return nil
 }
 
-// blockReader returns the account of the shuffle service if it may have to serve the files of o.
-func (l *Launcher) blockReader(o *wire.LaunchRequest) *account.Account {
-	if !l.Spark.ShuffleService || o.Spec.Kind != model.KindSpark {
+// shuffleAccountFor returns the account of the shuffle service if it may have to serve the files of lr.
+func (l *Launcher) shuffleAccountFor(lr *wire.LaunchRequest) *account.Account {
+	if !l.Spark.ShuffleService || lr.Spec.Kind != model.KindSpark {
 		return nil
 	}
 	return l.Accounts.Shuffle()

@@ -89,7 +89,8 @@ func (l *Launcher) ensureCache(ctx context.Context, b cacheBuilder, log hclog.Lo
 	if name == "" || err != nil {
 		return "", err
 	}
-	if user := l.Accounts.Setup(); user != nil { // a cache from a shared account cannot be trusted
+	// The UID in the name keeps the worker from reusing a cache that was built under an account shared with jobs.
+	if user := l.Accounts.Setup(); user != nil {
 		name = fmt.Sprintf("%d-%s", user.UID, name)
 	}
 	path := filepath.Join(l.Dir.Path(), startupCachesDir, name)
@@ -100,6 +101,7 @@ func (l *Launcher) ensureCache(ctx context.Context, b cacheBuilder, log hclog.Lo
 	return path, l.createCache(ctx, b, path)
 }
 
+// createCache builds a cache in a temporary directory, under the setup account, and copies it to path.
 func (l *Launcher) createCache(ctx context.Context, b cacheBuilder, path string) error {
 	user, build := l.Accounts.Setup(), path+".build"
 	relative := filepath.Join(startupCachesDir, filepath.Base(build))

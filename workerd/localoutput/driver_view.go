@@ -17,35 +17,37 @@ import (
 // ShareDriversTemps gives a sandboxed Spark executor the /tmp and /var/tmp that its driver sees. The driver
 // listens at addr, on this host. It commits the files that executors write, and finds none in another directory.
 //
-// This reveals nothing new, because any job can ask for the host's entries with its working directory. It returns
-// false if it cannot tell what the driver sees.
+// This reveals nothing new: any job can see an entry of the host's /tmp by choosing it as its working directory.
+// It returns false if it cannot tell what the driver sees.
 func ShareDriversTemps(req *supervisor.StartRequest, addr netip.AddrPort) bool {
 	if req.RunAs == nil || req.RunAs.Mounts.Tmp == "" {
 		return true
 	}
-	drivers := proc.ListenerMounts(addr)
-	if drivers == nil {
+	driverMounts := proc.ListenerMounts(addr)
+	if driverMounts == nil {
 		return false
 	}
-	copyTemps(&req.RunAs.Mounts, drivers)
+	matchDriverMounts(&req.RunAs.Mounts, driverMounts)
 	return true
 }
 
-func copyTemps(m *shim.Mounts, drivers []*proc.Mount) {
+// matchDriverMounts makes m show the host's /tmp if the driver has no sandbox. Otherwise the owner's /tmp stays, with
+// the host's entries that the driver has mounted in it. The same goes for /var/tmp.
+func matchDriverMounts(m *shim.Mounts, driverMounts []*proc.Mount) {
 	for path, source := range map[string]*string{"/tmp": &m.Tmp, "/var/tmp": &m.VarTmp} {
-		hosts, err := filepath.EvalSymlinks(path)
+		hostDir, err := filepath.EvalSymlinks(path)
 		if err != nil {
 			continue // the shim skips it too
 		}
-		i := slices.IndexFunc(drivers, func(d *proc.Mount) bool {
-			return d.MountPoint == hosts && strings.Contains(d.Root, "/"+workdir.UserTempsDir+"/")
+		private := slices.IndexFunc(driverMounts, func(d *proc.Mount) bool {
+			return d.MountPoint == hostDir && strings.Contains(d.Root, "/"+workdir.UserTempsDir+"/")
 		})
-		if i < 0 { // as in client mode
-			*source = hosts
+		if private < 0 { // the driver has no sandbox, as in client mode
+			*source = hostDir
 			continue
 		}
-		for _, d := range drivers {
-			if d.ParentID == drivers[i].MountID && filepath.Dir(d.MountPoint) == hosts {
+		for _, d := range driverMounts {
+			if d.ParentID == driverMounts[private].MountID && filepath.Dir(d.MountPoint) == hostDir {
 				m.Keep = append(m.Keep, unescapeMountPoint(d.MountPoint))
 			}
 		}

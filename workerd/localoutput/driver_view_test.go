@@ -27,7 +27,7 @@ func TestShareDriversTemps_ClientModeGetsHosts(t *testing.T) {
 
 func TestShareDriversTemps_ClusterModeKeepsSameEntries(t *testing.T) {
 	got := shim.Mounts{Tmp: "/own/tmp", VarTmp: "/own/var"}
-	copyTemps(&got, []*proc.Mount{
+	matchDriverMounts(&got, []*proc.Mount{
 		{MountID: 2, ParentID: 1, Root: "/", MountPoint: "/tmp"},
 		{MountID: 3, ParentID: 2, Root: "/", MountPoint: "/tmp/hidden"},
 		{MountID: 4, ParentID: 2, Root: "/work/user-tmp/ann/tmp", MountPoint: "/tmp"},

@@ -68,7 +68,7 @@ func (s *Finder) recordedAccount(app model.AppID) (user *account.Account, ok boo
 	data, _ := s.dir.Root().ReadFile(filepath.Join(string(app), remoteDriverFile))
 	err := json.Unmarshal(data, &ids)
 	if len(ids) < 2 {
-		return nil, err == nil && ids == nil
+		return nil, err == nil && ids == nil // null stands for the worker's own user
 	}
 	return &account.Account{UID: ids[0], GID: ids[1], Groups: ids[2:]}, err == nil
 }
@@ -81,21 +81,21 @@ func (s *Finder) StrandedOutput(ctx context.Context, ref model.ExecutorRef) stri
 		return ""
 	}
 	record, err := s.dir.Root().Lstat(filepath.Join(string(ref.App), remoteDriverFile))
-	remote := err == nil
+	remoteDriver := err == nil
 	temps, sandboxed := usertmp.EntryOf(s.dir.Root(), workdir.LaunchOf(ref.String()))
-	if !remote && !sandboxed {
+	if !remoteDriver && !sandboxed {
 		return ""
 	}
-	tasks := diagnose.SavedOutput(proclog.Tail(s.dir, filepath.Join(rel, "stderr"), proclog.JVMTailBytes))
+	taskDirs := diagnose.SavedOutput(proclog.Tail(s.dir, filepath.Join(rel, "stderr"), proclog.JVMTailBytes))
 	dir := ""
-	if i := slices.IndexFunc(tasks, inOwnShm); i >= 0 && sandboxed {
-		dir = tasks[i]
-	} else if remote {
+	if i := slices.IndexFunc(taskDirs, inOwnShm); i >= 0 && sandboxed {
+		dir = taskDirs[i]
+	} else if remoteDriver {
 		if sandboxed {
 			dir = s.findOutput(ctx, temps, record.ModTime())
 		}
 		if user, ok := s.recordedAccount(ref.App); ok && dir == "" {
-			dir, _ = hang.Call(s.outputGuard, func() string { return firstUncommitted(user, tasks) })
+			dir, _ = hang.Call(s.outputGuard, func() string { return firstUncommitted(user, taskDirs) })
 		}
 	}
 	if dir == "" {
@@ -127,8 +127,8 @@ func (s *Finder) findOutput(ctx context.Context, temps string, since time.Time) 
 	return ""
 }
 
-// committed reports whether a driver on this host, which another of the user's jobs may have, has marked dir or one
-// of its parents as complete. dir is relative to top.
+// committed reports whether dir or one of its parents has a _SUCCESS file. Another job of the user, whose driver is
+// on this host, may have written such output. dir is relative to top.
 func (s *Finder) committed(ctx context.Context, top, dir string) bool {
 	for ; dir != "." && ctx.Err() == nil; dir = filepath.Dir(dir) {
 		f, err := s.dir.Root().OpenDir(filepath.Join(top, dir))
@@ -147,14 +147,14 @@ func (s *Finder) committed(ctx context.Context, top, dir string) bool {
 // zfsMagic is a type of statfs(2) that package unix lacks.
 const zfsMagic = 0x2fc12fc1
 
-// firstUncommitted returns the first of tasks that still exists on a local file system, or "". On a shared one, the
-// driver may yet commit it. The paths come from a job's log, so it looks only where user can.
-func firstUncommitted(user *account.Account, tasks []string) string {
+// firstUncommitted returns the first of taskDirs that still exists on a local file system, or "". On a shared one,
+// the driver may yet commit it. The paths come from a job's log, so it looks only where user can.
+func firstUncommitted(user *account.Account, taskDirs []string) string {
 	local := []uint32{
 		unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, zfsMagic,
 		unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC,
 	}
-	for _, task := range tasks {
+	for _, task := range taskDirs {
 		f, err := user.Open(task)
 		if err != nil {
 			continue

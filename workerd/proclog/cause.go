@@ -67,7 +67,8 @@ func JVMTails(w jobfile.Tree, dir string) (stdout, stderr string) {
 	return Tail(w, filepath.Join(dir, "stdout"), JVMTailBytes), Tail(w, filepath.Join(dir, "stderr"), JVMTailBytes)
 }
 
-// Sanitize makes f safe for the masters to store.
+// Sanitize makes f safe for the masters to store. For a process with secrets, it drops all that comes from the
+// output, and points to the log if no known cause remains.
 func Sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnose.Finding {
 	switch {
 	case !hasSecrets(w, ref):

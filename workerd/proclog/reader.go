@@ -25,10 +25,10 @@ import (
 )
 
 const (
-	maxLogReaders      = 160 // 70 for one user
+	maxLogReaders      = 160 // limit.Pool lets one user take 70 of them
 	maxRotatedSegments = 100
 	maxSegmentBytes    = 1 << 50 // keeps sparse files from overflowing offsets
-	eventOffsetBits    = 50      // the same for a forged name
+	eventOffsetBits    = 50      // keeps the forged name of an event log's file from overflowing offsets
 	followPoll         = 100 * time.Millisecond
 )
 
@@ -64,7 +64,8 @@ func (l *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 	alive := func() bool { return l.alive(ctx, req.Ref) }
 	t := &tail{root: l.dir.Root(), path: rel + "/" + string(req.Stream), send: send, alive: alive}
 	defer t.close()
-	return t.run(ctx, req.Offset, req.Follow && req.Stream != api.LogEvents) // the client names the log
+	// The errors do not name the log, because the client does. An event log cannot be followed.
+	return t.run(ctx, req.Offset, req.Follow && req.Stream != api.LogEvents)
 }
 
 // Log is an open log, as it was when it was opened.
@@ -110,7 +111,7 @@ type tail struct {
 	send  func(api.LogChunk) error
 	alive func() bool
 
-	segments  []*os.File // unfinished segments, oldest first
+	segments  []*os.File // not yet read to their end, oldest first
 	offset    int64      // of the next byte
 	buf       []byte
 	truncated bool // requested output before offset was deleted
@@ -154,7 +155,7 @@ func (t *tail) run(ctx context.Context, offset int64, follow bool) error {
 		if !follow {
 			return nil
 		}
-		rotated, err := t.rotated(ctx)
+		rotated, err := t.followRotation(ctx)
 		if err != nil {
 			return err
 		}
@@ -185,7 +186,7 @@ func (t *tail) openAll() error {
 	if filepath.Base(t.path) == string(api.LogEvents) {
 		open = t.openEvents
 	}
-	for range maxRotatedSegments {
+	for range maxRotatedSegments { // repeat while a rotation moves the mark during the attempt
 		mark := t.mark()
 		err := open()
 		for _, f := range t.segments {
@@ -210,6 +211,7 @@ func (t *tail) openAll() error {
 	return fmt.Errorf("%s rotates faster than it can be opened: %w", t.path, model.ErrUnavailable)
 }
 
+// mark returns the record of the last rotation, from which the offset of the oldest segment follows.
 func (t *tail) mark() logfile.Mark {
 	text, _ := t.root.Readlink(t.path + logfile.MarkSuffix) // there is none before the first rotation
 	return logfile.ParseMark(text)
@@ -339,8 +341,8 @@ func (t *tail) drain(ctx context.Context) error {
 	}
 }
 
-// rotated reports whether the log was rotated, and if so continues in the newer segments.
-func (t *tail) rotated(ctx context.Context) (bool, error) {
+// followRotation reports whether the log was rotated, and if so continues in the newer segments.
+func (t *tail) followRotation(ctx context.Context) (bool, error) {
 	last := t.segments[0]
 	info, err := last.Stat()
 	if err != nil {

@@ -35,7 +35,7 @@ type Purger struct {
 	temps    *usertmp.Store
 	python   *python.Cache
 
-	purges      sync.Map      // for each removed user, a channel of capacity 1 that serializes Purge
+	userLocks   sync.Map      // for each removed user, a channel of capacity 1 that serializes Purge
 	generations sync.Map      // for each removed user, the int64 in generationsDir
 	discarded   chan struct{} // capacity 1
 }
@@ -54,7 +54,8 @@ func (p *Purger) Purged(user string, generation int64) (bool, error) {
 		if !ok {
 			return false, nil
 		}
-		// The work directory was removed. A second purge would kill the user's new work.
+		// The file went with the work directory, so restore it from memory. A second purge would kill the user's
+		// new work.
 		return known.(int64) >= generation, p.recordGeneration(user, known.(int64))
 	}
 	if err != nil {
@@ -81,7 +82,7 @@ func (p *Purger) recordGeneration(user string, generation int64) error {
 // work under that name would use: an allocated home, the /tmp of the sandbox, Python environments and uv's cache. It
 // does nothing if the files already belong to generation. The executors themselves must have exited.
 func (p *Purger) Purge(ctx context.Context, user string, generation int64, supervisorPID int) error {
-	lock, _ := p.purges.LoadOrStore(user, make(chan struct{}, 1))
+	lock, _ := p.userLocks.LoadOrStore(user, make(chan struct{}, 1))
 	select {
 	case lock.(chan struct{}) <- struct{}{}:
 		defer func() { <-lock.(chan struct{}) }()

@@ -33,23 +33,24 @@ import (
 // envPrefix starts the variables that Hearth sets. A build inherits none of them.
 const envPrefix = "HEARTH_"
 
-// key identifies the environment that c builds for the owner of o.
-func (b *Builder) key(o *wire.LaunchRequest, user *account.Account, c uv.Command) string {
-	secrets := strings.Split(model.FormatSecrets(o.Spec.Secrets), ",") // by name, because keys are logged
-	settings := slices.DeleteFunc(slices.Concat(o.Spec.Command.Env, secrets), func(kv string) bool {
+// key identifies the environment that c builds for the owner of lr.
+func (b *Builder) key(lr *wire.LaunchRequest, user *account.Account, c uv.Command) string {
+	secrets := strings.Split(model.FormatSecrets(lr.Spec.Secrets), ",") // by name, because keys are logged
+	settings := slices.DeleteFunc(slices.Concat(lr.Spec.Command.Env, secrets), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return !c.DependsOn(name)
 	})
-	return b.ownersKey(o, user, fmt.Sprintf("%#v %q", c, settings))
+	return b.ownersKey(lr, user, fmt.Sprintf("%#v %q", c, settings))
 }
 
-func (b *Builder) ownersKey(o *wire.LaunchRequest, user *account.Account, what string) string {
+// ownersKey returns a name for what, which differs by owner, generation of the owner (see package purge), UID and boot.
+func (b *Builder) ownersKey(lr *wire.LaunchRequest, user *account.Account, what string) string {
 	uid := os.Geteuid()
 	if user != nil {
 		uid = user.UID
 	}
-	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %d %s", b.BootID, o.Owner, o.Generation, uid, what))
-	return fmt.Sprintf("%s%.12x", ownerPrefix(o.Owner), digest)
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %d %s", b.BootID, lr.Owner, lr.Generation, uid, what))
+	return fmt.Sprintf("%s%.12x", ownerPrefix(lr.Owner), digest)
 }
 
 // build is one run of uv in a new directory. The caller starts request, and must call close.
@@ -66,28 +67,28 @@ type build struct {
 // IsBuild reports whether a key in the supervisor is that of a build.
 func IsBuild(key string) bool { return strings.HasPrefix(key, workdir.PythonDir+"/") }
 
-// newBuild prepares to run c with the account, sandbox and limits of o.
-func (b *Builder) newBuild(o *wire.LaunchRequest, user *account.Account, c uv.Command) (*build, error) {
-	if slices.Contains(c.Argv, b.Tool.Path) { // otherwise it only lists the host's packages
+// newBuild prepares to run c with the account, sandbox and limits of lr.
+func (b *Builder) newBuild(lr *wire.LaunchRequest, user *account.Account, c uv.Command) (*build, error) {
+	if slices.Contains(c.Argv, b.Tool.Path) { // a command without uv only lists the host's packages
 		if err := checkWheels(b.Accounts, b.Tool.Index); err != nil {
 			return nil, err
 		}
 	}
 	// The name is new each time, because an interrupted build may still be writing.
-	name := b.key(o, user, c) + "-" + rand.Text()[:8]
+	name := b.key(lr, user, c) + "-" + rand.Text()[:8]
 	// Owners do not share uv's cache, because uv links its files into environments.
-	uvCache := b.ownersKey(o, user, "") + cacheSuffix
+	uvCache := b.ownersKey(lr, user, "") + uvCacheSuffix
 	run := &build{
 		cache:   b.Cache,
 		entry:   filepath.Join(workdir.PythonDir, name),
 		uvCache: filepath.Join(workdir.PythonDir, uvCache),
 	}
-	run.release = b.Cache.Hold(o.Ref, run.entry, run.uvCache)
+	run.release = b.Cache.Hold(lr.Ref, run.entry, run.uvCache)
 	if err := b.createDirs(run, user, c); err != nil {
 		run.close()
 		return nil, err
 	}
-	run.request = b.startRequest(run, o, user, c)
+	run.request = b.startRequest(run, lr, user, c)
 	return run, nil
 }
 
@@ -129,11 +130,11 @@ func (b *Builder) createDirs(run *build, user *account.Account, c uv.Command) er
 
 // startRequest returns the request that makes the supervisor run c.
 func (b *Builder) startRequest(
-	run *build, o *wire.LaunchRequest, user *account.Account, c uv.Command,
+	run *build, lr *wire.LaunchRequest, user *account.Account, c uv.Command,
 ) supervisor.StartRequest {
 	cwd, temp, uvCache := run.paths()
-	cores := strconv.Itoa(max(o.Cores, 1))
-	env := launch.ParseEnv(slices.Concat(user.Environ(b.Environ), o.Spec.Command.Env))
+	cores := strconv.Itoa(max(lr.Cores, 1))
+	env := launch.ParseEnv(slices.Concat(user.Environ(b.Environ), lr.Spec.Command.Env))
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, envPrefix) || selectsPython(name) })
 	maps.Copy(env, launch.Env{
 		supervisor.EnvWorkerID: string(b.Worker), supervisor.EnvAppID: run.entry, supervisor.EnvExecutorID: "0",
@@ -147,13 +148,13 @@ func (b *Builder) startRequest(
 		Dir:       cwd,
 		Stdout:    filepath.Join(cwd, "stdout"),
 		Stderr:    filepath.Join(cwd, "stderr"),
-		Cores:     o.Cores,
-		MemoryMiB: o.MemoryMiB,
+		Cores:     lr.Cores,
+		MemoryMiB: lr.MemoryMiB,
 	}
-	if o.Spec.EnforceMemory {
-		req.MemoryLimitMiB = o.MemoryMiB
-	} else if o.Spec.Spark != nil {
-		req.MemoryLimitMiB = o.Spec.Spark.MemoryLimitMiB
+	if lr.Spec.EnforceMemory {
+		req.MemoryLimitMiB = lr.MemoryMiB
+	} else if lr.Spec.Spark != nil {
+		req.MemoryLimitMiB = lr.Spec.Spark.MemoryLimitMiB
 	}
 	as, sandboxed := b.Accounts.Sandbox(user, b.Cache.dir.Path(), []string{b.Tool.Path, b.Tool.Index}, req.Env)
 	if sandboxed {
@@ -163,7 +164,8 @@ func (b *Builder) startRequest(
 	return req
 }
 
-// output returns the end of a file of the build, such as "stdout". It is long enough to show that a lock is too large.
+// output returns the end of a file of the build, such as "stdout". It reads one byte more than a lock may have, so
+// that a lock that is too large is noticed.
 func (run *build) output(stream string) string {
 	return proclog.Tail(run.cache.dir, filepath.Join(run.entry, OwnersDir, stream), model.MaxPythonLockBytes+1)
 }
@@ -220,7 +222,7 @@ func (p *preparation) runUV(ctx context.Context, c uv.Command, succeeded func(*b
 		}
 	}
 	err = errors.New(message)
-	if permanent {
+	if permanent { // an empty index makes good requirements look bad, so its error comes first
 		return cmp.Or[error](p.builder.Tool.CheckIndex(), reconcile.RequirementsError{Err: err})
 	}
 	return err

@@ -22,8 +22,8 @@ const (
 	// prepareTimeout bounds the preparation of an environment. It is below model.MaxFetchMs.
 	prepareTimeout = 30 * time.Minute
 	// A launch polls for the leader's lock at intervals that grow between these two.
-	firstLockPoll = 5 * time.Millisecond
-	lastLockPoll  = 200 * time.Millisecond
+	minLockPoll = 5 * time.Millisecond
+	maxLockPoll = 200 * time.Millisecond
 )
 
 var errPrepareTimeout = fmt.Errorf(
@@ -108,15 +108,17 @@ func (p *preparation) watch(ctx context.Context) (_ context.Context, stop func()
 	}
 }
 
+// flight is a call of share whose work is running.
 type flight struct {
 	app  model.AppID
 	done chan struct{}
 	err  error
 }
 
-// share runs work, or waits for the call that is already running under key. If that one is canceled, or has the
-// limits and credentials of another application, share returns nil. Callers must therefore check for the result and
-// repeat. Unlike with singleflight, work never outlives the launch whose resources it uses.
+// share runs work, or waits for the call that is already running under key. A waiter gets that call's error only
+// if both serve the same application, because another one has other limits and credentials. It also gets nil if
+// that call was canceled. So nil does not mean success: callers must look for the result, and repeat.
+// Unlike with singleflight, work never outlives the launch whose resources it uses.
 func (b *Builder) share(ctx context.Context, key string, app model.AppID, work func() error) error {
 	own := &flight{app: app, done: make(chan struct{})}
 	if other, running := b.flights.LoadOrStore(key, own); running {

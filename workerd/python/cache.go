@@ -26,10 +26,10 @@ import (
 // The cache has an entry for each Python environment, and one for each owner's uv cache. An entry belongs to the
 // worker, except for its OwnersDir and buildTempDir.
 const (
-	cacheSuffix  = ".cache"
-	buildTempDir = "tmp"
-	readyFile    = "ready" // the build has succeeded
-	usersDir     = "apps"  // has a file for each application that may be using the environment
+	uvCacheSuffix = ".cache"
+	buildTempDir  = "tmp"
+	readyFile     = "ready" // the build has succeeded
+	appsDir       = "apps"  // has a file for each application that may be using the environment
 )
 
 // OwnersDir is the part of an entry that belongs to its owner's account.
@@ -87,10 +87,10 @@ func (c *Cache) Builds(entry string) []model.ExecutorRef {
 // recordUse notes that app uses an entry. The note is on disk because processes outlive the worker.
 // An entry's mtime is its last use.
 func (c *Cache) recordUse(entry string, app model.AppID) error {
-	root, users := c.dir.Root(), filepath.Join(entry, usersDir)
+	root, apps := c.dir.Root(), filepath.Join(entry, appsDir)
 	return errors.Join(
-		root.MkdirAll(users, 0o700),
-		root.WriteFile(filepath.Join(users, string(app)), nil, 0o600),
+		root.MkdirAll(apps, 0o700),
+		root.WriteFile(filepath.Join(apps, string(app)), nil, 0o600),
 		root.Chtimes(entry, time.Time{}, time.Now()),
 	)
 }
@@ -131,18 +131,19 @@ func (c *Cache) use(key string, app model.AppID, user *account.Account) (venv st
 // Discard keeps new processes from using an environment.
 func (c *Cache) Discard(entry string) { _ = c.dir.Root().Remove(filepath.Join(entry, readyFile)) }
 
-// retire renames an entry unless it is in use, and returns the new name or "". Without force, it spares
-// the entries that a later job could use.
-func (c *Cache) retire(entry string, force bool, inUse func(model.AppID) bool) string {
+// retire renames an entry so that no launch finds it, and returns the new name. It returns "" if the entry is in
+// use, or if spareReusable is set and a later job could use it. It also drops the notes of recordUse for
+// applications that are gone.
+func (c *Cache) retire(entry string, spareReusable bool, inUse func(model.AppID) bool) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	users := filepath.Join(entry, usersDir)
-	err := jobfile.RemoveBut(c.dir.Root(), users, func(app string) bool { return inUse(model.AppID(app)) })
-	if err != nil || len(jobfile.Names(c.dir.Root(), users)) > 0 || len(c.builds[entry]) > 0 {
+	apps := filepath.Join(entry, appsDir)
+	err := jobfile.RemoveBut(c.dir.Root(), apps, func(app string) bool { return inUse(model.AppID(app)) })
+	if err != nil || len(jobfile.Names(c.dir.Root(), apps)) > 0 || len(c.builds[entry]) > 0 {
 		return ""
 	}
-	reusable := c.ready(entry) || strings.HasSuffix(entry, cacheSuffix)
-	if reusable && !force {
+	reusable := c.ready(entry) || strings.HasSuffix(entry, uvCacheSuffix)
+	if reusable && spareReusable {
 		return ""
 	}
 	c.Discard(entry)
@@ -157,8 +158,9 @@ func (c *Cache) retire(entry string, force bool, inUse func(model.AppID) bool) s
 // until enough returns true.
 func (c *Cache) Evict(ctx context.Context, enough func() bool) {
 	used := map[string]time.Time{}
-	remove := func(entry string, force bool) bool {
-		retired := c.retire(entry, force, func(app model.AppID) bool { return c.inUse(ctx, app) })
+	const onlyInterrupted, evenReusable = true, false
+	remove := func(entry string, spareReusable bool) bool {
+		retired := c.retire(entry, spareReusable, func(app model.AppID) bool { return c.inUse(ctx, app) })
 		if retired == "" {
 			return false
 		}
@@ -170,7 +172,7 @@ func (c *Cache) Evict(ctx context.Context, enough func() bool) {
 	var entries []string
 	for _, name := range jobfile.Names(c.dir.Root(), workdir.PythonDir) {
 		entry := filepath.Join(workdir.PythonDir, name)
-		if info, err := c.dir.Root().Lstat(entry); err == nil && !remove(entry, false) {
+		if info, err := c.dir.Root().Lstat(entry); err == nil && !remove(entry, onlyInterrupted) {
 			entries = append(entries, entry)
 			used[entry] = info.ModTime()
 		}
@@ -180,7 +182,7 @@ func (c *Cache) Evict(ctx context.Context, enough func() bool) {
 	}
 	slices.SortFunc(entries, func(a, b string) int { return used[a].Compare(used[b]) })
 	for _, entry := range entries {
-		if remove(entry, true) && enough() {
+		if remove(entry, evenReusable) && enough() {
 			return
 		}
 	}
@@ -192,17 +194,17 @@ func (c *Cache) unused(ctx context.Context) map[string]int64 {
 	sizes := map[string]int64{}
 	for _, name := range jobfile.Names(c.dir.Root(), workdir.PythonDir) {
 		entry := filepath.Join(workdir.PythonDir, name)
-		if len(c.Builds(entry)) == 0 && len(jobfile.Names(c.dir.Root(), filepath.Join(entry, usersDir))) == 0 {
+		if len(c.Builds(entry)) == 0 && len(jobfile.Names(c.dir.Root(), filepath.Join(entry, appsDir))) == 0 {
 			sizes[entry] = dirtree.Size(ctx, c.dir.Root(), entry, 0)
 		}
 	}
 	return sizes
 }
 
-// Prune enforces the budget. Entries share files, so a removal can enlarge the others. It therefore
-// measures again, but only once the last measurement says that it has removed enough.
+// Prune enforces the budget. Entries share files through hard links, so a removal can enlarge the others. It
+// therefore measures again, but only once the last measurement says that it has removed enough.
 func (c *Cache) Prune(ctx context.Context) {
-	var sizes map[string]int64
+	var sizes map[string]int64 // empty at first, so the first check measures
 	withinBudget := func() bool {
 		var bytes int64
 		for entry, size := range sizes {

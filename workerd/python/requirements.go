@@ -22,9 +22,9 @@ func (p *preparation) installRequirements(ctx context.Context) error {
 	for err == nil && p.currentLock(ctx) == "" {
 		err = p.builder.share(ctx, string(p.Request.Ref.App), p.Request.Ref.App, func() error { return p.resolve(ctx) })
 	}
-	accepted := spec.PythonLock != "" // by another worker
+	resolvedElsewhere := spec.PythonLock != "" // the launch request already came with a lock
 	if err != nil && ctx.Err() == nil && p.currentLock(ctx) != "" {
-		accepted = true // this worker could not resolve the requirements, but another one has
+		resolvedElsewhere = true // this worker could not resolve the requirements, but another one has
 		err = nil
 	}
 	if err == nil {
@@ -34,7 +34,7 @@ func (p *preparation) installRequirements(ctx context.Context) error {
 		err = p.install(ctx, p.builder.Tool.Install(spec.Python, p.sparkRelease(), p.currentLock(ctx)))
 	}
 	// Requirements that another worker could resolve are not at fault for a failure here.
-	if bad, ok := errors.AsType[reconcile.RequirementsError](err); ok && accepted {
+	if bad, ok := errors.AsType[reconcile.RequirementsError](err); ok && resolvedElsewhere {
 		err = bad.Err
 	}
 	return err
@@ -72,7 +72,7 @@ func (p *preparation) resolve(ctx context.Context) error {
 		}
 		return p.Agent.ProposePythonLock(ctx, lock)
 	})
-	for backoff := retry.New(firstLockPoll, lastLockPoll); err == nil && p.currentLock(ctx) == ""; {
+	for backoff := retry.New(minLockPoll, maxLockPoll); err == nil && p.currentLock(ctx) == ""; {
 		err = backoff.Wait(ctx)
 	}
 	return err

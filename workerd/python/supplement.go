@@ -32,7 +32,7 @@ const (
 var errSupplementTimeout = fmt.Errorf("not ready after %s; use a closer index", supplementTimeout)
 
 // supplement gives a Spark process without requirements the packages that PySpark needs and the host lacks
-// (ADR 0033). A registration does not reveal whether an application uses Python, so a failed build is only a warning.
+// (ADR 0033). The worker cannot tell whether the application will use Python, so a failed build is only a warning.
 func (p *preparation) supplement(ctx context.Context) (Env, error) {
 	if !launch.MayRunPython(&p.Request.Spec) || !p.builder.HasUV() {
 		return Env{}, nil
@@ -138,7 +138,8 @@ func (p *preparation) findMissing(ctx context.Context, host hostPython) (string,
 	return listing.missing, nil
 }
 
-// unlessFailed runs build, or returns its recent error. An index that is down thus delays few launches.
+// unlessFailed runs build, unless it has failed within supplementRetryDelay. It then returns that error again, so
+// that an index that is down delays few launches.
 func (b *Builder) unlessFailed(key string, build func() error) error {
 	if err, found := b.failures.get(key); found {
 		return err

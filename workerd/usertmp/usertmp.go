@@ -30,7 +30,7 @@ const (
 	launchLink = "user-tmp"
 	// maxTempAge is how long an unused entry of such a /tmp is kept.
 	maxTempAge = 7 * 24 * time.Hour
-	// maxSweepTime is how long after the start of a sweep an atime can be that of a real read.
+	// maxSweepTime is how long Expire may run. An atime that is further after its start is forged.
 	maxSweepTime = time.Hour
 )
 
@@ -108,8 +108,8 @@ func (s *Store) Expire(ctx context.Context, now time.Time) error {
 // directories, which the worker's own walks change. A socket or FIFO counts as used while its owner has a process,
 // because traffic changes none of its times. It returns true if ctx is canceled.
 func (s *Store) usedRecently(ctx context.Context, entry string, now time.Time, ownerRuns bool) bool {
-	ctx, found := context.WithCancel(ctx)
-	defer found()
+	ctx, stopWalk := context.WithCancel(ctx) // a canceled ctx is also the result
+	defer stopWalk()
 	limit := now.Add(-maxTempAge)
 	dirtree.Visit(ctx, s.dir.Root(), entry, func(st *unix.Stat_t) {
 		readAt, kind := time.Unix(st.Atim.Unix()), st.Mode&unix.S_IFMT
@@ -117,14 +117,14 @@ func (s *Store) usedRecently(ctx context.Context, entry string, now time.Time, o
 		isChannel := kind == unix.S_IFSOCK || kind == unix.S_IFIFO
 		mayBeOpen := ownerRuns && isChannel
 		if wasRead || mayBeOpen || jobfile.ChangedSince(st, limit) {
-			found()
+			stopWalk()
 		}
 	})
 	return ctx.Err() != nil
 }
 
-// isMountPoint reports whether the shim has created an entry to show one of the host's there. Removing it would
-// unmount that in the running processes.
+// isMountPoint reports whether entry is an empty placeholder on which a sandbox mounts one of the host's files or
+// directories (see package shim). Removing it would unmount that in the running processes.
 func (s *Store) isMountPoint(entry string) bool {
 	info, err := s.dir.Root().Lstat(entry)
 	switch {

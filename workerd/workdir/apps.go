@@ -68,17 +68,19 @@ func (w *Dir) ScratchApps() ([]model.AppID, error) {
 	return out, nil
 }
 
-// hasScratch reports whether an application may still be running, although it has no process here.
+// hasScratch reports whether an application's scratch directory exists. If so, the application may still be
+// running, even if it has no process here.
 func (w *Dir) hasScratch(app string) bool {
 	_, err := w.Root().Lstat(filepath.Join(app, ScratchDir))
 	return err == nil
 }
 
-// UIDOf returns the UID under which an application has run.
+// UIDOf returns the UID under which an application has run: the owner of its executor directories. If none belongs
+// to another user, it returns the worker's UID.
 func (w *Dir) UIDOf(app string) int {
 	for _, name := range jobfile.Names(w.Root(), app) {
 		if _, err := strconv.Atoi(name); err != nil {
-			continue
+			continue // not an executor's directory
 		}
 		if info, err := w.Root().Lstat(filepath.Join(app, name)); err == nil && jobfile.Owner(info) != os.Geteuid() {
 			return jobfile.Owner(info)

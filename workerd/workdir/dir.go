@@ -27,8 +27,8 @@ type Dir struct {
 
 	tempsLink atomic.Pointer[string] // set by LinkTemps
 
-	apps       sync.Mutex // serializes CreateApp, LinkLocalDir and GrantShuffle
-	localRoots sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
+	appsMu     sync.Mutex // serializes CreateApp, LinkLocalDir and GrantShuffle
+	rootGuards sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
 	paused     sync.Map   // for each application in PauseLaunches, a channel that is closed afterwards
 }
 
@@ -47,15 +47,15 @@ func Open(path string) (*Dir, error) {
 
 // openDir is the directory that was at the path when it was opened.
 type openDir struct {
-	root   *os.Root
-	lock   *datadir.Lock
-	locked fs.FileInfo // of the lock file
+	root     *os.Root
+	lock     *datadir.Lock
+	lockFile fs.FileInfo
 }
 
 // Root returns the directory that is open now. Reopen closes it.
-func (w *Dir) Root() dirtree.Root { return w.below(w.open.Load().root) }
+func (w *Dir) Root() dirtree.Root { return w.asTreeRoot(w.open.Load().root) }
 
-func (w *Dir) below(root *os.Root) dirtree.Root {
+func (w *Dir) asTreeRoot(root *os.Root) dirtree.Root {
 	return dirtree.Root{Root: root, SameUser: w.sameUser.Load()}
 }
 
@@ -69,7 +69,7 @@ func (w *Dir) switchesUsers() bool { return os.Geteuid() == 0 && !w.sameUser.Loa
 // Removed reports whether the directory or its lock file was removed or replaced since it was opened.
 func (w *Dir) Removed() bool {
 	info, err := os.Stat(filepath.Join(w.path, state.LockFile))
-	return err != nil || !os.SameFile(info, w.open.Load().locked)
+	return err != nil || !os.SameFile(info, w.open.Load().lockFile)
 }
 
 // Reopen creates and locks the directory again after Removed returned true. Calls must not be
@@ -83,7 +83,7 @@ func (w *Dir) Reopen() error {
 		return fmt.Errorf("work directory: %w", err)
 	}
 	next := &openDir{lock: lock}
-	next.locked, err = os.Stat(filepath.Join(w.path, state.LockFile))
+	next.lockFile, err = os.Stat(filepath.Join(w.path, state.LockFile))
 	if err == nil {
 		next.root, err = os.OpenRoot(w.path)
 	}
@@ -136,10 +136,10 @@ func (w *Dir) PauseLaunches(app model.AppID) (resume func()) {
 }
 
 // CreateApp creates an application's directory, marker and scratch directory. Calls are serialized
-// so that a half-created directory is not mistaken for a foreign one.
+// so that a half-created directory is not mistaken for one that no worker has created.
 func (w *Dir) CreateApp(app, user string) error {
-	w.apps.Lock()
-	defer w.apps.Unlock()
+	w.appsMu.Lock()
+	defer w.appsMu.Unlock()
 	marker := filepath.Join(app, MarkerFile)
 	if w.Complete(app) {
 		return nil
@@ -149,7 +149,7 @@ func (w *Dir) CreateApp(app, user string) error {
 	case err == nil:
 		err = w.Root().WriteFile(marker, []byte(user), 0o600)
 	case errors.Is(err, fs.ErrExist):
-		// A crash may have left it without a marker. It is foreign only if it has other contents.
+		// A crash may have left it without a marker. It is someone else's only if it has other contents.
 		err = w.checkOurs(app)
 		if err == nil {
 			err = w.Root().WriteFile(marker, []byte(user), 0o600)
@@ -177,6 +177,7 @@ func (w *Dir) Complete(app string) bool {
 	return err == nil
 }
 
+// checkOurs fails unless an application's directory has a marker, or holds only what CreateApp creates.
 func (w *Dir) checkOurs(app string) error {
 	if _, err := w.Root().Lstat(filepath.Join(app, MarkerFile)); err == nil {
 		return nil

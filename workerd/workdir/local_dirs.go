@@ -51,10 +51,11 @@ func (w *Dir) LocalDirs(app model.AppID, roots []string, mkdir func(string) erro
 	return dirs, nil
 }
 
-// LinkLocalDir returns the path of the application's directory below root, without touching root.
+// LinkLocalDir returns the path of the application's directory below root. The first call chooses the path and
+// records it as a symlink in the work directory. It does not touch root.
 func (w *Dir) LinkLocalDir(app model.AppID, root string) (string, error) {
-	w.apps.Lock()
-	defer w.apps.Unlock()
+	w.appsMu.Lock()
+	defer w.appsMu.Unlock()
 	for _, dir := range w.LinkedDirs(app) {
 		if filepath.Dir(dir) == root {
 			return dir, nil
@@ -69,8 +70,8 @@ func (w *Dir) LinkLocalDir(app model.AppID, root string) (string, error) {
 
 // OnLocalRoot runs call, which accesses root, and fails if root hangs.
 func (w *Dir) OnLocalRoot(root string, call func() error) error {
-	guard, _ := w.localRoots.LoadOrStore(root, hang.NewGuard(localRootTimeout))
-	if err, ok := hang.Call(guard.(*hang.Guard), call); ok {
+	guard, _ := w.rootGuards.LoadOrStore(root, hang.NewGuard(localRootTimeout))
+	if err, inTime := hang.Call(guard.(*hang.Guard), call); inTime {
 		return err
 	}
 	return fmt.Errorf("%s: %w for %s; check for a hung mount", root, errNoResponse, localRootTimeout)
@@ -92,7 +93,8 @@ func (w *Dir) LinkedDirs(app model.AppID) []string {
 	return dirs
 }
 
-// InAppDir calls f with one of an application's directories, if it exists. It fails if the volume hangs.
+// InAppDir calls f with dir, which is one of LinkedDirs. It does nothing if dir is missing, or is not the
+// directory that the worker created. It fails if the volume hangs.
 func (w *Dir) InAppDir(dir string, f func(dirtree.Root) error) error {
 	var root *os.Root
 	var checked fs.FileInfo
@@ -102,7 +104,7 @@ func (w *Dir) InAppDir(dir string, f func(dirtree.Root) error) error {
 		if err != nil || !info.IsDir() || jobfile.Owner(info) != os.Geteuid() {
 			return fs.ErrNotExist
 		}
-		if w.switchesUsers() && info.Mode()&0o022 != 0 { // a job can have moved it here
+		if w.switchesUsers() && info.Mode()&0o022 != 0 { // writable by others, so a job may have moved it here
 			return fs.ErrNotExist
 		}
 		checked = info
@@ -117,8 +119,8 @@ func (w *Dir) InAppDir(dir string, f func(dirtree.Root) error) error {
 		return err
 	}
 	opened, err := root.Stat(".")
-	if err == nil && os.SameFile(checked, opened) {
-		err = f(w.below(root))
+	if err == nil && os.SameFile(checked, opened) { // otherwise it was replaced after the check
+		err = f(w.asTreeRoot(root))
 	}
 	return errors.Join(err, root.Close())
 }
@@ -132,7 +134,7 @@ func (w *Dir) removeLocalDirs(app model.AppID) error {
 }
 
 func (w *Dir) removeLocalDir(app model.AppID, dir string) error {
-	if !w.switchesUsers() { // the processes could also change dir itself
+	if !w.switchesUsers() { // the processes could also change dir itself, so skip the checks of InAppDir
 		// LocalDirs may have failed to create it.
 		err := w.OnLocalRoot(filepath.Dir(dir), func() error {
 			_, err := os.Lstat(dir)
@@ -147,7 +149,8 @@ func (w *Dir) removeLocalDir(app model.AppID, dir string) error {
 	}
 	return w.InAppDir(dir, func(root dirtree.Root) error {
 		if scratch, err := os.Lstat(w.Scratch(app)); err == nil {
-			// While it is root's, all directories in it count as foreign.
+			// Give ShmDir to the application's user. While root owns it, dirtree takes the user's directories
+			// in it for foreign ones.
 			_ = root.Lchown(ShmDir, jobfile.Owner(scratch), -1) // most applications have none
 		}
 		if err := errors.Join(dirtree.Remove(root, ScratchDir), dirtree.Remove(root, ShmDir)); err != nil {
@@ -160,7 +163,8 @@ func (w *Dir) removeLocalDir(app model.AppID, dir string) error {
 	})
 }
 
-// linkForeign lists a directory on another volume among the foreign ones, so that the operator finds it.
+// linkForeign links dir, which holds foreign directories on another volume, into the work directory's
+// dirtree.ForeignDir, so that the operator finds it.
 func (w *Dir) linkForeign(dir string) error {
 	if err := w.Root().MkdirAll(dirtree.ForeignDir, 0o700); err != nil {
 		return err

@@ -35,7 +35,7 @@ const failureFile = ".hearth-last-failure"
 
 // Retention limits the directories kept for finished applications and terminated processes.
 type Retention struct {
-	Apps   int
+	Apps   int // the number of finished applications
 	Age    time.Duration
 	Budget int64 // bytes of the whole work directory; 0 = no limit
 }
@@ -95,11 +95,12 @@ func (w *Dir) ProtectedExecutor(app string, now time.Time) (executor string, ok 
 	return strconv.FormatUint(newest, 10), found
 }
 
-// Usage is an amount by UID.
+// Usage is an amount by UID: bytes, or a number of directories.
 type Usage map[int]int64
 
 // FairShare returns the largest amount to which users can be limited so that together they have at most
-// total (max-min fairness). A user below it loses nothing, however much the others have.
+// total (max-min fairness). A user below it loses nothing, however much the others have. It returns
+// math.MaxInt64 if they already fit.
 func (u Usage) FairShare(total int64) int64 {
 	for i, amount := range slices.Sorted(maps.Values(u)) {
 		if share := total / int64(len(u)-i); amount > share {
@@ -139,8 +140,8 @@ type prunable struct {
 	ref model.ExecutorRef // zero for an application
 }
 
-// minProcessAge protects the processes of an active application from the size limit. Their directories may hold the
-// results of a job array, which its owner collects when it has finished.
+// minProcessAge is how long the directory of an active application's process is exempt from the size limit. It may
+// hold a result of a job array, which the owner collects when the whole array has finished.
 const minProcessAge = 24 * time.Hour
 
 func (p prunable) isProcess() bool { return p.ref.App != "" }
@@ -177,26 +178,27 @@ func (w *Dir) prunables(now time.Time, inUse func(model.AppID) bool) (list []pru
 func (w *Dir) Prune(
 	ctx context.Context, now time.Time, keep Retention,
 	inUse func(model.AppID) bool, needed func(model.ExecutorRef) bool,
-) (k PruneStats, err error) {
+) (stats PruneStats, err error) {
 	list, err := w.prunables(now, inUse)
 	if err != nil {
-		return k, err
+		return stats, err
 	}
-	sizes, bytes, counts := map[string]int64{}, Usage{}, Usage{}
+	sizes, userBytes, userApps := map[string]int64{}, Usage{}, Usage{}
 	if keep.Budget > 0 {
-		sizes, bytes = w.measure(ctx)
+		sizes, userBytes = w.measure(ctx)
 	}
 	for _, size := range sizes {
-		k.Live += size
+		stats.Live += size
 	}
 	for _, p := range list {
 		if !p.isProcess() {
-			counts[p.uid]++
-			k.Ended += sizes[p.Name]
+			userApps[p.uid]++
+			stats.Ended += sizes[p.Name]
 		}
 	}
-	k.Live -= k.Ended
-	maxBytes, maxCount := bytes.FairShare(keep.Budget), max(1, counts.FairShare(int64(keep.Apps)))
+	stats.Live -= stats.Ended
+	maxUserBytes := userBytes.FairShare(keep.Budget)
+	maxUserApps := max(1, userApps.FairShare(int64(keep.Apps)))
 	var errs []error
 	for _, p := range list {
 		if ctx.Err() != nil {
@@ -204,8 +206,8 @@ func (w *Dir) Prune(
 		}
 		age := now.Sub(p.Used)
 		sizeLimitApplies := !p.isProcess() || age > minProcessAge
-		overSize := sizeLimitApplies && bytes[p.uid] > maxBytes
-		overCount := counts[p.uid] > maxCount
+		overSize := sizeLimitApplies && userBytes[p.uid] > maxUserBytes
+		overCount := userApps[p.uid] > maxUserApps
 		due := age > keep.Age || overSize
 		var freed int64
 		var err error
@@ -213,24 +215,24 @@ func (w *Dir) Prune(
 		case p.isProcess():
 			if due && !needed(p.ref) {
 				freed, err = w.pruneProcess(ctx, p.Name, keep.Budget > 0)
-				k.Live -= freed
+				stats.Live -= freed
 			}
 		case due || overCount:
-			counts[p.uid]--
+			userApps[p.uid]--
 			var whole bool
 			freed, whole, err = w.pruneApp(ctx, p.App, now, sizes[p.Name])
-			k.Ended -= freed
+			stats.Ended -= freed
 			if whole {
-				k.Removed++
+				stats.Removed++
 			}
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("remove directory of %s: %w", p.Name, err))
 		}
-		bytes[p.uid] -= freed
-		k.Freed += freed
+		userBytes[p.uid] -= freed
+		stats.Freed += freed
 	}
-	return k, errors.Join(errs...)
+	return stats, errors.Join(errs...)
 }
 
 // pruneProcess removes a process's directory, and returns its size if measure is set.
@@ -250,7 +252,7 @@ func (w *Dir) pruneApp(ctx context.Context, a App, now time.Time, size int64) (f
 	switch {
 	case err != nil:
 		return 0, false, err
-	case whole || size == 0:
+	case whole || size == 0: // size is 0 without a budget, when nothing is measured
 		return size, whole, nil
 	}
 	return size - w.size(ctx, a.Name), false, nil

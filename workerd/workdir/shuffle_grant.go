@@ -16,8 +16,8 @@ import (
 // GrantShuffle tells the shuffle service an application's secret and directories. service is its
 // account, or nil if that is the worker's own.
 func (w *Dir) GrantShuffle(app model.AppID, secret model.Secret, service *account.Account) error {
-	w.apps.Lock()
-	defer w.apps.Unlock()
+	w.appsMu.Lock()
+	defer w.appsMu.Unlock()
 	dirs := []string{w.Scratch(app)}
 	for _, dir := range w.LinkedDirs(app) {
 		dirs = append(dirs, filepath.Join(dir, ScratchDir))

@@ -65,7 +65,7 @@ func tempOf(key string, user *account.Account) string {
 	if user == nil {
 		return ShortName(key)
 	}
-	return filepath.Join(ShortName(key), "t") // see MkdirPrivate
+	return filepath.Join(ShortName(key), "t") // MkdirPrivate needs a parent that serves only this user
 }
 
 // TempPath returns the TMPDIR of a process. key is its executor reference, or the name of a service.
@@ -103,9 +103,9 @@ type LaunchID string
 
 // The suffixes follow a LaunchID in the names of its other entries in TempsDir.
 const (
-	secretsSuffix = ".secrets"
-	placedSuffix  = ".artifacts"
-	blocksSuffix  = ".blocks"
+	secretsSuffix   = ".secrets"
+	artifactsSuffix = ".artifacts"
+	blocksSuffix    = ".blocks"
 )
 
 // TempDir returns the directory that CreateTemp creates. Like the other paths of a launch, it is relative to the
@@ -116,7 +116,7 @@ func (id LaunchID) TempDir() string { return filepath.Join(TempsDir, string(id))
 func (id LaunchID) SecretsDir() string { return id.TempDir() + secretsSuffix }
 
 // ArtifactsRecord returns the file that lists the artifacts in the process's directory.
-func (id LaunchID) ArtifactsRecord() string { return id.TempDir() + placedSuffix }
+func (id LaunchID) ArtifactsRecord() string { return id.TempDir() + artifactsSuffix }
 
 // BlocksRecord returns the file that says which local files of a Spark process to remove.
 func (id LaunchID) BlocksRecord() string { return id.TempDir() + blocksSuffix }
@@ -129,7 +129,7 @@ func (w *Dir) Launches() map[LaunchID]bool {
 	ids := map[LaunchID]bool{}
 	for _, name := range jobfile.Names(w.Root(), TempsDir) {
 		id := strings.TrimSuffix(name, secretsSuffix)
-		id = strings.TrimSuffix(id, placedSuffix)
+		id = strings.TrimSuffix(id, artifactsSuffix)
 		id = strings.TrimSuffix(id, blocksSuffix)
 		if tempName.MatchString(id) { // the directory may have had other uses
 			ids[LaunchID(id)] = true

@@ -16,8 +16,17 @@ var (
 	gitURL = regexp.MustCompile(`(git\+\w+://(?:[^\s/]+@)?)([^\s/@]*/[^\s@#;]*)(?:@([^\s#;]+))?(#[^\s;]*)?`)
 )
 
+// The groups of gitURL.
+const (
+	gitScheme = iota + 1 // with the credentials
+	gitRepository
+	gitRevision
+	gitFragment
+)
+
 // Lock converts the output of Resolve to the format of model.CheckPythonLock. It drops all URLs, which could
-// contain secrets. The result is invalid if output lacks its beginning.
+// contain secrets, so it identifies a Git requirement by its index. The result is invalid if output lacks its
+// first line, the Python version.
 func Lock(p *model.Python, output string) string {
 	var lock strings.Builder
 	lock.WriteString(lockedVersion.FindString(output))
@@ -26,13 +35,16 @@ func Lock(p *model.Python, output string) string {
 	}
 	commits := map[string]string{} // by repository and fragment
 	for _, m := range gitURL.FindAllStringSubmatch(output, -1) {
-		commits[m[2]+m[4]] = m[3]
+		commits[m[gitRepository]+m[gitFragment]] = m[gitRevision]
 	}
 	pip := parsePip(p)
 	for i, line := range slices.Concat(pip.packages, pip.constraints) {
 		m := gitURL.FindStringSubmatch(line)
-		if m != nil && fullCommit.MatchString(commits[m[2]+m[4]]) {
-			fmt.Fprintf(&lock, "# commit %d %s\n", i, commits[m[2]+m[4]])
+		if m == nil {
+			continue
+		}
+		if commit := commits[m[gitRepository]+m[gitFragment]]; fullCommit.MatchString(commit) {
+			fmt.Fprintf(&lock, "# commit %d %s\n", i, commit)
 		}
 	}
 	return lock.String()
@@ -43,12 +55,12 @@ func (f *pipFile) pinCommits(lock string) {
 	lines := slices.Concat(f.packages, f.constraints)
 	for i, line := range lines {
 		m := gitURL.FindStringSubmatch(line)
-		if m == nil || fullCommit.MatchString(m[3]) { // the owner's commit wins
+		if m == nil || fullCommit.MatchString(m[gitRevision]) { // a commit that the user has named stays
 			continue
 		}
 		if _, rest, found := strings.Cut(lock, fmt.Sprintf("# commit %d ", i)); found {
 			commit, _, _ := strings.Cut(rest, "\n")
-			lines[i] = strings.Replace(line, m[0], m[1]+m[2]+"@"+commit+m[4], 1)
+			lines[i] = strings.Replace(line, m[0], m[gitScheme]+m[gitRepository]+"@"+commit+m[gitFragment], 1)
 		}
 	}
 	f.packages, f.constraints = lines[:len(f.packages)], lines[len(f.packages):]

@@ -19,10 +19,11 @@ var supplementSource string
 const SupplementPath = "supplement"
 
 const (
-	// pins.txt keeps uv from replacing what the host has. uv exits with 1 if there is no solution.
+	// planSupplement sets $packages to all.txt, or to basic.txt if Spark Connect's packages have no solution, for
+	// which uv exits with 1. pins.txt keeps uv from replacing what the host has.
 	planSupplement = `venv/bin/python -I supplement.py pretend
 install() { "$uv" pip install -q --only-binary :all: -c pins.txt "$@"; }
-plan() { (` + impatient + `; install --dry-run "$@"); }
+plan() { (` + shortTimeouts + `; install --dry-run "$@"); }
 packages=all.txt
 plan "$@" -r all.txt || {
 	[ $? = 1 ] || exit 2

@@ -18,21 +18,21 @@ const Venv = "venv"
 // The scripts get the path of uv as $0, the Python version or interpreter as $1, and then uv's flags.
 const (
 	// By default, uv trusts only the CAs that it was built with. Older releases know the second variable.
-	trustHost = `[ -z "$(ls /etc/ssl/certs 2>/dev/null)" ] || export UV_SYSTEM_CERTS=1 UV_NATIVE_TLS=1
+	trustHostCAs = `[ -z "$(ls /etc/ssl/certs 2>/dev/null)" ] || export UV_SYSTEM_CERTS=1 UV_NATIVE_TLS=1
 `
 	createVenv = `uv=$0 version=$1; shift
 "$uv" venv -q --no-project --python "$version" venv
 export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 `
-	// impatient is for packages that the work may not need. An index that drops packets then costs seconds.
-	impatient    = `export UV_HTTP_CONNECT_TIMEOUT=3 UV_HTTP_RETRIES=1`
-	printVersion = `venv/bin/python -IS -c 'import sys; print("# python %d.%d" % sys.version_info[:2])'
+	// shortTimeouts is for packages that the work may not need. An index that drops packets then costs seconds.
+	shortTimeouts = `export UV_HTTP_CONNECT_TIMEOUT=3 UV_HTTP_RETRIES=1`
+	printVersion  = `venv/bin/python -IS -c 'import sys; print("# python %d.%d" % sys.version_info[:2])'
 `
 	compile = `"$uv" pip compile "$@" --no-header --no-annotate ` +
 		`--excludes excludes.txt -c constraints.txt requirements.txt`
 	// PyArrow 26 cannot be imported with NumPy 1, and its metadata does not say so.
-	suitNumPy     = `if grep -q '^numpy==1\.' frozen.txt; then sed -i 's/^pyarrow>.*/&,<26/' spark.txt; fi`
-	extendCompile = compile + ` spark.txt >frozen.txt && ` + suitNumPy + ` && ` + compile + ` spark.txt`
+	capPyArrow       = `if grep -q '^numpy==1\.' frozen.txt; then sed -i 's/^pyarrow>.*/&,<26/' spark.txt; fi`
+	compileWithSpark = compile + ` spark.txt >frozen.txt && ` + capPyArrow + ` && ` + compile + ` spark.txt`
 
 	// uv expands variables only in a requirements file.
 	expandVariables = `venv/bin/python -IS -c 'import os, re, sys
@@ -41,7 +41,7 @@ sys.stdout.buffer.write(re.sub(rb"\$\{([A-Z0-9_]+)\}", value, sys.stdin.buffer.r
 	installPylock = expandVariables + ` <pylock.toml >pylock.expanded.toml &&
 "$uv" pip install -q "$@" -r pylock.expanded.toml && rm pylock.expanded.toml`
 	// uv cannot resolve against a pylock.toml, only against what it has installed from one.
-	extendPylock = `"$uv" pip freeze >frozen.txt && ` + suitNumPy + ` &&
+	addSparkToPylock = `"$uv" pip freeze >frozen.txt && ` + capPyArrow + ` &&
 "$uv" pip install -q "$@" -c frozen.txt -r spark.txt && "$uv" pip freeze`
 
 	// The lock is only a constraint, so it cannot add a package.
@@ -90,11 +90,13 @@ type Command struct {
 	Optional bool
 }
 
-// DependsOn reports whether a variable may select the packages that c installs. A URL's password does not.
+// DependsOn reports whether a variable may select the packages that c installs. One that is used only as the
+// password of a URL does not.
 func (c Command) DependsOn(variable string) bool {
 	plain, escaped := "${"+variable+"}", "${"+variable+escapedSuffix+"}"
 	for _, text := range c.Files {
-		if strings.Contains(text, plain) || strings.Count(text, escaped) > strings.Count(text, ":"+escaped+"@") {
+		usesInURL, usesAsPassword := strings.Count(text, escaped), strings.Count(text, ":"+escaped+"@")
+		if strings.Contains(text, plain) || usesInURL > usesAsPassword {
 			return true
 		}
 	}
@@ -102,20 +104,21 @@ func (c Command) DependsOn(variable string) bool {
 }
 
 // Resolve returns the command that prints the input of Lock. spark is the release of a Spark driver or executor, and
-// otherwise empty. The result includes what PySpark needs. Only a Connect server fails if that is impossible.
+// otherwise empty. The result includes what PySpark needs. If that conflicts with p, the command resolves p alone,
+// except for a Connect server, where it fails.
 func (t Tool) Resolve(p *model.Python, spark string) Command {
 	pip := parsePip(p)
 	files := requirementFiles(p, pip, spark)
 	files["spark.txt"] = sparkRequirements(p, spark)
-	with, without := extendCompile, compile
+	withSpark, withoutSpark := compileWithSpark, compile
 	if p.IsPylock() {
-		with, without = installPylock+" && "+extendPylock, "true"
+		withSpark, withoutSpark = installPylock+" && "+addSparkToPylock, "true"
 	}
-	script := "(" + impatient + "; " + with + ") 2>/dev/null || " + without
+	script := "(" + shortTimeouts + "; " + withSpark + ") 2>/dev/null || " + withoutSpark
 	if files["spark.txt"] == "" {
-		script = without
+		script = withoutSpark
 	} else if p.Connect {
-		script = with
+		script = withSpark
 	}
 	return t.command(cmp.Or(p.Version, "3"), pip, printVersion+script, files)
 }
@@ -143,7 +146,7 @@ func (t Tool) command(python string, pip pipFile, script string, files map[strin
 		files[name] = useEscapedVariables(text)
 	}
 	files["uv.toml"] = "" // otherwise uv looks for one in the parent directories
-	argv := []string{"/bin/sh", "-ec", trustHost + createVenv + script, t.Path, python}
+	argv := []string{"/bin/sh", "-ec", trustHostCAs + createVenv + script, t.Path, python}
 	if path.IsAbs(t.Index) {
 		argv = append(argv, "--no-index", "--find-links", t.Index)
 	} else if t.Index != "" && !pip.ownIndex {
@@ -153,6 +156,7 @@ func (t Tool) command(python string, pip pipFile, script string, files map[strin
 	return Command{Argv: append(argv, slices.Compact(pip.flags)...), Files: files}
 }
 
+// requirementFiles returns uv's input. For a Spark process it leaves out sparkPackages.
 func requirementFiles(p *model.Python, pip pipFile, spark string) map[string]string {
 	if p.IsPylock() { // to which --excludes does not apply
 		const table = "\n[[packages]]"
