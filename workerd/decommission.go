@@ -47,7 +47,7 @@ func (a *agent) Decommission(ctx context.Context, t model.DrainTerms) error {
 	case err := <-req.done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("no response from the leader: %req", ctx.Err())
+		return fmt.Errorf("no response from the leader: %w", ctx.Err())
 	}
 }
 
@@ -55,11 +55,11 @@ func (a *agent) Decommission(ctx context.Context, t model.DrainTerms) error {
 func (a *agent) requestDrain(req *drainRequest) error {
 	switch {
 	case a.drainReq != nil:
-		return fmt.Errorf("%req: a decommission request is already in flight", model.ErrConflict)
+		return fmt.Errorf("%w: a decommission request is already in flight", model.ErrConflict)
 	case a.stop.begun:
-		return fmt.Errorf("%req: the worker is stopping", model.ErrConflict)
+		return fmt.Errorf("%w: the worker is stopping", model.ErrConflict)
 	case a.up == nil:
-		return fmt.Errorf("%req: cannot decommission a worker that has no session", model.ErrNoLeader)
+		return fmt.Errorf("%w: cannot decommission a worker that has no session", model.ErrNoLeader)
 	}
 	a.drainReq = req
 	a.log.Info("requesting decommission",
@@ -84,7 +84,7 @@ func (a *agent) handleDrainAck(d *wire.DrainAck) {
 	}
 	a.drainReq = nil
 	if d.Refused != "" {
-		req.done <- fmt.Errorf("%req: %s", model.ErrRejected, d.Refused)
+		req.done <- fmt.Errorf("%w: %s", model.ErrRejected, d.Refused)
 		return
 	}
 	a.log.Info("decommission accepted by leader")

@@ -50,7 +50,7 @@ func limits() census {
 // also show that the census reaches each component.
 func exercised() []string {
 	return []string{
-		"fsm.state.history", "fsm.state.gone", "outlier.Detector.users", "preempt.Planner.granted",
+		"fsm.state.history", "fsm.state.gone", "outlier.Detector.users", "preempt.Planner.lastReservedTick",
 		"uploads.Store.files", "fetch.Cache.checks", "web.UsageHistory.samples", "series of hearth_user_share",
 		"files in master/archive", "files in master/uploads", "files in work/app-*", "files in work/artifacts",
 	}

@@ -9,7 +9,7 @@
 //   - build.go runs one command under the account, sandbox and limits of the launch.
 //   - cache.go keeps the environments on disk, and evicts unused ones beyond worker.python_cache. That
 //     setting is in config/python.go, and the cleaner in package diskspace calls Cache.Prune.
-//   - expiring.go is an in-memory map for supplement.go. It removes no environments.
+//   - expiring_map.go is an in-memory map for supplement.go. It removes no environments.
 //   - trust.go finds a uv, and checks that no job can replace it or its wheels.
 //   - The sub-package uv writes the commands and interprets their output.
 package python
