@@ -154,7 +154,7 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 				return err
 			}
 			defer w.Close()
-			if got, _ := w.ProtectedExecutor(string(app1), time.Now()); got != "5" {
+			if got, _ := w.RecentlyFailedExecutor(string(app1), time.Now()); got != "5" {
 				return fmt.Errorf("retained executor %q, want the newest one", got)
 			}
 			return nil

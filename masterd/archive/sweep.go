@@ -98,7 +98,8 @@ func (p *pass) sweepPrivateStore(ctx context.Context) error {
 		p.missingObjects.Store(missingUnknown)
 		return err
 	}
-	// Another master's failure is no fault of this store, so it raises no alarm here. Missing shows it.
+	// Another master's failure is no fault of this store, so it raises no alarm here.
+	// It shows in the gauge of missing objects.
 	if err := p.repair(ctx); err != nil {
 		p.Log.Debug("failed to copy archived logs from other masters", "err", err)
 	}

@@ -196,7 +196,7 @@ func (d *Detector) creditWorker(w work, id model.WorkerID, placedTick int64) {
 		case s.AllUsers:
 			d.endStreak(id, s)
 		case s.User == w.user:
-			// Without a trial in between, nobody has repaired the worker, so the work had failed by itself.
+			// A success before any trial came too soon for a repair, so the failures were probably the work's own.
 			if s.Trials == 0 {
 				d.users[w.user].countOwnFailures(s.Failures)
 			}

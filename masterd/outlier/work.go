@@ -19,8 +19,8 @@ type work struct {
 	quickExitMs int64
 }
 
-// findWork looks up the application or the cluster-mode driver that owns a process. The FSM identifies both by
-// an AppID there. ok is false if the record has been evicted.
+// findWork looks up the application or the cluster-mode driver that owns a process. A process's record names
+// either by an AppID. ok is false if the record has been evicted.
 func findWork(v *fsm.View, id model.AppID) (w work, ok bool) {
 	if app, ok := v.App(id); ok {
 		return work{

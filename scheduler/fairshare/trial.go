@@ -49,8 +49,10 @@ type Trial struct {
 	byStart map[model.Scope][]subtotal   // cache of subtotalsByStart
 }
 
-// NewTrial returns a trial without claims. It visits every process once. The state must not change
-// while the trial is in use.
+// NewTrial returns a trial without claims. The state must not change while the trial is in use.
+//
+// It visits every process once, to find those that were killed but still count as allocated. They are about
+// to exit, so they are no part of what a victim's tenant keeps, and they are the cheapest victims.
 func NewTrial(s State) *Trial {
 	tr := &Trial{
 		Uncontested:        scheduler.FindUncontested(s),
@@ -67,7 +69,8 @@ func NewTrial(s State) *Trial {
 	s.HoldingExecutors(func(process *model.Executor) bool {
 		// Victims, and executors that a drain has displaced, no longer count as allocated.
 		noLongerAllocated := process.Leaving || process.PreemptTick > 0
-		if process.State.Live() || noLongerAllocated {
+		killedButStillAllocated := !process.State.Live() && !noLongerAllocated
+		if !killedButStillAllocated {
 			return true
 		}
 		for _, scope := range tr.Owner(process.App).Tenant.Scopes() {

@@ -28,17 +28,6 @@ const (
 	oldKeyFile    = "ca-old-key.pem"
 )
 
-// Certificate lifetimes.
-const (
-	DefaultCALifetime = 10 * 365 * 24 * time.Hour
-	DefaultLifetime   = 365 * 24 * time.Hour
-	MinLifetime       = 10 * time.Second
-	MaxLifetime       = 50 * 365 * 24 * time.Hour
-	// maxBackdate is how far NotBefore is set back to tolerate clock skew. Short-lived certificates
-	// are backdated by a tenth of their lifetime.
-	maxBackdate = 5 * time.Minute
-)
-
 // ErrExists means that an operation would overwrite a file.
 var ErrExists = errors.New("already exists; refusing to overwrite")
 

@@ -32,6 +32,17 @@ const (
 
 const maxSANs = 64
 
+// Certificate lifetimes.
+const (
+	DefaultCALifetime = 10 * 365 * 24 * time.Hour
+	DefaultLifetime   = 365 * 24 * time.Hour
+	MinLifetime       = 10 * time.Second
+	MaxLifetime       = 50 * 365 * 24 * time.Hour
+	// maxBackdate is how far NotBefore is set back to tolerate clock skew. Short-lived certificates
+	// are backdated by a tenth of their lifetime.
+	maxBackdate = 5 * time.Minute
+)
+
 // hostName matches a DNS name. Wildcards are not allowed, because a certificate identifies one
 // process.
 var hostName = regexp.MustCompile(

@@ -23,24 +23,24 @@ const keptVolumeDivisor = 100
 // leftover is a directory that no running process needs. It is a terminated executor's, an application's staged
 // artifacts, which the next launch copies again, or the /tmp of an owner without processes.
 type leftover struct {
-	dir       string
-	uid       int
-	bytes     int64
-	protected bool // its logs stay, because it has failed; see workdir.Dir.RecordFailure
-	temp      bool // the directory itself must stay, because a launch may be about to mount it
+	dir    string
+	uid    int
+	bytes  int64
+	failed bool // its logs stay, because it has failed; see workdir.Dir.RecordFailure
+	temp   bool // the directory itself must stay, because a launch may be about to mount it
 }
 
 // leftovers lists them without sizes, oldest application first. Each /tmp follows, because its owner may return to it.
 func (c *Cleaner) leftovers(now time.Time, running func(model.ExecutorRef) bool) (list []*leftover, err error) {
 	apps, err := c.dir.Apps()
 	for _, a := range slices.Backward(apps) {
-		protected, _ := c.dir.ProtectedExecutor(a.Name, now)
+		failed, _ := c.dir.RecentlyFailedExecutor(a.Name, now)
 		uid := c.dir.UIDOf(a.Name)
 		for _, name := range jobfile.Names(c.dir.Root(), a.Name) {
 			ref, err := model.ParseExecutorRef(a.Name + "/" + name)
 			terminated := err == nil && !running(ref)
 			if terminated || name == workdir.StagedDir {
-				list = append(list, &leftover{dir: filepath.Join(a.Name, name), uid: uid, protected: name == protected})
+				list = append(list, &leftover{dir: filepath.Join(a.Name, name), uid: uid, failed: name == failed})
 			}
 		}
 	}
@@ -85,7 +85,7 @@ func (c *Cleaner) removeLeftovers(
 			continue
 		case l.temp:
 			err = cmp.Or(err, c.temps.EmptyIfIdle(l.dir))
-		case keepLogs || l.protected:
+		case keepLogs || l.failed:
 			err = cmp.Or(err, jobfile.RemoveBut(c.dir.Root(), l.dir, workdir.IsOutput))
 		default:
 			err = cmp.Or(err, dirtree.Remove(c.dir.Root(), l.dir))

@@ -197,8 +197,8 @@ func (c *Cleaner) eachTree(g *gauge, x *writer, visit func(tree) error) (err err
 }
 
 // appThatFilled guesses which application has filled a user's directory, because files do not record their writer.
-// It is the user's newest application that can have written half of the directory's size, or else simply the newest.
-// The result is nil if the user has no application that can have done it.
+// It is the user's newest application that can have written half of what is blamable in the directory, or else simply
+// the newest. The result is nil if the user has no application that can have done it.
 func (g *gauge) appThatFilled(dir *writer, writers []*writer) *writer {
 	// If stopping one application has freed nothing, stop another only if the directory keeps growing.
 	regrowth := dir.held - g.alreadyBlamed[dir.dir]

@@ -70,14 +70,15 @@ func (w *Dir) RecordFailure(ref model.ExecutorRef) error {
 	return nil
 }
 
-// ProtectedExecutor returns the executor whose logs are protected by RecordFailure. If the record
-// is corrupt, it returns the newest executor.
-func (w *Dir) ProtectedExecutor(app string, now time.Time) (executor string, ok bool) {
+// RecentlyFailedExecutor returns the executor that RecordFailure has named within maxFailureAge. Its logs are
+// exempt from the retention limits, because its owner may still need them. If the record is corrupt,
+// it returns the newest executor.
+func (w *Dir) RecentlyFailedExecutor(app string, now time.Time) (executor string, ok bool) {
 	info, err := w.Root().Lstat(filepath.Join(app, failureFile))
 	if err != nil || !info.Mode().IsRegular() {
 		return "", false
 	}
-	// A time far in the future comes from a clock jump, which must not protect the logs forever.
+	// A time far in the future comes from a clock jump, which must not keep the logs forever.
 	if age := now.Sub(info.ModTime()); age >= maxFailureAge || age <= -maxFailureAge {
 		return "", false
 	}
@@ -155,11 +156,11 @@ func (w *Dir) prunables(now time.Time, inUse func(model.AppID) bool) (list []pru
 			list = append(list, prunable{App: a, uid: uid})
 			continue
 		}
-		protected, _ := w.ProtectedExecutor(a.Name, now)
+		failed, _ := w.RecentlyFailedExecutor(a.Name, now)
 		for _, name := range jobfile.Names(w.Root(), a.Name) {
 			dir := filepath.Join(a.Name, name)
 			ref, err := model.ParseExecutorRef(dir)
-			if err != nil || name == protected {
+			if err != nil || name == failed {
 				continue
 			}
 			if info, err := w.Root().Lstat(dir); err == nil {
@@ -258,11 +259,11 @@ func (w *Dir) pruneApp(ctx context.Context, a App, now time.Time, size int64) (f
 	return size - w.size(ctx, a.Name), false, nil
 }
 
-// removeApp removes an application's directory except for protected logs, and reports whether it
-// removed everything.
+// removeApp removes an application's directory except for the logs of its RecentlyFailedExecutor, and
+// reports whether it removed everything.
 func (w *Dir) removeApp(a App, now time.Time) (whole bool, err error) {
-	protected, ok := w.ProtectedExecutor(a.Name, now)
-	if !ok { // remove the marker last, so that pruning can resume after a crash
+	failed, hasRecentFailure := w.RecentlyFailedExecutor(a.Name, now)
+	if !hasRecentFailure { // remove the marker last, so that pruning can resume after a crash
 		isMarker := func(name string) bool { return name == MarkerFile }
 		if err := jobfile.RemoveBut(w.Root(), a.Name, isMarker); err != nil {
 			return false, err
@@ -273,7 +274,7 @@ func (w *Dir) removeApp(a App, now time.Time) (whole bool, err error) {
 	for _, name := range jobfile.Names(w.Root(), a.Name) {
 		switch name {
 		case MarkerFile, failureFile:
-		case protected:
+		case failed:
 			errs = append(errs, jobfile.RemoveBut(w.Root(), filepath.Join(a.Name, name), IsOutput))
 		default:
 			errs = append(errs, dirtree.Remove(w.Root(), filepath.Join(a.Name, name)))
