@@ -87,6 +87,7 @@ func (d *Detector) recordFailure(v *fsm.View, w work, id model.WorkerID, placedT
 		return
 	}
 	s.addFailure(w.process(placedTick), d.now)
+	s.workerKind = w.workerKind()
 	d.toReview[id] = true
 
 	user := d.users[w.user]
@@ -165,7 +166,7 @@ func (d *Detector) blameUser(user *userRecord) {
 }
 
 // recordSuccess applies a successful process of w. It speaks for the worker on which it ran, and against the
-// other workers on which the same user has streaks.
+// other workers on which the same user has streaks from work that needs the same kind of worker.
 //
 // It affects only the streaks that began before the process was placed. An older process may have started
 // while the worker was still healthy, or before the user broke something.
@@ -176,8 +177,10 @@ func (d *Detector) recordSuccess(w work, id model.WorkerID, placedTick int64) {
 		return
 	}
 	user.countSuccess()
+	kind := w.workerKind()
 	for other, s := range user.streaks {
-		if !s.Confirmed && placedTick >= s.SinceTick {
+		sameKind := s.workerKind == "" || s.workerKind == kind
+		if !s.Confirmed && placedTick >= s.SinceTick && sameKind {
 			s.addSuccessElsewhere(w.process(placedTick))
 			d.toReview[other] = true
 		}

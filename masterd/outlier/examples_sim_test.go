@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
 )
 
 // outcome is how and where a process has ended.
@@ -243,5 +244,30 @@ func TestSimExample_FaultOnAllWorkersClearsTheCrowd(t *testing.T) {
 		}
 		r.wantJobs("user0", goodJob(), failsElsewhere, failsElsewhere, failsElsewhere, failsElsewhere)
 		r.wantNoExclusions()
+	})
+}
+
+// addWorkers starts n more healthy workers with 4 cores each.
+func (r *rig) addWorkers(n int, resources model.Resources) {
+	for range n {
+		host := fmt.Sprint("w", len(r.Workers())+1)
+		r.StartWorkerOn(host, workerd.Config{Cores: 4, MemoryMiB: 4096, Resources: resources})
+	}
+	r.AwaitWorkers(len(r.Workers()), time.Minute)
+}
+
+// No worker is broken here. Two users debug their GPU jobs, while their other jobs succeed.
+func TestSimExample_SuccessWithoutGPUConfirmsNoGPUFailure(t *testing.T) {
+	run(t, 1, 4, func(_ *testing.T, r *rig) {
+		r.addWorkers(1, nil)
+		r.addWorkers(4, model.Resources{"gpu": {"0"}})
+		for attempt := range 10 {
+			gpuJob := job("fail", fmt.Sprint(attempt+1))
+			gpuJob.Profile.Resources = map[string]int{"gpu": 1}
+			r.failures(2, 2, false, gpuJob)
+			r.failures(2, 2, false, goodJob())
+			time.Sleep(30 * time.Second)
+		}
+		r.wantNeverSetAside()
 	})
 }

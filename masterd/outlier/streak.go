@@ -25,6 +25,8 @@ type streak struct {
 	recentFailures     []process // the latest failures of the streak
 	successesElsewhere []process // the user's latest successes on other workers since it began
 	lastFailureTick    int64
+	// workerKind is the work.workerKind of the latest failure, or "" if an earlier leader saw that failure.
+	workerKind string
 	// failuresSinceAnySuccess is like Failures, but any user's success on the worker resets it. Only these
 	// failures count towards excluding all users.
 	failuresSinceAnySuccess int

@@ -3,6 +3,8 @@ package outlier
 import (
 	"fmt"
 	"hash/maphash"
+	"maps"
+	"slices"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
@@ -46,6 +48,13 @@ func findWork(v *fsm.View, id model.AppID) (w work, ok bool) {
 		w.quickExitMs = model.SparkQuickExitMs // a JVM takes longer to get to its first error
 	}
 	return w, true
+}
+
+// workerKind is equal for work that requires the same labels and the same kinds of resources. A job that
+// succeeds without a GPU says nothing about the worker on which a GPU job has failed.
+func (w work) workerKind() string {
+	resourceNames := slices.Sorted(maps.Keys(w.profile.Resources))
+	return fmt.Sprint(w.spec.Require, resourceNames)
 }
 
 // userScope returns the scope of the streaks and exclusions of the work's user.
