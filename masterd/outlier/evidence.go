@@ -93,6 +93,7 @@ func (d *Detector) recordFailure(v *fsm.View, w work, id model.WorkerID, placedT
 	user := d.users[w.user]
 	user.lastFailureTick = d.now
 	if failsOnMostWorkers(v, user, w) {
+		user.failsEverywhere = true
 		d.blameUser(user)
 	}
 }
@@ -177,6 +178,11 @@ func (d *Detector) recordSuccess(w work, id model.WorkerID, placedTick int64) {
 		return
 	}
 	user.countSuccess()
+	if user.failsEverywhere {
+		// The user has fixed the work. The streaks since the last blameUser come from the same mistake.
+		user.failsEverywhere = false
+		d.blameUser(user)
+	}
 	kind := w.workerKind()
 	for other, s := range user.streaks {
 		sameKind := s.workerKind == "" || s.workerKind == kind

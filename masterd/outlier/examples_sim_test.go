@@ -271,3 +271,25 @@ func TestSimExample_SuccessWithoutGPUConfirmsNoGPUFailure(t *testing.T) {
 		r.wantNeverSetAside()
 	})
 }
+
+// wantAllWorkersAfterFix lets Ann submit a mistyped job again and again, and then the right one. It checks that
+// her next application gets every core of the cluster.
+func (r *rig) wantAllWorkersAfterFix(mistypedJobs int, interval time.Duration) {
+	r.t.Helper()
+	for range mistypedJobs {
+		r.submit("ann", mistypedJob())
+		r.awaitIdle()
+		time.Sleep(interval)
+	}
+	r.submit("ann", goodJob())
+	r.awaitIdle()
+	cores := 4 * len(r.Workers())
+	r.Running(r.submit("ann", testcluster.Sleepers("", cores)), cores, 20*time.Second)
+}
+
+func TestSimExample_FixClearsWorkThatFailedEverywhere(t *testing.T) {
+	run(t, 1, 4, func(_ *testing.T, r *rig) {
+		r.addWorkers(5, nil)
+		r.wantAllWorkersAfterFix(50, 5*time.Second)
+	})
+}

@@ -138,6 +138,8 @@ type userRecord struct {
 	// 1. A failure enters it only when the user later succeeds on the same worker, which shows that the
 	// worker was not the cause.
 	failureRate float64
+	// failsEverywhere is set when the user's work has failed on most workers, until the user's next success.
+	failsEverywhere bool
 }
 
 // streakLimit returns how many failures in a row make the user avoid a worker. That is three, unless the
