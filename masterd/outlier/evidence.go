@@ -8,6 +8,10 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// manyFailingWorkers is the number of workers on which a user must fail, in a large cluster, for the user's
+// work to be blamed. They must also be over a quarter of the workers that could run it.
+const manyFailingWorkers = 8
+
 // mayBeWorkersFault reports whether a process ended in a way that a broken worker can cause: it could not
 // start, it exited with an error, or the host ran out of memory. Failures that are known to be the user's
 // own, such as exceeding a limit, say nothing about the worker.
@@ -111,6 +115,9 @@ func isRestartAfterFailure(v *fsm.View, w work, placedTick int64) bool {
 //
 // The failing ones must outnumber the untried ones. Even then, the user first gets the chance to succeed on an
 // untried one. With two broken workers of three, the work would otherwise never reach the third.
+//
+// In a large, idle cluster the user would then avoid nearly every worker before being blamed. So
+// manyFailingWorkers are enough, if they are over a quarter of the failing and untried ones together.
 func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 	failing := 0
 	for _, s := range user.streaks {
@@ -126,7 +133,11 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 		free := model.FreeOf(worker.Offer, used)
 		return model.Fits(free, max(1, w.profile.Cores), w.profile.MemoryMiB, w.profile.Resources)
 	}
+	hasJustStartedWork := func(worker *model.Worker) bool {
+		return len(workPlacedSince(v, worker.ID, w.user, v.Tick()-w.quickExitMs)) > 0
+	}
 	untried := 0
+	successMayFollow := false // an untried worker has room for the user's next job, or has just started one
 	for worker, used := range v.At(v.Tick()).SchedulableWorkers {
 		if user.streaks[worker.ID] != nil {
 			continue
@@ -136,17 +147,17 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 			continue
 		}
 		untried++
-		if untried >= failing {
-			return false
+		if untried >= 3*failing {
+			return false // the failing workers are at most a quarter
 		}
-		if hasRoom(worker, used) {
-			return false // the user's next job may succeed there
-		}
-		if justStarted := workPlacedSince(v, worker.ID, w.user, v.Tick()-w.quickExitMs); len(justStarted) > 0 {
-			return false // one of those may succeed
+		if !successMayFollow {
+			successMayFollow = hasRoom(worker, used) || hasJustStartedWork(worker)
 		}
 	}
-	return true
+	if failing >= manyFailingWorkers {
+		return true
+	}
+	return failing > untried && !successMayFollow
 }
 
 // blameUser stops counting a user's failures against the workers, once it is clear that the user's work is

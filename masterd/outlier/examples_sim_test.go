@@ -293,3 +293,10 @@ func TestSimExample_FixClearsWorkThatFailedEverywhere(t *testing.T) {
 		r.wantAllWorkersAfterFix(50, 5*time.Second)
 	})
 }
+
+func TestSimExample_EightFailingWorkersBlameTheUser(t *testing.T) {
+	run(t, 1, 4, func(_ *testing.T, r *rig) {
+		r.addWorkers(9, nil)
+		r.wantAllWorkersAfterFix(30, 3*time.Second) // too few to reach all twelve workers
+	})
+}
