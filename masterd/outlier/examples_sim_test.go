@@ -258,14 +258,15 @@ func (r *rig) addWorkers(n int, resources model.Resources) {
 
 // No worker is broken here. Two users debug their GPU jobs, while their other jobs succeed.
 func TestSimExample_SuccessWithoutGPUConfirmsNoGPUFailure(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
-		r.addWorkers(1, nil)
+	run(t, 1, 8, func(_ *testing.T, r *rig) {
 		r.addWorkers(4, model.Resources{"gpu": {"0"}})
+		cpuJob := goodJob()
+		cpuJob.Profile.Cores = 8 // too large for a GPU worker, where its success would end the streak
 		for attempt := range 10 {
 			gpuJob := job("fail", fmt.Sprint(attempt+1))
 			gpuJob.Profile.Resources = map[string]int{"gpu": 1}
 			r.failures(2, 2, false, gpuJob)
-			r.failures(2, 2, false, goodJob())
+			r.failures(2, 2, false, cpuJob)
 			time.Sleep(30 * time.Second)
 		}
 		r.wantNeverSetAside()
