@@ -195,7 +195,7 @@ func checkEnvelope(c *replogv1.Command) error {
 	return nil
 }
 
-func (t *tx) dispatch(c *replogv1.Command) Result { //nolint:funlen // one case per command
+func (t *tx) dispatch(c *replogv1.Command) Result {
 	switch k := c.GetKind().(type) {
 	case *replogv1.Command_InitCluster:
 		return t.initCluster(k.InitCluster)

@@ -162,8 +162,8 @@ func TestSimExample_Trials(t *testing.T) {
 		r.confirmFailures("bob")
 		r.wantSetAside(true)
 		setAside := time.Now()
-		atMinute := func(minute time.Duration) { // each wait begins with a trial, so the delays add up
-			time.Sleep(time.Until(setAside.Add(minute * (time.Minute + 3*time.Second))))
+		atMinute := func(minute int) { // each wait begins with a trial, so the delays add up
+			time.Sleep(time.Until(setAside.Add(time.Duration(minute) * (time.Minute + 3*time.Second))))
 		}
 
 		atMinute(1)

@@ -32,7 +32,7 @@ const (
 const (
 	// uidsDir, in the data directory, has one uidRecord for each owner.
 	uidsDir = "uids"
-	// HomesDir, in the work directory, has the home and the /etc of each allocated UID.
+	// HomesDir has the home and the /etc of each allocated UID. It is in the work directory.
 	HomesDir = "homes"
 )
 

@@ -22,10 +22,13 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
+// The two directories in an entry of workdir.UserTempsDir.
 const (
-	// Tmp and VarTmp are the two directories in an entry of workdir.UserTempsDir.
 	Tmp    = "tmp"
 	VarTmp = "var-tmp"
+)
+
+const (
 	// launchLink, in a launch's entry of workdir.TempsDir, is a symlink that names its entry of workdir.UserTempsDir.
 	launchLink = "user-tmp"
 	// maxTempAge is how long an unused entry of such a /tmp is kept.

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// TempsDir, in the work directory, has the temporary directory of each process. They are not in the
+	// TempsDir is the part of the work directory with each process's temporary directory. Those are not in the
 	// processes' own directories because programs create Unix sockets in TMPDIR, whose paths are limited
 	// to 107 bytes. Python's multiprocessing appends 32 bytes, PySpark 43 and Ray about 68.
 	TempsDir = ".tmp"
