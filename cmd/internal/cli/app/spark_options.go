@@ -72,9 +72,12 @@ func sparkOptions() []sparkOption {
 		},
 		{
 			"executor-cores", "spark.executor.cores",
-			"cores per executor (default: all free cores of a worker)", plainOption,
+			"cores per executor (default: sized from the workers; with policy=fifo, all free cores)", plainOption,
 		},
-		{"executor-memory", "spark.executor.memory", "JVM heap per executor (default: 1g)", plainOption},
+		{
+			"executor-memory", "spark.executor.memory",
+			"JVM heap per executor (default: sized from the workers; with policy=fifo, 1g)", plainOption,
+		},
 		{"total-executor-cores", "spark.cores.max", "maximum total cores of all executors", plainOption},
 		{"packages", "spark.jars.packages", "comma-separated Maven coordinates to download", plainOption},
 		{
