@@ -35,16 +35,16 @@ func MountVolume(t testing.TB, dir string, mib int) Volume {
 	return Volume{dir}
 }
 
-// Ballast returns the directory that holds what fill and FillInodes write.
-func (v Volume) Ballast() string { return filepath.Join(v.Dir, "ballast") }
+// Filler returns the directory that holds what fill and FillInodes write.
+func (v Volume) Filler() string { return filepath.Join(v.Dir, "filler") }
 
 // Fill uses all free space. It can be called again to take space that was freed since.
 func (v Volume) Fill(t testing.TB) {
 	t.Helper()
-	err := os.MkdirAll(v.Ballast(), 0o700)
+	err := os.MkdirAll(v.Filler(), 0o700)
 	var f *os.File
 	if err == nil {
-		f, err = os.OpenFile(filepath.Join(v.Ballast(), "blocks"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		f, err = os.OpenFile(filepath.Join(v.Filler(), "blocks"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	}
 	if err == nil {
 		defer f.Close()
@@ -60,9 +60,9 @@ func (v Volume) Fill(t testing.TB) {
 // FillInodes uses all free inodes.
 func (v Volume) FillInodes(t testing.TB) {
 	t.Helper()
-	err := os.MkdirAll(v.Ballast(), 0o700)
+	err := os.MkdirAll(v.Filler(), 0o700)
 	for n := 0; err == nil; n++ {
-		err = os.WriteFile(filepath.Join(v.Ballast(), strconv.Itoa(n)), nil, 0o600)
+		err = os.WriteFile(filepath.Join(v.Filler(), strconv.Itoa(n)), nil, 0o600)
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("use the inodes of %s: %v", v.Dir, err)
@@ -72,7 +72,7 @@ func (v Volume) FillInodes(t testing.TB) {
 // Free undoes fill and FillInodes.
 func (v Volume) Free(t testing.TB) {
 	t.Helper()
-	if err := os.RemoveAll(v.Ballast()); err != nil {
+	if err := os.RemoveAll(v.Filler()); err != nil {
 		t.Fatal(err)
 	}
 }

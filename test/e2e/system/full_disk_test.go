@@ -86,8 +86,8 @@ func TestFullDisk_Runbook(t *testing.T) {
 		}
 		return ""
 	})
-	if out := fullDiskStep(t, c, "## 2. Find what uses the space", masterDisk); !strings.Contains(out, masterDisk.Ballast()) {
-		t.Errorf("the runbook does not find the ballast:\n%s", out)
+	if out := fullDiskStep(t, c, "## 2. Find what uses the space", masterDisk); !strings.Contains(out, masterDisk.Filler()) {
+		t.Errorf("the runbook does not find the filler:\n%s", out)
 	}
 	if out := c.Run(t, "why", string(waiting[0])).Stdout; !strings.Contains(out, "no space left on device") {
 		t.Errorf("hearth why does not name the fault:\n%s", out)
