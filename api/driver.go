@@ -21,12 +21,12 @@ type DriverView struct {
 	Cores      int               `json:"cores"`
 	MemoryMiB  int64             `json:"memory_mib"`
 	Overhead   OverheadView      `json:"memory_overhead"`
-	Resources  map[string]int    `json:"resources"`
+	Resources  Counts            `json:"resources"`
 	Supervise  bool              `json:"supervise"`
 	ProcessView
 	Failures int `json:"failures"` // failed attempts, without lost or displaced ones
-	// BackoffLeft is the remaining relaunch delay, or 0 for none.
-	BackoffLeft int64 `json:"backoff_left_ms"`
+	// BackoffLeftMs is the remaining relaunch delay, or 0 for none.
+	BackoffLeftMs int64 `json:"backoff_left_ms"`
 	// QueuePosition is the 1-based position in the driver queue, or 0 if not queued.
 	QueuePosition int            `json:"queue_position"`
 	Command       []string       `json:"command"`
@@ -43,4 +43,9 @@ type DriverView struct {
 	Footprint   FootprintView `json:"footprint"`
 	// HistoryURL is set once terminal. It is that of the driver's last application with an event log.
 	HistoryURL string `json:"history_url"`
+	// Used is that of the running attempt, without the executors.
+	Used UsedView `json:"used"`
 }
+
+// Counts holds numbers of named resources, such as GPUs.
+type Counts map[string]int

@@ -37,11 +37,12 @@ type UserView struct {
 
 // LoadView is what a queue or a user holds and waits for.
 type LoadView struct {
-	// Share is the largest fraction of any resource in use, from 0 to 1. FairShare is the fraction due by
+	// Share is the largest fraction of any resource allocated, from 0 to 1. FairShare is the fraction due by
 	// priority and weight, given everyone's demand and limits.
 	Share     float64    `json:"share"`
 	FairShare float64    `json:"fair_share"`
-	Used      AmountView `json:"used"`
+	Allocated AmountView `json:"allocated"`
+	Used      UsedView   `json:"used"`
 	// Waiting is the unmet demand. It omits applications without a target or a core limit, which set
 	// WantsAll instead.
 	Waiting  AmountView `json:"waiting"`

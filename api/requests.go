@@ -102,6 +102,7 @@ func (r SetTargetsRequest) Validate() error {
 // AppsRequest filters the list of applications.
 type AppsRequest struct {
 	Ended bool // include terminated applications
+	Merge bool // as in AppRequest
 }
 
 // AppsResponse lists the applications in one master's replica.
@@ -114,6 +115,9 @@ type AppsResponse struct {
 type AppRequest struct {
 	ID     string // full ID or unique prefix
 	Strong bool   // read from the leader after a quorum check
+	// Merge describes a cluster-mode driver and its applications as one job, which has the driver's ID. Without
+	// it, the view is that of one application's record.
+	Merge bool
 }
 
 // WaitAppRequest is a blocking query for one application.

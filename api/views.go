@@ -139,26 +139,26 @@ type MasterView struct {
 
 // WorkerView is one worker.
 type WorkerView struct {
-	ID             model.WorkerID      `json:"id"`
-	Name           string              `json:"name"` // --name or the host name
-	State          model.WorkerState   `json:"state"`
-	Active         bool                `json:"active"`
-	Reason         string              `json:"reason"`
-	Hostname       string              `json:"hostname"`
-	GRPCAddr       string              `json:"grpc_addr"`
-	SerfAddr       string              `json:"serf_addr"`
-	HTTPAddr       string              `json:"http_addr"`
-	Incarnation    uint64              `json:"incarnation"`
-	Cores          int                 `json:"cores"`
-	CoresUsed      int                 `json:"cores_used"`
-	MemoryMiB      int64               `json:"memory_mib"`
-	MemoryUsedMiB  int64               `json:"memory_used_mib"`
-	Resources      map[string][]string `json:"resources"`
-	ResourcesUsed  map[string][]string `json:"resources_used"`
-	Labels         map[string]string   `json:"labels"`
-	Executors      int                 `json:"executors"`
-	RegisteredWall string              `json:"registered_at"`
-	Version        string              `json:"build_version"`
+	ID                 model.WorkerID      `json:"id"`
+	Name               string              `json:"name"` // --name or the host name
+	State              model.WorkerState   `json:"state"`
+	Active             bool                `json:"active"`
+	Reason             string              `json:"reason"`
+	Hostname           string              `json:"hostname"`
+	GRPCAddr           string              `json:"grpc_addr"`
+	SerfAddr           string              `json:"serf_addr"`
+	HTTPAddr           string              `json:"http_addr"`
+	Incarnation        uint64              `json:"incarnation"`
+	Cores              int                 `json:"cores"`
+	CoresAllocated     int                 `json:"cores_allocated"`
+	MemoryMiB          int64               `json:"memory_mib"`
+	MemoryAllocatedMiB int64               `json:"memory_allocated_mib"`
+	Resources          map[string][]string `json:"resources"`
+	ResourcesAllocated map[string][]string `json:"resources_allocated"`
+	Labels             map[string]string   `json:"labels"`
+	Executors          int                 `json:"executors"`
+	RegisteredWall     string              `json:"registered_at"`
+	Version            string              `json:"build_version"`
 	// RestartLeft is the remaining grace period of a RESTARTING worker, and 0 in other states.
 	RestartLeft int64 `json:"restart_left_ms"`
 	// Drain is absent while the worker is in service.
@@ -173,6 +173,11 @@ type WorkerView struct {
 	MemoryTotalMiB    int64 `json:"memory_total_mib"`
 	MemorySystemMiB   int64 `json:"memory_system_mib"`
 	MemoryHostUsedMiB int64 `json:"memory_host_used_mib"`
+	// Used sums the worker's executors and drivers. HostUsed counts all processes on its host, and all files on
+	// the volumes that hold scratch directories. DiskTotalMiB is the size of those volumes, or 0 if unknown.
+	Used         UsedView `json:"used"`
+	HostUsed     UsedView `json:"host_used"`
+	DiskTotalMiB int64    `json:"disk_total_mib"`
 }
 
 // DrainView describes a worker's drain.
@@ -228,6 +233,14 @@ type AppView struct {
 	// HistoryURL is the page on Spark's History Server. It is set once the application is terminal, if it
 	// wrote an event log and the cluster has the setting history_server_url.
 	HistoryURL string `json:"history_url"`
+	// Allocated and Used sum the processes that are active now.
+	Allocated AmountView `json:"allocated"`
+	Used      UsedView   `json:"used"`
+	// ClusterDriver is set if the view merges a cluster-mode driver and its applications; see AppRequest.Merge.
+	// Its Used, CoreMs, MemoryMiBMs and Footprint count only the driver's own process.
+	ClusterDriver *DriverView `json:"cluster_driver,omitempty"`
+	// AppName is the name of that driver's latest application, if it differs from Name.
+	AppName string `json:"app_name,omitempty"`
 }
 
 // ExecutorView is one executor.
@@ -259,6 +272,8 @@ type ExecutorView struct {
 	// CPUMs and MaxRSSMiB are what the process and its children used, once it has exited.
 	CPUMs     int64 `json:"cpu_ms"`
 	MaxRSSMiB int64 `json:"max_rss_mib"`
+	// Used is what they use now. It is empty once the process has exited.
+	Used UsedView `json:"used"`
 }
 
 // GossipMemberView is one row of `hearth operator gossip members`.

@@ -18,6 +18,8 @@ type ExecutorReport struct {
 	// CPUMs and MaxRSSMiB accompany an exit; see Executor.
 	CPUMs     int64
 	MaxRSSMiB int64
+	// UsedMemoryMiBMs accompanies an exit too. It is the used memory multiplied by time, or 0 if not measured.
+	UsedMemoryMiBMs int64
 	// PythonLock, in a LAUNCHING report, proposes the result of resolving the Python requirements.
 	PythonLock string
 }

@@ -264,7 +264,7 @@ func TestConvert_ViewCollectionsAreNotNil(t *testing.T) {
 	app := convert.AppViewFromProto(convert.AppViewToProto(api.AppView{Executors: []api.ExecutorView{{}}}))
 	reason := convert.WhyReasonFromProto(convert.WhyReasonToProto(api.WhyReason{}))
 	for i, v := range []any{
-		worker.Labels, worker.Resources, worker.ResourcesUsed,
+		worker.Labels, worker.Resources, worker.ResourcesAllocated,
 		app.Require, app.Prefer, app.Executors[0].Resources,
 		reason.Holders, reason.WorkerIDs,
 		convert.DriverViewFromProto(convert.DriverViewToProto(api.DriverView{})).Resources,

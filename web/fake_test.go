@@ -78,7 +78,7 @@ func newFake() *fakeSource {
 		Removable:    map[string]bool{"alpha": false, "beta": true},
 	}
 	load := api.LoadView{
-		Share: 0.75, FairShare: 0.5, Used: api.AmountView{Cores: 24, MemoryMiB: 6144}, WantsAll: true,
+		Share: 0.75, FairShare: 0.5, Allocated: api.AmountView{Cores: 24, MemoryMiB: 6144}, WantsAll: true,
 		Waiting: api.AmountView{Cores: 1, Resources: map[string]int{"gpu": 2}}, RunningWorkloads: 2, WaitingWorkloads: 1,
 	}
 	s.snap.Queues = api.QueuesView{
@@ -99,8 +99,8 @@ func newFake() *fakeSource {
 func fakeWorker(id model.WorkerID, host string, state model.WorkerState, registered string) api.WorkerView {
 	w := api.WorkerView{
 		ID: id, State: state, Active: !state.Gone(), Hostname: host, GRPCAddr: host + ":7073", SerfAddr: host + ":7074", HTTPAddr: host + ":8081",
-		Incarnation: 5, Cores: 16, CoresUsed: 6, MemoryMiB: 32768, MemoryUsedMiB: 6144, Executors: 3, RegisteredWall: registered, Version: "v1",
-		Resources: map[string][]string{"gpu": {"0", "1"}}, ResourcesUsed: map[string][]string{"gpu": {"1"}}, Labels: map[string]string{"zone": "east"},
+		Incarnation: 5, Cores: 16, CoresAllocated: 6, MemoryMiB: 32768, MemoryAllocatedMiB: 6144, Executors: 3, RegisteredWall: registered, Version: "v1",
+		Resources: map[string][]string{"gpu": {"0", "1"}}, ResourcesAllocated: map[string][]string{"gpu": {"1"}}, Labels: map[string]string{"zone": "east"},
 	}
 	if state != model.WorkerAlive {
 		w.Reason = "silent since a moment"

@@ -164,8 +164,8 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 				return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Hostname, b.Hostname))
 			},
 			"state":     func(a, b *W) int { return cmp.Compare(a.State, b.State) },
-			"cores":     func(a, b *W) int { return cmp.Compare(a.CoresUsed, b.CoresUsed) },
-			"memory":    func(a, b *W) int { return cmp.Compare(a.MemoryUsedMiB, b.MemoryUsedMiB) },
+			"cores":     func(a, b *W) int { return cmp.Compare(a.CoresAllocated, b.CoresAllocated) },
+			"memory":    func(a, b *W) int { return cmp.Compare(a.MemoryAllocatedMiB, b.MemoryAllocatedMiB) },
 			"executors": func(a, b *W) int { return cmp.Compare(a.Executors, b.Executors) },
 		},
 	)

@@ -192,12 +192,12 @@ func clusterGauges() []gauge {
 			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, causes, s.Causes) }),
 		single("hearth_cores", "Cores offered by workers that are not DEAD or LEFT.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Cores) }),
-		single("hearth_cores_used", "Cores allocated to executors.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Used) }),
+		single("hearth_cores_allocated", "Cores allocated to executors.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().CoresAllocated) }),
 		single("hearth_memory_bytes", "Memory offered by workers that are not DEAD or LEFT.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Memory) * (1 << 20) }),
-		single("hearth_memory_used_bytes", "Memory allocated to executors.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().MemUsed) * (1 << 20) }),
+		single("hearth_memory_allocated_bytes", "Memory allocated to executors.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().MemoryAllocated) * (1 << 20) }),
 	}...)
 }
 

@@ -56,7 +56,7 @@ func userLoads(v *api.QueuesView) []labeledLoad {
 		}
 		sum := others[l.labels[0]]
 		sum.Share, sum.FairShare = min(sum.Share+l.Share, 1), min(sum.FairShare+l.FairShare, 1)
-		sum.Used, sum.Waiting = plus(sum.Used, l.Used), plus(sum.Waiting, l.Waiting)
+		sum.Allocated, sum.Waiting = plus(sum.Allocated, l.Allocated), plus(sum.Waiting, l.Waiting)
 		sum.WantsAll = sum.WantsAll || l.WantsAll
 	}
 	for queue, sum := range others {
@@ -96,7 +96,7 @@ func loadGauges(of string, labels []string, loads func(*api.QueuesView) []labele
 		scalar("_wants_all", "1 if the %s has an application with neither a target nor a core limit.",
 			func(l api.LoadView) float64 { return bit(l.WantsAll) }),
 		amount("_used", "Resources of the %s's executors and drivers: cores, memory_bytes or a named resource.",
-			func(l api.LoadView) api.AmountView { return l.Used }),
+			func(l api.LoadView) api.AmountView { return l.Allocated }),
 		amount("_waiting", "Resources that the %s waits for, except for applications that want all.",
 			func(l api.LoadView) api.AmountView { return l.Waiting }),
 	}

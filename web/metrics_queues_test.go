@@ -11,8 +11,8 @@ func TestMetrics_QueuesAndDemand(t *testing.T) {
 	s := newFake()
 	load := api.LoadView{
 		Share: .25, FairShare: .5, WantsAll: true,
-		Used:    api.AmountView{Cores: 4, MemoryMiB: 2, Resources: map[string]int{"gpu": 1}},
-		Waiting: api.AmountView{Cores: 6, Resources: map[string]int{"made-up": 1}},
+		Allocated: api.AmountView{Cores: 4, MemoryMiB: 2, Resources: map[string]int{"gpu": 1}},
+		Waiting:   api.AmountView{Cores: 6, Resources: map[string]int{"made-up": 1}},
 	}
 	size := api.AmountView{Cores: 2, MemoryMiB: 512, Resources: map[string]int{"gpu": 1}}
 	s.snap.Queues = api.QueuesView{
@@ -33,9 +33,9 @@ func TestMetrics_QueuesAndDemand(t *testing.T) {
 		{"hearth_queue_share", []string{"etl"}, .25},
 		{"hearth_queue_fair_share", []string{"etl"}, .5},
 		{"hearth_queue_wants_all", []string{"etl"}, 1},
-		{"hearth_queue_used", []string{"etl", "memory_bytes"}, 2 << 20},
+		{"hearth_queue_allocated", []string{"etl", "memory_bytes"}, 2 << 20},
 		{"hearth_queue_waiting", []string{"etl", "cores"}, 6},
-		{"hearth_user_used", []string{"etl", "gpu", "ann"}, 1},
+		{"hearth_user_allocated", []string{"etl", "gpu", "ann"}, 1},
 		{"hearth_user_share", []string{"etl", ""}, 0},
 		{"hearth_unmet_demand", []string{"2", "512", "a=1,b=2", "gpu=1"}, 4},
 		{"hearth_unmet_demand", []string{"", "", "", ""}, 0},
@@ -55,11 +55,11 @@ func TestMetrics_SubmittersCannotAddUnboundedSeries(t *testing.T) {
 	s := newFake()
 	q, demand := api.QueueView{Name: "default"}, []api.DemandView{}
 	for i := range maxLabelValues + 50 {
-		load := api.LoadView{Share: float64(i) / 1e6, Used: api.AmountView{Cores: 1}}
+		load := api.LoadView{Share: float64(i) / 1e6, Allocated: api.AmountView{Cores: 1}}
 		q.Users = append(q.Users, api.UserView{Name: fmt.Sprint("user", i), Load: load})
 		demand = append(demand, api.DemandView{Size: api.AmountView{Cores: i + 1}, Count: 2})
 	}
-	q.Users = append(q.Users, api.UserView{Load: api.LoadView{Share: .5, Used: api.AmountView{Cores: 7}}}) // unnamed
+	q.Users = append(q.Users, api.UserView{Load: api.LoadView{Share: .5, Allocated: api.AmountView{Cores: 7}}}) // unnamed
 	s.snap.Queues = api.QueuesView{Queues: []api.QueueView{q}, Demand: demand}
 	reg, _, _ := masterRegistry(s, follower)
 	families := gather(t, reg)
@@ -69,7 +69,7 @@ func TestMetrics_SubmittersCannotAddUnboundedSeries(t *testing.T) {
 		}
 	}
 	value(t, families, "hearth_user_share", "default", fmt.Sprint("user", maxLabelValues+49))
-	if got := value(t, families, "hearth_user_used", "default", "cores", ""); got != 57 {
+	if got := value(t, families, "hearth_user_allocated", "default", "cores", ""); got != 57 {
 		t.Errorf("the other users have %v cores, want 57", got)
 	}
 	if got := value(t, families, "hearth_unmet_demand", "", "", "", ""); got != 100 {

@@ -200,7 +200,7 @@ func TestSchema_EmbeddedStructs(t *testing.T) {
 	fields := currentSchema().Responses["/json"]
 	for name, want := range map[string]string{
 		"workers": "array of object", "workers.resources": "map of object",
-		"workers.coresused": "integer", "workers.cores_used": "integer", "resources": "array of map of object",
+		"workers.coresused": "integer", "workers.cores_allocated": "integer", "resources": "array of map of object",
 	} {
 		if fields[name] != want {
 			t.Errorf("%s: got %q, want %q", name, fields[name], want)

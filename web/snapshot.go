@@ -127,21 +127,21 @@ func (s *Snapshot) worker(id string) (api.WorkerView, error) {
 
 // Totals are the aggregates of a snapshot.
 type Totals struct {
-	Workers  map[model.WorkerState]int
-	Apps     map[model.AppState]int    // includes retained terminated applications
-	Drivers  map[model.DriverState]int // includes retained terminated drivers
-	Waiting  int                       // queued drivers
-	Cores    int                       // core and memory totals exclude DEAD and LEFT workers
-	Used     int
-	Memory   int64 // MiB
-	MemUsed  int64
-	Masters  int
-	Healthy  int
-	Voters   int
-	Live     int // executors that count against targets
-	Running  int
-	Holding  int // executors that hold resources, including those being killed
-	Degraded int // workers that are not ALIVE, DEAD or LEFT
+	Workers         map[model.WorkerState]int
+	Apps            map[model.AppState]int    // includes retained terminated applications
+	Drivers         map[model.DriverState]int // includes retained terminated drivers
+	Waiting         int                       // queued drivers
+	Cores           int                       // core and memory totals exclude DEAD and LEFT workers
+	CoresAllocated  int
+	Memory          int64 // MiB
+	MemoryAllocated int64
+	Masters         int
+	Healthy         int
+	Voters          int
+	Live            int // executors that count against targets
+	Running         int
+	Holding         int // executors that hold resources, including those being killed
+	Degraded        int // workers that are not ALIVE, DEAD or LEFT
 }
 
 // Worker counts the workers in a state.
@@ -166,8 +166,8 @@ func (s *Snapshot) sumUp() Totals {
 		if w.State != model.WorkerAlive {
 			t.Degraded++
 		}
-		t.Cores, t.Used = t.Cores+w.Cores, t.Used+w.CoresUsed
-		t.Memory, t.MemUsed = t.Memory+w.MemoryMiB, t.MemUsed+w.MemoryUsedMiB
+		t.Cores, t.CoresAllocated = t.Cores+w.Cores, t.CoresAllocated+w.CoresAllocated
+		t.Memory, t.MemoryAllocated = t.Memory+w.MemoryMiB, t.MemoryAllocated+w.MemoryAllocatedMiB
 	}
 	for _, list := range [][]api.AppView{s.Cluster.Apps, s.Ended} {
 		for _, a := range list {

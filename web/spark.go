@@ -139,8 +139,8 @@ func sparkView(s *Snapshot, secure bool) sparkMaster {
 			continue
 		}
 		v.AliveWorkers++
-		v.Cores, v.CoresUsed = v.Cores+x.Cores, v.CoresUsed+x.CoresUsed
-		v.Memory, v.MemoryUsed = v.Memory+x.MemoryMiB, v.MemoryUsed+x.MemoryUsedMiB
+		v.Cores, v.CoresUsed = v.Cores+x.Cores, v.CoresUsed+x.CoresAllocated
+		v.Memory, v.MemoryUsed = v.Memory+x.MemoryMiB, v.MemoryUsed+x.MemoryAllocatedMiB
 		v.Resources, v.ResourcesUsed = append(v.Resources, w.Resources), append(v.ResourcesUsed, w.ResourcesUsed)
 	}
 	return v
@@ -162,10 +162,10 @@ func sparkWorkerOf(x api.WorkerView, now time.Time, secure bool) sparkWorker {
 	_, port, _ := net.SplitHostPort(x.GRPCAddr)
 	w := sparkWorker{
 		WorkerView: x, Host: model.SparkHost(x.GRPCAddr), WebUIAddress: string(uiURL(x.HTTPAddr, secure)),
-		CoresUsed: x.CoresUsed, CoresFree: x.Cores - x.CoresUsed,
-		Memory: x.MemoryMiB, MemoryUsed: x.MemoryUsedMiB, MemoryFree: x.MemoryMiB - x.MemoryUsedMiB,
-		Resources: sparkResources(x.Resources, nil), ResourcesUsed: sparkResources(x.ResourcesUsed, nil),
-		ResourcesFree: sparkResources(x.Resources, x.ResourcesUsed),
+		CoresUsed: x.CoresAllocated, CoresFree: x.Cores - x.CoresAllocated,
+		Memory: x.MemoryMiB, MemoryUsed: x.MemoryAllocatedMiB, MemoryFree: x.MemoryMiB - x.MemoryAllocatedMiB,
+		Resources: sparkResources(x.Resources, nil), ResourcesUsed: sparkResources(x.ResourcesAllocated, nil),
+		ResourcesFree: sparkResources(x.Resources, x.ResourcesAllocated),
 		State:         string(x.State), LastHeartbeat: milli(x.RegisteredWall),
 	}
 	w.Port, _ = strconv.Atoi(port) // 0 if not numeric

@@ -44,10 +44,10 @@ func TestSparkJSON_FieldsAndTotals(t *testing.T) {
 	for name, x := range map[string]any{
 		"id": "worker-1111111111", "host": "alpha", "port": 7073.0, "webuiaddress": "http://alpha:8081/", "cores": 16.0, "coresused": 6.0, "coresfree": 10.0,
 		"memory": 32768.0, "memoryused": 6144.0, "memoryfree": 26624.0, "state": "ALIVE",
-		"resources":     map[string]any{"gpu": map[string]any{"name": "gpu", "addresses": []any{"0", "1"}}},
-		"resourcesused": map[string]any{"gpu": map[string]any{"name": "gpu", "addresses": []any{"1"}}},
-		"resourcesfree": map[string]any{"gpu": map[string]any{"name": "gpu", "addresses": []any{"0"}}},
-		"cores_used":    6.0, "hostname": "alpha", // embedded Hearth fields
+		"resources":       map[string]any{"gpu": map[string]any{"name": "gpu", "addresses": []any{"0", "1"}}},
+		"resourcesused":   map[string]any{"gpu": map[string]any{"name": "gpu", "addresses": []any{"1"}}},
+		"resourcesfree":   map[string]any{"gpu": map[string]any{"name": "gpu", "addresses": []any{"0"}}},
+		"cores_allocated": 6.0, "hostname": "alpha", // embedded Hearth fields
 	} {
 		if diff := gocmp.Diff(x, w[name]); diff != "" {
 			t.Errorf("worker's %s (-want +got): %s", name, diff)

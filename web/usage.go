@@ -14,9 +14,9 @@ import (
 
 // Usage is the cluster's capacity and allocation at one time, without DEAD and LEFT workers.
 type Usage struct {
-	At                       time.Time
-	Cores, CoresUsed         int64
-	MemoryMiB, MemoryUsedMiB int64
+	At                            time.Time
+	Cores, CoresAllocated         int64
+	MemoryMiB, MemoryAllocatedMiB int64
 
 	queues, users []holding // shared between samples; never modified
 }
@@ -122,12 +122,12 @@ func (u *UsageHistory) indexAt(t time.Time) int {
 
 // usageChart holds parallel columns for charts.js.
 type usageChart struct {
-	Seconds       []float64 `json:"seconds"` // Unix time
-	Cores         []float64 `json:"cores"`
-	CoresUsed     []float64 `json:"cores_used"`
-	MemoryMiB     []float64 `json:"memory_mib"`
-	MemoryUsedMiB []float64 `json:"memory_used_mib"`
-	Bands         []band    `json:"bands"` // stacked, from the bottom
+	Seconds            []float64 `json:"seconds"` // Unix time
+	Cores              []float64 `json:"cores"`
+	CoresAllocated     []float64 `json:"cores_allocated"`
+	MemoryMiB          []float64 `json:"memory_mib"`
+	MemoryAllocatedMiB []float64 `json:"memory_allocated_mib"`
+	Bands              []band    `json:"bands"` // stacked, from the bottom
 
 	// Window is the chosen one of Windows. Covered is shorter if the master started within it.
 	Window  string   `json:"-"`
@@ -184,15 +184,15 @@ func (u *UsageHistory) chart(window time.Duration, split func(*Usage) []holding)
 func (c *usageChart) addMean(samples []Usage) {
 	var sum Usage
 	for _, s := range samples {
-		sum.Cores, sum.CoresUsed = sum.Cores+s.Cores, sum.CoresUsed+s.CoresUsed
-		sum.MemoryMiB, sum.MemoryUsedMiB = sum.MemoryMiB+s.MemoryMiB, sum.MemoryUsedMiB+s.MemoryUsedMiB
+		sum.Cores, sum.CoresAllocated = sum.Cores+s.Cores, sum.CoresAllocated+s.CoresAllocated
+		sum.MemoryMiB, sum.MemoryAllocatedMiB = sum.MemoryMiB+s.MemoryMiB, sum.MemoryAllocatedMiB+s.MemoryAllocatedMiB
 	}
 	n := len(samples)
 	c.Seconds = append(c.Seconds, unixSeconds(samples[0].At))
 	c.Cores = append(c.Cores, mean(sum.Cores, n))
-	c.CoresUsed = append(c.CoresUsed, mean(sum.CoresUsed, n))
+	c.CoresAllocated = append(c.CoresAllocated, mean(sum.CoresAllocated, n))
 	c.MemoryMiB = append(c.MemoryMiB, mean(sum.MemoryMiB, n))
-	c.MemoryUsedMiB = append(c.MemoryUsedMiB, mean(sum.MemoryUsedMiB, n))
+	c.MemoryAllocatedMiB = append(c.MemoryAllocatedMiB, mean(sum.MemoryAllocatedMiB, n))
 }
 
 // bandsOf averages the holdings in the samples of each point.

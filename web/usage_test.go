@@ -16,17 +16,17 @@ func TestUsageHistory_BoundedAndAveraged(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		began := time.Now()
 		u := NewUsageHistory(func() Usage {
-			return Usage{At: time.Now(), Cores: 8, CoresUsed: int64(time.Since(began)/usageInterval) % 2 * 8}
+			return Usage{At: time.Now(), Cores: 8, CoresAllocated: int64(time.Since(began)/usageInterval) % 2 * 8}
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Hour+time.Second)
 		defer cancel()
 		if err := u.Run(ctx); err != nil || len(u.samples) != maxUsageSamples {
 			t.Fatalf("got %d samples, error %v; want %d", len(u.samples), err, maxUsageSamples)
 		}
-		if c := u.chart(24*time.Hour, nil); len(c.Seconds) > usagePoints+2 || c.CoresUsed[1] != 4 || c.Cores[1] != 8 {
-			t.Errorf("a day: got %d points, %v of %v cores; want about %d points, 4 of 8", len(c.Seconds), c.CoresUsed[1], c.Cores[1], usagePoints)
+		if c := u.chart(24*time.Hour, nil); len(c.Seconds) > usagePoints+2 || c.CoresAllocated[1] != 4 || c.Cores[1] != 8 {
+			t.Errorf("a day: got %d points, %v of %v cores; want about %d points, 4 of 8", len(c.Seconds), c.CoresAllocated[1], c.Cores[1], usagePoints)
 		}
-		if diff := cmp.Diff([]float64{0, 8, 0, 0}, u.chart(15*time.Second, nil).CoresUsed); diff != "" {
+		if diff := cmp.Diff([]float64{0, 8, 0, 0}, u.chart(15*time.Second, nil).CoresAllocated); diff != "" {
 			t.Errorf("three samples and the present (-want +got):\n%s", diff)
 		}
 	})

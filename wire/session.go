@@ -38,6 +38,7 @@ type WorkerUp struct {
 	Stopping *WorkerStopping
 	// Drain asks the leader to drain this worker. The response is WorkerDown.DrainAck.
 	Drain *model.DrainTerms
+	Stats *WorkerStats
 }
 
 // Heartbeat is a liveness message. The ack echoes Number.

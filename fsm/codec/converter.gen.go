@@ -709,6 +709,7 @@ func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 		modelExecutorReport.NeverStarted = (*source).NeverStarted
 		modelExecutorReport.CPUMs = (*source).CpuMs
 		modelExecutorReport.MaxRSSMiB = (*source).MaxRssMib
+		modelExecutorReport.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
 		modelExecutorReport.PythonLock = (*source).PythonLock
 	}
 	return modelExecutorReport
@@ -730,6 +731,7 @@ func ReportToProto(source model.ExecutorReport) *v1.ExecutorReport {
 	replogv1ExecutorReport.CpuMs = source.CPUMs
 	replogv1ExecutorReport.MaxRssMib = source.MaxRSSMiB
 	replogv1ExecutorReport.PythonLock = source.PythonLock
+	replogv1ExecutorReport.UsedMemoryMibMs = source.UsedMemoryMiBMs
 	return &replogv1ExecutorReport
 }
 

@@ -200,9 +200,9 @@ func workerViews(v *fsm.View) []api.WorkerView {
 			Hostname: w.Offer.Hostname,
 			GRPCAddr: w.Offer.GRPCAddr, SerfAddr: w.Offer.SerfAddr, HTTPAddr: w.Offer.HTTPAddr,
 			Incarnation: w.Incarnation,
-			Cores:       w.Offer.Cores, CoresUsed: u.Cores,
-			MemoryMiB: w.Offer.MemoryMiB, MemoryUsedMiB: u.MemoryMiB,
-			Resources: emptyIfNil(w.Offer.Resources), ResourcesUsed: emptyIfNil(u.Resources),
+			Cores:       w.Offer.Cores, CoresAllocated: u.Cores,
+			MemoryMiB: w.Offer.MemoryMiB, MemoryAllocatedMiB: u.MemoryMiB,
+			Resources: emptyIfNil(w.Offer.Resources), ResourcesAllocated: emptyIfNil(u.Resources),
 			Labels: labels(w.Offer.Labels), Executors: u.Executors,
 			RegisteredWall: model.RFC3339(w.RegisteredWall), Version: w.Offer.Version,
 			RestartLeft: restartLeft(v, w), Drain: drainView(v, w),
@@ -259,8 +259,8 @@ func withFree(w *model.Worker, view api.WorkerView) api.WorkerView {
 		view.Reason = "overcommitted: executors use more than the worker now offers; no placements until they exit"
 	}
 	if w.Schedulable() {
-		view.CoresFree = max(0, view.Cores-view.CoresUsed)
-		view.MemoryFreeMiB = max(0, view.MemoryMiB-view.MemoryUsedMiB)
+		view.CoresFree = max(0, view.Cores-view.CoresAllocated)
+		view.MemoryFreeMiB = max(0, view.MemoryMiB-view.MemoryAllocatedMiB)
 	}
 	return view
 }
@@ -457,7 +457,7 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 		view.HistoryURL = vs.historyURL(v, d.EventLogApp)
 	}
 	if d.State.Queued() && d.BackoffUntil > v.Tick() {
-		view.BackoffLeft = d.BackoffUntil - v.Tick()
+		view.BackoffLeftMs = d.BackoffUntil - v.Tick()
 	}
 	v.DriverApps(d.ID, func(a *model.App) bool {
 		view.Apps = append(view.Apps, a.ID)

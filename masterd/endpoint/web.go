@@ -173,9 +173,9 @@ func (s *WebSource) Usage() web.Usage {
 	u := web.Usage{At: s.Wall()}
 	v.At(v.Tick()).PresentWorkers(func(w *model.Worker, used model.Usage) bool {
 		u.Cores += int64(w.Offer.Cores)
-		u.CoresUsed += int64(used.Cores)
+		u.CoresAllocated += int64(used.Cores)
 		u.MemoryMiB += w.Offer.MemoryMiB
-		u.MemoryUsedMiB += used.MemoryMiB
+		u.MemoryAllocatedMiB += used.MemoryMiB
 		return true
 	})
 	held := make(map[model.Tenant]model.Amount)

@@ -122,7 +122,7 @@ func TestHTTP_Drivers(t *testing.T) {
 			"/queues?by=queue":              {"&#34;name&#34;:&#34;default&#34;,&#34;cores&#34;:[", "2],&#34;memory_mib&#34;"}, // a driver and an executor
 			"/metrics": {
 				`hearth_drivers{state="RUNNING"} 1`, `hearth_drivers{state="SUBMITTED"} 1`, `hearth_drivers{state="FAILED"} 1`, "hearth_drivers_waiting 1",
-				`hearth_queue_used{queue="default",resource="cores"} 2`, `hearth_queue_waiting{queue="default",resource="cores"} 64`,
+				`hearth_queue_allocated{queue="default",resource="cores"} 2`, `hearth_queue_waiting{queue="default",resource="cores"} 64`,
 				`hearth_unmet_demand{cores="64",memory_mib="64",require="",resources=""} 1`, `hearth_host_removable{host=`,
 			},
 			"/json/clusterutilization": {`"waitingDrivers": 1`},

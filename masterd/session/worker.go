@@ -214,6 +214,7 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 			err = s.announceStop(ctx)
 		case up.Drain != nil:
 			err = s.drain(ctx, *up.Drain)
+		case up.Stats != nil:
 		default:
 			err = fmt.Errorf("%w: unknown worker session message", model.ErrInvalid)
 		}

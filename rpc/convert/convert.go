@@ -147,10 +147,7 @@ type Converters interface {
 	DriverRequestFromProto(*pb.DriverRequest) api.DriverRequest
 	WaitDriverRequestToProto(api.WaitDriverRequest) *pb.WaitDriverRequest
 	WaitDriverRequestFromProto(*pb.WaitDriverRequest) api.WaitDriverRequest
-	// goverter:map BackoffLeft BackoffLeftMs
 	DriverViewToProto(api.DriverView) *pb.DriverView
-	// goverter:map BackoffLeftMs BackoffLeft
-	// goverter:map Resources | viewCounts
 	DriverViewFromProto(*pb.DriverView) api.DriverView
 
 	// Access service.
@@ -222,6 +219,8 @@ type Converters interface {
 	FenceFromProto(*pb.Fence) wire.Fence
 	WorkerHelloToProto(wire.WorkerHello) *pb.WorkerHello
 	WorkerHelloFromProto(*pb.WorkerHello) wire.WorkerHello
+	WorkerStatsToProto(wire.WorkerStats) *pb.WorkerStats
+	WorkerStatsFromProto(*pb.WorkerStats) wire.WorkerStats
 	WorkerReportToProto(wire.WorkerReport) *pb.WorkerReport
 	WorkerReportFromProto(*pb.WorkerReport) wire.WorkerReport
 	WorkerLeaveToProto(wire.WorkerLeave) *pb.WorkerLeave
@@ -301,8 +300,8 @@ func decodeViewResources(in map[string]*pb.Addresses) map[string][]string {
 	return out
 }
 
-func viewCounts(in map[string]int64) map[string]int {
-	out := make(map[string]int, len(in))
+func decodeCounts(in map[string]int64) api.Counts {
+	out := make(api.Counts, len(in))
 	for name, n := range in {
 		out[name] = int(n)
 	}

@@ -31,6 +31,7 @@ func AppRequestFromProto(source *v1.AppRequest) api.AppRequest {
 	if source != nil {
 		apiAppRequest.ID = (*source).Id
 		apiAppRequest.Strong = (*source).Strong
+		apiAppRequest.Merge = (*source).Merge
 	}
 	return apiAppRequest
 }
@@ -39,6 +40,7 @@ func AppRequestToProto(source api.AppRequest) *v1.AppRequest {
 	var clusterv1AppRequest v1.AppRequest
 	clusterv1AppRequest.Id = source.ID
 	clusterv1AppRequest.Strong = source.Strong
+	clusterv1AppRequest.Merge = source.Merge
 	return &clusterv1AppRequest
 }
 
@@ -150,6 +152,10 @@ func AppViewFromProto(source *v1.AppView) api.AppView {
 		apiAppView.MemoryMiBMs = (*source).MemoryMibMs
 		apiAppView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 		apiAppView.HistoryURL = (*source).HistoryUrl
+		apiAppView.Allocated = pClusterv1AmountViewToApiAmountView((*source).Allocated)
+		apiAppView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
+		apiAppView.ClusterDriver = pClusterv1DriverViewToPApiDriverView((*source).ClusterDriver)
+		apiAppView.AppName = (*source).AppName
 	}
 	return apiAppView
 }
@@ -200,6 +206,10 @@ func AppViewToProto(source api.AppView) *v1.AppView {
 	clusterv1AppView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
 	clusterv1AppView.HistoryUrl = source.HistoryURL
 	clusterv1AppView.Overhead = apiOverheadViewToPClusterv1Overhead(source.Overhead)
+	clusterv1AppView.Allocated = apiAmountViewToPClusterv1AmountView(source.Allocated)
+	clusterv1AppView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
+	clusterv1AppView.ClusterDriver = pApiDriverViewToPClusterv1DriverView(source.ClusterDriver)
+	clusterv1AppView.AppName = source.AppName
 	return &clusterv1AppView
 }
 
@@ -207,6 +217,7 @@ func AppsRequestFromProto(source *v1.AppsRequest) api.AppsRequest {
 	var apiAppsRequest api.AppsRequest
 	if source != nil {
 		apiAppsRequest.Ended = (*source).Ended
+		apiAppsRequest.Merge = (*source).Merge
 	}
 	return apiAppsRequest
 }
@@ -214,6 +225,7 @@ func AppsRequestFromProto(source *v1.AppsRequest) api.AppsRequest {
 func AppsRequestToProto(source api.AppsRequest) *v1.AppsRequest {
 	var clusterv1AppsRequest v1.AppsRequest
 	clusterv1AppsRequest.Ended = source.Ended
+	clusterv1AppsRequest.Merge = source.Merge
 	return &clusterv1AppsRequest
 }
 
@@ -790,11 +802,11 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.Cores = decodeInt((*source).Cores)
 		apiDriverView.MemoryMiB = (*source).MemoryMib
 		apiDriverView.Overhead = pClusterv1OverheadToApiOverheadView((*source).Overhead)
-		apiDriverView.Resources = viewCounts((*source).Resources)
+		apiDriverView.Resources = decodeCounts((*source).Resources)
 		apiDriverView.Supervise = (*source).Supervise
 		apiDriverView.ProcessView = ProcessViewFromProto((*source).ProcessView)
 		apiDriverView.Failures = decodeInt((*source).Failures)
-		apiDriverView.BackoffLeft = (*source).BackoffLeftMs
+		apiDriverView.BackoffLeftMs = (*source).BackoffLeftMs
 		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
 		apiDriverView.Command = (*source).Command
 		apiDriverView.SubmittedAt = (*source).SubmittedAt
@@ -818,6 +830,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
 		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 		apiDriverView.HistoryURL = (*source).HistoryUrl
+		apiDriverView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 	}
 	return apiDriverView
 }
@@ -838,16 +851,11 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	clusterv1DriverView.Cores = encodeInt(source.Cores)
 	clusterv1DriverView.MemoryMib = source.MemoryMiB
 	clusterv1DriverView.Overhead = apiOverheadViewToPClusterv1Overhead(source.Overhead)
-	if source.Resources != nil {
-		clusterv1DriverView.Resources = make(map[string]int64, len(source.Resources))
-		for key, value := range source.Resources {
-			clusterv1DriverView.Resources[key] = encodeInt(value)
-		}
-	}
+	clusterv1DriverView.Resources = apiCountsToMapStringInt64(source.Resources)
 	clusterv1DriverView.Supervise = source.Supervise
 	clusterv1DriverView.ProcessView = apiProcessViewToPClusterv1ProcessView(source.ProcessView)
 	clusterv1DriverView.Failures = encodeInt(source.Failures)
-	clusterv1DriverView.BackoffLeftMs = source.BackoffLeft
+	clusterv1DriverView.BackoffLeftMs = source.BackoffLeftMs
 	clusterv1DriverView.QueuePosition = encodeInt(source.QueuePosition)
 	clusterv1DriverView.Command = source.Command
 	clusterv1DriverView.SubmittedAt = source.SubmittedAt
@@ -873,6 +881,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	clusterv1DriverView.Queue = source.Queue
 	clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
 	clusterv1DriverView.HistoryUrl = source.HistoryURL
+	clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
 	return &clusterv1DriverView
 }
 
@@ -1164,6 +1173,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 		apiExecutorView.JobIndex = decodeInt((*source).JobIndex)
 		apiExecutorView.CPUMs = (*source).CpuMs
 		apiExecutorView.MaxRSSMiB = (*source).MaxRssMib
+		apiExecutorView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 	}
 	return apiExecutorView
 }
@@ -1198,6 +1208,7 @@ func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	clusterv1ExecutorView.WorkerName = source.WorkerName
 	clusterv1ExecutorView.CpuMs = source.CPUMs
 	clusterv1ExecutorView.MaxRssMib = source.MaxRSSMiB
+	clusterv1ExecutorView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
 	return &clusterv1ExecutorView
 }
 
@@ -2581,6 +2592,36 @@ func WorkerRestartToProto(source wire.WorkerRestart) *v1.WorkerRestart {
 	return &clusterv1WorkerRestart
 }
 
+func WorkerStatsFromProto(source *v1.WorkerStats) wire.WorkerStats {
+	var wireWorkerStats wire.WorkerStats
+	if source != nil {
+		wireWorkerStats.Host = pClusterv1UsedToModelUsed((*source).Host)
+		wireWorkerStats.DiskTotalMiB = (*source).DiskTotalMib
+		if (*source).Processes != nil {
+			wireWorkerStats.Processes = make([]wire.ProcessStats, len((*source).Processes))
+			for i := 0; i < len((*source).Processes); i++ {
+				wireWorkerStats.Processes[i] = pClusterv1ProcessStatsToWireProcessStats((*source).Processes[i])
+			}
+		}
+		wireWorkerStats.Fault = (*source).Fault
+	}
+	return wireWorkerStats
+}
+
+func WorkerStatsToProto(source wire.WorkerStats) *v1.WorkerStats {
+	var clusterv1WorkerStats v1.WorkerStats
+	clusterv1WorkerStats.Host = modelUsedToPClusterv1Used(source.Host)
+	clusterv1WorkerStats.DiskTotalMib = source.DiskTotalMiB
+	if source.Processes != nil {
+		clusterv1WorkerStats.Processes = make([]*v1.ProcessStats, len(source.Processes))
+		for i := 0; i < len(source.Processes); i++ {
+			clusterv1WorkerStats.Processes[i] = wireProcessStatsToPClusterv1ProcessStats(source.Processes[i])
+		}
+	}
+	clusterv1WorkerStats.Fault = source.Fault
+	return &clusterv1WorkerStats
+}
+
 func WorkerViewFromProto(source *v1.WorkerView) api.WorkerView {
 	var apiWorkerView api.WorkerView
 	if source != nil {
@@ -2595,11 +2636,11 @@ func WorkerViewFromProto(source *v1.WorkerView) api.WorkerView {
 		apiWorkerView.HTTPAddr = (*source).HttpAddr
 		apiWorkerView.Incarnation = (*source).Incarnation
 		apiWorkerView.Cores = decodeInt((*source).Cores)
-		apiWorkerView.CoresUsed = decodeInt((*source).CoresUsed)
+		apiWorkerView.CoresAllocated = decodeInt((*source).CoresAllocated)
 		apiWorkerView.MemoryMiB = (*source).MemoryMib
-		apiWorkerView.MemoryUsedMiB = (*source).MemoryUsedMib
+		apiWorkerView.MemoryAllocatedMiB = (*source).MemoryAllocatedMib
 		apiWorkerView.Resources = decodeViewResources((*source).Resources)
-		apiWorkerView.ResourcesUsed = decodeViewResources((*source).ResourcesUsed)
+		apiWorkerView.ResourcesAllocated = decodeViewResources((*source).ResourcesAllocated)
 		apiWorkerView.Labels = viewLabels((*source).Labels)
 		apiWorkerView.Executors = decodeInt((*source).Executors)
 		apiWorkerView.RegisteredWall = (*source).RegisteredAt
@@ -2612,6 +2653,9 @@ func WorkerViewFromProto(source *v1.WorkerView) api.WorkerView {
 		apiWorkerView.MemoryTotalMiB = (*source).MemoryTotalMib
 		apiWorkerView.MemorySystemMiB = (*source).MemorySystemMib
 		apiWorkerView.MemoryHostUsedMiB = (*source).MemoryHostUsedMib
+		apiWorkerView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
+		apiWorkerView.HostUsed = pClusterv1UsedViewToApiUsedView((*source).HostUsed)
+		apiWorkerView.DiskTotalMiB = (*source).DiskTotalMib
 	}
 	return apiWorkerView
 }
@@ -2628,19 +2672,19 @@ func WorkerViewToProto(source api.WorkerView) *v1.WorkerView {
 	clusterv1WorkerView.HttpAddr = source.HTTPAddr
 	clusterv1WorkerView.Incarnation = source.Incarnation
 	clusterv1WorkerView.Cores = encodeInt(source.Cores)
-	clusterv1WorkerView.CoresUsed = encodeInt(source.CoresUsed)
+	clusterv1WorkerView.CoresAllocated = encodeInt(source.CoresAllocated)
 	clusterv1WorkerView.MemoryMib = source.MemoryMiB
-	clusterv1WorkerView.MemoryUsedMib = source.MemoryUsedMiB
+	clusterv1WorkerView.MemoryAllocatedMib = source.MemoryAllocatedMiB
 	if source.Resources != nil {
 		clusterv1WorkerView.Resources = make(map[string]*v1.Addresses, len(source.Resources))
 		for key, value := range source.Resources {
 			clusterv1WorkerView.Resources[key] = encodeAddresses(value)
 		}
 	}
-	if source.ResourcesUsed != nil {
-		clusterv1WorkerView.ResourcesUsed = make(map[string]*v1.Addresses, len(source.ResourcesUsed))
-		for key2, value2 := range source.ResourcesUsed {
-			clusterv1WorkerView.ResourcesUsed[key2] = encodeAddresses(value2)
+	if source.ResourcesAllocated != nil {
+		clusterv1WorkerView.ResourcesAllocated = make(map[string]*v1.Addresses, len(source.ResourcesAllocated))
+		for key2, value2 := range source.ResourcesAllocated {
+			clusterv1WorkerView.ResourcesAllocated[key2] = encodeAddresses(value2)
 		}
 	}
 	clusterv1WorkerView.Labels = source.Labels
@@ -2655,6 +2699,9 @@ func WorkerViewToProto(source api.WorkerView) *v1.WorkerView {
 	clusterv1WorkerView.MemoryTotalMib = source.MemoryTotalMiB
 	clusterv1WorkerView.MemorySystemMib = source.MemorySystemMiB
 	clusterv1WorkerView.MemoryHostUsedMib = source.MemoryHostUsedMiB
+	clusterv1WorkerView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
+	clusterv1WorkerView.HostUsed = apiUsedViewToPClusterv1UsedView(source.HostUsed)
+	clusterv1WorkerView.DiskTotalMib = source.DiskTotalMiB
 	clusterv1WorkerView.Name = source.Name
 	return &clusterv1WorkerView
 }
@@ -2760,6 +2807,17 @@ func apiConnectServerViewToPClusterv1ConnectServerView(source api.ConnectServerV
 	return &clusterv1ConnectServerView
 }
 
+func apiCountsToMapStringInt64(source api.Counts) map[string]int64 {
+	var mapStringInt64 map[string]int64
+	if source != nil {
+		mapStringInt64 = make(map[string]int64, len(source))
+		for key, value := range source {
+			mapStringInt64[key] = encodeInt(value)
+		}
+	}
+	return mapStringInt64
+}
+
 func apiDemandViewToPClusterv1DemandView(source api.DemandView) *v1.DemandView {
 	var clusterv1DemandView v1.DemandView
 	clusterv1DemandView.Size = apiAmountViewToPClusterv1AmountView(source.Size)
@@ -2818,11 +2876,12 @@ func apiLoadViewToPClusterv1LoadView(source api.LoadView) *v1.LoadView {
 	var clusterv1LoadView v1.LoadView
 	clusterv1LoadView.Share = source.Share
 	clusterv1LoadView.FairShare = source.FairShare
-	clusterv1LoadView.Used = apiAmountViewToPClusterv1AmountView(source.Used)
+	clusterv1LoadView.Allocated = apiAmountViewToPClusterv1AmountView(source.Allocated)
 	clusterv1LoadView.Waiting = apiAmountViewToPClusterv1AmountView(source.Waiting)
 	clusterv1LoadView.WantsAll = source.WantsAll
 	clusterv1LoadView.RunningWorkloads = encodeInt(source.RunningWorkloads)
 	clusterv1LoadView.WaitingWorkloads = encodeInt(source.WaitingWorkloads)
+	clusterv1LoadView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
 	return &clusterv1LoadView
 }
 
@@ -2852,6 +2911,15 @@ func apiUsageRowToPClusterv1UsageRow(source api.UsageRow) *v1.UsageRow {
 	clusterv1UsageRow.CoreHours = source.CoreHours
 	clusterv1UsageRow.GibHours = source.GiBHours
 	return &clusterv1UsageRow
+}
+
+func apiUsedViewToPClusterv1UsedView(source api.UsedView) *v1.UsedView {
+	var clusterv1UsedView v1.UsedView
+	clusterv1UsedView.Cores = source.Cores
+	clusterv1UsedView.MemoryMib = source.MemoryMiB
+	clusterv1UsedView.DiskMib = source.DiskMiB
+	clusterv1UsedView.Note = source.Note
+	return &clusterv1UsedView
 }
 
 func apiUserViewToPClusterv1UserView(source api.UserView) *v1.UserView {
@@ -2926,6 +2994,7 @@ func modelExecutorReportToPClusterv1ExecutorReport(source model.ExecutorReport) 
 	clusterv1ExecutorReport.CpuMs = source.CPUMs
 	clusterv1ExecutorReport.MaxRssMib = source.MaxRSSMiB
 	clusterv1ExecutorReport.PythonLock = source.PythonLock
+	clusterv1ExecutorReport.UsedMemoryMibMs = source.UsedMemoryMiBMs
 	return &clusterv1ExecutorReport
 }
 
@@ -3060,12 +3129,74 @@ func modelResourcesToMapStringPClusterv1Addresses(source model.Resources) map[st
 	return mapStringPClusterv1Addresses
 }
 
+func modelUsedToPClusterv1Used(source model.Used) *v1.Used {
+	var clusterv1Used v1.Used
+	clusterv1Used.MilliCores = source.MilliCores
+	clusterv1Used.MemoryMib = source.MemoryMiB
+	clusterv1Used.DiskMib = source.DiskMiB
+	return &clusterv1Used
+}
+
 func modelUserLimitsToPClusterv1UserLimits(source model.UserLimits) *v1.UserLimits {
 	var clusterv1UserLimits v1.UserLimits
 	clusterv1UserLimits.Name = source.Name
 	clusterv1UserLimits.MaxCores = encodeInt(source.MaxCores)
 	clusterv1UserLimits.MaxMemoryMib = source.MaxMemoryMiB
 	return &clusterv1UserLimits
+}
+
+func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView {
+	var pClusterv1DriverView *v1.DriverView
+	if source != nil {
+		var clusterv1DriverView v1.DriverView
+		clusterv1DriverView.Version = encodeInt((*source).Version)
+		clusterv1DriverView.Id = string((*source).ID)
+		clusterv1DriverView.Name = (*source).Name
+		clusterv1DriverView.User = (*source).User
+		clusterv1DriverView.State = string((*source).State)
+		clusterv1DriverView.Active = (*source).Active
+		clusterv1DriverView.Terminal = (*source).Terminal
+		clusterv1DriverView.Reason = (*source).Reason
+		clusterv1DriverView.ExitCode = encodeInt((*source).ExitCode)
+		clusterv1DriverView.Attempt = encodeInt((*source).Attempt)
+		clusterv1DriverView.Worker = string((*source).Worker)
+		clusterv1DriverView.Cores = encodeInt((*source).Cores)
+		clusterv1DriverView.MemoryMib = (*source).MemoryMiB
+		clusterv1DriverView.Overhead = apiOverheadViewToPClusterv1Overhead((*source).Overhead)
+		clusterv1DriverView.Resources = apiCountsToMapStringInt64((*source).Resources)
+		clusterv1DriverView.Supervise = (*source).Supervise
+		clusterv1DriverView.ProcessView = apiProcessViewToPClusterv1ProcessView((*source).ProcessView)
+		clusterv1DriverView.Failures = encodeInt((*source).Failures)
+		clusterv1DriverView.BackoffLeftMs = (*source).BackoffLeftMs
+		clusterv1DriverView.QueuePosition = encodeInt((*source).QueuePosition)
+		clusterv1DriverView.Command = (*source).Command
+		clusterv1DriverView.SubmittedAt = (*source).SubmittedAt
+		clusterv1DriverView.StartedAt = (*source).StartedAt
+		clusterv1DriverView.EndedAt = (*source).EndedAt
+		if (*source).Attempts != nil {
+			clusterv1DriverView.Attempts = make([]*v1.ExecutorView, len((*source).Attempts))
+			for i := 0; i < len((*source).Attempts); i++ {
+				clusterv1DriverView.Attempts[i] = ExecutorViewToProto((*source).Attempts[i])
+			}
+		}
+		if (*source).Apps != nil {
+			clusterv1DriverView.Apps = make([]string, len((*source).Apps))
+			for j := 0; j < len((*source).Apps); j++ {
+				clusterv1DriverView.Apps[j] = string((*source).Apps[j])
+			}
+		}
+		clusterv1DriverView.ChangeIndex = (*source).ChangeIndex
+		clusterv1DriverView.Evicted = (*source).Evicted
+		clusterv1DriverView.CoreMs = (*source).CoreMs
+		clusterv1DriverView.MemoryMibMs = (*source).MemoryMiBMs
+		clusterv1DriverView.WorkerName = (*source).WorkerName
+		clusterv1DriverView.Queue = (*source).Queue
+		clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint((*source).Footprint)
+		clusterv1DriverView.HistoryUrl = (*source).HistoryURL
+		clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView((*source).Used)
+		pClusterv1DriverView = &clusterv1DriverView
+	}
+	return pClusterv1DriverView
 }
 
 func pApiJobViewToPClusterv1JobView(source *api.JobView) *v1.JobView {
@@ -3176,6 +3307,60 @@ func pClusterv1DemandViewToApiDemandView(source *v1.DemandView) api.DemandView {
 	return apiDemandView
 }
 
+func pClusterv1DriverViewToPApiDriverView(source *v1.DriverView) *api.DriverView {
+	var pApiDriverView *api.DriverView
+	if source != nil {
+		var apiDriverView api.DriverView
+		apiDriverView.Version = decodeInt((*source).Version)
+		apiDriverView.ID = model.DriverID((*source).Id)
+		apiDriverView.Name = (*source).Name
+		apiDriverView.User = (*source).User
+		apiDriverView.Queue = (*source).Queue
+		apiDriverView.State = model.DriverState((*source).State)
+		apiDriverView.Active = (*source).Active
+		apiDriverView.Terminal = (*source).Terminal
+		apiDriverView.Reason = (*source).Reason
+		apiDriverView.ExitCode = decodeInt((*source).ExitCode)
+		apiDriverView.Attempt = decodeInt((*source).Attempt)
+		apiDriverView.Worker = model.WorkerID((*source).Worker)
+		apiDriverView.WorkerName = (*source).WorkerName
+		apiDriverView.Cores = decodeInt((*source).Cores)
+		apiDriverView.MemoryMiB = (*source).MemoryMib
+		apiDriverView.Overhead = pClusterv1OverheadToApiOverheadView((*source).Overhead)
+		apiDriverView.Resources = decodeCounts((*source).Resources)
+		apiDriverView.Supervise = (*source).Supervise
+		apiDriverView.ProcessView = ProcessViewFromProto((*source).ProcessView)
+		apiDriverView.Failures = decodeInt((*source).Failures)
+		apiDriverView.BackoffLeftMs = (*source).BackoffLeftMs
+		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
+		apiDriverView.Command = (*source).Command
+		apiDriverView.SubmittedAt = (*source).SubmittedAt
+		apiDriverView.StartedAt = (*source).StartedAt
+		apiDriverView.EndedAt = (*source).EndedAt
+		if (*source).Attempts != nil {
+			apiDriverView.Attempts = make([]api.ExecutorView, len((*source).Attempts))
+			for i := 0; i < len((*source).Attempts); i++ {
+				apiDriverView.Attempts[i] = ExecutorViewFromProto((*source).Attempts[i])
+			}
+		}
+		if (*source).Apps != nil {
+			apiDriverView.Apps = make([]model.AppID, len((*source).Apps))
+			for j := 0; j < len((*source).Apps); j++ {
+				apiDriverView.Apps[j] = model.AppID((*source).Apps[j])
+			}
+		}
+		apiDriverView.ChangeIndex = (*source).ChangeIndex
+		apiDriverView.Evicted = (*source).Evicted
+		apiDriverView.CoreMs = (*source).CoreMs
+		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
+		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
+		apiDriverView.HistoryURL = (*source).HistoryUrl
+		apiDriverView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
+		pApiDriverView = &apiDriverView
+	}
+	return pApiDriverView
+}
+
 func pClusterv1ExecutorHelloToPWireExecutorHello(source *v1.ExecutorHello) *wire.ExecutorHello {
 	var pWireExecutorHello *wire.ExecutorHello
 	if source != nil {
@@ -3213,6 +3398,7 @@ func pClusterv1ExecutorReportToModelExecutorReport(source *v1.ExecutorReport) mo
 		modelExecutorReport.NeverStarted = (*source).NeverStarted
 		modelExecutorReport.CPUMs = (*source).CpuMs
 		modelExecutorReport.MaxRSSMiB = (*source).MaxRssMib
+		modelExecutorReport.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
 		modelExecutorReport.PythonLock = (*source).PythonLock
 	}
 	return modelExecutorReport
@@ -3388,7 +3574,8 @@ func pClusterv1LoadViewToApiLoadView(source *v1.LoadView) api.LoadView {
 	if source != nil {
 		apiLoadView.Share = (*source).Share
 		apiLoadView.FairShare = (*source).FairShare
-		apiLoadView.Used = pClusterv1AmountViewToApiAmountView((*source).Used)
+		apiLoadView.Allocated = pClusterv1AmountViewToApiAmountView((*source).Allocated)
+		apiLoadView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 		apiLoadView.Waiting = pClusterv1AmountViewToApiAmountView((*source).Waiting)
 		apiLoadView.WantsAll = (*source).WantsAll
 		apiLoadView.RunningWorkloads = decodeInt((*source).RunningWorkloads)
@@ -3509,6 +3696,17 @@ func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proce
 	return modelProcessSpec
 }
 
+func pClusterv1ProcessStatsToWireProcessStats(source *v1.ProcessStats) wire.ProcessStats {
+	var wireProcessStats wire.ProcessStats
+	if source != nil {
+		wireProcessStats.Ref = ExecutorRefFromProto((*source).Ref)
+		wireProcessStats.Used = pClusterv1UsedToModelUsed((*source).Used)
+		wireProcessStats.CPUMs = (*source).CpuMs
+		wireProcessStats.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
+	}
+	return wireProcessStats
+}
+
 func pClusterv1ProfileToModelProfile(source *v1.Profile) model.Profile {
 	var modelProfile model.Profile
 	if source != nil {
@@ -3586,6 +3784,27 @@ func pClusterv1UsageRowToApiUsageRow(source *v1.UsageRow) api.UsageRow {
 		apiUsageRow.GiBHours = (*source).GibHours
 	}
 	return apiUsageRow
+}
+
+func pClusterv1UsedToModelUsed(source *v1.Used) model.Used {
+	var modelUsed model.Used
+	if source != nil {
+		modelUsed.MilliCores = (*source).MilliCores
+		modelUsed.MemoryMiB = (*source).MemoryMib
+		modelUsed.DiskMiB = (*source).DiskMib
+	}
+	return modelUsed
+}
+
+func pClusterv1UsedViewToApiUsedView(source *v1.UsedView) api.UsedView {
+	var apiUsedView api.UsedView
+	if source != nil {
+		apiUsedView.Cores = (*source).Cores
+		apiUsedView.MemoryMiB = (*source).MemoryMib
+		apiUsedView.DiskMiB = (*source).DiskMib
+		apiUsedView.Note = (*source).Note
+	}
+	return apiUsedView
 }
 
 func pClusterv1UserLimitsToModelUserLimits(source *v1.UserLimits) model.UserLimits {
@@ -3776,6 +3995,15 @@ func wireLogPieceToPClusterv1LogPiece(source wire.LogPiece) *v1.LogPiece {
 	clusterv1LogPiece.Final = source.Final
 	clusterv1LogPiece.Ticket = source.Ticket
 	return &clusterv1LogPiece
+}
+
+func wireProcessStatsToPClusterv1ProcessStats(source wire.ProcessStats) *v1.ProcessStats {
+	var clusterv1ProcessStats v1.ProcessStats
+	clusterv1ProcessStats.Ref = ExecutorRefToProto(source.Ref)
+	clusterv1ProcessStats.Used = modelUsedToPClusterv1Used(source.Used)
+	clusterv1ProcessStats.CpuMs = source.CPUMs
+	clusterv1ProcessStats.UsedMemoryMibMs = source.UsedMemoryMiBMs
+	return &clusterv1ProcessStats
 }
 
 func wireTaskIDToUint64(source wire.TaskID) uint64 {

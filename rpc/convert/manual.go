@@ -28,6 +28,8 @@ func WorkerUpToProto(m wire.WorkerUp) *pb.WorkerUp {
 		out.Kind = &pb.WorkerUp_Stopping{Stopping: &pb.WorkerStopping{}}
 	case m.Drain != nil:
 		out.Kind = &pb.WorkerUp_Drain{Drain: DrainTermsToProto(*m.Drain)}
+	case m.Stats != nil:
+		out.Kind = &pb.WorkerUp_Stats{Stats: WorkerStatsToProto(*m.Stats)}
 	}
 	return out
 }
@@ -48,6 +50,8 @@ func WorkerUpFromProto(m *pb.WorkerUp) (wire.WorkerUp, bool) {
 		out.Restart = new(WorkerRestartFromProto(k.Restart))
 	case *pb.WorkerUp_Stopping:
 		out.Stopping = &wire.WorkerStopping{}
+	case *pb.WorkerUp_Stats:
+		out.Stats = new(WorkerStatsFromProto(k.Stats))
 	case *pb.WorkerUp_Drain:
 		out.Drain = new(DrainTermsFromProto(k.Drain))
 	default:

@@ -39,10 +39,10 @@ func TestQueues_Load(t *testing.T) {
 	ended.State = model.AppKilled
 
 	driver := api.AmountView{Cores: 1, MemoryMiB: 512}
-	ben := api.LoadView{Share: .125, FairShare: .25, Used: driver, Waiting: driver, RunningWorkloads: 1, WaitingWorkloads: 1}
+	ben := api.LoadView{Share: .125, FairShare: .25, Allocated: driver, Waiting: driver, RunningWorkloads: 1, WaitingWorkloads: 1}
 	ann := api.LoadView{
 		Share: .25, FairShare: .75, RunningWorkloads: 1,
-		Used: api.AmountView{Cores: 1, MemoryMiB: 2048}, Waiting: api.AmountView{Cores: 2, MemoryMiB: 4096},
+		Allocated: api.AmountView{Cores: 1, MemoryMiB: 2048}, Waiting: api.AmountView{Cores: 2, MemoryMiB: 4096},
 	}
 	want := api.QueuesView{
 		Policy: model.PolicyFIFO, Total: api.AmountView{Cores: 8, MemoryMiB: 8192},

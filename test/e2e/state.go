@@ -233,8 +233,8 @@ func (c *Cluster) AwaitIdle(t testing.TB) {
 			return err.Error()
 		}
 		for _, w := range v.Workers {
-			if w.CoresUsed != 0 || w.MemoryUsedMiB != 0 || w.Executors != 0 {
-				return fmt.Sprintf("%s (%s): %d cores, %d MiB, %d executors used", w.ID, w.State, w.CoresUsed, w.MemoryUsedMiB, w.Executors)
+			if w.CoresAllocated != 0 || w.MemoryAllocatedMiB != 0 || w.Executors != 0 {
+				return fmt.Sprintf("%s (%s): %d cores, %d MiB, %d executors used", w.ID, w.State, w.CoresAllocated, w.MemoryAllocatedMiB, w.Executors)
 			}
 		}
 		return ""

@@ -129,7 +129,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 			return fmt.Sprintf("%s is %s", w.ID, w.State)
 		}
 		largest = max(largest, w.Cores)
-		stated[w.ID], derived[w.ID] = account{w.CoresUsed, w.MemoryUsedMiB, w.Executors}, account{}
+		stated[w.ID], derived[w.ID] = account{w.CoresAllocated, w.MemoryAllocatedMiB, w.Executors}, account{}
 	}
 	var known []int
 	for _, a := range apps.Apps {

@@ -106,10 +106,10 @@
   const kinds = {
     cores: (d) => d.bands
       ? stacked(d.seconds, d.bands.map((b) => ({ name: b.name, values: b.cores })), d.cores, "cores")
-      : usage(d.seconds, d.cores_used, d.cores, "cores"),
+      : usage(d.seconds, d.cores_allocated, d.cores, "cores"),
     memory: (d) => d.bands
       ? stacked(d.seconds, d.bands.map((b) => ({ name: b.name, values: gib(b.memory_mib) })), gib(d.memory_mib), "GiB")
-      : usage(d.seconds, gib(d.memory_used_mib), gib(d.memory_mib), "GiB"),
+      : usage(d.seconds, gib(d.memory_allocated_mib), gib(d.memory_mib), "GiB"),
     timeline: (d) => (d.workers.length ? timeline(d) : null),
   };
   const plots = new Map();

@@ -72,10 +72,10 @@ type Driver struct {
 
 // Worker is the final resource usage of a worker.
 type Worker struct {
-	ID            model.WorkerID      `json:"id"`
-	CoresUsed     int                 `json:"cores_used"`
-	MemoryUsedMiB int64               `json:"memory_used_mib"`
-	ResourcesUsed map[string][]string `json:"resources_used"` // {} for none
+	ID                 model.WorkerID      `json:"id"`
+	CoresAllocated     int                 `json:"cores_allocated"`
+	MemoryAllocatedMiB int64               `json:"memory_allocated_mib"`
+	ResourcesAllocated map[string][]string `json:"resources_allocated"` // {} for none
 }
 
 // Run executes the scenario. A failed step yields a *StepError.
@@ -119,8 +119,8 @@ func (w *world) final() Final {
 		if _, present := w.workers[string(rec.ID)]; present {
 			u := view.Usage(rec.ID)
 			out.Workers = append(out.Workers, Worker{
-				ID: rec.ID, CoresUsed: u.Cores, MemoryUsedMiB: u.MemoryMiB,
-				ResourcesUsed: inOrder(rec.Offer.Resources, u.Resources),
+				ID: rec.ID, CoresAllocated: u.Cores, MemoryAllocatedMiB: u.MemoryMiB,
+				ResourcesAllocated: inOrder(rec.Offer.Resources, u.Resources),
 			})
 		}
 		return true

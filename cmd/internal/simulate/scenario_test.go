@@ -41,7 +41,7 @@ func TestResult_JSON(t *testing.T) {
 		`{"step":2,"placements":[{"app":"A","executor":0,"worker":"w3","cores":4,"memory_mib":1024,"profile":0,"resources":{"gpu":["1"]}}]}],` +
 		`"final":{"apps":[{"app":"A","state":"RUNNING","cores":4,"executors":[0],"why":""}],` +
 		`"drivers":[{"driver":"d1","state":"RUNNING","worker":"w3","why":""}],` +
-		`"workers":[{"id":"w3","cores_used":5,"memory_used_mib":2048,"resources_used":{"gpu":["1"]}}]}}`
+		`"workers":[{"id":"w3","cores_allocated":5,"memory_allocated_mib":2048,"resources_allocated":{"gpu":["1"]}}]}}`
 	if diff := cmp.Diff(want, string(got)); diff != "" {
 		t.Errorf("outcome (-want +got):\n%s", diff)
 	}

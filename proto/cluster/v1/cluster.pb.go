@@ -420,6 +420,7 @@ func (x *SetTargetsRequest) GetExcluded() []string {
 type AppsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ended         bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
+	Merge         bool                   `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -457,6 +458,13 @@ func (*AppsRequest) Descriptor() ([]byte, []int) {
 func (x *AppsRequest) GetEnded() bool {
 	if x != nil {
 		return x.Ended
+	}
+	return false
+}
+
+func (x *AppsRequest) GetMerge() bool {
+	if x != nil {
+		return x.Merge
 	}
 	return false
 }
@@ -517,6 +525,7 @@ type AppRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Strong        bool                   `protobuf:"varint,2,opt,name=strong,proto3" json:"strong,omitempty"`
+	Merge         bool                   `protobuf:"varint,3,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -561,6 +570,13 @@ func (x *AppRequest) GetId() string {
 func (x *AppRequest) GetStrong() bool {
 	if x != nil {
 		return x.Strong
+	}
+	return false
+}
+
+func (x *AppRequest) GetMerge() bool {
+	if x != nil {
+		return x.Merge
 	}
 	return false
 }
@@ -2681,27 +2697,27 @@ func (x *MasterView) GetName() string {
 }
 
 type WorkerView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Active        bool                   `protobuf:"varint,3,opt,name=active,proto3" json:"active,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Hostname      string                 `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	GrpcAddr      string                 `protobuf:"bytes,6,opt,name=grpc_addr,json=grpcAddr,proto3" json:"grpc_addr,omitempty"`
-	SerfAddr      string                 `protobuf:"bytes,7,opt,name=serf_addr,json=serfAddr,proto3" json:"serf_addr,omitempty"`
-	HttpAddr      string                 `protobuf:"bytes,8,opt,name=http_addr,json=httpAddr,proto3" json:"http_addr,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,9,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Cores         int64                  `protobuf:"varint,10,opt,name=cores,proto3" json:"cores,omitempty"`
-	CoresUsed     int64                  `protobuf:"varint,11,opt,name=cores_used,json=coresUsed,proto3" json:"cores_used,omitempty"`
-	MemoryMib     int64                  `protobuf:"varint,12,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	MemoryUsedMib int64                  `protobuf:"varint,13,opt,name=memory_used_mib,json=memoryUsedMib,proto3" json:"memory_used_mib,omitempty"`
-	Resources     map[string]*Addresses  `protobuf:"bytes,14,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	ResourcesUsed map[string]*Addresses  `protobuf:"bytes,15,rep,name=resources_used,json=resourcesUsed,proto3" json:"resources_used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Labels        map[string]string      `protobuf:"bytes,16,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Executors     int64                  `protobuf:"varint,17,opt,name=executors,proto3" json:"executors,omitempty"`
-	RegisteredAt  string                 `protobuf:"bytes,18,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
-	BuildVersion  string                 `protobuf:"bytes,19,opt,name=build_version,json=buildVersion,proto3" json:"build_version,omitempty"`
-	RestartLeftMs int64                  `protobuf:"varint,20,opt,name=restart_left_ms,json=restartLeftMs,proto3" json:"restart_left_ms,omitempty"`
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Id                 string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	State              string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Active             bool                   `protobuf:"varint,3,opt,name=active,proto3" json:"active,omitempty"`
+	Reason             string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Hostname           string                 `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	GrpcAddr           string                 `protobuf:"bytes,6,opt,name=grpc_addr,json=grpcAddr,proto3" json:"grpc_addr,omitempty"`
+	SerfAddr           string                 `protobuf:"bytes,7,opt,name=serf_addr,json=serfAddr,proto3" json:"serf_addr,omitempty"`
+	HttpAddr           string                 `protobuf:"bytes,8,opt,name=http_addr,json=httpAddr,proto3" json:"http_addr,omitempty"`
+	Incarnation        uint64                 `protobuf:"varint,9,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Cores              int64                  `protobuf:"varint,10,opt,name=cores,proto3" json:"cores,omitempty"`
+	CoresAllocated     int64                  `protobuf:"varint,11,opt,name=cores_allocated,json=coresAllocated,proto3" json:"cores_allocated,omitempty"`
+	MemoryMib          int64                  `protobuf:"varint,12,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	MemoryAllocatedMib int64                  `protobuf:"varint,13,opt,name=memory_allocated_mib,json=memoryAllocatedMib,proto3" json:"memory_allocated_mib,omitempty"`
+	Resources          map[string]*Addresses  `protobuf:"bytes,14,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	ResourcesAllocated map[string]*Addresses  `protobuf:"bytes,15,rep,name=resources_allocated,json=resourcesAllocated,proto3" json:"resources_allocated,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Labels             map[string]string      `protobuf:"bytes,16,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Executors          int64                  `protobuf:"varint,17,opt,name=executors,proto3" json:"executors,omitempty"`
+	RegisteredAt       string                 `protobuf:"bytes,18,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
+	BuildVersion       string                 `protobuf:"bytes,19,opt,name=build_version,json=buildVersion,proto3" json:"build_version,omitempty"`
+	RestartLeftMs      int64                  `protobuf:"varint,20,opt,name=restart_left_ms,json=restartLeftMs,proto3" json:"restart_left_ms,omitempty"`
 	// Unset while the worker is in service.
 	Drain           *DrainView `protobuf:"bytes,21,opt,name=drain,proto3" json:"drain,omitempty"`
 	CoresFree       int64      `protobuf:"varint,22,opt,name=cores_free,json=coresFree,proto3" json:"cores_free,omitempty"`
@@ -2710,8 +2726,11 @@ type WorkerView struct {
 	MemoryTotalMib  int64      `protobuf:"varint,25,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
 	MemorySystemMib int64      `protobuf:"varint,26,opt,name=memory_system_mib,json=memorySystemMib,proto3" json:"memory_system_mib,omitempty"`
 	// 0 if unknown.
-	MemoryHostUsedMib int64  `protobuf:"zigzag64,27,opt,name=memory_host_used_mib,json=memoryHostUsedMib,proto3" json:"memory_host_used_mib,omitempty"`
-	Name              string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
+	MemoryHostUsedMib int64     `protobuf:"zigzag64,27,opt,name=memory_host_used_mib,json=memoryHostUsedMib,proto3" json:"memory_host_used_mib,omitempty"`
+	Used              *UsedView `protobuf:"bytes,28,opt,name=used,proto3" json:"used,omitempty"`
+	HostUsed          *UsedView `protobuf:"bytes,29,opt,name=host_used,json=hostUsed,proto3" json:"host_used,omitempty"`
+	DiskTotalMib      int64     `protobuf:"varint,30,opt,name=disk_total_mib,json=diskTotalMib,proto3" json:"disk_total_mib,omitempty"`
+	Name              string    `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2816,9 +2835,9 @@ func (x *WorkerView) GetCores() int64 {
 	return 0
 }
 
-func (x *WorkerView) GetCoresUsed() int64 {
+func (x *WorkerView) GetCoresAllocated() int64 {
 	if x != nil {
-		return x.CoresUsed
+		return x.CoresAllocated
 	}
 	return 0
 }
@@ -2830,9 +2849,9 @@ func (x *WorkerView) GetMemoryMib() int64 {
 	return 0
 }
 
-func (x *WorkerView) GetMemoryUsedMib() int64 {
+func (x *WorkerView) GetMemoryAllocatedMib() int64 {
 	if x != nil {
-		return x.MemoryUsedMib
+		return x.MemoryAllocatedMib
 	}
 	return 0
 }
@@ -2844,9 +2863,9 @@ func (x *WorkerView) GetResources() map[string]*Addresses {
 	return nil
 }
 
-func (x *WorkerView) GetResourcesUsed() map[string]*Addresses {
+func (x *WorkerView) GetResourcesAllocated() map[string]*Addresses {
 	if x != nil {
-		return x.ResourcesUsed
+		return x.ResourcesAllocated
 	}
 	return nil
 }
@@ -2935,6 +2954,27 @@ func (x *WorkerView) GetMemoryHostUsedMib() int64 {
 	return 0
 }
 
+func (x *WorkerView) GetUsed() *UsedView {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
+func (x *WorkerView) GetHostUsed() *UsedView {
+	if x != nil {
+		return x.HostUsed
+	}
+	return nil
+}
+
+func (x *WorkerView) GetDiskTotalMib() int64 {
+	if x != nil {
+		return x.DiskTotalMib
+	}
+	return 0
+}
+
 func (x *WorkerView) GetName() string {
 	if x != nil {
 		return x.Name
@@ -2977,11 +3017,15 @@ type AppView struct {
 	// Only the history still has it, with at most its last executor.
 	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
-	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	Footprint     *Footprint `protobuf:"bytes,43,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	HistoryUrl    string     `protobuf:"bytes,44,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
-	Overhead      *Overhead  `protobuf:"bytes,35,opt,name=overhead,proto3" json:"overhead,omitempty"`
+	CoreMs        int64       `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64       `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	Footprint     *Footprint  `protobuf:"bytes,43,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	HistoryUrl    string      `protobuf:"bytes,44,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
+	Overhead      *Overhead   `protobuf:"bytes,35,opt,name=overhead,proto3" json:"overhead,omitempty"`
+	Allocated     *AmountView `protobuf:"bytes,45,opt,name=allocated,proto3" json:"allocated,omitempty"`
+	Used          *UsedView   `protobuf:"bytes,46,opt,name=used,proto3" json:"used,omitempty"`
+	ClusterDriver *DriverView `protobuf:"bytes,47,opt,name=cluster_driver,json=clusterDriver,proto3" json:"cluster_driver,omitempty"`
+	AppName       string      `protobuf:"bytes,48,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3254,6 +3298,481 @@ func (x *AppView) GetOverhead() *Overhead {
 	return nil
 }
 
+func (x *AppView) GetAllocated() *AmountView {
+	if x != nil {
+		return x.Allocated
+	}
+	return nil
+}
+
+func (x *AppView) GetUsed() *UsedView {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
+func (x *AppView) GetClusterDriver() *DriverView {
+	if x != nil {
+		return x.ClusterDriver
+	}
+	return nil
+}
+
+func (x *AppView) GetAppName() string {
+	if x != nil {
+		return x.AppName
+	}
+	return ""
+}
+
+type DriverView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	Active        bool                   `protobuf:"varint,6,opt,name=active,proto3" json:"active,omitempty"`
+	Terminal      bool                   `protobuf:"varint,7,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	ExitCode      int64                  `protobuf:"zigzag64,9,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Attempt       int64                  `protobuf:"varint,10,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Worker        string                 `protobuf:"bytes,11,opt,name=worker,proto3" json:"worker,omitempty"`
+	Cores         int64                  `protobuf:"varint,12,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemoryMib     int64                  `protobuf:"varint,13,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Overhead      *Overhead              `protobuf:"bytes,35,opt,name=overhead,proto3" json:"overhead,omitempty"`
+	Resources     map[string]int64       `protobuf:"bytes,14,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Supervise     bool                   `protobuf:"varint,15,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	ProcessView   *ProcessView           `protobuf:"bytes,16,opt,name=process_view,json=processView,proto3" json:"process_view,omitempty"`
+	Failures      int64                  `protobuf:"varint,17,opt,name=failures,proto3" json:"failures,omitempty"`
+	BackoffLeftMs int64                  `protobuf:"varint,18,opt,name=backoff_left_ms,json=backoffLeftMs,proto3" json:"backoff_left_ms,omitempty"`
+	QueuePosition int64                  `protobuf:"varint,19,opt,name=queue_position,json=queuePosition,proto3" json:"queue_position,omitempty"`
+	Command       []string               `protobuf:"bytes,20,rep,name=command,proto3" json:"command,omitempty"`
+	SubmittedAt   string                 `protobuf:"bytes,21,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
+	StartedAt     string                 `protobuf:"bytes,22,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	EndedAt       string                 `protobuf:"bytes,23,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	Attempts      []*ExecutorView        `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	Apps          []string               `protobuf:"bytes,25,rep,name=apps,proto3" json:"apps,omitempty"`
+	ChangeIndex   uint64                 `protobuf:"varint,26,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	// Only the history still has it, with at most its last attempt.
+	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
+	// Allocation multiplied by time. Set once terminal.
+	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	WorkerName    string     `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
+	Queue         string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
+	Footprint     *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	HistoryUrl    string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
+	Used          *UsedView  `protobuf:"bytes,48,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DriverView) Reset() {
+	*x = DriverView{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DriverView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DriverView) ProtoMessage() {}
+
+func (x *DriverView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DriverView.ProtoReflect.Descriptor instead.
+func (*DriverView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *DriverView) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *DriverView) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DriverView) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DriverView) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *DriverView) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *DriverView) GetActive() bool {
+	if x != nil {
+		return x.Active
+	}
+	return false
+}
+
+func (x *DriverView) GetTerminal() bool {
+	if x != nil {
+		return x.Terminal
+	}
+	return false
+}
+
+func (x *DriverView) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *DriverView) GetExitCode() int64 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *DriverView) GetAttempt() int64 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *DriverView) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *DriverView) GetCores() int64 {
+	if x != nil {
+		return x.Cores
+	}
+	return 0
+}
+
+func (x *DriverView) GetMemoryMib() int64 {
+	if x != nil {
+		return x.MemoryMib
+	}
+	return 0
+}
+
+func (x *DriverView) GetOverhead() *Overhead {
+	if x != nil {
+		return x.Overhead
+	}
+	return nil
+}
+
+func (x *DriverView) GetResources() map[string]int64 {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *DriverView) GetSupervise() bool {
+	if x != nil {
+		return x.Supervise
+	}
+	return false
+}
+
+func (x *DriverView) GetProcessView() *ProcessView {
+	if x != nil {
+		return x.ProcessView
+	}
+	return nil
+}
+
+func (x *DriverView) GetFailures() int64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *DriverView) GetBackoffLeftMs() int64 {
+	if x != nil {
+		return x.BackoffLeftMs
+	}
+	return 0
+}
+
+func (x *DriverView) GetQueuePosition() int64 {
+	if x != nil {
+		return x.QueuePosition
+	}
+	return 0
+}
+
+func (x *DriverView) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *DriverView) GetSubmittedAt() string {
+	if x != nil {
+		return x.SubmittedAt
+	}
+	return ""
+}
+
+func (x *DriverView) GetStartedAt() string {
+	if x != nil {
+		return x.StartedAt
+	}
+	return ""
+}
+
+func (x *DriverView) GetEndedAt() string {
+	if x != nil {
+		return x.EndedAt
+	}
+	return ""
+}
+
+func (x *DriverView) GetAttempts() []*ExecutorView {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+func (x *DriverView) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+func (x *DriverView) GetChangeIndex() uint64 {
+	if x != nil {
+		return x.ChangeIndex
+	}
+	return 0
+}
+
+func (x *DriverView) GetEvicted() bool {
+	if x != nil {
+		return x.Evicted
+	}
+	return false
+}
+
+func (x *DriverView) GetCoreMs() int64 {
+	if x != nil {
+		return x.CoreMs
+	}
+	return 0
+}
+
+func (x *DriverView) GetMemoryMibMs() int64 {
+	if x != nil {
+		return x.MemoryMibMs
+	}
+	return 0
+}
+
+func (x *DriverView) GetWorkerName() string {
+	if x != nil {
+		return x.WorkerName
+	}
+	return ""
+}
+
+func (x *DriverView) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *DriverView) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
+}
+
+func (x *DriverView) GetHistoryUrl() string {
+	if x != nil {
+		return x.HistoryUrl
+	}
+	return ""
+}
+
+func (x *DriverView) GetUsed() *UsedView {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
+type AmountView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cores         int64                  `protobuf:"varint,1,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemoryMib     int64                  `protobuf:"varint,2,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Resources     map[string]int64       `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AmountView) Reset() {
+	*x = AmountView{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AmountView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AmountView) ProtoMessage() {}
+
+func (x *AmountView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AmountView.ProtoReflect.Descriptor instead.
+func (*AmountView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *AmountView) GetCores() int64 {
+	if x != nil {
+		return x.Cores
+	}
+	return 0
+}
+
+func (x *AmountView) GetMemoryMib() int64 {
+	if x != nil {
+		return x.MemoryMib
+	}
+	return 0
+}
+
+func (x *AmountView) GetResources() map[string]int64 {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+// A value that is not known is absent.
+type UsedView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cores         *float64               `protobuf:"fixed64,1,opt,name=cores,proto3,oneof" json:"cores,omitempty"`
+	MemoryMib     *int64                 `protobuf:"varint,2,opt,name=memory_mib,json=memoryMib,proto3,oneof" json:"memory_mib,omitempty"`
+	DiskMib       *int64                 `protobuf:"varint,3,opt,name=disk_mib,json=diskMib,proto3,oneof" json:"disk_mib,omitempty"`
+	Note          string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsedView) Reset() {
+	*x = UsedView{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsedView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsedView) ProtoMessage() {}
+
+func (x *UsedView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsedView.ProtoReflect.Descriptor instead.
+func (*UsedView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *UsedView) GetCores() float64 {
+	if x != nil && x.Cores != nil {
+		return *x.Cores
+	}
+	return 0
+}
+
+func (x *UsedView) GetMemoryMib() int64 {
+	if x != nil && x.MemoryMib != nil {
+		return *x.MemoryMib
+	}
+	return 0
+}
+
+func (x *UsedView) GetDiskMib() int64 {
+	if x != nil && x.DiskMib != nil {
+		return *x.DiskMib
+	}
+	return 0
+}
+
+func (x *UsedView) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
 type JobView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Retries       int64                  `protobuf:"varint,1,opt,name=retries,proto3" json:"retries,omitempty"`
@@ -3266,7 +3785,7 @@ type JobView struct {
 
 func (x *JobView) Reset() {
 	*x = JobView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3278,7 +3797,7 @@ func (x *JobView) String() string {
 func (*JobView) ProtoMessage() {}
 
 func (x *JobView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3291,7 +3810,7 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobView.ProtoReflect.Descriptor instead.
 func (*JobView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobView) GetRetries() int64 {
@@ -3347,13 +3866,14 @@ type ExecutorView struct {
 	WorkerName    string                 `protobuf:"bytes,40,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	CpuMs         int64                  `protobuf:"varint,21,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
 	MaxRssMib     int64                  `protobuf:"varint,22,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	Used          *UsedView              `protobuf:"bytes,23,opt,name=used,proto3" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3365,7 +3885,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3378,7 +3898,7 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExecutorView) GetApp() string {
@@ -3542,6 +4062,13 @@ func (x *ExecutorView) GetMaxRssMib() int64 {
 	return 0
 }
 
+func (x *ExecutorView) GetUsed() *UsedView {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
 type GossipMemberView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3555,7 +4082,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +4094,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +4107,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -3630,7 +4157,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +4169,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +4182,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UserLimits) GetName() string {
@@ -3694,7 +4221,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3706,7 +4233,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3719,7 +4246,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -3803,16 +4330,18 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x12R\x05value:\x028\x01\x1aW\n" +
 	"\rProfilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x05value:\x028\x01\"#\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x05value:\x028\x01\"9\n" +
 	"\vAppsRequest\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\bR\x05ended\"~\n" +
+	"\x05ended\x18\x01 \x01(\bR\x05ended\x12\x14\n" +
+	"\x05merge\x18\x02 \x01(\bR\x05merge\"~\n" +
 	"\fAppsResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12.\n" +
-	"\x04apps\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.AppViewR\x04apps\"4\n" +
+	"\x04apps\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.AppViewR\x04apps\"J\n" +
 	"\n" +
 	"AppRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06strong\x18\x02 \x01(\bR\x06strong\"8\n" +
+	"\x06strong\x18\x02 \x01(\bR\x06strong\x12\x14\n" +
+	"\x05merge\x18\x03 \x01(\bR\x05merge\"8\n" +
 	"\x0eWaitAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"\xc3\x01\n" +
@@ -4001,8 +4530,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rbuild_version\x18\v \x01(\tR\fbuildVersion\x12\x1d\n" +
 	"\n" +
 	"spark_addr\x18\f \x01(\tR\tsparkAddr\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name\"\x99\n" +
-	"\n" +
+	"\x04name\x18( \x01(\tR\x04name\"\xd2\v\n" +
 	"\n" +
 	"WorkerView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
@@ -4015,14 +4543,13 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\thttp_addr\x18\b \x01(\tR\bhttpAddr\x12 \n" +
 	"\vincarnation\x18\t \x01(\x04R\vincarnation\x12\x14\n" +
 	"\x05cores\x18\n" +
-	" \x01(\x03R\x05cores\x12\x1d\n" +
+	" \x01(\x03R\x05cores\x12'\n" +
+	"\x0fcores_allocated\x18\v \x01(\x03R\x0ecoresAllocated\x12\x1d\n" +
 	"\n" +
-	"cores_used\x18\v \x01(\x03R\tcoresUsed\x12\x1d\n" +
-	"\n" +
-	"memory_mib\x18\f \x01(\x03R\tmemoryMib\x12&\n" +
-	"\x0fmemory_used_mib\x18\r \x01(\x03R\rmemoryUsedMib\x12J\n" +
-	"\tresources\x18\x0e \x03(\v2,.hearth.cluster.v1.WorkerView.ResourcesEntryR\tresources\x12W\n" +
-	"\x0eresources_used\x18\x0f \x03(\v20.hearth.cluster.v1.WorkerView.ResourcesUsedEntryR\rresourcesUsed\x12A\n" +
+	"memory_mib\x18\f \x01(\x03R\tmemoryMib\x120\n" +
+	"\x14memory_allocated_mib\x18\r \x01(\x03R\x12memoryAllocatedMib\x12J\n" +
+	"\tresources\x18\x0e \x03(\v2,.hearth.cluster.v1.WorkerView.ResourcesEntryR\tresources\x12f\n" +
+	"\x13resources_allocated\x18\x0f \x03(\v25.hearth.cluster.v1.WorkerView.ResourcesAllocatedEntryR\x12resourcesAllocated\x12A\n" +
 	"\x06labels\x18\x10 \x03(\v2).hearth.cluster.v1.WorkerView.LabelsEntryR\x06labels\x12\x1c\n" +
 	"\texecutors\x18\x11 \x01(\x03R\texecutors\x12#\n" +
 	"\rregistered_at\x18\x12 \x01(\tR\fregisteredAt\x12#\n" +
@@ -4036,17 +4563,20 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"coresTotal\x12(\n" +
 	"\x10memory_total_mib\x18\x19 \x01(\x03R\x0ememoryTotalMib\x12*\n" +
 	"\x11memory_system_mib\x18\x1a \x01(\x03R\x0fmemorySystemMib\x12/\n" +
-	"\x14memory_host_used_mib\x18\x1b \x01(\x12R\x11memoryHostUsedMib\x12\x12\n" +
+	"\x14memory_host_used_mib\x18\x1b \x01(\x12R\x11memoryHostUsedMib\x12/\n" +
+	"\x04used\x18\x1c \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x128\n" +
+	"\thost_used\x18\x1d \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\bhostUsed\x12$\n" +
+	"\x0edisk_total_mib\x18\x1e \x01(\x03R\fdiskTotalMib\x12\x12\n" +
 	"\x04name\x18( \x01(\tR\x04name\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a^\n" +
-	"\x12ResourcesUsedEntry\x12\x10\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1ac\n" +
+	"\x17ResourcesAllocatedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcc\v\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4084,15 +4614,82 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\tfootprint\x18+ \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
 	"\vhistory_url\x18, \x01(\tR\n" +
 	"historyUrl\x127\n" +
-	"\boverhead\x18# \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x1aA\n" +
+	"\boverhead\x18# \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12;\n" +
+	"\tallocated\x18- \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\tallocated\x12/\n" +
+	"\x04used\x18. \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12D\n" +
+	"\x0ecluster_driver\x18/ \x01(\v2\x1d.hearth.cluster.v1.DriverViewR\rclusterDriver\x12\x19\n" +
+	"\bapp_name\x180 \x01(\tR\aappName\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"v\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xda\t\n" +
+	"\n" +
+	"DriverView\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
+	"\x04user\x18\x04 \x01(\tR\x04user\x12\x14\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12\x16\n" +
+	"\x06active\x18\x06 \x01(\bR\x06active\x12\x1a\n" +
+	"\bterminal\x18\a \x01(\bR\bterminal\x12\x16\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1b\n" +
+	"\texit_code\x18\t \x01(\x12R\bexitCode\x12\x18\n" +
+	"\aattempt\x18\n" +
+	" \x01(\x03R\aattempt\x12\x16\n" +
+	"\x06worker\x18\v \x01(\tR\x06worker\x12\x14\n" +
+	"\x05cores\x18\f \x01(\x03R\x05cores\x12\x1d\n" +
+	"\n" +
+	"memory_mib\x18\r \x01(\x03R\tmemoryMib\x127\n" +
+	"\boverhead\x18# \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12J\n" +
+	"\tresources\x18\x0e \x03(\v2,.hearth.cluster.v1.DriverView.ResourcesEntryR\tresources\x12\x1c\n" +
+	"\tsupervise\x18\x0f \x01(\bR\tsupervise\x12A\n" +
+	"\fprocess_view\x18\x10 \x01(\v2\x1e.hearth.cluster.v1.ProcessViewR\vprocessView\x12\x1a\n" +
+	"\bfailures\x18\x11 \x01(\x03R\bfailures\x12&\n" +
+	"\x0fbackoff_left_ms\x18\x12 \x01(\x03R\rbackoffLeftMs\x12%\n" +
+	"\x0equeue_position\x18\x13 \x01(\x03R\rqueuePosition\x12\x18\n" +
+	"\acommand\x18\x14 \x03(\tR\acommand\x12!\n" +
+	"\fsubmitted_at\x18\x15 \x01(\tR\vsubmittedAt\x12\x1d\n" +
+	"\n" +
+	"started_at\x18\x16 \x01(\tR\tstartedAt\x12\x19\n" +
+	"\bended_at\x18\x17 \x01(\tR\aendedAt\x12;\n" +
+	"\battempts\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\battempts\x12\x12\n" +
+	"\x04apps\x18\x19 \x03(\tR\x04apps\x12!\n" +
+	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12\x18\n" +
+	"\aevicted\x18( \x01(\bR\aevicted\x12\x17\n" +
+	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
+	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
+	"\vworker_name\x18+ \x01(\tR\n" +
+	"workerName\x12\x14\n" +
+	"\x05queue\x18, \x01(\tR\x05queue\x12:\n" +
+	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
+	"\vhistory_url\x18/ \x01(\tR\n" +
+	"historyUrl\x12/\n" +
+	"\x04used\x180 \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x1a<\n" +
+	"\x0eResourcesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcb\x01\n" +
+	"\n" +
+	"AmountView\x12\x14\n" +
+	"\x05cores\x18\x01 \x01(\x03R\x05cores\x12\x1d\n" +
+	"\n" +
+	"memory_mib\x18\x02 \x01(\x03R\tmemoryMib\x12J\n" +
+	"\tresources\x18\x03 \x03(\v2,.hearth.cluster.v1.AmountView.ResourcesEntryR\tresources\x1a<\n" +
+	"\x0eResourcesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa3\x01\n" +
+	"\bUsedView\x12\x19\n" +
+	"\x05cores\x18\x01 \x01(\x01H\x00R\x05cores\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"memory_mib\x18\x02 \x01(\x03H\x01R\tmemoryMib\x88\x01\x01\x12\x1e\n" +
+	"\bdisk_mib\x18\x03 \x01(\x03H\x02R\adiskMib\x88\x01\x01\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04noteB\b\n" +
+	"\x06_coresB\r\n" +
+	"\v_memory_mibB\v\n" +
+	"\t_disk_mib\"v\n" +
 	"\aJobView\x12\x18\n" +
 	"\aretries\x18\x01 \x01(\x03R\aretries\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12%\n" +
 	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\x12\x12\n" +
-	"\x04gang\x18\x04 \x01(\bR\x04gang\"\xfb\x05\n" +
+	"\x04gang\x18\x04 \x01(\bR\x04gang\"\xac\x06\n" +
 	"\fExecutorView\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\x12\x18\n" +
@@ -4121,7 +4718,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vworker_name\x18( \x01(\tR\n" +
 	"workerName\x12\x15\n" +
 	"\x06cpu_ms\x18\x15 \x01(\x03R\x05cpuMs\x12\x1e\n" +
-	"\vmax_rss_mib\x18\x16 \x01(\x03R\tmaxRssMib\x1aZ\n" +
+	"\vmax_rss_mib\x18\x16 \x01(\x03R\tmaxRssMib\x12/\n" +
+	"\x04used\x18\x17 \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\x88\x01\n" +
@@ -4184,7 +4782,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*RegisterAppRequest)(nil),        // 0: hearth.cluster.v1.RegisterAppRequest
 	(*RegisterAppResponse)(nil),       // 1: hearth.cluster.v1.RegisterAppResponse
@@ -4224,52 +4822,58 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*MasterView)(nil),                // 35: hearth.cluster.v1.MasterView
 	(*WorkerView)(nil),                // 36: hearth.cluster.v1.WorkerView
 	(*AppView)(nil),                   // 37: hearth.cluster.v1.AppView
-	(*JobView)(nil),                   // 38: hearth.cluster.v1.JobView
-	(*ExecutorView)(nil),              // 39: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 40: hearth.cluster.v1.GossipMemberView
-	(*UserLimits)(nil),                // 41: hearth.cluster.v1.UserLimits
-	(*Footprint)(nil),                 // 42: hearth.cluster.v1.Footprint
-	nil,                               // 43: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 44: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 45: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 46: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	nil,                               // 47: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 48: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	nil,                               // 49: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 50: hearth.cluster.v1.AppView.EndedExecutorsEntry
-	nil,                               // 51: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*AppSpec)(nil),                   // 52: hearth.cluster.v1.AppSpec
-	(*DrainTerms)(nil),                // 53: hearth.cluster.v1.DrainTerms
-	(*AppSpecView)(nil),               // 54: hearth.cluster.v1.AppSpecView
-	(*Overhead)(nil),                  // 55: hearth.cluster.v1.Overhead
-	(*Profile)(nil),                   // 56: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 57: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 58: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 59: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 60: hearth.cluster.v1.LogChunk
+	(*DriverView)(nil),                // 38: hearth.cluster.v1.DriverView
+	(*AmountView)(nil),                // 39: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),                  // 40: hearth.cluster.v1.UsedView
+	(*JobView)(nil),                   // 41: hearth.cluster.v1.JobView
+	(*ExecutorView)(nil),              // 42: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 43: hearth.cluster.v1.GossipMemberView
+	(*UserLimits)(nil),                // 44: hearth.cluster.v1.UserLimits
+	(*Footprint)(nil),                 // 45: hearth.cluster.v1.Footprint
+	nil,                               // 46: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 47: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 48: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 49: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	nil,                               // 50: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	nil,                               // 52: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 53: hearth.cluster.v1.AppView.EndedExecutorsEntry
+	nil,                               // 54: hearth.cluster.v1.DriverView.ResourcesEntry
+	nil,                               // 55: hearth.cluster.v1.AmountView.ResourcesEntry
+	nil,                               // 56: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*AppSpec)(nil),                   // 57: hearth.cluster.v1.AppSpec
+	(*DrainTerms)(nil),                // 58: hearth.cluster.v1.DrainTerms
+	(*AppSpecView)(nil),               // 59: hearth.cluster.v1.AppSpecView
+	(*Overhead)(nil),                  // 60: hearth.cluster.v1.Overhead
+	(*ProcessView)(nil),               // 61: hearth.cluster.v1.ProcessView
+	(*Profile)(nil),                   // 62: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 63: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 64: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 65: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 66: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	52, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
-	43, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	44, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	57, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
+	46, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	47, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
 	32, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	37, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
 	32, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	12, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
-	42, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
+	45, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
 	32, // 8: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	36, // 9: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
 	14, // 10: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	53, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	58, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
 	14, // 12: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	45, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	48, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
 	35, // 14: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	40, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	43, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
 	27, // 16: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
 	29, // 17: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	41, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
+	44, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
 	30, // 19: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
-	46, // 20: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	49, // 20: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
 	31, // 21: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
 	31, // 22: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
 	32, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
@@ -4277,74 +4881,87 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	36, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
 	37, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
 	34, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	47, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	48, // 29: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	49, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	50, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	51, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	52, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
 	18, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	39, // 32: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	54, // 33: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
-	50, // 34: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
-	38, // 35: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
-	42, // 36: hearth.cluster.v1.AppView.footprint:type_name -> hearth.cluster.v1.Footprint
-	55, // 37: hearth.cluster.v1.AppView.overhead:type_name -> hearth.cluster.v1.Overhead
-	51, // 38: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	56, // 39: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	57, // 40: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	57, // 41: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	57, // 42: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 43: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
-	2,  // 44: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 45: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
-	4,  // 46: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	5,  // 47: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	58, // 48: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	58, // 49: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	6,  // 50: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
-	8,  // 51: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
-	58, // 52: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	9,  // 53: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
-	58, // 54: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	19, // 55: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	58, // 56: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	21, // 57: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	22, // 58: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	58, // 59: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	58, // 60: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	59, // 61: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	58, // 62: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	25, // 63: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	15, // 64: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	16, // 65: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	10, // 66: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
-	1,  // 67: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
-	58, // 68: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	58, // 69: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
-	58, // 70: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	58, // 71: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	32, // 72: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	33, // 73: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	7,  // 74: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	37, // 75: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
-	13, // 76: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	37, // 77: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
-	28, // 78: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	58, // 79: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	20, // 80: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	58, // 81: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	58, // 82: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	23, // 83: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	24, // 84: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	60, // 85: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	26, // 86: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	26, // 87: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	17, // 88: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	17, // 89: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	11, // 90: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
-	67, // [67:91] is the sub-list for method output_type
-	43, // [43:67] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	40, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
+	40, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
+	42, // 34: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	59, // 35: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
+	53, // 36: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
+	41, // 37: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
+	45, // 38: hearth.cluster.v1.AppView.footprint:type_name -> hearth.cluster.v1.Footprint
+	60, // 39: hearth.cluster.v1.AppView.overhead:type_name -> hearth.cluster.v1.Overhead
+	39, // 40: hearth.cluster.v1.AppView.allocated:type_name -> hearth.cluster.v1.AmountView
+	40, // 41: hearth.cluster.v1.AppView.used:type_name -> hearth.cluster.v1.UsedView
+	38, // 42: hearth.cluster.v1.AppView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
+	60, // 43: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
+	54, // 44: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
+	61, // 45: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	42, // 46: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	45, // 47: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
+	40, // 48: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
+	55, // 49: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	56, // 50: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	40, // 51: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	62, // 52: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	63, // 53: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	63, // 54: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	63, // 55: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 56: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
+	2,  // 57: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 58: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
+	4,  // 59: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	5,  // 60: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	64, // 61: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	64, // 62: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	6,  // 63: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
+	8,  // 64: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
+	64, // 65: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	9,  // 66: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
+	64, // 67: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	19, // 68: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	64, // 69: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	21, // 70: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	22, // 71: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	64, // 72: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	64, // 73: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	65, // 74: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	64, // 75: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	25, // 76: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	15, // 77: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	16, // 78: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	10, // 79: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
+	1,  // 80: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
+	64, // 81: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	64, // 82: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
+	64, // 83: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	64, // 84: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	32, // 85: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	33, // 86: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	7,  // 87: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
+	37, // 88: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
+	13, // 89: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	37, // 90: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
+	28, // 91: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	64, // 92: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	20, // 93: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	64, // 94: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	64, // 95: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	23, // 96: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	24, // 97: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	66, // 98: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	26, // 99: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	26, // 100: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	17, // 101: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	17, // 102: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	11, // 103: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
+	80, // [80:104] is the sub-list for method output_type
+	56, // [56:80] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -4353,13 +4970,14 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
+	file_cluster_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

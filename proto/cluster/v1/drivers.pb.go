@@ -576,316 +576,6 @@ func (x *WaitDriverRequest) GetAfter() uint64 {
 	return 0
 }
 
-type DriverView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
-	Active        bool                   `protobuf:"varint,6,opt,name=active,proto3" json:"active,omitempty"`
-	Terminal      bool                   `protobuf:"varint,7,opt,name=terminal,proto3" json:"terminal,omitempty"`
-	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	ExitCode      int64                  `protobuf:"zigzag64,9,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Attempt       int64                  `protobuf:"varint,10,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Worker        string                 `protobuf:"bytes,11,opt,name=worker,proto3" json:"worker,omitempty"`
-	Cores         int64                  `protobuf:"varint,12,opt,name=cores,proto3" json:"cores,omitempty"`
-	MemoryMib     int64                  `protobuf:"varint,13,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Overhead      *Overhead              `protobuf:"bytes,35,opt,name=overhead,proto3" json:"overhead,omitempty"`
-	Resources     map[string]int64       `protobuf:"bytes,14,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Supervise     bool                   `protobuf:"varint,15,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	ProcessView   *ProcessView           `protobuf:"bytes,16,opt,name=process_view,json=processView,proto3" json:"process_view,omitempty"`
-	Failures      int64                  `protobuf:"varint,17,opt,name=failures,proto3" json:"failures,omitempty"`
-	BackoffLeftMs int64                  `protobuf:"varint,18,opt,name=backoff_left_ms,json=backoffLeftMs,proto3" json:"backoff_left_ms,omitempty"`
-	QueuePosition int64                  `protobuf:"varint,19,opt,name=queue_position,json=queuePosition,proto3" json:"queue_position,omitempty"`
-	Command       []string               `protobuf:"bytes,20,rep,name=command,proto3" json:"command,omitempty"`
-	SubmittedAt   string                 `protobuf:"bytes,21,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
-	StartedAt     string                 `protobuf:"bytes,22,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	EndedAt       string                 `protobuf:"bytes,23,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	Attempts      []*ExecutorView        `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
-	Apps          []string               `protobuf:"bytes,25,rep,name=apps,proto3" json:"apps,omitempty"`
-	ChangeIndex   uint64                 `protobuf:"varint,26,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	// Only the history still has it, with at most its last attempt.
-	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
-	// Allocation multiplied by time. Set once terminal.
-	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	WorkerName    string     `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
-	Queue         string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
-	Footprint     *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	HistoryUrl    string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DriverView) Reset() {
-	*x = DriverView{}
-	mi := &file_cluster_v1_drivers_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DriverView) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DriverView) ProtoMessage() {}
-
-func (x *DriverView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_drivers_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DriverView.ProtoReflect.Descriptor instead.
-func (*DriverView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *DriverView) GetVersion() int64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
-
-func (x *DriverView) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *DriverView) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *DriverView) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *DriverView) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *DriverView) GetActive() bool {
-	if x != nil {
-		return x.Active
-	}
-	return false
-}
-
-func (x *DriverView) GetTerminal() bool {
-	if x != nil {
-		return x.Terminal
-	}
-	return false
-}
-
-func (x *DriverView) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *DriverView) GetExitCode() int64 {
-	if x != nil {
-		return x.ExitCode
-	}
-	return 0
-}
-
-func (x *DriverView) GetAttempt() int64 {
-	if x != nil {
-		return x.Attempt
-	}
-	return 0
-}
-
-func (x *DriverView) GetWorker() string {
-	if x != nil {
-		return x.Worker
-	}
-	return ""
-}
-
-func (x *DriverView) GetCores() int64 {
-	if x != nil {
-		return x.Cores
-	}
-	return 0
-}
-
-func (x *DriverView) GetMemoryMib() int64 {
-	if x != nil {
-		return x.MemoryMib
-	}
-	return 0
-}
-
-func (x *DriverView) GetOverhead() *Overhead {
-	if x != nil {
-		return x.Overhead
-	}
-	return nil
-}
-
-func (x *DriverView) GetResources() map[string]int64 {
-	if x != nil {
-		return x.Resources
-	}
-	return nil
-}
-
-func (x *DriverView) GetSupervise() bool {
-	if x != nil {
-		return x.Supervise
-	}
-	return false
-}
-
-func (x *DriverView) GetProcessView() *ProcessView {
-	if x != nil {
-		return x.ProcessView
-	}
-	return nil
-}
-
-func (x *DriverView) GetFailures() int64 {
-	if x != nil {
-		return x.Failures
-	}
-	return 0
-}
-
-func (x *DriverView) GetBackoffLeftMs() int64 {
-	if x != nil {
-		return x.BackoffLeftMs
-	}
-	return 0
-}
-
-func (x *DriverView) GetQueuePosition() int64 {
-	if x != nil {
-		return x.QueuePosition
-	}
-	return 0
-}
-
-func (x *DriverView) GetCommand() []string {
-	if x != nil {
-		return x.Command
-	}
-	return nil
-}
-
-func (x *DriverView) GetSubmittedAt() string {
-	if x != nil {
-		return x.SubmittedAt
-	}
-	return ""
-}
-
-func (x *DriverView) GetStartedAt() string {
-	if x != nil {
-		return x.StartedAt
-	}
-	return ""
-}
-
-func (x *DriverView) GetEndedAt() string {
-	if x != nil {
-		return x.EndedAt
-	}
-	return ""
-}
-
-func (x *DriverView) GetAttempts() []*ExecutorView {
-	if x != nil {
-		return x.Attempts
-	}
-	return nil
-}
-
-func (x *DriverView) GetApps() []string {
-	if x != nil {
-		return x.Apps
-	}
-	return nil
-}
-
-func (x *DriverView) GetChangeIndex() uint64 {
-	if x != nil {
-		return x.ChangeIndex
-	}
-	return 0
-}
-
-func (x *DriverView) GetEvicted() bool {
-	if x != nil {
-		return x.Evicted
-	}
-	return false
-}
-
-func (x *DriverView) GetCoreMs() int64 {
-	if x != nil {
-		return x.CoreMs
-	}
-	return 0
-}
-
-func (x *DriverView) GetMemoryMibMs() int64 {
-	if x != nil {
-		return x.MemoryMibMs
-	}
-	return 0
-}
-
-func (x *DriverView) GetWorkerName() string {
-	if x != nil {
-		return x.WorkerName
-	}
-	return ""
-}
-
-func (x *DriverView) GetQueue() string {
-	if x != nil {
-		return x.Queue
-	}
-	return ""
-}
-
-func (x *DriverView) GetFootprint() *Footprint {
-	if x != nil {
-		return x.Footprint
-	}
-	return nil
-}
-
-func (x *DriverView) GetHistoryUrl() string {
-	if x != nil {
-		return x.HistoryUrl
-	}
-	return ""
-}
-
 // Starts the caller's Spark Connect server, or returns the existing one.
 type StartConnectServerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -900,7 +590,7 @@ type StartConnectServerRequest struct {
 
 func (x *StartConnectServerRequest) Reset() {
 	*x = StartConnectServerRequest{}
-	mi := &file_cluster_v1_drivers_proto_msgTypes[10]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -912,7 +602,7 @@ func (x *StartConnectServerRequest) String() string {
 func (*StartConnectServerRequest) ProtoMessage() {}
 
 func (x *StartConnectServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_drivers_proto_msgTypes[10]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -925,7 +615,7 @@ func (x *StartConnectServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConnectServerRequest.ProtoReflect.Descriptor instead.
 func (*StartConnectServerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StartConnectServerRequest) GetRestart() bool {
@@ -960,7 +650,7 @@ type ConnectServersView struct {
 
 func (x *ConnectServersView) Reset() {
 	*x = ConnectServersView{}
-	mi := &file_cluster_v1_drivers_proto_msgTypes[11]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +662,7 @@ func (x *ConnectServersView) String() string {
 func (*ConnectServersView) ProtoMessage() {}
 
 func (x *ConnectServersView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_drivers_proto_msgTypes[11]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +675,7 @@ func (x *ConnectServersView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectServersView.ProtoReflect.Descriptor instead.
 func (*ConnectServersView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConnectServersView) GetVersion() int64 {
@@ -1026,7 +716,7 @@ type ConnectServerView struct {
 
 func (x *ConnectServerView) Reset() {
 	*x = ConnectServerView{}
-	mi := &file_cluster_v1_drivers_proto_msgTypes[12]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +728,7 @@ func (x *ConnectServerView) String() string {
 func (*ConnectServerView) ProtoMessage() {}
 
 func (x *ConnectServerView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_drivers_proto_msgTypes[12]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +741,7 @@ func (x *ConnectServerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectServerView.ProtoReflect.Descriptor instead.
 func (*ConnectServerView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ConnectServerView) GetUser() string {
@@ -1113,7 +803,7 @@ type StartHistoryServerRequest struct {
 
 func (x *StartHistoryServerRequest) Reset() {
 	*x = StartHistoryServerRequest{}
-	mi := &file_cluster_v1_drivers_proto_msgTypes[13]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +815,7 @@ func (x *StartHistoryServerRequest) String() string {
 func (*StartHistoryServerRequest) ProtoMessage() {}
 
 func (x *StartHistoryServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_drivers_proto_msgTypes[13]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +828,7 @@ func (x *StartHistoryServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartHistoryServerRequest.ProtoReflect.Descriptor instead.
 func (*StartHistoryServerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StartHistoryServerRequest) GetApp() string {
@@ -1165,7 +855,7 @@ type ReadEventLogRequest struct {
 
 func (x *ReadEventLogRequest) Reset() {
 	*x = ReadEventLogRequest{}
-	mi := &file_cluster_v1_drivers_proto_msgTypes[14]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +867,7 @@ func (x *ReadEventLogRequest) String() string {
 func (*ReadEventLogRequest) ProtoMessage() {}
 
 func (x *ReadEventLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_drivers_proto_msgTypes[14]
+	mi := &file_cluster_v1_drivers_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +880,7 @@ func (x *ReadEventLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadEventLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadEventLogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadEventLogRequest) GetServer() *ExecutorRef {
@@ -1258,51 +948,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\xa9\t\n" +
-	"\n" +
-	"DriverView\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
-	"\x04user\x18\x04 \x01(\tR\x04user\x12\x14\n" +
-	"\x05state\x18\x05 \x01(\tR\x05state\x12\x16\n" +
-	"\x06active\x18\x06 \x01(\bR\x06active\x12\x1a\n" +
-	"\bterminal\x18\a \x01(\bR\bterminal\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1b\n" +
-	"\texit_code\x18\t \x01(\x12R\bexitCode\x12\x18\n" +
-	"\aattempt\x18\n" +
-	" \x01(\x03R\aattempt\x12\x16\n" +
-	"\x06worker\x18\v \x01(\tR\x06worker\x12\x14\n" +
-	"\x05cores\x18\f \x01(\x03R\x05cores\x12\x1d\n" +
-	"\n" +
-	"memory_mib\x18\r \x01(\x03R\tmemoryMib\x127\n" +
-	"\boverhead\x18# \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12J\n" +
-	"\tresources\x18\x0e \x03(\v2,.hearth.cluster.v1.DriverView.ResourcesEntryR\tresources\x12\x1c\n" +
-	"\tsupervise\x18\x0f \x01(\bR\tsupervise\x12A\n" +
-	"\fprocess_view\x18\x10 \x01(\v2\x1e.hearth.cluster.v1.ProcessViewR\vprocessView\x12\x1a\n" +
-	"\bfailures\x18\x11 \x01(\x03R\bfailures\x12&\n" +
-	"\x0fbackoff_left_ms\x18\x12 \x01(\x03R\rbackoffLeftMs\x12%\n" +
-	"\x0equeue_position\x18\x13 \x01(\x03R\rqueuePosition\x12\x18\n" +
-	"\acommand\x18\x14 \x03(\tR\acommand\x12!\n" +
-	"\fsubmitted_at\x18\x15 \x01(\tR\vsubmittedAt\x12\x1d\n" +
-	"\n" +
-	"started_at\x18\x16 \x01(\tR\tstartedAt\x12\x19\n" +
-	"\bended_at\x18\x17 \x01(\tR\aendedAt\x12;\n" +
-	"\battempts\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\battempts\x12\x12\n" +
-	"\x04apps\x18\x19 \x03(\tR\x04apps\x12!\n" +
-	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12\x18\n" +
-	"\aevicted\x18( \x01(\bR\aevicted\x12\x17\n" +
-	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
-	"\vworker_name\x18+ \x01(\tR\n" +
-	"workerName\x12\x14\n" +
-	"\x05queue\x18, \x01(\tR\x05queue\x12:\n" +
-	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
-	"\vhistory_url\x18/ \x01(\tR\n" +
-	"historyUrl\x1a<\n" +
-	"\x0eResourcesEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xfd\x01\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\xfd\x01\n" +
 	"\x19StartConnectServerRequest\x12\x18\n" +
 	"\arestart\x18\x01 \x01(\bR\arestart\x12)\n" +
 	"\x10reset_properties\x18\x02 \x01(\bR\x0fresetProperties\x12\\\n" +
@@ -1360,7 +1006,7 @@ func file_cluster_v1_drivers_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_drivers_proto_rawDescData
 }
 
-var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*DriverSpec)(nil),                // 0: hearth.cluster.v1.DriverSpec
 	(*SubmitDriverRequest)(nil),       // 1: hearth.cluster.v1.SubmitDriverRequest
@@ -1371,70 +1017,61 @@ var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*DriversResponse)(nil),           // 6: hearth.cluster.v1.DriversResponse
 	(*DriverRequest)(nil),             // 7: hearth.cluster.v1.DriverRequest
 	(*WaitDriverRequest)(nil),         // 8: hearth.cluster.v1.WaitDriverRequest
-	(*DriverView)(nil),                // 9: hearth.cluster.v1.DriverView
-	(*StartConnectServerRequest)(nil), // 10: hearth.cluster.v1.StartConnectServerRequest
-	(*ConnectServersView)(nil),        // 11: hearth.cluster.v1.ConnectServersView
-	(*ConnectServerView)(nil),         // 12: hearth.cluster.v1.ConnectServerView
-	(*StartHistoryServerRequest)(nil), // 13: hearth.cluster.v1.StartHistoryServerRequest
-	(*ReadEventLogRequest)(nil),       // 14: hearth.cluster.v1.ReadEventLogRequest
-	nil,                               // 15: hearth.cluster.v1.DriverSpec.ResourcesEntry
-	nil,                               // 16: hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
-	nil,                               // 17: hearth.cluster.v1.DriverView.ResourcesEntry
-	nil,                               // 18: hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
-	(*ProcessSpec)(nil),               // 19: hearth.cluster.v1.ProcessSpec
-	(*Overhead)(nil),                  // 20: hearth.cluster.v1.Overhead
-	(*Profile)(nil),                   // 21: hearth.cluster.v1.Profile
-	(*StalenessView)(nil),             // 22: hearth.cluster.v1.StalenessView
-	(*ProcessView)(nil),               // 23: hearth.cluster.v1.ProcessView
-	(*ExecutorView)(nil),              // 24: hearth.cluster.v1.ExecutorView
-	(*Footprint)(nil),                 // 25: hearth.cluster.v1.Footprint
-	(*ExecutorRef)(nil),               // 26: hearth.cluster.v1.ExecutorRef
-	(*Empty)(nil),                     // 27: hearth.cluster.v1.Empty
-	(*LogChunk)(nil),                  // 28: hearth.cluster.v1.LogChunk
+	(*StartConnectServerRequest)(nil), // 9: hearth.cluster.v1.StartConnectServerRequest
+	(*ConnectServersView)(nil),        // 10: hearth.cluster.v1.ConnectServersView
+	(*ConnectServerView)(nil),         // 11: hearth.cluster.v1.ConnectServerView
+	(*StartHistoryServerRequest)(nil), // 12: hearth.cluster.v1.StartHistoryServerRequest
+	(*ReadEventLogRequest)(nil),       // 13: hearth.cluster.v1.ReadEventLogRequest
+	nil,                               // 14: hearth.cluster.v1.DriverSpec.ResourcesEntry
+	nil,                               // 15: hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	nil,                               // 16: hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
+	(*ProcessSpec)(nil),               // 17: hearth.cluster.v1.ProcessSpec
+	(*Overhead)(nil),                  // 18: hearth.cluster.v1.Overhead
+	(*Profile)(nil),                   // 19: hearth.cluster.v1.Profile
+	(*StalenessView)(nil),             // 20: hearth.cluster.v1.StalenessView
+	(*DriverView)(nil),                // 21: hearth.cluster.v1.DriverView
+	(*ExecutorRef)(nil),               // 22: hearth.cluster.v1.ExecutorRef
+	(*Empty)(nil),                     // 23: hearth.cluster.v1.Empty
+	(*LogChunk)(nil),                  // 24: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_drivers_proto_depIdxs = []int32{
-	19, // 0: hearth.cluster.v1.DriverSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	20, // 1: hearth.cluster.v1.DriverSpec.overhead:type_name -> hearth.cluster.v1.Overhead
-	15, // 2: hearth.cluster.v1.DriverSpec.resources:type_name -> hearth.cluster.v1.DriverSpec.ResourcesEntry
-	21, // 3: hearth.cluster.v1.DriverSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
-	16, // 4: hearth.cluster.v1.DriverSpec.executor_require:type_name -> hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	17, // 0: hearth.cluster.v1.DriverSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	18, // 1: hearth.cluster.v1.DriverSpec.overhead:type_name -> hearth.cluster.v1.Overhead
+	14, // 2: hearth.cluster.v1.DriverSpec.resources:type_name -> hearth.cluster.v1.DriverSpec.ResourcesEntry
+	19, // 3: hearth.cluster.v1.DriverSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
+	15, // 4: hearth.cluster.v1.DriverSpec.executor_require:type_name -> hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
 	0,  // 5: hearth.cluster.v1.SubmitDriverRequest.spec:type_name -> hearth.cluster.v1.DriverSpec
-	22, // 6: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	9,  // 7: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
-	20, // 8: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
-	17, // 9: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	23, // 10: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	24, // 11: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	25, // 12: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
-	18, // 13: hearth.cluster.v1.StartConnectServerRequest.properties:type_name -> hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
-	22, // 14: hearth.cluster.v1.ConnectServersView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	12, // 15: hearth.cluster.v1.ConnectServersView.servers:type_name -> hearth.cluster.v1.ConnectServerView
-	26, // 16: hearth.cluster.v1.ReadEventLogRequest.server:type_name -> hearth.cluster.v1.ExecutorRef
-	1,  // 17: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
-	3,  // 18: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
-	4,  // 19: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 20: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
-	7,  // 21: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
-	8,  // 22: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
-	10, // 23: hearth.cluster.v1.Drivers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
-	27, // 24: hearth.cluster.v1.Drivers.ConnectServers:input_type -> hearth.cluster.v1.Empty
-	13, // 25: hearth.cluster.v1.Drivers.StartHistoryServer:input_type -> hearth.cluster.v1.StartHistoryServerRequest
-	14, // 26: hearth.cluster.v1.Drivers.ReadEventLog:input_type -> hearth.cluster.v1.ReadEventLogRequest
-	2,  // 27: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	27, // 28: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
-	27, // 29: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	6,  // 30: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
-	9,  // 31: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
-	9,  // 32: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
-	2,  // 33: hearth.cluster.v1.Drivers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	11, // 34: hearth.cluster.v1.Drivers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
-	2,  // 35: hearth.cluster.v1.Drivers.StartHistoryServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	28, // 36: hearth.cluster.v1.Drivers.ReadEventLog:output_type -> hearth.cluster.v1.LogChunk
-	27, // [27:37] is the sub-list for method output_type
-	17, // [17:27] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	20, // 6: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	21, // 7: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
+	16, // 8: hearth.cluster.v1.StartConnectServerRequest.properties:type_name -> hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
+	20, // 9: hearth.cluster.v1.ConnectServersView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	11, // 10: hearth.cluster.v1.ConnectServersView.servers:type_name -> hearth.cluster.v1.ConnectServerView
+	22, // 11: hearth.cluster.v1.ReadEventLogRequest.server:type_name -> hearth.cluster.v1.ExecutorRef
+	1,  // 12: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
+	3,  // 13: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
+	4,  // 14: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 15: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
+	7,  // 16: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
+	8,  // 17: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
+	9,  // 18: hearth.cluster.v1.Drivers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
+	23, // 19: hearth.cluster.v1.Drivers.ConnectServers:input_type -> hearth.cluster.v1.Empty
+	12, // 20: hearth.cluster.v1.Drivers.StartHistoryServer:input_type -> hearth.cluster.v1.StartHistoryServerRequest
+	13, // 21: hearth.cluster.v1.Drivers.ReadEventLog:input_type -> hearth.cluster.v1.ReadEventLogRequest
+	2,  // 22: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	23, // 23: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
+	23, // 24: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	6,  // 25: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
+	21, // 26: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
+	21, // 27: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
+	2,  // 28: hearth.cluster.v1.Drivers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	10, // 29: hearth.cluster.v1.Drivers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
+	2,  // 30: hearth.cluster.v1.Drivers.StartHistoryServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	24, // 31: hearth.cluster.v1.Drivers.ReadEventLog:output_type -> hearth.cluster.v1.LogChunk
+	22, // [22:32] is the sub-list for method output_type
+	12, // [12:22] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_drivers_proto_init() }
@@ -1450,7 +1087,7 @@ func file_cluster_v1_drivers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_drivers_proto_rawDesc), len(file_cluster_v1_drivers_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

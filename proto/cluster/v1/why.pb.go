@@ -792,11 +792,12 @@ type LoadView struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Share            float64                `protobuf:"fixed64,1,opt,name=share,proto3" json:"share,omitempty"`
 	FairShare        float64                `protobuf:"fixed64,2,opt,name=fair_share,json=fairShare,proto3" json:"fair_share,omitempty"`
-	Used             *AmountView            `protobuf:"bytes,3,opt,name=used,proto3" json:"used,omitempty"`
+	Allocated        *AmountView            `protobuf:"bytes,3,opt,name=allocated,proto3" json:"allocated,omitempty"`
 	Waiting          *AmountView            `protobuf:"bytes,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	WantsAll         bool                   `protobuf:"varint,5,opt,name=wants_all,json=wantsAll,proto3" json:"wants_all,omitempty"`
 	RunningWorkloads int64                  `protobuf:"varint,6,opt,name=running_workloads,json=runningWorkloads,proto3" json:"running_workloads,omitempty"`
 	WaitingWorkloads int64                  `protobuf:"varint,7,opt,name=waiting_workloads,json=waitingWorkloads,proto3" json:"waiting_workloads,omitempty"`
+	Used             *UsedView              `protobuf:"bytes,8,opt,name=used,proto3" json:"used,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -845,9 +846,9 @@ func (x *LoadView) GetFairShare() float64 {
 	return 0
 }
 
-func (x *LoadView) GetUsed() *AmountView {
+func (x *LoadView) GetAllocated() *AmountView {
 	if x != nil {
-		return x.Used
+		return x.Allocated
 	}
 	return nil
 }
@@ -880,62 +881,9 @@ func (x *LoadView) GetWaitingWorkloads() int64 {
 	return 0
 }
 
-type AmountView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cores         int64                  `protobuf:"varint,1,opt,name=cores,proto3" json:"cores,omitempty"`
-	MemoryMib     int64                  `protobuf:"varint,2,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Resources     map[string]int64       `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *AmountView) Reset() {
-	*x = AmountView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *AmountView) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*AmountView) ProtoMessage() {}
-
-func (x *AmountView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[9]
+func (x *LoadView) GetUsed() *UsedView {
 	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use AmountView.ProtoReflect.Descriptor instead.
-func (*AmountView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *AmountView) GetCores() int64 {
-	if x != nil {
-		return x.Cores
-	}
-	return 0
-}
-
-func (x *AmountView) GetMemoryMib() int64 {
-	if x != nil {
-		return x.MemoryMib
-	}
-	return 0
-}
-
-func (x *AmountView) GetResources() map[string]int64 {
-	if x != nil {
-		return x.Resources
+		return x.Used
 	}
 	return nil
 }
@@ -951,7 +899,7 @@ type DemandView struct {
 
 func (x *DemandView) Reset() {
 	*x = DemandView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[10]
+	mi := &file_cluster_v1_why_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +911,7 @@ func (x *DemandView) String() string {
 func (*DemandView) ProtoMessage() {}
 
 func (x *DemandView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[10]
+	mi := &file_cluster_v1_why_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +924,7 @@ func (x *DemandView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemandView.ProtoReflect.Descriptor instead.
 func (*DemandView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DemandView) GetSize() *AmountView {
@@ -1012,7 +960,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_cluster_v1_why_proto_msgTypes[11]
+	mi := &file_cluster_v1_why_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +972,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[11]
+	mi := &file_cluster_v1_why_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +985,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UsageRequest) GetSinceMs() int64 {
@@ -1080,7 +1028,7 @@ type UsageView struct {
 
 func (x *UsageView) Reset() {
 	*x = UsageView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	mi := &file_cluster_v1_why_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1040,7 @@ func (x *UsageView) String() string {
 func (*UsageView) ProtoMessage() {}
 
 func (x *UsageView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	mi := &file_cluster_v1_why_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1053,7 @@ func (x *UsageView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageView.ProtoReflect.Descriptor instead.
 func (*UsageView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UsageView) GetVersion() int64 {
@@ -1149,7 +1097,7 @@ type UsageRow struct {
 
 func (x *UsageRow) Reset() {
 	*x = UsageRow{}
-	mi := &file_cluster_v1_why_proto_msgTypes[13]
+	mi := &file_cluster_v1_why_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1109,7 @@ func (x *UsageRow) String() string {
 func (*UsageRow) ProtoMessage() {}
 
 func (x *UsageRow) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[13]
+	mi := &file_cluster_v1_why_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1122,7 @@ func (x *UsageRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRow.ProtoReflect.Descriptor instead.
 func (*UsageRow) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UsageRow) GetDay() string {
@@ -1289,25 +1237,17 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tmax_cores\x18\x02 \x01(\x03R\bmaxCores\x12$\n" +
 	"\x0emax_memory_mib\x18\x03 \x01(\x03R\fmaxMemoryMib\x12/\n" +
-	"\x04load\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.LoadViewR\x04load\"\xa2\x02\n" +
+	"\x04load\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.LoadViewR\x04load\"\xdd\x02\n" +
 	"\bLoadView\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\x01R\x05share\x12\x1d\n" +
 	"\n" +
-	"fair_share\x18\x02 \x01(\x01R\tfairShare\x121\n" +
-	"\x04used\x18\x03 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\x04used\x127\n" +
+	"fair_share\x18\x02 \x01(\x01R\tfairShare\x12;\n" +
+	"\tallocated\x18\x03 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\tallocated\x127\n" +
 	"\awaiting\x18\x04 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\awaiting\x12\x1b\n" +
 	"\twants_all\x18\x05 \x01(\bR\bwantsAll\x12+\n" +
 	"\x11running_workloads\x18\x06 \x01(\x03R\x10runningWorkloads\x12+\n" +
-	"\x11waiting_workloads\x18\a \x01(\x03R\x10waitingWorkloads\"\xcb\x01\n" +
-	"\n" +
-	"AmountView\x12\x14\n" +
-	"\x05cores\x18\x01 \x01(\x03R\x05cores\x12\x1d\n" +
-	"\n" +
-	"memory_mib\x18\x02 \x01(\x03R\tmemoryMib\x12J\n" +
-	"\tresources\x18\x03 \x03(\v2,.hearth.cluster.v1.AmountView.ResourcesEntryR\tresources\x1a<\n" +
-	"\x0eResourcesEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xd7\x01\n" +
+	"\x11waiting_workloads\x18\a \x01(\x03R\x10waitingWorkloads\x12/\n" +
+	"\x04used\x18\b \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\"\xd7\x01\n" +
 	"\n" +
 	"DemandView\x121\n" +
 	"\x04size\x18\x01 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\x04size\x12D\n" +
@@ -1351,7 +1291,7 @@ func file_cluster_v1_why_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_why_proto_rawDescData
 }
 
-var file_cluster_v1_why_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_cluster_v1_why_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_cluster_v1_why_proto_goTypes = []any{
 	(*WhyRequest)(nil),      // 0: hearth.cluster.v1.WhyRequest
 	(*WhyView)(nil),         // 1: hearth.cluster.v1.WhyView
@@ -1362,44 +1302,44 @@ var file_cluster_v1_why_proto_goTypes = []any{
 	(*QueueView)(nil),       // 6: hearth.cluster.v1.QueueView
 	(*UserView)(nil),        // 7: hearth.cluster.v1.UserView
 	(*LoadView)(nil),        // 8: hearth.cluster.v1.LoadView
-	(*AmountView)(nil),      // 9: hearth.cluster.v1.AmountView
-	(*DemandView)(nil),      // 10: hearth.cluster.v1.DemandView
-	(*UsageRequest)(nil),    // 11: hearth.cluster.v1.UsageRequest
-	(*UsageView)(nil),       // 12: hearth.cluster.v1.UsageView
-	(*UsageRow)(nil),        // 13: hearth.cluster.v1.UsageRow
-	nil,                     // 14: hearth.cluster.v1.AmountView.ResourcesEntry
-	nil,                     // 15: hearth.cluster.v1.DemandView.RequireEntry
-	(*StalenessView)(nil),   // 16: hearth.cluster.v1.StalenessView
+	(*DemandView)(nil),      // 9: hearth.cluster.v1.DemandView
+	(*UsageRequest)(nil),    // 10: hearth.cluster.v1.UsageRequest
+	(*UsageView)(nil),       // 11: hearth.cluster.v1.UsageView
+	(*UsageRow)(nil),        // 12: hearth.cluster.v1.UsageRow
+	nil,                     // 13: hearth.cluster.v1.DemandView.RequireEntry
+	(*StalenessView)(nil),   // 14: hearth.cluster.v1.StalenessView
+	(*AmountView)(nil),      // 15: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),        // 16: hearth.cluster.v1.UsedView
 	(*Empty)(nil),           // 17: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_why_proto_depIdxs = []int32{
-	16, // 0: hearth.cluster.v1.WhyView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	14, // 0: hearth.cluster.v1.WhyView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	2,  // 1: hearth.cluster.v1.WhyView.reasons:type_name -> hearth.cluster.v1.WhyReason
 	3,  // 2: hearth.cluster.v1.WhyReason.holders:type_name -> hearth.cluster.v1.WhyHolder
-	16, // 3: hearth.cluster.v1.WaitingResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	14, // 3: hearth.cluster.v1.WaitingResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	1,  // 4: hearth.cluster.v1.WaitingResponse.waiting:type_name -> hearth.cluster.v1.WhyView
-	16, // 5: hearth.cluster.v1.QueuesView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	9,  // 6: hearth.cluster.v1.QueuesView.total:type_name -> hearth.cluster.v1.AmountView
+	14, // 5: hearth.cluster.v1.QueuesView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	15, // 6: hearth.cluster.v1.QueuesView.total:type_name -> hearth.cluster.v1.AmountView
 	6,  // 7: hearth.cluster.v1.QueuesView.queues:type_name -> hearth.cluster.v1.QueueView
-	10, // 8: hearth.cluster.v1.QueuesView.demand:type_name -> hearth.cluster.v1.DemandView
+	9,  // 8: hearth.cluster.v1.QueuesView.demand:type_name -> hearth.cluster.v1.DemandView
 	8,  // 9: hearth.cluster.v1.QueueView.load:type_name -> hearth.cluster.v1.LoadView
 	7,  // 10: hearth.cluster.v1.QueueView.users:type_name -> hearth.cluster.v1.UserView
 	8,  // 11: hearth.cluster.v1.UserView.load:type_name -> hearth.cluster.v1.LoadView
-	9,  // 12: hearth.cluster.v1.LoadView.used:type_name -> hearth.cluster.v1.AmountView
-	9,  // 13: hearth.cluster.v1.LoadView.waiting:type_name -> hearth.cluster.v1.AmountView
-	14, // 14: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	9,  // 15: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
-	15, // 16: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
-	16, // 17: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	13, // 18: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
+	15, // 12: hearth.cluster.v1.LoadView.allocated:type_name -> hearth.cluster.v1.AmountView
+	15, // 13: hearth.cluster.v1.LoadView.waiting:type_name -> hearth.cluster.v1.AmountView
+	16, // 14: hearth.cluster.v1.LoadView.used:type_name -> hearth.cluster.v1.UsedView
+	15, // 15: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
+	13, // 16: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
+	14, // 17: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	12, // 18: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
 	0,  // 19: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
 	17, // 20: hearth.cluster.v1.Explain.Waiting:input_type -> hearth.cluster.v1.Empty
 	17, // 21: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
-	11, // 22: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
+	10, // 22: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
 	1,  // 23: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
 	4,  // 24: hearth.cluster.v1.Explain.Waiting:output_type -> hearth.cluster.v1.WaitingResponse
 	5,  // 25: hearth.cluster.v1.Explain.Queues:output_type -> hearth.cluster.v1.QueuesView
-	12, // 26: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
+	11, // 26: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
 	23, // [23:27] is the sub-list for method output_type
 	19, // [19:23] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
@@ -1420,7 +1360,7 @@ func file_cluster_v1_why_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_why_proto_rawDesc), len(file_cluster_v1_why_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

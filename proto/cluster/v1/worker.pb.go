@@ -86,6 +86,7 @@ type WorkerUp struct {
 	//	*WorkerUp_Restart
 	//	*WorkerUp_Stopping
 	//	*WorkerUp_Drain
+	//	*WorkerUp_Stats
 	Kind          isWorkerUp_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -191,6 +192,15 @@ func (x *WorkerUp) GetDrain() *DrainTerms {
 	return nil
 }
 
+func (x *WorkerUp) GetStats() *WorkerStats {
+	if x != nil {
+		if x, ok := x.Kind.(*WorkerUp_Stats); ok {
+			return x.Stats
+		}
+	}
+	return nil
+}
+
 type isWorkerUp_Kind interface {
 	isWorkerUp_Kind()
 }
@@ -224,6 +234,10 @@ type WorkerUp_Drain struct {
 	Drain *DrainTerms `protobuf:"bytes,7,opt,name=drain,proto3,oneof"`
 }
 
+type WorkerUp_Stats struct {
+	Stats *WorkerStats `protobuf:"bytes,8,opt,name=stats,proto3,oneof"`
+}
+
 func (*WorkerUp_Hello) isWorkerUp_Kind() {}
 
 func (*WorkerUp_Heartbeat) isWorkerUp_Kind() {}
@@ -237,6 +251,8 @@ func (*WorkerUp_Restart) isWorkerUp_Kind() {}
 func (*WorkerUp_Stopping) isWorkerUp_Kind() {}
 
 func (*WorkerUp_Drain) isWorkerUp_Kind() {}
+
+func (*WorkerUp_Stats) isWorkerUp_Kind() {}
 
 type WorkerDown struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -848,14 +864,15 @@ type ExecutorReport struct {
 	Pid      int64                  `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
 	Reason   string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With state LOST: the worker is certain that no process was started.
-	NeverStarted  bool   `protobuf:"varint,8,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
-	ReasonCode    string `protobuf:"bytes,9,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
-	Progress      uint64 `protobuf:"varint,10,opt,name=progress,proto3" json:"progress,omitempty"`
-	CpuMs         int64  `protobuf:"varint,11,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
-	MaxRssMib     int64  `protobuf:"varint,12,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
-	PythonLock    string `protobuf:"bytes,13,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NeverStarted    bool   `protobuf:"varint,8,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
+	ReasonCode      string `protobuf:"bytes,9,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Progress        uint64 `protobuf:"varint,10,opt,name=progress,proto3" json:"progress,omitempty"`
+	CpuMs           int64  `protobuf:"varint,11,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib       int64  `protobuf:"varint,12,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	PythonLock      string `protobuf:"bytes,13,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
+	UsedMemoryMibMs int64  `protobuf:"varint,14,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ExecutorReport) Reset() {
@@ -979,6 +996,13 @@ func (x *ExecutorReport) GetPythonLock() string {
 	return ""
 }
 
+func (x *ExecutorReport) GetUsedMemoryMibMs() int64 {
+	if x != nil {
+		return x.UsedMemoryMibMs
+	}
+	return 0
+}
+
 type WorkerReport struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Incarnation uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -1057,6 +1081,203 @@ func (x *WorkerReport) GetPurged() int64 {
 	return 0
 }
 
+// Package wire documents the fields. -1 means unmeasured.
+type WorkerStats struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          *Used                  `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	DiskTotalMib  int64                  `protobuf:"zigzag64,2,opt,name=disk_total_mib,json=diskTotalMib,proto3" json:"disk_total_mib,omitempty"`
+	Processes     []*ProcessStats        `protobuf:"bytes,3,rep,name=processes,proto3" json:"processes,omitempty"`
+	Fault         string                 `protobuf:"bytes,4,opt,name=fault,proto3" json:"fault,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerStats) Reset() {
+	*x = WorkerStats{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerStats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerStats) ProtoMessage() {}
+
+func (x *WorkerStats) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerStats.ProtoReflect.Descriptor instead.
+func (*WorkerStats) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *WorkerStats) GetHost() *Used {
+	if x != nil {
+		return x.Host
+	}
+	return nil
+}
+
+func (x *WorkerStats) GetDiskTotalMib() int64 {
+	if x != nil {
+		return x.DiskTotalMib
+	}
+	return 0
+}
+
+func (x *WorkerStats) GetProcesses() []*ProcessStats {
+	if x != nil {
+		return x.Processes
+	}
+	return nil
+}
+
+func (x *WorkerStats) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
+}
+
+type ProcessStats struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Ref             *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Used            *Used                  `protobuf:"bytes,2,opt,name=used,proto3" json:"used,omitempty"`
+	CpuMs           int64                  `protobuf:"zigzag64,3,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	UsedMemoryMibMs int64                  `protobuf:"zigzag64,4,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ProcessStats) Reset() {
+	*x = ProcessStats{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProcessStats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProcessStats) ProtoMessage() {}
+
+func (x *ProcessStats) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProcessStats.ProtoReflect.Descriptor instead.
+func (*ProcessStats) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ProcessStats) GetRef() *ExecutorRef {
+	if x != nil {
+		return x.Ref
+	}
+	return nil
+}
+
+func (x *ProcessStats) GetUsed() *Used {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
+func (x *ProcessStats) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *ProcessStats) GetUsedMemoryMibMs() int64 {
+	if x != nil {
+		return x.UsedMemoryMibMs
+	}
+	return 0
+}
+
+type Used struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MilliCores    int64                  `protobuf:"zigzag64,1,opt,name=milli_cores,json=milliCores,proto3" json:"milli_cores,omitempty"`
+	MemoryMib     int64                  `protobuf:"zigzag64,2,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	DiskMib       int64                  `protobuf:"zigzag64,3,opt,name=disk_mib,json=diskMib,proto3" json:"disk_mib,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Used) Reset() {
+	*x = Used{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Used) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Used) ProtoMessage() {}
+
+func (x *Used) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Used.ProtoReflect.Descriptor instead.
+func (*Used) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Used) GetMilliCores() int64 {
+	if x != nil {
+		return x.MilliCores
+	}
+	return 0
+}
+
+func (x *Used) GetMemoryMib() int64 {
+	if x != nil {
+		return x.MemoryMib
+	}
+	return 0
+}
+
+func (x *Used) GetDiskMib() int64 {
+	if x != nil {
+		return x.DiskMib
+	}
+	return 0
+}
+
 type WorkerLeave struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -1066,7 +1287,7 @@ type WorkerLeave struct {
 
 func (x *WorkerLeave) Reset() {
 	*x = WorkerLeave{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[8]
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1299,7 @@ func (x *WorkerLeave) String() string {
 func (*WorkerLeave) ProtoMessage() {}
 
 func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[8]
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1312,7 @@ func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeave.ProtoReflect.Descriptor instead.
 func (*WorkerLeave) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WorkerLeave) GetReason() string {
@@ -1120,7 +1341,7 @@ type WorkerWelcome struct {
 
 func (x *WorkerWelcome) Reset() {
 	*x = WorkerWelcome{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1353,7 @@ func (x *WorkerWelcome) String() string {
 func (*WorkerWelcome) ProtoMessage() {}
 
 func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1366,7 @@ func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerWelcome.ProtoReflect.Descriptor instead.
 func (*WorkerWelcome) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WorkerWelcome) GetFence() *Fence {
@@ -1213,7 +1434,7 @@ type ReportAck struct {
 
 func (x *ReportAck) Reset() {
 	*x = ReportAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1446,7 @@ func (x *ReportAck) String() string {
 func (*ReportAck) ProtoMessage() {}
 
 func (x *ReportAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1459,7 @@ func (x *ReportAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAck.ProtoReflect.Descriptor instead.
 func (*ReportAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReportAck) GetSeq() uint64 {
@@ -1280,7 +1501,7 @@ type LaunchRequest struct {
 
 func (x *LaunchRequest) Reset() {
 	*x = LaunchRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1513,7 @@ func (x *LaunchRequest) String() string {
 func (*LaunchRequest) ProtoMessage() {}
 
 func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1526,7 @@ func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequest.ProtoReflect.Descriptor instead.
 func (*LaunchRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LaunchRequest) GetFence() *Fence {
@@ -1445,7 +1666,7 @@ type LaunchSpec struct {
 
 func (x *LaunchSpec) Reset() {
 	*x = LaunchSpec{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1678,7 @@ func (x *LaunchSpec) String() string {
 func (*LaunchSpec) ProtoMessage() {}
 
 func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1691,7 @@ func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchSpec.ProtoReflect.Descriptor instead.
 func (*LaunchSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LaunchSpec) GetProcessSpec() *ProcessSpec {
@@ -1547,7 +1768,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1780,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1793,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Gang) GetAttempt() int64 {
@@ -1609,7 +1830,7 @@ type LaunchRequests struct {
 
 func (x *LaunchRequests) Reset() {
 	*x = LaunchRequests{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1842,7 @@ func (x *LaunchRequests) String() string {
 func (*LaunchRequests) ProtoMessage() {}
 
 func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1855,7 @@ func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequests.ProtoReflect.Descriptor instead.
 func (*LaunchRequests) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LaunchRequests) GetFence() *Fence {
@@ -1674,7 +1895,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1907,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1920,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *KillRequest) GetFence() *Fence {
@@ -1756,7 +1977,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1989,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +2002,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PurgeRequest) GetFence() *Fence {
@@ -1808,7 +2029,7 @@ type AppEndedNotice struct {
 
 func (x *AppEndedNotice) Reset() {
 	*x = AppEndedNotice{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +2041,7 @@ func (x *AppEndedNotice) String() string {
 func (*AppEndedNotice) ProtoMessage() {}
 
 func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +2054,7 @@ func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEndedNotice.ProtoReflect.Descriptor instead.
 func (*AppEndedNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AppEndedNotice) GetFence() *Fence {
@@ -1860,7 +2081,7 @@ type Reregister struct {
 
 func (x *Reregister) Reset() {
 	*x = Reregister{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +2093,7 @@ func (x *Reregister) String() string {
 func (*Reregister) ProtoMessage() {}
 
 func (x *Reregister) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +2106,7 @@ func (x *Reregister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reregister.ProtoReflect.Descriptor instead.
 func (*Reregister) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Reregister) GetFence() *Fence {
@@ -1910,7 +2131,7 @@ type LeaveAck struct {
 
 func (x *LeaveAck) Reset() {
 	*x = LeaveAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2143,7 @@ func (x *LeaveAck) String() string {
 func (*LeaveAck) ProtoMessage() {}
 
 func (x *LeaveAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2156,7 @@ func (x *LeaveAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAck.ProtoReflect.Descriptor instead.
 func (*LeaveAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 type WorkerRestart struct {
@@ -1947,7 +2168,7 @@ type WorkerRestart struct {
 
 func (x *WorkerRestart) Reset() {
 	*x = WorkerRestart{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2180,7 @@ func (x *WorkerRestart) String() string {
 func (*WorkerRestart) ProtoMessage() {}
 
 func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2193,7 @@ func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRestart.ProtoReflect.Descriptor instead.
 func (*WorkerRestart) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WorkerRestart) GetWindowMs() int64 {
@@ -1990,7 +2211,7 @@ type WorkerStopping struct {
 
 func (x *WorkerStopping) Reset() {
 	*x = WorkerStopping{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2223,7 @@ func (x *WorkerStopping) String() string {
 func (*WorkerStopping) ProtoMessage() {}
 
 func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2236,7 @@ func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStopping.ProtoReflect.Descriptor instead.
 func (*WorkerStopping) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 type RestartAck struct {
@@ -2026,7 +2247,7 @@ type RestartAck struct {
 
 func (x *RestartAck) Reset() {
 	*x = RestartAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2259,7 @@ func (x *RestartAck) String() string {
 func (*RestartAck) ProtoMessage() {}
 
 func (x *RestartAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2272,7 @@ func (x *RestartAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartAck.ProtoReflect.Descriptor instead.
 func (*RestartAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 type DrainAck struct {
@@ -2064,7 +2285,7 @@ type DrainAck struct {
 
 func (x *DrainAck) Reset() {
 	*x = DrainAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2297,7 @@ func (x *DrainAck) String() string {
 func (*DrainAck) ProtoMessage() {}
 
 func (x *DrainAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2310,7 @@ func (x *DrainAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAck.ProtoReflect.Descriptor instead.
 func (*DrainAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainAck) GetRefused() string {
@@ -2106,7 +2327,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x17cluster/v1/worker.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"J\n" +
 	"\x0eWorkerIdentity\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xb1\x03\n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xe9\x03\n" +
 	"\bWorkerUp\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.WorkerHelloH\x00R\x05hello\x12<\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.HeartbeatH\x00R\theartbeat\x129\n" +
@@ -2114,7 +2335,8 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x05leave\x18\x04 \x01(\v2\x1e.hearth.cluster.v1.WorkerLeaveH\x00R\x05leave\x12<\n" +
 	"\arestart\x18\x05 \x01(\v2 .hearth.cluster.v1.WorkerRestartH\x00R\arestart\x12?\n" +
 	"\bstopping\x18\x06 \x01(\v2!.hearth.cluster.v1.WorkerStoppingH\x00R\bstopping\x125\n" +
-	"\x05drain\x18\a \x01(\v2\x1d.hearth.cluster.v1.DrainTermsH\x00R\x05drainB\x06\n" +
+	"\x05drain\x18\a \x01(\v2\x1d.hearth.cluster.v1.DrainTermsH\x00R\x05drain\x126\n" +
+	"\x05stats\x18\b \x01(\v2\x1e.hearth.cluster.v1.WorkerStatsH\x00R\x05statsB\x06\n" +
 	"\x04kind\"\xff\x05\n" +
 	"\n" +
 	"WorkerDown\x12<\n" +
@@ -2182,7 +2404,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\vnew_journal\x18\n" +
 	" \x01(\bR\n" +
 	"newJournal\x12\x1c\n" +
-	"\tarchiving\x18\v \x01(\bR\tarchiving\"\x87\x03\n" +
+	"\tarchiving\x18\v \x01(\bR\tarchiving\"\xb4\x03\n" +
 	"\x0eExecutorReport\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -2199,13 +2421,30 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x06cpu_ms\x18\v \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\f \x01(\x03R\tmaxRssMib\x12\x1f\n" +
 	"\vpython_lock\x18\r \x01(\tR\n" +
-	"pythonLock\"\xb9\x01\n" +
+	"pythonLock\x12+\n" +
+	"\x12used_memory_mib_ms\x18\x0e \x01(\x03R\x0fusedMemoryMibMs\"\xb9\x01\n" +
 	"\fWorkerReport\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12?\n" +
 	"\texecutors\x18\x03 \x03(\v2!.hearth.cluster.v1.ExecutorReportR\texecutors\x12\x1c\n" +
 	"\tarchiving\x18\x04 \x01(\bR\tarchiving\x12\x16\n" +
-	"\x06purged\x18\x05 \x01(\x03R\x06purged\"%\n" +
+	"\x06purged\x18\x05 \x01(\x03R\x06purged\"\xb5\x01\n" +
+	"\vWorkerStats\x12+\n" +
+	"\x04host\x18\x01 \x01(\v2\x17.hearth.cluster.v1.UsedR\x04host\x12$\n" +
+	"\x0edisk_total_mib\x18\x02 \x01(\x12R\fdiskTotalMib\x12=\n" +
+	"\tprocesses\x18\x03 \x03(\v2\x1f.hearth.cluster.v1.ProcessStatsR\tprocesses\x12\x14\n" +
+	"\x05fault\x18\x04 \x01(\tR\x05fault\"\xb1\x01\n" +
+	"\fProcessStats\x120\n" +
+	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12+\n" +
+	"\x04used\x18\x02 \x01(\v2\x17.hearth.cluster.v1.UsedR\x04used\x12\x15\n" +
+	"\x06cpu_ms\x18\x03 \x01(\x12R\x05cpuMs\x12+\n" +
+	"\x12used_memory_mib_ms\x18\x04 \x01(\x12R\x0fusedMemoryMibMs\"a\n" +
+	"\x04Used\x12\x1f\n" +
+	"\vmilli_cores\x18\x01 \x01(\x12R\n" +
+	"milliCores\x12\x1d\n" +
+	"\n" +
+	"memory_mib\x18\x02 \x01(\x12R\tmemoryMib\x12\x19\n" +
+	"\bdisk_mib\x18\x03 \x01(\x12R\adiskMib\"%\n" +
 	"\vWorkerLeave\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xa3\x02\n" +
 	"\rWorkerWelcome\x12.\n" +
@@ -2315,7 +2554,7 @@ func file_cluster_v1_worker_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_worker_proto_rawDescData
 }
 
-var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_cluster_v1_worker_proto_goTypes = []any{
 	(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
 	(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
@@ -2325,94 +2564,102 @@ var file_cluster_v1_worker_proto_goTypes = []any{
 	(*WorkerHello)(nil),     // 5: hearth.cluster.v1.WorkerHello
 	(*ExecutorReport)(nil),  // 6: hearth.cluster.v1.ExecutorReport
 	(*WorkerReport)(nil),    // 7: hearth.cluster.v1.WorkerReport
-	(*WorkerLeave)(nil),     // 8: hearth.cluster.v1.WorkerLeave
-	(*WorkerWelcome)(nil),   // 9: hearth.cluster.v1.WorkerWelcome
-	(*ReportAck)(nil),       // 10: hearth.cluster.v1.ReportAck
-	(*LaunchRequest)(nil),   // 11: hearth.cluster.v1.LaunchRequest
-	(*LaunchSpec)(nil),      // 12: hearth.cluster.v1.LaunchSpec
-	(*Gang)(nil),            // 13: hearth.cluster.v1.Gang
-	(*LaunchRequests)(nil),  // 14: hearth.cluster.v1.LaunchRequests
-	(*KillRequest)(nil),     // 15: hearth.cluster.v1.KillRequest
-	(*PurgeRequest)(nil),    // 16: hearth.cluster.v1.PurgeRequest
-	(*AppEndedNotice)(nil),  // 17: hearth.cluster.v1.AppEndedNotice
-	(*Reregister)(nil),      // 18: hearth.cluster.v1.Reregister
-	(*LeaveAck)(nil),        // 19: hearth.cluster.v1.LeaveAck
-	(*WorkerRestart)(nil),   // 20: hearth.cluster.v1.WorkerRestart
-	(*WorkerStopping)(nil),  // 21: hearth.cluster.v1.WorkerStopping
-	(*RestartAck)(nil),      // 22: hearth.cluster.v1.RestartAck
-	(*DrainAck)(nil),        // 23: hearth.cluster.v1.DrainAck
-	nil,                     // 24: hearth.cluster.v1.Offer.ResourcesEntry
-	nil,                     // 25: hearth.cluster.v1.Offer.LabelsEntry
-	nil,                     // 26: hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	nil,                     // 27: hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	(*Heartbeat)(nil),       // 28: hearth.cluster.v1.Heartbeat
-	(*DrainTerms)(nil),      // 29: hearth.cluster.v1.DrainTerms
-	(*ClusterIdentity)(nil), // 30: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),     // 31: hearth.cluster.v1.ExecutorRef
-	(*ProcessSpec)(nil),     // 32: hearth.cluster.v1.ProcessSpec
-	(*SparkSpec)(nil),       // 33: hearth.cluster.v1.SparkSpec
-	(*Addresses)(nil),       // 34: hearth.cluster.v1.Addresses
-	(*Empty)(nil),           // 35: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),      // 36: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 37: hearth.cluster.v1.LogChunk
+	(*WorkerStats)(nil),     // 8: hearth.cluster.v1.WorkerStats
+	(*ProcessStats)(nil),    // 9: hearth.cluster.v1.ProcessStats
+	(*Used)(nil),            // 10: hearth.cluster.v1.Used
+	(*WorkerLeave)(nil),     // 11: hearth.cluster.v1.WorkerLeave
+	(*WorkerWelcome)(nil),   // 12: hearth.cluster.v1.WorkerWelcome
+	(*ReportAck)(nil),       // 13: hearth.cluster.v1.ReportAck
+	(*LaunchRequest)(nil),   // 14: hearth.cluster.v1.LaunchRequest
+	(*LaunchSpec)(nil),      // 15: hearth.cluster.v1.LaunchSpec
+	(*Gang)(nil),            // 16: hearth.cluster.v1.Gang
+	(*LaunchRequests)(nil),  // 17: hearth.cluster.v1.LaunchRequests
+	(*KillRequest)(nil),     // 18: hearth.cluster.v1.KillRequest
+	(*PurgeRequest)(nil),    // 19: hearth.cluster.v1.PurgeRequest
+	(*AppEndedNotice)(nil),  // 20: hearth.cluster.v1.AppEndedNotice
+	(*Reregister)(nil),      // 21: hearth.cluster.v1.Reregister
+	(*LeaveAck)(nil),        // 22: hearth.cluster.v1.LeaveAck
+	(*WorkerRestart)(nil),   // 23: hearth.cluster.v1.WorkerRestart
+	(*WorkerStopping)(nil),  // 24: hearth.cluster.v1.WorkerStopping
+	(*RestartAck)(nil),      // 25: hearth.cluster.v1.RestartAck
+	(*DrainAck)(nil),        // 26: hearth.cluster.v1.DrainAck
+	nil,                     // 27: hearth.cluster.v1.Offer.ResourcesEntry
+	nil,                     // 28: hearth.cluster.v1.Offer.LabelsEntry
+	nil,                     // 29: hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	nil,                     // 30: hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	(*Heartbeat)(nil),       // 31: hearth.cluster.v1.Heartbeat
+	(*DrainTerms)(nil),      // 32: hearth.cluster.v1.DrainTerms
+	(*ClusterIdentity)(nil), // 33: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),     // 34: hearth.cluster.v1.ExecutorRef
+	(*ProcessSpec)(nil),     // 35: hearth.cluster.v1.ProcessSpec
+	(*SparkSpec)(nil),       // 36: hearth.cluster.v1.SparkSpec
+	(*Addresses)(nil),       // 37: hearth.cluster.v1.Addresses
+	(*Empty)(nil),           // 38: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),      // 39: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 40: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_worker_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
-	28, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
+	31, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
 	7,  // 2: hearth.cluster.v1.WorkerUp.report:type_name -> hearth.cluster.v1.WorkerReport
-	8,  // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
-	20, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
-	21, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
-	29, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
-	9,  // 7: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
-	28, // 8: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
-	10, // 9: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
-	11, // 10: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
-	15, // 11: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
-	17, // 12: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
-	18, // 13: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
-	19, // 14: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
-	22, // 15: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
-	23, // 16: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
-	14, // 17: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
-	16, // 18: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
-	30, // 19: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	24, // 20: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
-	25, // 21: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
-	30, // 22: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	4,  // 23: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
-	6,  // 24: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
-	31, // 25: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	6,  // 26: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
-	3,  // 27: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 28: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
-	31, // 29: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	12, // 30: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
-	26, // 31: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	32, // 32: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	13, // 33: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
-	33, // 34: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	3,  // 35: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
-	11, // 36: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
-	3,  // 37: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
-	31, // 38: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	3,  // 39: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
-	27, // 40: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	3,  // 41: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 42: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
-	34, // 43: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	34, // 44: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	1,  // 45: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
-	35, // 46: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
-	36, // 47: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	2,  // 48: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
-	0,  // 49: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
-	37, // 50: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	48, // [48:51] is the sub-list for method output_type
-	45, // [45:48] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	11, // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
+	23, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
+	24, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
+	32, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
+	8,  // 7: hearth.cluster.v1.WorkerUp.stats:type_name -> hearth.cluster.v1.WorkerStats
+	12, // 8: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
+	31, // 9: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
+	13, // 10: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
+	14, // 11: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
+	18, // 12: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
+	20, // 13: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
+	21, // 14: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
+	22, // 15: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
+	25, // 16: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
+	26, // 17: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
+	17, // 18: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
+	19, // 19: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
+	33, // 20: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	27, // 21: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
+	28, // 22: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
+	33, // 23: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	4,  // 24: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
+	6,  // 25: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
+	34, // 26: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	6,  // 27: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
+	10, // 28: hearth.cluster.v1.WorkerStats.host:type_name -> hearth.cluster.v1.Used
+	9,  // 29: hearth.cluster.v1.WorkerStats.processes:type_name -> hearth.cluster.v1.ProcessStats
+	34, // 30: hearth.cluster.v1.ProcessStats.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	10, // 31: hearth.cluster.v1.ProcessStats.used:type_name -> hearth.cluster.v1.Used
+	3,  // 32: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
+	3,  // 33: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
+	34, // 34: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	15, // 35: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
+	29, // 36: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	35, // 37: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	16, // 38: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
+	36, // 39: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	3,  // 40: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
+	14, // 41: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
+	3,  // 42: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
+	34, // 43: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	3,  // 44: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
+	30, // 45: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	3,  // 46: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
+	3,  // 47: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
+	37, // 48: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	37, // 49: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	1,  // 50: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
+	38, // 51: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
+	39, // 52: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	2,  // 53: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
+	0,  // 54: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
+	40, // 55: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	53, // [53:56] is the sub-list for method output_type
+	50, // [50:53] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_worker_proto_init() }
@@ -2429,6 +2676,7 @@ func file_cluster_v1_worker_proto_init() {
 		(*WorkerUp_Restart)(nil),
 		(*WorkerUp_Stopping)(nil),
 		(*WorkerUp_Drain)(nil),
+		(*WorkerUp_Stats)(nil),
 	}
 	file_cluster_v1_worker_proto_msgTypes[2].OneofWrappers = []any{
 		(*WorkerDown_Welcome)(nil),
@@ -2450,7 +2698,7 @@ func file_cluster_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_worker_proto_rawDesc), len(file_cluster_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -2731,14 +2731,15 @@ type ExecutorReport struct {
 	Pid      int32                  `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`
 	Reason   string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With state LOST: the worker is certain that no process was started.
-	NeverStarted  bool   `protobuf:"varint,9,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
-	ReasonCode    string `protobuf:"bytes,10,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
-	Progress      uint64 `protobuf:"varint,11,opt,name=progress,proto3" json:"progress,omitempty"`
-	CpuMs         int64  `protobuf:"varint,12,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
-	MaxRssMib     int64  `protobuf:"varint,13,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
-	PythonLock    string `protobuf:"bytes,14,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NeverStarted    bool   `protobuf:"varint,9,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
+	ReasonCode      string `protobuf:"bytes,10,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Progress        uint64 `protobuf:"varint,11,opt,name=progress,proto3" json:"progress,omitempty"`
+	CpuMs           int64  `protobuf:"varint,12,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib       int64  `protobuf:"varint,13,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	PythonLock      string `protobuf:"bytes,14,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
+	UsedMemoryMibMs int64  `protobuf:"varint,15,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ExecutorReport) Reset() {
@@ -2867,6 +2868,13 @@ func (x *ExecutorReport) GetPythonLock() string {
 		return x.PythonLock
 	}
 	return ""
+}
+
+func (x *ExecutorReport) GetUsedMemoryMibMs() int64 {
+	if x != nil {
+		return x.UsedMemoryMibMs
+	}
+	return 0
 }
 
 // A worker's report; applied once per (worker, incarnation, sequence).
@@ -3897,7 +3905,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12&\n" +
-	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\x83\x03\n" +
+	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xb0\x03\n" +
 	"\x0eExecutorReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\x12\x14\n" +
@@ -3915,7 +3923,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06cpu_ms\x18\f \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\r \x01(\x03R\tmaxRssMib\x12\x1f\n" +
 	"\vpython_lock\x18\x0e \x01(\tR\n" +
-	"pythonLock\"\xd3\x01\n" +
+	"pythonLock\x12+\n" +
+	"\x12used_memory_mib_ms\x18\x0f \x01(\x03R\x0fusedMemoryMibMs\"\xd3\x01\n" +
 	"\x0fReportExecutors\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x10\n" +

@@ -92,7 +92,7 @@ func TestWeb_Browser(t *testing.T) {
 		`document.getElementById(%[1]q).textContent.includes("seen <live>")`, app))
 	b.Until(t, "the waiting one has a reason", fmt.Sprintf(
 		`!!document.getElementById(%q)?.nextElementSibling?.querySelector("p.note")?.textContent.includes("largest worker")`, huge))
-	b.Until(t, "the charts have the allocation", `(d => d.cores_used.at(-1) === 3 && d.cores.at(-1) === 8 && d.memory_used_mib.at(-1) === 6144)(
+	b.Until(t, "the charts have the allocation", `(d => d.cores_allocated.at(-1) === 3 && d.cores.at(-1) === 8 && d.memory_allocated_mib.at(-1) === 6144)(
 		JSON.parse(document.querySelector('[data-live="usage"]').dataset.json))`)
 	painted(t, b, "cores", "ember")
 	painted(t, b, "memory", "ember")

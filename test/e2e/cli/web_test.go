@@ -134,11 +134,11 @@ func sumsAgree(t *testing.T, m *e2e.Node, v api.ClusterView) {
 	cores, used, memory := 0, 0, int64(0)
 	states := make(map[hearthmodel.WorkerState]int)
 	for _, w := range v.Workers {
-		cores, used, memory = cores+w.Cores, used+w.CoresUsed, memory+w.MemoryMiB
+		cores, used, memory = cores+w.Cores, used+w.CoresAllocated, memory+w.MemoryMiB
 		states[w.State]++
 	}
 	want := []string{
-		fmt.Sprintf("hearth_cores %d\n", cores), fmt.Sprintf("hearth_cores_used %d\n", used),
+		fmt.Sprintf("hearth_cores %d\n", cores), fmt.Sprintf("hearth_cores_allocated %d\n", used),
 		fmt.Sprintf("hearth_memory_bytes %s\n", float(memory<<20)),
 		fmt.Sprintf("hearth_apps{state=\"RUNNING\"} %d\n", len(v.Apps)), "hearth_executors{state=\"RUNNING\"} 2\n",
 		"hearth_apps{state=\"FINISHED\"} 1\n",

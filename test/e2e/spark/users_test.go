@@ -58,7 +58,7 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 
 		t.Log(r.client.shell(t, rigOperator, guide("Remove a user", "sh")+" --yes --timeout 2m 2>&1"))
 		r.await(t, "no process of Ann is left", func() string {
-			return strings.Join(regexp.MustCompile(`"cores_used": [1-9]`).FindAllString(r.operate(t, "workers", "-o", "json").Stdout, -1), " ")
+			return strings.Join(regexp.MustCompile(`"cores_allocated": [1-9]`).FindAllString(r.operate(t, "workers", "-o", "json").Stdout, -1), " ")
 		})
 		if out := r.client.shell(t, ann, "! hearth apps 2>&1"); !strings.Contains(out, "token") {
 			t.Errorf("got %q, want an error about the token", out)

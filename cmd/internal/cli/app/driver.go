@@ -132,8 +132,8 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	if v.QueuePosition > 0 {
 		_, _ = fmt.Fprintf(w, "position    %d among the waiting drivers\n", v.QueuePosition)
 	}
-	if v.BackoffLeft > 0 {
-		_, _ = fmt.Fprintf(w, "restart in  %s\n", model.FormatMs(v.BackoffLeft))
+	if v.BackoffLeftMs > 0 {
+		_, _ = fmt.Fprintf(w, "restart in  %s\n", model.FormatMs(v.BackoffLeftMs))
 	}
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %d\n", v.ExitCode)

@@ -168,7 +168,7 @@ func simulatedWorkers(w io.Writer, r *simulate.Result) *cmdutil.Table {
 	}
 	t := cmdutil.NewTable(w, "WORKER", "CORES USED", "MEMORY MIB USED", "RESOURCES USED")
 	for _, x := range r.Final.Workers {
-		t.Row(x.ID, x.CoresUsed, x.MemoryUsedMiB, addressText(x.ResourcesUsed))
+		t.Row(x.ID, x.CoresAllocated, x.MemoryAllocatedMiB, addressText(x.ResourcesAllocated))
 	}
 	return t
 }

@@ -51,7 +51,7 @@ func queuesTable(w io.Writer, v api.QueuesView) error {
 		}
 		return []any{
 			amountText(api.AmountView{Cores: maxCores, MemoryMiB: maxMemoryMiB}),
-			fmt.Sprintf("%.0f%%", 100*l.Share), fmt.Sprintf("%.0f%%", 100*l.FairShare), amountText(l.Used), waiting,
+			fmt.Sprintf("%.0f%%", 100*l.Share), fmt.Sprintf("%.0f%%", 100*l.FairShare), amountText(l.Allocated), waiting,
 		}
 	}
 	for _, q := range v.Queues {

@@ -93,7 +93,7 @@ func workersTable(w io.Writer, workers []api.WorkerView) error {
 	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "GRPC", "CORES", "MEMORY MIB", "EXECUTORS", "REASON")
 	for _, x := range workers {
 		t.Row(x.ID, x.State, workerName(x), x.GRPCAddr,
-			fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores), fmt.Sprintf("%d/%d", x.MemoryUsedMiB, x.MemoryMiB),
+			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores), fmt.Sprintf("%d/%d", x.MemoryAllocatedMiB, x.MemoryMiB),
 			x.Executors, x.Reason)
 	}
 	return t.Flush()
@@ -115,8 +115,8 @@ func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
 		if x.Drain != nil {
 			reason = "drained " + formatDrain(*x.Drain)
 		}
-		t.Row(x.ID, x.State, workerName(x), x.Hostname, fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores),
-			total, x.MemorySystemMiB, x.MemoryMiB, x.MemoryUsedMiB, used,
+		t.Row(x.ID, x.State, workerName(x), x.Hostname, fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores),
+			total, x.MemorySystemMiB, x.MemoryMiB, x.MemoryAllocatedMiB, used,
 			x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
 	}
 	return t.Flush()
@@ -126,7 +126,7 @@ func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
 func formatResources(x api.WorkerView) string {
 	var words []string
 	for _, name := range slices.Sorted(maps.Keys(x.Resources)) {
-		words = append(words, fmt.Sprintf("%s=%d/%d", name, len(x.ResourcesUsed[name]), len(x.Resources[name])))
+		words = append(words, fmt.Sprintf("%s=%d/%d", name, len(x.ResourcesAllocated[name]), len(x.Resources[name])))
 	}
 	return strings.Join(words, ",")
 }

@@ -1,0 +1,16 @@
+package model
+
+// Unmeasured is the value of a measurement that the worker could not take.
+const Unmeasured = -1
+
+// Used is what processes really consume at one time, as opposed to their allocation. Each field may be
+// Unmeasured.
+type Used struct {
+	// MilliCores is the CPU time since the previous sample, divided by the time that has passed. One busy
+	// thread uses 1,000.
+	MilliCores int64
+	// MemoryMiB leaves out the page cache that the kernel can reclaim.
+	MemoryMiB int64
+	// DiskMiB is scratch disk: work directories and Spark's local directories.
+	DiskMiB int64
+}

@@ -1,0 +1,36 @@
+package wire
+
+import (
+	"time"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// StatsInterval is how often a worker that runs processes sends WorkerStats. An idle worker sends them every
+// IdleStatsInterval. Every worker also sends them soon after its session has opened.
+const (
+	StatsInterval     = 5 * time.Second
+	IdleStatsInterval = 30 * time.Second
+)
+
+// WorkerStats is one sample of a worker. It replaces the previous one. It is neither acknowledged nor
+// written to the Raft log, so it may be lost.
+type WorkerStats struct {
+	// Host counts all processes on the host, also those that Hearth has not started. Its DiskMiB is the used
+	// space of the volumes that hold scratch directories, and DiskTotalMiB is their size.
+	Host         model.Used
+	DiskTotalMiB int64
+	// Processes has one entry for each running executor or driver.
+	Processes []ProcessStats
+	// Fault says why a value is model.Unmeasured. It is empty if the value is only not known yet.
+	Fault string
+}
+
+// ProcessStats is one sample of an executor or driver with all its descendants, such as Python workers.
+type ProcessStats struct {
+	Ref  model.ExecutorRef
+	Used model.Used
+	// CPUMs and UsedMemoryMiBMs are sums since the process started, or model.Unmeasured.
+	CPUMs           int64
+	UsedMemoryMiBMs int64
+}
