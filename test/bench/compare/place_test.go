@@ -11,10 +11,12 @@ import (
 
 	"github.com/hearthd/hearth/test/bench"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // A smoke test: the run is too small for its measurements to mean anything.
 func TestBenchPlace_WithoutEtcd(t *testing.T) {
+	testtier.Long(t)
 	cmd := exec.Command(buildBench(t), "place", "--hearth", e2e.Binary, "-o", "json", "--dir", t.TempDir(),
 		"--pairs", "1", "--saturated", "130", "--check")
 	cmd.Env = []string{"PATH=/usr/bin:/bin"}

@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // runDiagnoseSection runs the shell blocks of one section of the runbook in dir.
@@ -28,6 +29,7 @@ func runDiagnoseSection(t *testing.T, c *e2e.Cluster, dir, heading string, env .
 }
 
 func TestRunbook_Diagnose(t *testing.T) {
+	testtier.Long(t)
 	t.Setenv(e2e.SecureVariable, "1")
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 1})
 	dir := t.TempDir()

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // quickstartHeading is the section of the TLS walkthrough that the test runs.
@@ -29,6 +30,7 @@ var (
 // Runs the walkthrough verbatim, with make stubbed out and, where permitted, in a private network
 // namespace.
 func TestDocs_TLSWalkthrough(t *testing.T) {
+	testtier.Long(t)
 	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/tls-walkthrough.md"), quickstartHeading, "sh")
 	if len(steps) != 4 {
 		t.Fatalf("the quick start has %d blocks, want 4", len(steps))

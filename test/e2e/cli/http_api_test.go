@@ -12,11 +12,13 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // Runs docs/http-api.md against a standby of a secured cluster, with a submitter's token and no
 // client certificate.
 func TestDocs_HTTPAPI(t *testing.T) {
+	testtier.Long(t)
 	for _, tool := range []string{"curl", "jq"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip("needs " + tool)

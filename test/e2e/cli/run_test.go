@@ -19,6 +19,7 @@ import (
 )
 
 func TestRun_GNUParallelSyntax(t *testing.T) {
+	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 4})
 	dir := t.TempDir()
 	inputs := filepath.Join(dir, "inputs")

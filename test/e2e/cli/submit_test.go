@@ -135,6 +135,7 @@ func TestSubmit_FailedIndexAndMissingDirectory(t *testing.T) {
 }
 
 func TestSubmit_MistypedGangFailsOnBusyCluster(t *testing.T) {
+	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 3, Cores: 2})
 	c.Run(t, "submit", "--cores", "2", "--", "sleep", "600").WantCode(t, 0)
 	c.Run(t, "submit", "--wait", "--executors", "2", "--min-executors", "2", "--", "no-such-command").WantCode(t, 127).

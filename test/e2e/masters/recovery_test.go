@@ -37,6 +37,7 @@ func startService(t *testing.T, c *e2e.Cluster) (survived func()) {
 }
 
 func TestRunbook_Backup(t *testing.T) {
+	testtier.Long(t)
 	c, dir := e2e.NewCluster(t, e2e.Size{}), t.TempDir()
 	survived := startService(t, c)
 	c.Shell(t, dir, e2e.RunbookStep(t, "backup", "## Save a snapshot"))

@@ -26,6 +26,7 @@ import (
 
 // The master has the lowest open file limit that it accepts, and the attacker shares the victims' address.
 func TestFloods_LockNobodyOut(t *testing.T) {
+	testtier.Long(t)
 	t.Setenv(e2e.SecureVariable, "1")
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
 	secret, limited := filepath.Join(t.TempDir(), "secret"), filepath.Join(t.TempDir(), "hearth")

@@ -134,6 +134,7 @@ func TestPython_FirstLockWinsAndEachWorkerBuildsOnce(t *testing.T) {
 }
 
 func TestPython_LockFilesAndErrors(t *testing.T) {
+	testtier.Long(t)
 	c := newPythonCluster(t, 1)
 	const message = "lbi was not found"
 	c.submit(t, "submit --wait --retries 5", "lbi", "true").WantCode(t, 1).WantStderr(t, message)
@@ -153,6 +154,7 @@ func TestPython_LockFilesAndErrors(t *testing.T) {
 }
 
 func TestPython_InterruptedBuildAndEviction(t *testing.T) {
+	testtier.Long(t)
 	c := newPythonCluster(t, 1, "--python-cache", "0")
 	record := `python -m lib; echo "$VIRTUAL_ENV" >>` + c.dir + "/out; "
 	user := c.submit(t, "submit", "lib==1.0", record+"until [ -e "+c.dir+"/end ]; do sleep 0.05; done; python -m lib").WantCode(t, 0).App(t)

@@ -86,6 +86,7 @@ while [ $left != 0 ]; do echo heartbeat $$ $(date +%s%N) >> "$0"; sleep 0.1; lef
 exit 1`
 
 func TestSingleton_KillAndDrainWaitForExit(t *testing.T) {
+	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 2})
 	path := filepath.Join(t.TempDir(), "lives")
 	app := c.Run(t, "submit", "--service", "--disconnect", "singleton", "--", "sh", "-c", slowExitScript, path).WantCode(t, 0).App(t)

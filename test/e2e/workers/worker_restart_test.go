@@ -183,6 +183,7 @@ func TestWorkerRestart_NeedsLeaderUnlessForced(t *testing.T) {
 
 // `worker stop` sends SIGTERM and waits. A driver that exits 0 in response has not finished its work.
 func TestWorkerStop_WaitsForExit(t *testing.T) {
+	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2})
 	polite := strings.TrimSpace(c.Run(t, "driver", "submit", "--memory", "64m",
 		"--", "sh", "-c", `trap "exit 0" TERM; echo ready; while sleep 0.1; do :; done`).WantCode(t, 0).Stdout)
