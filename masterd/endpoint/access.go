@@ -89,7 +89,7 @@ func (s *AccessService) SparkSecret(ctx context.Context) (api.SparkSecretRespons
 	credential := auth.CallerOf(ctx).Credential
 	if s.Policy.SparkAuthenticates() && !model.IsTokenID(credential) {
 		return api.SparkSecretResponse{}, fmt.Errorf("%w: a Spark secret belongs to an access token: "+
-			"get one from `hearth token create` and set --token-file", model.ErrUnauthenticated)
+			"run `hearth login`, or set --token-file", model.ErrUnauthenticated)
 	}
 	return api.SparkSecretResponse{Secret: s.Policy.SparkSecret(credential), TLS: s.SparkTLS}, nil
 }
