@@ -45,7 +45,7 @@ func TestList_FilterSortPaginate(t *testing.T) {
 	s.snap.Cluster.Apps = nil
 	for i := range 10_000 {
 		a := fakeApp(i, fmt.Sprintf("app %05d", i), model.AppRunning, "", "")
-		a.Cores = i
+		a.Used.Cores = new(float64(i))
 		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, a)
 	}
 	h := handlerOf(s)
@@ -59,8 +59,8 @@ func TestList_FilterSortPaginate(t *testing.T) {
 		{"/apps", 50, "app 09999", []string{"1–50 of 10\u202f001", `rel="next" href="/apps?page=2"`}},
 		{"/apps?page=2&rows=100", 100, "app 09899", []string{"101–200 of 10\u202f001", "page=1", "page=3", "rows=100"}},
 		{"/apps?q=APP+0001", 10, "app 00019", []string{"1–10 of 10, 10\u202f001 total", `value="app 0001"`}},
-		{"/apps?sort=cores", 50, "done", []string{`aria-sort="ascending"`}},
-		{"/apps?sort=-cores", 50, "app 09999", []string{`aria-sort="descending"`}},
+		{"/apps?sort=cpu", 50, "done", []string{`aria-sort="ascending"`, `href="/apps?sort=-cpu"`}},
+		{"/apps?sort=-cpu", 50, "app 09999", []string{`aria-sort="descending"`, `href="/apps?sort=cpu"`}},
 		{"/apps?state=failed", 1, "done", []string{`<option selected>FAILED</option>`}},
 		{"/apps?state=FAILED&q=nothing", 0, "", []string{"No applications match the filter"}},
 		{"/apps?page=99999999", 1, "", []string{"10\u202f001–10\u202f001 of 10\u202f001"}},
@@ -73,9 +73,7 @@ func TestList_FilterSortPaginate(t *testing.T) {
 			t.Errorf("%s: got %d rows, want %d", tc.target, len(at), tc.rows)
 		}
 		if tc.first != "" && (len(at) == 0 || !strings.Contains(page[at[0][0]:at[0][0]+600], "<strong>"+tc.first)) {
-			if !(tc.target == "/apps?sort=cores") {
-				t.Errorf("%s: the first row is not that of %s", tc.target, tc.first)
-			}
+			t.Errorf("%s: the first row is not that of %s", tc.target, tc.first)
 		}
 		wants(t, page, tc.wants...)
 	}

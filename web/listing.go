@@ -70,16 +70,21 @@ func (q query) with(name, value string) string {
 	return q.path + "?" + v.Encode()
 }
 
-// By returns the URL that sorts by column, or reverses the order if it is already sorted by it.
+// By returns the URL that sorts by column, or reverses the order if it is already sorted by it. A column with
+// the prefix "-" starts in descending order.
 func (q query) By(column string) string {
-	if q.Sort == column {
-		return q.with("sort", "-"+column)
+	if q.Sort != column {
+		return q.with("sort", column)
 	}
-	return q.with("sort", column)
+	if name, descending := strings.CutPrefix(column, "-"); descending {
+		return q.with("sort", name)
+	}
+	return q.with("sort", "-"+column)
 }
 
 // Arrow returns the column's aria-sort value, or "" if the list is not sorted by it.
 func (q query) Arrow(column string) string {
+	column = strings.TrimPrefix(column, "-")
 	switch q.Sort {
 	case column:
 		return "ascending"
@@ -180,11 +185,19 @@ func appPage(list []api.AppView, q query) table[api.AppView] {
 			return []string{string(a.ID), a.Name, a.User, a.Queue, a.Reason, string(a.Driver)}
 		},
 		map[string]func(a, b *A) int{
-			"name":      func(a, b *A) int { return cmp.Compare(a.Name, b.Name) },
-			"user":      func(a, b *A) int { return cmp.Compare(a.User, b.User) },
-			"queue":     func(a, b *A) int { return cmp.Compare(a.Queue, b.Queue) },
-			"state":     func(a, b *A) int { return cmp.Compare(a.State, b.State) },
-			"cores":     func(a, b *A) int { return cmp.Compare(a.Cores, b.Cores) },
+			"name":  func(a, b *A) int { return cmp.Compare(a.Name, b.Name) },
+			"user":  func(a, b *A) int { return cmp.Compare(a.User, b.User) },
+			"queue": func(a, b *A) int { return cmp.Compare(a.Queue, b.Queue) },
+			"state": func(a, b *A) int { return cmp.Compare(a.State, b.State) },
+			"cores": func(a, b *A) int { return cmp.Compare(a.Cores, b.Cores) },
+			"cpu": func(a, b *A) int {
+				return cmp.Or(compareUsed(a.Used.Cores, b.Used.Cores),
+					cmp.Compare(a.Footprint.CPUMs, b.Footprint.CPUMs))
+			},
+			"memory": func(a, b *A) int {
+				return cmp.Or(compareUsed(a.Used.MemoryMiB, b.Used.MemoryMiB),
+					cmp.Compare(a.Footprint.MaxRSSMiB, b.Footprint.MaxRSSMiB))
+			},
 			"executors": func(a, b *A) int { return cmp.Compare(a.Running, b.Running) },
 			"submitted": func(a, b *A) int { return cmp.Compare(a.SubmittedAt, b.SubmittedAt) },
 		},

@@ -115,6 +115,12 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"seconds": func(ms int64) string {
 			return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
 		},
+		"usedcores":   usedCores,
+		"usedmemory":  usedMemory,
+		"useddisk":    usedDisk,
+		"usedcputime": usedCPUTime,
+		"usedpeak":    usedPeakMemory,
+
 		"pathseg": url.PathEscape,
 		"ended":   exitStatus,
 		"dict":    dict,
