@@ -126,11 +126,11 @@ func (t *tx) endDriver(d *model.Driver) {
 // other access.
 func (t *tx) attemptEnded(d *model.Driver, e *model.Executor, before model.ExecutorState, known evidence) {
 	t.allocateAttempt(d, -1, e)
-	addMeasured(&d.Footprint, e)
+	d.Footprint.AddProcess(e)
 	t.processTerminated(TerminatedAttempt, "", d.ID, e)
 	d.Finished = append(d.Finished, e)
 	if n := len(d.Finished) - model.MaxDriverAttempts; n > 0 {
-		addEvicted(&d.EvictedCoreMs, &d.EvictedMemoryMiBMs, d.Finished[:n])
+		addAllocated(&d.EvictedCoreMs, &d.EvictedMemoryMiBMs, d.Finished[:n])
 		d.Finished = slices.Delete(d.Finished, 0, n)
 	}
 	t.handleDriverExit(d, e, before, known)

@@ -27,21 +27,13 @@ func historyOrderKey(rec *model.HistoryRecord) []byte {
 	return append(numKey(uint64(rec.EndedTick)), historyKey(rec.ID)...)
 }
 
-// usageOf returns the resources that terminated processes used, multiplied by time.
-func usageOf(finished []*model.Executor) (coreMs, memoryMiBMs int64) {
+// addAllocated adds what terminated processes were allocated, multiplied by time, to their owner's totals.
+func addAllocated(coreMs, memoryMiBMs *int64, finished []*model.Executor) {
+	sum := model.UsageSums{CoreMs: *coreMs, MemoryMiBMs: *memoryMiBMs}
 	for _, e := range finished {
-		elapsed := e.StateTick - e.PlacedTick
-		coreMs += int64(e.Cores) * elapsed
-		memoryMiBMs += e.MemoryMiB * elapsed
+		sum.Add(e.FinalUsage())
 	}
-	return coreMs, memoryMiBMs
-}
-
-// addEvicted adds the usage of processes whose records are being evicted to their owner's totals.
-func addEvicted(coreMs, memoryMiBMs *int64, evicted []*model.Executor) {
-	cores, memory := usageOf(evicted)
-	*coreMs += cores
-	*memoryMiBMs += memory
+	*coreMs, *memoryMiBMs = sum.CoreMs, sum.MemoryMiBMs
 }
 
 // raisePeaks updates the footprint of a writable application after a placement.
@@ -53,13 +45,6 @@ func raisePeaks(a *model.App) {
 	f := &a.Footprint
 	f.PeakExecutors = max(f.PeakExecutors, executors)
 	f.PeakCores, f.PeakMemoryMiB = max(f.PeakCores, a.CoresGranted), max(f.PeakMemoryMiB, a.MemoryGrantedMiB)
-}
-
-// addMeasured adds what a terminated process used to its owner's footprint.
-func addMeasured(f *model.Footprint, e *model.Executor) {
-	f.CPUMs += e.CPUMs
-	f.MaxRSSMiB = max(f.MaxRSSMiB, e.MaxRSSMiB)
-	f.MaxBorrowedMiB = max(f.MaxBorrowedMiB, e.MaxRSSMiB-e.MemoryMiB)
 }
 
 // recordApp adds a terminated application to the history, or updates it after a late executor exit.
@@ -116,9 +101,7 @@ func (t *tx) recordDriver(d *model.Driver) {
 
 // recordHistory completes rec from the retained processes and stores it.
 func (t *tx) recordHistory(finished []*model.Executor, rec model.HistoryRecord) {
-	cores, memory := usageOf(finished)
-	rec.CoreMs += cores
-	rec.MemoryMiBMs += memory
+	addAllocated(&rec.CoreMs, &rec.MemoryMiBMs, finished)
 	rec.Reason, rec.ChangeIndex = model.TrimText(rec.Reason, model.MaxHistoryReasonBytes), t.index
 	if len(finished) > 0 {
 		rec.Last = finished[len(finished)-1].Clone()
@@ -234,6 +217,9 @@ func (c *checker) checkHistory() {
 		indexed, _ := c.s.historyOrder.tree.get(historyOrderKey(rec))
 		if indexed != rec || historyKey(rec.ID) == nil || !terminal || rec.EndedTick < 0 {
 			c.bad("record %q: id, state %q, tick or index entry is not valid", rec.ID, rec.State)
+		}
+		if u := rec.Footprint.Sums(rec.CoreMs, rec.MemoryMiBMs); !validUsage(u) {
+			c.bad("record %q: usage is not valid: %+v", rec.ID, u)
 		}
 		return true
 	})

@@ -28,19 +28,18 @@ func cloneUsageRecord(r *model.UsageRecord) *model.UsageRecord {
 	return &c
 }
 
-// dailyUsage splits by day what e has used from its placement until tick, which is at the time wall.
-// The cluster clock gives the duration, and the wall clock only the date.
-func dailyUsage(who model.Tenant, e *model.Executor, tick, wall int64) iter.Seq[model.UsageRecord] {
-	return func(yield func(model.UsageRecord) bool) {
+// dailyUsage spreads u, the usage of e from its placement until tick, evenly over the days on which e ran. It
+// skips the days before firstDay. tick is at the time wall: the cluster clock gives the duration, and the wall
+// clock only the date.
+func dailyUsage(e *model.Executor, u model.UsageSums, firstDay, tick, wall int64) iter.Seq2[int64, model.UsageSums] {
+	return func(yield func(day int64, part model.UsageSums) bool) {
 		elapsed := tick - e.PlacedTick
 		// The earlier of two readings keeps one clock that is ahead from filling days in the future.
-		end := max(0, min(e.PlacedWall, wall-elapsed)) + elapsed
-		for at := end - min(elapsed, model.UsageRetentionDays*DayMs); at < end; {
+		start := max(0, min(e.PlacedWall, wall-elapsed))
+		end := start + elapsed
+		for at := max(start, end-model.UsageRetentionDays*DayMs, firstDay*DayMs); at < end; {
 			ms := min(end-at, DayMs-at%DayMs)
-			if !yield(model.UsageRecord{
-				Day: at / DayMs, Queue: who.Queue, User: who.User,
-				CoreMs: int64(e.Cores) * ms, MemoryMiBMs: e.MemoryMiB * ms,
-			}) {
+			if !yield(at/DayMs, u.Between(at-start, at-start+ms, elapsed)) {
 				return
 			}
 			at += ms
@@ -50,13 +49,8 @@ func dailyUsage(who model.Tenant, e *model.Executor, tick, wall int64) iter.Seq[
 
 // recordUsage adds a process that has just terminated to the ledger.
 func (t *tx) recordUsage(who model.Tenant, e *model.Executor) {
-	for part := range dailyUsage(who, e, t.tick, t.wall) {
-		r, _ := t.ledger.edit(ledgerKey(&part))
-		if r == nil {
-			r = t.openUsageRecord(part)
-		}
-		r.CoreMs += part.CoreMs
-		r.MemoryMiBMs += part.MemoryMiBMs
+	for day, part := range dailyUsage(e, e.FinalUsage(), 0, t.tick, t.wall) {
+		t.editUsageRecord(day, who).Add(part)
 	}
 	// Days are counted instead of compared with the date, so that a wrong clock cannot expire them all.
 	for t.ledgerDays.n > model.UsageRetentionDays {
@@ -68,9 +62,12 @@ func (t *tx) recordUsage(who model.Tenant, e *model.Executor) {
 	}
 }
 
-// openUsageRecord returns a writable record for a tenant that has none on the day of part.
-func (t *tx) openUsageRecord(part model.UsageRecord) *model.UsageRecord {
-	r := &model.UsageRecord{Day: part.Day, Queue: part.Queue, User: part.User}
+// editUsageRecord returns the writable record of a tenant on a day, and creates it if there is none.
+func (t *tx) editUsageRecord(day int64, who model.Tenant) *model.UsageRecord {
+	r := &model.UsageRecord{Day: day, Queue: who.Queue, User: who.User}
+	if old, _ := t.ledger.edit(ledgerKey(r)); old != nil {
+		return old
+	}
 	if n, _ := t.ledgerDays.get(numKey(uint64(r.Day))); n >= maxLedgerTenants {
 		r.Queue, r.User = otherTenants, otherTenants
 		if other, _ := t.ledger.edit(ledgerKey(r)); other != nil {
@@ -88,9 +85,12 @@ func (t *tx) addUsageRecord(r *model.UsageRecord) {
 	t.ledger.insert(ledgerKey(r), r)
 }
 
-// Ledger visits the usage since the start of firstDay: the ledger's records, and then what each unfinished
-// process has used until tick, which is at the time wall. A day and tenant may be visited many times.
-func (v *View) Ledger(firstDay, tick, wall int64, visit func(model.UsageRecord)) {
+// SumsSoFar returns what an unfinished process has used since it started. Each sum may be model.Unmeasured.
+type SumsSoFar func(*model.Executor) (cpuMs, usedMemoryMiBMs int64)
+
+// Ledger visits the usage since the start of firstDay: the ledger's records, and then the usage of each unfinished
+// process until tick, which is at the time wall. A day and tenant may be visited many times.
+func (v *View) Ledger(firstDay, tick, wall int64, soFar SumsSoFar, visit func(model.UsageRecord)) {
 	from := string(numKey(uint64(max(0, firstDay))))
 	v.s.ledger.tree.m.Ascend(from, func(_ string, e *entry[model.UsageRecord]) bool {
 		visit(*e.rec)
@@ -103,10 +103,9 @@ func (v *View) Ledger(firstDay, tick, wall int64, visit func(model.UsageRecord))
 		} else if d, ok := v.Driver(model.DriverID(e.App)); ok {
 			who = d.Tenant()
 		}
-		for part := range dailyUsage(who, e, tick, wall) {
-			if part.Day >= firstDay {
-				visit(part)
-			}
+		cpuMs, usedMemoryMiBMs := soFar(e)
+		for day, part := range dailyUsage(e, e.UsageUntil(tick, cpuMs, usedMemoryMiBMs), firstDay, tick, wall) {
+			visit(model.UsageRecord{Day: day, Queue: who.Queue, User: who.User, UsageSums: part})
 		}
 		return true
 	})
@@ -132,6 +131,9 @@ func (c *checker) checkLedger() {
 			if r.Day < 0 {
 				c.bad("ledger: negative day %d", r.Day)
 			}
+			if !validUsage(r.UsageSums) {
+				c.bad("ledger: usage of %q on day %d is not valid: %+v", r.User, r.Day, r.UsageSums)
+			}
 			return true
 		})
 		indexed += n
@@ -143,4 +145,10 @@ func (c *checker) checkLedger() {
 	if indexed != c.s.ledger.n || c.s.ledgerDays.n > model.UsageRetentionDays {
 		c.bad("ledger: %d records, %d of them indexed, in %d days", c.s.ledger.n, indexed, c.s.ledgerDays.n)
 	}
+}
+
+// validUsage reports whether no sum is negative, and the measured allocation is part of the whole.
+func validUsage(u model.UsageSums) bool {
+	return min(u.CPUMs, u.UsedMemoryMiBMs, u.MeasuredCoreMs, u.MeasuredMemoryMiBMs) >= 0 &&
+		u.MeasuredCoreMs <= u.CoreMs && u.MeasuredMemoryMiBMs <= u.MemoryMiBMs
 }

@@ -12,14 +12,18 @@ import (
 
 const startDay = startWall / DayMs
 
+func notMeasured(*model.Executor) (cpuMs, usedMemoryMiBMs int64) {
+	return model.Unmeasured, model.Unmeasured
+}
+
 func (w *world) ledger(firstDay int64) (out []model.UsageRecord) {
-	w.v().Ledger(firstDay, w.tick, startWall+w.tick, func(r model.UsageRecord) { out = append(out, r) })
+	w.v().Ledger(firstDay, w.tick, startWall+w.tick, notMeasured, func(r model.UsageRecord) { out = append(out, r) })
 	return out
 }
 
 // usedBy returns the usage of one core and 512 MiB in the default queue.
 func usedBy(user string, day, ms int64) model.UsageRecord {
-	return model.UsageRecord{Day: day, Queue: model.QueueDefault, User: user, CoreMs: ms, MemoryMiBMs: 512 * ms}
+	return model.UsageRecord{Day: day, Queue: model.QueueDefault, User: user, UsageSums: model.UsageSums{CoreMs: ms, MemoryMiBMs: 512 * ms}}
 }
 
 func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {

@@ -112,7 +112,7 @@ type exitStatus struct {
 	code     model.ReasonCode
 	known    evidence
 	// What the process used; 0 if no worker measured it.
-	cpuMs, maxRSSMiB int64
+	cpuMs, maxRSSMiB, usedMemoryMiBMs int64
 }
 
 // evidence is what the cluster knows about a process that it terminates.
@@ -141,7 +141,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 
 	e.State, e.Cause, e.ExitCode, e.Signal = how.state, how.cause, how.exitCode, how.signal
 	e.ReasonCode, e.StateTick, e.EndedWall = how.code, t.tick, t.wall
-	e.CPUMs, e.MaxRSSMiB = how.cpuMs, how.maxRSSMiB
+	e.CPUMs, e.MaxRSSMiB, e.UsedMemoryMiBMs = how.cpuMs, how.maxRSSMiB, how.usedMemoryMiBMs
 	if how.pid > 0 {
 		e.PID = how.pid // the exit may be the first report
 	}
@@ -204,7 +204,8 @@ func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
 	end := exitStatus{
 		state: rep.State, exitCode: max(rep.ExitCode, -1), pid: rep.PID, reason: rep.Reason, known: processGone,
 	}
-	end.cpuMs, end.maxRSSMiB = max(rep.CPUMs, 0), max(rep.MaxRSSMiB, 0)
+	end.cpuMs, end.usedMemoryMiBMs = max(rep.CPUMs, 0), max(rep.UsedMemoryMiBMs, 0)
+	end.maxRSSMiB = min(max(rep.MaxRSSMiB, 0), model.MaxMemoryMiB)
 	if rep.ReasonCode == model.ReasonTaskFailed {
 		end.code = rep.ReasonCode
 	}

@@ -233,7 +233,7 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 		t.allocate(app.Tenant(), -1, e.Amount())
 	}
 	e.Secret = "" // revoke the credential
-	addMeasured(&app.Footprint, e)
+	app.Footprint.AddProcess(e)
 	t.processTerminated(TerminatedExecutor, app.ID, app.Spec.Driver, e)
 	app.Finished = append(app.Finished, e)
 	t.hash.add(t.hasher.finished(e))
@@ -282,7 +282,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 		t.hash.sub(t.hasher.finished(e))
 		a.FinishedCount[e.Cause]++
 	}
-	addEvicted(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
+	addAllocated(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
 }
 
 func (t *tx) addApp(a *model.App) {

@@ -223,9 +223,11 @@ type Executor struct {
 	PreemptTick int64
 	// ReservedTick is that of its owner when the process was placed.
 	ReservedTick int64
-	// CPUMs and MaxRSSMiB are what the process and its children used. They are 0 until it has exited.
-	CPUMs     int64
-	MaxRSSMiB int64
+	// CPUMs, MaxRSSMiB and UsedMemoryMiBMs are what the process and its children used. They are 0 until it has
+	// exited, and if they were not measured.
+	CPUMs           int64
+	MaxRSSMiB       int64
+	UsedMemoryMiBMs int64
 	// Job is the index that the executor runs, or nil if its application is not a job.
 	Job *JobIndex
 

@@ -193,29 +193,3 @@ type Victim struct {
 	// ReturnedCores, if not 0, are held on its worker for a smaller replacement.
 	ReturnedCores int
 }
-
-// Footprint compares what an application or driver was allocated with what its processes used.
-type Footprint struct {
-	// PeakExecutors, PeakCores and PeakMemoryMiB are the largest allocation at any one time.
-	PeakExecutors int
-	PeakCores     int
-	PeakMemoryMiB int64
-	// CPUMs sums the CPU time of the processes that have exited. MaxRSSMiB is the most memory that one
-	// of them used. A process that was lost with its worker adds nothing.
-	CPUMs     int64
-	MaxRSSMiB int64
-	// MaxBorrowedMiB is the most memory that one of them used beyond its allocation.
-	MaxBorrowedMiB int64
-}
-
-// UsageRecord sums the allocations of one user in one queue during one day. It outlives the history.
-type UsageRecord struct {
-	Day         int64 // days since 1970, in UTC
-	Queue       string
-	User        string
-	CoreMs      int64
-	MemoryMiBMs int64
-}
-
-// UsageRetentionDays is how long a UsageRecord is kept.
-const UsageRetentionDays = 400

@@ -428,6 +428,7 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.ReservedTick = (*source).ReservedTick
 		modelExecutor.CPUMs = (*source).CpuMs
 		modelExecutor.MaxRSSMiB = (*source).MaxRssMib
+		modelExecutor.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
 		modelExecutor.Job = pReplogv1JobIndexToPModelJobIndex((*source).Job)
 		modelExecutor.PlacedTick = (*source).PlacedTick
 		modelExecutor.LaunchTick = (*source).LaunchTick
@@ -474,6 +475,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.PreemptTick = (*source).PreemptTick
 		replogv1Executor.CpuMs = (*source).CPUMs
 		replogv1Executor.MaxRssMib = (*source).MaxRSSMiB
+		replogv1Executor.UsedMemoryMibMs = (*source).UsedMemoryMiBMs
 		replogv1Executor.ReservedTick = (*source).ReservedTick
 		pReplogv1Executor = &replogv1Executor
 	}
@@ -955,8 +957,7 @@ func UsageRecordFromProto(source *v1.UsageRecord) *model.UsageRecord {
 		modelUsageRecord.Day = (*source).Day
 		modelUsageRecord.Queue = (*source).Queue
 		modelUsageRecord.User = (*source).User
-		modelUsageRecord.CoreMs = (*source).CoreMs
-		modelUsageRecord.MemoryMiBMs = (*source).MemoryMibMs
+		modelUsageRecord.UsageSums = replogv1UsageRecordToModelUsageSums((*source))
 		pModelUsageRecord = &modelUsageRecord
 	}
 	return pModelUsageRecord
@@ -969,8 +970,12 @@ func UsageRecordToProto(source *model.UsageRecord) *v1.UsageRecord {
 		replogv1UsageRecord.Day = (*source).Day
 		replogv1UsageRecord.Queue = (*source).Queue
 		replogv1UsageRecord.User = (*source).User
-		replogv1UsageRecord.CoreMs = (*source).CoreMs
-		replogv1UsageRecord.MemoryMibMs = (*source).MemoryMiBMs
+		replogv1UsageRecord.CoreMs = (*source).UsageSums.CoreMs
+		replogv1UsageRecord.MemoryMibMs = (*source).UsageSums.MemoryMiBMs
+		replogv1UsageRecord.MeasuredCoreMs = (*source).UsageSums.MeasuredCoreMs
+		replogv1UsageRecord.MeasuredMemoryMibMs = (*source).UsageSums.MeasuredMemoryMiBMs
+		replogv1UsageRecord.CpuMs = (*source).UsageSums.CPUMs
+		replogv1UsageRecord.UsedMemoryMibMs = (*source).UsageSums.UsedMemoryMiBMs
 		pReplogv1UsageRecord = &replogv1UsageRecord
 	}
 	return pReplogv1UsageRecord
@@ -1170,6 +1175,10 @@ func modelFootprintToPReplogv1Footprint(source model.Footprint) *v1.Footprint {
 	replogv1Footprint.CpuMs = source.CPUMs
 	replogv1Footprint.MaxRssMib = source.MaxRSSMiB
 	replogv1Footprint.MaxBorrowedMib = source.MaxBorrowedMiB
+	replogv1Footprint.UsedMemoryMibMs = source.UsedMemoryMiBMs
+	replogv1Footprint.MeasuredCoreMs = source.MeasuredCoreMs
+	replogv1Footprint.MeasuredMemoryMibMs = source.MeasuredMemoryMiBMs
+	replogv1Footprint.MaxRssAllocatedMib = source.MaxRSSAllocatedMiB
 	return &replogv1Footprint
 }
 
@@ -1510,7 +1519,11 @@ func pReplogv1FootprintToModelFootprint(source *v1.Footprint) model.Footprint {
 		modelFootprint.PeakCores = decodeInt64((*source).PeakCores)
 		modelFootprint.PeakMemoryMiB = (*source).PeakMemoryMib
 		modelFootprint.CPUMs = (*source).CpuMs
+		modelFootprint.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
+		modelFootprint.MeasuredCoreMs = (*source).MeasuredCoreMs
+		modelFootprint.MeasuredMemoryMiBMs = (*source).MeasuredMemoryMibMs
 		modelFootprint.MaxRSSMiB = (*source).MaxRssMib
+		modelFootprint.MaxRSSAllocatedMiB = (*source).MaxRssAllocatedMib
 		modelFootprint.MaxBorrowedMiB = (*source).MaxBorrowedMib
 	}
 	return modelFootprint
@@ -1757,4 +1770,15 @@ func pReplogv1VictimToModelVictim(source *v1.Victim) model.Victim {
 		modelVictim.ReturnedCores = decodeInt32((*source).ReturnedCores)
 	}
 	return modelVictim
+}
+
+func replogv1UsageRecordToModelUsageSums(source v1.UsageRecord) model.UsageSums {
+	var modelUsageSums model.UsageSums
+	modelUsageSums.CoreMs = source.CoreMs
+	modelUsageSums.MemoryMiBMs = source.MemoryMibMs
+	modelUsageSums.MeasuredCoreMs = source.MeasuredCoreMs
+	modelUsageSums.MeasuredMemoryMiBMs = source.MeasuredMemoryMibMs
+	modelUsageSums.CPUMs = source.CpuMs
+	modelUsageSums.UsedMemoryMiBMs = source.UsedMemoryMibMs
+	return modelUsageSums
 }

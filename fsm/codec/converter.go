@@ -79,7 +79,9 @@ type Converter interface {
 	HistoryRecordToProto(*model.HistoryRecord) *replogv1.HistoryRecord
 	HistoryRecordFromProto(*replogv1.HistoryRecord) *model.HistoryRecord
 
+	// goverter:autoMap UsageSums
 	UsageRecordToProto(*model.UsageRecord) *replogv1.UsageRecord
+	// goverter:map . UsageSums
 	UsageRecordFromProto(*replogv1.UsageRecord) *model.UsageRecord
 
 	ClaimToProto(model.Claim) *replogv1.Claim

@@ -51,7 +51,7 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 	return out, nil
 }
 
-// mergeApps adds to each driver in page what its applications used. The peaks count the largest one.
+// mergeApps adds to each driver in page what its applications used.
 func mergeApps(v *fsm.View, page []api.HistoryRecordView) {
 	drivers := map[model.DriverID]*api.HistoryRecordView{}
 	since := int64(math.MaxInt64)
@@ -60,22 +60,19 @@ func mergeApps(v *fsm.View, page []api.HistoryRecordView) {
 			drivers[model.DriverID(d.ID)], since = &page[i], min(since, d.SubmittedWall)
 		}
 	}
+	apps := map[model.DriverID][]model.Footprint{}
 	v.History("", func(app *model.HistoryRecord) bool {
 		if row, ok := drivers[app.Driver]; ok {
-			d, _ := v.HistoryRecord(app.Driver.Owner())
 			row.Apps = append(row.Apps, app.ID)
 			row.CoreMs += app.CoreMs
 			row.MemoryMiBMs += app.MemoryMiBMs
-			sum, used := &row.Footprint, app.Footprint
-			sum.CPUMs += used.CPUMs
-			sum.MaxRSSMiB = max(sum.MaxRSSMiB, used.MaxRSSMiB)
-			sum.PeakExecutors = max(sum.PeakExecutors, used.PeakExecutors)
-			sum.MaxBorrowedMiB = max(sum.MaxBorrowedMiB, used.MaxBorrowedMiB)
-			sum.PeakCores = max(sum.PeakCores, d.Cores+used.PeakCores)
-			sum.PeakMemoryMiB = max(sum.PeakMemoryMiB, d.MemoryMiB+used.PeakMemoryMiB)
+			apps[app.Driver] = append(apps[app.Driver], app.Footprint)
 		}
 		return app.EndedWall >= since
 	})
+	for id, row := range drivers {
+		row.Footprint = api.FootprintView(model.JobFootprint(model.Footprint(row.Footprint), apps[id]...))
+	}
 }
 
 func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {

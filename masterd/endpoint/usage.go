@@ -29,15 +29,15 @@ func (vs *Views) usage(v *fsm.View, req api.UsageRequest, now time.Time) (api.Us
 	}
 	today := now.UnixMilli() / fsm.DayMs
 	first := max(req.SinceMs/fsm.DayMs, today-model.UsageRetentionDays+1)
-	sums := make(map[model.UsageRecord]api.UsageRow)
-	v.Ledger(first, max(v.Tick(), vs.Node.ClusterTick()), now.UnixMilli(), func(r model.UsageRecord) {
+	sums := make(map[model.UsageRecord]model.UsageSums)
+	soFar := func(*model.Executor) (int64, int64) { return model.Unmeasured, model.Unmeasured }
+	v.Ledger(first, max(v.Tick(), vs.Node.ClusterTick()), now.UnixMilli(), soFar, func(r model.UsageRecord) {
 		if r.Day > today+1 { // recorded under a wrong clock
 			return
 		}
 		group := usageGroup(r, req)
 		row := sums[group]
-		row.CoreHours += float64(r.CoreMs) / hourMs
-		row.GiBHours += float64(r.MemoryMiBMs) / 1024 / hourMs
+		row.Add(r.UsageSums)
 		sums[group] = row
 	})
 	out := api.UsageView{
@@ -47,8 +47,8 @@ func (vs *Views) usage(v *fsm.View, req api.UsageRequest, now time.Time) (api.Us
 	for _, group := range slices.SortedFunc(maps.Keys(sums), func(a, b model.UsageRecord) int {
 		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.User, b.User))
 	}) {
-		row := sums[group]
-		row.Queue, row.User = group.Queue, group.User
+		row := api.UsageRow{Queue: group.Queue, User: group.User}
+		row.CoreHours, row.GiBHours = api.UsageHoursOf(sums[group])
 		if req.ByDay {
 			row.Day = startOfDay(group.Day).Format(time.DateOnly)
 		}
@@ -56,8 +56,6 @@ func (vs *Views) usage(v *fsm.View, req api.UsageRequest, now time.Time) (api.Us
 	}
 	return out, nil
 }
-
-const hourMs = 3600 * 1000
 
 func startOfDay(day int64) time.Time { return time.UnixMilli(day * fsm.DayMs).UTC() }
 

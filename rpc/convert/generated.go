@@ -2236,9 +2236,11 @@ func UsageRequestFromProto(source *v1.UsageRequest) api.UsageRequest {
 	var apiUsageRequest api.UsageRequest
 	if source != nil {
 		apiUsageRequest.SinceMs = (*source).SinceMs
+		apiUsageRequest.User = (*source).User
 		apiUsageRequest.ByUser = (*source).ByUser
 		apiUsageRequest.ByQueue = (*source).ByQueue
 		apiUsageRequest.ByDay = (*source).ByDay
+		apiUsageRequest.ByJob = (*source).ByJob
 	}
 	return apiUsageRequest
 }
@@ -2249,6 +2251,8 @@ func UsageRequestToProto(source api.UsageRequest) *v1.UsageRequest {
 	clusterv1UsageRequest.ByUser = source.ByUser
 	clusterv1UsageRequest.ByQueue = source.ByQueue
 	clusterv1UsageRequest.ByDay = source.ByDay
+	clusterv1UsageRequest.ByJob = source.ByJob
+	clusterv1UsageRequest.User = source.User
 	return &clusterv1UsageRequest
 }
 
@@ -2262,6 +2266,8 @@ func UsageViewFromProto(source *v1.UsageView) api.UsageView {
 		for i := 0; i < len((*source).Rows); i++ {
 			apiUsageView.Rows[i] = pClusterv1UsageRowToApiUsageRow((*source).Rows[i])
 		}
+		apiUsageView.Total = pClusterv1UsageRowToApiUsageRow((*source).Total)
+		apiUsageView.Ranking = pClusterv1UsageRankingToPApiUsageRanking((*source).Ranking)
 	}
 	return apiUsageView
 }
@@ -2277,6 +2283,8 @@ func UsageViewToProto(source api.UsageView) *v1.UsageView {
 			clusterv1UsageView.Rows[i] = apiUsageRowToPClusterv1UsageRow(source.Rows[i])
 		}
 	}
+	clusterv1UsageView.Total = apiUsageRowToPClusterv1UsageRow(source.Total)
+	clusterv1UsageView.Ranking = pApiUsageRankingToPClusterv1UsageRanking(source.Ranking)
 	return &clusterv1UsageView
 }
 
@@ -2834,6 +2842,10 @@ func apiFootprintViewToPClusterv1Footprint(source api.FootprintView) *v1.Footpri
 	clusterv1Footprint.CpuMs = source.CPUMs
 	clusterv1Footprint.MaxRssMib = source.MaxRSSMiB
 	clusterv1Footprint.MaxBorrowedMib = source.MaxBorrowedMiB
+	clusterv1Footprint.UsedMemoryMibMs = source.UsedMemoryMiBMs
+	clusterv1Footprint.MeasuredCoreMs = source.MeasuredCoreMs
+	clusterv1Footprint.MeasuredMemoryMibMs = source.MeasuredMemoryMiBMs
+	clusterv1Footprint.MaxRssAllocatedMib = source.MaxRSSAllocatedMiB
 	return &clusterv1Footprint
 }
 
@@ -2903,13 +2915,23 @@ func apiProcessViewToPClusterv1ProcessView(source api.ProcessView) *v1.ProcessVi
 	return &clusterv1ProcessView
 }
 
+func apiUsageHoursToPClusterv1UsageHours(source api.UsageHours) *v1.UsageHours {
+	var clusterv1UsageHours v1.UsageHours
+	clusterv1UsageHours.Allocated = source.Allocated
+	clusterv1UsageHours.Unmeasured = source.Unmeasured
+	clusterv1UsageHours.Used = source.Used
+	clusterv1UsageHours.UsedPercent = source.UsedPercent
+	return &clusterv1UsageHours
+}
+
 func apiUsageRowToPClusterv1UsageRow(source api.UsageRow) *v1.UsageRow {
 	var clusterv1UsageRow v1.UsageRow
 	clusterv1UsageRow.Day = source.Day
 	clusterv1UsageRow.User = source.User
 	clusterv1UsageRow.Queue = source.Queue
-	clusterv1UsageRow.CoreHours = source.CoreHours
-	clusterv1UsageRow.GibHours = source.GiBHours
+	clusterv1UsageRow.CoreHours = apiUsageHoursToPClusterv1UsageHours(source.CoreHours)
+	clusterv1UsageRow.GibHours = apiUsageHoursToPClusterv1UsageHours(source.GiBHours)
+	clusterv1UsageRow.Job = pApiUsageJobToPClusterv1UsageJob(source.Job)
 	return &clusterv1UsageRow
 }
 
@@ -3217,6 +3239,34 @@ func pApiJobViewToPClusterv1JobView(source *api.JobView) *v1.JobView {
 	return pClusterv1JobView
 }
 
+func pApiUsageJobToPClusterv1UsageJob(source *api.UsageJob) *v1.UsageJob {
+	var pClusterv1UsageJob *v1.UsageJob
+	if source != nil {
+		var clusterv1UsageJob v1.UsageJob
+		clusterv1UsageJob.Id = string((*source).ID)
+		clusterv1UsageJob.Name = (*source).Name
+		clusterv1UsageJob.State = (*source).State
+		clusterv1UsageJob.WasteCoreHours = (*source).WasteCoreHours
+		clusterv1UsageJob.Wastes = (*source).Wastes
+		clusterv1UsageJob.PeakMemoryMib = (*source).PeakMemoryMiB
+		clusterv1UsageJob.PeakAllocatedMib = (*source).PeakAllocatedMiB
+		pClusterv1UsageJob = &clusterv1UsageJob
+	}
+	return pClusterv1UsageJob
+}
+
+func pApiUsageRankingToPClusterv1UsageRanking(source *api.UsageRanking) *v1.UsageRanking {
+	var pClusterv1UsageRanking *v1.UsageRanking
+	if source != nil {
+		var clusterv1UsageRanking v1.UsageRanking
+		clusterv1UsageRanking.Jobs = encodeInt((*source).Jobs)
+		clusterv1UsageRanking.GibPerCore = (*source).GiBPerCore
+		clusterv1UsageRanking.HistorySince = (*source).HistorySince
+		pClusterv1UsageRanking = &clusterv1UsageRanking
+	}
+	return pClusterv1UsageRanking
+}
+
 func pClusterv1AlarmViewToApiAlarmView(source *v1.AlarmView) api.AlarmView {
 	var apiAlarmView api.AlarmView
 	if source != nil {
@@ -3438,7 +3488,11 @@ func pClusterv1FootprintToApiFootprintView(source *v1.Footprint) api.FootprintVi
 		apiFootprintView.PeakCores = decodeInt((*source).PeakCores)
 		apiFootprintView.PeakMemoryMiB = (*source).PeakMemoryMib
 		apiFootprintView.CPUMs = (*source).CpuMs
+		apiFootprintView.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
+		apiFootprintView.MeasuredCoreMs = (*source).MeasuredCoreMs
+		apiFootprintView.MeasuredMemoryMiBMs = (*source).MeasuredMemoryMibMs
 		apiFootprintView.MaxRSSMiB = (*source).MaxRssMib
+		apiFootprintView.MaxRSSAllocatedMiB = (*source).MaxRssAllocatedMib
 		apiFootprintView.MaxBorrowedMiB = (*source).MaxBorrowedMib
 	}
 	return apiFootprintView
@@ -3774,14 +3828,54 @@ func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec
 	return pModelSparkSpec
 }
 
+func pClusterv1UsageHoursToApiUsageHours(source *v1.UsageHours) api.UsageHours {
+	var apiUsageHours api.UsageHours
+	if source != nil {
+		apiUsageHours.Allocated = (*source).Allocated
+		apiUsageHours.Unmeasured = (*source).Unmeasured
+		apiUsageHours.Used = (*source).Used
+		apiUsageHours.UsedPercent = (*source).UsedPercent
+	}
+	return apiUsageHours
+}
+
+func pClusterv1UsageJobToPApiUsageJob(source *v1.UsageJob) *api.UsageJob {
+	var pApiUsageJob *api.UsageJob
+	if source != nil {
+		var apiUsageJob api.UsageJob
+		apiUsageJob.ID = model.AppID((*source).Id)
+		apiUsageJob.Name = (*source).Name
+		apiUsageJob.State = (*source).State
+		apiUsageJob.WasteCoreHours = (*source).WasteCoreHours
+		apiUsageJob.Wastes = (*source).Wastes
+		apiUsageJob.PeakMemoryMiB = (*source).PeakMemoryMib
+		apiUsageJob.PeakAllocatedMiB = (*source).PeakAllocatedMib
+		pApiUsageJob = &apiUsageJob
+	}
+	return pApiUsageJob
+}
+
+func pClusterv1UsageRankingToPApiUsageRanking(source *v1.UsageRanking) *api.UsageRanking {
+	var pApiUsageRanking *api.UsageRanking
+	if source != nil {
+		var apiUsageRanking api.UsageRanking
+		apiUsageRanking.Jobs = decodeInt((*source).Jobs)
+		apiUsageRanking.GiBPerCore = (*source).GibPerCore
+		apiUsageRanking.HistorySince = (*source).HistorySince
+		pApiUsageRanking = &apiUsageRanking
+	}
+	return pApiUsageRanking
+}
+
 func pClusterv1UsageRowToApiUsageRow(source *v1.UsageRow) api.UsageRow {
 	var apiUsageRow api.UsageRow
 	if source != nil {
 		apiUsageRow.Day = (*source).Day
 		apiUsageRow.User = (*source).User
 		apiUsageRow.Queue = (*source).Queue
-		apiUsageRow.CoreHours = (*source).CoreHours
-		apiUsageRow.GiBHours = (*source).GibHours
+		apiUsageRow.Job = pClusterv1UsageJobToPApiUsageJob((*source).Job)
+		apiUsageRow.CoreHours = pClusterv1UsageHoursToApiUsageHours((*source).CoreHours)
+		apiUsageRow.GiBHours = pClusterv1UsageHoursToApiUsageHours((*source).GibHours)
 	}
 	return apiUsageRow
 }

@@ -157,7 +157,8 @@ func (p *promises) checkDaily(running []*process) {
 	for _, x := range running {
 		want[x.user] += int64(x.cores) * time.Since(x.started).Milliseconds()
 	}
-	v.Ledger(0, p.master.tick(), time.Now().UnixMilli(), func(r model.UsageRecord) { got[r.User] += r.CoreMs })
+	notMeasured := func(*model.Executor) (int64, int64) { return model.Unmeasured, model.Unmeasured }
+	v.Ledger(0, p.master.tick(), time.Now().UnixMilli(), notMeasured, func(r model.UsageRecord) { got[r.User] += r.CoreMs })
 	if diff := cmp.Diff(want, got); diff != "" {
 		p.broken("core-milliseconds by user since day 1 (-want +got):\n%s", diff)
 	}

@@ -4208,15 +4208,19 @@ func (x *UserLimits) GetMaxMemoryMib() int64 {
 
 // model.Footprint documents the fields.
 type Footprint struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	PeakExecutors  int64                  `protobuf:"varint,1,opt,name=peak_executors,json=peakExecutors,proto3" json:"peak_executors,omitempty"`
-	PeakCores      int64                  `protobuf:"varint,2,opt,name=peak_cores,json=peakCores,proto3" json:"peak_cores,omitempty"`
-	PeakMemoryMib  int64                  `protobuf:"varint,3,opt,name=peak_memory_mib,json=peakMemoryMib,proto3" json:"peak_memory_mib,omitempty"`
-	CpuMs          int64                  `protobuf:"varint,4,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
-	MaxRssMib      int64                  `protobuf:"varint,5,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
-	MaxBorrowedMib int64                  `protobuf:"varint,6,opt,name=max_borrowed_mib,json=maxBorrowedMib,proto3" json:"max_borrowed_mib,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	PeakExecutors       int64                  `protobuf:"varint,1,opt,name=peak_executors,json=peakExecutors,proto3" json:"peak_executors,omitempty"`
+	PeakCores           int64                  `protobuf:"varint,2,opt,name=peak_cores,json=peakCores,proto3" json:"peak_cores,omitempty"`
+	PeakMemoryMib       int64                  `protobuf:"varint,3,opt,name=peak_memory_mib,json=peakMemoryMib,proto3" json:"peak_memory_mib,omitempty"`
+	CpuMs               int64                  `protobuf:"varint,4,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib           int64                  `protobuf:"varint,5,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	MaxBorrowedMib      int64                  `protobuf:"varint,6,opt,name=max_borrowed_mib,json=maxBorrowedMib,proto3" json:"max_borrowed_mib,omitempty"`
+	UsedMemoryMibMs     int64                  `protobuf:"varint,7,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	MeasuredCoreMs      int64                  `protobuf:"varint,8,opt,name=measured_core_ms,json=measuredCoreMs,proto3" json:"measured_core_ms,omitempty"`
+	MeasuredMemoryMibMs int64                  `protobuf:"varint,9,opt,name=measured_memory_mib_ms,json=measuredMemoryMibMs,proto3" json:"measured_memory_mib_ms,omitempty"`
+	MaxRssAllocatedMib  int64                  `protobuf:"varint,10,opt,name=max_rss_allocated_mib,json=maxRssAllocatedMib,proto3" json:"max_rss_allocated_mib,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Footprint) Reset() {
@@ -4287,6 +4291,34 @@ func (x *Footprint) GetMaxRssMib() int64 {
 func (x *Footprint) GetMaxBorrowedMib() int64 {
 	if x != nil {
 		return x.MaxBorrowedMib
+	}
+	return 0
+}
+
+func (x *Footprint) GetUsedMemoryMibMs() int64 {
+	if x != nil {
+		return x.UsedMemoryMibMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMeasuredCoreMs() int64 {
+	if x != nil {
+		return x.MeasuredCoreMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMeasuredMemoryMibMs() int64 {
+	if x != nil {
+		return x.MeasuredMemoryMibMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMaxRssAllocatedMib() int64 {
+	if x != nil {
+		return x.MaxRssAllocatedMib
 	}
 	return 0
 }
@@ -4733,7 +4765,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"UserLimits\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tmax_cores\x18\x02 \x01(\x12R\bmaxCores\x12$\n" +
-	"\x0emax_memory_mib\x18\x03 \x01(\x12R\fmaxMemoryMib\"\xda\x01\n" +
+	"\x0emax_memory_mib\x18\x03 \x01(\x12R\fmaxMemoryMib\"\x99\x03\n" +
 	"\tFootprint\x12%\n" +
 	"\x0epeak_executors\x18\x01 \x01(\x03R\rpeakExecutors\x12\x1d\n" +
 	"\n" +
@@ -4741,7 +4773,12 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0fpeak_memory_mib\x18\x03 \x01(\x03R\rpeakMemoryMib\x12\x15\n" +
 	"\x06cpu_ms\x18\x04 \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\x05 \x01(\x03R\tmaxRssMib\x12(\n" +
-	"\x10max_borrowed_mib\x18\x06 \x01(\x03R\x0emaxBorrowedMib2\x8b\x0f\n" +
+	"\x10max_borrowed_mib\x18\x06 \x01(\x03R\x0emaxBorrowedMib\x12+\n" +
+	"\x12used_memory_mib_ms\x18\a \x01(\x03R\x0fusedMemoryMibMs\x12(\n" +
+	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
+	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
+	"\x15max_rss_allocated_mib\x18\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib2\x8b\x0f\n" +
 	"\aCluster\x12\\\n" +
 	"\vRegisterApp\x12%.hearth.cluster.v1.RegisterAppRequest\x1a&.hearth.cluster.v1.RegisterAppResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +

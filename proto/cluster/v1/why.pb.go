@@ -954,6 +954,8 @@ type UsageRequest struct {
 	ByUser        bool                   `protobuf:"varint,2,opt,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
 	ByQueue       bool                   `protobuf:"varint,3,opt,name=by_queue,json=byQueue,proto3" json:"by_queue,omitempty"`
 	ByDay         bool                   `protobuf:"varint,4,opt,name=by_day,json=byDay,proto3" json:"by_day,omitempty"`
+	ByJob         bool                   `protobuf:"varint,5,opt,name=by_job,json=byJob,proto3" json:"by_job,omitempty"`
+	User          string                 `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1016,12 +1018,28 @@ func (x *UsageRequest) GetByDay() bool {
 	return false
 }
 
+func (x *UsageRequest) GetByJob() bool {
+	if x != nil {
+		return x.ByJob
+	}
+	return false
+}
+
+func (x *UsageRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 type UsageView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Staleness     *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
 	Since         string                 `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	Rows          []*UsageRow            `protobuf:"bytes,4,rep,name=rows,proto3" json:"rows,omitempty"`
+	Total         *UsageRow              `protobuf:"bytes,5,opt,name=total,proto3" json:"total,omitempty"`
+	Ranking       *UsageRanking          `protobuf:"bytes,6,opt,name=ranking,proto3" json:"ranking,omitempty"` // present if the rows are jobs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1084,20 +1102,95 @@ func (x *UsageView) GetRows() []*UsageRow {
 	return nil
 }
 
+func (x *UsageView) GetTotal() *UsageRow {
+	if x != nil {
+		return x.Total
+	}
+	return nil
+}
+
+func (x *UsageView) GetRanking() *UsageRanking {
+	if x != nil {
+		return x.Ranking
+	}
+	return nil
+}
+
+type UsageRanking struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          int64                  `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	GibPerCore    float64                `protobuf:"fixed64,2,opt,name=gib_per_core,json=gibPerCore,proto3" json:"gib_per_core,omitempty"`
+	HistorySince  string                 `protobuf:"bytes,3,opt,name=history_since,json=historySince,proto3" json:"history_since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageRanking) Reset() {
+	*x = UsageRanking{}
+	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageRanking) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageRanking) ProtoMessage() {}
+
+func (x *UsageRanking) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageRanking.ProtoReflect.Descriptor instead.
+func (*UsageRanking) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *UsageRanking) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *UsageRanking) GetGibPerCore() float64 {
+	if x != nil {
+		return x.GibPerCore
+	}
+	return 0
+}
+
+func (x *UsageRanking) GetHistorySince() string {
+	if x != nil {
+		return x.HistorySince
+	}
+	return ""
+}
+
 type UsageRow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Day           string                 `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"`
 	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	Queue         string                 `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
-	CoreHours     float64                `protobuf:"fixed64,4,opt,name=core_hours,json=coreHours,proto3" json:"core_hours,omitempty"`
-	GibHours      float64                `protobuf:"fixed64,5,opt,name=gib_hours,json=gibHours,proto3" json:"gib_hours,omitempty"`
+	CoreHours     *UsageHours            `protobuf:"bytes,4,opt,name=core_hours,json=coreHours,proto3" json:"core_hours,omitempty"`
+	GibHours      *UsageHours            `protobuf:"bytes,5,opt,name=gib_hours,json=gibHours,proto3" json:"gib_hours,omitempty"`
+	Job           *UsageJob              `protobuf:"bytes,6,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UsageRow) Reset() {
 	*x = UsageRow{}
-	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	mi := &file_cluster_v1_why_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1202,7 @@ func (x *UsageRow) String() string {
 func (*UsageRow) ProtoMessage() {}
 
 func (x *UsageRow) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	mi := &file_cluster_v1_why_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1215,7 @@ func (x *UsageRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRow.ProtoReflect.Descriptor instead.
 func (*UsageRow) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UsageRow) GetDay() string {
@@ -1146,16 +1239,183 @@ func (x *UsageRow) GetQueue() string {
 	return ""
 }
 
-func (x *UsageRow) GetCoreHours() float64 {
+func (x *UsageRow) GetCoreHours() *UsageHours {
 	if x != nil {
 		return x.CoreHours
+	}
+	return nil
+}
+
+func (x *UsageRow) GetGibHours() *UsageHours {
+	if x != nil {
+		return x.GibHours
+	}
+	return nil
+}
+
+func (x *UsageRow) GetJob() *UsageJob {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+type UsageHours struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Allocated     float64                `protobuf:"fixed64,1,opt,name=allocated,proto3" json:"allocated,omitempty"`
+	Unmeasured    float64                `protobuf:"fixed64,2,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`
+	Used          *float64               `protobuf:"fixed64,3,opt,name=used,proto3,oneof" json:"used,omitempty"`
+	UsedPercent   *float64               `protobuf:"fixed64,4,opt,name=used_percent,json=usedPercent,proto3,oneof" json:"used_percent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageHours) Reset() {
+	*x = UsageHours{}
+	mi := &file_cluster_v1_why_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageHours) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageHours) ProtoMessage() {}
+
+func (x *UsageHours) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_why_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageHours.ProtoReflect.Descriptor instead.
+func (*UsageHours) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UsageHours) GetAllocated() float64 {
+	if x != nil {
+		return x.Allocated
 	}
 	return 0
 }
 
-func (x *UsageRow) GetGibHours() float64 {
+func (x *UsageHours) GetUnmeasured() float64 {
 	if x != nil {
-		return x.GibHours
+		return x.Unmeasured
+	}
+	return 0
+}
+
+func (x *UsageHours) GetUsed() float64 {
+	if x != nil && x.Used != nil {
+		return *x.Used
+	}
+	return 0
+}
+
+func (x *UsageHours) GetUsedPercent() float64 {
+	if x != nil && x.UsedPercent != nil {
+		return *x.UsedPercent
+	}
+	return 0
+}
+
+type UsageJob struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name             string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	State            string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	WasteCoreHours   *float64               `protobuf:"fixed64,4,opt,name=waste_core_hours,json=wasteCoreHours,proto3,oneof" json:"waste_core_hours,omitempty"`
+	Wastes           string                 `protobuf:"bytes,5,opt,name=wastes,proto3" json:"wastes,omitempty"`
+	PeakMemoryMib    *int64                 `protobuf:"varint,6,opt,name=peak_memory_mib,json=peakMemoryMib,proto3,oneof" json:"peak_memory_mib,omitempty"`
+	PeakAllocatedMib *int64                 `protobuf:"varint,7,opt,name=peak_allocated_mib,json=peakAllocatedMib,proto3,oneof" json:"peak_allocated_mib,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *UsageJob) Reset() {
+	*x = UsageJob{}
+	mi := &file_cluster_v1_why_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageJob) ProtoMessage() {}
+
+func (x *UsageJob) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_why_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageJob.ProtoReflect.Descriptor instead.
+func (*UsageJob) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *UsageJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *UsageJob) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UsageJob) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *UsageJob) GetWasteCoreHours() float64 {
+	if x != nil && x.WasteCoreHours != nil {
+		return *x.WasteCoreHours
+	}
+	return 0
+}
+
+func (x *UsageJob) GetWastes() string {
+	if x != nil {
+		return x.Wastes
+	}
+	return ""
+}
+
+func (x *UsageJob) GetPeakMemoryMib() int64 {
+	if x != nil && x.PeakMemoryMib != nil {
+		return *x.PeakMemoryMib
+	}
+	return 0
+}
+
+func (x *UsageJob) GetPeakAllocatedMib() int64 {
+	if x != nil && x.PeakAllocatedMib != nil {
+		return *x.PeakAllocatedMib
 	}
 	return 0
 }
@@ -1255,24 +1515,55 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\x03R\x05count\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
 	"\fUsageRequest\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12\x17\n" +
 	"\aby_user\x18\x02 \x01(\bR\x06byUser\x12\x19\n" +
 	"\bby_queue\x18\x03 \x01(\bR\abyQueue\x12\x15\n" +
-	"\x06by_day\x18\x04 \x01(\bR\x05byDay\"\xac\x01\n" +
+	"\x06by_day\x18\x04 \x01(\bR\x05byDay\x12\x15\n" +
+	"\x06by_job\x18\x05 \x01(\bR\x05byJob\x12\x12\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\"\x9a\x02\n" +
 	"\tUsageView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\tR\x05since\x12/\n" +
-	"\x04rows\x18\x04 \x03(\v2\x1b.hearth.cluster.v1.UsageRowR\x04rows\"\x82\x01\n" +
+	"\x04rows\x18\x04 \x03(\v2\x1b.hearth.cluster.v1.UsageRowR\x04rows\x121\n" +
+	"\x05total\x18\x05 \x01(\v2\x1b.hearth.cluster.v1.UsageRowR\x05total\x129\n" +
+	"\aranking\x18\x06 \x01(\v2\x1f.hearth.cluster.v1.UsageRankingR\aranking\"i\n" +
+	"\fUsageRanking\x12\x12\n" +
+	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12 \n" +
+	"\fgib_per_core\x18\x02 \x01(\x01R\n" +
+	"gibPerCore\x12#\n" +
+	"\rhistory_since\x18\x03 \x01(\tR\fhistorySince\"\xef\x01\n" +
 	"\bUsageRow\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
-	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x1d\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\x12<\n" +
 	"\n" +
-	"core_hours\x18\x04 \x01(\x01R\tcoreHours\x12\x1b\n" +
-	"\tgib_hours\x18\x05 \x01(\x01R\bgibHours2\x9f\x02\n" +
+	"core_hours\x18\x04 \x01(\v2\x1d.hearth.cluster.v1.UsageHoursR\tcoreHours\x12:\n" +
+	"\tgib_hours\x18\x05 \x01(\v2\x1d.hearth.cluster.v1.UsageHoursR\bgibHours\x12-\n" +
+	"\x03job\x18\x06 \x01(\v2\x1b.hearth.cluster.v1.UsageJobR\x03job\"\xa5\x01\n" +
+	"\n" +
+	"UsageHours\x12\x1c\n" +
+	"\tallocated\x18\x01 \x01(\x01R\tallocated\x12\x1e\n" +
+	"\n" +
+	"unmeasured\x18\x02 \x01(\x01R\n" +
+	"unmeasured\x12\x17\n" +
+	"\x04used\x18\x03 \x01(\x01H\x00R\x04used\x88\x01\x01\x12&\n" +
+	"\fused_percent\x18\x04 \x01(\x01H\x01R\vusedPercent\x88\x01\x01B\a\n" +
+	"\x05_usedB\x0f\n" +
+	"\r_used_percent\"\xab\x02\n" +
+	"\bUsageJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12-\n" +
+	"\x10waste_core_hours\x18\x04 \x01(\x01H\x00R\x0ewasteCoreHours\x88\x01\x01\x12\x16\n" +
+	"\x06wastes\x18\x05 \x01(\tR\x06wastes\x12+\n" +
+	"\x0fpeak_memory_mib\x18\x06 \x01(\x03H\x01R\rpeakMemoryMib\x88\x01\x01\x121\n" +
+	"\x12peak_allocated_mib\x18\a \x01(\x03H\x02R\x10peakAllocatedMib\x88\x01\x01B\x13\n" +
+	"\x11_waste_core_hoursB\x12\n" +
+	"\x10_peak_memory_mibB\x15\n" +
+	"\x13_peak_allocated_mib2\x9f\x02\n" +
 	"\aExplain\x12@\n" +
 	"\x03Why\x12\x1d.hearth.cluster.v1.WhyRequest\x1a\x1a.hearth.cluster.v1.WhyView\x12G\n" +
 	"\aWaiting\x12\x18.hearth.cluster.v1.Empty\x1a\".hearth.cluster.v1.WaitingResponse\x12A\n" +
@@ -1291,7 +1582,7 @@ func file_cluster_v1_why_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_why_proto_rawDescData
 }
 
-var file_cluster_v1_why_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_cluster_v1_why_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_cluster_v1_why_proto_goTypes = []any{
 	(*WhyRequest)(nil),      // 0: hearth.cluster.v1.WhyRequest
 	(*WhyView)(nil),         // 1: hearth.cluster.v1.WhyView
@@ -1305,46 +1596,54 @@ var file_cluster_v1_why_proto_goTypes = []any{
 	(*DemandView)(nil),      // 9: hearth.cluster.v1.DemandView
 	(*UsageRequest)(nil),    // 10: hearth.cluster.v1.UsageRequest
 	(*UsageView)(nil),       // 11: hearth.cluster.v1.UsageView
-	(*UsageRow)(nil),        // 12: hearth.cluster.v1.UsageRow
-	nil,                     // 13: hearth.cluster.v1.DemandView.RequireEntry
-	(*StalenessView)(nil),   // 14: hearth.cluster.v1.StalenessView
-	(*AmountView)(nil),      // 15: hearth.cluster.v1.AmountView
-	(*UsedView)(nil),        // 16: hearth.cluster.v1.UsedView
-	(*Empty)(nil),           // 17: hearth.cluster.v1.Empty
+	(*UsageRanking)(nil),    // 12: hearth.cluster.v1.UsageRanking
+	(*UsageRow)(nil),        // 13: hearth.cluster.v1.UsageRow
+	(*UsageHours)(nil),      // 14: hearth.cluster.v1.UsageHours
+	(*UsageJob)(nil),        // 15: hearth.cluster.v1.UsageJob
+	nil,                     // 16: hearth.cluster.v1.DemandView.RequireEntry
+	(*StalenessView)(nil),   // 17: hearth.cluster.v1.StalenessView
+	(*AmountView)(nil),      // 18: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),        // 19: hearth.cluster.v1.UsedView
+	(*Empty)(nil),           // 20: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_why_proto_depIdxs = []int32{
-	14, // 0: hearth.cluster.v1.WhyView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	17, // 0: hearth.cluster.v1.WhyView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	2,  // 1: hearth.cluster.v1.WhyView.reasons:type_name -> hearth.cluster.v1.WhyReason
 	3,  // 2: hearth.cluster.v1.WhyReason.holders:type_name -> hearth.cluster.v1.WhyHolder
-	14, // 3: hearth.cluster.v1.WaitingResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	17, // 3: hearth.cluster.v1.WaitingResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	1,  // 4: hearth.cluster.v1.WaitingResponse.waiting:type_name -> hearth.cluster.v1.WhyView
-	14, // 5: hearth.cluster.v1.QueuesView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	15, // 6: hearth.cluster.v1.QueuesView.total:type_name -> hearth.cluster.v1.AmountView
+	17, // 5: hearth.cluster.v1.QueuesView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	18, // 6: hearth.cluster.v1.QueuesView.total:type_name -> hearth.cluster.v1.AmountView
 	6,  // 7: hearth.cluster.v1.QueuesView.queues:type_name -> hearth.cluster.v1.QueueView
 	9,  // 8: hearth.cluster.v1.QueuesView.demand:type_name -> hearth.cluster.v1.DemandView
 	8,  // 9: hearth.cluster.v1.QueueView.load:type_name -> hearth.cluster.v1.LoadView
 	7,  // 10: hearth.cluster.v1.QueueView.users:type_name -> hearth.cluster.v1.UserView
 	8,  // 11: hearth.cluster.v1.UserView.load:type_name -> hearth.cluster.v1.LoadView
-	15, // 12: hearth.cluster.v1.LoadView.allocated:type_name -> hearth.cluster.v1.AmountView
-	15, // 13: hearth.cluster.v1.LoadView.waiting:type_name -> hearth.cluster.v1.AmountView
-	16, // 14: hearth.cluster.v1.LoadView.used:type_name -> hearth.cluster.v1.UsedView
-	15, // 15: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
-	13, // 16: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
-	14, // 17: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	12, // 18: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
-	0,  // 19: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
-	17, // 20: hearth.cluster.v1.Explain.Waiting:input_type -> hearth.cluster.v1.Empty
-	17, // 21: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
-	10, // 22: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
-	1,  // 23: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
-	4,  // 24: hearth.cluster.v1.Explain.Waiting:output_type -> hearth.cluster.v1.WaitingResponse
-	5,  // 25: hearth.cluster.v1.Explain.Queues:output_type -> hearth.cluster.v1.QueuesView
-	11, // 26: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
-	23, // [23:27] is the sub-list for method output_type
-	19, // [19:23] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	18, // 12: hearth.cluster.v1.LoadView.allocated:type_name -> hearth.cluster.v1.AmountView
+	18, // 13: hearth.cluster.v1.LoadView.waiting:type_name -> hearth.cluster.v1.AmountView
+	19, // 14: hearth.cluster.v1.LoadView.used:type_name -> hearth.cluster.v1.UsedView
+	18, // 15: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
+	16, // 16: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
+	17, // 17: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	13, // 18: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
+	13, // 19: hearth.cluster.v1.UsageView.total:type_name -> hearth.cluster.v1.UsageRow
+	12, // 20: hearth.cluster.v1.UsageView.ranking:type_name -> hearth.cluster.v1.UsageRanking
+	14, // 21: hearth.cluster.v1.UsageRow.core_hours:type_name -> hearth.cluster.v1.UsageHours
+	14, // 22: hearth.cluster.v1.UsageRow.gib_hours:type_name -> hearth.cluster.v1.UsageHours
+	15, // 23: hearth.cluster.v1.UsageRow.job:type_name -> hearth.cluster.v1.UsageJob
+	0,  // 24: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
+	20, // 25: hearth.cluster.v1.Explain.Waiting:input_type -> hearth.cluster.v1.Empty
+	20, // 26: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
+	10, // 27: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
+	1,  // 28: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
+	4,  // 29: hearth.cluster.v1.Explain.Waiting:output_type -> hearth.cluster.v1.WaitingResponse
+	5,  // 30: hearth.cluster.v1.Explain.Queues:output_type -> hearth.cluster.v1.QueuesView
+	11, // 31: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
+	28, // [28:32] is the sub-list for method output_type
+	24, // [24:28] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_why_proto_init() }
@@ -1354,13 +1653,15 @@ func file_cluster_v1_why_proto_init() {
 	}
 	file_cluster_v1_cluster_proto_init()
 	file_cluster_v1_common_proto_init()
+	file_cluster_v1_why_proto_msgTypes[14].OneofWrappers = []any{}
+	file_cluster_v1_why_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_why_proto_rawDesc), len(file_cluster_v1_why_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2811,16 +2811,17 @@ type Executor struct {
 	ChangeIndex uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	// Displaced by a drain or by preemption. The executor does not count against limits, and its
 	// exit is not a failure.
-	Leaving       bool      `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	Job           *JobIndex `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
-	ReasonCode    string    `protobuf:"bytes,25,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
-	Progress      uint64    `protobuf:"varint,26,opt,name=progress,proto3" json:"progress,omitempty"`
-	PreemptTick   int64     `protobuf:"varint,27,opt,name=preempt_tick,json=preemptTick,proto3" json:"preempt_tick,omitempty"` // end of the grace; 0: not preempted
-	CpuMs         int64     `protobuf:"varint,28,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
-	MaxRssMib     int64     `protobuf:"varint,29,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
-	ReservedTick  int64     `protobuf:"varint,35,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the reservation that it started with, or 0
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Leaving         bool      `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Job             *JobIndex `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
+	ReasonCode      string    `protobuf:"bytes,25,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Progress        uint64    `protobuf:"varint,26,opt,name=progress,proto3" json:"progress,omitempty"`
+	PreemptTick     int64     `protobuf:"varint,27,opt,name=preempt_tick,json=preemptTick,proto3" json:"preempt_tick,omitempty"` // end of the grace; 0: not preempted
+	CpuMs           int64     `protobuf:"varint,28,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib       int64     `protobuf:"varint,29,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	UsedMemoryMibMs int64     `protobuf:"varint,30,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	ReservedTick    int64     `protobuf:"varint,35,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the reservation that it started with, or 0
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Executor) Reset() {
@@ -3052,6 +3053,13 @@ func (x *Executor) GetCpuMs() int64 {
 func (x *Executor) GetMaxRssMib() int64 {
 	if x != nil {
 		return x.MaxRssMib
+	}
+	return 0
+}
+
+func (x *Executor) GetUsedMemoryMibMs() int64 {
+	if x != nil {
+		return x.UsedMemoryMibMs
 	}
 	return 0
 }
@@ -5095,15 +5103,19 @@ func (x *UserLimits) GetMaxMemoryMib() int64 {
 
 // model.Footprint documents the fields.
 type Footprint struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	PeakExecutors  int64                  `protobuf:"varint,1,opt,name=peak_executors,json=peakExecutors,proto3" json:"peak_executors,omitempty"`
-	PeakCores      int64                  `protobuf:"varint,2,opt,name=peak_cores,json=peakCores,proto3" json:"peak_cores,omitempty"`
-	PeakMemoryMib  int64                  `protobuf:"varint,3,opt,name=peak_memory_mib,json=peakMemoryMib,proto3" json:"peak_memory_mib,omitempty"`
-	CpuMs          int64                  `protobuf:"varint,4,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
-	MaxRssMib      int64                  `protobuf:"varint,5,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
-	MaxBorrowedMib int64                  `protobuf:"varint,6,opt,name=max_borrowed_mib,json=maxBorrowedMib,proto3" json:"max_borrowed_mib,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	PeakExecutors       int64                  `protobuf:"varint,1,opt,name=peak_executors,json=peakExecutors,proto3" json:"peak_executors,omitempty"`
+	PeakCores           int64                  `protobuf:"varint,2,opt,name=peak_cores,json=peakCores,proto3" json:"peak_cores,omitempty"`
+	PeakMemoryMib       int64                  `protobuf:"varint,3,opt,name=peak_memory_mib,json=peakMemoryMib,proto3" json:"peak_memory_mib,omitempty"`
+	CpuMs               int64                  `protobuf:"varint,4,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib           int64                  `protobuf:"varint,5,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	MaxBorrowedMib      int64                  `protobuf:"varint,6,opt,name=max_borrowed_mib,json=maxBorrowedMib,proto3" json:"max_borrowed_mib,omitempty"`
+	UsedMemoryMibMs     int64                  `protobuf:"varint,7,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	MeasuredCoreMs      int64                  `protobuf:"varint,8,opt,name=measured_core_ms,json=measuredCoreMs,proto3" json:"measured_core_ms,omitempty"`
+	MeasuredMemoryMibMs int64                  `protobuf:"varint,9,opt,name=measured_memory_mib_ms,json=measuredMemoryMibMs,proto3" json:"measured_memory_mib_ms,omitempty"`
+	MaxRssAllocatedMib  int64                  `protobuf:"varint,10,opt,name=max_rss_allocated_mib,json=maxRssAllocatedMib,proto3" json:"max_rss_allocated_mib,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Footprint) Reset() {
@@ -5174,6 +5186,34 @@ func (x *Footprint) GetMaxRssMib() int64 {
 func (x *Footprint) GetMaxBorrowedMib() int64 {
 	if x != nil {
 		return x.MaxBorrowedMib
+	}
+	return 0
+}
+
+func (x *Footprint) GetUsedMemoryMibMs() int64 {
+	if x != nil {
+		return x.UsedMemoryMibMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMeasuredCoreMs() int64 {
+	if x != nil {
+		return x.MeasuredCoreMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMeasuredMemoryMibMs() int64 {
+	if x != nil {
+		return x.MeasuredMemoryMibMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMaxRssAllocatedMib() int64 {
+	if x != nil {
+		return x.MaxRssAllocatedMib
 	}
 	return 0
 }
@@ -5255,16 +5295,20 @@ func (x *Hold) GetUntilTick() int64 {
 	return 0
 }
 
-// The allocations of one user in one queue during one day.
+// The usage of one user in one queue during one day. model.UsageSums documents the sums.
 type UsageRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Day           int64                  `protobuf:"varint,1,opt,name=day,proto3" json:"day,omitempty"` // days since 1970, in UTC
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	CoreMs        int64                  `protobuf:"varint,4,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64                  `protobuf:"varint,5,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Day                 int64                  `protobuf:"varint,1,opt,name=day,proto3" json:"day,omitempty"` // days since 1970, in UTC
+	Queue               string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	User                string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	CoreMs              int64                  `protobuf:"varint,4,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs         int64                  `protobuf:"varint,5,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	MeasuredCoreMs      int64                  `protobuf:"varint,6,opt,name=measured_core_ms,json=measuredCoreMs,proto3" json:"measured_core_ms,omitempty"`
+	MeasuredMemoryMibMs int64                  `protobuf:"varint,7,opt,name=measured_memory_mib_ms,json=measuredMemoryMibMs,proto3" json:"measured_memory_mib_ms,omitempty"`
+	CpuMs               int64                  `protobuf:"varint,8,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	UsedMemoryMibMs     int64                  `protobuf:"varint,9,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *UsageRecord) Reset() {
@@ -5328,6 +5372,34 @@ func (x *UsageRecord) GetCoreMs() int64 {
 func (x *UsageRecord) GetMemoryMibMs() int64 {
 	if x != nil {
 		return x.MemoryMibMs
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetMeasuredCoreMs() int64 {
+	if x != nil {
+		return x.MeasuredCoreMs
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetMeasuredMemoryMibMs() int64 {
+	if x != nil {
+		return x.MeasuredMemoryMibMs
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetUsedMemoryMibMs() int64 {
+	if x != nil {
+		return x.UsedMemoryMibMs
 	}
 	return 0
 }
@@ -5761,7 +5833,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"credential\x12\x1a\n" +
 	"\bverified\x183 \x01(\bR\bverified\x12\x1f\n" +
 	"\vpython_lock\x184 \x01(\tR\n" +
-	"pythonLock\"\x86\a\n" +
+	"pythonLock\"\xb3\a\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -5799,7 +5871,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\bprogress\x18\x1a \x01(\x04R\bprogress\x12!\n" +
 	"\fpreempt_tick\x18\x1b \x01(\x03R\vpreemptTick\x12\x15\n" +
 	"\x06cpu_ms\x18\x1c \x01(\x03R\x05cpuMs\x12\x1e\n" +
-	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\x12#\n" +
+	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\x12+\n" +
+	"\x12used_memory_mib_ms\x18\x1e \x01(\x03R\x0fusedMemoryMibMs\x12#\n" +
 	"\rreserved_tick\x18# \x01(\x03R\freservedTick\"\x9e\x02\n" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
@@ -6011,7 +6084,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"UserLimits\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tmax_cores\x18\x02 \x01(\x12R\bmaxCores\x12$\n" +
-	"\x0emax_memory_mib\x18\x03 \x01(\x12R\fmaxMemoryMib\"\xda\x01\n" +
+	"\x0emax_memory_mib\x18\x03 \x01(\x12R\fmaxMemoryMib\"\x99\x03\n" +
 	"\tFootprint\x12%\n" +
 	"\x0epeak_executors\x18\x01 \x01(\x03R\rpeakExecutors\x12\x1d\n" +
 	"\n" +
@@ -6019,20 +6092,29 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fpeak_memory_mib\x18\x03 \x01(\x03R\rpeakMemoryMib\x12\x15\n" +
 	"\x06cpu_ms\x18\x04 \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\x05 \x01(\x03R\tmaxRssMib\x12(\n" +
-	"\x10max_borrowed_mib\x18\x06 \x01(\x03R\x0emaxBorrowedMib\"\x8f\x01\n" +
+	"\x10max_borrowed_mib\x18\x06 \x01(\x03R\x0emaxBorrowedMib\x12+\n" +
+	"\x12used_memory_mib_ms\x18\a \x01(\x03R\x0fusedMemoryMibMs\x12(\n" +
+	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
+	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
+	"\x15max_rss_allocated_mib\x18\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib\"\x8f\x01\n" +
 	"\x04Hold\x12\x18\n" +
 	"\aprofile\x18\x01 \x01(\x05R\aprofile\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x14\n" +
 	"\x05cores\x18\x04 \x01(\x05R\x05cores\x12\x1d\n" +
 	"\n" +
-	"until_tick\x18\x05 \x01(\x03R\tuntilTick\"\x86\x01\n" +
+	"until_tick\x18\x05 \x01(\x03R\tuntilTick\"\xa9\x02\n" +
 	"\vUsageRecord\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\x03R\x03day\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
 	"\acore_ms\x18\x04 \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18\x05 \x01(\x03R\vmemoryMibMs\"\xac\x01\n" +
+	"\rmemory_mib_ms\x18\x05 \x01(\x03R\vmemoryMibMs\x12(\n" +
+	"\x10measured_core_ms\x18\x06 \x01(\x03R\x0emeasuredCoreMs\x123\n" +
+	"\x16measured_memory_mib_ms\x18\a \x01(\x03R\x13measuredMemoryMibMs\x12\x15\n" +
+	"\x06cpu_ms\x18\b \x01(\x03R\x05cpuMs\x12+\n" +
+	"\x12used_memory_mib_ms\x18\t \x01(\x03R\x0fusedMemoryMibMs\"\xac\x01\n" +
 	"\n" +
 	"UserServer\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +

@@ -99,12 +99,13 @@ func usageTable(w io.Writer, req api.UsageRequest, v api.UsageView) error {
 		for _, name := range names {
 			cells = append(cells, name)
 		}
-		t.Row(append(cells, fmt.Sprintf("%.2f", row.CoreHours), fmt.Sprintf("%.2f", row.GiBHours))...)
+		t.Row(append(cells, fmt.Sprintf("%.2f", row.CoreHours.Allocated), fmt.Sprintf("%.2f", row.GiBHours.Allocated))...)
 	}
 	var total api.UsageRow
 	for _, row := range v.Rows {
 		line(usageNames(req, row), row)
-		total.CoreHours, total.GiBHours = total.CoreHours+row.CoreHours, total.GiBHours+row.GiBHours
+		total.CoreHours.Allocated += row.CoreHours.Allocated
+		total.GiBHours.Allocated += row.GiBHours.Allocated
 	}
 	line([]string{"TOTAL", " ", " "}[:len(head)], total)
 	return t.Flush()
@@ -115,7 +116,7 @@ func usageCSV(w io.Writer, req api.UsageRequest, v api.UsageView) error {
 	lines := [][]string{append(headings, "core_hours", "gib_hours")}
 	for _, row := range v.Rows {
 		row.User, row.Queue = safetext.Cell(row.User), safetext.Cell(row.Queue)
-		coreHours, gibHours := fmt.Sprintf("%.6f", row.CoreHours), fmt.Sprintf("%.6f", row.GiBHours)
+		coreHours, gibHours := fmt.Sprintf("%.6f", row.CoreHours.Allocated), fmt.Sprintf("%.6f", row.GiBHours.Allocated)
 		lines = append(lines, append(usageNames(req, row), coreHours, gibHours))
 	}
 	if err := csv.NewWriter(w).WriteAll(lines); err != nil {
