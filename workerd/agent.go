@@ -25,12 +25,14 @@ import (
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/fetch"
+	"github.com/hearthd/hearth/workerd/host"
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/localoutput"
 	"github.com/hearthd/hearth/workerd/logship"
 	"github.com/hearthd/hearth/workerd/purge"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
+	"github.com/hearthd/hearth/workerd/sampler"
 	"github.com/hearthd/hearth/workerd/session"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -97,6 +99,11 @@ type agent struct {
 	tokensOptional atomic.Bool
 	// failedTimeout is the last leader's worker_failed_timeout, as a time.Duration.
 	failedTimeout atomic.Int64
+
+	sampler    *sampler.Sampler  // nil on a simulated worker
+	lastStats  *wire.WorkerStats // nil before the first sample; never modified
+	statsSent  bool              // on this session
+	hostMemory host.MemoryMonitor
 
 	calls chan func() // from do
 	// requests queues messages from the leader.
@@ -218,7 +225,7 @@ func (a *agent) waitForBackground(sess *sync.WaitGroup) {
 
 // outgoing returns the next message for the leader, if any, and when the event loop must wake up at the latest. In
 // order of priority, the messages are the notice that the worker is stopping, executor reports, a restart request, a
-// drain request, and the Leave that ends a graceful stop.
+// drain request, the Leave that ends a graceful stop, and the last sample.
 func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	next := now.Add(idleWake)
 	sooner := func(t time.Time) {
@@ -264,13 +271,16 @@ func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	if a.stop.begun && !a.stop.leaveSent && a.table.Live() == 0 && a.reports.Len() == 0 {
 		return &wire.WorkerUp{Leave: &wire.WorkerLeave{Reason: "stopped"}}, next
 	}
-	return nil, next
+	return a.unsentStats(), next
 }
 
 // sent records that the session has accepted m.
 func (a *agent) sent(m *wire.WorkerUp, now time.Time) {
 	if m.Report != nil {
 		a.reports.Sent(m.Report, now)
+	}
+	if m.Stats != nil {
+		a.statsSent = true
 	}
 	if m.Stopping != nil {
 		a.stop.notified = true
@@ -388,6 +398,7 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 		}
 		a.up, a.leader, a.foreignCluster = up, leader, model.ClusterIdentity{}
 		a.stop.notified, a.stop.leaveSent = false, false
+		a.statsSent = false
 		if err := a.masters.Update(w.Masters); err != nil {
 			a.log.Warn("failed to save master addresses", "err", err)
 		}
@@ -494,8 +505,12 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 			Process: a.id.Proc, Epoch: a.fence.Cluster().Epoch, ForeignCluster: a.foreignCluster.ID,
 			Recovered: a.recovered, Offer: admin.NewStatusOffer(a.offer), Executors: []admin.StatusExecutor{},
 		}
+		var used map[model.ExecutorRef]api.UsedView
+		s.HostUsed, used = a.usedViews()
 		for _, r := range a.table.Inventory() {
-			s.Executors = append(s.Executors, admin.StatusExecutor{ID: r.Ref.String(), State: r.State, PID: r.PID})
+			e := admin.StatusExecutor{ID: r.Ref.String(), State: r.State, PID: r.PID, Used: used[r.Ref]}
+			e.Cores, e.MemoryMiB = a.table.Allocation(r.Ref)
+			s.Executors = append(s.Executors, e)
 		}
 	})
 	return s, err
@@ -594,13 +609,6 @@ func (a *agent) rejoin(cluster string) error {
 func (a *agent) ForeignCluster(ctx context.Context, theirs model.ClusterIdentity) (own model.ClusterIdentity) {
 	_ = a.do(ctx, func() { a.foreignCluster, own = theirs, a.fence.Cluster() })
 	return own
-}
-
-// allocatedMemory returns the MiB allocated to unfinished executors.
-func (a *agent) allocatedMemory(ctx context.Context) (int64, bool) {
-	var sum int64
-	err := a.do(ctx, func() { sum = a.table.AllocatedMiB() })
-	return sum, err == nil
 }
 
 // watchCABundle keeps the CA bundles of running drivers up to date until ctx is canceled, so

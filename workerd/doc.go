@@ -10,6 +10,7 @@
 //   - fetch downloads and caches artifacts.
 //   - supervisor is the separate process that owns the executors.
 //   - logship sends the executors' output to the log archive.
+//   - sampler measures what the processes and the host really use.
 //   - host detects the machine's capacity.
 //   - admin serves HTTP and the control socket.
 //

@@ -369,6 +369,7 @@ func (l *launching) startProcess(ctx context.Context) error {
 	}
 	l.metrics.launched(time.Since(l.queued))
 	_ = l.do(context.WithoutCancel(ctx), func() { l.perform(l.table.Started(l.ref, started, time.Now())) })
+	l.sampler.ProcessStarted()
 	return nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -15,9 +14,6 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
 )
-
-// memoryTagInterval is the minimum time between broadcasts of the memory usage in a small pool.
-const memoryTagInterval = 10 * time.Second
 
 // membership connects gossip to the session. It discovers masters, reports failed ones so that the
 // session reconnects sooner, and publishes the worker's tags.
@@ -33,7 +29,6 @@ type membership struct {
 	tagsMu          sync.Mutex
 	tags            gossip.Tags
 	identityChanged chan struct{} // capacity 1
-	memoryChanged   chan struct{} // capacity 1
 }
 
 func newMembership(
@@ -42,7 +37,7 @@ func newMembership(
 ) *membership {
 	return &membership{
 		log: log, gossip: g, finder: finder, suspect: suspect, restarting: restarting, tags: tags,
-		identityChanged: make(chan struct{}, 1), memoryChanged: make(chan struct{}, 1),
+		identityChanged: make(chan struct{}, 1),
 	}
 }
 
@@ -57,17 +52,6 @@ func (m *membership) publishIdentity(cluster model.ClusterIdentity, incarnation 
 	}
 	select {
 	case m.identityChanged <- struct{}{}:
-	default:
-	}
-}
-
-// setMemoryUsed updates the host memory usage tag. It never blocks.
-func (m *membership) setMemoryUsed(memoryMiB int64) {
-	m.tagsMu.Lock()
-	m.tags.MemoryUsedMiB = uint64(max(0, memoryMiB))
-	m.tagsMu.Unlock()
-	select {
-	case m.memoryChanged <- struct{}{}:
 	default:
 	}
 }
@@ -129,20 +113,12 @@ func (m *membership) watch(ctx context.Context) {
 	}
 }
 
-// publishTags broadcasts tag changes. It has its own goroutine because SetTags can block. Changes
-// of memory usage are rate-limited, or in a large pool they would crowd out failure detection.
+// publishTags broadcasts tag changes. It has its own goroutine because SetTags can block.
 func (m *membership) publishTags(ctx context.Context) {
-	memory := m.memoryChanged // nil during the pause after a broadcast of the memory usage
-	var resume <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-resume:
-			memory = m.memoryChanged
-			continue
-		case <-memory:
-			memory, resume = nil, time.After(m.gossip.Pace(memoryTagInterval))
 		case <-m.identityChanged:
 		}
 		m.tagsMu.Lock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/web"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
@@ -160,6 +161,8 @@ type agentStats struct {
 	supervisor        bool
 	restarting        bool
 	fault             bool
+	sample            *wire.WorkerStats            // nil before the first
+	owners            map[model.ExecutorRef]string // of the running processes
 }
 
 // stats reads the values of the worker's gauges on the event loop.
@@ -179,6 +182,8 @@ func (a *agent) stats(ctx context.Context) (f agentStats, err error) {
 			reports:        a.reports.Len(),
 			supervisor:     a.supervisor.get() != nil,
 			fault:          a.offer.Fault != "",
+			sample:         a.lastStats,
+			owners:         a.table.Owners(),
 		}
 		for _, r := range a.table.Inventory() {
 			f.executors[r.State]++
@@ -194,6 +199,9 @@ type agentGauges struct {
 
 	executors, session, stopping, restarting, fault          *prometheus.Desc
 	cores, memory, term, bytes, records, reports, supervisor *prometheus.Desc
+
+	process, host usedGauges
+	hostDisk      *prometheus.Desc
 }
 
 // watch registers the gauges that are read from a on each scrape.
@@ -216,6 +224,9 @@ func (m *metrics) watch(log hclog.Logger, a *agent) {
 		records:    single("hearth_worker_journal_records", "Records in the journal."),
 		reports:    single("hearth_worker_reports_pending", "Reports that the leader has not acknowledged."),
 		supervisor: single("hearth_worker_supervisor_connected", "1 while the process supervisor is connected."),
+		hostDisk:   single("hearth_worker_host_disk_bytes", "Size of the volumes with scratch directories."),
+		process:    newProcessGauges(),
+		host:       newHostGauges(),
 	})
 }
 
@@ -224,6 +235,7 @@ func (g *agentGauges) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		g.executors, g.session, g.stopping, g.restarting,
 		g.cores, g.memory, g.term, g.bytes, g.records, g.reports, g.supervisor, g.fault,
+		g.process.cores, g.process.memory, g.process.disk, g.host.cores, g.host.memory, g.host.disk, g.hostDisk,
 	} {
 		ch <- d
 	}
@@ -243,6 +255,7 @@ func (g *agentGauges) Collect(ch chan<- prometheus.Metric) {
 		count := float64(f.executors[state])
 		ch <- prometheus.MustNewConstMetric(g.executors, prometheus.GaugeValue, count, string(state))
 	}
+	g.collectUsed(ch, f)
 	flag := func(b bool) float64 {
 		if b {
 			return 1

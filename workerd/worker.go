@@ -210,7 +210,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	group.Add("log archive", p.agent.shipper.Run, nil)
 	if w.deps.Network == nil { // simulated workers have no host
 		p.cleaner.WatchVolumes(p.spark.Installed)
-		group.Add("host memory", w.hostMemory(&p).Run, nil)
+		group.Add("sampler", w.connectSampler(&p).Run, nil)
 	}
 	if p.agent.launcher.DriverTLS != nil {
 		group.Add("driver CA bundles", p.agent.watchCABundle, nil)
@@ -566,13 +566,6 @@ func (w *Worker) markReady(p *parts) {
 	w.log.Info("worker started", "incarnation", p.id.Incarnation, "grpc", w.grpc, "serf", w.serf, "http", w.http,
 		"work_dir", p.dir.Path())
 	close(w.ready)
-}
-
-func (w *Worker) hostMemory(p *parts) *host.MemoryMonitor {
-	return &host.MemoryMonitor{
-		Log: w.log, Host: host.Local(), TotalMiB: p.offer.MemoryTotalMiB, OfferedMiB: p.offer.MemoryMiB,
-		Allocated: p.agent.allocatedMemory, Publish: p.members.setMemoryUsed,
-	}
 }
 
 // openControl listens on the control socket. Simulated workers have none, because a goroutine

@@ -281,6 +281,7 @@ func layers() map[string]Layer {
 		"workerd/python":             {5, "Python environments"},
 		"workerd/python/uv":          {1, "commands that build Python environments"},
 		"workerd/reconcile":          {5, "executor state machine"},
+		"workerd/sampler":            {5, "samples of what processes and the host use"},
 		"workerd/session":            {5, "a worker's session with the leader"},
 		"workerd/state":              {5, "a worker's identity, fence and journal"},
 		"workerd/supervisor":         {5, "starts and supervises the processes of a worker"},

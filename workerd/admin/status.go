@@ -3,6 +3,7 @@
 package admin
 
 import (
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -30,6 +31,8 @@ type Status struct {
 	Recovered      Recovered        `json:"recovered"`
 	Offer          StatusOffer      `json:"offer"`
 	Executors      []StatusExecutor `json:"executors"`
+	// HostUsed counts all processes on the host. Its note says why any value of the last sample is absent.
+	HostUsed api.UsedView `json:"host_used"`
 }
 
 // Recovered counts the executors inherited from the previous worker process.
@@ -55,6 +58,10 @@ type StatusExecutor struct {
 	ID    string              `json:"id"`
 	State model.ExecutorState `json:"state"`
 	PID   int                 `json:"pid"`
+	// Cores and MemoryMiB are allocated. They are 0 once the process has exited.
+	Cores     int          `json:"cores"`
+	MemoryMiB int64        `json:"memory_mib"`
+	Used      api.UsedView `json:"used"`
 }
 
 // NewStatusOffer converts an offer to its JSON form.

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -106,11 +105,7 @@ func NewCleaner(conf Config) *Cleaner {
 // precede Run.
 func (c *Cleaner) WatchVolumes(installed []*launch.Installation) {
 	c.pollVolumes = true
-	for _, in := range installed {
-		c.localRoots = append(c.localRoots, in.LocalDirs()...)
-	}
-	slices.Sort(c.localRoots)
-	c.localRoots = slices.Compact(c.localRoots)
+	c.localRoots = localRootsOf(installed)
 }
 
 // Reclaim makes the cleaner free the work volume now, regardless of the retention policy. It never blocks.

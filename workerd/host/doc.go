@@ -1,3 +1,3 @@
 // Package host detects the cores, memory and named resources that a worker can offer, taking cgroup
-// limits into account, and monitors the machine's memory usage.
+// limits into account, and measures the CPU time and memory that the machine uses.
 package host

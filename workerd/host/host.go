@@ -86,9 +86,9 @@ func (h Host) TotalMemory() (Amount, error) {
 	return a, nil
 }
 
-// usedMemory returns the MiB used by all processes on the host, or in the cgroup with the tightest
+// UsedMemory returns the MiB used by all processes on the host, or in the cgroup with the tightest
 // limit. It excludes reclaimable page cache.
-func (h Host) usedMemory() (int64, error) {
+func (h Host) UsedMemory() (int64, error) {
 	total, err := h.memInfoMiB("MemTotal", func(m procfs.Meminfo) *uint64 { return m.MemTotal })
 	if err != nil {
 		return 0, err

@@ -4,7 +4,6 @@ package host
 
 import (
 	"bytes"
-	"context"
 	"strings"
 	"testing"
 
@@ -14,23 +13,10 @@ import (
 // The worker offers 12 of 16 GiB while other processes use 9.
 func TestMemoryMonitor_WarnsWhenOvercommitted(t *testing.T) {
 	t.Parallel()
-	root := tree(t, map[string]string{"proc/meminfo": "MemTotal:       16777216 kB\nMemFree:  1 kB\nMemAvailable:    7340032 kB\n"})
 	var log bytes.Buffer
-	var reported []int64
-	granted := int64(0)
-	m := &MemoryMonitor{
-		Log: hclog.New(&hclog.LoggerOptions{Output: &log}), Host: Host{root: root, cpus: 8}, TotalMiB: 16384, OfferedMiB: 12288,
-		Allocated:    func(context.Context) (int64, bool) { return granted, true },
-		Publish:      func(mib int64) { reported = append(reported, mib) },
-		publishedMiB: -1,
-	}
+	m := &MemoryMonitor{Log: hclog.New(&hclog.LoggerOptions{Output: &log}), TotalMiB: 16384, OfferedMiB: 12288}
 	for range 3 {
-		if err := m.poll(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if len(reported) != 1 || reported[0] != 9216 {
-		t.Errorf("published %v, want 9216 once", reported)
+		m.Check(9216, 0)
 	}
 	for _, part := range []string{
 		"[WARN]", "total_mib=16384", "system_mib=4096", "offered_mib=12288", "granted_mib=0", "host_used_mib=9216", "host_free_mib=7168", "free_offer_mib=12288",
@@ -42,10 +28,7 @@ func TestMemoryMonitor_WarnsWhenOvercommitted(t *testing.T) {
 	if n := strings.Count(log.String(), "[WARN]"); n != 1 {
 		t.Errorf("warned %d times, want once:\n%s", n, log.String())
 	}
-	granted = 8192 // executors now account for the usage
-	if err := m.poll(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	m.Check(9216, 8192) // executors now account for the usage
 	if m.warned || !strings.Contains(log.String(), "[INFO]") {
 		t.Errorf("still short of memory:\n%s", log.String())
 	}
@@ -68,12 +51,12 @@ func TestHost_UsedMemory(t *testing.T) {
 		"none": {map[string]string{}, 6144},
 	} {
 		c.files["proc/meminfo"] = "MemTotal: 16777216 kB\nMemAvailable: 10485760 kB\n"
-		got, err := Host{root: tree(t, c.files), cpus: 1}.usedMemory()
+		got, err := Host{root: tree(t, c.files), cpus: 1}.UsedMemory()
 		if err != nil || got != c.want {
 			t.Errorf("%s: %d MiB, %v; want %d", name, got, err, c.want)
 		}
 	}
-	if _, err := (Host{root: tree(t, map[string]string{"proc/meminfo": meminfo16G})}).usedMemory(); err == nil {
+	if _, err := (Host{root: tree(t, map[string]string{"proc/meminfo": meminfo16G})}).UsedMemory(); err == nil {
 		t.Error("no error without MemAvailable")
 	}
 }

@@ -36,7 +36,10 @@ func HostShortage(x supervisor.Exit, allocatedMiB int64) error {
 // exitReport converts a process exit to the executor's final report, which says who is at fault. The first case that
 // applies decides. A process that exited by itself before the worker's signal reached it keeps its exit status.
 func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
-	r := model.ExecutorReport{Ref: e.ref, ExitCode: x.Code, Signal: x.Signal, CPUMs: x.CPUMs, MaxRSSMiB: x.MaxRSSMiB}
+	r := model.ExecutorReport{
+		Ref: e.ref, ExitCode: x.Code, Signal: x.Signal,
+		CPUMs: x.CPUMs, MaxRSSMiB: x.MaxRSSMiB, UsedMemoryMiBMs: x.UsedMemoryMiBMs,
+	}
 	shortage := HostShortage(x, e.memoryMiB)
 	signalled := x.KillRequested || x.Signal != 0
 	succeeded := !signalled && x.Code == 0

@@ -49,6 +49,7 @@ type executor struct {
 	ref       model.ExecutorRef
 	kind      model.Kind
 	spark     bool // see wire.LaunchSpec.UsesSpark
+	cores     int
 	memoryMiB int64
 	resources model.Resources
 	graceMs   int64                // the workload's kill grace at launch
@@ -70,9 +71,9 @@ type executor struct {
 // launchRecord returns the journal record that restores the executor.
 func (e *executor) launchRecord() state.Record {
 	return state.Record{
-		Kind: state.RecordLaunch, Ref: e.ref, WorkloadKind: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB,
-		Resources: e.resources, GraceMS: e.graceMs, StopIfIsolated: e.stopIfIsolated,
-		Owner: e.owner, Generation: e.generation,
+		Kind: state.RecordLaunch, Ref: e.ref, WorkloadKind: e.kind, Spark: e.spark,
+		Cores: e.cores, MemoryMiB: e.memoryMiB, Resources: e.resources,
+		GraceMS: e.graceMs, StopIfIsolated: e.stopIfIsolated, Owner: e.owner, Generation: e.generation,
 	}
 }
 
@@ -159,7 +160,7 @@ func (t *Table) Launch(req *wire.LaunchRequest) []Effect {
 	}
 	e := &executor{
 		ref: req.Ref, kind: req.Spec.Kind, spark: req.Spec.UsesSpark(),
-		memoryMiB: req.MemoryMiB, resources: req.Resources,
+		cores: req.Cores, memoryMiB: req.MemoryMiB, resources: req.Resources,
 		graceMs: req.Spec.KillGraceMs, singleton: req.Spec.Disconnect.Singleton(), stopIfIsolated: req.StopIfIsolated,
 		owner: req.Owner, generation: req.Generation, starting: true,
 		report: model.ExecutorReport{Ref: req.Ref, State: model.ExecutorLaunching, ExitCode: -1},
@@ -580,6 +581,25 @@ func (t *Table) AllocatedMiB() int64 {
 		}
 	}
 	return sum
+}
+
+// Allocation returns the cores and memory of ref, which are 0 if it is unknown or has finished.
+func (t *Table) Allocation(ref model.ExecutorRef) (cores int, memoryMiB int64) {
+	if !t.Alive(ref) {
+		return 0, 0
+	}
+	return t.execs[ref].cores, t.execs[ref].memoryMiB
+}
+
+// Owners returns the authenticated user of each unfinished executor, or "" if it has none.
+func (t *Table) Owners() map[model.ExecutorRef]string {
+	owners := map[model.ExecutorRef]string{}
+	for ref, e := range t.execs {
+		if !e.report.State.Terminal() {
+			owners[ref] = e.owner
+		}
+	}
+	return owners
 }
 
 // Assigned reports whether an unfinished executor holds an address of a resource.

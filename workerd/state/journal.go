@@ -63,6 +63,7 @@ type Record struct {
 	Report       *model.ExecutorReport `json:"report,omitempty"`
 	Proc         *supervisor.Proc      `json:"proc,omitempty"`
 	Reason       string                `json:"reason,omitempty"`
+	Cores        int                   `json:"cores,omitempty"`
 	MemoryMiB    int64                 `json:"memory_mib,omitempty"`
 	Resources    model.Resources       `json:"resources,omitempty"`
 	// Owner and Generation are copied from the launch request.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -75,7 +76,8 @@ func attachConn(ctx context.Context, conn net.Conn, workerID string) (*Client, e
 	c.loops.Go(c.readLoop)
 	c.loops.Go(c.writeLoop)
 	c.loops.Go(c.eventLoop)
-	resp, err := c.call(ctx, &request{Hello: &helloRequest{Versions: []int{ProtocolVersion}, WorkerID: workerID}})
+	hello := helloRequest{Versions: []int{ProtocolVersion, versionWithoutSamples}, WorkerID: workerID}
+	resp, err := c.call(ctx, &request{Hello: &hello})
 	if err == nil && resp.Hello == nil {
 		err = errors.New("hello: unexpected response from supervisor")
 	}
@@ -160,6 +162,29 @@ func (c *Client) List(ctx context.Context) ([]Entry, error) {
 		}
 		after = resp.List.Entries[len(resp.List.Entries)-1].Key
 	}
+}
+
+// Sample measures the entries named by keys. It omits those that are not running, or have only just started. After an
+// error it returns the samples that it has.
+func (c *Client) Sample(ctx context.Context, keys []string) (all []Sample, err error) {
+	if c.info.Version == versionWithoutSamples { // it would disconnect, and so kill all processes
+		return nil, errors.New("the supervisor is from before an upgrade; drain the worker, then stop and start it")
+	}
+	var fault error
+	for page := range slices.Chunk(keys, listPageEntries) {
+		resp, err := c.call(ctx, &request{Sample: &sampleRequest{Keys: page}})
+		if err != nil {
+			return all, err
+		}
+		if resp.Sample == nil {
+			return all, errors.New("sample: unexpected response from supervisor")
+		}
+		all = append(all, resp.Sample.Samples...)
+		if resp.Sample.Fault != "" {
+			fault = errors.New(resp.Sample.Fault)
+		}
+	}
+	return all, fault
 }
 
 // Forget deletes an exited entry once the agent has persisted or reported it. Until then List

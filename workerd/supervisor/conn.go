@@ -188,6 +188,10 @@ func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 		if req.Hello != nil {
 			return errors.New("second hello on one connection")
 		}
+		if req.Sample != nil { // it may block on /proc, so not even a shutdown waits for it
+			go func() { a.send(s.handleSample(req.ID, req.Sample.Keys)) }()
+			continue
+		}
 		if req.Start == nil {
 			a.send(s.handle(req))
 			continue

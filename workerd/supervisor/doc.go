@@ -31,6 +31,8 @@
 // and threads. Package limits watches them, and kills an entry that runs into a limit or causes a
 // shortage on the host. The entry's Exit then says so.
 //
+// Client.Sample measures the CPU time and memory of entries, from their cgroups or else from /proc.
+//
 // Without cgroups, an orphan that leaves its process group and clears its environment between two
 // scans cannot be attributed to an entry. It is killed when the supervisor is idle or exits. Setuid
 // programs lose their Pdeathsig. The package is Linux only.

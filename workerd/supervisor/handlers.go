@@ -16,7 +16,7 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
 
-// handle serves any request except hello and start. It does not wait for processes; events report
+// handle serves any request except hello, start and sample. It does not wait for processes; events report
 // those results.
 func (s *Server) handle(req *request) *response {
 	resp := &response{ID: req.ID}

@@ -48,6 +48,14 @@ func (s *Server) descendants() ([]proc.Stat, error) {
 	return below, nil
 }
 
+// walkOrScan is like descendants, but cheaper for a small tree. It may miss a process that is reparented meanwhile.
+func (s *Server) walkOrScan() ([]proc.Stat, error) {
+	if below, ok := proc.Walk(s.info.Proc.PID, maxWalkedThreads); ok {
+		return below, nil
+	}
+	return s.descendants() // the tree is too large to walk, or the kernel does not list children
+}
+
 // members returns the live processes of e. It avoids a scan if e has only its main process.
 func (s *Server) members(e *entry) ([]proc.Stat, error) {
 	if main, ok := s.soleProcess(e); ok {
@@ -155,14 +163,10 @@ func (s *Server) sweep(stop <-chan struct{}) {
 // sweepProcesses records which entry each descendant belongs to, while its parent is still alive to tell, and forgets
 // processes that have exited. If no entry is active, it kills the descendants that belong to none.
 func (s *Server) sweepProcesses() {
-	below, ok := proc.Walk(s.info.Proc.PID, maxWalkedThreads)
-	if !ok { // the tree is too large to walk, or the kernel does not list children
-		var err error
-		below, err = s.descendants()
-		if err != nil {
-			s.log.Warn("failed to scan processes", "err", err)
-			return
-		}
+	below, err := s.walkOrScan()
+	if err != nil {
+		s.log.Warn("failed to scan processes", "err", err)
+		return
 	}
 	groups := s.groupByEntry(below)
 	alive := make(map[proc.ID]bool)

@@ -13,7 +13,10 @@ import (
 
 // ProtocolVersion is the socket protocol version, which the hello checks. Raise it when a request changes:
 // a supervisor rejects unknown fields. It outlives an upgrade, so agents must keep supporting released versions.
-const ProtocolVersion = 3
+const ProtocolVersion = 4
+
+// versionWithoutSamples lacks the sample request, and is otherwise like ProtocolVersion.
+const versionWithoutSamples = 3
 
 // Marker variables, which attribute a process to its worker and entry.
 const (
@@ -31,6 +34,7 @@ type request struct {
 	Kill     *killRequest     `json:"kill,omitempty"`
 	Signal   *signalRequest   `json:"signal,omitempty"`
 	List     *listRequest     `json:"list,omitempty"`
+	Sample   *sampleRequest   `json:"sample,omitempty"`
 	Forget   *forgetRequest   `json:"forget,omitempty"`
 	Keep     *keepRequest     `json:"keep,omitempty"`
 	Lease    *Lease           `json:"lease,omitempty"`
@@ -56,6 +60,10 @@ type listRequest struct {
 	After string `json:"after,omitempty"`
 }
 
+type sampleRequest struct {
+	Keys []string `json:"keys"`
+}
+
 type forgetRequest struct {
 	Key string `json:"key"`
 }
@@ -70,17 +78,23 @@ type shutdownRequest struct {
 
 // response carries the result of the request with the same ID, or an event if ID is 0.
 type response struct {
-	ID    uint64        `json:"id"`
-	Error *Error        `json:"error,omitempty"`
-	Hello *Info         `json:"hello,omitempty"`
-	Start *Started      `json:"start,omitempty"`
-	List  *listResponse `json:"list,omitempty"`
-	Event *Event        `json:"event,omitempty"`
+	ID     uint64          `json:"id"`
+	Error  *Error          `json:"error,omitempty"`
+	Hello  *Info           `json:"hello,omitempty"`
+	Start  *Started        `json:"start,omitempty"`
+	List   *listResponse   `json:"list,omitempty"`
+	Sample *sampleResponse `json:"sample,omitempty"`
+	Event  *Event          `json:"event,omitempty"`
 }
 
 type listResponse struct {
 	Entries []Entry `json:"entries"`
 	More    bool    `json:"more"`
+}
+
+type sampleResponse struct {
+	Samples []Sample `json:"samples,omitempty"`
+	Fault   string   `json:"fault,omitempty"` // why some entries are missing
 }
 
 // check requires an ID and exactly one body. A failure closes the connection, whereas an invalid
@@ -91,7 +105,7 @@ func (r *request) check() error {
 	}
 	bodies := 0
 	for _, set := range []bool{
-		r.Hello != nil, r.Start != nil, r.Kill != nil, r.Signal != nil,
+		r.Hello != nil, r.Start != nil, r.Kill != nil, r.Signal != nil, r.Sample != nil,
 		r.List != nil, r.Forget != nil, r.Keep != nil, r.Lease != nil, r.Shutdown != nil,
 	} {
 		if set {

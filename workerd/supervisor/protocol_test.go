@@ -70,7 +70,7 @@ func TestList_FullPageFitsFrame(t *testing.T) {
 			Proc: Proc{PID: 1 << 22, StartTicks: 1 << 63, BootID: strings.Repeat("b", 36)},
 			Exit: &Exit{
 				Code: -1, Signal: 64, Time: time.Now(), OOMKilled: true, KillRequested: true, LeaseOver: true,
-				CPUMs: 1 << 62, MaxRSSMiB: 1 << 62, OOMLimitMiB: 1 << 62, OOMUsedMiB: 1 << 62, TooManyProcesses: 1 << 62,
+				CPUMs: 1 << 62, UsedMemoryMiBMs: 1 << 62, MaxRSSMiB: 1 << 62, OOMLimitMiB: 1 << 62, OOMUsedMiB: 1 << 62, TooManyProcesses: 1 << 62,
 			},
 		})
 	}
@@ -240,7 +240,7 @@ func TestList_Paginates(t *testing.T) {
 }
 
 func TestProtocolVersion_FollowsStartRequest(t *testing.T) {
-	fieldsByVersion := map[int]int{2: 13, 3: 15}
+	fieldsByVersion := map[int]int{2: 13, 3: 15, 4: 15}
 	if got, want := reflect.TypeFor[StartRequest]().NumField(), fieldsByVersion[ProtocolVersion]; got != want {
 		t.Errorf("StartRequest has %d fields, but %d in version %d: raise ProtocolVersion", got, want, ProtocolVersion)
 	}

@@ -112,6 +112,8 @@ type Server struct {
 
 	reapMu sync.Mutex
 	logMu  sync.Mutex // serializes log rotation
+	// sampleMu is held during a sample, and guards entry.sharing. Acquire it before mu.
+	sampleMu sync.Mutex
 
 	mu          sync.Mutex
 	entries     map[string]*entry

@@ -405,7 +405,7 @@ func TestShutdown_ReportsAllExits(t *testing.T) {
 	}
 	r.take("all exits", func() bool { return len(r.exits) == 5 })
 	for key, e := range r.exits {
-		diff(t, key, *e.Exit, Exit{Code: 4, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
+		diff(t, key, *e.Exit, Exit{Code: 4, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB", "UsedMemoryMiBMs"))
 	}
 	r.gone(r.c.Info().Proc)
 	if _, err := os.Stat(SocketPath(r.dir)); err == nil {

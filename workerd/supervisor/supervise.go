@@ -45,7 +45,10 @@ type entry struct {
 
 	// What the reaped processes used. Guarded by Server.mu.
 	cpu    time.Duration
-	maxRSS int64 // bytes
+	maxRSS int64 // bytes; includes the samples
+
+	meter   meter
+	sharing sharing
 }
 
 func newEntry(key string, id identity) *entry {
@@ -365,8 +368,9 @@ func (s *Server) recordExit(e *entry) {
 	view.Exit = exitOf(e.status, e.reapedAt, e.killWasRequested)
 	view.Exit.recordLimitHit(used, e.limitSpec)
 	view.Exit.LeaseOver = e.leaseOver
-	view.Exit.CPUMs = max(used.CPU, e.cpu).Milliseconds()
 	view.Exit.MaxRSSMiB = toMiB(max(used.PeakBytes, e.maxRSS))
+	cpu, memoryMiBMs := e.meter.finish(e.reapedAt, e.cpu, view.Exit.MaxRSSMiB)
+	view.Exit.CPUMs, view.Exit.UsedMemoryMiBMs = max(used.CPU, cpu).Milliseconds(), memoryMiBMs
 	s.mu.Unlock()
 
 	err := s.exits.save(view)

@@ -36,7 +36,7 @@ func TestExit_CodesAndSignals(t *testing.T) {
 			r.t = t
 			started := r.start(key, c.script)
 			got := r.exit(key)
-			diff(t, "exit", got, c.want, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
+			diff(t, "exit", got, c.want, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB", "UsedMemoryMiBMs"))
 			if age := time.Since(got.Time); age < 0 || age > testTimeout {
 				t.Errorf("exit at %v, %v ago", got.Time, age)
 			}
@@ -184,7 +184,7 @@ func TestSignal_ReachesMainProcess(t *testing.T) {
 	if err := r.c.Signal(r.ctx(), "a/0", unix.SIGUSR1); err != nil {
 		t.Fatal(err)
 	}
-	diff(t, "exit", r.exit("a/0"), Exit{Code: 9}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
+	diff(t, "exit", r.exit("a/0"), Exit{Code: 9}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB", "UsedMemoryMiBMs"))
 }
 
 // See https://github.com/hashicorp/nomad/issues/1110.
@@ -198,7 +198,7 @@ func TestKill_TerminatesWholeTree(t *testing.T) {
 	begun := time.Now()
 	r.kill("a/0", time.Hour)
 	got := r.exit("a/0")
-	diff(t, "exit", got, Exit{Code: 7, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
+	diff(t, "exit", got, Exit{Code: 7, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB", "UsedMemoryMiBMs"))
 	if took := time.Since(begun); took > 5*time.Second {
 		testtier.Timed(t).Errorf("graceful exit took %v", took)
 	}
@@ -258,7 +258,7 @@ func TestKill_EscalatesToSIGKILL(t *testing.T) {
 	r.kill("a/0", time.Hour) // must not extend the grace period
 	got := r.exit("a/0")
 	took := time.Since(begun)
-	diff(t, "exit", got, Exit{Code: -1, Signal: 9, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
+	diff(t, "exit", got, Exit{Code: -1, Signal: 9, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB", "UsedMemoryMiBMs"))
 	if took < grace {
 		t.Errorf("gone after %v, want at least %v", took, grace)
 	}
@@ -282,7 +282,7 @@ func TestExit_KillsLeftovers(t *testing.T) {
 	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", `trap '' TERM; sleep 300 & (setsid sleep 300 &) ; env -i sleep 300 & sleep 0.1; exit 5`)
-	diff(t, "exit", r.exit("a/0"), Exit{Code: 5}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
+	diff(t, "exit", r.exit("a/0"), Exit{Code: 5}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB", "UsedMemoryMiBMs"))
 	diff(t, "left", workerProcs(t, r.worker), []Proc(nil))
 	poll(t, "the supervisor has no children", func() bool { return len(below(t, r.c.Info().Proc.PID)) == 0 })
 }

@@ -109,9 +109,23 @@ type Exit struct {
 	// LeaseOver means that the process was killed because its Lease expired.
 	LeaseOver bool `json:"lease_over,omitempty"`
 	// CPUMs is the user and system time of the process tree. MaxRSSMiB is its peak memory if it has a
-	// cgroup, and otherwise that of its largest process.
+	// cgroup, and otherwise that of its largest process or its largest Sample.
 	CPUMs     int64 `json:"cpu_ms,omitempty"`
 	MaxRSSMiB int64 `json:"max_rss_mib,omitempty"`
+	// UsedMemoryMiBMs continues that of the last Sample. Without one, it is MaxRSSMiB times the run time.
+	UsedMemoryMiBMs int64 `json:"used_memory_mib_ms,omitempty"`
+}
+
+// Sample is what an entry's whole process tree uses.
+type Sample struct {
+	Key string `json:"key"`
+	// MilliCores is the CPU rate since the previous sample, or else since the start.
+	MilliCores int64 `json:"milli_cores"`
+	// MemoryMiB leaves out the page cache.
+	MemoryMiB int64 `json:"memory_mib"`
+	// CPUMs and UsedMemoryMiBMs are sums since the start.
+	CPUMs           int64 `json:"cpu_ms"`
+	UsedMemoryMiBMs int64 `json:"used_memory_mib_ms"`
 }
 
 // Entry is the status of a supervised process tree.

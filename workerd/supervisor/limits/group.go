@@ -12,6 +12,8 @@ import (
 
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/cgroup"
 )
 
 const (
@@ -52,13 +54,12 @@ type Usage struct {
 // Group is the cgroup of one process tree. It is safe for concurrent use.
 type Group struct {
 	node
-	tree      *Tree
-	key       string
-	spec      Spec
-	maxTasks  int64
-	oomScore  int64         // the oom_score_adj of its processes
-	files     []*os.File    // see Files
-	cpuBefore time.Duration // used by earlier Groups in the same cgroup
+	tree     *Tree
+	key      string
+	spec     Spec
+	maxTasks int64
+	oomScore int64      // the oom_score_adj of its processes
+	files    []*os.File // see Files
 
 	mu             sync.Mutex
 	ceiling        int64 // the memory limit in the kernel, or 0
@@ -68,6 +69,9 @@ type Group struct {
 	kernelPeak     int64 // the peak memory that the kernel reports, less maxCache
 	removed        bool  // its cgroup may now belong to another Group
 	sawPIDShortage bool  // the host was short of process IDs at some time
+
+	cpuBefore  time.Duration // the cgroup's CPU counter when the Group started; negative after CountCPU
+	accounting cgroup.Dir    // see CountCPU
 
 	// uncharged is the memory that its processes hold from before its counters were reset; see Tree.Resume.
 	uncharged int64
@@ -276,8 +280,8 @@ func (g *Group) recount() {
 	var held int64
 	pids, _ := g.dirs[Memory].PIDs() // an error means that the cgroup was removed
 	for _, pid := range pids {
-		m := readAmounts(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
-		held += m["Pss_Anon"] + m["Pss_Shmem"]
+		own, _ := ProportionalMemory(pid)
+		held += own
 	}
 	charged, _ := g.memoryOf(g.dirs[Memory])
 	g.mu.Lock()
@@ -323,10 +327,14 @@ func (g *Group) Remove(succeeded bool) Usage {
 		g.observe()
 	}
 	g.removed = true
-	g.usage.CPU = g.cpuTime() - g.cpuBefore
+	g.usage.CPU, _ = g.cpuTime()
 	u := g.usage
 	u.PeakBytes = max(u.PeakBytes, g.kernelPeak, u.BytesAtOOMKill)
+	accounting := g.accounting
 	g.mu.Unlock()
+	if accounting != "" {
+		_ = cgroups.RemovePath(string(accounting)) // Tree.Close tries again
+	}
 	if !reuse {
 		g.destroy()
 	}
@@ -351,12 +359,4 @@ func (g *Group) reusable() bool {
 		return false
 	}
 	return g.dirs[Memory].OOMKills(g.v2) == 0 && g.dirs[PIDs].Value("pids.events", "max") == 0
-}
-
-func (n node) cpuTime() time.Duration {
-	if n.v2 {
-		return time.Duration(n.uniqueDirs()[0].Value("cpu.stat", "usage_usec")) * time.Microsecond
-	}
-	ns, _ := n.dirs[CPU].Int("cpuacct.usage") // systemd mounts the two controllers together
-	return time.Duration(ns)
 }

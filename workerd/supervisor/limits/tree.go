@@ -84,6 +84,7 @@ type Tree struct {
 	ownTasksFiles []*os.File    // the v1 tasks files of this process's cgroups
 	ownOOMScore   int64         // this process's oom_score_adj
 	created       chan struct{} // wakes Watch when a Group is created
+	accounting    *Tree         // nil unless cpuacct is a hierarchy of its own; see Group.CountCPU
 
 	mu     sync.Mutex
 	locks  map[cgroup.Dir]*os.File
@@ -113,6 +114,7 @@ func Open(id string) (*Tree, error) {
 		t.Close()
 		return nil, err
 	}
+	t.accounting = t.openAccounting(id)
 	return t, missing
 }
 
@@ -275,6 +277,9 @@ func (t *Tree) Close() {
 	defer t.mu.Unlock()
 	t.dropIdle(0)
 	t.remove()
+	if t.accounting != nil {
+		t.accounting.Close()
+	}
 	for _, f := range slices.AppendSeq(t.ownTasksFiles, maps.Values(t.locks)) {
 		_ = f.Close()
 	}

@@ -1,0 +1,106 @@
+//go:build linux
+
+package workerd
+
+import (
+	"context"
+	"errors"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/diskspace"
+	"github.com/hearthd/hearth/workerd/host"
+	"github.com/hearthd/hearth/workerd/sampler"
+)
+
+var errNoSupervisor = errors.New("the supervisor is restarting")
+
+// connectSampler gives the agent a sampler, and returns it.
+func (w *Worker) connectSampler(p *parts) *sampler.Sampler {
+	a := p.agent
+	a.hostMemory = host.MemoryMonitor{Log: w.log, TotalMiB: p.offer.MemoryTotalMiB, OfferedMiB: p.offer.MemoryMiB}
+	a.sampler = sampler.New(a, host.Local(), diskspace.NewMeter(p.dir, p.spark.Installed))
+	return a.sampler
+}
+
+// StartedProcesses implements sampler.Worker.
+func (a *agent) StartedProcesses(ctx context.Context) (refs []model.ExecutorRef) {
+	_ = a.do(ctx, func() {
+		for _, r := range a.table.Inventory() {
+			if r.PID > 0 && !r.State.Terminal() {
+				refs = append(refs, r.Ref)
+			}
+		}
+	})
+	return refs
+}
+
+// SampleProcesses implements sampler.Worker.
+func (a *agent) SampleProcesses(
+	ctx context.Context, refs []model.ExecutorRef,
+) (map[model.ExecutorRef]wire.ProcessStats, error) {
+	runner, ok := a.supervisor.get().(supervisorRunner) // simulated workers take no samples
+	if !ok {
+		return nil, errNoSupervisor
+	}
+	keys := make([]string, len(refs))
+	for i, ref := range refs {
+		keys[i] = ref.String()
+	}
+	samples, err := runner.Sample(ctx, keys)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errors.New("the supervisor does not respond; check for overload or a hung mount")
+	}
+	measured := make(map[model.ExecutorRef]wire.ProcessStats, len(samples))
+	for _, s := range samples {
+		if ref, err := model.ParseExecutorRef(s.Key); err == nil {
+			measured[ref] = wire.ProcessStats{
+				Used:  model.Used{MilliCores: s.MilliCores, MemoryMiB: s.MemoryMiB},
+				CPUMs: s.CPUMs, UsedMemoryMiBMs: s.UsedMemoryMiBMs,
+			}
+		}
+	}
+	return measured, err
+}
+
+// PublishStats implements sampler.Worker. The sample replaces one that has not been sent yet.
+func (a *agent) PublishStats(ctx context.Context, stats wire.WorkerStats) {
+	if ctx.Err() != nil {
+		return // the sample is incomplete
+	}
+	_ = a.do(ctx, func() {
+		hadFault := a.lastStats != nil && a.lastStats.Fault != ""
+		if stats.Fault != "" && !hadFault {
+			a.log.Warn("some resource use is not measured", "reason", stats.Fault)
+		}
+		if stats.Host.MemoryMiB != model.Unmeasured {
+			a.hostMemory.Check(stats.Host.MemoryMiB, a.table.AllocatedMiB())
+		}
+		a.lastStats, a.statsSent = &stats, false
+	})
+}
+
+// unsentStats returns the last sample if this session has not had it, or else nil.
+func (a *agent) unsentStats() *wire.WorkerUp {
+	if a.lastStats == nil || a.statsSent || a.stop.leaveSent {
+		return nil
+	}
+	return &wire.WorkerUp{Stats: a.lastStats}
+}
+
+// usedViews returns what the host and each running process used in the last sample.
+func (a *agent) usedViews() (onHost api.UsedView, byProcess map[model.ExecutorRef]api.UsedView) {
+	if a.lastStats == nil {
+		return api.UsedView{}, nil
+	}
+	onHost = api.UsedViewOf(a.lastStats.Host)
+	onHost.Note = a.lastStats.Fault
+	byProcess = map[model.ExecutorRef]api.UsedView{}
+	for _, p := range a.lastStats.Processes {
+		if a.table.Alive(p.Ref) {
+			byProcess[p.Ref] = api.UsedViewOf(p.Used)
+		}
+	}
+	return onHost, byProcess
+}

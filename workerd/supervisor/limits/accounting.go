@@ -1,0 +1,141 @@
+//go:build linux
+
+package limits
+
+import (
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/hearthd/hearth/internal/cgroup"
+)
+
+const (
+	// cpuacct is the v1 controller that counts CPU time. systemd mounts it together with CPU.
+	cpuacct = "cpuacct"
+	// maxMoveRounds is how often CountCPU looks for processes that were forked while it moved their parents.
+	maxMoveRounds = 8
+)
+
+// openAccounting creates the Tree's counterpart in the cpuacct hierarchy, if that is mounted apart from CPU. Otherwise,
+// and after an error, it returns nil.
+func (t *Tree) openAccounting(id string) *Tree {
+	if t.v2 {
+		return nil
+	}
+	dir, v2, err := delegated(cpuacct)
+	if err != nil || v2 || dir == t.dirs[CPU].Parent() {
+		return nil
+	}
+	accounting := newTree(node{dirs: map[string]cgroup.Dir{cpuacct: dir}}, id)
+	if accounting.prepare() != nil {
+		accounting.Close()
+		return nil
+	}
+	return accounting
+}
+
+// CPUTime returns the CPU time of the Group's processes, including those that have exited. It returns false if the
+// Group has been removed, or if no cgroup counts that time; see CountCPU.
+func (g *Group) CPUTime() (time.Duration, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.removed {
+		return 0, false
+	}
+	return g.cpuTime()
+}
+
+// cpuTime is CPUTime for a caller that holds mu.
+func (g *Group) cpuTime() (time.Duration, bool) {
+	if g.v2 { // cpu.stat exists even without the cpu controller
+		for key, micros := range g.uniqueDirs()[0].Values("cpu.stat") {
+			if key == "usage_usec" {
+				return time.Duration(micros)*time.Microsecond - g.cpuBefore, true
+			}
+		}
+		return 0, false
+	}
+	dir := g.dirs[CPU]
+	if g.tree.accounting != nil {
+		dir = g.accounting
+	}
+	if dir == "" {
+		return 0, false
+	}
+	nanos, ok := dir.Int("cpuacct.usage")
+	if !ok {
+		return 0, false
+	}
+	return time.Duration(nanos) - g.cpuBefore, true
+}
+
+// CountCPU makes CPUTime work on a host that mounts cpuacct apart from cpu, and does nothing elsewhere. It moves the
+// Group's processes, which have used soFar, to a cgroup there. That takes milliseconds. It is not done at the start,
+// because a fourth hierarchy would slow down the launch of every short process. Do not call it concurrently.
+func (g *Group) CountCPU(soFar time.Duration) {
+	g.mu.Lock()
+	needless := g.tree.accounting == nil || g.accounting != "" || g.removed
+	g.mu.Unlock()
+	if needless {
+		return
+	}
+	own := g.tree.accounting.child(filepath.Base(string(g.uniqueDirs()[0])))
+	dir := own.dirs[cpuacct]
+	if mkdir(dir, 0o755) != nil {
+		return
+	}
+	moved := map[int]bool{}
+	for range maxMoveRounds {
+		before := len(moved)
+		for _, pid := range g.pids() {
+			if !moved[pid] && dir.Add(pid) == nil { // it may have exited
+				moved[pid] = true
+			}
+		}
+		if len(moved) == before {
+			break
+		}
+	}
+	g.mu.Lock()
+	counting := len(moved) > 0 && !g.removed
+	if counting {
+		g.accounting, g.cpuBefore = dir, -soFar
+	}
+	g.mu.Unlock()
+	if !counting {
+		own.remove()
+	}
+}
+
+// UsedMemory returns the bytes that the Group uses now, as defined for Usage.PeakBytes. It returns false if the Group
+// has been removed or has no memory controller.
+func (g *Group) UsedMemory() (int64, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.removed || !g.Has(Memory) {
+		return 0, false
+	}
+	used, _ := g.memoryOf(g.dirs[Memory])
+	if used == 0 { // the controller may have been disabled; see Tree.Resume
+		if _, err := g.dirs[Memory].Read("memory.stat"); err != nil {
+			return 0, false
+		}
+	}
+	return used + g.uncharged, true
+}
+
+// ResidentMemory returns the bytes of one process without its page cache, or 0 if it has exited. Pages that it shares
+// with other processes count in full.
+func ResidentMemory(pid int) int64 {
+	m := readAmounts(fmt.Sprintf("/proc/%d/status", pid))
+	return m["RssAnon"] + m["RssShmem"]
+}
+
+// ProportionalMemory is like ResidentMemory, but divides each page among the processes that share it. The kernel walks
+// page tables for it, which is slow and can block on the process. It returns false before Linux 5.3.
+func ProportionalMemory(pid int) (int64, bool) {
+	m := readAmounts(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
+	anonymous, ok := m["Pss_Anon"]
+	return anonymous + m["Pss_Shmem"], ok
+}
