@@ -162,6 +162,7 @@ type fakeSession struct {
 	latest map[model.ExecutorRef]model.ExecutorReport
 	counts map[uint64]int // reports per sequence
 	left   bool
+	stats  *wire.WorkerStats // the latest
 	// stopping and restart record the worker's shutdown messages.
 	stopping bool
 	restart  *wire.WorkerRestart
@@ -191,6 +192,10 @@ func (s *fakeSession) read() {
 			s.send(wire.WorkerDown{HeartbeatAck: up.Heartbeat})
 		case up.Report != nil:
 			s.handleReport(up.Report)
+		case up.Stats != nil:
+			s.mu.Lock()
+			s.stats = up.Stats
+			s.mu.Unlock()
 		case up.Restart != nil:
 			s.mu.Lock()
 			s.restart = up.Restart

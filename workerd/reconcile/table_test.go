@@ -433,7 +433,7 @@ func TestTable_ReportsNeverStartedOnlyIfCertain(t *testing.T) {
 
 func TestExitReport_CarriesUsage(t *testing.T) {
 	e := &executor{ref: ref(0)}
-	if got := e.exitReport(supervisor.Exit{CPUMs: 1500, MaxRSSMiB: 70}); got.CPUMs != 1500 || got.MaxRSSMiB != 70 {
+	if got := e.exitReport(supervisor.Exit{CPUMs: 1500, MaxRSSMiB: 70, UsedMemoryMiBMs: 9}); got.CPUMs != 1500 || got.MaxRSSMiB != 70 || got.UsedMemoryMiBMs != 9 {
 		t.Errorf("got %+v, want 1500 ms and 70 MiB", got)
 	}
 }

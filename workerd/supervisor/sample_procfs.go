@@ -17,8 +17,8 @@ import (
 // This file measures a process tree through /proc, for an entry whose cgroup is missing or lacks a controller.
 
 const (
-	// clockTick is the unit of /proc/PID/stat on all architectures that Go supports.
-	clockTick = 10 * time.Millisecond
+	// statTick is the unit of /proc/PID/stat on all architectures that Go supports.
+	statTick = 10 * time.Millisecond
 
 	// A measurement of shared memory is repeated after sharingPause times as long as it took. After a process has
 	// started or exited, changedSharingPause applies.
@@ -51,8 +51,8 @@ func readCPUTimes(pids []int, known map[proc.ID]cpuTimes) map[proc.ID]cpuTimes {
 		belongs := isMember || isKnown
 		if err == nil && belongs {
 			times[id] = cpuTimes{
-				own:      time.Duration(stat.UTime+stat.STime) * clockTick, //nolint:gosec // far below 2^63
-				children: time.Duration(stat.CUTime+stat.CSTime) * clockTick,
+				own:      time.Duration(stat.UTime+stat.STime) * statTick, //nolint:gosec // far below 2^63
+				children: time.Duration(stat.CUTime+stat.CSTime) * statTick,
 			}
 		}
 	}

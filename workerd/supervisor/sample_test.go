@@ -1,0 +1,121 @@
+//go:build linux
+
+package supervisor
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/test/testtier"
+)
+
+func TestMeter_Sums(t *testing.T) {
+	start := time.Now()
+	m := meter{at: start}
+	_, short := m.finish(start.Add(300*time.Millisecond), 0, 50)
+	diff(t, "memory of a process without a sample", short, int64(50*300))
+
+	m = meter{at: start}
+	m.add(start.Add(2*time.Second), 3*time.Second, 100<<20)
+	diff(t, "first rate", m.milliCores, int64(1500))
+	m.add(start.Add(6*time.Second), 4*time.Second, 300<<20)
+	diff(t, "second rate", m.milliCores, int64(250))
+	m.add(start.Add(7*time.Second), 0, 300<<20)
+	diff(t, "rate after the counter was reset", m.milliCores, int64(0))
+	cpu, memory := m.finish(start.Add(8*time.Second), time.Second, 9999)
+	diff(t, "CPU time", cpu, 4*time.Second)
+	diff(t, "memory", memory, int64(100*2000+200*4000+300*2000))
+}
+
+func TestCPUTally_CountsEachProcessOnce(t *testing.T) {
+	parent, child := proc.ID{PID: 1}, proc.ID{PID: 2}
+	type times = map[proc.ID]cpuTimes
+	type step struct {
+		now          times
+		reaped, want time.Duration
+	}
+	for name, steps := range map[string][]step{
+		"the parent waits":           {{times{parent: {12, 8}}, 0, 20}},
+		"the parent ignores SIGCHLD": {{times{parent: {12, 0}}, 0, 17}, {times{parent: {13, 0}}, 0, 18}, {times{parent: {13, 4}}, 0, 22}},
+		"the credit is late":         {{times{parent: {10, 0}}, 0, 15}, {times{parent: {10, 8}}, 0, 18}},
+		"an orphan exits":            {{times{parent: {10, 0}}, 8, 18}},
+		"a child is never seen":      {{times{parent: {10, 3}, child: {5, 0}}, 0, 18}},
+		"the PID is reused":          {{times{parent: {10, 5}, {PID: 2, StartTicks: 9}: {1, 0}}, 0, 16}},
+		"all exit":                   {{nil, 21, 21}},
+	} {
+		var tally cpuTally
+		diff(t, name+": first", tally.advance(times{parent: {10, 0}, child: {5, 0}}, 0), time.Duration(15))
+		for _, s := range steps {
+			diff(t, name, tally.advance(s.now, s.reaped), s.want)
+		}
+	}
+}
+
+func TestSample_SparesOlderSupervisor(t *testing.T) {
+	c := &Client{info: Info{Version: versionWithoutSamples}} // any request would panic
+	if _, err := c.Sample(t.Context(), []string{"a/0"}); err == nil || !strings.Contains(err.Error(), "upgrade") {
+		t.Errorf("got %v, want an error that names the upgrade", err)
+	}
+}
+
+func TestSample_CountsWholeTree(t *testing.T) {
+	testtier.Real(t)
+	// Each spin uses 200 ms. Three forks share the 24 MB of their parent, and a daemon has its own.
+	const script = `spin='u=0 s=0; while [ $((u + s)) -lt 20 ]; do read -r _ _ _ _ _ _ _ _ _ _ _ _ _ u s _ < /proc/$$/stat; done'
+		(setsid sh -c "dd if=/dev/zero bs=24M count=1 | { head -c 1 >/dev/null; touch daemon; sleep 60; }" &)
+		big=$(head -c 24000000 /dev/zero | tr '\0' x)
+		for i in 1 2 3; do { sleep 60; true; } & done
+		sh -c "$spin"; touch ready; until [ -e go ]; do sleep 0.1; done
+		sh -c "$spin"; touch spun; wait`
+	wrappers := map[string][]string{"as the host allows": nil}
+	hidden := []string{"unshare", "-m", "sh", "-ec", `mount -t tmpfs none /sys/fs/cgroup; exec "$@"`, "sh"}
+	if exec.CommandContext(t.Context(), hidden[0], append(hidden[1:], "true")...).Run() == nil { // it needs root
+		wrappers["without cgroups"] = hidden
+	}
+	for name, wrapper := range wrappers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const key = "a/0"
+			r := newWrappedRig(t, wrapper)
+			sample := func() Sample {
+				time.Sleep(minSamplePeriod)
+				samples, err := r.c.Sample(r.ctx(), []string{key, "unknown/0"})
+				if err != nil || len(samples) != 1 {
+					t.Fatalf("got %+v and the error %v, want one sample", samples, err)
+				}
+				return samples[0]
+			}
+			r.start(key, script)
+			r.waitFiles(key, "ready", "daemon")
+			first := sample()
+			if first.CPUMs < 200 || first.MilliCores == 0 || first.MemoryMiB < 46 || first.MemoryMiB > 90 {
+				t.Errorf("got %+v, want at least 200 ms, a rate, and 46 to 90 MiB", first)
+			}
+
+			if err := r.c.Keep(r.ctx(), time.Minute); err != nil { // a planned restart
+				t.Fatal(err)
+			}
+			_ = r.c.Close()
+			r.attach()
+			if err := os.WriteFile(r.file(key, "go"), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			r.waitFiles(key, "spun")
+			second := sample()
+			if second.CPUMs < first.CPUMs+180 || second.UsedMemoryMiBMs < first.UsedMemoryMiBMs+46*500 {
+				t.Errorf("got %+v after %+v, want the sums to grow by a child that has exited in between", second, first)
+			}
+
+			r.kill(key, 0)
+			x := r.exit(key)
+			if x.CPUMs < second.CPUMs || x.CPUMs > second.CPUMs+200 || x.UsedMemoryMiBMs <= second.UsedMemoryMiBMs || x.MaxRSSMiB < second.MemoryMiB {
+				t.Errorf("got the exit %+v, want it to continue %+v", x, second)
+			}
+			t.Logf("%+v\n%+v\n%+v", first, second, x)
+		})
+	}
+}
