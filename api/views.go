@@ -167,12 +167,10 @@ type WorkerView struct {
 	// ALIVE.
 	CoresFree     int   `json:"cores_free"`
 	MemoryFreeMiB int64 `json:"memory_free_mib"`
-	// Host totals, memory withheld from the offer, and memory used by all processes on the host.
-	// Zero means unknown.
-	CoresTotal        int   `json:"cores_total"`
-	MemoryTotalMiB    int64 `json:"memory_total_mib"`
-	MemorySystemMiB   int64 `json:"memory_system_mib"`
-	MemoryHostUsedMiB int64 `json:"memory_host_used_mib"`
+	// Host totals, and memory withheld from the offer. Zero means unknown.
+	CoresTotal      int   `json:"cores_total"`
+	MemoryTotalMiB  int64 `json:"memory_total_mib"`
+	MemorySystemMiB int64 `json:"memory_system_mib"`
 	// Used sums the worker's executors and drivers. HostUsed counts all processes on its host, and all files on
 	// the volumes that hold scratch directories. DiskTotalMiB is the size of those volumes, or 0 if unknown.
 	Used         UsedView `json:"used"`

@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/session"
+	"github.com/hearthd/hearth/masterd/stats"
 	"github.com/hearthd/hearth/masterd/uploads"
 	"github.com/hearthd/hearth/masterd/userserver"
 	"github.com/hearthd/hearth/model"
@@ -43,6 +44,7 @@ type components struct {
 	audit        *acl.AuditWriter
 	uploads      *uploads.Service
 	archive      *archive.Service
+	stats        *stats.Store
 	views        *endpoint.Views
 	cluster      *endpoint.ClusterService
 	webSource    *endpoint.WebSource
@@ -82,6 +84,7 @@ func (m *Master) openServices() error {
 	dial := rpc.DialConfig{TLS: m.deps.ClientTLS, Dial: m.dialSelfDirectly, IdleTimeout: connIdleTimeout}
 	m.conns = peer.NewPool(dial, m.log)
 	m.wireDiscovery()
+	m.wireStats()
 	m.wireLeader()
 	m.wireHealth()
 	m.wireACL()
@@ -132,6 +135,25 @@ func (m *Master) wireDiscovery() {
 	}
 }
 
+func (m *Master) wireStats() {
+	m.stats = stats.NewStore(stats.Deps{
+		ID: m.ID(), DataDir: m.cfg.DataDir, View: m.fsm.View, Tick: m.node.ClusterTick,
+		Wall: m.deps.Wall, Log: m.log.Named("stats"),
+		CatchUp: func(ctx context.Context) error { return m.access.CatchUp(ctx) }, // wireACL runs later
+		Leader: func() model.MasterID {
+			id, _ := m.node.Leader()
+			return id
+		},
+		Peer: func(id model.MasterID) (stats.Peer, error) {
+			conn, err := m.fileConns.Get(m.directory.GRPCAddr(id))
+			if err != nil {
+				return nil, err
+			}
+			return rpc.PeerClient(conn), nil
+		},
+	})
+}
+
 func (m *Master) wireLeader() {
 	m.reconciler = &membership.Reconciler{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, View: m.fsm.View,
@@ -151,6 +173,7 @@ func (m *Master) wireLeader() {
 	sessionDeps := session.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub,
 		Members: m.goss.Members, Merge: m.goss.Merge, Dial: m.deps.dial, Conn: m.conns.Get,
+		ReportStats: m.stats.Report,
 		SparkSecret: func(ref model.ExecutorRef) model.Secret {
 			return m.access.LaunchSparkSecret(ref) // wireACL runs later
 		},
@@ -215,7 +238,7 @@ func (m *Master) wireViews() {
 		ID: m.ID(), Node: m.node, View: view, Leader: m.leader, Gossip: m.goss,
 		GRPCAddr: m.directory.GRPCAddr, Alarms: m.monitor.Alarms, Unready: m.monitor.Unready,
 		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
-		Connected: m.voters.Connected,
+		Connected: m.voters.Connected, Stats: m.stats,
 	}
 	if m.cfg.SparkProxy.Open {
 		m.views.ProxyURL = m.webURL()
@@ -255,7 +278,8 @@ func (m *Master) wireServices() {
 		Workers: m.leader,
 		Drivers: m.leader,
 		Peer: &endpoint.PeerService{
-			Node: m.node, View: view, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log,
+			Node: m.node, View: view, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker,
+			Stats: m.stats, Log: m.log,
 		},
 		Access: &endpoint.AccessService{
 			Node: m.node, View: view, Committer: committer, Leader: m.leader, Policy: m.access,

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/masterd/recovery"
+	"github.com/hearthd/hearth/masterd/stats"
 	"github.com/hearthd/hearth/test/fliptest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
@@ -53,7 +54,8 @@ func TestMasterDataDir_ByteFlips(t *testing.T) {
 			}
 			return fliptest.Rejected("hearth token create", func(string) error { return err })(path)
 		},
-		"raft": nil, // package raftnode tests its own files
+		stats.File: nil, // read only once the master runs; package stats tests it
+		"raft":     nil, // package raftnode tests its own files
 	})
 	if err != nil {
 		t.Error(err)

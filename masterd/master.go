@@ -304,6 +304,8 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("leader metrics", m.leader.CountChanges, nil)
 	g.Add("uploads", m.uploads.Run, nil)
 	g.Add("log archive", m.archive.Run, nil)
+	g.Add("stats file", m.stats.Preserve, nil)
+	g.Add("stats", m.stats.Run, nil)
 	g.Add("grpc", m.server.Run, nil)
 	g.Add("voter connections", func(ctx context.Context) error { return m.voters.KeepWarm(ctx, m.node) }, nil)
 	g.Add("terms", m.leader.Run, nil)

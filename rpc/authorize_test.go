@@ -141,6 +141,8 @@ Peer/ReportHash              m
 Peer/LeaderGone              m
 Peer/Authenticate            m
 Peer/RequireFeatureLevel     m
+Peer/Samples                 m
+Peer/Series                  m
 Worker/Identify              m
 Worker/ReadLog               m
 Executors/Session            m w c v s o C  d

@@ -174,6 +174,14 @@ func (f *fakeServices) ReportHash(context.Context, wire.HashReport) (wire.HashCo
 	return wire.HashComparison{}, nil
 }
 
+func (f *fakeServices) Samples(context.Context, string) (wire.SamplesPage, error) {
+	return wire.SamplesPage{}, nil
+}
+
+func (f *fakeServices) Series(context.Context, string) (wire.SeriesPage, error) {
+	return wire.SeriesPage{}, nil
+}
+
 func (f *fakeServices) Identify(context.Context) (wire.WorkerIdentity, error) {
 	return wire.WorkerIdentity{Worker: "fake"}, nil
 }

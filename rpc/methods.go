@@ -175,6 +175,8 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Peer_ReportHash_FullMethodName:   {route: local, rule: master},
 		pb.Peer_LeaderGone_FullMethodName:   {route: local, rule: master},
 		pb.Peer_Authenticate_FullMethodName: {route: local, rule: master},
+		pb.Peer_Samples_FullMethodName:      {route: local, rule: master},
+		pb.Peer_Series_FullMethodName:       {route: local, rule: master},
 
 		pb.Peer_RequireFeatureLevel_FullMethodName: {route: localWrite, rule: master},
 

@@ -26,6 +26,10 @@ type PeerService interface {
 	// RequireFeatureLevel durably records a feature level, so that older versions refuse the
 	// master's data directory. It is idempotent.
 	RequireFeatureLevel(ctx context.Context, req wire.FeatureLevelRequest) error
+	// Samples returns a page of the workers' latest samples. after is empty, or Next of the previous page.
+	Samples(ctx context.Context, after string) (wire.SamplesPage, error)
+	// Series is like Samples for the series behind this master's charts.
+	Series(ctx context.Context, after string) (wire.SeriesPage, error)
 }
 
 type peerServer struct {
@@ -67,6 +71,21 @@ func (s *peerServer) RequireFeatureLevel(ctx context.Context, in *pb.FeatureLeve
 	return &pb.Empty{}, s.svc.RequireFeatureLevel(ctx, req)
 }
 
+func (s *peerServer) Samples(ctx context.Context, in *pb.StatsRequest) (*pb.SamplesPage, error) {
+	page, err := s.svc.Samples(ctx, in.GetAfter())
+	out := &pb.SamplesPage{Next: page.Next}
+	for _, x := range page.Samples {
+		sample := &pb.WorkerSample{Worker: string(x.Worker), AgeMs: x.AgeMs, Stats: convert.WorkerStatsToProto(x.Stats)}
+		out.Samples = append(out.Samples, sample)
+	}
+	return out, err
+}
+
+func (s *peerServer) Series(ctx context.Context, in *pb.StatsRequest) (*pb.SeriesPage, error) {
+	page, err := s.svc.Series(ctx, in.GetAfter())
+	return &pb.SeriesPage{Data: page.Data, Next: page.Next}, err
+}
+
 type peerClient struct{ pb pb.PeerClient }
 
 var _ PeerService = (*peerClient)(nil)
@@ -105,4 +124,21 @@ func (c *peerClient) RequireFeatureLevel(ctx context.Context, req wire.FeatureLe
 	in := &pb.FeatureLevelRequest{Master: string(req.Master), Level: req.Level}
 	_, err := callWrite(ctx, c.pb.RequireFeatureLevel, in)
 	return err
+}
+
+func (c *peerClient) Samples(ctx context.Context, after string) (wire.SamplesPage, error) {
+	out, err := callRead(ctx, c.pb.Samples, &pb.StatsRequest{After: after})
+	page := wire.SamplesPage{Next: out.GetNext()}
+	for _, x := range out.GetSamples() {
+		page.Samples = append(page.Samples, wire.WorkerSample{
+			Worker: model.WorkerID(x.GetWorker()), AgeMs: x.GetAgeMs(),
+			Stats: convert.WorkerStatsFromProto(x.GetStats()),
+		})
+	}
+	return page, err
+}
+
+func (c *peerClient) Series(ctx context.Context, after string) (wire.SeriesPage, error) {
+	out, err := callRead(ctx, c.pb.Series, &pb.StatsRequest{After: after})
+	return wire.SeriesPage{Data: out.GetData(), Next: out.GetNext()}, err
 }

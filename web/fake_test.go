@@ -18,6 +18,9 @@ import (
 
 // fakeSource is an in-memory Source.
 type fakeSource struct {
+	jobSeries     map[model.AppID][]api.Point
+	clusterSeries []api.Point
+
 	waiting       []api.Why
 	history       api.HistoryView
 	historyAsked  api.HistoryRequest
@@ -206,6 +209,10 @@ func (s *fakeSource) OnWorker(api.Reader, model.WorkerID) []api.ExecutorView {
 	}
 	return s.executors("app-20261130120000-0001")[1:]
 }
+
+func (s *fakeSource) JobSeries(id model.AppID) []api.Point { return s.jobSeries[id] }
+
+func (s *fakeSource) ClusterSeries(time.Duration) []api.Point { return s.clusterSeries }
 
 func (s *fakeSource) ReadLog(_ context.Context, _ api.Reader, req api.LogRequest, send func(api.LogChunk) error) error {
 	s.mu.Lock()

@@ -89,12 +89,12 @@ func mapped[T any](list []T, f func(T) T) []T {
 	return out
 }
 
-// fingerprint changes when the applied index, leadership, master health or alarms change. It
-// excludes ages, which change constantly.
+// fingerprint changes when the applied index, the samples, leadership, master health or alarms change.
+// It excludes ages, which change constantly.
 func (s *Snapshot) fingerprint() string {
 	var b strings.Builder
 	c := &s.Cluster
-	fmt.Fprintf(&b, "%d/%s/%d/%t",
+	fmt.Fprintf(&b, "%d/%d/%s/%d/%t", s.StatsVersion,
 		c.Staleness.AppliedIndex, c.Staleness.Leader, c.Staleness.Term, c.Staleness.LeaderlessFor > 0)
 	for _, m := range c.Masters {
 		fmt.Fprintf(&b, "/%s,%s,%t,%t,%t", m.ID, m.Role, m.Voter, m.Alive, m.Healthy)

@@ -33,6 +33,11 @@ type Source interface {
 	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
 	// OnWorker lists the unfinished executors on a worker.
 	OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView
+	// JobSeries returns a job's life in at most 240 points, oldest first, or nil if it has had no sample. id is the
+	// full ID of the cluster-mode driver, if there is one. See api.Point.Gap.
+	JobSeries(id model.AppID) []api.Point
+	// ClusterSeries is like JobSeries for the cluster's last window, of at most 24 hours, in under 300 points.
+	ClusterSeries(window time.Duration) []api.Point
 	// ReadLog streams the output of an executor from its worker. It returns model.ErrRejected unless
 	// who may see it.
 	ReadLog(ctx context.Context, who api.Reader, req api.LogRequest, send func(api.LogChunk) error) error
@@ -64,6 +69,8 @@ type Snapshot struct {
 	Removable map[string]bool
 	// SparkDefaults is model.Settings.SparkDefaults.
 	SparkDefaults map[string]string
+	// StatsVersion changes whenever what processes use may have, at most every wire.StatsInterval.
+	StatsVersion uint64
 	// Taken is the wall-clock time that displayed ages are relative to.
 	Taken time.Time
 

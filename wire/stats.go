@@ -34,3 +34,22 @@ type ProcessStats struct {
 	CPUMs           int64
 	UsedMemoryMiBMs int64
 }
+
+// SamplesPage is part of the samples that a master has, in the order of the workers' IDs.
+type SamplesPage struct {
+	Samples []WorkerSample
+	Next    string // requests the next page; empty on the last
+}
+
+// WorkerSample is the latest sample of one worker.
+type WorkerSample struct {
+	Worker model.WorkerID
+	AgeMs  int64 // since the leader received it
+	Stats  WorkerStats
+}
+
+// SeriesPage is part of the series behind a master's charts.
+type SeriesPage struct {
+	Data []byte // package masterd/stats defines the encoding
+	Next string // requests the next page; empty on the last
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/membership"
+	"github.com/hearthd/hearth/masterd/stats"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/rpc"
@@ -22,6 +23,7 @@ type PeerService struct {
 	Local        *membership.Local
 	Bootstrapper *membership.Bootstrapper
 	Hashes       *health.HashChecker
+	Stats        *stats.Store
 	Log          hclog.Logger
 }
 
@@ -67,14 +69,24 @@ func (s *PeerService) RequireFeatureLevel(_ context.Context, req wire.FeatureLev
 	return s.Local.RequireFeatureLevel(req)
 }
 
+// Samples returns a page of the workers' latest samples.
+func (s *PeerService) Samples(ctx context.Context, after string) (wire.SamplesPage, error) {
+	return s.Stats.Samples(ctx, after)
+}
+
+// Series returns a page of the series behind this master's charts.
+func (s *PeerService) Series(ctx context.Context, after string) (wire.SeriesPage, error) {
+	return s.Stats.Series(ctx, after)
+}
+
 // noContact is the last-contact age reported by a master that has never heard from a leader.
 const noContact = 24 * time.Hour
 
 // localStats returns this master's replication state.
 func (s *PeerService) localStats() wire.PeerStatsResponse {
-	stats := s.Node.Stats()
-	if !stats.HasContact {
-		stats.LastContact = noContact
+	raft := s.Node.Stats()
+	if !raft.HasContact {
+		raft.LastContact = noContact
 	}
 	var removed []model.MasterID
 	for m := range s.View().Masters {
@@ -84,11 +96,11 @@ func (s *PeerService) localStats() wire.PeerStatsResponse {
 	}
 	return wire.PeerStatsResponse{
 		ID:            s.Local.Record.ID,
-		Term:          stats.Term,
-		LastIndex:     stats.LastIndex,
-		LastTerm:      stats.LastTerm,
-		AppliedIndex:  stats.AppliedIndex,
-		LastContactMs: stats.LastContact.Milliseconds(),
+		Term:          raft.Term,
+		LastIndex:     raft.LastIndex,
+		LastTerm:      raft.LastTerm,
+		AppliedIndex:  raft.AppliedIndex,
+		LastContactMs: raft.LastContact.Milliseconds(),
 
 		MaxFeatureLevel: s.Local.MaxFeatureLevel,
 		Removed:         removed,

@@ -17,5 +17,6 @@ func (s *ExplainService) Queues(context.Context) (api.QueuesView, error) {
 func (vs *Views) queues(v *fsm.View) api.QueuesView {
 	out := explain.Queues(v.At(max(v.Tick(), vs.Node.ClusterTick())))
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
+	vs.Stats.Sums().FillQueues(out.Queues)
 	return out
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/membership"
+	"github.com/hearthd/hearth/masterd/stats"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/scheduler/explain"
@@ -38,6 +39,7 @@ type Views struct {
 	Audit          func(model.AuditLine) // queues an audit event
 	Connected      func(voter model.MasterID) bool
 	Yield          func(*fsm.View) *preempt.Yield // see explain.Options; may be nil
+	Stats          *stats.Store
 
 	quorumMu sync.Mutex
 	quorum   api.Quorum
@@ -169,24 +171,15 @@ func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 	return out, nil
 }
 
-// workerViews lists the workers, adding host memory usage from gossip. A worker is shown as DRAINING
-// until its logs are archived.
+// workerViews lists the workers with what they use. A worker is shown as DRAINING until its logs are archived.
 func (vs *Views) workerViews(v *fsm.View) []api.WorkerView {
-	used := make(map[model.WorkerID]uint64)
-	for _, mb := range vs.Gossip.Members() {
-		if mb.Role == gossip.RoleWorker && mb.Tags.MemoryUsedMiB > 0 {
-			used[model.WorkerID(mb.ID)] = mb.Tags.MemoryUsedMiB
-		}
-	}
-	out := workerViews(v)
+	out, sums := workerViews(v), vs.Stats.Sums()
 	for i := range out {
 		w, ok := v.Worker(out[i].ID)
 		if ok && w.State == model.WorkerDrained && explain.AwaitsArchive(w, vs.Node.ClusterTick()) {
 			out[i].State = model.WorkerDraining
 		}
-		if mib, known := used[out[i].ID]; known && out[i].Active {
-			out[i].MemoryHostUsedMiB = int64(mib)
-		}
+		sums.FillWorker(&out[i])
 	}
 	return out
 }
@@ -301,7 +294,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		SubmittedAt: model.RFC3339(a.SubmittedWall),
 		StartedAt:   model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
 		AppSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
-		ChangeIndex: a.ChangeIndex,
+		ChangeIndex: a.ChangeIndex, Used: vs.Stats.Sums().App(a),
 	}
 	switch {
 	case av.UIURL != "" && vs.ProxyURL != "":
@@ -347,7 +340,7 @@ func (vs *Views) appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppVie
 		av.Executors = append(av.Executors, executorView(e))
 	}
 	v.Executors(a.ID, func(e *model.Executor) bool {
-		av.Executors = append(av.Executors, executorView(e))
+		av.Executors = append(av.Executors, vs.activeExecutorView(e))
 		return true
 	})
 	slices.SortFunc(av.Executors, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
@@ -373,6 +366,13 @@ func nameWorkers(v *fsm.View, list []api.ExecutorView) {
 	for i := range list {
 		list[i].WorkerName = workerName(v, list[i].Worker)
 	}
+}
+
+// activeExecutorView is executorView with what the process uses.
+func (vs *Views) activeExecutorView(e *model.Executor) api.ExecutorView {
+	view := executorView(e)
+	view.Used = vs.Stats.Sums().Executor(e)
+	return view
 }
 
 func executorView(e *model.Executor) api.ExecutorView {
@@ -459,6 +459,9 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 	if d.State.Queued() && d.BackoffUntil > v.Tick() {
 		view.BackoffLeftMs = d.BackoffUntil - v.Tick()
 	}
+	if e, ok := v.Attempt(d); ok {
+		view.Used = vs.Stats.Sums().Executor(e)
+	}
 	v.DriverApps(d.ID, func(a *model.App) bool {
 		view.Apps = append(view.Apps, a.ID)
 		return true
@@ -480,7 +483,7 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.
 		view.Attempts = append(view.Attempts, executorView(e))
 	}
 	if e, ok := v.Attempt(d); ok {
-		view.Attempts = append(view.Attempts, executorView(e))
+		view.Attempts = append(view.Attempts, vs.activeExecutorView(e))
 	}
 	nameWorkers(v, view.Attempts)
 	if j, ok := v.HistoryRecord(d.ID.Owner()); ok {

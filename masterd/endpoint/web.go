@@ -34,7 +34,7 @@ var _ web.Source = (*WebSource)(nil)
 
 // Snapshot describes the cluster at one index, as an operator sees it.
 func (s *WebSource) Snapshot() (web.Snapshot, error) {
-	v := s.View()
+	v, statsVersion := s.View(), s.Views.Stats.Sums().Version
 	who := api.Reader{Role: model.RoleOperator}
 	cluster, err := s.Views.clusterViewAt(v, who)
 	if err != nil {
@@ -43,8 +43,8 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 	snap := web.Snapshot{
 		Cluster: cluster, Ended: []api.AppView{}, Taken: s.Wall(), SparkDefaults: v.Settings().SparkDefaults,
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
-		ExecutorResources: make(map[model.AppID]map[string]int),
-		Queues:            s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
+		ExecutorResources: make(map[model.AppID]map[string]int), StatsVersion: statsVersion,
+		Queues: s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
 	}
 	add := func(a *model.App) bool {
 		for _, e := range a.Finished {
@@ -114,7 +114,7 @@ func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorVi
 	v := s.View()
 	out := []api.ExecutorView{}
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
-		out = append(out, who.Executor(ownerOf(v, e.App), executorView(e)))
+		out = append(out, who.Executor(ownerOf(v, e.App), s.Views.activeExecutorView(e)))
 		return true
 	})
 	slices.Reverse(out)
@@ -194,6 +194,14 @@ func (s *WebSource) Usage() web.Usage {
 	})
 	u.Attribute(held)
 	return u
+}
+
+// JobSeries returns what a job was allocated and used over its life.
+func (s *WebSource) JobSeries(id model.AppID) []api.Point { return s.Views.Stats.JobSeries(id) }
+
+// ClusterSeries returns what the cluster offered, allocated and used in the last window.
+func (s *WebSource) ClusterSeries(window time.Duration) []api.Point {
+	return s.Views.Stats.ClusterSeries(window)
 }
 
 // History lists one page of the history.

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Per-session queue sizes. A full queue blocks the producer.
@@ -65,6 +66,8 @@ type Deps struct {
 	Conn    func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	// SparkSecret returns the wire.LaunchRequest.SparkSecret of a Spark process.
 	SparkSecret func(model.ExecutorRef) model.Secret
+	// ReportStats takes a worker's sample. It must not block.
+	ReportStats func(model.WorkerID, wire.WorkerStats)
 }
 
 // Leader connects a Manager to the term that it serves.

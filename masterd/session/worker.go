@@ -215,6 +215,7 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 		case up.Drain != nil:
 			err = s.drain(ctx, *up.Drain)
 		case up.Stats != nil:
+			s.m.ReportStats(s.hello.Worker, *up.Stats)
 		default:
 			err = fmt.Errorf("%w: unknown worker session message", model.ErrInvalid)
 		}

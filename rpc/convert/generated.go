@@ -2660,7 +2660,6 @@ func WorkerViewFromProto(source *v1.WorkerView) api.WorkerView {
 		apiWorkerView.CoresTotal = decodeInt((*source).CoresTotal)
 		apiWorkerView.MemoryTotalMiB = (*source).MemoryTotalMib
 		apiWorkerView.MemorySystemMiB = (*source).MemorySystemMib
-		apiWorkerView.MemoryHostUsedMiB = (*source).MemoryHostUsedMib
 		apiWorkerView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 		apiWorkerView.HostUsed = pClusterv1UsedViewToApiUsedView((*source).HostUsed)
 		apiWorkerView.DiskTotalMiB = (*source).DiskTotalMib
@@ -2706,7 +2705,6 @@ func WorkerViewToProto(source api.WorkerView) *v1.WorkerView {
 	clusterv1WorkerView.CoresTotal = encodeInt(source.CoresTotal)
 	clusterv1WorkerView.MemoryTotalMib = source.MemoryTotalMiB
 	clusterv1WorkerView.MemorySystemMib = source.MemorySystemMiB
-	clusterv1WorkerView.MemoryHostUsedMib = source.MemoryHostUsedMiB
 	clusterv1WorkerView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
 	clusterv1WorkerView.HostUsed = apiUsedViewToPClusterv1UsedView(source.HostUsed)
 	clusterv1WorkerView.DiskTotalMib = source.DiskTotalMiB

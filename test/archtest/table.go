@@ -195,6 +195,7 @@ func layers() map[string]Layer {
 		"masterd/peer":               {5, "outgoing connections"},
 		"masterd/recovery":           {6, "offline snapshot inspection and quorum recovery"},
 		"masterd/session":            {4, "worker and driver sessions, liveness"},
+		"masterd/stats":              {4, "what processes really use, outside the Raft log"},
 		"masterd/uploads":            {5, "uploaded files, replicated outside the Raft log"},
 		"masterd/userserver":         {6, "starts and retires Spark Connect and History Servers"},
 		"masterd/watch":              {3, "state change notifications"},

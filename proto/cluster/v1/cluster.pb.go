@@ -2725,14 +2725,12 @@ type WorkerView struct {
 	CoresTotal      int64      `protobuf:"varint,24,opt,name=cores_total,json=coresTotal,proto3" json:"cores_total,omitempty"`
 	MemoryTotalMib  int64      `protobuf:"varint,25,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
 	MemorySystemMib int64      `protobuf:"varint,26,opt,name=memory_system_mib,json=memorySystemMib,proto3" json:"memory_system_mib,omitempty"`
-	// 0 if unknown.
-	MemoryHostUsedMib int64     `protobuf:"zigzag64,27,opt,name=memory_host_used_mib,json=memoryHostUsedMib,proto3" json:"memory_host_used_mib,omitempty"`
-	Used              *UsedView `protobuf:"bytes,28,opt,name=used,proto3" json:"used,omitempty"`
-	HostUsed          *UsedView `protobuf:"bytes,29,opt,name=host_used,json=hostUsed,proto3" json:"host_used,omitempty"`
-	DiskTotalMib      int64     `protobuf:"varint,30,opt,name=disk_total_mib,json=diskTotalMib,proto3" json:"disk_total_mib,omitempty"`
-	Name              string    `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	Used            *UsedView  `protobuf:"bytes,28,opt,name=used,proto3" json:"used,omitempty"`
+	HostUsed        *UsedView  `protobuf:"bytes,29,opt,name=host_used,json=hostUsed,proto3" json:"host_used,omitempty"`
+	DiskTotalMib    int64      `protobuf:"varint,30,opt,name=disk_total_mib,json=diskTotalMib,proto3" json:"disk_total_mib,omitempty"`
+	Name            string     `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *WorkerView) Reset() {
@@ -2943,13 +2941,6 @@ func (x *WorkerView) GetMemoryTotalMib() int64 {
 func (x *WorkerView) GetMemorySystemMib() int64 {
 	if x != nil {
 		return x.MemorySystemMib
-	}
-	return 0
-}
-
-func (x *WorkerView) GetMemoryHostUsedMib() int64 {
-	if x != nil {
-		return x.MemoryHostUsedMib
 	}
 	return 0
 }
@@ -4562,7 +4553,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rbuild_version\x18\v \x01(\tR\fbuildVersion\x12\x1d\n" +
 	"\n" +
 	"spark_addr\x18\f \x01(\tR\tsparkAddr\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name\"\xd2\v\n" +
+	"\x04name\x18( \x01(\tR\x04name\"\xa1\v\n" +
 	"\n" +
 	"WorkerView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
@@ -4595,7 +4586,6 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"coresTotal\x12(\n" +
 	"\x10memory_total_mib\x18\x19 \x01(\x03R\x0ememoryTotalMib\x12*\n" +
 	"\x11memory_system_mib\x18\x1a \x01(\x03R\x0fmemorySystemMib\x12/\n" +
-	"\x14memory_host_used_mib\x18\x1b \x01(\x12R\x11memoryHostUsedMib\x12/\n" +
 	"\x04used\x18\x1c \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x128\n" +
 	"\thost_used\x18\x1d \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\bhostUsed\x12$\n" +
 	"\x0edisk_total_mib\x18\x1e \x01(\x03R\fdiskTotalMib\x12\x12\n" +

@@ -757,11 +757,224 @@ func (x *AuthenticateResponse) GetName() string {
 	return ""
 }
 
+type StatsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The field next of the previous page. Empty for the first page.
+	After         string `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatsRequest) Reset() {
+	*x = StatsRequest{}
+	mi := &file_cluster_v1_peer_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatsRequest) ProtoMessage() {}
+
+func (x *StatsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_peer_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
+func (*StatsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *StatsRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+type SamplesPage struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Samples []*WorkerSample        `protobuf:"bytes,1,rep,name=samples,proto3" json:"samples,omitempty"`
+	// Empty on the last page.
+	Next          string `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SamplesPage) Reset() {
+	*x = SamplesPage{}
+	mi := &file_cluster_v1_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SamplesPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SamplesPage) ProtoMessage() {}
+
+func (x *SamplesPage) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SamplesPage.ProtoReflect.Descriptor instead.
+func (*SamplesPage) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SamplesPage) GetSamples() []*WorkerSample {
+	if x != nil {
+		return x.Samples
+	}
+	return nil
+}
+
+func (x *SamplesPage) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
+}
+
+type WorkerSample struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Worker string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
+	// Time since the leader received the sample.
+	AgeMs         int64        `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Stats         *WorkerStats `protobuf:"bytes,3,opt,name=stats,proto3" json:"stats,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerSample) Reset() {
+	*x = WorkerSample{}
+	mi := &file_cluster_v1_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerSample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerSample) ProtoMessage() {}
+
+func (x *WorkerSample) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerSample.ProtoReflect.Descriptor instead.
+func (*WorkerSample) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *WorkerSample) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *WorkerSample) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *WorkerSample) GetStats() *WorkerStats {
+	if x != nil {
+		return x.Stats
+	}
+	return nil
+}
+
+type SeriesPage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Encoded like a page of the file stats.bin.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// Empty on the last page.
+	Next          string `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeriesPage) Reset() {
+	*x = SeriesPage{}
+	mi := &file_cluster_v1_peer_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeriesPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeriesPage) ProtoMessage() {}
+
+func (x *SeriesPage) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_peer_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeriesPage.ProtoReflect.Descriptor instead.
+func (*SeriesPage) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *SeriesPage) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *SeriesPage) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
+}
+
 var File_cluster_v1_peer_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x15cluster/v1/peer.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"\x94\x01\n" +
+	"\x15cluster/v1/peer.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\x1a\x17cluster/v1/worker.proto\"\x94\x01\n" +
 	"\x0ePromiseRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12<\n" +
 	"\acluster\x18\x02 \x01(\v2\".hearth.cluster.v1.ClusterIdentityR\acluster\x12\x16\n" +
@@ -821,7 +1034,20 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\tsignature\x18\b \x01(\fR\tsignature\x12\x1d\n" +
 	"\n" +
 	"spark_addr\x18\t \x01(\tR\tsparkAddr\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name2\x8a\x04\n" +
+	"\x04name\x18( \x01(\tR\x04name\"$\n" +
+	"\fStatsRequest\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\tR\x05after\"\\\n" +
+	"\vSamplesPage\x129\n" +
+	"\asamples\x18\x01 \x03(\v2\x1f.hearth.cluster.v1.WorkerSampleR\asamples\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\"s\n" +
+	"\fWorkerSample\x12\x16\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\x124\n" +
+	"\x05stats\x18\x03 \x01(\v2\x1e.hearth.cluster.v1.WorkerStatsR\x05stats\"4\n" +
+	"\n" +
+	"SeriesPage\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next2\xa0\x05\n" +
 	"\x04Peer\x12P\n" +
 	"\aPromise\x12!.hearth.cluster.v1.PromiseRequest\x1a\".hearth.cluster.v1.PromiseResponse\x12K\n" +
 	"\tPeerStats\x12\x18.hearth.cluster.v1.Empty\x1a$.hearth.cluster.v1.PeerStatsResponse\x12N\n" +
@@ -830,7 +1056,9 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"LeaderGone\x12$.hearth.cluster.v1.LeaderGoneRequest\x1a%.hearth.cluster.v1.LeaderGoneResponse\x12_\n" +
 	"\fAuthenticate\x12&.hearth.cluster.v1.AuthenticateRequest\x1a'.hearth.cluster.v1.AuthenticateResponse\x12W\n" +
-	"\x13RequireFeatureLevel\x12&.hearth.cluster.v1.FeatureLevelRequest\x1a\x18.hearth.cluster.v1.EmptyB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"\x13RequireFeatureLevel\x12&.hearth.cluster.v1.FeatureLevelRequest\x1a\x18.hearth.cluster.v1.Empty\x12J\n" +
+	"\aSamples\x12\x1f.hearth.cluster.v1.StatsRequest\x1a\x1e.hearth.cluster.v1.SamplesPage\x12H\n" +
+	"\x06Series\x12\x1f.hearth.cluster.v1.StatsRequest\x1a\x1d.hearth.cluster.v1.SeriesPageB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_peer_proto_rawDescOnce sync.Once
@@ -844,7 +1072,7 @@ func file_cluster_v1_peer_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_peer_proto_rawDescData
 }
 
-var file_cluster_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_cluster_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_cluster_v1_peer_proto_goTypes = []any{
 	(*PromiseRequest)(nil),       // 0: hearth.cluster.v1.PromiseRequest
 	(*PromiseResponse)(nil),      // 1: hearth.cluster.v1.PromiseResponse
@@ -856,30 +1084,41 @@ var file_cluster_v1_peer_proto_goTypes = []any{
 	(*LeaderGoneResponse)(nil),   // 7: hearth.cluster.v1.LeaderGoneResponse
 	(*AuthenticateRequest)(nil),  // 8: hearth.cluster.v1.AuthenticateRequest
 	(*AuthenticateResponse)(nil), // 9: hearth.cluster.v1.AuthenticateResponse
-	(*ClusterIdentity)(nil),      // 10: hearth.cluster.v1.ClusterIdentity
-	(*Empty)(nil),                // 11: hearth.cluster.v1.Empty
+	(*StatsRequest)(nil),         // 10: hearth.cluster.v1.StatsRequest
+	(*SamplesPage)(nil),          // 11: hearth.cluster.v1.SamplesPage
+	(*WorkerSample)(nil),         // 12: hearth.cluster.v1.WorkerSample
+	(*SeriesPage)(nil),           // 13: hearth.cluster.v1.SeriesPage
+	(*ClusterIdentity)(nil),      // 14: hearth.cluster.v1.ClusterIdentity
+	(*WorkerStats)(nil),          // 15: hearth.cluster.v1.WorkerStats
+	(*Empty)(nil),                // 16: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_peer_proto_depIdxs = []int32{
-	10, // 0: hearth.cluster.v1.PromiseRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	10, // 1: hearth.cluster.v1.LeaderGoneRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	10, // 2: hearth.cluster.v1.AuthenticateResponse.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	0,  // 3: hearth.cluster.v1.Peer.Promise:input_type -> hearth.cluster.v1.PromiseRequest
-	11, // 4: hearth.cluster.v1.Peer.PeerStats:input_type -> hearth.cluster.v1.Empty
-	4,  // 5: hearth.cluster.v1.Peer.ReportHash:input_type -> hearth.cluster.v1.HashReport
-	6,  // 6: hearth.cluster.v1.Peer.LeaderGone:input_type -> hearth.cluster.v1.LeaderGoneRequest
-	8,  // 7: hearth.cluster.v1.Peer.Authenticate:input_type -> hearth.cluster.v1.AuthenticateRequest
-	3,  // 8: hearth.cluster.v1.Peer.RequireFeatureLevel:input_type -> hearth.cluster.v1.FeatureLevelRequest
-	1,  // 9: hearth.cluster.v1.Peer.Promise:output_type -> hearth.cluster.v1.PromiseResponse
-	2,  // 10: hearth.cluster.v1.Peer.PeerStats:output_type -> hearth.cluster.v1.PeerStatsResponse
-	5,  // 11: hearth.cluster.v1.Peer.ReportHash:output_type -> hearth.cluster.v1.HashComparison
-	7,  // 12: hearth.cluster.v1.Peer.LeaderGone:output_type -> hearth.cluster.v1.LeaderGoneResponse
-	9,  // 13: hearth.cluster.v1.Peer.Authenticate:output_type -> hearth.cluster.v1.AuthenticateResponse
-	11, // 14: hearth.cluster.v1.Peer.RequireFeatureLevel:output_type -> hearth.cluster.v1.Empty
-	9,  // [9:15] is the sub-list for method output_type
-	3,  // [3:9] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	14, // 0: hearth.cluster.v1.PromiseRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	14, // 1: hearth.cluster.v1.LeaderGoneRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	14, // 2: hearth.cluster.v1.AuthenticateResponse.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	12, // 3: hearth.cluster.v1.SamplesPage.samples:type_name -> hearth.cluster.v1.WorkerSample
+	15, // 4: hearth.cluster.v1.WorkerSample.stats:type_name -> hearth.cluster.v1.WorkerStats
+	0,  // 5: hearth.cluster.v1.Peer.Promise:input_type -> hearth.cluster.v1.PromiseRequest
+	16, // 6: hearth.cluster.v1.Peer.PeerStats:input_type -> hearth.cluster.v1.Empty
+	4,  // 7: hearth.cluster.v1.Peer.ReportHash:input_type -> hearth.cluster.v1.HashReport
+	6,  // 8: hearth.cluster.v1.Peer.LeaderGone:input_type -> hearth.cluster.v1.LeaderGoneRequest
+	8,  // 9: hearth.cluster.v1.Peer.Authenticate:input_type -> hearth.cluster.v1.AuthenticateRequest
+	3,  // 10: hearth.cluster.v1.Peer.RequireFeatureLevel:input_type -> hearth.cluster.v1.FeatureLevelRequest
+	10, // 11: hearth.cluster.v1.Peer.Samples:input_type -> hearth.cluster.v1.StatsRequest
+	10, // 12: hearth.cluster.v1.Peer.Series:input_type -> hearth.cluster.v1.StatsRequest
+	1,  // 13: hearth.cluster.v1.Peer.Promise:output_type -> hearth.cluster.v1.PromiseResponse
+	2,  // 14: hearth.cluster.v1.Peer.PeerStats:output_type -> hearth.cluster.v1.PeerStatsResponse
+	5,  // 15: hearth.cluster.v1.Peer.ReportHash:output_type -> hearth.cluster.v1.HashComparison
+	7,  // 16: hearth.cluster.v1.Peer.LeaderGone:output_type -> hearth.cluster.v1.LeaderGoneResponse
+	9,  // 17: hearth.cluster.v1.Peer.Authenticate:output_type -> hearth.cluster.v1.AuthenticateResponse
+	16, // 18: hearth.cluster.v1.Peer.RequireFeatureLevel:output_type -> hearth.cluster.v1.Empty
+	11, // 19: hearth.cluster.v1.Peer.Samples:output_type -> hearth.cluster.v1.SamplesPage
+	13, // 20: hearth.cluster.v1.Peer.Series:output_type -> hearth.cluster.v1.SeriesPage
+	13, // [13:21] is the sub-list for method output_type
+	5,  // [5:13] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_peer_proto_init() }
@@ -888,13 +1127,14 @@ func file_cluster_v1_peer_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
+	file_cluster_v1_worker_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_peer_proto_rawDesc), len(file_cluster_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

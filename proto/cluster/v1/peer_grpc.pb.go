@@ -27,6 +27,8 @@ const (
 	Peer_LeaderGone_FullMethodName          = "/hearth.cluster.v1.Peer/LeaderGone"
 	Peer_Authenticate_FullMethodName        = "/hearth.cluster.v1.Peer/Authenticate"
 	Peer_RequireFeatureLevel_FullMethodName = "/hearth.cluster.v1.Peer/RequireFeatureLevel"
+	Peer_Samples_FullMethodName             = "/hearth.cluster.v1.Peer/Samples"
+	Peer_Series_FullMethodName              = "/hearth.cluster.v1.Peer/Series"
 )
 
 // PeerClient is the client API for Peer service.
@@ -42,6 +44,10 @@ type PeerClient interface {
 	Authenticate(ctx context.Context, in *AuthenticateRequest, opts ...grpc.CallOption) (*AuthenticateResponse, error)
 	// Makes the master record a feature level in its data directory, so that older versions refuse it.
 	RequireFeatureLevel(ctx context.Context, in *FeatureLevelRequest, opts ...grpc.CallOption) (*Empty, error)
+	// Returns one page of the workers' latest samples. Standbys poll the leader.
+	Samples(ctx context.Context, in *StatsRequest, opts ...grpc.CallOption) (*SamplesPage, error)
+	// Returns one page of the series behind this master's charts.
+	Series(ctx context.Context, in *StatsRequest, opts ...grpc.CallOption) (*SeriesPage, error)
 }
 
 type peerClient struct {
@@ -112,6 +118,26 @@ func (c *peerClient) RequireFeatureLevel(ctx context.Context, in *FeatureLevelRe
 	return out, nil
 }
 
+func (c *peerClient) Samples(ctx context.Context, in *StatsRequest, opts ...grpc.CallOption) (*SamplesPage, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SamplesPage)
+	err := c.cc.Invoke(ctx, Peer_Samples_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) Series(ctx context.Context, in *StatsRequest, opts ...grpc.CallOption) (*SeriesPage, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SeriesPage)
+	err := c.cc.Invoke(ctx, Peer_Series_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServer is the server API for Peer service.
 // All implementations must embed UnimplementedPeerServer
 // for forward compatibility.
@@ -125,6 +151,10 @@ type PeerServer interface {
 	Authenticate(context.Context, *AuthenticateRequest) (*AuthenticateResponse, error)
 	// Makes the master record a feature level in its data directory, so that older versions refuse it.
 	RequireFeatureLevel(context.Context, *FeatureLevelRequest) (*Empty, error)
+	// Returns one page of the workers' latest samples. Standbys poll the leader.
+	Samples(context.Context, *StatsRequest) (*SamplesPage, error)
+	// Returns one page of the series behind this master's charts.
+	Series(context.Context, *StatsRequest) (*SeriesPage, error)
 	mustEmbedUnimplementedPeerServer()
 }
 
@@ -152,6 +182,12 @@ func (UnimplementedPeerServer) Authenticate(context.Context, *AuthenticateReques
 }
 func (UnimplementedPeerServer) RequireFeatureLevel(context.Context, *FeatureLevelRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RequireFeatureLevel not implemented")
+}
+func (UnimplementedPeerServer) Samples(context.Context, *StatsRequest) (*SamplesPage, error) {
+	return nil, status.Error(codes.Unimplemented, "method Samples not implemented")
+}
+func (UnimplementedPeerServer) Series(context.Context, *StatsRequest) (*SeriesPage, error) {
+	return nil, status.Error(codes.Unimplemented, "method Series not implemented")
 }
 func (UnimplementedPeerServer) mustEmbedUnimplementedPeerServer() {}
 func (UnimplementedPeerServer) testEmbeddedByValue()              {}
@@ -282,6 +318,42 @@ func _Peer_RequireFeatureLevel_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Samples_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StatsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Samples(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Samples_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Samples(ctx, req.(*StatsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_Series_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StatsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Series(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Series_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Series(ctx, req.(*StatsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peer_ServiceDesc is the grpc.ServiceDesc for Peer service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -312,6 +384,14 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RequireFeatureLevel",
 			Handler:    _Peer_RequireFeatureLevel_Handler,
+		},
+		{
+			MethodName: "Samples",
+			Handler:    _Peer_Samples_Handler,
+		},
+		{
+			MethodName: "Series",
+			Handler:    _Peer_Series_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

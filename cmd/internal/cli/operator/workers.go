@@ -108,8 +108,8 @@ func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
 		if x.MemoryTotalMiB > 0 {
 			total = strconv.FormatInt(x.MemoryTotalMiB, 10)
 		}
-		if x.MemoryHostUsedMiB > 0 {
-			used = strconv.FormatInt(x.MemoryHostUsedMiB, 10)
+		if x.HostUsed.MemoryMiB != nil {
+			used = strconv.FormatInt(*x.HostUsed.MemoryMiB, 10)
 		}
 		reason := x.Reason
 		if x.Drain != nil {

@@ -1,0 +1,248 @@
+package stats
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
+)
+
+// Reasons why a value is absent. A worker's fault is another.
+const (
+	noteSilent   = "the worker has sent no recent sample"
+	noteNoLeader = "there is no leader to collect samples"
+	noteCutOff   = "this master cannot get samples from the leader"
+	noteOmitted  = "the worker's sample leaves the process out"
+)
+
+// Indexes of the resources in arrays.
+const (
+	cpu = iota
+	memory
+	disk
+	resources
+)
+
+// Sums is what processes used in one interval. It is immutable, and its methods take constant time.
+type Sums struct {
+	// Version changes whenever the samples may have.
+	Version uint64
+
+	tick    int64
+	silence string // why a worker has no fresh sample
+	samples map[model.WorkerID]*sample
+	owners  map[model.AppID]*sum // applications and drivers
+	workers map[model.WorkerID]*sum
+	tenants map[model.Tenant]*sum
+	queues  map[string]*sum
+	cluster sum
+}
+
+// sum adds up processes. The zero value has none, and uses nothing.
+type sum struct {
+	used      [resources]int64 // in the units of model.Used
+	measured  [resources]bool  // for at least one process
+	faulty    [resources]bool  // missing for a process that has not just started
+	processes int32
+	reason    string // of the first fault
+}
+
+func (s *sum) add(o *sum) {
+	for r := range resources {
+		s.used[r] += o.used[r]
+		s.measured[r] = s.measured[r] || o.measured[r]
+		s.faulty[r] = s.faulty[r] || o.faulty[r]
+	}
+	s.processes += o.processes
+	s.reason = cmp.Or(s.reason, o.reason)
+}
+
+// value returns model.Unmeasured if there are processes, and none of them has that value.
+func (s *sum) value(resource int) int64 {
+	if s.processes > 0 && !s.measured[resource] {
+		return model.Unmeasured
+	}
+	return s.used[resource]
+}
+
+func (s *sum) view() api.UsedView {
+	view := api.UsedViewOf(model.Used{MilliCores: s.value(cpu), MemoryMiB: s.value(memory), DiskMiB: s.value(disk)})
+	for r := range resources {
+		if s.measured[r] && s.faulty[r] {
+			view.Note = api.NotePartial + s.reason
+			break
+		}
+		if s.value(r) == model.Unmeasured {
+			view.Note = cmp.Or(s.reason, api.NoteNotYet)
+		}
+	}
+	return view
+}
+
+// sumOf returns the sum of one process. A missing value is a fault if there is a reason.
+func sumOf(u model.Used, reason string) sum {
+	one := sum{processes: 1}
+	for r, value := range [resources]int64{u.MilliCores, u.MemoryMiB, u.DiskMiB} {
+		if value != model.Unmeasured {
+			one.used[r], one.measured[r] = value, true
+		} else if reason != "" {
+			one.faulty[r], one.reason = true, reason
+		}
+	}
+	return one
+}
+
+// Process returns the latest sample of an executor or driver attempt, if it is active and the sample is fresh.
+func (s *Sums) Process(e *model.Executor) (wire.ProcessStats, bool) {
+	x := s.samples[e.Worker]
+	if x == nil || e.State.Terminal() {
+		return wire.ProcessStats{}, false
+	}
+	i, ok := slices.BinarySearchFunc(x.Processes, model.ExecutorRef{App: e.App, Executor: e.ID}, byRef)
+	if !ok {
+		return wire.ProcessStats{}, false
+	}
+	return x.Processes[i], true
+}
+
+// measure returns the sum of one active process.
+func (s *Sums) measure(e *model.Executor) sum {
+	x := s.samples[e.Worker]
+	if p, ok := s.Process(e); ok {
+		return sumOf(p.Used, x.Fault)
+	}
+	unknown := model.Used{MilliCores: model.Unmeasured, MemoryMiB: model.Unmeasured, DiskMiB: model.Unmeasured}
+	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
+	switch {
+	case x != nil && x.Fault != "":
+		return sumOf(unknown, x.Fault)
+	case starting, s.tick-e.StateTick < maxAge.Milliseconds():
+		return sumOf(unknown, "")
+	case x == nil:
+		return sumOf(unknown, s.silence)
+	}
+	return sumOf(unknown, noteOmitted)
+}
+
+// Executor returns what an executor or driver attempt uses. The view is empty once the process has exited.
+func (s *Sums) Executor(e *model.Executor) api.UsedView {
+	if e.State.Terminal() {
+		return api.UsedView{}
+	}
+	one := s.measure(e)
+	return one.view()
+}
+
+// App returns what an application's executors use. The view is empty if it has none.
+func (s *Sums) App(a *model.App) api.UsedView {
+	if a.CoresGranted == 0 {
+		return api.UsedView{}
+	}
+	return viewOf(s.owners[a.ID], a.CoresGranted)
+}
+
+// viewOf describes processes that are now allocated some cores. total is nil if the interval had none.
+func viewOf(total *sum, cores int) api.UsedView {
+	switch {
+	case total != nil:
+		return total.view()
+	case cores > 0:
+		return api.UsedView{Note: api.NoteNotYet}
+	}
+	return api.UsedViewOf(model.Used{})
+}
+
+// FillWorker sets Used, HostUsed and DiskTotalMiB. They stay empty for a worker that is gone.
+func (s *Sums) FillWorker(w *api.WorkerView) {
+	if !w.Active {
+		return
+	}
+	x := s.samples[w.ID]
+	if x == nil {
+		w.Used.Note = cmp.Or(s.silence, api.NoteNotYet)
+		w.HostUsed = w.Used
+		return
+	}
+	host := sumOf(x.Host, x.Fault)
+	w.Used, w.HostUsed, w.DiskTotalMiB = viewOf(s.workers[w.ID], w.CoresAllocated), host.view(), x.DiskTotalMiB
+}
+
+// FillQueues sets Used for every queue and its users.
+func (s *Sums) FillQueues(queues []api.QueueView) {
+	for i := range queues {
+		q := &queues[i]
+		q.Load.Used = viewOf(s.queues[q.Name], q.Load.Allocated.Cores)
+		for j := range q.Users {
+			u := &q.Users[j]
+			u.Load.Used = viewOf(s.tenants[model.Tenant{Queue: q.Name, User: u.Name}], u.Load.Allocated.Cores)
+		}
+	}
+}
+
+// jobSum adds up a cluster-mode driver and its applications, or an application on its own.
+type jobSum struct {
+	sum
+	cores, memoryMiB int64 // allocated
+	borrowedMiB      int64
+}
+
+// sumUp matches the active processes of v with their samples. It also returns the sums by job.
+func sumUp(
+	v *fsm.View, tick int64, samples map[model.WorkerID]*sample, silence string,
+) (*Sums, map[model.AppID]*jobSum) {
+	s := &Sums{
+		tick: tick, silence: silence, samples: samples,
+		owners: make(map[model.AppID]*sum), workers: make(map[model.WorkerID]*sum, len(samples)),
+		tenants: make(map[model.Tenant]*sum), queues: make(map[string]*sum),
+	}
+	jobs := make(map[model.AppID]*jobSum)
+	var (
+		id            model.AppID
+		owner, tenant *sum
+		job           *jobSum
+	)
+	v.AllExecutors(func(e *model.Executor) bool {
+		if e.App != id { // the processes of one owner are adjacent
+			jobID, t := placeOf(v, e.App)
+			id, owner, tenant, job = e.App, entry(s.owners, e.App), entry(s.tenants, t), entry(jobs, jobID)
+		}
+		one := s.measure(e)
+		for _, total := range []*sum{owner, tenant, &job.sum, entry(s.workers, e.Worker)} {
+			total.add(&one)
+		}
+		job.cores += int64(e.Cores)
+		job.memoryMiB += e.MemoryMiB
+		job.borrowedMiB += max(0, one.used[memory]-e.MemoryMiB)
+		return true
+	})
+	for t, total := range s.tenants {
+		entry(s.queues, t.Queue).add(total)
+		s.cluster.add(total)
+	}
+	return s, jobs
+}
+
+// placeOf returns the job that an application or driver belongs to, and its queue and user.
+func placeOf(v *fsm.View, owner model.AppID) (job model.AppID, t model.Tenant) {
+	if model.IsDriver(owner) {
+		if d, ok := v.Driver(model.DriverID(owner)); ok {
+			return owner, d.Tenant()
+		}
+	} else if a, ok := v.App(owner); ok {
+		return cmp.Or(a.Spec.Driver.Owner(), owner), a.Tenant()
+	}
+	return owner, model.Tenant{}
+}
+
+// entry returns m[key], which it creates if necessary.
+func entry[K comparable, V any](m map[K]*V, key K) *V {
+	value := m[key]
+	if value == nil {
+		value = new(V)
+		m[key] = value
+	}
+	return value
+}
