@@ -77,11 +77,10 @@ func (m *Master) webURL() string {
 
 // serveHTTP serves the web UI, JSON API, metrics and health checks until ctx is canceled.
 func (m *Master) serveHTTP(ctx context.Context) error {
-	usage := web.NewUsageHistory(m.webSource.Usage)
 	gate := endpoint.WebGate{Policy: m.access}
 	dialSelf := func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }
 	handler := web.New(web.Config{
-		Source: m.webSource, Cache: m.metrics.board, Usage: usage, Metrics: m.metrics.handler(),
+		Source: m.webSource, Cache: m.metrics.board, Metrics: m.metrics.handler(),
 		Gate: gate, Actions: endpoint.WebActions{Policy: m.access, Conn: dialSelf},
 		Proxy: m.proxyConfig(), History: m.userServers.HistoryUI,
 		Audit: m.access.Note, Limited: m.limited, PublicURL: m.cfg.PublicURL,
@@ -92,13 +91,6 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 		},
 	})
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		select {
-		case <-m.ready: // until then, the replica may look like an empty cluster
-		case <-ctx.Done():
-		}
-		return usage.Run(ctx)
-	})
 	g.Go(func() error { return m.serveOn(ctx, m.withTLS(m.httpLis), handler) })
 	if m.uiLis != nil {
 		g.Go(func() error { return m.serveOn(ctx, noBareErrors{m.withTLS(m.uiLis)}, handler.IsolatedProxy()) })

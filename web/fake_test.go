@@ -249,7 +249,7 @@ func (s *fakeSource) Watch() (<-chan struct{}, func()) { return s.wake, func() {
 func handlerOf(s *fakeSource, change ...func(*Config)) *Handler {
 	cfg := Config{
 		Source: s, Cache: NewSnapshotCache(s.Snapshot), Actions: &fakeActions{},
-		Usage: NewUsageHistory(func() Usage { return Usage{} }), Logger: hclog.NewNullLogger(),
+		Logger: hclog.NewNullLogger(),
 	}
 	for _, f := range change {
 		f(&cfg)

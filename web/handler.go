@@ -22,8 +22,6 @@ type Config struct {
 	Source Source
 	// Cache caches Source.Snapshot and is shared with the metrics collector.
 	Cache *SnapshotCache
-	// Usage feeds the charts. The caller runs it.
-	Usage *UsageHistory
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Gate authenticates requests, except health checks and static files. If it is nil, all

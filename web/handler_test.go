@@ -106,9 +106,10 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 	s.snap.Queues.Demand[0].Require, s.snap.Queues.Total.Resources = map[string]string{hostile: hostile}, map[string]int{hostile: 1}
 	rec := &s.history.Records[0]
 	rec.Name, rec.User, rec.Queue, rec.Reason = hostile, hostile, hostile, hostile
-	var usage Usage
-	usage.Attribute(map[model.Tenant]model.Amount{{Queue: hostile, User: hostile}: {Cores: 1}})
-	h := handlerOf(s, func(c *Config) { c.Usage = NewUsageHistory(func() Usage { return usage }) })
+	held := []api.Holding{{Name: hostile, Cores: 1}}
+	s.clusterSeries = []api.Point{{Queues: held, Users: held}}
+	s.jobSeries = map[model.AppID][]api.Point{s.snap.Cluster.Apps[0].ID: {{}}}
+	h := handlerOf(s)
 	param := url.QueryEscape(hostile)
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout",

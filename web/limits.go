@@ -45,15 +45,13 @@ const (
 	minFresh    = 20 * time.Millisecond
 	maxFresh    = time.Second
 
-	// usageInterval and maxUsageSamples keep a day of samples: 2 MB, or 11 MB if the allocations of
-	// many queues and users change all the time. A chart has about usagePoints points.
-	usageInterval   = 5 * time.Second
-	maxUsageSamples = int(24 * time.Hour / usageInterval)
-	usagePoints     = 180
-	// maxBands limits the queues or users in a sample and in a stacked chart. hearth.css has as many colors.
+	// maxBands limits the queues or users in a stacked chart. hearth.css has as many colors.
 	maxBands = 8
-	// maxTimelineBars limits the executors in an application's timeline.
+	// maxTimelineBars limits the executors, and the driver attempts, in a job's timeline.
 	maxTimelineBars = 1000
+	// maxMarks limits the marks of each kind in a job's chart, and maxMarkReason the characters of their reasons.
+	maxMarks      = 40
+	maxMarkReason = 160
 
 	// liveGap is the minimum interval between events. Changes within it are coalesced.
 	liveGap = 500 * time.Millisecond

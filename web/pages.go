@@ -16,7 +16,7 @@ type overviewBody struct {
 	Apps    table[api.AppView] // active applications
 	Ended   table[api.AppView]
 	Drivers table[api.DriverView] // terminated drivers last
-	Usage   usageChart
+	Usage   clusterChart
 }
 
 // overview shows the totals and the first rows of each table.
@@ -28,7 +28,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 		Apps:    h.withReasons(r, appPage(s.newest[:len(s.Cluster.Apps)], all("/apps"))),
 		Ended:   appPage(s.Ended, all("/apps")),
 		Drivers: h.withDriverReasons(r, driverPage(s.newestDrivers, all("/drivers"))),
-		Usage:   h.usageChart(r, nil),
+		Usage:   h.clusterChart(r, s, nil),
 	}
 	h.render(w, r, http.StatusOK, "overview",
 		frame{Title: "Overview", Nav: "overview", Snap: s, Charts: true, Body: body})
@@ -119,6 +119,7 @@ type appBody struct {
 	App       api.AppView
 	Why       api.Why
 	Killable  bool
+	Chart     jobChart
 	Timeline  timeline
 	Fields    []Field
 	Executors table[api.ExecutorView]
@@ -141,7 +142,7 @@ func (h *Handler) app(w http.ResponseWriter, r *http.Request, s *Snapshot) error
 		list[0].Reason = unlessRepeated(list[0].Reason, v.Reason)
 	}
 	h.render(w, r, http.StatusOK, "app", frame{Title: v.Name, Nav: "apps", Snap: s, Charts: true, Body: appBody{
-		App: v, Why: why, Timeline: timelineOf(v, s),
+		App: v, Why: why, Chart: h.jobChart(v, s), Timeline: timelineOf(v, s),
 		Killable: !v.Terminal && readerOf(r).MayKill(v.Owner()), Fields: fieldsOf(v),
 		Executors: executorPage(list, readQuery(r)), States: shownStates(),
 	}})

@@ -11,7 +11,7 @@ import (
 
 type queuesBody struct {
 	api.QueuesView
-	Usage usageChart
+	Usage clusterChart
 	By    string // what the chart stacks: "queue" or "user"
 	// Omitted counts the users without a row, by queue.
 	Omitted map[string]int
@@ -30,13 +30,13 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 			body.Omitted[q.Name], q.Users = len(q.Users)-PageRows, q.Users[:PageRows]
 		}
 	}
-	split := func(u *Usage) []holding { return u.queues }
+	split := func(p api.Point) []api.Holding { return p.Queues }
 	by := r.URL.Query().Get("by")
 	usersByDefault := by != "queue" && len(body.Queues) < 2
 	if by == "user" || usersByDefault {
-		body.By, split = "user", func(u *Usage) []holding { return u.users }
+		body.By, split = "user", func(p api.Point) []api.Holding { return p.Users }
 	}
-	body.Usage = h.usageChart(r, split)
+	body.Usage = h.clusterChart(r, s, split)
 	h.render(w, r, http.StatusOK, "queues", frame{Title: "Queues", Nav: "queues", Snap: s, Charts: true, Body: body})
 	return nil
 }

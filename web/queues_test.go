@@ -2,6 +2,7 @@ package web
 
 import (
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 )
@@ -20,13 +21,10 @@ func TestQueuesPage_SharesAndDemand(t *testing.T) {
 func TestQueuesPage_ChartHasEarlierSamples(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	sampled := func(c *Config) {
-		c.Usage = NewUsageHistory(func() Usage { return usersFrom(190, 2, 2) })
-		c.Usage.add(usersFrom(100, 1, 1))
-	}
-	h := handlerOf(s, sampled)
-	wants(t, get(t, h, "/queues"), `band0">etl<`, "Covers the 1 min 30 s since this master started")
+	s.clusterSeries = []api.Point{usersFrom(s, 90*time.Second, 1, 1), usersFrom(s, 5*time.Second, 2, 2)}
+	h := handlerOf(s)
+	wants(t, get(t, h, "/queues"), `band0">etl<`, "Measurements began 1 min 30 s ago", "used by all (mean)")
 	wants(t, get(t, h, "/queues?by=user"), `band0">u01<`, `band1">u02<`, `href="/queues?by=user&amp;window=2h"`)
 	s.snap.Queues.Queues = s.snap.Queues.Queues[:1] // a single queue would be a single band
-	wants(t, get(t, handlerOf(s, sampled), "/queues"), `band0">u01<`)
+	wants(t, get(t, handlerOf(s), "/queues"), `band0">u01<`)
 }

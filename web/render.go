@@ -64,6 +64,7 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name 
 func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Template {
 	base := template.New("").Funcs(functions(static, secure, proxied))
 	base = template.Must(base.ParseFS(templateFS, "templates/layout.html", "templates/parts.html"))
+	base = template.Must(base.ParseFS(templateFS, "templates/charts.html"))
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
 		"overview", "workers", "worker", "apps", "app", "drivers", "driver", "queue", "queues",

@@ -12,19 +12,20 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// timeline is the input of the executor chart in charts.js.
+// timeline is the input of the template timeline, and of charts.js.
 type timeline struct {
-	Workers []timelineWorker `json:"workers"`
-	Omitted int              `json:"-"` // older executors that have no bar
+	Rows    []timelineRow `json:"rows"`
+	Omitted int           `json:"-"` // older processes that have no bar
 }
 
-// timelineWorker has as many lanes as the worker ran executors concurrently.
-type timelineWorker struct {
+// timelineRow holds the executors on one worker, or the attempts of a cluster-mode driver. It has as many lanes as
+// they ran concurrently.
+type timelineRow struct {
 	Name  string          `json:"name"`
 	Lanes [][]timelineBar `json:"lanes"`
 }
 
-// timelineBar spans an executor's life from placement to termination, in Unix seconds.
+// timelineBar spans a process's life from placement to termination, in Unix seconds.
 type timelineBar struct {
 	From float64 `json:"from"`
 	To   float64 `json:"to"`
@@ -32,47 +33,98 @@ type timelineBar struct {
 	Text string  `json:"text"`
 }
 
-// timelineOf lays out the newest executors of an application.
-func timelineOf(app api.AppView, s *Snapshot) timeline {
-	shown := app.Executors[max(0, len(app.Executors)-maxTimelineBars):]
-	lanes := make(map[model.WorkerID][][]timelineBar)
-	t := timeline{Workers: []timelineWorker{}}
-	for _, n := range app.EndedExecutors { // includes those whose records were evicted
-		t.Omitted += n
+func attemptsOf(job api.AppView) []api.ExecutorView {
+	if job.ClusterDriver == nil {
+		return nil
 	}
-	for _, e := range app.Executors {
-		if !e.Terminal {
-			t.Omitted++
+	return job.ClusterDriver.Attempts
+}
+
+// processesOf returns the driver's attempts and the executors.
+func processesOf(job api.AppView) []api.ExecutorView {
+	return slices.Concat(attemptsOf(job), job.Executors)
+}
+
+// processNamer returns a function that names the processes of a job. Each application numbers its own
+// executors, so the names include the application if the job has several.
+func processNamer(job api.AppView) func(api.ExecutorView) string {
+	several := slices.ContainsFunc(job.Executors, func(e api.ExecutorView) bool {
+		return e.App != job.Executors[0].App
+	})
+	return func(e api.ExecutorView) string {
+		switch {
+		case model.IsDriver(e.App):
+			return fmt.Sprintf("driver attempt %d", e.ID)
+		case several:
+			return fmt.Sprintf("executor %d of %s", e.ID, e.App)
 		}
+		return fmt.Sprintf("executor %d", e.ID)
 	}
-	t.Omitted = max(0, t.Omitted-len(shown))
-	for _, e := range shown {
-		bar := barOf(e, s.Taken)
-		own := lanes[e.Worker]
-		free := slices.IndexFunc(own, func(lane []timelineBar) bool { return lane[len(lane)-1].To <= bar.From })
-		if free < 0 {
-			free, own = len(own), append(own, nil)
-		}
-		own[free] = append(own[free], bar)
-		lanes[e.Worker] = own
-	}
-	names := make(map[model.WorkerID]string, len(s.Cluster.Workers))
+}
+
+// timelineOf lays out the newest executors and driver attempts of a job.
+func timelineOf(job api.AppView, s *Snapshot) timeline {
+	newest := func(list []api.ExecutorView) []api.ExecutorView { return list[max(0, len(list)-maxTimelineBars):] }
+	executors, attempts := newest(job.Executors), newest(attemptsOf(job))
+	t := timeline{Rows: []timelineRow{}, Omitted: max(0, executorsEver(job)-len(executors))}
+	workers := make(map[model.WorkerID]string, len(s.Cluster.Workers))
 	for _, w := range s.Cluster.Workers {
-		names[w.ID] = cmp.Or(w.Name, w.Hostname)
+		workers[w.ID] = cmp.Or(w.Name, w.Hostname)
 	}
-	for _, id := range slices.Sorted(maps.Keys(lanes)) {
-		t.Workers = append(t.Workers, timelineWorker{Name: cmp.Or(names[id], string(id)), Lanes: lanes[id]})
+	workerName := func(id model.WorkerID) string { return cmp.Or(workers[id], string(id)) }
+	name := processNamer(job)
+	rowOf := func(title string, list []api.ExecutorView) timelineRow {
+		row := timelineRow{Name: title}
+		for _, e := range list {
+			row.add(barOf(name(e)+" on "+workerName(e.Worker), e, s.Taken))
+		}
+		return row
 	}
-	slices.SortStableFunc(t.Workers, func(a, b timelineWorker) int { return cmp.Compare(a.Name, b.Name) })
+
+	byWorker := make(map[model.WorkerID][]api.ExecutorView)
+	for _, e := range executors {
+		byWorker[e.Worker] = append(byWorker[e.Worker], e)
+	}
+	for _, id := range slices.Sorted(maps.Keys(byWorker)) {
+		t.Rows = append(t.Rows, rowOf(workerName(id), byWorker[id]))
+	}
+	slices.SortStableFunc(t.Rows, func(a, b timelineRow) int { return cmp.Compare(a.Name, b.Name) })
+	if len(attempts) > 0 {
+		t.Rows = slices.Insert(t.Rows, 0, rowOf("driver", attempts))
+		t.Omitted += max(0, job.ClusterDriver.Attempt-len(attempts))
+	}
 	return t
 }
 
-func barOf(e api.ExecutorView, now time.Time) timelineBar {
+// executorsEver counts a job's executors, including those whose records were evicted.
+func executorsEver(job api.AppView) int {
+	total := 0
+	for _, n := range job.EndedExecutors {
+		total += n
+	}
+	for _, e := range job.Executors {
+		if !e.Terminal {
+			total++
+		}
+	}
+	return total
+}
+
+// add puts a bar into the first lane that is free at its start.
+func (r *timelineRow) add(bar timelineBar) {
+	free := slices.IndexFunc(r.Lanes, func(lane []timelineBar) bool { return lane[len(lane)-1].To <= bar.From })
+	if free < 0 {
+		free, r.Lanes = len(r.Lanes), append(r.Lanes, nil)
+	}
+	r.Lanes[free] = append(r.Lanes[free], bar)
+}
+
+func barOf(name string, e api.ExecutorView, now time.Time) timelineBar {
 	from, to := timeOr(e.PlacedAt, now), timeOr(e.EndedAt, now)
 	if to.Before(from) { // the times come from the clocks of different masters
 		to = from
 	}
-	text := fmt.Sprintf("executor %d: %s, %s, %s", e.ID, shownState(e), span(to.Sub(from)), exitStatus(e))
+	text := fmt.Sprintf("%s: %s, %s, %s", name, shownState(e), span(to.Sub(from)), exitStatus(e))
 	return timelineBar{
 		From: unixSeconds(from), To: unixSeconds(to), Tone: tone(shownState(e)),
 		Text: strings.TrimSuffix(text, ", "),

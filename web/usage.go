@@ -2,134 +2,85 @@ package web
 
 import (
 	"cmp"
-	"context"
+	"maps"
 	"math"
 	"net/http"
 	"slices"
-	"sync"
+	"strconv"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
-// Usage is the cluster's capacity and allocation at one time, without DEAD and LEFT workers.
-type Usage struct {
-	At                            time.Time
-	Cores, CoresAllocated         int64
-	MemoryMiB, MemoryAllocatedMiB int64
+// column has one value for each period of a chart. model.Unmeasured becomes null, which charts.js draws as a gap.
+type column []float64
 
-	queues, users []holding // shared between samples; never modified
-}
-
-// holding is what one queue or user holds.
-type holding struct {
-	name             string
-	cores, memoryMiB int64
-}
-
-// others names the sum of the holdings that are too small for a band of their own.
-const others = "(others)"
-
-// Attribute records which queues and users hold the allocation.
-func (u *Usage) Attribute(allocated map[model.Tenant]model.Amount) {
-	queues, users := make(holdings), make(holdings)
-	for t, a := range allocated {
-		queues.add(holding{t.Queue, int64(a.Cores), a.MemoryMiB})
-		users.add(holding{cmp.Or(t.User, "unknown"), int64(a.Cores), a.MemoryMiB})
-	}
-	u.queues, u.users = queues.largest(), users.largest()
-}
-
-// holdings sums holdings by name.
-type holdings map[string]holding
-
-func (m holdings) add(h holding) {
-	m[h.name] = holding{h.name, m[h.name].cores + h.cores, m[h.name].memoryMiB + h.memoryMiB}
-}
-
-// largest returns at most maxBands holdings, sorted by name. If it has to merge those with the fewest
-// cores, the last one is others.
-func (m holdings) largest() []holding {
-	var list []holding
-	for _, h := range m {
-		if h.name != others {
-			list = append(list, h)
+// MarshalJSON implements json.Marshaler. It keeps two decimals, so that the page stays small.
+func (c column) MarshalJSON() ([]byte, error) {
+	out := []byte{'['}
+	for i, v := range c {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		if v == model.Unmeasured {
+			out = append(out, "null"...)
+		} else {
+			out = strconv.AppendFloat(out, math.Round(v*100)/100, 'f', -1, 64)
 		}
 	}
-	slices.SortFunc(list, func(a, b holding) int {
-		return cmp.Or(cmp.Compare(b.cores, a.cores), cmp.Compare(a.name, b.name))
+	return append(out, ']'), nil
+}
+
+// resourceColumns is an api.Gauge over time. A chart omits the columns that do not apply to it.
+type resourceColumns struct {
+	Offered   column `json:"offered,omitempty"`
+	Allocated column `json:"allocated,omitempty"`
+	Used      column `json:"used"`
+	Peak      column `json:"peak"`
+}
+
+func (c *resourceColumns) add(g api.Gauge) {
+	c.Offered, c.Allocated = append(c.Offered, g.Offered), append(c.Allocated, g.Allocated)
+	c.Used, c.Peak = append(c.Used, g.Used), append(c.Peak, g.Peak)
+}
+
+// useColumns is what the charts of the cluster and of a job have in common.
+type useColumns struct {
+	// Seconds has the Unix time at which each period starts, and then the end of the last one.
+	Seconds   []float64       `json:"seconds"`
+	Cores     resourceColumns `json:"cores"`
+	MemoryMiB resourceColumns `json:"memory_mib"`
+}
+
+// useColumnsOf converts a series whose last period lasts until end.
+func useColumnsOf(points []api.Point, end time.Time) useColumns {
+	var c useColumns
+	if len(points) == 0 {
+		return c
+	}
+	for _, p := range points {
+		c.Seconds = append(c.Seconds, unixSeconds(time.UnixMilli(p.StartMs)))
+		c.Cores.add(p.Cores)
+		c.MemoryMiB.add(p.MemoryMiB)
+	}
+	// The times come from the clocks of different masters, so end may be too early.
+	c.Seconds = append(c.Seconds, max(unixSeconds(end), slices.Max(c.Seconds)+1))
+	return c
+}
+
+func anyMeasured(points []api.Point) bool {
+	return slices.ContainsFunc(points, func(p api.Point) bool {
+		return p.Cores.Used != model.Unmeasured || p.MemoryMiB.Used != model.Unmeasured
 	})
-	rest, merged := m[others]
-	if merged || len(list) > maxBands {
-		keep := min(len(list), maxBands-1)
-		for _, h := range list[keep:] {
-			rest = holding{others, rest.cores + h.cores, rest.memoryMiB + h.memoryMiB}
-		}
-		list, merged = list[:keep], true
-	}
-	slices.SortFunc(list, func(a, b holding) int { return cmp.Compare(a.name, b.name) })
-	if merged {
-		list = append(list, rest)
-	}
-	return slices.Clone(list) // drops the spare capacity
 }
 
-// UsageHistory keeps a day of samples in memory. It is safe for concurrent use.
-type UsageHistory struct {
-	sample func() Usage
+// clusterChart is the input of the template clusterchart, and of charts.js.
+type clusterChart struct {
+	useColumns
+	Bands []band `json:"bands,omitempty"` // stacked, from the bottom
 
-	mu      sync.Mutex
-	samples []Usage // oldest first
-}
-
-// NewUsageHistory returns an empty history that calls sample to measure the cluster.
-func NewUsageHistory(sample func() Usage) *UsageHistory { return &UsageHistory{sample: sample} }
-
-// Run takes samples until ctx is canceled, and then returns nil.
-func (u *UsageHistory) Run(ctx context.Context) error {
-	tick := time.NewTicker(usageInterval)
-	defer tick.Stop()
-	for {
-		u.add(u.sample())
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-	}
-}
-
-func (u *UsageHistory) add(s Usage) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if n := len(u.samples); n > 0 {
-		if last := &u.samples[n-1]; slices.Equal(s.queues, last.queues) && slices.Equal(s.users, last.users) {
-			s.queues, s.users = last.queues, last.users
-		}
-	}
-	// If the wall clock was set back, drop the samples that are now in the future.
-	u.samples = append(u.samples[:u.indexAt(s.At)], s)
-	u.samples = u.samples[max(0, len(u.samples)-maxUsageSamples):]
-}
-
-// indexAt returns the index of the first sample that is not before t.
-func (u *UsageHistory) indexAt(t time.Time) int {
-	i, _ := slices.BinarySearchFunc(u.samples, t, func(s Usage, t time.Time) int {
-		return s.At.Round(0).Compare(t.Round(0)) // Round strips the monotonic reading
-	})
-	return i
-}
-
-// usageChart holds parallel columns for charts.js.
-type usageChart struct {
-	Seconds            []float64 `json:"seconds"` // Unix time
-	Cores              []float64 `json:"cores"`
-	CoresAllocated     []float64 `json:"cores_allocated"`
-	MemoryMiB          []float64 `json:"memory_mib"`
-	MemoryAllocatedMiB []float64 `json:"memory_allocated_mib"`
-	Bands              []band    `json:"bands"` // stacked, from the bottom
-
-	// Window is the chosen one of Windows. Covered is shorter if the master started within it.
+	// Window is the chosen one of Windows. Covered is set if the series is much shorter.
 	Window  string   `json:"-"`
 	Windows []string `json:"-"`
 	Covered string   `json:"-"`
@@ -137,43 +88,24 @@ type usageChart struct {
 
 // band is the allocation of one queue or user over time.
 type band struct {
-	Name      string    `json:"name"`
-	Cores     []float64 `json:"cores"`
-	MemoryMiB []float64 `json:"memory_mib"`
+	Name      string `json:"name"`
+	Cores     column `json:"cores"`
+	MemoryMiB column `json:"memory_mib"`
 }
 
-// usageChart returns the chart for the request's parameter window.
-func (h *Handler) usageChart(r *http.Request, split func(*Usage) []holding) usageChart {
+// clusterChart returns the chart for the request's parameter window. If split is not nil, the chart has a band for
+// each of the largest holdings that it returns.
+func (h *Handler) clusterChart(r *http.Request, s *Snapshot, split func(api.Point) []api.Holding) clusterChart {
 	windows := []string{"15m", "2h", "24h"}
 	chosen := windows[max(0, slices.Index(windows, r.URL.Query().Get("window")))]
 	window, _ := time.ParseDuration(chosen)
-	c := h.cfg.Usage.chart(window, split)
-	c.Window, c.Windows = chosen, windows
-	covered := time.Duration(c.Seconds[len(c.Seconds)-1]-c.Seconds[0]) * time.Second
-	if covered < window-2*usageInterval {
+	points := h.cfg.Source.ClusterSeries(window)
+	c := clusterChart{useColumns: useColumnsOf(points, s.Taken), Window: chosen, Windows: windows}
+	if len(points) == 0 {
+		return c
+	}
+	if covered := s.Taken.Sub(time.UnixMilli(points[0].StartMs)); covered < window*9/10 {
 		c.Covered = span(covered)
-	}
-	return c
-}
-
-// chart averages the samples of the last window into about usagePoints points, and appends the
-// present. If split is not nil, the chart has a band for each of the largest holdings that it returns.
-func (u *UsageHistory) chart(window time.Duration, split func(*Usage) []holding) usageChart {
-	now, step := u.sample(), window/usagePoints
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	var points [][]Usage
-	for rest := u.samples[u.indexAt(now.At.Add(-window)):u.indexAt(now.At)]; len(rest) > 0; {
-		n, end := 1, rest[0].At.Truncate(step).Add(step)
-		for n < len(rest) && rest[n].At.Before(end) {
-			n++
-		}
-		points, rest = append(points, rest[:n]), rest[n:]
-	}
-	points = append(points, []Usage{now})
-	var c usageChart
-	for _, samples := range points {
-		c.addMean(samples)
 	}
 	if split != nil {
 		c.Bands = bandsOf(points, split)
@@ -181,48 +113,43 @@ func (u *UsageHistory) chart(window time.Duration, split func(*Usage) []holding)
 	return c
 }
 
-func (c *usageChart) addMean(samples []Usage) {
-	var sum Usage
-	for _, s := range samples {
-		sum.Cores, sum.CoresAllocated = sum.Cores+s.Cores, sum.CoresAllocated+s.CoresAllocated
-		sum.MemoryMiB, sum.MemoryAllocatedMiB = sum.MemoryMiB+s.MemoryMiB, sum.MemoryAllocatedMiB+s.MemoryAllocatedMiB
-	}
-	n := len(samples)
-	c.Seconds = append(c.Seconds, unixSeconds(samples[0].At))
-	c.Cores = append(c.Cores, mean(sum.Cores, n))
-	c.CoresAllocated = append(c.CoresAllocated, mean(sum.CoresAllocated, n))
-	c.MemoryMiB = append(c.MemoryMiB, mean(sum.MemoryMiB, n))
-	c.MemoryAllocatedMiB = append(c.MemoryAllocatedMiB, mean(sum.MemoryAllocatedMiB, n))
-}
-
-// bandsOf averages the holdings in the samples of each point.
-func bandsOf(points [][]Usage, split func(*Usage) []holding) []band {
-	total, sums := make(holdings), make([]holdings, len(points))
-	for i, samples := range points {
-		sums[i] = make(holdings)
-		for j := range samples {
-			for _, h := range split(&samples[j]) {
-				sums[i].add(h)
-				total.add(h)
-			}
+// bandsOf returns at most maxBands bands, sorted by name. If it has to merge those with the fewest cores over all
+// points, the last one is api.OtherHoldings.
+func bandsOf(points []api.Point, split func(api.Point) []api.Holding) []band {
+	cores := make(map[string]int64)
+	for _, p := range points {
+		for _, h := range split(p) {
+			cores[h.Name] += h.Cores
 		}
 	}
-	bands := []band{}
-	for _, h := range total.largest() {
-		bands = append(bands, band{h.name, make([]float64, len(points)), make([]float64, len(points))})
+	_, merged := cores[api.OtherHoldings]
+	delete(cores, api.OtherHoldings)
+	names := slices.SortedFunc(maps.Keys(cores), func(a, b string) int {
+		return cmp.Or(cmp.Compare(cores[b], cores[a]), cmp.Compare(a, b))
+	})
+	merged = merged || len(names) > maxBands
+	if merged {
+		names = names[:min(len(names), maxBands-1)]
 	}
-	for i, sum := range sums {
-		for name, h := range sum {
-			// The band of the others is last.
-			at := slices.IndexFunc(bands, func(b band) bool { return b.Name == name || b.Name == others })
-			bands[at].Cores[i] += mean(h.cores, len(points[i]))
-			bands[at].MemoryMiB[i] += mean(h.memoryMiB, len(points[i]))
+	slices.Sort(names)
+	if merged {
+		names = append(names, api.OtherHoldings)
+	}
+	bands := make([]band, len(names))
+	for i, name := range names {
+		bands[i] = band{cmp.Or(name, "unknown"), make(column, len(points)), make(column, len(points))}
+	}
+	for i, p := range points {
+		for _, h := range split(p) {
+			at := slices.Index(names, h.Name)
+			if at < 0 {
+				at = len(names) - 1
+			}
+			bands[at].Cores[i] += float64(h.Cores)
+			bands[at].MemoryMiB[i] += float64(h.MemoryMiB)
 		}
 	}
 	return bands
 }
-
-// mean has one decimal, to keep the page small.
-func mean(total int64, n int) float64 { return math.Round(float64(total)*10/float64(n)) / 10 }
 
 func unixSeconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }

@@ -1,70 +1,86 @@
 package web
 
 import (
-	"context"
+	"encoding/json"
 	"fmt"
+	"html"
+	"regexp"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/leaktest"
 )
 
-func TestUsageHistory_BoundedAndAveraged(t *testing.T) {
-	leaktest.Bubble(t, func(t *testing.T) {
-		began := time.Now()
-		u := NewUsageHistory(func() Usage {
-			return Usage{At: time.Now(), Cores: 8, CoresAllocated: int64(time.Since(began)/usageInterval) % 2 * 8}
-		})
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Hour+time.Second)
-		defer cancel()
-		if err := u.Run(ctx); err != nil || len(u.samples) != maxUsageSamples {
-			t.Fatalf("got %d samples, error %v; want %d", len(u.samples), err, maxUsageSamples)
-		}
-		if c := u.chart(24*time.Hour, nil); len(c.Seconds) > usagePoints+2 || c.CoresAllocated[1] != 4 || c.Cores[1] != 8 {
-			t.Errorf("a day: got %d points, %v of %v cores; want about %d points, 4 of 8", len(c.Seconds), c.CoresAllocated[1], c.Cores[1], usagePoints)
-		}
-		if diff := cmp.Diff([]float64{0, 8, 0, 0}, u.chart(15*time.Second, nil).CoresAllocated); diff != "" {
-			t.Errorf("three samples and the present (-want +got):\n%s", diff)
-		}
-	})
+// chartData returns the fields of the JSON that a page has for charts.js.
+func chartData(t *testing.T, page, source string) map[string]string {
+	t.Helper()
+	m := regexp.MustCompile(`data-live="` + source + `" data-json="([^"]*)"`).FindStringSubmatch(page)
+	if m == nil {
+		t.Fatalf("the page has no data for the chart %s", source)
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(html.UnescapeString(m[1])), &fields); err != nil {
+		t.Fatal(err)
+	}
+	out := make(map[string]string)
+	for name, text := range fields {
+		out[name] = string(text)
+	}
+	return out
 }
 
-func TestUsageHistory_ClockSetBack(t *testing.T) {
-	u := NewUsageHistory(func() Usage { return Usage{At: time.Unix(120, 0)} })
-	for _, at := range []int64{100, 200, 300, 110} {
-		u.add(Usage{At: time.Unix(at, 0)})
-	}
-	if diff := cmp.Diff([]float64{100, 110, 120}, u.chart(time.Minute, nil).Seconds); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
-	}
+// pointAt returns a period that starts some time before the snapshot. It has g for every resource.
+func pointAt(s *fakeSource, ago time.Duration, g api.Gauge) api.Point {
+	return api.Point{StartMs: s.snap.Taken.Add(-ago).UnixMilli(), Cores: g, MemoryMiB: g, DiskMiB: g}
 }
 
-// usersFrom returns a sample in which each user uN, for N from first to last, holds N cores.
-func usersFrom(at int64, first, last int) Usage {
-	held := make(map[model.Tenant]model.Amount)
+func TestClusterChart_KeepsPeaksAndLeavesGaps(t *testing.T) {
+	t.Parallel()
+	const none = model.Unmeasured
+	s := newFake()
+	wants(t, get(t, handlerOf(s), "/?window=24h"), "There are no measurements of the last 24h yet.")
+	s.clusterSeries = []api.Point{
+		pointAt(s, 25*time.Minute, api.Gauge{Offered: 96, Allocated: 96, Used: 20.004, Peak: 95}),
+		pointAt(s, 20*time.Minute, api.Gauge{Offered: none, Allocated: none, Used: none, Peak: none}),
+		pointAt(s, 10*time.Minute, api.Gauge{Offered: 96, Allocated: 8, Used: none, Peak: none}),
+		pointAt(s, 5*time.Minute, api.Gauge{Offered: 96}),
+	}
+	page := get(t, handlerOf(s), "/?window=24h")
+	wants(t, page, "Measurements began 25 min 0 s ago.")
+	lacks(t, page, "Utilization")
+	data := chartData(t, page, "usage")
+	want := `{"offered":[96,null,96,96],"allocated":[96,null,8,0],"used":[20,null,null,0],"peak":[95,null,null,0]}`
+	if data["cores"] != want || data["memory_mib"] != want {
+		t.Errorf("got cores %s and memory %s, want %s", data["cores"], data["memory_mib"], want)
+	}
+	if want := "[1796038500,1796038800,1796039400,1796039700,1796040000]"; data["seconds"] != want {
+		t.Errorf("got the times %s, want %s", data["seconds"], want)
+	}
+	lacks(t, get(t, handlerOf(s), "/?window=15m"), "Measurements began")
+}
+
+// usersFrom returns a period in which each user uN, for N from first to last, holds N cores.
+func usersFrom(s *fakeSource, ago time.Duration, first, last int64) api.Point {
+	p := pointAt(s, ago, api.Gauge{})
 	for n := first; n <= last; n++ {
-		held[model.Tenant{Queue: "etl", User: fmt.Sprintf("u%02d", n)}] = model.Amount{Cores: n, MemoryMiB: 1}
+		p.Users = append(p.Users, api.Holding{Name: fmt.Sprintf("u%02d", n), Cores: n, MemoryMiB: 1})
+		p.Cores.Allocated += float64(n)
 	}
-	u := Usage{At: time.Unix(at, 0)}
-	u.Attribute(held)
-	return u
+	p.Queues = []api.Holding{{Name: "etl", Cores: int64(p.Cores.Allocated)}}
+	return p
 }
 
-func TestUsageHistory_MergesSmallBands(t *testing.T) {
-	u := NewUsageHistory(func() Usage { return usersFrom(120, 20, 21) })
-	u.add(usersFrom(100, 1, 10))
-	u.add(usersFrom(110, 1, 10))
-	if a, b := u.samples[0].users, u.samples[1].users; len(a) != maxBands || &a[0] != &b[0] {
-		t.Errorf("got samples %v and %v, want one shared list of %d", a, b, maxBands)
-	}
+func TestClusterChart_MergesSmallBands(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	points := []api.Point{usersFrom(s, 3*time.Minute, 4, 10), usersFrom(s, 2*time.Minute, 4, 10), usersFrom(s, time.Minute, 20, 21)}
+	points[0].Users = append(points[0].Users, api.Holding{Name: api.OtherHoldings, Cores: 6})
 	got := ""
-	for _, b := range u.chart(time.Minute, func(u *Usage) []holding { return u.users }).Bands {
+	for _, b := range bandsOf(points, func(p api.Point) []api.Holding { return p.Users }) {
 		got += fmt.Sprint(b.Name, b.Cores, " ")
 	}
-	want := "u06[6 6 0] u07[7 7 0] u08[8 8 0] u09[9 9 0] u10[10 10 0] u20[0 0 20] u21[0 0 21] (others)[15 15 0] "
+	want := "u06[6 6 0] u07[7 7 0] u08[8 8 0] u09[9 9 0] u10[10 10 0] u20[0 0 20] u21[0 0 21] (others)[15 9 0] "
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -166,36 +166,6 @@ func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 	}
 }
 
-// Usage sums the offers and allocations of the workers, and the allocations by queue and user. It is
-// much cheaper than Snapshot.
-func (s *WebSource) Usage() web.Usage {
-	v := s.View()
-	u := web.Usage{At: s.Wall()}
-	v.At(v.Tick()).PresentWorkers(func(w *model.Worker, used model.Usage) bool {
-		u.Cores += int64(w.Offer.Cores)
-		u.CoresAllocated += int64(used.Cores)
-		u.MemoryMiB += w.Offer.MemoryMiB
-		u.MemoryAllocatedMiB += used.MemoryMiB
-		return true
-	})
-	held := make(map[model.Tenant]model.Amount)
-	v.ActiveApps(func(a *model.App) bool {
-		if a.CoresGranted > 0 {
-			granted := model.Amount{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB}
-			held[a.Tenant()] = held[a.Tenant()].Plus(1, granted)
-		}
-		return true
-	})
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		if !d.State.Queued() {
-			held[d.Tenant()] = held[d.Tenant()].Plus(1, model.Amount{Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB})
-		}
-		return true
-	})
-	u.Attribute(held)
-	return u
-}
-
 // JobSeries returns what a job was allocated and used over its life.
 func (s *WebSource) JobSeries(id model.AppID) []api.Point { return s.Views.Stats.JobSeries(id) }
 

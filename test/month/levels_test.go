@@ -51,7 +51,7 @@ func limits() census {
 func exercised() []string {
 	return []string{
 		"fsm.state.history", "fsm.state.gone", "outlier.Detector.users", "preempt.Planner.lastReservedTick",
-		"uploads.Store.files", "fetch.Cache.checks", "web.UsageHistory.samples", "series of hearth_user_share",
+		"uploads.Store.files", "fetch.Cache.checks", "series of hearth_user_share",
 		"files in master/archive", "files in master/uploads", "files in work/app-*", "files in work/artifacts",
 	}
 }

@@ -36,7 +36,6 @@ type stores struct {
 	registry   *prometheus.Registry
 	activity   *web.Activity
 	board      *web.SnapshotCache
-	usage      *web.UsageHistory
 	node       node
 }
 
@@ -62,27 +61,13 @@ func newStores(m *master, dir string) *stores {
 		ID: masterID, View: m.View, Node: s.node, Gossip: s.node, Alarms: health.NewAlarms(log, time.Now),
 		GRPCAddr: func(model.MasterID) string { return "master:7070" },
 	}}
-	s.board, s.usage = web.NewSnapshotCache(source.Snapshot), web.NewUsageHistory(hourly(source.Usage))
+	s.board = web.NewSnapshotCache(source.Snapshot)
 	s.registry = prometheus.NewRegistry()
 	s.activity = web.NewActivity(s.registry, func() []string { return m.View().Settings().QueueNames() })
 	web.RegisterCluster(s.registry, s.board, func() web.Node { return web.Node{RaftState: "leader", Leading: true} }, log)
 
 	m.t.Cleanup(start(m.t, s.uploads.Run))
-	m.t.Cleanup(start(m.t, s.usage.Run))
 	return s
-}
-
-// hourly repeats each sample for an hour. Taking half a million would double the test's time.
-func hourly(sample func() web.Usage) func() web.Usage {
-	var last web.Usage
-	return func() web.Usage {
-		if time.Since(last.At) >= time.Hour {
-			last = sample()
-		}
-		repeated := last
-		repeated.At = time.Now()
-		return repeated
-	}
 }
 
 // whyNotSweep limits the sweeps of the uploads to those of startSweeps.
@@ -113,7 +98,7 @@ func (s *stores) count(c census) {
 		c["series of "+f.GetName()] = len(f.GetMetric())
 		c["series"] += len(f.GetMetric())
 	}
-	c.countMemory(s.archive, s.uploads, s.activity, s.board, s.usage)
+	c.countMemory(s.archive, s.uploads, s.activity, s.board)
 	c.countFiles(t, "master", s.dataDir)
 }
 

@@ -92,10 +92,12 @@ func TestWeb_Browser(t *testing.T) {
 		`document.getElementById(%[1]q).textContent.includes("seen <live>")`, app))
 	b.Until(t, "the waiting one has a reason", fmt.Sprintf(
 		`!!document.getElementById(%q)?.nextElementSibling?.querySelector("p.note")?.textContent.includes("largest worker")`, huge))
-	b.Until(t, "the charts have the allocation", `(d => d.cores_allocated.at(-1) === 3 && d.cores.at(-1) === 8 && d.memory_allocated_mib.at(-1) === 6144)(
-		JSON.parse(document.querySelector('[data-live="usage"]').dataset.json))`)
-	painted(t, b, "cores", "ember")
-	painted(t, b, "memory", "ember")
+	b.Until(t, "the charts have the allocation and the use", `(d => !!d.seconds && d.cores.allocated.at(-1) === 3 && d.cores.offered.at(-1) === 8 &&
+		d.memory_mib.allocated.at(-1) === 6144 && d.memory_mib.used.at(-1) > 0)(JSON.parse(document.querySelector('[data-live="usage"]').dataset.json))`)
+	for _, chart := range []string{"cores", "memory"} {
+		painted(t, b, chart, "busy")  // allocated
+		painted(t, b, chart, "ember") // used
+	}
 	shots(t, b, "overview")
 	if leader := c.Leader(t); leader != shown {
 		leader.Proc.Kill9(t)
@@ -124,6 +126,9 @@ func TestWeb_Browser(t *testing.T) {
 	b.Open(t, site+"/apps/"+string(app), "table.rows")
 	painted(t, b, "timeline", "good")
 	painted(t, b, "timeline", "calm") // the executors that the drain replaced
+	painted(t, b, "memory", "busy")
+	painted(t, b, "memory", "ember")
+	b.Until(t, "the job's chart has a summary", `/^Used .* MiB on average.* Allocated up to/.test(document.getElementById("jobchart-memory").textContent)`)
 	shots(t, b, "app")
 
 	b.Open(t, site+"/queues", "table.rows")
