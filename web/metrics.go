@@ -65,7 +65,7 @@ type collector struct {
 
 // RegisterCluster exports the gauges of a master.
 func RegisterCluster(reg *prometheus.Registry, cache *SnapshotCache, node func() Node, log hclog.Logger) {
-	gauges := slices.Concat(nodeGauges(), clusterGauges(), sharingGauges())
+	gauges := slices.Concat(nodeGauges(), clusterGauges(), sharingGauges(), usedGauges())
 	reg.MustRegister(&collector{log: log, cache: cache, node: node, gauges: gauges})
 }
 
@@ -192,11 +192,11 @@ func clusterGauges() []gauge {
 			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, causes, s.Causes) }),
 		single("hearth_cores", "Cores offered by workers that are not DEAD or LEFT.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Cores) }),
-		single("hearth_cores_allocated", "Cores allocated to executors.",
+		single("hearth_cores_allocated", "Cores allocated to executors and drivers.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().CoresAllocated) }),
 		single("hearth_memory_bytes", "Memory offered by workers that are not DEAD or LEFT.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Memory) * (1 << 20) }),
-		single("hearth_memory_allocated_bytes", "Memory allocated to executors.",
+		single("hearth_memory_allocated_bytes", "Memory allocated to executors and drivers.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().MemoryAllocated) * (1 << 20) }),
 	}...)
 }

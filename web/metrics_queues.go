@@ -15,8 +15,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// maxLabelValues bounds the users and the executor sizes that get series of their own. Submitters
-// choose both. The others are summed in series with empty labels, which always exist.
+// maxLabelValues bounds the users, jobs and executor sizes that get series of their own. Submitters
+// choose them. The others are summed in series with empty labels, which always exist.
 const maxLabelValues = 100
 
 // labeledLoad is the load of a queue, or of a user in a queue.
@@ -57,7 +57,7 @@ func userLoads(v *api.QueuesView) []labeledLoad {
 		sum := others[l.labels[0]]
 		sum.Share, sum.FairShare = min(sum.Share+l.Share, 1), min(sum.FairShare+l.FairShare, 1)
 		sum.Allocated, sum.Waiting = plus(sum.Allocated, l.Allocated), plus(sum.Waiting, l.Waiting)
-		sum.WantsAll = sum.WantsAll || l.WantsAll
+		sum.Used, sum.WantsAll = sum.Used.Plus(l.Used), sum.WantsAll || l.WantsAll
 	}
 	for queue, sum := range others {
 		out = append(out, labeledLoad{[]string{queue, ""}, *sum})
@@ -76,29 +76,33 @@ func loadGauges(of string, labels []string, loads func(*api.QueuesView) []labele
 			}
 		})
 	}
-	amount := func(name, help string, value func(l api.LoadView) api.AmountView) gauge {
+	amount := func(name, help string, values func(l api.LoadView, offered api.AmountView) map[string]float64) gauge {
 		labels := append(slices.Clone(labels), "resource")
 		fullName := "hearth_" + of + name
 		description := fmt.Sprintf(help, of)
 		return family(fullName, description, labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
 			for _, l := range loads(&s.Queues) {
-				for resource, n := range byResource(value(l.LoadView), s.Queues.Total) {
-					set(n, append(slices.Clone(l.labels), resource)...)
-				}
+				setByResource(set, values(l.LoadView, s.Queues.Total), l.labels)
 			}
 		})
 	}
 	return []gauge{
-		scalar("_share", "Largest fraction of any resource that the %s uses, from 0 to 1.",
+		scalar("_share", "Largest fraction of any resource allocated to the %s, from 0 to 1.",
 			func(l api.LoadView) float64 { return l.Share }),
 		scalar("_fair_share", "Share that the fair policy would give the %s at the current demand.",
 			func(l api.LoadView) float64 { return l.FairShare }),
 		scalar("_wants_all", "1 if the %s has an application with neither a target nor a core limit.",
 			func(l api.LoadView) float64 { return bit(l.WantsAll) }),
-		amount("_used", "Resources of the %s's executors and drivers: cores, memory_bytes or a named resource.",
-			func(l api.LoadView) api.AmountView { return l.Allocated }),
+		amount("_allocated", "Resources allocated to the %s: cores, memory_bytes or a named resource.",
+			func(l api.LoadView, offered api.AmountView) map[string]float64 {
+				return byResource(l.Allocated, offered)
+			}),
+		amount("_used", "Resources that the %s uses: cores, memory_bytes or disk_bytes; absent if not measured.",
+			func(l api.LoadView, _ api.AmountView) map[string]float64 {
+				return usedByResource(l.Used, l.Allocated.Cores)
+			}),
 		amount("_waiting", "Resources that the %s waits for, except for applications that want all.",
-			func(l api.LoadView) api.AmountView { return l.Waiting }),
+			func(l api.LoadView, offered api.AmountView) map[string]float64 { return byResource(l.Waiting, offered) }),
 	}
 }
 
@@ -109,7 +113,7 @@ func byResource(a, offered api.AmountView) map[string]float64 {
 	for name := range offered.Resources {
 		out[name] = float64(a.Resources[name])
 	}
-	out["cores"], out["memory_bytes"] = float64(a.Cores), float64(a.MemoryMiB)*(1<<20)
+	out[resourceCores], out[resourceMemory] = float64(a.Cores), float64(a.MemoryMiB)*(1<<20)
 	return out
 }
 

@@ -142,6 +142,9 @@ func TestMetrics_BoundedCardinality(t *testing.T) {
 
 func TestMetrics_StableAcrossRoles(t *testing.T) {
 	s := newFake()
+	for i := range s.snap.Cluster.Workers {
+		s.snap.Cluster.Workers[i].Used = measured(1, 1)
+	}
 	role := follower()
 	reg, calls, activity := masterRegistry(s, func() Node { return role })
 	first := gather(t, reg)
@@ -256,7 +259,7 @@ func TestMetrics_Reference(t *testing.T) {
 	}
 	head, _, _ := strings.Cut(string(got), marker)
 	want := []byte(head + marker + "\n| Name | Type | Labels | Description |\n| --- | --- | --- | --- |\n")
-	reg, _, _ := masterRegistry(newFake(), leader)
+	reg, _, _ := masterRegistry(measuredFake(), leader)
 	families := gather(t, reg)
 	for _, name := range slices.Sorted(maps.Keys(families)) {
 		if !strings.HasPrefix(name, "hearth_") {
@@ -302,7 +305,7 @@ func TestAlerts_UseExistingMetrics(t *testing.T) {
 	checkQueries(t, exprs)
 
 	// promtool's tests make up their series, so only this catches a misspelled label value.
-	reg, _, _ := masterRegistry(newFake(), leader)
+	reg, _, _ := masterRegistry(measuredFake(), leader)
 	families := gather(t, reg)
 	for _, m := range regexp.MustCompile(`(hearth_\w+)\{\w+[=!]~?"([^"]+)"`).FindAllStringSubmatch(string(text), -1) {
 		for label := range strings.SplitSeq(m[2], "|") {
@@ -317,7 +320,7 @@ func TestAlerts_UseExistingMetrics(t *testing.T) {
 func checkQueries(t *testing.T, exprs [][]string) {
 	t.Helper()
 	docs := documentedMetrics(t)
-	reg, _, _ := masterRegistry(newFake(), leader)
+	reg, _, _ := masterRegistry(measuredFake(), leader)
 	families := gather(t, reg)
 	for _, e := range exprs {
 		names := regexp.MustCompile(`\b(?:hearth|go|process)_[a-z0-9_]+|\bup\b`).FindAllString(e[1], -1)

@@ -92,6 +92,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Launches fail because of a fault on a worker. Check its log.
+      - alert: HearthWorkersUnmeasured
+        # The minimum, because a master that has just started or is cut off has no recent samples.
+        expr: min by (job) (hearth_workers_unmeasured) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Some workers cannot measure what their processes use, so the sums are too low. Run hearth workers.
       - alert: HearthExecutorsStuck
         expr: max by (job) (hearth_executors{state="STUCK"}) > 0
         for: 5m

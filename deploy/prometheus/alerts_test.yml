@@ -13,6 +13,8 @@ tests:
       - {series: 'hearth_snapshots_total{job="hearth", instance="a", outcome="ok"}', values: 0+1x60}
       - {series: 'hearth_workers{job="hearth", instance="a", state="DEAD"}', values: 4x60}
       - {series: 'hearth_apps{job="hearth", instance="a", state="WAITING"}', values: 1x20 0 1x20 0x20}
+      - {series: 'hearth_workers_unmeasured{job="hearth", instance="a"}', values: 0x60}
+      - {series: 'hearth_workers_unmeasured{job="hearth", instance="b"}', values: 2x60}
       - {series: 'hearth_drivers_waiting{job="hearth", instance="a"}', values: 0x60}
       - {series: 'hearth_tls_certificate_not_after_timestamp_seconds{instance="no-tls"}', values: 0x60}
       - {series: 'hearth_tls_certificate_not_after_timestamp_seconds{instance="a"}', values: 9000000x60}
@@ -67,6 +69,7 @@ tests:
       - {series: 'hearth_executors{job="hearth", instance="a", state="STUCK"}', values: 1x40}
       - {series: 'hearth_apps{job="hearth", instance="a", state="WAITING"}', values: 1x40}
       - {series: 'hearth_drivers_waiting{job="hearth", instance="a"}', values: 0x40}
+      - {series: 'hearth_workers_unmeasured{job="hearth", instance="a"}', values: 1x40}
       - {series: 'hearth_worker_session{instance="w"}', values: 0x40}
       - {series: 'hearth_worker_fault{instance="w"}', values: 1x40}
       - {series: 'hearth_alarms{job="hearth", instance="a", kind="WORKER_UNHEALTHY"}', values: 1x40}
@@ -88,6 +91,7 @@ tests:
           - {labels: '{alertname="HearthWorkerDisconnected"}', value: 1}
           - {labels: '{alertname="HearthWorkerUnhealthy"}', value: 2}
           - {labels: '{alertname="HearthWorkerCannotLaunch"}', value: 1}
+          - {labels: '{alertname="HearthWorkersUnmeasured"}', value: 1}
           - {labels: '{alertname="HearthExecutorsStuck"}', value: 1}
           - {labels: '{alertname="HearthApplicationsWaiting"}', value: 1}
           - {labels: '{alertname="HearthDaemonDown"}', value: 1}
