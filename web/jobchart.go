@@ -46,11 +46,12 @@ func (c jobChart) Has(kind string) bool {
 
 // jobChart charts what a job has used over its whole life. job must include its executors.
 func (h *Handler) jobChart(job api.AppView, s *Snapshot) jobChart {
-	points := h.cfg.Source.JobSeries(job.ID)
+	points := h.cfg.Source.JobSeries(cmp.Or(job.Driver.Owner(), job.ID))
 	end := timeOr(job.EndedAt, s.Taken)
 	if !anyMeasured(points) {
 		return jobChart{Missing: whyNoChart(job, end)}
 	}
+	points = padded(points, timeOr(job.StartedAt, end), end)
 	c := jobChart{useColumns: useColumnsOf(points, end)}
 	for _, p := range points {
 		c.DiskMiB.add(p.DiskMiB)
@@ -78,7 +79,7 @@ func whyNoChart(job api.AppView, end time.Time) string {
 		return fmt.Sprintf("There is no chart: %s.", strings.TrimSuffix(job.Used.Note, "."))
 	case !job.Terminal:
 		return fmt.Sprintf("There is no chart yet: workers measure running processes every %s.", interval)
-	case ran < 3*wire.StatsInterval:
+	case ran < sampleDelay:
 		return fmt.Sprintf("The job ran for %s, which is too short for a chart: workers measure every %s.",
 			span(ran), interval)
 	}

@@ -23,7 +23,7 @@ func TestQueuesPage_ChartHasEarlierSamples(t *testing.T) {
 	s := newFake()
 	s.clusterSeries = []api.Point{usersFrom(s, 90*time.Second, 1, 1), usersFrom(s, 5*time.Second, 2, 2)}
 	h := handlerOf(s)
-	wants(t, get(t, h, "/queues"), `band0">etl<`, "Measurements began 1 min 30 s ago", "used by all (mean)")
+	wants(t, get(t, h, "/queues"), `band0">etl<`, "Only the last 1 min 30 s are covered", "used by all (mean)")
 	wants(t, get(t, h, "/queues?by=user"), `band0">u01<`, `band1">u02<`, `href="/queues?by=user&amp;window=2h"`)
 	s.snap.Queues.Queues = s.snap.Queues.Queues[:1] // a single queue would be a single band
 	wants(t, get(t, handlerOf(s), "/queues"), `band0">u01<`)

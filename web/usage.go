@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // column has one value for each period of a chart. model.Unmeasured becomes null, which charts.js draws as a gap.
@@ -53,12 +54,9 @@ type useColumns struct {
 	MemoryMiB resourceColumns `json:"memory_mib"`
 }
 
-// useColumnsOf converts a series whose last period lasts until end.
+// useColumnsOf converts a series whose last period lasts until end. It must not be empty.
 func useColumnsOf(points []api.Point, end time.Time) useColumns {
 	var c useColumns
-	if len(points) == 0 {
-		return c
-	}
 	for _, p := range points {
 		c.Seconds = append(c.Seconds, unixSeconds(time.UnixMilli(p.StartMs)))
 		c.Cores.add(p.Cores)
@@ -67,6 +65,33 @@ func useColumnsOf(points []api.Point, end time.Time) useColumns {
 	// The times come from the clocks of different masters, so end may be too early.
 	c.Seconds = append(c.Seconds, max(unixSeconds(end), slices.Max(c.Seconds)+1))
 	return c
+}
+
+// sampleDelay is how long the first or the next sample may take without counting as a gap.
+const sampleDelay = 3 * wire.StatsInterval
+
+// padded adds gaps to a series that starts long after start or stops long before end. Otherwise a chart would omit
+// the first part, and stretch the last period over the second.
+func padded(points []api.Point, start, end time.Time) []api.Point {
+	if len(points) < 2 { // the length of a period is unknown
+		return points
+	}
+	gapAt := func(ms int64) []api.Point {
+		const none = model.Unmeasured
+		g := api.Gauge{Offered: none, Allocated: none, Used: none, Peak: none}
+		return []api.Point{{StartMs: ms, Cores: g, MemoryMiB: g, DiskMiB: g}}
+	}
+	stepMs := int64(math.MaxInt64)
+	for i, p := range points[1:] {
+		stepMs = min(stepMs, p.StartMs-points[i].StartMs)
+	}
+	if stopMs := points[len(points)-1].StartMs + stepMs; end.Sub(time.UnixMilli(stopMs)) > sampleDelay {
+		points = slices.Concat(points, gapAt(stopMs))
+	}
+	if time.UnixMilli(points[0].StartMs).Sub(start) > sampleDelay {
+		points = slices.Concat(gapAt(start.UnixMilli()), points)
+	}
+	return points
 }
 
 func anyMeasured(points []api.Point) bool {
@@ -99,14 +124,17 @@ func (h *Handler) clusterChart(r *http.Request, s *Snapshot, split func(api.Poin
 	windows := []string{"15m", "2h", "24h"}
 	chosen := windows[max(0, slices.Index(windows, r.URL.Query().Get("window")))]
 	window, _ := time.ParseDuration(chosen)
+	c := clusterChart{Window: chosen, Windows: windows}
 	points := h.cfg.Source.ClusterSeries(window)
-	c := clusterChart{useColumns: useColumnsOf(points, s.Taken), Window: chosen, Windows: windows}
 	if len(points) == 0 {
 		return c
 	}
-	if covered := s.Taken.Sub(time.UnixMilli(points[0].StartMs)); covered < window*9/10 {
+	start := time.UnixMilli(points[0].StartMs)
+	if covered := s.Taken.Sub(start); covered < window*9/10 {
 		c.Covered = span(covered)
 	}
+	points = padded(points, start, s.Taken)
+	c.useColumns = useColumnsOf(points, s.Taken)
 	if split != nil {
 		c.Bands = bandsOf(points, split)
 	}

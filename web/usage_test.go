@@ -47,7 +47,7 @@ func TestClusterChart_KeepsPeaksAndLeavesGaps(t *testing.T) {
 		pointAt(s, 5*time.Minute, api.Gauge{Offered: 96}),
 	}
 	page := get(t, handlerOf(s), "/?window=24h")
-	wants(t, page, "Measurements began 25 min 0 s ago.")
+	wants(t, page, "Only the last 25 min 0 s are covered")
 	lacks(t, page, "Utilization")
 	data := chartData(t, page, "usage")
 	want := `{"offered":[96,null,96,96],"allocated":[96,null,8,0],"used":[20,null,null,0],"peak":[95,null,null,0]}`
@@ -57,7 +57,7 @@ func TestClusterChart_KeepsPeaksAndLeavesGaps(t *testing.T) {
 	if want := "[1796038500,1796038800,1796039400,1796039700,1796040000]"; data["seconds"] != want {
 		t.Errorf("got the times %s, want %s", data["seconds"], want)
 	}
-	lacks(t, get(t, handlerOf(s), "/?window=15m"), "Measurements began")
+	lacks(t, get(t, handlerOf(s), "/?window=15m"), "Only the last")
 }
 
 // usersFrom returns a period in which each user uN, for N from first to last, holds N cores.
