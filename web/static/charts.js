@@ -78,7 +78,7 @@
       options: {
         height: 164,
         scales: { y: { range: [0, (top / size) * 1.05] } },
-        axes: [timeAxis(), axis({ size: name ? 76 : 52, space: 24, values: (u, ticks) => ticks.map((n) => round(n) + name) })],
+        axes: [timeAxis(), axis({ size: 72, space: 24, values: (u, ticks) => ticks.map((n) => round(n) + name) })],
         series: [{}, ...layers.map(({ values, ...series }) => ({ ...series, points: { show: false } }))],
       },
     };
@@ -113,20 +113,23 @@
     };
   }
 
-  // marked adds a job's failures and preemptions above a chart, and the periods in which it borrowed.
+  // marked adds a strip at the top of a job's chart, with its failures, its preemptions and the periods in
+  // which it borrowed. The strip is inside the plot, because only there does uPlot track the cursor.
   function marked(chart, seconds, marks = [], borrowed = []) {
     if (!chart.options) return chart;
     const times = [seconds[0], seconds.at(-1), ...marks.map((m) => m.at)];
     const symbols = {
-      failure: { tone: "bad", corners: [[0, -22], [5, -17], [0, -12], [-5, -17]] },
-      preemption: { tone: "warn", corners: [[-5, -11], [5, -11], [0, -2]] },
+      failure: { tone: "bad", corners: [[0, 0], [5, 5], [0, 10], [-5, 5]] },
+      preemption: { tone: "warn", corners: [[-5, 11], [5, 11], [0, 20]] },
     };
+    const strip = marks.length ? 26 : 0, highest = chart.options.scales.y.range[1]; // strip is in pixels
+    const plotHeight = chart.options.height - 52;
 
     function drawMarks(u) {
       const x = (t) => u.valToPos(t, "x", true), { top } = u.bbox, px = uPlot.pxRatio;
       u.ctx.fillStyle = color("band5");
       borrowed.forEach((mib, i) => {
-        if (mib > 0) u.ctx.fillRect(Math.floor(x(seconds[i])), top - 2 * px, Math.max(2 * px, Math.ceil(x(seconds[i + 1]) - x(seconds[i])) + 1), 5 * px);
+        if (mib > 0) u.ctx.fillRect(Math.floor(x(seconds[i])), top + (strip - 3) * px, Math.max(2 * px, Math.ceil(x(seconds[i + 1]) - x(seconds[i])) + 1), 5 * px);
       });
       for (const mark of marks) {
         const { tone, corners } = symbols[mark.kind];
@@ -142,7 +145,7 @@
     // A finger needs a wide target, so this takes the nearest mark of each kind.
     function marksAt(u) {
       const distance = (m) => Math.abs(u.valToPos(m.at, "x") - u.cursor.left);
-      const near = marks.filter((m) => distance(m) <= 10).sort((a, b) => distance(a) - distance(b));
+      const near = marks.filter((m) => distance(m) <= 12 && u.cursor.top <= strip + 12).sort((a, b) => distance(a) - distance(b));
       return Object.keys(symbols).flatMap((kind) => near.find((m) => m.kind === kind) ?? []);
     }
 
@@ -157,9 +160,8 @@
       },
       options: {
         ...chart.options,
-        height: chart.options.height + (marks.length ? 16 : 0),
-        padding: [marks.length ? 24 : 8, 32, 0, 0],
-        scales: { ...chart.options.scales, x: { range: [Math.min(...times), Math.max(...times)] } },
+        height: chart.options.height + strip,
+        scales: { x: { range: [Math.min(...times), Math.max(...times)] }, y: { range: [0, highest * (1 + strip / plotHeight)] } },
         hooks: { draw: [drawMarks] },
       },
     };
@@ -239,9 +241,9 @@
     if (!chart.options) return;
     box.style.minHeight = chart.options.height + "px"; // or the page would jump on each update
     plots.set(box, new uPlot({
-      padding: [8, 32, 0, 0],
       ...chart.options,
       width: box.clientWidth,
+      padding: [8, 32, 0, 0],
       legend: { show: false },
       cursor: { left, top, y: false, drag: { x: false }, points: { show: false } },
       hooks: { ...chart.options.hooks, setCursor: [(u) => show(u.cursor.left >= 0 ? chart.hover(u) : "")] },

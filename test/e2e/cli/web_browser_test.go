@@ -6,7 +6,9 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -126,9 +129,7 @@ func TestWeb_Browser(t *testing.T) {
 	b.Open(t, site+"/apps/"+string(app), "table.rows")
 	painted(t, b, "timeline", "good")
 	painted(t, b, "timeline", "calm") // the executors that the drain replaced
-	painted(t, b, "memory", "busy")
-	painted(t, b, "memory", "ember")
-	b.Until(t, "the job's chart has a summary", `/^Used .* MiB on average.* Allocated up to/.test(document.getElementById("jobchart-memory").textContent)`)
+	checkJobChart(t, c, b, app)
 	shots(t, b, "app")
 
 	b.Open(t, site+"/queues", "table.rows")
@@ -142,6 +143,32 @@ func TestWeb_Browser(t *testing.T) {
 
 	b.Press(t, "/logout", ".login")
 	b.Open(t, site+"/apps", ".login")
+}
+
+// checkJobChart kills an executor of the application whose page is open, and points at the mark that appears.
+func checkJobChart(t *testing.T, c *e2e.Cluster, b *browser.Browser, app model.AppID) {
+	t.Helper()
+	painted(t, b, "memory", "busy")
+	painted(t, b, "memory", "ember")
+	const text = `document.getElementById("jobchart-memory").textContent`
+	b.Until(t, "the job's chart has a summary", `/^Used .* MiB on average.* Allocated up to/.test(`+text+`)`)
+
+	executors := c.AwaitRunning(t, app, 3).Executors
+	victim := executors[slices.IndexFunc(executors, func(e api.ExecutorView) bool { return e.State == model.ExecutorRunning })]
+	if victim.PID <= 0 {
+		t.Fatalf("executor %d has no PID", victim.ID)
+	}
+	if err := syscall.Kill(victim.PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	painted(t, b, "memory", "bad")
+	b.Until(t, "the mark gives the reason", fmt.Sprintf(`(() => {
+		const { seconds, marks } = JSON.parse(document.querySelector('[data-live="jobchart"]').dataset.json);
+		const plot = document.querySelector('[data-chart="memory"] .u-over'), box = plot.getBoundingClientRect();
+		const part = Math.min(0.99, (marks.at(-1).at - seconds[0]) / (seconds.at(-1) - seconds[0]));
+		plot.dispatchEvent(new MouseEvent("mousemove", { clientX: box.left + part * box.width, clientY: box.top + 5, movementX: 1 }));
+		return /executor %d failed on .*SIGKILL/.test(%s);
+	})()`, victim.ID, text))
 }
 
 // showFailedDriver checks the page of a driver that has failed.
