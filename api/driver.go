@@ -34,7 +34,7 @@ type DriverView struct {
 	StartedAt     string         `json:"started_at"`
 	EndedAt       string         `json:"ended_at"`
 	Attempts      []ExecutorView `json:"attempts,omitempty"`
-	Apps          []model.AppID  `json:"apps"` // active applications
+	Apps          []model.AppID  `json:"apps"` // all that are on record, oldest first
 	ChangeIndex   uint64         `json:"change_index"`
 	// Evicted, CoreMs and MemoryMiBMs are as in AppView.
 	Evicted     bool          `json:"evicted"`

@@ -19,12 +19,17 @@ type HistoryRequest struct {
 	Before model.AppID
 	// Limit is the page size. 0 means MaxHistoryPage.
 	Limit int
-	// Merge adds the applications of a cluster-mode driver to the driver's record, if that matches too.
+	// Merge lists jobs. A cluster-mode driver and its applications are then one record, which appears when the
+	// driver has terminated. It has an application's state, and Name matches any of its names.
 	Merge bool
 }
 
 // Validate checks the state and the limit. Errors wrap ErrInvalid.
 func (r HistoryRequest) Validate() error {
+	if r.Merge && r.State != "" && !model.AppState(r.State).Terminal() {
+		final := slices.DeleteFunc(model.AppStates(), func(s model.AppState) bool { return !s.Terminal() })
+		return fmt.Errorf("%w: state %.64q: must be one of %v", model.ErrInvalid, r.State, final)
+	}
 	if r.State != "" && !model.AppState(r.State).Terminal() && !model.DriverState(r.State).Terminal() {
 		final := slices.DeleteFunc(model.DriverStates(), func(s model.DriverState) bool { return !s.Terminal() })
 		return fmt.Errorf("%w: state %.64q: must be one of %v",
@@ -76,4 +81,6 @@ type HistoryRecordView struct {
 	HistoryURL  string        `json:"history_url"` // as in AppView and DriverView
 	// Apps lists the applications that HistoryRequest.Merge has added to a driver, the latest first.
 	Apps []model.AppID `json:"apps,omitempty"`
+	// AppName is as in AppView.
+	AppName string `json:"app_name,omitempty"`
 }

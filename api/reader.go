@@ -121,6 +121,9 @@ func (r Reader) App(v AppView) AppView {
 	v.Reason, v.Executors = r.Reason(owner, v.Reason), r.executors(owner, v.Executors)
 	if !r.Sees(owner) {
 		v.UIURL, v.HistoryURL = "", ""
+		if v.ClusterDriver != nil {
+			v.ClusterDriver = new(r.Driver(*v.ClusterDriver))
+		}
 	}
 	return v
 }

@@ -115,8 +115,9 @@ type AppsResponse struct {
 type AppRequest struct {
 	ID     string // full ID or unique prefix
 	Strong bool   // read from the leader after a quorum check
-	// Merge describes a cluster-mode driver and its applications as one job, which has the driver's ID. Without
-	// it, the view is that of one application's record.
+	// Merge describes a cluster-mode driver and its applications as one job, which has the driver's ID. ID may then
+	// also be that of a driver, or the name of one of the caller's jobs. Without Merge, the view is that of one
+	// application's record.
 	Merge bool
 }
 

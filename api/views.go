@@ -188,7 +188,7 @@ type DrainView struct {
 	IdleOnly     bool  `json:"idle_only"`
 }
 
-// AppView is one application; Executors is filled by `hearth app ID` only.
+// AppView is one application, or one job; see AppRequest.Merge. Executors is filled by `hearth app ID` only.
 type AppView struct {
 	Version       int            `json:"version"`
 	ID            model.AppID    `json:"id"`
@@ -239,6 +239,8 @@ type AppView struct {
 	ClusterDriver *DriverView `json:"cluster_driver,omitempty"`
 	// AppName is the name of that driver's latest application, if it differs from Name.
 	AppName string `json:"app_name,omitempty"`
+	// Crashing is set for a supervised driver or a service that keeps failing; see model.Crashing.
+	Crashing bool `json:"crashing"`
 }
 
 // ExecutorView is one executor.

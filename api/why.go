@@ -22,7 +22,7 @@ type Why struct {
 	// Text is a one-line summary. It may be empty. After termination it is the outcome, which Reasons add to.
 	Text        string      `json:"text"`
 	Reasons     []WhyReason `json:"reasons"`
-	Wanted      int         `json:"wanted"` // executors over all profiles; -1 = as many as fit; 1 for a driver
+	Wanted      int         `json:"wanted"` // executors; -1 = as many as fit; 1 for a driver without applications
 	Live        int         `json:"live"`   // live executors
 	Cores       int         `json:"cores"`  // granted
 	SubmittedAt string      `json:"submitted_at"`
@@ -143,6 +143,8 @@ const (
 	WhyNext WhyCode = "NEXT"
 	// WhyFirstFailure names the process that failed first, and its host.
 	WhyFirstFailure WhyCode = "FIRST_FAILURE"
+	// WhyCrashing names the latest failure of a supervised driver that runs again; see model.Crashing.
+	WhyCrashing WhyCode = "CRASHING"
 	// WhyTaskFailed names a Spark executor in which a task failed, and its host.
 	WhyTaskFailed WhyCode = "TASK_FAILED"
 	// WhyStrandedOutput names a Spark executor that wrote output where its driver cannot see it, and its host.
@@ -159,8 +161,8 @@ const (
 	ResourceMemory = "memory_mib"
 )
 
-// WaitingView is the output of `hearth queue`: waiting drivers, then waiting applications, in
-// scheduling order.
+// WaitingView is the output of `hearth queue`. It has one entry for each job that waits for its driver or
+// for executors, in scheduling order.
 type WaitingView struct {
 	Version   int       `json:"version"`
 	Staleness Staleness `json:"staleness"`

@@ -2,6 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -65,7 +68,7 @@ func (c *Client) SetTargets(ctx context.Context, req api.SetTargetsRequest) erro
 		})
 }
 
-// Apps lists applications.
+// Apps lists applications, or with req.Merge jobs.
 func (c *Client) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
 	return read(ctx, c, "list applications", func(ctx context.Context, m rpc.MasterClient) (api.AppsResponse, error) {
 		return m.Apps(ctx, req)
@@ -79,14 +82,61 @@ func (c *Client) History(ctx context.Context, req api.HistoryRequest) (api.Histo
 	})
 }
 
-// App returns an application and its executors. If a replica does not have it, App checks with the
-// leader.
+// App returns an application and its executors, or with req.Merge a job. If a replica does not have it, App
+// checks with the leader. So it does for a name, which a replica that lags could take for an earlier job.
 func (c *Client) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
-	if req.Strong {
-		return c.strongApp(ctx, req.ID)
+	action, strong := "describe application ", c.strongApp
+	if req.Merge {
+		action, strong = "describe job ", c.strongJob
 	}
-	return getView(ctx, c, "describe application ", req.ID, c.strongApp,
-		func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) { return m.App(ctx, req) })
+	if req.Strong {
+		return strong(ctx, req.ID)
+	}
+	fromReplica := func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) { return m.App(ctx, req) }
+	if _, err := model.AppID(req.ID).Number(); err == nil || !req.Merge {
+		return getView(ctx, c, action, req.ID, strong, fromReplica)
+	}
+	view, err := read(ctx, c, action+req.ID, fromReplica)
+	if !definite(err) {
+		return view, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
+	defer cancel()
+	if current, strongErr := strong(ctx, req.ID); definite(strongErr) {
+		return current, strongErr
+	}
+	return view, err
+}
+
+// definite reports whether err is the result of a lookup, and not a failure to make it.
+func definite(err error) bool {
+	return err == nil || errors.Is(err, model.ErrNotFound) || errors.Is(err, model.ErrInvalid)
+}
+
+// Job returns a job: an application on its own, or a cluster-mode driver with its applications. id is the ID of
+// either, a unique prefix, or the name of one of the caller's jobs; see api.AppRequest.Merge.
+//
+// To a cluster-mode driver, each of its own applications is a job. It could otherwise not wait for one, or kill
+// one and go on.
+func (c *Client) Job(ctx context.Context, id string) (api.AppView, error) {
+	job, err := c.App(ctx, api.AppRequest{ID: id, Merge: true})
+	if err != nil || job.ClusterDriver == nil || job.ClusterDriver.ID != c.cfg.Driver {
+		return job, err
+	}
+	for _, app := range slices.Backward(job.ClusterDriver.Apps) {
+		if strings.HasPrefix(string(app), id) {
+			return c.App(ctx, api.AppRequest{ID: id})
+		}
+	}
+	if model.IsDriver(model.AppID(id)) {
+		return job, nil
+	}
+	for _, app := range slices.Backward(job.ClusterDriver.Apps) {
+		if own, err := c.App(ctx, api.AppRequest{ID: string(app)}); err != nil || own.Name == id {
+			return own, err
+		}
+	}
+	return job, nil
 }
 
 // WaitApp blocks until the application's ChangeIndex exceeds after or the application terminates.
@@ -103,6 +153,12 @@ func (c *Client) strongApp(ctx context.Context, id string) (api.AppView, error) 
 	what := "describe application " + id
 	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) {
 		return m.App(ctx, api.AppRequest{ID: id, Strong: true})
+	})
+}
+
+func (c *Client) strongJob(ctx context.Context, id string) (api.AppView, error) {
+	return readLeader(ctx, c, "describe job "+id, func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) {
+		return m.App(ctx, api.AppRequest{ID: id, Strong: true, Merge: true})
 	})
 }
 

@@ -117,18 +117,12 @@ func waitView[V any](ctx context.Context, c *Client, action, id string, strong l
 	}
 }
 
-// leaderKnows reports whether the application or driver exists on the leader. If so, it also points
+// leaderKnows reports whether the job exists on the leader. If so, it also points
 // c.leader at the leader.
 func (c *Client) leaderKnows(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
-	var err error
-	if model.IsDriver(model.AppID(id)) {
-		_, err = c.DriverFromLeader(ctx, id)
-	} else {
-		_, err = c.strongApp(ctx, id)
-	}
-	if err != nil {
+	if _, err := c.strongJob(ctx, id); err != nil {
 		return false
 	}
 	// A standby may have forwarded the read.

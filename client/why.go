@@ -10,7 +10,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 )
 
-// Why explains why an application or driver is waiting. id may be a unique prefix. If a replica
+// Why explains why a job is waiting or has failed. id is as for Job. If a replica
 // does not have it, Why checks with the leader.
 func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 	why := func(ctx context.Context, m rpc.MasterClient) (api.Why, error) { return m.Why(ctx, id) }
@@ -21,9 +21,9 @@ func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 	return out, err
 }
 
-// Waiting lists the waiting applications and drivers.
+// Waiting lists the waiting jobs.
 func (c *Client) Waiting(ctx context.Context) (api.WaitingView, error) {
-	const what = "list waiting applications and drivers"
+	const what = "list waiting jobs"
 	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.WaitingView, error) {
 		return m.Waiting(ctx)
 	})

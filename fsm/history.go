@@ -92,7 +92,7 @@ func (t *tx) recordDriver(d *model.Driver) {
 		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User,
 		Principal: d.Principal, Verified: d.Verified, Key: d.Key,
 		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
-		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
+		State: string(d.State), Reason: JobReason(d, t.latestAppOf(d)), ExitCode: d.ExitCode,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
 		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs, Footprint: d.Footprint, EventLogApp: d.EventLogApp,
 		SubmittedWall: d.SubmittedWall, StartedWall: d.StartedWall, EndedWall: d.EndedWall, EndedTick: d.EndedTick,
@@ -115,6 +115,7 @@ func (t *tx) recordHistory(finished []*model.Executor, rec model.HistoryRecord) 
 func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
 	t.history.insert(historyKey(rec.ID), rec)
 	t.historyOrder.put(historyOrderKey(rec), rec)
+	t.indexDriverApp(rec.Driver, rec.ID)
 }
 
 // expireHistory removes the oldest records while they exceed the retention or the size limit.
@@ -131,6 +132,7 @@ func (t *tx) expireHistory() {
 		}
 		t.historyOrder.remove([]byte(key))
 		t.history.remove(historyKey(rec.ID))
+		t.indexDriverApp(rec.Driver, rec.ID)
 	}
 }
 

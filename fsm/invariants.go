@@ -403,6 +403,7 @@ func (c *checker) checkDrivers() {
 		c.bad("%d drivers have a process, %d have a worker", running, c.s.placedDrivers())
 	}
 	c.checkDriverApps()
+	c.checkAllDriverApps()
 }
 
 func (c *checker) checkDriver(d *model.Driver, e *model.Executor, present bool) {

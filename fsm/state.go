@@ -60,11 +60,12 @@ type state struct {
 	historyOrder index[*model.HistoryRecord] // by historyOrderKey
 	ledgerDays   index[int]                  // day -> number of ledger records
 	// Driver indexes.
-	driverReq    index[uint64]   // requestKey -> driver number, after the cached result is evicted
-	waiting      index[struct{}] // the queue, by number
-	endedDrivers index[uint64]   // (ended tick, number) -> number
-	byDriver     index[uint64]   // (driver, application) -> active application
-	seq          uint64          // last sequence number of a request or audit line
+	driverReq    index[uint64]      // requestKey -> driver number, after the cached result is evicted
+	waiting      index[struct{}]    // the queue, by number
+	endedDrivers index[uint64]      // (ended tick, number) -> number
+	byDriver     index[uint64]      // (driver, application) -> active application
+	driverApps   index[model.AppID] // see driver_apps.go
+	seq          uint64             // last sequence number of a request or audit line
 	// Audit indexes.
 	auditByQuota  index[uint64] // (auditQuotaKey, sequence number) -> sequence number
 	auditCounts   index[int]    // by auditQuotaKey
@@ -106,7 +107,7 @@ func newState() *state {
 		gone:         newIndex[string](),
 		reqOrder:     newIndex[string](),
 		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](),
-		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
+		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](), driverApps: newIndex[model.AppID](),
 		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
 	}

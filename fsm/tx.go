@@ -57,6 +57,7 @@ type tx struct {
 	auditCounts                       indexTx[int]
 	auditExpiring                     indexTx[int64]
 	driverReq, endedDrivers, byDriver indexTx[uint64]
+	driverApps                        indexTx[model.AppID]
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
 	ledgerDays                        indexTx[int]
@@ -82,7 +83,7 @@ func begin(s *state, index, batch uint64) *tx {
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
 		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
 		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
-		auditExpiring: s.auditExpiring.begin(),
+		auditExpiring: s.auditExpiring.begin(), driverApps: s.driverApps.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -133,7 +134,7 @@ func (t *tx) commit() *state {
 		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
 		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
 		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
-		auditExpiring: t.auditExpiring.commit(),
+		auditExpiring: t.auditExpiring.commit(), driverApps: t.driverApps.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums

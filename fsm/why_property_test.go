@@ -66,6 +66,7 @@ var whyCodes = map[api.WhyCode]blocking{
 	api.WhyDriverUnreachable: blocksNothing,
 	api.WhySparkRelease:      blocksNothing,
 	api.WhyFirstFailure:      blocksNothing,
+	api.WhyCrashing:          blocksNothing,
 	api.WhyTaskFailed:        blocksNothing,
 	api.WhyStrandedOutput:    blocksNothing,
 	api.WhyIdleCores:         blocksNothing,

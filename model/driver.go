@@ -117,6 +117,23 @@ func (s DriverState) Terminal() bool {
 	return false
 }
 
+// JobState returns the state of the job that the driver leads. Jobs of all kinds have an application's states.
+func (s DriverState) JobState() AppState {
+	switch s {
+	case DriverSubmitted, DriverRelaunching:
+		return AppWaiting
+	case DriverRunning, DriverKilling:
+		return AppRunning
+	case DriverFinished:
+		return AppFinished
+	case DriverKilled:
+		return AppKilled
+	case DriverFailed, DriverError:
+		return AppFailed
+	}
+	return AppUnknown
+}
+
 // Queued reports whether the driver waits to be placed.
 func (s DriverState) Queued() bool { return s == DriverSubmitted || s == DriverRelaunching }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -155,11 +156,21 @@ func (s *fakeSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 	return api.DriverView{}, fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
 }
 
+func (s *fakeSource) HistoryURL(who api.Reader, app model.AppID) string {
+	a, _ := s.App(who, string(app))
+	return a.HistoryURL
+}
+
 func (s *fakeSource) Snapshot() (Snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.takes++
-	return s.snap, s.err
+	snap := s.snap
+	records := func(jobs []api.AppView) []api.AppView {
+		return slices.DeleteFunc(slices.Clone(jobs), func(a api.AppView) bool { return a.ClusterDriver != nil })
+	}
+	snap.AppRecords, snap.EndedAppRecords = records(snap.Cluster.Apps), records(snap.Ended)
+	return snap, s.err
 }
 
 // change modifies the state and notifies watchers.

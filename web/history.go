@@ -37,7 +37,7 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 		},
 		Filtered: len(q.values) > 0,
 		States: texts([]model.AppState{
-			model.AppFinished, model.AppFailed, model.AppKilled, model.AppState(model.DriverError), model.AppUnknown,
+			model.AppFinished, model.AppFailed, model.AppKilled, model.AppUnknown,
 		}),
 		Periods: []historyPeriod{
 			{"1h", "hour", time.Hour}, {"24h", "day", day}, {"7d", "week", 7 * day}, {"30d", "30 days", 30 * day},

@@ -200,12 +200,12 @@ func (w finalOnly) WriteHeader(code int) {
 // redirectToHistory sends a request for the UI of a terminated application to the same page on Spark's
 // History Server. It reports false, and writes nothing, if the application has no page there.
 func (h *Handler) redirectToHistory(w http.ResponseWriter, r *http.Request) bool {
-	a, err := h.cfg.Source.App(readerOf(r), r.PathValue("id"))
-	if err != nil || a.HistoryURL == "" || historyLink(a.HistoryURL) != a.HistoryURL {
+	history := h.cfg.Source.HistoryURL(readerOf(r), model.AppID(r.PathValue("id")))
+	if history == "" || historyLink(history) != history {
 		return false
 	}
 	page := url.URL{Path: "/" + r.PathValue("path"), RawQuery: r.URL.RawQuery}
-	http.Redirect(w, r, strings.TrimSuffix(a.HistoryURL, "/")+page.RequestURI(), http.StatusFound)
+	http.Redirect(w, r, strings.TrimSuffix(history, "/")+page.RequestURI(), http.StatusFound)
 	return true
 }
 

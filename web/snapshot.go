@@ -76,6 +76,7 @@ func (s *Snapshot) visibleTo(who api.Reader) *Snapshot {
 	}
 	c := *s
 	c.Cluster.Apps, c.Ended = mapped(s.Cluster.Apps, who.App), mapped(s.Ended, who.App)
+	c.AppRecords, c.EndedAppRecords = mapped(s.AppRecords, who.App), mapped(s.EndedAppRecords, who.App)
 	c.Drivers, c.EndedDrivers = mapped(s.Drivers, who.Driver), mapped(s.EndedDrivers, who.Driver)
 	c.sortWork()
 	return &c
@@ -169,7 +170,7 @@ func (s *Snapshot) sumUp() Totals {
 		t.Cores, t.CoresAllocated = t.Cores+w.Cores, t.CoresAllocated+w.CoresAllocated
 		t.Memory, t.MemoryAllocated = t.Memory+w.MemoryMiB, t.MemoryAllocated+w.MemoryAllocatedMiB
 	}
-	for _, list := range [][]api.AppView{s.Cluster.Apps, s.Ended} {
+	for _, list := range [][]api.AppView{s.AppRecords, s.EndedAppRecords} {
 		for _, a := range list {
 			t.Apps[a.State]++
 		}

@@ -15,17 +15,19 @@ import (
 type Source interface {
 	// Snapshot describes the cluster at a single Raft index. It hides nothing.
 	Snapshot() (Snapshot, error)
-	// App describes one application with its executors; id may be a unique prefix. The error wraps model.ErrNotFound or
-	// model.ErrInvalid.
+	// App describes one job with its attempts and executors; see api.AppRequest.Merge. id is an ID, a unique prefix
+	// or the name of one of who's jobs. The error wraps model.ErrNotFound or model.ErrInvalid.
 	App(who api.Reader, id string) (api.AppView, error)
 	// Driver is like App for a cluster-mode driver and its attempts.
 	Driver(who api.Reader, id string) (api.DriverView, error)
-	// Why explains why an application or driver is waiting. It resolves id like App.
+	// HistoryURL returns api.AppView.HistoryURL of one application, which need not be its job's latest, or "".
+	HistoryURL(who api.Reader, app model.AppID) string
+	// Why explains why a job is waiting or has failed. It resolves id like App.
 	Why(who api.Reader, id string) (api.Why, error)
 	// Explainer returns a function like Why for full IDs that shares its work between calls. It
 	// returns the zero value for an unknown ID and is not safe for concurrent use.
 	Explainer(who api.Reader) func(model.AppID) api.Why
-	// Waiting lists waiting drivers and applications in scheduling order.
+	// Waiting lists waiting jobs in scheduling order.
 	Waiting(who api.Reader) api.WaitingView
 	// UsageReport sums past and current allocations.
 	UsageReport(req api.UsageRequest) (api.UsageView, error)
@@ -51,9 +53,12 @@ type Source interface {
 
 // Snapshot is a consistent, immutable view of the replicated state.
 type Snapshot struct {
-	Cluster api.ClusterView
-	// Ended holds the retained terminated applications, newest first.
+	Cluster api.ClusterView // its Apps are the active jobs
+	// Ended holds the retained terminated jobs, newest first.
 	Ended []api.AppView
+	// AppRecords and EndedAppRecords hold the applications without their drivers, in the same orders. With
+	// Drivers and EndedDrivers they are Standalone's records, for Spark's endpoints and the metrics.
+	AppRecords, EndedAppRecords []api.AppView
 	// Drivers holds the active drivers in submission order, and EndedDrivers the retained
 	// terminated ones, newest first.
 	Drivers      []api.DriverView

@@ -126,7 +126,7 @@ func sparkView(s *Snapshot, secure bool) sparkMaster {
 	v := sparkMaster{
 		ClusterView: c, URL: "hearth://" + localAddr(c), Status: "STANDBY",
 		Workers: []sparkWorker{}, Resources: []map[string]sparkResource{}, ResourcesUsed: []map[string]sparkResource{},
-		ActiveApps: sparkApps(c.Apps, s), CompletedApps: sparkApps(s.Ended, s),
+		ActiveApps: sparkApps(s.AppRecords, s), CompletedApps: sparkApps(s.EndedAppRecords, s),
 		ActiveDrivers: sparkDrivers(s.Drivers), CompletedDrivers: sparkDrivers(s.EndedDrivers),
 	}
 	if c.Staleness.Leader == c.Staleness.Master {
@@ -339,7 +339,7 @@ func (h *Handler) sparkMetrics(w http.ResponseWriter, _ *http.Request, s *Snapsh
 		"gauges": map[string]gauge{
 			"master.workers":      {len(s.Cluster.Workers)},
 			"master.aliveWorkers": {t.Workers[model.WorkerAlive]},
-			"master.apps":         {len(s.Cluster.Apps)},
+			"master.apps":         {len(s.AppRecords)},
 			"master.waitingApps":  {t.Apps[model.AppWaiting]},
 		},
 		"counters": none, "histograms": none, "meters": none, "timers": none,

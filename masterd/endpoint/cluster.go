@@ -141,24 +141,29 @@ func (s *ClusterService) Status(ctx context.Context) (api.ClusterView, error) {
 	return s.Views.Cluster(readerOf(ctx))
 }
 
-// Apps lists applications from this replica.
+// Apps lists jobs or the records of applications from this replica.
 func (s *ClusterService) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
 	v, who := s.View(), readerOf(ctx)
 	r := api.AppsResponse{Staleness: s.Views.staleness(v)}
-	v.ActiveApps(func(a *model.App) bool {
+	if req.Merge {
+		r.Apps = s.Views.activeJobs(v, who)
+		if req.Ended {
+			r.Apps = append(r.Apps, s.Views.endedJobViews(v, who)...)
+		}
+		return r, nil
+	}
+	add := func(a *model.App) bool {
 		r.Apps = append(r.Apps, s.Views.appView(v, a, who))
 		return true
-	})
+	}
+	v.ActiveApps(add)
 	if req.Ended {
-		v.EndedApps(func(a *model.App) bool {
-			r.Apps = append(r.Apps, s.Views.appView(v, a, who))
-			return true
-		})
+		v.EndedApps(add)
 	}
 	return r, nil
 }
 
-// App describes one application. A strong read requires the leader to confirm its quorum first.
+// App describes one job or application. A strong read requires the leader to confirm its quorum first.
 func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
 	if req.Strong {
 		if !s.Leader.Leading() {
@@ -169,6 +174,9 @@ func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppVi
 		}
 	}
 	v := s.View()
+	if req.Merge {
+		return s.Views.describeJob(v, readerOf(ctx), req.ID)
+	}
 	a, err := findApp(v, req.ID)
 	if err != nil {
 		return api.AppView{}, err

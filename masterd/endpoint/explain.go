@@ -7,7 +7,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/scheduler/preempt"
@@ -22,39 +21,33 @@ type ExplainService struct {
 
 var _ rpc.ExplainService = (*ExplainService)(nil)
 
-// Why explains why an application or driver is waiting.
+// Why explains why a job is waiting or has failed.
 func (s *ExplainService) Why(ctx context.Context, id string) (api.Why, error) {
 	return s.Views.Why(s.View(), readerOf(ctx), id)
 }
 
-// Waiting lists the waiting applications and drivers.
+// Waiting lists the waiting jobs.
 func (s *ExplainService) Waiting(ctx context.Context) (api.WaitingView, error) {
 	return s.Views.waiting(s.View(), readerOf(ctx)), nil
 }
 
-// Why explains to who why the application or driver with the given ID or prefix is waiting.
+// Why explains to who why a job is waiting or has failed. It resolves id like findJob.
 func (vs *Views) Why(v *fsm.View, who api.Reader, id string) (api.Why, error) {
-	out, err := vs.explain(v, who, id)
+	j, err := findJob(v, who, id)
 	if err != nil {
 		return api.Why{}, err
 	}
+	out := explainJob(vs.explainer(v, who), j)
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
 	return out, nil
 }
 
-func (vs *Views) explain(v *fsm.View, who api.Reader, id string) (api.Why, error) {
-	if model.IsDriver(model.AppID(id)) {
-		d, err := findDriver(v, id)
-		if err != nil {
-			return api.Why{}, err
-		}
-		return vs.explainer(v, who).Driver(d), nil
+// explainJob explains whichever part of a job is waiting or has failed.
+func explainJob(x *explain.Explainer, j job) api.Why {
+	if j.driver != nil {
+		return x.Driver(j.driver)
 	}
-	a, err := findApp(v, id)
-	if err != nil {
-		return api.Why{}, err
-	}
-	return vs.explainer(v, who).App(a), nil
+	return x.App(j.app)
 }
 
 func (vs *Views) waiting(v *fsm.View, who api.Reader) api.WaitingView {

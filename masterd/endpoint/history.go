@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
+	"slices"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -30,48 +30,75 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 		out.OldestAt = model.RFC3339(rec.EndedWall)
 	}
 	v.History(req.Before, func(rec *model.HistoryRecord) bool {
-		if !req.Matches(rec) {
-			return true
+		matches := req.Matches(rec)
+		if req.Merge {
+			matches = jobMatches(v, req, rec)
 		}
-		if req.Merge && rec.Driver != "" {
-			if d, ok := v.HistoryRecord(rec.Driver.Owner()); ok && req.Matches(d) {
-				return true
-			}
+		if !matches {
+			return true
 		}
 		if len(out.Records) == cmp.Or(req.Limit, model.MaxHistoryPage) {
 			out.More = true
 			return false
 		}
-		out.Records = append(out.Records, s.Views.historyRecordView(v, rec, who))
+		row := s.Views.historyRecordView(v, rec, who)
+		if req.Merge && rec.Kind == model.KindDriver {
+			mergeApps(v, rec, &row)
+		}
+		out.Records = append(out.Records, row)
 		return true
 	})
-	if req.Merge {
-		mergeApps(v, out.Records)
-	}
 	return out, nil
 }
 
-// mergeApps adds to each driver in page what its applications used.
-func mergeApps(v *fsm.View, page []api.HistoryRecordView) {
-	drivers := map[model.DriverID]*api.HistoryRecordView{}
-	since := int64(math.MaxInt64)
-	for i := range page {
-		if d, ok := v.HistoryRecord(model.AppID(page[i].ID)); ok && d.Kind == model.KindDriver {
-			drivers[model.DriverID(d.ID)], since = &page[i], min(since, d.SubmittedWall)
-		}
+// jobMatches reports whether rec stands for a job that passes the filters. A driver's record stands for its
+// applications too.
+func jobMatches(v *fsm.View, req api.HistoryRequest, rec *model.HistoryRecord) bool {
+	if rec.Kind != model.KindDriver {
+		return req.Matches(rec) && jobID(v, rec.ID, rec.Driver) == rec.ID
 	}
-	apps := map[model.DriverID][]model.Footprint{}
-	v.History("", func(app *model.HistoryRecord) bool {
-		if row, ok := drivers[app.Driver]; ok {
-			row.Apps = append(row.Apps, app.ID)
+	asJob := *rec
+	asJob.State = string(recordedJobState(rec))
+	if req.Matches(&asJob) {
+		return true
+	}
+	if req.Name == "" {
+		return false
+	}
+	return slices.ContainsFunc(v.AppsOfDriver(model.DriverID(rec.ID)), func(id model.AppID) bool {
+		asJob.Name = appName(v, id)
+		return req.Matches(&asJob)
+	})
+}
+
+// appName returns the name of an application, or "" if it has no record.
+func appName(v *fsm.View, id model.AppID) string {
+	if rec, ok := v.HistoryRecord(id); ok {
+		return rec.Name
+	}
+	if a, ok := v.App(id); ok {
+		return a.Spec.Name
+	}
+	return ""
+}
+
+// mergeApps turns the row of a driver into that of its job.
+func mergeApps(v *fsm.View, driver *model.HistoryRecord, row *api.HistoryRecordView) {
+	row.State = string(recordedJobState(driver))
+	apps := v.AppsOfDriver(model.DriverID(driver.ID))
+	if len(apps) == 0 {
+		return
+	}
+	slices.Reverse(apps)
+	row.Apps, row.Footprint = apps, api.FootprintView(jobFootprint(v, driver.Footprint, apps))
+	if name := appName(v, apps[0]); name != driver.Name {
+		row.AppName = name
+	}
+	for _, id := range apps {
+		if app, ok := v.HistoryRecord(id); ok {
 			row.CoreMs += app.CoreMs
 			row.MemoryMiBMs += app.MemoryMiBMs
-			apps[app.Driver] = append(apps[app.Driver], app.Footprint)
 		}
-		return app.EndedWall >= since
-	})
-	for id, row := range drivers {
-		row.Footprint = api.FootprintView(model.JobFootprint(model.Footprint(row.Footprint), apps[id]...))
 	}
 }
 

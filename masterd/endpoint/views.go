@@ -3,7 +3,6 @@ package endpoint
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -105,18 +104,14 @@ func (vs *Views) clusterViewAt(v *fsm.View, who api.Reader) (api.ClusterView, er
 		StateHash: v.HashString(),
 		Masters:   masters,
 		Workers:   vs.workerViews(v),
-		Apps:      []api.AppView{},
-		EndedApps: v.CountEnded(),
+		Apps:      vs.activeJobs(v, who),
+		EndedApps: len(endedJobs(v)),
 		Alarms:    vs.Alarms.List(),
 		Access:    api.AccessOf(vs.TLS, vs.TokensRequired),
 
 		FeatureLevel:    v.FeatureLevel(),
 		MaxFeatureLevel: fsm.MaxFeatureLevel,
 	}
-	v.ActiveApps(func(a *model.App) bool {
-		cv.Apps = append(cv.Apps, vs.appView(v, a, who))
-		return true
-	})
 	return cv, nil
 }
 
@@ -320,7 +315,15 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		}
 		av.Target += t
 	}
+	av.Crashing = av.Active && a.Spec.Kind == model.KindService && vs.crashing(v, a.Finished)
+	av.Allocated = api.AmountView{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB}
 	v.Executors(a.ID, func(e *model.Executor) bool {
+		for name, addresses := range e.Resources {
+			if av.Allocated.Resources == nil {
+				av.Allocated.Resources = map[string]int{}
+			}
+			av.Allocated.Resources[name] += len(addresses)
+		}
 		if e.State == model.ExecutorRunning {
 			av.Running++
 		}
@@ -334,9 +337,8 @@ func (vs *Views) appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppVie
 	av := vs.appView(v, a, who)
 	av.Executors = []api.ExecutorView{}
 	av.EndedExecutors = make(map[model.Cause]int)
-	maps.Copy(av.EndedExecutors, a.FinishedCount)
+	countExits(av.EndedExecutors, a)
 	for _, e := range a.Finished {
-		av.EndedExecutors[e.Cause]++
 		av.Executors = append(av.Executors, executorView(e))
 	}
 	v.Executors(a.ID, func(e *model.Executor) bool {
@@ -448,7 +450,7 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 		Command:     model.Redact(d.Spec.Command.Argv),
 		SubmittedAt: model.RFC3339(d.SubmittedWall),
 		StartedAt:   model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
-		Apps: []model.AppID{}, Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
+		Apps: v.AppsOfDriver(d.ID), Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
 	}
 	if view.Resources == nil {
 		view.Resources = map[string]int{}
@@ -462,10 +464,9 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 	if e, ok := v.Attempt(d); ok {
 		view.Used = vs.Stats.Sums().Executor(e)
 	}
-	v.DriverApps(d.ID, func(a *model.App) bool {
-		view.Apps = append(view.Apps, a.ID)
-		return true
-	})
+	if _, full := v.Driver(d.ID); !full {
+		view.Evicted, view.Disconnect = true, ""
+	}
 	return who.Driver(view)
 }
 
@@ -488,9 +489,6 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.
 	nameWorkers(v, view.Attempts)
 	if j, ok := v.HistoryRecord(d.ID.Owner()); ok {
 		view.CoreMs, view.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
-	}
-	if _, full := v.Driver(d.ID); !full {
-		view.Evicted, view.Disconnect = true, ""
 	}
 	return who.Driver(view)
 }

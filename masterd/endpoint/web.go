@@ -41,9 +41,9 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		return web.Snapshot{}, err
 	}
 	snap := web.Snapshot{
-		Cluster: cluster, Ended: []api.AppView{}, Taken: s.Wall(), SparkDefaults: v.Settings().SparkDefaults,
+		Cluster: cluster, Ended: s.Views.endedJobViews(v, who), Taken: s.Wall(), StatsVersion: statsVersion,
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
-		ExecutorResources: make(map[model.AppID]map[string]int), StatsVersion: statsVersion,
+		ExecutorResources: make(map[model.AppID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
 		Queues: s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
 	}
 	add := func(a *model.App) bool {
@@ -56,7 +56,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		return true
 	}
 	v.EndedApps(func(a *model.App) bool {
-		snap.Ended = append(snap.Ended, s.Views.appView(v, a, who))
+		snap.EndedAppRecords = append(snap.EndedAppRecords, s.Views.appView(v, a, who))
 		return add(a)
 	})
 	for _, d := range s.Views.driverViews(v, true, who) {
@@ -66,7 +66,10 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 			snap.Drivers = append(snap.Drivers, d)
 		}
 	}
-	v.ActiveApps(add)
+	v.ActiveApps(func(a *model.App) bool {
+		snap.AppRecords = append(snap.AppRecords, s.Views.appView(v, a, who))
+		return add(a)
+	})
 	v.AllExecutors(func(e *model.Executor) bool {
 		if !model.IsDriver(e.App) {
 			snap.Executors[e.State]++
@@ -76,14 +79,19 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 	return snap, nil
 }
 
-// App describes one application with its executors.
+// App describes one job with its attempts and executors.
 func (s *WebSource) App(who api.Reader, id string) (api.AppView, error) {
+	return s.Views.describeJob(s.View(), who, id)
+}
+
+// HistoryURL returns the Spark UI of a terminated application, or "".
+func (s *WebSource) HistoryURL(who api.Reader, app model.AppID) string {
 	v := s.View()
-	a, err := findApp(v, id)
+	a, err := appOrEvicted(v, app)
 	if err != nil {
-		return api.AppView{}, err
+		return ""
 	}
-	return s.Views.appDetail(v, a, who), nil
+	return s.Views.appView(v, a, who).HistoryURL
 }
 
 // SparkDriver implements web.ProxyConfig.Driver. The caller must not modify the spec.
@@ -146,23 +154,21 @@ func (s *WebSource) Unready() string { return s.Views.Unready() }
 // Watch notifies after every entry that changes the state.
 func (s *WebSource) Watch() (wake <-chan struct{}, stop func()) { return s.Hub.WatchAny() }
 
-// Why explains why an application or driver is waiting.
+// Why explains why a job is waiting or has failed.
 func (s *WebSource) Why(who api.Reader, id string) (api.Why, error) {
 	return s.Views.Why(s.View(), who, id)
 }
 
-// Explainer explains applications and drivers at one index.
+// Explainer explains jobs at one index.
 func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 	v := s.View()
 	x := s.Views.explainer(v, who)
 	return func(id model.AppID) api.Why {
-		if a, ok := v.App(id); ok {
-			return x.App(a)
+		j, err := jobOf(v, id)
+		if err != nil {
+			return api.Why{}
 		}
-		if d, ok := v.Driver(model.DriverID(id)); ok {
-			return x.Driver(d)
-		}
-		return api.Why{}
+		return explainJob(x, j)
 	}
 }
 
@@ -179,7 +185,7 @@ func (s *WebSource) History(who api.Reader, req api.HistoryRequest) (api.History
 	return s.Cluster.historyAs(who, req)
 }
 
-// Waiting lists the waiting applications and drivers.
+// Waiting lists the waiting jobs.
 func (s *WebSource) Waiting(who api.Reader) api.WaitingView {
 	return s.Views.waiting(s.View(), who)
 }

@@ -156,6 +156,7 @@ func AppViewFromProto(source *v1.AppView) api.AppView {
 		apiAppView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 		apiAppView.ClusterDriver = pClusterv1DriverViewToPApiDriverView((*source).ClusterDriver)
 		apiAppView.AppName = (*source).AppName
+		apiAppView.Crashing = (*source).Crashing
 	}
 	return apiAppView
 }
@@ -210,6 +211,7 @@ func AppViewToProto(source api.AppView) *v1.AppView {
 	clusterv1AppView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
 	clusterv1AppView.ClusterDriver = pApiDriverViewToPClusterv1DriverView(source.ClusterDriver)
 	clusterv1AppView.AppName = source.AppName
+	clusterv1AppView.Crashing = source.Crashing
 	return &clusterv1AppView
 }
 
@@ -2879,6 +2881,7 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 			clusterv1HistoryRecordView.Apps[i] = string(source.Apps[i])
 		}
 	}
+	clusterv1HistoryRecordView.AppName = source.AppName
 	return &clusterv1HistoryRecordView
 }
 
@@ -3583,6 +3586,7 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 				apiHistoryRecordView.Apps[i] = model.AppID((*source).Apps[i])
 			}
 		}
+		apiHistoryRecordView.AppName = (*source).AppName
 	}
 	return apiHistoryRecordView
 }

@@ -30,8 +30,8 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 	return x.driverQueue
 }
 
-// Driver explains one driver in cluster mode. A running driver waits while one of its applications
-// does. The fields Version and Staleness are left to the caller.
+// Driver explains the job that a cluster-mode driver leads. It waits while the driver or one of its
+// applications does. The fields Version and Staleness are left to the caller.
 func (x *Explainer) Driver(d *model.Driver) api.Why {
 	why := x.driver(d)
 	if !advisesOnHeap(why) {
@@ -43,13 +43,14 @@ func (x *Explainer) Driver(d *model.Driver) api.Why {
 func (x *Explainer) driver(d *model.Driver) api.Why {
 	out := api.Why{
 		ID: string(d.ID), Kind: api.WhyDriver, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
-		State: string(d.State), Reasons: []api.WhyReason{}, Wanted: 1, SubmittedAt: model.RFC3339(d.SubmittedWall),
+		State: string(d.State.JobState()), Reasons: []api.WhyReason{}, Wanted: 1,
+		SubmittedAt: model.RFC3339(d.SubmittedWall),
 	}
 	switch {
 	case d.State.Terminal():
 		out = finish(out, x.terminatedDriver(d))
 		reason := x.opt.Reader.Reason(api.DriverOwner(d), d.Reason)
-		out.Text = fmt.Sprintf("%s: %s", d.State, cmp.Or(reason, "terminated"))
+		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
 		return out
 	case d.State.Queued():
 		out.Waiting = true
@@ -59,24 +60,55 @@ func (x *Explainer) driver(d *model.Driver) api.Why {
 		reasons = slices.Concat(reasons, x.preemption(&demand, d.WaitingSince(), reasons), x.oversizedExecutors(d))
 		return finish(out, x.withYield(d.ID.Owner(), reasons))
 	}
-	out.Live, out.Cores = 1, d.Spec.Cores
-	reasons, expected := x.process(d), x.oversizedExecutors(d)
-	if len(reasons) > 0 {
-		return finish(out, append(reasons, expected...))
-	}
+	return x.placedDriver(d, out)
+}
+
+// placedDriver completes out for a driver that has a process. If it has applications, Wanted and Live count their
+// executors.
+func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
+	out.Wanted, out.Cores = 0, d.Spec.Cores
+	var waiting, others []api.WhyReason
+	hasApps := false
 	x.v.DriverApps(d.ID, func(a *model.App) bool {
-		expected = nil
-		if app := x.App(a); app.Waiting && len(app.Reasons) > 0 {
+		app := x.App(a)
+		hasApps = true
+		out.Live += app.Live
+		out.Cores += app.Cores
+		if out.Wanted == model.TargetUnlimited || app.Wanted == model.TargetUnlimited {
+			out.Wanted = model.TargetUnlimited
+		} else {
+			out.Wanted += app.Wanted
+		}
+		if app.Waiting && len(app.Reasons) > 0 {
 			app.Reasons[0].Text = fmt.Sprintf("application %s: %s", a.ID, app.Reasons[0].Text)
 			out.Waiting = true
 			out.AgeMs = max(out.AgeMs, app.AgeMs)
-			reasons = append(reasons, app.Reasons...)
-		} else if a.Spec.Kind == model.KindSpark {
-			reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
+			waiting = append(waiting, app.Reasons...)
+		} else {
+			others = append(others, app.Reasons...)
 		}
-		return len(reasons) < maxReasons
+		return len(waiting) < maxReasons
 	})
-	return finish(out, append(reasons, expected...))
+	if !hasApps {
+		out.Wanted, out.Live, others = 1, 1, x.oversizedExecutors(d)
+	}
+	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others))
+}
+
+// crashes names the latest failure of a supervised driver that keeps failing.
+func (x *Explainer) crashes(d *model.Driver) []api.WhyReason {
+	if !model.Crashing(d.Finished, x.v.Tick()) {
+		return nil
+	}
+	var last *model.Executor
+	for _, e := range d.Finished {
+		if e.Crashed() {
+			last = e
+		}
+	}
+	reason := x.opt.Reader.Reason(api.DriverOwner(d), last.Failure())
+	what := fmt.Sprintf("keeps failing, last in attempt %d: %s", last.ID, reason)
+	return []api.WhyReason{x.processReason(api.WhyCrashing, last, what)}
 }
 
 // process reports a placed driver that is starting or terminating.

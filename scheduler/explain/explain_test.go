@@ -35,6 +35,17 @@ var cases = []struct {
 		s.app("a", 1, 1, 1024)
 		return "a", Options{NoLeader: true}
 	}, false, []string{"NO_LEADER scheduling is paused because the cluster has no leader"}},
+	{"crashing driver", func(s *state) (string, Options) {
+		s.worker("w1", 8, 8192, 0)
+		d := s.driver("driver-1", 1, 512)
+		d.State, d.Worker = model.DriverRunning, "w1"
+		for attempt := range model.ExecutorID(3) {
+			d.Finished = append(d.Finished, &model.Executor{
+				App: "driver-1", ID: attempt + 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, PlacedTick: s.tick - 1000, StateTick: s.tick,
+			})
+		}
+		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
+	}, false, []string{"CRASHING the driver on w1 keeps failing, last in attempt 3: exit code 3; see `hearth logs driver-1/3`"}},
 	{"quarantined", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)

@@ -123,7 +123,8 @@ func sortByTenant[T any](x *Explainer, list []T, tenant func(T) model.Tenant) {
 	})
 }
 
-// Waiting explains all waiting drivers and applications, in scheduling order.
+// Waiting explains all waiting jobs, in scheduling order. A job with several waiting applications has the
+// place of the first.
 func (x *Explainer) Waiting() []api.Why {
 	out, tenants := []api.Why{}, make(map[string]model.Tenant)
 	x.waitingDrivers()
@@ -133,8 +134,14 @@ func (x *Explainer) Waiting() []api.Why {
 	}
 	x.waiting()
 	for _, a := range x.apps {
-		out = append(out, x.App(a))
-		tenants[string(a.ID)] = a.Tenant()
+		d, merged := x.v.Driver(a.Spec.Driver)
+		if !merged {
+			out = append(out, x.App(a))
+			tenants[string(a.ID)] = a.Tenant()
+		} else if _, listed := tenants[string(d.ID)]; !listed {
+			out = append(out, x.Driver(d))
+			tenants[string(d.ID)] = a.Tenant()
+		}
 	}
 	if x.fair() {
 		sortByTenant(x, out, func(w api.Why) model.Tenant { return tenants[w.ID] })

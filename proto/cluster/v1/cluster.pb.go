@@ -418,9 +418,10 @@ func (x *SetTargetsRequest) GetExcluded() []string {
 }
 
 type AppsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ended         bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
-	Merge         bool                   `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
+	// As in AppRequest.
+	Merge         bool `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,10 +523,12 @@ func (x *AppsResponse) GetApps() []*AppView {
 }
 
 type AppRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Strong        bool                   `protobuf:"varint,2,opt,name=strong,proto3" json:"strong,omitempty"`
-	Merge         bool                   `protobuf:"varint,3,opt,name=merge,proto3" json:"merge,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Strong bool                   `protobuf:"varint,2,opt,name=strong,proto3" json:"strong,omitempty"`
+	// Describes a cluster-mode driver and its applications as one job. The id may then also be a driver's, or the
+	// name of one of the caller's jobs.
+	Merge         bool `protobuf:"varint,3,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -647,7 +650,7 @@ type HistoryRequest struct {
 	Before string `protobuf:"bytes,6,opt,name=before,proto3" json:"before,omitempty"`
 	// At most 1000, which is the default.
 	Limit int64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Adds the applications of a cluster-mode driver to the driver's record.
+	// Lists jobs: a cluster-mode driver and its applications are one record.
 	Merge         bool `protobuf:"varint,8,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -844,7 +847,9 @@ type HistoryRecordView struct {
 	Kind        string                 `protobuf:"bytes,15,opt,name=kind,proto3" json:"kind,omitempty"`
 	HistoryUrl  string                 `protobuf:"bytes,16,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	// The applications that were merged into a driver, the latest first.
-	Apps          []string `protobuf:"bytes,17,rep,name=apps,proto3" json:"apps,omitempty"`
+	Apps []string `protobuf:"bytes,17,rep,name=apps,proto3" json:"apps,omitempty"`
+	// The name of the latest one, if it differs from name.
+	AppName       string `protobuf:"bytes,30,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -996,6 +1001,13 @@ func (x *HistoryRecordView) GetApps() []string {
 		return x.Apps
 	}
 	return nil
+}
+
+func (x *HistoryRecordView) GetAppName() string {
+	if x != nil {
+		return x.AppName
+	}
+	return ""
 }
 
 type WorkersResponse struct {
@@ -3017,6 +3029,8 @@ type AppView struct {
 	Used          *UsedView   `protobuf:"bytes,46,opt,name=used,proto3" json:"used,omitempty"`
 	ClusterDriver *DriverView `protobuf:"bytes,47,opt,name=cluster_driver,json=clusterDriver,proto3" json:"cluster_driver,omitempty"`
 	AppName       string      `protobuf:"bytes,48,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
+	// A supervised driver or a service that keeps failing.
+	Crashing      bool `protobuf:"varint,49,opt,name=crashing,proto3" json:"crashing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3315,6 +3329,13 @@ func (x *AppView) GetAppName() string {
 		return x.AppName
 	}
 	return ""
+}
+
+func (x *AppView) GetCrashing() bool {
+	if x != nil {
+		return x.Crashing
+	}
+	return false
 }
 
 type DriverView struct {
@@ -4383,7 +4404,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xea\x03\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\x85\x04\n" +
 	"\x11HistoryRecordView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4405,7 +4426,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04kind\x18\x0f \x01(\tR\x04kind\x12\x1f\n" +
 	"\vhistory_url\x18\x10 \x01(\tR\n" +
 	"historyUrl\x12\x12\n" +
-	"\x04apps\x18\x11 \x03(\tR\x04apps\"\x8a\x01\n" +
+	"\x04apps\x18\x11 \x03(\tR\x04apps\x12\x19\n" +
+	"\bapp_name\x18\x1e \x01(\tR\aappName\"\x8a\x01\n" +
 	"\x0fWorkersResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +
 	"\aworkers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\"6\n" +
@@ -4598,7 +4620,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcc\v\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe8\v\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4640,7 +4662,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\tallocated\x18- \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\tallocated\x12/\n" +
 	"\x04used\x18. \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12D\n" +
 	"\x0ecluster_driver\x18/ \x01(\v2\x1d.hearth.cluster.v1.DriverViewR\rclusterDriver\x12\x19\n" +
-	"\bapp_name\x180 \x01(\tR\aappName\x1aA\n" +
+	"\bapp_name\x180 \x01(\tR\aappName\x12\x1a\n" +
+	"\bcrashing\x181 \x01(\bR\bcrashing\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xda\t\n" +

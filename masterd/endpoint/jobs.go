@@ -1,0 +1,246 @@
+package endpoint
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+)
+
+// This file merges the records of a cluster-mode driver and its applications into the view of one job. The FSM
+// ends the applications with their driver's attempt, so a job is active exactly as long as its driver.
+
+// activeJobs lists the active jobs in submission order.
+func (vs *Views) activeJobs(v *fsm.View, who api.Reader) []api.AppView {
+	var apps []*model.App
+	v.ActiveApps(func(a *model.App) bool {
+		if a.Spec.Driver == "" {
+			apps = append(apps, a)
+		}
+		return true
+	})
+	out := make([]api.AppView, 0, len(apps)+v.CountActiveDrivers())
+	queued := 0
+	v.ActiveDrivers(func(d *model.Driver) bool {
+		for len(apps) > 0 && apps[0].SubmittedTick <= d.SubmittedTick {
+			out, apps = append(out, vs.appView(v, apps[0], who)), apps[1:]
+		}
+		driver := vs.driverView(v, d, who)
+		if d.State.Queued() {
+			queued++
+			driver.QueuePosition = queued
+		}
+		out = append(out, vs.mergedView(v, d, driver, who))
+		return true
+	})
+	for _, a := range apps {
+		out = append(out, vs.appView(v, a, who))
+	}
+	return out
+}
+
+// endedJobs returns the terminated jobs that still have a full record, the latest termination first. It leaves
+// out History Servers, as the history does.
+func endedJobs(v *fsm.View) []job {
+	var jobs []job
+	v.EndedDrivers(func(d *model.Driver) bool {
+		if d.HistoryOf == "" {
+			jobs = append(jobs, job{driver: d})
+		}
+		return true
+	})
+	evicted := map[model.AppID]bool{} // drivers that were added from the history
+	v.EndedApps(func(a *model.App) bool {
+		id := jobID(v, a.ID, a.Spec.Driver)
+		if id == a.ID {
+			jobs = append(jobs, job{app: a})
+		} else if _, full := v.Driver(a.Spec.Driver); !full && !evicted[id] {
+			rec, _ := v.HistoryRecord(id)
+			jobs, evicted[id] = append(jobs, job{driver: rec.AsDriver()}), true
+		}
+		return true
+	})
+	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(b.endedWall(), a.endedWall()) })
+	return jobs
+}
+
+func (j job) endedWall() int64 {
+	if j.driver != nil {
+		return j.driver.EndedWall
+	}
+	return j.app.EndedWall
+}
+
+// endedJobViews describes endedJobs without their processes.
+func (vs *Views) endedJobViews(v *fsm.View, who api.Reader) []api.AppView {
+	out := []api.AppView{}
+	for _, j := range endedJobs(v) {
+		if j.driver != nil {
+			out = append(out, vs.mergedView(v, j.driver, vs.driverView(v, j.driver, who), who))
+		} else {
+			out = append(out, vs.appView(v, j.app, who))
+		}
+	}
+	return out
+}
+
+// mergedView describes the job that d leads, without its executors. driver is the view of d.
+func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView, who api.Reader) api.AppView {
+	// The latest application supplies what a driver lacks, such as the size of executors and the Spark UI.
+	view := api.AppView{AppSpecView: api.SpecViewOf(&model.AppSpec{})}
+	latest := latestApp(v, d.ID, driver.Apps)
+	if latest != nil {
+		view = vs.appView(v, latest, who)
+		if latest.Spec.Name != d.Spec.Name {
+			view.AppName = latest.Spec.Name
+		}
+		if view.Terminal {
+			view.UIURL = ""
+		}
+	}
+	view.Version, view.Kind, view.ClusterDriver = api.ViewVersion, model.KindDriver, &driver
+	view.ID, view.Driver, view.Name = d.ID.Owner(), d.ID, driver.Name
+	view.User, view.Queue, view.ProcessView = driver.User, driver.Queue, driver.ProcessView
+	view.State, view.Active, view.Terminal = d.State.JobState(), driver.Active, driver.Terminal
+	view.Reason, view.ExitCode, view.Failures = jobReason(v, d, latest), driver.ExitCode, driver.Failures
+	view.SubmittedAt, view.StartedAt, view.EndedAt = driver.SubmittedAt, driver.StartedAt, driver.EndedAt
+	view.HistoryURL = cmp.Or(driver.HistoryURL, view.HistoryURL)
+	view.ChangeIndex = max(driver.ChangeIndex, view.ChangeIndex)
+	view.Evicted = driver.Evicted
+	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Finished)
+	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
+	vs.sumActive(v, d, &view, who)
+	return who.App(view)
+}
+
+// latestApp returns the newest active application of a driver, or else the last of apps, or nil.
+func latestApp(v *fsm.View, driver model.DriverID, apps []model.AppID) (latest *model.App) {
+	v.DriverApps(driver, func(a *model.App) bool {
+		latest = a
+		return true
+	})
+	if latest == nil && len(apps) > 0 {
+		latest, _ = appOrEvicted(v, apps[len(apps)-1]) // nil only if it has no record
+	}
+	return latest
+}
+
+// jobReason is fsm.JobReason. Once either record is evicted, only the history has that reason, shortened.
+func jobReason(v *fsm.View, d *model.Driver, latest *model.App) string {
+	if latest == nil {
+		return d.Reason
+	}
+	_, fullDriver := v.Driver(d.ID)
+	if _, fullApp := v.App(latest.ID); fullApp && fullDriver {
+		return fsm.JobReason(d, latest)
+	}
+	rec, ok := v.HistoryRecord(d.ID.Owner())
+	if ok && rec.Reason != model.TrimText(d.Reason, model.MaxHistoryReasonBytes) {
+		return rec.Reason
+	}
+	return d.Reason
+}
+
+// jobFootprint adds the footprints of apps to that of their driver.
+func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.AppID) model.Footprint {
+	parts := make([]model.Footprint, 0, len(apps))
+	for _, id := range apps {
+		if a, ok := v.App(id); ok {
+			parts = append(parts, a.Footprint)
+		} else if rec, ok := v.HistoryRecord(id); ok {
+			parts = append(parts, rec.Footprint)
+		}
+	}
+	return model.JobFootprint(driver, parts...)
+}
+
+// sumActive sets the fields of a merged view that count the processes that are active now. That includes the
+// executors of a terminated application, until they have exited.
+func (vs *Views) sumActive(v *fsm.View, d *model.Driver, view *api.AppView, who api.Reader) {
+	var allocated model.Amount
+	if _, placed := v.Attempt(d); placed {
+		allocated = d.Spec.Profile().Amount(d.Spec.Cores)
+	}
+	view.Used, view.Live, view.Running, view.Target = view.ClusterDriver.Used, 0, 0, 0
+	for _, id := range view.ClusterDriver.Apps {
+		a, ok := v.App(id)
+		if !ok {
+			continue
+		}
+		if a.State.Terminal() && a.CoresGranted == 0 {
+			continue
+		}
+		part := vs.appView(v, a, who)
+		allocated = allocated.Plus(1, model.Amount(part.Allocated))
+		view.Used = view.Used.Plus(part.Used)
+		view.Live += part.Live
+		view.Running += part.Running
+		view.ChangeIndex = max(view.ChangeIndex, part.ChangeIndex)
+		view.Crashing = view.Crashing || part.Crashing
+		switch {
+		case part.Terminal || view.Target == model.TargetUnlimited:
+		case part.Target == model.TargetUnlimited:
+			view.Target = model.TargetUnlimited
+		default:
+			view.Target += part.Target
+		}
+	}
+	view.Allocated, view.Cores = api.AmountView(allocated), allocated.Cores
+}
+
+// crashing is model.Crashing at the current cluster time, which a standby estimates.
+func (vs *Views) crashing(v *fsm.View, finished []*model.Executor) bool {
+	// The state's own tick is never later, so the first test spares most calls the second.
+	return model.Crashing(finished, v.Tick()) && model.Crashing(finished, max(v.Tick(), vs.Node.ClusterTick()))
+}
+
+// maxJobExecutors is the number of executors beyond which a job's view lists no more terminated applications'.
+const maxJobExecutors = model.MaxFinishedExecutors
+
+// describeJob resolves id like findJob, and describes the job with its attempts and executors. The executors are
+// sorted by application and ID.
+func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.AppView, error) {
+	j, err := findJob(v, who, id)
+	if err != nil {
+		return api.AppView{}, err
+	}
+	if j.app != nil {
+		return vs.appDetail(v, j.app, who), nil
+	}
+	driver := vs.driverDetail(v, j.driver, who)
+	view := vs.mergedView(v, j.driver, driver, who)
+	view.CoreMs, view.MemoryMiBMs = driver.CoreMs, driver.MemoryMiBMs
+	view.EndedExecutors = map[model.Cause]int{}
+	var executors [][]api.ExecutorView // of each application, the latest first
+	listed := 0
+	for _, app := range slices.Backward(driver.Apps) {
+		a, err := appOrEvicted(v, app)
+		if err != nil {
+			return api.AppView{}, err
+		}
+		countExits(view.EndedExecutors, a)
+		if rec, ok := v.HistoryRecord(app); ok && view.Terminal {
+			view.CoreMs += rec.CoreMs
+			view.MemoryMiBMs += rec.MemoryMiBMs
+		}
+		if listed < maxJobExecutors || !a.State.Terminal() {
+			own := vs.appDetail(v, a, who).Executors // hides what who may not see in the application's queue
+			executors, listed = append(executors, own), listed+len(own)
+		}
+	}
+	slices.Reverse(executors)
+	view.Executors = slices.Concat(executors...)
+	return view, nil
+}
+
+// countExits adds all terminated executors of a to counts.
+func countExits(counts map[model.Cause]int, a *model.App) {
+	for cause, n := range a.FinishedCount {
+		counts[cause] += n
+	}
+	for _, e := range a.Finished {
+		counts[e.Cause]++
+	}
+}
