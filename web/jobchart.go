@@ -44,9 +44,9 @@ func (c jobChart) Has(kind string) bool {
 	return slices.ContainsFunc(c.Marks, func(m mark) bool { return m.Kind == kind })
 }
 
-// jobChart charts what a job has used over its whole life. job must include its executors.
+// jobChart charts what a job has used over its whole life. job is a result of Source.App.
 func (h *Handler) jobChart(job api.AppView, s *Snapshot) jobChart {
-	points := h.cfg.Source.JobSeries(cmp.Or(job.Driver.Owner(), job.ID))
+	points := h.cfg.Source.JobSeries(job.ID)
 	end := timeOr(job.EndedAt, s.Taken)
 	if !anyMeasured(points) {
 		return jobChart{Missing: whyNoChart(job, end)}

@@ -53,8 +53,7 @@ func TestJobChart_CoversTheWholeLifeWithGaps(t *testing.T) {
 	s.snap.Taken = time.Unix(1000, 0)
 	busy := api.Gauge{Allocated: 2, Used: 1, Peak: 1}
 	s.jobSeries = map[model.AppID][]api.Point{"driver-1": {{StartMs: 100_000, Cores: busy}, {StartMs: 110_000, Cores: busy}}}
-	job := api.AppView{ID: "app-1", StartedAt: model.RFC3339(1000), EndedAt: model.RFC3339(500_000)}
-	job.Driver = "driver-1"
+	job := api.AppView{ID: "driver-1", StartedAt: model.RFC3339(1000), EndedAt: model.RFC3339(500_000)}
 	c := handlerOf(s).jobChart(job, &s.snap)
 	got := [][]float64{c.Seconds, c.Cores.Used}
 	if diff := cmp.Diff([][]float64{{1, 100, 110, 120, 500}, {model.Unmeasured, 1, 1, model.Unmeasured}}, got); diff != "" {

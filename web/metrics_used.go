@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
 )
 
 // Values of the label "resource", besides the named resources.
@@ -120,26 +119,16 @@ func (j *jobLoad) add(cores int, memoryMiB int64, used api.UsedView) {
 // jobLoads returns the jobs with the most allocated cores, and then the sum of the others, with empty labels.
 func jobLoads(s *Snapshot) []*jobLoad {
 	byLabels := make(map[[3]string]*jobLoad)
-	add := func(labels [3]string, cores int, memoryMiB int64, used api.UsedView) {
+	for i := range s.Cluster.Apps {
+		job := &s.Cluster.Apps[i]
+		if job.Allocated.Cores == 0 {
+			continue
+		}
+		labels := [3]string{job.Queue, job.User, job.Name}
 		if byLabels[labels] == nil {
 			byLabels[labels] = &jobLoad{labels: labels}
 		}
-		byLabels[labels].add(cores, memoryMiB, used)
-	}
-	drivers := make(map[model.DriverID][3]string, len(s.Drivers))
-	for i := range s.Drivers {
-		d := &s.Drivers[i]
-		drivers[d.ID] = [3]string{d.Queue, d.User, d.Name}
-		if !d.State.Queued() {
-			add(drivers[d.ID], d.Cores, d.MemoryMiB, d.Used)
-		}
-	}
-	for i := range s.Cluster.Apps {
-		a := &s.Cluster.Apps[i]
-		if a.Allocated.Cores > 0 {
-			labels := cmp.Or(drivers[a.Driver], [3]string{a.Queue, a.User, a.Name})
-			add(labels, a.Allocated.Cores, a.Allocated.MemoryMiB, a.Used)
-		}
+		byLabels[labels].add(job.Allocated.Cores, job.Allocated.MemoryMiB, job.Used)
 	}
 	all := slices.SortedFunc(maps.Values(byLabels), func(a, b *jobLoad) int {
 		if bySize := cmp.Or(cmp.Compare(b.cores, a.cores), cmp.Compare(b.memoryMiB, a.memoryMiB)); bySize != 0 {

@@ -32,7 +32,9 @@ func TestMetrics_UsedBesideAllocated(t *testing.T) {
 		a := &s.snap.Cluster.Apps[i]
 		a.Allocated, a.Used = api.AmountView{Cores: 6, MemoryMiB: 2048}, measured(1, 20)
 	}
-	s.snap.Cluster.Apps[1].Driver = s.snap.Drivers[0].ID
+	merged := &s.snap.Cluster.Apps[1] // includes its driver, which must not count twice
+	merged.Name, merged.ClusterDriver = "nightly", &s.snap.Drivers[0]
+	merged.Allocated.MemoryMiB, merged.Used = 3072, measured(1.25, 30)
 	reg, _, _ := masterRegistry(s, follower)
 	families := gather(t, reg)
 	for _, tc := range []struct {
@@ -70,7 +72,7 @@ func TestMetrics_UnmeasuredIsAbsent(t *testing.T) {
 	batch := &s.snap.Queues.Queues[1]
 	batch.Load.Used = fault
 	batch.Users = []api.UserView{{Name: "ada", Load: batch.Load}}
-	s.snap.Drivers[0].Used = fault
+	s.snap.Cluster.Apps[0].Allocated.Cores, s.snap.Cluster.Apps[0].Used = 6, fault
 	reg, _, _ := masterRegistry(s, follower)
 	for name, f := range gather(t, reg) {
 		for _, m := range f.GetMetric() {
