@@ -179,8 +179,8 @@ func readWithFirstChunkTimeout(
 func (s *ClusterService) readFromWorkers(ctx context.Context, v *fsm.View, req api.LogRequest, send sendFunc) error {
 	e, recorded := executorOrLast(v, req.Ref)
 	if !recorded {
-		if a, err := appOrEvicted(v, req.Ref.App); err == nil && wasPlaced(v, req.Ref) {
-			return s.searchLog(ctx, v, a, req, send)
+		if wasPlaced(v, req.Ref) {
+			return s.searchLog(ctx, v, req, send)
 		}
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)
 	}
@@ -195,11 +195,21 @@ func (s *ClusterService) readFromWorkers(ctx context.Context, v *fsm.View, req a
 // maxLogSearch is the number of workers that searchLog asks.
 const maxLogSearch = 256
 
-// searchLog reads the log of an executor whose record was evicted. Unless the archive knows its worker, it asks
-// the workers of the application's other executors, and then the rest.
-func (s *ClusterService) searchLog(
-	ctx context.Context, v *fsm.View, a *model.App, req api.LogRequest, send sendFunc,
-) error {
+// finishedProcesses returns the retained records of an application's terminated executors, or of a driver's
+// terminated attempts.
+func finishedProcesses(v *fsm.View, id model.AppID) []*model.Executor {
+	if a, err := appOrEvicted(v, id); err == nil {
+		return a.Finished
+	}
+	if d, err := driverOrEvicted(v, model.DriverID(id)); err == nil {
+		return d.Finished
+	}
+	return nil
+}
+
+// searchLog reads the log of an executor or attempt whose record was evicted. Unless the archive knows its worker,
+// it asks the workers of the other executors or attempts, and then the rest.
+func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, req api.LogRequest, send sendFunc) error {
 	var workers []*model.Worker
 	seen := make(map[model.WorkerID]bool)
 	mayHaveRun := s.Archive.PossibleWorkers(ctx, req.Ref)
@@ -210,7 +220,7 @@ func (s *ClusterService) searchLog(
 		}
 		return len(workers) < maxLogSearch
 	}
-	for _, e := range a.Finished {
+	for _, e := range finishedProcesses(v, req.Ref.App) {
 		if w, ok := v.Worker(e.Worker); ok {
 			add(w)
 		}
