@@ -26,7 +26,8 @@ type observer interface {
 }
 
 // reportStalls tells the user in the background why a wait makes no progress: the cluster has no
-// leader, or the workload has started but none of it runs now. The streams must be serialized.
+// leader, the workload has started but none of it runs now, or a driver has none of the executors that
+// it waits for. The streams must be serialized.
 func (w workload[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -63,14 +64,19 @@ func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
 		}
 	}
 	isActive := func(e api.ExecutorView) bool { return !e.Terminal }
-	// awaitPlacement reports on a workload that has not started.
-	if err != nil || !p.placed || slices.ContainsFunc(p.executors, isActive) {
+	if err != nil || !p.placed { // awaitPlacement reports on a workload that has not started
 		return ""
 	}
-	if why, err := c.Why(ctx, id); err == nil && why.Waiting {
-		return why.Text
+	running := slices.ContainsFunc(p.executors, isActive)
+	if running && !model.IsDriver(model.AppID(id)) {
+		return ""
 	}
-	return ""
+	why, err := c.Why(ctx, id)
+	hasExecutors := running && why.Live > 0 // Live counts the executors of a running driver's applications
+	if err != nil || !why.Waiting || hasExecutors {
+		return ""
+	}
+	return why.Text
 }
 
 // serialized returns streams that are safe for concurrent use. They have one lock, because they may

@@ -60,3 +60,25 @@ func TestWait_ReportsStalls(t *testing.T) {
 		})
 	}
 }
+
+// starvedDriver serves a running driver whose application waits for more executors than it has.
+type starvedDriver struct {
+	stalledCluster
+	executors int
+}
+
+func (starvedDriver) WaitDriver(context.Context, model.DriverID, uint64) (api.DriverView, error) {
+	return api.DriverView{Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}, nil
+}
+
+func (c starvedDriver) Why(context.Context, string) (api.Why, error) {
+	return api.Why{Waiting: true, Live: c.executors, Text: "busy"}, nil
+}
+
+func TestWait_ReportsDriverWithoutExecutors(t *testing.T) {
+	for executors, want := range []string{"busy", ""} {
+		if got := driverWorkload().stall(t.Context(), starvedDriver{executors: executors}, "driver-1"); got != want {
+			t.Errorf("%d executors: got %q, want %q", executors, got, want)
+		}
+	}
+}
