@@ -89,7 +89,7 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		s.want("history", 0, "the history is full")
 		for id, commands := range map[string][]string{
 			app:    {"app", "wait", "why", "kill", "logs", "logs -f"},
-			driver: {"driver status", "driver wait", "why", "kill", "driver kill", "logs", "driver logs"},
+			driver: {"driver status", "driver wait", "why", "kill", "driver kill", "logs", "logs --grep x"},
 		} {
 			for _, command := range commands {
 				s.want(command+" "+id, cmdutil.ExitUnknownJob, "has expired")

@@ -41,7 +41,7 @@ func TestClusterMode_ExitCodes(t *testing.T) {
 		}
 		r := c.Run(t, wait("--file", job, "--", "python3", "job.py")...).WantCode(t, 5)
 		id := strings.TrimSpace(r.Stdout)
-		if got := c.Run(t, "driver", "logs", "--stdout", id).WantCode(t, 0).Stdout; got != id+" False\n" {
+		if got := c.Run(t, "logs", "--stdout", id).WantCode(t, 0).Stdout; got != id+" False\n" {
 			t.Errorf("it wrote %q", got)
 		}
 	})
@@ -76,7 +76,7 @@ func TestClusterMode_SupervisedRelaunch(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := c.AwaitAttempt(t, id, 2)
-	if out := c.Run(t, "driver", "logs", "--stdout", id).WantCode(t, 0).Stdout; strings.Count(out, ",") != 2 {
+	if out := c.Run(t, "logs", "--stdout", id).WantCode(t, 0).Stdout; strings.Count(out, ",") != 2 {
 		t.Errorf("HEARTH_MASTERS = %q, want three addresses", out)
 	}
 	for _, w := range c.Workers {

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,8 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestLogs_FollowThroughStandby(t *testing.T) {
@@ -93,4 +98,94 @@ func TestLogs_LargeOutput(t *testing.T) {
 		t.Errorf("%d lines, want %d", n, lines)
 	}
 	t.Logf("%d bytes in %s", len(r.Stdout), r.Took.Round(time.Millisecond))
+}
+
+// evictAll terminates enough applications and drivers to leave earlier ones only their record in the history.
+func evictAll(t *testing.T, c *e2e.Cluster) {
+	t.Helper()
+	process := model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}}
+	var group errgroup.Group
+	group.SetLimit(16)
+	for range max(model.MaxEndedApps, model.MaxEndedDrivers) {
+		group.Go(func() error {
+			tooLarge := model.Profile{Cores: 99, MemoryMiB: 1}
+			app, err := c.Client.RegisterApp(t.Context(), model.AppSpec{Name: "filler", Kind: model.KindService, Executors: 1, Profile: tooLarge, ProcessSpec: process})
+			if err != nil {
+				return err
+			}
+			driver, err := c.Client.SubmitDriver(t.Context(), model.DriverSpec{Name: "filler", Cores: 99, MemoryMiB: 1, ProcessSpec: process})
+			if err != nil {
+				return err
+			}
+			return errors.Join(c.Client.KillApp(t.Context(), app.App, ""), c.Client.KillDriver(t.Context(), driver.Driver, ""))
+		})
+	}
+	if err := group.Wait(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
+	testtier.Long(t)
+	t.Setenv(e2e.SecureVariable, "1")
+	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 4})
+	dir := t.TempDir()
+
+	// The first attempt runs two executors and fails. The second stays, until the gate opens.
+	script := `echo needle of attempt $HEARTH_EXECUTOR_ID >&2
+		if [ $HEARTH_EXECUTOR_ID = 1 ]; then
+			hearth submit --wait --completions 2 --memory 16m -- sh -c 'echo hay; echo Needle $HEARTH_EXECUTOR_ID'; exit 1
+		fi
+		until [ -e gate ]; do sleep 0.05; done; echo last needle >&2`
+	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--name", "etl", "--supervise", "--memory", "64m", "--chdir", dir,
+		"--", "sh", "-c", strings.ReplaceAll(script, "hearth", e2e.Binary)).WantCode(t, 0).Stdout)
+	c.AwaitAttempt(t, driver, 2)
+	app := strings.TrimSpace(c.Run(t, "logs", "etl/1/stdout").WantCode(t, 0).Stdout)
+	attempts := fmt.Sprintf("%s/1/stderr: needle of attempt 1\n%[1]s/2/stderr: needle of attempt 2\n", driver)
+	executors := fmt.Sprintf("%s/0/stdout: Needle 0\n%[1]s/1/stdout: Needle 1\n", app)
+	search := func(when, want string) {
+		t.Helper()
+		for _, job := range []string{"etl", driver, app} {
+			if r := c.Run(t, "logs", "--grep", "(?i)needle", job).WantCode(t, 0); r.Stdout != want || r.Stderr != "" {
+				t.Errorf("%s, by %s: got %q and warnings %q, want %q", when, job, r.Stdout, r.Stderr, want)
+			}
+		}
+		c.Run(t, "logs", "--grep", "absent", "etl").WantCode(t, 1)
+	}
+	search("live", attempts+executors)
+	c.As(t, c.CreateToken(t, model.RoleSubmitter, "bob"), "logs", "--grep", "needle", driver).WantCode(t, 4).WantStderr(t, "may read")
+
+	follow := c.Start(t, "logs", "-f", "--grep", "last", "etl")
+	if err := os.WriteFile(filepath.Join(dir, "gate"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	last := driver + "/2/stderr: last needle\n"
+	if got := follow.Wait(t).WantCode(t, 0).Stdout; got != last {
+		t.Errorf("following: got %q, want %q", got, last)
+	}
+
+	c.Run(t, "drain", "--wait", "--timeout", "1m", c.Workers[0].ID).WantCode(t, 0)
+	c.Workers[0].Proc.Kill9(t)
+	search("archived", attempts+last+executors)
+
+	evictAll(t, c)
+	e2e.Eventually(t, e2e.SettleWithin, "the job is evicted", func() string {
+		if !c.Driver(t, driver).Evicted || !c.Describe(t, model.AppID(app)).Evicted {
+			return "it has a full record"
+		}
+		return ""
+	})
+	search("evicted", attempts+last+executors)
+}
+
+// A process that prints nothing is not archived, so only its worker has the log.
+func TestLogs_FindsEvictedAttemptOnItsWorker(t *testing.T) {
+	testtier.Long(t)
+	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 1})
+	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--supervise", "--memory", "64m",
+		"--", "sh", "-c", `[ $HEARTH_EXECUTOR_ID = 2 ]`).WantCode(t, 0).Stdout)
+	c.Run(t, "driver", "wait", driver).WantCode(t, 0)
+	evictAll(t, c)
+	c.Run(t, "logs", driver+"/1").WantCode(t, 0).WantStderr(t, api.LogHeaderStart)
+	c.Run(t, "logs", "--grep", "x", driver).WantCode(t, 1)
 }

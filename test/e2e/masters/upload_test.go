@@ -62,7 +62,7 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 		t.Errorf("the second attempt is on %s, which was killed", second.Worker)
 	}
 	e2e.Eventually(t, e2e.SettleWithin, "the file's checksum", func() string {
-		if out := c.Run(t, "driver", "logs", "--stdout", id).Stdout; !strings.Contains(out, digest) {
+		if out := c.Run(t, "logs", "--stdout", id).Stdout; !strings.Contains(out, digest) {
 			return "got " + out
 		}
 		return ""

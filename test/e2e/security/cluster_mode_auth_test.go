@@ -30,7 +30,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	r := c.As(t, ann, "driver", "submit", "--wait", "--memory", "64m", "--artifact", "file://"+e2e.Binary+"#name=hearth", "--",
 		"./hearth", "run", "--private-dir", "--keep-order", "echo task {}", ":::", "1", "2").WantCode(t, 0)
 	id := strings.TrimSpace(r.Stdout)
-	if out := c.Run(t, "driver", "logs", "--stdout", id).WantCode(t, 0).Stdout; !strings.Contains(out, "task 1\ntask 2\n") {
+	if out := c.Run(t, "logs", "--stdout", id).WantCode(t, 0).Stdout; !strings.Contains(out, "task 1\ntask 2\n") {
 		t.Errorf("hearth run in a driver wrote %q", out)
 	}
 	if v := c.Driver(t, id); v.State != model.DriverFinished {

@@ -49,7 +49,7 @@ func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(a
 		}
 		state := fmt.Sprintf("it is %s with attempt %d (%s)", v.State, v.Attempt, v.Reason)
 		if v.Terminal {
-			t.Fatalf("want that %s %s, but %s\n%s", id, what, state, e2e.Clip(c.Run(t, "driver", "logs", "--stderr", id).Stderr))
+			t.Fatalf("want that %s %s, but %s\n%s", id, what, state, e2e.Clip(c.Run(t, "logs", "--stderr", id).Stderr))
 		}
 		return state
 	})
@@ -60,7 +60,7 @@ func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(a
 func wantDriverOutput(t testing.TB, c *e2e.Cluster, id, want string) {
 	t.Helper()
 	awaitSparkDriver(t, c, id, "finishes", func(v api.DriverView) bool { return v.State == model.DriverFinished })
-	if got := c.Run(t, "driver", "logs", id).WantCode(t, 0).Stdout; !strings.Contains(got, want) {
+	if got := c.Run(t, "logs", id).WantCode(t, 0).Stdout; !strings.Contains(got, want) {
 		t.Errorf("%s printed %q, want %q in it", id, e2e.Clip(got), want)
 	}
 }
@@ -220,7 +220,7 @@ sys.exit(3)
 			app, "10").WantCode(t, 0).Stdout)
 		awaitSparkDriver(t, c, id, "exits", func(v api.DriverView) bool { return v.Terminal })
 		c.Run(t, "driver", "wait", id).WantCode(t, 3)
-		if got, want := c.Run(t, "driver", "logs", id).Stdout, `etl 90 '\xe9=\\ #'`; !strings.Contains(got, want) {
+		if got, want := c.Run(t, "logs", id).Stdout, `etl 90 '\xe9=\\ #'`; !strings.Contains(got, want) {
 			t.Errorf("the driver printed %q, want %s", e2e.Clip(got), want)
 		}
 		var history api.HistoryView
@@ -260,7 +260,7 @@ time.sleep(600)
 		c.Run(t, "kill", string(app)).WantCode(t, 0)
 		c.WantEnded(t, app, model.AppKilled)
 		c.Run(t, "driver", "wait", id).WantCode(t, 130)
-		if got := c.Run(t, "driver", "logs", id).Stdout; !strings.Contains(got, "hook completed") {
+		if got := c.Run(t, "logs", id).Stdout; !strings.Contains(got, "hook completed") {
 			t.Errorf("the driver printed %q, want the end of its shutdown hook", e2e.Clip(got))
 		}
 	})
@@ -333,7 +333,7 @@ print(sc.applicationId, sc._jvm.java.lang.Runtime.getRuntime().maxMemory() <= 51
 		if got := d.Overhead.Explain(d.MemoryMiB); got != "512m heap + 1g memoryOverhead" {
 			t.Errorf("the driver reserves %q, want 512m and 1g", got)
 		}
-		app := strings.Fields(c.Run(t, "driver", "logs", id).Stdout)[0]
+		app := strings.Fields(c.Run(t, "logs", id).Stdout)[0]
 		if got := c.Run(t, "app", app).Stdout; !strings.Contains(got, "12g heap + 6g memoryOverhead") {
 			t.Errorf("got %s, want executors with 12g and 6g", got)
 		}

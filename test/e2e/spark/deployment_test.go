@@ -383,5 +383,5 @@ func (x *trial) driverOutput(t *testing.T, app api.AppView) string {
 	if len(list.Drivers) != 1 || list.Drivers[0].Attempt != 1 || list.Drivers[0].User != x.owner() {
 		t.Errorf("got %+v, want one driver of %s with one attempt", list.Drivers, x.owner())
 	}
-	return x.hearth(t, rigSubmitter, "driver", "logs", string(app.Driver)).WantCode(t, 0).Stdout
+	return x.hearth(t, rigSubmitter, "logs", string(app.Driver)).WantCode(t, 0).Stdout
 }

@@ -139,7 +139,7 @@ func TestSparkTools_Airflow(t *testing.T) {
 			dag.AwaitLog(t, "report for 2025-06-01")
 			dag.Succeed(t)
 			g.wantDriver(t, second, model.DriverFinished)
-			if out := g.operate(t, "driver", "logs", second).Stdout; !strings.Contains(out, sumResult) {
+			if out := g.operate(t, "logs", second).Stdout; !strings.Contains(out, sumResult) {
 				t.Errorf("the driver printed %q, want %q", out, sumResult)
 			}
 		})

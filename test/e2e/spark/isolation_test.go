@@ -46,7 +46,7 @@ func attackAnn(t *testing.T, s e2e.SparkInstall) {
 	x.annShell.Want(t, "shuffle()", e2e.ShuffleResult)
 	x.client.shell(t, "root", fmt.Sprintf("cd %s; touch open exit", x.gate))
 	x.cli(t, ann, "driver", "wait", x.sparkDriver).WantCode(t, 0)
-	if got := x.cli(t, ann, "driver", "logs", x.sparkDriver).Stdout; !strings.Contains(got, sumResult) {
+	if got := x.cli(t, ann, "logs", x.sparkDriver).Stdout; !strings.Contains(got, sumResult) {
 		t.Errorf("Ann's cluster-mode job printed %q, want %q", got, sumResult)
 	}
 	if v := x.describe(t, model.AppID(x.service)); len(v.Executors) != 1 || len(e2e.RunningExecutors(v)) != 1 {
@@ -151,7 +151,7 @@ func (x *tenants) searchJobs(t *testing.T) {
 func (x *tenants) borrowCredentials(t *testing.T) {
 	worker := "hearth worker --tls-dir /etc/hearth/worker-tls --cores 1000 --grpc-port 0 --http-port 0 --serf-port 0" +
 		" --bind " + x.target.public + " --join " + x.target.public
-	annsDir := strings.TrimSpace(x.cli(t, ann, "driver", "logs", x.driver).WantCode(t, 0).Stdout)
+	annsDir := strings.TrimSpace(x.cli(t, ann, "logs", x.driver).WantCode(t, 0).Stdout)
 	for _, script := range []string{
 		worker + " --data-dir data",
 		"hearth worker decommission --data-dir /var/lib/hearth-worker",

@@ -75,7 +75,7 @@ func TestSparkDeployment_PythonClusterMode(t *testing.T) {
 				t.Errorf("got %+v, want one attempt that succeeds", v)
 			}
 			want := fmt.Sprintf("%s %[1]s host1 True True\n", numpyOf[user])
-			if got := r.client.shell(t, user, "hearth driver logs "+id); !strings.Contains(got, want) {
+			if got := r.client.shell(t, user, "hearth logs "+id); !strings.Contains(got, want) {
 				t.Errorf("%s printed %q, want %q", user, e2e.Clip(got), want)
 			}
 		}
@@ -181,7 +181,7 @@ func TestSparkClusterMode_PythonAsInstalled(t *testing.T) {
 			return id
 		}
 		id := run("print('plain')", "plain")
-		logs := c.Run(t, "driver", "logs", "--stderr", id)
+		logs := c.Run(t, "logs", "--stderr", id)
 		wantMatches(t, logs.Stdout+logs.Stderr, "WARNING: Hearth: .*pyarrow.*index.invalid")
 		run("print('own')", "own", "--requirements", os.DevNull)
 

@@ -38,7 +38,7 @@ func TestSparkReleases_Smoke(t *testing.T) {
 			id := submitSum(t, s, url, sumJar(t, s), conf).AwaitLog(t, submittedAs)[1]
 			wantDriverOutput(t, c, id, sumResult)
 			want := "Running Spark version " + s.Version
-			if got := c.Run(t, "driver", "logs", "--stderr", id).Stderr; !strings.Contains(got, want) {
+			if got := c.Run(t, "logs", "--stderr", id).Stderr; !strings.Contains(got, want) {
 				t.Errorf("%s logged %q, want %q in it", id, e2e.Clip(got), want)
 			}
 		})

@@ -232,7 +232,7 @@ func (h *natNetwork) checkDrivers(t testing.TB, c *e2e.Container) {
 	}
 	r = h.outside(t, "driver", "submit", "--wait", "--memory", "64m", "--", e2e.Binary, "run", "--memory", "64m",
 		"--", "echo", "task {}", ":::", "3", "4").WantCode(t, 0)
-	out := h.outside(t, "driver", "logs", "--stdout", strings.TrimSpace(r.Stdout)).WantCode(t, 0).Stdout
+	out := h.outside(t, "logs", "--stdout", strings.TrimSpace(r.Stdout)).WantCode(t, 0).Stdout
 	if !strings.Contains(out, "task 3\n") || !strings.Contains(out, "task 4\n") {
 		t.Errorf("a driver in cluster mode printed %q", out)
 	}

@@ -188,7 +188,7 @@ func TestWorkerStop_WaitsForExit(t *testing.T) {
 	polite := strings.TrimSpace(c.Run(t, "driver", "submit", "--memory", "64m",
 		"--", "sh", "-c", `trap "exit 0" TERM; echo ready; while sleep 0.1; do :; done`).WantCode(t, 0).Stdout)
 	e2e.Eventually(t, e2e.SettleWithin, "the driver has set its trap", func() string {
-		if out := c.Run(t, "driver", "logs", "--stdout", polite).Stdout; out != "ready\n" {
+		if out := c.Run(t, "logs", "--stdout", polite).Stdout; out != "ready\n" {
 			return fmt.Sprintf("it wrote %q", out)
 		}
 		return ""

@@ -36,7 +36,7 @@ before executors.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newDriverSubmit(s), newDriverList(s), newDriverStatus(s), newDriverWait(s),
-		newDriverKill(s), newDriverKillAll(s), newDriverLogs(s))
+		newDriverKill(s), newDriverKillAll(s))
 	return cmd
 }
 

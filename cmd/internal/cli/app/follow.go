@@ -32,11 +32,15 @@ const (
 
 // selection is a range of executors: from first on, or only first. The zero value selects all.
 type selection struct {
-	first model.ExecutorID
-	only  bool
+	first  model.ExecutorID
+	only   bool
+	except map[model.ExecutorID]bool
 }
 
 func (s selection) includes(id model.ExecutorID) bool {
+	if s.except[id] {
+		return false
+	}
 	if s.only {
 		return id == s.first
 	}
@@ -53,20 +57,63 @@ func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []api.Execut
 			out = append(out, e)
 		}
 	}
-	listed := make(map[model.ExecutorID]bool, len(p.executors))
 	for _, e := range p.executors {
-		listed[e.ID] = true
 		add(e)
 	}
-	// IDs are consecutive, so the lowest unlisted ones are the evicted executors.
-	for id, left := model.ExecutorID(0), p.evicted; left > 0; id++ {
-		if !listed[id] {
-			add(api.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true})
-			left--
-		}
+	for id := range p.evictedIDs {
+		add(evictedView(model.ExecutorRef{App: model.AppID(p.id), Executor: id}))
 	}
 	slices.SortFunc(out, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
 	return out
+}
+
+// evictedIDs yields the IDs of the evicted executors or attempts, in order. IDs are consecutive, so they are the
+// lowest ones that are not listed.
+func (p progress) evictedIDs(yield func(model.ExecutorID) bool) {
+	listed := make(map[model.ExecutorID]bool, len(p.executors))
+	for _, e := range p.executors {
+		listed[e.ID] = true
+	}
+	var id model.ExecutorID
+	if model.IsDriver(model.AppID(p.id)) {
+		id = 1
+	}
+	for left := p.evicted; left > 0; id++ {
+		if listed[id] {
+			continue
+		}
+		if !yield(id) {
+			return
+		}
+		left--
+	}
+}
+
+// evictedAttempts counts the attempts of a driver that are older than its records.
+func evictedAttempts(v api.DriverView) int {
+	// A restore skips numbers, so the first one is not always 1.
+	hasAll := !v.Evicted && len(v.Attempts) < model.MaxDriverAttempts
+	if hasAll || len(v.Attempts) == 0 {
+		return 0
+	}
+	return int(v.Attempts[0].ID) - 1
+}
+
+// terminatedIDs returns the set of the executors or attempts that have terminated.
+func (p progress) terminatedIDs() map[model.ExecutorID]bool {
+	ids := map[model.ExecutorID]bool{}
+	for id := range p.evictedIDs {
+		ids[id] = true
+	}
+	for _, e := range p.executors {
+		ids[e.ID] = e.Terminal
+	}
+	return ids
+}
+
+// evictedView is all that is known about a process whose record is evicted.
+func evictedView(ref model.ExecutorRef) api.ExecutorView {
+	return api.ExecutorView{App: ref.App, ID: ref.Executor, Terminal: true}
 }
 
 // describe names an executor with what is known about it.
@@ -90,7 +137,7 @@ func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id s
 	g, ctx := errgroup.WithContext(ctx)
 	f := &follower{
 		out: out, chosen: chosen, group: g, seen: map[model.ExecutorID]bool{}, active: map[model.ExecutorID]*followed{},
-		latest: map[int]*followed{}, slots: map[model.WorkerID]chan struct{}{}, total: make(chan struct{}, followTotal),
+		latest: map[int]*followed{},
 	}
 	g.Go(func() error {
 		for tail := out.tail; ; tail = 0 {
@@ -120,6 +167,38 @@ func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id s
 	return v, err
 }
 
+// followAny is like follow for an application or a driver. It reports whether that was ever placed.
+func followAny(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (placed bool, err error) {
+	if model.IsDriver(model.AppID(id)) {
+		v, err := driverWorkload().follow(ctx, c, out, id, chosen)
+		return driverWorkload().progress(v).placed, err
+	}
+	v, err := appWorkload().follow(ctx, c, out, id, chosen)
+	return appWorkload().progress(v).placed, err
+}
+
+// followSlots are the semaphores that limit the followed executors of all applications of a job. The zero value
+// is ready, and safe for concurrent use.
+type followSlots struct {
+	mu       sync.Mutex
+	onWorker map[model.WorkerID]chan struct{}
+	total    chan struct{}
+}
+
+// of returns the semaphore of a worker, which is "" for evicted executors, and that of all workers.
+func (s *followSlots) of(worker model.WorkerID) (onWorker, total chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.total == nil {
+		s.total = make(chan struct{}, followTotal)
+		s.onWorker = map[model.WorkerID]chan struct{}{"": make(chan struct{}, followEvicted)}
+	}
+	if s.onWorker[worker] == nil {
+		s.onWorker[worker] = make(chan struct{}, followPerWorker)
+	}
+	return s.onWorker[worker], s.total
+}
+
 // follower starts one goroutine per executor. Only one goroutine may call its methods.
 type follower struct {
 	out    *logPrinter
@@ -128,8 +207,6 @@ type follower struct {
 	seen   map[model.ExecutorID]bool
 	active map[model.ExecutorID]*followed // not yet known to have terminated
 	latest map[int]*followed              // by job index
-	slots  map[model.WorkerID]chan struct{}
-	total  chan struct{}
 }
 
 // followed is an executor whose logs are being copied.
@@ -146,7 +223,7 @@ func (f *follower) update(ctx context.Context, p progress, tail int64) {
 		f.start(ctx, p, e, tail)
 	}
 	for id, x := range f.active {
-		e := api.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true} // evicted, unless listed
+		e := evictedView(model.ExecutorRef{App: model.AppID(p.id), Executor: id}) // unless it is listed
 		byID := func(e api.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }
 		if i, ok := slices.BinarySearchFunc(p.executors, id, byID); ok {
 			e = p.executors[i]
@@ -169,14 +246,7 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 		previous = f.latest[e.JobIndex]
 		f.latest[e.JobIndex] = x
 	}
-	slots := f.slots[e.Worker]
-	if slots == nil {
-		slots = make(chan struct{}, followPerWorker)
-		if e.Worker == "" {
-			slots = make(chan struct{}, followEvicted)
-		}
-		f.slots[e.Worker] = slots
-	}
+	slots, total := f.out.slots.of(e.Worker)
 	f.group.Go(func() error {
 		defer close(x.printed)
 		if previous != nil {
@@ -197,10 +267,10 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 			}
 		}
 		acquire(slots, " on worker "+string(e.Worker))
-		acquire(f.total, "")
-		_ = retry.Sleep(ctx, time.Duration(len(f.total)/followPerWorker)*followPace) // copy reports a canceled ctx
+		acquire(total, "")
+		_ = retry.Sleep(ctx, time.Duration(len(total)/followPerWorker)*followPace) // copy reports a canceled ctx
 		err := x.copy(ctx, f.out.copies(e, tail), !p.serial)
-		<-f.total
+		<-total
 		<-slots
 		if fatal(err) {
 			return err

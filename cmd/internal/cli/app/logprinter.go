@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,9 @@ const (
 
 // errLocalWrite marks a failure to write to the local stdout or stderr.
 var errLocalWrite = errors.New("write output")
+
+// errTailRead ends the search of a log that grows while it is read.
+var errTailRead = errors.New("the requested tail has been read")
 
 // fatal reports whether a read error would also occur for every other executor.
 func fatal(err error) bool {
@@ -43,9 +47,12 @@ type logPrinter struct {
 	stdout, stderr io.Writer // nil if not selected
 	notices        io.Writer
 	tail           int64
-	bare           bool // omit the worker's header from stderr
+	bare           bool           // omit the worker's header from stderr
+	pattern        *regexp.Regexp // if set, print only the lines that match, with their process and stream
 
 	incomplete atomic.Bool // a log was missing or truncated
+	cut        atomic.Bool // a searched log was longer than tail
+	slots      followSlots
 }
 
 func writeLocal(w io.Writer, data []byte) error {
@@ -81,6 +88,10 @@ type logCopy struct {
 	lines bool   // write only whole lines
 	bare  bool   // the header is still to be removed
 	held  []byte // not written yet
+
+	// Only for a search.
+	matcher  *lineMatcher // it is also w
+	received int64
 }
 
 // copies returns a logCopy for each selected stream of e.
@@ -94,13 +105,24 @@ func (l *logPrinter) copies(e api.ExecutorView, tail int64) []*logCopy {
 		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStderr, Offset: -tail}
 		out = append(out, &logCopy{l: l, w: l.stderr, req: req, bare: l.bare})
 	}
+	if l.pattern != nil {
+		for _, c := range out {
+			prefix := fmt.Sprintf("%s/%s: ", c.req.Ref, c.req.Stream)
+			c.matcher = &lineMatcher{pattern: l.pattern, prefix: prefix, out: c.w}
+			c.w = c.matcher
+		}
+	}
 	return out
 }
 
 // print copies what e has written so far: stdout, then stderr.
 func (l *logPrinter) print(ctx context.Context, e api.ExecutorView) error {
 	for _, c := range l.copies(e, l.tail) {
-		if err := l.c.ReadLog(ctx, c.req, c.add); err != nil {
+		err := l.c.ReadLog(ctx, c.req, c.add)
+		if errors.Is(err, errTailRead) {
+			err = nil
+		}
+		if err := errors.Join(err, c.flush()); err != nil {
 			return err
 		}
 	}
@@ -122,14 +144,57 @@ func (c *logCopy) follow(ctx context.Context, exited <-chan struct{}) error {
 		if !last && errors.Is(err, model.ErrUnavailable) && retry.Sleep(ctx, workerRetry) == nil {
 			continue
 		}
-		if len(c.held) > 0 {
-			err = errors.Join(err, writeLocal(c.w, append(c.held, '\n')))
-		}
-		return err
+		return errors.Join(err, c.flush())
 	}
 }
 
+// flush ends the line that is held back.
+func (c *logCopy) flush() error {
+	if len(c.held) > 0 {
+		line := append(c.held, '\n')
+		c.held = nil
+		if err := writeLocal(c.w, line); err != nil {
+			return err
+		}
+	}
+	if c.matcher == nil {
+		return nil
+	}
+	if err := c.matcher.flush(); err != nil {
+		return fmt.Errorf("%w: %w", errLocalWrite, err)
+	}
+	return nil
+}
+
+// add handles the next chunk of the stream.
 func (c *logCopy) add(chunk api.LogChunk) error {
+	if c.matcher == nil {
+		return c.write(chunk)
+	}
+	startsLate := c.req.Offset < 0 && chunk.Offset > 0 && !chunk.Truncated
+	if startsLate {
+		reported := c.l.cut.Swap(true)
+		if c.req.Follow && !reported { // it may run for long, so it cannot report at its end
+			c.l.noticef("warning: the search starts %s before the end of longer logs, such as %s/%s; "+
+				"to search all output, use --tail all", formatTail(-c.req.Offset), c.req.Ref, c.req.Stream)
+		}
+	}
+	if chunk.Truncated { // a match must not span the gap
+		if err := c.flush(); err != nil {
+			return err
+		}
+	}
+	if err := c.write(chunk); err != nil {
+		return err
+	}
+	c.received += int64(len(chunk.Data))
+	if !c.req.Follow && c.l.tail > 0 && c.received > c.l.tail {
+		return errTailRead
+	}
+	return nil
+}
+
+func (c *logCopy) write(chunk api.LogChunk) error {
 	if chunk.Truncated {
 		c.l.incomplete.Store(true)
 		c.l.noticef("warning: %s of %s is truncated: output before byte %d was deleted to stay within the size limits",

@@ -5,132 +5,305 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
-type logFlags struct {
-	cluster        cmdutil.ClusterFlags
-	follow         bool
-	stdout, stderr bool
-	tail           int64
-}
+const logsHelp = `Print the output of a job, from its workers or the log archive. JOB is an ID, a
+prefix of one, or a name. The remote stdout and stderr go to the local ones.
 
-// NewLogs returns the `hearth logs` command.
-func NewLogs(s cmdutil.Streams) *cobra.Command {
-	return logsCommand(s, false, &cobra.Command{
-		Use:   "logs ID",
-		Short: "Print the output of executors or drivers",
-		Long: `Print the output of an executor (APP/N), all executors of an application, or a
-driver (its latest attempt, or DRIVER/N). It comes from the worker or the log
-archive. The remote stdout and stderr go to the local stdout and stderr.
+  APP            all executors of an application
+  APP/N          executor N
+  DRIVER         the latest attempt of a driver in cluster mode
+  DRIVER/N       attempt N
+  ID/N/stderr    one stream of that process
+
+The name of a job in cluster mode stands for its driver. Output that is missing
+or truncated is reported, and the exit code is then 1.
 
 With --follow, logs waits for the launch, includes retries and new executors,
 and returns when the application, driver or selected executor has terminated.
 Lines from concurrent executors are interleaved. It follows at most 512 executors
 concurrently, and 16 per worker. The others wait until one of those exits.
 
-Output that is missing or truncated is reported, and the exit code is then 1.`,
-		Example: "  hearth logs -f app-20261130061500-0003\n  hearth logs --stderr app-20261130061500-0003/0",
-	})
+With --grep, logs searches the whole job by either ID: every attempt of its
+driver and every executor of its applications. It prints the matching lines on
+stdout, each after ID/N/STREAM. The pattern is a Go regular expression; start it
+with (?i) to ignore case.
+
+A search reads at most 2,000 processes and 1 GiB. It prefers failed, running and
+new processes, and gives the end of each log an equal share. It says on stderr
+what it has left out. --tail replaces this bound: it searches that much of every
+process. The exit code is 0 if a line matches, 1 if none does, and 255 if none
+does but the search was incomplete.`
+
+type logFlags struct {
+	cluster        cmdutil.ClusterFlags
+	follow         bool
+	stdout, stderr bool
+	tail, grep     string
 }
 
-func newDriverLogs(s cmdutil.Streams) *cobra.Command {
-	return logsCommand(s, true, &cobra.Command{
-		Use:   "logs ID",
-		Short: "Print the output of a driver",
-		Long: `Print the output of a driver's latest attempt. Use ID/N to select attempt N.
-With --follow, wait for the launch and include later attempts.`,
-		Example: "  hearth driver logs -f driver-20261130061500-0003",
-	})
-}
-
-// logsCommand adds the flags and implementation of a logs command to cmd.
-func logsCommand(s cmdutil.Streams, driver bool, cmd *cobra.Command) *cobra.Command {
+// NewLogs returns the `hearth logs` command.
+func NewLogs(s cmdutil.Streams) *cobra.Command {
 	var f logFlags
-	f.cluster.Bind(cmd)
-	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "stream output until termination")
-	cmd.Flags().BoolVar(&f.stdout, "stdout", false, "only print stdout")
-	cmd.Flags().BoolVar(&f.stderr, "stderr", false, "only print stderr")
-	cmd.Flags().Int64Var(&f.tail, "tail", 0, "start this many bytes before the end (default: from the beginning)")
-	cmd.Args = cobra.ExactArgs(1)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if f.tail < 0 {
-			return cmdutil.Usagef("--tail %d: must not be negative", f.tail)
-		}
-		c, err := f.cluster.Connect(cmd, s)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = c.Close() }()
-		ctx, cancel := f.cluster.WaitContext(cmd)
-		defer cancel()
-		if driver || model.IsDriver(model.AppID(args[0])) {
-			return driverWorkload().logs(ctx, c, s, &f, args[0])
-		}
-		return appWorkload().logs(ctx, c, s, &f, args[0])
+	cmd := &cobra.Command{
+		Use:   "logs JOB[/N]",
+		Short: "Print or search the output of a job",
+		Long:  logsHelp,
+		Example: "  hearth logs -f app-20261130061500-0003\n" +
+			"  hearth logs --stderr app-20261130061500-0003/0\n" +
+			"  hearth logs --grep '(?i)exception|error' nightly-etl",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args[0]) },
 	}
+	f.cluster.Bind(cmd)
+	fs := cmd.Flags()
+	fs.BoolVarP(&f.follow, "follow", "f", false, "stream output until termination")
+	fs.StringVar(&f.grep, "grep", "", "search all processes of the job for this regular expression")
+	fs.BoolVar(&f.stdout, "stdout", false, "only print stdout")
+	fs.BoolVar(&f.stderr, "stderr", false, "only print stderr")
+	fs.StringVar(&f.tail, "tail", "", "read only the end of each log: bytes, a size such as 64k or 16m, or all")
 	return cmd
 }
 
-// logs prints the output of target, which is ID or ID/N.
-func (w workload[V]) logs(
-	ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, f *logFlags, target string,
-) error {
-	id, number, single := strings.Cut(target, "/")
-	resolveCtx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)
-	defer cancel()
-	v, err := w.resolve(resolveCtx, c, id)
+func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error {
+	arg, err := parseLogArgument(text)
 	if err != nil {
-		return markUnreachable(err)
+		return err
 	}
-	p, chosen := w.progress(v), selection{}
-	if single {
-		ref, err := model.ParseExecutorRef(p.id + "/" + number)
+	options, err := f.options(arg.stream)
+	if err != nil {
+		return err
+	}
+	var pattern *regexp.Regexp
+	if cmd.Flags().Changed("grep") {
+		pattern, err = regexp.Compile(f.grep)
 		if err != nil {
-			return cmdutil.Usagef("%w", err)
+			return cmdutil.Usagef("--grep: %w; the syntax is Go's (RE2): put \\ before a special character, "+
+				"or start with \\Q to search for plain text", err)
 		}
-		chosen = selection{first: ref.Executor, only: true}
+	}
+	c, err := f.cluster.Connect(cmd, s)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	ctx, cancel := f.cluster.WaitContext(cmd)
+	defer cancel()
+	target, err := arg.resolve(ctx, c, options.timeout)
+	if err != nil {
+		return faultCode(pattern != nil, markUnreachable(err))
+	}
+
+	s.Out, s.Err = guardTerminal(s.Out), guardTerminal(s.Err)
+	s = serialized(s)
+	if options.follow {
+		reportStalls := appWorkload().reportStalls
+		if model.IsDriver(model.AppID(target.named.id)) {
+			reportStalls = driverWorkload().reportStalls
+		}
+		stop := reportStalls(ctx, c, s, target.named.id)
+		defer stop()
+	}
+	if pattern == nil {
+		return printLogs(ctx, c, s, options, target)
+	}
+	search := &logSearch{c: c, s: s, pattern: pattern, options: options, timeouts: map[model.WorkerID]int{}}
+	return search.run(ctx, target)
+}
+
+// logOptions are the checked flags of `hearth logs`.
+type logOptions struct {
+	follow  bool
+	stream  api.LogStream // "" selects stdout and stderr
+	tail    int64         // in bytes; 0 reads all
+	hasTail bool
+	timeout time.Duration
+}
+
+// options checks the flags. stream is the one that the argument names, if any.
+func (f *logFlags) options(stream api.LogStream) (logOptions, error) {
+	o := logOptions{follow: f.follow, stream: stream, hasTail: f.tail != "", timeout: f.cluster.Timeout}
+	if f.stdout != f.stderr {
+		o.stream = api.LogStdout
+		if f.stderr {
+			o.stream = api.LogStderr
+		}
+	}
+	if stream != "" && stream != o.stream {
+		return o, cmdutil.Usagef("--%s contradicts /%s in the argument; omit one of them", o.stream, stream)
+	}
+	var err error
+	o.tail, err = parseTail(f.tail)
+	return o, err
+}
+
+// selectStreams returns its arguments, or nil for a stream that is not selected.
+func (o logOptions) selectStreams(stdout, stderr io.Writer) (io.Writer, io.Writer) {
+	switch o.stream {
+	case api.LogStdout:
+		return stdout, nil
+	case api.LogStderr:
+		return nil, stderr
+	default:
+		return stdout, stderr
+	}
+}
+
+func (o logOptions) countStreams() int {
+	if o.stream == "" {
+		return 2
+	}
+	return 1
+}
+
+// parseTail returns the value of --tail in bytes, or 0 for the whole log.
+func parseTail(text string) (int64, error) {
+	if text == "" || text == "all" {
+		return 0, nil
+	}
+	digits, unit := strings.ToLower(text), int64(1)
+	for i, suffix := range []string{"k", "m", "g"} {
+		if rest, ok := strings.CutSuffix(strings.ToLower(text), suffix); ok {
+			digits, unit = rest, 1<<(10*(i+1))
+		}
+	}
+	n, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || n < 0 || n > math.MaxInt64/unit {
+		return 0, cmdutil.Usagef("--tail %s: must be a number of bytes, a size such as 64k or 16m, or all", text)
+	}
+	return n * unit, nil
+}
+
+// formatTail formats a positive number of bytes in the largest exact unit.
+func formatTail(n int64) string {
+	for i, unit := range slices.Backward([]string{"KiB", "MiB", "GiB"}) {
+		if size := int64(1) << (10 * (i + 1)); n%size == 0 {
+			return fmt.Sprintf("%d %s", n/size, unit)
+		}
+	}
+	return fmt.Sprintf("%d bytes", n)
+}
+
+// logArgument is JOB, JOB/N or JOB/N/STREAM.
+type logArgument struct {
+	job    string
+	chosen selection
+	stream api.LogStream
+}
+
+func parseLogArgument(text string) (logArgument, error) {
+	// A name may contain slashes.
+	if m := regexp.MustCompile(`^(.+?)/(\d{1,9})(?:/(stdout|stderr))?$`).FindStringSubmatch(text); m != nil {
+		n, _ := strconv.Atoi(m[2]) // the pattern admits only numbers
+		chosen := selection{first: model.ExecutorID(n), only: true}
+		return logArgument{job: m[1], chosen: chosen, stream: api.LogStream(m[3])}, nil
+	}
+	id, _, hasSlash := strings.Cut(text, "/")
+	if _, err := model.AppID(id).Number(); err == nil && hasSlash {
+		return logArgument{}, cmdutil.Usagef(
+			"process %q: want ID/N, ID/N/stdout or ID/N/stderr, where N is a number from 0", text)
+	}
+	return logArgument{job: text}, nil
+}
+
+// logTarget is a resolved logArgument.
+type logTarget struct {
+	job api.AppView // merged
+	// named is the application or the driver that the argument names, and to which chosen applies.
+	named  progress
+	chosen selection
+}
+
+// wholeClusterJob reports whether a search covers a driver and its applications.
+func (t logTarget) wholeClusterJob() bool { return t.job.ClusterDriver != nil && !t.chosen.only }
+
+func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.Duration) (logTarget, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	job, err := c.App(ctx, api.AppRequest{ID: a.job, Merge: true})
+	if err != nil {
+		return logTarget{}, err
+	}
+	target := logTarget{job: job, chosen: a.chosen}
+	if job.ClusterDriver == nil {
+		target.named = appWorkload().progress(job)
+		return target, nil
+	}
+	apps := a.namedApps(job)
+	switch len(apps) {
+	case 0:
+		target.named = driverWorkload().progress(*job.ClusterDriver)
+	case 1:
+		app, err := c.App(ctx, api.AppRequest{ID: string(apps[0])})
+		if err != nil {
+			return logTarget{}, err
+		}
+		target.named = appWorkload().progress(app)
+	default:
+		return logTarget{}, cmdutil.Usagef("prefix %q matches %d applications of %s, including %s and %s: "+
+			"use a longer prefix", a.job, len(apps), job.ID, apps[0], apps[1])
+	}
+	return target, nil
+}
+
+// namedApps returns the applications of a job in cluster mode of which a has the ID or a prefix.
+func (a logArgument) namedApps(job api.AppView) []model.AppID {
+	if a.job == job.Name || a.job == job.AppName {
+		return nil
+	}
+	var apps []model.AppID
+	for _, id := range job.ClusterDriver.Apps {
+		if string(id) == a.job {
+			return []model.AppID{id}
+		}
+		if strings.HasPrefix(string(id), a.job) {
+			apps = append(apps, id)
+		}
+	}
+	return apps
+}
+
+// printLogs is `hearth logs` without --grep. The streams must be serialized.
+func printLogs(ctx context.Context, c searchClient, s cmdutil.Streams, o logOptions, target logTarget) error {
+	p, chosen, what := target.named, target.chosen, target.named.id
+	if chosen.only {
+		what = fmt.Sprintf("%s/%d", p.id, chosen.first)
 	} else if n := len(p.executors); n > 0 && model.IsDriver(model.AppID(p.id)) {
 		chosen.first = p.executors[n-1].ID
 	}
-	s.Out, s.Err = guardTerminal(s.Out), guardTerminal(s.Err)
-	s = serialized(s)
-	if f.follow {
-		stop := w.reportStalls(ctx, c, s, p.id)
-		defer stop()
-	}
-	out := &logPrinter{c: c, notices: s.Err, tail: f.tail}
-	if f.stdout || !f.stderr {
-		out.stdout = s.Out
-	}
-	if f.stderr || !f.stdout {
-		out.stderr = s.Err
-	}
-	if f.follow {
-		v, err = w.follow(ctx, c, out, p.id, chosen)
-		if errors.Is(err, context.DeadlineExceeded) {
-			return &cmdutil.ExitError{
-				Code: cmdutil.ExitTimeout,
-				Err:  fmt.Errorf("%s is still running after %s", target, f.cluster.Timeout),
-			}
-		}
-		if err == nil && !w.progress(v).placed {
+	out := &logPrinter{c: c, notices: s.Err, tail: o.tail}
+	out.stdout, out.stderr = o.selectStreams(s.Out, s.Err)
+	if o.follow {
+		placed, err := followAny(ctx, c, out, p.id, chosen)
+		switch {
+		case errors.Is(err, context.DeadlineExceeded):
+			err = fmt.Errorf("%s is still running after %s", what, o.timeout)
+			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: err}
+		case err != nil:
+			return err
+		case !placed:
 			return neverLaunched(p.id)
 		}
-	} else {
-		err = out.printAll(ctx, s.Out, p, chosen, f.cluster.Timeout)
+	} else if err := out.printAll(ctx, s.Out, p, chosen, o.timeout); err != nil {
+		return err
 	}
-	if err == nil && out.incomplete.Load() {
-		return fmt.Errorf("the output of %s is incomplete; see the warnings above", target)
+	if out.incomplete.Load() {
+		return fmt.Errorf("the output of %s is incomplete; see the warnings above", what)
 	}
-	return err
+	return nil
 }
 
 // guardTerminal escapes what is written to a terminal, because operators read other users' logs. A
@@ -146,20 +319,26 @@ func neverLaunched(id string) error {
 	return fmt.Errorf("%w: %s terminated before it was launched and has no logs", model.ErrNotFound, id)
 }
 
+// noProcesses explains why chosen selects nothing of p.
+func noProcesses(p progress, chosen selection) error {
+	switch {
+	case chosen.only:
+		return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, p.id, chosen.first)
+	case !p.terminal:
+		return fmt.Errorf("%w: %s has no logs yet; wait for them with --follow, or see hearth why %s",
+			model.ErrNotFound, p.id, p.id)
+	}
+	return neverLaunched(p.id)
+}
+
 // printAll prints the chosen executors one after the other, with a heading on headings if there are
 // several. timeout applies to each executor.
 func (l *logPrinter) printAll(
 	ctx context.Context, headings io.Writer, p progress, chosen selection, timeout time.Duration,
 ) error {
 	list := chosen.pick(p, map[model.ExecutorID]bool{})
-	switch {
-	case len(list) == 0 && chosen.only:
-		return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, p.id, chosen.first)
-	case len(list) == 0 && !p.terminal:
-		return fmt.Errorf("%w: %s has no logs yet; wait for them with --follow, or see hearth why %s",
-			model.ErrNotFound, p.id, p.id)
-	case len(list) == 0:
-		return neverLaunched(p.id)
+	if len(list) == 0 {
+		return noProcesses(p, chosen)
 	}
 	for _, e := range list {
 		if len(list) > 1 {

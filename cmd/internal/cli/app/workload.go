@@ -105,7 +105,7 @@ func driverWorkload() workload[api.DriverView] {
 		progress: func(v api.DriverView) progress {
 			return progress{
 				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal,
-				executors: v.Attempts, serial: true,
+				executors: v.Attempts, evicted: evictedAttempts(v), serial: true,
 				spark: slices.Index(v.Command, "spark-submit") == 0 && v.State != model.DriverKilled,
 			}
 		},
