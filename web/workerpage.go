@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -18,6 +19,8 @@ type WorkerSelf struct {
 	State                 string // display text
 	Cores                 int
 	MemoryMiB             int64
+	HostUsed              api.UsedView
+	Fault                 string // why some use is not measured
 	Executors             []WorkerExecutor
 }
 
@@ -26,6 +29,10 @@ type WorkerExecutor struct {
 	Ref   string // app/number
 	State model.ExecutorState
 	PID   int
+	// Cores and MemoryMiB are allocated.
+	Cores     int
+	MemoryMiB int64
+	Used      api.UsedView
 }
 
 // NewWorkerPages serves a worker's status page at "/" and its assets at "/static/".

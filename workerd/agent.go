@@ -505,8 +505,10 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 			Process: a.id.Proc, Epoch: a.fence.Cluster().Epoch, ForeignCluster: a.foreignCluster.ID,
 			Recovered: a.recovered, Offer: admin.NewStatusOffer(a.offer), Executors: []admin.StatusExecutor{},
 		}
-		var used map[model.ExecutorRef]api.UsedView
-		s.HostUsed, used = a.usedViews()
+		if a.lastStats != nil {
+			s.HostUsed, s.StatsFault = api.UsedViewOf(a.lastStats.Host), a.lastStats.Fault
+		}
+		used := a.usedByProcess()
 		for _, r := range a.table.Inventory() {
 			e := admin.StatusExecutor{ID: r.Ref.String(), State: r.State, PID: r.PID, Used: used[r.Ref]}
 			e.Cores, e.MemoryMiB = a.table.Allocation(r.Ref)

@@ -89,18 +89,16 @@ func (a *agent) unsentStats() *wire.WorkerUp {
 	return &wire.WorkerUp{Stats: a.lastStats}
 }
 
-// usedViews returns what the host and each running process used in the last sample.
-func (a *agent) usedViews() (onHost api.UsedView, byProcess map[model.ExecutorRef]api.UsedView) {
+// usedByProcess returns what each running process used in the last sample.
+func (a *agent) usedByProcess() map[model.ExecutorRef]api.UsedView {
 	if a.lastStats == nil {
-		return api.UsedView{}, nil
+		return nil
 	}
-	onHost = api.UsedViewOf(a.lastStats.Host)
-	onHost.Note = a.lastStats.Fault
-	byProcess = map[model.ExecutorRef]api.UsedView{}
+	used := map[model.ExecutorRef]api.UsedView{}
 	for _, p := range a.lastStats.Processes {
 		if a.table.Alive(p.Ref) {
-			byProcess[p.Ref] = api.UsedViewOf(p.Used)
+			used[p.Ref] = api.UsedViewOf(p.Used)
 		}
 	}
-	return onHost, byProcess
+	return used
 }

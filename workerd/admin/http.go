@@ -181,7 +181,7 @@ func (w *HTTPServer) self(ctx context.Context, hostname, version string) (web.Wo
 	}
 	self := web.WorkerSelf{
 		ID: string(s.Worker), Hostname: hostname, Version: version, Leader: s.Leader, State: "serving",
-		Cores: s.Offer.Cores, MemoryMiB: s.Offer.MemoryMiB,
+		Cores: s.Offer.Cores, MemoryMiB: s.Offer.MemoryMiB, HostUsed: s.HostUsed, Fault: s.StatsFault,
 	}
 	switch {
 	case s.Stopping:
@@ -192,7 +192,9 @@ func (w *HTTPServer) self(ctx context.Context, hostname, version string) (web.Wo
 		self.State = "no leader"
 	}
 	for _, e := range s.Executors {
-		self.Executors = append(self.Executors, web.WorkerExecutor{Ref: e.ID, State: e.State, PID: e.PID})
+		self.Executors = append(self.Executors, web.WorkerExecutor{
+			Ref: e.ID, State: e.State, PID: e.PID, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Used: e.Used,
+		})
 	}
 	return self, nil
 }

@@ -31,8 +31,10 @@ type Status struct {
 	Recovered      Recovered        `json:"recovered"`
 	Offer          StatusOffer      `json:"offer"`
 	Executors      []StatusExecutor `json:"executors"`
-	// HostUsed counts all processes on the host. Its note says why any value of the last sample is absent.
+	// HostUsed counts all processes on the host.
 	HostUsed api.UsedView `json:"host_used"`
+	// StatsFault says why some of HostUsed, or of the executors' Used, is absent.
+	StatsFault string `json:"stats_fault"`
 }
 
 // Recovered counts the executors inherited from the previous worker process.

@@ -122,17 +122,34 @@ func workerStatusTable(w io.Writer, v admin.Status) error {
 	_, _ = fmt.Fprintf(w, "cluster     %s, epoch %d, term %d\nleader      %s\n",
 		cmdutil.OrDash(v.Cluster), v.Epoch, v.Term, cmdutil.OrDash(v.Leader))
 	_, _ = fmt.Fprintf(w, "offer       %d cores, %d MiB\n", v.Offer.Cores, v.Offer.MemoryMiB)
+	_, _ = fmt.Fprintf(w, "host used   %s cores, %s MiB of memory, %s MiB of scratch disk\n",
+		measured(v.HostUsed.Cores), measured(v.HostUsed.MemoryMiB), measured(v.HostUsed.DiskMiB))
+	if v.StatsFault != "" {
+		_, _ = fmt.Fprintf(w, "warning     %s\n", v.StatsFault)
+	}
 	_, _ = fmt.Fprintf(w, "addresses   gRPC %s, Serf %s, HTTP %s\n",
 		v.Offer.GRPCAddr, v.Offer.SerfAddr, v.Offer.HTTPAddr)
 	if v.Recovered != (admin.Recovered{}) {
 		_, _ = fmt.Fprintf(w, "last start  %s\n", formatAdoption(v.Recovered))
 	}
 	_, _ = fmt.Fprintln(w)
-	t := cmdutil.NewTable(w, "EXECUTOR", "STATE", "PID")
+	t := cmdutil.NewTable(w, "EXECUTOR", "STATE", "PID", "CORES USED", "MEMORY MIB USED", "DISK MIB USED")
 	for _, e := range v.Executors {
-		t.Row(e.ID, e.State, e.PID)
+		cores, memory := measured(e.Used.Cores), measured(e.Used.MemoryMiB)
+		if e.Cores > 0 { // it has not exited
+			cores, memory = fmt.Sprintf("%s of %d", cores, e.Cores), fmt.Sprintf("%s of %d", memory, e.MemoryMiB)
+		}
+		t.Row(e.ID, e.State, e.PID, cores, memory, measured(e.Used.DiskMiB))
 	}
 	return t.Flush()
+}
+
+// measured formats a value of an api.UsedView.
+func measured[T int64 | float64](value *T) string {
+	if value == nil {
+		return "-"
+	}
+	return fmt.Sprint(*value)
 }
 
 func formatAdoption(h admin.Recovered) string {

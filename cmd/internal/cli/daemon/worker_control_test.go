@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/admin"
@@ -49,12 +50,15 @@ func TestWorkerStatus_Table(t *testing.T) {
 	var out bytes.Buffer
 	v := admin.Status{
 		Worker: "worker-1", Cluster: "c", Leader: "m:1", Recovered: admin.Recovered{Adopted: 2, Ended: 1},
-		Executors: []admin.StatusExecutor{{ID: "app/0", State: model.ExecutorRunning, PID: 4711}},
+		Executors: []admin.StatusExecutor{
+			{ID: "app/0", State: model.ExecutorRunning, PID: 4711, Cores: 2, MemoryMiB: 512, Used: api.UsedView{Cores: new(1.5)}},
+		},
+		StatsFault: "a hung mount",
 	}
 	if err := workerStatusTable(&out, v); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"worker-1", "m:1", "2 executors adopted, 1 already exited", "app/0", "4711"} {
+	for _, want := range []string{"worker-1", "m:1", "2 executors adopted, 1 already exited", "app/0", "4711", "1.5 of 2", "- of 512", "a hung mount"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, out.String())
 		}
