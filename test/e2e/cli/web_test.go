@@ -188,6 +188,14 @@ func TestMetrics_MatchDocs(t *testing.T) {
 			}
 		}
 	}
+	c.Run(t, "submit", "--service", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
+	e2e.Eventually(t, e2e.SettleWithin, "the worker has measured its process", func() string {
+		have := exportedMetrics(t, c.Workers[0])
+		if have["hearth_worker_process_used_cores"] == "" || have["hearth_worker_process_used_disk_bytes"] == "" {
+			return "it exports no CPU use or no disk use"
+		}
+		return ""
+	})
 	for _, m := range c.Masters {
 		// A standby applies the worker's registration later than the leader, and has no series by host until then.
 		e2e.Eventually(t, e2e.SettleWithin, m.Name+" exports the worker's host", func() string {
