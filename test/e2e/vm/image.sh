@@ -10,7 +10,7 @@ chmod 755 "$root"
 
 . /etc/os-release
 mmdebstrap --quiet --variant=essential --architectures=amd64 --aptopt='Dir::Etc::Parts "/etc/apt/apt.conf.d"' \
-	--include=systemd-sysv,udev,dbus,passwd,procps,linux-image-cloud-amd64 \
+	--include=systemd-sysv,udev,dbus,passwd,procps,python3-minimal,linux-image-cloud-amd64 \
 	"$VERSION_CODENAME" "$root" /etc/apt/sources.lis[t] /etc/apt/sources.list.d/debian.source[s]
 
 # Run the script on the second disk, write its output to the second serial port, and power off.
