@@ -75,22 +75,25 @@ func (b *bucket) gauge(resource int, unit float64) api.Gauge {
 	}
 }
 
-// joinGaps takes one point for every step, and replaces each run of gaps by its first. It drops the gaps at both
-// ends, and those that last only the finest step: a late timer or an election causes them.
-func joinGaps(points []api.Point) []api.Point {
+// joinGaps takes one point for every step until endMs, and replaces each run of gaps by its first. It drops a gap
+// at the start, and those that last only the finest step: a late timer or an election causes them.
+func joinGaps(points []api.Point, endMs int64) []api.Point {
 	var out []api.Point
 	firstGap := -1
-	for i, p := range points {
-		if p.Gap() {
-			if firstGap < 0 {
-				firstGap = i
-			}
-			continue
-		}
-		if firstGap > 0 && p.StartMs-points[firstGap].StartMs > finestStepMs {
+	closeGap := func(atMs int64) {
+		if firstGap > 0 && atMs-points[firstGap].StartMs > finestStepMs {
 			out = append(out, points[firstGap])
 		}
-		out, firstGap = append(out, p), -1
+		firstGap = -1
 	}
+	for i, p := range points {
+		if !p.Gap() {
+			closeGap(p.StartMs)
+			out = append(out, p)
+		} else if firstGap < 0 {
+			firstGap = i
+		}
+	}
+	closeGap(endMs)
 	return out
 }

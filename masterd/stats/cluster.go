@@ -157,7 +157,7 @@ func (s *Store) ClusterSeries(window time.Duration) []api.Point {
 	for start := from - from%r.stepMs; start <= nowMs; start += r.stepMs {
 		points = append(points, r.at(start).point(start))
 	}
-	return joinGaps(points)
+	return joinGaps(points, nowMs)
 }
 
 // point returns a gap unless the slot holds the period that begins at startMs.

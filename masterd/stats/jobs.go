@@ -168,7 +168,7 @@ func (s *Store) JobSeries(id model.AppID) []api.Point {
 	for i := range j.Buckets {
 		points[i] = j.Buckets[i].point(j.StartMs + int64(i)*j.StepMs)
 	}
-	return joinGaps(points)
+	return joinGaps(points, j.StartMs+int64(len(points))*j.StepMs)
 }
 
 // submittedAt returns when a job was submitted, or -1 if it is unknown.

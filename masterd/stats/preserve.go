@@ -139,7 +139,8 @@ func (s *Store) mergePage(data []byte) error {
 		if theirs.StepMs < finestStepMs || theirs.SubmittedMs != submittedAt(v, id) {
 			continue
 		}
-		if ours := s.jobs[id]; ours == nil || theirs.weight() > ours.weight() {
+		ours := s.jobs[id]
+		if ours == nil || ours.SubmittedMs != theirs.SubmittedMs || theirs.weight() > ours.weight() {
 			s.jobs[id] = theirs
 		}
 	}

@@ -117,14 +117,12 @@ func (s *Sums) measure(e *model.Executor) sum {
 	unknown := model.Used{MilliCores: model.Unmeasured, MemoryMiB: model.Unmeasured, DiskMiB: model.Unmeasured}
 	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
 	switch {
-	case x != nil && x.Fault != "":
-		return sumOf(unknown, x.Fault)
 	case starting, s.tick-e.StateTick < maxAge.Milliseconds():
 		return sumOf(unknown, "")
 	case x == nil:
 		return sumOf(unknown, s.silence)
 	}
-	return sumOf(unknown, noteOmitted)
+	return sumOf(unknown, cmp.Or(x.Fault, noteOmitted))
 }
 
 // Executor returns what an executor or driver attempt uses. The view is empty once the process has exited.
