@@ -250,10 +250,12 @@ func (w *simWorker) handle(down wire.WorkerDown) {
 	}
 }
 
-// sendLoop sends heartbeats and reports until ctx is canceled or the stream fails.
+// sendLoop sends heartbeats, reports and samples until ctx is canceled or the stream fails.
 func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient, heartbeat time.Duration) {
 	due := time.NewTicker(heartbeat)
 	defer due.Stop()
+	sampleDue := time.NewTimer(0)
+	defer sampleDue.Stop()
 	var number uint64
 	for {
 		var up wire.WorkerUp
@@ -266,6 +268,9 @@ func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient
 			w.pings = append(w.pings, time.Now())
 			w.mu.Unlock()
 			up.Heartbeat = &wire.Heartbeat{Number: number}
+		case <-sampleDue.C:
+			up.Stats = w.sample()
+			sampleDue.Reset(wire.StatsInterval)
 		case <-w.wake:
 			if up.Report = w.nextReport(); up.Report == nil {
 				continue
@@ -275,6 +280,23 @@ func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient
 			return
 		}
 	}
+}
+
+// sample returns what the worker's executors use. Unlike a real worker, an idle one samples no less often.
+func (w *simWorker) sample() *wire.WorkerStats {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	stats := &wire.WorkerStats{
+		Host:         model.Used{MilliCores: 15_000, MemoryMiB: 30_000, DiskMiB: 200_000},
+		DiskTotalMiB: 1 << 20, Processes: make([]wire.ProcessStats, 0, len(w.held)),
+	}
+	for ref := range w.held {
+		stats.Processes = append(stats.Processes, wire.ProcessStats{
+			Ref: ref, Used: model.Used{MilliCores: 700, MemoryMiB: 1400, DiskMiB: 9000},
+			CPUMs: 2_520_000, UsedMemoryMiBMs: 5_040_000_000, // after an hour
+		})
+	}
+	return stats
 }
 
 // nextReport returns nil if there is nothing to send, or if a report is in flight.
