@@ -1,0 +1,225 @@
+package stats
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
+)
+
+const none = model.Unmeasured
+
+// world is a replicated state without Raft. All its stores share it, and "m1" leads unless a test says otherwise.
+type world struct {
+	t       testing.TB
+	fsm     *fsm.FSM
+	began   time.Time
+	reports map[model.WorkerID]uint64
+
+	mu     sync.Mutex
+	leader model.MasterID
+	stores map[model.MasterID]*Store
+}
+
+func newWorld(t testing.TB, cluster string, workers ...model.WorkerID) *world {
+	w := &world{
+		t: t, fsm: fsm.New(), began: time.Now(), reports: map[model.WorkerID]uint64{},
+		leader: "m1", stores: map[model.MasterID]*Store{},
+	}
+	w.apply(command.InitCluster(model.ClusterIdentity{ID: cluster, Epoch: 1, EpochID: 7}, model.DefaultSettings()))
+	for _, id := range workers {
+		w.apply(command.RegisterWorker(wire.WorkerHello{Worker: id, Incarnation: 1, Offer: model.Offer{
+			Hostname: string(id), GRPCAddr: "10.0.0.1:7073", Cores: 64, MemoryMiB: 65536,
+		}}))
+	}
+	return w
+}
+
+func (w *world) tick() int64 { return 1000 + time.Since(w.began).Milliseconds() }
+
+func (w *world) apply(c *replogv1.Command) fsm.Result {
+	w.t.Helper()
+	index := w.fsm.View().Index() + 1
+	c.Tick, c.Wall, c.Proposer, c.RequestId = w.tick(), time.Now().UnixMilli(), "test", fmt.Sprintf("request-%d", index)
+	entry, err := fsm.EncodeBatch([]*replogv1.Command{c})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	out, err := w.fsm.Apply(index, entry)
+	if err == nil {
+		err = out.Results[0].Err()
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return out.Results[0]
+}
+
+func (w *world) setLeader(id model.MasterID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.leader = id
+}
+
+// store returns a Store that runs no loops.
+func (w *world) store(id model.MasterID, dir string) *Store {
+	s := NewStore(Deps{
+		ID: id, DataDir: dir, View: w.fsm.View, Tick: w.tick, Wall: time.Now, Log: hclog.NewNullLogger(),
+		CatchUp: func(context.Context) error { return nil },
+		Leader: func() model.MasterID {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.leader
+		},
+		Peer: func(id model.MasterID) (Peer, error) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if peer, ok := w.stores[id]; ok {
+				return peer, nil
+			}
+			return nil, model.ErrUnavailable
+		},
+	})
+	s.upToDate.Store(true)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stores[id] = s
+	return s
+}
+
+// run runs the loops of s until stop is called.
+func run(s *Store) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var loops sync.WaitGroup
+	loops.Go(func() { _ = s.Run(ctx) })
+	loops.Go(func() { _ = s.Preserve(ctx) })
+	return func() {
+		cancel()
+		loops.Wait()
+	}
+}
+
+func sleeper() model.ProcessSpec {
+	return model.ProcessSpec{Command: model.Command{Argv: []string{"sleep"}}}
+}
+
+// app registers a service and places one executor of 1 core and 1,000 MiB on each of the workers.
+func (w *world) app(user string, driver model.DriverID, workers ...model.WorkerID) model.AppID {
+	w.t.Helper()
+	spec := model.AppSpec{
+		Name: "app", Kind: model.KindService, Executors: max(1, len(workers)),
+		Profile: model.Profile{Cores: 1, MemoryMiB: 1000}, ProcessSpec: sleeper(),
+	}
+	if driver != "" {
+		spec.Driver, spec.Attempt = driver, 1
+	}
+	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_RegisterApp{
+		RegisterApp: &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: command.NewSecret()},
+	}}).App
+	var plan []model.Placement
+	for _, worker := range workers {
+		plan = append(plan, model.Placement{
+			App: id, Worker: worker, Incarnation: 1, Cores: 1, MemoryMiB: 1000, Secret: model.Secret(command.NewSecret()),
+		})
+	}
+	for part := range slices.Chunk(plan, 64) {
+		w.apply(command.PlaceExecutors(part))
+	}
+	if a, _ := w.fsm.View().App(id); a.CoresGranted != len(workers) {
+		w.t.Fatalf("placed %d of %d executors", a.CoresGranted, len(workers))
+	}
+	return id
+}
+
+// driver places a cluster-mode driver of 1 core and 500 MiB.
+func (w *world) driver(user string, worker model.WorkerID) model.DriverID {
+	w.t.Helper()
+	spec := model.DriverSpec{Name: "driver", Cores: 1, MemoryMiB: 500, ProcessSpec: sleeper()}
+	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_SubmitDriver{
+		SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)},
+	}}).Driver
+	place := model.DriverPlacement{Driver: id, Worker: worker, Incarnation: 1, Secret: model.Secret(command.NewSecret())}
+	w.apply(&replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{
+		PlaceDrivers: &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(place)}},
+	}})
+	return id
+}
+
+// setState reports a state for all processes of an application or driver.
+func (w *world) setState(owner model.AppID, state model.ExecutorState) {
+	w.t.Helper()
+	for e := range w.fsm.View().AllExecutors {
+		if e.App == owner {
+			w.reports[e.Worker]++
+			w.apply(command.ReportExecutors(e.Worker, wire.WorkerReport{
+				Incarnation: 1, Seq: w.reports[e.Worker],
+				Executors: []model.ExecutorReport{{Ref: model.ExecutorRef{App: e.App, Executor: e.ID}, State: state, PID: 42, ExitCode: -1}},
+			}))
+		}
+	}
+}
+
+func (w *world) kill(app model.AppID) {
+	w.t.Helper()
+	w.apply(&replogv1.Command{Kind: &replogv1.Command_KillApp{KillApp: &replogv1.KillApp{App: string(app), Reason: "test"}}})
+	w.setState(app, model.ExecutorKilled)
+}
+
+// sample returns a sample in which each process on the worker uses the same.
+func (w *world) sample(worker model.WorkerID, each model.Used) wire.WorkerStats {
+	stats := wire.WorkerStats{Host: used(8000, 9000, 50), DiskTotalMiB: 100}
+	w.fsm.View().WorkerExecutors(worker, func(e *model.Executor) bool {
+		stats.Processes = append(stats.Processes, wire.ProcessStats{Ref: model.ExecutorRef{App: e.App, Executor: e.ID}, Used: each})
+		return true
+	})
+	return stats
+}
+
+// busy reports samples of a worker for a while.
+func (w *world) busy(s *Store, worker model.WorkerID, each model.Used, duration time.Duration) {
+	for range duration / wire.StatsInterval {
+		s.Report(worker, w.sample(worker, each))
+		time.Sleep(wire.StatsInterval)
+	}
+}
+
+func (w *world) appUsed(s *Store, id model.AppID) api.UsedView {
+	a, _ := w.fsm.View().App(id)
+	return s.Sums().App(a)
+}
+
+func (w *world) workerView(s *Store, id model.WorkerID) api.WorkerView {
+	view := api.WorkerView{ID: id, Active: true, CoresAllocated: w.fsm.View().Usage(id).Cores}
+	s.Sums().FillWorker(&view)
+	return view
+}
+
+func used(milliCores, memoryMiB, diskMiB int64) model.Used {
+	return model.Used{MilliCores: milliCores, MemoryMiB: memoryMiB, DiskMiB: diskMiB}
+}
+
+func view(milliCores, memoryMiB, diskMiB int64, note string) api.UsedView {
+	v := api.UsedViewOf(used(milliCores, memoryMiB, diskMiB))
+	v.Note = note
+	return v
+}
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%s (-want +got):\n%s", what, diff)
+	}
+}
