@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -76,40 +78,46 @@ func (s *Store) Preserve(ctx context.Context) error {
 
 // Series implements rpc.PeerService.
 func (s *Store) Series(_ context.Context, after string) (wire.SeriesPage, error) {
-	return s.encodePage(after)
-}
-
-func (s *Store) encodePage(after string) (wire.SeriesPage, error) {
-	p, next := s.pageAfter(after)
+	ids := s.jobsAfter(after)
+	p, taken := s.pageOf(ids, after == "")
 	var data bytes.Buffer
 	if err := gob.NewEncoder(&data).Encode(p); err != nil {
 		return wire.SeriesPage{}, fmt.Errorf("encode series: %w", err)
 	}
-	return wire.SeriesPage{Data: data.Bytes(), Next: next}, nil
+	if taken == len(ids) {
+		return wire.SeriesPage{Data: data.Bytes()}, nil
+	}
+	return wire.SeriesPage{Data: data.Bytes(), Next: string(ids[taken-1])}, nil
 }
 
-// pageAfter copies the series of the jobs that follow an ID.
-func (s *Store) pageAfter(after string) (p page, next string) {
+// jobsAfter lists the jobs with a series whose IDs are greater than after, in order.
+func (s *Store) jobsAfter(after string) []model.AppID {
+	s.seriesMu.Lock()
+	jobs := maps.Clone(s.jobs) // sorting takes much longer
+	s.seriesMu.Unlock()
+	return keysAfter(jobs, after)
+}
+
+// pageOf copies the series of as many of the first ids as fit on a page.
+func (s *Store) pageOf(ids []model.AppID, withRings bool) (p page, taken int) {
 	p = page{Cluster: s.deps.View().Cluster().ID, Jobs: make(map[model.AppID]*jobSeries)}
 	s.seriesMu.Lock()
 	defer s.seriesMu.Unlock()
-	if after == "" {
+	if withRings {
 		for _, r := range s.cluster {
 			filled := slices.DeleteFunc(slices.Clone(r.slots), func(x slot) bool { return x.StartMs == 0 })
 			p.Rings = append(p.Rings, filled)
 		}
 	}
-	points := 0
-	for _, id := range keysAfter(s.jobs, after) {
-		j := *s.jobs[id]
-		j.Buckets = slices.Clone(j.Buckets)
-		p.Jobs[id] = &j
-		points += 1 + len(j.Buckets)
-		if points >= pagePoints {
-			return p, string(id)
+	for points := 0; taken < len(ids) && points < pagePoints; taken++ {
+		if j := s.jobs[ids[taken]]; j != nil {
+			clone := *j
+			clone.Buckets = slices.Clone(j.Buckets)
+			p.Jobs[ids[taken]] = &clone
+			points += 1 + len(j.Buckets)
 		}
 	}
-	return p, ""
+	return p, taken
 }
 
 // mergePage takes from a page each job and each period of the cluster that it has more records of.
@@ -194,26 +202,40 @@ func (s *Store) saveOrWarn() {
 	}
 }
 
+// save replaces the file. Unlike atomicfile.Write, it needs memory for only one page.
 func (s *Store) save() error {
-	var file []byte
-	for after := ""; ; {
-		p, err := s.encodePage(after)
-		if err != nil {
-			return err
-		}
-		file = binary.BigEndian.AppendUint32(file, uint32(len(p.Data)))
-		file = binary.BigEndian.AppendUint32(file, crc32.ChecksumIEEE(p.Data))
-		file = append(file, p.Data...)
-		if p.Next == "" {
-			break
-		}
-		after = p.Next
-	}
-	// Raft needs the last free space more than the charts do.
-	if err := datadir.CheckHeadroom(s.deps.DataDir, int64(len(file))); err != nil {
+	temp := s.path() + atomicfile.TempSuffix
+	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, datadir.FileMode)
+	if err != nil {
 		return err
 	}
-	return atomicfile.Write(s.path(), file, datadir.FileMode)
+	if err := errors.Join(s.writePages(f), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(temp))
+	}
+	return os.Rename(temp, s.path())
+}
+
+func (s *Store) writePages(w io.Writer) error {
+	ids := s.jobsAfter("")
+	var data bytes.Buffer
+	for first := true; first || len(ids) > 0; first = false {
+		p, taken := s.pageOf(ids, first)
+		ids = ids[taken:]
+		data.Reset()
+		if err := gob.NewEncoder(&data).Encode(p); err != nil {
+			return err
+		}
+		// Raft needs the last free space more than the charts do.
+		if err := datadir.CheckHeadroom(s.deps.DataDir, int64(data.Len())); err != nil {
+			return err
+		}
+		header := binary.BigEndian.AppendUint32(nil, uint32(data.Len()))
+		header = binary.BigEndian.AppendUint32(header, crc32.ChecksumIEEE(data.Bytes()))
+		if _, err := io.Copy(w, io.MultiReader(bytes.NewReader(header), &data)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // load merges the pages of the file, up to the first one that is corrupt.

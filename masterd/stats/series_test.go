@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // record returns a bucket with one sample of a job that is allocated 2 cores.
@@ -47,9 +49,10 @@ func TestJobSeries_KeepsPeaksForAMonth(t *testing.T) {
 }
 
 func TestJobSeries_ShareABudget(t *testing.T) {
+	testtier.Long(t)
 	leaktest.Bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c")
-		s := w.store("m1", "")
+		s := w.store("m1", t.TempDir())
 		long := jobSeries{StartMs: time.Now().UnixMilli() - maxPoints*finestStepMs, StepMs: finestStepMs}
 		for i := range int64(maxPoints) {
 			long.add(long.StartMs+i*finestStepMs, record(1), maxPoints)
@@ -92,6 +95,11 @@ func TestJobSeries_ShareABudget(t *testing.T) {
 			t.Fatal(err)
 		}
 		equal(t, "copied jobs", len(peer.jobs), len(ids))
+		restarted := w.store("m1", s.deps.DataDir)
+		if err := errors.Join(s.save(), restarted.load()); err != nil {
+			t.Fatal(err)
+		}
+		equal(t, "saved jobs", len(restarted.jobs), len(ids))
 	})
 }
 
