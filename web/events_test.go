@@ -70,7 +70,14 @@ func TestEvents_CoalescesChanges(t *testing.T) {
 		if n := strings.Count(drain(events), "event: change"); n < 2 || n > 4 {
 			t.Errorf("1,000 changes within a second made %d events, want two to four", n)
 		}
-		// Leader loss does not change the applied index.
+		// Neither samples nor the loss of the leader change the applied index.
+		s.mu.Lock()
+		s.snap.StatsVersion++
+		s.mu.Unlock()
+		time.Sleep(2 * time.Second)
+		if n := strings.Count(drain(events), "event: change"); n != 1 {
+			t.Errorf("new samples made %d events within 2 s, want one", n)
+		}
 		s.mu.Lock()
 		s.snap.Cluster.Staleness.Leader, s.snap.Cluster.Staleness.LeaderlessFor = "", 1
 		s.mu.Unlock()
