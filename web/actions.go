@@ -31,7 +31,7 @@ type Actions interface {
 // MasterWebUI.
 func (h *Handler) registerActions() {
 	for path, f := range map[string]func(http.ResponseWriter, *http.Request) error{
-		"/app/kill": h.killApp, "/driver/kill": h.killDriver, "/workers/kill": h.drainHosts,
+		"/app/kill": h.killApp, "/driver/kill": h.killJob, "/workers/kill": h.drainHosts,
 		"/workers/{id}/drain": h.changeWorker(Actions.Drain), "/workers/{id}/undrain": h.changeWorker(Actions.Undrain),
 	} {
 		handler := h.admit(h.action(func(w http.ResponseWriter, r *http.Request) error {
@@ -70,28 +70,49 @@ func killTarget(r *http.Request) (string, error) {
 	return id, nil
 }
 
+// killApp is like killJob, except that an application's full ID ends only that application, as in Standalone.
 func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
 	id, err := killTarget(r)
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillApp(r, h.tokenOf(r), model.AppID(id)); err != nil {
+	record, err := findCaughtUp(h, r, id, h.cfg.Source.Resolve)
+	if err != nil {
 		return err
 	}
-	http.Redirect(w, r, "/apps/"+url.PathEscape(id), http.StatusSeeOther)
+	if string(record) != id || model.IsDriver(record) {
+		return h.killJob(w, r)
+	}
+	if err := h.cfg.Actions.KillApp(r, h.tokenOf(r), record); err != nil {
+		return err
+	}
+	http.Redirect(w, r, jobPath(id), http.StatusSeeOther)
 	return nil
 }
 
-func (h *Handler) killDriver(w http.ResponseWriter, r *http.Request) error {
+func (h *Handler) killJob(w http.ResponseWriter, r *http.Request) error {
 	id, err := killTarget(r)
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillDriver(r, h.tokenOf(r), model.DriverID(id)); err != nil {
+	job, err := h.kill(r, id)
+	if err != nil {
 		return err
 	}
-	http.Redirect(w, r, "/drivers/"+url.PathEscape(id), http.StatusSeeOther)
+	http.Redirect(w, r, jobPath(string(job)), http.StatusSeeOther)
 	return nil
+}
+
+// kill kills the whole job that id stands for, and returns the job's ID.
+func (h *Handler) kill(r *http.Request, id string) (model.AppID, error) {
+	job, err := h.findJob(r, id)
+	if err != nil {
+		return "", err
+	}
+	if job.ClusterDriver != nil {
+		return job.ID, h.cfg.Actions.KillDriver(r, h.tokenOf(r), job.ClusterDriver.ID)
+	}
+	return job.ID, h.cfg.Actions.KillApp(r, h.tokenOf(r), job.ID)
 }
 
 func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {

@@ -62,15 +62,16 @@ func header(name, value string) func(*http.Request) {
 
 func TestActions_Requests(t *testing.T) {
 	cookie := session(logIn(t))
-	const killApp = "/app/kill/?terminate=true&id=a"
+	const killApp = "/app/kill/?terminate=true&id=" + someApp
 	for _, tc := range []struct {
 		name, method, target string
 		change               func(*http.Request)
 		code                 int
 		calls                []string
 	}{
-		{"application", "POST", killApp, header("Origin", "http://example.com"), 303, []string{"right app a"}},
-		{"driver", "POST", "/driver/kill?terminate=true&id=d", cookie, 303, []string{"right driver d"}},
+		{"application", "POST", killApp, header("Origin", "http://example.com"), 303, []string{"right app " + someApp}},
+		{"driver", "POST", "/driver/kill?terminate=true&id=" + someDriver, cookie, 303, []string{"right driver " + someDriver}},
+		{"unknown job", "POST", "/driver/kill?terminate=true&id=d", cookie, 404, nil},
 		{"workers", "POST", "/workers/kill/?host=a&host=b", cookie, 200, []string{"right drain [] [a b]"}},
 		{"drain", "POST", "/workers/w/drain", cookie, 303, []string{"right drain [w] []"}},
 		{"undrain", "POST", "/workers/w/undrain", cookie, 303, []string{"right undrain [w]"}},
@@ -96,7 +97,7 @@ func TestKill_ButtonsOnlyWhereAllowed(t *testing.T) {
 	k := &fakeActions{}
 	h := handlerOf(newFake(), func(c *Config) { c.Actions = k })
 	wants(t, get(t, h, "/apps/"+someApp), `action="/app/kill/"`, `name="id" value="`+someApp)
-	wants(t, get(t, h, "/drivers/"+someDriver), `action="/driver/kill/"`, `name="id" value="`+someDriver)
+	wants(t, get(t, h, "/apps/"+someDriver), `action="/driver/kill/"`, `name="id" value="`+someDriver)
 	noButton := func(pages ...string) {
 		for _, page := range pages {
 			if strings.Contains(get(t, h, page), "/kill/") {
@@ -104,10 +105,10 @@ func TestKill_ButtonsOnlyWhereAllowed(t *testing.T) {
 			}
 		}
 	}
-	noButton("/apps/app-20261130120000-0000", "/drivers/driver-20261130120000-0000") // terminated
+	noButton("/apps/app-20261130120000-0000", "/apps/driver-20261130120000-0000") // terminated
 	k.err, h.cfg.Gate = model.ErrRejected, readerGate{who: api.Reader{Principal: "bob", Role: model.RoleSubmitter}}
-	noButton("/apps/"+someApp, "/drivers/"+someDriver)
-	if w := request(h, http.MethodPost, "/app/kill/?terminate=true&id=a"); w.Code != http.StatusForbidden {
+	noButton("/apps/"+someApp, "/apps/"+someDriver)
+	if w := request(h, http.MethodPost, "/app/kill/?terminate=true&id="+someApp); w.Code != http.StatusForbidden {
 		t.Errorf("rejected kill: status %d, want 403", w.Code)
 	}
 }

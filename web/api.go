@@ -87,8 +87,8 @@ func (h *Handler) v1Alarms(w http.ResponseWriter, _ *http.Request, s *Snapshot) 
 }
 
 // apiQuery parses a list query. API responses are paginated only on request.
-func apiQuery(r *http.Request, n int) query {
-	q := readQuery(r)
+func apiQuery(r *http.Request, n int, more ...string) query {
+	q := readQuery(r, more...)
 	if v := r.URL.Query(); !v.Has("page") && !v.Has("rows") {
 		q.Rows = max(1, n)
 	}
@@ -116,29 +116,34 @@ func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	})
 }
 
-// v1Apps lists active applications. ?ended=1 appends retained terminated ones, newest first.
+// v1Apps lists active jobs. ?ended=1 appends retained terminated ones, newest first.
 func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	list := s.Cluster.Apps
 	if r.URL.Query().Get("ended") == "1" {
 		list = append(append([]api.AppView{}, list...), s.Ended...)
 	}
-	t := appPage(list, apiQuery(r, len(list)))
+	t := appPage(list, apiQuery(r, len(list), "user"))
 	return writeJSON(w, AppsView{
 		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Apps: t.Rows,
 	})
 }
 
-// findApp is like Source.App, but finds an application that was just submitted to another master.
-func (h *Handler) findApp(r *http.Request, id string) (api.AppView, error) {
-	v, err := h.cfg.Source.App(readerOf(r), id)
+// findJob is like Source.App, but finds a job that was just submitted to another master.
+func (h *Handler) findJob(r *http.Request, id string) (api.AppView, error) {
+	return findCaughtUp(h, r, id, h.cfg.Source.App)
+}
+
+// findCaughtUp calls find. If that finds nothing, it lets the replica catch up and calls it again.
+func findCaughtUp[T any](h *Handler, r *http.Request, id string, find func(api.Reader, string) (T, error)) (T, error) {
+	v, err := find(readerOf(r), id)
 	if errors.Is(err, model.ErrNotFound) && h.cfg.Source.CatchUp(r.Context()) == nil {
-		return h.cfg.Source.App(readerOf(r), id)
+		return find(readerOf(r), id)
 	}
 	return v, err
 }
 
 func (h *Handler) v1App(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.findApp(r, r.PathValue("id"))
+	v, err := h.findJob(r, r.PathValue("id"))
 	if err != nil {
 		return err
 	}

@@ -24,8 +24,8 @@ func (h *Handler) v1Logs(w http.ResponseWriter, r *http.Request) {
 }
 
 // apiLogRequestOf is logRequestOf with ?follow=. It rejects unknown parameters.
-func apiLogRequestOf(r *http.Request) (api.LogRequest, error) {
-	req, err := logRequestOf(r)
+func (h *Handler) apiLogRequestOf(r *http.Request) (api.LogRequest, error) {
+	req, err := h.logRequestOf(r)
 	if err != nil {
 		return req, err
 	}
@@ -46,7 +46,7 @@ func apiLogRequestOf(r *http.Request) (api.LogRequest, error) {
 
 // logRange serves up to ?limit= bytes.
 func (h *Handler) logRange(w http.ResponseWriter, r *http.Request) error {
-	req, err := apiLogRequestOf(r)
+	req, err := h.apiLogRequestOf(r)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (h *Handler) logRange(w http.ResponseWriter, r *http.Request) error {
 
 // streamLog serves a log to its end. Like the RPC, it checks the credentials before each chunk.
 func (h *Handler) streamLog(w http.ResponseWriter, r *http.Request) error {
-	req, err := apiLogRequestOf(r)
+	req, err := h.apiLogRequestOf(r)
 	if err != nil {
 		return err
 	}
@@ -103,16 +103,16 @@ func (h *Handler) streamLog(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// awaitExecutor blocks until an executor has been placed or its application has terminated.
+// awaitExecutor blocks until an executor or attempt has been placed, or can no longer be.
 func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 	wake, stop := h.cfg.Source.Watch()
 	defer stop()
 	for {
-		app, err := h.findOwner(r, ref.App)
-		if err != nil || app.Terminal || !readerOf(r).Sees(app.Owner()) { // ReadLog denies other users
+		owner, err := findCaughtUp(h, r, string(ref.App), h.record)
+		if err != nil || owner.Terminal || !readerOf(r).Sees(owner.Owner()) { // ReadLog denies other users
 			return err
 		}
-		if slices.ContainsFunc(app.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {
+		if slices.ContainsFunc(owner.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {
 			return nil
 		}
 		if !pause(r, wake, nil) {
@@ -121,12 +121,12 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 	}
 }
 
-// findOwner is like findApp, but also presents a driver as an application whose executors are its attempts.
-func (h *Handler) findOwner(r *http.Request, id model.AppID) (api.AppView, error) {
-	if !model.IsDriver(id) {
-		return h.findApp(r, string(id))
+// record is like Source.AppRecord, but also presents a driver as an application whose executors are its attempts.
+func (h *Handler) record(who api.Reader, id string) (api.AppView, error) {
+	if !model.IsDriver(model.AppID(id)) {
+		return h.cfg.Source.AppRecord(who, model.AppID(id))
 	}
-	d, err := h.findDriver(r, string(id))
+	d, err := h.cfg.Source.Driver(who, id)
 	return api.AppView{
 		User: d.User, AppSpecView: api.AppSpecView{Queue: d.Queue}, Terminal: d.Terminal, Executors: d.Attempts,
 	}, err

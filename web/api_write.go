@@ -132,14 +132,11 @@ func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {
 	if err := checkNoBody(r); err != nil {
 		return err
 	}
-	app, err := h.findApp(r, r.PathValue("id"))
+	job, err := h.kill(r, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillApp(r, h.tokenOf(r), app.ID); err != nil {
-		return err
-	}
-	return writeJSON(w, &apiv1.AppRef{Id: string(app.ID)})
+	return writeJSON(w, &apiv1.AppRef{Id: string(job)})
 }
 
 func (h *Handler) v1KillDriver(w http.ResponseWriter, r *http.Request) error {

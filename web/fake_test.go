@@ -22,6 +22,7 @@ type fakeSource struct {
 	jobSeries     map[model.AppID][]api.Point
 	clusterSeries []api.Point
 
+	mergeLists    bool // Snapshot lists drivers as jobs
 	waiting       []api.Why
 	history       api.HistoryView
 	historyAsked  api.HistoryRequest
@@ -138,27 +139,40 @@ func fakeDriver(n int, name string, state model.DriverState, attempt int, submit
 }
 
 func (s *fakeSource) Driver(who api.Reader, id string) (api.DriverView, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, d := range append(append([]api.DriverView{}, s.snap.Drivers...), s.snap.EndedDrivers...) {
-		if string(d.ID) != id {
-			continue
-		}
-		if d.Attempts = []api.ExecutorView{}; d.Attempt > 0 {
-			d.Attempts = s.executors(d.ID.Owner())
-		}
-		if d.State == model.DriverFailed {
-			d.Attempts = d.Attempts[:1]
-			d.Attempts[0].State = model.ExecutorKilled // as when the cluster fails its application
-		}
-		return who.Driver(d), nil
+	job, err := s.App(who, id)
+	if err != nil || job.ClusterDriver == nil {
+		return api.DriverView{}, fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
 	}
-	return api.DriverView{}, fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
+	return *job.ClusterDriver, nil
 }
 
-func (s *fakeSource) HistoryURL(who api.Reader, app model.AppID) string {
-	a, _ := s.App(who, string(app))
-	return a.HistoryURL
+// merged returns the job of a driver, with its attempts and the executors of the applications that name it.
+func (s *fakeSource) merged(d api.DriverView) api.AppView {
+	job := api.AppView{
+		ID: d.ID.Owner(), Name: d.Name, User: d.User, Kind: model.KindDriver, State: d.State.JobState(), Active: d.Active, Terminal: d.Terminal,
+		Reason: d.Reason, SubmittedAt: d.SubmittedAt, StartedAt: d.StartedAt, EndedAt: d.EndedAt, HistoryURL: d.HistoryURL,
+		Footprint: d.Footprint, CoreMs: d.CoreMs, Used: d.Used, ClusterDriver: &d, AppSpecView: api.AppSpecView{Queue: d.Queue, Driver: d.ID},
+	}
+	if d.Attempts == nil && d.Attempt > 0 {
+		d.Attempts = s.executors(d.ID.Owner())[:d.Attempt]
+		job.Allocated = api.AmountView{Cores: d.Cores, MemoryMiB: d.MemoryMiB}
+	}
+	d.Apps = []model.AppID{}
+	for _, a := range slices.Concat(s.snap.Ended, s.snap.Cluster.Apps) {
+		if a.Driver == d.ID && a.ClusterDriver == nil {
+			d.Apps, job.AppName, job.UIURL = append(d.Apps, a.ID), a.Name, a.UIURL
+			job.Executors = append(job.Executors, s.executors(a.ID)...)
+		}
+	}
+	return job
+}
+
+func (s *fakeSource) Resolve(who api.Reader, id string) (model.AppID, error) {
+	if a, err := s.AppRecord(who, model.AppID(id)); err == nil {
+		return a.ID, nil
+	}
+	job, err := s.App(who, id)
+	return job.ID, err
 }
 
 func (s *fakeSource) Snapshot() (Snapshot, error) {
@@ -170,7 +184,18 @@ func (s *fakeSource) Snapshot() (Snapshot, error) {
 		return slices.DeleteFunc(slices.Clone(jobs), func(a api.AppView) bool { return a.ClusterDriver != nil })
 	}
 	snap.AppRecords, snap.EndedAppRecords = records(snap.Cluster.Apps), records(snap.Ended)
+	if s.mergeLists {
+		snap.Cluster.Apps, snap.Ended = s.jobs(snap.Cluster.Apps, snap.Drivers), s.jobs(snap.Ended, snap.EndedDrivers)
+	}
 	return snap, s.err
+}
+
+func (s *fakeSource) jobs(apps []api.AppView, drivers []api.DriverView) []api.AppView {
+	jobs := slices.DeleteFunc(slices.Clone(apps), func(a api.AppView) bool { return a.Driver != "" })
+	for _, d := range drivers {
+		jobs = append(jobs, s.merged(d))
+	}
+	return jobs
 }
 
 // change modifies the state and notifies watchers.
@@ -186,10 +211,23 @@ func (s *fakeSource) change(f func(*Snapshot)) {
 }
 
 func (s *fakeSource) App(who api.Reader, id string) (api.AppView, error) {
+	a, err := s.AppRecord(who, model.AppID(id))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range slices.Concat(s.snap.Drivers, s.snap.EndedDrivers) {
+		byDriverID, byAppID := string(d.ID) == id && err != nil, d.ID == a.Driver && a.ClusterDriver == nil
+		if byDriverID || byAppID {
+			return who.App(s.merged(d)), nil
+		}
+	}
+	return a, err
+}
+
+func (s *fakeSource) AppRecord(who api.Reader, id model.AppID) (api.AppView, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range append(append([]api.AppView{}, s.snap.Cluster.Apps...), s.snap.Ended...) {
-		if string(a.ID) == id {
+		if a.ID == id {
 			if a.Executors == nil {
 				a.Executors = s.executors(a.ID)
 			}

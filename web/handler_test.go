@@ -63,7 +63,7 @@ func TestList_FilterSortPaginate(t *testing.T) {
 		{"/apps?sort=cpu", 50, "done", []string{`aria-sort="ascending"`, `href="/apps?sort=-cpu"`}},
 		{"/apps?sort=-cpu", 50, "app 09999", []string{`aria-sort="descending"`, `href="/apps?sort=cpu"`}},
 		{"/apps?state=failed", 1, "done", []string{`<option selected>FAILED</option>`}},
-		{"/apps?state=FAILED&q=nothing", 0, "", []string{"No applications match the filter"}},
+		{"/apps?state=FAILED&q=nothing", 0, "", []string{"No jobs match the filter"}},
 		{"/apps?page=99999999", 1, "", []string{"10\u202f001–10\u202f001 of 10\u202f001"}},
 		{"/apps?rows=99999999", 500, "", nil},
 		{"/apps?page=-4&rows=x&sort=nonsense", 50, "", nil},
@@ -114,7 +114,7 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 	param := url.QueryEscape(hostile)
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout",
-		"/drivers", "/drivers/driver-20261130120000-0001", "/drivers/driver-20261130120000-0002",
+		"/apps/driver-20261130120000-0001", "/apps/driver-20261130120000-0002",
 		"/apps?q=" + param + "&sort=" + param + "&state=" + param,
 		"/queues?by=user", "/queues?by=" + param + "&window=" + param,
 		"/history?name=" + param + "&user=" + param + "&queue=" + param + "&since=" + param + "&before=" + param,
@@ -144,8 +144,8 @@ func TestPages_ContentSecurityPolicy(t *testing.T) {
 	h := handlerOf(newFake())
 	loads := regexp.MustCompile(`(?:src|<link [^>]*href)="([^"]*)"`)
 	for _, target := range []string{
-		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/drivers", "/queues", "/history",
-		"/drivers/driver-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout", "/apps/none",
+		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/queues", "/history",
+		"/apps/driver-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout", "/apps/none",
 	} {
 		w := request(h, http.MethodGet, target)
 		if got := w.Header().Get("Content-Security-Policy"); got != contentPolicy || strings.Contains(got, "unsafe") {
@@ -224,9 +224,9 @@ func TestHandler_ErrorStatus(t *testing.T) {
 	h := handlerOf(s)
 	for target, code := range map[string]int{
 		"/apps/app-none": 404, "/workers/none": 404, "/workers/worker-": 400, "/nothing": 404, "/static/none.js": 404,
-		"/logs/app-20261130120000-0001/1/stdin": 400, "/logs/x/y/stdout": 400, "/logs/app-20261130120000-0001/1/stdout?offset=x": 400,
+		"/logs/app-20261130120000-0001/1/stdin": 400, "/logs/x/0/stdout": 404, "/logs/" + someApp + "/y/stdout": 400, "/logs/app-20261130120000-0001/1/stdout?offset=x": 400,
 		"/v1" + someLog + "?limit=9999999999": 400, "/v1" + someLog + "?tail=1": 400, "/v1" + someLog + "?follow=yes": 400, "/v1" + someLog + "?follow&limit=1": 400,
-		"/v1/apps/none": 404, "/drivers/none": 404, "/v1/drivers/none": 404, "/v1/nothing": 404,
+		"/v1/apps/none": 404, "/v1/drivers/none": 404, "/v1/nothing": 404,
 	} {
 		if w := request(h, http.MethodGet, target); w.Code != code {
 			t.Errorf("GET %s: status %d, want %d: %s", target, w.Code, code, w.Body)

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 	"time"
@@ -18,6 +19,9 @@ type historyBody struct {
 	Periods  []historyPeriod
 	// Newest and Older are the URLs of the first and the next page. They are empty if there is no other.
 	Newest, Older string
+	// Query sorts by use. That covers only the newest model.MaxHistoryPage matches, and Sorted pages through them.
+	Query  query
+	Sorted *table[api.HistoryRecordView]
 }
 
 // historyPeriod is a value of the parameter since.
@@ -26,7 +30,7 @@ type historyPeriod struct {
 	length      time.Duration
 }
 
-// history lists terminated applications and drivers, the latest termination first.
+// history lists terminated jobs, the latest termination first.
 func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	const day = 24 * time.Hour
 	q := readQuery(r, "user", "name", "queue", "since")
@@ -35,7 +39,7 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 			User: q.values.Get("user"), Name: q.values.Get("name"), Queue: q.values.Get("queue"), State: q.State,
 			Before: model.AppID(strings.TrimSpace(r.URL.Query().Get("before"))), Limit: q.Rows, Merge: true,
 		},
-		Filtered: len(q.values) > 0,
+		Filtered: len(q.values) > 0, Query: q,
 		States: texts([]model.AppState{
 			model.AppFinished, model.AppFailed, model.AppKilled, model.AppUnknown,
 		}),
@@ -48,6 +52,10 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 			body.Since, body.Request.SinceMs = p.Name, s.Taken.Add(-p.length).UnixMilli()
 		}
 	}
+	byUse := historyOrders()[strings.TrimPrefix(q.Sort, "-")] != nil
+	if byUse {
+		body.Request.Before, body.Request.Limit = "", model.MaxHistoryPage
+	}
 	err := body.Request.Validate()
 	if err == nil {
 		body.HistoryView, err = h.cfg.Source.History(readerOf(r), body.Request)
@@ -58,9 +66,26 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 	if body.Request.Before != "" {
 		body.Newest = q.with("before", "")
 	}
-	if body.More {
+	if byUse {
+		body.Sorted = new(sortedHistory(body.Records, q))
+		body.Records = body.Sorted.Rows
+	} else if body.More {
 		body.Older = q.with("before", body.Records[len(body.Records)-1].ID)
 	}
 	h.render(w, r, http.StatusOK, "history", frame{Title: "History", Nav: "history", Snap: s, Body: body})
 	return nil
+}
+
+func historyOrders() map[string]func(a, b *api.HistoryRecordView) int {
+	type R = api.HistoryRecordView
+	return map[string]func(a, b *R) int{
+		"cpu":    func(a, b *R) int { return cmp.Compare(a.Footprint.CPUMs, b.Footprint.CPUMs) },
+		"memory": func(a, b *R) int { return cmp.Compare(a.Footprint.MaxRSSMiB, b.Footprint.MaxRSSMiB) },
+	}
+}
+
+// sortedHistory sorts and paginates records that the Source has already filtered.
+func sortedHistory(records []api.HistoryRecordView, q query) table[api.HistoryRecordView] {
+	q.State, q.Text = "", ""
+	return page(records, q, func(*api.HistoryRecordView) string { return "" }, nil, historyOrders())
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 )
 
 func TestHistoryPage_FiltersAndPages(t *testing.T) {
@@ -21,7 +22,7 @@ func TestHistoryPage_FiltersAndPages(t *testing.T) {
 		t.Errorf("got request %+v, want %+v", s.historyAsked, want)
 	}
 	const filters = "name=ETL&amp;queue=batch&amp;rows=2&amp;since=7d&amp;state=failed&amp;user=Ada"
-	wants(t, page, `href="/apps/app-20261130120000-0000"`, `href="/drivers/driver-20261130120000-0000"`,
+	wants(t, page, `href="/apps/app-20261130120000-0000"`, `href="/apps/driver-20261130120000-0000"`,
 		`"7d" selected`, "<option selected>FAILED", `href="/history?`+filters+`">← newest`,
 		`href="/history?before=driver-20261130120000-0000&amp;`+filters+`">older`)
 	lacks(t, get(t, handlerOf(newFake()), "/history"), "← newest", "older →")
@@ -38,4 +39,17 @@ func TestHistoryPage_HidesReasonsOfOthers(t *testing.T) {
 	page := request(h, http.MethodGet, "/history", bearer("right")).Body.String()
 	wants(t, page, "stderr of ada", api.Hidden)
 	lacks(t, page, "stderr of bob")
+}
+
+func TestHistoryPage_SortsByUse(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.history.More = true
+	s.history.Records[1].Footprint = api.FootprintView{CPUMs: 5000, MeasuredCoreMs: 20_000}
+	page := get(t, handlerOf(s), "/history?sort=-cpu&rows=1&state=failed")
+	wants(t, page, "yesterday", `<b>5.0 s</b> <span class="dim">of 20.0 s<`, "page=2", "Only the newest 2 matches are sorted")
+	lacks(t, page, "<strong>done", "older →")
+	if got := s.historyAsked.Limit; got != model.MaxHistoryPage {
+		t.Errorf("sorted %d records, want %d", got, model.MaxHistoryPage)
+	}
 }

@@ -9,6 +9,8 @@ const (
 	MaxPageRows = 500
 	// overviewRows is the number of rows per table on the overview page.
 	overviewRows = 10
+	// jobPageRows is the number of attempts and of applications on a job's page.
+	jobPageRows = 5
 
 	// maxRequests limits concurrent requests. Others wait up to maxRequestWait and then get a 503.
 	maxRequests    = 16

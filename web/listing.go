@@ -70,6 +70,9 @@ func (q query) with(name, value string) string {
 	return q.path + "?" + v.Encode()
 }
 
+// User returns the parameter user, if the list has it.
+func (q query) User() string { return q.values.Get("user") }
+
 // By returns the URL that sorts by column, or reverses the order if it is already sorted by it. A column with
 // the prefix "-" starts in descending order.
 func (q query) By(column string) string {
@@ -176,13 +179,21 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 	)
 }
 
+// appPage also takes the parameter user, which must match exactly.
 func appPage(list []api.AppView, q query) table[api.AppView] {
 	type A = api.AppView
+	if user := q.User(); user != "" {
+		list = slices.DeleteFunc(slices.Clone(list), func(a A) bool { return a.User != user })
+	}
 	return page(
 		list, q,
 		func(a *A) string { return string(a.State) },
 		func(a *A) []string {
-			return []string{string(a.ID), a.Name, a.User, a.Queue, a.Reason, string(a.Driver)}
+			found := []string{string(a.ID), a.Name, a.AppName, a.User, a.Queue, a.Reason}
+			if a.ClusterDriver != nil {
+				found = append(found, texts(a.ClusterDriver.Apps)...)
+			}
+			return found
 		},
 		map[string]func(a, b *A) int{
 			"name":  func(a, b *A) int { return cmp.Compare(a.Name, b.Name) },
@@ -219,6 +230,13 @@ func executorPage(list []api.ExecutorView, q query) table[api.ExecutorView] {
 			"worker": func(a, b *E) int {
 				return cmp.Or(cmp.Compare(a.WorkerName, b.WorkerName), cmp.Compare(a.Worker, b.Worker))
 			},
+			"cpu": func(a, b *E) int {
+				return cmp.Or(compareUsed(a.Used.Cores, b.Used.Cores), cmp.Compare(a.CPUMs, b.CPUMs))
+			},
+			"memory": func(a, b *E) int {
+				return cmp.Or(compareUsed(a.Used.MemoryMiB, b.Used.MemoryMiB), cmp.Compare(a.MaxRSSMiB, b.MaxRSSMiB))
+			},
+			"disk":   func(a, b *E) int { return compareUsed(a.Used.DiskMiB, b.Used.DiskMiB) },
 			"placed": func(a, b *E) int { return cmp.Compare(a.PlacedAt, b.PlacedAt) },
 		},
 	)

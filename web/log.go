@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -34,8 +32,16 @@ type logPart struct {
 }
 
 // logRequestOf parses the path and ?offset= of a log request.
-func logRequestOf(r *http.Request) (api.LogRequest, error) {
-	ref, err := model.ParseExecutorRef(r.PathValue("app") + "/" + r.PathValue("executor"))
+func (h *Handler) logRequestOf(r *http.Request) (api.LogRequest, error) {
+	given := r.PathValue("app")
+	owner, err := h.cfg.Source.Resolve(readerOf(r), given)
+	if _, malformed := model.AppID(given).Number(); malformed == nil && errors.Is(err, model.ErrNotFound) {
+		owner, err = model.AppID(given), nil // the archive may have outlived the history
+	}
+	if err != nil {
+		return api.LogRequest{}, err
+	}
+	ref, err := model.ParseExecutorRef(string(owner) + "/" + r.PathValue("executor"))
 	if err != nil {
 		return api.LogRequest{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}
@@ -80,32 +86,6 @@ func (h *Handler) readLog(r *http.Request, req api.LogRequest, limit int64) (log
 	return part, nil
 }
 
-// logTail is the end of a log, or the reason why it cannot be read.
-type logTail struct {
-	Stream api.LogStream
-	Text   string
-	Err    error
-}
-
-// logTails reads the last lines of the streams that are not empty. PySpark prints its traceback to stdout.
-func (h *Handler) logTails(r *http.Request, ref model.ExecutorRef) (tails []logTail) {
-	const (
-		maxBytes, maxLines = 8 << 10, 20
-		timeout            = 3 * time.Second // an unreachable worker must not block the page
-	)
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
-	defer cancel()
-	for _, stream := range []api.LogStream{api.LogStdout, api.LogStderr} {
-		req := api.LogRequest{Ref: ref, Stream: stream, Offset: -maxBytes}
-		part, err := h.readLog(r.WithContext(ctx), req, maxBytes)
-		lines := strings.Split(strings.TrimRight(string(part.Text), "\n"), "\n")
-		if text := strings.Join(lines[max(0, len(lines)-maxLines):], "\n"); text != "" || err != nil {
-			tails = append(tails, logTail{stream, text, err})
-		}
-	}
-	return tails
-}
-
 // readingLog limits the number of concurrent log reads.
 func (h *Handler) readingLog(f func(http.ResponseWriter, *http.Request) error) http.Handler {
 	return h.limited(h.logs, f)
@@ -124,7 +104,7 @@ type logBody struct {
 
 // logPage shows the tail of a log, or the part that starts at ?offset=.
 func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
-	req, err := logRequestOf(r)
+	req, err := h.logRequestOf(r)
 	if err != nil {
 		return err
 	}
@@ -156,11 +136,7 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if fullPage || part.Gap {
 		b.Newer = fmt.Sprintf("%s?offset=%d", link, part.To)
 	}
-	nav := "apps"
-	if model.IsDriver(part.Ref.App) {
-		nav = "drivers"
-	}
 	title := part.Ref.String() + " " + string(part.Stream)
-	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: nav, Snap: snap, Body: b})
+	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: "apps", Snap: snap, Body: b})
 	return nil
 }

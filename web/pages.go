@@ -1,7 +1,6 @@
 package web
 
 import (
-	"errors"
 	"net/http"
 	"slices"
 
@@ -15,7 +14,6 @@ type overviewBody struct {
 	Workers table[api.WorkerView]
 	Apps    table[api.AppView] // active applications
 	Ended   table[api.AppView]
-	Drivers table[api.DriverView] // terminated drivers last
 	Usage   clusterChart
 }
 
@@ -27,7 +25,6 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 		Workers: workerPage(s.sortedWorkers, all("/workers")),
 		Apps:    h.withReasons(r, appPage(s.newest[:len(s.Cluster.Apps)], all("/apps"))),
 		Ended:   appPage(s.Ended, all("/apps")),
-		Drivers: h.withDriverReasons(r, driverPage(s.newestDrivers, all("/drivers"))),
 		Usage:   h.clusterChart(r, s, nil),
 	}
 	h.render(w, r, http.StatusOK, "overview",
@@ -102,49 +99,6 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	h.render(w, r, http.StatusOK, "worker", frame{Title: v.Name, Nav: "workers", Snap: s, Body: workerBody{
 		Worker: v, Operator: readerOf(r).Role == model.RoleOperator, Fields: fieldsOf(v),
 		Executors: executorPage(h.cfg.Source.OnWorker(readerOf(r), v.ID), readQuery(r)),
-	}})
-	return nil
-}
-
-// apps lists active applications, newest first, followed by terminated ones.
-func (h *Handler) apps(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	body := listBody[api.AppView]{
-		Totals: s.totals(), Table: h.withReasons(r, appPage(s.newest, readQuery(r))), States: texts(model.AppStates()),
-	}
-	h.render(w, r, http.StatusOK, "apps", frame{Title: "Applications", Nav: "apps", Snap: s, Body: body})
-	return nil
-}
-
-type appBody struct {
-	App       api.AppView
-	Why       api.Why
-	Killable  bool
-	Chart     jobChart
-	Timeline  timeline
-	Fields    []Field
-	Executors table[api.ExecutorView]
-	States    []string
-}
-
-// app shows one application with its executors, the newest first.
-func (h *Handler) app(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.cfg.Source.App(readerOf(r), r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	why, err := h.cfg.Source.Why(readerOf(r), string(v.ID))
-	if err != nil && !errors.Is(err, model.ErrNotFound) { // may have been pruned since the lookup
-		return err
-	}
-	list := slices.Clone(v.Executors)
-	slices.Reverse(list)
-	if len(list) == 1 {
-		list[0].Reason = unlessRepeated(list[0].Reason, v.Reason)
-	}
-	h.render(w, r, http.StatusOK, "app", frame{Title: v.Name, Nav: "apps", Snap: s, Charts: true, Body: appBody{
-		App: v, Why: why, Chart: h.jobChart(v, s), Timeline: timelineOf(v, s),
-		Killable: !v.Terminal && readerOf(r).MayKill(v.Owner()), Fields: fieldsOf(v),
-		Executors: executorPage(list, readQuery(r)), States: shownStates(),
 	}})
 	return nil
 }

@@ -2,35 +2,18 @@ package web
 
 import (
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
-const endedDriver = "/drivers/driver-20261130120000-0000"
-
-func TestDriverPage_ReasonOnceWithEndOfLog(t *testing.T) {
-	t.Parallel()
-	s := newFake()
-	d, a := &s.snap.EndedDrivers[0], &s.snap.Ended[0]
-	d.State, d.Reason = model.DriverFailed, "exit 3 on alpha"
-	a.Driver, a.Reason = d.ID, "its driver failed: "+d.Reason
-	s.log = "first line\n" + strings.Repeat("noise\n", 100) + "KeyError: <day>\n"
-	page := get(t, handlerOf(s), endedDriver)
-	wants(t, page, `"reason">exit 3 on alpha<`, "End of stdout", "End of stderr", "KeyError: &lt;day&gt;</pre>")
-	lacks(t, page, "its driver failed", `"note">exit 3`, "first line")
-	lacks(t, get(t, handlerOf(s), "/drivers/"+someDriver), "End of")
-
-	a.Reason = "too many executor failures"
-	wants(t, get(t, handlerOf(s), endedDriver), a.Reason)
-}
+const endedDriver = "/apps/driver-20261130120000-0000"
 
 func TestPages_TimesHaveDates(t *testing.T) {
 	t.Parallel()
 	h := handlerOf(newFake())
-	for _, path := range []string{"/", "/apps", "/drivers", "/history", endedApp, endedDriver, "/workers/worker-1111111111"} {
+	for _, path := range []string{"/", "/apps", "/history", endedApp, endedDriver, "/workers/worker-1111111111"} {
 		wants(t, get(t, h, path), ">2026-11-30 11:", " UTC<")
 	}
 }
@@ -56,10 +39,10 @@ func TestPages_LinkOnlyWhatTheViewerMayOpen(t *testing.T) {
 		h := handlerOf(s, func(c *Config) {
 			c.Proxy, c.Gate = &ProxyConfig{}, readerGate{who: api.Reader{Principal: user, Role: model.RoleSubmitter, Groups: groups}}
 		})
-		check(t, get(t, h, "/"), "/logs/", "/proxy/", "http://past/")
+		check(t, get(t, h, "/"), "/proxy/", "http://past/")
 		check(t, get(t, h, "/apps/"+someApp), "/logs/", "/proxy/", "/kill/")
-		check(t, get(t, h, "/drivers"), "/logs/", "http://past/")
-		check(t, get(t, h, endedDriver), "/logs/", "http://past/", "line two")
+		check(t, get(t, h, "/apps"), "/proxy/", "http://past/")
+		check(t, get(t, h, endedDriver), "/logs/", "http://past/", "data-tail", "End of the log")
 	}
 }
 

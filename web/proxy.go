@@ -55,14 +55,14 @@ func driverUI(address string) *url.URL {
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}
 }
 
-// sparkUILink returns the link to an active application's own UI, or "" if it has none.
+// sparkUILink returns the link to the Spark UI of an active job or application, or "" if it has none.
 func sparkUILink(a api.AppView, proxied bool) string {
 	ui := driverUI(a.UIURL)
 	switch {
 	case ui == nil || a.Terminal:
 		return ""
 	case proxied:
-		return ProxyPath(a.ID) + "/"
+		return ProxyPath(latestApp(a)) + "/"
 	}
 	return ui.String()
 }
@@ -150,6 +150,9 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 		return
 	}
 	h.limited(h.proxied, func(w http.ResponseWriter, r *http.Request) error {
+		if h.redirectToApplication(w, r) {
+			return nil
+		}
 		target, err := h.proxyTarget(r)
 		if waiting, ok := errors.AsType[WaitingError](err); ok {
 			showWaiting(w, r, waiting)
@@ -188,6 +191,59 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 	}).ServeHTTP(w, r)
 }
 
+// redirectToApplication responds to a request that has a driver's ID, a prefix or a name instead of an
+// application's full ID. Otherwise it reports false and writes nothing.
+func (h *Handler) redirectToApplication(w http.ResponseWriter, r *http.Request) bool {
+	given := r.PathValue("id")
+	app, err := h.proxiedApp(readerOf(r), given)
+	if err != nil {
+		plain(w, statusOf(err), err.Error())
+		return true
+	}
+	if string(app) == given {
+		return false
+	}
+	if leavesDirectory(r.URL) {
+		plain(w, http.StatusBadRequest, "the path must not contain ..")
+		return true
+	}
+	to := &url.URL{RawQuery: r.URL.RawQuery}
+	_, bearer := bearerOf(r) // such a client would drop its token on another port
+	if h.cfg.Proxy != nil && h.cfg.Proxy.Port != "" && !bearer {
+		// confinedHeaders lets a page follow any redirect within its origin, so this one leaves it.
+		to = h.urlOnPort(r, h.cfg.Proxy.WebPort)
+	}
+	path := r.PathValue("path")
+	for _, before := range []string{"history/", "api/v1/applications/"} { // Spark's own paths repeat the ID
+		if path == before+given || strings.HasPrefix(path, before+given+"/") {
+			path = before + string(app) + strings.TrimPrefix(path, before+given)
+		}
+	}
+	to.Path, to.RawPath = ProxyPath(app)+"/"+path, ""
+	http.Redirect(w, r, to.String(), http.StatusTemporaryRedirect)
+	return true
+}
+
+// proxiedApp returns the application that id stands for. It returns an unknown id unchanged.
+func (h *Handler) proxiedApp(who api.Reader, id string) (model.AppID, error) {
+	record, err := h.cfg.Source.Resolve(who, id)
+	if errors.Is(err, model.ErrNotFound) {
+		return model.AppID(id), nil
+	}
+	if err != nil || !model.IsDriver(record) {
+		return record, err
+	}
+	job, err := h.cfg.Source.App(who, string(record))
+	if err != nil {
+		return "", err
+	}
+	if app := latestApp(job); app != "" {
+		return app, nil
+	}
+	return "", fmt.Errorf("%w: job %s has no Spark UI, because its driver has registered no application: see %s",
+		model.ErrNotFound, job.ID, jobPath(string(job.ID)))
+}
+
 // finalOnly drops 1xx responses, which httputil.ReverseProxy relays with all their headers.
 type finalOnly struct{ http.ResponseWriter }
 
@@ -200,8 +256,9 @@ func (w finalOnly) WriteHeader(code int) {
 // redirectToHistory sends a request for the UI of a terminated application to the same page on Spark's
 // History Server. It reports false, and writes nothing, if the application has no page there.
 func (h *Handler) redirectToHistory(w http.ResponseWriter, r *http.Request) bool {
-	history := h.cfg.Source.HistoryURL(readerOf(r), model.AppID(r.PathValue("id")))
-	if history == "" || historyLink(history) != history {
+	app, err := h.cfg.Source.AppRecord(readerOf(r), model.AppID(r.PathValue("id")))
+	history := app.HistoryURL
+	if err != nil || history == "" || historyLink(history) != history {
 		return false
 	}
 	page := url.URL{Path: "/" + r.PathValue("path"), RawQuery: r.URL.RawQuery}

@@ -26,7 +26,8 @@ const policyHeader = "Content-Security-Policy"
 // confinedHeaders enforces the first rule for an application's pages. There are two policies, which both apply,
 // because a source with a path cannot name an IPv6 host or 'self'.
 //
-// Browsers ignore the path after a redirect, so the proxy must never redirect to another application.
+// Browsers ignore the path after a redirect, so the proxy must never redirect to another application
+// on this origin.
 func confinedHeaders(id model.AppID) http.Header {
 	const inline = " 'unsafe-inline' 'unsafe-eval' data:"
 	policy := "default-src *:*" + ProxyPath(id) + "/" + inline + ", default-src 'self'" + inline +

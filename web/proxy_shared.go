@@ -38,7 +38,7 @@ func (h *Handler) checkSharedPage(r *http.Request) error {
 	if sharedPages.MatchString(strings.TrimPrefix("/"+r.PathValue("path"), "/history/"+r.PathValue("id"))) {
 		return nil
 	}
-	app, err := h.findOwner(r, model.AppID(r.PathValue("id")))
+	app, err := findCaughtUp(h, r, r.PathValue("id"), h.record)
 	who := readerOf(r)
 	if err != nil || who.Owns(app.Owner()) {
 		return err

@@ -6,25 +6,41 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 )
 
 type queueBody struct {
-	Table  table[api.Why]
+	Table  table[waitingJob]
 	States []string // reason codes to filter by
 	Never  int      // entries that can never be placed
 }
 
-// queue lists waiting applications and drivers with their reasons.
+// waitingJob is a row of the page Waiting. A job that waits for more executors already holds some resources.
+type waitingJob struct {
+	api.Why
+	Used      api.UsedView
+	Allocated api.AmountView
+}
+
+// queue lists waiting jobs with their reasons.
 func (h *Handler) queue(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	list := h.cfg.Source.Waiting(readerOf(r)).Waiting
-	never := 0
+	jobs := make(map[model.AppID]*api.AppView, len(s.Cluster.Apps))
+	for i := range s.Cluster.Apps {
+		jobs[s.Cluster.Apps[i].ID] = &s.Cluster.Apps[i]
+	}
+	rows, never := make([]waitingJob, len(list)), 0
 	for i := range list {
+		rows[i].Why = list[i]
+		if job := jobs[model.AppID(list[i].ID)]; job != nil { // the snapshot may be older than the job
+			rows[i].Used, rows[i].Allocated = job.Used, job.Allocated
+		}
 		if list[i].Never {
 			never++
 		}
 	}
 	h.render(w, r, http.StatusOK, "queue", frame{Title: "Waiting", Nav: "queue", Snap: s, Body: queueBody{
-		Table: waitingPage(list, readQuery(r)), States: firstCodes(list), Never: never,
+		Table: waitingPage(rows, readQuery(r)), States: firstCodes(list), Never: never,
 	}})
 	return nil
 }
@@ -34,7 +50,7 @@ func (h *Handler) v1Queue(w http.ResponseWriter, r *http.Request, _ *Snapshot) e
 }
 
 func (h *Handler) v1Why(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
-	v, err := h.cfg.Source.Why(readerOf(r), r.PathValue("id"))
+	v, err := findCaughtUp(h, r, r.PathValue("id"), h.cfg.Source.Why)
 	if err != nil {
 		return err
 	}
@@ -60,16 +76,19 @@ func firstCodes(list []api.Why) []string {
 	return out
 }
 
-func waitingPage(list []api.Why, q query) table[api.Why] {
-	type W = api.Why
+func waitingPage(list []waitingJob, q query) table[waitingJob] {
+	type W = waitingJob
 	return page(
-		list, q, firstCode,
+		list, q,
+		func(v *W) string { return firstCode(&v.Why) },
 		func(v *W) []string { return []string{v.ID, v.Name, v.User, v.Queue, v.Text} },
 		map[string]func(a, b *W) int{
-			"name":  func(a, b *W) int { return cmp.Compare(a.Name, b.Name) },
-			"user":  func(a, b *W) int { return cmp.Compare(a.User, b.User) },
-			"queue": func(a, b *W) int { return cmp.Compare(a.Queue, b.Queue) },
-			"age":   func(a, b *W) int { return cmp.Compare(a.AgeMs, b.AgeMs) },
+			"name":   func(a, b *W) int { return cmp.Compare(a.Name, b.Name) },
+			"user":   func(a, b *W) int { return cmp.Compare(a.User, b.User) },
+			"queue":  func(a, b *W) int { return cmp.Compare(a.Queue, b.Queue) },
+			"cpu":    func(a, b *W) int { return compareUsed(a.Used.Cores, b.Used.Cores) },
+			"memory": func(a, b *W) int { return compareUsed(a.Used.MemoryMiB, b.Used.MemoryMiB) },
+			"age":    func(a, b *W) int { return cmp.Compare(a.AgeMs, b.AgeMs) },
 		},
 	)
 }

@@ -25,7 +25,7 @@ func TestQueuePage_Reasons(t *testing.T) {
 	wants(t, page, "waiting for memory", "/apps/app-20261130120000-0002", "NEVER_FITS", ">never<", "1 min 15 s", "batch",
 		"needs 16 GiB per executor; the largest worker offers 8 GiB", "&lt;b&gt;hostile", "1 of these can", "0 <span class=\"dim\">of 4</span>")
 	wants(t, get(t, h, "/queue?state=BUSY"), "1–1 of 1, 2 total")
-	wants(t, get(t, handlerOf(newFake()), "/queue"), "No queued work.")
+	wants(t, get(t, handlerOf(newFake()), "/queue"), "No waiting jobs.")
 }
 
 func TestAppPage_WaitReason(t *testing.T) {

@@ -67,7 +67,7 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	base = template.Must(base.ParseFS(templateFS, "templates/charts.html"))
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
-		"overview", "workers", "worker", "apps", "app", "drivers", "driver", "queue", "queues",
+		"overview", "workers", "worker", "apps", "app", "queue", "queues",
 		"history", "log", "error", "login", "self",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
@@ -82,25 +82,22 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 			name := func(id string) string { return cmp.Or(s.names()[id], id) }
 			return ids.ReplaceAllStringFunc(fmt.Sprint(text), name)
 		},
-		"asset":     static.url,
-		"ago":       ago,
-		"date":      date,
-		"lasted":    lasted,
-		"percent":   percent,
-		"memory":    memory,
-		"number":    number,
-		"tone":      func(state any) string { return tone(fmt.Sprint(state)) },
-		"uiurl":     func(addr string) template.URL { return uiURL(addr, secure) },
-		"label":     labelText,
-		"historyui": historyLink,
-		"sparkui":   func(a api.AppView) string { return sparkUILink(a, proxied) },
-		"short":     func(id any) string { return short(fmt.Sprint(id)) },
-		"share":     sharePercent,
-		"limit":     quotaText,
-		"ownerpath": ownerPath,
-		"driverlog": func(d api.DriverView, stream string) string {
-			return LogPath(d.ID.Owner(), model.ExecutorID(d.Attempt), stream)
-		},
+		"asset":      static.url,
+		"ago":        ago,
+		"date":       date,
+		"lasted":     lasted,
+		"percent":    percent,
+		"memory":     memory,
+		"number":     number,
+		"tone":       func(state any) string { return tone(fmt.Sprint(state)) },
+		"uiurl":      func(addr string) template.URL { return uiURL(addr, secure) },
+		"label":      labelText,
+		"historyui":  historyLink,
+		"sparkui":    func(a api.AppView) string { return sparkUILink(a, proxied) },
+		"short":      func(id any) string { return short(fmt.Sprint(id)) },
+		"share":      sharePercent,
+		"limit":      quotaText,
+		"isdriver":   model.IsDriver,
 		"wanted":     wanted,
 		"counted":    counted,
 		"amount":     amount,
@@ -120,6 +117,8 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"usedmemory":  usedMemory,
 		"useddisk":    usedDisk,
 		"usedcputime": usedCPUTime,
+		"totalcpu":    totalCPU,
+		"totalmemory": totalMemory,
 		"usedpeak":    usedPeakMemory,
 
 		"pathseg": url.PathEscape,

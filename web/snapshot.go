@@ -50,16 +50,18 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 
 func (s *Snapshot) sortWork() {
 	s.newest = append(newestFirst(s.Cluster.Apps), s.Ended...)
-	s.newestDrivers = append(newestFirst(s.Drivers), s.EndedDrivers...)
 }
 
 func (s *Snapshot) namesByID() map[string]string {
 	names := make(map[string]string)
 	for i := range s.newest {
-		names[string(s.newest[i].ID)] = s.newest[i].Name
-	}
-	for i := range s.newestDrivers {
-		names[string(s.newestDrivers[i].ID)] = s.newestDrivers[i].Name
+		job := &s.newest[i]
+		names[string(job.ID)] = job.Name
+		if job.ClusterDriver != nil {
+			for _, app := range job.ClusterDriver.Apps {
+				names[string(app)] = job.Name
+			}
+		}
 	}
 	for i := range s.Cluster.Workers {
 		w := &s.Cluster.Workers[i]

@@ -20,8 +20,11 @@ type Source interface {
 	App(who api.Reader, id string) (api.AppView, error)
 	// Driver is like App for a cluster-mode driver and its attempts.
 	Driver(who api.Reader, id string) (api.DriverView, error)
-	// HistoryURL returns api.AppView.HistoryURL of one application, which need not be its job's latest, or "".
-	HistoryURL(who api.Reader, app model.AppID) string
+	// Resolve returns the full ID of the application or driver that id stands for. It is like App, but cheap, and
+	// an application's ID or a prefix of it never becomes its driver's. A name stands for the job's own ID.
+	Resolve(who api.Reader, id string) (model.AppID, error)
+	// AppRecord describes the application with exactly this ID and its executors, without its driver.
+	AppRecord(who api.Reader, id model.AppID) (api.AppView, error)
 	// Why explains why a job is waiting or has failed. It resolves id like App.
 	Why(who api.Reader, id string) (api.Why, error)
 	// Explainer returns a function like Why for full IDs that shares its work between calls. It
@@ -82,7 +85,6 @@ type Snapshot struct {
 	// Totals and sorted lists, computed once by SnapshotCache.
 	sums          Totals
 	newest        []api.AppView
-	newestDrivers []api.DriverView
 	sortedWorkers []api.WorkerView
 	names         func() map[string]string // by ID; built on first use
 }

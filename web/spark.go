@@ -322,10 +322,22 @@ func utilization(s *Snapshot) sparkUtilization {
 	return u
 }
 
-// sparkAppPage serves an application's page at Spark's path, /app/?appId=ID.
+// sparkAppPage serves a job's page at Spark's path, /app/?appId=ID. It links to the UI of exactly that application,
+// because monitoring tools look for it there.
 func (h *Handler) sparkAppPage(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	r.SetPathValue("id", r.URL.Query().Get("appId"))
-	return h.app(w, r, s)
+	id := r.URL.Query().Get("appId")
+	b, err := h.jobBodyOf(r, s, id)
+	if err != nil {
+		return err
+	}
+	b.SparkPath = true
+	for _, records := range [][]api.AppView{s.AppRecords, s.EndedAppRecords} {
+		if i := slices.IndexFunc(records, func(a api.AppView) bool { return string(a.ID) == id }); i >= 0 {
+			b.UI = records[i]
+		}
+	}
+	h.showJob(w, r, s, b)
+	return nil
 }
 
 // sparkMetrics serves the gauges of Spark's MasterSource in the format of its MetricsServlet.

@@ -36,7 +36,7 @@ func figureOf(used *float64, allocated float64, note string, format func(float64
 }
 
 func usedCores(u api.UsedView, allocated int) usedFigure {
-	return figureOf(u.Cores, float64(allocated), u.Note, coresText)
+	return figureOf(u.Cores, float64(allocated), u.Note, threeDigits)
 }
 
 func usedMemory(u api.UsedView, allocatedMiB int64) usedFigure {
@@ -46,7 +46,7 @@ func usedMemory(u api.UsedView, allocatedMiB int64) usedFigure {
 // usedDisk has no allocation, because the scheduler does not allocate scratch disk.
 func usedDisk(u api.UsedView) usedFigure { return figureOf(floatOf(u.DiskMiB), 0, u.Note, memoryText) }
 
-// usedCPUTime is for work that has ended. In its records, zero means that nothing was measured.
+// usedCPUTime is for a process that has exited. In its record, zero means that nothing was measured.
 func usedCPUTime(cpuMs, allocatedMs int64) usedFigure {
 	return figureOf(nonZero(cpuMs), float64(allocatedMs), "", func(ms float64) string { return coreTime(int64(ms)) })
 }
@@ -54,6 +54,34 @@ func usedCPUTime(cpuMs, allocatedMs int64) usedFigure {
 // usedPeakMemory is like usedCPUTime for the most memory that one process has used.
 func usedPeakMemory(peakMiB, allocatedMiB int64) usedFigure {
 	return figureOf(nonZero(peakMiB), float64(allocatedMiB), "", memoryText)
+}
+
+// totalCPU is for a job that has ended. It compares the CPU time with the allocation of the processes that were
+// measured, so that a lost process does not look idle. allocatedMs is that of all processes, or 0 if unknown.
+func totalCPU(f api.FootprintView, allocatedMs int64) usedFigure {
+	return totalFigure(f.CPUMs, f.MeasuredCoreMs, allocatedMs, func(ms float64) string { return coreTime(int64(ms)) })
+}
+
+// totalMemory is like totalCPU for memory multiplied by time.
+func totalMemory(f api.FootprintView, allocatedMiBMs int64) usedFigure {
+	const gibSecond = 1024 * 1000
+	unit, name := float64(gibSecond), " GiB·s"
+	if max(allocatedMiBMs, f.MeasuredMemoryMiBMs) >= 3600*gibSecond {
+		unit, name = 3600*gibSecond, " GiB·h"
+	}
+	format := func(mibMs float64) string { return threeDigits(mibMs/unit) + name }
+	return totalFigure(f.UsedMemoryMiBMs, f.MeasuredMemoryMiBMs, allocatedMiBMs, format)
+}
+
+func totalFigure(used, measured, allocated int64, format func(float64) string) usedFigure {
+	if measured == 0 {
+		return figureOf(nil, float64(allocated), "", format)
+	}
+	note := ""
+	if left := allocated - measured; left > allocated/100 {
+		note = "leaves out " + format(float64(left)) + " allocated to processes that were not measured"
+	}
+	return figureOf(new(float64(used)), float64(measured), note, format)
 }
 
 func floatOf(n *int64) *float64 {
@@ -70,15 +98,15 @@ func nonZero(n int64) *float64 {
 	return new(float64(n))
 }
 
-// coresText formats a number of cores with about three significant digits.
-func coresText(cores float64) string {
+// threeDigits formats a number with about three significant digits.
+func threeDigits(n float64) string {
 	switch {
-	case cores >= 100 || cores == float64(int64(cores)):
-		return number(int64(cores + 0.5))
-	case cores >= 10:
-		return strconv.FormatFloat(cores, 'f', 1, 64)
+	case n >= 100 || n == float64(int64(n)):
+		return number(int64(n + 0.5))
+	case n >= 10:
+		return strconv.FormatFloat(n, 'f', 1, 64)
 	}
-	return strconv.FormatFloat(cores, 'f', 2, 64)
+	return strconv.FormatFloat(n, 'f', 2, 64)
 }
 
 func memoryText(mib float64) string { return memory(int64(mib)) }

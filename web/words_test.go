@@ -41,37 +41,38 @@ func TestAppPage_IndexColumn(t *testing.T) {
 func TestPages_Footprint(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	const driver = "/drivers/driver-20261130120000-0000"
-	wants(t, get(t, handlerOf(s), driver), `CPU time</h2><p class="big">unknown`, "unknown<small> 1 GiB allocated")
-	used := api.FootprintView{PeakExecutors: 3, PeakCores: 6, PeakMemoryMiB: 6144, CPUMs: 90_000, MaxRSSMiB: 700}
-	s.snap.Ended[0].Footprint, s.snap.Ended[0].CoreMs = used, 7_200_000
-	s.snap.EndedDrivers[0].Footprint, s.snap.EndedDrivers[0].CoreMs = used, 180_000
-	s.snap.EndedDrivers[0].Footprint.CPUMs = 40
+	s.snap.EndedDrivers[0].CoreMs = 180_000
+	wants(t, get(t, handlerOf(s), endedDriver), `CPU time</h2><p class="big">–<small> not measured; 3.0 min allocated`)
+	a := &s.snap.Ended[0]
+	a.StartedAt, a.CoreMs, a.MemoryMiBMs = a.SubmittedAt, 10_800_000, 8*1024*3600_000
+	a.Footprint = api.FootprintView{
+		PeakExecutors: 3, PeakCores: 6, PeakMemoryMiB: 6144, CPUMs: 90_000, MeasuredCoreMs: 7_200_000, MaxRSSMiB: 700, MaxRSSAllocatedMiB: 2048,
+		UsedMemoryMiBMs: 1536 * 3600_000, MeasuredMemoryMiBMs: a.MemoryMiBMs,
+	}
 	h := handlerOf(s)
-	wants(t, get(t, h, endedApp),
-		"3<small> executors", "6 cores, 6 GiB", "1.5 min<small> of 2.0 h allocated", "700 MiB<small> of 2 GiB allocated each")
-	wants(t, get(t, h, driver), "40 ms<small> of 3.0 min allocated", "700 MiB<small> of 1 GiB allocated")
+	wants(t, get(t, h, endedApp), "6 cores<small> 6 GiB, 3 executors", "1.5 min<small> used of 2.0 h allocated", "leaves out 1.0 h allocated",
+		"1.50 GiB·h<small> used of 8 GiB·h allocated", "700 MiB<small> used of 2 GiB allocated")
+	wants(t, get(t, h, "/apps"), `<b>1.5 min</b>* <span class="dim">of 2.0 h<`, `<b>700 MiB</b> <span class="dim">of 2 GiB<`)
 }
 
 func TestLists_QueueColumnAndUnlimitedTarget(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.snap.Cluster.Apps[0].Queue, s.snap.Drivers[0].Queue = "etl", "etl"
+	s.snap.Cluster.Apps[0].Queue = "etl"
 	s.snap.Cluster.Apps[0].Target = model.TargetUnlimited
 	h := handlerOf(s)
 	wants(t, get(t, h, "/"), `"Queue">etl<`, "(as many as fit)")
 	wants(t, get(t, h, "/apps?q=etl"), `"Queue">etl<`, "1–1 of 1")
-	wants(t, get(t, h, "/drivers?q=etl"), `"Queue">etl<`, "1–1 of 1")
 }
 
 func TestLists_NamesInsteadOfIDs(t *testing.T) {
 	t.Parallel()
 	s := fakeWithDrivers()
 	s.waiting[0].Text = "behind app-20261130120000-0001, " + nightly + " and app-9 on worker-1111111111"
-	s.snap.Cluster.Apps[0].Name = "<sorting>"
+	s.snap.Drivers[0].Name = "<nightly>" // also the name of its application's job
 	h := handlerOf(s)
-	for _, path := range []string{"/", "/drivers", "/queue"} {
-		wants(t, get(t, h, path), ">behind &lt;sorting&gt;, nightly and app-9 on alpha<", `title="`+s.waiting[0].Text)
+	for _, path := range []string{"/", "/apps", "/queue"} {
+		wants(t, get(t, h, path), ">behind &lt;nightly&gt;, &lt;nightly&gt; and app-9 on alpha<", `title="`+s.waiting[0].Text)
 	}
-	wants(t, get(t, h, "/workers/worker-1111111111"), ">&lt;sorting&gt;</a>")
+	wants(t, get(t, h, "/workers/worker-1111111111"), ">&lt;nightly&gt;</a>")
 }

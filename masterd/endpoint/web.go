@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -84,14 +85,41 @@ func (s *WebSource) App(who api.Reader, id string) (api.AppView, error) {
 	return s.Views.describeJob(s.View(), who, id)
 }
 
-// HistoryURL returns the Spark UI of a terminated application, or "".
-func (s *WebSource) HistoryURL(who api.Reader, app model.AppID) string {
+// Resolve implements web.Source.
+func (s *WebSource) Resolve(who api.Reader, id string) (model.AppID, error) {
 	v := s.View()
-	a, err := appOrEvicted(v, app)
+	j, err := findJob(v, who, id)
 	if err != nil {
-		return ""
+		return "", err
 	}
-	return s.Views.appView(v, a, who).HistoryURL
+	if j.app != nil {
+		return j.app.ID, nil
+	}
+	prefix := model.WithoutSubmissionKeys(id)
+	if _, err := appOrEvicted(v, model.AppID(prefix)); err == nil {
+		return model.AppID(prefix), nil
+	}
+	apps := slices.DeleteFunc(slices.Clone(s.Views.driverView(v, j.driver, who).Apps), func(app model.AppID) bool {
+		return !strings.HasPrefix(string(app), prefix)
+	})
+	switch {
+	case len(apps) == 0 || !strings.HasPrefix(prefix, "app-"):
+		return j.driver.ID.Owner(), nil
+	case len(apps) > 1:
+		return "", fmt.Errorf("%w: prefix %q matches %d applications of %s, including %s and %s: use a longer prefix",
+			model.ErrInvalid, prefix, len(apps), j.driver.ID, apps[0], apps[1])
+	}
+	return apps[0], nil
+}
+
+// AppRecord describes one application without its driver.
+func (s *WebSource) AppRecord(who api.Reader, id model.AppID) (api.AppView, error) {
+	v := s.View()
+	a, err := appOrEvicted(v, id)
+	if err != nil {
+		return api.AppView{}, err
+	}
+	return s.Views.appDetail(v, a, who), nil
 }
 
 // SparkDriver implements web.ProxyConfig.Driver. The caller must not modify the spec.
@@ -110,11 +138,15 @@ func (s *WebSource) SparkDriver(who api.Reader, id model.AppID) (model.AppSpec, 
 // Driver describes a cluster-mode driver with its attempts.
 func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 	v := s.View()
-	d, err := findDriver(v, id)
+	j, err := findJob(v, who, id)
 	if err != nil {
 		return api.DriverView{}, err
 	}
-	return s.Views.driverDetail(v, d, who), nil
+	if j.driver == nil {
+		return api.DriverView{}, fmt.Errorf("%w: job %s has no cluster-mode driver: use /v1/apps/%[2]s",
+			model.ErrNotFound, j.app.ID)
+	}
+	return s.Views.driverDetail(v, j.driver, who), nil
 }
 
 // OnWorker lists a worker's unfinished executors, newest first.

@@ -26,11 +26,20 @@
     }
   }
 
+  // Reports whether the reader has scrolled up in the end of a log within part, or selected some of it.
+  function beingRead(part) {
+    const selection = getSelection();
+    return [...part.querySelectorAll("[data-tail] pre")].some((pre) =>
+      !atEnd(pre) || (!selection.isCollapsed && selection.containsNode(pre, true)));
+  }
+
+  function atEnd(pre) { return pre.scrollTop + pre.clientHeight >= pre.scrollHeight - 20; }
+
   function adopt(text) {
     const next = new DOMParser().parseFromString(text, "text/html");
     for (const part of document.querySelectorAll("[data-live]")) {
       const now = next.querySelector('[data-live="' + part.dataset.live + '"]');
-      if (!now || now.outerHTML === part.dataset.was) continue;
+      if (!now || now.outerHTML === part.dataset.was || beingRead(part)) continue;
       const was = now.outerHTML;
       flash(part, now);
       const fresh = document.importNode(now, true);
@@ -90,14 +99,14 @@
           { cache: "no-store", headers: { "Hearth-Log-Escape": "1" } });
         const after = Number(response.headers.get("Hearth-Log-Next"));
         if (response.ok && after > next) {
-          const atEnd = pre.scrollTop + pre.clientHeight >= pre.scrollHeight - 20;
+          const following = atEnd(pre);
           const text = pre.textContent + (await response.text());
           pre.textContent = text.length > keep ? text.slice(-keep) : text;
           next = after;
           if (range) range.textContent = "up to byte " + next.toLocaleString("en");
           const empty = document.querySelector("[data-empty]");
           if (empty) empty.remove();
-          if (atEnd) pre.scrollTop = pre.scrollHeight;
+          if (following) pre.scrollTop = pre.scrollHeight;
         }
         status(response.ok ? "on" : "off", response.ok ? "following log" : "log unavailable");
       } catch (e) {
@@ -105,6 +114,56 @@
       }
       busy = false;
     }, 1000);
+  }
+
+  // Keep the end of the log on a job's page current. One small read is in flight at a time, however often the
+  // page refreshes. The log of a process that has exited is read once.
+  async function showLogEnds() {
+    const interval = 2000, afterError = 15000;
+    const currentPart = () => document.querySelector('[data-live="log"]');
+    currentPart().dataset.was = currentPart().outerHTML; // so that adopt keeps the text
+    for (;;) {
+      const part = currentPart(), paused = beingRead(part);
+      let pause = interval;
+      part.classList.toggle("paused", paused);
+      for (const stream of paused || document.hidden ? [] : part.querySelectorAll("[data-tail]:not([data-done])")) {
+        const problem = await readLogEnd(part, stream);
+        part.querySelector("[data-problem]").textContent = problem;
+        if (problem) { pause = afterError; break; }
+      }
+      await new Promise((done) => setTimeout(done, pause));
+    }
+  }
+
+  // Replace the text of one stream. Returns why that failed, or "".
+  async function readLogEnd(part, stream) {
+    const bytes = 8192, pre = stream.querySelector("pre");
+    let response, text;
+    try {
+      response = await fetch(stream.dataset.tail + "?offset=-" + bytes + "&limit=" + bytes,
+        { cache: "no-store", headers: { "Hearth-Log-Escape": "1" } });
+      text = await response.text();
+    } catch (e) {
+      return "Cannot read the log: the master is unreachable.";
+    }
+    if (response.status === 401 || response.status === 403) { // each refusal is audited
+      for (const each of part.querySelectorAll("[data-tail]")) each.dataset.done = "";
+    }
+    if (!response.ok) return "Cannot read the log: " + text;
+    if (beingRead(part)) return "";
+    const end = response.headers.get("Hearth-Log-Next");
+    if (end !== stream.dataset.end) {
+      const cutOffLine = Number(end) > bytes ? /^.*\n(?=.)/ : /^/;
+      pre.textContent = text.replace(cutOffLine, "");
+      stream.dataset.end = end;
+      stream.hidden = text === "";
+      pre.scrollTop = pre.scrollHeight;
+    }
+    if ("exited" in stream.dataset) stream.dataset.done = "";
+    const empty = part.querySelector("[data-empty]");
+    empty.hidden = part.querySelector("[data-tail]:not([hidden])") !== null;
+    if (!part.querySelector("[data-tail]:not([data-end])")) empty.textContent = empty.dataset.empty;
+    return "";
   }
 
   document.addEventListener("submit", (event) => {
@@ -118,6 +177,7 @@
   last = Date.now();
   status("on", "live updates");
   follow();
+  if (document.querySelector('[data-live="log"]')) showLogEnds();
   setInterval(refresh, pollInterval);
   document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
 })();

@@ -1,0 +1,210 @@
+package web
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+// jobs lists the active jobs, newest first, followed by terminated ones.
+func (h *Handler) jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	body := listBody[api.AppView]{
+		Totals: s.totals(), States: texts(model.AppStates()),
+		Table: h.withReasons(r, appPage(s.newest, readQuery(r, "user"))),
+	}
+	h.render(w, r, http.StatusOK, "apps", frame{Title: "Jobs", Nav: "apps", Snap: s, Body: body})
+	return nil
+}
+
+// redirectToJobs serves /drivers and /drivers/{id}, because a cluster-mode driver is shown as its job.
+func redirectToJobs(w http.ResponseWriter, r *http.Request) {
+	to := "/apps"
+	if id := r.PathValue("id"); id != "" {
+		to = jobPath(id)
+	}
+	if r.URL.RawQuery != "" {
+		to += "?" + r.URL.RawQuery
+	}
+	http.Redirect(w, r, to, http.StatusFound)
+}
+
+func jobPath(id string) string { return "/apps/" + url.PathEscape(id) }
+
+// jobBody is a job's page.
+type jobBody struct {
+	App      api.AppView
+	Why      api.Why
+	Killable bool
+	// UI is the application whose Spark UI the page links to. SparkPath is set on /app/?appId=.
+	UI        api.AppView
+	SparkPath bool
+	Chart     jobChart
+	Timeline  timeline
+	Tail      *logTail // nil if there is no log that the viewer may read
+	// Attempts and Apps are the newest of a cluster-mode driver. OlderApps counts the applications left out.
+	Attempts  table[api.ExecutorView]
+	Apps      []api.AppView
+	OlderApps int
+	Executors table[api.ExecutorView]
+	// Origins says which attempt each application belongs to. It is nil unless the job has had several of either.
+	Origins map[model.AppID]string
+	States  []string
+	Fields  []Field
+}
+
+func (h *Handler) job(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	b, err := h.jobBodyOf(r, s, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	h.showJob(w, r, s, b)
+	return nil
+}
+
+func (h *Handler) showJob(w http.ResponseWriter, r *http.Request, s *Snapshot, b jobBody) {
+	h.render(w, r, http.StatusOK, "app", frame{Title: b.App.Name, Nav: "apps", Snap: s, Charts: true, Body: b})
+}
+
+func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, error) {
+	job, err := h.findJob(r, id)
+	if err != nil {
+		return jobBody{}, err
+	}
+	why, err := h.cfg.Source.Why(readerOf(r), string(job.ID))
+	if err != nil && !errors.Is(err, model.ErrNotFound) { // may have been pruned since the lookup
+		return jobBody{}, err
+	}
+	b := jobBody{
+		App: job, Why: why, Killable: !job.Terminal && readerOf(r).MayKill(job.Owner()), UI: job,
+		Chart: h.jobChart(job, s), Timeline: timelineOf(job, s), States: shownStates(), Fields: fieldsOf(job),
+	}
+	if tail, ok := logTailOf(job); ok {
+		b.Tail = &tail
+	}
+	executors := newestFirst(job.Executors)
+	if len(executors) == 1 {
+		executors[0].Reason = unlessRepeated(executors[0].Reason, job.Reason)
+	}
+	q := readQuery(r, "attempts")
+	q.path = jobPath(string(job.ID)) // the request may have used a name, or Spark's path
+	b.Executors = executorPage(executors, q)
+	if job.ClusterDriver != nil {
+		b.addDriver(s, q.values.Has("attempts"))
+	}
+	return b, nil
+}
+
+// addDriver adds the attempts and the applications of a cluster-mode driver.
+func (b *jobBody) addDriver(s *Snapshot, allAttempts bool) {
+	d := *b.App.ClusterDriver
+	attempts, rows := newestFirst(d.Attempts), jobPageRows
+	if len(attempts) > 0 {
+		attempts[0].Reason = unlessRepeated(attempts[0].Reason, b.App.Reason)
+	}
+	if allAttempts {
+		rows = MaxPageRows
+	}
+	b.Attempts = executorPage(attempts, query{Page: 1, Rows: rows})
+	for _, records := range [][]api.AppView{newestFirst(s.AppRecords), s.EndedAppRecords} {
+		for i := 0; i < len(records) && len(b.Apps) < jobPageRows; i++ {
+			if a := records[i]; a.Driver == d.ID {
+				a.Reason = unlessRepeated(a.Reason, b.App.Reason)
+				b.Apps = append(b.Apps, a)
+			}
+		}
+	}
+	b.OlderApps = max(0, len(d.Apps)-len(b.Apps))
+	if len(d.Apps) > 1 || d.Attempt > 1 {
+		b.Origins = originsOf(b.App)
+	}
+	// The lists in this field have tables of their own.
+	d.Attempts, d.Apps = nil, d.Apps[max(0, len(d.Apps)-jobPageRows):]
+	for i := range b.Fields {
+		if b.Fields[i].Name == "cluster_driver" {
+			b.Fields[i].Value = fieldText(d)
+		}
+	}
+}
+
+// originsOf labels the applications that have executors. An application ends with the attempt that registered it,
+// so that attempt is the last one placed before any of its executors.
+func originsOf(job api.AppView) map[model.AppID]string {
+	origins := make(map[model.AppID]string)
+	for _, e := range job.Executors {
+		if _, known := origins[e.App]; known {
+			continue
+		}
+		origins[e.App] = string(e.App)
+		placedBefore := func(attempt api.ExecutorView) bool { return attempt.PlacedAt <= e.PlacedAt }
+		if attempt, ok := lastWhere(attemptsOf(job), placedBefore); ok && job.ClusterDriver.Attempt > 1 {
+			origins[e.App] = fmt.Sprintf("attempt %d, %s", attempt.ID, e.App)
+		}
+	}
+	return origins
+}
+
+// Kind says what kind of job this is.
+func (b jobBody) Kind() string {
+	return map[model.Kind]string{
+		model.KindJob: "Batch job", model.KindService: "Service", model.KindTasks: "Task application",
+		model.KindSpark: "Spark application in client mode", model.KindDriver: "Job in cluster mode",
+	}[b.App.Kind]
+}
+
+// IsArray reports whether executors have different indexes.
+func (b jobBody) IsArray() bool { return b.App.Job != nil && b.App.Completions > 1 }
+
+// HasExecutors is false for a cluster-mode driver that has registered no application.
+func (b jobBody) HasExecutors() bool {
+	return b.App.ClusterDriver == nil || len(b.App.ClusterDriver.Apps) > 0
+}
+
+// Filterable reports whether the executors need a filter.
+func (b jobBody) Filterable() bool {
+	t := b.Executors
+	return t.Total > 2*jobPageRows || t.Query.Text != "" || t.Query.State != ""
+}
+
+// Failing reports whether the log is more useful than the charts.
+func (b jobBody) Failing() bool { return b.App.State == model.AppFailed || b.App.Crashing }
+
+// Unmeasured says why the tiles lack a value, or what they leave out. A tooltip would not work on a phone.
+func (b jobBody) Unmeasured() string {
+	note := b.App.Used.Note
+	if b.App.Terminal {
+		note = ""
+		if cpu := totalCPU(b.App.Footprint, b.App.CoreMs); cpu.Used != "" {
+			note = cpu.Note
+		}
+	}
+	if note == "" {
+		return ""
+	}
+	return "Note on these figures: " + strings.TrimSuffix(note, ".") + "."
+}
+
+// latestApp returns the ID of the application whose Spark UI stands for a job, or "" if it has had none.
+func latestApp(job api.AppView) model.AppID {
+	if job.ClusterDriver == nil {
+		return job.ID
+	}
+	apps := job.ClusterDriver.Apps
+	if len(apps) == 0 {
+		return ""
+	}
+	// The job's link skips applications that have ended before another, or that have no event log.
+	linked := strings.Split(cmp.Or(job.UIURL, job.HistoryURL), "/")
+	for _, id := range slices.Backward(apps) {
+		if slices.Contains(linked, string(id)) {
+			return id
+		}
+	}
+	return apps[len(apps)-1]
+}

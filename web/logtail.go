@@ -1,0 +1,63 @@
+package web
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+// logTail names the process whose output a job's page shows. The page does not read the log, so no worker can
+// delay it. hearth.js fetches the ends of both streams, because PySpark prints its traceback to stdout.
+type logTail struct {
+	Process api.ExecutorView
+	Whose   string // such as "executor 3"
+	// DriverElsewhere is set if the job has a driver that Hearth has not started, and whose output it lacks.
+	DriverElsewhere bool
+}
+
+// logTailOf chooses the latest attempt of a cluster-mode driver, or else one executor. It returns false if
+// no process has been launched, or if the viewer may not read logs: api.Reader has then removed their paths.
+func logTailOf(job api.AppView) (logTail, bool) {
+	if d := job.ClusterDriver; d != nil {
+		attempt, ok := lastWhere(d.Attempts, hasLog)
+		whose := "the driver"
+		if d.Attempt > 1 {
+			whose = fmt.Sprintf("the driver's attempt %d", attempt.ID)
+		}
+		return logTail{Process: attempt, Whose: whose}, ok
+	}
+	e, ok := tailedExecutor(job)
+	whose := fmt.Sprintf("executor %d", e.ID)
+	if job.Job != nil && job.Completions > 1 {
+		whose += fmt.Sprintf(" (index %d)", e.JobIndex)
+	}
+	hasDriver := job.Kind == model.KindSpark || job.Kind == model.KindTasks
+	return logTail{Process: e, Whose: whose, DriverElsewhere: hasDriver}, ok
+}
+
+// tailedExecutor prefers the oldest running executor, so that the choice is stable. Without one it prefers the
+// latest failure, unless the job has recovered from it.
+func tailedExecutor(job api.AppView) (api.ExecutorView, bool) {
+	running := func(e api.ExecutorView) bool { return hasLog(e) && !e.Terminal }
+	if i := slices.IndexFunc(job.Executors, running); i >= 0 && !job.Terminal {
+		return job.Executors[i], true
+	}
+	failed := func(e api.ExecutorView) bool { return hasLog(e) && e.Cause == model.CauseApp }
+	if e, ok := lastWhere(job.Executors, failed); ok && job.State != model.AppFinished {
+		return e, true
+	}
+	return lastWhere(job.Executors, hasLog)
+}
+
+func hasLog(e api.ExecutorView) bool { return e.StdoutPath != "" }
+
+func lastWhere(list []api.ExecutorView, matches func(api.ExecutorView) bool) (api.ExecutorView, bool) {
+	for _, e := range slices.Backward(list) {
+		if matches(e) {
+			return e, true
+		}
+	}
+	return api.ExecutorView{}, false
+}
