@@ -19,14 +19,26 @@ import (
 
 func get(t *testing.T, c *testcluster.Cluster, url string) (int, []byte) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	code, _, body := send(t, c, http.MethodGet, url, nil)
+	return code, body
+}
+
+func redirectOf(t *testing.T, c *testcluster.Cluster, url string) string {
+	t.Helper()
+	_, header, _ := send(t, c, http.MethodGet, url, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse })
+	return header.Get("Location")
+}
+
+func send(t *testing.T, c *testcluster.Cluster, method, url string, onRedirect func(*http.Request, []*http.Request) error) (int, http.Header, []byte) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.Net.Host("client").Dial(ctx, addr)
 	}
-	browser := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: testTimeout}
+	browser := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: testTimeout, CheckRedirect: onRedirect}
 	resp, err := browser.Do(req)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +48,7 @@ func get(t *testing.T, c *testcluster.Cluster, url string) (int, []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return resp.StatusCode, body
+	return resp.StatusCode, resp.Header, body
 }
 
 func decodeFrom(t *testing.T, c *testcluster.Cluster, url string, v any) {
@@ -108,18 +120,18 @@ func TestHTTP_Drivers(t *testing.T) {
 			return nil
 		})
 		for path, texts := range map[string][]string{
-			"/":                             {`<tr id="` + string(d.running) + `" data-v="RUNNING 1">`},
-			"/drivers":                      {`<tr id="` + string(d.waiting) + `" data-v="SUBMITTED 0">`, `<tr id="` + string(d.failed) + `" data-v="FAILED 1">`},
-			"/drivers/" + string(d.running): {"/apps/" + string(d.app), web.LogPath(d.running.Owner(), 1, "stdout"), "/workers/worker-a"},
-			"/drivers/" + string(d.waiting): {"never fits", string(api.WhyNeverFits), "position 1 in the queue"},
-			"/drivers/" + string(d.failed):  {"exit 3", "Exit code"},
-			"/apps/" + string(d.app):        {"/drivers/" + string(d.running)},
-			"/workers/worker-a":             {"/drivers/" + string(d.running), "/apps/" + string(d.app)},
-			"/queue":                        {"/drivers/" + string(d.waiting)},
-			"/history?state=FAILED":         {"/drivers/" + string(d.failed)},
-			"/drivers?state=SUBMITTED":      {"needs 64 cores"},
-			"/history?user=nobody":          {"No records match"},
-			"/queues?by=queue":              {"&#34;name&#34;:&#34;default&#34;,&#34;cores&#34;:[", "2],&#34;memory_mib&#34;"}, // a driver and an executor
+			"/":                          {`<tr id="` + string(d.running) + `" data-v="RUNNING 1 1"`},
+			"/apps":                      {"1–3 of 3", `<tr id="` + string(d.waiting) + `" data-v="WAITING 0 0"`, `<tr id="` + string(d.failed) + `" data-v="FAILED 0 0"`},
+			"/apps/" + string(d.running): {web.LogPath(d.app, 0, "stdout"), web.LogPath(d.running.Owner(), 1, "stdout"), "/workers/worker-a"},
+			"/apps/" + string(d.waiting): {"never fits", string(api.WhyNeverFits), "position 1 in the queue"},
+			"/apps/" + string(d.failed):  {"exit 3", "Exit code"},
+			"/workers/worker-a":          {string(d.running) + `">running<`, string(d.app) + `">running<`},
+			"/queue":                     {"/apps/" + string(d.waiting)},
+			"/history?state=FAILED":      {"/apps/" + string(d.failed)},
+			"/apps?state=WAITING":        {"needs 64 cores"},
+			"/v1/apps":                   {`"total": 2`},
+			"/history?user=nobody":       {"No records match"},
+			"/queues?by=queue":           {"&#34;name&#34;:&#34;default&#34;,&#34;cores&#34;:[", "2],&#34;memory_mib&#34;"}, // a driver and an executor
 			"/metrics": {
 				`hearth_drivers{state="RUNNING"} 1`, `hearth_drivers{state="SUBMITTED"} 1`, `hearth_drivers{state="FAILED"} 1`, "hearth_drivers_waiting 1",
 				`hearth_queue_allocated{queue="default",resource="cores"} 2`, `hearth_queue_waiting{queue="default",resource="cores"} 64`,
@@ -182,8 +194,57 @@ func TestHistory_ClusterModeJobIsOneRow(t *testing.T) {
 			}
 		}
 		_, page := get(t, c, "http://"+m.HTTPAddr()+"/history")
-		if strings.Count(string(page), "<tr id=") != 2 || !strings.Contains(string(page), "/apps/"+string(d.app)) {
-			t.Errorf("want two rows, and a link to the application:\n%s", page)
+		if strings.Count(string(page), "<tr id=") != 2 || !strings.Contains(string(page), "/apps/"+string(d.running)) {
+			t.Errorf("want two rows, and a link to the job:\n%s", page)
 		}
+	})
+}
+
+func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		m, ctx := startOne(t, c)
+		w := c.StartFakeWorker("worker-a")
+		d := startDrivers(ctx, t, c.Client(), w)
+		base, driver, app := "http://"+m.HTTPAddr(), string(d.running), string(d.app)
+		wantText := func(path, text string) {
+			t.Helper()
+			if _, body := get(t, c, base+path); !strings.Contains(string(body), text) {
+				t.Errorf("%s lacks %q: %.300s", path, text, body)
+			}
+		}
+		wantJob := func() {
+			t.Helper()
+			// In a log's URL, an application's ID or prefix means an executor. All others mean an attempt.
+			for id, logOwner := range map[string]string{driver: driver, app: app, app[:8]: app, "running": driver, "owned": driver} {
+				for _, path := range []string{"/apps/", "/drivers/", "/app/?appId="} {
+					wantText(path+id, "<h1>running")
+				}
+				for _, path := range []string{"/v1/apps/", "/v1/drivers/", "/v1/why/"} {
+					wantText(path+id, `"id": "`+driver)
+				}
+				for _, path := range []string{"/logs/", "/v1/logs/"} {
+					wantText(path+id+"/77/stdout", logOwner+"/77")
+				}
+				if got := redirectOf(t, c, base+"/proxy/"+id+"/jobs/"); id != app && got != "/proxy/"+app+"/jobs/" {
+					t.Errorf("/proxy/%s/jobs/ redirects to %q, want the UI of %s", id, got, app)
+				}
+			}
+			wantText("/apps/driver-2", "matches 3 jobs")
+			wantText("/v1/apps/nonesuch", "not found")
+		}
+		wantJob()
+
+		if code, _, body := send(t, c, http.MethodPost, base+"/v1/apps/owned/kill", nil); code != http.StatusOK {
+			t.Fatalf("kill by name: status %d: %s", code, body)
+		}
+		w.Report(model.ExecutorReport{Ref: d.running.Ref(1), State: model.ExecutorKilled, Cause: model.CauseKill})
+		c.Until("the whole job is killed", testTimeout, func() error {
+			var got web.AppDetail
+			if decodeFrom(t, c, base+"/v1/apps/"+app, &got); got.App.State != model.AppKilled {
+				return fmt.Errorf("it is %s", got.App.State)
+			}
+			return nil
+		})
+		wantJob()
 	})
 }

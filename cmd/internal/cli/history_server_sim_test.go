@@ -37,7 +37,7 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 			}
 		}
 		link := "https://example.org/spark/history/" + logged + "/"
-		pages := []string{"/apps/" + logged, "/drivers/" + driver, "/history?name=etl"}
+		pages := []string{"/apps/" + logged, "/apps/" + driver, "/history?name=etl"}
 		wantLinks := func() {
 			t.Helper()
 			for _, line := range []string{"app " + logged, "driver status " + driver} {

@@ -65,7 +65,7 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		s.want("driver status "+driver, 0, "exit code   7", "evicted")
 		s.want("why "+driver, 0, "FAILED")
 		s.want("kill "+driver, cmdutil.ExitFailed, "already FAILED")
-		for _, path := range []string{"/apps/" + app, "/drivers/" + driver} {
+		for _, path := range []string{"/apps/" + app, "/apps/" + driver} {
 			if page := s.httpGet(m, path); !strings.Contains(page, "history") {
 				t.Errorf("%s does not show an evicted job:\n%s", path, page)
 			}

@@ -118,14 +118,14 @@ func (s *simCLI) wantSafeViews(m *testcluster.Master, ids []string) {
 	s.t.Helper()
 	time.Sleep(6 * time.Second)
 	commands := strings.Split("status,workers,apps --all,drivers --all,queue,queues,history,usage,audit,token list", ",")
-	pages := strings.Fields("/ /workers /apps /drivers /queue /queues /history /metrics /json/ /v1/cluster /v1/apps /v1/drivers /v1/workers")
+	pages := strings.Fields("/ /workers /apps /queue /queues /history /metrics /json/ /v1/cluster /v1/apps /v1/drivers /v1/workers")
 	pages = append(pages, "/workers/"+string(s.c.Worker(0).ID()), "/apps?q="+url.QueryEscape(subtle), "/v1/apps/"+url.PathEscape(hostile))
 	for _, id := range ids {
 		command, page := "app ", "/apps/"
 		if model.IsDriver(model.AppID(id)) {
 			command, page = "driver status ", "/drivers/"
 		}
-		commands, pages = append(commands, command+id, "why "+id), append(pages, page+id, "/v1"+page+id, "/v1/why/"+id)
+		commands, pages = append(commands, command+id, "why "+id), append(pages, "/apps/"+id, "/v1"+page+id, "/v1/why/"+id)
 	}
 	for _, line := range commands {
 		wantSafe(s.t, "hearth "+line, s.run(strings.Fields(line)...)+s.run(strings.Fields(line+" -o json")...))

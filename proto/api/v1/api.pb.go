@@ -586,7 +586,7 @@ func (x *SparkApplication) GetConf() map[string]string {
 
 type DriverRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Driver ID. Requests may use a unique prefix.
+	// Driver ID. Requests may use an application's ID, a unique prefix, or the name of one of your jobs.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -631,7 +631,7 @@ func (x *DriverRef) GetId() string {
 
 type KillDriverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Driver ID, or a unique prefix.
+	// The ID of an application or a driver, a unique prefix, or the name of one of your jobs.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -733,7 +733,7 @@ type Driver struct {
 	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The latest attempt, counted from 1. Use it as the executor when reading logs.
 	Attempt int32 `protobuf:"varint,8,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// IDs of the driver's active applications.
+	// IDs of the driver's applications that are on record, oldest first.
 	Apps []string `protobuf:"bytes,9,rep,name=apps,proto3" json:"apps,omitempty"`
 	// In RFC 3339 format.
 	SubmittedAt string `protobuf:"bytes,10,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
@@ -861,7 +861,7 @@ func (x *Driver) GetHistoryUrl() string {
 
 type AppRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Application ID. Requests may use a unique prefix.
+	// The ID of an application or a driver. Requests may use a unique prefix, or the name of one of your jobs.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -906,7 +906,7 @@ func (x *AppRef) GetId() string {
 
 type KillRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Application ID, or a unique prefix.
+	// The ID of an application or a driver, a unique prefix, or the name of one of your jobs.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1016,7 +1016,9 @@ type App struct {
 	Executors []*Executor `protobuf:"bytes,12,rep,name=executors,proto3" json:"executors,omitempty"`
 	// The page on Spark's History Server. Set once terminal, if the application wrote an event log and
 	// the cluster has the setting history_server_url.
-	HistoryUrl    string `protobuf:"bytes,13,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
+	HistoryUrl string `protobuf:"bytes,13,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
+	// Set for a job in cluster mode.
+	ClusterDriver *Driver `protobuf:"bytes,14,opt,name=cluster_driver,json=clusterDriver,proto3" json:"cluster_driver,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1142,16 +1144,25 @@ func (x *App) GetHistoryUrl() string {
 	return ""
 }
 
+func (x *App) GetClusterDriver() *Driver {
+	if x != nil {
+		return x.ClusterDriver
+	}
+	return nil
+}
+
 type Executor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Counts from 0 within the application. A retry gets a new number.
 	Executor int32 `protobuf:"varint,1,opt,name=executor,proto3" json:"executor,omitempty"`
 	// HEARTH_JOB_INDEX, if the application is a job.
-	JobIndex      int32  `protobuf:"varint,2,opt,name=job_index,json=jobIndex,proto3" json:"job_index,omitempty"`
-	Worker        string `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`
-	State         string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	Terminal      bool   `protobuf:"varint,5,opt,name=terminal,proto3" json:"terminal,omitempty"`
-	ExitCode      int32  `protobuf:"varint,6,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	JobIndex int32  `protobuf:"varint,2,opt,name=job_index,json=jobIndex,proto3" json:"job_index,omitempty"`
+	Worker   string `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`
+	State    string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Terminal bool   `protobuf:"varint,5,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	ExitCode int32  `protobuf:"varint,6,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	// The executor's application. A job in cluster mode may have several.
+	App           string `protobuf:"bytes,7,opt,name=app,proto3" json:"app,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1228,9 +1239,17 @@ func (x *Executor) GetExitCode() int32 {
 	return 0
 }
 
+func (x *Executor) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
 type LogsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Application or driver ID.
+	// An application's ID for an executor, or a driver's ID for an attempt. A unique prefix also works. The
+	// name of one of your jobs stands for the job's ID, which in cluster mode is the driver's.
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// Executor number, or the attempt of a driver.
 	Executor int32 `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
@@ -1508,7 +1527,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\vKillRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"6\n" +
 	"\x0eStatusResponse\x12$\n" +
-	"\x03app\x18\x01 \x01(\v2\x12.hearth.api.v1.AppR\x03app\"\xfa\x02\n" +
+	"\x03app\x18\x01 \x01(\v2\x12.hearth.api.v1.AppR\x03app\"\xb8\x03\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1524,14 +1543,16 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\bended_at\x18\v \x01(\tR\aendedAt\x125\n" +
 	"\texecutors\x18\f \x03(\v2\x17.hearth.api.v1.ExecutorR\texecutors\x12\x1f\n" +
 	"\vhistory_url\x18\r \x01(\tR\n" +
-	"historyUrl\"\xaa\x01\n" +
+	"historyUrl\x12<\n" +
+	"\x0ecluster_driver\x18\x0e \x01(\v2\x15.hearth.api.v1.DriverR\rclusterDriver\"\xbc\x01\n" +
 	"\bExecutor\x12\x1a\n" +
 	"\bexecutor\x18\x01 \x01(\x05R\bexecutor\x12\x1b\n" +
 	"\tjob_index\x18\x02 \x01(\x05R\bjobIndex\x12\x16\n" +
 	"\x06worker\x18\x03 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1a\n" +
 	"\bterminal\x18\x05 \x01(\bR\bterminal\x12\x1b\n" +
-	"\texit_code\x18\x06 \x01(\x05R\bexitCode\"\x99\x01\n" +
+	"\texit_code\x18\x06 \x01(\x05R\bexitCode\x12\x10\n" +
+	"\x03app\x18\a \x01(\tR\x03app\"\x99\x01\n" +
 	"\vLogsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\x12\x16\n" +
@@ -1610,25 +1631,26 @@ var file_api_v1_api_proto_depIdxs = []int32{
 	6,  // 13: hearth.api.v1.DriverStatusResponse.driver:type_name -> hearth.api.v1.Driver
 	10, // 14: hearth.api.v1.StatusResponse.app:type_name -> hearth.api.v1.App
 	11, // 15: hearth.api.v1.App.executors:type_name -> hearth.api.v1.Executor
-	0,  // 16: hearth.api.v1.Apps.Submit:input_type -> hearth.api.v1.SubmitRequest
-	7,  // 17: hearth.api.v1.Apps.Status:input_type -> hearth.api.v1.AppRef
-	8,  // 18: hearth.api.v1.Apps.Kill:input_type -> hearth.api.v1.KillRequest
-	12, // 19: hearth.api.v1.Apps.Logs:input_type -> hearth.api.v1.LogsRequest
-	1,  // 20: hearth.api.v1.Drivers.SubmitDriver:input_type -> hearth.api.v1.SubmitDriverRequest
-	3,  // 21: hearth.api.v1.Drivers.DriverStatus:input_type -> hearth.api.v1.DriverRef
-	4,  // 22: hearth.api.v1.Drivers.KillDriver:input_type -> hearth.api.v1.KillDriverRequest
-	7,  // 23: hearth.api.v1.Apps.Submit:output_type -> hearth.api.v1.AppRef
-	9,  // 24: hearth.api.v1.Apps.Status:output_type -> hearth.api.v1.StatusResponse
-	7,  // 25: hearth.api.v1.Apps.Kill:output_type -> hearth.api.v1.AppRef
-	13, // 26: hearth.api.v1.Apps.Logs:output_type -> hearth.api.v1.LogsResponse
-	3,  // 27: hearth.api.v1.Drivers.SubmitDriver:output_type -> hearth.api.v1.DriverRef
-	5,  // 28: hearth.api.v1.Drivers.DriverStatus:output_type -> hearth.api.v1.DriverStatusResponse
-	3,  // 29: hearth.api.v1.Drivers.KillDriver:output_type -> hearth.api.v1.DriverRef
-	23, // [23:30] is the sub-list for method output_type
-	16, // [16:23] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	6,  // 16: hearth.api.v1.App.cluster_driver:type_name -> hearth.api.v1.Driver
+	0,  // 17: hearth.api.v1.Apps.Submit:input_type -> hearth.api.v1.SubmitRequest
+	7,  // 18: hearth.api.v1.Apps.Status:input_type -> hearth.api.v1.AppRef
+	8,  // 19: hearth.api.v1.Apps.Kill:input_type -> hearth.api.v1.KillRequest
+	12, // 20: hearth.api.v1.Apps.Logs:input_type -> hearth.api.v1.LogsRequest
+	1,  // 21: hearth.api.v1.Drivers.SubmitDriver:input_type -> hearth.api.v1.SubmitDriverRequest
+	3,  // 22: hearth.api.v1.Drivers.DriverStatus:input_type -> hearth.api.v1.DriverRef
+	4,  // 23: hearth.api.v1.Drivers.KillDriver:input_type -> hearth.api.v1.KillDriverRequest
+	7,  // 24: hearth.api.v1.Apps.Submit:output_type -> hearth.api.v1.AppRef
+	9,  // 25: hearth.api.v1.Apps.Status:output_type -> hearth.api.v1.StatusResponse
+	7,  // 26: hearth.api.v1.Apps.Kill:output_type -> hearth.api.v1.AppRef
+	13, // 27: hearth.api.v1.Apps.Logs:output_type -> hearth.api.v1.LogsResponse
+	3,  // 28: hearth.api.v1.Drivers.SubmitDriver:output_type -> hearth.api.v1.DriverRef
+	5,  // 29: hearth.api.v1.Drivers.DriverStatus:output_type -> hearth.api.v1.DriverStatusResponse
+	3,  // 30: hearth.api.v1.Drivers.KillDriver:output_type -> hearth.api.v1.DriverRef
+	24, // [24:31] is the sub-list for method output_type
+	17, // [17:24] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_api_v1_api_proto_init() }

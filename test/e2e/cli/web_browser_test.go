@@ -130,6 +130,7 @@ func TestWeb_Browser(t *testing.T) {
 	painted(t, b, "timeline", "good")
 	painted(t, b, "timeline", "calm") // the executors that the drain replaced
 	checkJobChart(t, c, b, app)
+	followLogEnd(t, b)
 	shots(t, b, "app")
 
 	b.Open(t, site+"/queues", "table.rows")
@@ -171,6 +172,17 @@ func checkJobChart(t *testing.T, c *e2e.Cluster, b *browser.Browser, app model.A
 	})()`, victim.ID, text))
 }
 
+// followLogEnd checks that the end of the log on a running job's page grows, except while its text is selected.
+func followLogEnd(t *testing.T, b *browser.Browser) {
+	t.Helper()
+	const pre = `document.querySelector("[data-tail] pre")`
+	b.Until(t, "the page shows the end of the log", pre+`?.textContent.length > 0`)
+	browser.Eval[string](t, b, `getSelection().selectAllChildren(`+pre+`); window.selected = `+pre+`.textContent`)
+	b.Until(t, "the log pauses", `!!document.querySelector(".log.paused") && `+pre+`.textContent === selected`)
+	browser.Eval[bool](t, b, `getSelection().removeAllRanges(); true`)
+	b.Until(t, "the log grows", `(p => p.textContent !== selected && p.scrollTop + p.clientHeight >= p.scrollHeight - 2)(`+pre+`)`)
+}
+
 // showFailedDriver checks the page of a driver that has failed.
 func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site string) {
 	t.Helper()
@@ -181,9 +193,10 @@ func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site str
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Open(t, site+"/drivers", `[id="`+string(resp.Driver)+`"]`)
-	b.Open(t, site+"/drivers/"+string(resp.Driver), ".log pre")
-	b.Until(t, "the reason is shown once, with the logs", `document.querySelectorAll(".log pre").length === 2 &&
+	b.Open(t, site+"/apps", `[id="`+string(resp.Driver)+`"]`)
+	shots(t, b, "jobs")
+	b.Open(t, site+"/apps/"+string(resp.Driver), ".log pre")
+	b.Until(t, "the reason is shown once, with the logs", `document.querySelectorAll(".log pre:not(:empty)").length === 2 &&
 		[...document.querySelectorAll(".reason, .note, .why")].filter((e) => e.textContent.includes("no such table")).length === 1`)
 	shots(t, b, "driver")
 }

@@ -98,7 +98,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 			for _, endpoint := range []string{
 				"Cluster/App", "Cluster/Apps", "Cluster/WaitApp", "Cluster/ReadLog", "Cluster/History",
 				"Drivers/Driver", "Drivers/Drivers", "Drivers/WaitDriver", "Explain/Why",
-				"/", "/apps/{id}", "/drivers/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/v1/logs/{app}/{executor}/{stream}", restStatus,
+				"/", "/apps", "/apps/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/v1/logs/{app}/{executor}/{stream}", restStatus,
 			} {
 				if !strings.Contains(seen[endpoint], canary) {
 					return fmt.Sprintf("none in %s: %s", endpoint, e2e.Clip(seen[endpoint]))

@@ -64,7 +64,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b.LogIn(t, onCall, ".tiles")
 		b.Open(t, site+"/logs/"+driver+"/1/stdout", "footer")
 		wantText("keys: 1000", true)
-		b.Open(t, site+"/drivers/"+driver, uiLink)
+		b.Open(t, site+"/apps/"+driver, uiLink)
 		wantText(reason, true)
 		b.Follow(t, uiLink, "#waiting") // there is no worker yet
 		master.startWorker(t)
@@ -93,7 +93,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b.Open(t, site, ".tiles")
 		b.Press(t, "/logout", ".login")
 		b.LogIn(t, other, ".tiles")
-		b.Open(t, site+"/drivers/"+driver, "footer")
+		b.Open(t, site+"/apps/"+driver, "footer")
 		wantText(driver, true)
 		wantText(reason, false)
 		for _, page := range []string{site + "/logs/" + driver + "/1/stdout", site + "/logs/" + app + "/0/stderr", sqlPage} {

@@ -207,7 +207,7 @@ def context(name, logged=True):
 func (g *guide) followHistoryLink(t *testing.T, a api.AppView) {
 	t.Helper()
 	const curl = "curl -sSL --noproxy '*' "
-	link := regexp.MustCompile(`href="([^"]+)">Application History UI`)
+	link := regexp.MustCompile(`href="([^"]+)">History UI`)
 	g.await(t, "the History Server shows "+a.Name, func() string {
 		page := g.client.shell(t, g.user,
 			curl+`--cacert ca.pem -H "Authorization: Bearer $(cat *.token)" https://10.0.0.1:8080/apps/`+string(a.ID))
