@@ -142,12 +142,14 @@ func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
 }
 
 // jobsNamed returns the active jobs of who that have a name or, if there are none, the terminated ones. An
-// operator gets no others, so that `hearth kill etl` cannot hit a stranger.
+// operator gets no others, so that `hearth kill etl` cannot hit a stranger. Without authentication a browser
+// has no user name, so all jobs count.
 func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
 	var active, ended []jobSummary
+	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
 	for _, j := range matchingJobs(v, true, func(_ model.AppID, other string) bool { return other == name }) {
 		switch {
-		case j.owner.User != who.Principal:
+		case j.owner.User != who.Principal && !ownsAll:
 		case j.state.Terminal():
 			ended = append(ended, j)
 		default:
