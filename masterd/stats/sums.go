@@ -166,6 +166,9 @@ func (s *Sums) FillWorker(w *api.WorkerView) {
 	}
 	host := sumOf(x.Host, x.Fault)
 	w.Used, w.HostUsed, w.DiskTotalMiB = viewOf(s.workers[w.ID], w.CoresAllocated), host.view(), x.DiskTotalMiB
+	if w.CoresAllocated == 0 && x.Fault != "" { // zeros would look like a measurement
+		w.Used = api.UsedView{Note: x.Fault}
+	}
 }
 
 // FillQueues sets Used for every queue and its users.

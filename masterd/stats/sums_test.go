@@ -106,6 +106,18 @@ func TestSums_IdleWorkerMayBeSilentForLonger(t *testing.T) {
 	})
 }
 
+func TestSums_IdleWorkerThatCannotMeasureShowsNoZero(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		w := newWorld(t, "c", "w1")
+		s := w.store("m1", "")
+		sample := w.sample("w1", model.Used{})
+		sample.Fault = "no procfs"
+		s.Report("w1", sample)
+		s.update(t.Context())
+		equal(t, "used", w.workerView(s, "w1").Used, api.UsedView{Note: sample.Fault})
+	})
+}
+
 func TestReport_DistrustsTheWorker(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c", "liar", "other")
