@@ -140,6 +140,7 @@ func workDirPairs() []Pair {
 func layers() map[string]Layer {
 	return map[string]Layer{
 		"api":                        {0, "requests and views for users"},
+		"api/attention":              {1, "finds what is wrong in views"},
 		"client":                     {3, "calls a cluster through rpc"},
 		"cmd/commandtree":            {7, "exports the command tree to deploy/dist"},
 		"cmd/hearth":                 {7, "main"},

@@ -1,0 +1,113 @@
+package attention
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+func crashingJobs(jobs []api.AppView, details Details) []Item {
+	var out []Item
+	omitted := 0
+	for i := range jobs {
+		switch {
+		case !jobs[i].Crashing:
+		case len(out) < MaxPerKind:
+			out = append(out, Crash(&jobs[i], details))
+		default:
+			omitted++
+		}
+	}
+	return withOmitted(out, JobCrashing, omitted)
+}
+
+// Crash describes a job that keeps crashing. While such a job runs it has no reason, so that of the process that
+// failed last is used.
+func Crash(job *api.AppView, details Details) Item {
+	item := jobItem(job)
+	item.Kind, item.Reason = JobCrashing, job.Reason
+	detail := details.Job(job.ID)
+	processes := detail.Executors
+	if detail.ClusterDriver != nil {
+		processes = slices.Concat(processes, detail.ClusterDriver.Attempts)
+	}
+	lastEnd, failed := "", 0
+	for i := range processes {
+		p := &processes[i]
+		if p.Cause != model.CauseApp && p.Cause != model.CauseStart {
+			continue
+		}
+		failed++
+		if p.EndedAt >= lastEnd {
+			lastEnd, item.Reason = p.EndedAt, cmp.Or(p.Reason, item.Reason)
+		}
+	}
+	evictedToo := detail.EndedExecutors[model.CauseApp] + detail.EndedExecutors[model.CauseStart]
+	item.Failures, item.RestartInMs = max(job.Failures, failed, evictedToo), restartIn(job, details)
+	item.Text = fmt.Sprintf("it keeps crashing: %d failures", item.Failures)
+	switch {
+	case item.RestartInMs > 0:
+		item.Text += fmt.Sprintf(", next restart in %s", time.Duration((item.RestartInMs+999)/1000)*time.Second)
+	case Waits(job):
+		item.Text += ", waiting to restart"
+	default:
+		item.Text += ", running again now"
+	}
+	return item
+}
+
+// restartIn returns the rest of a job's backoff in ms.
+func restartIn(job *api.AppView, details Details) int64 {
+	if d := job.ClusterDriver; d != nil && d.BackoffLeftMs > 0 {
+		return d.BackoffLeftMs
+	}
+	for _, reason := range details.Why(job.ID).Reasons {
+		if reason.Code == api.WhyBackoff {
+			return reason.LeftMs
+		}
+	}
+	return 0
+}
+
+func jobItem(job *api.AppView) Item {
+	return Item{Subject: string(job.ID), Name: job.Name, User: job.User, Queue: job.Queue}
+}
+
+// Waits reports whether an active job has not started, or has none of the executors that it asks for.
+func Waits(job *api.AppView) bool {
+	if job.State == model.AppWaiting {
+		return true
+	}
+	return job.Live == 0 && job.Target != 0
+}
+
+// waitingJobs examines the oldest waiting jobs. jobs must be in submission order.
+func waitingJobs(jobs []api.AppView, now time.Time, why func(model.AppID) api.Why) []Item {
+	var items []Item
+	explained := 0
+	for i := 0; i < len(jobs) && explained < maxExplained; i++ {
+		job := &jobs[i]
+		if !Waits(job) || job.Crashing {
+			continue
+		}
+		explained++
+		w, item := why(job.ID), jobItem(job)
+		age := time.Duration(w.AgeMs) * time.Millisecond
+		item.Reason, item.Since = w.Text, model.RFC3339(now.Add(-age).UnixMilli())
+		switch {
+		case w.Never:
+			item.Kind, item.Text = JobBlocked, "it cannot start unless the job, a limit or the workers change"
+		case age >= longWait:
+			item.Kind, item.Text = JobWaiting, fmt.Sprintf("it has waited for over %.0f minutes", longWait.Minutes())
+		}
+		items = append(items, item)
+	}
+	only := func(kind Kind) []Item {
+		return bounded(items, kind, func(item *Item) (Item, bool) { return *item, item.Kind == kind })
+	}
+	return append(only(JobBlocked), only(JobWaiting)...)
+}
