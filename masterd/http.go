@@ -84,7 +84,8 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 		Gate: gate, Actions: endpoint.WebActions{Policy: m.access, Conn: dialSelf},
 		Proxy: m.proxyConfig(), History: m.userServers.HistoryUI,
 		Audit: m.access.Note, Limited: m.limited, PublicURL: m.cfg.PublicURL,
-		SparkAddr: m.SparkAddr(), Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
+		SparkAddr: m.SparkAddr(), ConnectAddr: m.SparkConnectAddr(),
+		Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
 		Profiles: &web.ProfileConfig{
 			Admit: gate.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
 			Dial: m.deps.dial, TLS: m.deps.ClientTLS,

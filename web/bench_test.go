@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -33,6 +34,19 @@ func BenchmarkPage_LargeCluster(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func BenchmarkOverview_User(b *testing.B) {
+	s := large()
+	for range 4 {
+		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, s.snap.Cluster.Apps[:10_000]...)
+	}
+	h := handlerOf(s, func(c *Config) { c.Gate = readerGate{who: api.Reader{Principal: "ada", Role: model.RoleSubmitter}} })
+	request(h, http.MethodGet, "/")
+	b.ReportAllocs()
+	for b.Loop() {
+		request(h, http.MethodGet, "/")
 	}
 }
 

@@ -23,6 +23,7 @@ type fakeSource struct {
 	clusterSeries []api.Point
 
 	mergeLists    bool // Snapshot lists drivers as jobs
+	account       Account
 	waiting       []api.Why
 	history       api.HistoryView
 	historyAsked  api.HistoryRequest
@@ -290,6 +291,8 @@ func (s *fakeSource) History(who api.Reader, req api.HistoryRequest) (api.Histor
 	s.historyAsked = req
 	return v, nil
 }
+
+func (s *fakeSource) Account(string) Account { return s.account }
 
 func (s *fakeSource) Unready() string { return s.ready }
 

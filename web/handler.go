@@ -41,6 +41,8 @@ type Config struct {
 	Profiles *ProfileConfig
 	// SparkAddr is the advertised host:port of the Spark gateway, or empty if it is closed.
 	SparkAddr string
+	// ConnectAddr is the advertised host:port of Spark Connect, or empty if it is off.
+	ConnectAddr string
 	// PublicURL is the address of a load balancer or public name for the web UI, or empty.
 	PublicURL string
 	// Secure is set if the listener uses TLS. It affects links and cookies.
@@ -112,7 +114,8 @@ func (h *Handler) registerProtected() {
 			return f(w, r, s.visibleTo(readerOf(r)))
 		})))
 	}
-	route("GET /{$}", h.overview)
+	h.mux.Handle("GET /{$}", h.admit(h.bounded(h.overview)))
+	h.mux.Handle("GET /banner", h.admit(h.bounded(h.banner)))
 	route("GET /workers", h.workers)
 	route("GET /workers/{id}", h.worker)
 	route("GET /apps", h.jobs)
@@ -205,7 +208,11 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 		plain(w, code, err.Error())
 		return
 	}
-	h.render(w, r, code, "error", frame{Title: http.StatusText(code), Body: errorBody{Code: code, Text: err.Error()}})
+	f := frame{Title: http.StatusText(code), Body: errorBody{Code: code, Text: err.Error()}}
+	if readerOf(r).Role != model.RoleNone {
+		f.Snap, _ = h.cfg.Cache.Snapshot() // for the banner, which may explain the error
+	}
+	h.render(w, r, code, "error", f)
 }
 
 func statusOf(err error) int {

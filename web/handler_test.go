@@ -18,9 +18,9 @@ func TestOverview_Content(t *testing.T) {
 	wants(t, page,
 		"standby · lag 12 ms", "master-bbbbbbbb", ">leader<", ">down<", "http://10.0.0.2:8080/",
 		"MASTER_STUCK", "its log does not advance", "since 2026-11-30 11:59 UTC, 1 min 0 s ago",
-		"alpha", "6 / 16", "6 GiB / 32 GiB", "silent since a moment", "zone=east", "gpu × 2",
+		"alpha", "of 16 cores", "6 GiB of 32 GiB", "silent since a moment", "zone=east", "gpu × 2",
 		"sorting", "waiting for memory", "1 min 30 s ago", "2 <span class=\"dim\">of 4</span>",
-		"done", "took 1 min 0 s", "cluster-0123456789abcdef", "00112233445566778899aabbccddeeff")
+		"cluster-0123456789abcdef", "00112233445566778899aabbccddeeff")
 	if strings.Index(page, "beta") > strings.Index(page, "alpha") {
 		t.Error("unreachable worker is not listed first")
 	}

@@ -7,10 +7,11 @@ const (
 	// PageRows and MaxPageRows are the default and maximum page sizes.
 	PageRows    = 50
 	MaxPageRows = 500
-	// overviewRows is the number of rows per table on the overview page.
-	overviewRows = 10
 	// jobPageRows is the number of attempts and of applications on a job's page.
 	jobPageRows = 5
+	// overviewRows is the number of rows per list on the overview page. A user's waiting and ended jobs get fewer.
+	overviewRows    = 5
+	overviewFewRows = 3
 
 	// maxRequests limits concurrent requests. Others wait up to maxRequestWait and then get a 503.
 	maxRequests    = 16

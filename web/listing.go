@@ -165,7 +165,7 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 		list, q,
 		func(w *W) string { return string(w.State) },
 		func(w *W) []string {
-			return []string{string(w.ID), w.Name, w.Hostname, w.GRPCAddr, w.Reason, fieldText(w.Labels)}
+			return []string{string(w.ID), w.Name, w.Hostname, w.GRPCAddr, workerNote(*w), fieldText(w.Labels)}
 		},
 		map[string]func(a, b *W) int{
 			"host": func(a, b *W) int {
@@ -173,7 +173,9 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 			},
 			"state":     func(a, b *W) int { return cmp.Compare(a.State, b.State) },
 			"cores":     func(a, b *W) int { return cmp.Compare(a.CoresAllocated, b.CoresAllocated) },
-			"memory":    func(a, b *W) int { return cmp.Compare(a.MemoryAllocatedMiB, b.MemoryAllocatedMiB) },
+			"cpu":       func(a, b *W) int { return compareUsed(a.Used.Cores, b.Used.Cores) },
+			"memory":    func(a, b *W) int { return compareUsed(a.Used.MemoryMiB, b.Used.MemoryMiB) },
+			"disk":      func(a, b *W) int { return compareUsed(a.Used.DiskMiB, b.Used.DiskMiB) },
 			"executors": func(a, b *W) int { return cmp.Compare(a.Executors, b.Executors) },
 		},
 	)

@@ -222,7 +222,7 @@ func TestMetrics_MatchSnapshot(t *testing.T) {
 			t.Errorf("%s%v: got %v, want %v", tc.name, tc.labels, got, tc.want)
 		}
 	}
-	wants(t, get(t, handlerOf(s), "/"), `<p class="big">12<small> of 32 in use</small>`)
+	wants(t, get(t, handlerOf(s), "/"), `12 <span class="dim">of 32 allocated</span>`)
 }
 
 func TestMetrics_SnapshotErrorFailsScrape(t *testing.T) {

@@ -5,32 +5,9 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 )
-
-type overviewBody struct {
-	Totals  Totals
-	Masters []api.MasterView
-	Workers table[api.WorkerView]
-	Apps    table[api.AppView] // active applications
-	Ended   table[api.AppView]
-	Usage   clusterChart
-}
-
-// overview shows the totals and the first rows of each table.
-func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	all := func(path string) query { return query{Page: 1, Rows: overviewRows, path: path} }
-	body := overviewBody{
-		Totals: s.totals(), Masters: s.Cluster.Masters,
-		Workers: workerPage(s.sortedWorkers, all("/workers")),
-		Apps:    h.withReasons(r, appPage(s.newest[:len(s.Cluster.Apps)], all("/apps"))),
-		Ended:   appPage(s.Ended, all("/apps")),
-		Usage:   h.clusterChart(r, s, nil),
-	}
-	h.render(w, r, http.StatusOK, "overview",
-		frame{Title: "Overview", Nav: "overview", Snap: s, Charts: true, Body: body})
-	return nil
-}
 
 // withReasons replaces the note of each waiting application with the reason why it waits.
 func (h *Handler) withReasons(r *http.Request, t table[api.AppView]) table[api.AppView] {
@@ -77,17 +54,19 @@ type listBody[T any] struct {
 
 func (h *Handler) workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	body := listBody[api.WorkerView]{
-		Totals: s.totals(), Table: workerPage(s.Cluster.Workers, readQuery(r)), States: texts(model.WorkerStates()),
+		Totals: s.totals(), Table: workerPage(s.sortedWorkers, readQuery(r)), States: texts(model.WorkerStates()),
 	}
 	h.render(w, r, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: body})
 	return nil
 }
 
 type workerBody struct {
-	Worker    api.WorkerView
-	Operator  bool
-	Fields    []Field
-	Executors table[api.ExecutorView]
+	Worker     api.WorkerView
+	Operator   bool
+	Lacks      []attention.Lack
+	Unmeasured string
+	Fields     []Field
+	Executors  table[api.ExecutorView]
 }
 
 // worker shows one worker with the executors on it.
@@ -98,6 +77,7 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	}
 	h.render(w, r, http.StatusOK, "worker", frame{Title: v.Name, Nav: "workers", Snap: s, Body: workerBody{
 		Worker: v, Operator: readerOf(r).Role == model.RoleOperator, Fields: fieldsOf(v),
+		Lacks: attention.Lacks(&v), Unmeasured: attention.CannotMeasure(&v),
 		Executors: executorPage(h.cfg.Source.OnWorker(readerOf(r), v.ID), readQuery(r)),
 	}})
 	return nil

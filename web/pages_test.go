@@ -39,7 +39,10 @@ func TestPages_LinkOnlyWhatTheViewerMayOpen(t *testing.T) {
 		h := handlerOf(s, func(c *Config) {
 			c.Proxy, c.Gate = &ProxyConfig{}, readerGate{who: api.Reader{Principal: user, Role: model.RoleSubmitter, Groups: groups}}
 		})
-		check(t, get(t, h, "/"), "/proxy/", "http://past/")
+		viewer := handlerOf(s, func(c *Config) {
+			c.Proxy, c.Gate = &ProxyConfig{}, readerGate{who: api.Reader{Principal: user, Role: model.RoleViewer, Groups: groups}}
+		})
+		check(t, get(t, viewer, "/"), "/proxy/") // a submitter's first page has no other user's jobs
 		check(t, get(t, h, "/apps/"+someApp), "/logs/", "/proxy/", "/kill/")
 		check(t, get(t, h, "/apps"), "/proxy/", "http://past/")
 		check(t, get(t, h, endedDriver), "/logs/", "http://past/", "data-tail", "End of the log")

@@ -10,7 +10,9 @@ import (
 func TestQueuesPage_SharesAndDemand(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	wants(t, get(t, handlerOf(s), "/queues"),
+	wants(t, get(t, handlerOf(s), "/queues"), ">not measured<")
+	s.snap.Queues.Queues[1].Load.Used = api.UsedView{Cores: new(2.5), MemoryMiB: new(int64(1024))}
+	wants(t, get(t, handlerOf(s), "/queues"), ">2.5 cores, 1 GiB<",
 		"of 32 cores, 64 GiB", "weight 3, priority 10, never preempted, only for ada, bob", ">75%<", ">50%<", ">1%<",
 		">24 cores, 6 GiB<", ">1 core, gpu × 2<small>and whatever is free", "2 running, 1 waiting", ">28 cores<",
 		">8 GiB<small>in all queues", ">4 cores, 16 GiB<", "zone=west")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -68,7 +69,7 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
 		"overview", "workers", "worker", "apps", "app", "queue", "queues",
-		"history", "log", "error", "login", "self",
+		"history", "log", "error", "banner", "login", "self",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}
@@ -120,6 +121,12 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"totalcpu":    totalCPU,
 		"totalmemory": totalMemory,
 		"usedpeak":    usedPeakMemory,
+
+		"attentionlink": attentionLink,
+		"hostload":      hostLoad,
+		"ownlabels":     func(w api.WorkerView) []string { return attention.OwnLabels(&w) },
+		"workernote":    workerNote,
+		"usedamount":    usedAmount,
 
 		"pathseg": url.PathEscape,
 		"ended":   exitStatus,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -43,6 +44,7 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 	snap.sums = snap.sumUp()
 	snap.sortWork()
 	snap.sortedWorkers = degradedFirst(snap.Cluster.Workers)
+	snap.noWorkers, snap.findings = attention.WhyNoWorkers(snap.Cluster.Workers), &findings{}
 	snap.names = sync.OnceValue(snap.namesByID)
 	c.snap, c.taken, c.cost = &snap, time.Now(), time.Since(began)
 	return c.snap, nil
@@ -144,14 +146,25 @@ type Totals struct {
 	Live            int // executors that count against targets
 	Running         int
 	Holding         int // executors that hold resources, including those being killed
-	Degraded        int // workers that are not ALIVE, DEAD or LEFT
+	JobsRunning     int
+	JobsWaiting     int          // see attention.Waits
+	Used            api.UsedView // by the processes on all workers
 }
 
 // Worker counts the workers in a state.
 func (t Totals) Worker(state string) int { return t.Workers[model.WorkerState(state)] }
 
-// App counts the applications in a state.
-func (t Totals) App(state string) int { return t.Apps[model.AppState(state)] }
+// WorkersAway counts the workers that accept no work and have not left, as in "1 unreachable, 2 dead".
+func (t Totals) WorkersAway() string {
+	var list []string
+	for _, state := range model.WorkerStates() {
+		expected := state == model.WorkerAlive || state == model.WorkerLeft
+		if t.Workers[state] > 0 && !expected {
+			list = append(list, number(t.Workers[state])+" "+strings.ToLower(string(state)))
+		}
+	}
+	return strings.Join(list, ", ")
+}
 
 func (s *Snapshot) totals() Totals { return s.sums }
 
@@ -165,9 +178,6 @@ func (s *Snapshot) sumUp() Totals {
 		t.Workers[w.State]++
 		if w.State.Gone() {
 			continue
-		}
-		if w.State != model.WorkerAlive {
-			t.Degraded++
 		}
 		t.Cores, t.CoresAllocated = t.Cores+w.Cores, t.CoresAllocated+w.CoresAllocated
 		t.Memory, t.MemoryAllocated = t.Memory+w.MemoryMiB, t.MemoryAllocated+w.MemoryAllocatedMiB
@@ -198,6 +208,17 @@ func (s *Snapshot) sumUp() Totals {
 		t.Holding += n
 		if state.Live() {
 			t.Live += n
+		}
+	}
+	t.Used = usedOnWorkers(s)
+	if t.CoresAllocated == 0 {
+		t.Used = api.UsedViewOf(model.Used{})
+	}
+	for i := range s.Cluster.Apps {
+		if attention.Waits(&s.Cluster.Apps[i]) {
+			t.JobsWaiting++
+		} else {
+			t.JobsRunning++
 		}
 	}
 	t.Running = s.Executors[model.ExecutorRunning]

@@ -3,9 +3,11 @@ package web
 import (
 	"context"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -36,6 +38,8 @@ type Source interface {
 	UsageReport(req api.UsageRequest) (api.UsageView, error)
 	// History lists one page of terminated applications and drivers.
 	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
+	// Account returns what the cluster has on record for an authenticated user.
+	Account(user string) Account
 	// OnWorker lists the unfinished executors on a worker.
 	OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView
 	// JobSeries returns a job's life in at most 240 points, oldest first, or nil if it has had no sample. id is the
@@ -52,6 +56,13 @@ type Source interface {
 	Unready() string
 	// Watch returns a channel that receives coalesced change notifications until stop is called.
 	Watch() (wake <-chan struct{}, stop func())
+}
+
+// Account is what a user has apart from their jobs.
+type Account struct {
+	Limit model.Limit
+	// ConnectServer is the active driver that runs the user's Spark Connect server, or empty.
+	ConnectServer model.DriverID
 }
 
 // Snapshot is a consistent, immutable view of the replicated state.
@@ -87,6 +98,14 @@ type Snapshot struct {
 	newest        []api.AppView
 	sortedWorkers []api.WorkerView
 	names         func() map[string]string // by ID; built on first use
+	noWorkers     string                   // see attention.WhyNoWorkers
+	findings      *findings
+}
+
+// findings holds what needs attention in a Snapshot. It is filled on first use.
+type findings struct {
+	once  sync.Once
+	items []attention.Item
 }
 
 // Gate authenticates and authorizes HTTP requests.

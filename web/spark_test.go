@@ -172,5 +172,6 @@ func TestWorkers_ShowOneTagPerSparkRelease(t *testing.T) {
 	for _, name := range []string{"any", "3.5", "3.5.10", "build/3.4-3.5"} {
 		s.snap.Cluster.Workers[0].Labels[model.SparkLabelPrefix+name] = model.SparkLabelValue
 	}
-	wants(t, get(t, handlerOf(s), "/workers"), `"note"> <span class="tag">Spark 3.5.10</span> <span class="tag">zone=east</span>`)
+	wants(t, get(t, handlerOf(s), "/workers/worker-1111111111"), `"tags"><span class="tag">Spark 3.5.10</span> <span class="tag">zone=east</span>`)
+	lacks(t, get(t, handlerOf(s), "/workers?q=alpha"), "Spark", model.SparkLabelPrefix)
 }

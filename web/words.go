@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -122,6 +124,40 @@ func amount(a api.AmountView) string {
 		list = append(list, fmt.Sprintf("%s × %d", name, a.Resources[name]))
 	}
 	return strings.Join(list, ", ")
+}
+
+// usedAmount formats the cores and memory that are measured. It returns "" if neither is.
+func usedAmount(u api.UsedView) string {
+	var list []string
+	if u.Cores != nil {
+		list = append(list, strconv.FormatFloat(*u.Cores, 'f', 1, 64)+" cores")
+	}
+	if u.MemoryMiB != nil {
+		list = append(list, memory(*u.MemoryMiB))
+	}
+	return strings.Join(list, ", ")
+}
+
+// hostLoad formats how busy a worker's host is, as in "CPU 12%, memory 40%". It omits what is not measured.
+func hostLoad(w api.WorkerView) string {
+	var list []string
+	names := []string{"CPU", "memory", "disk"}
+	for i, text := range attention.HostLoad(&w) {
+		if text != "" {
+			list = append(list, names[i]+"\u00a0"+text)
+		}
+	}
+	return strings.Join(list, ", ")
+}
+
+// workerNote says why a worker is in its state, and what it cannot do.
+func workerNote(w api.WorkerView) string {
+	var lacks []string
+	for _, lack := range attention.Lacks(&w) {
+		lacks = append(lacks, "no "+lack.What)
+	}
+	parts := []string{w.Reason, attention.CannotMeasure(&w), strings.Join(lacks, ", ")}
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " · ")
 }
 
 // coreTime formats CPU time, or cores multiplied by time. Unlike span, it does not round to days.

@@ -149,6 +149,16 @@ func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 	return s.Views.driverDetail(v, j.driver, who), nil
 }
 
+// Account returns an authenticated user's limit and Spark Connect server.
+func (s *WebSource) Account(user string) web.Account {
+	v := s.View()
+	account := web.Account{Limit: v.Settings().UserLimit(user)}
+	if server, ok := v.UserServer(model.QualifiedName(user, true)); ok {
+		account.ConnectServer = server.Driver
+	}
+	return account
+}
+
 // OnWorker lists a worker's unfinished executors, newest first.
 func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView {
 	v := s.View()

@@ -5,6 +5,8 @@
 (function () {
   const minGap = 1000; // minimum ms between refreshes
   const pollInterval = 5000; // also keeps displayed ages current
+  // A log or an error is not fetched again, so only its banner is refreshed.
+  const still = !!document.querySelector("[data-log], [data-still]") && !document.querySelector("main [data-live]");
   let refreshing = false, wanted = false, last = 0, source = null, streaming = false;
 
   function status(kind, text) {
@@ -46,7 +48,7 @@
       fresh.dataset.was = was;
       part.replaceWith(fresh);
     }
-    document.title = next.title;
+    if (!still) document.title = next.title;
     document.dispatchEvent(new Event("hearth:updated"));
   }
 
@@ -57,7 +59,7 @@
     wanted = false;
     await new Promise((done) => setTimeout(done, Math.max(0, last + minGap - Date.now())));
     try {
-      const response = await fetch(location.href, { headers: { Accept: "text/html" }, cache: "no-store" });
+      const response = await fetch(still ? "/banner" : location.href, { headers: { Accept: "text/html" }, cache: "no-store" });
       if (response.status === 401) { location.reload(); return; }
       if (response.ok) {
         adopt(await response.text());
@@ -172,8 +174,9 @@
   });
 
   const box = document.querySelector("[data-follow]");
-  if (box) { tail(box); return; }
+  if (box) tail(box);
   if (!document.querySelector("[data-live]")) return;
+  if (still) { setInterval(refresh, pollInterval); return; }
   last = Date.now();
   status("on", "live updates");
   follow();

@@ -23,6 +23,7 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/browser"
 	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // shots checks that the page fits a phone, and saves it in light, dark and narrow variants.
@@ -65,8 +66,9 @@ func painted(t *testing.T, b *browser.Browser, chart, color string) {
 	})()`, chart, color))
 }
 
-func TestWeb_Browser(t *testing.T) {
-	t.Setenv(e2e.SecureVariable, "1")
+// openSite starts a browser and a cluster. site is the web UI of the master shown, which is a standby if there is one.
+func openSite(t *testing.T, size e2e.Size) (b *browser.Browser, c *e2e.Cluster, shown *e2e.Node, site string) {
+	t.Helper()
 	publicCA := testca.Of(t, "public")
 	public := filepath.Join(t.TempDir(), "ui")
 	if _, err := publicCA.Authority.Issue(public, ca.Request{
@@ -75,15 +77,25 @@ func TestWeb_Browser(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	b := browser.New(t, tlsconf.LocalCert(testca.Load(t, public).Server()))
-	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 2, Cores: 4})
+	b = browser.New(t, tlsconf.LocalCert(testca.Load(t, public).Server()))
+	c = e2e.NewCluster(t, size)
 	files := testca.Files(public)
-	shown := c.RestartWith(t, c.Standbys(t)[0], "--http-cert-file", files.CertFile, "--http-key-file", files.KeyFile)
-	site := "https://" + strings.Replace(shown.HTTP, "127.0.0.1", "ui.localhost", 1)
+	shown = c.Masters[0]
+	if size.Masters > 1 {
+		shown = c.Standbys(t)[0]
+	}
+	shown = c.RestartWith(t, shown, "--http-cert-file", files.CertFile, "--http-key-file", files.KeyFile)
+	site = "https://" + strings.Replace(shown.HTTP, "127.0.0.1", "ui.localhost", 1)
 
 	b.Do(t, desktop())
+	return b, c, shown, site
+}
+
+func TestWeb_Browser(t *testing.T) {
+	t.Setenv(e2e.SecureVariable, "1")
+	b, c, shown, site := openSite(t, e2e.Size{Masters: 3, Workers: 2, Cores: 4})
 	b.Open(t, site+"/login", ".login")
-	b.Shot(t, "login")
+	shots(t, b, "login")
 	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), ".tiles")
 	for _, n := range c.Nodes() {
 		b.Do(t, chromedp.WaitVisible(chromedp.CSS(`[id="`+n.ID+`"]`)))
@@ -144,6 +156,59 @@ func TestWeb_Browser(t *testing.T) {
 
 	b.Press(t, "/logout", ".login")
 	b.Open(t, site+"/apps", ".login")
+}
+
+func TestWeb_FirstPageIsTheViewers(t *testing.T) {
+	testtier.Long(t)
+	t.Setenv(e2e.SecureVariable, "1")
+	b, c, _, site := openSite(t, e2e.Size{Masters: 1, Workers: 2, Cores: 8})
+	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
+	b.Open(t, site+"/", ".login")
+	b.LogIn(t, e2e.ReadToken(t, ann), ".own")
+	shows := func(selector, text string) {
+		t.Helper()
+		b.Until(t, selector+" shows "+text, fmt.Sprintf(`!!document.querySelector(%q)?.textContent.includes(%q)`, selector, text))
+	}
+	shows(".own", "not run anything yet")
+	shots(t, b, "first-new")
+
+	c.As(t, ann, "driver", "submit", "--name", "stream", "--supervise", "--memory", "64m", "--", "sh", "-c", "echo no such topic >&2; exit 3").WantCode(t, 0)
+	c.As(t, ann, "submit", "--name", "report", "--memory", "64m", "--", "sh", "-c", "echo no such table >&2; exit 2").WantCode(t, 0)
+	for i := range 17 {
+		c.As(t, ann, "submit", "--name", fmt.Sprint("etl-", i), "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
+	}
+	c.As(t, ann, "submit", "--name", "huge", "--memory", "1t", "--", "true").WantCode(t, 0)
+	shows(".own", "largest worker")
+	c.Run(t, "settings", "set", "user.ann.max_cores=32").WantCode(t, 0)
+	shows(".own .attention", "no such topic")
+	shots(t, b, "first-user")
+	b.Do(t, chromedp.EmulateViewport(390, 844))
+	if height := browser.Eval[int](t, b, "document.documentElement.scrollHeight"); height > 3000 {
+		t.Errorf("with 20 jobs the page is %d px high on a phone, want at most 3000", height)
+	}
+	b.Do(t, desktop())
+
+	b.Press(t, "/logout", ".login")
+	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), ".attention")
+	shows(".attention", "stream of ann: it keeps crashing")
+	shots(t, b, "first-operator")
+	for _, path := range []string{"/workers", "/workers/" + c.Workers[0].ID, "/queues"} {
+		b.Open(t, site+path, "table.rows")
+		shots(t, b, "first"+strings.ReplaceAll(path[:min(len(path), 9)], "/", "-"))
+	}
+
+	// An error page is not fetched again, but its banner is.
+	b.Open(t, site+"/apps/none", "[data-still]")
+	c.KillAll(t)
+	for _, w := range c.Workers {
+		c.Run(t, "drain", w.ID).WantCode(t, 0)
+	}
+	shows(".alarms[data-live]", "No live worker")
+	shots(t, b, "first-error")
+	b.Open(t, site+"/", ".tiles")
+	shots(t, b, "first-drained")
+	c.Run(t, "undrain", c.Workers[0].ID).WantCode(t, 0)
+	b.Until(t, "the banner is gone", `!document.body.textContent.includes("No live worker")`)
 }
 
 // checkJobChart kills an executor of the application whose page is open, and points at the mark that appears.

@@ -1,0 +1,212 @@
+package web
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
+	"github.com/hearthd/hearth/model"
+)
+
+// overviewBody is the first page. A user gets Own and Totals. Operators and viewers also get Cluster.
+type overviewBody struct {
+	Totals  Totals
+	Own     *ownWork // nil for an operator or viewer who has none
+	Cluster *clusterParts
+}
+
+// clusterParts is what those who watch over the cluster see.
+type clusterParts struct {
+	Attention []attention.Item // without what the banner says in full
+	Calm      bool             // nothing needs attention
+	Usage     clusterChart
+	Jobs      []api.AppView // of other users, newest first
+	Workers   []api.WorkerView
+}
+
+// ownWork is the viewer's own part of the cluster.
+type ownWork struct {
+	User     string
+	Crashing []attention.Item
+	Jobs     []api.AppView // the newest waiting ones, then the newest running ones
+	Active   int           // also counts those without a row
+	Ended    []api.HistoryRecordView
+	// ActiveURL and EndedURL list all of them.
+	ActiveURL, EndedURL string
+
+	Shares []ownShare
+	Limit  model.Limit
+	// Notebook is the user's Spark Connect server, if there is one. ConnectURL is empty if Spark Connect is off.
+	Notebook   *api.AppView
+	ConnectURL string
+}
+
+// ownShare is the viewer's load in one queue.
+type ownShare struct {
+	Queue *api.QueueView
+	Load  api.LoadView
+}
+
+// overview shows a user their own work first, and operators and viewers what needs attention. Hiding reasons in a
+// whole snapshot is slow, so it hides them only in the rows that it shows.
+func (h *Handler) overview(w http.ResponseWriter, r *http.Request) error {
+	s, err := h.cfg.Cache.Snapshot()
+	if err != nil {
+		return err
+	}
+	who := readerOf(r)
+	body := overviewBody{Totals: s.totals()}
+	if who.Principal != "" && !who.Unverified {
+		body.Own, err = h.ownWork(r, s)
+		if err != nil {
+			return err
+		}
+	}
+	if who.Role != model.RoleSubmitter || body.Own == nil {
+		if body.Own != nil && body.Own.Empty() {
+			body.Own = nil
+		}
+		body.Cluster = h.clusterParts(r, s, body.Own)
+	}
+	h.render(w, r, http.StatusOK, "overview",
+		frame{Title: "Overview", Nav: "overview", Snap: s, Charts: body.Cluster != nil, Body: body})
+	return nil
+}
+
+func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clusterParts {
+	who, items := readerOf(r), h.attention(s)
+	parts := &clusterParts{
+		Calm: len(items) == 0, Usage: h.clusterChart(r, s, nil),
+		Workers: s.sortedWorkers[:min(len(s.sortedWorkers), overviewRows)],
+	}
+	for _, item := range items {
+		if item.Kind != attention.NoLeader && item.Kind != attention.NoWorkers {
+			item.Reason = who.Reason(api.Owner{User: item.User, Queue: item.Queue}, item.Reason)
+			parts.Attention = append(parts.Attention, item)
+		}
+	}
+	for i := len(s.Cluster.Apps) - 1; i >= 0 && len(parts.Jobs) < overviewRows; i-- {
+		if job := &s.Cluster.Apps[i]; own == nil || job.User != own.User {
+			parts.Jobs = append(parts.Jobs, who.App(*job))
+		}
+	}
+	parts.Jobs = h.withReasons(r, table[api.AppView]{Rows: parts.Jobs}).Rows
+	return parts
+}
+
+func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
+	who := readerOf(r)
+	account := h.cfg.Source.Account(who.Principal)
+	filter := url.Values{"user": {who.Principal}}.Encode()
+	own := &ownWork{
+		User: who.Principal, Limit: account.Limit, ConnectURL: h.connectURL(), Shares: sharesOf(s, who.Principal),
+		ActiveURL: "/apps?" + filter, EndedURL: "/history?" + filter,
+	}
+	var waiting, running, notebook []api.AppView
+	details := h.details(who)
+	for i := len(s.Cluster.Apps) - 1; i >= 0; i-- {
+		job := &s.Cluster.Apps[i]
+		if job.User != own.User {
+			continue
+		}
+		if job.ID == account.ConnectServer.Owner() {
+			notebook = append(notebook, who.App(*job))
+			continue
+		}
+		own.Active++
+		waits := attention.Waits(job)
+		switch {
+		case job.Crashing && len(own.Crashing) < overviewRows:
+			own.Crashing = append(own.Crashing, attention.Crash(job, details))
+		case waits && len(waiting) < overviewFewRows:
+			waiting = append(waiting, who.App(*job))
+		case !waits && len(running) < overviewRows:
+			running = append(running, who.App(*job))
+		}
+	}
+	own.Jobs = h.withReasons(r, table[api.AppView]{Rows: slices.Concat(notebook, waiting, running)}).Rows
+	if len(notebook) > 0 {
+		own.Notebook, own.Jobs = &own.Jobs[0], own.Jobs[1:]
+	}
+	ended, err := h.cfg.Source.History(who, api.HistoryRequest{User: own.User, Limit: overviewFewRows, Merge: true})
+	if err != nil && !errors.Is(err, model.ErrUnavailable) { // the banner explains a master without a cluster
+		return nil, err
+	}
+	own.Ended = ended.Records
+	return own, nil
+}
+
+// Empty reports whether the user has no work, past or present.
+func (o *ownWork) Empty() bool { return o.Active == 0 && len(o.Ended) == 0 && o.Notebook == nil }
+
+func sharesOf(s *Snapshot, user string) []ownShare {
+	var out []ownShare
+	for i := range s.Queues.Queues {
+		q := &s.Queues.Queues[i]
+		if j := slices.IndexFunc(q.Users, func(u api.UserView) bool { return u.Name == user }); j >= 0 {
+			out = append(out, ownShare{Queue: q, Load: q.Users[j].Load})
+		}
+	}
+	return out[:min(len(out), overviewRows)]
+}
+
+// connectURL returns the address that a notebook connects to, or "" if Spark Connect is off.
+func (h *Handler) connectURL() string {
+	switch {
+	case h.cfg.ConnectAddr == "":
+		return ""
+	case h.cfg.Secure:
+		return "sc://" + h.cfg.ConnectAddr + "/;use_ssl=true"
+	}
+	return "sc://" + h.cfg.ConnectAddr
+}
+
+// attention returns what needs attention, as an operator sees it. All requests share the result.
+func (h *Handler) attention(s *Snapshot) []attention.Item {
+	s.findings.once.Do(func() {
+		s.findings.items = attention.List(&s.Cluster, s.Taken, h.details(api.Reader{Role: model.RoleOperator}))
+	})
+	return s.findings.items
+}
+
+func (h *Handler) details(who api.Reader) attention.Details {
+	return attention.Details{
+		Why: h.cfg.Source.Explainer(who),
+		Job: func(id model.AppID) api.AppView {
+			job, _ := h.cfg.Source.App(who, string(id)) // it may have been pruned since the snapshot
+			return job
+		},
+	}
+}
+
+// attentionLink returns the page that has more on an item, or "".
+func attentionLink(item attention.Item) string {
+	subject := url.PathEscape(item.Subject)
+	switch item.Kind {
+	case attention.WorkerUnreachable, attention.WorkerDead, attention.DrainOverdue, attention.ScratchLow,
+		attention.NotMeasured:
+		if item.Omitted > 0 {
+			return "/workers"
+		}
+		return "/workers/" + subject
+	case attention.JobCrashing:
+		if item.Omitted > 0 {
+			return "/apps"
+		}
+		return "/apps/" + subject
+	case attention.JobBlocked, attention.JobWaiting:
+		if item.Omitted > 0 {
+			return "/queue"
+		}
+		return "/apps/" + subject
+	case attention.Alarm:
+		if item.Omitted > 0 {
+			return "/v1/alarms"
+		}
+	case attention.NoLeader, attention.NoWorkers, attention.MasterUnhealthy:
+	}
+	return ""
+}
