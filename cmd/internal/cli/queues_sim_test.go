@@ -49,7 +49,7 @@ func TestSimQueues_SetShowAndDelete(t *testing.T) {
 		app := c.Submit(spec)
 		c.Running(app, 2, 10*time.Second)
 		s.expect("queues", cmdutil.ExitOK, "capacity: 4 cores, 8g",
-			"^etl 3 -1 2 cores, 2g 50% 50% 2 cores, .* false anyone$", `^ \S+ - - - 50% 50% 2 cores`)
+			"FAIR ALLOCATED USED WAITING", "^etl 3 -1 2 cores, 2g 50% 50% 2 cores, .* false anyone$", `^ \S+ - - - 50% 50% 2 cores`)
 
 		s.expect("queues delete etl", cmdutil.ExitFailed, "queue etl still has active work", string(app))
 		c.Kill(app)

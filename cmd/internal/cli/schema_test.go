@@ -49,7 +49,7 @@ var jsonOutputs = []struct {
 	{"settings set", operator.SettingsSetView{}},
 	{"simulate", simulate.Result{}},
 	{"simulate --workers", simulate.Report{}},
-	{"status", api.ClusterView{}},
+	{"status", operator.StatusView{}},
 	{"submit, wait", api.AppView{}},
 	{"token create", operator.TokenCreatedView{}},
 	{"token list", operator.TokensView{}},

@@ -200,12 +200,18 @@ func newMask(t *testing.T) []masking {
 		{`\b` + regexp.QuoteMeta(who.Username) + `\b`, "USER"},
 		{` {2,}`, "  "}, // column widths depend on the masked values
 		{`(?m) +$`, ""},
+		{`(?m)^(WORKER  .*  \d+/\d+)  \S+  (\S+)  \S+  \S+  \S+`, "$1  N  $2  N  N  LOAD"},
+		{`\n(no .*: worker-1\n  .*\n)+`, ""}, // what a worker lacks depends on the machine
 	} {
 		out = append(out, masking{regexp.MustCompile(m[0]), m[1]})
 	}
 	if e2e.Secure() { // the test's workers rightly raise this alarm, a few seconds after they start
-		out = append(out, masking{regexp.MustCompile(`\nALARM .*\nSHARED_ACCOUNT .*\n$`), ""})
+		out = append(out, masking{regexp.MustCompile(`  ALARM .* SHARED_ACCOUNT: .*\n`), ""})
 	}
+	// The machine's disk may be nearly full.
+	out = append(out, masking{regexp.MustCompile(`  SCRATCH_LOW .*\n`), ""},
+		masking{regexp.MustCompile(`needs attention:\n$`), "nothing needs attention\n"},
+		masking{regexp.MustCompile(`MASTER master-\d:`), "MASTER NAME:"})
 	return out
 }
 

@@ -160,7 +160,7 @@ func TestSystemd_ExecutorMemoryLimit(t *testing.T) {
 
 func TestSystemd_GreedyJobsHarmNobody(t *testing.T) {
 	in := install(t)
-	if out := in.run(t, "workers").Stdout; strings.Contains(out, "cannot enforce") {
+	if out := in.run(t, "workers").Stdout; strings.Contains(out, model.Capabilities()[model.CapabilityMemoryLimit]) {
 		t.Fatal(out)
 	}
 	job := func(script string) e2e.Result {

@@ -23,8 +23,9 @@ func NewQueues(s cmdutil.Streams) *cobra.Command {
 		Use:   "queues",
 		Short: "Show or configure queues and their shares",
 		Long: `Show each queue and, indented, the users with work in it. SHARE is the largest
-fraction of any resource in use, and FAIR the fraction that is due. A user's
-LIMIT applies to all queues together.
+fraction of any resource that is ALLOCATED, and FAIR the fraction that is due.
+USED is what the processes really consume, or "-" if it is not measured; "*"
+marks a sum that leaves some out. A user's LIMIT applies to all queues together.
 
 To list the waiting applications and drivers instead, use "hearth queue".`,
 		Args: cobra.NoArgs,
@@ -42,8 +43,8 @@ To list the waiting applications and drivers instead, use "hearth queue".`,
 
 func queuesTable(w io.Writer, v api.QueuesView) error {
 	_, _ = fmt.Fprintf(w, "policy %s; capacity: %s\n\n", v.Policy, cmp.Or(amountText(v.Total), "none"))
-	t := cmdutil.NewTable(w, "QUEUE", "WEIGHT", "PRIORITY", "LIMIT", "SHARE", "FAIR", "USED", "WAITING",
-		"PREEMPTIBLE", "SUBMITTERS")
+	t := cmdutil.NewTable(w, "QUEUE", "WEIGHT", "PRIORITY", "LIMIT", "SHARE", "FAIR", "ALLOCATED", "USED",
+		"WAITING", "PREEMPTIBLE", "SUBMITTERS")
 	load := func(maxCores int, maxMemoryMiB int64, l api.LoadView) []any {
 		waiting := amountText(l.Waiting)
 		if l.WantsAll {
@@ -51,7 +52,8 @@ func queuesTable(w io.Writer, v api.QueuesView) error {
 		}
 		return []any{
 			amountText(api.AmountView{Cores: maxCores, MemoryMiB: maxMemoryMiB}),
-			fmt.Sprintf("%.0f%%", 100*l.Share), fmt.Sprintf("%.0f%%", 100*l.FairShare), amountText(l.Allocated), waiting,
+			fmt.Sprintf("%.0f%%", 100*l.Share), fmt.Sprintf("%.0f%%", 100*l.FairShare),
+			amountText(l.Allocated), usedText(l.Used), waiting,
 		}
 	}
 	for _, q := range v.Queues {
@@ -67,6 +69,22 @@ func queuesTable(w io.Writer, v api.QueuesView) error {
 		}
 	}
 	return t.Flush()
+}
+
+// usedText lists the cores and the memory that are measured, as in "0.4 cores, 1.2g".
+func usedText(u api.UsedView) string {
+	var parts []string
+	if u.Cores != nil {
+		parts = append(parts, usedCores(u.Cores)+" cores")
+	}
+	if u.MemoryMiB != nil {
+		parts = append(parts, usedSize(u.MemoryMiB))
+	}
+	text := strings.Join(parts, ", ")
+	if strings.HasPrefix(u.Note, api.NotePartial) {
+		text += "*"
+	}
+	return text
 }
 
 // amountText lists the resources that are not zero, as in "4 cores, 8g, 1 gpu".

@@ -1,15 +1,28 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
 )
+
+// StatusView is the output of `hearth status -o json`.
+type StatusView struct {
+	api.ClusterView
+	// Attention is empty if nothing needs attention. The web UI shows the same list to operators.
+	Attention []attention.Item `json:"attention"`
+}
 
 // NewStatus returns the `hearth status` command.
 func NewStatus(s cmdutil.Streams) *cobra.Command {
@@ -17,12 +30,15 @@ func NewStatus(s cmdutil.Streams) *cobra.Command {
 	var out cmdutil.Output
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show masters, workers and active applications",
+		Short: "Show masters, workers, active jobs and what needs attention",
 		Long: `Show the cluster as seen by the responding master, including its lag behind the
 leader. If there is no leader, status prints the last known state and exits with
-3.
+3. Nothing else changes the exit code, so that one user's job cannot fail a health
+check.
 
-Active alarms are listed last:
+What needs attention is listed last: no live worker, unhealthy masters, workers
+that are unreachable, dead, short of disk or unable to measure, overdue drains,
+jobs that keep crashing, cannot start or have waited long, and these alarms:
 
   DISK_FULL         a master is out of service because its disk is full
   MASTER_STUCK      a live voter is making no progress
@@ -44,10 +60,11 @@ Active alarms are listed last:
 			defer func() { _ = c.Close() }()
 			ctx, cancel := flags.RequestContext(cmd)
 			defer cancel()
-			v, err := c.Status(ctx)
+			cluster, err := c.Status(ctx)
 			if err != nil {
 				return err
 			}
+			v := StatusView{ClusterView: cluster, Attention: attention.List(&cluster, time.Now(), detailsFrom(ctx, c))}
 			if err := out.Print(s.Out, v, func(w io.Writer) error { return statusTable(w, v) }); err != nil {
 				return err
 			}
@@ -57,6 +74,20 @@ Active alarms are listed last:
 	flags.Bind(cmd)
 	out.Bind(cmd)
 	return cmd
+}
+
+// detailsFrom ignores errors. A job may have ended since it was listed, and status must work on a failing cluster.
+func detailsFrom(ctx context.Context, c *cmdutil.Session) attention.Details {
+	return attention.Details{
+		Why: func(id model.AppID) api.Why {
+			why, _ := c.Why(ctx, string(id))
+			return why
+		},
+		Job: func(id model.AppID) api.AppView {
+			job, _ := c.App(ctx, api.AppRequest{ID: string(id), Merge: true})
+			return job
+		},
+	}
 }
 
 // checkLeader prints a warning and returns ExitNoLeader if the cluster has no leader.
@@ -71,7 +102,7 @@ func checkLeader(w io.Writer, st api.Staleness, q api.Quorum) error {
 	return cmdutil.Exit(cmdutil.ExitNoLeader)
 }
 
-func statusTable(w io.Writer, v api.ClusterView) error {
+func statusTable(w io.Writer, v StatusView) error {
 	_, _ = fmt.Fprintf(w, "cluster %s, epoch %d, served by %s at index %d, term %d, lag %d ms\n",
 		cmdutil.OrDash(v.Cluster), v.Epoch,
 		v.Staleness.Master, v.Staleness.AppliedIndex, v.Staleness.Term, v.Staleness.LagMs)
@@ -89,7 +120,7 @@ func statusTable(w io.Writer, v api.ClusterView) error {
 		return err
 	}
 	if v.Staleness.Leader != "" { // otherwise checkLeader explains
-		warnAboutVoters(w, v)
+		warnAboutVoters(w, v.Masters)
 	}
 	_, _ = fmt.Fprintln(w)
 	if err := workersTable(w, v.Workers); err != nil {
@@ -100,31 +131,44 @@ func statusTable(w io.Writer, v api.ClusterView) error {
 		return err
 	}
 	_, _ = fmt.Fprintf(w, "\nrecently terminated applications: %d (hearth apps --all, hearth history)\n", v.EndedApps)
-	if len(v.Alarms) == 0 {
-		return nil
-	}
-	_, _ = fmt.Fprintln(w)
-	t := cmdutil.NewTable(w, "ALARM", "SUBJECT", "SINCE", "MESSAGE")
-	for _, a := range v.Alarms {
-		t.Row(a.Kind, a.Subject, a.Since, a.Text)
-	}
-	return t.Flush()
+	printAttention(w, v.Attention)
+	return nil
 }
 
-// warnAboutVoters names the voters that are down, and says if the cluster can lose no other.
-func warnAboutVoters(w io.Writer, v api.ClusterView) {
+// printAttention writes one line for each item, and a second one with the reason of a job.
+func printAttention(w io.Writer, items []attention.Item) {
+	if len(items) == 0 {
+		_, _ = fmt.Fprintln(w, "\nnothing needs attention")
+		return
+	}
+	_, _ = fmt.Fprintln(w, "\nneeds attention:")
+	for _, item := range items {
+		words := []string{string(item.Kind), item.Subject, item.Name}
+		if item.User != "" {
+			words = append(words, "of", item.User)
+		}
+		if item.Since != "" {
+			words = append(words, "since", item.Since)
+		}
+		words = slices.DeleteFunc(words, func(word string) bool { return word == "" })
+		_, _ = fmt.Fprintf(w, "  %s\n", safetext.Line(strings.Join(words, " ")+": "+item.Text))
+		if item.Reason != "" {
+			_, _ = fmt.Fprintf(w, "    %s\n", safetext.Line(item.Reason))
+		}
+	}
+}
+
+// warnAboutVoters says if the cluster cannot lose another voter.
+func warnAboutVoters(w io.Writer, masters []api.MasterView) {
 	var q api.Quorum
-	for _, m := range v.Masters {
-		switch {
-		case !m.Voter:
+	for _, m := range masters {
+		if !m.Voter {
 			continue
-		case m.Alive:
-			q.Reachable++
-		default:
-			_, _ = fmt.Fprintf(w, "warning: %s is down, so the cluster survives fewer failures; "+
-				"restart or replace it\n", m.ID)
 		}
 		q.Voters++
+		if m.Alive {
+			q.Reachable++
+		}
 	}
 	if q.Reachable > q.Needed() {
 		return

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 )
@@ -22,7 +24,7 @@ func TestStatus_AccessMode(t *testing.T) {
 	} {
 		var out strings.Builder
 		view := api.ClusterView{Access: api.AccessOf(c.dir != "", c.tokens == config.TokensRequired)}
-		if err := statusTable(&out, view); err != nil {
+		if err := statusTable(&out, StatusView{ClusterView: view}); err != nil {
 			t.Fatal(err)
 		}
 		if want := "\naccess: " + c.want + "\n"; !strings.Contains(out.String(), want) {
@@ -30,7 +32,7 @@ func TestStatus_AccessMode(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	if err := statusTable(&out, api.ClusterView{}); err != nil || strings.Contains(out.String(), "access:") {
+	if err := statusTable(&out, StatusView{}); err != nil || strings.Contains(out.String(), "access:") {
 		t.Errorf("no access mode: got %q and %v, want no line", out.String(), err)
 	}
 }
@@ -54,11 +56,12 @@ func TestStatus_WarnsWithoutLeader(t *testing.T) {
 func TestStatus_WarnsAboutDeadVoter(t *testing.T) {
 	for _, alive := range []bool{true, false} {
 		var out strings.Builder
-		err := statusTable(&out, api.ClusterView{
+		cluster := api.ClusterView{
 			Staleness: api.Staleness{Master: "m1", Leader: "m1"},
 			Masters:   []api.MasterView{{ID: "m1", Voter: true, Alive: true}, {ID: "m2", Voter: true, Alive: true}, {ID: "m3", Voter: true, Alive: alive}},
-		})
-		if err != nil || strings.Contains(out.String(), "m3 is down") == alive {
+		}
+		err := statusTable(&out, StatusView{cluster, attention.List(&cluster, time.Now(), attention.Details{})})
+		if err != nil || strings.Contains(out.String(), "m3: it is down") == alive {
 			t.Errorf("m3 alive %t: got %q and %v", alive, &out, err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -30,18 +31,21 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 	var wide bool
 	cmd := &cobra.Command{
 		Use:   "workers",
-		Short: "List workers and their resource usage",
-		Long: `List workers. With --wide, memory is broken down in MiB:
+		Short: "List workers with what is allocated and what is used",
+		Long: `List workers. A value that is not measured is shown as "-".
 
-  TOTAL MIB   memory of the machine
-  SYSTEM      left to the operating system, and not offered to the cluster
-  OFFERED     available for scheduling
-  GRANTED     allocated to executors and drivers
-  HOST USED   in use by all processes on the machine`,
+  CORES, MEMORY   allocated to executors and drivers / offered to the cluster
+  USED            what those processes really consume
+  SCRATCH         what they hold in work directories and Spark's local directories
+  HOST            how full the machine's CPU, memory and scratch volumes are
+  NOTE            the reason for the state, and the labels that an operator has set
+
+Below the table, workers are named by what they lack, such as Spark or memory
+limits. -o json has all labels, also those that Hearth sets.`,
 		Example: "  hearth workers --wide",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&wide, "wide", false, "also show memory details, resources, labels and drain status")
+	cmd.Flags().BoolVar(&wide, "wide", false, "add a table of addresses, machine sizes, resources and versions")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		r, err := c.Workers(ctx)
 		if err != nil {
@@ -50,39 +54,45 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 		cmdutil.WarnIfStale(s.Err, r.Staleness)
 		v := WorkersView{Version: api.ViewVersion, Staleness: r.Staleness, Workers: r.Workers}
 		return v, func(w io.Writer) error {
-			defer noteMissingLimits(w, v.Workers)
-			if wide {
-				return wideWorkersTable(w, v.Workers)
+			defer noteLacks(w, v.Workers)
+			if err := workersTable(w, v.Workers); err != nil || !wide {
+				return err
 			}
-			return workersTable(w, v.Workers)
+			_, _ = fmt.Fprintln(w)
+			return workerDetailsTable(w, v.Workers)
 		}, nil
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }
 
-// noteMissingLimits names the live workers that cannot contain a greedy job.
-func noteMissingLimits(w io.Writer, workers []api.WorkerView) {
+// noteLacks names the workers that lack something, and says what gives it to them.
+func noteLacks(w io.Writer, workers []api.WorkerView) {
 	const maxNames = 10
-	names := map[string][]string{} // by what they lack
-	for _, x := range workers {
-		var missing []string
-		limits := []string{model.CapabilityMemoryLimit, model.CapabilityCPUWeight, model.CapabilityProcessLimit}
-		for _, c := range limits {
-			if x.Labels[c] == "" {
-				missing = append(missing, strings.TrimPrefix(c, model.CapabilityPrefix))
+	names := map[attention.Lack][]string{}
+	for i := range workers {
+		// What has the same fix shares a note.
+		var merged []attention.Lack
+		for _, lack := range attention.Lacks(&workers[i]) {
+			if n := len(merged); n > 0 && merged[n-1].Fix == lack.Fix {
+				merged[n-1].What += ", no " + lack.What
+			} else {
+				merged = append(merged, lack)
 			}
 		}
-		if what := strings.Join(missing, ", "); what != "" && x.State == model.WorkerAlive {
-			names[what] = append(names[what], safetext.Line(workerName(x)))
+		for _, lack := range merged {
+			names[lack] = append(names[lack], safetext.Line(workerName(workers[i])))
 		}
 	}
-	for _, what := range slices.Sorted(maps.Keys(names)) {
-		list := names[what]
+	if len(names) > 0 {
+		_, _ = fmt.Fprintln(w)
+	}
+	byWhat := func(a, b attention.Lack) int { return cmp.Compare(a.What, b.What) }
+	for _, lack := range slices.SortedFunc(maps.Keys(names), byWhat) {
+		list := names[lack]
 		if len(list) > maxNames {
 			list = append(list[:maxNames], fmt.Sprintf("and %d more", len(list)-maxNames))
 		}
-		fmt.Fprintf(w, "\ncannot enforce %s: %s\n  %s\n",
-			what, strings.Join(list, ", "), model.Capabilities()[model.CapabilityMemoryLimit])
+		_, _ = fmt.Fprintf(w, "no %s: %s\n  %s\n", lack.What, strings.Join(list, ", "), lack.Fix)
 	}
 }
 
@@ -90,51 +100,77 @@ func noteMissingLimits(w io.Writer, workers []api.WorkerView) {
 func workerName(x api.WorkerView) string { return cmp.Or(x.Name, x.Hostname) }
 
 func workersTable(w io.Writer, workers []api.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "GRPC", "CORES", "MEMORY MIB", "EXECUTORS", "REASON")
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "CORES", "USED", "MEMORY", "USED", "SCRATCH",
+		"HOST CPU/MEM/DISK", "NOTE")
 	for _, x := range workers {
-		t.Row(x.ID, x.State, workerName(x), x.GRPCAddr,
-			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores), fmt.Sprintf("%d/%d", x.MemoryAllocatedMiB, x.MemoryMiB),
-			x.Executors, x.Reason)
+		host := ""
+		if load := attention.HostLoad(&x); load != [3]string{} {
+			host = cmdutil.OrDash(load[0]) + "/" + cmdutil.OrDash(load[1]) + "/" + cmdutil.OrDash(load[2])
+		}
+		notes := []string{x.Reason, attention.CannotMeasure(&x), strings.Join(attention.OwnLabels(&x), ",")}
+		notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+		t.Row(x.ID, x.State, workerName(x),
+			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores), usedCores(x.Used.Cores),
+			sizeText(x.MemoryAllocatedMiB)+"/"+sizeText(x.MemoryMiB), usedSize(x.Used.MemoryMiB),
+			usedSize(x.Used.DiskMiB), host, strings.Join(notes, "; "))
 	}
 	return t.Flush()
 }
 
-// wideWorkersTable prints the output of `hearth workers --wide`.
-func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "HOST", "CORES", "TOTAL MIB", "SYSTEM",
-		"OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
+// workerDetailsTable prints what `hearth workers --wide` adds.
+func workerDetailsTable(w io.Writer, workers []api.WorkerView) error {
+	t := cmdutil.NewTable(w, "WORKER", "GRPC", "MACHINE", "EXECUTORS", "RESOURCES", "SPARK", "VERSION", "DRAIN")
 	for _, x := range workers {
-		total, used := "", ""
+		var releases []string
+		for _, label := range slices.Sorted(maps.Keys(x.Labels)) {
+			if release, ok := model.SparkRelease(label); ok {
+				releases = append(releases, release)
+			}
+		}
+		machine, drain := "", ""
 		if x.MemoryTotalMiB > 0 {
-			total = strconv.FormatInt(x.MemoryTotalMiB, 10)
+			machine = fmt.Sprintf("%d cores, %s", x.CoresTotal, sizeText(x.MemoryTotalMiB))
 		}
-		if x.HostUsed.MemoryMiB != nil {
-			used = strconv.FormatInt(*x.HostUsed.MemoryMiB, 10)
-		}
-		reason := x.Reason
 		if x.Drain != nil {
-			reason = "drained " + formatDrain(*x.Drain)
+			drain = formatDrain(*x.Drain)
 		}
-		t.Row(x.ID, x.State, workerName(x), x.Hostname, fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores),
-			total, x.MemorySystemMiB, x.MemoryMiB, x.MemoryAllocatedMiB, used,
-			x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
+		t.Row(x.ID, x.GRPCAddr, machine, x.Executors, formatResources(x), strings.Join(releases, ","), x.Version, drain)
 	}
 	return t.Flush()
 }
 
-// formatResources formats custom resources as NAME=used/offered.
+// usedCores and usedSize return "" for a value that is not measured.
+func usedCores(cores *float64) string {
+	if cores == nil {
+		return ""
+	}
+	return strconv.FormatFloat(*cores, 'f', 1, 64)
+}
+
+func usedSize(mib *int64) string {
+	if mib == nil {
+		return ""
+	}
+	return sizeText(*mib)
+}
+
+// sizeText is like model.FormatMemory, but rounds to one decimal of the largest unit.
+func sizeText(mib int64) string {
+	size, unit := float64(mib), "m"
+	switch {
+	case mib >= 1<<20:
+		size, unit = size/(1<<20), "t"
+	case mib >= 1<<10:
+		size, unit = size/(1<<10), "g"
+	}
+	return strings.TrimSuffix(strconv.FormatFloat(size, 'f', 1, 64), ".0") + unit
+}
+
+// formatResources formats custom resources as NAME=allocated/offered.
 func formatResources(x api.WorkerView) string {
 	var words []string
 	for _, name := range slices.Sorted(maps.Keys(x.Resources)) {
 		words = append(words, fmt.Sprintf("%s=%d/%d", name, len(x.ResourcesAllocated[name]), len(x.Resources[name])))
-	}
-	return strings.Join(words, ",")
-}
-
-func formatLabelColumn(labels map[string]string) string {
-	var words []string
-	for _, name := range slices.Sorted(maps.Keys(labels)) {
-		words = append(words, name+"="+labels[name])
 	}
 	return strings.Join(words, ",")
 }

@@ -1,0 +1,42 @@
+//go:build linux
+
+package cli
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api/attention"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
+)
+
+func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		s.expect("status", cmdutil.ExitOK, "^ NO_WORKERS: no worker is registered")
+		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
+		c.Running(c.Submit(testcluster.Sleepers("calm", 1)), 1, 10*time.Second)
+		s.expect("status", cmdutil.ExitOK, "^nothing needs attention$")
+
+		driver := s.submitDriver(true, 1, 64, "fail", "3")
+		crashing, huge := testcluster.Sleepers("crashing", 1), testcluster.Sleepers("huge", 1)
+		crashing.Command.Argv, huge.Profile.MemoryMiB = []string{"brittle", "*", "2"}, 1<<20
+		service, blocked := c.Submit(crashing), c.Submit(huge)
+		time.Sleep(25 * time.Second)
+		s.expect("status", cmdutil.ExitOK,
+			`^ JOB_CRASHING `+string(driver)+` .*: \d+ failures, next restart in \d+s\n .*exit.* 3`,
+			`^ JOB_CRASHING `+string(service)+` .*: \d+ failures, .*\n .*exit.* 1`,
+			`^ JOB_BLOCKED `+string(blocked)+` .*\n .*largest worker`)
+		items := runJSON[operator.StatusView](s, "status").Attention
+		// Simulated workers send no samples.
+		items = slices.DeleteFunc(items, func(item attention.Item) bool { return item.Kind == attention.NotMeasured })
+		if len(items) != 3 || items[0].Kind != attention.JobCrashing || items[0].Failures < 3 {
+			t.Errorf("got %+v, want two crashing jobs with their failures, and a blocked one", items)
+		}
+	})
+}
