@@ -99,7 +99,8 @@ func checkKnownLoad(t *testing.T, run hearthCLI, hasCgroups bool) {
 		return v
 	}
 	asked := time.Now()
-	used := view().Used
+	running := view()
+	used := running.Used
 	answered := time.Now()
 	if used.Cores == nil || used.MemoryMiB == nil || used.DiskMiB == nil {
 		t.Fatalf("got %+v, want cores, memory and disk", used)
@@ -128,8 +129,11 @@ func checkKnownLoad(t *testing.T, run hearthCLI, hasCgroups bool) {
 		}
 		return ""
 	})
-	total := readCPULog(t, run, app).secondsUntil(math.Inf(1))
-	within("CPU seconds at the exit", float64(exited.CPUMs)/1000, total, total)
+	log := readCPULog(t, run, app)
+	total := log.secondsUntil(math.Inf(1))
+	// The processes cannot log the time that the kernel takes to free their memory. It is less than filling it took.
+	filling := log[running.Executors[0].PID][0].cpu
+	within("CPU seconds at the exit", float64(exited.CPUMs)/1000, total, total+filling)
 }
 
 func TestUsed_KnownLoad(t *testing.T) {
