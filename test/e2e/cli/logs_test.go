@@ -132,11 +132,11 @@ func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
 	dir := t.TempDir()
 
 	// The first attempt runs two executors and fails. The second stays, until the gate opens.
-	script := `echo needle of attempt $HEARTH_EXECUTOR_ID >&2
-		if [ $HEARTH_EXECUTOR_ID = 1 ]; then
+	script := `if [ ! -e tried ]; then
+			touch tried; echo needle of attempt 1 >&2
 			hearth submit --wait --completions 2 --memory 16m -- sh -c 'echo hay; echo Needle $HEARTH_EXECUTOR_ID'; exit 1
 		fi
-		until [ -e gate ]; do sleep 0.05; done; echo last needle >&2`
+		echo needle of attempt 2 >&2; until [ -e gate ]; do sleep 0.05; done; echo last needle >&2`
 	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--name", "etl", "--supervise", "--memory", "64m", "--chdir", dir,
 		"--", "sh", "-c", strings.ReplaceAll(script, "hearth", e2e.Binary)).WantCode(t, 0).Stdout)
 	c.AwaitAttempt(t, driver, 2)
@@ -182,8 +182,8 @@ func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
 func TestLogs_FindsEvictedAttemptOnItsWorker(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 1})
-	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--supervise", "--memory", "64m",
-		"--", "sh", "-c", `[ $HEARTH_EXECUTOR_ID = 2 ]`).WantCode(t, 0).Stdout)
+	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--supervise", "--memory", "64m", "--chdir", t.TempDir(),
+		"--", "sh", "-c", `[ -e tried ] || { touch tried; exit 1; }`).WantCode(t, 0).Stdout)
 	c.Run(t, "driver", "wait", driver).WantCode(t, 0)
 	evictAll(t, c)
 	c.Run(t, "logs", driver+"/1").WantCode(t, 0).WantStderr(t, api.LogHeaderStart)
