@@ -51,7 +51,7 @@ func TestPages_Footprint(t *testing.T) {
 	}
 	h := handlerOf(s)
 	wants(t, get(t, h, endedApp), "6 cores<small> 6 GiB, 3 executors", "1.5 min<small> used of 2.0 h allocated", "leaves out 1.0 h allocated",
-		"1.50 GiB·h<small> used of 8 GiB·h allocated", "700 MiB<small> used of 2 GiB allocated")
+		"1.50 GiB·h<small> used of 8 GiB·h allocated", "700 MiB<small> used by one process, of 2 GiB allocated")
 	wants(t, get(t, h, "/apps"), `<b>1.5 min</b>* <span class="dim">of 2.0 h<`, `<b>700 MiB</b> <span class="dim">of 2 GiB<`)
 }
 

@@ -32,7 +32,15 @@
   function beingRead(part) {
     const selection = getSelection();
     return [...part.querySelectorAll("[data-tail] pre")].some((pre) =>
-      !atEnd(pre) || (!selection.isCollapsed && selection.containsNode(pre, true)));
+      scrolledUp(pre) || (!selection.isCollapsed && selection.containsNode(pre, true)));
+  }
+
+  // Being away from the end is not enough, because a narrower window also moves the end out of view.
+  function scrolledUp(pre) { return !atEnd(pre) && pre.scrollTop < Number(pre.dataset.top); }
+
+  function scrollToEnd(pre) {
+    pre.scrollTop = pre.scrollHeight;
+    pre.dataset.top = pre.scrollTop;
   }
 
   function atEnd(pre) { return pre.scrollTop + pre.clientHeight >= pre.scrollHeight - 20; }
@@ -124,6 +132,9 @@
     const interval = 2000, afterError = 15000;
     const currentPart = () => document.querySelector('[data-live="log"]');
     currentPart().dataset.was = currentPart().outerHTML; // so that adopt keeps the text
+    addEventListener("resize", () => {
+      if (!beingRead(currentPart())) currentPart().querySelectorAll("pre").forEach(scrollToEnd);
+    });
     for (;;) {
       const part = currentPart(), paused = beingRead(part);
       let pause = interval;
@@ -159,7 +170,7 @@
       pre.textContent = text.replace(cutOffLine, "");
       stream.dataset.end = end;
       stream.hidden = text === "";
-      pre.scrollTop = pre.scrollHeight;
+      scrollToEnd(pre);
     }
     if ("exited" in stream.dataset) stream.dataset.done = "";
     const empty = part.querySelector("[data-empty]");
