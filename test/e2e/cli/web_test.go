@@ -169,17 +169,22 @@ func TestMetrics_MatchDocs(t *testing.T) {
 	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z0-9_]+)` \\| (\\w+) \\|").FindAllStringSubmatch(string(text), -1) {
 		documented[row[1]] = row[2]
 	}
+	both := regexp.MustCompile(`^hearth_(build|limit|rpc|tls)_`)
 	check := func(n *e2e.Node, worker bool) {
-		have := exportedMetrics(t, n)
+		// Series by host need the worker's registration, and those of real use need a sample.
+		var have map[string]string
+		e2e.Eventually(t, e2e.SettleWithin, n.Name+" exports all documented metrics", func() string {
+			have = exportedMetrics(t, n)
+			for name := range documented {
+				if own := strings.HasPrefix(name, "hearth_worker_"); (own == worker || both.MatchString(name)) && have[name] == "" {
+					return "it does not export " + name
+				}
+			}
+			return ""
+		})
 		for name, kind := range have {
 			if strings.HasPrefix(name, "hearth_") && documented[name] != kind {
 				t.Errorf("%s exports %s as %s; the docs have %q", n.Name, name, kind, documented[name])
-			}
-		}
-		both := regexp.MustCompile(`^hearth_(build|limit|rpc|tls)_`)
-		for name := range documented {
-			if own := strings.HasPrefix(name, "hearth_worker_"); (own == worker || both.MatchString(name)) && have[name] == "" {
-				t.Errorf("%s does not export %s", n.Name, name)
 			}
 		}
 		for _, name := range []string{"go_goroutines", "process_resident_memory_bytes", "process_cpu_seconds_total"} {
@@ -189,21 +194,7 @@ func TestMetrics_MatchDocs(t *testing.T) {
 		}
 	}
 	c.Run(t, "submit", "--service", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
-	e2e.Eventually(t, e2e.SettleWithin, "the worker has measured its process", func() string {
-		have := exportedMetrics(t, c.Workers[0])
-		if have["hearth_worker_process_used_cores"] == "" || have["hearth_worker_process_used_disk_bytes"] == "" {
-			return "it exports no CPU use or no disk use"
-		}
-		return ""
-	})
 	for _, m := range c.Masters {
-		// A standby applies the worker's registration later than the leader, and has no series by host until then.
-		e2e.Eventually(t, e2e.SettleWithin, m.Name+" exports the worker's host", func() string {
-			if exportedMetrics(t, m)["hearth_host_removable"] == "" {
-				return "it has no hearth_host_removable"
-			}
-			return ""
-		})
 		check(m, false)
 	}
 	check(c.Workers[0], true)
