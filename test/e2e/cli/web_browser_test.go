@@ -161,7 +161,7 @@ func TestWeb_Browser(t *testing.T) {
 func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	testtier.Long(t)
 	t.Setenv(e2e.SecureVariable, "1")
-	b, c, _, site := openSite(t, e2e.Size{Masters: 1, Workers: 2, Cores: 8})
+	b, c, _, site := openSite(t, e2e.Size{Masters: 1, Workers: 2, Cores: 12})
 	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
 	b.Open(t, site+"/", ".login")
 	b.LogIn(t, e2e.ReadToken(t, ann), ".own")
@@ -173,11 +173,11 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	shots(t, b, "first-new")
 
 	c.As(t, ann, "driver", "submit", "--name", "stream", "--supervise", "--memory", "64m", "--", "sh", "-c", "echo no such topic >&2; exit 3").WantCode(t, 0)
-	c.As(t, ann, "submit", "--name", "report", "--memory", "64m", "--", "sh", "-c", "echo no such table >&2; exit 2").WantCode(t, 0)
+	c.As(t, ann, "submit", "--detach", "--name", "report", "--memory", "64m", "--", "sh", "-c", "echo no such table >&2; exit 2").WantCode(t, 0)
 	for i := range 17 {
-		c.As(t, ann, "submit", "--name", fmt.Sprint("etl-", i), "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
+		c.As(t, ann, "submit", "--detach", "--name", fmt.Sprint("etl-", i), "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
 	}
-	c.As(t, ann, "submit", "--name", "huge", "--memory", "1t", "--", "true").WantCode(t, 0)
+	c.As(t, ann, "submit", "--detach", "--name", "huge", "--memory", "1t", "--", "true").WantCode(t, 0)
 	shows(".own", "largest worker")
 	c.Run(t, "settings", "set", "user.ann.max_cores=32").WantCode(t, 0)
 	shows(".own .attention", "no such topic")
