@@ -121,8 +121,8 @@ func TestFootprint_ReachesTheHistory(t *testing.T) {
 	exit(driver.Owner(), 1, 9, 80)
 
 	for id, want := range map[model.AppID]model.Footprint{
-		app:            {PeakExecutors: 2, PeakCores: 2, PeakMemoryMiB: 1024, CPUMs: 750, MaxRSSMiB: 300},
-		driver.Owner(): {PeakCores: 1, PeakMemoryMiB: 512, CPUMs: 9, MaxRSSMiB: 80},
+		app:            {PeakExecutors: 2, PeakCores: 2, PeakMemoryMiB: 1024, CPUMs: 750, MaxRSSMiB: 300, MaxRSSAllocatedMiB: 512},
+		driver.Owner(): {PeakCores: 1, PeakMemoryMiB: 512, CPUMs: 9, MaxRSSMiB: 80, MaxRSSAllocatedMiB: 512},
 	} {
 		if rec, _ := w.v().HistoryRecord(id); rec.Footprint != want {
 			t.Errorf("%s: got %+v, want %+v", id, rec.Footprint, want)

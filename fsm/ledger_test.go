@@ -3,11 +3,13 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
 const startDay = startWall / DayMs
@@ -108,4 +110,118 @@ func TestLedger_FoldsExcessTenants(t *testing.T) {
 	if all := tx.ledger.collect(nil); len(all) != maxLedgerTenants+1 || *all[0] != other || *all[1] != usedBy("u0", startDay, 20) {
 		t.Errorf("got %d records, starting with %+v and %+v", len(all), *all[0], *all[1])
 	}
+}
+
+// measured returns the exit report of a process that has used something.
+func measured(rep *replogv1.ExecutorReport, cpuMs, usedMemoryMiBMs int64) *replogv1.ExecutorReport {
+	rep.CpuMs, rep.MaxRssMib, rep.UsedMemoryMibMs = cpuMs, 100, usedMemoryMiBMs
+	return rep
+}
+
+func TestLedger_SpreadsUseOverDays(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod").withWorkers(1, 8)
+	w.after(DayMs - (startWall+w.tick)%DayMs - 100)
+	app := w.must(regApp(jobSpecOf(1, 1))).App
+	id := w.placed(app, "w1", 1)
+	w.after(300)
+	want := []model.UsageRecord{usedBy("ann", startDay, 100), usedBy("ann", startDay+1, 200)}
+	for i, used := range [][2]int64{{33, 10_000}, {67, 20_000}} { // rounding loses nothing
+		r := &want[i]
+		r.MeasuredCoreMs, r.MeasuredMemoryMiBMs, r.CPUMs, r.UsedMemoryMiBMs = r.CoreMs, r.MemoryMiBMs, used[0], used[1]
+	}
+	check := func(when string) {
+		t.Helper()
+		for skipped := range want {
+			var got []model.UsageRecord
+			soFar := func(*model.Executor) (int64, int64) { return 100, 30_000 }
+			w.v().Ledger(startDay+int64(skipped), w.tick, startWall+w.tick, soFar, func(r model.UsageRecord) { got = append(got, r) })
+			if diff := cmp.Diff(want[skipped:], got); diff != "" {
+				t.Errorf("%s (-want +got):\n%s", when, diff)
+			}
+		}
+	}
+	check("while running")
+	w.report1("w1", measured(ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0), 100, 30_000))
+	check("after the exit")
+	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
+		t.Fatal(err)
+	}
+	check("after a restore")
+}
+
+// The ledger and the footprint count a process once, however it terminates.
+func TestLedger_CountsEveryKindOfExit(t *testing.T) {
+	t.Parallel()
+	const ms, cpuMs, usedMiBMs = 1000, 250, 100_000
+	whole := model.UsageSums{
+		CoreMs: ms, MemoryMiBMs: 512 * ms, MeasuredCoreMs: ms, MeasuredMemoryMiBMs: 512 * ms, CPUMs: cpuMs, UsedMemoryMiBMs: usedMiBMs,
+	}
+	unknown := model.UsageSums{CoreMs: ms, MemoryMiBMs: 512 * ms}
+	onlyCPU := model.UsageSums{CoreMs: ms, MemoryMiBMs: 512 * ms, MeasuredCoreMs: ms}
+	type exit = *replogv1.ExecutorReport
+	for name, tc := range map[string]struct {
+		end  func(w *world, app model.AppID, killed exit)
+		want model.UsageSums
+	}{
+		"killed": {func(w *world, app model.AppID, killed exit) {
+			w.must(killExecs(app, 0))
+			w.report1("w1", killed)
+		}, whole},
+		"after its application": {func(w *world, app model.AppID, killed exit) {
+			w.must(killApp(app))
+			w.report1("w1", killed)
+		}, whole},
+		"out of memory": {func(w *world, app model.AppID, _ exit) {
+			w.report1("w1", measured(ended(app, 0, model.ExecutorFailed, model.CauseApp, -1, 9), cpuMs, usedMiBMs))
+		}, whole},
+		"stopped by its worker": {func(w *world, app model.AppID, _ exit) {
+			w.report1("w1", measured(ended(app, 0, model.ExecutorLost, model.CauseInfra, -1, 15), cpuMs, usedMiBMs))
+		}, whole},
+		"in an inventory, and repeated": {func(w *world, _ model.AppID, killed exit) {
+			w.must(regWorker("w1", 1, 8, killed))
+			w.report1("w1", killed)
+		}, whole},
+		"in the inventory of a restarted worker": {func(w *world, _ model.AppID, killed exit) { w.must(regWorker("w1", 2, 8, killed)) }, whole},
+		"missing from an inventory":              {func(w *world, _ model.AppID, _ exit) { w.must(regWorker("w1", 2, 8)) }, unknown},
+		"reported after it was lost": {func(w *world, _ model.AppID, killed exit) {
+			w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
+			w.must(regWorker("w1", 2, 8, killed))
+		}, unknown},
+		"not measured": {func(w *world, app model.AppID, _ exit) {
+			w.report1("w1", ended(app, 0, model.ExecutorExited, model.CauseClean, 0, 0))
+		}, unknown},
+		"idle, and without samples": {func(w *world, _ model.AppID, killed exit) { w.report1("w1", measured(killed, 0, 0)) }, onlyCPU},
+		"negative":                  {func(w *world, _ model.AppID, killed exit) { w.report1("w1", measured(killed, -7, math.MinInt64)) }, onlyCPU},
+	} {
+		w := newCluster(t, "prod").withWorkers(1, 8)
+		app := w.must(regApp(jobSpecOf(1, 1))).App
+		id := w.placed(app, "w1", 1)
+		tc.end(w.after(ms), app, measured(ended(app, id, model.ExecutorKilled, model.CauseKill, -1, 15), cpuMs, usedMiBMs))
+		if got := w.ledger(0); len(got) != 1 || got[0].UsageSums != tc.want {
+			t.Errorf("%s: got ledger %+v, want %+v", name, got, tc.want)
+		}
+		if !w.app(app).State.Terminal() {
+			w.must(killApp(app))
+		}
+		if rec, _ := w.v().HistoryRecord(app); rec.Footprint.Sums(rec.CoreMs, rec.MemoryMiBMs) != tc.want {
+			t.Errorf("%s: got footprint %+v, want %+v", name, rec.Footprint, tc.want)
+		}
+	}
+}
+
+func TestLedger_HugeReportsDoNotOverflow(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod").withWorkers(1, 8)
+	app := w.must(regApp(jobSpecOf(1, 3))).App
+	for _, ms := range []int64{10, 10, 2 * DayMs} {
+		rep := measured(ended(app, w.placed(app, "w1", 1), model.ExecutorExited, model.CauseClean, 0, 0), math.MaxInt64, math.MaxInt64)
+		rep.MaxRssMib = math.MaxInt64
+		w.after(ms).report1("w1", rep)
+	}
+	day, f := w.ledger(0)[0], w.app(app).Footprint
+	if min(day.CPUMs, day.UsedMemoryMiBMs, f.CPUMs, f.UsedMemoryMiBMs) != math.MaxInt64 || f.MaxRSSMiB != model.MaxMemoryMiB {
+		t.Errorf("got %+v and %+v, want every value at its limit", day, f)
+	}
+	w.snapshot()
 }
