@@ -7,6 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/scheduler/preempt"
@@ -69,6 +70,13 @@ func (vs *Views) explainer(v *fsm.View, who api.Reader) *explain.Explainer {
 	opt := explain.Options{NoLeader: leader == "", WorkerBlocked: vs.Leader.BlockedWorkers(), Reader: who}
 	if vs.Yield != nil {
 		opt.Yield = sync.OnceValue(func() *preempt.Yield { return vs.Yield(v) })
+	}
+	sums := vs.Stats.Sums()
+	opt.UsedMemoryMiB = func(e *model.Executor) int64 {
+		if sample, ok := sums.Process(e); ok {
+			return sample.Used.MemoryMiB
+		}
+		return model.Unmeasured
 	}
 	return explain.New(v.At(max(v.Tick(), vs.Node.ClusterTick())), opt)
 }

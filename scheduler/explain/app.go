@@ -71,7 +71,8 @@ func (x *Explainer) app(a *model.App) api.Why {
 	stopped.Stopping = 0
 	out.Wanted, out.Live = totals(&stopped)
 	if a.State.Terminal() {
-		out = finish(out, slices.Concat(x.strandedOutput(a), x.appFailures(a), appBorrowedMemory(a), x.idleCores(a.ID)))
+		remarks := slices.Concat(x.strandedOutput(a), x.appFailures(a), x.appBorrowedMemory(a), x.idleCores(a.ID))
+		out = finish(out, remarks)
 		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(api.AppOwner(a), a.Reason), "terminated"))
 		return out
 	}
@@ -110,9 +111,9 @@ func (x *Explainer) app(a *model.App) api.Why {
 	if out.Waiting {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
 	} else if a.Spec.Kind == model.KindSpark {
-		reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a), appBorrowedMemory(a))
+		reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
 	}
-	return finish(out, reasons)
+	return finish(out, append(reasons, x.appBorrowedMemory(a)...))
 }
 
 // stoppingSingletons explains why a singleton's replacements have to wait.
@@ -180,6 +181,9 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 		}
 		r.Text = model.TrimReason(r.Text)
 		out.Reasons = append(out.Reasons, *r)
+	}
+	if out.Waiting { // the summary then says only what the job waits for
+		reasons = slices.DeleteFunc(reasons, func(r api.WhyReason) bool { return r.Code == api.WhyBorrowedMemory })
 	}
 	out.Never = out.Waiting && anyWithNever(reasons, true) && !slices.ContainsFunc(reasons, func(r api.WhyReason) bool {
 		return !r.Never && r.Code != api.WhyBorrowing

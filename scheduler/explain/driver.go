@@ -92,7 +92,7 @@ func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
 	if !hasApps {
 		out.Wanted, out.Live, others = 1, 1, x.oversizedExecutors(d)
 	}
-	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others))
+	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others, x.driverBorrowedMemory(d)))
 }
 
 // crashes names the latest failure of a supervised driver that keeps failing.

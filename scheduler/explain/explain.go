@@ -45,6 +45,8 @@ type Options struct {
 	WorkerBlocked func(model.WorkerID) bool
 	// Yield, if set, returns the idle processes, or nil if there are none. It should cache its result.
 	Yield func() *preempt.Yield
+	// UsedMemoryMiB, if set, returns the memory that an unfinished process uses now, or model.Unmeasured.
+	UsedMemoryMiB func(*model.Executor) int64
 }
 
 // Explainer produces explanations for one view. It caches intermediate results, so explaining a

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,5 +44,60 @@ func TestOutcome_DriverBorrowedMemory(t *testing.T) {
 	d.State, d.Spec.Spark, d.Footprint.MaxBorrowedMiB = model.DriverFinished, true, 600
 	if got := join(New(s, Options{}).Driver(d).Reasons); !strings.Contains(got, "spark.driver.memory=2g") {
 		t.Errorf("got %q, want the driver's setting", got)
+	}
+}
+
+func TestExplain_MemoryOfRunningProcesses(t *testing.T) {
+	for name, tc := range map[string]struct {
+		kind      model.Kind
+		usedMiB   int64
+		executors int // of which two run
+		want      string
+	}{
+		"batch job": {model.KindJob, 806, 2, "executor 1 uses 806 MiB of memory, which is 550 MiB beyond its allocation of 256 MiB, " +
+			"and would be killed if its host ran short; --memory 1g would guarantee it"},
+		"service":      {model.KindService, 806, 2, "--memory 1g"},
+		"tasks":        {model.KindTasks, 806, 2, "--memory 1g"},
+		"Spark":        {model.KindSpark, 806, 2, "spark.executor.memory=1g"},
+		"waiting":      {model.KindService, 806, 3, "--memory 1g"},
+		"a little":     {model.KindJob, 300, 2, ""},
+		"not measured": {model.KindJob, model.Unmeasured, 2, ""},
+	} {
+		s := newState()
+		s.worker("w1", 2, 8192, 0)
+		s.sparkDriver("driver-1", "w1")
+		a := s.app("app-1", tc.executors, 1, 256)
+		a.Spec.Kind, a.Spec.Driver, a.Spec.Completions = tc.kind, "driver-1", tc.executors
+		s.run(a, "w1", 1, model.ExecutorRunning)
+		greedy := s.run(a, "w1", 1, model.ExecutorRunning)
+		x := New(s, Options{UsedMemoryMiB: func(e *model.Executor) int64 {
+			if e == greedy {
+				return tc.usedMiB
+			}
+			return 200
+		}})
+		for _, why := range []api.Why{x.App(a), x.Driver(s.drivers[0])} {
+			got := join(slices.DeleteFunc(why.Reasons, func(r api.WhyReason) bool { return r.Code != api.WhyBorrowedMemory }))
+			if !strings.Contains(got, tc.want) || (tc.want == "") != (got == "") {
+				t.Errorf("%s: %s: got %q, want %q", name, why.ID, got, tc.want)
+			}
+			if why.Waiting && strings.Contains(why.Text, "beyond") {
+				t.Errorf("%s: %s: got summary %q, want only what it waits for", name, why.ID, why.Text)
+			}
+		}
+	}
+}
+
+func TestExplain_MemoryOfARunningDriver(t *testing.T) {
+	s := newState()
+	s.worker("w1", 2, 8192, 0)
+	s.sparkDriver("driver-1", "w1")
+	x := New(s, Options{UsedMemoryMiB: func(*model.Executor) int64 { return 900 }})
+	if got := x.Driver(s.drivers[0]).Text; !strings.Contains(got, "the driver uses 900 MiB") || !strings.Contains(got, "spark.driver.memory=1g") {
+		t.Errorf("got %q, want the driver's memory and its setting", got)
+	}
+	s.drivers[0].HistoryOf = "app-1"
+	if got := x.Driver(s.drivers[0]).Text; strings.Contains(got, "beyond") {
+		t.Errorf("got %q for a History Server, want no advice", got)
 	}
 }

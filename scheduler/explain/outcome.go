@@ -31,13 +31,13 @@ func (x *Explainer) attemptOutcome(d *model.Driver, apps []*model.App) (out []ap
 		return x.failures(d.Reason, attemptOf(d, d.Attempt), apps...)
 	}
 	for _, a := range apps {
-		out = slices.Concat(out, appBorrowedMemory(a), x.idleCores(a.ID))
+		out = slices.Concat(out, x.appBorrowedMemory(a), x.idleCores(a.ID))
 	}
 	// The history's only link from a driver to an application.
 	if rec, ok := x.v.HistoryRecord(d.EventLogApp); ok && len(apps) == 0 {
-		out = slices.Concat(appBorrowedMemory(rec.AsApp()), x.idleCores(rec.ID))
+		out = slices.Concat(x.appBorrowedMemory(rec.AsApp()), x.idleCores(rec.ID))
 	}
-	return slices.Concat(out, driverBorrowedMemory(d), x.idleCores(d.ID.Owner()))
+	return slices.Concat(out, x.driverBorrowedMemory(d), x.idleCores(d.ID.Owner()))
 }
 
 // earlierFailure locates the first failure of a supervised driver, unless that ended its last attempt.
@@ -174,11 +174,8 @@ func (x *Explainer) idleCores(id model.AppID) []api.WhyReason {
 		return nil
 	}
 	used := rec.Footprint
-	// The CPU time of a lost process is unknown. The history does not say how a driver's earlier attempts ended.
-	lostProcess := rec.FinishedCount[model.CauseInfra] > 0 || rec.Last.Cause == model.CauseInfra
-	relaunchedDriver := rec.Kind == model.KindDriver && rec.Last.ID > 1
-	unknown := used.MaxRSSMiB == 0 || lostProcess || relaunchedDriver
-	if unknown || used.PeakCores < 2 || rec.CoreMs < minIdleCoreMs || 2*used.CPUMs >= rec.CoreMs {
+	coreMs := used.MeasuredCoreMs // without lost processes, whose CPU time is unknown
+	if used.PeakCores < 2 || coreMs < minIdleCoreMs || used.CPUMs >= coreMs/2 {
 		return nil
 	}
 	who, remedy := "its executors", "lower --cores"
@@ -197,7 +194,7 @@ func (x *Explainer) idleCores(id model.AppID) []api.WhyReason {
 		remedy = "do more of the work concurrently in each process"
 	}
 	text := fmt.Sprintf("%s left %d %% of up to %d cores idle (%d CPU seconds in %d core-seconds); %s",
-		who, 100*(rec.CoreMs-used.CPUMs)/rec.CoreMs, used.PeakCores, used.CPUMs/1000, rec.CoreMs/1000, remedy)
+		who, 100*(coreMs-used.CPUMs)/coreMs, used.PeakCores, used.CPUMs/1000, coreMs/1000, remedy)
 	return []api.WhyReason{{
 		Code: api.WhyIdleCores, Resource: api.ResourceCores, Have: int64(used.PeakCores), Text: text,
 	}}

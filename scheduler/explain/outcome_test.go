@@ -121,7 +121,7 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 func idleRecord() *model.HistoryRecord {
 	return &model.HistoryRecord{
 		ID: "app-1", Driver: "driver-1", Kind: model.KindSpark, State: string(model.AppFinished), Last: &model.Executor{}, CoreMs: 800_000,
-		Footprint: model.Footprint{PeakCores: 8, CPUMs: 80_000, MaxRSSMiB: 100},
+		Footprint: model.Footprint{PeakCores: 8, CPUMs: 80_000, MeasuredCoreMs: 800_000},
 	}
 }
 
@@ -134,10 +134,11 @@ func TestOutcome_IdleCores(t *testing.T) {
 		"one executor": {func(r *model.HistoryRecord) { r.Footprint.PeakExecutors = 1 }, "lower spark.executor.cores"},
 		"job":          {func(r *model.HistoryRecord) { r.Kind = model.KindJob }, "lower --cores"},
 		"half used":    {func(r *model.HistoryRecord) { r.Footprint.CPUMs = 400_000 }, ""},
-		"short":        {func(r *model.HistoryRecord) { r.CoreMs, r.Footprint.CPUMs = 59_000, 1 }, ""},
+		"short":        {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs, r.Footprint.CPUMs = 59_000, 1 }, ""},
 		"one core":     {func(r *model.HistoryRecord) { r.Footprint.PeakCores = 1 }, ""},
-		"not measured": {func(r *model.HistoryRecord) { r.Footprint.MaxRSSMiB = 0 }, ""},
-		"lost process": {func(r *model.HistoryRecord) { r.FinishedCount = map[model.Cause]int{model.CauseInfra: 1} }, ""},
+		"not measured": {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs, r.Footprint.CPUMs = 0, 0 }, ""},
+		"lost process": {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs = 100_000 }, ""},
+		"lost, idle":   {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs = 400_000 }, "left 80 %"},
 		"failed":       {func(r *model.HistoryRecord) { r.State = string(model.AppFailed) }, ""},
 	} {
 		s := newState()

@@ -64,7 +64,7 @@ For work that has run, it names the cause of a failure and the setting to change
   CRASHING            a supervised driver runs again, but keeps failing
   TASK_FAILED         a Spark executor in which a task failed, and its host
   STRANDED_OUTPUT     a Spark executor wrote output that its driver cannot see
-  BORROWED_MEMORY     a process used idle memory beyond its allocation
+  BORROWED_MEMORY     a process uses or has used memory beyond its allocation
   IDLE_CORES          it finished, but left most of its cores idle`,
 		Example: "  hearth why app-20261130061500-0003\n  hearth why app-20261130061500-0003 -o json",
 		Args:    cobra.ExactArgs(1),
