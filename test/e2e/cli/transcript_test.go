@@ -194,6 +194,7 @@ func newMask(t *testing.T) []masking {
 		{`(WORKER \(\S+\)\s+\d+\s+)\d+\b`, "${1}PID"},
 		{`[\d.]+ (core|GiB)-seconds`, "N $1-seconds"},
 		{`[\d.]+ seconds, \d+%`, "N seconds, N%"},
+		{`mean memory \d+ (.*) \d+ MiB`, "mean memory N $1 N MiB"},
 		{`peak memory \d+`, "peak memory N"},
 		{`\b\d+(\.\d+)?(µs|ms|s)\b`, "DURATION"},
 		{`(?m)\b` + regexp.QuoteMeta(host) + `\b`, "HOST"},

@@ -110,8 +110,8 @@ func appTable(w io.Writer, v api.AppView) error {
 		_, _ = fmt.Fprintf(w, "exit code   %s\n", model.FormatExitCode(v.ExitCode))
 	}
 	accounting{
-		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
-		processes: v.Executors, lost: v.EndedExecutors[model.CauseInfra] > 0, evicted: v.Evicted,
+		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs,
+		startedAt: v.StartedAt, endedAt: v.EndedAt, processes: v.Executors, evicted: v.Evicted,
 	}.print(w)
 	_, _ = fmt.Fprintln(w)
 	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")

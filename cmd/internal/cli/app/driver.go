@@ -139,8 +139,8 @@ func driverTable(w io.Writer, v api.DriverView) error {
 		_, _ = fmt.Fprintf(w, "exit code   %d\n", v.ExitCode)
 	}
 	accounting{
-		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
-		processes: v.Attempts, evicted: v.Evicted,
+		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs,
+		startedAt: v.StartedAt, endedAt: v.EndedAt, processes: v.Attempts, evicted: v.Evicted,
 	}.print(w)
 	for _, a := range v.Apps {
 		_, _ = fmt.Fprintf(w, "application %s\n", a)

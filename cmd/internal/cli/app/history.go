@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -138,9 +139,8 @@ func seconds(milli int64) string { return fmt.Sprintf("%.1f", float64(milli)/100
 type accounting struct {
 	api.FootprintView
 	coreMs, memoryMiBMs int64
-	memoryMiB           int64 // allocated to one process
+	startedAt, endedAt  string
 	processes           []api.ExecutorView
-	lost                bool // a process was lost, perhaps one that is no longer listed
 	evicted             bool // the record has left the live state for the history
 }
 
@@ -162,24 +162,39 @@ func (a accounting) print(w io.Writer) {
 }
 
 func (a accounting) printMeasured(w io.Writer) {
-	partial := a.lost
-	allocatedMiB := a.memoryMiB
-	for _, e := range a.processes {
-		unmeasured := e.PID > 0 && e.MaxRSSMiB == 0
-		if unmeasured || !e.Terminal {
-			partial = true
-		}
-		if e.MaxRSSMiB == a.MaxRSSMiB {
-			allocatedMiB = e.MemoryMiB // resource profiles differ in size
-		}
+	cores, gib := a.Hours(a.coreMs, a.memoryMiBMs)
+	cpu, memory := "not measured", "not measured"
+	if cores.UsedPercent != nil {
+		cpu = fmt.Sprintf("%s seconds, %.0f%% of the allocated core-seconds%s",
+			seconds(a.CPUMs), *cores.UsedPercent, unmeasuredNote(cores))
 	}
-	cpu := fmt.Sprintf("%s seconds, %d%% of the allocated core-seconds",
-		seconds(a.CPUMs), (100*a.CPUMs+a.coreMs/2)/a.coreMs)
-	if partial {
-		cpu = fmt.Sprintf("at least %s seconds; processes that were lost or still run may be missing", seconds(a.CPUMs))
+	if slices.ContainsFunc(a.processes, func(e api.ExecutorView) bool { return !e.Terminal }) {
+		cpu = fmt.Sprintf("at least %s seconds; processes that still run are missing", seconds(a.CPUMs))
 	}
-	_, _ = fmt.Fprintf(w, "CPU time    %s\npeak memory %d MiB in the largest process, which was allocated %d MiB\n",
-		cpu, a.MaxRSSMiB, allocatedMiB)
+	if gib.UsedPercent != nil {
+		percent, allocatedMiB := *gib.UsedPercent, a.meanAllocatedMiB()
+		memory = fmt.Sprintf("%.0f MiB in all processes, which were allocated %.0f MiB%s",
+			allocatedMiB*percent/100, allocatedMiB, unmeasuredNote(gib))
+	}
+	_, _ = fmt.Fprintf(w, "CPU time    %s\nmean memory %s\n", cpu, memory)
+	_, _ = fmt.Fprintf(w, "peak memory %d MiB in the largest process, which was allocated %d MiB\n",
+		a.MaxRSSMiB, a.MaxRSSAllocatedMiB)
+}
+
+// meanAllocatedMiB averages the allocation from the first placement to the termination.
+func (a accounting) meanAllocatedMiB() float64 {
+	started, _ := time.Parse(time.RFC3339, a.startedAt) // both are set if anything was allocated
+	ended, _ := time.Parse(time.RFC3339, a.endedAt)
+	// Processes may exit after the termination, and the times are rounded.
+	return float64(min(a.PeakMemoryMiB, a.memoryMiBMs/max(1, ended.Sub(started).Milliseconds())))
+}
+
+// unmeasuredNote says how much of the allocation a figure leaves out, unless that rounds to nothing.
+func unmeasuredNote(h api.UsageHours) string {
+	if 200*h.Unmeasured <= h.Allocated {
+		return ""
+	}
+	return fmt.Sprintf(" (%.0f%% of the allocation was not measured, and is left out)", 100*h.Unmeasured/h.Allocated)
 }
 
 func count(n int, noun string) string {
