@@ -36,7 +36,8 @@ func (c *Client) Queues(ctx context.Context) (api.QueuesView, error) {
 	})
 }
 
-// Usage sums past and current allocations.
+// Usage sums what past and current processes were allocated and what they used. With req.ByJob, it lists the jobs
+// that waste the most.
 func (c *Client) Usage(ctx context.Context, req api.UsageRequest) (api.UsageView, error) {
 	return read(ctx, c, "read usage", func(ctx context.Context, m rpc.MasterClient) (api.UsageView, error) {
 		return m.Usage(ctx, req)

@@ -34,7 +34,7 @@ type Source interface {
 	Explainer(who api.Reader) func(model.AppID) api.Why
 	// Waiting lists waiting jobs in scheduling order.
 	Waiting(who api.Reader) api.WaitingView
-	// UsageReport sums past and current allocations.
+	// UsageReport sums what past and current processes were allocated and what they used.
 	UsageReport(req api.UsageRequest) (api.UsageView, error)
 	// History lists one page of terminated applications and drivers.
 	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)

@@ -1,6 +1,7 @@
 package teststate
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -40,6 +41,8 @@ type State struct {
 	*fsm.FSM
 	// Unverified makes Owner send the following commands without a credential.
 	Unverified bool
+	// Sender, if set, sends the following commands instead of Owner.
+	Sender string
 
 	t testing.TB
 }
@@ -66,7 +69,7 @@ func (s *State) Commit(cmd *replogv1.Command) fsm.Result {
 	cmd.Wall = 1_800_000_000_000 + cmd.GetTick()
 	cmd.Proposer = "test"
 	cmd.RequestId = fmt.Sprintf("request-%d", index)
-	cmd.Principal = Owner
+	cmd.Principal = cmp.Or(s.Sender, Owner)
 	if !s.Unverified {
 		cmd.Credential = model.CredentialCertificate
 	}

@@ -28,9 +28,12 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 		s.want("wait "+id, 0)
 
 		date := func(daysAgo int) string { return time.Now().UTC().AddDate(0, 0, -daysAgo).Format(time.DateOnly) }
-		s.want("usage", 0, "since "+date(30)+"T00:00:00Z", "ann    0.02        0.04", "TOTAL  0.03        0.05")
-		s.want("usage --by queue --since 1000d", 0, "since "+date(model.UsageRetentionDays-1), "default  0.03        0.05")
-		s.want("usage --by user,day --since 1h -o csv", 0, "day,user,core_hours,gib_hours\n", date(0)+`,"'=1,2",0.0`)
+		s.want("usage", 0, "since "+date(30)+"T00:00:00Z", "ann    0.02        -     0.04       -     100%", "TOTAL  0.03")
+		s.want("usage --by queue --since 1000d", 0, "since "+date(model.UsageRetentionDays-1), "default  0.03")
+		s.want("usage --by job --user ann", 0, "Top 1 of 1 job by waste", "The history starts at", id)
+		s.want("usage --by job -o csv", 0, "id,name,user,state,core_hours_allocated,", id+",job,ann,FINISHED,0.02")
+		s.want("usage --by job,day", cmdutil.ExitUsage, "group by job alone")
+		s.want("usage --by user,day --since 1h -o csv", 0, "day,user,core_hours_allocated,core_hours_used,", date(0)+`,"'=1,2",0.0`)
 		for _, bad := range []string{"--by host", "--since -1d", "--since 1y", "-o xml"} {
 			s.want("usage "+bad, cmdutil.ExitUsage, "must be")
 		}
@@ -39,6 +42,9 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 		}
 		if body := s.httpGet(m, "/v1/usage?by=queue&since="+date(2)); !strings.Contains(body, `"default"`) || !strings.Contains(body, date(2)) {
 			t.Errorf("/v1/usage lacks the queue or the date:\n%s", body)
+		}
+		if body := s.httpGet(m, "/v1/usage?by=job&user=ann"); !strings.Contains(body, id) || strings.Contains(body, "service") {
+			t.Errorf("/v1/usage does not list just ann's job:\n%s", body)
 		}
 
 		s.want("app "+id, 0, "peak size   1 executor, 2 cores, 4096 MiB")
