@@ -100,7 +100,7 @@ func TestLedger_FoldsExcessTenants(t *testing.T) {
 	tx.tick, tx.wall = 10, startWall
 	for i := range maxLedgerTenants + 4 { // the first user comes back when the day is full
 		who := model.Tenant{Queue: model.QueueDefault, User: fmt.Sprint("u", i%(maxLedgerTenants+3))}
-		tx.recordUsage(who, &model.Executor{Cores: 1, MemoryMiB: 512, PlacedWall: startWall})
+		tx.recordUsage(who, &model.Executor{Cores: 1, MemoryMiB: 512, PlacedWall: startWall, StateTick: tx.tick})
 	}
 	if err := tx.commit().checkInvariants(); err != nil {
 		t.Fatal(err)
