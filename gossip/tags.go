@@ -40,7 +40,6 @@ const (
 	keyExpect       = "b"
 	keyBootstrapped = "d"
 	keyVersion      = "v"
-	keyMemoryUsed   = "m"
 	keyDiskFull     = "k"
 	keyName         = "l"
 	keySecretsKey   = "y"
@@ -74,8 +73,6 @@ type Tags struct {
 	Version string
 	// Name is a master's name, or empty.
 	Name string
-	// MemoryUsedMiB is the memory used by all processes on a worker's host, or 0 if unknown.
-	MemoryUsedMiB uint64
 	// DiskFull says that a master is out of service because its disk is full.
 	DiskFull bool
 	// SecretsKeyID identifies the key with which a master encrypts secrets. It is empty if there is none.
@@ -119,7 +116,6 @@ func encodeTags(t Tags) (map[string]string, error) {
 	if t.Name != "" { // put would drop the name "0"
 		tags[keyName] = t.Name
 	}
-	put(keyMemoryUsed, strconv.FormatUint(t.MemoryUsedMiB, 10))
 	size := tagMapOverhead
 	for key, value := range tags {
 		size += len(key) + len(value) + tagPairOverhead
@@ -158,7 +154,6 @@ func decodeTags(id string, tags map[string]string) (Tags, error) {
 		{keyEpochID, 16, &t.Cluster.EpochID},
 		{keyIncarnation, 10, &t.Incarnation},
 		{keyExpect, 10, &expect},
-		{keyMemoryUsed, 10, &t.MemoryUsedMiB},
 	}
 	for _, n := range numbers {
 		text, ok := tags[n.key]
@@ -214,9 +209,6 @@ func (t Tags) check() error {
 	}
 	if t.BootstrapExpect < 0 || t.BootstrapExpect > MaxBootstrapExpect {
 		return fmt.Errorf("bootstrap expect %d: want 0 to %d", t.BootstrapExpect, MaxBootstrapExpect)
-	}
-	if t.MemoryUsedMiB > model.MaxMemoryMiB {
-		return fmt.Errorf("%d MiB in use: limit %d", t.MemoryUsedMiB, int64(model.MaxMemoryMiB))
 	}
 	for _, a := range []struct{ name, addr string }{
 		{"gRPC address", t.GRPCAddr},

@@ -71,7 +71,7 @@ func startMetered(p *simPool, n int) *traffic {
 	for i, host := range simNames(n) {
 		id := fmt.Sprintf("worker-20260101000000-%08x", i)
 		cfg := worker(id, model.ClusterIdentity{ID: "cluster-20260101000000-0123abcd", Epoch: 1, EpochID: 1 << 63}, p.seeds...)
-		cfg.Tags.GRPCAddr, cfg.Tags.HTTPAddr, cfg.Tags.MemoryUsedMiB = "10.100.100.100:7073", "10.100.100.100:8081", 200_000
+		cfg.Tags.GRPCAddr, cfg.Tags.HTTPAddr = "10.100.100.100:7073", "10.100.100.100:8081"
 		cfg.BindHost, cfg.BindPort, cfg.Keys = "", simPort, [][]byte{testKey(1)}
 		cfg.Transport = meteredTransport{p.net.Host(host), sum, p.seeds[0]}
 		cfg.Rand.Seed(int64(i))
