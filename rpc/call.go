@@ -47,6 +47,15 @@ func withCall(ctx context.Context, c *Conn, call CallInfo) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, kv...)
 }
 
+// withPrincipal declares the client's user in a read that resolves the name of a job. Without authentication, the
+// master has no other way to know whose job is meant.
+func withPrincipal(ctx context.Context, c *Conn) context.Context {
+	if c.principal == "" {
+		return ctx
+	}
+	return metadata.AppendToOutgoingContext(ctx, auth.HeaderPrincipal, auth.HeaderValue(c.principal))
+}
+
 // callInfo builds a CallInfo from the incoming metadata and the authenticated caller.
 func callInfo(ctx context.Context) CallInfo {
 	caller := auth.CallerOf(ctx)

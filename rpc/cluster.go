@@ -292,7 +292,7 @@ func (c *clusterClient) History(ctx context.Context, req api.HistoryRequest) (ap
 }
 
 func (c *clusterClient) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
-	out, err := callRead(ctx, c.pb.App, convert.AppRequestToProto(req))
+	out, err := callRead(withPrincipal(ctx, c.conn), c.pb.App, convert.AppRequestToProto(req))
 	return convert.AppViewFromProto(out), err
 }
 
