@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/hearthd/hearth/api"
@@ -100,9 +101,12 @@ func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView,
 			view.UIURL = ""
 		}
 	}
+	require := maps.Clone(view.Require) // the application knows its exact Spark release
+	maps.Copy(require, driver.Require)
 	view.Version, view.Kind, view.ClusterDriver = api.ViewVersion, model.KindDriver, &driver
 	view.ID, view.Driver, view.Name = d.ID.Owner(), d.ID, driver.Name
 	view.User, view.Queue, view.ProcessView = driver.User, driver.Queue, driver.ProcessView
+	view.Require = require
 	view.State, view.Active, view.Terminal = d.State.JobState(), driver.Active, driver.Terminal
 	view.Reason, view.ExitCode, view.Failures = jobReason(v, d, latest), driver.ExitCode, driver.Failures
 	view.SubmittedAt, view.StartedAt, view.EndedAt = driver.SubmittedAt, driver.StartedAt, driver.EndedAt

@@ -181,7 +181,7 @@ func TestHistory_ClusterModeJobIsOneRow(t *testing.T) {
 		for req, want := range map[api.HistoryRequest]string{
 			{Limit: 1}:                  fmt.Sprintf("running [%s] 2;", d.app),
 			{Before: d.running.Owner()}: "failing [] 1;",
-			{Name: "owned"}:             "owned [] 1;",
+			{Name: "owned"}:             fmt.Sprintf("running [%s] 2;", d.app),
 		} {
 			req.Merge = true
 			v, err := cl.History(ctx, req)

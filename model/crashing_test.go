@@ -1,0 +1,28 @@
+package model
+
+import "testing"
+
+func TestCrashing_ThreeFailuresWithoutAStableRun(t *testing.T) {
+	const minute = 60_000
+	exit := func(cause Cause, fromMinute, toMinute int64) *Executor {
+		return &Executor{Cause: cause, PlacedTick: fromMinute * minute, StateTick: toMinute * minute}
+	}
+	three := []*Executor{exit(CauseApp, 0, 2), exit(CauseStart, 2, 2), exit(CauseApp, 3, 6)}
+	for name, tc := range map[string]struct {
+		finished  []*Executor
+		nowMinute int64
+		want      bool
+	}{
+		"three failures":            {three, 10, true},
+		"recovered":                 {three, 11, false},
+		"two failures":              {three[1:], 6, false},
+		"a stable run in between":   {[]*Executor{three[0], three[1], exit(CauseKill, 2, 9), exit(CauseApp, 9, 10)}, 10, false},
+		"a short kill in between":   {[]*Executor{three[0], three[1], exit(CauseKill, 2, 3), three[2]}, 6, true},
+		"lost workers":              {[]*Executor{exit(CauseInfra, 0, 1), exit(CauseInfra, 1, 2), exit(CauseInfra, 2, 3)}, 3, false},
+		"old copies that fail once": {[]*Executor{exit(CauseApp, 0, 60), exit(CauseApp, 0, 60), exit(CauseApp, 0, 60)}, 60, false},
+	} {
+		if got := Crashing(tc.finished, tc.nowMinute*minute); got != tc.want {
+			t.Errorf("%s: got %t, want %t", name, got, tc.want)
+		}
+	}
+}
