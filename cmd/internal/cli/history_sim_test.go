@@ -40,7 +40,7 @@ func (s *simCLI) evictTerminated() {
 		s.submitDriver(false, 99, 1, "sleep", "forever")
 		s.c.Kill(s.submit(fmt.Sprint("filler ", i), model.Profile{Cores: 99, MemoryMiB: 1}, model.KindJob, "sleep", "forever"))
 	}
-	s.run("driver", "kill-all", "--yes")
+	s.run("kill", "--all-drivers", "--yes")
 }
 
 func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
@@ -89,14 +89,14 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		s.want("history", 0, "the history is full")
 		for id, commands := range map[string][]string{
 			app:    {"app", "wait", "why", "kill", "logs", "logs -f"},
-			driver: {"driver status", "driver wait", "why", "kill", "driver kill", "logs", "logs --grep x"},
+			driver: {"driver status", "driver wait", "why", "kill", "app", "wait", "logs", "logs --grep x"},
 		} {
 			for _, command := range commands {
 				s.want(command+" "+id, cmdutil.ExitUnknownJob, "has expired")
 				s.want(command+" "+id+"999", cmdutil.ExitUnknownJob, "never existed")
 			}
 		}
-		s.want("app app-19", cmdutil.ExitUnknownJob, "need the full ID")
+		s.want("app app-19", cmdutil.ExitUnknownJob, "no job has this ID or prefix")
 	})
 }
 

@@ -64,7 +64,6 @@ func TestKill_ResolvesAllIDsFirst(t *testing.T) {
 		{"second ID unknown", []string{"kill", string(futureApp), absentApp}, cmdutil.ExitFailed, absentApp, ""},
 		{"bare app prefix", []string{"kill", "app-"}, cmdutil.ExitUsage, "is too short", ""},
 		{"bare driver prefix", []string{"kill", "driver-"}, cmdutil.ExitUsage, "is too short", ""},
-		{"bare prefix in driver kill", []string{"driver", "kill", "driver-"}, cmdutil.ExitUsage, "is too short", ""},
 		{
 			"several prefixes",
 			[]string{"kill", string(futureApp)[:12], string(futureDriver)[:12]},
@@ -90,12 +89,12 @@ func TestKill_ResolvesAllIDsFirst(t *testing.T) {
 	}
 }
 
-func TestDriverKillAll_RequiresConfirmation(t *testing.T) {
-	code, _, stderr := runLine(t, "driver", "kill-all", "--masters", "127.0.0.1:1", "--timeout", "1ms")
-	if code != cmdutil.ExitUsage || stderr != "hearth: driver kill-all: cannot prompt for confirmation without a terminal; pass --yes\n" {
+func TestKillAllDrivers_RequiresConfirmation(t *testing.T) {
+	code, _, stderr := runLine(t, "kill", "--all-drivers", "--masters", "127.0.0.1:1", "--timeout", "1ms")
+	if code != cmdutil.ExitUsage || stderr != "hearth: kill --all-drivers: cannot prompt for confirmation without a terminal; pass --yes\n" {
 		t.Errorf("without --yes: exit code %d, %q", code, stderr)
 	}
-	code, _, stderr = runLine(t, "driver", "kill-all", "--yes", "--masters", "127.0.0.1:1", "--timeout", "1ms")
+	code, _, stderr = runLine(t, "kill", "--all-drivers", "--yes", "--masters", "127.0.0.1:1", "--timeout", "1ms")
 	if code != cmdutil.ExitNoLeader {
 		t.Errorf("with --yes and no cluster: exit code %d, %q", code, stderr)
 	}

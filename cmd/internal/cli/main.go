@@ -98,7 +98,7 @@ To get started, run "hearth demo". To install a cluster, see "hearth cluster".`,
 	root.SetErr(s.Err)
 	root.SetVersionTemplate("{{.Version}}\n")
 	cmdutil.UseFlagGroups(root)
-	root.SetFlagErrorFunc(cmdutil.CommandUsage)
+	root.SetFlagErrorFunc(commandUsage)
 	addCommands(root, s)
 	root.SetHelpCommand(newHelp(root))
 	root.InitDefaultCompletionCmd() // must exist before usageArgs walks the tree
@@ -123,7 +123,7 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 	group("run", "Run applications:",
 		app.NewRun(s), app.NewSubmit(s), app.NewDriver(s), app.NewSpark(s), app.NewWait(s), app.NewKill(s))
 	group("inspect", "Inspect applications:",
-		app.NewApps(s), app.NewApp(s), app.NewDrivers(s), app.NewHistory(s), app.NewUsage(s),
+		app.NewApps(s), app.NewApp(s), app.NewHistory(s), app.NewUsage(s),
 		app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))
 	group("operate", "Operate a cluster:",
 		operator.NewStatus(s), operator.NewWorkers(s), operator.NewDrain(s), operator.NewUndrain(s),
@@ -152,6 +152,23 @@ func newHelp(root *cobra.Command) *cobra.Command {
 	}
 }
 
+// commandUsage is cmdutil.CommandUsage. For a subcommand that users of drivers may expect, it names the real one.
+func commandUsage(cmd *cobra.Command, err error) error {
+	instead := map[string]string{
+		"hearth drivers":         "hearth apps",
+		"hearth driver list":     "hearth apps",
+		"hearth driver ls":       "hearth apps",
+		"hearth driver kill":     "hearth kill",
+		"hearth driver kill-all": "hearth kill --all-drivers",
+		"hearth driver logs":     "hearth logs",
+	}
+	word := cmd.Flags().Arg(0)
+	if command, ok := instead[cmd.CommandPath()+" "+word]; ok {
+		err = fmt.Errorf("unknown command %q: use `%s`", word, command)
+	}
+	return cmdutil.CommandUsage(cmd, err)
+}
+
 // usageArgs turns argument errors of cmd and its subcommands into usage errors.
 func usageArgs(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
@@ -163,7 +180,7 @@ func usageArgs(cmd *cobra.Command) {
 			if !c.HasSubCommands() && strings.HasPrefix(err.Error(), "unknown command") { // from cobra.NoArgs
 				err = fmt.Errorf("unexpected argument %q", args[0])
 			}
-			return cmdutil.CommandUsage(c, err)
+			return commandUsage(c, err)
 		}
 	}
 	if cmd.Run == nil && cmd.RunE == nil { // cobra validates arguments only for runnable commands

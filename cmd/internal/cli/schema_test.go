@@ -34,8 +34,8 @@ var jsonOutputs = []struct {
 	{"demo --keep --no-job", demo.Cluster{}},
 	{"drain, undrain", operator.DrainedView{}},
 	{"spark connect list", api.ConnectServersView{}},
-	{"driver status, driver submit, driver wait", api.DriverView{}},
-	{"drivers", app.DriversView{}},
+	{"driver status", app.DriverStatusView{}},
+	{"driver submit, driver wait", api.DriverView{}},
 	{"history", api.HistoryView{}},
 	{"cluster remove, kill, operator raft transfer, operator raft leave, queues set, queues delete", cmdutil.DoneView{}},
 	{"operator gossip keys", operator.GossipKeysView{}},
@@ -167,7 +167,7 @@ func TestJSON_NoNulls(t *testing.T) {
 		}
 	}
 	var b strings.Builder
-	if err := cmdutil.PrintJSON(&b, app.DriversView{Drivers: []api.DriverView{{ID: "driver-1"}}}); err != nil || strings.Contains(b.String(), "null") {
+	if err := cmdutil.PrintJSON(&b, app.AppsView{Apps: []api.AppView{{ClusterDriver: &api.DriverView{ID: "driver-1"}}}}); err != nil || strings.Contains(b.String(), "null") {
 		t.Errorf("a list with a driver in it: %v\n%s", err, b.String())
 	}
 }

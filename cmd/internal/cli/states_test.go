@@ -135,14 +135,6 @@ func appRecords(list []api.AppView) []record {
 	return out
 }
 
-func driverRecords(list []api.DriverView) []record {
-	var out []record
-	for _, d := range list {
-		out = append(out, record{kindDriver, string(d.ID), string(d.State), 3, d.Active, d.Terminal})
-	}
-	return out
-}
-
 // attemptRecords converts the executors of an application or the attempts of a driver.
 func attemptRecords(list []api.ExecutorView) (active, every []record) {
 	for _, e := range list {
@@ -182,20 +174,21 @@ func (s *simCLI) read() (found []record, err error) {
 			continue
 		}
 		s.over[string(a.ID)] = a.Terminal && a.Cores == 0
-		active, every := attemptRecords(runJSON[api.AppView](s, "app", string(a.ID)).Executors)
-		table := s.run("app", string(a.ID))
-		note(active, every, withoutEnded(table, every), table)
-	}
-	drivers := runJSON[app.DriversView](s, "drivers", "--all").Drivers
-	note(driverRecords(runJSON[app.DriversView](s, "drivers").Drivers), driverRecords(drivers), s.run("drivers"), s.run("drivers", "--all"))
-	for _, d := range drivers {
-		if s.over[string(d.ID)] {
-			continue
+		job := runJSON[api.AppView](s, "app", string(a.ID))
+		processes, tables := job.Executors, []string{s.run("app", string(a.ID))}
+		if d := job.ClusterDriver; d != nil {
+			status := s.run("driver", "status", string(d.ID))
+			processes, tables = d.Attempts, append(tables, status)
+			r := record{kindDriver, string(d.ID), string(d.State), 2, d.Active, d.Terminal}
+			if right, _ := rows(status, r); right != 1 || d.Active != a.Active || d.Terminal != a.Terminal {
+				errs = append(errs, fmt.Errorf("driver %s is %s, its job is %s, and its status is\n%s", d.ID, d.State, a.State, status))
+			}
+			found = append(found, r)
 		}
-		s.over[string(d.ID)] = d.Terminal
-		active, every := attemptRecords(runJSON[api.DriverView](s, "driver", "status", string(d.ID)).Attempts)
-		table := s.run("driver", "status", string(d.ID))
-		note(active, every, withoutEnded(table, every), table)
+		active, every := attemptRecords(processes)
+		for _, table := range tables {
+			note(active, every, withoutEnded(table, every), table)
+		}
 	}
 	// There is only one list of workers, which status also prints.
 	var workers []record
@@ -454,7 +447,7 @@ func (s *simCLI) drivers() {
 	s.driver(waits, model.DriverKilled)
 	hangs := s.submitDriver(false, 1, 64, "undead", "2")
 	s.driver(hangs, model.DriverRunning)
-	s.run("driver", "kill", string(hangs))
+	s.run("kill", string(hangs))
 	s.driver(hangs, model.DriverKilling)
 	s.driver(hangs, model.DriverKilled)
 	again := s.submitDriver(true, 1, 64, "fail", "3")

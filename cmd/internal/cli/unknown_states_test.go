@@ -76,7 +76,10 @@ func (f futureMaster) Apps(context.Context, api.AppsRequest) (api.AppsResponse, 
 	return api.AppsResponse{Apps: []api.AppView{f.app(0)}}, nil
 }
 
-func (f futureMaster) App(context.Context, api.AppRequest) (api.AppView, error) {
+func (f futureMaster) App(_ context.Context, r api.AppRequest) (api.AppView, error) {
+	if r.Merge && model.IsDriver(model.AppID(r.ID)) {
+		return api.AppView{ID: futureDriver.Owner(), State: "HIBERNATING", Active: true, ClusterDriver: new(f.driver(0))}, nil
+	}
 	return f.app(0), nil
 }
 
@@ -129,7 +132,8 @@ func TestCommands_UnknownStates(t *testing.T) {
 			[]string{`"state": "EVICTED",` + "\n      \"active\": false,\n      \"terminal\": true"},
 			nil,
 		},
-		{"drivers", []string{"drivers"}, 0, []string{"MOULTING"}, nil},
+		{"app in cluster mode", []string{"app", string(futureDriver)}, 0, []string{"HIBERNATING", "MOULTING"}, nil},
+		{"wait in cluster mode", []string{"wait", string(futureDriver)}, 7, nil, []string{"FLOWN: grown up"}},
 		{"driver status", []string{"driver", "status", string(futureDriver)}, 0, []string{"MOULTING"}, nil},
 		{"drain empty worker", []string{"drain", "worker-empty", "--wait"}, 0, []string{"FALLOW"}, nil},
 		{"drain inactive worker", []string{"drain", "worker-gone", "--wait"}, 0, []string{"SOLD"}, nil},

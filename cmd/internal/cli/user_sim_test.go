@@ -81,7 +81,7 @@ func (x team) acquireEverything(name string) *simCLI {
 	return user
 }
 
-var userListings = []string{"apps", "drivers", "queue", "token list", "secret list", "spark connect list"}
+var userListings = []string{"apps", "queue", "token list", "secret list", "spark connect list"}
 
 func (x team) wantNoTrace(name string) {
 	x.t.Helper()
@@ -280,7 +280,7 @@ func TestSimUser_FlagSelectsOneUser(t *testing.T) {
 		zoe.want("kill --user zoe", cmdutil.ExitUsage, "app-", "pass --yes")
 		zoe.want("kill --user zoe --yes", 0, "killed driver-")
 		zoe.want("kill --user zoe", 0, "no active work")
-		if got := strings.Count(x.run("apps")+x.run("drivers"), " bob "); got != 4 {
+		if got := strings.Count(x.run("apps"), " bob "); got != 4 {
 			t.Errorf("Bob has %d workloads, want 4", got)
 		}
 	})

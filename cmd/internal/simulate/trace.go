@@ -188,6 +188,9 @@ func (t *Trace) addHistory(name string, h api.HistoryRecordView) error {
 	peak := h.Footprint
 	r := record{name: name, user: h.User, queue: h.Queue, kind: h.Kind, submitMs: submitted.UnixMilli()}
 	r.processes = max(1, peak.PeakExecutors)
+	if h.Kind == model.KindDriver && peak.PeakExecutors > 0 { // the peaks include the driver
+		r.kind, r.processes = model.KindTasks, peak.PeakExecutors+1
+	}
 	r.cores, r.memoryMiB = peak.PeakCores/r.processes, max(1, peak.PeakMemoryMiB/int64(r.processes))
 	r.runMs = h.CoreMs / int64(max(1, r.totalCores()))
 	if r.kind != model.KindJob && r.kind != model.KindDriver {

@@ -46,7 +46,7 @@ func TestHistory_Benchmark(t *testing.T) {
 	}
 	compare("to the Spark UI", "start-history-server.sh", 1, func() time.Duration {
 		took := timePage(t, time.Now(), "http://"+on.Masters[0].HTTP+"/proxy/"+app+"/")
-		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(on.Run(t, "driver", "list").Stdout)
+		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(on.Run(t, "apps").Stdout)
 		on.Run(t, "kill", server).WantCode(t, 0)
 		on.Run(t, "driver", "wait", server)
 		on.Masters[0].Fetch(t, "/proxy/"+app+"/") // reports the kill

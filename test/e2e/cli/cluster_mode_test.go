@@ -87,6 +87,6 @@ func TestClusterMode_SupervisedRelaunch(t *testing.T) {
 	if third := c.AwaitAttempt(t, id, 3); third.Worker == second.Worker {
 		t.Errorf("the third attempt is on %s, whose process was killed", third.Worker)
 	}
-	c.Run(t, "driver", "kill", id).WantCode(t, 0)
+	c.Run(t, "kill", id).WantCode(t, 0)
 	c.Run(t, "driver", "wait", id).WantCode(t, 130)
 }

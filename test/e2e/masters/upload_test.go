@@ -70,7 +70,7 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 	for _, n := range living {
 		checkPeak(t, n.Name, peakKiB(n.Proc.PID))
 	}
-	c.Run(t, "driver", "kill", id).WantCode(t, 0)
+	c.Run(t, "kill", id).WantCode(t, 0)
 	c.KillAll(t)
 }
 

@@ -267,7 +267,7 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 		}
 	}
 	t.Logf("%d secrets are in none of %d texts", len(secrets), len(texts))
-	c.Run(t, "driver", "kill", strings.TrimSpace(r.Stdout)).WantCode(t, 0)
+	c.Run(t, "kill", strings.TrimSpace(r.Stdout)).WantCode(t, 0)
 }
 
 // quitDaemon makes a daemon dump its goroutines to its log, as a crash would, and restarts it.

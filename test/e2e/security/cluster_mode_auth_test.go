@@ -79,7 +79,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 		}
 	}
 	as(driverFiles(t, second.PID), "apps").WantCode(t, 0)
-	c.As(t, ann, "driver", "kill", id).WantCode(t, 0)
+	c.As(t, ann, "kill", id).WantCode(t, 0)
 	c.Run(t, "driver", "wait", id).WantCode(t, 130)
 }
 
@@ -100,7 +100,7 @@ func TestClusterMode_CARotation(t *testing.T) {
 		}
 		return ""
 	})
-	c.Run(t, "driver", "kill", id).WantCode(t, 0)
+	c.Run(t, "kill", id).WantCode(t, 0)
 }
 
 // awaitDriverApps waits until a driver has registered the given number of applications.

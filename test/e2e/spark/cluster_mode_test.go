@@ -123,9 +123,9 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		wantDriverOutput(t, c, id, sumResult)
 		p.AwaitLog(t, id+" is FINISHED")
 		p.Succeed(t)
-		var list struct{ Drivers []api.DriverView }
-		if c.Run(t, "drivers", "--all", "-o", "json").WantCode(t, 0).Decode(t, &list); len(list.Drivers) != 1 {
-			t.Errorf("three masters created %d drivers, want 1", len(list.Drivers))
+		var list struct{ Apps []api.AppView }
+		if c.Run(t, "apps", "--all", "-o", "json").WantCode(t, 0).Decode(t, &list); len(list.Apps) != 1 {
+			t.Errorf("three masters created %d jobs, want 1", len(list.Apps))
 		}
 
 		// This application never gets an executor. Its driver outlives the only master it was given.
@@ -139,7 +139,7 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		if err := syscall.Kill(first.Attempts[0].PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		second := awaitSparkDriver(t, c, id, "registers again", func(v api.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 1 })
+		second := awaitSparkDriver(t, c, id, "registers again", func(v api.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 2 })
 		c.WantEnded(t, first.Apps[0], model.AppFailed)
 
 		client := s
@@ -147,13 +147,13 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		killer := client.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id)
 		killer.AwaitLog(t, "Kill request for "+id)
 		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
-		c.WantEnded(t, second.Apps[0], model.AppKilled)
+		c.WantEnded(t, second.Apps[1], model.AppKilled)
 		killer.Succeed(t)
 
 		// No worker has this label, so the driver stays queued.
 		p = submitSum(t, s, e2e.SparkURL(c.Others(standby)...), jar,
 			e2e.SparkConf{"spark.standalone.submit.waitAppCompletion": "true", "spark.hearth.driver.require": "zone=none"})
-		c.Run(t, "driver", "kill", p.AwaitLog(t, submittedAs)[1]).WantCode(t, 0)
+		c.Run(t, "kill", p.AwaitLog(t, submittedAs)[1]).WantCode(t, 0)
 		if code := p.Wait(t); code != 255 || !strings.Contains(p.Log(t), "the driver is KILLED") {
 			t.Errorf("spark-submit exited with %d after a kill, want 255 and the state:\n%s", code, e2e.Clip(p.Log(t)))
 		}
@@ -224,17 +224,18 @@ sys.exit(3)
 			t.Errorf("the driver printed %q, want %s", e2e.Clip(got), want)
 		}
 		var history api.HistoryView
-		if c.Run(t, "history", "-o", "json").WantCode(t, 0).Decode(t, &history); len(history.Records) != 2 {
-			t.Fatalf("got history %+v, want the driver and its application", history.Records)
+		c.Run(t, "history", "-o", "json").WantCode(t, 0).Decode(t, &history)
+		if len(history.Records) != 1 || len(history.Records[0].Apps) != 1 {
+			t.Fatalf("got history %+v, want one job with one application", history.Records)
 		}
-		for _, r := range history.Records {
-			if r.State != string(model.AppFailed) || r.ExitCode != 3 {
-				t.Errorf("%s is %s with exit code %d, want FAILED with 3", r.ID, r.State, r.ExitCode)
-			}
-			if !model.IsDriver(model.AppID(r.ID)) {
-				c.Run(t, "wait", r.ID).WantCode(t, 3)
-			}
+		job := history.Records[0]
+		if job.State != string(model.AppFailed) || job.ExitCode != 3 {
+			t.Errorf("%s is %s with exit code %d, want FAILED with 3", job.ID, job.State, job.ExitCode)
 		}
+		if a := c.WantEnded(t, job.Apps[0], model.AppFailed); a.ExitCode != 3 {
+			t.Errorf("%s has exit code %d, want 3", a.ID, a.ExitCode)
+		}
+		c.Run(t, "wait", string(job.Apps[0])).WantCode(t, 3)
 	})
 }
 
@@ -281,7 +282,7 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 		p := submitSum(t, s, e2e.SparkURL(m), "file:/none.jar", conf)
 		conf["spark.master.rest.enabled"] = "true"
 		overREST := submitSum(t, s, "spark://"+m.SparkREST, "file:/none.jar", conf).AwaitLog(t, submittedAs)[1]
-		c.As(t, aliceFile, "driver", "kill", overREST).WantCode(t, 0)
+		c.As(t, aliceFile, "kill", overREST).WantCode(t, 0)
 		id := p.AwaitLog(t, submittedAs)[1]
 		p.AwaitLog(t, id+" is SUBMITTED")
 		p.Succeed(t)
@@ -295,7 +296,7 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 		s.Start(t, nil, "spark-submit", "--master", e2e.SparkURL(m), "--kill", id).AwaitLog(t, "Kill request for "+id)
 		s.Start(t, nil, "spark-submit", "--master", e2e.SparkURL(m), "--status", id).AwaitLog(t, `"driverState" : "KILLED"`)
 		key := strings.TrimPrefix(id, public+"-")
-		for _, args := range [][]string{{"drivers", "--all"}, {"history"}, {"audit"}, {"driver", "status", id}, {"driver", "kill", id}, {"why", id}} {
+		for _, args := range [][]string{{"apps", "--all"}, {"app", id}, {"history"}, {"audit"}, {"driver", "status", id}, {"kill", id}, {"why", id}} {
 			if out := c.Run(t, append(args, "-o", "json")...).WantCode(t, 0).Stdout; strings.Contains(out, key) {
 				t.Errorf("hearth %s shows the secret part of %s:\n%s", args, id, out)
 			}

@@ -164,6 +164,9 @@ func wantOneExecutorEach(t *testing.T, r *rig) {
 	cores := map[string]int{}
 	for _, app := range r.apps(t) {
 		cores[app.User] += app.Cores
+		if d := app.ClusterDriver; d != nil && d.State == model.DriverRunning {
+			cores[app.User] -= d.Cores
+		}
 	}
 	if len(cores) != 2 || cores[ann] != 1 || cores[bob] != 1 {
 		t.Errorf("got executor cores %v, want one each for ann and bob", cores)

@@ -81,7 +81,8 @@ func awaitIdleStop(t *testing.T, c *e2e.Cluster, last func()) {
 	if err != nil || len(list.Servers) != 1 || list.Servers[0].User != ann {
 		t.Fatalf("got servers %+v, error %v, want one of ann", list.Servers, err)
 	}
-	app := c.Driver(t, string(list.Servers[0].Driver)).Apps[0]
+	apps := c.Driver(t, string(list.Servers[0].Driver)).Apps
+	app := apps[len(apps)-1]
 	last()
 	c.WantEnded(t, app, model.AppFinished)
 }
@@ -194,7 +195,7 @@ func TestSparkConnect_ReportsMissingExecutor(t *testing.T) {
 		c.Run(t, "settings", "set", "user_cores=2").WantCode(t, 0)
 		wantTraceback(t, s.StartConnectClient(t, url+"/;user_id=ann"), smallQuery, "user_cores")
 		awaitIdleStop(t, c, func() {})
-		if out := c.Run(t, "drivers", "--all").WantCode(t, 0).Stdout; strings.Count(out, "Spark Connect") != 1 {
+		if out := c.Run(t, "apps", "--all").WantCode(t, 0).Stdout; strings.Count(out, "\ndriver-") != 1 {
 			t.Errorf("want one server, got:\n%s", out)
 		}
 	})
@@ -296,7 +297,7 @@ func TestSparkConnect_OnlyItsTabQuotesRequests(t *testing.T) {
 		c, url := newConnectCluster(t, s, conf, "--spark-reverse-proxy")
 		client := s.StartConnectClient(t, url)
 		client.Eval(t, `spark.range(1).write.format("noop").mode("append").options(password="sesame", a="own-pattern").save()`)
-		app := regexp.MustCompile(`app-\d+-\d+`).FindString(c.Run(t, "apps").Stdout)
+		app := regexp.MustCompile(`app-\d+-\d+`).FindString(c.Run(t, "apps", "-o", "json").Stdout)
 		ui, rest := "/proxy/"+app, "/api/v1/applications/"+app
 		e2e.Eventually(t, e2e.SparkWithin, "the UI shows the request and its stage", func() string {
 			stages := c.Masters[0].Page(t, ui+rest+"/stages")

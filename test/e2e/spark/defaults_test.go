@@ -33,8 +33,8 @@ func finishHeapJobs(t *testing.T, env, command []string, jobs ...string) {
 func wantNoExecutorLost(t *testing.T, c *e2e.Cluster) api.AppView {
 	t.Helper()
 	c.AwaitIdle(t)
-	var list struct{ Apps []api.AppView }
-	if c.Run(t, "apps", "--all", "-o", "json").Decode(t, &list); len(list.Apps) != 1 {
+	list := appRecords(t, c.Client)
+	if len(list.Apps) != 1 {
 		t.Fatalf("got %+v, want one application", list.Apps)
 	}
 	app := c.Describe(t, list.Apps[0].ID)

@@ -374,14 +374,12 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.AppView) 
 	return x.start(t, "hearth", "driver", "wait", id), func(v api.AppView) string { return x.driverOutput(t, v) }
 }
 
-// driverOutput checks that one cluster-mode driver ran once, and returns its stdout as its owner
+// driverOutput checks that a job's cluster-mode driver ran once, and returns its stdout as its owner
 // reads it.
 func (x *trial) driverOutput(t *testing.T, app api.AppView) string {
 	t.Helper()
-	var list struct{ Drivers []api.DriverView }
-	x.operate(t, "drivers", "--all", "-o", "json").Decode(t, &list)
-	if len(list.Drivers) != 1 || list.Drivers[0].Attempt != 1 || list.Drivers[0].User != x.owner() {
-		t.Errorf("got %+v, want one driver of %s with one attempt", list.Drivers, x.owner())
+	if d := app.ClusterDriver; d == nil || d.Attempt != 1 || d.User != x.owner() || len(d.Apps) != 1 {
+		t.Errorf("got %+v, want a driver of %s with one attempt and one application", d, x.owner())
 	}
 	return x.hearth(t, rigSubmitter, "logs", string(app.Driver)).WantCode(t, 0).Stdout
 }

@@ -123,6 +123,8 @@ spark.range(1).select(udf(lambda s: s == __import__("helper").SECRET, "boolean",
 	for _, a := range x.apps(t) {
 		if a.Kind == model.KindSpark {
 			x.sparkApps = append(x.sparkApps, a.ID)
+		} else if a.ClusterDriver != nil {
+			x.sparkApps = append(x.sparkApps, a.ClusterDriver.Apps...)
 		}
 	}
 }

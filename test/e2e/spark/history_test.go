@@ -17,7 +17,6 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/spark/launch"
@@ -43,7 +42,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 			r.share(t, e2e.SparkTestdata(t, "report.py")), "1000", reason)
 		driver := job.AwaitLog(t, `driver-\d+-\d+`)[0]
 		job.Wait(t)
-		app := string(r.apps(t)[0].ID)
+		app := string(r.driver(t, driver).Apps[0])
 		r.wipeWorkers(t)
 		dead := r.leader(t)
 		dead.master.Kill()
@@ -159,7 +158,7 @@ func historyPage(t *testing.T, master *e2e.Node, app model.AppID, path string) (
 // stopHistoryServer kills the only running driver.
 func stopHistoryServer(t *testing.T, c *e2e.Cluster) {
 	t.Helper()
-	server := regexp.MustCompile(`driver-\d+-\d+`).FindString(c.Run(t, "driver", "list").Stdout)
+	server := regexp.MustCompile(`driver-\d+-\d+`).FindString(c.Run(t, "apps").Stdout)
 	c.Run(t, "kill", server).WantCode(t, 0)
 	c.Run(t, "driver", "wait", server)
 }
@@ -239,8 +238,8 @@ func TestSparkUI_HistoryShowsOneApplicationOfUntrustedLog(t *testing.T) {
 		}
 		e2e.StartLogged(t, "job", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", "-c", "spark.ui.enabled=false",
 			"-c", "spark.dynamicAllocation.enabled=true", script).Wait(t)
-		var list struct{ Apps []api.AppView }
-		if c.Run(t, "apps", "--all", "-o", "json").Decode(t, &list); len(list.Apps) != 2 {
+		list := appRecords(t, c.Client)
+		if len(list.Apps) != 2 {
 			t.Fatalf("got %+v, want two applications", list.Apps)
 		}
 		notices := map[string]string{
@@ -314,9 +313,7 @@ func TestSparkUI_HistoryOfLongStreamHasNewestEvents(t *testing.T) {
 		if kept, _ := strconv.Atoi(job.AwaitLog(t, `kept (\d+) bytes`)[1]); kept > 3<<19 {
 			t.Errorf("the worker has %d bytes of events, want about 1 MiB", kept)
 		}
-		var list struct{ Apps []api.AppView }
-		c.Run(t, "apps", "--all", "-o", "json").Decode(t, &list)
-		app := list.Apps[0].ID
+		app := appRecords(t, c.Client).Apps[0].ID
 		wantNotice(t, master, app, `^Events before 20\S+Z were deleted .* totals\.$`)
 		rest := "/api/v1/applications/" + string(app)
 		for _, tc := range []struct{ path, want, unwanted string }{

@@ -162,8 +162,15 @@ def context(name, logged=True):
 `+code)
 			return g.run(t, g.block(t, "Run an application", "sh"))
 		}
+		access := g.access(t, rigSubmitter)
+		access.Token = e2e.ReadToken(t, g.client.path("/home/"+rigOperator+"/tls/token"))
+		operator, err := access.Client(rigOperator, strings.Split(addrs(g.hosts, "7070"), ",")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer operator.Close()
 		app := func(name string) api.AppView {
-			apps := g.apps(t)
+			apps := appRecords(t, operator).Apps
 			i := slices.IndexFunc(apps, func(a api.AppView) bool { return a.Name == name })
 			if i < 0 {
 				t.Fatalf("no application is named %s: %+v", name, apps)

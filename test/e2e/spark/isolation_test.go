@@ -276,7 +276,7 @@ func (x *tenants) injectEscapes(t *testing.T) {
 	x.cli(t, bob, "kill", killed, "--reason", hostile).WantCode(t, 0)
 	x.job(t, bob, "echo '"+hostile+"' >&2; exit 1", "--deploy-mode", "cluster").WantCode(t, 1)
 	shown := x.leader(t).master.Log(t) + x.target.worker.Log(t)
-	for _, command := range []string{"app " + killed, "why " + killed, "apps --all", "drivers --all", "history", "audit"} {
+	for _, command := range []string{"app " + killed, "why " + killed, "apps --all", "history", "audit"} {
 		res := x.hearth(t, rigOperator, strings.Fields(command)...)
 		shown += res.Stdout + res.Stderr
 	}

@@ -3,6 +3,7 @@
 package spark
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/jvm"
@@ -372,7 +374,23 @@ func (r *rig) drain(t testing.TB, h *rigHost) {
 	r.operate(t, "drain", h.name)
 }
 
-// apps lists all applications, including terminated ones, without their executors.
+// appRecords lists all applications without their cluster-mode drivers, which the CLI does not do.
+func appRecords(t testing.TB, c *client.Client) api.AppsResponse {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), e2e.CommandTimeout)
+	defer cancel()
+	var list api.AppsResponse
+	err := c.ReadCurrent(ctx, func() (err error) {
+		list, err = c.Apps(ctx, api.AppsRequest{Ended: true})
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return list
+}
+
+// apps lists all jobs, including terminated ones, without their executors.
 func (r *rig) apps(t testing.TB) []api.AppView {
 	t.Helper()
 	var list struct{ Apps []api.AppView }
@@ -380,7 +398,7 @@ func (r *rig) apps(t testing.TB) []api.AppView {
 	return list.Apps
 }
 
-// describe reads one application with its executors.
+// describe reads one job with its executors.
 func (r *rig) describe(t testing.TB, app model.AppID) (v api.AppView) {
 	t.Helper()
 	r.operate(t, "app", string(app), "-o", "json").Decode(t, &v)

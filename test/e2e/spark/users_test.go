@@ -45,12 +45,12 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 			echo 'import pyspark; pyspark.SparkContext().stop()' >job.py
 			hearth spark submit --wait -c spark.ui.enabled=false -c spark.dynamicAllocation.enabled=true \
 				-c spark.driver.defaultJavaOptions="$JAVA_TOOL_OPTIONS" job.py`)
-		app := regexp.MustCompile(`(app-\S+) +job.py`).FindStringSubmatch(r.operate(t, "apps", "--all", "--user", ann).Stdout)[1]
+		app := regexp.MustCompile(`application (app-\S+)`).FindStringSubmatch(asAnn("hearth", "app", "job.py"))[1]
 		page := `cd .config/hearth/login; curl -s --location-trusted -o /dev/null -w '%{http_code}' --cacert ca.pem -H "Authorization: Bearer $(cat token)" ` +
 			"https://" + r.hosts[0].Addr + ":8080/proxy/" + app + "/history/" + app + "/jobs/"
 		r.await(t, "Ann has a Connect server and a History Server", func() string {
 			status := r.client.shell(t, ann, page)
-			if out := r.operate(t, "drivers", "--user", ann).Stdout; strings.Count(out, " RUNNING ") != 2 {
+			if out := r.operate(t, "apps", "--user", ann).Stdout; strings.Count(out, " RUNNING ") != 2 {
 				return "HTTP " + status + "\n" + out
 			}
 			return ""

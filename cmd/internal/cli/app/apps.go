@@ -28,16 +28,21 @@ type AppsView struct {
 func NewApps(s cmdutil.Streams) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use:     "apps",
-		Short:   "List applications",
+		Use:   "apps",
+		Short: "List jobs",
+		Long: `List the active jobs. A cluster-mode driver and its applications are one job, with
+the driver's ID and name, and the application's name in parentheses.
+
+CORES and MEMORY are allocated. USED is what the job's processes really consume, or
+"-" if that is not measured. RUNNING and LIVE count executors.`,
 		Example: "  hearth apps --all -o json",
 		Args:    cobra.NoArgs,
 	}
 	cmd.Flags().BoolVar(&all, "all", false,
-		"include recently terminated applications, newest first; see also hearth history")
-	user := cmdutil.BindUser(cmd, "only applications of this user")
+		"include recently terminated jobs, newest first; see also hearth history")
+	user := cmdutil.BindUser(cmd, "only jobs of this user")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		r, err := c.Apps(ctx, api.AppsRequest{Ended: all})
+		r, err := c.Apps(ctx, api.AppsRequest{Ended: all, Merge: true})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -49,21 +54,25 @@ func NewApps(s cmdutil.Streams) *cobra.Command {
 	return cmdutil.ClientCommand(s, cmd, call)
 }
 
+// jobArgumentHelp describes the argument JOB in the help of the commands that take one.
+const jobArgumentHelp = `JOB is the ID of a driver or an application, a unique prefix of one, or the name of
+one of your own jobs. If several have the name, an active one wins.`
+
 // NewApp returns the `hearth app` command.
 func NewApp(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "app ID",
-		Short: "Show an application and its executors",
-		Long: `Show an application and its executors, including the exit codes and reasons of
-terminated ones. ID may be any unique prefix.`,
-		Example: "  hearth app app-20261130061500-0003",
+		Use:   "app JOB",
+		Short: "Show a job, its processes and what they use",
+		Long: `Show a job with its executors and, in cluster mode, the attempts of its driver.
+CORES and MEMORY are allocated, and USED is what a process really consumes. A
+terminated job has its totals instead, and the exit codes and reasons.
+
+` + jobArgumentHelp,
+		Example: "  hearth app app-20261130061500-0003\n  hearth app etl.py",
 		Args:    cobra.ExactArgs(1),
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		if model.IsDriver(model.AppID(args[0])) {
-			return nil, nil, cmdutil.Usagef("%s is a driver; use hearth driver status %s", args[0], args[0])
-		}
-		v, err := c.App(ctx, api.AppRequest{ID: args[0]})
+		v, err := c.Job(ctx, args[0])
 		if err != nil {
 			return nil, nil, err
 		}
@@ -73,19 +82,52 @@ terminated ones. ID may be any unique prefix.`,
 }
 
 func appTable(w io.Writer, v api.AppView) error {
-	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, v.Name, v.State)
+	printJob(w, v)
+	printUsed(w, v.Used, v.Allocated)
+	jobAccounting(v).print(w)
+	printEvicted(w, v.Evicted)
+	if d := v.ClusterDriver; d != nil {
+		_, _ = fmt.Fprintln(w)
+		if err := attemptsTable(w, d.Attempts); err != nil || len(d.Apps) == 0 {
+			return err
+		}
+	}
+	_, _ = fmt.Fprintln(w)
+	if err := executorsTable(w, v); err != nil {
+		return err
+	}
+	if n := evicted(v); n > 0 && !v.Evicted {
+		_, _ = fmt.Fprintf(w, "%d more executors are no longer listed\n", n)
+	}
+	return nil
+}
+
+// printJob prints a job's state and what was submitted.
+func printJob(w io.Writer, v api.AppView) {
+	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, cmdutil.JobName(v.Name, v.AppName), v.State)
 	if v.Reason != "" {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
 	}
+	if v.Crashing {
+		_, _ = fmt.Fprintf(w, "crashing    it keeps failing; see hearth why %s\n", v.ID)
+	}
 	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n",
 		cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
-	if !v.Evicted {
-		_, _ = fmt.Fprintf(w, "cores       %d granted, %s\n", v.Cores, formatCoreLimit(v.CoresMax))
+	executorCores, hasExecutors := v.Cores, true
+	if d := v.ClusterDriver; d != nil {
+		_, _ = fmt.Fprintf(w, "driver      %s, %s\n", d.State, count(d.Attempt, "attempt"))
+		printDriver(w, *d)
+		executorCores, hasExecutors = v.Cores-driverAllocation(*d).Cores, len(d.Apps) > 0
+	}
+	if !v.Evicted && hasExecutors {
+		_, _ = fmt.Fprintf(w, "cores       %d granted, %s\n", executorCores, formatCoreLimit(v.CoresMax))
 		_, _ = fmt.Fprintf(w, "executors   %d live, %d running, target %s, %d MiB each\n",
 			v.Live, v.Running, formatTarget(v.Target), v.MemoryMiB)
 		if sum := v.Overhead.Explain(v.MemoryMiB); sum != "" {
 			_, _ = fmt.Fprintf(w, "memory      %s\n", sum)
 		}
+	}
+	if !v.Evicted {
 		_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
 	}
 	printProcess(w, v.ProcessView)
@@ -109,30 +151,6 @@ func appTable(w io.Writer, v api.AppView) error {
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %s\n", model.FormatExitCode(v.ExitCode))
 	}
-	accounting{
-		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs,
-		startedAt: v.StartedAt, endedAt: v.EndedAt, processes: v.Executors, evicted: v.Evicted,
-	}.print(w)
-	_, _ = fmt.Fprintln(w)
-	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")
-	for _, e := range v.Executors {
-		code := "-"
-		if e.Terminal && e.ExitCode >= 0 {
-			code = fmt.Sprint(e.ExitCode)
-		}
-		index := "-"
-		if v.Job != nil {
-			index = fmt.Sprint(e.JobIndex)
-		}
-		t.Row(e.ID, index, e.State, workerCell(e.Worker, e.WorkerName), e.Cores, e.PID, code, e.Signal, e.Reason)
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	if n := evicted(v); n > 0 && !v.Evicted {
-		_, _ = fmt.Fprintf(w, "%d more executors are no longer listed\n", n)
-	}
-	return nil
 }
 
 // workerCell formats a worker as "ID (NAME)".
@@ -177,7 +195,7 @@ func appExtras(v api.AppView) []string {
 	if len(v.Prefer) > 0 {
 		add("prefers", "%s", formatLabels(v.Prefer))
 	}
-	if v.Driver != "" {
+	if v.Driver != "" && v.ClusterDriver == nil {
 		add("driver", "%s", v.Driver)
 	}
 	if v.DriverAddr != "" {

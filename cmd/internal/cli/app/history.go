@@ -24,22 +24,21 @@ func NewHistory(s cmdutil.Streams) *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use:   "history",
-		Short: "List terminated applications and drivers",
-		Long: `List terminated applications and drivers, the latest first. CORE SECONDS and GIB
-SECONDS are the allocated cores and memory, multiplied by time. A cluster-mode
-driver's row includes its applications; -o json has a record for each.
+		Short: "List terminated jobs",
+		Long: `List terminated jobs, the latest first. CORE SECONDS and GIB SECONDS are the
+allocated cores and memory, multiplied by time. A cluster-mode driver and its
+applications are one job, which --name finds by any of their names.
 
 The settings history_retention (7 days) and history_max_records (50000) limit the
-history. The commands app, wait, why and logs accept the full ID of a workload in it.`,
+history. The commands app, wait, why and logs also work on the jobs in it.`,
 		Example: "  hearth history --state failed --since 24h\n  hearth history --user ann --limit 0 -o json",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().Var((*cmdutil.UserFlag)(&req.User), "user", "only workloads of this user")
-	cmd.Flags().StringVar(&req.Name, "name", "", "only workloads whose name contains this text")
-	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications and drivers in this queue")
-	cmd.Flags().StringVar(&req.State, "state", "",
-		"only workloads in this state: finished, failed, killed, unknown or error")
-	cmd.Flags().Var(&since, "since", "only workloads that terminated within this duration, such as 12h or 7d")
+	cmd.Flags().Var((*cmdutil.UserFlag)(&req.User), "user", "only jobs of this user")
+	cmd.Flags().StringVar(&req.Name, "name", "", "only jobs whose name contains this text")
+	cmd.Flags().StringVar(&req.Queue, "queue", "", "only jobs in this queue")
+	cmd.Flags().StringVar(&req.State, "state", "", "only jobs in this state: finished, failed, killed or unknown")
+	cmd.Flags().Var(&since, "since", "only jobs that terminated within this duration, such as 12h or 7d")
 	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of records; 0 means all")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		if limit < 0 {
@@ -48,7 +47,7 @@ history. The commands app, wait, why and logs accept the full ID of a workload i
 		if since > 0 {
 			req.SinceMs = time.Now().Add(-time.Duration(since)).UnixMilli()
 		}
-		req.State, req.Merge = strings.ToUpper(req.State), cmd.Flag("output").Value.String() != "json"
+		req.State, req.Merge = strings.ToUpper(req.State), true
 		v, err := readHistory(ctx, c, req, limit)
 		if err != nil {
 			return nil, nil, err
@@ -127,21 +126,31 @@ func historyTable(w io.Writer, records []api.HistoryRecordView) error {
 	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED",
 		"CORE SECONDS", "GIB SECONDS", "REASON")
 	for _, rec := range records {
-		t.Row(rec.ID, rec.Name, rec.User, rec.State, model.FormatExitCode(rec.ExitCode), rec.EndedAt,
-			age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), rec.Reason)
+		t.Row(rec.ID, cmdutil.JobName(rec.Name, rec.AppName), rec.User, rec.State, model.FormatExitCode(rec.ExitCode),
+			rec.EndedAt, age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), rec.Reason)
 	}
 	return t.Flush()
 }
 
 func seconds(milli int64) string { return fmt.Sprintf("%.1f", float64(milli)/1000) }
 
-// accounting is what the history knows about an application or driver.
+// accounting is what the history knows about a job or a driver's own process.
 type accounting struct {
 	api.FootprintView
 	coreMs, memoryMiBMs int64
 	startedAt, endedAt  string
 	processes           []api.ExecutorView
-	evicted             bool // the record has left the live state for the history
+}
+
+func jobAccounting(v api.AppView) accounting {
+	a := accounting{
+		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs,
+		startedAt: v.StartedAt, endedAt: v.EndedAt, processes: v.Executors,
+	}
+	if v.ClusterDriver != nil {
+		a.processes = slices.Concat(v.ClusterDriver.Attempts, v.Executors)
+	}
+	return a
 }
 
 func (a accounting) print(w io.Writer) {
@@ -156,7 +165,10 @@ func (a accounting) print(w io.Writer) {
 			a.printMeasured(w)
 		}
 	}
-	if a.evicted {
+}
+
+func printEvicted(w io.Writer, evicted bool) {
+	if evicted {
 		_, _ = fmt.Fprintln(w, "evicted     the history keeps only this summary and the last process")
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,36 +20,58 @@ import (
 func NewKill(s cmdutil.Streams) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
-		Use:   "kill {ID... | --user NAME}",
-		Short: "Kill applications, drivers or executors",
-		Long: `Kill applications, drivers or single executors (APP/N). Processes get SIGTERM,
-then SIGKILL after their kill grace (default: 10 seconds). A killed executor is
-replaced if its application still needs it. Killing a Spark application in
-cluster mode also kills its driver.
+		Use:   "kill {JOB... | --user NAME | --all-drivers}",
+		Short: "Kill jobs or executors",
+		Long: `Kill jobs, or single executors (JOB/N). Processes get SIGTERM, then SIGKILL after
+their kill grace (default: 10 seconds). A killed executor is replaced if its
+application still needs it.
 
-Nothing is killed unless all IDs resolve. A prefix must contain at least one
+` + jobArgumentHelp + `
+
+In cluster mode, either ID kills the driver and its applications, and a supervised
+driver is not restarted. JOB/N is then an executor of the active application. Only
+a driver that kills one of its own applications keeps running.
+
+Nothing is killed unless all jobs are found. A prefix must contain at least one
 digit. If one has already terminated, the others are still killed.
 
-With --user, list all applications and drivers of that user, including their Spark
-Connect server, and kill them after a confirmation.`,
-		Example: "  hearth kill app-20261130061500-0003\n" +
+With --user, list all jobs of that user, including their Spark Connect server, and
+kill them after a confirmation. With --all-drivers, an operator kills the
+cluster-mode jobs of all users after a confirmation.`,
+		Example: "  hearth kill etl.py\n" +
 			"  hearth kill app-20261130061500-0003/2\n" +
 			"  hearth kill --user ann",
 	}
 	user := cmdutil.BindUser(cmd, "kill all work of this user")
-	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt of --user")
+	allDrivers := cmd.Flags().Bool("all-drivers", false, "kill the cluster-mode jobs of all users")
+	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt of --user and --all-drivers")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if *user == "" {
-			return cobra.MinimumNArgs(1)(cmd, args)
-		} else if len(args) > 0 {
+		switch {
+		case *user != "" && len(args) > 0:
 			return errors.New("takes either IDs or --user")
+		case *allDrivers && *user != "", *allDrivers && len(args) > 0:
+			return errors.New("--all-drivers takes neither IDs nor --user")
+		case *allDrivers || *user != "":
+			return nil
 		}
-		return nil
+		return cobra.MinimumNArgs(1)(cmd, args)
+	}
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if !*allDrivers {
+			return nil
+		}
+		return cmdutil.Confirm(s, *yes, "kill --all-drivers", "Kill the cluster-mode jobs of all users?")
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		if *allDrivers {
+			if err := c.KillDrivers(ctx, reason); err != nil {
+				return nil, nil, err
+			}
+			return cmdutil.Done("killed all drivers")
+		}
 		if *user == "" {
-			return killAll(ctx, c, args, reason, findTarget)
+			return killAll(ctx, c, args, reason)
 		}
 		targets, err := confirmUserTargets(ctx, s, c, user.String(), *yes)
 		if err != nil {
@@ -86,7 +110,7 @@ func confirmUserTargets(
 	return targets, cmdutil.Confirm(s, yes, "kill --user", "Kill this work?")
 }
 
-// killTarget is a resolved application, driver or executor.
+// killTarget is a resolved job or executor.
 type killTarget struct {
 	id   string
 	was  string // terminal state, if it has already terminated
@@ -94,13 +118,10 @@ type killTarget struct {
 }
 
 // killAll resolves all IDs before it kills anything, so that a typo has no effect.
-func killAll(
-	ctx context.Context, c *cmdutil.Session, ids []string, why string,
-	find func(context.Context, *cmdutil.Session, string) (killTarget, error),
-) (any, func(io.Writer) error, error) {
+func killAll(ctx context.Context, c *cmdutil.Session, ids []string, why string) (any, func(io.Writer) error, error) {
 	targets := make([]killTarget, 0, len(ids))
 	for _, id := range ids {
-		v, err := find(ctx, c, id)
+		v, err := findTarget(ctx, c, id)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -135,115 +156,77 @@ func killTargets(ctx context.Context, targets []killTarget, why string) (any, fu
 	return cmdutil.Done("killed %s", strings.Join(names, ", "))
 }
 
-// findTarget resolves the ID or prefix of an application, executor or driver.
-func findTarget(ctx context.Context, c *cmdutil.Session, id string) (killTarget, error) {
-	if model.IsDriver(model.AppID(id)) {
-		return findDriver(ctx, c, id)
+// cutProcess splits JOB/N. Other slashes belong to the name of the job, unless they follow a full ID.
+func cutProcess(text string) (job, number string, found bool) {
+	job, number, found = strings.Cut(text, "/")
+	if _, err := model.AppID(job).Number(); err == nil {
+		return job, number, found
 	}
-	if err := requireSpecificID(id); err != nil {
-		return killTarget{}, err
+	i := strings.LastIndex(text, "/")
+	if _, err := strconv.ParseUint(text[i+1:], 10, 32); i < 0 || err != nil {
+		return text, "", false
 	}
-	app, number, single := strings.Cut(id, "/")
-	v, err := c.App(ctx, api.AppRequest{ID: app})
+	return text[:i], text[i+1:], true
+}
+
+// findTarget resolves JOB or JOB/N.
+func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarget, error) {
+	id, number, single := cutProcess(text)
+	job, err := c.Job(ctx, id)
 	if err != nil {
 		return killTarget{}, err
 	}
-	if !single {
-		return killTarget{
-			id: string(v.ID), was: endedAs(v.Terminal, string(v.State)),
-			kill: func(ctx context.Context, why string) error { return c.KillApp(ctx, v.ID, why) },
-		}, nil
+	// A prefix such as "app-" would kill whichever job happens to be the only one.
+	vague := strings.HasPrefix("app-", id) || strings.HasPrefix("driver-", id)
+	if vague && id != job.Name && id != job.AppName {
+		return killTarget{}, cmdutil.Usagef("ID prefix %q is too short", id)
 	}
-	ref, err := model.ParseExecutorRef(string(v.ID) + "/" + number)
+	if single {
+		return findExecutor(c, job, id, number)
+	}
+	target := killTarget{id: string(job.ID)}
+	if job.Terminal {
+		target.was = string(job.State)
+	}
+	target.kill = func(ctx context.Context, why string) error {
+		if job.ClusterDriver != nil {
+			return c.KillDriver(ctx, job.ClusterDriver.ID, why)
+		}
+		return c.KillApp(ctx, job.ID, why)
+	}
+	return target, nil
+}
+
+// findExecutor resolves id/number within the job that id stands for. Unless id is that of an application, it
+// prefers an active executor, and then the latest application.
+func findExecutor(c *cmdutil.Session, job api.AppView, id, number string) (killTarget, error) {
+	ref, err := model.ParseExecutorRef(string(job.ID) + "/" + number)
 	if err != nil {
 		return killTarget{}, cmdutil.Usagef("%w", err)
 	}
-	for _, e := range v.Executors {
-		if e.ID != ref.Executor {
-			continue
+	hasPrefix := func(app model.AppID) bool { return strings.HasPrefix(string(app), id) }
+	namesApp := job.ClusterDriver != nil && slices.ContainsFunc(job.ClusterDriver.Apps, hasPrefix)
+	var found *api.ExecutorView
+	for _, e := range job.Executors {
+		otherApp := namesApp && !hasPrefix(e.App)
+		switch {
+		case e.ID != ref.Executor || otherApp:
+		case found == nil || found.Terminal:
+			found = &e
+		case !e.Terminal:
+			return killTarget{}, cmdutil.Usagef("%s/%s matches %s and %s: use one of those",
+				id, number, refOf(*found), refOf(e))
 		}
-		return killTarget{id: ref.String(), kill: func(ctx context.Context, why string) error {
-			if e.Terminal {
-				return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, e.State)
-			}
-			req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
-			return c.KillExecutors(ctx, req)
-		}}, nil
 	}
-	return killTarget{}, fmt.Errorf("%w: executor %s", model.ErrNotFound, ref)
-}
-
-func endedAs(terminal bool, state string) string {
-	if terminal {
-		return state
+	if found == nil {
+		return killTarget{}, fmt.Errorf("%w: executor %s/%s", model.ErrNotFound, id, number)
 	}
-	return ""
-}
-
-// requireSpecificID rejects prefixes such as "app-", which would kill whichever application happens
-// to be the only one.
-func requireSpecificID(id string) error {
-	if !strings.ContainsAny(id, "0123456789") {
-		return cmdutil.Usagef("ID prefix %q is too short", id)
-	}
-	return nil
-}
-
-func newDriverKill(s cmdutil.Streams) *cobra.Command {
-	var reason string
-	cmd := &cobra.Command{
-		Use:   "kill ID...",
-		Short: "Kill drivers",
-		Long: `Kill drivers. Supervised drivers are not restarted. A queued driver becomes
-KILLED immediately. A running driver gets SIGTERM, then SIGKILL after its kill
-grace (default: 10 seconds), and holds its resources until it exits.`,
-		Example: "  hearth driver kill driver-20261130061500-0003",
-		Args:    cobra.MinimumNArgs(1),
-	}
-	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
-	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		return killAll(ctx, c, args, reason, findDriver)
-	}
-	return cmdutil.ClientCommand(s, cmd, call)
-}
-
-func newDriverKillAll(s cmdutil.Streams) *cobra.Command {
-	var reason string
-	var yes bool
-	cmd := &cobra.Command{
-		Use:   "kill-all",
-		Short: "Kill all drivers",
-		Long: `Kill the cluster-mode drivers of all users. Applications whose driver runs
-outside the cluster are not affected. Requires the operator role and prompts for
-confirmation.`,
-		Example: "  hearth driver kill-all --yes --reason 'the cluster moves'",
-		Args:    cobra.NoArgs,
-	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.PreRunE = func(*cobra.Command, []string) error {
-		return cmdutil.Confirm(s, yes, "driver kill-all", "Kill all drivers?")
-	}
-	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
-	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		if err := c.KillDrivers(ctx, reason); err != nil {
-			return nil, nil, err
+	ref = refOf(*found)
+	return killTarget{id: ref.String(), kill: func(ctx context.Context, why string) error {
+		if found.Terminal {
+			return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, found.State)
 		}
-		return cmdutil.Done("killed all drivers")
-	}
-	return cmdutil.ClientCommand(s, cmd, call)
-}
-
-// findDriver resolves a driver ID or prefix.
-func findDriver(ctx context.Context, c *cmdutil.Session, id string) (killTarget, error) {
-	if err := requireSpecificID(id); err != nil {
-		return killTarget{}, err
-	}
-	v, err := c.Driver(ctx, id)
-	if err != nil {
-		return killTarget{}, err
-	}
-	return killTarget{
-		id: string(v.ID), was: endedAs(v.Terminal, string(v.State)),
-		kill: func(ctx context.Context, why string) error { return c.KillDriver(ctx, v.ID, why) },
-	}, nil
+		req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
+		return c.KillExecutors(ctx, req)
+	}}, nil
 }

@@ -207,10 +207,9 @@ func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
 	id := model.WithoutSubmissionKeys(f.kill + f.status) // the ID may come from spark-submit
 	call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
 		if f.kill != "" {
-			return killAll(ctx, c, []string{id}, "", findDriver)
+			return killAll(ctx, c, []string{id}, "")
 		}
-		v, err := c.Driver(ctx, id)
-		return v, func(w io.Writer) error { return driverTable(w, v) }, err
+		return driverStatus(ctx, c, id)
 	}
 	return f.cluster.Call(cmd, s, f.out, call)
 }

@@ -16,18 +16,22 @@ import (
 
 // NewWait returns the `hearth wait` command.
 func NewWait(s cmdutil.Streams) *cobra.Command {
-	return appWorkload().waitCommand(s, &cobra.Command{
-		Use:   "wait ID",
-		Short: "Wait for an application to terminate",
-		Long: `Wait for an application to terminate. The exit code is 0 on success, or that of
-the first failed executor (128+N for signal N). It is 124 on timeout, 130 if a
-user killed the application, 125 if the application is unknown or has expired
-from the history, and 255 on a cluster fault.`,
+	return waitCommand(s, false, &cobra.Command{
+		Use:   "wait JOB",
+		Short: "Wait for a job to terminate",
+		Long: `Wait for a job to terminate. The exit code is 0 on success, or that of its
+cluster-mode driver, or else that of the first failed executor (128+N for signal N).
+It is 124 on timeout, 130 if a user killed the job, 125 if the job is unknown or
+has expired from the history, and 255 on a cluster fault. A supervised driver is
+awaited through all of its attempts.
+
+` + jobArgumentHelp,
 	})
 }
 
-// waitCommand adds the flags and implementation of a wait command to cmd.
-func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.Command {
+// waitCommand adds the flags and implementation of a wait command to cmd. With onlyDrivers it refuses other jobs,
+// and its JSON is the driver's view.
+func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra.Command {
 	var flags cmdutil.ClusterFlags
 	var out cmdutil.Output
 	cmd.Args = cobra.ExactArgs(1)
@@ -42,14 +46,16 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 		defer func() { _ = c.Close() }()
 		ctx, cancel := flags.WaitContext(cmd)
 		defer cancel()
-		v, err := w.resolve(ctx, c, args[0])
+		var job api.AppView
+		if onlyDrivers {
+			job, err = jobWithDriver(ctx, c, args[0], "hearth wait")
+		} else {
+			job, err = c.Job(ctx, args[0])
+		}
 		if err != nil {
 			err = markUnreachable(err)
-		} else if p := w.progress(v); !p.terminal {
-			s := serialized(s)
-			stop := w.reportStalls(ctx, c, s, p.id)
-			v, err = w.awaitSubmitted(ctx, c, s.Err, p.id, &workFlags{wait: true})
-			stop()
+		} else if !job.Terminal {
+			job, err = awaitJob(ctx, c, serialized(s), job)
 		}
 		if coded := (*cmdutil.ExitError)(nil); errors.As(err, &coded) {
 			return err
@@ -57,20 +63,65 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 		if errors.Is(err, context.DeadlineExceeded) {
 			return &cmdutil.ExitError{
 				Code: cmdutil.ExitTimeout,
-				Err:  fmt.Errorf("%s %s is not done within %s", w.kind, args[0], flags.Timeout),
+				Err:  fmt.Errorf("%s %s is not done within %s", kindOf(job), args[0], flags.Timeout),
 			}
 		}
 		if err != nil {
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
 		}
-		warnOfStrandedOutput(ctx, c, s.Err, w.progress(v))
-		return w.report(s, out, v)
+		if job.ClusterDriver == nil {
+			return appWorkload().report(s, out, job)
+		}
+		driver := *job.ClusterDriver
+		warnOfStrandedOutput(ctx, c, s.Err, driverWorkload().progress(driver))
+		if out.Format == cmdutil.FormatJSON {
+			var view any = job
+			if onlyDrivers {
+				view = driver
+			}
+			if err := cmdutil.PrintJSON(s.Out, view); err != nil {
+				return err
+			}
+		}
+		driver.Reason = job.Reason
+		return driverExit(s.Err, driver)
 	}
 	flags.Bind(cmd)
 	cmd.Flags().Lookup("timeout").DefValue = "no limit"
 	cmdutil.GroupFlags(cmd, cmdutil.Ungrouped, "timeout") // it limits the wait, not one request
 	out.Bind(cmd)
 	return cmd
+}
+
+func kindOf(job api.AppView) string {
+	if job.ClusterDriver != nil {
+		return driverWorkload().kind
+	}
+	return appWorkload().kind
+}
+
+// awaitJob blocks until an active job has terminated, and returns its last view. In cluster mode it waits for the
+// driver, because an application ends with each attempt. The streams must be serialized.
+func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job api.AppView) (api.AppView, error) {
+	id, untilTerminal := string(job.ID), &workFlags{wait: true}
+	if job.ClusterDriver == nil {
+		stop := appWorkload().reportStalls(ctx, c, s, id)
+		defer stop()
+		return appWorkload().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
+	}
+	stop := driverWorkload().reportStalls(ctx, c, s, id)
+	defer stop()
+	driver, err := driverWorkload().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
+	if err != nil {
+		return job, err
+	}
+	if last, err := c.App(ctx, api.AppRequest{ID: id, Merge: true}); err == nil && last.Terminal {
+		return last, nil
+	}
+	// The master has failed or lags. The result is known, and only the totals are missing.
+	job.State, job.Active, job.Terminal = driver.State.JobState(), false, true
+	job.Reason, job.ExitCode, job.EndedAt, job.ClusterDriver = driver.Reason, driver.ExitCode, driver.EndedAt, &driver
+	return job, nil
 }
 
 // markUnreachable pins ExitNoLeader on a request that reached no master, so that callers do not
@@ -83,12 +134,15 @@ func markUnreachable(err error) error {
 }
 
 func newDriverWait(s cmdutil.Streams) *cobra.Command {
-	return driverWorkload().waitCommand(s, &cobra.Command{
-		Use:   "wait ID",
+	return waitCommand(s, true, &cobra.Command{
+		Use:   "wait JOB",
 		Short: "Wait for a driver to terminate",
 		Long: `Wait for a driver to terminate and exit with its exit code (128+N for signal N).
 The exit code is 124 on timeout, 130 if a user killed the driver, 125 if the
-driver is unknown or has expired from the history, and 255 if it was lost.`,
+driver is unknown or has expired from the history, and 255 if it was lost.
+It is like "hearth wait", but -o json prints the driver instead of the job.
+
+` + jobArgumentHelp,
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,11 +17,13 @@ import (
 // NewWhy returns the `hearth why` command.
 func NewWhy(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "why ID",
-		Short: "Explain why an application or driver is waiting or has failed",
-		Long: `Explain why an application or driver is not fully scheduled. Reasons that
-waiting cannot resolve are marked "never". ID may be any unique prefix, or the
-ID of an executor or attempt. With -o json, each number is a separate field.
+		Use:   "why JOB",
+		Short: "Explain why a job is waiting or has failed",
+		Long: `Explain why a job is not fully scheduled: its driver, or else its executors.
+Reasons that waiting cannot resolve are marked "never". With -o json, each number
+is a separate field.
+
+` + jobArgumentHelp + `
 
 Use it when Spark logs "Initial job has not accepted any resources".
 
@@ -70,7 +71,14 @@ For work that has run, it names the cause of a failure and the setting to change
 		Args:    cobra.ExactArgs(1),
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		id, _, _ := strings.Cut(args[0], "/")
+		id, _, _ := cutProcess(args[0])
+		if _, err := model.AppID(id).Number(); err != nil { // the leader resolves a name
+			job, err := c.App(ctx, api.AppRequest{ID: id, Merge: true})
+			if err != nil {
+				return nil, nil, err
+			}
+			id = string(job.ID)
+		}
 		v, err := c.Why(ctx, id)
 		if err != nil {
 			return nil, nil, err
@@ -86,7 +94,7 @@ func whyTable(w io.Writer, v api.Why) error {
 		_, err := fmt.Fprintln(w, whyText(v))
 		return err
 	}
-	if model.AppState(v.State).Terminal() || model.DriverState(v.State).Terminal() {
+	if model.AppState(v.State).Terminal() {
 		_, err := fmt.Fprintln(w, v.Text)
 		for _, r := range v.Reasons {
 			_, _ = fmt.Fprintf(w, "\n%s  %s\n", r.Code, r.Text)
@@ -136,14 +144,14 @@ func age(milli int64) string {
 func NewQueue(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "queue",
-		Short: "List waiting applications and drivers",
-		Long: `List waiting drivers and applications in scheduling order, with their age and
-main reason. Use "hearth why" for details.
+		Short: "List waiting jobs",
+		Long: `List the jobs that wait for their driver or for executors, in scheduling order,
+with their age and main reason. Use "hearth why" for details.
 
 To see or configure the queues and their shares, use "hearth queues".`,
 		Args: cobra.NoArgs,
 	}
-	user := cmdutil.BindUser(cmd, "only workloads of this user")
+	user := cmdutil.BindUser(cmd, "only jobs of this user")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		v, err := c.Waiting(ctx)
 		if err != nil {

@@ -32,11 +32,8 @@ type waiter interface {
 
 // workload lets applications and drivers share the submit and wait logic. V is the view type.
 type workload[V any] struct {
-	kind        string
-	killCommand string
-	unplaced    string // describes the state before placement
-	// resolve looks up an ID or prefix.
-	resolve func(ctx context.Context, c *cmdutil.Session, id string) (V, error)
+	kind     string
+	unplaced string // describes the state before placement
 	// watch is a blocking query for a view newer than the given change index.
 	watch    func(ctx context.Context, c waiter, id string, after uint64) (V, error)
 	progress func(V) progress
@@ -59,13 +56,7 @@ type progress struct {
 
 func appWorkload() workload[api.AppView] {
 	return workload[api.AppView]{
-		kind: "application", killCommand: "hearth kill", unplaced: "WAITING", exit: appExit,
-		resolve: func(ctx context.Context, c *cmdutil.Session, id string) (api.AppView, error) {
-			if model.IsDriver(model.AppID(id)) {
-				return api.AppView{}, cmdutil.Usagef("%s is a driver; use hearth driver wait %s", id, id)
-			}
-			return c.App(ctx, api.AppRequest{ID: id})
-		},
+		kind: "application", unplaced: "WAITING", exit: appExit,
 		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.AppView, error) {
 			return c.WaitApp(ctx, model.AppID(id), after)
 		},
@@ -95,10 +86,7 @@ func evicted(v api.AppView) int {
 
 func driverWorkload() workload[api.DriverView] {
 	return workload[api.DriverView]{
-		kind: "driver", killCommand: "hearth driver kill", unplaced: "not placed", exit: driverExit,
-		resolve: func(ctx context.Context, c *cmdutil.Session, id string) (api.DriverView, error) {
-			return c.Driver(ctx, id)
-		},
+		kind: "driver", unplaced: "not placed", exit: driverExit,
 		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.DriverView, error) {
 			return c.WaitDriver(ctx, model.DriverID(id), after)
 		},
@@ -213,7 +201,7 @@ func (w workload[V]) submit(
 		return w.killInterrupted(ctx, c, id, afterInterrupt)
 	}
 	if err != nil {
-		return waitAborted(err, wait, f.cluster.Timeout, w.kind+" "+id, w.killCommand+" "+id)
+		return waitAborted(err, wait, f.cluster.Timeout, w.kind+" "+id, "hearth kill "+id)
 	}
 	if !wait && w.progress(v).placed {
 		w.exit = func(io.Writer, V) error { return nil } // the result must not depend on how quickly the command exits
@@ -234,7 +222,7 @@ func (w workload[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id
 	case err == nil:
 		err = fmt.Errorf("killed %s %s", w.kind, id)
 	case !errors.Is(err, model.ErrEnded):
-		err = fmt.Errorf("%s %s may still be active: %w; stop it with %s %[2]s", w.kind, id, err, w.killCommand)
+		err = fmt.Errorf("%s %s may still be active: %w; stop it with hearth kill %[2]s", w.kind, id, err)
 	}
 	return &cmdutil.ExitError{Code: cmdutil.ExitKilled, Err: fmt.Errorf("interrupted: %w", err)}
 }

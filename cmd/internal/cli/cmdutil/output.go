@@ -144,13 +144,28 @@ func OrDash(s string) string {
 	return s
 }
 
-// AppsTable prints a list of applications.
-func AppsTable(w io.Writer, apps []api.AppView) error {
-	t := NewTable(w, "APPLICATION", "NAME", "USER", "STATE", "CORES", "RUNNING", "LIVE", "SUBMITTED", "REASON")
-	for _, a := range apps {
-		t.Row(a.ID, a.Name, a.User, a.State, a.Cores, a.Running, a.Live, a.SubmittedAt, a.Reason)
+// AppsTable prints one row for each job.
+func AppsTable(w io.Writer, jobs []api.AppView) error {
+	t := NewTable(w, "JOB", "NAME", "USER", "STATE", "KIND", "CORES", "USED", "MEMORY", "USED",
+		"RUNNING", "LIVE", "SUBMITTED", "REASON")
+	for _, j := range jobs {
+		reason := j.Reason
+		if j.Crashing {
+			reason = strings.TrimSuffix("keeps crashing; "+reason, "; ")
+		}
+		t.Row(j.ID, JobName(j.Name, j.AppName), j.User, j.State, j.Kind,
+			j.Allocated.Cores, UsedCores(j.Used.Cores), Size(j.Allocated.MemoryMiB), UsedSize(j.Used.MemoryMiB),
+			j.Running, j.Live, j.SubmittedAt, reason)
 	}
 	return t.Flush()
+}
+
+// JobName formats the name of a job together with that of its application, which may be empty.
+func JobName(name, appName string) string {
+	if appName == "" {
+		return name
+	}
+	return name + " (" + appName + ")"
 }
 
 // DoneView is the JSON output of commands that only confirm a change.

@@ -75,10 +75,10 @@ func queuesTable(w io.Writer, v api.QueuesView) error {
 func usedText(u api.UsedView) string {
 	var parts []string
 	if u.Cores != nil {
-		parts = append(parts, usedCores(u.Cores)+" cores")
+		parts = append(parts, cmdutil.UsedCores(u.Cores)+" cores")
 	}
 	if u.MemoryMiB != nil {
-		parts = append(parts, usedSize(u.MemoryMiB))
+		parts = append(parts, cmdutil.UsedSize(u.MemoryMiB))
 	}
 	text := strings.Join(parts, ", ")
 	if strings.HasPrefix(u.Note, api.NotePartial) {

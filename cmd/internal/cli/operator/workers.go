@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -110,9 +109,9 @@ func workersTable(w io.Writer, workers []api.WorkerView) error {
 		notes := []string{x.Reason, attention.CannotMeasure(&x), strings.Join(attention.OwnLabels(&x), ",")}
 		notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 		t.Row(x.ID, x.State, workerName(x),
-			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores), usedCores(x.Used.Cores),
-			sizeText(x.MemoryAllocatedMiB)+"/"+sizeText(x.MemoryMiB), usedSize(x.Used.MemoryMiB),
-			usedSize(x.Used.DiskMiB), host, strings.Join(notes, "; "))
+			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores), cmdutil.UsedCores(x.Used.Cores),
+			cmdutil.Size(x.MemoryAllocatedMiB)+"/"+cmdutil.Size(x.MemoryMiB), cmdutil.UsedSize(x.Used.MemoryMiB),
+			cmdutil.UsedSize(x.Used.DiskMiB), host, strings.Join(notes, "; "))
 	}
 	return t.Flush()
 }
@@ -129,7 +128,7 @@ func workerDetailsTable(w io.Writer, workers []api.WorkerView) error {
 		}
 		machine, drain := "", ""
 		if x.MemoryTotalMiB > 0 {
-			machine = fmt.Sprintf("%d cores, %s", x.CoresTotal, sizeText(x.MemoryTotalMiB))
+			machine = fmt.Sprintf("%d cores, %s", x.CoresTotal, cmdutil.Size(x.MemoryTotalMiB))
 		}
 		if x.Drain != nil {
 			drain = formatDrain(*x.Drain)
@@ -137,33 +136,6 @@ func workerDetailsTable(w io.Writer, workers []api.WorkerView) error {
 		t.Row(x.ID, x.GRPCAddr, machine, x.Executors, formatResources(x), strings.Join(releases, ","), x.Version, drain)
 	}
 	return t.Flush()
-}
-
-// usedCores and usedSize return "" for a value that is not measured.
-func usedCores(cores *float64) string {
-	if cores == nil {
-		return ""
-	}
-	return strconv.FormatFloat(*cores, 'f', 1, 64)
-}
-
-func usedSize(mib *int64) string {
-	if mib == nil {
-		return ""
-	}
-	return sizeText(*mib)
-}
-
-// sizeText is like model.FormatMemory, but rounds to one decimal of the largest unit.
-func sizeText(mib int64) string {
-	size, unit := float64(mib), "m"
-	switch {
-	case mib >= 1<<20:
-		size, unit = size/(1<<20), "t"
-	case mib >= 1<<10:
-		size, unit = size/(1<<10), "g"
-	}
-	return strings.TrimSuffix(strconv.FormatFloat(size, 'f', 1, 64), ".0") + unit
 }
 
 // formatResources formats custom resources as NAME=allocated/offered.
