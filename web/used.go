@@ -65,9 +65,12 @@ func totalCPU(f api.FootprintView, allocatedMs int64) usedFigure {
 // totalMemory is like totalCPU for memory multiplied by time.
 func totalMemory(f api.FootprintView, allocatedMiBMs int64) usedFigure {
 	const gibSecond = 1024 * 1000
-	unit, name := float64(gibSecond), " GiB·s"
-	if max(allocatedMiBMs, f.MeasuredMemoryMiBMs) >= 3600*gibSecond {
+	unit, name := 1000.0, " MiB·s"
+	switch whole := max(allocatedMiBMs, f.MeasuredMemoryMiBMs); {
+	case whole >= 3600*gibSecond:
 		unit, name = 3600*gibSecond, " GiB·h"
+	case whole >= gibSecond:
+		unit, name = gibSecond, " GiB·s"
 	}
 	format := func(mibMs float64) string { return threeDigits(mibMs/unit) + name }
 	return totalFigure(f.UsedMemoryMiBMs, f.MeasuredMemoryMiBMs, allocatedMiBMs, format)

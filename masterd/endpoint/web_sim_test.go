@@ -9,12 +9,14 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/web"
+	"github.com/hearthd/hearth/wire"
 )
 
 func get(t *testing.T, c *testcluster.Cluster, url string) (int, []byte) {
@@ -119,6 +121,7 @@ func TestHTTP_Drivers(t *testing.T) {
 			}
 			return nil
 		})
+		time.Sleep(3 * wire.StatsInterval) // the chart needs a sample
 		for path, texts := range map[string][]string{
 			"/":                          {`<tr id="` + string(d.running) + `" data-v="RUNNING 1 1"`},
 			"/apps":                      {"1–3 of 3", `<tr id="` + string(d.waiting) + `" data-v="WAITING 0 0"`, `<tr id="` + string(d.failed) + `" data-v="FAILED 0 0"`},
