@@ -73,12 +73,10 @@ func (s *peerServer) RequireFeatureLevel(ctx context.Context, in *pb.FeatureLeve
 
 func (s *peerServer) Samples(ctx context.Context, in *pb.StatsRequest) (*pb.SamplesPage, error) {
 	page, err := s.svc.Samples(ctx, in.GetAfter())
-	out := &pb.SamplesPage{Next: page.Next}
-	for _, x := range page.Samples {
-		sample := &pb.WorkerSample{Worker: string(x.Worker), AgeMs: x.AgeMs, Stats: convert.WorkerStatsToProto(x.Stats)}
-		out.Samples = append(out.Samples, sample)
+	if err != nil {
+		return nil, err
 	}
-	return out, err
+	return convert.EncodeSamplesPage(page)
 }
 
 func (s *peerServer) Series(ctx context.Context, in *pb.StatsRequest) (*pb.SeriesPage, error) {

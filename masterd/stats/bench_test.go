@@ -64,9 +64,9 @@ func BenchmarkInterval_Leader(b *testing.B) {
 func servePoll(b *testing.B, s *Store) {
 	for after := ""; ; {
 		page, _ := s.Samples(b.Context(), after)
-		out := &pb.SamplesPage{}
-		for _, x := range page.Samples {
-			out.Samples = append(out.Samples, &pb.WorkerSample{Worker: string(x.Worker), Stats: convert.WorkerStatsToProto(x.Stats)})
+		out, err := convert.EncodeSamplesPage(page)
+		if err != nil {
+			b.Fatal(err)
 		}
 		if _, err := proto.Marshal(out); err != nil {
 			b.Fatal(err)
