@@ -22,11 +22,12 @@ type bucket struct {
 	Mean, Peak [resources]float32
 }
 
-// bucketOf returns a bucket with one record.
+// bucketOf returns a bucket with one record. It leaves out a value that faults hide for over a tenth of the
+// processes, because the sum of the others would look like low use.
 func bucketOf(used *sum, cores, memoryMiB int64) bucket {
 	b := bucket{Records: 1, Cores: float32(cores), MemoryMiB: float32(memoryMiB)}
 	for r := range resources {
-		if value := used.value(r); value != model.Unmeasured {
+		if value := used.value(r); value != model.Unmeasured && used.faulty[r] <= used.processes/10 {
 			b.Measured[r], b.Mean[r], b.Peak[r] = 1, float32(value), float32(value)
 		}
 	}

@@ -1,6 +1,8 @@
 package stats
 
 import (
+	"time"
+
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
@@ -9,7 +11,7 @@ import (
 // These limits bound the memory of the jobs' series. docs/resource-use.md states the result.
 const (
 	maxPoints = 240
-	// Active jobs share activePoints equally, but each gets at least minPoints.
+	// If active jobs need more than activePoints, they share them equally, but each gets at least minPoints.
 	activePoints = 200_000
 	minPoints    = 4
 	// Of the jobs that have ended, the latest few keep all their points. The next keep coarsePoints, and the rest
@@ -26,22 +28,46 @@ type jobSeries struct {
 	SubmittedMs     int64
 	StartMs, StepMs int64
 	Buckets         []bucket
+
+	started time.Time // StartMs on this master's monotonic clock; zero until timeAt sets it
 }
 
-// add records b. If the wall clock was set back, it goes into the last bucket.
+// timeAt returns the time of a record. Only the first call for a new or copied series reads wallMs, so a later
+// step of the wall clock has no effect. A series that reaches into the future continues from its end.
+func (j *jobSeries) timeAt(now time.Time, wallMs int64) int64 {
+	if j.started.IsZero() {
+		ageMs := max(wallMs-j.StartMs, int64(len(j.Buckets)-1)*j.StepMs, 0)
+		j.started = now.Add(-time.Duration(ageMs) * time.Millisecond)
+	}
+	return j.StartMs + now.Sub(j.started).Milliseconds()
+}
+
+// add records b in the bucket of nowMs, or in the last one if that is later.
 func (j *jobSeries) add(nowMs int64, b bucket, limit int) {
-	// Records are due at the borders of the finest buckets, so the nearest border counts.
-	elapsed := nowMs - j.StartMs + finestStepMs/2
-	for elapsed/j.StepMs >= int64(limit) {
+	for j.lengthAt(nowMs) > limit {
 		j.halve()
 	}
 	j.fit(limit)
-	n := max(int(elapsed/j.StepMs)+1, len(j.Buckets), 1)
-	if n > cap(j.Buckets) {
-		j.reallocate(min(n+n/2, limit))
+	if capacity := j.capacityAt(nowMs, limit); capacity > cap(j.Buckets) {
+		j.reallocate(capacity)
 	}
-	j.Buckets = j.Buckets[:n]
-	j.Buckets[n-1].merge(b)
+	j.Buckets = j.Buckets[:j.lengthAt(nowMs)]
+	j.Buckets[len(j.Buckets)-1].merge(b)
+}
+
+// lengthAt returns how many buckets the series needs for a record at nowMs.
+func (j *jobSeries) lengthAt(nowMs int64) int {
+	// Records are due at the borders of the finest buckets, so the nearest border counts.
+	elapsed := nowMs - j.StartMs + finestStepMs/2
+	return max(int(elapsed/j.StepMs)+1, len(j.Buckets), 1)
+}
+
+// capacityAt is like lengthAt, but includes the room to grow.
+func (j *jobSeries) capacityAt(nowMs int64, limit int) int {
+	if n := j.lengthAt(nowMs); n > cap(j.Buckets) {
+		return min(n+n/2, limit)
+	}
+	return cap(j.Buckets)
 }
 
 // fit reduces the series to the memory of limit buckets.
@@ -76,12 +102,14 @@ func (j *jobSeries) weight() (total int64) {
 }
 
 // recordJobs extends the series of the active jobs. One that has no process now is allocated and uses nothing.
-func (s *Store) recordJobs(v *fsm.View, sums map[model.AppID]*jobSum, nowMs int64) {
+func (s *Store) recordJobs(v *fsm.View, sums map[model.AppID]*jobSum, now time.Time, wallMs int64) {
 	type update struct {
 		series *jobSeries
 		total  *jobSum
+		atMs   int64
 	}
 	var updates []update
+	needed := 0
 	s.seriesMu.Lock()
 	defer s.seriesMu.Unlock()
 	idle := &jobSum{}
@@ -94,15 +122,21 @@ func (s *Store) recordJobs(v *fsm.View, sums map[model.AppID]*jobSum, nowMs int6
 			if total.measured == [resources]bool{} {
 				return
 			}
-			j = &jobSeries{SubmittedMs: submittedMs, StartMs: nowMs, StepMs: finestStepMs}
+			j = &jobSeries{SubmittedMs: submittedMs, StartMs: wallMs, StepMs: finestStepMs}
 			s.jobs[id] = j
 		}
-		updates = append(updates, update{j, total})
+		atMs := j.timeAt(now, wallMs)
+		needed += j.capacityAt(atMs, maxPoints)
+		updates = append(updates, update{j, total, atMs})
 	})
+	limit := maxPoints
+	if needed > activePoints {
+		limit = max(activePoints/len(updates), minPoints)
+	}
 	for _, u := range updates {
 		b := bucketOf(&u.total.sum, u.total.cores, u.total.memoryMiB)
 		b.BorrowedMiB = float32(u.total.borrowedMiB)
-		u.series.add(nowMs, b, min(max(activePoints/len(updates), minPoints), maxPoints))
+		u.series.add(u.atMs, b, limit)
 	}
 }
 

@@ -27,7 +27,7 @@ const File = "stats.bin"
 
 const (
 	saveInterval = 10 * time.Minute
-	// copyTimeout limits the copy from one peer, and copyRetry is the pause after no peer has responded.
+	// copyTimeout limits the copy from one peer, and copyRetry is the pause before the next attempt.
 	copyTimeout = 30 * time.Second
 	copyRetry   = 30 * time.Second
 	// pagePoints is about how many points of jobs a page has. They take under 2 MiB.
@@ -47,22 +47,21 @@ type page struct {
 // from peers whatever this master has missed, and saves the file every ten minutes and at the end. A failure costs
 // only points.
 func (s *Store) Preserve(ctx context.Context) error {
-	loaded := false
+	var failed map[model.MasterID]bool
 	nextCopy, nextSave := time.Now(), time.Now().Add(saveInterval)
 	every(ctx, time.Second, func() {
 		if !s.upToDate.Load() { // the cluster's identity and the peers may not be known
 			return
 		}
-		if !loaded {
-			loaded = true
+		if !s.loaded.Load() {
 			if err := s.load(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				s.deps.Log.Warn("ignoring the saved charts", "file", s.path(), "err", err)
 			}
+			s.loaded.Store(true)
 		}
-		if !time.Now().Before(nextCopy) && s.missed.Swap(false) {
-			if !s.copyFromPeers(ctx) {
-				s.missed.Store(true)
-			}
+		wanted := s.missed.Load() || len(failed) > 0
+		if wanted && !time.Now().Before(nextCopy) {
+			failed = s.copyFromPeers(ctx, failed)
 			nextCopy = time.Now().Add(copyRetry)
 		}
 		if !time.Now().Before(nextSave) {
@@ -70,14 +69,17 @@ func (s *Store) Preserve(ctx context.Context) error {
 			nextSave = time.Now().Add(saveInterval)
 		}
 	})
-	if loaded { // or else the file has more than the memory
+	if s.loaded.Load() { // or else the file has more than the memory
 		s.saveOrWarn()
 	}
 	return nil
 }
 
-// Series implements rpc.PeerService.
+// Series implements rpc.PeerService. It returns model.ErrUnavailable until Preserve has loaded the file.
 func (s *Store) Series(_ context.Context, after string) (wire.SeriesPage, error) {
+	if !s.loaded.Load() {
+		return wire.SeriesPage{}, fmt.Errorf("%w: the master has not loaded its charts yet", model.ErrUnavailable)
+	}
 	ids := s.jobsAfter(after)
 	p, taken := s.pageOf(ids, after == "")
 	var data bytes.Buffer
@@ -96,6 +98,18 @@ func (s *Store) jobsAfter(after string) []model.AppID {
 	jobs := maps.Clone(s.jobs) // sorting takes much longer
 	s.seriesMu.Unlock()
 	return keysAfter(jobs, after)
+}
+
+// keysAfter returns the keys that are greater than after, in order.
+func keysAfter[K ~string, V any](m map[K]V, after string) []K {
+	var keys []K
+	for k := range m {
+		if string(k) > after {
+			keys = append(keys, k)
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 // pageOf copies the series of as many of the first ids as fit on a page.
@@ -155,21 +169,21 @@ func (s *Store) mergePage(data []byte) error {
 	return nil
 }
 
-// copyFromPeers merges the series of all other masters, because any of them may be new too. It returns false if
-// there are some, and none has responded.
-func (s *Store) copyFromPeers(ctx context.Context) bool {
-	peers, failed := 0, 0
+// copyFromPeers merges the series of the masters in retry, and returns those that failed. If this master has
+// missed some time, it asks all others, because any of them may be new too.
+func (s *Store) copyFromPeers(ctx context.Context, retry map[model.MasterID]bool) map[model.MasterID]bool {
+	all, failed := s.missed.Swap(false), make(map[model.MasterID]bool)
 	for m := range s.deps.View().Masters {
-		if m.ID == s.deps.ID || m.Removed {
+		wanted := all || retry[m.ID]
+		if !wanted || m.ID == s.deps.ID || m.Removed {
 			continue
 		}
-		peers++
 		if err := s.copyFrom(ctx, m.ID); err != nil {
-			failed++
+			failed[m.ID] = true
 			s.deps.Log.Debug("failed to copy the charts of a master", "master", string(m.ID), "err", err)
 		}
 	}
-	return peers == 0 || failed < peers
+	return failed
 }
 
 func (s *Store) copyFrom(ctx context.Context, id model.MasterID) error {

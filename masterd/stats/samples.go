@@ -23,6 +23,9 @@ const (
 	minSampleGap  = time.Second
 	maxProcesses  = 4096
 	maxFaultBytes = 200
+	// hostSlack times its host's cores and memory is the most that a worker's processes may use together. Their
+	// samples are not simultaneous, and may count shared pages twice.
+	hostSlack = 2
 
 	maxMilliCores  = 4096 * 1000
 	maxMemoryMiB   = 1 << 26 // 64 TiB
@@ -44,6 +47,18 @@ func byRef(p wire.ProcessStats, ref model.ExecutorRef) int {
 	return cmp.Or(cmp.Compare(p.Ref.App, ref.App), cmp.Compare(p.Ref.Executor, ref.Executor))
 }
 
+// process looks up a process. A nil sample has none.
+func (x *sample) process(ref model.ExecutorRef) (wire.ProcessStats, bool) {
+	if x == nil {
+		return wire.ProcessStats{}, false
+	}
+	i, ok := slices.BinarySearchFunc(x.Processes, ref, byRef)
+	if !ok {
+		return wire.ProcessStats{}, false
+	}
+	return x.Processes[i], true
+}
+
 // Report takes a sample from a worker's session. It ignores one that follows the previous one within a second,
 // and processes that are not placed on that worker. It does not block.
 func (s *Store) Report(worker model.WorkerID, stats wire.WorkerStats) {
@@ -52,39 +67,79 @@ func (s *Store) Report(worker model.WorkerID, stats wire.WorkerStats) {
 
 // accept stores a sample if it is at least gap newer than the worker's previous one.
 func (s *Store) accept(worker model.WorkerID, stats wire.WorkerStats, received time.Time, gap time.Duration) {
-	s.samplesMu.Lock()
-	previous := s.samples[worker]
-	s.samplesMu.Unlock()
+	previous := s.sampleOf(worker)
 	if previous != nil && received.Sub(previous.received) < gap {
 		return
 	}
-	next := &sample{validated(s.deps.View(), worker, stats), received}
+	next := &sample{validated(s.deps.View(), worker, stats, previous), received}
 	s.samplesMu.Lock()
 	defer s.samplesMu.Unlock()
 	s.samples[worker] = next
 }
 
-// validated returns a copy of in with plausible values, and with only the processes that v places on worker.
-func validated(v *fsm.View, worker model.WorkerID, in wire.WorkerStats) wire.WorkerStats {
+// validated returns a copy of in with plausible values, and with only the processes that were placed on worker.
+func validated(v *fsm.View, worker model.WorkerID, in wire.WorkerStats, previous *sample) wire.WorkerStats {
 	reported := in.Processes[:min(len(in.Processes), maxProcesses)]
 	placed := make([]wire.ProcessStats, 0, min(len(reported), v.Usage(worker).Executors+1))
 	for _, p := range reported {
-		e, ok := v.Executor(p.Ref)
-		if !ok || e.Worker != worker || e.State.Terminal() {
+		ref, ok := placedRef(v, worker, p.Ref, previous)
+		if !ok {
 			continue
 		}
 		placed = append(placed, wire.ProcessStats{
-			Ref:  model.ExecutorRef{App: e.App, Executor: e.ID}, // shares the replica's string
-			Used: clampUsed(p.Used), CPUMs: clamp(p.CPUMs, maxCPUMs),
+			Ref: ref, Used: clampUsed(p.Used), CPUMs: clamp(p.CPUMs, maxCPUMs),
 			UsedMemoryMiBMs: clamp(p.UsedMemoryMiBMs, maxMemoryMiBMs),
 		})
 	}
 	slices.SortFunc(placed, func(a, b wire.ProcessStats) int { return byRef(a, b.Ref) })
 	placed = slices.CompactFunc(placed, func(a, b wire.ProcessStats) bool { return a.Ref == b.Ref })
+	if w, ok := v.Worker(worker); ok {
+		fitHost(placed, &w.Offer)
+	}
 	return wire.WorkerStats{
 		Host: clampUsed(in.Host), DiskTotalMiB: max(0, clamp(in.DiskTotalMiB, maxDiskMiB)),
 		Processes: placed, Fault: model.TrimText(model.TrimReason(in.Fault), maxFaultBytes),
 	}
+}
+
+// placedRef reports whether a process was placed on worker. Its result equals ref, but shares the replica's string.
+// It trusts the previous sample, which is much faster than the replica: a process never moves, and Sums ignores one
+// that has exited.
+func placedRef(
+	v *fsm.View, worker model.WorkerID, ref model.ExecutorRef, previous *sample,
+) (model.ExecutorRef, bool) {
+	if p, ok := previous.process(ref); ok {
+		return p.Ref, true
+	}
+	e, ok := v.Executor(ref)
+	if !ok || e.Worker != worker || e.State.Terminal() {
+		return model.ExecutorRef{}, false
+	}
+	return model.ExecutorRef{App: e.App, Executor: e.ID}, true
+}
+
+// fitHost scales down a worker's processes if their sum is implausible. Otherwise one bad sample would set the
+// scale of the cluster's chart for a day. A worker may offer more than its host has.
+func fitHost(processes []wire.ProcessStats, o *model.Offer) {
+	maxCPU := hostSlack * 1000 * int64(max(o.CoresTotal, o.Cores))
+	maxMiB := hostSlack * max(o.MemoryTotalMiB, o.MemoryMiB)
+	var totalCPU, totalMiB int64
+	for _, p := range processes {
+		totalCPU += max(0, p.Used.MilliCores)
+		totalMiB += max(0, p.Used.MemoryMiB)
+	}
+	for i := range processes {
+		u := &processes[i].Used
+		u.MilliCores, u.MemoryMiB = scaled(u.MilliCores, totalCPU, maxCPU), scaled(u.MemoryMiB, totalMiB, maxMiB)
+	}
+}
+
+// scaled returns a part of total, reduced in proportion if total exceeds limit.
+func scaled(part, total, limit int64) int64 {
+	if total <= limit || part == model.Unmeasured {
+		return part
+	}
+	return int64(float64(part) / float64(total) * float64(limit))
 }
 
 func clampUsed(u model.Used) model.Used {
@@ -119,6 +174,13 @@ func (s *Store) freshSamples(v *fsm.View) map[model.WorkerID]*sample {
 	return fresh
 }
 
+// sampleOf returns a worker's latest sample, or nil.
+func (s *Store) sampleOf(worker model.WorkerID) *sample {
+	s.samplesMu.Lock()
+	defer s.samplesMu.Unlock()
+	return s.samples[worker]
+}
+
 // allSamples returns a copy, so that sessions need not wait for the caller's work.
 func (s *Store) allSamples() map[model.WorkerID]*sample {
 	s.samplesMu.Lock()
@@ -129,33 +191,28 @@ func (s *Store) allSamples() map[model.WorkerID]*sample {
 // Samples implements rpc.PeerService. The caller must not modify the result.
 func (s *Store) Samples(_ context.Context, after string) (wire.SamplesPage, error) {
 	var page wire.SamplesPage
-	samples, entries := s.allSamples(), 0
-	for _, id := range keysAfter(samples, after) {
-		x := samples[id]
+	entries := 0
+	for w := range s.deps.View().Workers { // in the order of their IDs
+		if string(w.ID) <= after {
+			continue
+		}
+		x := s.sampleOf(w.ID)
+		if x == nil {
+			continue
+		}
 		age := time.Since(x.received).Milliseconds()
-		page.Samples = append(page.Samples, wire.WorkerSample{Worker: id, AgeMs: age, Stats: x.WorkerStats})
+		page.Samples = append(page.Samples, wire.WorkerSample{Worker: w.ID, AgeMs: age, Stats: x.WorkerStats})
 		entries += 1 + len(x.Processes)
 		if entries >= pageEntries {
-			page.Next = string(id)
+			page.Next = string(w.ID)
 			break
 		}
 	}
 	return page, nil
 }
 
-// keysAfter returns the keys that are greater than after, in order.
-func keysAfter[K ~string, V any](m map[K]V, after string) []K {
-	var keys []K
-	for k := range m {
-		if string(k) > after {
-			keys = append(keys, k)
-		}
-	}
-	slices.Sort(keys)
-	return keys
-}
-
-// fetchSamples copies all of the leader's samples. A cursor would save little: every busy worker has a new one.
+// fetchSamples copies all of the leader's samples. It begins where the previous poll failed, so that slow polls
+// do not always miss the same workers.
 func (s *Store) fetchSamples(ctx context.Context, leader model.MasterID) error {
 	peer, err := s.deps.Peer(leader)
 	if err != nil {
@@ -163,18 +220,32 @@ func (s *Store) fetchSamples(ctx context.Context, leader model.MasterID) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	for after := ""; ; {
+	first := s.pollCursor
+	if err := s.fetchPages(ctx, peer, ""); err != nil || first == "" {
+		return err
+	}
+	if err := s.fetchPages(ctx, peer, first); err != nil {
+		return err
+	}
+	s.pollCursor = ""
+	return nil
+}
+
+// fetchPages advances pollCursor to the worker last. If that is empty, it goes to the end, where the cursor wraps.
+func (s *Store) fetchPages(ctx context.Context, peer Peer, last string) error {
+	for {
 		asked := time.Now()
-		page, err := peer.Samples(ctx, after)
+		page, err := peer.Samples(ctx, s.pollCursor)
 		if err != nil {
 			return err
 		}
 		for _, x := range page.Samples {
 			s.accept(x.Worker, x.Stats, asked.Add(-time.Duration(x.AgeMs)*time.Millisecond), 0)
 		}
-		if page.Next == "" {
+		s.pollCursor = page.Next
+		reached := last != "" && page.Next >= last
+		if reached || page.Next == "" {
 			return nil
 		}
-		after = page.Next
 	}
 }

@@ -90,6 +90,7 @@ func TestJobSeries_ShareABudget(t *testing.T) {
 		equal(t, "ended jobs", jobsByPoints, map[int]int{240: detailedJobs, 30: coarseJobs - detailedJobs, 8: 1})
 		equal(t, "points of the oldest", len(s.JobSeries(ids[0])), 8)
 
+		s.loaded.Store(true)
 		peer := w.store("m2", "")
 		if err := peer.copyFrom(t.Context(), "m1"); err != nil {
 			t.Fatal(err)

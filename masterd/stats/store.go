@@ -17,7 +17,8 @@ const (
 	// allocationInterval is how often the cluster's allocation is sampled. A shorter peak may be missed.
 	allocationInterval = time.Second
 	sweepInterval      = time.Minute
-	// A master that has recorded nothing for maxAbsence copies the series of its peers.
+	// A master that has recorded nothing, or has had no samples from the leader, for maxAbsence copies the series
+	// of its peers.
 	maxAbsence = 3 * wire.StatsInterval
 	// pollTimeout limits one poll of the leader, with all its pages.
 	pollTimeout = 3 * time.Second
@@ -53,6 +54,12 @@ type Store struct {
 	upToDate atomic.Bool
 	// missed is set while peers may have points that this master lacks.
 	missed atomic.Bool
+	// loaded is set once the file has been read, or has failed to be.
+	loaded atomic.Bool
+
+	// Only update uses these.
+	polled     time.Time // when this master last had all of the leader's samples
+	pollCursor string    // the page at which the last poll failed
 
 	samplesMu sync.Mutex
 	samples   map[model.WorkerID]*sample
@@ -65,7 +72,7 @@ type Store struct {
 // NewStore returns an empty Store. Call Run and Preserve once each.
 func NewStore(deps Deps) *Store {
 	s := &Store{
-		deps: deps, samples: make(map[model.WorkerID]*sample),
+		deps: deps, polled: time.Now(), samples: make(map[model.WorkerID]*sample),
 		jobs: make(map[model.AppID]*jobSeries), cluster: newClusterSeries(),
 	}
 	s.sums.Store(&Sums{})
@@ -125,7 +132,7 @@ func every(ctx context.Context, interval time.Duration, f func()) {
 
 // update does the work of one interval.
 func (s *Store) update(ctx context.Context) {
-	now := s.deps.Wall()
+	now, wallMs := time.Now(), s.deps.Wall().UnixMilli()
 	silence := s.poll(ctx)
 	v := s.deps.View()
 	sums, jobs := sumUp(v, s.deps.Tick(), s.freshSamples(v), silence)
@@ -136,7 +143,7 @@ func (s *Store) update(ctx context.Context) {
 	}
 	s.sums.Store(sums)
 	if s.upToDate.Load() {
-		s.recordJobs(v, jobs, now.UnixMilli())
+		s.recordJobs(v, jobs, now, wallMs)
 	}
 }
 
@@ -148,12 +155,15 @@ func (s *Store) poll(ctx context.Context) (silence string) {
 		s.upToDate.Store(false)
 		return noteNoLeader
 	}
-	if leader == s.deps.ID {
-		return noteSilent
+	if leader != s.deps.ID {
+		if err := s.fetchSamples(ctx, leader); err != nil {
+			s.deps.Log.Debug("failed to fetch samples from the leader", "leader", string(leader), "err", err)
+			return noteCutOff
+		}
 	}
-	if err := s.fetchSamples(ctx, leader); err != nil {
-		s.deps.Log.Debug("failed to fetch samples from the leader", "leader", string(leader), "err", err)
-		return noteCutOff
+	if time.Since(s.polled) > maxAbsence { // copying during the failure would add to a slow leader's load
+		s.missed.Store(true)
 	}
+	s.polled = time.Now()
 	return noteSilent
 }

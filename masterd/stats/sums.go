@@ -2,7 +2,6 @@ package stats
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -16,6 +15,7 @@ const (
 	noteNoLeader = "there is no leader to collect samples"
 	noteCutOff   = "this master cannot get samples from the leader"
 	noteOmitted  = "the worker's sample leaves the process out"
+	notePending  = "the worker has not finished its first measurement"
 )
 
 // Indexes of the resources in arrays.
@@ -45,7 +45,7 @@ type Sums struct {
 type sum struct {
 	used      [resources]int64 // in the units of model.Used
 	measured  [resources]bool  // for at least one process
-	faulty    [resources]bool  // missing for a process that has not just started
+	faulty    [resources]int32 // processes that lack the value, and have not just started
 	processes int32
 	reason    string // of the first fault
 }
@@ -54,7 +54,7 @@ func (s *sum) add(o *sum) {
 	for r := range resources {
 		s.used[r] += o.used[r]
 		s.measured[r] = s.measured[r] || o.measured[r]
-		s.faulty[r] = s.faulty[r] || o.faulty[r]
+		s.faulty[r] += o.faulty[r]
 	}
 	s.processes += o.processes
 	s.reason = cmp.Or(s.reason, o.reason)
@@ -71,7 +71,7 @@ func (s *sum) value(resource int) int64 {
 func (s *sum) view() api.UsedView {
 	view := api.UsedViewOf(model.Used{MilliCores: s.value(cpu), MemoryMiB: s.value(memory), DiskMiB: s.value(disk)})
 	for r := range resources {
-		if s.measured[r] && s.faulty[r] {
+		if s.measured[r] && s.faulty[r] > 0 {
 			view.Note = api.NotePartial + s.reason
 			break
 		}
@@ -89,7 +89,7 @@ func sumOf(u model.Used, reason string) sum {
 		if value != model.Unmeasured {
 			one.used[r], one.measured[r] = value, true
 		} else if reason != "" {
-			one.faulty[r], one.reason = true, reason
+			one.faulty[r], one.reason = 1, reason
 		}
 	}
 	return one
@@ -97,27 +97,25 @@ func sumOf(u model.Used, reason string) sum {
 
 // Process returns the latest sample of an executor or driver attempt, if it is active and the sample is fresh.
 func (s *Sums) Process(e *model.Executor) (wire.ProcessStats, bool) {
-	x := s.samples[e.Worker]
-	if x == nil || e.State.Terminal() {
+	if e.State.Terminal() {
 		return wire.ProcessStats{}, false
 	}
-	i, ok := slices.BinarySearchFunc(x.Processes, model.ExecutorRef{App: e.App, Executor: e.ID}, byRef)
-	if !ok {
-		return wire.ProcessStats{}, false
-	}
-	return x.Processes[i], true
+	return s.samples[e.Worker].process(model.ExecutorRef{App: e.App, Executor: e.ID})
 }
 
 // measure returns the sum of one active process.
 func (s *Sums) measure(e *model.Executor) sum {
 	x := s.samples[e.Worker]
-	if p, ok := s.Process(e); ok {
-		return sumOf(p.Used, x.Fault)
-	}
+	p, sampled := x.process(model.ExecutorRef{App: e.App, Executor: e.ID})
 	unknown := model.Used{MilliCores: model.Unmeasured, MemoryMiB: model.Unmeasured, DiskMiB: model.Unmeasured}
 	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
+	young := starting || s.tick-e.StateTick < maxAge.Milliseconds()
 	switch {
-	case starting, s.tick-e.StateTick < maxAge.Milliseconds():
+	case sampled && young:
+		return sumOf(p.Used, x.Fault)
+	case sampled: // measuring disk can take minutes
+		return sumOf(p.Used, cmp.Or(x.Fault, notePending))
+	case young:
 		return sumOf(unknown, "")
 	case x == nil:
 		return sumOf(unknown, s.silence)

@@ -131,8 +131,8 @@ func TestReport_DistrustsTheWorker(t *testing.T) {
 		s.Report("liar", lie)
 		s.Report("liar", wire.WorkerStats{}) // too soon
 		got := s.samples["liar"]
-		plausible := used(maxMilliCores, none, maxDiskMiB)
-		equal(t, "processes", got.Processes, []wire.ProcessStats{{Ref: model.ExecutorRef{App: own}, Used: plausible, CPUMs: maxCPUMs}})
+		plausible, capped := used(maxMilliCores, none, maxDiskMiB), used(hostSlack*64_000, none, maxDiskMiB)
+		equal(t, "processes", got.Processes, []wire.ProcessStats{{Ref: model.ExecutorRef{App: own}, Used: capped, CPUMs: maxCPUMs}})
 		equal(t, "host", got.Host, plausible)
 		equal(t, "disk", got.DiskTotalMiB, 0)
 		if len(got.Fault) > maxFaultBytes || strings.Contains(got.Fault, "\x1b") {
