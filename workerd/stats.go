@@ -3,6 +3,7 @@
 package workerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -56,8 +57,8 @@ func (a *agent) SampleProcesses(
 	for _, s := range samples {
 		if ref, err := model.ParseExecutorRef(s.Key); err == nil {
 			measured[ref] = wire.ProcessStats{
-				Used:  model.Used{MilliCores: s.MilliCores, MemoryMiB: s.MemoryMiB},
-				CPUMs: s.CPUMs, UsedMemoryMiBMs: s.UsedMemoryMiBMs,
+				Used:  model.Used{MilliCores: s.MilliCores, MemoryMiB: cmp.Or(s.MemoryMiB, model.Unmeasured)},
+				CPUMs: s.CPUMs, UsedMemoryMiBMs: cmp.Or(s.UsedMemoryMiBMs, model.Unmeasured),
 			}
 		}
 	}

@@ -76,8 +76,7 @@ func attachConn(ctx context.Context, conn net.Conn, workerID string) (*Client, e
 	c.loops.Go(c.readLoop)
 	c.loops.Go(c.writeLoop)
 	c.loops.Go(c.eventLoop)
-	hello := helloRequest{Versions: []int{ProtocolVersion, versionWithoutSamples}, WorkerID: workerID}
-	resp, err := c.call(ctx, &request{Hello: &hello})
+	resp, err := c.call(ctx, &request{Hello: &helloRequest{Versions: []int{ProtocolVersion}, WorkerID: workerID}})
 	if err == nil && resp.Hello == nil {
 		err = errors.New("hello: unexpected response from supervisor")
 	}
@@ -167,9 +166,6 @@ func (c *Client) List(ctx context.Context) ([]Entry, error) {
 // Sample measures the entries named by keys. It omits those that are not running, or have only just started. After an
 // error it returns the samples that it has.
 func (c *Client) Sample(ctx context.Context, keys []string) (all []Sample, err error) {
-	if c.info.Version == versionWithoutSamples { // it would disconnect, and so kill all processes
-		return nil, errors.New("the supervisor is from before an upgrade; drain the worker, then stop and start it")
-	}
 	var fault error
 	for page := range slices.Chunk(keys, listPageEntries) {
 		resp, err := c.call(ctx, &request{Sample: &sampleRequest{Keys: page}})

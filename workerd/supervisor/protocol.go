@@ -15,9 +15,6 @@ import (
 // a supervisor rejects unknown fields. It outlives an upgrade, so agents must keep supporting released versions.
 const ProtocolVersion = 4
 
-// versionWithoutSamples lacks the sample request, and is otherwise like ProtocolVersion.
-const versionWithoutSamples = 3
-
 // Marker variables, which attribute a process to its worker and entry.
 const (
 	EnvWorkerID      = "HEARTH_WORKER_ID"
@@ -94,7 +91,7 @@ type listResponse struct {
 
 type sampleResponse struct {
 	Samples []Sample `json:"samples,omitempty"`
-	Fault   string   `json:"fault,omitempty"` // why some entries are missing
+	Fault   string   `json:"fault,omitempty"` // why some entries or values are missing
 }
 
 // check requires an ID and exactly one body. A failure closes the connection, whereas an invalid

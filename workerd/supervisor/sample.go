@@ -3,6 +3,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/hearthd/hearth/internal/proc"
@@ -12,42 +13,78 @@ import (
 // The supervisor samples only when the agent asks. It keeps the sums, so that they survive a planned restart and
 // become part of the Exit. All times are on the monotonic clock.
 
-// minSamplePeriod is the shortest time over which a CPU rate is computed. /proc counts in steps of 10 ms.
-const minSamplePeriod = 500 * time.Millisecond
+const (
+	// minSamplePeriod is the shortest time over which a CPU rate is computed. /proc counts in steps of 10 ms.
+	minSamplePeriod = 500 * time.Millisecond
+	// A longer time than maxSamplePeriod without a sample of memory is a gap. If gaps cover more than 1/gapDivisor of
+	// the run time, the sum of memory is unknown.
+	maxSamplePeriod, gapDivisor = time.Minute, 4
+
+	sharingFault = "the memory that forked processes share is unknown; if this lasts, give the worker cgroups, " +
+		"or CAP_SYS_PTRACE on Linux 5.3 or later"
+)
 
 // meter accumulates the samples of one entry. It is guarded by Server.mu.
 type meter struct {
-	at          time.Time // of the last sample, or else of the start
-	sampled     bool
-	cpu         time.Duration // since the start
-	milliCores  int64
-	memoryMiB   int64
-	memoryMiBMs int64
-	tally       cpuTally // unused once a cgroup counts the CPU time
+	at         time.Time // of the last sample, or else of the start
+	sampled    bool
+	cpu        time.Duration // since the start
+	milliCores int64
+	memoryMiB  int64 // 0 if the last sample could not measure it
+	memory     memorySum
+	tally      cpuTally // unused once a cgroup counts the CPU time
 }
 
-// add records a sample. It assumes that the memory has changed evenly since the previous one.
-func (m *meter) add(now time.Time, cpu time.Duration, memoryBytes int64) {
-	period := now.Sub(m.at)
+func newMeter(start time.Time) meter { return meter{at: start, memory: memorySum{start: start, at: start}} }
+
+// add records a sample. It ignores memoryBytes unless hasMemory is true.
+func (m *meter) add(now time.Time, cpu time.Duration, memoryBytes int64, hasMemory bool) {
 	cpu = max(cpu, m.cpu)
-	memoryMiB := max(1, toMiB(memoryBytes)) // the kernel updates its counters in batches
-	if !m.sampled {
-		m.memoryMiB = memoryMiB
+	m.milliCores = int64(1000 * (cpu - m.cpu).Seconds() / now.Sub(m.at).Seconds())
+	m.at, m.sampled, m.cpu, m.memoryMiB = now, true, cpu, 0
+	if hasMemory {
+		m.memoryMiB = max(1, toMiB(memoryBytes)) // the kernel updates its counters in batches
+		m.memory.add(now, m.memoryMiB)
 	}
-	m.milliCores = int64(1000 * (cpu - m.cpu).Seconds() / period.Seconds())
-	m.memoryMiBMs += (m.memoryMiB + memoryMiB) * period.Milliseconds() / 2
-	m.at, m.sampled, m.cpu, m.memoryMiB = now, true, cpu, memoryMiB
 }
 
-// finish returns the sums of an entry that has exited at end. reaped is entry.cpu. An entry that was never sampled is
-// taken to have used peakMiB all the time.
+// finish returns the sums of an entry that has exited at end. reaped is entry.cpu. An entry that was too short for a
+// sample is taken to have used peakMiB all the time.
 func (m *meter) finish(end time.Time, reaped time.Duration, peakMiB int64) (cpu time.Duration, memoryMiBMs int64) {
-	lastMiB := m.memoryMiB
+	memory := m.memory
 	if !m.sampled {
-		lastMiB = peakMiB
+		memory.lastMiB = peakMiB
 	}
-	cpu = max(m.cpu, reaped, m.tally.advance(nil, reaped))
-	return cpu, m.memoryMiBMs + lastMiB*max(1, end.Sub(m.at).Milliseconds())
+	return max(m.cpu, reaped, m.tally.advance(nil, reaped)), memory.until(end)
+}
+
+// memorySum multiplies memory by time.
+type memorySum struct {
+	start   time.Time
+	at      time.Time // of lastMiB, or else start
+	lastMiB int64     // 0 before the first value
+	mibMs   int64
+	gaps    time.Duration
+}
+
+// add assumes that the memory has changed evenly since the previous value.
+func (s *memorySum) add(now time.Time, mib int64) {
+	period := now.Sub(s.at)
+	if period > maxSamplePeriod {
+		s.gaps += period
+	}
+	s.mibMs += (cmp.Or(s.lastMiB, mib) + mib) * max(1, period.Milliseconds()) / 2
+	s.at, s.lastMiB = now, mib
+}
+
+// until returns the sum if the last value has held until end, or 0 if too much of that sum is a guess.
+func (s *memorySum) until(end time.Time) int64 {
+	final := *s
+	final.add(end, s.lastMiB)
+	if final.gaps > end.Sub(s.start)/gapDivisor {
+		return 0
+	}
+	return final.mibMs
 }
 
 // handleSample measures the running entries among keys. It can block on /proc, so it needs its own goroutine. While
@@ -77,8 +114,11 @@ func (s *Server) handleSample(id uint64, keys []string) *response {
 		if m := &e.meter; m.sampled {
 			resp.Samples = append(resp.Samples, Sample{
 				Key: key, MilliCores: m.milliCores, MemoryMiB: m.memoryMiB,
-				CPUMs: m.cpu.Milliseconds(), UsedMemoryMiBMs: m.memoryMiBMs,
+				CPUMs: m.cpu.Milliseconds(), UsedMemoryMiBMs: m.memory.until(m.at),
 			})
+			if m.memoryMiB == 0 {
+				resp.Fault = sharingFault
+			}
 		}
 		s.mu.Unlock()
 	}
@@ -142,7 +182,7 @@ func (s *Server) measure(e *entry, members memberLister) error {
 			group.CountCPU(cpu)
 		}
 		if !hasMemory {
-			memory = e.sharing.memoryOf(pids)
+			memory, hasMemory = e.sharing.memoryOf(pids, memoryReader{limits.ResidentMemory, limits.ProportionalMemory})
 		}
 	}
 
@@ -150,8 +190,8 @@ func (s *Server) measure(e *entry, members memberLister) error {
 	defer s.mu.Unlock()
 	if !e.reaped {
 		e.meter.tally = tally
-		e.meter.add(now, cpu, memory)
-		e.maxRSS = max(e.maxRSS, memory)
+		e.meter.add(now, cpu, memory, hasMemory)
+		e.maxRSS = max(e.maxRSS, memory) // without hasMemory, it is a lower bound
 	}
 	return nil
 }

@@ -3,15 +3,14 @@
 package supervisor
 
 import (
-	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/procfs"
 
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/workerd/supervisor/limits"
 )
 
 // This file measures a process tree through /proc, for an entry whose cgroup is missing or lacks a controller.
@@ -24,7 +23,10 @@ const (
 	// started or exited, changedSharingPause applies.
 	sharingPause, changedSharingPause = 100, 10
 	// sharingTimeout bounds the wait for it, because it blocks while a process waits for a hung mount.
+	// A result that comes later is used by the next sample.
 	sharingTimeout = 2 * time.Second
+	// maxSharingCost is the longest measurement that the pauses follow. A hung mount would make them last for days.
+	maxSharingCost = 30 * time.Second
 )
 
 // cpuTimes is the CPU time of one process, and of the children that it has waited for.
@@ -96,51 +98,78 @@ func (t *cpuTally) advance(now map[proc.ID]cpuTimes, reaped time.Duration) time.
 // sharing remembers how much memory the processes of one entry share, as Python's forked workers do with their parent.
 // Measuring that takes about 10 ms per GiB, which is too slow for every sample of a large tree.
 type sharing struct {
-	guard  *hang.Guard
-	others map[int]int64 // by PID, the part of its resident memory that counts for other processes
+	guard *hang.Guard
+	last  atomic.Pointer[sharedPages] // nil before the first result
+}
+
+// sharedPages is one measurement of shared memory. It is never modified.
+type sharedPages struct {
+	pids []int // sorted
+	// others is the part of each process's resident memory that counts for other processes. It lacks the processes
+	// whose page tables cannot be read.
+	others map[int]int64
 	at     time.Time
 	took   time.Duration
 }
 
-// memoryOf returns the bytes that the processes use together, with each shared page counted once.
-func (s *sharing) memoryOf(pids []int) int64 {
+// memoryReader holds limits.ResidentMemory and limits.ProportionalMemory, except in tests.
+type memoryReader struct {
+	resident     func(pid int) int64
+	proportional func(pid int) (int64, bool)
+}
+
+// memoryOf returns the bytes that the processes use together, with each shared page counted once. If pages that may
+// or may not be shared could add more than a tenth, it returns a lower bound and false.
+func (s *sharing) memoryOf(pids []int, read memoryReader) (int64, bool) {
+	pids = slices.Sorted(slices.Values(pids))
 	if len(pids) > 1 && s.due(pids) {
-		s.measure(pids)
+		s.measure(pids, read)
 	}
-	var sum, largest int64
+	var others map[int]int64
+	if last := s.last.Load(); last != nil {
+		others = last.others
+	}
+	var certain, uncertain, largest int64
 	for _, pid := range pids {
-		resident := limits.ResidentMemory(pid)
-		sum += max(0, resident-s.others[pid])
+		resident := read.resident(pid)
 		largest = max(largest, resident)
+		if shared, ok := others[pid]; ok {
+			certain += max(0, resident-shared)
+		} else {
+			uncertain += resident
+		}
 	}
-	return max(sum, largest) // the processes that shared a page may have exited
+	atLeast := max(certain, largest) // the processes that shared a page may have exited
+	return atLeast, certain+uncertain-atLeast <= max(atLeast/10, 1<<20)
 }
 
 func (s *sharing) due(pids []int) bool {
-	if slices.Equal(slices.Sorted(slices.Values(pids)), slices.Sorted(maps.Keys(s.others))) {
-		return time.Since(s.at) >= sharingPause*s.took
+	last := s.last.Load()
+	if last == nil {
+		return true
 	}
-	return time.Since(s.at) >= changedSharingPause*s.took
+	if slices.Equal(pids, last.pids) {
+		return time.Since(last.at) >= sharingPause*last.took
+	}
+	return time.Since(last.at) >= changedSharingPause*last.took
 }
 
-func (s *sharing) measure(pids []int) {
+// measure does nothing while an earlier measurement is in flight.
+func (s *sharing) measure(pids []int, read memoryReader) {
 	if s.guard == nil {
 		s.guard = hang.NewGuard(sharingTimeout)
 	}
-	began := time.Now()
-	others, inTime := hang.Call(s.guard, func() map[int]int64 {
+	hang.Call(s.guard, func() struct{} {
+		began := time.Now()
 		others := make(map[int]int64, len(pids))
 		for _, pid := range pids {
-			others[pid] = 0
-			resident := limits.ResidentMemory(pid) // read first, so that growth meanwhile is not taken for sharing
-			if own, ok := limits.ProportionalMemory(pid); ok {
+			resident := read.resident(pid) // read first, so that growth meanwhile is not taken for sharing
+			if own, ok := read.proportional(pid); ok {
 				others[pid] = max(0, resident-own)
 			}
 		}
-		return others
+		took := min(time.Since(began), maxSharingCost)
+		s.last.Store(&sharedPages{pids: pids, others: others, at: time.Now(), took: took})
+		return struct{}{}
 	})
-	if inTime {
-		s.others = others
-	}
-	s.at, s.took = time.Now(), time.Since(began)
 }

@@ -5,26 +5,26 @@ package supervisor
 import (
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestMeter_Sums(t *testing.T) {
 	start := time.Now()
-	m := meter{at: start}
+	m := newMeter(start)
 	_, short := m.finish(start.Add(300*time.Millisecond), 0, 50)
 	diff(t, "memory of a process without a sample", short, int64(50*300))
 
-	m = meter{at: start}
-	m.add(start.Add(2*time.Second), 3*time.Second, 100<<20)
+	m = newMeter(start)
+	m.add(start.Add(2*time.Second), 3*time.Second, 100<<20, true)
 	diff(t, "first rate", m.milliCores, int64(1500))
-	m.add(start.Add(6*time.Second), 4*time.Second, 300<<20)
+	m.add(start.Add(6*time.Second), 4*time.Second, 300<<20, true)
 	diff(t, "second rate", m.milliCores, int64(250))
-	m.add(start.Add(7*time.Second), 0, 300<<20)
+	m.add(start.Add(7*time.Second), 0, 300<<20, true)
 	diff(t, "rate after the counter was reset", m.milliCores, int64(0))
 	cpu, memory := m.finish(start.Add(8*time.Second), time.Second, 9999)
 	diff(t, "CPU time", cpu, 4*time.Second)
@@ -55,11 +55,55 @@ func TestCPUTally_CountsEachProcessOnce(t *testing.T) {
 	}
 }
 
-func TestSample_SparesOlderSupervisor(t *testing.T) {
-	c := &Client{info: Info{Version: versionWithoutSamples}} // any request would panic
-	if _, err := c.Sample(t.Context(), []string{"a/0"}); err == nil || !strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("got %v, want an error that names the upgrade", err)
+func TestMeter_GapsAreNotMeasured(t *testing.T) {
+	start := time.Now()
+	m := newMeter(start)
+	sumAfter := func(run time.Duration) int64 {
+		_, sum := m.finish(start.Add(run), 0, 200)
+		return sum
 	}
+	diff(t, "an hour without any sample", sumAfter(time.Hour), int64(0))
+	m.add(start.Add(time.Second), 0, 200<<20, false)
+	diff(t, "no sample has the memory", sumAfter(2*time.Second), int64(0))
+	for at := 5 * time.Second; at <= time.Hour; at += 5 * time.Second {
+		m.add(start.Add(at), 0, 200<<20, true)
+	}
+	diff(t, "a short gap", sumAfter(65*time.Minute), 200*(65*time.Minute).Milliseconds())
+	diff(t, "a long gap at the end", sumAfter(3*time.Hour), int64(0))
+	m.add(start.Add(3*time.Hour), 0, 200<<20, true)
+	diff(t, "a long gap in the middle", sumAfter(3*time.Hour), int64(0))
+	m.add(start.Add(3*time.Hour+time.Second), 0, 200<<20, false)
+	diff(t, "a sample without memory", m.memoryMiB, int64(0))
+}
+
+func TestSharing_NeverMultipliesForkedMemory(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		const size = 8 << 30
+		read := memoryReader{
+			resident: func(pid int) int64 {
+				if pid == 0 { // a shell
+					return 2 << 20
+				}
+				return size
+			},
+			proportional: func(int) (int64, bool) { time.Sleep(time.Second); return size / 4, true },
+		}
+		check := func(name string, s *sharing, wantKnown bool, pids ...int) {
+			t.Helper()
+			if got, known := s.memoryOf(pids, read); got != size || known != wantKnown {
+				t.Errorf("%s: got %d MiB and %v, want 8192 MiB and %v", name, got>>20, known, wantKnown)
+			}
+		}
+		var s sharing
+		check("while it measures", &s, false, 1, 2, 3, 4)
+		time.Sleep(5 * time.Second)
+		check("with the late result", &s, true, 1, 2, 3, 4)
+		check("after a fork", &s, false, 1, 2, 3, 4, 5)
+
+		read.proportional = func(int) (int64, bool) { return 0, false }
+		check("unreadable forks", new(sharing), false, 1, 2)
+		check("an unreadable process and its shell", new(sharing), true, 0, 1)
+	})
 }
 
 func TestSample_CountsWholeTree(t *testing.T) {

@@ -112,7 +112,8 @@ type Exit struct {
 	// cgroup, and otherwise that of its largest process or its largest Sample.
 	CPUMs     int64 `json:"cpu_ms,omitempty"`
 	MaxRSSMiB int64 `json:"max_rss_mib,omitempty"`
-	// UsedMemoryMiBMs continues that of the last Sample. Without one, it is MaxRSSMiB times the run time.
+	// UsedMemoryMiBMs continues that of the last Sample. Without one, it is MaxRSSMiB times the run time. It is 0
+	// if much of a long run had no samples.
 	UsedMemoryMiBMs int64 `json:"used_memory_mib_ms,omitempty"`
 }
 
@@ -121,9 +122,9 @@ type Sample struct {
 	Key string `json:"key"`
 	// MilliCores is the CPU rate since the previous sample, or else since the start.
 	MilliCores int64 `json:"milli_cores"`
-	// MemoryMiB leaves out the page cache.
+	// MemoryMiB leaves out the page cache. It is 0 if it is unknown.
 	MemoryMiB int64 `json:"memory_mib"`
-	// CPUMs and UsedMemoryMiBMs are sums since the start.
+	// CPUMs and UsedMemoryMiBMs are sums since the start. The latter is 0 if it is unknown.
 	CPUMs           int64 `json:"cpu_ms"`
 	UsedMemoryMiBMs int64 `json:"used_memory_mib_ms"`
 }

@@ -86,7 +86,7 @@ func (s *Server) assignShim(e *entry) (*shimProc, error) {
 	defer s.mu.Unlock()
 	e.proc = Proc{PID: sh.PID, StartTicks: sh.StartTicks, BootID: s.info.Proc.BootID}
 	s.byPID[sh.PID], s.shims[sh.PID] = e, sh
-	e.meter.at = time.Now()
+	e.meter = newMeter(time.Now())
 	return sh, nil
 }
 

@@ -109,11 +109,11 @@ func (g *Group) CountCPU(soFar time.Duration) {
 }
 
 // UsedMemory returns the bytes that the Group uses now, as defined for Usage.PeakBytes. It returns false if the Group
-// has been removed or has no memory controller.
+// has been removed, has no memory controller, or has not been recounted since Tree.Resume.
 func (g *Group) UsedMemory() (int64, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.removed || !g.Has(Memory) {
+	if g.removed || !g.Has(Memory) || g.undercounts {
 		return 0, false
 	}
 	used, _ := g.memoryOf(g.dirs[Memory])

@@ -76,6 +76,8 @@ type Group struct {
 	// uncharged is the memory that its processes hold from before its counters were reset; see Tree.Resume.
 	uncharged int64
 	recountAt time.Time // when to measure that again; zero for never, or while it is being measured
+	// undercounts means that uncharged has not been measured since the reset, or lacks a process.
+	undercounts bool
 }
 
 // newGroup computes the limits of a Group from its Spec and from what the host has left. It creates no cgroup.
@@ -278,15 +280,19 @@ func (g *Group) unseen(s supply) int64 {
 func (g *Group) recount() {
 	began := time.Now()
 	var held int64
+	var incomplete bool
 	pids, _ := g.dirs[Memory].PIDs() // an error means that the cgroup was removed
 	for _, pid := range pids {
-		own, _ := ProportionalMemory(pid)
+		own, ok := ProportionalMemory(pid)
+		if !ok && ResidentMemory(pid) > 0 {
+			incomplete = true
+		}
 		held += own
 	}
 	charged, _ := g.memoryOf(g.dirs[Memory])
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.uncharged = max(0, held-charged)
+	g.uncharged, g.undercounts = max(0, held-charged), incomplete
 	g.recountAt = time.Now().Add(max(maxPoll, 100*time.Since(began)))
 }
 

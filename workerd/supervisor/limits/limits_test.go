@@ -277,10 +277,17 @@ func TestResume_CountsMemoryFromBeforeTheControllerWasDisabled(t *testing.T) {
 	if err := errors.Join(err, own.Add(os.Getpid()), tree.Resume(0)); err != nil {
 		t.Fatal(err)
 	}
+	writeFiles(t, own, map[string]string{"memory.stat": "active_anon 0"})
+	if bytes, ok := g.UsedMemory(); ok {
+		t.Errorf("got %d bytes before the recount, want no value", bytes)
+	}
 	const testTimeout = 30 * time.Second
 	for began, tick := time.Now(), time.Tick(minPoll); g.usage.PeakBytes == 0; <-tick {
 		if new(watcher).poll(tree, []*Group{g}); time.Since(began) > testTimeout {
 			t.Fatal("the Group uses no memory, want that of its process")
 		}
+	}
+	if bytes, ok := g.UsedMemory(); !ok || bytes == 0 {
+		t.Errorf("got %d bytes and %v after the recount, want a value", bytes, ok)
 	}
 }

@@ -260,7 +260,7 @@ func (t *Tree) Resume(agentPID int) error {
 		// Enabling the controller again starts the counters at 0. Older pages stay charged to an ancestor.
 		if _, enabled := g.dirs[Memory].Int("memory.current"); t.v2 && t.Has(Memory) && !enabled {
 			g.mu.Lock()
-			g.recountAt = time.Now()
+			g.recountAt, g.undercounts = time.Now(), true
 			g.mu.Unlock()
 		}
 	}
