@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/hearthd/hearth/internal/cgroup"
 )
@@ -73,11 +74,17 @@ func (g group) memoryLimitMiB() (int64, bool) {
 	return n / bytesPerMiB, ok && n >= 0 && n < cgroupNoLimit
 }
 
+// memoryUsedMiB leaves out what the kernel can reclaim, as MemAvailable does for a machine.
 func (g group) memoryUsedMiB() (int64, bool) {
-	file, cache := "memory.current", "inactive_file"
+	file, caches := "memory.current", []string{"active_file", "inactive_file", "slab_reclaimable"}
 	if !g.v2 {
-		file, cache = "memory.usage_in_bytes", "total_inactive_file"
+		file, caches = "memory.usage_in_bytes", []string{"total_active_file", "total_inactive_file"}
 	}
 	n, ok := g.dir.Int(file)
-	return max(0, n-g.dir.Value("memory.stat", cache)) / bytesPerMiB, ok
+	for key, bytes := range g.dir.Values("memory.stat") {
+		if slices.Contains(caches, key) {
+			n -= bytes
+		}
+	}
+	return max(0, n) / bytesPerMiB, ok
 }

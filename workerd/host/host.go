@@ -9,6 +9,7 @@ import (
 	"runtime"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -27,10 +28,15 @@ type Amount struct {
 type Host struct {
 	root string
 	cpus int // in this process's affinity mask
+	mask unix.CPUSet // empty if unknown
 }
 
 // Local returns the machine that this process runs on.
-func Local() Host { return Host{root: "/", cpus: runtime.NumCPU()} }
+func Local() Host {
+	h := Host{root: "/", cpus: runtime.NumCPU()}
+	_ = unix.SchedGetaffinity(0, &h.mask) // fails with over 1,024 CPUs
+	return h
+}
 
 // Cores returns the number of cores to offer: wanted if positive, otherwise the available CPUs
 // capped by cgroup quotas, and at least one.

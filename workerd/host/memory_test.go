@@ -42,12 +42,13 @@ func TestHost_UsedMemory(t *testing.T) {
 	}{
 		"version 2": {map[string]string{
 			"proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/memory.max": "8589934592", "sys/fs/cgroup/a/memory.current": "3221225472",
-			"sys/fs/cgroup/a/memory.stat": "anon 1\ninactive_file 1073741824\n",
-		}, 2048},
+			"sys/fs/cgroup/a/memory.stat": "anon 1\ninactive_file 1073741824\nactive_file 536870912\n",
+		}, 1536},
 		"version 1": {map[string]string{
 			"proc/self/cgroup": "4:memory:/a\n", "sys/fs/cgroup/memory/a/memory.limit_in_bytes": "8589934592",
 			"sys/fs/cgroup/memory/a/memory.usage_in_bytes": "3221225472",
-		}, 3072},
+			"sys/fs/cgroup/memory/a/memory.stat": "active_file 1\ntotal_active_file 536870912\ntotal_inactive_file 536870912\n",
+		}, 2048},
 		"none": {map[string]string{}, 6144},
 	} {
 		c.files["proc/meminfo"] = "MemTotal: 16777216 kB\nMemAvailable: 10485760 kB\n"
