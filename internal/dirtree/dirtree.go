@@ -67,7 +67,7 @@ func RemovePath(path string) error {
 // inodeBytes, and a file's hard links share its size. It skips what it cannot read, and returns early
 // if ctx is done.
 func Size(ctx context.Context, root Root, name string, inodeBytes int64) (bytes int64) {
-	Visit(ctx, root, name, func(st *unix.Stat_t) { bytes += Bytes(st, inodeBytes) })
+	_ = Visit(ctx, root, name, func(st *unix.Stat_t) { bytes += Bytes(st, inodeBytes) })
 	return bytes
 }
 
@@ -80,13 +80,18 @@ func Bytes(st *unix.Stat_t, inodeBytes int64) int64 {
 	return size
 }
 
-// Visit calls visit for name and everything below it that it can read, until ctx is done.
-func Visit(ctx context.Context, root Root, name string, visit func(*unix.Stat_t)) {
-	_ = walker{
+// Visit calls visit for name and everything below it that it can read, until ctx is done. It returns the first
+// error. Missing files are not an error, and neither is the end of ctx.
+func Visit(ctx context.Context, root Root, name string, visit func(*unix.Stat_t)) error {
+	err := walker{
 		enter: func(_ int, _ string, st *unix.Stat_t) error { visit(st); return nil },
 		leave: func(int, string, bool) error { return nil },
 		stop:  func() bool { return ctx.Err() != nil },
 	}.walk(root, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 // Find returns the first file below name for which match returns true, or "" if it finds none before ctx is done.

@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -26,8 +28,10 @@ import (
 const (
 	// After its files were walked, an owner rests for ownerPause times as long as that took, and after a round of
 	// walks the Meter rests for roundPause times as long. So walking takes at most 1 % of the time for each owner, and
-	// 10 % for all.
+	// 10 % for all. Only an owner's first walk does not wait for the Meter.
 	ownerPause, roundPause = 100, 9
+	// maxWalk ends a walk, which then fails, and also a round. So one large tree delays the others only briefly.
+	maxWalk = 10 * time.Second
 	// roundWait is how long Meter.Processes waits for fresh results.
 	roundWait = 250 * time.Millisecond
 	// stalledAfter is how long a walk may find no file before its volume counts as hung.
@@ -48,7 +52,7 @@ type Meter struct {
 	roots  []string // the work directory and Spark's local directories
 	statfs *hang.Guard
 	// visit is dirtree.Visit, except in tests.
-	visit func(context.Context, dirtree.Root, string, func(*unix.Stat_t))
+	visit func(context.Context, dirtree.Root, string, func(*unix.Stat_t)) error
 
 	progress atomic.Int64 // when the round in flight last found a file, as the time since created
 	created  time.Time
@@ -126,7 +130,7 @@ func (m *Meter) Processes(ctx context.Context, running []model.ExecutorRef) (map
 	used := make(map[model.ExecutorRef]int64, len(running))
 	for _, ref := range running {
 		own, shared := m.sizes[ref], m.sizes[sharedBy(ref)]
-		err = cmp.Or(err, shared.err)
+		err = cmp.Or(err, own.err, shared.err)
 		if own.known && shared.known {
 			used[ref] = (own.bytes + shared.bytes/sharers[sharedBy(ref)] + 1<<20 - 1) >> 20
 		}
@@ -147,11 +151,13 @@ func (m *Meter) startRound(ctx context.Context, owners map[model.ExecutorRef]int
 	now := time.Now()
 	var due []model.ExecutorRef
 	for owner := range owners {
-		if !now.Before(m.sizes[owner].next) {
+		last, walked := m.sizes[owner]
+		rested := !now.Before(last.next) && !now.Before(m.nextRound)
+		if !walked || rested {
 			due = append(due, owner)
 		}
 	}
-	if len(due) == 0 || m.walking || now.Before(m.nextRound) {
+	if len(due) == 0 || m.walking {
 		return nil
 	}
 	// New and small directories come first, so that they do not wait for a large one.
@@ -168,45 +174,84 @@ func (m *Meter) startRound(ctx context.Context, owners map[model.ExecutorRef]int
 
 func (m *Meter) noteProgress() { m.progress.Store(int64(time.Since(m.created))) }
 
-// walkAll is one round.
+// walkAll is one round. The owners that it does not reach stay due.
 func (m *Meter) walkAll(ctx context.Context, owners []model.ExecutorRef) {
 	var busy time.Duration
 	for _, owner := range owners {
 		bytes, took, err := m.walk(ctx, owner)
 		busy += took
+		if err != nil {
+			err = fmt.Errorf("list the files of %s: %w", owner.App, err)
+		}
 		m.mu.Lock()
 		m.sizes[owner] = size{bytes: bytes, known: err == nil, err: err, next: time.Now().Add(ownerPause * took)}
 		m.mu.Unlock()
+		if busy >= maxWalk {
+			break
+		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.walking, m.nextRound = false, time.Now().Add(roundPause*busy)
+	m.walking = false
+	if next := time.Now().Add(roundPause * busy); next.After(m.nextRound) {
+		m.nextRound = next
+	}
 }
 
 // walk returns the size of an owner's files. busy is how long that took, without the waits for a hung volume, which
 // would otherwise be followed by a pause of days.
 func (m *Meter) walk(ctx context.Context, owner model.ExecutorRef) (bytes int64, busy time.Duration, err error) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	m.noteProgress()
+	var spent time.Duration // like busy, but each wait counts a little, so that a very slow volume ends the walk too
 	add := func(st *unix.Stat_t) {
 		bytes += dirtree.Bytes(st, 0)
 		now := time.Since(m.created)
-		if step := now - time.Duration(m.progress.Swap(int64(now))); step < statfsTimeout {
+		step := now - time.Duration(m.progress.Swap(int64(now)))
+		if step < statfsTimeout {
 			busy += step
 		}
+		spent += min(step, statfsTimeout)
+		if spent >= maxWalk {
+			stop()
+		}
 	}
-	if owner.Executor != sharedFiles {
-		m.visit(ctx, m.dir.Root(), owner.String(), add)
-		m.visit(ctx, m.dir.Root(), workdir.LaunchOf(owner.String()).TempDir(), add)
-		return bytes, busy, nil
-	}
-	m.visit(ctx, m.dir.Root(), filepath.Join(string(owner.App), workdir.ScratchDir), add)
-	for _, dir := range m.dir.LinkedDirs(owner.App) {
-		err = cmp.Or(err, m.dir.InAppDir(dir, func(root dirtree.Root) error {
-			m.visit(ctx, root, workdir.ScratchDir, add)
-			return nil
-		}))
+	err = m.eachTree(owner, func(root dirtree.Root, name string) error {
+		return rootCause(m.visit(ctx, root, name, add))
+	})
+	if spent >= maxWalk {
+		return 0, maxWalk, fmt.Errorf("it takes over %v; the job should keep fewer files", maxWalk)
 	}
 	return bytes, busy, err
+}
+
+// eachTree calls visit for each directory of an owner, and returns the first error.
+func (m *Meter) eachTree(owner model.ExecutorRef, visit func(root dirtree.Root, name string) error) error {
+	if owner.Executor != sharedFiles {
+		temp := workdir.LaunchOf(owner.String()).TempDir()
+		return cmp.Or(visit(m.dir.Root(), owner.String()), visit(m.dir.Root(), temp))
+	}
+	first := visit(m.dir.Root(), filepath.Join(string(owner.App), workdir.ScratchDir))
+	visitScratch := func(root dirtree.Root) error { return visit(root, workdir.ScratchDir) }
+	for _, dir := range m.dir.LinkedDirs(owner.App) {
+		err := m.dir.InAppDir(dir, visitScratch)
+		if err == nil {
+			_, err = os.Lstat(dir) // InAppDir treats an unreadable directory as missing
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
+}
+
+// rootCause drops the file names from err, because other users see a worker's faults.
+func rootCause(err error) error {
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return err
 }
 
 // localRootsOf returns the directories in the SPARK_LOCAL_DIRS of all installations, each once.

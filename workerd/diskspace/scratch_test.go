@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -80,17 +81,18 @@ func TestMeter_WalksLargeDirectoryRarely(t *testing.T) {
 		m := newTestMeter(t, "")
 		large, small := model.ExecutorRef{App: meteredApp}, model.ExecutorRef{App: meteredApp, Executor: 1}
 		var largeWalks, smallWalks atomic.Int64
-		m.visit = func(ctx context.Context, _ dirtree.Root, name string, visit func(*unix.Stat_t)) {
+		m.visit = func(ctx context.Context, _ dirtree.Root, name string, visit func(*unix.Stat_t)) error {
 			switch name {
 			case small.String():
 				smallWalks.Add(1)
-			case large.String(): // a million files on a slow disk take 20 s
+			case large.String(): // a million files on a slow disk take 9 s
 				largeWalks.Add(1)
-				for range 20 {
+				for range 9 {
 					time.Sleep(time.Second)
 					visit(&unix.Stat_t{Blocks: 2048})
 				}
 			}
+			return nil
 		}
 		var got map[model.ExecutorRef]int64
 		for end := time.Now().Add(time.Hour); time.Now().Before(end); time.Sleep(wire.StatsInterval) {
@@ -101,8 +103,8 @@ func TestMeter_WalksLargeDirectoryRarely(t *testing.T) {
 				t.Fatalf("got the error %v after %v, want a prompt result", err, time.Since(began))
 			}
 		}
-		if got[large] != 20 || largeWalks.Load() != 2 || smallWalks.Load() < 600 {
-			t.Errorf("got %v after %d large and %d small walks, want 20 MiB, 2 and at least 600", got, largeWalks.Load(), smallWalks.Load())
+		if got[large] != 9 || largeWalks.Load() != 4 || smallWalks.Load() < 600 {
+			t.Errorf("got %v after %d large and %d small walks, want 9 MiB, 4 and at least 600", got, largeWalks.Load(), smallWalks.Load())
 		}
 	})
 }
@@ -110,9 +112,10 @@ func TestMeter_WalksLargeDirectoryRarely(t *testing.T) {
 func TestMeter_ReportsHungVolumeAndRecovers(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		m, thaw := newTestMeter(t, ""), make(chan struct{})
-		m.visit = func(_ context.Context, _ dirtree.Root, _ string, visit func(*unix.Stat_t)) {
+		m.visit = func(_ context.Context, _ dirtree.Root, _ string, visit func(*unix.Stat_t)) error {
 			<-thaw
 			visit(&unix.Stat_t{})
+			return nil
 		}
 		running := []model.ExecutorRef{{App: meteredApp}}
 		if got, err := m.Processes(t.Context(), running); len(got) > 0 || err != nil {
@@ -126,6 +129,61 @@ func TestMeter_ReportsHungVolumeAndRecovers(t *testing.T) {
 		time.Sleep(time.Second)
 		if got, err := m.Processes(t.Context(), running); len(got) != 1 || err != nil || m.nextRound.After(time.Now()) {
 			t.Errorf("afterwards: got %v, the error %v and a pause until %v, want a result and no pause", got, err, m.nextRound)
+		}
+	})
+}
+
+func TestMeter_HugeDirectorySparesOthers(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		m := newTestMeter(t, "")
+		huge, late := model.ExecutorRef{App: meteredApp}, model.ExecutorRef{App: meteredApp, Executor: 1}
+		var lateWalks atomic.Int64
+		m.visit = func(ctx context.Context, _ dirtree.Root, name string, visit func(*unix.Stat_t)) error {
+			if name == late.String() {
+				lateWalks.Add(1)
+			}
+			for name == huge.String() && ctx.Err() == nil {
+				time.Sleep(time.Second)
+				visit(&unix.Stat_t{})
+			}
+			return nil
+		}
+		_, _ = m.Processes(t.Context(), []model.ExecutorRef{huge})
+		time.Sleep(maxWalk + time.Second)
+		for want := range int64(2) {
+			got, err := m.Processes(t.Context(), []model.ExecutorRef{huge, late})
+			if _, ok := got[late]; !ok || len(got) != 1 || lateWalks.Load() != want+1 {
+				t.Errorf("got %v after %d walks of the new process, want only it, after %d", got, lateWalks.Load(), want+1)
+			}
+			if err == nil || !strings.Contains(err.Error(), "fewer files") {
+				t.Errorf("got the error %v, want one about too many files", err)
+			}
+			time.Sleep(90 * time.Second)
+		}
+	})
+}
+
+func TestMeter_FailedWalkIsNotMeasured(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		m := newTestMeter(t, "")
+		running := []model.ExecutorRef{{App: meteredApp}}
+		// Unlike a lack of permission, a file in place of a directory also stops root.
+		if err := os.WriteFile(filepath.Join(m.dir.Path(), meteredApp), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := m.Processes(t.Context(), running); len(got) > 0 || !errors.Is(err, unix.ENOTDIR) {
+			t.Errorf("got %v and the error %v, want only ENOTDIR", got, err)
+		}
+
+		m.visit = func(_ context.Context, _ dirtree.Root, name string, _ func(*unix.Stat_t)) error {
+			if name == running[0].String() {
+				return &os.PathError{Op: "open", Path: "private", Err: unix.EIO}
+			}
+			return nil
+		}
+		got, err := m.Processes(t.Context(), running)
+		if len(got) > 0 || !errors.Is(err, unix.EIO) || strings.Contains(err.Error(), "private") {
+			t.Errorf("got %v and the error %v, want only EIO, without the file's name", got, err)
 		}
 	})
 }

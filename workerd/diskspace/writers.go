@@ -151,7 +151,7 @@ func busySince(writers []*writer, uid int) (since time.Time) {
 func (c *Cleaner) measureWriter(ctx context.Context, g *gauge, x *writer) {
 	_ = c.eachTree(g, x, func(t tree) error { // what cannot be read is not counted
 		before := x.held
-		dirtree.Visit(ctx, t.root, t.name, func(st *unix.Stat_t) { x.add(g, st) })
+		_ = dirtree.Visit(ctx, t.root, t.name, func(st *unix.Stat_t) { x.add(g, st) })
 		if _, ok := x.running[t.ref]; ok {
 			x.running[t.ref] += x.held - before
 		}

@@ -114,7 +114,7 @@ func (s *Store) usedRecently(ctx context.Context, entry string, now time.Time, o
 	ctx, stopWalk := context.WithCancel(ctx) // a canceled ctx is also the result
 	defer stopWalk()
 	limit := now.Add(-maxTempAge)
-	dirtree.Visit(ctx, s.dir.Root(), entry, func(st *unix.Stat_t) {
+	_ = dirtree.Visit(ctx, s.dir.Root(), entry, func(st *unix.Stat_t) {
 		readAt, kind := time.Unix(st.Atim.Unix()), st.Mode&unix.S_IFMT
 		wasRead := readAt.After(limit) && readAt.Before(now.Add(maxSweepTime)) && kind != unix.S_IFDIR
 		isChannel := kind == unix.S_IFSOCK || kind == unix.S_IFIFO
