@@ -33,6 +33,8 @@ const (
 	searchTimeouts = 16
 	// newAppPoll is how often a followed job is checked for new applications.
 	newAppPoll = 2 * time.Second
+	// firstAppWithin is how soon after a driver's start an application must register to count as its first.
+	firstAppWithin = time.Minute
 )
 
 // searchClient is the part of client.Client that a search needs.
@@ -41,6 +43,8 @@ type searchClient interface {
 	waiter
 	App(ctx context.Context, req api.AppRequest) (api.AppView, error)
 	Staleness(ctx context.Context) (api.Staleness, error)
+	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
+	Settings(ctx context.Context) (model.Settings, error)
 }
 
 // logSearch is one run of `hearth logs --grep`. It filters in the client, so a pattern costs the masters nothing.
@@ -60,6 +64,8 @@ type logSearch struct {
 	searched   int
 	cut        []model.ExecutorRef // processes with a log longer than tail
 	incomplete int                 // processes with missing output
+
+	appsExpired bool // the job may have had applications of which no record is left
 }
 
 // run searches target, and returns the command's error.
@@ -86,7 +92,7 @@ func (g *logSearch) run(ctx context.Context, target logTarget) error {
 	}
 	err = g.searchAll(ctx, list)
 	g.report(list, omitted)
-	cut, incomplete := len(g.cut) > 0, g.incomplete > 0 || len(omitted) > 0
+	cut, incomplete := len(g.cut) > 0, g.incomplete > 0 || len(omitted) > 0 || g.appsExpired
 
 	theOnlyOneHasEnded := target.chosen.only && len(list) == 1
 	if err == nil && g.options.follow && !theOnlyOneHasEnded {
@@ -120,23 +126,59 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 	driver := target.job.ClusterDriver
 	parts := make([]progress, 1+len(driver.Apps))
 	parts[0] = driverWorkload().progress(*driver)
-	group, ctx := errgroup.WithContext(ctx)
+	submitted := make([]string, len(driver.Apps)) // empty for an application that has just left the history
+	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(searchReads)
 	for i, id := range driver.Apps {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, g.options.timeout)
+			ctx, cancel := context.WithTimeout(groupCtx, g.options.timeout)
 			defer cancel()
 			app, err := g.c.App(ctx, api.AppRequest{ID: string(id)})
-			if errors.Is(err, model.ErrNotFound) { // it has just left the history
+			if errors.Is(err, model.ErrNotFound) {
 				parts[1+i] = progress{id: string(id), terminal: true}
 				return nil
 			}
-			parts[1+i] = appWorkload().progress(app)
+			parts[1+i], submitted[i] = appWorkload().progress(app), app.SubmittedAt
 			return err
 		})
 	}
-	err := group.Wait()
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	if slices.Contains(submitted, "") {
+		g.appsExpired = true
+		return parts, nil
+	}
+	var err error
+	g.appsExpired, err = g.earlierAppsExpired(ctx, driver.StartedAt, submitted)
 	return parts, err
+}
+
+// earlierAppsExpired reports whether a driver may have had applications before those that it lists. A driver does
+// not count its applications, so this asks whether the history has dropped records since the driver's start.
+// submitted has the times of the listed applications, oldest first.
+func (g *logSearch) earlierAppsExpired(ctx context.Context, startedAt string, submitted []string) (bool, error) {
+	started, err := time.Parse(time.RFC3339, startedAt)
+	if err != nil {
+		return false, nil //nolint:nilerr // the driver has never started
+	}
+	if len(submitted) > 0 && submitted[0] < model.RFC3339(started.Add(firstAppWithin).UnixMilli()) {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.options.timeout)
+	defer cancel()
+	history, err := g.c.History(ctx, api.HistoryRequest{Limit: 1})
+	if err != nil {
+		return false, err
+	}
+	if history.OldestAt != "" && history.OldestAt < startedAt {
+		return false, nil
+	}
+	if history.Full {
+		return true, nil
+	}
+	settings, err := g.c.Settings(ctx)
+	return time.Since(started).Milliseconds() > settings.HistoryRetentionMs, err
 }
 
 // printer returns a logPrinter that writes the matches of both streams to out. It omits the worker's header, in
@@ -247,6 +289,10 @@ func (g *logSearch) count(p process, l *logPrinter, warnings []byte) {
 func (g *logSearch) report(list, omitted []process) {
 	warn := func(format string, args ...any) {
 		_, _ = fmt.Fprintf(g.s.Err, "hearth: warning: "+format+"\n", args...)
+	}
+	if g.appsExpired {
+		warn("the job is older than the history, so the search omits any of its applications whose records " +
+			"have expired (history_retention, history_max_records)")
 	}
 	if g.incomplete > searchWarnings {
 		warn("the output of %d more processes is missing or incomplete", g.incomplete-searchWarnings)

@@ -27,6 +27,15 @@ type fakeJob struct {
 	driver   func() api.DriverView // nil unless the job is in cluster mode
 	apps     []api.AppView
 	noMaster bool
+	history  api.HistoryView
+}
+
+func (j *fakeJob) History(context.Context, api.HistoryRequest) (api.HistoryView, error) {
+	return j.history, nil
+}
+
+func (j *fakeJob) Settings(context.Context) (model.Settings, error) {
+	return model.Settings{HistoryRetentionMs: (24 * time.Hour).Milliseconds()}, nil
 }
 
 func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.AppView, error) {
@@ -88,7 +97,7 @@ func exited(owner model.AppID, id int) api.ExecutorView {
 
 // endedApp has n executors, and the records of the last kept ones.
 func endedApp(id model.AppID, n, kept int) api.AppView {
-	v := api.AppView{ID: id, StartedAt: "now", Terminal: true, EndedExecutors: map[model.Cause]int{model.CauseClean: n}}
+	v := api.AppView{ID: id, SubmittedAt: "now", StartedAt: "now", Terminal: true, EndedExecutors: map[model.Cause]int{model.CauseClean: n}}
 	for i := n - kept; i < n; i++ {
 		v.Executors = append(v.Executors, exited(id, i))
 	}
@@ -316,4 +325,36 @@ func TestSearch_FollowIncludesNewApplications(t *testing.T) {
 			t.Errorf("got exit code %d and %q; stdout (-want +got):\n%s", code, stderr, diff)
 		}
 	})
+}
+
+func TestSearch_WarnsOfExpiredApplications(t *testing.T) {
+	now := time.Now()
+	hoursAgo := func(n time.Duration) string { return model.RFC3339(now.Add(-n * time.Hour).UnixMilli()) }
+	for name, tc := range map[string]struct {
+		driver, app, oldest time.Duration // hours ago
+		full, warns         bool
+	}{
+		"older than the retention":      {48, 1, 23, false, true},
+		"older than a full history":     {5, 1, 2, true, true},
+		"first job of a new cluster":    {5, 1, 2, false, false},
+		"younger than a full history":   {2, 1, 5, true, false},
+		"its first application is kept": {48, 48, 23, true, false},
+	} {
+		app := endedApp("app-11", 1, 1)
+		app.SubmittedAt = hoursAgo(tc.app)
+		job := &fakeJob{readLogFunc: sayHello, apps: []api.AppView{app}, history: api.HistoryView{Full: tc.full, OldestAt: hoursAgo(tc.oldest)}}
+		job.driver = func() api.DriverView {
+			return api.DriverView{
+				ID: "driver-1", StartedAt: hoursAgo(tc.driver), Attempt: 1,
+				Attempts: []api.ExecutorView{exited("driver-1", 1)}, Apps: []model.AppID{app.ID},
+			}
+		}
+		want := cmdutil.ExitFailed
+		if tc.warns {
+			want = cmdutil.ExitFault
+		}
+		if code, _, stderr := job.logs(t, "driver-1", logFlags{grep: "absent"}); code != want || strings.Contains(stderr, "have expired") != tc.warns {
+			t.Errorf("%s: got exit code %d and %q, want %d", name, code, stderr, want)
+		}
+	}
 }
