@@ -124,7 +124,7 @@ func (c *Client) Job(ctx context.Context, id string) (api.AppView, error) {
 		return job, err
 	}
 	for _, app := range slices.Backward(job.ClusterDriver.Apps) {
-		if strings.HasPrefix(string(app), id) {
+		if strings.HasPrefix(string(app), id) && len(id) > len("app-") { // a shorter prefix was a name
 			return c.App(ctx, api.AppRequest{ID: id})
 		}
 	}

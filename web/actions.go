@@ -61,26 +61,35 @@ func (h *Handler) action(f func(http.ResponseWriter, *http.Request) error) http.
 	})
 }
 
-// killTarget returns the ID in a kill form.
-func killTarget(r *http.Request) (string, error) {
+// killTarget returns the ID in a kill form. As in Standalone, it must be a full ID.
+func (h *Handler) killTarget(r *http.Request) (string, error) {
 	id := r.Form.Get("id")
 	if id == "" || r.Form.Get("terminate") != "true" {
 		return "", fmt.Errorf("%w: %s needs the parameters id=ID and terminate=true", model.ErrInvalid, r.URL.Path)
 	}
-	return id, nil
-}
-
-// killApp is like killJob, except that an application's full ID ends only that application, as in Standalone.
-func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
-	id, err := killTarget(r)
-	if err != nil {
-		return err
+	notFull := fmt.Errorf("%w: no application or driver has the ID %.64q: %s takes no prefix or name",
+		model.ErrNotFound, id, r.URL.Path)
+	if _, err := model.AppID(id).Number(); err != nil {
+		return "", notFull
 	}
 	record, err := findCaughtUp(h, r, id, h.cfg.Source.Resolve)
 	if err != nil {
+		return "", err
+	}
+	if string(record) != id {
+		return "", notFull
+	}
+	return id, nil
+}
+
+// killApp is like killJob, except that an application's ID ends only that application, as in Standalone.
+func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
+	id, err := h.killTarget(r)
+	if err != nil {
 		return err
 	}
-	if string(record) != id || model.IsDriver(record) {
+	record := model.AppID(id)
+	if model.IsDriver(record) {
 		return h.killJob(w, r)
 	}
 	if err := h.cfg.Actions.KillApp(r, h.tokenOf(r), record); err != nil {
@@ -91,7 +100,7 @@ func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *Handler) killJob(w http.ResponseWriter, r *http.Request) error {
-	id, err := killTarget(r)
+	id, err := h.killTarget(r)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -50,30 +51,41 @@ func jobOf(v *fsm.View, id model.AppID) (job, error) {
 	return job{driver: d}, err
 }
 
+var (
+	// idPrefix matches a text that can begin an ID, and includes a digit.
+	idPrefix = regexp.MustCompile(`^(app|driver)-(\d{1,14}|\d{14}-\d*)$`)
+	// fullID matches an ID whose number has all of its at least four digits.
+	fullID = regexp.MustCompile(`^(app|driver)-\d{14}-\d{4,}$`)
+)
+
 // findJob resolves what a user calls a job. It tries, in this order:
 //
 //  1. the full ID of a driver or an application, also as Spark prints it;
 //  2. a prefix of an ID that includes a digit;
-//  3. the name of the driver or of an application, among the jobs of who;
-//  4. a shorter prefix, such as "app".
+//  3. the name of the driver or of an application, among the jobs of who.
 //
-// Errors wrap model.ErrNotFound, or model.ErrInvalid if several jobs match. Only a full ID avoids a scan of the
-// history.
+// A shorter prefix, such as "d" or "app-", can only be a name. It would otherwise stand for whichever job happens
+// to be the only one, and a kill could hit a stranger.
+//
+// Errors wrap model.ErrNotFound, or model.ErrInvalid if several jobs match or the prefix is too short. The history
+// is scanned only for a prefix that no recent job has, or a name that no active job has.
 func findJob(v *fsm.View, who api.Reader, text string) (job, error) {
 	id := model.AppID(model.WithoutSubmissionKeys(text))
 	j, notFound := jobOf(v, id)
-	if notFound == nil || id == "" {
+	if notFound == nil || id == "" || fullID.MatchString(string(id)) {
 		return j, notFound
 	}
-	byPrefix := jobsWithPrefix(v, string(id))
-	specificPrefix := len(byPrefix) > 0 && strings.ContainsAny(string(id), "0123456789")
-	if !specificPrefix {
-		if named := jobsNamed(v, who, text); len(named) > 0 {
-			return onlyJob(v, named, fmt.Sprintf("name %.64q", text), "use an ID")
+	if idPrefix.MatchString(string(id)) {
+		if byPrefix := jobsWithPrefix(v, string(id)); len(byPrefix) > 0 {
+			return onlyJob(v, byPrefix, fmt.Sprintf("prefix %.64q", id), "use a longer prefix")
 		}
 	}
-	if len(byPrefix) > 0 {
-		return onlyJob(v, byPrefix, fmt.Sprintf("prefix %.64q", id), "use a longer prefix")
+	if named := jobsNamed(v, who, text); len(named) > 0 {
+		return onlyJob(v, named, fmt.Sprintf("name %.64q", text), "use an ID")
+	}
+	if strings.HasPrefix("app-", text) || strings.HasPrefix("driver-", text) {
+		return job{}, fmt.Errorf("%w: ID prefix %q is too short, and none of your jobs has this name: "+
+			"include at least one digit", model.ErrInvalid, text)
 	}
 	if _, err := id.Number(); err == nil {
 		return job{}, notFound
@@ -145,9 +157,19 @@ func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
 // operator gets no others, so that `hearth kill etl` cannot hit a stranger. Without authentication a browser
 // has no user name, so all jobs count.
 func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
-	var active, ended []jobSummary
+	active, ended := ownJobsNamed(v, who, name, false)
+	if len(active) == 0 {
+		active, ended = ownJobsNamed(v, who, name, true)
+	}
+	if len(active) > 0 {
+		return active
+	}
+	return ended
+}
+
+func ownJobsNamed(v *fsm.View, who api.Reader, name string, withHistory bool) (active, ended []jobSummary) {
 	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
-	for _, j := range matchingJobs(v, true, func(_ model.AppID, other string) bool { return other == name }) {
+	for _, j := range matchingJobs(v, withHistory, func(_ model.AppID, other string) bool { return other == name }) {
 		switch {
 		case j.owner.User != who.Principal && !ownsAll:
 		case j.state.Terminal():
@@ -156,10 +178,7 @@ func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
 			active = append(active, j)
 		}
 	}
-	if len(active) > 0 {
-		return active
-	}
-	return ended
+	return active, ended
 }
 
 // maxAmbiguous bounds the jobs that an error lists.

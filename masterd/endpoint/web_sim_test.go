@@ -7,6 +7,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -203,8 +206,36 @@ func TestHistory_ClusterModeJobIsOneRow(t *testing.T) {
 	})
 }
 
+// jobRoutes returns the routes in package web's source that take a job, by method. A ServeMux cannot list its own.
+func jobRoutes(t *testing.T) map[string][]string {
+	t.Helper()
+	files, _ := filepath.Glob("../../web/*.go")
+	pattern := regexp.MustCompile(`"(GET|POST) (/[^" ]*\{(?:id|app)\}[^" ]*)"`)
+	routes := map[string][]string{http.MethodGet: {"/app/?appId={id}"}}
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range pattern.FindAllStringSubmatch(string(source), -1) {
+			if !strings.HasSuffix(file, "_test.go") && !strings.Contains(match[2], "/workers/") {
+				routes[match[1]] = append(routes[match[1]], match[2])
+			}
+		}
+	}
+	if len(routes[http.MethodGet]) < 9 || len(routes[http.MethodPost]) < 2 {
+		t.Fatalf("found only the routes %v", routes)
+	}
+	return routes
+}
+
+func urlOf(route, id string) string {
+	return strings.NewReplacer("{id}", id, "{app}", id, "{executor}", "77", "{stream}", "stdout", "{path...}", "jobs/").Replace(route)
+}
+
 func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
-	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+	routes := jobRoutes(t)
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		m, ctx := startOne(t, c)
 		w := c.StartFakeWorker("worker-a")
 		d := startDrivers(ctx, t, c.Client(), w)
@@ -215,27 +246,45 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 				t.Errorf("%s lacks %q: %.300s", path, text, body)
 			}
 		}
-		wantJob := func() {
+		wantJob := func(appPrefix string) {
 			t.Helper()
 			// In a log's URL, an application's ID or prefix means an executor. All others mean an attempt.
-			for id, logOwner := range map[string]string{driver: driver, app: app, app[:8]: app, "running": driver, "owned": driver} {
-				for _, path := range []string{"/apps/", "/drivers/", "/app/?appId="} {
-					wantText(path+id, "<h1>running")
-				}
-				for _, path := range []string{"/v1/apps/", "/v1/drivers/", "/v1/why/"} {
-					wantText(path+id, `"id": "`+driver)
-				}
-				for _, path := range []string{"/logs/", "/v1/logs/"} {
-					wantText(path+id+"/77/stdout", logOwner+"/77")
-				}
-				if got := redirectOf(t, c, base+"/proxy/"+id+"/jobs/"); id != app && got != "/proxy/"+app+"/jobs/" {
-					t.Errorf("/proxy/%s/jobs/ redirects to %q, want the UI of %s", id, got, app)
+			for id, logOwner := range map[string]string{driver: driver, app: app, appPrefix: app, "running": driver, "owned": driver} {
+				for _, route := range routes[http.MethodGet] {
+					switch path := urlOf(route, id); {
+					case strings.Contains(route, "/logs/"):
+						wantText(path, logOwner+"/77")
+					case strings.HasPrefix(route, "/v1/"):
+						wantText(path, `"id": "`+driver)
+					case !strings.HasPrefix(route, "/proxy/"):
+						wantText(path, "<h1>running")
+					case id != app:
+						if got := redirectOf(t, c, base+path); got != urlOf(route, app) {
+							t.Errorf("%s redirects to %q, want the UI of %s", path, got, app)
+						}
+					}
 				}
 			}
-			wantText("/apps/driver-2", "matches 3 jobs")
+			wantText("/apps/driver-2", " jobs: driver-")
 			wantText("/v1/apps/nonesuch", "not found")
 		}
-		wantJob()
+		wantJob(app[:8])
+
+		wantRefused := func(path, text string) {
+			t.Helper()
+			if code, _, body := send(t, c, http.MethodPost, base+path, nil); code < 400 || !strings.Contains(string(body), text) {
+				t.Errorf("POST %s: got %d %.300s, want an error with %q", path, code, body, text)
+			}
+		}
+		for _, id := range []string{"a", "app", "app-", "d", "driver"} { // there is only one application
+			for _, route := range routes[http.MethodPost] {
+				wantRefused(urlOf(route, id), "is too short")
+			}
+		}
+		for _, id := range []string{"a", "d", "owned", app[:8], app[:len(app)-1]} {
+			wantRefused("/app/kill/?terminate=true&id="+id, "takes no prefix or name")
+			wantRefused("/driver/kill/?terminate=true&id="+id, "takes no prefix or name")
+		}
 
 		if code, _, body := send(t, c, http.MethodPost, base+"/v1/apps/owned/kill", nil); code != http.StatusOK {
 			t.Fatalf("kill by name: status %d: %s", code, body)
@@ -248,6 +297,32 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 			}
 			return nil
 		})
-		wantJob()
+		wantJob(app[:8])
+
+		w.Report(model.ExecutorReport{Ref: model.ExecutorRef{App: d.app}, State: model.ExecutorKilled, Cause: model.CauseKill})
+		evictTerminated(t, c)
+		wantText("/v1/apps/"+app, `"evicted": true`)
+		if _, full := c.View().App(d.app); full {
+			t.Error("the application still has its full record")
+		}
+		wantJob(app) // every prefix now matches a recent job
 	})
+}
+
+// evictTerminated terminates so much work that only the history has what had terminated before.
+func evictTerminated(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	cl, filler := c.Client(), testcluster.Sleepers("filler", 1)
+	filler.Profile.Cores = 99
+	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
+		filler.Name = fmt.Sprint("filler ", i)
+		c.Kill(c.Submit(filler))
+		resp, err := cl.SubmitDriver(t.Context(), model.DriverSpec{Name: filler.Name, Cores: 99, MemoryMiB: 64, ProcessSpec: filler.ProcessSpec})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := cl.KillDriver(t.Context(), resp.Driver, ""); err != nil {
+			t.Fatal(err)
+		}
+	}
 }

@@ -148,6 +148,7 @@ func TestSimSparkConnect_OneServerThroughAllMasters(t *testing.T) {
 		}
 		id := awaitConnectServer(c)
 		defer serveConnect(t, c, id).Stop()
+		wantServerURLs(t, c, id)
 		env := map[string]string{model.SparkDriverVar: id.Ref(1).String(), model.SparkConnectPortVar: "4000"}
 		d := startSparkDriver(t, c, sparktest.App{Name: "server", MaxCores: 1, Env: env}, c.Masters()...)
 		defer d.close()

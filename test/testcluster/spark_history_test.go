@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -113,6 +114,32 @@ func (r *historyRig) serve(id model.DriverID) io.Closer {
 	return server
 }
 
+// wantServerURLs checks that the URLs of a job find a Spark Connect or History Server by its ID, a prefix and its name.
+func wantServerURLs(t *testing.T, c *testcluster.Cluster, server model.DriverID) {
+	t.Helper()
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return c.Net.Host("client").Dial(ctx, addr)
+	}}}
+	d, _ := c.View().Driver(server)
+	for _, id := range []string{string(server), string(server[:len(server)-1]), d.Spec.Name} {
+		for _, route := range []string{
+			"/apps/ID", "/drivers/ID", "/app/?appId=ID", "/v1/apps/ID", "/v1/drivers/ID", "/v1/why/ID", "/logs/ID/77/stdout", "/v1/logs/ID/77/stdout",
+		} {
+			path := strings.Replace(route, "ID", url.PathEscape(id), 1)
+			resp, err := client.Get("http://" + c.Masters()[0].HTTPAddr() + path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, _ := io.ReadAll(resp.Body)
+			resp.Body.Close()
+			found := resp.StatusCode == http.StatusOK || strings.Contains(string(body), string(server)+"/77")
+			if !found || !strings.Contains(string(body), string(server)) {
+				t.Errorf("%s: got %d %.300s, want %s", path, resp.StatusCode, body, server)
+			}
+		}
+	}
+}
+
 func TestSimSparkHistory_WaitsServesAndYields(t *testing.T) {
 	withHistoryRig(t, func(t *testing.T, r *historyRig) {
 		hog, app := r.submit(2), r.finished()
@@ -121,6 +148,7 @@ func TestSimSparkHistory_WaitsServesAndYields(t *testing.T) {
 		r.kill(hog)
 		id := r.server(app)
 		awaitDriver(r.c, id, model.DriverRunning, 1, 5*time.Second)
+		wantServerURLs(t, r.c, id)
 		r.want(app, http.StatusServiceUnavailable, "is starting")
 		defer r.serve(id).Close()
 		r.want(app, http.StatusOK, "/history/"+string(app)+"/jobs/ Bearer ")

@@ -215,7 +215,11 @@ func TestSimJob_NameIsTheCallersOwn(t *testing.T) {
 			line, _, _ := strings.Cut(user.runWithArgs("submit", "--detach", "--name", name), "\n")
 			return line
 		}
-		old, bobs := submit(ann, "etl"), submit(bob, "etl")
+		bobs := submit(bob, "etl")
+		for _, prefix := range []string{"a", "app", "app-", "d", "driver", "driver-"} {
+			x.want("kill "+prefix, cmdutil.ExitUsage, "is too short") // although there is only one job
+		}
+		old := submit(ann, "etl")
 		x.want("kill etl", cmdutil.ExitUnknownJob, "none of yours has this name", "--user") // an operator
 		ann.want("kill etl", 0, "killed "+old)
 		ann.want("app etl", 0, old+"  etl  KILLED")
@@ -229,8 +233,11 @@ func TestSimJob_NameIsTheCallersOwn(t *testing.T) {
 
 		submit(ann, bobs)
 		ann.want("app "+bobs, 0, bobs+"  etl  WAITING")
-		for _, name := range []string{"app", "a/b"} {
+		for _, name := range []string{"app", "a", "d", "driver", "a/b"} {
 			id := submit(ann, name)
+			if name != "a/b" {
+				x.want("kill "+name, cmdutil.ExitUsage, "none of your jobs has this name")
+			}
 			ann.want("kill "+name, 0, "killed "+id)
 		}
 	})

@@ -62,8 +62,6 @@ func TestKill_ResolvesAllIDsFirst(t *testing.T) {
 		wantKilled string // space-separated IDs
 	}{
 		{"second ID unknown", []string{"kill", string(futureApp), absentApp}, cmdutil.ExitFailed, absentApp, ""},
-		{"bare app prefix", []string{"kill", "app-"}, cmdutil.ExitUsage, "is too short", ""},
-		{"bare driver prefix", []string{"kill", "driver-"}, cmdutil.ExitUsage, "is too short", ""},
 		{
 			"several prefixes",
 			[]string{"kill", string(futureApp)[:12], string(futureDriver)[:12]},

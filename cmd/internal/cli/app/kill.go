@@ -176,11 +176,6 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 	if err != nil {
 		return killTarget{}, err
 	}
-	// A prefix such as "app-" would kill whichever job happens to be the only one.
-	vague := strings.HasPrefix("app-", id) || strings.HasPrefix("driver-", id)
-	if vague && id != job.Name && id != job.AppName {
-		return killTarget{}, cmdutil.Usagef("ID prefix %q is too short", id)
-	}
 	if single {
 		return findExecutor(c, job, id, number)
 	}
