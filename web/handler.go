@@ -58,6 +58,7 @@ type Handler struct {
 	pages  func() map[string]*template.Template // parsed on first use
 	static staticFiles
 	mux    *http.ServeMux
+	ended  endedCache
 
 	requests, scrapes, viewers, logs, follows, bodies, actions, proxied *limit.Pool
 }

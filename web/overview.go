@@ -82,19 +82,34 @@ func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clus
 		Calm: len(items) == 0, Usage: h.clusterChart(r, s, nil),
 		Workers: s.sortedWorkers[:min(len(s.sortedWorkers), overviewRows)],
 	}
+	details := h.details(who)
 	for _, item := range items {
 		if item.Kind != attention.NoLeader && item.Kind != attention.NoWorkers {
-			item.Reason = who.Reason(api.Owner{User: item.User, Queue: item.Queue}, item.Reason)
+			item.Reason = reasonFor(who, item, details)
 			parts.Attention = append(parts.Attention, item)
 		}
 	}
 	for i := len(s.Cluster.Apps) - 1; i >= 0 && len(parts.Jobs) < overviewRows; i-- {
 		if job := &s.Cluster.Apps[i]; own == nil || job.User != own.User {
-			parts.Jobs = append(parts.Jobs, who.App(*job))
+			parts.Jobs = append(parts.Jobs, s.jobFor(who, *job))
 		}
 	}
 	parts.Jobs = h.withReasons(r, table[api.AppView]{Rows: parts.Jobs}).Rows
 	return parts
+}
+
+// reasonFor returns the reason of a shared item as who may see it. details must be those of who. Access to a driver
+// is not enough for the operator's reason, which may quote an application in another queue.
+func reasonFor(who api.Reader, item attention.Item, details attention.Details) string {
+	owner := api.Owner{User: item.User, Queue: item.Queue}
+	if item.Reason == "" || who.Owns(owner) || !who.Sees(owner) {
+		return who.Reason(owner, item.Reason)
+	}
+	id := model.AppID(item.Subject)
+	if item.Kind == attention.JobCrashing {
+		return attention.Crash(new(details.Job(id)), details).Reason
+	}
+	return details.Why(id).Text
 }
 
 func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
@@ -113,29 +128,29 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 			continue
 		}
 		if job.ID == account.ConnectServer.Owner() {
-			notebook = append(notebook, who.App(*job))
+			notebook = append(notebook, s.jobFor(who, *job))
 			continue
 		}
 		own.Active++
 		waits := attention.Waits(job)
 		switch {
 		case job.Crashing && len(own.Crashing) < overviewRows:
-			own.Crashing = append(own.Crashing, attention.Crash(job, details))
+			own.Crashing = append(own.Crashing, attention.Crash(new(s.jobFor(who, *job)), details))
 		case waits && len(waiting) < overviewFewRows:
-			waiting = append(waiting, who.App(*job))
+			waiting = append(waiting, s.jobFor(who, *job))
 		case !waits && len(running) < overviewRows:
-			running = append(running, who.App(*job))
+			running = append(running, s.jobFor(who, *job))
 		}
 	}
 	own.Jobs = h.withReasons(r, table[api.AppView]{Rows: slices.Concat(notebook, waiting, running)}).Rows
 	if len(notebook) > 0 {
 		own.Notebook, own.Jobs = &own.Jobs[0], own.Jobs[1:]
 	}
-	ended, err := h.cfg.Source.History(who, api.HistoryRequest{User: own.User, Limit: overviewFewRows, Merge: true})
+	ended, err := h.ended.of(h.cfg.Source, who, s)
 	if err != nil && !errors.Is(err, model.ErrUnavailable) { // the banner explains a master without a cluster
 		return nil, err
 	}
-	own.Ended = ended.Records
+	own.Ended = ended
 	return own, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -167,4 +168,61 @@ func TestLogin_AdviceForUsersComesFirst(t *testing.T) {
 	page := get(t, guarded(), "/login")
 	inOrder(t, page, "cat ~/.config/hearth/login/token", "hearth login --show", "For operators", "hearth user add")
 	lacks(t, page, "hearth token create")
+}
+
+// queueGrant gives everyone read access to one queue.
+type queueGrant string
+
+func (q queueGrant) Granted(_ string, _ model.Access, work model.Tenant) bool {
+	return work.Queue == string(q)
+}
+
+// The driver is in queue a, and its application in b.
+func TestOverview_GrantOnTheDriversQueueHidesItsApplication(t *testing.T) {
+	t.Parallel()
+	vera := api.Reader{Principal: "vera", Role: model.RoleViewer, Groups: queueGrant("a")}
+	details := attention.Details{
+		Why: func(model.AppID) api.Why { return api.Why{Text: api.Hidden} },
+		Job: func(id model.AppID) api.AppView {
+			return api.AppView{ID: id, Executors: []api.ExecutorView{{Cause: model.CauseApp, Reason: api.Hidden}}}
+		},
+	}
+	for _, kind := range []attention.Kind{attention.JobCrashing, attention.JobBlocked, attention.JobWaiting} {
+		item := attention.Item{Kind: kind, Subject: someDriver, User: "ada", Queue: "a", Reason: "stderr in b"}
+		if got := reasonFor(vera, item, details); got != api.Hidden {
+			t.Errorf("%s: got the reason %q, want the one that vera looks up", kind, got)
+		}
+	}
+
+	d := api.DriverView{ID: someDriver, User: "ada", Queue: "a", HistoryURL: "link"}
+	job := api.AppView{User: "ada", HistoryURL: "link", ClusterDriver: &d, AppSpecView: api.AppSpecView{Queue: "a", UIURL: "link"}}
+	for want, queues := range map[string][]string{"linklinklinklink": nil, "": {"b"}} {
+		s := &Snapshot{Ended: []api.AppView{job}, EndedDrivers: []api.DriverView{d}, OtherQueues: map[model.DriverID][]string{d.ID: queues}}
+		s = s.visibleTo(vera)
+		row := s.Ended[0]
+		if got := row.UIURL + row.HistoryURL + row.ClusterDriver.HistoryURL + s.EndedDrivers[0].HistoryURL; got != want {
+			t.Errorf("applications in %v: got the links %q, want %q", queues, got, want)
+		}
+	}
+}
+
+func TestOverview_ScansTheHistoryOnlyAfterAChange(t *testing.T) {
+	t.Parallel()
+	var cache endedCache
+	source, snap := healthy(), &Snapshot{}
+	want := func(user string, scan bool) {
+		t.Helper()
+		source.historyAsked = api.HistoryRequest{}
+		records, err := cache.of(source, api.Reader{Principal: user, Role: model.RoleSubmitter}, snap)
+		if got := source.historyAsked.User == user; err != nil || len(records) == 0 || got != scan {
+			t.Errorf("%s: got %d records, %v and scan=%t, want scan=%t", user, len(records), err, got, scan)
+		}
+	}
+	want("ada", true)
+	want("ada", false)
+	want("bob", true)
+	snap.Ended = []api.AppView{{ID: model.AppID(source.history.Records[0].ID), User: "ada"}}
+	want("ada", true)
+	want("ada", false)
+	want("bob", false)
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -79,11 +80,37 @@ func (s *Snapshot) visibleTo(who api.Reader) *Snapshot {
 		return s
 	}
 	c := *s
-	c.Cluster.Apps, c.Ended = mapped(s.Cluster.Apps, who.App), mapped(s.Ended, who.App)
+	job := func(v api.AppView) api.AppView { return s.jobFor(who, v) }
+	driver := func(v api.DriverView) api.DriverView { return s.driverFor(who, v) }
+	c.Cluster.Apps, c.Ended = mapped(s.Cluster.Apps, job), mapped(s.Ended, job)
 	c.AppRecords, c.EndedAppRecords = mapped(s.AppRecords, who.App), mapped(s.EndedAppRecords, who.App)
-	c.Drivers, c.EndedDrivers = mapped(s.Drivers, who.Driver), mapped(s.EndedDrivers, who.Driver)
+	c.Drivers, c.EndedDrivers = mapped(s.Drivers, driver), mapped(s.EndedDrivers, driver)
 	c.sortWork()
 	return &c
+}
+
+// jobFor returns a job of the snapshot without what who may not see. In cluster mode, its links lead to the Spark UI
+// of an application, which can be in another queue.
+func (s *Snapshot) jobFor(who api.Reader, job api.AppView) api.AppView {
+	if d := job.ClusterDriver; d != nil && !s.seesApps(who, d) {
+		job.UIURL, job.HistoryURL, job.ClusterDriver = "", "", new(s.driverFor(who, *d))
+	}
+	return who.App(job)
+}
+
+// driverFor is like jobFor for a driver.
+func (s *Snapshot) driverFor(who api.Reader, d api.DriverView) api.DriverView {
+	if !s.seesApps(who, &d) {
+		d.HistoryURL = ""
+	}
+	return who.Driver(d)
+}
+
+// seesApps reports whether who may read those applications of a driver that are in other queues.
+func (s *Snapshot) seesApps(who api.Reader, d *api.DriverView) bool {
+	return !slices.ContainsFunc(s.OtherQueues[d.ID], func(queue string) bool {
+		return !who.Sees(api.Owner{User: d.User, Driver: d.ID, Queue: queue})
+	})
 }
 
 func mapped[T any](list []T, f func(T) T) []T {

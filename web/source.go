@@ -77,6 +77,9 @@ type Snapshot struct {
 	// terminated ones, newest first.
 	Drivers      []api.DriverView
 	EndedDrivers []api.DriverView
+	// OtherQueues lists, by driver, the queues of its applications that differ from its own. A grant on the
+	// driver's queue does not cover them.
+	OtherQueues map[model.DriverID][]string
 	// Executors counts non-terminal executors by state. Causes counts retained terminated executors
 	// by cause.
 	Executors map[model.ExecutorState]int

@@ -67,6 +67,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 			snap.Drivers = append(snap.Drivers, d)
 		}
 	}
+	snap.OtherQueues = otherQueues(v, &snap)
 	v.ActiveApps(func(a *model.App) bool {
 		snap.AppRecords = append(snap.AppRecords, s.Views.appView(v, a, who))
 		return add(a)
@@ -78,6 +79,29 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		return true
 	})
 	return snap, nil
+}
+
+// otherQueues returns web.Snapshot.OtherQueues.
+func otherQueues(v *fsm.View, snap *web.Snapshot) map[model.DriverID][]string {
+	queues := map[model.DriverID][]string{}
+	add := func(d *api.DriverView) {
+		for _, app := range d.Apps {
+			if q := ownerOf(v, app).Queue; q != d.Queue && !slices.Contains(queues[d.ID], q) {
+				queues[d.ID] = append(queues[d.ID], q)
+			}
+		}
+	}
+	for _, drivers := range [][]api.DriverView{snap.Drivers, snap.EndedDrivers} {
+		for i := range drivers {
+			add(&drivers[i])
+		}
+	}
+	for i := range snap.Ended {
+		if d := snap.Ended[i].ClusterDriver; d != nil && d.Evicted {
+			add(d)
+		}
+	}
+	return queues
 }
 
 // App describes one job with its attempts and executors.
@@ -103,7 +127,7 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.AppID, error) {
 		return !strings.HasPrefix(string(app), prefix)
 	})
 	switch {
-	case len(apps) == 0 || !strings.HasPrefix(prefix, "app-"):
+	case len(apps) == 0 || !idPrefix.MatchString(prefix):
 		return j.driver.ID.Owner(), nil
 	case len(apps) > 1:
 		return "", fmt.Errorf("%w: prefix %q matches %d applications of %s, including %s and %s: use a longer prefix",
