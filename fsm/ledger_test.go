@@ -210,18 +210,37 @@ func TestLedger_CountsEveryKindOfExit(t *testing.T) {
 	}
 }
 
-func TestLedger_HugeReportsDoNotOverflow(t *testing.T) {
+func TestLedger_ImpossibleReportsAreNotMeasured(t *testing.T) {
 	t.Parallel()
-	w := newCluster(t, "prod").withWorkers(1, 8)
-	app := w.must(regApp(jobSpecOf(1, 3))).App
-	for _, ms := range []int64{10, 10, 2 * DayMs} {
-		rep := measured(ended(app, w.placed(app, "w1", 1), model.ExecutorExited, model.CauseClean, 0, 0), math.MaxInt64, math.MaxInt64)
+	const hourMs = 3600 * 1000
+	for name, tc := range map[string]struct {
+		ms, cpuMs, usedMiBMs int64
+		measured             bool
+	}{
+		"the whole host for two days": {2 * DayMs, 8 * 2 * DayMs, 1024 * 2 * DayMs, true},
+		"an hour that no clock saw":   {10, 8 * hourMs, 1024 * hourMs, true},
+		"a day's CPU time in 10 ms":   {10, 8 * DayMs, 1000, false},
+		"the largest CPU time":        {2 * DayMs, math.MaxInt64, 1000, false},
+		"the largest memory":          {10, 5, math.MaxInt64, false},
+	} {
+		w := newCluster(t, "prod").withWorkers(1, 8)
+		app := w.must(regApp(jobSpecOf(1, 1))).App
+		rep := measured(ended(app, w.placed(app, "w1", 1), model.ExecutorExited, model.CauseClean, 0, 0), tc.cpuMs, tc.usedMiBMs)
 		rep.MaxRssMib = math.MaxInt64
-		w.after(ms).report1("w1", rep)
+		w.after(tc.ms).report1("w1", rep)
+		want, wantRSS := model.UsageSums{CoreMs: tc.ms, MemoryMiBMs: 512 * tc.ms}, int64(0)
+		if tc.measured {
+			want.MeasuredCoreMs, want.MeasuredMemoryMiBMs = want.CoreMs, want.MemoryMiBMs
+			want.CPUMs, want.UsedMemoryMiBMs, wantRSS = tc.cpuMs, tc.usedMiBMs, model.MaxMemoryMiB
+		}
+		var got model.UsageSums
+		for _, day := range w.ledger(0) {
+			got.Add(day.UsageSums)
+		}
+		f := w.app(app).Footprint
+		if got != want || f.Sums(want.CoreMs, want.MemoryMiBMs) != want || f.MaxRSSMiB != wantRSS {
+			t.Errorf("%s: got %+v and %+v, want %+v", name, got, f, want)
+		}
+		w.snapshot()
 	}
-	day, f := w.ledger(0)[0], w.app(app).Footprint
-	if min(day.CPUMs, day.UsedMemoryMiBMs, f.CPUMs, f.UsedMemoryMiBMs) != math.MaxInt64 || f.MaxRSSMiB != model.MaxMemoryMiB {
-		t.Errorf("got %+v and %+v, want every value at its limit", day, f)
-	}
-	w.snapshot()
 }

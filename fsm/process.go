@@ -173,6 +173,9 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	}
 	state := rep.State
 	if state.Terminal() {
+		if !t.plausibleUse(e, rep) {
+			rep.CPUMs, rep.UsedMemoryMiBMs, rep.MaxRSSMiB = 0, 0, 0 // not measured
+		}
 		t.endProcess(e, classifyExit(e, rep))
 		return
 	}
@@ -193,6 +196,27 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	if progress || e.State.CanBecome(state) {
 		t.moveProcess(e, state, rep.Reason).Progress = rep.Progress
 	}
+}
+
+// Bounds of what a process can have used. They are generous, because they only have to catch corrupt reports.
+const (
+	useSlackFactor   = 2           // times the size of the host
+	useSlackMs       = 3600 * 1000 // added to the lifetime of the process
+	maxHostCores     = 4096
+	maxHostMemoryMiB = 1 << 26 // 64 TiB
+)
+
+// plausibleUse reports whether e's host can have supplied the sums in its exit report. One impossible sum would
+// otherwise dominate the ledger's totals until its day expires.
+func (t *tx) plausibleUse(e *model.Executor, rep model.ExecutorReport) bool {
+	cores, memoryMiB := int64(maxHostCores), int64(maxHostMemoryMiB)
+	if w, ok := t.findWorker(e.Worker); ok { // a worker may offer more than its host has
+		cores = min(cores, int64(max(w.Offer.CoresTotal, w.Offer.Cores)))
+		memoryMiB = min(memoryMiB, max(w.Offer.MemoryTotalMiB, w.Offer.MemoryMiB))
+	}
+	// The cluster clock stops while there is no leader, and the wall clock can be set back.
+	lifetimeMs := max(t.tick-e.PlacedTick, t.wall-e.PlacedWall, 0) + useSlackMs
+	return rep.CPUMs/lifetimeMs <= useSlackFactor*cores && rep.UsedMemoryMiBMs/lifetimeMs <= useSlackFactor*memoryMiB
 }
 
 // maxSignal is the highest valid signal number.
