@@ -22,15 +22,16 @@ func NewKill(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "kill {JOB... | --user NAME | --all-drivers}",
 		Short: "Kill jobs or executors",
-		Long: `Kill jobs, or single executors (JOB/N). Processes get SIGTERM, then SIGKILL after
+		Long: `Kill jobs, or single executors (APP/N). Processes get SIGTERM, then SIGKILL after
 their kill grace (default: 10 seconds). A killed executor is replaced if its
 application still needs it.
 
 ` + jobArgumentHelp + `
 
 In cluster mode, either ID kills the driver and its applications, and a supervised
-driver is not restarted. JOB/N is then an executor of the active application. Only
-a driver that kills one of its own applications keeps running.
+driver is not restarted. An executor then needs the ID of its application, because
+DRIVER/N and NAME/N are attempts, which cannot be killed on their own. A batch job
+or service that a driver has submitted is a job of its own.
 
 Nothing is killed unless all jobs are found. A prefix must contain at least one
 digit. If one has already terminated, the others are still killed.
@@ -192,31 +193,26 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 	return target, nil
 }
 
-// findExecutor resolves id/number within the job that id stands for. Unless id is that of an application, it
-// prefers an active executor, and then the latest application.
+// findExecutor resolves id/number within the job that id stands for.
 func findExecutor(c *cmdutil.Session, job api.AppView, id, number string) (killTarget, error) {
 	ref, err := model.ParseExecutorRef(string(job.ID) + "/" + number)
 	if err != nil {
 		return killTarget{}, cmdutil.Usagef("%w", err)
 	}
-	hasPrefix := func(app model.AppID) bool { return strings.HasPrefix(string(app), id) }
-	namesApp := job.ClusterDriver != nil && slices.ContainsFunc(job.ClusterDriver.Apps, hasPrefix)
-	var found *api.ExecutorView
-	for _, e := range job.Executors {
-		otherApp := namesApp && !hasPrefix(e.App)
-		switch {
-		case e.ID != ref.Executor || otherApp:
-		case found == nil || found.Terminal:
-			found = &e
-		case !e.Terminal:
-			return killTarget{}, cmdutil.Usagef("%s/%s matches %s and %s: use one of those",
-				id, number, refOf(*found), refOf(e))
+	if job.ClusterDriver != nil {
+		ref.App, err = namedApp(job, id)
+		if err != nil {
+			return killTarget{}, err
+		}
+		if ref.App == "" {
+			return killTarget{}, refuseAttempt(job, id, ref.Executor)
 		}
 	}
-	if found == nil {
+	i := slices.IndexFunc(job.Executors, func(e api.ExecutorView) bool { return refOf(e) == ref })
+	if i < 0 {
 		return killTarget{}, fmt.Errorf("%w: executor %s/%s", model.ErrNotFound, id, number)
 	}
-	ref = refOf(*found)
+	found := job.Executors[i]
 	return killTarget{id: ref.String(), kill: func(ctx context.Context, why string) error {
 		if found.Terminal {
 			return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, found.State)
@@ -224,4 +220,16 @@ func findExecutor(c *cmdutil.Session, job api.AppView, id, number string) (killT
 		req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
 		return c.KillExecutors(ctx, req)
 	}}, nil
+}
+
+// refuseAttempt returns the error for id/n, where id stands for the driver of job.
+func refuseAttempt(job api.AppView, id string, n model.ExecutorID) error {
+	fix := fmt.Sprintf("to kill the job, use `hearth kill %s`", job.ID)
+	for _, e := range slices.Backward(job.Executors) {
+		if e.ID == n && !e.Terminal {
+			fix = fmt.Sprintf("to kill executor %d, use `hearth kill %s`; %s", n, refOf(e), fix)
+			break
+		}
+	}
+	return cmdutil.Usagef("%s/%d is an attempt of a driver, which cannot be killed on its own; %s", id, n, fix)
 }

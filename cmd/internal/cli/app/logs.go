@@ -242,38 +242,45 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 		target.named = appWorkload().progress(job)
 		return target, nil
 	}
-	apps := a.namedApps(job)
-	switch len(apps) {
-	case 0:
-		target.named = driverWorkload().progress(*job.ClusterDriver)
-	case 1:
-		app, err := c.App(ctx, api.AppRequest{ID: string(apps[0])})
-		if err != nil {
-			return logTarget{}, err
-		}
-		target.named = appWorkload().progress(app)
-	default:
-		return logTarget{}, cmdutil.Usagef("prefix %q matches %d applications of %s, including %s and %s: "+
-			"use a longer prefix", a.job, len(apps), job.ID, apps[0], apps[1])
+	id, err := namedApp(job, a.job)
+	if err != nil {
+		return logTarget{}, err
 	}
+	if id == "" {
+		target.named = driverWorkload().progress(*job.ClusterDriver)
+		return target, nil
+	}
+	app, err := c.App(ctx, api.AppRequest{ID: string(id)})
+	if err != nil {
+		return logTarget{}, err
+	}
+	target.named = appWorkload().progress(app)
 	return target, nil
 }
 
-// namedApps returns the applications of a job in cluster mode of which a has the ID or a prefix.
-func (a logArgument) namedApps(job api.AppView) []model.AppID {
-	if a.job == job.Name || a.job == job.AppName {
-		return nil
+// namedApp returns the application of a job in cluster mode of which text is the ID or a prefix. It returns "" if
+// text stands for the driver, as a name does. This decides whether text/N is an executor or an attempt.
+func namedApp(job api.AppView, text string) (model.AppID, error) {
+	if text == job.Name || text == job.AppName {
+		return "", nil
 	}
 	var apps []model.AppID
 	for _, id := range job.ClusterDriver.Apps {
-		if string(id) == a.job {
-			return []model.AppID{id}
+		if string(id) == text {
+			return id, nil
 		}
-		if strings.HasPrefix(string(id), a.job) {
+		if strings.HasPrefix(string(id), text) {
 			apps = append(apps, id)
 		}
 	}
-	return apps
+	switch len(apps) {
+	case 0:
+		return "", nil
+	case 1:
+		return apps[0], nil
+	}
+	return "", cmdutil.Usagef("prefix %q matches %d applications of %s, including %s and %s: use a longer prefix",
+		text, len(apps), job.ID, apps[0], apps[1])
 }
 
 // printLogs is `hearth logs` without --grep. The streams must be serialized.
