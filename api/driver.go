@@ -34,7 +34,7 @@ type DriverView struct {
 	StartedAt     string         `json:"started_at"`
 	EndedAt       string         `json:"ended_at"`
 	Attempts      []ExecutorView `json:"attempts,omitempty"`
-	Apps          []model.AppID  `json:"apps"` // all that are on record, oldest first
+	Apps          []model.AppID  `json:"apps"` // of its job, oldest first; in a list, at most MaxListedApps
 	ChangeIndex   uint64         `json:"change_index"`
 	// Evicted, CoreMs and MemoryMiBMs are as in AppView.
 	Evicted     bool          `json:"evicted"`
@@ -49,3 +49,7 @@ type DriverView struct {
 
 // Counts holds numbers of named resources, such as GPUs.
 type Counts map[string]int
+
+// MaxListedApps is how many of its latest applications a cluster-mode job names in a list. A supervised driver
+// can have thousands. The view of a single job has all that are on record.
+const MaxListedApps = 10

@@ -79,8 +79,16 @@ type HistoryRecordView struct {
 	Footprint   FootprintView `json:"footprint"`
 	Kind        model.Kind    `json:"kind"`
 	HistoryURL  string        `json:"history_url"` // as in AppView and DriverView
-	// Apps lists the applications that HistoryRequest.Merge has added to a driver, the latest first.
+	// Driver is the cluster-mode driver that submitted an application, if any.
+	Driver model.DriverID `json:"driver,omitempty"`
+	// Apps lists the applications that HistoryRequest.Merge has added to a driver, the latest first. It has at
+	// most MaxListedApps, but the totals count all.
 	Apps []model.AppID `json:"apps,omitempty"`
 	// AppName is as in AppView.
 	AppName string `json:"app_name,omitempty"`
+	// DriverCores, DriverMemoryMiB and DriverCoreMs are the driver's part of the peaks and of CoreMs. They are
+	// set with Apps.
+	DriverCores     int   `json:"driver_cores,omitempty"`
+	DriverMemoryMiB int64 `json:"driver_memory_mib,omitempty"`
+	DriverCoreMs    int64 `json:"driver_core_ms,omitempty"`
 }

@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -115,28 +113,8 @@ func definite(err error) bool {
 
 // Job returns a job: an application on its own, or a cluster-mode driver with its applications. id is the ID of
 // either, a unique prefix, or the name of one of the caller's jobs; see api.AppRequest.Merge.
-//
-// To a cluster-mode driver, each of its own applications is a job. It could otherwise not wait for one, or kill
-// one and go on.
 func (c *Client) Job(ctx context.Context, id string) (api.AppView, error) {
-	job, err := c.App(ctx, api.AppRequest{ID: id, Merge: true})
-	if err != nil || job.ClusterDriver == nil || job.ClusterDriver.ID != c.cfg.Driver {
-		return job, err
-	}
-	for _, app := range slices.Backward(job.ClusterDriver.Apps) {
-		if strings.HasPrefix(string(app), id) && len(id) > len("app-") { // a shorter prefix was a name
-			return c.App(ctx, api.AppRequest{ID: id})
-		}
-	}
-	if model.IsDriver(model.AppID(id)) {
-		return job, nil
-	}
-	for _, app := range slices.Backward(job.ClusterDriver.Apps) {
-		if own, err := c.App(ctx, api.AppRequest{ID: string(app)}); err != nil || own.Name == id {
-			return own, err
-		}
-	}
-	return job, nil
+	return c.App(ctx, api.AppRequest{ID: id, Merge: true})
 }
 
 // WaitApp blocks until the application's ChangeIndex exceeds after or the application terminates.

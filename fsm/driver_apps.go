@@ -11,9 +11,12 @@ import (
 )
 
 // This file lets views show a cluster-mode driver and its applications as one job. The index driverApps has an
-// application for as long as it has a full record or one in the history.
+// application that merges with its driver, for as long as it has a full record or one in the history.
 
 func driverAppsPrefix(driver model.DriverID) []byte { return append([]byte(driver), 0) }
+
+// afterDriverApps sorts right after all keys of a driver.
+func afterDriverApps(driver model.DriverID) string { return string(driver) + "\x01" }
 
 func driverAppsKey(driver model.DriverID, app model.AppID) []byte {
 	return append(driverAppsPrefix(driver), historyKey(app)...)
@@ -33,8 +36,8 @@ func (t *tx) indexDriverApp(driver model.DriverID, app model.AppID) {
 	}
 }
 
-// AppsOfDriver lists the applications of a driver that have a full record or one in the history, oldest first.
-// The result is never nil.
+// AppsOfDriver lists the applications of a driver's job that have a full record or one in the history, oldest
+// first. The result is never nil.
 func (v *View) AppsOfDriver(id model.DriverID) []model.AppID {
 	apps := []model.AppID{}
 	v.s.driverApps.tree.walkPrefix(driverAppsPrefix(id), func(_ string, app model.AppID) bool {
@@ -44,10 +47,23 @@ func (v *View) AppsOfDriver(id model.DriverID) []model.AppID {
 	return apps
 }
 
-// latestAppOf returns the last application that d has registered, or nil if there is none with a full record.
+// LatestAppsOfDriver returns the last limit entries of AppsOfDriver, without visiting the others.
+func (v *View) LatestAppsOfDriver(id model.DriverID, limit int) []model.AppID {
+	apps, prefix := []model.AppID{}, string(driverAppsPrefix(id))
+	v.s.driverApps.tree.m.Descend(afterDriverApps(id), func(key string, app model.AppID) bool {
+		if len(apps) == limit || !strings.HasPrefix(key, prefix) {
+			return false
+		}
+		apps = append(apps, app)
+		return true
+	})
+	slices.Reverse(apps)
+	return apps
+}
+
+// latestAppOf returns the last application of d's job, or nil if there is none with a full record.
 func (t *tx) latestAppOf(d *model.Driver) (latest *model.App) {
-	afterLast := string(d.ID) + "\x01"
-	t.driverApps.now().Descend(afterLast, func(_ string, id model.AppID) bool {
+	t.driverApps.now().Descend(afterDriverApps(d.ID), func(_ string, id model.AppID) bool {
 		if a, ok := t.findApp(id); ok && a.Spec.Driver == d.ID {
 			latest = a
 		}
@@ -99,8 +115,8 @@ func (c *checker) checkAllDriverApps() {
 		}
 		return true
 	}
-	c.s.apps.walk(nil, func(a *model.App) bool { return add(a.Spec.Driver, a.ID) })
-	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool { return add(rec.Driver, rec.ID) })
+	c.s.apps.walk(nil, func(a *model.App) bool { return add(a.Spec.JobDriver(), a.ID) })
+	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool { return add(rec.JobDriver(), rec.ID) })
 	if len(want) != c.s.driverApps.n {
 		c.bad("%d applications of drivers are on record, %d of them indexed", len(want), c.s.driverApps.n)
 	}

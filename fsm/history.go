@@ -115,7 +115,7 @@ func (t *tx) recordHistory(finished []*model.Executor, rec model.HistoryRecord) 
 func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
 	t.history.insert(historyKey(rec.ID), rec)
 	t.historyOrder.put(historyOrderKey(rec), rec)
-	t.indexDriverApp(rec.Driver, rec.ID)
+	t.indexDriverApp(rec.JobDriver(), rec.ID)
 }
 
 // expireHistory removes the oldest records while they exceed the retention or the size limit.
@@ -132,7 +132,7 @@ func (t *tx) expireHistory() {
 		}
 		t.historyOrder.remove([]byte(key))
 		t.history.remove(historyKey(rec.ID))
-		t.indexDriverApp(rec.Driver, rec.ID)
+		t.indexDriverApp(rec.JobDriver(), rec.ID)
 	}
 }
 

@@ -288,7 +288,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 func (t *tx) addApp(a *model.App) {
 	t.apps.fix(t.apps.insert(numKey(a.Number), a), t.hasher.spec(a))
 	t.linkApp(a)
-	t.indexDriverApp(a.Spec.Driver, a.ID)
+	t.indexDriverApp(a.Spec.JobDriver(), a.ID)
 	t.countWaitingApp(a, 1)
 	if inSparkIndex(a) {
 		t.spark.put(sparkKey(a.Principal, a.Credential, a.Spec.Spark), a.Number)
@@ -351,6 +351,6 @@ func (t *tx) evictApp(a *model.App) {
 		t.hash.sub(t.hasher.finished(e))
 	}
 	t.apps.remove(numKey(a.Number))
-	t.indexDriverApp(a.Spec.Driver, a.ID)
+	t.indexDriverApp(a.Spec.JobDriver(), a.ID)
 	t.changed(Change{Kind: ChangeApp, App: a.ID})
 }

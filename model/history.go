@@ -60,6 +60,9 @@ type HistoryRecord struct {
 	ChangeIndex   uint64
 }
 
+// JobDriver is Kind.JobDriver for the record. It returns "" for that of a driver.
+func (rec *HistoryRecord) JobDriver() DriverID { return rec.Kind.JobDriver(rec.Driver) }
+
 // AsApp returns the fields of the application that rec has kept.
 func (rec *HistoryRecord) AsApp() *App {
 	return &App{

@@ -44,7 +44,7 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 	},
 	KindTasks: {
 		Session: SessionDriver, Ready: ReadyOnRegistration, Exit: ExitIsReplaced,
-		Replace: ReplaceWhenStopping, Drain: DrainRelease, Stop: StopSignal,
+		Replace: ReplaceWhenStopping, Drain: DrainRelease, Stop: StopSignal, MergesWithDriver: true,
 		Failure: FailurePolicy{
 			QuickExitMs: QuickExitMs, StableRunMs: StableRunMs, BackoffMaxMs: BackoffMaxMs, Limit: FailuresLimit,
 			BlamesTasks: true,
@@ -52,7 +52,7 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 	},
 	KindSpark: {
 		Session: SessionGateway, Ready: ReadyAfterSettling, Exit: ExitIsReplaced,
-		Replace: ReplaceWhenStopping, Drain: DrainDecommission, Stop: StopAnnounce,
+		Replace: ReplaceWhenStopping, Drain: DrainDecommission, Stop: StopAnnounce, MergesWithDriver: true,
 		Failure: FailurePolicy{
 			QuickExitMs: SparkQuickExitMs, StableRunMs: SparkStableRunMs, BackoffMaxMs: SparkBackoffMaxMs,
 			Limit:     FailuresLimit,
@@ -72,6 +72,18 @@ func (k Kind) Policy() Policy { return policies[k] }
 
 // HasDriver reports whether workloads of this kind have a driver session.
 func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
+
+// JobDriver returns the cluster-mode driver whose job includes an application of this kind, or "" if the
+// application is a job of its own. registeredBy is its AppSpec.Driver.
+func (k Kind) JobDriver(registeredBy DriverID) DriverID {
+	if registeredBy == "" || !k.Policy().MergesWithDriver {
+		return ""
+	}
+	return registeredBy
+}
+
+// JobDriver is Kind.JobDriver for the application.
+func (s *AppSpec) JobDriver() DriverID { return s.Kind.JobDriver(s.Driver) }
 
 // Policy returns the policy of the application.
 func (s *AppSpec) Policy() Policy {
@@ -118,6 +130,9 @@ type Policy struct {
 	Singleton bool
 	// Gang means that the indexes are the ranks of one program, and fail and restart together.
 	Gang bool
+	// MergesWithDriver means that an application is one job with the cluster-mode driver that registered it.
+	// Without it, the application still ends with that driver's attempt, but is a job of its own.
+	MergesWithDriver bool
 }
 
 // SessionRule says who holds the driver session with the leader.

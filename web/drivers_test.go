@@ -20,8 +20,8 @@ const (
 func fakeWithDrivers() *fakeSource {
 	s := newFake()
 	s.mergeLists = true
-	s.snap.Cluster.Apps[0].Driver = nightly
-	s.snap.Ended[0].Driver = nightly
+	s.snap.Cluster.Apps[0].Driver, s.snap.Cluster.Apps[0].Kind = nightly, model.KindTasks
+	s.snap.Ended[0].Driver, s.snap.Ended[0].Kind = nightly, model.KindTasks
 	why := fakeWhy(patient, "patient", true)
 	why.Kind, why.State = api.WhyDriver, string(model.DriverSubmitted)
 	s.waiting = []api.Why{why}

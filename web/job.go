@@ -114,7 +114,7 @@ func (b *jobBody) addDriver(s *Snapshot, allAttempts bool) {
 	b.Attempts = executorPage(attempts, query{Page: 1, Rows: rows})
 	for _, records := range [][]api.AppView{newestFirst(s.AppRecords), s.EndedAppRecords} {
 		for i := 0; i < len(records) && len(b.Apps) < jobPageRows; i++ {
-			if a := records[i]; a.Driver == d.ID {
+			if a := records[i]; a.Kind.JobDriver(a.Driver) == d.ID {
 				a.Reason = unlessRepeated(a.Reason, b.App.Reason)
 				b.Apps = append(b.Apps, a)
 			}

@@ -55,7 +55,7 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 // applications too.
 func jobMatches(v *fsm.View, req api.HistoryRequest, rec *model.HistoryRecord) bool {
 	if rec.Kind != model.KindDriver {
-		return req.Matches(rec) && jobID(v, rec.ID, rec.Driver) == rec.ID
+		return req.Matches(rec) && jobID(v, rec.ID, rec.JobDriver()) == rec.ID
 	}
 	asJob := *rec
 	asJob.State = string(recordedJobState(rec))
@@ -90,7 +90,10 @@ func mergeApps(v *fsm.View, driver *model.HistoryRecord, row *api.HistoryRecordV
 		return
 	}
 	slices.Reverse(apps)
-	row.Apps, row.Footprint = apps, api.FootprintView(jobFootprint(v, driver.Footprint, apps))
+	row.Apps = apps[:min(len(apps), api.MaxListedApps)]
+	row.Footprint = api.FootprintView(jobFootprint(v, driver.Footprint, apps))
+	row.DriverCores, row.DriverMemoryMiB = driver.Footprint.PeakCores, driver.Footprint.PeakMemoryMiB
+	row.DriverCoreMs = driver.CoreMs
 	if name := appName(v, apps[0]); name != driver.Name {
 		row.AppName = name
 	}
@@ -104,7 +107,7 @@ func mergeApps(v *fsm.View, driver *model.HistoryRecord, row *api.HistoryRecordV
 
 func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
 	view := api.HistoryRecordView{
-		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind,
+		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind, Driver: rec.Driver,
 		State: rec.State, Reason: who.Reason(api.RecordOwner(rec), rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall),
 		StartedAt:   model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),

@@ -12,12 +12,13 @@ import (
 
 // This file merges the records of a cluster-mode driver and its applications into the view of one job. The FSM
 // ends the applications with their driver's attempt, so a job is active exactly as long as its driver.
+// model.Kind.JobDriver says which applications merge.
 
 // activeJobs lists the active jobs in submission order.
 func (vs *Views) activeJobs(v *fsm.View, who api.Reader) []api.AppView {
 	var apps []*model.App
 	v.ActiveApps(func(a *model.App) bool {
-		if a.Spec.Driver == "" {
+		if a.Spec.JobDriver() == "" {
 			apps = append(apps, a)
 		}
 		return true
@@ -54,7 +55,7 @@ func endedJobs(v *fsm.View) []job {
 	})
 	evicted := map[model.AppID]bool{} // drivers that were added from the history
 	v.EndedApps(func(a *model.App) bool {
-		id := jobID(v, a.ID, a.Spec.Driver)
+		id := jobID(v, a.ID, a.Spec.JobDriver())
 		if id == a.ID {
 			jobs = append(jobs, job{app: a})
 		} else if _, full := v.Driver(a.Spec.Driver); !full && !evicted[id] {
@@ -87,11 +88,13 @@ func (vs *Views) endedJobViews(v *fsm.View, who api.Reader) []api.AppView {
 	return out
 }
 
-// mergedView describes the job that d leads, without its executors. driver is the view of d.
+// mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
+// terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones.
 func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView, who api.Reader) api.AppView {
 	// The latest application supplies what a driver lacks, such as the size of executors and the Spark UI.
 	view := api.AppView{AppSpecView: api.SpecViewOf(&model.AppSpec{})}
-	latest := latestApp(v, d.ID, driver.Apps)
+	active := activeApps(v, d.ID)
+	latest := latestApp(v, active, driver.Apps)
 	if latest != nil {
 		view = vs.appView(v, latest, who)
 		if latest.Spec.Name != d.Spec.Name {
@@ -115,18 +118,28 @@ func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView,
 	view.Evicted = driver.Evicted
 	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Finished)
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
-	vs.sumActive(v, d, &view, who)
+	vs.sumActive(v, d, active, &view, who)
 	return who.App(view)
 }
 
-// latestApp returns the newest active application of a driver, or else the last of apps, or nil.
-func latestApp(v *fsm.View, driver model.DriverID, apps []model.AppID) (latest *model.App) {
+// activeApps returns the active applications of a driver's job, oldest first.
+func activeApps(v *fsm.View, driver model.DriverID) (apps []*model.App) {
 	v.DriverApps(driver, func(a *model.App) bool {
-		latest = a
+		if a.Spec.JobDriver() == driver {
+			apps = append(apps, a)
+		}
 		return true
 	})
-	if latest == nil && len(apps) > 0 {
-		latest, _ = appOrEvicted(v, apps[len(apps)-1]) // nil only if it has no record
+	return apps
+}
+
+// latestApp returns the last of active, or else the last of onRecord, or nil.
+func latestApp(v *fsm.View, active []*model.App, onRecord []model.AppID) (latest *model.App) {
+	if len(active) > 0 {
+		return active[len(active)-1]
+	}
+	if len(onRecord) > 0 {
+		latest, _ = appOrEvicted(v, onRecord[len(onRecord)-1]) // nil only if it has no record
 	}
 	return latest
 }
@@ -162,27 +175,25 @@ func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.AppID) model
 
 // sumActive sets the fields of a merged view that count the processes that are active now. That includes the
 // executors of a terminated application, until they have exited.
-func (vs *Views) sumActive(v *fsm.View, d *model.Driver, view *api.AppView, who api.Reader) {
+func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.App, view *api.AppView, who api.Reader) {
 	var allocated model.Amount
 	if _, placed := v.Attempt(d); placed {
 		allocated = d.Spec.Profile().Amount(d.Spec.Cores)
 	}
 	view.Used, view.Live, view.Running, view.Target = view.ClusterDriver.Used, 0, 0, 0
+	var stopping []*model.App
 	for _, id := range view.ClusterDriver.Apps {
-		a, ok := v.App(id)
-		if !ok {
-			continue
+		if a, ok := v.App(id); ok && a.State.Terminal() && a.CoresGranted > 0 {
+			stopping = append(stopping, a)
 		}
-		if a.State.Terminal() && a.CoresGranted == 0 {
-			continue
-		}
+	}
+	for _, a := range slices.Concat(active, stopping) {
 		part := vs.appView(v, a, who)
 		allocated = allocated.Plus(1, model.Amount(part.Allocated))
 		view.Used = view.Used.Plus(part.Used)
 		view.Live += part.Live
 		view.Running += part.Running
 		view.ChangeIndex = max(view.ChangeIndex, part.ChangeIndex)
-		view.Crashing = view.Crashing || part.Crashing
 		switch {
 		case part.Terminal || view.Target == model.TargetUnlimited:
 		case part.Target == model.TargetUnlimited:

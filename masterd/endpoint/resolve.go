@@ -20,7 +20,7 @@ type job struct {
 	app    *model.App
 }
 
-// jobID returns the ID of the job that an application belongs to. driver is the application's, and may be empty.
+// jobID returns the ID of the job that an application belongs to. driver is its JobDriver, and may be empty.
 // An application that has outlived all records of its driver is a job on its own.
 func jobID(v *fsm.View, app model.AppID, driver model.DriverID) model.AppID {
 	if driver == "" {
@@ -42,7 +42,7 @@ func jobOf(v *fsm.View, id model.AppID) (job, error) {
 		if err != nil {
 			return job{}, err
 		}
-		id = jobID(v, a.ID, a.Spec.Driver)
+		id = jobID(v, a.ID, a.Spec.JobDriver())
 		if id == a.ID {
 			return job{app: a}, nil
 		}
@@ -132,14 +132,14 @@ func matchingJobs(v *fsm.View, withHistory bool, matches func(id model.AppID, na
 		}
 		return true
 	}
-	visitApp := func(a *model.App) bool { return visit(a.ID, a.Spec.Name, a.Spec.Driver) }
+	visitApp := func(a *model.App) bool { return visit(a.ID, a.Spec.Name, a.Spec.JobDriver()) }
 	visitDriver := func(d *model.Driver) bool { return visit(d.ID.Owner(), d.Spec.Name, "") }
 	v.ActiveApps(visitApp)
 	v.EndedApps(visitApp)
 	v.ActiveDrivers(visitDriver)
 	v.EndedDrivers(visitDriver)
 	if withHistory {
-		v.History("", func(rec *model.HistoryRecord) bool { return visit(rec.ID, rec.Name, rec.Driver) })
+		v.History("", func(rec *model.HistoryRecord) bool { return visit(rec.ID, rec.Name, rec.JobDriver()) })
 	}
 	return slices.Collect(maps.Values(found))
 }

@@ -206,7 +206,7 @@ func (t jobTally) jobOf(id model.AppID) *jobUsage {
 	return j
 }
 
-// describe returns an entry without usage, and the driver of an application. It returns nil for an unknown ID.
+// describe returns an entry without usage, and the JobDriver of an application. It returns nil for an unknown ID.
 func (t jobTally) describe(id model.AppID) (*jobUsage, model.DriverID) {
 	if rec, ok := t.v.HistoryRecord(id); ok {
 		state := model.AppState(rec.State)
@@ -214,10 +214,10 @@ func (t jobTally) describe(id model.AppID) (*jobUsage, model.DriverID) {
 			state = model.DriverState(rec.State).JobState()
 		}
 		tenant := model.Tenant{Queue: rec.Queue, User: cmp.Or(rec.Principal, rec.User)}
-		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: state}, rec.Driver
+		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: state}, rec.JobDriver()
 	}
 	if a, ok := t.v.App(id); ok {
-		return &jobUsage{id: id, name: a.Spec.Name, tenant: a.Tenant(), state: a.State}, a.Spec.Driver
+		return &jobUsage{id: id, name: a.Spec.Name, tenant: a.Tenant(), state: a.State}, a.Spec.JobDriver()
 	}
 	if d, ok := t.v.Driver(model.DriverID(id)); ok {
 		return &jobUsage{id: id, name: d.Spec.Name, tenant: d.Tenant(), state: d.State.JobState()}, ""

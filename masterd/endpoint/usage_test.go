@@ -221,3 +221,35 @@ func TestUsage_FiltersByUserBeforeTheLimit(t *testing.T) {
 		t.Errorf("by job and day: got %v, want ErrInvalid", err)
 	}
 }
+
+func TestJobs_RowsNameOnlyTheLatestApplications(t *testing.T) {
+	r := newUsageRig(t)
+	spec := teststate.DriverSpec()
+	register := func(driver model.DriverID) model.AppID {
+		app := model.AppSpec{
+			Name: "inner", User: teststate.Owner, Kind: model.KindTasks, DriverAddr: "driver:1", Executors: 1,
+			Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Driver: driver, Attempt: 1,
+		}
+		c := &replogv1.RegisterApp{Spec: codec.SpecToProto(app), Token: command.NewSecret()}
+		return r.Commit(&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: c}}).App
+	}
+	before, driver := r.Submit(spec), r.Submit(spec)
+	r.Place(before)
+	r.Place(driver)
+	other := register(before)
+	var all []model.AppID
+	for range api.MaxListedApps + 2 {
+		all = append(all, register(driver))
+	}
+	v, vs, who := r.View(), &Views{}, api.Reader{Role: model.RoleOperator}
+	rows := vs.activeJobs(v, who)
+	if got := rows[0].ClusterDriver.Apps; !cmp.Equal(got, []model.AppID{other}) {
+		t.Errorf("got %v for the other driver, want %s", got, other)
+	}
+	if row := rows[1]; !cmp.Equal(row.ClusterDriver.Apps, all[2:]) || row.Target != len(all) {
+		t.Errorf("got %v with a target of %d, want %v with all %d", row.ClusterDriver.Apps, row.Target, all[2:], len(all))
+	}
+	if job, err := vs.describeJob(v, who, string(driver)); err != nil || !cmp.Equal(job.ClusterDriver.Apps, all) {
+		t.Errorf("got %+v, %v; want the applications %v", job.ClusterDriver, err, all)
+	}
+}

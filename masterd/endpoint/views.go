@@ -437,7 +437,7 @@ func (vs *Views) driverViews(v *fsm.View, ended bool, who api.Reader) []api.Driv
 	return out
 }
 
-// driverView describes a driver without its attempts or queue position.
+// driverView describes a driver for a list: without its attempts, older applications or queue position.
 func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 	view := api.DriverView{
 		Version: api.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
@@ -450,7 +450,8 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 		Command:     model.Redact(d.Spec.Command.Argv),
 		SubmittedAt: model.RFC3339(d.SubmittedWall),
 		StartedAt:   model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
-		Apps: v.AppsOfDriver(d.ID), Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
+		Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
+		Apps: v.LatestAppsOfDriver(d.ID, api.MaxListedApps),
 	}
 	if view.Resources == nil {
 		view.Resources = map[string]int{}
@@ -470,7 +471,7 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 	return who.Driver(view)
 }
 
-// driverDetail describes a driver with its attempts and queue position.
+// driverDetail describes a driver with its attempts, all applications and its queue position.
 func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 	view := vs.driverView(v, d, who)
 	if d.State.Queued() {
@@ -479,7 +480,7 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.
 			return q.Number != d.Number
 		})
 	}
-	view.Attempts = []api.ExecutorView{}
+	view.Apps, view.Attempts = v.AppsOfDriver(d.ID), []api.ExecutorView{}
 	for _, e := range d.Finished {
 		view.Attempts = append(view.Attempts, executorView(e))
 	}

@@ -85,7 +85,11 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 func otherQueues(v *fsm.View, snap *web.Snapshot) map[model.DriverID][]string {
 	queues := map[model.DriverID][]string{}
 	add := func(d *api.DriverView) {
-		for _, app := range d.Apps {
+		apps := slices.Clone(d.Apps)
+		for _, a := range activeApps(v, d.ID) { // a row also draws on those that are too old for d.Apps
+			apps = append(apps, a.ID)
+		}
+		for _, app := range apps {
 			if q := ownerOf(v, app).Queue; q != d.Queue && !slices.Contains(queues[d.ID], q) {
 				queues[d.ID] = append(queues[d.ID], q)
 			}
@@ -123,7 +127,7 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.AppID, error) {
 	if _, err := appOrEvicted(v, model.AppID(prefix)); err == nil {
 		return model.AppID(prefix), nil
 	}
-	apps := slices.DeleteFunc(slices.Clone(s.Views.driverView(v, j.driver, who).Apps), func(app model.AppID) bool {
+	apps := slices.DeleteFunc(v.AppsOfDriver(j.driver.ID), func(app model.AppID) bool {
 		return !strings.HasPrefix(string(app), prefix)
 	})
 	switch {

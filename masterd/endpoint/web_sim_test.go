@@ -92,9 +92,10 @@ func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcl
 	w.Report(model.ExecutorReport{Ref: ref, State: model.ExecutorFailed, Cause: model.CauseApp, ExitCode: 3})
 	d.running = submit("running", 1, true)
 	w.Report(testcluster.RunningReport(w.Next("launch of the second driver", testcluster.IsLaunch).Launch.Ref))
-	spec := testcluster.Sleepers("owned", 1)
-	spec.Driver, spec.Attempt = d.running, 1
-	app, err := c.RegisterApp(ctx, spec)
+	app, err := c.RegisterApp(ctx, model.AppSpec{
+		Name: "owned", Kind: model.KindSpark, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		Driver: d.running, Attempt: 1, DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "owned"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

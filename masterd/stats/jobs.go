@@ -140,14 +140,14 @@ func (s *Store) recordJobs(v *fsm.View, sums map[model.AppID]*jobSum, now time.T
 	}
 }
 
-// activeJobs visits the active cluster-mode drivers, and the active applications that have none.
+// activeJobs visits the active cluster-mode drivers, and the active applications that are jobs of their own.
 func activeJobs(v *fsm.View, visit func(id model.AppID, submittedMs int64)) {
 	v.ActiveDrivers(func(d *model.Driver) bool {
 		visit(d.ID.Owner(), d.SubmittedWall)
 		return true
 	})
 	v.ActiveApps(func(a *model.App) bool {
-		if a.Spec.Driver == "" {
+		if a.Spec.JobDriver() == "" {
 			visit(a.ID, a.SubmittedWall)
 		}
 		return true

@@ -231,7 +231,7 @@ func placeOf(v *fsm.View, owner model.AppID) (job model.AppID, t model.Tenant) {
 			return owner, d.Tenant()
 		}
 	} else if a, ok := v.App(owner); ok {
-		return cmp.Or(a.Spec.Driver.Owner(), owner), a.Tenant()
+		return cmp.Or(a.Spec.JobDriver().Owner(), owner), a.Tenant()
 	}
 	return owner, model.Tenant{}
 }

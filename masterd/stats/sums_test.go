@@ -53,6 +53,23 @@ func TestSums_AddUpByOwnerWorkerQueueAndUser(t *testing.T) {
 	})
 }
 
+func TestSeries_ServiceOfADriverHasItsOwn(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		w := newWorld(t, "c", "w1")
+		s := w.store("m1", "")
+		driver := w.driver("ann", "w1")
+		service := w.register("ann", model.AppSpec{
+			Name: "web", Kind: model.KindService, Executors: 1, Driver: driver, Attempt: 1,
+			Profile: model.Profile{Cores: 1, MemoryMiB: 1000}, ProcessSpec: sleeper(),
+		}, "w1")
+		s.Report("w1", w.sample("w1", used(500, 100, 1)))
+		s.update(t.Context())
+		for _, job := range []model.AppID{driver.Owner(), service} {
+			equal(t, string(job), s.JobSeries(job)[0].Cores, api.Gauge{Allocated: 1, Used: .5, Peak: .5})
+		}
+	})
+}
+
 func TestSums_ExplainWhatIsMissing(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c", "w1", "w2")

@@ -124,8 +124,14 @@ func (w *world) app(user string, driver model.DriverID, workers ...model.WorkerI
 		Profile: model.Profile{Cores: 1, MemoryMiB: 1000}, ProcessSpec: sleeper(),
 	}
 	if driver != "" {
-		spec.Driver, spec.Attempt = driver, 1
+		spec.Kind, spec.DriverAddr, spec.Driver, spec.Attempt = model.KindTasks, "driver:1", driver, 1
 	}
+	return w.register(user, spec, workers...)
+}
+
+// register places an executor of spec on each of the workers.
+func (w *world) register(user string, spec model.AppSpec, workers ...model.WorkerID) model.AppID {
+	w.t.Helper()
 	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_RegisterApp{
 		RegisterApp: &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: command.NewSecret()},
 	}}).App

@@ -2881,6 +2881,10 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 			clusterv1HistoryRecordView.Apps[i] = string(source.Apps[i])
 		}
 	}
+	clusterv1HistoryRecordView.Driver = string(source.Driver)
+	clusterv1HistoryRecordView.DriverCores = encodeInt(source.DriverCores)
+	clusterv1HistoryRecordView.DriverMemoryMib = source.DriverMemoryMiB
+	clusterv1HistoryRecordView.DriverCoreMs = source.DriverCoreMs
 	clusterv1HistoryRecordView.AppName = source.AppName
 	return &clusterv1HistoryRecordView
 }
@@ -3580,6 +3584,7 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 		apiHistoryRecordView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 		apiHistoryRecordView.Kind = model.Kind((*source).Kind)
 		apiHistoryRecordView.HistoryURL = (*source).HistoryUrl
+		apiHistoryRecordView.Driver = model.DriverID((*source).Driver)
 		if (*source).Apps != nil {
 			apiHistoryRecordView.Apps = make([]model.AppID, len((*source).Apps))
 			for i := 0; i < len((*source).Apps); i++ {
@@ -3587,6 +3592,9 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 			}
 		}
 		apiHistoryRecordView.AppName = (*source).AppName
+		apiHistoryRecordView.DriverCores = decodeInt((*source).DriverCores)
+		apiHistoryRecordView.DriverMemoryMiB = (*source).DriverMemoryMib
+		apiHistoryRecordView.DriverCoreMs = (*source).DriverCoreMs
 	}
 	return apiHistoryRecordView
 }

@@ -70,6 +70,9 @@ func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
 	var waiting, others []api.WhyReason
 	hasApps := false
 	x.v.DriverApps(d.ID, func(a *model.App) bool {
+		if a.Spec.JobDriver() == "" {
+			return true
+		}
 		app := x.App(a)
 		hasApps = true
 		out.Live += app.Live

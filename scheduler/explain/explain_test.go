@@ -559,7 +559,11 @@ func TestExplain_DriverWaitsWithItsApplication(t *testing.T) {
 	if got := New(s, Options{}).Driver(s.drivers[0]); got.Waiting {
 		t.Errorf("without an application: got %+v", got)
 	}
-	a.Spec.Driver = "driver-1"
+	a.Spec.Driver, a.Spec.Kind = "driver-1", model.KindService
+	if got := New(s, Options{}).Driver(s.drivers[0]); got.Waiting {
+		t.Errorf("with a service, which is a job of its own: got %+v", got)
+	}
+	a.Spec.Kind = model.KindTasks
 	got, app := New(s, Options{}).Driver(s.drivers[0]), New(s, Options{}).App(a)
 	if !got.Waiting || !got.Never || got.AgeMs != app.AgeMs || got.Text != "application app-1: "+app.Text {
 		t.Errorf("got %+v, want the reasons of %+v", got, app)

@@ -9,6 +9,21 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// viewsOf returns the explanations that must cover a: its own, and its driver's if they are one job. Otherwise it
+// checks that the driver's has no remark on resources.
+func viewsOf(t *testing.T, x *Explainer, a *model.App, d *model.Driver) []api.Why {
+	t.Helper()
+	if a.Spec.JobDriver() != "" {
+		return []api.Why{x.App(a), x.Driver(d)}
+	}
+	for _, r := range x.Driver(d).Reasons {
+		if r.Code == api.WhyBorrowedMemory || r.Code == api.WhyIdleCores {
+			t.Errorf("%s: got %q, which is about another job", d.ID, r.Text)
+		}
+	}
+	return []api.Why{x.App(a)}
+}
+
 func TestOutcome_BorrowedMemory(t *testing.T) {
 	for name, tc := range map[string]struct {
 		kind        model.Kind
@@ -29,7 +44,7 @@ func TestOutcome_BorrowedMemory(t *testing.T) {
 		}
 		s.apps = []*model.App{rec.AsApp()}
 		x := New(s, Options{})
-		for _, why := range []api.Why{x.App(s.apps[0]), x.Driver(d)} {
+		for _, why := range viewsOf(t, x, s.apps[0], d) {
 			got := join(why.Reasons)
 			if !strings.Contains(got, tc.want) || (tc.want == "") != (got == "") {
 				t.Errorf("%s: %s: got %q, want %q", name, why.ID, got, tc.want)
@@ -76,7 +91,7 @@ func TestExplain_MemoryOfRunningProcesses(t *testing.T) {
 			}
 			return 200
 		}})
-		for _, why := range []api.Why{x.App(a), x.Driver(s.drivers[0])} {
+		for _, why := range viewsOf(t, x, a, s.drivers[0]) {
 			got := join(slices.DeleteFunc(why.Reasons, func(r api.WhyReason) bool { return r.Code != api.WhyBorrowedMemory }))
 			if !strings.Contains(got, tc.want) || (tc.want == "") != (got == "") {
 				t.Errorf("%s: %s: got %q, want %q", name, why.ID, got, tc.want)

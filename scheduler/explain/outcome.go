@@ -73,7 +73,7 @@ func (x *Explainer) appFailures(a *model.App) []api.WhyReason {
 		return nil
 	}
 	var attempt *model.Executor
-	if d, ok := x.v.Driver(a.Spec.Driver); ok {
+	if d, ok := x.v.Driver(a.Spec.JobDriver()); ok {
 		attempt = attemptOf(d, a.Spec.Attempt)
 	}
 	return x.failures(a.Reason, attempt, a)

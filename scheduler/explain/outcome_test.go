@@ -148,7 +148,7 @@ func TestOutcome_IdleCores(t *testing.T) {
 		tc.change(rec)
 		s.apps, s.history = []*model.App{rec.AsApp()}, map[model.AppID]*model.HistoryRecord{rec.ID: rec}
 		x := New(s, Options{})
-		for _, why := range []api.Why{x.App(s.apps[0]), x.Driver(d)} {
+		for _, why := range viewsOf(t, x, s.apps[0], d) {
 			if got := join(why.Reasons); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 				t.Errorf("%s: %s: got %q, want %q", name, why.ID, got, tc.want)
 			}

@@ -134,7 +134,7 @@ func (x *Explainer) Waiting() []api.Why {
 	}
 	x.waiting()
 	for _, a := range x.apps {
-		d, merged := x.v.Driver(a.Spec.Driver)
+		d, merged := x.v.Driver(a.Spec.JobDriver())
 		if !merged {
 			out = append(out, x.App(a))
 			tenants[string(a.ID)] = a.Tenant()

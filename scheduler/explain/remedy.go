@@ -56,10 +56,10 @@ func heapRemedy(cores int, heapMiB int64) string {
 
 func lostItsDriver(e *model.Executor) bool { return strings.Contains(e.Reason, diagnose.DriverLost) }
 
-// appsOfAttempt returns the applications of a driver's latest attempt that are retained in full.
+// appsOfAttempt returns the applications of a job's latest attempt that are retained in full.
 func (x *Explainer) appsOfAttempt(d *model.Driver) (apps []*model.App) {
 	add := func(a *model.App) bool {
-		if a.Spec.Driver == d.ID && a.Spec.Attempt == d.Attempt {
+		if a.Spec.JobDriver() == d.ID && a.Spec.Attempt == d.Attempt {
 			apps = append(apps, a)
 		}
 		return true

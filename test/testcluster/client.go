@@ -112,10 +112,15 @@ type Driver struct {
 // StartDriver starts a driver with n executors of one core and waits until its application is registered.
 func (c *Cluster) StartDriver(name string, n int) *Driver {
 	c.t.Helper()
-	host := fmt.Sprintf("d%d", len(c.drivers)+1)
-	spec := model.AppSpec{
+	return c.StartDriverWith(model.AppSpec{
 		Name: name, CoresMax: n, Executors: model.TargetUnlimited, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
-	}
+	})
+}
+
+// StartDriverWith is like StartDriver for any task application.
+func (c *Cluster) StartDriverWith(spec model.AppSpec) *Driver {
+	c.t.Helper()
+	name, host := spec.Name, fmt.Sprintf("d%d", len(c.drivers)+1)
 	d, err := taskapp.New(taskapp.Config{
 		Client: c.ClientOn(host), Spec: spec, Listen: c.Addr(host) + ":0", ListenOn: c.Net.Host(host).Listen,
 		Logger: c.log.Named(host),

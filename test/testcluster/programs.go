@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -47,7 +48,7 @@ func Sleepers(name string, n int) model.AppSpec {
 //	fail CODE                 exits immediately
 //	brittle HOST SECONDS      exits 1 after that time on HOST (* for any); sleeps elsewhere
 //	missing [HOST]            is not found on HOST, or on any host
-//	hearth-executor           is a real executor
+//	hearth-executor           is a real executor, but exits 52 immediately if SIM_CRASH=1
 //
 // Anything else is a "sleep forever".
 func programs(host func() *simnet.Host, history *observations, log hclog.Logger) func(supervisor.StartRequest) program {
@@ -91,6 +92,8 @@ func programs(host func() *simnet.Host, history *observations, log hclog.Logger)
 			if n, err := strconv.Atoi(req.Argv[1]); err == nil {
 				return func(_, _ <-chan struct{}) supervisor.Exit { return supervisor.Exit{Code: n} }
 			}
+		case filepath.Base(req.Argv[0]) == executorProgram && slices.Contains(req.Env, "SIM_CRASH=1"):
+			return func(_, _ <-chan struct{}) supervisor.Exit { return supervisor.Exit{Code: 52} }
 		case filepath.Base(req.Argv[0]) == executorProgram:
 			return executorOf(req, host(), history, log)
 		}

@@ -55,7 +55,10 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 					t.Errorf("%s lacks %s: %s", path, link, body)
 				}
 			}
-			wantNoLink("without an event log", "/apps/"+unlogged)
+			// Both applications are on the page of their job.
+			if strings.Contains(s.httpGet(m, "/apps/"+unlogged), "/history/"+unlogged) {
+				t.Errorf("%s has a link without an event log", unlogged)
+			}
 		}
 
 		s.want("settings set history_server_url=example.org:18080", cmdutil.ExitUsage, "http[s]://HOST")

@@ -53,13 +53,12 @@ func (s *simCLI) awaitAttempt(id model.DriverID, attempt int) {
 	})
 }
 
-// registerFor registers a service with one executor on behalf of a driver's attempt.
-func (s *simCLI) registerFor(driver model.DriverID, attempt int, name string, cores int, argv ...string) model.AppID {
+// registerFor registers a task application with one executor on behalf of a driver's attempt.
+func (s *simCLI) registerFor(driver model.DriverID, attempt int, name string, cores int, env ...string) model.AppID {
 	s.t.Helper()
-	spec := testcluster.Sleepers(name, 1)
-	spec.User, spec.Driver, spec.Attempt = client.UserName(), driver, attempt
-	spec.Profile.Cores, spec.Command.Argv = cores, argv
-	return s.c.Submit(spec)
+	spec := model.AppSpec{Name: name, Executors: 1, Profile: model.Profile{Cores: cores, MemoryMiB: 64}}
+	spec.User, spec.Driver, spec.Attempt, spec.Command.Env = client.UserName(), driver, attempt, env
+	return s.c.StartDriverWith(spec).App()
 }
 
 // waysToName returns everything that a user may call a job with the names NAME.py and NAME.
@@ -71,7 +70,7 @@ func waysToName(driver model.DriverID, app model.AppID, name string) []string {
 func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 	runJobs(t, func(t *testing.T, s *simCLI) {
 		driver := s.startDriver("etl.py", 0, "sleep", "forever")
-		first := s.registerFor(driver, 1, "etl", 1, "sleep", "forever")
+		first := s.registerFor(driver, 1, "etl", 1)
 		s.c.Running(first, 1, 10*time.Second)
 		id, ways := string(driver), waysToName(driver, first, "etl")
 
@@ -81,7 +80,12 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 			s.want("driver status "+job, 0, id, "the driver's own process", "of 1 allocated core,", "the whole job", "of 2 allocated cores")
 			s.want("wait --timeout 1s "+job, cmdutil.ExitTimeout)
 			s.want("driver wait --timeout 1s "+job, cmdutil.ExitTimeout)
-			s.want(fmt.Sprintf("kill %s/%d", job, n), 0, fmt.Sprintf("killed %s/%d", first, n))
+			executor, target := fmt.Sprintf("%s/%d", first, n), fmt.Sprintf("%s/%d", job, n)
+			if !strings.HasPrefix(job, "app-") {
+				s.want("kill "+target, cmdutil.ExitUsage, "is an attempt", "`hearth kill "+executor+"`", "`hearth kill "+id+"`")
+				target = executor
+			}
+			s.want("kill "+target, 0, "killed "+executor)
 			time.Sleep(5 * time.Second) // for the replacement
 		}
 		jobs := runJSON[app.AppsView](s, "apps").Apps
@@ -133,7 +137,7 @@ func TestSimJob_KillStopsASupervisedDriver(t *testing.T) {
 		for way := range 6 {
 			name := fmt.Sprint("stream", way)
 			driver := s.startDriver(name+".py", 0, "sleep", "forever")
-			own := s.registerFor(driver, 1, name, 1, "sleep", "forever")
+			own := s.registerFor(driver, 1, name, 1)
 			s.want("kill "+waysToName(driver, own, name)[way], 0, "killed "+string(driver))
 			s.want("wait --timeout 1m "+string(own), cmdutil.ExitKilled)
 		}
@@ -144,24 +148,48 @@ func TestSimJob_KillStopsASupervisedDriver(t *testing.T) {
 	})
 }
 
-func TestSimJob_DriverKillsAndAwaitsItsOwnApplication(t *testing.T) {
+func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 	runJobs(t, func(t *testing.T, s *simCLI) {
-		driver := s.startDriver("script", 0, "sleep", "forever")
+		driver := s.startDriver("scheduler", 0, "sleep", "forever")
 		inside := *s
 		inside.s.Env = []string{"HOME=/nonexistent", "HEARTH_DRIVER_ID=" + string(driver), "HEARTH_DRIVER_ATTEMPT=1"}
-		byID, byName := s.registerFor(driver, 1, "one", 1, "sleep", "forever"), s.registerFor(driver, 1, "two", 1, "sleep", "forever")
-		inside.want("kill "+string(byID)+" two", 0, fmt.Sprintf("killed %s, %s", byID, byName))
-		inside.want("wait --timeout 1m "+string(byID), cmdutil.ExitKilled)
-		inside.want("wait --timeout 1m two", cmdutil.ExitKilled)
-		s.want("app two", 0, "script (two)  RUNNING")
+		submit := func(spec model.AppSpec, name string, argv ...string) string {
+			spec.Name, spec.User, spec.Driver, spec.Attempt, spec.Command.Argv = name, client.UserName(), driver, 1, argv
+			return string(s.c.Submit(spec))
+		}
+		failed, etl := submit(quickJob(), "broken", "fail", "3"), submit(quickJob(), "etl", "sleep", "forever")
+		web := submit(testcluster.Sleepers("", 1), "web", "sleep", "forever")
+		s.want("wait --timeout 1m broken", 3)
+		rows := runJSON[api.HistoryView](s, "history", "--state", "failed").Records
+		if len(rows) != 1 || rows[0].ID != failed || rows[0].Driver != driver {
+			t.Errorf("got the history %+v, want the failed batch job with its driver", rows)
+		}
+		s.c.Running(model.AppID(web), 1, 10*time.Second)
+		jobs := runJSON[app.AppsView](s, "apps").Apps
+		if len(jobs) != 3 || jobs[0].Allocated.Cores != 1 || len(jobs[0].ClusterDriver.Apps) != 0 {
+			t.Errorf("got %+v, want the driver on its own, a batch job and a service", jobs)
+		}
+		s.want("app web", 0, web+"  web  RUNNING", string(driver))
+		s.want("usage --by job", 0, string(driver), etl, web)
+		s.want("kill etl", 0, "killed "+etl)
+
+		step := submit(quickJob(), "step", "sleep", "forever")
+		s.c.Running(model.AppID(step), 1, 10*time.Second)
+		inside.want("kill step", 0, "killed "+step)
+		inside.want("wait --timeout 1m step", cmdutil.ExitKilled)
+		inside.want("logs --follow --timeout 1m step", 1, "output of "+step+"/0") // simulated processes have no log
+
+		s.want("app scheduler", 0, "scheduler  RUNNING")
+		s.want("kill scheduler", 0)
+		s.want("wait --timeout 1m web", cmdutil.ExitKilled)
 	})
 }
 
 func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 	runJobs(t, func(t *testing.T, s *simCLI) {
 		driver := s.startDriver("etl.py", 5, "brittle", "*", "20")
-		first := s.registerFor(driver, 1, "etl", 99, "sleep", "forever")
-		second := s.registerFor(driver, 1, "etl", 99, "sleep", "forever")
+		first := s.registerFor(driver, 1, "etl", 99)
+		second := s.registerFor(driver, 1, "etl", 99)
 		s.want("why "+string(driver), 0, "NEVER_FITS", "application "+string(first))
 		if list := runJSON[api.WaitingView](s, "queue").Waiting; len(list) != 1 || list[0].ID != string(driver) || list[0].Wanted != 2 {
 			t.Errorf("got the queue %+v, want one job that wants two executors", list)
@@ -179,7 +207,7 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 		}
 
 		const cause = "executor 0 failed: exit code 52"
-		last := s.registerFor(driver, 5, "etl", 1, "fail", "52")
+		last := s.registerFor(driver, 5, "etl", 1, "SIM_CRASH=1")
 		s.want("wait "+string(first), 1, cause, "failed 5 times")
 		job := runJSON[api.AppView](s, "wait", string(s.c.Submit(quickJob()))) // JSON needs exit code 0
 		if job.ClusterDriver != nil || job.State != model.AppFinished {

@@ -115,6 +115,18 @@ func TestReplay_ExecutorUsesGraceAndKeepsItsWork(t *testing.T) {
 	}
 }
 
+func TestReplay_DriverKeepsItsOwnSize(t *testing.T) {
+	t.Parallel()
+	// Ann's driver holds 1 core for 100 s, and her executor 3 cores for 10 s.
+	r := replayOn(t, "1x4x4g", `{"records":[
+		{"user":"bob","queue":"default","kind":"job","submitted_at":"2026-01-01T00:00:01Z","core_ms":3000,
+			"footprint":{"peak_executors":1,"peak_cores":3,"peak_memory_mib":1024}},
+		{"user":"ann","queue":"default","kind":"driver","submitted_at":"2026-01-01T00:00:00Z","core_ms":130000,
+			"driver_cores":1,"driver_memory_mib":512,"driver_core_ms":100000,
+			"footprint":{"peak_executors":1,"peak_cores":4,"peak_memory_mib":2560}}]}`, simulate.Options{})
+	wantWaits(t, r, 0, 9000)
+}
+
 func TestReplay_CountsJobsThatSettingsKeepOut(t *testing.T) {
 	t.Parallel()
 	r := replayOn(t, "1x4", swfLine(0, 10, 4, 1, 0)+swfLine(1, 10, 1, 2, 1)+swfLine(2, 10, 1, 3, 0), simulate.Options{

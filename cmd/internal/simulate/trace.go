@@ -187,12 +187,23 @@ func (t *Trace) addHistory(name string, h api.HistoryRecordView) error {
 	}
 	peak := h.Footprint
 	r := record{name: name, user: h.User, queue: h.Queue, kind: h.Kind, submitMs: submitted.UnixMilli()}
-	r.processes = max(1, peak.PeakExecutors)
-	if h.Kind == model.KindDriver && peak.PeakExecutors > 0 { // the peaks include the driver
-		r.kind, r.processes = model.KindTasks, peak.PeakExecutors+1
+	coreMs := h.CoreMs
+	if h.DriverCores > 0 { // the totals include the driver, which is replayed beside its executors
+		driver := r
+		driver.processes, driver.cores, driver.memoryMiB = 1, h.DriverCores, max(1, h.DriverMemoryMiB)
+		driver.runMs = h.DriverCoreMs / int64(h.DriverCores)
+		t.add(driver)
+		if peak.PeakExecutors == 0 {
+			return nil
+		}
+		r.name, r.kind = "executors of "+name, model.KindTasks
+		peak.PeakCores -= h.DriverCores
+		peak.PeakMemoryMiB -= h.DriverMemoryMiB
+		coreMs -= h.DriverCoreMs
 	}
+	r.processes = max(1, peak.PeakExecutors)
 	r.cores, r.memoryMiB = peak.PeakCores/r.processes, max(1, peak.PeakMemoryMiB/int64(r.processes))
-	r.runMs = h.CoreMs / int64(max(1, r.totalCores()))
+	r.runMs = coreMs / int64(max(1, r.totalCores()))
 	if r.kind != model.KindJob && r.kind != model.KindDriver {
 		r.kind = model.KindTasks
 	}

@@ -846,8 +846,14 @@ type HistoryRecordView struct {
 	Footprint   *Footprint             `protobuf:"bytes,14,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	Kind        string                 `protobuf:"bytes,15,opt,name=kind,proto3" json:"kind,omitempty"`
 	HistoryUrl  string                 `protobuf:"bytes,16,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
-	// The applications that were merged into a driver, the latest first.
+	// The last ten applications that were merged into a driver, the latest first.
 	Apps []string `protobuf:"bytes,17,rep,name=apps,proto3" json:"apps,omitempty"`
+	// The cluster-mode driver that submitted an application, if any.
+	Driver string `protobuf:"bytes,18,opt,name=driver,proto3" json:"driver,omitempty"`
+	// The driver's part of the peaks and of core_ms. They are set with apps.
+	DriverCores     int64 `protobuf:"varint,19,opt,name=driver_cores,json=driverCores,proto3" json:"driver_cores,omitempty"`
+	DriverMemoryMib int64 `protobuf:"varint,20,opt,name=driver_memory_mib,json=driverMemoryMib,proto3" json:"driver_memory_mib,omitempty"`
+	DriverCoreMs    int64 `protobuf:"varint,21,opt,name=driver_core_ms,json=driverCoreMs,proto3" json:"driver_core_ms,omitempty"`
 	// The name of the latest one, if it differs from name.
 	AppName       string `protobuf:"bytes,30,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1001,6 +1007,34 @@ func (x *HistoryRecordView) GetApps() []string {
 		return x.Apps
 	}
 	return nil
+}
+
+func (x *HistoryRecordView) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
+func (x *HistoryRecordView) GetDriverCores() int64 {
+	if x != nil {
+		return x.DriverCores
+	}
+	return 0
+}
+
+func (x *HistoryRecordView) GetDriverMemoryMib() int64 {
+	if x != nil {
+		return x.DriverMemoryMib
+	}
+	return 0
+}
+
+func (x *HistoryRecordView) GetDriverCoreMs() int64 {
+	if x != nil {
+		return x.DriverCoreMs
+	}
+	return 0
 }
 
 func (x *HistoryRecordView) GetAppName() string {
@@ -4404,7 +4438,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\x85\x04\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\x92\x05\n" +
 	"\x11HistoryRecordView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4426,7 +4460,11 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04kind\x18\x0f \x01(\tR\x04kind\x12\x1f\n" +
 	"\vhistory_url\x18\x10 \x01(\tR\n" +
 	"historyUrl\x12\x12\n" +
-	"\x04apps\x18\x11 \x03(\tR\x04apps\x12\x19\n" +
+	"\x04apps\x18\x11 \x03(\tR\x04apps\x12\x16\n" +
+	"\x06driver\x18\x12 \x01(\tR\x06driver\x12!\n" +
+	"\fdriver_cores\x18\x13 \x01(\x03R\vdriverCores\x12*\n" +
+	"\x11driver_memory_mib\x18\x14 \x01(\x03R\x0fdriverMemoryMib\x12$\n" +
+	"\x0edriver_core_ms\x18\x15 \x01(\x03R\fdriverCoreMs\x12\x19\n" +
 	"\bapp_name\x18\x1e \x01(\tR\aappName\"\x8a\x01\n" +
 	"\x0fWorkersResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +

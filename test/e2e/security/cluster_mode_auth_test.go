@@ -7,10 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
@@ -107,8 +109,11 @@ func TestClusterMode_CARotation(t *testing.T) {
 func awaitDriverApps(t *testing.T, c *e2e.Cluster, id string, apps int) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SettleWithin, fmt.Sprintf("%d applications of %s", apps, id), func() string {
-		if v := c.Driver(t, id); len(v.Apps) != apps {
-			return fmt.Sprintf("%s has %v (%s)", v.State, v.Apps, v.Reason)
+		list, err := c.Client.Apps(t.Context(), api.AppsRequest{Ended: true})
+		own := slices.DeleteFunc(list.Apps, func(a api.AppView) bool { return string(a.Driver) != id })
+		if len(own) != apps {
+			v := c.Driver(t, id)
+			return fmt.Sprintf("%s has %d (%s; %v)", v.State, len(own), v.Reason, err)
 		}
 		return ""
 	})
