@@ -375,7 +375,7 @@ func (s *fakeSource) Waiting(api.Reader) api.WaitingView {
 }
 
 func (s *fakeSource) UsageReport(api.UsageRequest) (api.UsageView, error) {
-	return api.UsageView{Version: api.ViewVersion, Rows: []api.UsageRow{}}, nil
+	return api.UsageView{Version: api.ViewVersion, Rows: []api.UsageRow{}, Ranking: &api.UsageRanking{}}, nil
 }
 
 func (s *fakeSource) Explainer(who api.Reader) func(model.AppID) api.Why {

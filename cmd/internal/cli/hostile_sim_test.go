@@ -117,7 +117,7 @@ func (s *simCLI) wantSafeRun(args ...string) {
 func (s *simCLI) wantSafeViews(m *testcluster.Master, ids []string) {
 	s.t.Helper()
 	time.Sleep(6 * time.Second)
-	commands := strings.Split("status,workers,apps --all,drivers --all,queue,queues,history,usage,usage --by job,audit,token list", ",")
+	commands := strings.Split("status,workers,apps --all,queue,queues,history,usage,usage --by job,audit,token list", ",")
 	pages := strings.Fields("/ /workers /apps /queue /queues /history /metrics /json/ /v1/cluster /v1/apps /v1/drivers /v1/workers")
 	pages = append(pages, "/workers/"+string(s.c.Worker(0).ID()), "/apps?q="+url.QueryEscape(subtle), "/v1/apps/"+url.PathEscape(hostile))
 	for _, id := range ids {

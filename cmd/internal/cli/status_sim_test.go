@@ -38,5 +38,7 @@ func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
 		if len(items) != 3 || items[0].Kind != attention.JobCrashing || items[0].Failures < 3 {
 			t.Errorf("got %+v, want two crashing jobs with their failures, and a blocked one", items)
 		}
+		s.expect("kill "+string(driver), cmdutil.ExitOK)
+		s.expect("kill "+string(service), cmdutil.ExitOK)
 	})
 }
