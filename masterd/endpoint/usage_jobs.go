@@ -94,7 +94,7 @@ func (q usageQuery) rankJobs(since int64) (rows []api.UsageRow, total model.Usag
 	if oldest, ok := q.v.OldestInHistory(); ok {
 		historySince = oldest.EndedWall
 	}
-	if historySince > since {
+	if historySince > since && q.mayHaveExpired() {
 		ranking.HistorySince = model.RFC3339(historySince)
 	}
 
@@ -121,6 +121,14 @@ func (q usageQuery) rankJobs(since int64) (rows []api.UsageRow, total model.Usag
 		rows[i] = jobs[i].row()
 	}
 	return rows, total, ranking
+}
+
+// mayHaveExpired reports whether the history can have lost a record. The absence of the cluster's first application
+// or driver reveals limits that were lower in the past.
+func (q usageQuery) mayHaveExpired() bool {
+	limits := q.v.Settings()
+	atLimit := q.tick > limits.HistoryRetentionMs || q.v.CountHistory() >= limits.HistoryMaxRecords
+	return atLimit || q.v.Expired(model.AppIDFor(q.wall, 1)) || q.v.Expired(model.DriverIDFor(q.wall, 1).Owner())
 }
 
 // jobTally collects the usage of all jobs after the time since.

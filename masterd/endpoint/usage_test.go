@@ -173,6 +173,10 @@ func TestUsage_CutsAtTheStartOfThePeriod(t *testing.T) {
 		t.Errorf("two of three minutes: got %q, want %q", got, want)
 	}
 
+	if got := r.query(api.UsageRequest{ByJob: true}, 0).run().Ranking.HistorySince; got != "" {
+		t.Errorf("new cluster: got a history since %s, want none because no record has expired", got)
+	}
+
 	// At midnight a month later, the period covers two whole days of the stream.
 	const month = 30 * fsm.DayMs
 	now := usageEpoch + r.View().Tick()

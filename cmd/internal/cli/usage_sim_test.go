@@ -30,7 +30,7 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 		date := func(daysAgo int) string { return time.Now().UTC().AddDate(0, 0, -daysAgo).Format(time.DateOnly) }
 		s.want("usage", 0, "since "+date(30)+"T00:00:00Z", "ann    0.02        -     0.04       -     100%", "TOTAL  0.03")
 		s.want("usage --by queue --since 1000d", 0, "since "+date(model.UsageRetentionDays-1), "default  0.03")
-		s.want("usage --by job --user ann", 0, "Top 1 of 1 job by waste", "The history starts at", id)
+		s.want("usage --by job --user ann", 0, "Top 1 of 1 job by waste", "count as one core.\n\n", id)
 		s.want("usage --by job -o csv", 0, "id,name,user,state,core_hours_allocated,", id+",job,ann,FINISHED,0.02")
 		s.want("usage --by job,day", cmdutil.ExitUsage, "group by job alone")
 		s.want("usage --by user,day --since 1h -o csv", 0, "day,user,core_hours_allocated,core_hours_used,", date(0)+`,"'=1,2",0.0`)
