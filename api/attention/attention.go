@@ -3,6 +3,7 @@ package attention
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -77,7 +78,9 @@ func List(c *api.ClusterView, now time.Time, details Details) []Item {
 		out = append(out, Item{Kind: NoWorkers, Text: noWorkers})
 	}
 	out = append(out, alarms(c.Alarms)...)
-	out = append(out, bounded(c.Masters, MasterUnhealthy, unhealthyMaster)...)
+	if !leaderless { // otherwise NoLeader names the masters that are missing
+		out = append(out, unhealthyMasters(c)...)
+	}
 	for _, rule := range workerRules() {
 		if rule.kind == NotMeasured && leaderless { // samples pass through the leader
 			continue
@@ -135,15 +138,20 @@ func alarms(list []api.AlarmView) []Item {
 	return out
 }
 
-func unhealthyMaster(m *api.MasterView) (Item, bool) {
-	item := Item{Subject: string(m.ID), Name: m.Name}
-	switch {
-	case !m.Alive && m.Voter:
-		item.Text = "it is down, so the cluster survives fewer failures; restart or replace it"
-	case !m.Alive:
-		item.Text = "it is down; restart or remove it"
-	case !m.Healthy:
-		item.Text = "it lags behind the leader; if this lasts, check its disk and network"
-	}
-	return item, item.Text != ""
+func unhealthyMasters(c *api.ClusterView) []Item {
+	cutOff := slices.ContainsFunc(c.Workers, func(w api.WorkerView) bool { return w.Used.Note == NoteCutOff })
+	return bounded(c.Masters, MasterUnhealthy, func(m *api.MasterView) (Item, bool) {
+		item := Item{Subject: string(m.ID), Name: m.Name}
+		switch {
+		case !m.Alive && m.Voter:
+			item.Text = "it is down, so the cluster survives fewer failures; restart or replace it"
+		case !m.Alive:
+			item.Text = "it is down; restart or remove it"
+		case !m.Healthy:
+			item.Text = "it lags behind the leader; if this lasts, check its disk and network"
+		case cutOff && m.ID == c.Staleness.Master:
+			item.Text = "it cannot get samples from the leader, so it does not show what is used; check its network"
+		}
+		return item, item.Text != ""
+	})
 }

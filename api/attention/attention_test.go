@@ -56,7 +56,7 @@ func TestList_EachKind(t *testing.T) {
 		"lagging master": {func(r *rig, _ *api.WorkerView, _ *api.AppView) { r.Masters[0].Healthy = false }, "MASTER_UNHEALTHY m: it lags"},
 		"all drained": {func(r *rig, w *api.WorkerView, _ *api.AppView) {
 			w.State, r.Workers[1].State = model.WorkerDrained, model.WorkerLeft
-		}, "1 drained, 1 left); return one to service"},
+		}, "1 DRAINED, 1 LEFT); return one to service"},
 		"unreachable":  {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State = model.WorkerUnreachable }, "WORKER_UNREACHABLE w"},
 		"dead":         {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State = model.WorkerDead }, "WORKER_DEAD w"},
 		"dead by plan": {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State, w.Drain = model.WorkerDead, &api.DrainView{} }, ""},
@@ -74,6 +74,11 @@ func TestList_EachKind(t *testing.T) {
 		}, ""},
 		"cannot measure": {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.Used.Note = "no procfs" }, "NOT_MEASURED w: cannot measure: no procfs"},
 		"no sample yet":  {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.Used.Note = api.NoteNotYet }, ""},
+		"just elected":   {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.Used.Note = NoteNoLeader }, ""},
+		"master without samples": {func(r *rig, w *api.WorkerView, _ *api.AppView) {
+			r.Staleness.Master, w.Used.Note, r.Workers[1].Used.Note = "m", NoteCutOff, NoteCutOff
+		}, "MASTER_UNHEALTHY m: it cannot get samples"},
+		"no leader to lag behind": {func(r *rig, _ *api.WorkerView, _ *api.AppView) { r.Staleness.Leader, r.Masters[0].Healthy = "", false }, "NO_LEADER"},
 		"never fits": {func(r *rig, _ *api.WorkerView, j *api.AppView) {
 			j.Live, r.why = 0, api.Why{Never: true, Text: "too big"}
 		}, "[too big]"},

@@ -11,6 +11,12 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// Notes of an api.UsedView that describe the master that serves it, and are no fault of a worker.
+const (
+	NoteNoLeader = "there was no leader to collect samples"
+	NoteCutOff   = "this master cannot get samples from the leader"
+)
+
 // workerRule finds one kind of item. check returns its text, or "".
 type workerRule struct {
 	kind  Kind
@@ -65,7 +71,7 @@ func scratchLow(w *api.WorkerView) string {
 }
 
 // CannotMeasure says why a live worker does not report what its processes or its host use. It returns "" if it
-// does, or if the first sample is only not there yet.
+// does, if the first sample is only not there yet, or if the masters are at fault.
 func CannotMeasure(w *api.WorkerView) string {
 	if w.State != model.WorkerAlive {
 		return ""
@@ -73,7 +79,7 @@ func CannotMeasure(w *api.WorkerView) string {
 	for _, note := range []string{w.Used.Note, w.HostUsed.Note} {
 		note = strings.TrimPrefix(note, api.NotePartial)
 		switch {
-		case note == "", note == api.NoteNotYet:
+		case note == "", note == api.NoteNotYet, note == NoteNoLeader, note == NoteCutOff:
 		case strings.HasPrefix(note, "cannot measure"):
 			return note
 		default:
@@ -157,7 +163,7 @@ func WhyNoWorkers(workers []api.WorkerView) string {
 	var states []string
 	for _, state := range model.WorkerStates() {
 		if count[state] > 0 {
-			states = append(states, fmt.Sprintf("%d %s", count[state], strings.ToLower(string(state))))
+			states = append(states, fmt.Sprintf("%d %s", count[state], state))
 		}
 	}
 	fix := "check their hosts, and start them again"

@@ -58,8 +58,10 @@ type Store struct {
 	loaded atomic.Bool
 
 	// Only update uses these.
-	polled     time.Time // when this master last had all of the leader's samples
-	pollCursor string    // the page at which the last poll failed
+	polled      time.Time      // when this master last had all of the leader's samples
+	pollCursor  string         // the page at which the last poll failed
+	leader      model.MasterID // at the last poll
+	leaderSince time.Time
 
 	samplesMu sync.Mutex
 	samples   map[model.WorkerID]*sample
@@ -72,7 +74,7 @@ type Store struct {
 // NewStore returns an empty Store. Call Run and Preserve once each.
 func NewStore(deps Deps) *Store {
 	s := &Store{
-		deps: deps, polled: time.Now(), samples: make(map[model.WorkerID]*sample),
+		deps: deps, polled: time.Now(), leaderSince: time.Now(), samples: make(map[model.WorkerID]*sample),
 		jobs: make(map[model.AppID]*jobSeries), cluster: newClusterSeries(),
 	}
 	s.sums.Store(&Sums{})
@@ -136,6 +138,9 @@ func (s *Store) update(ctx context.Context) {
 	silence := s.poll(ctx)
 	v := s.deps.View()
 	sums, jobs := sumUp(v, s.deps.Tick(), s.freshSamples(v), silence)
+	if time.Since(s.leaderSince) >= maxAge { // workers need time to reach a new leader
+		sums.overdue = overdueWorkers(v, sums.tick, sums.samples)
+	}
 	previous := s.sums.Load()
 	sums.Version = previous.Version
 	if len(sums.samples)+len(previous.samples) > 0 {
@@ -151,6 +156,9 @@ func (s *Store) update(ctx context.Context) {
 // fresh sample.
 func (s *Store) poll(ctx context.Context) (silence string) {
 	leader := s.deps.Leader()
+	if leader != s.leader {
+		s.leader, s.leaderSince = leader, time.Now()
+	}
 	if leader == "" {
 		s.upToDate.Store(false)
 		return noteNoLeader

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
@@ -12,8 +13,8 @@ import (
 // Reasons why a value is absent. A worker's fault is another.
 const (
 	noteSilent   = "the worker has sent no recent sample"
-	noteNoLeader = "there is no leader to collect samples"
-	noteCutOff   = "this master cannot get samples from the leader"
+	noteNoLeader = attention.NoteNoLeader
+	noteCutOff   = attention.NoteCutOff
 	noteOmitted  = "the worker's sample leaves the process out"
 	notePending  = "the worker has not finished its first measurement"
 )
@@ -34,7 +35,8 @@ type Sums struct {
 	tick    int64
 	silence string // why a worker has no fresh sample
 	samples map[model.WorkerID]*sample
-	owners  map[model.AppID]*sum // applications and drivers
+	overdue map[model.WorkerID]bool // workers that have had the time to send a sample, and have none
+	owners  map[model.AppID]*sum    // applications and drivers
 	workers map[model.WorkerID]*sum
 	tenants map[model.Tenant]*sum
 	queues  map[string]*sum
@@ -158,7 +160,10 @@ func (s *Sums) FillWorker(w *api.WorkerView) {
 	}
 	x := s.samples[w.ID]
 	if x == nil {
-		w.Used.Note = cmp.Or(s.silence, api.NoteNotYet)
+		w.Used.Note = api.NoteNotYet
+		if s.overdue[w.ID] {
+			w.Used.Note = s.silence
+		}
 		w.HostUsed = w.Used
 		return
 	}
@@ -222,6 +227,17 @@ func sumUp(
 		s.cluster.add(total)
 	}
 	return s, jobs
+}
+
+// overdueWorkers returns the workers without a sample, except those that have only just joined or come back.
+func overdueWorkers(v *fsm.View, tick int64, samples map[model.WorkerID]*sample) map[model.WorkerID]bool {
+	overdue := make(map[model.WorkerID]bool)
+	for w := range v.Workers {
+		if samples[w.ID] == nil && tick-w.StateTick >= maxAge.Milliseconds() {
+			overdue[w.ID] = true
+		}
+	}
+	return overdue
 }
 
 // placeOf returns the job that an application or driver belongs to, and its queue and user.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/wire"
@@ -106,6 +107,28 @@ func TestSums_ExplainWhatIsMissing(t *testing.T) {
 		w.setLeader("")
 		equal(t, "no leader", after(5*time.Second, nil), api.UsedView{Note: noteNoLeader})
 		equal(t, "version without samples", s.Sums().Version, version)
+	})
+}
+
+func TestSums_WorkerHasTimeToReachANewLeader(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		w := newWorld(t, "c", "w1")
+		s := w.store("m1", "")
+		noteAfter := func(d time.Duration, worker model.WorkerID) string {
+			time.Sleep(d)
+			s.update(t.Context())
+			return w.workerView(s, worker).Used.Note
+		}
+		w.setLeader("")
+		equal(t, "before the first election", noteAfter(5*time.Second, "w1"), api.NoteNotYet)
+		equal(t, "long without a leader", noteAfter(time.Minute, "w1"), noteNoLeader)
+		w.setLeader("m1")
+		equal(t, "new leader", noteAfter(5*time.Second, "w1"), api.NoteNotYet)
+		equal(t, "later", noteAfter(maxAge, "w1"), noteSilent)
+		w.apply(command.RegisterWorker(wire.WorkerHello{Worker: "w2", Incarnation: 1, Offer: model.Offer{
+			Hostname: "w2", GRPCAddr: "10.0.0.2:7073", Cores: 1, MemoryMiB: 1024,
+		}}))
+		equal(t, "new worker", noteAfter(5*time.Second, "w2"), api.NoteNotYet)
 	})
 }
 
