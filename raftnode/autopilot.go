@@ -73,6 +73,7 @@ type ServerHealth struct {
 	Server
 	Alive       bool
 	Healthy     bool
+	Since       time.Time // when Healthy last changed, or this leader first assessed the member
 	DeadSince   time.Time // when this leader first saw that it is not Alive; zero if it is
 	LastIndex   uint64
 	LastTerm    uint64
@@ -134,7 +135,7 @@ func (n *Node) Health() []ServerHealth {
 		out = append(out, ServerHealth{
 			Server:  Server{ID: model.MasterID(id), Addr: addr, Voter: s.HasVotingRights()},
 			Alive:   s.Server.NodeStatus == autopilot.NodeAlive,
-			Healthy: s.Health.Healthy, DeadSince: deadSince[model.MasterID(id)],
+			Healthy: s.Health.Healthy, Since: s.Health.StableSince, DeadSince: deadSince[model.MasterID(id)],
 			LastIndex: s.Stats.LastIndex, LastTerm: s.Stats.LastTerm, LastContact: s.Stats.LastContact,
 			Version: s.Server.Version,
 		})

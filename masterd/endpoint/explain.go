@@ -78,5 +78,5 @@ func (vs *Views) explainer(v *fsm.View, who api.Reader) *explain.Explainer {
 		}
 		return model.Unmeasured
 	}
-	return explain.New(v.At(max(v.Tick(), vs.Node.ClusterTick())), opt)
+	return explain.New(v.At(vs.tick(v)), opt)
 }

@@ -208,7 +208,7 @@ func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.App, vi
 // crashing is model.Crashing at the current cluster time, which a standby estimates.
 func (vs *Views) crashing(v *fsm.View, finished []*model.Executor) bool {
 	// The state's own tick is never later, so the first test spares most calls the second.
-	return model.Crashing(finished, v.Tick()) && model.Crashing(finished, max(v.Tick(), vs.Node.ClusterTick()))
+	return model.Crashing(finished, v.Tick()) && model.Crashing(finished, vs.tick(v))
 }
 
 // maxJobExecutors is the number of executors beyond which a job's view lists no more terminated applications'.

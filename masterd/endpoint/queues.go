@@ -15,7 +15,7 @@ func (s *ExplainService) Queues(context.Context) (api.QueuesView, error) {
 
 // queues is the same for every reader: it holds no reasons, commands or logs.
 func (vs *Views) queues(v *fsm.View) api.QueuesView {
-	out := explain.Queues(v.At(max(v.Tick(), vs.Node.ClusterTick())))
+	out := explain.Queues(v.At(vs.tick(v)))
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
 	vs.Stats.Sums().FillQueues(out.Queues)
 	return out

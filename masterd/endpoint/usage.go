@@ -33,7 +33,7 @@ func (vs *Views) usage(v *fsm.View, req api.UsageRequest, now time.Time) (api.Us
 		return api.UsageView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
 	}
 	out := usageQuery{
-		v: v, req: req, tick: max(v.Tick(), vs.Node.ClusterTick()), wall: now.UnixMilli(),
+		v: v, req: req, tick: vs.tick(v), wall: now.UnixMilli(),
 		latest: vs.Stats.Sums().Process,
 	}.run()
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)

@@ -65,6 +65,9 @@ func (vs *Views) Quorum() api.Quorum {
 	return vs.quorum
 }
 
+// tick reads the cluster clock. That of v stands still between log entries.
+func (vs *Views) tick(v *fsm.View) int64 { return max(v.Tick(), vs.Node.ClusterTick()) }
+
 // staleness describes which replica v comes from and how far it lags.
 func (vs *Views) staleness(v *fsm.View) api.Staleness {
 	id, _ := vs.Node.Leader()
@@ -115,6 +118,10 @@ func (vs *Views) clusterViewAt(v *fsm.View, who api.Reader) (api.ClusterView, er
 	return cv, nil
 }
 
+// lagGrace is how long a live master may lag before it is shown as unhealthy. Autopilot finds every master unhealthy
+// for a moment after it has joined, and after an election.
+const lagGrace = 10 * time.Second
+
 // masterViews combines the Raft configuration, the master records and gossip.
 func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 	servers, _, err := vs.Node.Servers()
@@ -148,7 +155,8 @@ func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 			mv.Name = rec.Name
 		}
 		if h, ok := health[s.ID]; ok {
-			mv.Healthy, mv.LastIndex = h.Healthy, h.LastIndex
+			catchingUp := mv.Alive && time.Since(h.Since) < lagGrace
+			mv.Healthy, mv.LastIndex = h.Healthy || catchingUp, h.LastIndex
 		} else {
 			mv.Healthy = mv.Alive
 		}
@@ -168,7 +176,7 @@ func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 
 // workerViews lists the workers with what they use. A worker is shown as DRAINING until its logs are archived.
 func (vs *Views) workerViews(v *fsm.View) []api.WorkerView {
-	out, sums := workerViews(v), vs.Stats.Sums()
+	out, sums := workerViews(v, vs.tick(v)), vs.Stats.Sums()
 	for i := range out {
 		w, ok := v.Worker(out[i].ID)
 		if ok && w.State == model.WorkerDrained && explain.AwaitsArchive(w, vs.Node.ClusterTick()) {
@@ -179,7 +187,7 @@ func (vs *Views) workerViews(v *fsm.View) []api.WorkerView {
 	return out
 }
 
-func workerViews(v *fsm.View) []api.WorkerView {
+func workerViews(v *fsm.View, tick int64) []api.WorkerView {
 	out := []api.WorkerView{}
 	v.Workers(func(w *model.Worker) bool {
 		u := v.Usage(w.ID)
@@ -193,7 +201,7 @@ func workerViews(v *fsm.View) []api.WorkerView {
 			Resources: emptyIfNil(w.Offer.Resources), ResourcesAllocated: emptyIfNil(u.Resources),
 			Labels: labels(w.Offer.Labels), Executors: u.Executors,
 			RegisteredWall: model.RFC3339(w.RegisteredWall), Version: w.Offer.Version,
-			RestartLeft: restartLeft(v, w), Drain: drainView(v, w),
+			RestartLeft: restartLeft(w, tick), Drain: drainView(w, tick),
 			CoresTotal: w.Offer.CoresTotal, MemoryTotalMiB: w.Offer.MemoryTotalMiB,
 			MemorySystemMiB: max(0, w.Offer.MemoryTotalMiB-w.Offer.MemoryMiB),
 		}))
@@ -254,11 +262,11 @@ func withFree(w *model.Worker, view api.WorkerView) api.WorkerView {
 }
 
 // restartLeft returns the rest of a RESTARTING worker's restart window, in ms.
-func restartLeft(v *fsm.View, w *model.Worker) int64 {
+func restartLeft(w *model.Worker, tick int64) int64 {
 	if w.State != model.WorkerRestarting {
 		return 0
 	}
-	return max(1, w.RestartUntil-v.Tick())
+	return max(1, w.RestartUntil-tick)
 }
 
 func emptyIfNil(r model.Resources) map[string][]string {
@@ -398,7 +406,7 @@ func executorView(e *model.Executor) api.ExecutorView {
 }
 
 // drainView describes the worker's drain, or returns nil if it is in service.
-func drainView(v *fsm.View, w *model.Worker) *api.DrainView {
+func drainView(w *model.Worker, tick int64) *api.DrainView {
 	d := w.Drain
 	if d == nil {
 		return nil
@@ -407,7 +415,7 @@ func drainView(v *fsm.View, w *model.Worker) *api.DrainView {
 		Reason: d.Reason, By: d.Principal, Since: model.RFC3339(d.SinceWall), DeadlineLeft: -1, IdleOnly: d.IdleOnly,
 	}
 	if d.DeadlineTick > 0 {
-		out.DeadlineLeft = max(0, d.DeadlineTick-v.Tick())
+		out.DeadlineLeft = max(0, d.DeadlineTick-tick)
 	}
 	return out
 }
@@ -460,7 +468,7 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 		view.HistoryURL = vs.historyURL(v, d.EventLogApp)
 	}
 	if d.State.Queued() && d.BackoffUntil > v.Tick() {
-		view.BackoffLeftMs = d.BackoffUntil - v.Tick()
+		view.BackoffLeftMs = max(0, d.BackoffUntil-vs.tick(v))
 	}
 	if e, ok := v.Attempt(d); ok {
 		view.Used = vs.Stats.Sums().Executor(e)

@@ -107,7 +107,7 @@ func BenchmarkViews_LargeCluster(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		v := f.View()
-		if n := len(workerViews(v)); n != 5000 {
+		if n := len(workerViews(v, v.Tick())); n != 5000 {
 			b.Fatalf("%d workers", n)
 		}
 		apps := 0

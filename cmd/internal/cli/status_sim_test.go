@@ -4,6 +4,7 @@ package cli
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,6 +33,15 @@ func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
 			`^ JOB_CRASHING `+string(driver)+` .*: \d+ failures, next restart in \d+s\n .*exit.* 3`,
 			`^ JOB_CRASHING `+string(service)+` .*: \d+ failures, .*\n .*exit.* 1`,
 			`^ JOB_BLOCKED `+string(blocked)+` .*\n .*largest worker`)
+		backoff := func() int64 {
+			items := runJSON[operator.StatusView](s, "status").Attention
+			return items[slices.IndexFunc(items, func(item attention.Item) bool { return item.Subject == string(driver) })].RestartInMs
+		}
+		before := backoff()
+		time.Sleep(100 * time.Millisecond)
+		if after := backoff(); after > before-100 {
+			t.Errorf("the backoff went from %d ms to %d ms in 100 ms without a log entry", before, after)
+		}
 		items := runJSON[operator.StatusView](s, "status").Attention
 		// Simulated workers send no samples.
 		items = slices.DeleteFunc(items, func(item attention.Item) bool { return item.Kind == attention.NotMeasured })
@@ -40,5 +50,27 @@ func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
 		}
 		s.expect("kill "+string(driver), cmdutil.ExitOK)
 		s.expect("kill "+string(service), cmdutil.ExitOK)
+	})
+}
+
+func TestSimStatus_NewClusterAndNewLeaderHaveNothingToFix(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		watch := func(leader *testcluster.Master) {
+			s := newSimCLI(t, c, leader)
+			for range 20 {
+				for _, item := range runJSON[operator.StatusView](s, "status").Attention {
+					if item.Kind == attention.NotMeasured || strings.Contains(item.Text, "lags") {
+						t.Fatalf("got %+v, want neither a lagging master nor a worker that cannot measure", item)
+					}
+				}
+				time.Sleep(500 * time.Millisecond)
+			}
+		}
+		c.StartMasters(3)
+		first := c.AwaitLeader(20 * time.Second)
+		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
+		watch(first)
+		c.Settled(20 * time.Second)
+		watch(c.Transfer(20 * time.Second))
 	})
 }
