@@ -98,7 +98,7 @@ func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
 	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others, x.driverBorrowedMemory(d)))
 }
 
-// crashes names the latest failure of a supervised driver that keeps failing.
+// crashes names the latest failure of a supervised driver that keeps crashing.
 func (x *Explainer) crashes(d *model.Driver) []api.WhyReason {
 	if !model.Crashing(d.Finished, x.v.Tick()) {
 		return nil
@@ -110,7 +110,7 @@ func (x *Explainer) crashes(d *model.Driver) []api.WhyReason {
 		}
 	}
 	reason := x.opt.Reader.Reason(api.DriverOwner(d), last.Failure())
-	what := fmt.Sprintf("keeps failing, last in attempt %d: %s", last.ID, reason)
+	what := fmt.Sprintf("keeps crashing, last in attempt %d: %s", last.ID, reason)
 	return []api.WhyReason{x.processReason(api.WhyCrashing, last, what)}
 }
 

@@ -45,7 +45,7 @@ var cases = []struct {
 			})
 		}
 		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
-	}, false, []string{"CRASHING the driver on w1 keeps failing, last in attempt 3: exit code 3; see `hearth logs driver-1/3`"}},
+	}, false, []string{"CRASHING the driver on w1 keeps crashing, last in attempt 3: exit code 3; see `hearth logs driver-1/3`"}},
 	{"quarantined", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)

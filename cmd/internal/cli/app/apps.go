@@ -109,7 +109,7 @@ func printJob(w io.Writer, v api.AppView) {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
 	}
 	if v.Crashing {
-		_, _ = fmt.Fprintf(w, "crashing    it keeps failing; see hearth why %s\n", v.ID)
+		_, _ = fmt.Fprintf(w, "crashing    it keeps crashing; see hearth why %s\n", v.ID)
 	}
 	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n",
 		cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))

@@ -159,11 +159,10 @@ func printDriver(w io.Writer, v api.DriverView) {
 		}
 		_, _ = fmt.Fprintf(w, "supervise   %t, %s counted failures\n", v.Supervise, failures)
 	}
-	if v.QueuePosition > 0 {
-		_, _ = fmt.Fprintf(w, "position    %d among the waiting drivers\n", v.QueuePosition)
-	}
 	if v.BackoffLeftMs > 0 {
-		_, _ = fmt.Fprintf(w, "restart in  %s\n", model.FormatMs(v.BackoffLeftMs))
+		_, _ = fmt.Fprintf(w, "restart in  %s\n", model.FormatMs((v.BackoffLeftMs+999)/1000*1000))
+	} else if v.QueuePosition > 0 {
+		_, _ = fmt.Fprintf(w, "position    %d among the waiting drivers\n", v.QueuePosition)
 	}
 	older := max(0, len(v.Apps)-model.MaxDriverAttempts)
 	if older > 0 {
