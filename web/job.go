@@ -158,6 +158,15 @@ func (b jobBody) Kind() string {
 	}[b.App.Kind]
 }
 
+// Reason returns the job's reason, or "" if the explanation below it quotes all of it.
+func (b jobBody) Reason() string {
+	quotes := func(r api.WhyReason) bool { return strings.Contains(r.Text, b.App.Reason) }
+	if slices.ContainsFunc(b.Why.Reasons, quotes) {
+		return ""
+	}
+	return b.App.Reason
+}
+
 // IsArray reports whether executors have different indexes.
 func (b jobBody) IsArray() bool { return b.App.Job != nil && b.App.Completions > 1 }
 

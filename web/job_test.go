@@ -66,6 +66,27 @@ func TestJobPage_ShowsReasonOnce(t *testing.T) {
 	lacks(t, page, `"note">exit 3`)
 }
 
+func TestJobPage_DriverInBackoffHasOneCountdown(t *testing.T) {
+	t.Parallel()
+	s := fakeWithDrivers()
+	d := &s.snap.Drivers[1]
+	d.BackoffLeftMs, d.Reason = 29_000, "exit code 3"
+	s.waiting[0].Text = "relaunching in 29s: exit code 3"
+	s.waiting[0].Reasons = []api.WhyReason{{Code: api.WhyBackoff, Text: s.waiting[0].Text}}
+	for _, target := range []string{"/apps", "/apps/" + patient} {
+		page := get(t, handlerOf(s), target)
+		wants(t, page, "relaunching in 29s: exit code 3")
+		lacks(t, page, "restart in", "in the queue", `"reason">exit code 3`)
+	}
+}
+
+func TestJobPage_SizingIsBelowTheTiles(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.snap.Cluster.Apps[0].Sizing = "executors get 4 cores"
+	wants(t, get(t, handlerOf(s), "/apps/"+someApp), "</section>\n"+`<p class="about" data-live="sizing">Size: executors get 4 cores.<`)
+}
+
 func TestJobPage_ManyAttempts(t *testing.T) {
 	t.Parallel()
 	s := fakeWithDrivers()

@@ -24,6 +24,7 @@ type clusterParts struct {
 	Calm      bool             // nothing needs attention
 	Usage     clusterChart
 	Jobs      []api.AppView // of other users, newest first
+	MoreJobs  bool          // some of theirs have no row
 	Workers   []api.WorkerView
 }
 
@@ -89,9 +90,14 @@ func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clus
 			parts.Attention = append(parts.Attention, item)
 		}
 	}
-	for i := len(s.Cluster.Apps) - 1; i >= 0 && len(parts.Jobs) < overviewRows; i-- {
-		if job := &s.Cluster.Apps[i]; own == nil || job.User != own.User {
+	for i := len(s.Cluster.Apps) - 1; i >= 0 && !parts.MoreJobs; i-- {
+		job := &s.Cluster.Apps[i]
+		switch {
+		case own != nil && job.User == own.User:
+		case len(parts.Jobs) < overviewRows:
 			parts.Jobs = append(parts.Jobs, s.jobFor(who, *job))
+		default:
+			parts.MoreJobs = true
 		}
 	}
 	parts.Jobs = h.withReasons(r, table[api.AppView]{Rows: parts.Jobs}).Rows
@@ -156,6 +162,9 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 
 // Empty reports whether the user has no work, past or present.
 func (o *ownWork) Empty() bool { return o.Active == 0 && len(o.Ended) == 0 && o.Notebook == nil }
+
+// MoreJobs reports whether some of the user's active jobs are not on the page.
+func (o *ownWork) MoreJobs() bool { return o.Active > len(o.Jobs)+len(o.Crashing) }
 
 func sharesOf(s *Snapshot, user string) []ownShare {
 	var out []ownShare

@@ -54,9 +54,9 @@ func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 		Share: 0.25, FairShare: 0.5, Allocated: api.AmountView{Cores: 8}, Used: api.UsedView{Cores: new(1.5)},
 	}
 	page := pageAs(s, "ada", model.RoleSubmitter, "/")
-	inOrder(t, page, "Your jobs", "waiting for memory", "the largest worker offers", "sorting", `href="/apps?user=ada"`,
+	inOrder(t, page, "Your jobs", "waiting for memory", "the largest worker offers", "sorting",
 		"recently ended", `pill bad">FAILED`, "no such table",
-		"Your share", "25%", "fair share is 50%", "<b>1.50</b>", "of 8", "Your limit is 40 cores",
+		"Your share", "25%", "fair share is 50%", "<b>1.50</b>", "of 8", "Your limit is 40\u00a0cores",
 		"Your notebook", "/proxy/", "sc://m1:15002", "The cluster", "of 16 allocated")
 	lacks(t, page, "bob&#39;s job", "10.0.0.1", "attention", "<strong>connect")
 	if s.historyAsked.User != "ada" {
@@ -102,7 +102,8 @@ func TestOverview_IsBounded(t *testing.T) {
 		if len(page) > 64<<10 {
 			t.Errorf("%s: the page has %d bytes, want at most 64 KiB", role, len(page))
 		}
-		wants(t, page, "all 10\u202f000 active")
+		wants(t, page, `href="/apps?user=ada">all 10`+"\u202f000 active")
+		lacks(t, pageAs(newFake(), "ada", role, "/"), " active →")
 	}
 }
 
@@ -117,8 +118,8 @@ func TestBanner_OnEveryPage(t *testing.T) {
 	}{
 		"no leader":   {func(c *api.ClusterView) { c.Staleness.Leader = "" }, "An election takes seconds", "voters reachable"},
 		"none ever":   {func(c *api.ClusterView) { c.Workers = nil }, "No live worker", "no worker is registered"},
-		"dead":        {every(model.WorkerDead), "No live worker", "(1 dead)"},
-		"unreachable": {every(model.WorkerUnreachable), "No live worker", "(1 unreachable)"},
+		"dead":        {every(model.WorkerDead), "No live worker", "(1 DEAD)"},
+		"unreachable": {every(model.WorkerUnreachable), "No live worker", "(1 UNREACHABLE)"},
 		"drained":     {every(model.WorkerDrained), "No live worker", "hearth undrain"},
 		"alarm": {
 			func(c *api.ClusterView) { c.Alarms = []api.AlarmView{{Kind: api.AlarmLogArchive}} }, "Only an operator", "Logs may not be archived",

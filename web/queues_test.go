@@ -12,10 +12,10 @@ func TestQueuesPage_SharesAndDemand(t *testing.T) {
 	s := newFake()
 	wants(t, get(t, handlerOf(s), "/queues"), ">not measured<")
 	s.snap.Queues.Queues[1].Load.Used = api.UsedView{Cores: new(2.5), MemoryMiB: new(int64(1024))}
-	wants(t, get(t, handlerOf(s), "/queues"), ">2.5 cores, 1 GiB<",
-		"of 32 cores, 64 GiB", "weight 3, priority 10, never preempted, only for ada, bob", ">75%<", ">50%<", ">1%<",
-		">24 cores, 6 GiB<", ">1 core, gpu × 2<small>and whatever is free", "2 running, 1 waiting", ">28 cores<",
-		">8 GiB<small>in all queues", ">4 cores, 16 GiB<", "zone=west")
+	wants(t, get(t, handlerOf(s), "/queues"), ">2.5\u00a0cores, 1\u00a0GiB<",
+		"of 32\u00a0cores, 64\u00a0GiB", "weight 3, priority 10, never preempted, only for ada, bob", ">75%<", ">50%<", ">1%<",
+		">24\u00a0cores, 6\u00a0GiB<", ">1\u00a0core, gpu\u00a0×\u00a02<small>and whatever is free", "2 running, 1 waiting", ">28\u00a0cores<",
+		">8\u00a0GiB<small>in all queues", ">4\u00a0cores, 16\u00a0GiB<", "zone=west")
 	s.snap.Queues.Queues[0].Users = append(make([]api.UserView, PageRows+1), api.UserView{Name: "hog", Load: api.LoadView{Share: 1}})
 	wants(t, get(t, handlerOf(s), "/queues"), ">hog<", "and 2 more users")
 }

@@ -123,7 +123,12 @@ func amount(a api.AmountView) string {
 	for _, name := range slices.Sorted(maps.Keys(a.Resources)) {
 		list = append(list, fmt.Sprintf("%s × %d", name, a.Resources[name]))
 	}
-	return strings.Join(list, ", ")
+	return joinAmounts(list)
+}
+
+// joinAmounts joins with commas. A line may wrap after a comma, but not between a number and its unit.
+func joinAmounts(list []string) string {
+	return strings.Join(mapped(list, func(s string) string { return strings.ReplaceAll(s, " ", "\u00a0") }), ", ")
 }
 
 // usedAmount formats the cores and memory that are measured. It returns "" if neither is.
@@ -135,7 +140,7 @@ func usedAmount(u api.UsedView) string {
 	if u.MemoryMiB != nil {
 		list = append(list, memory(*u.MemoryMiB))
 	}
-	return strings.Join(list, ", ")
+	return joinAmounts(list)
 }
 
 // hostLoad formats how busy a worker's host is, as in "CPU 12%, memory 40%". It omits what is not measured.
