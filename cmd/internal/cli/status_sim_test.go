@@ -50,6 +50,7 @@ func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
 		}
 		s.expect("kill "+string(driver), cmdutil.ExitOK)
 		s.expect("kill "+string(service), cmdutil.ExitOK)
+		s.expect("kill "+string(blocked), cmdutil.ExitOK)
 	})
 }
 
