@@ -27,7 +27,7 @@ type Amount struct {
 // Host reads a machine's capacity and usage from /proc and cgroups.
 type Host struct {
 	root string
-	cpus int // in this process's affinity mask
+	cpus int         // in this process's affinity mask
 	mask unix.CPUSet // empty if unknown
 }
 

@@ -47,7 +47,7 @@ func TestHost_UsedMemory(t *testing.T) {
 		"version 1": {map[string]string{
 			"proc/self/cgroup": "4:memory:/a\n", "sys/fs/cgroup/memory/a/memory.limit_in_bytes": "8589934592",
 			"sys/fs/cgroup/memory/a/memory.usage_in_bytes": "3221225472",
-			"sys/fs/cgroup/memory/a/memory.stat": "active_file 1\ntotal_active_file 536870912\ntotal_inactive_file 536870912\n",
+			"sys/fs/cgroup/memory/a/memory.stat":           "active_file 1\ntotal_active_file 536870912\ntotal_inactive_file 536870912\n",
 		}, 2048},
 		"none": {map[string]string{}, 6144},
 	} {

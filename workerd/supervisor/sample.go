@@ -35,7 +35,9 @@ type meter struct {
 	tally      cpuTally // unused once a cgroup counts the CPU time
 }
 
-func newMeter(start time.Time) meter { return meter{at: start, memory: memorySum{start: start, at: start}} }
+func newMeter(start time.Time) meter {
+	return meter{at: start, memory: memorySum{start: start, at: start}}
+}
 
 // add records a sample. It ignores memoryBytes unless hasMemory is true.
 func (m *meter) add(now time.Time, cpu time.Duration, memoryBytes int64, hasMemory bool) {
