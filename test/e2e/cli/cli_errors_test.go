@@ -70,8 +70,6 @@ func TestCLI_UsageErrors(t *testing.T) {
 		},
 		{args: []string{"driver", "submit", "--artifact", "ftp://127.0.0.1:1/y", "--", "true"}, names: []string{"scheme", "ftp"}},
 		{args: []string{"token", "create", "--role", "viewer", "--name", "v", "--expires", "1ns"}, names: []string{"--expires", "1s"}},
-		{args: []string{"app", "driver-20000101000000-0001"}, names: []string{"hearth driver status"}},
-		{args: []string{"wait", "driver-20000101000000-0001"}, names: []string{"hearth driver wait"}},
 		{args: []string{"ca", "init", "/no/such/dir", "--cluster", "a b"}, names: []string{"a b"}},
 		{args: []string{"apps", "-o", "yaml"}, names: []string{"yaml"}},
 		{args: []string{"app"}, names: []string{"arg"}},
@@ -170,6 +168,10 @@ func TestCLI_NotFoundErrors(t *testing.T) {
 		{"kill", "app-20000101000000-0001/3"},
 	} {
 		c.Run(t, args...).WantCode(t, 125).WantStderr(t, "app-20000101000000-0001", "never existed")
+	}
+	const driver = "driver-20000101000000-0001"
+	for _, command := range []string{"app", "kill", "wait", "logs"} {
+		c.Run(t, command, driver).WantCode(t, 125).WantStderr(t, driver, "never existed")
 	}
 	c.Run(t, "settings", "set", "no_such_setting=1").WantCode(t, 2).WantStderr(t, "no_such_setting")
 	c.Run(t, "settings", "set", "spread_out_apps=perhaps").WantCode(t, 2).WantStderr(t, "perhaps")

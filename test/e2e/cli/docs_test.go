@@ -24,7 +24,7 @@ const quickstartHeading = "## Steps"
 var (
 	killedLine   = regexp.MustCompile(`Killed +hearth master --data-dir m(\d)`)
 	leaderLine   = regexp.MustCompile(`(?m)^master-[0-9a-f]+ +leader .* 127\.0\.0\.1:7(\d)70 `)
-	executorLine = regexp.MustCompile(`(?m)^(\d+) +- +RUNNING +\S+ \S+ +\d+ +(\d+)`)
+	executorLine = regexp.MustCompile(`(?m)^(\d+) +- +RUNNING +\S+ \S+ +\d+(?: +\S+){4} +(\d+)`)
 )
 
 // Runs the walkthrough verbatim, with make stubbed out and, where permitted, in a private network

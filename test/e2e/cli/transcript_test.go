@@ -191,7 +191,6 @@ func newMask(t *testing.T) []masking {
 		{`\b(index|term|lag) \d+`, "$1 N"},
 		{`(?m)^access: .*$`, "access: HOW"},                            // differs between secure and insecure runs
 		{`\b(true|false)(\s+)(true|false)(\s+)(\d+|-)`, "$1$2$3${4}N"}, // VOTER, ALIVE, LAST INDEX
-		{`(WORKER \(\S+\)\s+\d+\s+)\d+\b`, "${1}PID"},
 		{`[\d.]+ (core|GiB)-seconds`, "N $1-seconds"},
 		{`[\d.]+ seconds, \d+%`, "N seconds, N%"},
 		{`mean memory \d+ (.*) \d+ MiB`, "mean memory N $1 N MiB"},
@@ -201,6 +200,10 @@ func newMask(t *testing.T) []masking {
 		{`\b` + regexp.QuoteMeta(who.Username) + `\b`, "USER"},
 		{` {2,}`, "  "}, // column widths depend on the masked values
 		{`(?m) +$`, ""},
+		// What is used varies, and is a dash until the first sample.
+		{`(WORKER \(\S+\)  \d+)  (?:mean )?\S+  (\S+)  (?:peak )?\S+  \S+  \d+`, "$1  N  $2  N  N  PID"},
+		{`(?m)^(app-TIME-\d+(?:  \S+){5})  \S+  (\S+)  \S+`, "$1  N  $2  N"},
+		{`used now  \S+ (.*), \S+ (.*), \S+ (.*)\n(  \(.*\)\n)?`, "used now  N $1, N $2, N $3\n"},
 		{`(?m)^(WORKER  .*  \d+/\d+)  \S+  (\S+)  \S+  \S+  \S+`, "$1  N  $2  N  N  LOAD"},
 		{`\n(no .*: worker-1\n  .*\n)+`, ""}, // what a worker lacks depends on the machine
 	} {
