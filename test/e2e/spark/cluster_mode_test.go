@@ -258,7 +258,9 @@ time.sleep(600)
 			"spark.hearth.driver.killGrace": "30s", "spark.executorEnv.HEARTH_REQUIRE": "zone=none",
 		}), http.StatusOK).SubmissionID
 		app := awaitSparkDriver(t, c, id, "registers", func(v api.DriverView) bool { return len(v.Apps) == 1 }).Apps[0]
-		c.Run(t, "kill", string(app)).WantCode(t, 0)
+		if err := c.Client.KillApp(t.Context(), app, "the test kills it"); err != nil { // hearth kill would kill the driver
+			t.Fatal(err)
+		}
 		c.WantEnded(t, app, model.AppKilled)
 		c.Run(t, "driver", "wait", id).WantCode(t, 130)
 		if got := c.Run(t, "logs", id).Stdout; !strings.Contains(got, "hook completed") {

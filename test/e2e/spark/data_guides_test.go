@@ -172,7 +172,7 @@ func TestSparkTools_UpgradeSpark(t *testing.T) {
 	offer(r.hosts, runbook.Blocks(t, promote)[0])
 	g.wantOutput(t, "hearth spark submit --follow job.py", "job on 4.3.0")
 	notebook.Want(t, smallQuery, smallResult) // an old executor starts, and uses the new shuffle service
-	wantMatches(t, oldApps(), `^app-\S+ admin Spark Connect\n$`)
+	wantMatches(t, oldApps(), `^driver-\S+ admin Spark Connect\n$`)
 
 	offer(r.hosts, runbook.Blocks(t, remove)[1])
 	r.await(t, "nothing uses the old release", oldApps)

@@ -127,6 +127,7 @@ spark.range(1).select(udf(lambda s: s == __import__("helper").SECRET, "boolean",
 			x.sparkApps = append(x.sparkApps, a.ClusterDriver.Apps...)
 		}
 	}
+	slices.Sort(x.sparkApps) // in order of registration
 }
 
 // asBob runs a Python script from testdata on a machine: in a job, or in his shell on the client host.

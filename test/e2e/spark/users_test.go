@@ -50,7 +50,8 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 			"https://" + r.hosts[0].Addr + ":8080/proxy/" + app + "/history/" + app + "/jobs/"
 		r.await(t, "Ann has a Connect server and a History Server", func() string {
 			status := r.client.shell(t, ann, page)
-			if out := r.operate(t, "apps", "--user", ann).Stdout; strings.Count(out, " RUNNING ") != 2 {
+			out := r.operate(t, "apps", "--user", ann).Stdout
+			if running := regexp.MustCompile(` RUNNING +driver `).FindAllString(out, -1); len(running) != 2 {
 				return "HTTP " + status + "\n" + out
 			}
 			return ""
