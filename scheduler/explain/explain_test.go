@@ -271,7 +271,7 @@ var cases = []struct {
 		s.run(a, "w1", 4, model.ExecutorStuck)
 		return "a", Options{}
 	}, false, []string{
-		"CORES_MAX 4 of 5 cores in use, limited by the application's core limit",
+		"CORES_MAX 4 of 5 cores allocated, limited by the application's core limit",
 		"LEFT_OVER 1 core can't be used: executor needs 4",
 		"ENDING 4 cores still used by 1 terminating executor, 1 of them STUCK",
 	}},
@@ -299,7 +299,7 @@ var cases = []struct {
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"USER_CAP 3 of 4 cores in use, limited by user_cores for user ann",
+		"USER_CAP 3 of 4 cores allocated, limited by user_cores for user ann",
 		"LEFT_OVER 1 core can't be used: executor needs 2",
 	}},
 	{"queue cap", func(s *state) (string, Options) {
@@ -310,7 +310,7 @@ var cases = []struct {
 		s.run(b, "w1", 4, model.ExecutorRunning)
 		s.app("a", 1, 2, 1024).Spec.Queue = "batch"
 		return "a", Options{}
-	}, false, []string{"QUEUE_CAP 4 of 4 cores in use, limited by max_cores for queue batch"}},
+	}, false, []string{"QUEUE_CAP 4 of 4 cores allocated, limited by max_cores for queue batch"}},
 	{"user memory", func(s *state) (string, Options) {
 		s.settings.UserMemoryMiB = 4096
 		s.worker("w1", 8, 8192, 0)
@@ -318,7 +318,7 @@ var cases = []struct {
 		s.app("a", 1, 1, 2048)
 		return "a", Options{}
 	}, false, []string{
-		"USER_CAP 3 GiB of 4 GiB in use, limited by user_memory for user ann",
+		"USER_CAP 3 GiB of 4 GiB allocated, limited by user_memory for user ann",
 		"LEFT_OVER 1 GiB can't be used: executor needs 2 GiB",
 	}},
 	{"driver larger than its user's limit", func(s *state) (string, Options) {
@@ -333,7 +333,7 @@ var cases = []struct {
 		s.sparkDriver("driver-1", "w1")
 		s.driver("driver-2", 1, 512)
 		return "driver-2", Options{}
-	}, false, []string{"QUEUE_CAP 512 MiB of 512 MiB in use, limited by max_memory for queue default"}},
+	}, false, []string{"QUEUE_CAP 512 MiB of 512 MiB allocated, limited by max_memory for queue default"}},
 	{"no room for executors within the user's limit", func(s *state) (string, Options) {
 		s.settings.UserCores = 2
 		s.worker("w1", 8, 8192, 0)
@@ -369,7 +369,7 @@ var cases = []struct {
 		a.Spec.CoresMax = 2
 		s.run(a, "w1", 2, model.ExecutorRunning)
 		return "a", Options{}
-	}, false, []string{"CORES_MAX 2 of 2 cores in use, limited by the application's core limit"}},
+	}, false, []string{"CORES_MAX 2 of 2 cores allocated, limited by the application's core limit"}},
 	{"driver backoff", func(s *state) (string, Options) {
 		d := s.driver("driver-1", 1, 512)
 		d.State, d.BackoffUntil, d.Reason = model.DriverRelaunching, s.tick+2000, "exit code 1"

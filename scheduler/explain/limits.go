@@ -102,7 +102,7 @@ func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
 		r.Text = fmt.Sprintf("needs %s; %s is %s", what, l.name, l.number(l.most))
 		return []api.WhyReason{r}
 	}
-	r.Text = fmt.Sprintf("%s of %s in use, limited by %s", l.number(l.holds), quantity(l.resource, l.most), l.name)
+	r.Text = fmt.Sprintf("%s of %s allocated, limited by %s", l.number(l.holds), quantity(l.resource, l.most), l.name)
 	if !fixed {
 		r.Holders = x.holdersWithin(l)
 	}

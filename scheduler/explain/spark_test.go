@@ -111,7 +111,7 @@ var sparkCases = []struct {
 	{"has all of spark.cores.max", func(s *state, a *model.App) {
 		a.Spec.CoresMax = 2
 		s.run(a, "w1", 2, model.ExecutorRunning)
-	}, false, []string{"CORES_MAX 2 of 2 cores in use, limited by spark.cores.max"}},
+	}, false, []string{"CORES_MAX 2 of 2 cores allocated, limited by spark.cores.max"}},
 }
 
 func TestExplain_Spark(t *testing.T) {

@@ -34,7 +34,9 @@ func NewApps(s cmdutil.Streams) *cobra.Command {
 the driver's ID and name, and the application's name in parentheses.
 
 CORES and MEMORY are allocated. USED is what the job's processes really consume, or
-"-" if that is not measured. RUNNING and LIVE count executors.`,
+"-" if that is not measured. RUNNING and LIVE count executors. KIND is driver for
+a job in cluster mode, spark for one in client mode, job or service for
+"hearth submit", and tasks for "hearth run".`,
 		Example: "  hearth apps --all -o json",
 		Args:    cobra.NoArgs,
 	}

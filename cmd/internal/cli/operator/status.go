@@ -130,7 +130,7 @@ func statusTable(w io.Writer, v StatusView) error {
 	if err := cmdutil.AppsTable(w, v.Apps); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(w, "\nrecently terminated applications: %d (hearth apps --all, hearth history)\n", v.EndedApps)
+	_, _ = fmt.Fprintf(w, "\nrecently terminated jobs: %d (hearth apps --all, hearth history)\n", v.EndedApps)
 	printAttention(w, v.Attention)
 	return nil
 }
