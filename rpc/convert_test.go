@@ -36,6 +36,8 @@ func fill(rnd *rand.Rand, v reflect.Value) {
 		v.SetUint(1 + rnd.Uint64N(1<<31))
 	case reflect.Uint64:
 		v.SetUint(1 + rnd.Uint64N(1<<63))
+	case reflect.Float64:
+		v.SetFloat(1 + rnd.Float64())
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		fill(rnd, v.Elem())

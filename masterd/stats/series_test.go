@@ -15,6 +15,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 // record returns a bucket with one sample of a job that is allocated 2 cores.
@@ -261,4 +262,12 @@ func TestPreserve_BadFileCostsOnlyCharts(t *testing.T) {
 		w.busy(unwritable, "w1", used(500, 100, 1), saveInterval+time.Minute)
 		equal(t, "used after a failed save", w.appUsed(unwritable, app), view(500, 100, 1, ""))
 	})
+}
+
+// busy reports samples of a worker for a while.
+func (w *world) busy(s *Store, worker model.WorkerID, each model.Used, duration time.Duration) {
+	for range duration / wire.StatsInterval {
+		s.Report(worker, w.sample(worker, each))
+		time.Sleep(wire.StatsInterval)
+	}
 }

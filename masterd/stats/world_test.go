@@ -194,14 +194,6 @@ func (w *world) sample(worker model.WorkerID, each model.Used) wire.WorkerStats 
 	return stats
 }
 
-// busy reports samples of a worker for a while.
-func (w *world) busy(s *Store, worker model.WorkerID, each model.Used, duration time.Duration) {
-	for range duration / wire.StatsInterval {
-		s.Report(worker, w.sample(worker, each))
-		time.Sleep(wire.StatsInterval)
-	}
-}
-
 func (w *world) appUsed(s *Store, id model.AppID) api.UsedView {
 	a, _ := w.fsm.View().App(id)
 	return s.Sums().App(a)

@@ -3,12 +3,14 @@
 package system
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -93,7 +95,16 @@ func checkKnownLoad(t *testing.T, run hearthCLI, hasCgroups bool) {
 		}
 		return ""
 	})
-	time.Sleep(2*wire.StatsInterval + time.Second) // the latest sample then covers only the full load
+	// The latest sample then covers only the full load. This check costs the job almost no CPU time.
+	pids := readCPULog(t, run, app)
+	e2e.Steady(t, 2*wire.StatsInterval+time.Second, "the processes run", func() string {
+		for pid := range pids {
+			if err := syscall.Kill(pid, 0); errors.Is(err, syscall.ESRCH) {
+				return fmt.Sprintf("process %d has exited", pid)
+			}
+		}
+		return ""
+	})
 	view := func() (v api.AppView) {
 		run(t, "app", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
 		return v
