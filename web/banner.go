@@ -21,25 +21,25 @@ func (h *Handler) banner(w http.ResponseWriter, r *http.Request) error {
 // NoWorkers says why no worker accepts work. It is empty if one does.
 func (s *Snapshot) NoWorkers() string { return s.noWorkers }
 
-// alarmEffect says what some kinds of alarm mean for those who run work.
-type alarmEffect struct {
+// AlarmEffect says what some kinds of alarm mean for those who run work.
+type AlarmEffect struct {
 	Kinds []api.AlarmKind
 	Text  string
 }
 
 // AlarmEffects groups the active alarms by their effect. There are few effects, however many alarms there are.
-func (s *Snapshot) AlarmEffects() []alarmEffect {
-	var out []alarmEffect
+func (s *Snapshot) AlarmEffects() []AlarmEffect {
+	var out []AlarmEffect
 	for _, a := range s.Cluster.Alarms {
 		text := effectOf(a.Kind)
-		i := slices.IndexFunc(out, func(e alarmEffect) bool { return e.Text == text })
+		i := slices.IndexFunc(out, func(e AlarmEffect) bool { return e.Text == text })
 		if i < 0 {
-			out = append(out, alarmEffect{Kinds: []api.AlarmKind{a.Kind}, Text: text})
+			out = append(out, AlarmEffect{Kinds: []api.AlarmKind{a.Kind}, Text: text})
 		} else if !slices.Contains(out[i].Kinds, a.Kind) {
 			out[i].Kinds = append(out[i].Kinds, a.Kind)
 		}
 	}
-	slices.SortFunc(out, func(a, b alarmEffect) int { return cmp.Compare(a.Text, b.Text) })
+	slices.SortFunc(out, func(a, b AlarmEffect) int { return cmp.Compare(a.Text, b.Text) })
 	return out
 }
 

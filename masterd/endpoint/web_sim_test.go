@@ -127,8 +127,10 @@ func TestHTTP_Drivers(t *testing.T) {
 		})
 		time.Sleep(3 * wire.StatsInterval) // the chart needs a sample
 		for path, texts := range map[string][]string{
-			"/":                          {`<tr id="` + string(d.running) + `" data-v="RUNNING 1 1"`},
-			"/apps":                      {"1–3 of 3", `<tr id="` + string(d.waiting) + `" data-v="WAITING 0 0"`, `<tr id="` + string(d.failed) + `" data-v="FAILED 0 0"`},
+			"/": {`<tr id="` + string(d.running) + `" data-v="RUNNING 1 1"`},
+			"/apps": {
+				"1–3 of 3", `<tr id="` + string(d.waiting) + `" data-v="WAITING 0 0"`, `<tr id="` + string(d.failed) + `" data-v="FAILED 0 0"`,
+			},
 			"/apps/" + string(d.running): {web.LogPath(d.app, 0, "stdout"), web.LogPath(d.running.Owner(), 1, "stdout"), "/workers/worker-a"},
 			"/apps/" + string(d.waiting): {"never fits", string(api.WhyNeverFits), "position 1 in the queue"},
 			"/apps/" + string(d.failed):  {"exit 3", "Exit code"},

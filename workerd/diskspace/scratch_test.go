@@ -70,7 +70,7 @@ func TestMeter_CountsSharedDirectoriesOnce(t *testing.T) {
 		var volume unix.Statfs_t
 		used, total, err := m.Volumes()
 		err = errors.Join(err, unix.Statfs(local, &volume))
-		if want := int64(volume.Blocks) * int64(volume.Frsize) >> 20; err != nil || used < 7 || total != want {
+		if want := int64(volume.Blocks * uint64(volume.Frsize) >> 20); err != nil || used < 7 || total != want {
 			t.Errorf("got %d of %d MiB and the error %v, want one volume of %d MiB", used, total, err, want)
 		}
 	})

@@ -76,9 +76,9 @@ func TestSampler_PaceAndFaults(t *testing.T) {
 		f := &fake{began: time.Now()}
 		s := New(f, f, f)
 		go func() { _ = s.Run(t.Context()) }()
-		check := func(seconds time.Duration, want wire.WorkerStats) {
+		check := func(seconds int, want wire.WorkerStats) {
 			t.Helper()
-			time.Sleep(seconds*time.Second - time.Since(f.began))
+			time.Sleep(time.Duration(seconds)*time.Second - time.Since(f.began))
 			synctest.Wait()
 			if diff := cmp.Diff(want, f.last); diff != "" {
 				t.Errorf("after %d s (-want +got):\n%s", seconds, diff)

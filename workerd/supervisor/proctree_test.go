@@ -117,11 +117,11 @@ func TestSoleProcess_Detection(t *testing.T) {
 	if _, ok := s.soleProcess(mains[shell]); ok {
 		t.Error("sole process = true for a process with a child")
 	}
-	other := *mains[lone]
-	other.proc.StartTicks++
-	if _, ok := s.soleProcess(&other); ok {
+	mains[lone].proc.StartTicks++
+	if _, ok := s.soleProcess(mains[lone]); ok {
 		t.Error("sole process = true for a reused PID")
 	}
+	mains[lone].proc.StartTicks--
 	mains[lone].reaped = true
 	if _, ok := s.soleProcess(mains[lone]); ok {
 		t.Error("sole process = true for a reaped process")

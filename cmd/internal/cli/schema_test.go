@@ -167,7 +167,8 @@ func TestJSON_NoNulls(t *testing.T) {
 		}
 	}
 	var b strings.Builder
-	if err := cmdutil.PrintJSON(&b, app.AppsView{Apps: []api.AppView{{ClusterDriver: &api.DriverView{ID: "driver-1"}}}}); err != nil || strings.Contains(b.String(), "null") {
+	merged := api.AppView{ClusterDriver: &api.DriverView{ID: "driver-1"}}
+	if err := cmdutil.PrintJSON(&b, app.AppsView{Apps: []api.AppView{merged}}); err != nil || strings.Contains(b.String(), "null") {
 		t.Errorf("a list with a driver in it: %v\n%s", err, b.String())
 	}
 }

@@ -39,10 +39,15 @@ func TestGroup_MeasuresWhileItRuns(t *testing.T) {
 		"v1":                 {false, []string{Memory, CPU}, map[string]string{"cpuacct.usage": "3000000000", "memory.stat": statV1}, 2 * time.Second, 700},
 		"v1 without cpuacct": {false, []string{Memory, CPU}, map[string]string{"memory.stat": statV1}, none, 700},
 		"v1 without cpu":     {false, []string{Memory}, map[string]string{"memory.stat": statV1}, none, 700},
-		"v2":                 {true, []string{Memory, CPU}, map[string]string{"cpu.stat": "usage_usec 3000000\nnr_periods 0", "memory.stat": statV2}, 2 * time.Second, 700},
-		"v2 without cpu":     {true, []string{Memory}, map[string]string{"cpu.stat": "usage_usec 3000000", "memory.stat": statV2}, 2 * time.Second, 700},
-		"v2 without memory":  {true, []string{PIDs}, map[string]string{"cpu.stat": "usage_usec 3000000"}, 2 * time.Second, none},
-		"v2 while disabled":  {true, []string{Memory}, nil, none, none},
+		"v2": {
+			true,
+			[]string{Memory, CPU},
+			map[string]string{"cpu.stat": "usage_usec 3000000\nnr_periods 0", "memory.stat": statV2},
+			2 * time.Second, 700,
+		},
+		"v2 without cpu":    {true, []string{Memory}, map[string]string{"cpu.stat": "usage_usec 3000000", "memory.stat": statV2}, 2 * time.Second, 700},
+		"v2 without memory": {true, []string{PIDs}, map[string]string{"cpu.stat": "usage_usec 3000000"}, 2 * time.Second, none},
+		"v2 while disabled": {true, []string{Memory}, nil, none, none},
 	} {
 		dir := cgroup.Dir(t.TempDir())
 		writeFiles(t, dir, c.files)

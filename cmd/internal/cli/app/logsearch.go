@@ -160,7 +160,7 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 func (g *logSearch) earlierAppsExpired(ctx context.Context, startedAt string, submitted []string) (bool, error) {
 	started, err := time.Parse(time.RFC3339, startedAt)
 	if err != nil {
-		return false, nil //nolint:nilerr // the driver has never started
+		return false, nil // the driver has never started
 	}
 	if len(submitted) > 0 && submitted[0] < model.RFC3339(started.Add(firstAppWithin).UnixMilli()) {
 		return false, nil

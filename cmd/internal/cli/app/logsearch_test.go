@@ -329,9 +329,9 @@ func TestSearch_FollowIncludesNewApplications(t *testing.T) {
 
 func TestSearch_WarnsOfExpiredApplications(t *testing.T) {
 	now := time.Now()
-	hoursAgo := func(n time.Duration) string { return model.RFC3339(now.Add(-n * time.Hour).UnixMilli()) }
+	hoursAgo := func(n int) string { return model.RFC3339(now.Add(-time.Duration(n) * time.Hour).UnixMilli()) }
 	for name, tc := range map[string]struct {
-		driver, app, oldest time.Duration // hours ago
+		driver, app, oldest int // hours ago
 		full, warns         bool
 	}{
 		"older than the retention":      {48, 1, 23, false, true},
