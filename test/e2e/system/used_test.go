@@ -77,7 +77,7 @@ func (l cpuLog) secondsUntil(wall float64) (sum float64) {
 func (l cpuLog) rates(from, to time.Time) (low, high float64) {
 	low = math.Inf(1)
 	period := wire.StatsInterval.Seconds()
-	for end := from.Add(-wire.StatsInterval); end.Before(to); end = end.Add(100 * time.Millisecond) {
+	for end := from.Add(-2 * wire.StatsInterval); end.Before(to); end = end.Add(100 * time.Millisecond) {
 		wall := float64(end.UnixMilli()) / 1000
 		rate := (l.secondsUntil(wall) - l.secondsUntil(wall-period)) / period
 		low, high = min(low, rate), max(high, rate)
@@ -95,9 +95,10 @@ func checkKnownLoad(t *testing.T, run hearthCLI, hasCgroups bool) {
 		}
 		return ""
 	})
-	// The latest sample then covers only the full load. This check costs the job almost no CPU time.
+	// The sample that a view shows is up to two intervals old, and covers a third. This check costs the job
+	// almost no CPU time.
 	pids := readCPULog(t, run, app)
-	e2e.Steady(t, 2*wire.StatsInterval+time.Second, "the processes run", func() string {
+	e2e.Steady(t, 3*wire.StatsInterval+time.Second, "the processes run", func() string {
 		for pid := range pids {
 			if err := syscall.Kill(pid, 0); errors.Is(err, syscall.ESRCH) {
 				return fmt.Sprintf("process %d has exited", pid)
