@@ -131,18 +131,19 @@ func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 4})
 	dir := t.TempDir()
 
-	// The first attempt runs two executors and fails. The second stays, until the gate opens.
+	// The first attempt runs two tasks, which write to their executor's log, and fails. The second stays, until the
+	// gate opens.
 	script := `if [ ! -e tried ]; then
 			touch tried; echo needle of attempt 1 >&2
-			hearth submit --wait --completions 2 --memory 16m -- sh -c 'echo hay; echo Needle $HEARTH_EXECUTOR_ID'; exit 1
+			hearth run -j 1 'echo Needle {} >>/proc/$PPID/fd/1' ::: 0 1 >/dev/null 2>&1; exit 1
 		fi
 		echo needle of attempt 2 >&2; until [ -e gate ]; do sleep 0.05; done; echo last needle >&2`
 	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--name", "etl", "--supervise", "--memory", "64m", "--chdir", dir,
 		"--", "sh", "-c", strings.ReplaceAll(script, "hearth", e2e.Binary)).WantCode(t, 0).Stdout)
 	c.AwaitAttempt(t, driver, 2)
-	app := strings.TrimSpace(c.Run(t, "logs", "etl/1/stdout").WantCode(t, 0).Stdout)
+	app := string(c.Driver(t, driver).Apps[0])
 	attempts := fmt.Sprintf("%s/1/stderr: needle of attempt 1\n%[1]s/2/stderr: needle of attempt 2\n", driver)
-	executors := fmt.Sprintf("%s/0/stdout: Needle 0\n%[1]s/1/stdout: Needle 1\n", app)
+	executors := fmt.Sprintf("%s/0/stdout: Needle 0\n%[1]s/0/stdout: Needle 1\n", app)
 	search := func(when, want string) {
 		t.Helper()
 		for _, job := range []string{"etl", driver, app} {
