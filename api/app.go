@@ -10,6 +10,10 @@ type ProcessView struct {
 	MaxRuntimeMs int64             `json:"max_runtime_ms"`         // by the cluster's clock; 0 = no limit
 	KillGraceMs  int64             `json:"kill_grace_ms"`          // 0 = the setting kill_grace
 	MaxFailures  int               `json:"max_failures,omitempty"` // 0 = no limit
+	Replace      bool              `json:"replace,omitempty"`
+	Notify       string            `json:"notify,omitempty"` // name of a webhook
+	// ScheduledTime is the due time, if a schedule has started the job.
+	ScheduledTime string `json:"scheduled_time,omitempty"`
 }
 
 // ProcessViewOf is like SpecViewOf.
@@ -17,6 +21,7 @@ func ProcessViewOf(s *model.ProcessSpec) ProcessView {
 	return ProcessView{
 		Disconnect: string(s.Disconnect.Effective()), Require: nonNil(s.Require),
 		MaxRuntimeMs: s.MaxRuntimeMs, KillGraceMs: s.KillGraceMs, MaxFailures: s.MaxFailures,
+		Replace: s.Replace, Notify: s.Notify, ScheduledTime: s.ScheduledTime,
 	}
 }
 

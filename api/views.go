@@ -118,6 +118,8 @@ const (
 	AlarmLogArchive AlarmKind = "LOG_ARCHIVE"
 	// AlarmWorkerUnhealthy means that a worker fails its own checks, or work that succeeds elsewhere.
 	AlarmWorkerUnhealthy AlarmKind = "WORKER_UNHEALTHY"
+	// AlarmWebhook is raised while notifications to a webhook cannot be delivered.
+	AlarmWebhook AlarmKind = "WEBHOOK"
 )
 
 // MasterView is one master.
@@ -241,6 +243,15 @@ type AppView struct {
 	AppName string `json:"app_name,omitempty"`
 	// Crashing is set for a supervised driver or a service that keeps failing; see model.Crashing.
 	Crashing bool `json:"crashing"`
+	// Replaces and Replacing are as in model.App.
+	Replaces  []model.AppID `json:"replaces,omitempty"`
+	Replacing bool          `json:"replacing,omitempty"`
+	// Stopping counts the processes that were told to stop and may still run. A terminal job can have some.
+	Stopping int `json:"stopping"`
+	// Rerunnable is set for a terminal job whose submission is on record.
+	Rerunnable bool `json:"rerunnable"`
+	// Scheduled is set if the job's owner has a schedule with its name.
+	Scheduled bool `json:"scheduled"`
 }
 
 // ExecutorView is one executor.

@@ -84,7 +84,8 @@ const (
 	ChangeSettings
 	ChangeCluster
 	ChangeToken
-	ChangeDriver // App is the driver's id
+	ChangeDriver   // App is the driver's id
+	ChangeNamedJob // one for any number of records
 )
 
 // Change names one record that an entry added, changed or removed. For an

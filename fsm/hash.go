@@ -65,6 +65,7 @@ const (
 	tagUserServer
 	tagSecret
 	tagRemoval
+	tagNamedJob
 )
 
 // hasher hashes records, reusing one encoding buffer.
@@ -144,6 +145,17 @@ func (h *hasher) secret(s *model.StoredSecret) Hash {
 
 func (h *hasher) removal(r *model.Removal) Hash { return h.sum(tagRemoval, codec.RemovalToProto(r)) }
 
+func (h *hasher) namedJob(j *model.NamedJob) Hash {
+	p := codec.NamedJobToProto(j)
+	for _, run := range p.GetRuns() {
+		run.Reason = ""
+	}
+	for _, event := range p.GetEvents() {
+		event.Reason = ""
+	}
+	return h.sum(tagNamedJob, p)
+}
+
 func (h *hasher) driver(d *model.Driver) Hash {
 	p := codec.DriverToProto(d)
 	p.Reason = ""
@@ -180,5 +192,6 @@ func (h *hasher) meta(m *meta) Hash {
 		PredecessorIndex: m.predecessorIndex,
 		TicketKey:        m.ticketKey,
 		LastGeneration:   m.lastGeneration,
+		LastEvent:        m.lastEvent,
 	})
 }

@@ -161,7 +161,7 @@ func newBuilder(head *replogv1.SnapshotHeader, batch uint64) *builder {
 		lastDriver: head.GetLastDriver(), driverCursor: model.WorkerID(head.GetDriverCursor()),
 		predecessor:      head.GetPredecessor(),
 		predecessorIndex: head.GetPredecessorIndex(), ticketKey: head.GetTicketKey(),
-		lastGeneration: head.GetLastGeneration(),
+		lastGeneration: head.GetLastGeneration(), lastEvent: head.GetLastEvent(),
 	}
 	base.tick = head.GetTick()
 	base.hash = new(hasher).meta(&base.meta)
@@ -234,6 +234,8 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 		return b.addSecret(codec.StoredSecretFromProto(k.Secret))
 	case *replogv1.SnapshotRecord_Removal:
 		return b.addRemoval(codec.RemovalFromProto(k.Removal))
+	case *replogv1.SnapshotRecord_NamedJob:
+		return b.addNamedJob(codec.NamedJobFromProto(k.NamedJob))
 	case *replogv1.SnapshotRecord_UserServer:
 		return b.addUserServer(codec.UserServerFromProto(k.UserServer))
 	case *replogv1.SnapshotRecord_History:

@@ -161,6 +161,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 	singletonsGone := t.tick + r.SingletonLeaseMs + model.DefaultKillGraceMs
 	t.meta.nextApp = max(t.meta.nextApp, now.s.meta.nextApp) + gap
 	t.meta.lastDriver = max(t.meta.lastDriver, now.s.meta.lastDriver) + gap
+	t.meta.lastEvent = max(t.meta.lastEvent, now.s.meta.lastEvent) + gap
 	old.ActiveApps(func(a *model.App) bool {
 		later, ok := now.App(a.ID)
 		if !ok {

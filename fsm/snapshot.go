@@ -79,6 +79,7 @@ func headerOf(s *state) *replogv1.SnapshotHeader {
 		FeatureLevel: s.meta.featureLevel, NextApp: s.meta.nextApp, EvictedThrough: s.meta.evictedThrough,
 		LastDriver: s.meta.lastDriver, DriverCursor: string(s.meta.driverCursor), Predecessor: s.meta.predecessor,
 		PredecessorIndex: s.meta.predecessorIndex, TicketKey: s.meta.ticketKey, LastGeneration: s.meta.lastGeneration,
+		LastEvent: s.meta.lastEvent,
 	}
 }
 
@@ -179,6 +180,10 @@ func (f *frameWriter) records(s *state) {
 	})
 	s.removals.walk(nil, func(r *model.Removal) bool {
 		kind := &replogv1.SnapshotRecord_Removal{Removal: codec.RemovalToProto(r)}
+		return f.record(&replogv1.SnapshotRecord{Kind: kind})
+	})
+	s.namedJobs.walk(nil, func(j *model.NamedJob) bool {
+		kind := &replogv1.SnapshotRecord_NamedJob{NamedJob: codec.NamedJobToProto(j)}
 		return f.record(&replogv1.SnapshotRecord{Kind: kind})
 	})
 	s.servers.walk(nil, func(c *model.UserServer) bool {

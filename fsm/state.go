@@ -22,6 +22,7 @@ type meta struct {
 	predecessorIndex uint64
 	ticketKey        string // see View.TicketKey
 	lastGeneration   int64  // of the latest model.Removal
+	lastEvent        uint64 // number of the latest model.JobEvent
 }
 
 // state is one immutable version of the replicated state.
@@ -44,6 +45,7 @@ type state struct {
 	drivers   table[model.Driver]        // by number
 	history   table[model.HistoryRecord] // the history, by historyKey
 	ledger    table[model.UsageRecord]   // by ledgerKey
+	namedJobs table[model.NamedJob]      // by namedJobKey
 
 	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
@@ -94,6 +96,7 @@ func newState() *state {
 		history:      newTable[model.HistoryRecord](),
 		historyOrder: newIndex[*model.HistoryRecord](),
 		ledger:       newTable[model.UsageRecord](),
+		namedJobs:    newTable[model.NamedJob](),
 		ledgerDays:   newIndex[int](),
 		byWorker:     newIndex[struct{}](),
 		usage:        newIndex[*model.Usage](),

@@ -43,6 +43,7 @@ type tx struct {
 	drivers   tableTx[model.Driver]
 	history   tableTx[model.HistoryRecord]
 	ledger    tableTx[model.UsageRecord]
+	namedJobs tableTx[model.NamedJob]
 
 	byWorker, gangPorts               indexTx[struct{}]
 	usage                             indexTx[*model.Usage]
@@ -98,6 +99,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.removals = s.removals.begin(t, nil, t.hasher.removal)
 	t.history = s.history.begin(t, nil, t.hasher.history)
 	t.ledger = s.ledger.begin(t, cloneUsageRecord, t.hasher.usageRecord)
+	t.namedJobs = s.namedJobs.begin(t, (*model.NamedJob).Clone, t.hasher.namedJob)
 	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
 	t.executors.reindex = t.indexExecutor
 	return t
@@ -125,7 +127,7 @@ func (t *tx) commit() *state {
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
 		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(),
-		servers: t.servers.commit(),
+		servers: t.servers.commit(), namedJobs: t.namedJobs.commit(),
 		secrets: t.secrets.commit(), removals: t.removals.commit(),
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), allocated: t.allocated.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),

@@ -173,6 +173,10 @@ type App struct {
 
 	// PythonLock pins the versions of Spec.Python. It is empty until a worker has resolved them.
 	PythonLock string
+	// Replaces lists the jobs that Spec.Replace has stopped or waited for, at most MaxListedReplaced. Replacing is
+	// set while they still have processes, and nothing is placed until then.
+	Replaces  []AppID
+	Replacing bool
 }
 
 // Clone returns a copy whose maps and slices may be changed. Finished

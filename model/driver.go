@@ -260,6 +260,9 @@ type Driver struct {
 
 	// PythonLock pins the versions of Spec.Python. It is empty until a worker has resolved them.
 	PythonLock string
+	// Replaces and Replacing are as in App.
+	Replaces  []AppID
+	Replacing bool
 }
 
 // Ref returns the ID of the latest attempt's process.

@@ -61,6 +61,8 @@ const (
 	RejectQueueAccess     Rejection = "QUEUE_ACCESS"
 	RejectQueueInUse      Rejection = "QUEUE_IN_USE"
 	RejectFeatureLevel    Rejection = "FEATURE_LEVEL"
+	RejectUnknownSchedule Rejection = "UNKNOWN_SCHEDULE"
+	RejectJobActive       Rejection = "JOB_ACTIVE"
 )
 
 // Err returns a *RejectedError with the given text, or nil for RejectNone.
@@ -93,7 +95,7 @@ func (e *RejectedError) Unwrap() error {
 	case RejectRequestExpired:
 		return ErrRequestExpired
 	case RejectUnknownApp, RejectUnknownWorker, RejectUnknownExecutor, RejectUnknownMaster,
-		RejectUnknownToken, RejectUnknownDriver, RejectUnknownSecret:
+		RejectUnknownToken, RejectUnknownDriver, RejectUnknownSecret, RejectUnknownSchedule:
 		return ErrNotFound
 	case RejectAppEnded, RejectDriverEnded:
 		return ErrEnded
@@ -101,7 +103,7 @@ func (e *RejectedError) Unwrap() error {
 		return ErrUnauthenticated
 	case RejectWorkerNotAlive, RejectIncarnation, RejectEvidence, RejectDoesNotFit,
 		RejectOverTarget, RejectOverCores, RejectBlocked, RejectTransition, RejectInitialised, RejectTokenExists,
-		RejectAttempt, RejectGang, RejectQueueInUse:
+		RejectAttempt, RejectGang, RejectQueueInUse, RejectJobActive:
 		return ErrConflict
 	case RejectTooMany, RejectQuota:
 		return ErrTooLarge

@@ -52,6 +52,8 @@ type HistoryRecord struct {
 	EventLogApp AppID
 	// EventLog is set for an application that wrote one.
 	EventLog *EventLog
+	// Submission is what a rerun needs. It is nil if the job cannot run again.
+	Submission EncodedSubmission
 
 	SubmittedWall int64
 	StartedWall   int64

@@ -34,6 +34,13 @@ type ProcessSpec struct {
 	// MaxFailures fails a supervised driver after this many failed attempts, and a service after this many
 	// failures without a stable run. Zero means no limit.
 	MaxFailures int
+	// Replace kills the owner's other jobs with the same name. The job starts once all their processes have exited.
+	Replace bool
+	// Notify names the webhook that hears of the job's failures and recoveries, if any.
+	Notify string
+	// ScheduledTime is the due time for which a schedule has started the job, in RFC 3339 with the offset of the
+	// schedule's time zone. Processes get it in EnvScheduledTime.
+	ScheduledTime string
 }
 
 // RequireCapabilities adds the capabilities that the other fields need to a copy of Require. The leader

@@ -148,11 +148,15 @@ type MasterClient struct {
 	ExplainService
 	SnapshotService
 	UploadService
+	ScheduleService
+	SubmissionService
+	WebhookService
 }
 
 // NewMasterClient returns a MasterClient that calls c. See ClusterClient for timeouts and errors.
 func NewMasterClient(c *Conn) MasterClient {
 	return MasterClient{
 		ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c), UploadClient(c),
+		ScheduleClient(c), SubmissionClient(c), WebhookClient(c),
 	}
 }

@@ -127,6 +127,20 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Drivers_ReadEventLog_FullMethodName:   {route: blocking, rule: worker},
 		pb.Drivers_ConnectServers_FullMethodName: {route: local, rule: viewer},
 
+		pb.Schedules_SetSchedule_FullMethodName:    {route: leaderWrite, rule: submitter},
+		pb.Schedules_ChangeSchedule_FullMethodName: {route: leaderWrite, rule: submitter},
+		pb.Schedules_RunSchedule_FullMethodName:    {route: leaderWrite, rule: submitter},
+		pb.Schedules_Schedules_FullMethodName:      {route: local, rule: viewer},
+		pb.Schedules_Schedule_FullMethodName:       {route: leaderRead, rule: viewer},
+
+		pb.Submissions_Rerun_FullMethodName:          {route: leaderWrite, rule: submitter},
+		pb.Submissions_ReadSubmission_FullMethodName: {route: leaderRead, rule: viewer},
+
+		pb.Webhooks_SetWebhook_FullMethodName:    {route: leaderWrite, rule: operator},
+		pb.Webhooks_DeleteWebhook_FullMethodName: {route: leaderWrite, rule: operator},
+		pb.Webhooks_TestWebhook_FullMethodName:   {route: leaderIdempotent, rule: operator, audit: true},
+		pb.Webhooks_Webhooks_FullMethodName:      {route: leaderRead, rule: viewer},
+
 		pb.Access_CreateToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_RevokeToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_Tokens_FullMethodName:      {route: local, rule: operator},

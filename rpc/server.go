@@ -73,7 +73,10 @@ type Services struct {
 	Uploads   UploadService
 	Archive   ArchiveService
 	// Submitted manages cluster-mode drivers, whereas Drivers serves driver sessions.
-	Submitted DriversService
+	Submitted   DriversService
+	Schedules   ScheduleService
+	Submissions SubmissionService
+	Webhooks    WebhookService
 }
 
 // Server serves gRPC on one listener.
@@ -165,6 +168,15 @@ func (s *Server) register(v Services) {
 	}
 	if v.Submitted != nil {
 		pb.RegisterDriversServer(r, &driversServer{svc: v.Submitted})
+	}
+	if v.Schedules != nil {
+		pb.RegisterSchedulesServer(r, &schedulesServer{svc: v.Schedules})
+	}
+	if v.Submissions != nil {
+		pb.RegisterSubmissionsServer(r, &submissionsServer{svc: v.Submissions})
+	}
+	if v.Webhooks != nil {
+		pb.RegisterWebhooksServer(r, &webhooksServer{svc: v.Webhooks})
 	}
 	if v.Access != nil {
 		pb.RegisterAccessServer(r, &accessServer{svc: v.Access})

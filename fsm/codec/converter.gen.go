@@ -67,6 +67,13 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.Credential = (*source).Credential
 		modelApp.Verified = (*source).Verified
 		modelApp.PythonLock = (*source).PythonLock
+		if (*source).Replaces != nil {
+			modelApp.Replaces = make([]model.AppID, len((*source).Replaces))
+			for l := 0; l < len((*source).Replaces); l++ {
+				modelApp.Replaces[l] = model.AppID((*source).Replaces[l])
+			}
+		}
+		modelApp.Replacing = (*source).Replacing
 		pModelApp = &modelApp
 	}
 	return pModelApp
@@ -76,7 +83,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 	var pReplogv1App *v1.App
 	if source != nil {
 		var replogv1App v1.App
-		replogv1App.Id = string((*source).ID)
+		replogv1App.Id = modelAppIDToString((*source).ID)
 		replogv1App.Number = (*source).Number
 		replogv1App.RequestId = (*source).RequestID
 		replogv1App.Principal = (*source).Principal
@@ -86,7 +93,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.ExitCode = encodeInt32((*source).ExitCode)
 		replogv1App.Profiles = encodeProfiles((*source).Profiles)
 		replogv1App.Targets = encodeProfileCounts((*source).Targets)
-		replogv1App.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		replogv1App.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
 		replogv1App.Completed = encodeInt32((*source).Completed)
 		replogv1App.CoresGranted = encodeInt32((*source).CoresGranted)
 		replogv1App.Live = encodeProfileCounts((*source).Live)
@@ -130,6 +137,13 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.Credential = (*source).Credential
 		replogv1App.Verified = (*source).Verified
 		replogv1App.PythonLock = (*source).PythonLock
+		if (*source).Replaces != nil {
+			replogv1App.Replaces = make([]string, len((*source).Replaces))
+			for l := 0; l < len((*source).Replaces); l++ {
+				replogv1App.Replaces[l] = modelAppIDToString((*source).Replaces[l])
+			}
+		}
+		replogv1App.Replacing = (*source).Replacing
 		pReplogv1App = &replogv1App
 	}
 	return pReplogv1App
@@ -197,7 +211,7 @@ func ClaimFromProto(source *v1.Claim) model.Claim {
 
 func ClaimToProto(source model.Claim) *v1.Claim {
 	var replogv1Claim v1.Claim
-	replogv1Claim.Claimant = string(source.Claimant)
+	replogv1Claim.Claimant = modelAppIDToString(source.Claimant)
 	if source.Holds != nil {
 		replogv1Claim.Holds = make([]*v1.Hold, len(source.Holds))
 		for i := 0; i < len(source.Holds); i++ {
@@ -279,6 +293,13 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 		modelDriver.Credential = (*source).Credential
 		modelDriver.Verified = (*source).Verified
 		modelDriver.PythonLock = (*source).PythonLock
+		if (*source).Replaces != nil {
+			modelDriver.Replaces = make([]model.AppID, len((*source).Replaces))
+			for k := 0; k < len((*source).Replaces); k++ {
+				modelDriver.Replaces[k] = model.AppID((*source).Replaces[k])
+			}
+		}
+		modelDriver.Replacing = (*source).Replacing
 		pModelDriver = &modelDriver
 	}
 	return pModelDriver
@@ -397,6 +418,13 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 		replogv1Driver.ReservedTick = (*source).ReservedTick
 		replogv1Driver.PythonLock = (*source).PythonLock
 		replogv1Driver.HistoryOf = modelAppIDToString((*source).HistoryOf)
+		if (*source).Replaces != nil {
+			replogv1Driver.Replaces = make([]string, len((*source).Replaces))
+			for k := 0; k < len((*source).Replaces); k++ {
+				replogv1Driver.Replaces[k] = modelAppIDToString((*source).Replaces[k])
+			}
+		}
+		replogv1Driver.Replacing = (*source).Replacing
 		pReplogv1Driver = &replogv1Driver
 	}
 	return pReplogv1Driver
@@ -510,6 +538,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
 		modelHistoryRecord.EventLogApp = model.AppID((*source).EventLogApp)
 		modelHistoryRecord.EventLog = pReplogv1EventLogToPModelEventLog((*source).EventLog)
+		modelHistoryRecord.Submission = decodeStoredSubmission((*source).Submission)
 		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
 		modelHistoryRecord.StartedWall = (*source).StartedWall
 		modelHistoryRecord.EndedWall = (*source).EndedWall
@@ -553,9 +582,28 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.Verified = (*source).Verified
 		replogv1HistoryRecord.EventLogApp = modelAppIDToString((*source).EventLogApp)
 		replogv1HistoryRecord.EventLog = pModelEventLogToPReplogv1EventLog((*source).EventLog)
+		replogv1HistoryRecord.Submission = encodeStoredSubmission((*source).Submission)
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
 	return pReplogv1HistoryRecord
+}
+
+func JobKeyFromProto(source *v1.JobKey) model.JobKey {
+	var modelJobKey model.JobKey
+	if source != nil {
+		modelJobKey.Owner = (*source).Owner
+		modelJobKey.Verified = (*source).Verified
+		modelJobKey.Name = (*source).Name
+	}
+	return modelJobKey
+}
+
+func JobKeyToProto(source model.JobKey) *v1.JobKey {
+	var replogv1JobKey v1.JobKey
+	replogv1JobKey.Owner = source.Owner
+	replogv1JobKey.Verified = source.Verified
+	replogv1JobKey.Name = source.Name
+	return &replogv1JobKey
 }
 
 func MasterFromProto(source *v1.Master) *model.Master {
@@ -596,6 +644,66 @@ func MasterToProto(source *model.Master) *v1.Master {
 		pReplogv1Master = &replogv1Master
 	}
 	return pReplogv1Master
+}
+
+func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
+	var pModelNamedJob *model.NamedJob
+	if source != nil {
+		var modelNamedJob model.NamedJob
+		modelNamedJob.Key = JobKeyFromProto((*source).Key)
+		modelNamedJob.Queue = (*source).Queue
+		modelNamedJob.Notify = (*source).Notify
+		modelNamedJob.Schedule = pReplogv1ScheduleToPModelSchedule((*source).Schedule)
+		if (*source).Runs != nil {
+			modelNamedJob.Runs = make([]model.Run, len((*source).Runs))
+			for i := 0; i < len((*source).Runs); i++ {
+				modelNamedJob.Runs[i] = RunFromProto((*source).Runs[i])
+			}
+		}
+		modelNamedJob.LastSuccessWall = (*source).LastSuccessWall
+		modelNamedJob.LastFailureWall = (*source).LastFailureWall
+		modelNamedJob.Trouble = model.EventKind((*source).Trouble)
+		if (*source).Events != nil {
+			modelNamedJob.Events = make([]model.JobEvent, len((*source).Events))
+			for j := 0; j < len((*source).Events); j++ {
+				modelNamedJob.Events[j] = pReplogv1JobEventToModelJobEvent((*source).Events[j])
+			}
+		}
+		modelNamedJob.ChangeTick = (*source).ChangeTick
+		modelNamedJob.ChangeIndex = (*source).ChangeIndex
+		pModelNamedJob = &modelNamedJob
+	}
+	return pModelNamedJob
+}
+
+func NamedJobToProto(source *model.NamedJob) *v1.NamedJob {
+	var pReplogv1NamedJob *v1.NamedJob
+	if source != nil {
+		var replogv1NamedJob v1.NamedJob
+		replogv1NamedJob.Key = JobKeyToProto((*source).Key)
+		replogv1NamedJob.Queue = (*source).Queue
+		replogv1NamedJob.Notify = (*source).Notify
+		replogv1NamedJob.Schedule = pModelScheduleToPReplogv1Schedule((*source).Schedule)
+		if (*source).Runs != nil {
+			replogv1NamedJob.Runs = make([]*v1.Run, len((*source).Runs))
+			for i := 0; i < len((*source).Runs); i++ {
+				replogv1NamedJob.Runs[i] = RunToProto((*source).Runs[i])
+			}
+		}
+		replogv1NamedJob.LastSuccessWall = (*source).LastSuccessWall
+		replogv1NamedJob.LastFailureWall = (*source).LastFailureWall
+		replogv1NamedJob.Trouble = string((*source).Trouble)
+		if (*source).Events != nil {
+			replogv1NamedJob.Events = make([]*v1.JobEvent, len((*source).Events))
+			for j := 0; j < len((*source).Events); j++ {
+				replogv1NamedJob.Events[j] = modelJobEventToPReplogv1JobEvent((*source).Events[j])
+			}
+		}
+		replogv1NamedJob.ChangeTick = (*source).ChangeTick
+		replogv1NamedJob.ChangeIndex = (*source).ChangeIndex
+		pReplogv1NamedJob = &replogv1NamedJob
+	}
+	return pReplogv1NamedJob
 }
 
 func OfferFromProto(source *v1.Offer) model.Offer {
@@ -746,6 +854,34 @@ func ReportsToProto(source []model.ExecutorReport) []*v1.ExecutorReport {
 		}
 	}
 	return pReplogv1ExecutorReportList
+}
+
+func RunFromProto(source *v1.Run) model.Run {
+	var modelRun model.Run
+	if source != nil {
+		modelRun.ID = model.AppID((*source).Id)
+		modelRun.State = model.RunState((*source).State)
+		modelRun.Reason = (*source).Reason
+		modelRun.Due = pReplogv1SpanToModelSpan((*source).Due)
+		modelRun.DueCount = decodeInt64((*source).DueCount)
+		modelRun.SubmittedWall = (*source).SubmittedWall
+		modelRun.StartedWall = (*source).StartedWall
+		modelRun.EndedWall = (*source).EndedWall
+	}
+	return modelRun
+}
+
+func RunToProto(source model.Run) *v1.Run {
+	var replogv1Run v1.Run
+	replogv1Run.Id = modelAppIDToString(source.ID)
+	replogv1Run.State = string(source.State)
+	replogv1Run.Reason = source.Reason
+	replogv1Run.Due = modelSpanToPReplogv1Span(source.Due)
+	replogv1Run.DueCount = encodeInt64(source.DueCount)
+	replogv1Run.SubmittedWall = source.SubmittedWall
+	replogv1Run.StartedWall = source.StartedWall
+	replogv1Run.EndedWall = source.EndedWall
+	return &replogv1Run
 }
 
 func SettingsFromProto(source *v1.Settings) model.Settings {
@@ -1145,7 +1281,7 @@ func modelExecutorIDToInt32(source model.ExecutorID) int32 {
 
 func modelExecutorRefToPReplogv1ExecutorName(source model.ExecutorRef) *v1.ExecutorName {
 	var replogv1ExecutorName v1.ExecutorName
-	replogv1ExecutorName.App = string(source.App)
+	replogv1ExecutorName.App = modelAppIDToString(source.App)
 	replogv1ExecutorName.Executor = modelExecutorIDToInt32(source.Executor)
 	return &replogv1ExecutorName
 }
@@ -1218,6 +1354,18 @@ func modelHoldToPReplogv1Hold(source model.Hold) *v1.Hold {
 	return &replogv1Hold
 }
 
+func modelJobEventToPReplogv1JobEvent(source model.JobEvent) *v1.JobEvent {
+	var replogv1JobEvent v1.JobEvent
+	replogv1JobEvent.Number = source.Number
+	replogv1JobEvent.Kind = string(source.Kind)
+	replogv1JobEvent.Webhook = source.Webhook
+	replogv1JobEvent.Run = modelAppIDToString(source.Run)
+	replogv1JobEvent.Reason = source.Reason
+	replogv1JobEvent.Wall = source.Wall
+	replogv1JobEvent.Dropped = encodeInt64(source.Dropped)
+	return &replogv1JobEvent
+}
+
 func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
 	var replogv1JobIndex v1.JobIndex
 	replogv1JobIndex.Index = encodeInt32(source.Index)
@@ -1257,6 +1405,9 @@ func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.Proces
 	replogv1ProcessSpec.MaxFailures = encodeInt32(source.MaxFailures)
 	replogv1ProcessSpec.Python = pModelPythonToPReplogv1Python(source.Python)
 	replogv1ProcessSpec.Secrets = encodeLabels(source.Secrets)
+	replogv1ProcessSpec.Replace = source.Replace
+	replogv1ProcessSpec.Notify = source.Notify
+	replogv1ProcessSpec.ScheduledTime = source.ScheduledTime
 	return &replogv1ProcessSpec
 }
 
@@ -1271,6 +1422,13 @@ func modelQueueToPReplogv1Queue(source model.Queue) *v1.Queue {
 	replogv1Queue.Protected = source.Protected
 	replogv1Queue.Groups = source.Groups
 	return &replogv1Queue
+}
+
+func modelSpanToPReplogv1Span(source model.Span) *v1.Span {
+	var replogv1Span v1.Span
+	replogv1Span.FirstWall = source.FirstWall
+	replogv1Span.LastWall = source.LastWall
+	return &replogv1Span
 }
 
 func modelSuspectToPReplogv1Suspect(source model.Suspect) *v1.Suspect {
@@ -1399,6 +1557,29 @@ func pModelPythonToPReplogv1Python(source *model.Python) *v1.Python {
 		pReplogv1Python = &replogv1Python
 	}
 	return pReplogv1Python
+}
+
+func pModelScheduleToPReplogv1Schedule(source *model.Schedule) *v1.Schedule {
+	var pReplogv1Schedule *v1.Schedule
+	if source != nil {
+		var replogv1Schedule v1.Schedule
+		replogv1Schedule.Cron = (*source).Cron
+		replogv1Schedule.TimeZone = (*source).TimeZone
+		replogv1Schedule.Paused = (*source).Paused
+		replogv1Schedule.Kind = string((*source).Kind)
+		replogv1Schedule.Submission = encodeStoredSubmission((*source).Submission)
+		replogv1Schedule.SubmitIndex = (*source).SubmitIndex
+		replogv1Schedule.SubmittedWall = (*source).SubmittedWall
+		replogv1Schedule.NextDueWall = (*source).NextDueWall
+		if (*source).Handled != nil {
+			replogv1Schedule.Handled = make([]*v1.Span, len((*source).Handled))
+			for i := 0; i < len((*source).Handled); i++ {
+				replogv1Schedule.Handled[i] = modelSpanToPReplogv1Span((*source).Handled[i])
+			}
+		}
+		pReplogv1Schedule = &replogv1Schedule
+	}
+	return pReplogv1Schedule
 }
 
 func pModelSparkSpecToPReplogv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec {
@@ -1586,6 +1767,20 @@ func pReplogv1HoldToModelHold(source *v1.Hold) model.Hold {
 	return modelHold
 }
 
+func pReplogv1JobEventToModelJobEvent(source *v1.JobEvent) model.JobEvent {
+	var modelJobEvent model.JobEvent
+	if source != nil {
+		modelJobEvent.Number = (*source).Number
+		modelJobEvent.Kind = model.EventKind((*source).Kind)
+		modelJobEvent.Webhook = (*source).Webhook
+		modelJobEvent.Run = model.AppID((*source).Run)
+		modelJobEvent.Reason = (*source).Reason
+		modelJobEvent.Wall = (*source).Wall
+		modelJobEvent.Dropped = decodeInt64((*source).Dropped)
+	}
+	return modelJobEvent
+}
+
 func pReplogv1JobIndexToModelJobIndex(source *v1.JobIndex) model.JobIndex {
 	var modelJobIndex model.JobIndex
 	if source != nil {
@@ -1688,6 +1883,9 @@ func pReplogv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proces
 		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
 		modelProcessSpec.EnforceMemory = (*source).EnforceMemory
 		modelProcessSpec.MaxFailures = decodeInt32((*source).MaxFailures)
+		modelProcessSpec.Replace = (*source).Replace
+		modelProcessSpec.Notify = (*source).Notify
+		modelProcessSpec.ScheduledTime = (*source).ScheduledTime
 	}
 	return modelProcessSpec
 }
@@ -1717,6 +1915,38 @@ func pReplogv1QueueToModelQueue(source *v1.Queue) model.Queue {
 		modelQueue.Protected = (*source).Protected
 	}
 	return modelQueue
+}
+
+func pReplogv1ScheduleToPModelSchedule(source *v1.Schedule) *model.Schedule {
+	var pModelSchedule *model.Schedule
+	if source != nil {
+		var modelSchedule model.Schedule
+		modelSchedule.Cron = (*source).Cron
+		modelSchedule.TimeZone = (*source).TimeZone
+		modelSchedule.Paused = (*source).Paused
+		modelSchedule.Kind = model.Kind((*source).Kind)
+		modelSchedule.Submission = decodeStoredSubmission((*source).Submission)
+		modelSchedule.SubmitIndex = (*source).SubmitIndex
+		modelSchedule.SubmittedWall = (*source).SubmittedWall
+		modelSchedule.NextDueWall = (*source).NextDueWall
+		if (*source).Handled != nil {
+			modelSchedule.Handled = make([]model.Span, len((*source).Handled))
+			for i := 0; i < len((*source).Handled); i++ {
+				modelSchedule.Handled[i] = pReplogv1SpanToModelSpan((*source).Handled[i])
+			}
+		}
+		pModelSchedule = &modelSchedule
+	}
+	return pModelSchedule
+}
+
+func pReplogv1SpanToModelSpan(source *v1.Span) model.Span {
+	var modelSpan model.Span
+	if source != nil {
+		modelSpan.FirstWall = (*source).FirstWall
+		modelSpan.LastWall = (*source).LastWall
+	}
+	return modelSpan
 }
 
 func pReplogv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec {

@@ -109,6 +109,13 @@ type Converter interface {
 	RemovalToProto(*model.Removal) *replogv1.Removal
 	RemovalFromProto(*replogv1.Removal) *model.Removal
 
+	NamedJobToProto(*model.NamedJob) *replogv1.NamedJob
+	NamedJobFromProto(*replogv1.NamedJob) *model.NamedJob
+	JobKeyToProto(model.JobKey) *replogv1.JobKey
+	JobKeyFromProto(*replogv1.JobKey) model.JobKey
+	RunToProto(model.Run) *replogv1.Run
+	RunFromProto(*replogv1.Run) model.Run
+
 	StoredSecretToProto(*model.StoredSecret) *replogv1.StoredSecret
 	StoredSecretFromProto(*replogv1.StoredSecret) *model.StoredSecret
 }

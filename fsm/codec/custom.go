@@ -27,6 +27,9 @@ func decodeInt64(n int64) int     { return int(n) }
 func encodeBytes(s string) []byte { return []byte(s) }
 func decodeBytes(b []byte) string { return string(b) }
 
+func encodeStoredSubmission(s model.EncodedSubmission) []byte { return s }
+func decodeStoredSubmission(b []byte) model.EncodedSubmission { return b }
+
 func encodeTokenHash(h model.TokenHash) []byte { return h[:] }
 
 // decodeTokenHash pads or truncates b. Callers must check the length.

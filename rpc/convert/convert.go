@@ -129,6 +129,23 @@ type Converters interface {
 	// goverter:map Executor ID
 	ExecutorViewFromProto(*pb.ExecutorView) api.ExecutorView
 
+	// Schedules, Submissions and Webhooks services.
+
+	SetScheduleResponseToProto(api.SetScheduleResponse) *pb.SetScheduleResponse
+	SetScheduleResponseFromProto(*pb.SetScheduleResponse) api.SetScheduleResponse
+	ScheduleRefToProto(api.ScheduleRef) *pb.ScheduleRef
+	ScheduleRefFromProto(*pb.ScheduleRef) api.ScheduleRef
+	SchedulesViewToProto(api.SchedulesView) *pb.SchedulesView
+	SchedulesViewFromProto(*pb.SchedulesView) api.SchedulesView
+	ScheduleViewToProto(api.ScheduleView) *pb.ScheduleView
+	ScheduleViewFromProto(*pb.ScheduleView) api.ScheduleView
+	RunResponseToProto(api.RunResponse) *pb.RunResponse
+	RunResponseFromProto(*pb.RunResponse) api.RunResponse
+	SubmissionRequestToProto(api.SubmissionRequest) *pb.SubmissionRequest
+	SubmissionRequestFromProto(*pb.SubmissionRequest) api.SubmissionRequest
+	WebhooksViewToProto(api.WebhooksView) *pb.WebhooksView
+	WebhooksViewFromProto(*pb.WebhooksView) api.WebhooksView
+
 	// Drivers service.
 
 	DriverSpecToProto(model.DriverSpec) *pb.DriverSpec

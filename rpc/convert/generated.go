@@ -157,6 +157,16 @@ func AppViewFromProto(source *v1.AppView) api.AppView {
 		apiAppView.ClusterDriver = pClusterv1DriverViewToPApiDriverView((*source).ClusterDriver)
 		apiAppView.AppName = (*source).AppName
 		apiAppView.Crashing = (*source).Crashing
+		if (*source).Replaces != nil {
+			apiAppView.Replaces = make([]model.AppID, len((*source).Replaces))
+			for j := 0; j < len((*source).Replaces); j++ {
+				apiAppView.Replaces[j] = model.AppID((*source).Replaces[j])
+			}
+		}
+		apiAppView.Replacing = (*source).Replacing
+		apiAppView.Stopping = decodeInt((*source).Stopping)
+		apiAppView.Rerunnable = (*source).Rerunnable
+		apiAppView.Scheduled = (*source).Scheduled
 	}
 	return apiAppView
 }
@@ -164,7 +174,7 @@ func AppViewFromProto(source *v1.AppView) api.AppView {
 func AppViewToProto(source api.AppView) *v1.AppView {
 	var clusterv1AppView v1.AppView
 	clusterv1AppView.Version = encodeInt(source.Version)
-	clusterv1AppView.Id = string(source.ID)
+	clusterv1AppView.Id = modelAppIDToString(source.ID)
 	clusterv1AppView.Name = source.Name
 	clusterv1AppView.User = source.User
 	clusterv1AppView.Kind = string(source.Kind)
@@ -212,6 +222,16 @@ func AppViewToProto(source api.AppView) *v1.AppView {
 	clusterv1AppView.ClusterDriver = pApiDriverViewToPClusterv1DriverView(source.ClusterDriver)
 	clusterv1AppView.AppName = source.AppName
 	clusterv1AppView.Crashing = source.Crashing
+	if source.Replaces != nil {
+		clusterv1AppView.Replaces = make([]string, len(source.Replaces))
+		for j := 0; j < len(source.Replaces); j++ {
+			clusterv1AppView.Replaces[j] = modelAppIDToString(source.Replaces[j])
+		}
+	}
+	clusterv1AppView.Replacing = source.Replacing
+	clusterv1AppView.Stopping = encodeInt(source.Stopping)
+	clusterv1AppView.Rerunnable = source.Rerunnable
+	clusterv1AppView.Scheduled = source.Scheduled
 	return &clusterv1AppView
 }
 
@@ -343,7 +363,7 @@ func AuditRequestToProto(source api.AuditRequest) *v1.AuditRequest {
 	var clusterv1AuditRequest v1.AuditRequest
 	clusterv1AuditRequest.SinceUnixMs = source.SinceMs
 	clusterv1AuditRequest.Principal = source.Principal
-	clusterv1AuditRequest.App = string(source.App)
+	clusterv1AuditRequest.App = modelAppIDToString(source.App)
 	clusterv1AuditRequest.After = source.After
 	clusterv1AuditRequest.Limit = encodeInt(source.Limit)
 	return &clusterv1AuditRequest
@@ -717,7 +737,7 @@ func DriverHelloFromProto(source *v1.DriverHello) wire.DriverHello {
 
 func DriverHelloToProto(source wire.DriverHello) *v1.DriverHello {
 	var clusterv1DriverHello v1.DriverHello
-	clusterv1DriverHello.App = string(source.App)
+	clusterv1DriverHello.App = modelAppIDToString(source.App)
 	clusterv1DriverHello.Token = encodeSecret(source.Token)
 	clusterv1DriverHello.Addr = source.Addr
 	return &clusterv1DriverHello
@@ -872,7 +892,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	if source.Apps != nil {
 		clusterv1DriverView.Apps = make([]string, len(source.Apps))
 		for j := 0; j < len(source.Apps); j++ {
-			clusterv1DriverView.Apps[j] = string(source.Apps[j])
+			clusterv1DriverView.Apps[j] = modelAppIDToString(source.Apps[j])
 		}
 	}
 	clusterv1DriverView.ChangeIndex = source.ChangeIndex
@@ -1114,7 +1134,7 @@ func ExecutorRefFromProto(source *v1.ExecutorRef) model.ExecutorRef {
 
 func ExecutorRefToProto(source model.ExecutorRef) *v1.ExecutorRef {
 	var clusterv1ExecutorRef v1.ExecutorRef
-	clusterv1ExecutorRef.App = string(source.App)
+	clusterv1ExecutorRef.App = modelAppIDToString(source.App)
 	clusterv1ExecutorRef.Executor = encodeExecutorID(source.Executor)
 	return &clusterv1ExecutorRef
 }
@@ -1182,7 +1202,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 
 func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	var clusterv1ExecutorView v1.ExecutorView
-	clusterv1ExecutorView.App = string(source.App)
+	clusterv1ExecutorView.App = modelAppIDToString(source.App)
 	clusterv1ExecutorView.Executor = encodeExecutorID(source.ID)
 	clusterv1ExecutorView.Profile = encodeInt(source.Profile)
 	clusterv1ExecutorView.Worker = string(source.Worker)
@@ -1250,7 +1270,7 @@ func FinishAppRequestFromProto(source *v1.FinishAppRequest) api.FinishAppRequest
 
 func FinishAppRequestToProto(source api.FinishAppRequest) *v1.FinishAppRequest {
 	var clusterv1FinishAppRequest v1.FinishAppRequest
-	clusterv1FinishAppRequest.App = string(source.App)
+	clusterv1FinishAppRequest.App = modelAppIDToString(source.App)
 	clusterv1FinishAppRequest.Token = encodeSecret(source.Token)
 	clusterv1FinishAppRequest.State = string(source.State)
 	clusterv1FinishAppRequest.Reason = source.Reason
@@ -1384,7 +1404,7 @@ func HistoryRequestToProto(source api.HistoryRequest) *v1.HistoryRequest {
 	clusterv1HistoryRequest.Queue = source.Queue
 	clusterv1HistoryRequest.State = source.State
 	clusterv1HistoryRequest.SinceMs = source.SinceMs
-	clusterv1HistoryRequest.Before = string(source.Before)
+	clusterv1HistoryRequest.Before = modelAppIDToString(source.Before)
 	clusterv1HistoryRequest.Limit = encodeInt(source.Limit)
 	clusterv1HistoryRequest.Merge = source.Merge
 	return &clusterv1HistoryRequest
@@ -1436,7 +1456,7 @@ func KillExecutorsRequestFromProto(source *v1.KillExecutorsRequest) api.KillExec
 
 func KillExecutorsRequestToProto(source api.KillExecutorsRequest) *v1.KillExecutorsRequest {
 	var clusterv1KillExecutorsRequest v1.KillExecutorsRequest
-	clusterv1KillExecutorsRequest.App = string(source.App)
+	clusterv1KillExecutorsRequest.App = modelAppIDToString(source.App)
 	clusterv1KillExecutorsRequest.Executors = ExecutorIDsToProto(source.Executors)
 	clusterv1KillExecutorsRequest.Reason = source.Reason
 	return &clusterv1KillExecutorsRequest
@@ -1712,6 +1732,9 @@ func ProcessViewFromProto(source *v1.ProcessView) api.ProcessView {
 		apiProcessView.MaxRuntimeMs = (*source).MaxRuntimeMs
 		apiProcessView.KillGraceMs = (*source).KillGraceMs
 		apiProcessView.MaxFailures = decodeInt((*source).MaxFailures)
+		apiProcessView.Replace = (*source).Replace
+		apiProcessView.Notify = (*source).Notify
+		apiProcessView.ScheduledTime = (*source).ScheduledTime
 	}
 	return apiProcessView
 }
@@ -1897,7 +1920,7 @@ func RegisterAppResponseFromProto(source *v1.RegisterAppResponse) api.RegisterAp
 
 func RegisterAppResponseToProto(source api.RegisterAppResponse) *v1.RegisterAppResponse {
 	var clusterv1RegisterAppResponse v1.RegisterAppResponse
-	clusterv1RegisterAppResponse.App = string(source.App)
+	clusterv1RegisterAppResponse.App = modelAppIDToString(source.App)
 	clusterv1RegisterAppResponse.Token = encodeSecret(source.Token)
 	clusterv1RegisterAppResponse.Index = source.Index
 	clusterv1RegisterAppResponse.LeaderAddr = source.LeaderAddr
@@ -1934,6 +1957,116 @@ func ReregisterToProto(source wire.Reregister) *v1.Reregister {
 	return &clusterv1Reregister
 }
 
+func RunResponseFromProto(source *v1.RunResponse) api.RunResponse {
+	var apiRunResponse api.RunResponse
+	if source != nil {
+		apiRunResponse.ID = model.AppID((*source).Id)
+		apiRunResponse.Index = (*source).Index
+	}
+	return apiRunResponse
+}
+
+func RunResponseToProto(source api.RunResponse) *v1.RunResponse {
+	var clusterv1RunResponse v1.RunResponse
+	clusterv1RunResponse.Id = modelAppIDToString(source.ID)
+	clusterv1RunResponse.Index = source.Index
+	return &clusterv1RunResponse
+}
+
+func ScheduleRefFromProto(source *v1.ScheduleRef) api.ScheduleRef {
+	var apiScheduleRef api.ScheduleRef
+	if source != nil {
+		apiScheduleRef.User = (*source).User
+		apiScheduleRef.Name = (*source).Name
+	}
+	return apiScheduleRef
+}
+
+func ScheduleRefToProto(source api.ScheduleRef) *v1.ScheduleRef {
+	var clusterv1ScheduleRef v1.ScheduleRef
+	clusterv1ScheduleRef.User = source.User
+	clusterv1ScheduleRef.Name = source.Name
+	return &clusterv1ScheduleRef
+}
+
+func ScheduleViewFromProto(source *v1.ScheduleView) api.ScheduleView {
+	var apiScheduleView api.ScheduleView
+	if source != nil {
+		apiScheduleView.Version = decodeInt((*source).Version)
+		apiScheduleView.Name = (*source).Name
+		apiScheduleView.User = (*source).User
+		apiScheduleView.Queue = (*source).Queue
+		apiScheduleView.Kind = model.Kind((*source).Kind)
+		apiScheduleView.Cron = (*source).Cron
+		apiScheduleView.TimeZone = (*source).TimeZone
+		apiScheduleView.Paused = (*source).Paused
+		apiScheduleView.Notify = (*source).Notify
+		apiScheduleView.Next = (*source).Next
+		apiScheduleView.SubmittedAt = (*source).SubmittedAt
+		apiScheduleView.LastSuccessAt = (*source).LastSuccessAt
+		apiScheduleView.Problems = (*source).Problems
+		if (*source).Runs != nil {
+			apiScheduleView.Runs = make([]api.RunView, len((*source).Runs))
+			for i := 0; i < len((*source).Runs); i++ {
+				apiScheduleView.Runs[i] = pClusterv1RunViewToApiRunView((*source).Runs[i])
+			}
+		}
+	}
+	return apiScheduleView
+}
+
+func ScheduleViewToProto(source api.ScheduleView) *v1.ScheduleView {
+	var clusterv1ScheduleView v1.ScheduleView
+	clusterv1ScheduleView.Version = encodeInt(source.Version)
+	clusterv1ScheduleView.Name = source.Name
+	clusterv1ScheduleView.User = source.User
+	clusterv1ScheduleView.Queue = source.Queue
+	clusterv1ScheduleView.Kind = string(source.Kind)
+	clusterv1ScheduleView.Cron = source.Cron
+	clusterv1ScheduleView.TimeZone = source.TimeZone
+	clusterv1ScheduleView.Paused = source.Paused
+	clusterv1ScheduleView.Notify = source.Notify
+	clusterv1ScheduleView.Next = source.Next
+	clusterv1ScheduleView.SubmittedAt = source.SubmittedAt
+	clusterv1ScheduleView.LastSuccessAt = source.LastSuccessAt
+	clusterv1ScheduleView.Problems = source.Problems
+	if source.Runs != nil {
+		clusterv1ScheduleView.Runs = make([]*v1.RunView, len(source.Runs))
+		for i := 0; i < len(source.Runs); i++ {
+			clusterv1ScheduleView.Runs[i] = apiRunViewToPClusterv1RunView(source.Runs[i])
+		}
+	}
+	return &clusterv1ScheduleView
+}
+
+func SchedulesViewFromProto(source *v1.SchedulesView) api.SchedulesView {
+	var apiSchedulesView api.SchedulesView
+	if source != nil {
+		apiSchedulesView.Version = decodeInt((*source).Version)
+		apiSchedulesView.Staleness = StalenessFromProto((*source).Staleness)
+		if (*source).Schedules != nil {
+			apiSchedulesView.Schedules = make([]api.ScheduleView, len((*source).Schedules))
+			for i := 0; i < len((*source).Schedules); i++ {
+				apiSchedulesView.Schedules[i] = ScheduleViewFromProto((*source).Schedules[i])
+			}
+		}
+	}
+	return apiSchedulesView
+}
+
+func SchedulesViewToProto(source api.SchedulesView) *v1.SchedulesView {
+	var clusterv1SchedulesView v1.SchedulesView
+	clusterv1SchedulesView.Version = encodeInt(source.Version)
+	clusterv1SchedulesView.Staleness = StalenessToProto(source.Staleness)
+	if source.Schedules != nil {
+		clusterv1SchedulesView.Schedules = make([]*v1.ScheduleView, len(source.Schedules))
+		for i := 0; i < len(source.Schedules); i++ {
+			clusterv1SchedulesView.Schedules[i] = ScheduleViewToProto(source.Schedules[i])
+		}
+	}
+	return &clusterv1SchedulesView
+}
+
 func SecretViewFromProto(source *v1.SecretView) api.SecretView {
 	var apiSecretView api.SecretView
 	if source != nil {
@@ -1952,6 +2085,24 @@ func SecretViewToProto(source api.SecretView) *v1.SecretView {
 	clusterv1SecretView.KeyId = source.KeyID
 	clusterv1SecretView.UpdatedAt = source.UpdatedAt
 	return &clusterv1SecretView
+}
+
+func SetScheduleResponseFromProto(source *v1.SetScheduleResponse) api.SetScheduleResponse {
+	var apiSetScheduleResponse api.SetScheduleResponse
+	if source != nil {
+		apiSetScheduleResponse.Schedule = ScheduleViewFromProto((*source).Schedule)
+		apiSetScheduleResponse.Updated = (*source).Updated
+		apiSetScheduleResponse.Index = (*source).Index
+	}
+	return apiSetScheduleResponse
+}
+
+func SetScheduleResponseToProto(source api.SetScheduleResponse) *v1.SetScheduleResponse {
+	var clusterv1SetScheduleResponse v1.SetScheduleResponse
+	clusterv1SetScheduleResponse.Schedule = ScheduleViewToProto(source.Schedule)
+	clusterv1SetScheduleResponse.Updated = source.Updated
+	clusterv1SetScheduleResponse.Index = source.Index
+	return &clusterv1SetScheduleResponse
 }
 
 func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequest {
@@ -1985,7 +2136,7 @@ func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequ
 
 func SetTargetsRequestToProto(source api.SetTargetsRequest) *v1.SetTargetsRequest {
 	var clusterv1SetTargetsRequest v1.SetTargetsRequest
-	clusterv1SetTargetsRequest.App = string(source.App)
+	clusterv1SetTargetsRequest.App = modelAppIDToString(source.App)
 	clusterv1SetTargetsRequest.Token = encodeSecret(source.Token)
 	if source.Totals != nil {
 		clusterv1SetTargetsRequest.Totals = make(map[int64]int64, len(source.Totals))
@@ -2142,6 +2293,22 @@ func StartConnectServerRequestToProto(source api.StartConnectServerRequest) *v1.
 	clusterv1StartConnectServerRequest.ResetProperties = source.ResetProperties
 	clusterv1StartConnectServerRequest.Properties = source.Properties
 	return &clusterv1StartConnectServerRequest
+}
+
+func SubmissionRequestFromProto(source *v1.SubmissionRequest) api.SubmissionRequest {
+	var apiSubmissionRequest api.SubmissionRequest
+	if source != nil {
+		apiSubmissionRequest.Job = (*source).Job
+		apiSubmissionRequest.Schedule = ScheduleRefFromProto((*source).Schedule)
+	}
+	return apiSubmissionRequest
+}
+
+func SubmissionRequestToProto(source api.SubmissionRequest) *v1.SubmissionRequest {
+	var clusterv1SubmissionRequest v1.SubmissionRequest
+	clusterv1SubmissionRequest.Job = source.Job
+	clusterv1SubmissionRequest.Schedule = ScheduleRefToProto(source.Schedule)
+	return &clusterv1SubmissionRequest
 }
 
 func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) api.SubmitDriverResponse {
@@ -2301,7 +2468,7 @@ func WaitAppRequestFromProto(source *v1.WaitAppRequest) api.WaitAppRequest {
 
 func WaitAppRequestToProto(source api.WaitAppRequest) *v1.WaitAppRequest {
 	var clusterv1WaitAppRequest v1.WaitAppRequest
-	clusterv1WaitAppRequest.App = string(source.App)
+	clusterv1WaitAppRequest.App = modelAppIDToString(source.App)
 	clusterv1WaitAppRequest.After = source.After
 	return &clusterv1WaitAppRequest
 }
@@ -2346,6 +2513,32 @@ func WaitingViewToProto(source api.WaitingView) *v1.WaitingResponse {
 	}
 	clusterv1WaitingResponse.Version = encodeInt(source.Version)
 	return &clusterv1WaitingResponse
+}
+
+func WebhooksViewFromProto(source *v1.WebhooksView) api.WebhooksView {
+	var apiWebhooksView api.WebhooksView
+	if source != nil {
+		apiWebhooksView.Version = decodeInt((*source).Version)
+		if (*source).Webhooks != nil {
+			apiWebhooksView.Webhooks = make([]api.WebhookView, len((*source).Webhooks))
+			for i := 0; i < len((*source).Webhooks); i++ {
+				apiWebhooksView.Webhooks[i] = pClusterv1WebhookViewToApiWebhookView((*source).Webhooks[i])
+			}
+		}
+	}
+	return apiWebhooksView
+}
+
+func WebhooksViewToProto(source api.WebhooksView) *v1.WebhooksView {
+	var clusterv1WebhooksView v1.WebhooksView
+	clusterv1WebhooksView.Version = encodeInt(source.Version)
+	if source.Webhooks != nil {
+		clusterv1WebhooksView.Webhooks = make([]*v1.WebhookView, len(source.Webhooks))
+		for i := 0; i < len(source.Webhooks); i++ {
+			clusterv1WebhooksView.Webhooks[i] = apiWebhookViewToPClusterv1WebhookView(source.Webhooks[i])
+		}
+	}
+	return &clusterv1WebhooksView
 }
 
 func WhyFromProto(source *v1.WhyView) api.Why {
@@ -2518,7 +2711,7 @@ func WorkerHelloToProto(source wire.WorkerHello) *v1.WorkerHello {
 	if source.Apps != nil {
 		clusterv1WorkerHello.Apps = make([]string, len(source.Apps))
 		for j := 0; j < len(source.Apps); j++ {
-			clusterv1WorkerHello.Apps[j] = string(source.Apps[j])
+			clusterv1WorkerHello.Apps[j] = modelAppIDToString(source.Apps[j])
 		}
 	}
 	clusterv1WorkerHello.NewJournal = source.NewJournal
@@ -2878,7 +3071,7 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 	if source.Apps != nil {
 		clusterv1HistoryRecordView.Apps = make([]string, len(source.Apps))
 		for i := 0; i < len(source.Apps); i++ {
-			clusterv1HistoryRecordView.Apps[i] = string(source.Apps[i])
+			clusterv1HistoryRecordView.Apps[i] = modelAppIDToString(source.Apps[i])
 		}
 	}
 	clusterv1HistoryRecordView.Driver = string(source.Driver)
@@ -2917,7 +3110,25 @@ func apiProcessViewToPClusterv1ProcessView(source api.ProcessView) *v1.ProcessVi
 	clusterv1ProcessView.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1ProcessView.KillGraceMs = source.KillGraceMs
 	clusterv1ProcessView.MaxFailures = encodeInt(source.MaxFailures)
+	clusterv1ProcessView.Replace = source.Replace
+	clusterv1ProcessView.Notify = source.Notify
+	clusterv1ProcessView.ScheduledTime = source.ScheduledTime
 	return &clusterv1ProcessView
+}
+
+func apiRunViewToPClusterv1RunView(source api.RunView) *v1.RunView {
+	var clusterv1RunView v1.RunView
+	clusterv1RunView.Id = modelAppIDToString(source.ID)
+	clusterv1RunView.State = string(source.State)
+	clusterv1RunView.Reason = source.Reason
+	clusterv1RunView.DueAt = source.DueAt
+	clusterv1RunView.LastDueAt = source.LastDueAt
+	clusterv1RunView.DueCount = encodeInt(source.DueCount)
+	clusterv1RunView.SubmittedAt = source.SubmittedAt
+	clusterv1RunView.StartedAt = source.StartedAt
+	clusterv1RunView.EndedAt = source.EndedAt
+	clusterv1RunView.ElapsedMs = source.ElapsedMs
+	return &clusterv1RunView
 }
 
 func apiUsageHoursToPClusterv1UsageHours(source api.UsageHours) *v1.UsageHours {
@@ -2958,6 +3169,16 @@ func apiUserViewToPClusterv1UserView(source api.UserView) *v1.UserView {
 	return &clusterv1UserView
 }
 
+func apiWebhookViewToPClusterv1WebhookView(source api.WebhookView) *v1.WebhookView {
+	var clusterv1WebhookView v1.WebhookView
+	clusterv1WebhookView.Name = source.Name
+	clusterv1WebhookView.UpdatedAt = source.UpdatedAt
+	clusterv1WebhookView.Pending = encodeInt(source.Pending)
+	clusterv1WebhookView.Host = source.Host
+	clusterv1WebhookView.LastError = source.LastError
+	return &clusterv1WebhookView
+}
+
 func apiWhyHolderToPClusterv1WhyHolder(source api.WhyHolder) *v1.WhyHolder {
 	var clusterv1WhyHolder v1.WhyHolder
 	clusterv1WhyHolder.Id = source.ID
@@ -2977,6 +3198,10 @@ func mapStringPClusterv1AddressesToModelResources(source map[string]*v1.Addresse
 		}
 	}
 	return modelResources
+}
+
+func modelAppIDToString(source model.AppID) string {
+	return string(source)
 }
 
 func modelArtifactToPClusterv1Artifact(source model.Artifact) *v1.Artifact {
@@ -3115,6 +3340,9 @@ func modelProcessSpecToPClusterv1ProcessSpec(source model.ProcessSpec) *v1.Proce
 	clusterv1ProcessSpec.MaxFailures = encodeInt(source.MaxFailures)
 	clusterv1ProcessSpec.Python = pModelPythonToPClusterv1Python(source.Python)
 	clusterv1ProcessSpec.Secrets = source.Secrets
+	clusterv1ProcessSpec.Replace = source.Replace
+	clusterv1ProcessSpec.Notify = source.Notify
+	clusterv1ProcessSpec.ScheduledTime = source.ScheduledTime
 	return &clusterv1ProcessSpec
 }
 
@@ -3248,7 +3476,7 @@ func pApiUsageJobToPClusterv1UsageJob(source *api.UsageJob) *v1.UsageJob {
 	var pClusterv1UsageJob *v1.UsageJob
 	if source != nil {
 		var clusterv1UsageJob v1.UsageJob
-		clusterv1UsageJob.Id = string((*source).ID)
+		clusterv1UsageJob.Id = modelAppIDToString((*source).ID)
 		clusterv1UsageJob.Name = (*source).Name
 		clusterv1UsageJob.State = (*source).State
 		clusterv1UsageJob.WasteCoreHours = (*source).WasteCoreHours
@@ -3756,6 +3984,9 @@ func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proce
 		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
 		modelProcessSpec.EnforceMemory = (*source).EnforceMemory
 		modelProcessSpec.MaxFailures = decodeInt((*source).MaxFailures)
+		modelProcessSpec.Replace = (*source).Replace
+		modelProcessSpec.Notify = (*source).Notify
+		modelProcessSpec.ScheduledTime = (*source).ScheduledTime
 	}
 	return modelProcessSpec
 }
@@ -3812,6 +4043,23 @@ func pClusterv1QueueToModelQueue(source *v1.Queue) model.Queue {
 		modelQueue.Protected = (*source).Protected
 	}
 	return modelQueue
+}
+
+func pClusterv1RunViewToApiRunView(source *v1.RunView) api.RunView {
+	var apiRunView api.RunView
+	if source != nil {
+		apiRunView.ID = model.AppID((*source).Id)
+		apiRunView.State = model.RunState((*source).State)
+		apiRunView.Reason = (*source).Reason
+		apiRunView.DueAt = (*source).DueAt
+		apiRunView.LastDueAt = (*source).LastDueAt
+		apiRunView.DueCount = decodeInt((*source).DueCount)
+		apiRunView.SubmittedAt = (*source).SubmittedAt
+		apiRunView.StartedAt = (*source).StartedAt
+		apiRunView.EndedAt = (*source).EndedAt
+		apiRunView.ElapsedMs = (*source).ElapsedMs
+	}
+	return apiRunView
 }
 
 func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec {
@@ -3932,6 +4180,18 @@ func pClusterv1UserViewToApiUserView(source *v1.UserView) api.UserView {
 	return apiUserView
 }
 
+func pClusterv1WebhookViewToApiWebhookView(source *v1.WebhookView) api.WebhookView {
+	var apiWebhookView api.WebhookView
+	if source != nil {
+		apiWebhookView.Name = (*source).Name
+		apiWebhookView.UpdatedAt = (*source).UpdatedAt
+		apiWebhookView.Pending = decodeInt((*source).Pending)
+		apiWebhookView.Host = (*source).Host
+		apiWebhookView.LastError = (*source).LastError
+	}
+	return apiWebhookView
+}
+
 func pClusterv1WhyHolderToApiWhyHolder(source *v1.WhyHolder) api.WhyHolder {
 	var apiWhyHolder api.WhyHolder
 	if source != nil {
@@ -3984,7 +4244,7 @@ func pWireExecutorHelloToPClusterv1ExecutorHello(source *wire.ExecutorHello) *v1
 	var pClusterv1ExecutorHello *v1.ExecutorHello
 	if source != nil {
 		var clusterv1ExecutorHello v1.ExecutorHello
-		clusterv1ExecutorHello.App = string((*source).App)
+		clusterv1ExecutorHello.App = modelAppIDToString((*source).App)
 		clusterv1ExecutorHello.Executor = encodeExecutorID((*source).Executor)
 		clusterv1ExecutorHello.Secret = encodeSecret((*source).Secret)
 		clusterv1ExecutorHello.Cores = encodeInt((*source).Cores)

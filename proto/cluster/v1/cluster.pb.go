@@ -3064,7 +3064,12 @@ type AppView struct {
 	ClusterDriver *DriverView `protobuf:"bytes,47,opt,name=cluster_driver,json=clusterDriver,proto3" json:"cluster_driver,omitempty"`
 	AppName       string      `protobuf:"bytes,48,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
 	// A supervised driver or a service that keeps failing.
-	Crashing      bool `protobuf:"varint,49,opt,name=crashing,proto3" json:"crashing,omitempty"`
+	Crashing      bool     `protobuf:"varint,49,opt,name=crashing,proto3" json:"crashing,omitempty"`
+	Replaces      []string `protobuf:"bytes,80,rep,name=replaces,proto3" json:"replaces,omitempty"`
+	Replacing     bool     `protobuf:"varint,81,opt,name=replacing,proto3" json:"replacing,omitempty"`
+	Stopping      int64    `protobuf:"varint,82,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Rerunnable    bool     `protobuf:"varint,83,opt,name=rerunnable,proto3" json:"rerunnable,omitempty"`
+	Scheduled     bool     `protobuf:"varint,84,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3368,6 +3373,41 @@ func (x *AppView) GetAppName() string {
 func (x *AppView) GetCrashing() bool {
 	if x != nil {
 		return x.Crashing
+	}
+	return false
+}
+
+func (x *AppView) GetReplaces() []string {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
+func (x *AppView) GetReplacing() bool {
+	if x != nil {
+		return x.Replacing
+	}
+	return false
+}
+
+func (x *AppView) GetStopping() int64 {
+	if x != nil {
+		return x.Stopping
+	}
+	return 0
+}
+
+func (x *AppView) GetRerunnable() bool {
+	if x != nil {
+		return x.Rerunnable
+	}
+	return false
+}
+
+func (x *AppView) GetScheduled() bool {
+	if x != nil {
+		return x.Scheduled
 	}
 	return false
 }
@@ -4658,7 +4698,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe8\v\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfc\f\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4701,7 +4741,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04used\x18. \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12D\n" +
 	"\x0ecluster_driver\x18/ \x01(\v2\x1d.hearth.cluster.v1.DriverViewR\rclusterDriver\x12\x19\n" +
 	"\bapp_name\x180 \x01(\tR\aappName\x12\x1a\n" +
-	"\bcrashing\x181 \x01(\bR\bcrashing\x1aA\n" +
+	"\bcrashing\x181 \x01(\bR\bcrashing\x12\x1a\n" +
+	"\breplaces\x18P \x03(\tR\breplaces\x12\x1c\n" +
+	"\treplacing\x18Q \x01(\bR\treplacing\x12\x1a\n" +
+	"\bstopping\x18R \x01(\x03R\bstopping\x12\x1e\n" +
+	"\n" +
+	"rerunnable\x18S \x01(\bR\n" +
+	"rerunnable\x12\x1c\n" +
+	"\tscheduled\x18T \x01(\bR\tscheduled\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xda\t\n" +

@@ -686,6 +686,9 @@ type ProcessSpec struct {
 	Python          *Python                `protobuf:"bytes,13,opt,name=python,proto3" json:"python,omitempty"`
 	// Names of the owner's secrets, by target: VARIABLE, file:VARIABLE or a Spark property.
 	Secrets       map[string]string `protobuf:"bytes,17,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Replace       bool              `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
+	Notify        string            `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
+	ScheduledTime string            `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -804,6 +807,27 @@ func (x *ProcessSpec) GetSecrets() map[string]string {
 	return nil
 }
 
+func (x *ProcessSpec) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *ProcessSpec) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
+}
+
+func (x *ProcessSpec) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return ""
+}
+
 // A virtual environment. model.Python documents the fields.
 type Python struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -873,6 +897,9 @@ type ProcessView struct {
 	MaxRuntimeMs  int64                  `protobuf:"varint,3,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	KillGraceMs   int64                  `protobuf:"varint,4,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	MaxFailures   int64                  `protobuf:"varint,8,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`
+	Replace       bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
+	Notify        string                 `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
+	ScheduledTime string                 `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -940,6 +967,27 @@ func (x *ProcessView) GetMaxFailures() int64 {
 		return x.MaxFailures
 	}
 	return 0
+}
+
+func (x *ProcessView) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *ProcessView) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
+}
+
+func (x *ProcessView) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return ""
 }
 
 // Describes an application. model.AppSpec documents the fields.
@@ -1692,7 +1740,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xbe\x06\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x97\a\n" +
 	"\vProcessSpec\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x129\n" +
@@ -1707,7 +1755,10 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x10spark_properties\x18\t \x03(\v23.hearth.cluster.v1.ProcessSpec.SparkPropertiesEntryR\x0fsparkProperties\x12!\n" +
 	"\fmax_failures\x18\f \x01(\x03R\vmaxFailures\x121\n" +
 	"\x06python\x18\r \x01(\v2\x19.hearth.cluster.v1.PythonR\x06python\x12E\n" +
-	"\asecrets\x18\x11 \x03(\v2+.hearth.cluster.v1.ProcessSpec.SecretsEntryR\asecrets\x1a:\n" +
+	"\asecrets\x18\x11 \x03(\v2+.hearth.cluster.v1.ProcessSpec.SecretsEntryR\asecrets\x12\x18\n" +
+	"\areplace\x18\x14 \x01(\bR\areplace\x12\x16\n" +
+	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
+	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
@@ -1720,7 +1771,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
-	"\aconnect\x18\x03 \x01(\bR\aconnect\"\x9d\x02\n" +
+	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xf6\x02\n" +
 	"\vProcessView\x12E\n" +
 	"\arequire\x18\x01 \x03(\v2+.hearth.cluster.v1.ProcessView.RequireEntryR\arequire\x12\x1e\n" +
 	"\n" +
@@ -1728,7 +1779,10 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"disconnect\x12$\n" +
 	"\x0emax_runtime_ms\x18\x03 \x01(\x03R\fmaxRuntimeMs\x12\"\n" +
 	"\rkill_grace_ms\x18\x04 \x01(\x03R\vkillGraceMs\x12!\n" +
-	"\fmax_failures\x18\b \x01(\x03R\vmaxFailures\x1a:\n" +
+	"\fmax_failures\x18\b \x01(\x03R\vmaxFailures\x12\x18\n" +
+	"\areplace\x18\x14 \x01(\bR\areplace\x12\x16\n" +
+	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
+	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x05\n" +

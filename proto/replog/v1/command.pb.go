@@ -130,6 +130,11 @@ type Command struct {
 	//	*Command_StopDrained
 	//	*Command_SetSecret
 	//	*Command_DeleteSecrets
+	//	*Command_SetSchedule
+	//	*Command_ChangeSchedule
+	//	*Command_RunSchedule
+	//	*Command_Rerun
+	//	*Command_SettleNamedJob
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -566,6 +571,51 @@ func (x *Command) GetDeleteSecrets() *DeleteSecrets {
 	return nil
 }
 
+func (x *Command) GetSetSchedule() *SetSchedule {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetSchedule); ok {
+			return x.SetSchedule
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetChangeSchedule() *ChangeSchedule {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ChangeSchedule); ok {
+			return x.ChangeSchedule
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRunSchedule() *RunSchedule {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RunSchedule); ok {
+			return x.RunSchedule
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRerun() *Rerun {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Rerun); ok {
+			return x.Rerun
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSettleNamedJob() *SettleNamedJob {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SettleNamedJob); ok {
+			return x.SettleNamedJob
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -714,6 +764,26 @@ type Command_DeleteSecrets struct {
 	DeleteSecrets *DeleteSecrets `protobuf:"bytes,81,opt,name=delete_secrets,json=deleteSecrets,proto3,oneof"`
 }
 
+type Command_SetSchedule struct {
+	SetSchedule *SetSchedule `protobuf:"bytes,90,opt,name=set_schedule,json=setSchedule,proto3,oneof"`
+}
+
+type Command_ChangeSchedule struct {
+	ChangeSchedule *ChangeSchedule `protobuf:"bytes,91,opt,name=change_schedule,json=changeSchedule,proto3,oneof"`
+}
+
+type Command_RunSchedule struct {
+	RunSchedule *RunSchedule `protobuf:"bytes,92,opt,name=run_schedule,json=runSchedule,proto3,oneof"`
+}
+
+type Command_Rerun struct {
+	Rerun *Rerun `protobuf:"bytes,93,opt,name=rerun,proto3,oneof"`
+}
+
+type Command_SettleNamedJob struct {
+	SettleNamedJob *SettleNamedJob `protobuf:"bytes,94,opt,name=settle_named_job,json=settleNamedJob,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterMaster) isCommand_Kind() {}
@@ -785,6 +855,16 @@ func (*Command_StopDrained) isCommand_Kind() {}
 func (*Command_SetSecret) isCommand_Kind() {}
 
 func (*Command_DeleteSecrets) isCommand_Kind() {}
+
+func (*Command_SetSchedule) isCommand_Kind() {}
+
+func (*Command_ChangeSchedule) isCommand_Kind() {}
+
+func (*Command_RunSchedule) isCommand_Kind() {}
+
+func (*Command_Rerun) isCommand_Kind() {}
+
+func (*Command_SettleNamedJob) isCommand_Kind() {}
 
 // Sets the cluster identity and initial settings. Applied once.
 type InitCluster struct {
@@ -3698,13 +3778,431 @@ func (x *ExpireDrivers) GetDrivers() []string {
 	return nil
 }
 
+// Creates or updates the caller's schedule with the submission's name.
+type SetSchedule struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Submission  *Submission            `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
+	Cron        string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone    string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	NextDueWall int64                  `protobuf:"varint,4,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
+	// The due times that have passed under the previous version without a run.
+	Passed        *Run `protobuf:"bytes,5,opt,name=passed,proto3" json:"passed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetSchedule) Reset() {
+	*x = SetSchedule{}
+	mi := &file_replog_v1_command_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetSchedule) ProtoMessage() {}
+
+func (x *SetSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
+func (*SetSchedule) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *SetSchedule) GetSubmission() *Submission {
+	if x != nil {
+		return x.Submission
+	}
+	return nil
+}
+
+func (x *SetSchedule) GetCron() string {
+	if x != nil {
+		return x.Cron
+	}
+	return ""
+}
+
+func (x *SetSchedule) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *SetSchedule) GetNextDueWall() int64 {
+	if x != nil {
+		return x.NextDueWall
+	}
+	return 0
+}
+
+func (x *SetSchedule) GetPassed() *Run {
+	if x != nil {
+		return x.Passed
+	}
+	return nil
+}
+
+// Pauses, resumes or deletes a schedule.
+type ChangeSchedule struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Key    *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Action string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	// When resuming: the next due time, and those that have passed during the pause.
+	NextDueWall   int64 `protobuf:"varint,3,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
+	Passed        *Run  `protobuf:"bytes,4,opt,name=passed,proto3" json:"passed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSchedule) Reset() {
+	*x = ChangeSchedule{}
+	mi := &file_replog_v1_command_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSchedule) ProtoMessage() {}
+
+func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
+func (*ChangeSchedule) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *ChangeSchedule) GetKey() *JobKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *ChangeSchedule) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *ChangeSchedule) GetNextDueWall() int64 {
+	if x != nil {
+		return x.NextDueWall
+	}
+	return 0
+}
+
+func (x *ChangeSchedule) GetPassed() *Run {
+	if x != nil {
+		return x.Passed
+	}
+	return nil
+}
+
+// Starts a schedule's job, at a due time or at a user's request.
+type RunSchedule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The schedule's submission with the current defaults, and the version that it was made from.
+	Submission    *Submission `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
+	SubmitIndex   uint64      `protobuf:"varint,3,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
+	Token         string      `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`     // for an application; chosen by the proposer
+	Advance       *Advance    `protobuf:"bytes,5,opt,name=advance,proto3" json:"advance,omitempty"` // absent at a user's request
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunSchedule) Reset() {
+	*x = RunSchedule{}
+	mi := &file_replog_v1_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunSchedule) ProtoMessage() {}
+
+func (x *RunSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
+func (*RunSchedule) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *RunSchedule) GetKey() *JobKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *RunSchedule) GetSubmission() *Submission {
+	if x != nil {
+		return x.Submission
+	}
+	return nil
+}
+
+func (x *RunSchedule) GetSubmitIndex() uint64 {
+	if x != nil {
+		return x.SubmitIndex
+	}
+	return 0
+}
+
+func (x *RunSchedule) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *RunSchedule) GetAdvance() *Advance {
+	if x != nil {
+		return x.Advance
+	}
+	return nil
+}
+
+// Moves a schedule past its due times. It is rejected unless the schedule's next due time is from_wall.
+type Advance struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromWall      int64                  `protobuf:"varint,1,opt,name=from_wall,json=fromWall,proto3" json:"from_wall,omitempty"`
+	NextDueWall   int64                  `protobuf:"varint,2,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
+	DueWall       int64                  `protobuf:"varint,3,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
+	Missed        *Run                   `protobuf:"bytes,4,opt,name=missed,proto3" json:"missed,omitempty"`                   // the due times before it
+	Refusal       string                 `protobuf:"bytes,5,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Advance) Reset() {
+	*x = Advance{}
+	mi := &file_replog_v1_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Advance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Advance) ProtoMessage() {}
+
+func (x *Advance) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Advance.ProtoReflect.Descriptor instead.
+func (*Advance) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *Advance) GetFromWall() int64 {
+	if x != nil {
+		return x.FromWall
+	}
+	return 0
+}
+
+func (x *Advance) GetNextDueWall() int64 {
+	if x != nil {
+		return x.NextDueWall
+	}
+	return 0
+}
+
+func (x *Advance) GetDueWall() int64 {
+	if x != nil {
+		return x.DueWall
+	}
+	return 0
+}
+
+func (x *Advance) GetMissed() *Run {
+	if x != nil {
+		return x.Missed
+	}
+	return nil
+}
+
+func (x *Advance) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+// Starts a terminated job again, as its owner.
+type Rerun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The job's submission with the current defaults.
+	Submission    *Submission `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
+	Token         string      `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"` // for an application; chosen by the proposer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rerun) Reset() {
+	*x = Rerun{}
+	mi := &file_replog_v1_command_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rerun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rerun) ProtoMessage() {}
+
+func (x *Rerun) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
+func (*Rerun) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *Rerun) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Rerun) GetSubmission() *Submission {
+	if x != nil {
+		return x.Submission
+	}
+	return nil
+}
+
+func (x *Rerun) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+// Removes the events that the leader has delivered, and makes the FSM reevaluate the job's trouble.
+type SettleNamedJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Delivered     []uint64               `protobuf:"varint,2,rep,packed,name=delivered,proto3" json:"delivered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleNamedJob) Reset() {
+	*x = SettleNamedJob{}
+	mi := &file_replog_v1_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleNamedJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleNamedJob) ProtoMessage() {}
+
+func (x *SettleNamedJob) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleNamedJob.ProtoReflect.Descriptor instead.
+func (*SettleNamedJob) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *SettleNamedJob) GetKey() *JobKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *SettleNamedJob) GetDelivered() []uint64 {
+	if x != nil {
+		return x.Delivered
+	}
+	return nil
+}
+
 var File_replog_v1_command_proto protoreflect.FileDescriptor
 
 const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xf2\x15\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xc6\x18\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3762,7 +4260,12 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\fstop_drained\x18H \x01(\v2\x1d.hearth.replog.v1.StopDrainedH\x00R\vstopDrained\x12<\n" +
 	"\n" +
 	"set_secret\x18P \x01(\v2\x1b.hearth.replog.v1.SetSecretH\x00R\tsetSecret\x12H\n" +
-	"\x0edelete_secrets\x18Q \x01(\v2\x1f.hearth.replog.v1.DeleteSecretsH\x00R\rdeleteSecretsB\x06\n" +
+	"\x0edelete_secrets\x18Q \x01(\v2\x1f.hearth.replog.v1.DeleteSecretsH\x00R\rdeleteSecrets\x12B\n" +
+	"\fset_schedule\x18Z \x01(\v2\x1d.hearth.replog.v1.SetScheduleH\x00R\vsetSchedule\x12K\n" +
+	"\x0fchange_schedule\x18[ \x01(\v2 .hearth.replog.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12B\n" +
+	"\frun_schedule\x18\\ \x01(\v2\x1d.hearth.replog.v1.RunScheduleH\x00R\vrunSchedule\x12/\n" +
+	"\x05rerun\x18] \x01(\v2\x17.hearth.replog.v1.RerunH\x00R\x05rerun\x12L\n" +
+	"\x10settle_named_job\x18^ \x01(\v2 .hearth.replog.v1.SettleNamedJobH\x00R\x0esettleNamedJobB\x06\n" +
 	"\x04kind\"\xa1\x01\n" +
 	"\vInitCluster\x12;\n" +
 	"\acluster\x18\x01 \x01(\v2!.hearth.replog.v1.ClusterIdentityR\acluster\x126\n" +
@@ -3985,7 +4488,43 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vKillDrivers\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\")\n" +
 	"\rExpireDrivers\x12\x18\n" +
-	"\adrivers\x18\x01 \x03(\tR\adriversB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"\adrivers\x18\x01 \x03(\tR\adrivers\"\xcf\x01\n" +
+	"\vSetSchedule\x12<\n" +
+	"\n" +
+	"submission\x18\x01 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
+	"submission\x12\x12\n" +
+	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
+	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x12\"\n" +
+	"\rnext_due_wall\x18\x04 \x01(\x03R\vnextDueWall\x12-\n" +
+	"\x06passed\x18\x05 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\"\xa7\x01\n" +
+	"\x0eChangeSchedule\x12*\n" +
+	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x12\"\n" +
+	"\rnext_due_wall\x18\x03 \x01(\x03R\vnextDueWall\x12-\n" +
+	"\x06passed\x18\x04 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\"\xe5\x01\n" +
+	"\vRunSchedule\x12*\n" +
+	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12<\n" +
+	"\n" +
+	"submission\x18\x02 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
+	"submission\x12!\n" +
+	"\fsubmit_index\x18\x03 \x01(\x04R\vsubmitIndex\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\tR\x05token\x123\n" +
+	"\aadvance\x18\x05 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\xae\x01\n" +
+	"\aAdvance\x12\x1b\n" +
+	"\tfrom_wall\x18\x01 \x01(\x03R\bfromWall\x12\"\n" +
+	"\rnext_due_wall\x18\x02 \x01(\x03R\vnextDueWall\x12\x19\n" +
+	"\bdue_wall\x18\x03 \x01(\x03R\adueWall\x12-\n" +
+	"\x06missed\x18\x04 \x01(\v2\x15.hearth.replog.v1.RunR\x06missed\x12\x18\n" +
+	"\arefusal\x18\x05 \x01(\tR\arefusal\"k\n" +
+	"\x05Rerun\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12<\n" +
+	"\n" +
+	"submission\x18\x02 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
+	"submission\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\"Z\n" +
+	"\x0eSettleNamedJob\x12*\n" +
+	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x1c\n" +
+	"\tdelivered\x18\x02 \x03(\x04R\tdeliveredB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_command_proto_rawDescOnce sync.Once
@@ -3999,7 +4538,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
@@ -4049,20 +4588,29 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*KillDriver)(nil),        // 45: hearth.replog.v1.KillDriver
 	(*KillDrivers)(nil),       // 46: hearth.replog.v1.KillDrivers
 	(*ExpireDrivers)(nil),     // 47: hearth.replog.v1.ExpireDrivers
-	(*ClusterIdentity)(nil),   // 48: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 49: hearth.replog.v1.Settings
-	(*Master)(nil),            // 50: hearth.replog.v1.Master
-	(*Offer)(nil),             // 51: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),   // 52: hearth.replog.v1.WorkerExclusion
-	(*AppSpec)(nil),           // 53: hearth.replog.v1.AppSpec
-	(*StoredSecret)(nil),      // 54: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),         // 55: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 56: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 57: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 58: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 59: hearth.replog.v1.Hold
-	(*DriverSpec)(nil),        // 60: hearth.replog.v1.DriverSpec
-	(*Label)(nil),             // 61: hearth.replog.v1.Label
+	(*SetSchedule)(nil),       // 48: hearth.replog.v1.SetSchedule
+	(*ChangeSchedule)(nil),    // 49: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),       // 50: hearth.replog.v1.RunSchedule
+	(*Advance)(nil),           // 51: hearth.replog.v1.Advance
+	(*Rerun)(nil),             // 52: hearth.replog.v1.Rerun
+	(*SettleNamedJob)(nil),    // 53: hearth.replog.v1.SettleNamedJob
+	(*ClusterIdentity)(nil),   // 54: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 55: hearth.replog.v1.Settings
+	(*Master)(nil),            // 56: hearth.replog.v1.Master
+	(*Offer)(nil),             // 57: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),   // 58: hearth.replog.v1.WorkerExclusion
+	(*AppSpec)(nil),           // 59: hearth.replog.v1.AppSpec
+	(*StoredSecret)(nil),      // 60: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),         // 61: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 62: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 63: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 64: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 65: hearth.replog.v1.Hold
+	(*DriverSpec)(nil),        // 66: hearth.replog.v1.DriverSpec
+	(*Label)(nil),             // 67: hearth.replog.v1.Label
+	(*Submission)(nil),        // 68: hearth.replog.v1.Submission
+	(*Run)(nil),               // 69: hearth.replog.v1.Run
+	(*JobKey)(nil),            // 70: hearth.replog.v1.JobKey
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4102,38 +4650,53 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	14, // 34: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
 	20, // 35: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
 	21, // 36: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	48, // 37: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	49, // 38: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	50, // 39: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 40: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	51, // 41: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	33, // 42: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	52, // 43: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
-	15, // 44: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	53, // 45: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
-	54, // 46: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	55, // 47: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	56, // 48: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	57, // 49: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	28, // 50: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	58, // 51: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	30, // 52: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	59, // 53: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	31, // 54: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	15, // 55: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	33, // 56: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	37, // 57: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	40, // 58: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	42, // 59: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
-	58, // 60: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	60, // 61: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	60, // 62: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.DriverSpec
-	61, // 63: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	48, // 37: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
+	49, // 38: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	50, // 39: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	52, // 40: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	53, // 41: hearth.replog.v1.Command.settle_named_job:type_name -> hearth.replog.v1.SettleNamedJob
+	54, // 42: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	55, // 43: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	56, // 44: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 45: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	57, // 46: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	33, // 47: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	58, // 48: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	15, // 49: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	59, // 50: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
+	60, // 51: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	61, // 52: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	62, // 53: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	63, // 54: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	28, // 55: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	64, // 56: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	30, // 57: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	65, // 58: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	31, // 59: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	15, // 60: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	33, // 61: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	37, // 62: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	40, // 63: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	42, // 64: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
+	64, // 65: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	66, // 66: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
+	66, // 67: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.DriverSpec
+	67, // 68: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	68, // 69: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.Submission
+	69, // 70: hearth.replog.v1.SetSchedule.passed:type_name -> hearth.replog.v1.Run
+	70, // 71: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	69, // 72: hearth.replog.v1.ChangeSchedule.passed:type_name -> hearth.replog.v1.Run
+	70, // 73: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	68, // 74: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.Submission
+	51, // 75: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	69, // 76: hearth.replog.v1.Advance.missed:type_name -> hearth.replog.v1.Run
+	68, // 77: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.Submission
+	70, // 78: hearth.replog.v1.SettleNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	79, // [79:79] is the sub-list for method output_type
+	79, // [79:79] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -4179,6 +4742,11 @@ func file_replog_v1_command_proto_init() {
 		(*Command_StopDrained)(nil),
 		(*Command_SetSecret)(nil),
 		(*Command_DeleteSecrets)(nil),
+		(*Command_SetSchedule)(nil),
+		(*Command_ChangeSchedule)(nil),
+		(*Command_RunSchedule)(nil),
+		(*Command_Rerun)(nil),
+		(*Command_SettleNamedJob)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4186,7 +4754,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

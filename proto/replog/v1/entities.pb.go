@@ -1632,6 +1632,9 @@ type ProcessSpec struct {
 	MaxFailures     int32                  `protobuf:"varint,12,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`           // 0: no limit
 	Python          *Python                `protobuf:"bytes,13,opt,name=python,proto3" json:"python,omitempty"`
 	Secrets         []*Label               `protobuf:"bytes,17,rep,name=secrets,proto3" json:"secrets,omitempty"` // target and name of a secret; sorted by target
+	Replace         bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
+	Notify          string                 `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
+	ScheduledTime   string                 `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1748,6 +1751,27 @@ func (x *ProcessSpec) GetSecrets() []*Label {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *ProcessSpec) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *ProcessSpec) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
+}
+
+func (x *ProcessSpec) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return ""
 }
 
 // A virtual environment. model.Python documents the fields.
@@ -2464,6 +2488,8 @@ type App struct {
 	Credential         string     `protobuf:"bytes,50,opt,name=credential,proto3" json:"credential,omitempty"`
 	Verified           bool       `protobuf:"varint,51,opt,name=verified,proto3" json:"verified,omitempty"`
 	PythonLock         string     `protobuf:"bytes,52,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
+	Replaces           []string   `protobuf:"bytes,70,rep,name=replaces,proto3" json:"replaces,omitempty"`
+	Replacing          bool       `protobuf:"varint,71,opt,name=replacing,proto3" json:"replacing,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2783,6 +2809,20 @@ func (x *App) GetPythonLock() string {
 		return x.PythonLock
 	}
 	return ""
+}
+
+func (x *App) GetReplaces() []string {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
+func (x *App) GetReplacing() bool {
+	if x != nil {
+		return x.Replacing
+	}
+	return false
 }
 
 type Executor struct {
@@ -3599,6 +3639,8 @@ type Driver struct {
 	ReservedTick       int64      `protobuf:"varint,45,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // 0: no reservation
 	PythonLock         string     `protobuf:"bytes,52,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
 	HistoryOf          string     `protobuf:"bytes,61,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"` // set for a History Server
+	Replaces           []string   `protobuf:"bytes,70,rep,name=replaces,proto3" json:"replaces,omitempty"`
+	Replacing          bool       `protobuf:"varint,71,opt,name=replacing,proto3" json:"replacing,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3857,6 +3899,20 @@ func (x *Driver) GetHistoryOf() string {
 	return ""
 }
 
+func (x *Driver) GetReplaces() []string {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
+func (x *Driver) GetReplacing() bool {
+	if x != nil {
+		return x.Replacing
+	}
+	return false
+}
+
 // A terminated application or driver in the history. model.HistoryRecord documents the fields.
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3889,6 +3945,7 @@ type HistoryRecord struct {
 	Verified      bool                   `protobuf:"varint,50,opt,name=verified,proto3" json:"verified,omitempty"`
 	EventLogApp   string                 `protobuf:"bytes,27,opt,name=event_log_app,json=eventLogApp,proto3" json:"event_log_app,omitempty"`
 	EventLog      *EventLog              `protobuf:"bytes,36,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"`
+	Submission    []byte                 `protobuf:"bytes,37,opt,name=submission,proto3" json:"submission,omitempty"` // a Submission message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4122,6 +4179,13 @@ func (x *HistoryRecord) GetEventLogApp() string {
 func (x *HistoryRecord) GetEventLog() *EventLog {
 	if x != nil {
 		return x.EventLog
+	}
+	return nil
+}
+
+func (x *HistoryRecord) GetSubmission() []byte {
+	if x != nil {
+		return x.Submission
 	}
 	return nil
 }
@@ -4527,7 +4591,8 @@ type SnapshotHeader struct {
 	// See InitCluster.
 	TicketKey string `protobuf:"bytes,34,opt,name=ticket_key,json=ticketKey,proto3" json:"ticket_key,omitempty"`
 	// Generation of the latest removal of a user.
-	LastGeneration int64 `protobuf:"varint,35,opt,name=last_generation,json=lastGeneration,proto3" json:"last_generation,omitempty"`
+	LastGeneration int64  `protobuf:"varint,35,opt,name=last_generation,json=lastGeneration,proto3" json:"last_generation,omitempty"`
+	LastEvent      uint64 `protobuf:"varint,60,opt,name=last_event,json=lastEvent,proto3" json:"last_event,omitempty"` // number of the latest JobEvent
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4660,6 +4725,13 @@ func (x *SnapshotHeader) GetLastGeneration() int64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetLastEvent() uint64 {
+	if x != nil {
+		return x.LastEvent
+	}
+	return 0
+}
+
 type SnapshotRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -4675,6 +4747,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_UserServer
 	//	*SnapshotRecord_Secret
 	//	*SnapshotRecord_Removal
+	//	*SnapshotRecord_NamedJob
 	//	*SnapshotRecord_History
 	//	*SnapshotRecord_Usage
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
@@ -4818,6 +4891,15 @@ func (x *SnapshotRecord) GetRemoval() *Removal {
 	return nil
 }
 
+func (x *SnapshotRecord) GetNamedJob() *NamedJob {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_NamedJob); ok {
+			return x.NamedJob
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetHistory() *HistoryRecord {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotRecord_History); ok {
@@ -4884,6 +4966,10 @@ type SnapshotRecord_Removal struct {
 	Removal *Removal `protobuf:"bytes,14,opt,name=removal,proto3,oneof"`
 }
 
+type SnapshotRecord_NamedJob struct {
+	NamedJob *NamedJob `protobuf:"bytes,15,opt,name=named_job,json=namedJob,proto3,oneof"`
+}
+
 type SnapshotRecord_History struct {
 	History *HistoryRecord `protobuf:"bytes,40,opt,name=history,proto3,oneof"`
 }
@@ -4913,6 +4999,8 @@ func (*SnapshotRecord_UserServer) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_Secret) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Removal) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_NamedJob) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_History) isSnapshotRecord_Kind() {}
 
@@ -5542,6 +5630,604 @@ func (x *EventLog) GetRelease() string {
 	return ""
 }
 
+// A job as it was submitted. It has either app or driver.
+type Submission struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *AppSpec               `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Driver        *DriverSpec            `protobuf:"bytes,2,opt,name=driver,proto3" json:"driver,omitempty"`
+	PythonLock    string                 `protobuf:"bytes,3,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Submission) Reset() {
+	*x = Submission{}
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Submission) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Submission) ProtoMessage() {}
+
+func (x *Submission) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Submission.ProtoReflect.Descriptor instead.
+func (*Submission) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Submission) GetApp() *AppSpec {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *Submission) GetDriver() *DriverSpec {
+	if x != nil {
+		return x.Driver
+	}
+	return nil
+}
+
+func (x *Submission) GetPythonLock() string {
+	if x != nil {
+		return x.PythonLock
+	}
+	return ""
+}
+
+type JobKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Verified      bool                   `protobuf:"varint,2,opt,name=verified,proto3" json:"verified,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobKey) Reset() {
+	*x = JobKey{}
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobKey) ProtoMessage() {}
+
+func (x *JobKey) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobKey.ProtoReflect.Descriptor instead.
+func (*JobKey) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *JobKey) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *JobKey) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
+}
+
+func (x *JobKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// What outlives the single runs of a job. model.NamedJob documents the fields.
+type NamedJob struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Key             *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Queue           string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Notify          string                 `protobuf:"bytes,3,opt,name=notify,proto3" json:"notify,omitempty"`
+	Schedule        *Schedule              `protobuf:"bytes,4,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Runs            []*Run                 `protobuf:"bytes,5,rep,name=runs,proto3" json:"runs,omitempty"`
+	LastSuccessWall int64                  `protobuf:"varint,6,opt,name=last_success_wall,json=lastSuccessWall,proto3" json:"last_success_wall,omitempty"`
+	LastFailureWall int64                  `protobuf:"varint,7,opt,name=last_failure_wall,json=lastFailureWall,proto3" json:"last_failure_wall,omitempty"`
+	Trouble         string                 `protobuf:"bytes,8,opt,name=trouble,proto3" json:"trouble,omitempty"`
+	Events          []*JobEvent            `protobuf:"bytes,9,rep,name=events,proto3" json:"events,omitempty"`
+	ChangeTick      int64                  `protobuf:"varint,10,opt,name=change_tick,json=changeTick,proto3" json:"change_tick,omitempty"`
+	ChangeIndex     uint64                 `protobuf:"varint,11,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *NamedJob) Reset() {
+	*x = NamedJob{}
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NamedJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NamedJob) ProtoMessage() {}
+
+func (x *NamedJob) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NamedJob.ProtoReflect.Descriptor instead.
+func (*NamedJob) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *NamedJob) GetKey() *JobKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *NamedJob) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *NamedJob) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
+}
+
+func (x *NamedJob) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *NamedJob) GetRuns() []*Run {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *NamedJob) GetLastSuccessWall() int64 {
+	if x != nil {
+		return x.LastSuccessWall
+	}
+	return 0
+}
+
+func (x *NamedJob) GetLastFailureWall() int64 {
+	if x != nil {
+		return x.LastFailureWall
+	}
+	return 0
+}
+
+func (x *NamedJob) GetTrouble() string {
+	if x != nil {
+		return x.Trouble
+	}
+	return ""
+}
+
+func (x *NamedJob) GetEvents() []*JobEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *NamedJob) GetChangeTick() int64 {
+	if x != nil {
+		return x.ChangeTick
+	}
+	return 0
+}
+
+func (x *NamedJob) GetChangeIndex() uint64 {
+	if x != nil {
+		return x.ChangeIndex
+	}
+	return 0
+}
+
+type Schedule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cron          string                 `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone      string                 `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Paused        bool                   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	Kind          string                 `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	Submission    []byte                 `protobuf:"bytes,5,opt,name=submission,proto3" json:"submission,omitempty"` // a Submission message
+	SubmitIndex   uint64                 `protobuf:"varint,6,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
+	SubmittedWall int64                  `protobuf:"varint,7,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
+	NextDueWall   int64                  `protobuf:"varint,8,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
+	Handled       []*Span                `protobuf:"bytes,9,rep,name=handled,proto3" json:"handled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Schedule) Reset() {
+	*x = Schedule{}
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Schedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Schedule) ProtoMessage() {}
+
+func (x *Schedule) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
+func (*Schedule) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *Schedule) GetCron() string {
+	if x != nil {
+		return x.Cron
+	}
+	return ""
+}
+
+func (x *Schedule) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *Schedule) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *Schedule) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Schedule) GetSubmission() []byte {
+	if x != nil {
+		return x.Submission
+	}
+	return nil
+}
+
+func (x *Schedule) GetSubmitIndex() uint64 {
+	if x != nil {
+		return x.SubmitIndex
+	}
+	return 0
+}
+
+func (x *Schedule) GetSubmittedWall() int64 {
+	if x != nil {
+		return x.SubmittedWall
+	}
+	return 0
+}
+
+func (x *Schedule) GetNextDueWall() int64 {
+	if x != nil {
+		return x.NextDueWall
+	}
+	return 0
+}
+
+func (x *Schedule) GetHandled() []*Span {
+	if x != nil {
+		return x.Handled
+	}
+	return nil
+}
+
+type Span struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FirstWall     int64                  `protobuf:"varint,1,opt,name=first_wall,json=firstWall,proto3" json:"first_wall,omitempty"`
+	LastWall      int64                  `protobuf:"varint,2,opt,name=last_wall,json=lastWall,proto3" json:"last_wall,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Span) Reset() {
+	*x = Span{}
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Span) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Span) ProtoMessage() {}
+
+func (x *Span) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Span.ProtoReflect.Descriptor instead.
+func (*Span) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *Span) GetFirstWall() int64 {
+	if x != nil {
+		return x.FirstWall
+	}
+	return 0
+}
+
+func (x *Span) GetLastWall() int64 {
+	if x != nil {
+		return x.LastWall
+	}
+	return 0
+}
+
+type Run struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Due           *Span                  `protobuf:"bytes,4,opt,name=due,proto3" json:"due,omitempty"`
+	DueCount      int64                  `protobuf:"varint,5,opt,name=due_count,json=dueCount,proto3" json:"due_count,omitempty"`
+	SubmittedWall int64                  `protobuf:"varint,6,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
+	StartedWall   int64                  `protobuf:"varint,7,opt,name=started_wall,json=startedWall,proto3" json:"started_wall,omitempty"`
+	EndedWall     int64                  `protobuf:"varint,8,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Run) Reset() {
+	*x = Run{}
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Run) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Run) ProtoMessage() {}
+
+func (x *Run) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Run.ProtoReflect.Descriptor instead.
+func (*Run) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *Run) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Run) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Run) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Run) GetDue() *Span {
+	if x != nil {
+		return x.Due
+	}
+	return nil
+}
+
+func (x *Run) GetDueCount() int64 {
+	if x != nil {
+		return x.DueCount
+	}
+	return 0
+}
+
+func (x *Run) GetSubmittedWall() int64 {
+	if x != nil {
+		return x.SubmittedWall
+	}
+	return 0
+}
+
+func (x *Run) GetStartedWall() int64 {
+	if x != nil {
+		return x.StartedWall
+	}
+	return 0
+}
+
+func (x *Run) GetEndedWall() int64 {
+	if x != nil {
+		return x.EndedWall
+	}
+	return 0
+}
+
+type JobEvent struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Webhook       string                 `protobuf:"bytes,3,opt,name=webhook,proto3" json:"webhook,omitempty"`
+	Run           string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	Wall          int64                  `protobuf:"varint,6,opt,name=wall,proto3" json:"wall,omitempty"`
+	Dropped       int64                  `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobEvent) Reset() {
+	*x = JobEvent{}
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobEvent) ProtoMessage() {}
+
+func (x *JobEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
+func (*JobEvent) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *JobEvent) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *JobEvent) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *JobEvent) GetWebhook() string {
+	if x != nil {
+		return x.Webhook
+	}
+	return ""
+}
+
+func (x *JobEvent) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *JobEvent) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *JobEvent) GetWall() int64 {
+	if x != nil {
+		return x.Wall
+	}
+	return 0
+}
+
+func (x *JobEvent) GetDropped() int64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
 var File_replog_v1_entities_proto protoreflect.FileDescriptor
 
 const file_replog_v1_entities_proto_rawDesc = "" +
@@ -5705,7 +6391,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xc1\x04\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x9a\x05\n" +
 	"\vProcessSpec\x12:\n" +
 	"\acommand\x18\x01 \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
 	"\x05files\x18\x02 \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x128\n" +
@@ -5720,7 +6406,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x10spark_properties\x18\t \x03(\v2\x17.hearth.replog.v1.LabelR\x0fsparkProperties\x12!\n" +
 	"\fmax_failures\x18\f \x01(\x05R\vmaxFailures\x120\n" +
 	"\x06python\x18\r \x01(\v2\x18.hearth.replog.v1.PythonR\x06python\x121\n" +
-	"\asecrets\x18\x11 \x03(\v2\x17.hearth.replog.v1.LabelR\asecrets\"`\n" +
+	"\asecrets\x18\x11 \x03(\v2\x17.hearth.replog.v1.LabelR\asecrets\x12\x18\n" +
+	"\areplace\x18\x14 \x01(\bR\areplace\x12\x16\n" +
+	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
+	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\"`\n" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -5784,7 +6473,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xbe\f\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xf8\f\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -5833,7 +6522,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"credential\x12\x1a\n" +
 	"\bverified\x183 \x01(\bR\bverified\x12\x1f\n" +
 	"\vpython_lock\x184 \x01(\tR\n" +
-	"pythonLock\"\xb3\a\n" +
+	"pythonLock\x12\x1a\n" +
+	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
+	"\treplacing\x18G \x01(\bR\treplacing\"\xb3\a\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -5918,7 +6609,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05spark\x18\v \x01(\bR\x05spark\x12\x14\n" +
 	"\x05queue\x18\f \x01(\tR\x05queue\x12D\n" +
 	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
-	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xbd\b\n" +
+	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xf7\b\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -5960,7 +6651,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vpython_lock\x184 \x01(\tR\n" +
 	"pythonLock\x12\x1d\n" +
 	"\n" +
-	"history_of\x18= \x01(\tR\thistoryOf\"\xaf\a\n" +
+	"history_of\x18= \x01(\tR\thistoryOf\x12\x1a\n" +
+	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
+	"\treplacing\x18G \x01(\bR\treplacing\"\xcf\a\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5994,7 +6687,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\tfootprint\x18\x1a \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\x12\x1a\n" +
 	"\bverified\x182 \x01(\bR\bverified\x12\"\n" +
 	"\revent_log_app\x18\x1b \x01(\tR\veventLogApp\x127\n" +
-	"\tevent_log\x18$ \x01(\v2\x1a.hearth.replog.v1.EventLogR\beventLog\"[\n" +
+	"\tevent_log\x18$ \x01(\v2\x1a.hearth.replog.v1.EventLogR\beventLog\x12\x1e\n" +
+	"\n" +
+	"submission\x18% \x01(\fR\n" +
+	"submission\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
@@ -6034,7 +6730,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ciphertext\x12!\n" +
 	"\fupdated_wall\x18\x05 \x01(\x03R\vupdatedWall\x12!\n" +
 	"\fcreate_index\x18\x06 \x01(\x04R\vcreateIndex\x12\x1c\n" +
-	"\tinherited\x18\a \x01(\bR\tinherited\"\x8d\x04\n" +
+	"\tinherited\x18\a \x01(\bR\tinherited\"\xac\x04\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -6051,7 +6747,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x11predecessor_index\x18! \x01(\x04R\x10predecessorIndex\x12\x1d\n" +
 	"\n" +
 	"ticket_key\x18\" \x01(\tR\tticketKey\x12'\n" +
-	"\x0flast_generation\x18# \x01(\x03R\x0elastGeneration\"\xe1\x05\n" +
+	"\x0flast_generation\x18# \x01(\x03R\x0elastGeneration\x12\x1d\n" +
+	"\n" +
+	"last_event\x18< \x01(\x04R\tlastEvent\"\x9c\x06\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -6064,7 +6762,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vuser_server\x18\t \x01(\v2\x1c.hearth.replog.v1.UserServerH\x00R\n" +
 	"userServer\x128\n" +
 	"\x06secret\x18\r \x01(\v2\x1e.hearth.replog.v1.StoredSecretH\x00R\x06secret\x125\n" +
-	"\aremoval\x18\x0e \x01(\v2\x19.hearth.replog.v1.RemovalH\x00R\aremoval\x12;\n" +
+	"\aremoval\x18\x0e \x01(\v2\x19.hearth.replog.v1.RemovalH\x00R\aremoval\x129\n" +
+	"\tnamed_job\x18\x0f \x01(\v2\x1a.hearth.replog.v1.NamedJobH\x00R\bnamedJob\x12;\n" +
 	"\ahistory\x18( \x01(\v2\x1f.hearth.replog.v1.HistoryRecordH\x00R\ahistory\x125\n" +
 	"\x05usage\x18) \x01(\v2\x1d.hearth.replog.v1.UsageRecordH\x00R\x05usageB\x06\n" +
 	"\x04kind\"y\n" +
@@ -6128,7 +6827,65 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\bEventLog\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x18\n" +
-	"\arelease\x18\x03 \x01(\tR\areleaseB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"\arelease\x18\x03 \x01(\tR\arelease\"\x90\x01\n" +
+	"\n" +
+	"Submission\x12+\n" +
+	"\x03app\x18\x01 \x01(\v2\x19.hearth.replog.v1.AppSpecR\x03app\x124\n" +
+	"\x06driver\x18\x02 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x06driver\x12\x1f\n" +
+	"\vpython_lock\x18\x03 \x01(\tR\n" +
+	"pythonLock\"N\n" +
+	"\x06JobKey\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
+	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xb1\x03\n" +
+	"\bNamedJob\x12*\n" +
+	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06notify\x18\x03 \x01(\tR\x06notify\x126\n" +
+	"\bschedule\x18\x04 \x01(\v2\x1a.hearth.replog.v1.ScheduleR\bschedule\x12)\n" +
+	"\x04runs\x18\x05 \x03(\v2\x15.hearth.replog.v1.RunR\x04runs\x12*\n" +
+	"\x11last_success_wall\x18\x06 \x01(\x03R\x0flastSuccessWall\x12*\n" +
+	"\x11last_failure_wall\x18\a \x01(\x03R\x0flastFailureWall\x12\x18\n" +
+	"\atrouble\x18\b \x01(\tR\atrouble\x122\n" +
+	"\x06events\x18\t \x03(\v2\x1a.hearth.replog.v1.JobEventR\x06events\x12\x1f\n" +
+	"\vchange_tick\x18\n" +
+	" \x01(\x03R\n" +
+	"changeTick\x12!\n" +
+	"\fchange_index\x18\v \x01(\x04R\vchangeIndex\"\xa7\x02\n" +
+	"\bSchedule\x12\x12\n" +
+	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
+	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\x12\n" +
+	"\x04kind\x18\x04 \x01(\tR\x04kind\x12\x1e\n" +
+	"\n" +
+	"submission\x18\x05 \x01(\fR\n" +
+	"submission\x12!\n" +
+	"\fsubmit_index\x18\x06 \x01(\x04R\vsubmitIndex\x12%\n" +
+	"\x0esubmitted_wall\x18\a \x01(\x03R\rsubmittedWall\x12\"\n" +
+	"\rnext_due_wall\x18\b \x01(\x03R\vnextDueWall\x120\n" +
+	"\ahandled\x18\t \x03(\v2\x16.hearth.replog.v1.SpanR\ahandled\"B\n" +
+	"\x04Span\x12\x1d\n" +
+	"\n" +
+	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
+	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\xf3\x01\n" +
+	"\x03Run\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12(\n" +
+	"\x03due\x18\x04 \x01(\v2\x16.hearth.replog.v1.SpanR\x03due\x12\x1b\n" +
+	"\tdue_count\x18\x05 \x01(\x03R\bdueCount\x12%\n" +
+	"\x0esubmitted_wall\x18\x06 \x01(\x03R\rsubmittedWall\x12!\n" +
+	"\fstarted_wall\x18\a \x01(\x03R\vstartedWall\x12\x1d\n" +
+	"\n" +
+	"ended_wall\x18\b \x01(\x03R\tendedWall\"\xa8\x01\n" +
+	"\bJobEvent\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
+	"\awebhook\x18\x03 \x01(\tR\awebhook\x12\x10\n" +
+	"\x03run\x18\x04 \x01(\tR\x03run\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04wall\x18\x06 \x01(\x03R\x04wall\x12\x18\n" +
+	"\adropped\x18\a \x01(\x03R\adroppedB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_entities_proto_rawDescOnce sync.Once
@@ -6142,7 +6899,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -6194,6 +6951,13 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*UsageRecord)(nil),       // 47: hearth.replog.v1.UsageRecord
 	(*UserServer)(nil),        // 48: hearth.replog.v1.UserServer
 	(*EventLog)(nil),          // 49: hearth.replog.v1.EventLog
+	(*Submission)(nil),        // 50: hearth.replog.v1.Submission
+	(*JobKey)(nil),            // 51: hearth.replog.v1.JobKey
+	(*NamedJob)(nil),          // 52: hearth.replog.v1.NamedJob
+	(*Schedule)(nil),          // 53: hearth.replog.v1.Schedule
+	(*Span)(nil),              // 54: hearth.replog.v1.Span
+	(*Run)(nil),               // 55: hearth.replog.v1.Run
+	(*JobEvent)(nil),          // 56: hearth.replog.v1.JobEvent
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -6262,14 +7026,23 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	48, // 63: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
 	39, // 64: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
 	42, // 65: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
-	35, // 66: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	47, // 67: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	7,  // 68: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	52, // 66: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
+	35, // 67: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	47, // 68: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	7,  // 69: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
+	19, // 70: hearth.replog.v1.Submission.app:type_name -> hearth.replog.v1.AppSpec
+	33, // 71: hearth.replog.v1.Submission.driver:type_name -> hearth.replog.v1.DriverSpec
+	51, // 72: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
+	53, // 73: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
+	55, // 74: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	56, // 75: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	54, // 76: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
+	54, // 77: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -6289,6 +7062,7 @@ func file_replog_v1_entities_proto_init() {
 		(*SnapshotRecord_UserServer)(nil),
 		(*SnapshotRecord_Secret)(nil),
 		(*SnapshotRecord_Removal)(nil),
+		(*SnapshotRecord_NamedJob)(nil),
 		(*SnapshotRecord_History)(nil),
 		(*SnapshotRecord_Usage)(nil),
 	}
@@ -6298,7 +7072,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,88 @@
+package api
+
+import "github.com/hearthd/hearth/model"
+
+// SetScheduleRequest creates the caller's schedule with the submission's name, or updates it.
+type SetScheduleRequest struct {
+	Submission model.Submission
+	Cron       string // five fields, or a descriptor such as @daily
+	TimeZone   string // an IANA name; empty means UTC
+}
+
+// SetScheduleResponse describes the schedule after the change.
+type SetScheduleResponse struct {
+	Schedule ScheduleView `json:"schedule"`
+	Updated  bool         `json:"updated"` // it existed before
+	Index    uint64       `json:"-"`
+}
+
+// ScheduleRef selects one schedule.
+type ScheduleRef struct {
+	User string // empty means the caller
+	Name string
+}
+
+// SchedulesRequest filters the list of schedules.
+type SchedulesRequest struct {
+	User string // empty means all users
+}
+
+// SchedulesView is the output of `hearth schedule list`.
+type SchedulesView struct {
+	Version   int            `json:"version"`
+	Staleness Staleness      `json:"staleness"`
+	Schedules []ScheduleView `json:"schedules"` // by user and name
+}
+
+// MaxListedRuns is how many of its latest runs a schedule has in a list.
+const MaxListedRuns = 10
+
+// ScheduleView is one schedule. Due times are RFC 3339 with the offset of TimeZone.
+type ScheduleView struct {
+	Version  int        `json:"version"`
+	Name     string     `json:"name"`
+	User     string     `json:"user"`
+	Queue    string     `json:"queue"`
+	Kind     model.Kind `json:"kind"`
+	Cron     string     `json:"cron"`
+	TimeZone string     `json:"time_zone"`
+	Paused   bool       `json:"paused"`
+	Notify   string     `json:"notify"`
+	// Next holds the next three due times. It is empty while the schedule is paused.
+	Next          []string `json:"next"`
+	SubmittedAt   string   `json:"submitted_at"`
+	LastSuccessAt string   `json:"last_success_at"`
+	// Problems says what would keep a run from starting now, such as a missing file or secret.
+	Problems []string  `json:"problems"`
+	Runs     []RunView `json:"runs"` // the latest first
+}
+
+// Owner returns the schedule's owner.
+func (v ScheduleView) Owner() Owner { return Owner{User: v.User, Queue: v.Queue} }
+
+// RunView is one model.Run.
+type RunView struct {
+	ID     model.AppID    `json:"id"` // empty if nothing was started
+	State  model.RunState `json:"state"`
+	Reason string         `json:"reason"`
+	// DueAt is the first of DueCount due times, and LastDueAt the last. They are empty if a user started the run.
+	DueAt       string `json:"due_at"`
+	LastDueAt   string `json:"last_due_at"`
+	DueCount    int    `json:"due_count"`
+	SubmittedAt string `json:"submitted_at"`
+	StartedAt   string `json:"started_at"`
+	EndedAt     string `json:"ended_at"`
+	ElapsedMs   int64  `json:"elapsed_ms"` // from the first placement to the end, or until now
+}
+
+// RunResponse identifies the job that a rerun, or a run of a schedule, has started.
+type RunResponse struct {
+	ID    model.AppID `json:"id"` // or a DriverID
+	Index uint64      `json:"-"`
+}
+
+// SubmissionRequest selects either a job or a schedule.
+type SubmissionRequest struct {
+	Job      string // as AppRequest.ID with Merge
+	Schedule ScheduleRef
+}

@@ -1,0 +1,75 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// This file implements the table of named jobs. See docs/adr/0040-named-jobs.md.
+
+// ownerPrefix is the prefix of all keys of an owner's jobs. Names contain no NUL.
+func ownerPrefix(owner string, verified bool) []byte {
+	return []byte(model.QualifiedName(owner, verified) + "\x00")
+}
+
+func namedJobKey(k model.JobKey) []byte { return append(ownerPrefix(k.Owner, k.Verified), k.Name...) }
+
+// editNamedJob returns the writable record of a named job, which it creates if necessary.
+func (t *tx) editNamedJob(key model.JobKey) *model.NamedJob {
+	if _, ok := t.namedJobs.get(namedJobKey(key)); !ok {
+		t.namedJobs.insert(namedJobKey(key), &model.NamedJob{Key: key})
+	}
+	j, _ := t.namedJobs.edit(namedJobKey(key))
+	j.ChangeTick, j.ChangeIndex = t.tick, t.index
+	t.changedOnce(ChangeNamedJob)
+	return j
+}
+
+// submitAs admits a valid submission as if its owner had sent it. via takes the place of the owner's credential in
+// the audit log. token is used for an application.
+func (t *tx) submitAs(owner model.JobKey, via string, s model.Submission, token string) Result {
+	c := &replogv1.Command{Principal: owner.Owner, Wall: t.wall, OwnOnly: true}
+	if owner.Verified {
+		c.Credential = via
+	}
+	if s.Driver != nil {
+		res := t.submitDriver(c, &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(*s.Driver)})
+		if d, ok := t.findDriver(res.Driver); ok {
+			t.editDriver(d.Number).PythonLock = s.PythonLock
+		}
+		return res
+	}
+	res := t.registerApp(c, &replogv1.RegisterApp{Spec: codec.SpecToProto(*s.App), Token: token})
+	if a, ok := t.findApp(res.App); ok {
+		t.editApp(a.Number).PythonLock = s.PythonLock
+	}
+	res.Token = "" // the caller may not be the owner
+	return res
+}
+
+// Job returns the ID of the application or driver that the command has created.
+func (r Result) Job() model.AppID {
+	if r.Driver != "" {
+		return r.Driver.Owner()
+	}
+	return r.App
+}
+
+// NamedJob looks up a named job.
+func (v *View) NamedJob(key model.JobKey) (*model.NamedJob, bool) {
+	return v.s.namedJobs.get(namedJobKey(key))
+}
+
+// NamedJobs visits all named jobs by owner and name until visit returns false.
+func (v *View) NamedJobs(visit func(*model.NamedJob) bool) { v.s.namedJobs.walk(nil, visit) }
+
+func (b *builder) addNamedJob(j *model.NamedJob) error {
+	if _, ok := b.t.namedJobs.get(namedJobKey(j.Key)); ok {
+		return fmt.Errorf("job %q of %q %w", j.Key.Name, j.Key.Owner, errTwice)
+	}
+	b.t.namedJobs.insert(namedJobKey(j.Key), j)
+	return nil
+}

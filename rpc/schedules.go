@@ -1,0 +1,103 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/rpc/convert"
+)
+
+// ScheduleService manages schedules. Errors wrap model.ErrNotFound if a schedule does not exist.
+type ScheduleService interface {
+	// SetSchedule creates or updates a schedule of the caller. Leader only.
+	SetSchedule(ctx context.Context, call CallInfo, req api.SetScheduleRequest) (api.SetScheduleResponse, error)
+	// ChangeSchedule pauses, resumes or deletes a schedule. An active run continues. Leader only.
+	ChangeSchedule(ctx context.Context, call CallInfo, ref api.ScheduleRef, action model.ScheduleAction) error
+	// RunSchedule starts the schedule's job now, unless a run is active. Leader only.
+	RunSchedule(ctx context.Context, call CallInfo, ref api.ScheduleRef) (api.RunResponse, error)
+	// Schedules lists the schedules in the local replica.
+	Schedules(ctx context.Context, req api.SchedulesRequest) (api.SchedulesView, error)
+	// Schedule returns one schedule with all of its recorded runs. Leader only.
+	Schedule(ctx context.Context, call CallInfo, ref api.ScheduleRef) (api.ScheduleView, error)
+}
+
+type schedulesServer struct {
+	pb.UnimplementedSchedulesServer
+	svc ScheduleService
+}
+
+func (s *schedulesServer) SetSchedule(ctx context.Context, in *pb.SetScheduleRequest) (*pb.SetScheduleResponse, error) {
+	req := api.SetScheduleRequest{
+		Submission: submissionFromProto(in.GetSubmission()), Cron: in.GetCron(), TimeZone: in.GetTimeZone(),
+	}
+	if err := req.Submission.Validate(); err != nil {
+		return nil, err
+	}
+	out, err := s.svc.SetSchedule(ctx, callInfo(ctx), req)
+	return convert.SetScheduleResponseToProto(out), err
+}
+
+func (s *schedulesServer) ChangeSchedule(ctx context.Context, in *pb.ChangeScheduleRequest) (*pb.Empty, error) {
+	ref := convert.ScheduleRefFromProto(in.GetSchedule())
+	return &pb.Empty{}, s.svc.ChangeSchedule(ctx, callInfo(ctx), ref, model.ScheduleAction(in.GetAction()))
+}
+
+func (s *schedulesServer) RunSchedule(ctx context.Context, in *pb.ScheduleRef) (*pb.RunResponse, error) {
+	out, err := s.svc.RunSchedule(ctx, callInfo(ctx), convert.ScheduleRefFromProto(in))
+	return convert.RunResponseToProto(out), err
+}
+
+func (s *schedulesServer) Schedules(ctx context.Context, in *pb.SchedulesRequest) (*pb.SchedulesView, error) {
+	out, err := s.svc.Schedules(ctx, api.SchedulesRequest{User: in.GetUser()})
+	return convert.SchedulesViewToProto(out), err
+}
+
+func (s *schedulesServer) Schedule(ctx context.Context, in *pb.ScheduleRef) (*pb.ScheduleView, error) {
+	out, err := s.svc.Schedule(ctx, callInfo(ctx), convert.ScheduleRefFromProto(in))
+	return convert.ScheduleViewToProto(out), err
+}
+
+type schedulesClient struct {
+	conn *Conn
+	pb   pb.SchedulesClient
+}
+
+// ScheduleClient returns a ScheduleService that calls c. See ClusterClient for timeouts and errors.
+func ScheduleClient(c *Conn) ScheduleService {
+	return &schedulesClient{conn: c, pb: pb.NewSchedulesClient(c.cc)}
+}
+
+func (c *schedulesClient) SetSchedule(
+	ctx context.Context, call CallInfo, req api.SetScheduleRequest,
+) (api.SetScheduleResponse, error) {
+	in := &pb.SetScheduleRequest{Submission: submissionToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone}
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetSchedule, in)
+	return convert.SetScheduleResponseFromProto(out), err
+}
+
+func (c *schedulesClient) ChangeSchedule(
+	ctx context.Context, call CallInfo, ref api.ScheduleRef, action model.ScheduleAction,
+) error {
+	in := &pb.ChangeScheduleRequest{Schedule: convert.ScheduleRefToProto(ref), Action: string(action)}
+	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.ChangeSchedule, in)
+	return err
+}
+
+func (c *schedulesClient) RunSchedule(
+	ctx context.Context, call CallInfo, ref api.ScheduleRef,
+) (api.RunResponse, error) {
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.RunSchedule, convert.ScheduleRefToProto(ref))
+	return convert.RunResponseFromProto(out), err
+}
+
+func (c *schedulesClient) Schedules(ctx context.Context, req api.SchedulesRequest) (api.SchedulesView, error) {
+	out, err := callRead(ctx, c.pb.Schedules, &pb.SchedulesRequest{User: req.User})
+	return convert.SchedulesViewFromProto(out), err
+}
+
+func (c *schedulesClient) Schedule(ctx context.Context, call CallInfo, ref api.ScheduleRef) (api.ScheduleView, error) {
+	out, err := callRead(withCall(ctx, c.conn, call), c.pb.Schedule, convert.ScheduleRefToProto(ref))
+	return convert.ScheduleViewFromProto(out), err
+}

@@ -1,0 +1,77 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/rpc/convert"
+)
+
+// SubmissionService gives access to what users have submitted.
+type SubmissionService interface {
+	// Rerun starts a terminated job again, as its owner. Leader only.
+	Rerun(ctx context.Context, call CallInfo, id model.AppID) (api.RunResponse, error)
+	// ReadSubmission returns what was submitted for a job or a schedule. Leader only.
+	ReadSubmission(ctx context.Context, call CallInfo, req api.SubmissionRequest) (model.Submission, error)
+}
+
+func submissionToProto(s model.Submission) *pb.Submission {
+	out := &pb.Submission{PythonLock: s.PythonLock}
+	if s.App != nil {
+		out.App = convert.AppSpecToProto(*s.App)
+	}
+	if s.Driver != nil {
+		out.Driver = convert.DriverSpecToProto(*s.Driver)
+	}
+	return out
+}
+
+func submissionFromProto(in *pb.Submission) model.Submission {
+	s := model.Submission{PythonLock: in.GetPythonLock()}
+	if in.GetApp() != nil {
+		s.App = new(convert.AppSpecFromProto(in.GetApp()))
+	}
+	if in.GetDriver() != nil {
+		s.Driver = new(convert.DriverSpecFromProto(in.GetDriver()))
+	}
+	return s
+}
+
+type submissionsServer struct {
+	pb.UnimplementedSubmissionsServer
+	svc SubmissionService
+}
+
+func (s *submissionsServer) Rerun(ctx context.Context, in *pb.RerunRequest) (*pb.RunResponse, error) {
+	out, err := s.svc.Rerun(ctx, callInfo(ctx), model.AppID(in.GetId()))
+	return convert.RunResponseToProto(out), err
+}
+
+func (s *submissionsServer) ReadSubmission(ctx context.Context, in *pb.SubmissionRequest) (*pb.Submission, error) {
+	out, err := s.svc.ReadSubmission(ctx, callInfo(ctx), convert.SubmissionRequestFromProto(in))
+	return submissionToProto(out), err
+}
+
+type submissionsClient struct {
+	conn *Conn
+	pb   pb.SubmissionsClient
+}
+
+// SubmissionClient returns a SubmissionService that calls c. See ClusterClient for timeouts and errors.
+func SubmissionClient(c *Conn) SubmissionService {
+	return &submissionsClient{conn: c, pb: pb.NewSubmissionsClient(c.cc)}
+}
+
+func (c *submissionsClient) Rerun(ctx context.Context, call CallInfo, id model.AppID) (api.RunResponse, error) {
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.Rerun, &pb.RerunRequest{Id: string(id)})
+	return convert.RunResponseFromProto(out), err
+}
+
+func (c *submissionsClient) ReadSubmission(
+	ctx context.Context, call CallInfo, req api.SubmissionRequest,
+) (model.Submission, error) {
+	out, err := callRead(withCall(ctx, c.conn, call), c.pb.ReadSubmission, convert.SubmissionRequestToProto(req))
+	return submissionFromProto(out), err
+}
