@@ -1,0 +1,138 @@
+package cron
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	_ "time/tzdata" // for hosts without a time zone database
+
+	gocron "github.com/netresearch/go-cron"
+)
+
+const (
+	// maxExprBytes leaves room for a list of every value in every field.
+	maxExprBytes = 512
+	// searchYears covers the rarest date that an expression can name: 29 February on one day of the week.
+	searchYears = 41
+	// allHours is the library's bit set for an hour field that matches every hour.
+	allHours = 1<<24 - 1
+
+	syntax = "give minute, hour, day of month, month and day of week, such as '0 2 * * *', " +
+		"or @hourly, @daily, @weekly, @monthly or @yearly"
+)
+
+// Schedule is a cron expression in a time zone. It is immutable.
+type Schedule struct {
+	calendar *gocron.SpecSchedule // matches clock readings, which it gets as times in UTC
+	zone     *time.Location
+	fixed    bool // it names times of day, not a rhythm
+}
+
+// Parse parses five standard fields or a descriptor such as @daily. zone is an IANA name, and empty means UTC.
+// It rejects an expression that is never due.
+func Parse(expr, zone string) (*Schedule, error) {
+	location, err := loadZone(zone)
+	if err != nil {
+		return nil, err
+	}
+	if len(expr) > maxExprBytes {
+		return nil, fmt.Errorf("schedule has %d bytes, and the limit is %d; use ranges and steps", len(expr), maxExprBytes)
+	}
+	fields := strings.Fields(expr)
+	calendar, err := parseFields(fields)
+	if err != nil {
+		return nil, fmt.Errorf("schedule %q: %w", expr, err)
+	}
+	calendar.Location = time.UTC
+	rhythm := calendar.Hour&allHours == allHours
+	if len(fields) > 1 {
+		rhythm = rhythm || fields[0][0] == '*' || fields[1][0] == '*'
+	}
+	s := &Schedule{calendar: calendar, zone: location, fixed: !rhythm}
+	// Any start will do, because the calendar repeats. A constant gives all masters the same result.
+	if s.Next(time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
+		return nil, fmt.Errorf("schedule %q is never due; check the day of month and the month", expr)
+	}
+	return s, nil
+}
+
+func parseFields(fields []string) (*gocron.SpecSchedule, error) {
+	expr := strings.Join(fields, " ")
+	switch {
+	case strings.Contains(expr, "TZ="):
+		return nil, errors.New("the time zone is not part of the expression; give it with --time-zone")
+	case strings.HasPrefix(expr, "@every"):
+		return nil, errors.New("@every names no fixed times; use a step, such as '*/15 * * * *'")
+	case len(fields) > 5:
+		return nil, fmt.Errorf("it has %d fields, and there is none for seconds or years; %s", len(fields), syntax)
+	case len(fields) < 5 && !strings.HasPrefix(expr, "@"):
+		return nil, fmt.Errorf("it needs 5 fields and has %d; %s, in quotes", len(fields), syntax)
+	}
+	// As in Vixie cron, a day is due if either day field matches, unless one of them starts with *.
+	const options = gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow | gocron.Descriptor |
+		gocron.DowOrDom | gocron.StepWildcard
+	parsed, err := gocron.NewParser(options).WithMaxSearchYears(searchYears).Parse(expr)
+	if err != nil {
+		return nil, fmt.Errorf("%w; %s", err, syntax)
+	}
+	calendar, ok := parsed.(*gocron.SpecSchedule)
+	if !ok {
+		return nil, fmt.Errorf("it names no times; %s", syntax)
+	}
+	return calendar, nil
+}
+
+func loadZone(name string) (*time.Location, error) {
+	if name == "" {
+		return time.UTC, nil
+	}
+	// IANA names start with a capital. Others, such as localtime and right/UTC, depend on the host, as Local does.
+	portable := name != "Local" && name[0] >= 'A' && name[0] <= 'Z'
+	location, err := time.LoadLocation(name)
+	if err != nil || !portable {
+		return nil, fmt.Errorf("unknown time zone %.64q; give an IANA name, such as Europe/Berlin or UTC", name)
+	}
+	return location, nil
+}
+
+// Zone returns the schedule's time zone.
+func (s *Schedule) Zone() *time.Location { return s.zone }
+
+// Next returns the first due time that is later than after, in the schedule's time zone. It returns the zero time if
+// there is none within 41 years.
+func (s *Schedule) Next(after time.Time) time.Time {
+	// Each iteration searches one period in which the zone's offset is constant.
+	from := after.Truncate(time.Second).Add(time.Second).In(s.zone)
+	for limit := from.AddDate(searchYears, 0, 0); from.Before(limit); {
+		offset := offsetAt(from)
+		start, end := from.ZoneBounds()
+		if !end.IsZero() && !end.After(from) {
+			end = from.Add(time.Hour) // ZoneBounds can end a leap year one day early
+		}
+		if s.fixed && !start.IsZero() {
+			repeatedUntil := start.Add(offsetAt(start.Add(-time.Second)) - offset)
+			if from.Before(repeatedUntil) {
+				from = repeatedUntil
+			}
+		}
+		reading := s.calendar.Next(from.UTC().Add(offset - time.Second))
+		if reading.IsZero() {
+			break
+		}
+		if due := reading.Add(-offset); end.IsZero() || due.Before(end) {
+			return due.In(s.zone)
+		}
+		skipped := reading.Before(end.Add(offsetAt(end)))
+		if s.fixed && skipped {
+			return end
+		}
+		from = end
+	}
+	return time.Time{}
+}
+
+func offsetAt(t time.Time) time.Duration {
+	_, seconds := t.Zone()
+	return time.Duration(seconds) * time.Second
+}

@@ -1,0 +1,105 @@
+package cron
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestSchedule_Next(t *testing.T) {
+	tests := []struct{ name, expr, zone, after, want string }{
+		{"default zone", "@daily", "", "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"},
+		{"just before", "* * * * *", "UTC", "2026-01-01T00:00:59.999Z", "2026-01-01T00:01:00Z 2026-01-01T00:02:00Z"},
+		{"names", " 0  9 * JAN-feb mon-Fri", "", "2026-02-26T12:00:00Z", "2026-02-27T09:00:00Z 2027-01-01T09:00:00Z"},
+		{"7 is Sunday", "0 0 * * 6-7", "", "2026-01-01T00:00:00Z", "2026-01-03T00:00:00Z 2026-01-04T00:00:00Z 2026-01-10T00:00:00Z"},
+		{"either day field", "0 0 13 * fri", "", "2026-01-08T00:00:00Z", "2026-01-09T00:00:00Z 2026-01-13T00:00:00Z 2026-01-16T00:00:00Z"},
+		{"both day fields after a star", "0 0 */2 * fri", "", "2026-01-01T00:00:00Z", "2026-01-09T00:00:00Z 2026-01-23T00:00:00Z"},
+		{"29 February", "0 0 29 2 *", "Europe/Berlin", "2092-03-01T00:00:00Z", "2096-02-29T00:00:00+01:00 2104-02-29T00:00:00+01:00"},
+		{"end of a leap year", "0 12 * * *", "Europe/Berlin", "2040-12-30T12:00:00Z", "2040-12-31T12:00:00+01:00 2041-01-01T12:00:00+01:00"},
+		{"missing time", "30 2 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", "2026-03-29T03:00:00+02:00 2026-03-30T02:30:00+02:00"},
+		{"missing times are one", "0,30 2,3 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", "2026-03-29T03:00:00+02:00 2026-03-29T03:30:00+02:00"},
+		{"repeated time", "30 2 * * *", "Europe/Berlin", "2026-10-24T12:00:00Z", "2026-10-25T02:30:00+02:00 2026-10-26T02:30:00+01:00"},
+		{"from the repeated hour", "30 2 * * *", "Europe/Berlin", "2026-10-25T02:10:00+01:00", "2026-10-26T02:30:00+01:00"},
+		{"after the repeated hour", "0 3 * * *", "Europe/Berlin", "2026-10-24T12:00:00Z", "2026-10-25T03:00:00+01:00"},
+		{"hourly in spring", "30 * * * *", "Europe/Berlin", "2026-03-29T00:00:00Z", "2026-03-29T01:30:00+01:00 2026-03-29T03:30:00+02:00"},
+		{"hourly in autumn", "@hourly", "Europe/Berlin", "2026-10-24T23:30:00Z", "2026-10-25T02:00:00+02:00 2026-10-25T02:00:00+01:00"},
+		{"hourly as a range", "0 0-23 * * *", "Europe/Berlin", "2026-10-24T23:30:00Z", "2026-10-25T02:00:00+02:00 2026-10-25T02:00:00+01:00"},
+		{"steps in autumn", "*/30 2 * * *", "Europe/Berlin", "2026-10-25T00:10:00Z", "2026-10-25T02:30:00+02:00 2026-10-25T02:00:00+01:00"},
+		{"missing half hour", "15 2 * * *", "Australia/Lord_Howe", "2026-10-03T00:00:00Z", "2026-10-04T02:30:00+11:00 2026-10-05T02:15:00+11:00"},
+		{"repeated half hour", "45 1 * * *", "Australia/Lord_Howe", "2026-04-04T00:00:00Z", "2026-04-05T01:45:00+11:00 2026-04-06T01:45:00+10:30"},
+		{"missing midnight", "@daily", "America/Santiago", "2024-09-07T12:00:00Z", "2024-09-08T01:00:00-03:00 2024-09-09T00:00:00-03:00"},
+		{"repeated evening", "30 23 * * *", "America/Santiago", "2024-04-06T12:00:00Z", "2024-04-06T23:30:00-03:00 2024-04-07T23:30:00-04:00"},
+		{"repeated midnight", "@daily", "America/Havana", "2024-11-02T12:00:00Z", "2024-11-03T00:00:00-04:00 2024-11-04T00:00:00-05:00"},
+		{"missing Sunday midnight", "@weekly", "America/Havana", "2024-03-09T12:00:00Z", "2024-03-10T01:00:00-04:00 2024-03-17T00:00:00-04:00"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s, err := Parse(tt.expr, tt.zone)
+			if err != nil {
+				t.Fatal(err)
+			}
+			at, err := time.Parse(time.RFC3339, tt.after)
+			if err != nil {
+				t.Fatal(err)
+			}
+			want := strings.Fields(tt.want)
+			var got []string
+			for range want {
+				at = s.Next(at)
+				got = append(got, at.Format(time.RFC3339))
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("due times (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestParse_Errors(t *testing.T) {
+	tests := []struct{ expr, zone, want string }{
+		{"", "", "needs 5 fields and has 0"},
+		{"0 2 * *", "", "needs 5 fields and has 4"},
+		{"0 0 2 * * *", "", "none for seconds"},
+		{"@every 1h", "", "use a step"},
+		{"@reboot", "", "@daily"},
+		{"@triggered", "", "@daily"},
+		{"@daily now", "", "@daily"},
+		{"TZ=UTC", "", "--time-zone"},
+		{"CRON_TZ=Europe/Berlin 0 2 * * *", "", "--time-zone"},
+		{"0 24 * * *", "", "24"},
+		{"*/0 * * * *", "", "step"},
+		{"*/90 * * * *", "", "step"},
+		{"0 0 L * *", "", "day of month"},
+		{", * * * *", "", "schedule"},
+		{"0 0 30 2 *", "", "never due"},
+		{"* 2 25-31 3 */7", "Europe/Berlin", "never due"},
+		{strings.Repeat("0,", 300) + "0 * * * *", "", "limit is 512"},
+		{"@daily", "Local", "IANA name"},
+		{"@daily", "localtime", "IANA name"},
+		{"@daily", "Berlin", `unknown time zone "Berlin"`},
+		{"@daily", "Europe/../../etc/passwd", "IANA name"},
+	}
+	for _, tt := range tests {
+		if _, err := Parse(tt.expr, tt.zone); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("Parse(%q, %q) = %v, want an error with %q", tt.expr, tt.zone, err, tt.want)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for _, expr := range []string{"@daily", "5-55/10,7 22-2 ? jan-mar 7", "1/9223372036854775807 * * * *", "- / , * *", "0 0 * * 7/2"} {
+		f.Add(expr)
+	}
+	f.Fuzz(func(t *testing.T, expr string) {
+		s, err := Parse(expr, "Australia/Lord_Howe")
+		if err != nil {
+			return
+		}
+		after := time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)
+		if got := s.Next(after); !got.After(after) || got.Second() != 0 {
+			t.Errorf("Next(%v) of %q = %v, want a later full minute", after, expr, got)
+		}
+	})
+}

@@ -1,0 +1,12 @@
+// Package cron computes the due times of a cron expression in a time zone.
+//
+// A library parses the expression and matches it against the calendar. This package decides what happens
+// when the clocks change, as Vixie cron does:
+//
+//   - A fixed time, such as "30 2 * * *", is due once on both days. If 02:30 does not exist, it is due
+//     when the clocks jump, at 03:00. If it exists twice, it is due the first time.
+//   - An expression whose minute or hour starts with *, such as "*/15 * * * *", is due whenever the clock
+//     shows a matching time. So it keeps its rhythm in real time.
+//
+// The binary embeds the time zone database, for hosts that have none.
+package cron
