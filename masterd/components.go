@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/masterd/peer"
+	"github.com/hearthd/hearth/masterd/recurring"
 	"github.com/hearthd/hearth/masterd/session"
 	"github.com/hearthd/hearth/masterd/stats"
 	"github.com/hearthd/hearth/masterd/uploads"
@@ -189,6 +190,7 @@ func (m *Master) wireLeader() {
 			"membership":  m.reconciler.Run,
 			"autopilot":   m.reconciler.RunAutopilot,
 			"first token": m.firstToken.Run,
+			"named jobs":  m.runNamedJobs,
 			"user servers": func(ctx context.Context) error {
 				return m.userServers.Retire(ctx) // wireUserServers runs later
 			},
@@ -201,6 +203,13 @@ func (m *Master) wireLeader() {
 		Gossip: m.goss, Seeds: m.cfg.Seeds, Log: m.log,
 		OnEvent: m.leader.OnGossipEvent, MarkReady: m.markReady, Ready: m.ready,
 	}
+}
+
+// runNamedJobs is the leader loop for schedules and notifications.
+func (m *Master) runNamedJobs(ctx context.Context) error {
+	return recurring.Run(ctx, recurring.Deps{
+		Node: m.node, View: m.fsm.View, Hub: m.hub, Wall: m.deps.Wall, Log: m.log,
+	})
 }
 
 func (m *Master) wireHealth() {

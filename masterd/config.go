@@ -87,7 +87,7 @@ type Deps struct {
 	Certificate func() (from, until time.Time)
 	// Network replaces the operating system's network in simulations. It may be nil.
 	Network gossip.Transport
-	// Wall returns the wall-clock time, which is only used for display. It defaults to time.Now.
+	// Wall returns the wall-clock time, which is only used for display and schedules. It defaults to time.Now.
 	Wall func() time.Time
 	// Disk, if set, is called with the name of the operation before each Raft store write. Tests
 	// use it to inject delays and errors.

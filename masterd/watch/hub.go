@@ -22,6 +22,7 @@ type Hub struct {
 	apps    map[model.AppID]map[Notifier]struct{}
 	any     map[Notifier]struct{}
 	masters map[Notifier]struct{}
+	named   map[Notifier]struct{}
 	touched map[*ExecutorSet]struct{}
 	records map[*RecordWatch]struct{}
 }
@@ -58,6 +59,7 @@ func NewHub() *Hub {
 		apps:    make(map[model.AppID]map[Notifier]struct{}),
 		any:     make(map[Notifier]struct{}),
 		masters: make(map[Notifier]struct{}),
+		named:   make(map[Notifier]struct{}),
 		touched: make(map[*ExecutorSet]struct{}),
 		records: make(map[*RecordWatch]struct{}),
 	}
@@ -90,6 +92,11 @@ func (h *Hub) Publish(_ uint64, changes []fsm.Change) {
 				p.Notify()
 			}
 		}
+		if c.Kind == fsm.ChangeNamedJob {
+			for p := range h.named {
+				p.Notify()
+			}
+		}
 		for w := range h.workers[c.Worker] {
 			w.add(c)
 		}
@@ -104,6 +111,9 @@ func (h *Hub) Publish(_ uint64, changes []fsm.Change) {
 
 func (h *Hub) wakeAllLocked() {
 	for p := range h.masters {
+		p.Notify()
+	}
+	for p := range h.named {
 		p.Notify()
 	}
 	for _, m := range h.workers {
@@ -263,6 +273,9 @@ func (h *Hub) WatchAny() (Notifier, func()) { return h.watchIn(h.any) }
 // WatchMasters notifies when a master record or the cluster identity changes. Unlike WatchAny, it
 // lets a standby stay idle while other entries are applied.
 func (h *Hub) WatchMasters() (Notifier, func()) { return h.watchIn(h.masters) }
+
+// WatchNamedJobs notifies when a named job changes.
+func (h *Hub) WatchNamedJobs() (Notifier, func()) { return h.watchIn(h.named) }
 
 func (h *Hub) watchIn(m map[Notifier]struct{}) (Notifier, func()) {
 	p := NewNotifier()

@@ -1,0 +1,74 @@
+package recurring
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/masterd/watch"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// minScanInterval bounds the cost of scans while named jobs change all the time.
+const minScanInterval = 100 * time.Millisecond
+
+// Node is the subset of *raftnode.Node that this package uses.
+type Node interface {
+	ClusterTick() int64
+	Propose(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error)
+	ProposeAll(ctx context.Context, cmds []*replogv1.Command) ([]fsm.Result, error)
+}
+
+// Deps holds the dependencies of the loop. All are required.
+type Deps struct {
+	Node Node
+	View func() *fsm.View
+	Hub  *watch.Hub
+	Wall func() time.Time
+	Log  hclog.Logger
+}
+
+// loop is the state of one call of Run.
+type loop struct {
+	Deps
+	// wake starts a scan. Background work notifies it when it has a result.
+	wake watch.Notifier
+}
+
+// scan is one pass over the named jobs.
+type scan struct {
+	view *fsm.View
+	now  time.Time     // by the wall clock
+	wait time.Duration // until the next scan, unless a named job changes
+}
+
+// wakeIn asks for another scan after d at the latest.
+func (s *scan) wakeIn(d time.Duration) { s.wait = min(s.wait, d) }
+
+// Run is a leader.Loop. It scans the named jobs when one changes, when one needs it, and at least every 30 s, which
+// is how it notices that the wall clock has jumped.
+func Run(ctx context.Context, deps Deps) error {
+	changed, unwatch := deps.Hub.WatchNamedJobs()
+	defer unwatch()
+	l := &loop{Deps: deps, wake: changed}
+	for {
+		s := &scan{view: l.View(), now: l.Wall(), wait: watch.Interval(false)}
+		l.scan(ctx, s)
+		if watch.Await(ctx, minScanInterval, nil, nil) == watch.ByCancel {
+			return nil
+		}
+		if watch.Await(ctx, s.wait-minScanInterval, l.wake, nil) == watch.ByCancel {
+			return nil
+		}
+	}
+}
+
+// scan visits every named job. Nothing in it may wait for anything but Raft.
+func (l *loop) scan(ctx context.Context, s *scan) {
+	s.view.NamedJobs(func(j *model.NamedJob) bool {
+		return ctx.Err() == nil
+	})
+}
