@@ -10,6 +10,8 @@ type WebhooksView struct {
 type WebhookView struct {
 	Name      string `json:"name"`
 	UpdatedAt string `json:"updated_at"`
+	// Encrypted is false if the masters had no secrets key when the URL was set.
+	Encrypted bool `json:"encrypted"`
 	// Pending counts the events that wait for delivery.
 	Pending int `json:"pending"`
 	// Host is that of the URL, and LastError is why the latest delivery failed. Only operators see them.

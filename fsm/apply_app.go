@@ -43,6 +43,12 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if res, ok := t.admitAppSecrets(c, &spec); !ok {
 		return res
 	}
+	if spec.JobDriver() != "" {
+		spec.Notify = "" // its driver notifies for the whole job
+	}
+	if res, ok := t.admitNotify(spec.Notify); !ok {
+		return res
+	}
 	spec.Profile = t.meta.settings.Allocation(spec.Profile)
 	a := &model.App{
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,

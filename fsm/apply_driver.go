@@ -16,6 +16,9 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 	if res, ok := t.admitSecrets(c, spec.Secrets); !ok {
 		return res
 	}
+	if res, ok := t.admitNotify(spec.Notify); !ok {
+		return res
+	}
 	res := t.queueDriver(&model.Driver{
 		Key: model.Secret(p.GetKey()), RequestID: c.GetRequestId(), Principal: c.GetPrincipal(),
 		Credential: c.GetCredential(), Verified: t.verified(c),

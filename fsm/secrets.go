@@ -48,6 +48,9 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 		}
 	}
 	switch {
+	case s.IsWebhook() && count > model.MaxWebhooks:
+		return reject(model.RejectTooMany,
+			"the cluster has %d webhooks, which is the limit; delete unused ones", model.MaxWebhooks)
 	case count > model.MaxUserSecrets || size > model.MaxUserSecretBytes:
 		return reject(model.RejectTooMany, "a user may have %d secrets with %d bytes in total; delete unused ones",
 			model.MaxUserSecrets, model.MaxUserSecretBytes)
@@ -60,7 +63,11 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 		s.CreateIndex = old.CreateIndex
 	}
 	t.putSecret(s)
-	t.auditLine(c, "set secret", s.Owner+"/"+s.Name)
+	if s.IsWebhook() {
+		t.auditLine(c, "set webhook", s.Name)
+	} else {
+		t.auditLine(c, "set secret", s.Owner+"/"+s.Name)
+	}
 	return Result{}
 }
 
@@ -72,6 +79,9 @@ func (t *tx) putSecret(s *model.StoredSecret) {
 func (t *tx) deleteSecrets(c *replogv1.Command, p *replogv1.DeleteSecrets) Result {
 	if c.GetOwnOnly() && p.GetOwner() != t.callerName(c) {
 		return reject(model.RejectNotOwner, "%s may delete only their own secrets: ask an operator", t.callerName(c))
+	}
+	if p.GetOwner() == model.WebhookOwner {
+		return t.deleteWebhook(c, p.GetName())
 	}
 	found := slices.DeleteFunc(t.secrets.collect(secretKey(p.GetOwner(), "")), func(s *model.StoredSecret) bool {
 		return !p.GetAll() && s.Name != p.GetName()
@@ -190,5 +200,5 @@ func (v *View) Secret(owner, name string) (*model.StoredSecret, bool) {
 	return v.s.secrets.get(secretKey(owner, name))
 }
 
-// Secrets visits all secrets by owner and name until visit returns false.
+// Secrets visits all secrets, including the webhooks, by owner and name until visit returns false.
 func (v *View) Secrets(visit func(*model.StoredSecret) bool) { v.s.secrets.walk(nil, visit) }

@@ -3,6 +3,8 @@ package model
 import (
 	"maps"
 	"slices"
+	"strings"
+	"time"
 )
 
 // ProcessSpec describes the processes of a workload: the executors of an application, or the attempts
@@ -103,7 +105,19 @@ func (s ProcessSpec) validate(spark bool) []error {
 	if s.KillGraceMs < 0 || s.KillGraceMs > MaxKillGraceMs {
 		bad("kill grace %s: must be between 1ms and %s", FormatMs(s.KillGraceMs), FormatMs(MaxKillGraceMs))
 	}
+	if s.Notify != "" && ValidWebhookName(s.Notify) != nil { // it may be a URL, so the error omits it
+		bad("notify: give the name of a webhook from `hearth webhook list`, not a URL")
+	}
+	if s.ScheduledTime != "" && !isRFC3339(s.ScheduledTime) {
+		bad("scheduled_time %.64q: must be like 2026-03-01T02:00:00+01:00; leave it to the schedule", s.ScheduledTime)
+	}
 	return append(errs, s.Python.Validate())
+}
+
+// isRFC3339 reports whether text is a time in whole seconds.
+func isRFC3339(text string) bool {
+	_, err := time.Parse(time.RFC3339, text)
+	return err == nil && !strings.ContainsAny(text, ".,")
 }
 
 // bytes returns the size that counts against MaxSpecBytes.

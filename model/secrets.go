@@ -32,9 +32,9 @@ const (
 	EnvSecretProperties = "HEARTH_SECRET_PROPERTIES"
 )
 
-// StoredSecret is the replicated record of a user's secret. It is immutable.
+// StoredSecret is the replicated record of a user's secret, or of a webhook. It is immutable.
 type StoredSecret struct {
-	Owner       string // a QualifiedName
+	Owner       string // a QualifiedName, or WebhookOwner
 	Name        string
 	KeyID       string // of the key that encrypted the value
 	Ciphertext  []byte

@@ -3173,6 +3173,7 @@ func apiWebhookViewToPClusterv1WebhookView(source api.WebhookView) *v1.WebhookVi
 	var clusterv1WebhookView v1.WebhookView
 	clusterv1WebhookView.Name = source.Name
 	clusterv1WebhookView.UpdatedAt = source.UpdatedAt
+	clusterv1WebhookView.Encrypted = source.Encrypted
 	clusterv1WebhookView.Pending = encodeInt(source.Pending)
 	clusterv1WebhookView.Host = source.Host
 	clusterv1WebhookView.LastError = source.LastError
@@ -4185,6 +4186,7 @@ func pClusterv1WebhookViewToApiWebhookView(source *v1.WebhookView) api.WebhookVi
 	if source != nil {
 		apiWebhookView.Name = (*source).Name
 		apiWebhookView.UpdatedAt = (*source).UpdatedAt
+		apiWebhookView.Encrypted = (*source).Encrypted
 		apiWebhookView.Pending = decodeInt((*source).Pending)
 		apiWebhookView.Host = (*source).Host
 		apiWebhookView.LastError = (*source).LastError

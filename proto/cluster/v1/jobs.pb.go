@@ -980,6 +980,7 @@ type WebhookView struct {
 	Pending       int64                  `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`
 	Host          string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
 	LastError     string                 `protobuf:"bytes,5,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	Encrypted     bool                   `protobuf:"varint,6,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1047,6 +1048,13 @@ func (x *WebhookView) GetLastError() string {
 		return x.LastError
 	}
 	return ""
+}
+
+func (x *WebhookView) GetEncrypted() bool {
+	if x != nil {
+		return x.Encrypted
+	}
+	return false
 }
 
 var File_cluster_v1_jobs_proto protoreflect.FileDescriptor
@@ -1128,7 +1136,7 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"d\n" +
 	"\fWebhooksView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12:\n" +
-	"\bwebhooks\x18\x02 \x03(\v2\x1e.hearth.cluster.v1.WebhookViewR\bwebhooks\"\x8d\x01\n" +
+	"\bwebhooks\x18\x02 \x03(\v2\x1e.hearth.cluster.v1.WebhookViewR\bwebhooks\"\xab\x01\n" +
 	"\vWebhookView\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -1136,7 +1144,8 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\apending\x18\x03 \x01(\x03R\apending\x12\x12\n" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\x05 \x01(\tR\tlastError2\xaf\x03\n" +
+	"last_error\x18\x05 \x01(\tR\tlastError\x12\x1c\n" +
+	"\tencrypted\x18\x06 \x01(\bR\tencrypted2\xaf\x03\n" +
 	"\tSchedules\x12\\\n" +
 	"\vSetSchedule\x12%.hearth.cluster.v1.SetScheduleRequest\x1a&.hearth.cluster.v1.SetScheduleResponse\x12T\n" +
 	"\x0eChangeSchedule\x12(.hearth.cluster.v1.ChangeScheduleRequest\x1a\x18.hearth.cluster.v1.Empty\x12M\n" +
