@@ -9,6 +9,8 @@ const EnvScheduledTime = "HEARTH_SCHEDULED_TIME"
 const (
 	// MaxRuns is the number of runs that a NamedJob lists.
 	MaxRuns = 30
+	// MaxHandledSpans bounds Schedule.Handled. Each outage or pause starts a new span.
+	MaxHandledSpans = 32
 	// MaxListedReplaced is the number of jobs that App.Replaces and Driver.Replaces list.
 	MaxListedReplaced = 10
 )
@@ -81,9 +83,22 @@ type Schedule struct {
 	SubmittedWall int64
 	// NextDueWall is the earliest due time that has neither a run nor a reason.
 	NextDueWall int64
-	// Handled holds the latest spans in which every due time has an entry of its own in Runs, oldest first. No time
-	// in them runs again, even if the clock is set back.
+	// Handled holds the spans in which every due time has run, may have run, or was skipped. No time in them runs
+	// again, even if the clock is set back. They are sorted and disjoint, and at most MaxHandledSpans.
 	Handled []Span
+	// RestoredWall is the time of a restore that may have lost runs, until the leader has recorded the due times
+	// before it. Otherwise it is 0.
+	RestoredWall int64
+}
+
+// HandledAt returns the span of Handled that contains a time.
+func (s *Schedule) HandledAt(wall int64) (Span, bool) {
+	for _, span := range s.Handled {
+		if span.FirstWall <= wall && wall <= span.LastWall {
+			return span, true
+		}
+	}
+	return Span{}, false
 }
 
 // Span is a closed interval, in ms since 1970.

@@ -1577,6 +1577,7 @@ func pModelScheduleToPReplogv1Schedule(source *model.Schedule) *v1.Schedule {
 				replogv1Schedule.Handled[i] = modelSpanToPReplogv1Span((*source).Handled[i])
 			}
 		}
+		replogv1Schedule.RestoredWall = (*source).RestoredWall
 		pReplogv1Schedule = &replogv1Schedule
 	}
 	return pReplogv1Schedule
@@ -1935,6 +1936,7 @@ func pReplogv1ScheduleToPModelSchedule(source *v1.Schedule) *model.Schedule {
 				modelSchedule.Handled[i] = pReplogv1SpanToModelSpan((*source).Handled[i])
 			}
 		}
+		modelSchedule.RestoredWall = (*source).RestoredWall
 		pModelSchedule = &modelSchedule
 	}
 	return pModelSchedule

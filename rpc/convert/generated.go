@@ -3173,10 +3173,10 @@ func apiWebhookViewToPClusterv1WebhookView(source api.WebhookView) *v1.WebhookVi
 	var clusterv1WebhookView v1.WebhookView
 	clusterv1WebhookView.Name = source.Name
 	clusterv1WebhookView.UpdatedAt = source.UpdatedAt
-	clusterv1WebhookView.Encrypted = source.Encrypted
 	clusterv1WebhookView.Pending = encodeInt(source.Pending)
 	clusterv1WebhookView.Host = source.Host
 	clusterv1WebhookView.LastError = source.LastError
+	clusterv1WebhookView.Encrypted = source.Encrypted
 	return &clusterv1WebhookView
 }
 

@@ -3780,13 +3780,11 @@ func (x *ExpireDrivers) GetDrivers() []string {
 
 // Creates or updates the caller's schedule with the submission's name.
 type SetSchedule struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Submission  *Submission            `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
-	Cron        string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
-	TimeZone    string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
-	NextDueWall int64                  `protobuf:"varint,4,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
-	// The due times that have passed under the previous version without a run.
-	Passed        *Run `protobuf:"bytes,5,opt,name=passed,proto3" json:"passed,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Submission    *Submission            `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
+	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Advance       *Advance               `protobuf:"bytes,4,opt,name=advance,proto3" json:"advance,omitempty"` // from 0 for a new schedule
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3842,28 +3840,19 @@ func (x *SetSchedule) GetTimeZone() string {
 	return ""
 }
 
-func (x *SetSchedule) GetNextDueWall() int64 {
+func (x *SetSchedule) GetAdvance() *Advance {
 	if x != nil {
-		return x.NextDueWall
-	}
-	return 0
-}
-
-func (x *SetSchedule) GetPassed() *Run {
-	if x != nil {
-		return x.Passed
+		return x.Advance
 	}
 	return nil
 }
 
 // Pauses, resumes or deletes a schedule.
 type ChangeSchedule struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Key    *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Action string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
-	// When resuming: the next due time, and those that have passed during the pause.
-	NextDueWall   int64 `protobuf:"varint,3,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
-	Passed        *Run  `protobuf:"bytes,4,opt,name=passed,proto3" json:"passed,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Action        string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	Advance       *Advance               `protobuf:"bytes,3,opt,name=advance,proto3" json:"advance,omitempty"` // when resuming
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3912,16 +3901,9 @@ func (x *ChangeSchedule) GetAction() string {
 	return ""
 }
 
-func (x *ChangeSchedule) GetNextDueWall() int64 {
+func (x *ChangeSchedule) GetAdvance() *Advance {
 	if x != nil {
-		return x.NextDueWall
-	}
-	return 0
-}
-
-func (x *ChangeSchedule) GetPassed() *Run {
-	if x != nil {
-		return x.Passed
+		return x.Advance
 	}
 	return nil
 }
@@ -3930,11 +3912,14 @@ func (x *ChangeSchedule) GetPassed() *Run {
 type RunSchedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// The schedule's submission with the current defaults, and the version that it was made from.
+	// The schedule's submission with the current defaults, and the version that it was made from. The submission is
+	// absent if the proposer expects no run.
 	Submission    *Submission `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
 	SubmitIndex   uint64      `protobuf:"varint,3,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
-	Token         string      `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`     // for an application; chosen by the proposer
-	Advance       *Advance    `protobuf:"bytes,5,opt,name=advance,proto3" json:"advance,omitempty"` // absent at a user's request
+	Token         string      `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`                     // for an application; chosen by the proposer
+	Advance       *Advance    `protobuf:"bytes,5,opt,name=advance,proto3" json:"advance,omitempty"`                 // absent at a user's request
+	DueWall       int64       `protobuf:"varint,6,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
+	Refusal       string      `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4004,14 +3989,29 @@ func (x *RunSchedule) GetAdvance() *Advance {
 	return nil
 }
 
-// Moves a schedule past its due times. It is rejected unless the schedule's next due time is from_wall.
+func (x *RunSchedule) GetDueWall() int64 {
+	if x != nil {
+		return x.DueWall
+	}
+	return 0
+}
+
+func (x *RunSchedule) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+// Changes a schedule's next due time. It is rejected unless that is from_wall.
 type Advance struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	FromWall      int64                  `protobuf:"varint,1,opt,name=from_wall,json=fromWall,proto3" json:"from_wall,omitempty"`
-	NextDueWall   int64                  `protobuf:"varint,2,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
-	DueWall       int64                  `protobuf:"varint,3,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
-	Missed        *Run                   `protobuf:"bytes,4,opt,name=missed,proto3" json:"missed,omitempty"`                   // the due times before it
-	Refusal       string                 `protobuf:"bytes,5,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	FromWall    int64                  `protobuf:"varint,1,opt,name=from_wall,json=fromWall,proto3" json:"from_wall,omitempty"`
+	NextDueWall int64                  `protobuf:"varint,2,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
+	Passed      *Run                   `protobuf:"bytes,3,opt,name=passed,proto3" json:"passed,omitempty"`   // due times that get no run
+	Handled     *Span                  `protobuf:"bytes,4,opt,name=handled,proto3" json:"handled,omitempty"` // to add to Schedule.handled
+	// After the clock was set back: what remains of the entry whose due times now reach into the future.
+	Shortened     *Run `protobuf:"bytes,5,opt,name=shortened,proto3" json:"shortened,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4060,25 +4060,25 @@ func (x *Advance) GetNextDueWall() int64 {
 	return 0
 }
 
-func (x *Advance) GetDueWall() int64 {
+func (x *Advance) GetPassed() *Run {
 	if x != nil {
-		return x.DueWall
-	}
-	return 0
-}
-
-func (x *Advance) GetMissed() *Run {
-	if x != nil {
-		return x.Missed
+		return x.Passed
 	}
 	return nil
 }
 
-func (x *Advance) GetRefusal() string {
+func (x *Advance) GetHandled() *Span {
 	if x != nil {
-		return x.Refusal
+		return x.Handled
 	}
-	return ""
+	return nil
+}
+
+func (x *Advance) GetShortened() *Run {
+	if x != nil {
+		return x.Shortened
+	}
+	return nil
 }
 
 // Starts a terminated job again, as its owner.
@@ -4488,20 +4488,18 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vKillDrivers\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\")\n" +
 	"\rExpireDrivers\x12\x18\n" +
-	"\adrivers\x18\x01 \x03(\tR\adrivers\"\xcf\x01\n" +
+	"\adrivers\x18\x01 \x03(\tR\adrivers\"\xb1\x01\n" +
 	"\vSetSchedule\x12<\n" +
 	"\n" +
 	"submission\x18\x01 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
-	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x12\"\n" +
-	"\rnext_due_wall\x18\x04 \x01(\x03R\vnextDueWall\x12-\n" +
-	"\x06passed\x18\x05 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\"\xa7\x01\n" +
+	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x123\n" +
+	"\aadvance\x18\x04 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\x89\x01\n" +
 	"\x0eChangeSchedule\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x16\n" +
-	"\x06action\x18\x02 \x01(\tR\x06action\x12\"\n" +
-	"\rnext_due_wall\x18\x03 \x01(\x03R\vnextDueWall\x12-\n" +
-	"\x06passed\x18\x04 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\"\xe5\x01\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x123\n" +
+	"\aadvance\x18\x03 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\x9a\x02\n" +
 	"\vRunSchedule\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12<\n" +
 	"\n" +
@@ -4509,13 +4507,15 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"submission\x12!\n" +
 	"\fsubmit_index\x18\x03 \x01(\x04R\vsubmitIndex\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\tR\x05token\x123\n" +
-	"\aadvance\x18\x05 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\xae\x01\n" +
+	"\aadvance\x18\x05 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\x12\x19\n" +
+	"\bdue_wall\x18\x06 \x01(\x03R\adueWall\x12\x18\n" +
+	"\arefusal\x18\a \x01(\tR\arefusal\"\xe0\x01\n" +
 	"\aAdvance\x12\x1b\n" +
 	"\tfrom_wall\x18\x01 \x01(\x03R\bfromWall\x12\"\n" +
-	"\rnext_due_wall\x18\x02 \x01(\x03R\vnextDueWall\x12\x19\n" +
-	"\bdue_wall\x18\x03 \x01(\x03R\adueWall\x12-\n" +
-	"\x06missed\x18\x04 \x01(\v2\x15.hearth.replog.v1.RunR\x06missed\x12\x18\n" +
-	"\arefusal\x18\x05 \x01(\tR\arefusal\"k\n" +
+	"\rnext_due_wall\x18\x02 \x01(\x03R\vnextDueWall\x12-\n" +
+	"\x06passed\x18\x03 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\x120\n" +
+	"\ahandled\x18\x04 \x01(\v2\x16.hearth.replog.v1.SpanR\ahandled\x123\n" +
+	"\tshortened\x18\x05 \x01(\v2\x15.hearth.replog.v1.RunR\tshortened\"k\n" +
 	"\x05Rerun\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12<\n" +
 	"\n" +
@@ -4609,8 +4609,9 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*DriverSpec)(nil),        // 66: hearth.replog.v1.DriverSpec
 	(*Label)(nil),             // 67: hearth.replog.v1.Label
 	(*Submission)(nil),        // 68: hearth.replog.v1.Submission
-	(*Run)(nil),               // 69: hearth.replog.v1.Run
-	(*JobKey)(nil),            // 70: hearth.replog.v1.JobKey
+	(*JobKey)(nil),            // 69: hearth.replog.v1.JobKey
+	(*Run)(nil),               // 70: hearth.replog.v1.Run
+	(*Span)(nil),              // 71: hearth.replog.v1.Span
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4683,20 +4684,22 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	66, // 67: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.DriverSpec
 	67, // 68: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
 	68, // 69: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.Submission
-	69, // 70: hearth.replog.v1.SetSchedule.passed:type_name -> hearth.replog.v1.Run
-	70, // 71: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	69, // 72: hearth.replog.v1.ChangeSchedule.passed:type_name -> hearth.replog.v1.Run
-	70, // 73: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	51, // 70: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	69, // 71: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	51, // 72: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	69, // 73: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
 	68, // 74: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.Submission
 	51, // 75: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	69, // 76: hearth.replog.v1.Advance.missed:type_name -> hearth.replog.v1.Run
-	68, // 77: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.Submission
-	70, // 78: hearth.replog.v1.SettleNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	79, // [79:79] is the sub-list for method output_type
-	79, // [79:79] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	79, // [79:79] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	70, // 76: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	71, // 77: hearth.replog.v1.Advance.handled:type_name -> hearth.replog.v1.Span
+	70, // 78: hearth.replog.v1.Advance.shortened:type_name -> hearth.replog.v1.Run
+	68, // 79: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.Submission
+	69, // 80: hearth.replog.v1.SettleNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	81, // [81:81] is the sub-list for method output_type
+	81, // [81:81] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }

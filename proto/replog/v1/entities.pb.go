@@ -5887,6 +5887,7 @@ type Schedule struct {
 	SubmittedWall int64                  `protobuf:"varint,7,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
 	NextDueWall   int64                  `protobuf:"varint,8,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
 	Handled       []*Span                `protobuf:"bytes,9,rep,name=handled,proto3" json:"handled,omitempty"`
+	RestoredWall  int64                  `protobuf:"varint,10,opt,name=restored_wall,json=restoredWall,proto3" json:"restored_wall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5982,6 +5983,13 @@ func (x *Schedule) GetHandled() []*Span {
 		return x.Handled
 	}
 	return nil
+}
+
+func (x *Schedule) GetRestoredWall() int64 {
+	if x != nil {
+		return x.RestoredWall
+	}
+	return 0
 }
 
 type Span struct {
@@ -6851,7 +6859,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vchange_tick\x18\n" +
 	" \x01(\x03R\n" +
 	"changeTick\x12!\n" +
-	"\fchange_index\x18\v \x01(\x04R\vchangeIndex\"\xa7\x02\n" +
+	"\fchange_index\x18\v \x01(\x04R\vchangeIndex\"\xcc\x02\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x16\n" +
@@ -6863,7 +6871,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\fsubmit_index\x18\x06 \x01(\x04R\vsubmitIndex\x12%\n" +
 	"\x0esubmitted_wall\x18\a \x01(\x03R\rsubmittedWall\x12\"\n" +
 	"\rnext_due_wall\x18\b \x01(\x03R\vnextDueWall\x120\n" +
-	"\ahandled\x18\t \x03(\v2\x16.hearth.replog.v1.SpanR\ahandled\"B\n" +
+	"\ahandled\x18\t \x03(\v2\x16.hearth.replog.v1.SpanR\ahandled\x12#\n" +
+	"\rrestored_wall\x18\n" +
+	" \x01(\x03R\frestoredWall\"B\n" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
