@@ -33,6 +33,11 @@ func SparkMasters(v *fsm.View, self model.MasterID, selfAddr string) []string {
 	return slices.Compact(addrs)
 }
 
+// sparkAddrs returns the Spark addresses that the masters have registered, sorted.
+func sparkAddrs(v *fsm.View) []string {
+	return slices.DeleteFunc(SparkMasters(v, "", ""), func(addr string) bool { return addr == "" })
+}
+
 // SparkApps lists the active Spark applications.
 func SparkApps(v *fsm.View) (apps []*model.App) {
 	v.SparkApps(func(a *model.App) bool {

@@ -124,6 +124,19 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	return spec, spec.Validate()
 }
 
+// Refresh updates what a stored Spark driver has learned about the cluster: the masters' addresses, unless masters is
+// empty, and the workers' shuffle service, if Hearth has chosen to use it.
+func Refresh(spec *model.DriverSpec, masters []string, workers release.Workers) {
+	r := Request{Properties: maps.Clone(spec.SparkProperties)}
+	if len(masters) > 0 && strings.HasPrefix(r.Properties["spark.master"], "spark://") {
+		r.Properties["spark.master"] = "spark://" + strings.Join(masters, ",")
+	}
+	if r.Properties[shuffleRequireProperty] != "" {
+		r = r.WithShuffleService(workers)
+	}
+	spec.SparkProperties = r.Properties
+}
+
 func (r Request) argv() ([]string, error) {
 	argv := []string{"spark-submit", "--properties-file", sparkconf.DriverFile}
 	options, err := sparkconf.DriverOptions(r.Properties)

@@ -1,0 +1,74 @@
+package endpoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// Resubmitter readies stored submissions for new runs. It is safe for concurrent use.
+type Resubmitter struct {
+	View    func() *fsm.View
+	Uploads Uploads
+}
+
+// Prepare adapts a valid submission, in place, to the current cluster: a Spark driver gets the masters' current
+// addresses, and the executor size is chosen again unless the owner has set it. Prepare then blocks until a majority
+// of the masters has the owner's uploaded files.
+//
+// An error that wraps model.ErrNotFound names the missing files. One that wraps model.ErrInvalid or
+// model.ErrTooLarge is permanent too. After any other, a retry may succeed.
+func (r Resubmitter) Prepare(ctx context.Context, owner model.JobKey, s model.Submission) error {
+	s.Process().RequireCapabilities()
+	if spec := s.Driver; spec != nil && spec.Spark {
+		v := r.View()
+		submit.Refresh(spec, sparkAddrs(v), SparkWorkers(v))
+		if _, err := sizeExecutors(v, spec, cmp.Or(owner.Owner, spec.User)); err != nil {
+			return err
+		}
+	}
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	return r.CheckFiles(ctx, owner, s)
+}
+
+// maxNamedFiles bounds the missing files that an error lists.
+const maxNamedFiles = 10
+
+// CheckFiles is the part of Prepare that concerns uploaded files.
+func (r Resubmitter) CheckFiles(ctx context.Context, owner model.JobKey, s model.Submission) error {
+	artifacts := s.Process().Artifacts
+	if len(artifacts) == 0 {
+		return nil
+	}
+	err := r.Uploads.Check(ctx, owner.QualifiedOwner(), artifacts)
+	if !errors.Is(err, model.ErrNotFound) {
+		return err
+	}
+	var missing []string // Check stops at the first
+	for _, a := range artifacts {
+		err := r.Uploads.Check(ctx, owner.QualifiedOwner(), []model.Artifact{a})
+		if errors.Is(err, model.ErrNotFound) {
+			missing = append(missing, strconv.Quote(a.Name))
+		} else if err != nil {
+			return err
+		}
+	}
+	if len(missing) == 0 { // the owner has just uploaded it again
+		return nil
+	}
+	list := strings.Join(missing[:min(len(missing), maxNamedFiles)], ", ")
+	if more := len(missing) - maxNamedFiles; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return fmt.Errorf("%w: uploaded files have expired or are missing from the masters: %s; "+
+		"the owner must submit the job again, which uploads them", model.ErrNotFound, list)
+}
