@@ -80,6 +80,8 @@ const (
 	WhyNoLeader WhyCode = "NO_LEADER"
 	// WhyQuarantine means the leader skips the application after an internal error.
 	WhyQuarantine WhyCode = "QUARANTINE"
+	// WhyReplacing means the job waits for the processes of the jobs that it replaces.
+	WhyReplacing WhyCode = "REPLACING"
 	// WhyBackoff means placement is delayed after a failure or a clean exit.
 	WhyBackoff WhyCode = "BACKOFF"
 	// WhyNoWorkers means no worker is registered.

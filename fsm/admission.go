@@ -32,7 +32,7 @@ func (t *tx) admitApp(a *model.App) (Result, bool) {
 	if ofDriver && !t.hasOpenApp(d) {
 		return Result{}, true
 	}
-	return t.checkQuota(a.Tenant().User, appBytes(a))
+	return t.checkQuota(a.Tenant().User, appBytes(a), t.replacedBy(&a.Spec.ProcessSpec, a.JobKey()))
 }
 
 // hasOpenApp reports whether d has an active application other than a stopped SparkContext.
@@ -51,7 +51,7 @@ func (t *tx) admitDriver(d *model.Driver) (Result, bool) {
 	if res, ok := t.checkQueue(d.Tenant()); !ok && !exempt {
 		return res, false
 	}
-	return t.checkQuota(d.Tenant().User, driverBytes(d))
+	return t.checkQuota(d.Tenant().User, driverBytes(d), t.replacedBy(&d.Spec.ProcessSpec, d.JobKey()))
 }
 
 // checkQueue rejects a submission to a queue that does not exist or does not list the user.
@@ -122,9 +122,33 @@ func appBytes(a *model.App) int64 { return int64(proto.Size(codec.SpecToProto(a.
 
 func driverBytes(d *model.Driver) int64 { return int64(proto.Size(codec.DriverSpecToProto(d.Spec))) }
 
-// checkQuota rejects one more waiting spec of the given size if it would exceed the user's quota.
-func (t *tx) checkQuota(user string, bytes int64) (Result, bool) {
+// checkQuota rejects one more waiting spec of the given size if it would exceed the user's quota. The jobs
+// that it replaces do not count.
+func (t *tx) checkQuota(user string, bytes int64, replaced []model.AppID) (Result, bool) {
 	b, _ := t.backlogs.get([]byte(user))
+	discount := func(tenant model.Tenant, size int64) {
+		if tenant.User == user {
+			b.count, b.bytes = b.count-1, b.bytes-size
+		}
+	}
+	apps := map[model.AppID]*model.App{} // a driver's application may have its name, and be listed too
+	for _, id := range replaced {
+		if a, ok := t.findApp(id); ok {
+			apps[id] = a
+		} else if d, ok := t.findDriver(model.DriverID(id)); ok {
+			if d.State.Queued() {
+				discount(d.Tenant(), driverBytes(d))
+			}
+			for _, a := range t.appsOf(d) {
+				apps[a.ID] = a
+			}
+		}
+	}
+	for _, a := range apps {
+		if inBacklog(a) {
+			discount(a.Tenant(), appBytes(a))
+		}
+	}
 	return b.admit(*t.meta.settings, user, bytes)
 }
 

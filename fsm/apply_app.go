@@ -32,6 +32,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if res, ok := t.driverMayRegister(c, spec); !ok {
 		return res
 	}
+	if spec.Replace && spec.Driver != "" {
+		return driverCannotReplace(spec.Driver)
+	}
 	if d, ok := t.findDriver(spec.Driver); ok {
 		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
 	}
@@ -73,6 +76,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	}
 	if spec.Policy().Gang {
 		a.Job.Gang = &model.Gang{}
+	}
+	if spec.Replace {
+		a.Replaces, a.Replacing = t.replaceJobs(c, a.JobKey(), a.ID)
 	}
 	t.meta.nextApp++
 	t.addApp(a)
@@ -340,6 +346,8 @@ func (t *tx) settleApps(p *replogv1.SettleApps) Result {
 		t.settlePreemption(a)
 		if t.due(a) {
 			t.settle(a)
+		} else if a.State.Terminal() && a.UnconfirmedUntil > 0 {
+			t.idleEnded(t.editApp(a.Number))
 		}
 	}
 	return Result{}

@@ -13,13 +13,16 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
+	if ref, is := callingAttempt(c); is && spec.Replace {
+		return driverCannotReplace(model.DriverID(ref.App))
+	}
 	if res, ok := t.admitSecrets(c, spec.Secrets); !ok {
 		return res
 	}
 	if res, ok := t.admitNotify(spec.Notify); !ok {
 		return res
 	}
-	res := t.queueDriver(&model.Driver{
+	res := t.queueDriver(c, &model.Driver{
 		Key: model.Secret(p.GetKey()), RequestID: c.GetRequestId(), Principal: c.GetPrincipal(),
 		Credential: c.GetCredential(), Verified: t.verified(c),
 	}, spec)
@@ -31,7 +34,7 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 }
 
 // queueDriver completes d, which names its owner, with a valid spec. It adds d if that is admitted.
-func (t *tx) queueDriver(d *model.Driver, spec model.DriverSpec) Result {
+func (t *tx) queueDriver(c *replogv1.Command, d *model.Driver, spec model.DriverSpec) Result {
 	allocated := t.meta.settings.Allocation(spec.Profile())
 	spec.MemoryMiB, spec.Overhead = allocated.MemoryMiB, allocated.Overhead
 	spec.ExecutorProfile = t.meta.settings.Allocation(spec.ExecutorProfile)
@@ -40,6 +43,9 @@ func (t *tx) queueDriver(d *model.Driver, spec model.DriverSpec) Result {
 	d.SubmittedWall, d.SubmittedTick, d.ChangeIndex = t.wall, t.tick, t.index
 	if res, ok := t.admitDriver(d); !ok {
 		return res
+	}
+	if spec.Replace && d.HistoryOf == "" {
+		d.Replaces, d.Replacing = t.replaceJobs(c, d.JobKey(), d.ID.Owner())
 	}
 	t.meta.lastDriver = number
 	t.addDriver(d)
@@ -75,6 +81,8 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 		return rejectPlacement(model.RejectDriverEnded, "driver %s is %s", d.ID, d.State)
 	case !d.State.Queued():
 		return rejectPlacement(model.RejectTransition, "driver %s is %s on worker %s", d.ID, d.State, d.Worker)
+	case d.Replacing:
+		return rejectPlacement(model.RejectBlocked, "driver %s %s", d.ID, textReplacing)
 	case t.tick < d.BackoffUntil:
 		return rejectPlacement(model.RejectBlocked, "driver %s is backing off for %d ms", d.ID, d.BackoffUntil-t.tick)
 	case held && d.Holds[0].Worker != w.ID:
@@ -156,12 +164,16 @@ func (t *tx) killDrivers(c *replogv1.Command, p *replogv1.KillDrivers) Result {
 	return Result{}
 }
 
-// expireDrivers fails drivers that have exceeded their maximum runtime, and ends expired holds.
+// expireDrivers fails drivers that have exceeded their maximum runtime, and ends expired holds and waits
+// for unconfirmed exits.
 func (t *tx) expireDrivers(c *replogv1.Command, p *replogv1.ExpireDrivers) Result {
 	for _, id := range p.GetDrivers() {
 		d, ok := t.findDriver(model.DriverID(id))
 		if ok {
 			t.expireHolds(d.ID.Owner())
+		}
+		if ok && d.State.Terminal() && d.UnconfirmedUntil > 0 {
+			t.idleEndedDriver(t.editDriver(d.Number))
 		}
 		if !ok || d.State.Terminal() || d.State == model.DriverKilling || !d.Overtime(t.tick) {
 			continue // the proposal is stale

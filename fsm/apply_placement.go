@@ -105,6 +105,8 @@ func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Reje
 			p.Cores, p.MemoryMiB, p.Profile)
 	case p.Secret == "" || len(p.Secret) > maxTokenBytes:
 		return model.RejectInvalid, fmt.Sprintf("the secret has %d bytes, want 1 to %d", len(p.Secret), maxTokenBytes)
+	case a.Replacing:
+		return model.RejectBlocked, textReplacing
 	case blocked(a, t.tick):
 		return model.RejectBlocked, fmt.Sprintf("backing off for %d ms", a.BackoffUntil-t.tick)
 	case !held && excluded(a, p.Worker, t.tick):
@@ -154,7 +156,7 @@ func checkWorker(w *model.Worker, used model.Usage, prof model.Profile, p model.
 		return model.RejectDoesNotFit, "overcommitted after its offer was reduced"
 	}
 	if !model.Fits(model.FreeOf(w.Offer, used), p.Cores, p.MemoryMiB, prof.Resources) {
-		return model.RejectDoesNotFit, fmt.Sprintf("%d cores and %d MiB are in use of %d and %d",
+		return model.RejectDoesNotFit, fmt.Sprintf("%d cores and %d MiB are allocated, of %d cores and %d MiB",
 			used.Cores, used.MemoryMiB, w.Offer.Cores, w.Offer.MemoryMiB)
 	}
 	if len(p.Resources) != len(prof.Resources) {

@@ -67,12 +67,12 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 // reserve starts or ends a reservation. The FSM only stores it; package fairshare gives it a meaning.
 func (t *tx) reserve(c model.Claim) (model.Rejection, string) {
 	var tick *int64
-	if a, ok := t.findApp(c.Claimant); ok && !a.State.Terminal() {
+	if a, ok := t.findApp(c.Claimant); ok && !a.State.Terminal() && !a.Replacing {
 		tick = &t.editApp(a.Number).ReservedTick
-	} else if d, ok := t.findDriver(model.DriverID(c.Claimant)); ok && d.State.Queued() {
+	} else if d, ok := t.findDriver(model.DriverID(c.Claimant)); ok && d.State.Queued() && !d.Replacing {
 		tick = &t.editDriver(d.Number).ReservedTick
 	} else {
-		return model.RejectUnknownApp, "not found, or no longer waiting"
+		return model.RejectUnknownApp, "not found, or not waiting for capacity"
 	}
 	if c.Release {
 		*tick = 0
@@ -103,8 +103,8 @@ func (t *tx) checkHolds(o *holder, holds []model.Hold) (model.Rejection, string)
 		overShare, _, _ := t.overDriverShare(d)
 		atMaxDrivers := s.MaxDrivers > 0 && t.admittedDrivers() >= s.MaxDrivers
 		switch {
-		case t.tick < d.BackoffUntil:
-			return model.RejectBlocked, "it is backing off"
+		case d.Blocked(t.tick):
+			return model.RejectBlocked, "it is backing off, or " + textReplacing
 		case !d.State.Queued() || len(d.Holds)+len(holds) > 1 || overShare || atMaxDrivers:
 			return model.RejectOverTarget, "it needs no further hold, or would exceed max_drivers or driver_share"
 		}

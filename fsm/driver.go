@@ -79,6 +79,7 @@ func (t *tx) editDriver(number uint64) *model.Driver {
 func (t *tx) addDriver(d *model.Driver) {
 	t.drivers.insert(numKey(d.Number), d)
 	t.enqueue(d)
+	t.trackDriver(d)
 	t.changed(Change{Kind: ChangeDriver, App: d.ID.Owner()})
 }
 
@@ -96,22 +97,39 @@ func (t *tx) setDriver(d *model.Driver, state model.DriverState, reason string) 
 	}
 	if state.Terminal() {
 		t.endDriver(d)
+	} else if state == model.DriverKilling {
+		t.trackDriver(d)
 	}
 }
 
-// endDriver adds d to the terminated drivers and evicts the oldest beyond the limit.
+// endDriver adds d to the terminated drivers.
 func (t *tx) endDriver(d *model.Driver) {
 	d.EndedWall, d.EndedTick = t.wall, t.tick
 	t.driverTerminated(d)
 	t.recordDriver(d)
 	t.releaseUserServer(d)
-	d.BackoffUntil, d.Backoff = 0, 0
+	d.BackoffUntil, d.Backoff, d.Replacing = 0, 0, false
 	t.endedDrivers.put(endedDriverKey(d), d.Number)
-	for t.endedDrivers.n > model.MaxEndedDrivers {
-		key, n, ok := t.endedDrivers.first()
+	t.idleEndedDriver(d)
+}
+
+// idleEndedDriver is like idleEnded. The executors of the driver's applications count as its own.
+func (t *tx) idleEndedDriver(d *model.Driver) {
+	if d.UnconfirmedUntil < t.tick {
+		d.UnconfirmedUntil = 0
+	}
+	t.trackDriver(d)
+	if t.driverStage(d) != stageFinished {
+		return
+	}
+	t.startReplacement(d.JobKey())
+	t.idleDrivers.put(endedDriverKey(d), d.Number)
+	for t.idleDrivers.n > model.MaxEndedDrivers {
+		key, n, ok := t.idleDrivers.first()
 		if !ok {
 			return
 		}
+		t.idleDrivers.remove(key)
 		t.endedDrivers.remove(key)
 		if old, found := t.drivers.get(numKey(n)); found {
 			t.driverReq.remove([]byte(driverRequest(old)))

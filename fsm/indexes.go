@@ -55,10 +55,16 @@ func (t *tx) indexDriver(d *model.Driver, by int) {
 	if d.Spec.MaxRuntimeMs > 0 && !d.State.Terminal() && d.State != model.DriverKilling {
 		t.indexDeadline(limitKey(dueDriver, d.SubmittedTick+d.Spec.MaxRuntimeMs, d.Number), by)
 	}
+	if d.State.Terminal() && d.UnconfirmedUntil > 0 {
+		t.indexDeadline(limitKey(dueDriver, d.UnconfirmedUntil, d.Number), by)
+	}
 }
 
 func (t *tx) indexApp(a *model.App, by int) {
 	if a.State.Terminal() {
+		if a.UnconfirmedUntil > 0 {
+			t.indexDeadline(limitKey(dueApp, a.UnconfirmedUntil, a.Number), by)
+		}
 		return
 	}
 	if a.Spec.MaxRuntimeMs > 0 {
@@ -116,7 +122,7 @@ func (s *state) overdue(kind byte, tick int64) []uint64 {
 func (v *View) HasDeadlines() bool { return v.s.deadlines.n > 0 }
 
 // Due returns the applications that SettleApps would change at tick, in registration order: those
-// with an expired runtime limit, exclusion, failure, hold or preemption grace.
+// with an expired runtime limit, exclusion, failure, hold, preemption grace or UnconfirmedUntil.
 func (v *View) Due(tick int64) []model.AppID {
 	due := v.s.overdue(dueApp, tick)
 	v.s.deadlines.tree.walkPrefix([]byte{dueFailures}, func(key string, _ struct{}) bool {
@@ -137,7 +143,7 @@ func (v *View) Due(tick int64) []model.AppID {
 }
 
 // TimedOutDrivers returns the drivers that have exceeded their maximum runtime at tick and are not
-// yet being killed, and those whose hold has expired.
+// yet being killed, and those whose hold or UnconfirmedUntil has expired.
 func (v *View) TimedOutDrivers(tick int64) []model.DriverID {
 	var out []model.DriverID
 	for _, n := range v.s.overdue(dueDriver, tick) {
@@ -169,10 +175,16 @@ func (c *checker) checkDerived() {
 		if d.Spec.MaxRuntimeMs > 0 && !d.State.Terminal() && d.State != model.DriverKilling {
 			due[string(limitKey(dueDriver, d.SubmittedTick+d.Spec.MaxRuntimeMs, d.Number))] = true
 		}
+		if d.State.Terminal() && d.UnconfirmedUntil > 0 {
+			due[string(limitKey(dueDriver, d.UnconfirmedUntil, d.Number))] = true
+		}
 		return true
 	})
 	c.s.apps.walk(nil, func(a *model.App) bool {
 		if a.State.Terminal() {
+			if a.UnconfirmedUntil > 0 {
+				due[string(limitKey(dueApp, a.UnconfirmedUntil, a.Number))] = true
+			}
 			return true
 		}
 		if a.Spec.MaxRuntimeMs > 0 {

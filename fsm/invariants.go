@@ -40,6 +40,7 @@ func (s *state) checkInvariants() error {
 	c.checkApps()
 	c.checkExecutors()
 	c.checkDrivers()
+	c.checkUnfinished()
 	c.checkUserServers()
 	c.checkSecrets()
 	c.checkRemovals()
@@ -306,7 +307,7 @@ func (c *checker) checkIndexes() {
 		if _, ok := c.s.ended.tree.get(endedKey(a)); !ok {
 			c.bad("application %s: missing from the ended index", a.ID)
 		}
-		if a.CoresGranted == 0 {
+		if !a.Unfinished() {
 			idle++
 			if _, ok := c.s.idle.tree.get(endedKey(a)); !ok {
 				c.bad("application %s: missing from the idle index", a.ID)
@@ -397,8 +398,8 @@ func (c *checker) checkDrivers() {
 	if want := [3]int{ended, waiting, reqs}; got != want {
 		c.bad("driver indexes have %v entries, want %v (ended, waiting, by request)", got, want)
 	}
-	if ended > model.MaxEndedDrivers {
-		c.bad("%d ended drivers, the limit is %d", ended, model.MaxEndedDrivers)
+	if idle := c.s.idleDrivers.n; idle > model.MaxEndedDrivers {
+		c.bad("%d ended drivers without processes, the limit is %d", idle, model.MaxEndedDrivers)
 	}
 	if running != c.s.placedDrivers() {
 		c.bad("%d drivers have a process, %d have a worker", running, c.s.placedDrivers())

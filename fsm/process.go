@@ -148,6 +148,9 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 	if how.reason != "" {
 		e.Reason = model.TrimReason(how.reason)
 	}
+	if how.known == mayStillRun && t.policyOf(e).StopsIfIsolated {
+		t.markUnconfirmed(e.App, t.tick+model.DriverUnconfirmedExitMs)
+	}
 	if a, ok := t.findApp(e.App); ok {
 		t.recordUsage(a.Tenant(), e)
 		t.executorEnded(t.editApp(a.Number), e, before)

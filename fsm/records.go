@@ -288,6 +288,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 func (t *tx) addApp(a *model.App) {
 	t.apps.fix(t.apps.insert(numKey(a.Number), a), t.hasher.spec(a))
 	t.linkApp(a)
+	t.trackApp(a)
 	t.indexDriverApp(a.Spec.JobDriver(), a.ID)
 	t.countWaitingApp(a, 1)
 	if inSparkIndex(a) {
@@ -303,6 +304,7 @@ func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason str
 	t.countWaitingApp(app, -1)
 	app.State, app.ExitCode, app.Reason = state, exitCode, model.TrimReason(reason)
 	app.ContextStopped, app.EndedWall, app.EndedTick = false, t.wall, t.tick
+	app.Replacing = false
 	t.appTerminated(app)
 	t.ended.put(endedKey(app), app.Number)
 	t.unlinkApp(app)
@@ -323,11 +325,19 @@ func (t *tx) releaseApp(a *model.App, reason string) {
 	}
 }
 
-// idleEnded makes a terminated application eligible for eviction once all its executors have
+// idleEnded makes a writable, terminated application eligible for eviction once all its executors have
 // exited, and evicts the oldest beyond the limit.
 func (t *tx) idleEnded(a *model.App) {
-	if a.CoresGranted > 0 {
+	if a.UnconfirmedUntil < t.tick {
+		a.UnconfirmedUntil = 0
+	}
+	t.trackApp(a)
+	if a.Unfinished() {
 		return
+	}
+	t.startReplacement(a.JobKey())
+	if d, ok := t.findDriver(a.Spec.Driver); ok && d.State.Terminal() {
+		t.idleEndedDriver(t.editDriver(d.Number))
 	}
 	t.idle.put(endedKey(a), a.Number)
 	for t.idle.n > model.MaxEndedApps {

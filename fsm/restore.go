@@ -75,6 +75,7 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	}
 	b.t.recountAllocated()
 	b.t.recountHolds()
+	b.t.trackDrivers()
 	s := b.t.commit()
 	if h := s.hash.bytes(); !bytes.Equal(h[:], trailer.GetStateHash()) {
 		return nil, snapshotErrorf("state hash mismatch: stored %x, computed %x", trailer.GetStateHash(), h)
@@ -261,7 +262,7 @@ func (b *builder) addApp(a *model.App) error {
 	}
 	if a.State.Terminal() {
 		b.t.ended.put(endedKey(a), a.Number)
-		if a.CoresGranted == 0 {
+		if !a.Unfinished() {
 			b.t.idle.put(endedKey(a), a.Number)
 		}
 	}

@@ -170,6 +170,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 		own := t.editApp(a.Number)
 		own.NextExecutor = model.ExecutorID(skip(int64(a.NextExecutor), int64(later.NextExecutor)))
 		if a.Spec.Policy().Singleton {
+			t.markUnconfirmed(a.ID, singletonsGone)
 			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
 		}
 		return true
@@ -182,6 +183,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 		own := t.editDriver(d.Number)
 		own.MinAttempt = int(skip(int64(d.NextAttempt()), int64(later.NextAttempt())))
 		if d.Spec.Policy().Singleton {
+			t.markUnconfirmed(d.ID.Owner(), singletonsGone)
 			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
 		}
 		return true

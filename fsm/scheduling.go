@@ -127,16 +127,16 @@ func excluded(a *model.App, w model.WorkerID, tick int64) bool {
 	return false
 }
 
-// WaitingDrivers visits the queued drivers that have no backoff or hold, in submission order, until
-// visit returns false.
+// WaitingDrivers visits the queued drivers that are not blocked and have no hold, in submission order,
+// until visit returns false.
 func (v *Scheduling) WaitingDrivers(visit func(*model.Driver) bool) {
-	v.s.queuedDrivers(func(d *model.Driver) bool { return d.BackoffUntil > v.tick || len(d.Holds) > 0 || visit(d) })
+	v.s.queuedDrivers(func(d *model.Driver) bool { return d.Blocked(v.tick) || len(d.Holds) > 0 || visit(d) })
 }
 
-// WaitingDriver looks up a queued driver that has no backoff or hold.
+// WaitingDriver looks up a queued driver that is not blocked and has no hold.
 func (v *Scheduling) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
 	d, ok := v.s.driver(id)
-	return d, ok && d.State.Queued() && d.BackoffUntil <= v.tick && len(d.Holds) == 0
+	return d, ok && d.State.Queued() && !d.Blocked(v.tick) && len(d.Holds) == 0
 }
 
 // PlacedDrivers counts the drivers that have a worker or a hold.

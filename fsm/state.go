@@ -67,6 +67,9 @@ type state struct {
 	endedDrivers index[uint64]      // (ended tick, number) -> number
 	byDriver     index[uint64]      // (driver, application) -> active application
 	driverApps   index[model.AppID] // see driver_apps.go
+	idleDrivers  index[uint64]      // subset of endedDrivers whose processes have all exited
+	lingering    index[uint64]      // (driver, application) -> terminal application that is Unfinished
+	unfinished   index[model.AppID] // see unfinished.go
 	seq          uint64             // last sequence number of a request or audit line
 	// Audit indexes.
 	auditByQuota  index[uint64] // (auditQuotaKey, sequence number) -> sequence number
@@ -111,6 +114,7 @@ func newState() *state {
 		reqOrder:     newIndex[string](),
 		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](),
 		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](), driverApps: newIndex[model.AppID](),
+		idleDrivers: newIndex[uint64](), lingering: newIndex[uint64](), unfinished: newIndex[model.AppID](),
 		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
 	}

@@ -58,7 +58,8 @@ type tx struct {
 	auditCounts                       indexTx[int]
 	auditExpiring                     indexTx[int64]
 	driverReq, endedDrivers, byDriver indexTx[uint64]
-	driverApps                        indexTx[model.AppID]
+	idleDrivers, lingering            indexTx[uint64]
+	driverApps, unfinished            indexTx[model.AppID]
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
 	ledgerDays                        indexTx[int]
@@ -85,6 +86,7 @@ func begin(s *state, index, batch uint64) *tx {
 		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
 		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
 		auditExpiring: s.auditExpiring.begin(), driverApps: s.driverApps.begin(),
+		idleDrivers: s.idleDrivers.begin(), lingering: s.lingering.begin(), unfinished: s.unfinished.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -137,6 +139,7 @@ func (t *tx) commit() *state {
 		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
 		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
 		auditExpiring: t.auditExpiring.commit(), driverApps: t.driverApps.commit(),
+		idleDrivers: t.idleDrivers.commit(), lingering: t.lingering.commit(), unfinished: t.unfinished.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums

@@ -25,10 +25,16 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 	if res, ok := t.admitConnectProperties(next); !ok {
 		return res
 	}
+	if codec.DriverSpecFromProto(p.GetSpec()).Replace {
+		return reject(model.RejectInvalid, "replace: a Spark Connect server cannot replace a job; remove the option")
+	}
 	res := t.submitDriver(c, &replogv1.SubmitDriver{Spec: p.GetSpec()})
 	if res.Rejection != model.RejectNone {
 		return res
 	}
+	server := t.editDriver(t.meta.lastDriver)
+	server.Connect = true
+	t.trackDriver(server)
 	next.Driver = res.Driver
 	t.putUserServer(next)
 	if running {
@@ -60,7 +66,7 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
-	res := t.queueDriver(&model.Driver{Principal: rec.Principal, Verified: rec.Verified, HistoryOf: app}, spec)
+	res := t.queueDriver(c, &model.Driver{Principal: rec.Principal, Verified: rec.Verified, HistoryOf: app}, spec)
 	next.Driver = res.Driver
 	if res.Rejection == model.RejectNone {
 		t.putUserServer(next)

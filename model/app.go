@@ -174,9 +174,18 @@ type App struct {
 	// PythonLock pins the versions of Spec.Python. It is empty until a worker has resolved them.
 	PythonLock string
 	// Replaces lists the jobs that Spec.Replace has stopped or waited for, at most MaxListedReplaced. Replacing is
-	// set while they still have processes, and nothing is placed until then.
-	Replaces  []AppID
-	Replacing bool
+	// set while they still have processes, and nothing is placed until then. ReplacedTick is when that wait ended.
+	Replaces     []AppID
+	Replacing    bool
+	ReplacedTick int64
+	// UnconfirmedUntil is the tick until which a process may still run although it has no active record, or 0. By
+	// then, a worker that is cut off has killed it. The leader clears it once the application has terminated.
+	UnconfirmedUntil int64
+}
+
+// Unfinished reports whether the application is active, or may still have a process.
+func (a *App) Unfinished() bool {
+	return !a.State.Terminal() || a.CoresGranted > 0 || a.UnconfirmedUntil > 0
 }
 
 // Clone returns a copy whose maps and slices may be changed. Finished

@@ -247,6 +247,8 @@ type Driver struct {
 	// HistoryOf is set if the driver is the History Server of that application. It then has no right to call
 	// the masters, and gets no HistoryRecord.
 	HistoryOf AppID
+	// Connect is set if the driver is its owner's Spark Connect server, or has been.
+	Connect bool
 
 	SubmittedWall int64
 	SubmittedTick int64
@@ -260,17 +262,23 @@ type Driver struct {
 
 	// PythonLock pins the versions of Spec.Python. It is empty until a worker has resolved them.
 	PythonLock string
-	// Replaces and Replacing are as in App.
-	Replaces  []AppID
-	Replacing bool
+	// Replaces, Replacing, ReplacedTick and UnconfirmedUntil are as in App.
+	Replaces         []AppID
+	Replacing        bool
+	ReplacedTick     int64
+	UnconfirmedUntil int64
 }
 
 // Ref returns the ID of the latest attempt's process.
 func (d *Driver) Ref() ExecutorRef { return d.ID.Ref(d.Attempt) }
 
-// WaitingSince returns the tick at which the driver was last queued.
+// Blocked reports whether a queued driver may not be placed at tick, because it backs off or waits for the jobs
+// that it replaces.
+func (d *Driver) Blocked(tick int64) bool { return d.Replacing || tick < d.BackoffUntil }
+
+// WaitingSince returns the tick at which the driver was last queued, or ceased to be Replacing.
 func (d *Driver) WaitingSince() int64 {
-	since := d.SubmittedTick
+	since := max(d.SubmittedTick, d.ReplacedTick)
 	for _, e := range d.Finished {
 		since = max(since, e.StateTick)
 	}

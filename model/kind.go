@@ -96,6 +96,7 @@ func (s *AppSpec) Policy() Policy {
 	if p.Singleton {
 		p.Replace = ReplaceAfterExit
 	}
+	p.StopsIfIsolated = s.Replace && !p.Singleton
 	if s.MaxFailures > 0 {
 		p.Failure.Limit = s.MaxFailures
 	}
@@ -110,6 +111,8 @@ func (s *AppSpec) Policy() Policy {
 func (s *DriverSpec) Policy() Policy {
 	p := KindDriver.Policy()
 	p.Singleton, p.Failure.Limit = s.Disconnect.Singleton(), s.MaxFailures
+	hasSuccessor := s.Supervise || s.Replace
+	p.StopsIfIsolated = hasSuccessor && !p.Singleton
 	if !s.Supervise {
 		p.Exit, p.Drain, p.Stop = ExitEndsDriver, DrainWait, StopSignal
 	}
@@ -128,6 +131,9 @@ type Policy struct {
 	// Singleton implies ReplaceAfterExit and overrides Drain, so that a process never overlaps with its
 	// replacement. See DisconnectSingleton.
 	Singleton bool
+	// StopsIfIsolated means that a worker kills the process if its host is cut off from all others, within
+	// DriverUnconfirmedExitMs of its loss. A singleton has its lease instead.
+	StopsIfIsolated bool
 	// Gang means that the indexes are the ranks of one program, and fail and restart together.
 	Gang bool
 	// MergesWithDriver means that an application is one job with the cluster-mode driver that registered it.
@@ -211,7 +217,7 @@ const (
 	// shut down. Otherwise a Spark driver would blame its tasks, and a gang the first peer to fail.
 	StopAnnounce
 	// StopFence is like StopSignal, but a process whose successor may be about to start gets only
-	// DriverFenceGraceMs. Its worker also stops it if the host is cut off from all others.
+	// DriverFenceGraceMs.
 	StopFence
 )
 

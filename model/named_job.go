@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // EnvScheduledTime is the variable that holds ProcessSpec.ScheduledTime.
 const EnvScheduledTime = "HEARTH_SCHEDULED_TIME"
@@ -34,6 +37,14 @@ func (d *Driver) JobKey() JobKey { return JobKey{d.Principal, d.Verified, d.Spec
 
 // JobKey returns the owner and name of the recorded application or driver.
 func (rec *HistoryRecord) JobKey() JobKey { return JobKey{rec.Principal, rec.Verified, rec.Name} }
+
+// ReplacingReason says what a job that is Replacing waits for. stopping must not be empty.
+func ReplacingReason(stopping []AppID) string {
+	if len(stopping) > 1 {
+		return fmt.Sprintf("waits for %s and other jobs to exit, which it replaces", stopping[0])
+	}
+	return fmt.Sprintf("waits for %s to exit, which it replaces", stopping[0])
+}
 
 // NamedJob is the replicated record of what outlives the single runs of a job. It exists for a job that has a
 // schedule, notifies a webhook, or is meant to run for ever: a supervised driver or a service.

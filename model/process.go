@@ -169,8 +169,8 @@ type DisconnectPolicy string
 // Disconnect policies. The default is DisconnectKeep.
 const (
 	// DisconnectKeep keeps the executor running. Its state is reconciled when the worker
-	// reconnects. A supervised driver is the exception: it is killed if its host is also cut off from
-	// all other hosts.
+	// reconnects. Supervised drivers and jobs with Replace are the exceptions: they are killed if their
+	// host is also cut off from all other hosts.
 	DisconnectKeep DisconnectPolicy = "keep"
 	// DisconnectSingleton prevents an executor from overlapping with its replacement. The
 	// leader replaces it only after it has exited or singleton_lease has passed. A disconnected

@@ -10,7 +10,7 @@ import (
 // and MaxExecutors means unlimited. The FSM rejects placements beyond it.
 func Wanted(a *App, profile int) int {
 	target, ok := a.Targets[profile]
-	if !ok || a.State.Terminal() || a.ContextStopped {
+	if !ok || a.State.Terminal() || a.ContextStopped || a.Replacing {
 		return 0
 	}
 	if target == TargetUnlimited {
@@ -70,13 +70,13 @@ func GangNeeds(a *App) int {
 	return max(min(a.Spec.MinExecutors, Wanted(a, ProfileDefault))-a.Live[ProfileDefault], 0)
 }
 
-// WaitingSince returns the tick of the application's submission or of its latest executor exit,
-// whichever is later.
+// WaitingSince returns the latest of these ticks: the application's submission, the exit of the jobs
+// that it has replaced, and its latest executor exit.
 func WaitingSince(a *App) int64 {
 	if n := len(a.Finished); n > 0 {
 		return max(a.SubmittedTick, a.Finished[n-1].StateTick)
 	}
-	return a.SubmittedTick
+	return max(a.SubmittedTick, a.ReplacedTick)
 }
 
 // ExcludedAt returns the workers that the application must not use at a tick, or nil if it has no

@@ -74,6 +74,8 @@ func AppFromProto(source *v1.App) *model.App {
 			}
 		}
 		modelApp.Replacing = (*source).Replacing
+		modelApp.ReplacedTick = (*source).ReplacedTick
+		modelApp.UnconfirmedUntil = (*source).UnconfirmedUntil
 		pModelApp = &modelApp
 	}
 	return pModelApp
@@ -144,6 +146,8 @@ func AppStatusToProto(source *model.App) *v1.App {
 			}
 		}
 		replogv1App.Replacing = (*source).Replacing
+		replogv1App.ReplacedTick = (*source).ReplacedTick
+		replogv1App.UnconfirmedUntil = (*source).UnconfirmedUntil
 		pReplogv1App = &replogv1App
 	}
 	return pReplogv1App
@@ -284,6 +288,7 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 		modelDriver.ReservedTick = (*source).ReservedTick
 		modelDriver.EventLogApp = model.AppID((*source).EventLogApp)
 		modelDriver.HistoryOf = model.AppID((*source).HistoryOf)
+		modelDriver.Connect = (*source).Connect
 		modelDriver.SubmittedWall = (*source).SubmittedWall
 		modelDriver.SubmittedTick = (*source).SubmittedTick
 		modelDriver.StartedWall = (*source).StartedWall
@@ -300,6 +305,8 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 			}
 		}
 		modelDriver.Replacing = (*source).Replacing
+		modelDriver.ReplacedTick = (*source).ReplacedTick
+		modelDriver.UnconfirmedUntil = (*source).UnconfirmedUntil
 		pModelDriver = &modelDriver
 	}
 	return pModelDriver
@@ -425,6 +432,9 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 			}
 		}
 		replogv1Driver.Replacing = (*source).Replacing
+		replogv1Driver.ReplacedTick = (*source).ReplacedTick
+		replogv1Driver.UnconfirmedUntil = (*source).UnconfirmedUntil
+		replogv1Driver.Connect = (*source).Connect
 		pReplogv1Driver = &replogv1Driver
 	}
 	return pReplogv1Driver

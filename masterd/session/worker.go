@@ -530,7 +530,7 @@ func (s *workerSession) launch(fence wire.Fence, spec wire.LaunchSpec, e *model.
 		Fence: fence, Ref: e.Ref(), Spec: spec, Index: index, Profile: e.Profile, SparkSecret: sparkSecret,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, OverheadMiB: s.m.View().OverheadMiB(e), Resources: e.Resources,
 		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()), Owner: s.m.View().VerifiedOwner(e.App),
-		StopIfIsolated: policy.Stop == model.StopFence && !policy.Singleton, // a singleton has its lease
+		StopIfIsolated: policy.StopsIfIsolated,
 		LogTicket:      wire.LogTicket(s.m.View().TicketKey(), e.Worker, e.Ref()),
 		HeapLimitMiB:   heapLimitMiB(s.m.View(), &spec, e),
 	}

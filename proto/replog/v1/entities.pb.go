@@ -2490,6 +2490,8 @@ type App struct {
 	PythonLock         string     `protobuf:"bytes,52,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
 	Replaces           []string   `protobuf:"bytes,70,rep,name=replaces,proto3" json:"replaces,omitempty"`
 	Replacing          bool       `protobuf:"varint,71,opt,name=replacing,proto3" json:"replacing,omitempty"`
+	ReplacedTick       int64      `protobuf:"varint,72,opt,name=replaced_tick,json=replacedTick,proto3" json:"replaced_tick,omitempty"`
+	UnconfirmedUntil   int64      `protobuf:"varint,73,opt,name=unconfirmed_until,json=unconfirmedUntil,proto3" json:"unconfirmed_until,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2823,6 +2825,20 @@ func (x *App) GetReplacing() bool {
 		return x.Replacing
 	}
 	return false
+}
+
+func (x *App) GetReplacedTick() int64 {
+	if x != nil {
+		return x.ReplacedTick
+	}
+	return 0
+}
+
+func (x *App) GetUnconfirmedUntil() int64 {
+	if x != nil {
+		return x.UnconfirmedUntil
+	}
+	return 0
 }
 
 type Executor struct {
@@ -3641,6 +3657,9 @@ type Driver struct {
 	HistoryOf          string     `protobuf:"bytes,61,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"` // set for a History Server
 	Replaces           []string   `protobuf:"bytes,70,rep,name=replaces,proto3" json:"replaces,omitempty"`
 	Replacing          bool       `protobuf:"varint,71,opt,name=replacing,proto3" json:"replacing,omitempty"`
+	ReplacedTick       int64      `protobuf:"varint,72,opt,name=replaced_tick,json=replacedTick,proto3" json:"replaced_tick,omitempty"`
+	UnconfirmedUntil   int64      `protobuf:"varint,73,opt,name=unconfirmed_until,json=unconfirmedUntil,proto3" json:"unconfirmed_until,omitempty"`
+	Connect            bool       `protobuf:"varint,74,opt,name=connect,proto3" json:"connect,omitempty"` // set for a Spark Connect server
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3909,6 +3928,27 @@ func (x *Driver) GetReplaces() []string {
 func (x *Driver) GetReplacing() bool {
 	if x != nil {
 		return x.Replacing
+	}
+	return false
+}
+
+func (x *Driver) GetReplacedTick() int64 {
+	if x != nil {
+		return x.ReplacedTick
+	}
+	return 0
+}
+
+func (x *Driver) GetUnconfirmedUntil() int64 {
+	if x != nil {
+		return x.UnconfirmedUntil
+	}
+	return 0
+}
+
+func (x *Driver) GetConnect() bool {
+	if x != nil {
+		return x.Connect
 	}
 	return false
 }
@@ -6481,7 +6521,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xf8\f\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xca\r\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6532,7 +6572,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vpython_lock\x184 \x01(\tR\n" +
 	"pythonLock\x12\x1a\n" +
 	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
-	"\treplacing\x18G \x01(\bR\treplacing\"\xb3\a\n" +
+	"\treplacing\x18G \x01(\bR\treplacing\x12#\n" +
+	"\rreplaced_tick\x18H \x01(\x03R\freplacedTick\x12+\n" +
+	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\"\xb3\a\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -6617,7 +6659,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05spark\x18\v \x01(\bR\x05spark\x12\x14\n" +
 	"\x05queue\x18\f \x01(\tR\x05queue\x12D\n" +
 	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
-	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xf7\b\n" +
+	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xe3\t\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6661,7 +6703,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"history_of\x18= \x01(\tR\thistoryOf\x12\x1a\n" +
 	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
-	"\treplacing\x18G \x01(\bR\treplacing\"\xcf\a\n" +
+	"\treplacing\x18G \x01(\bR\treplacing\x12#\n" +
+	"\rreplaced_tick\x18H \x01(\x03R\freplacedTick\x12+\n" +
+	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\x12\x18\n" +
+	"\aconnect\x18J \x01(\bR\aconnect\"\xcf\a\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
