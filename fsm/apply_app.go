@@ -82,6 +82,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	}
 	t.meta.nextApp++
 	t.addApp(a)
+	t.beginRun(runOfApp(a))
 	t.auditLine(c, "register app", string(a.ID))
 	t.auditSecrets(c, spec.Secrets, string(a.ID))
 	return Result{App: a.ID, Token: a.Token}

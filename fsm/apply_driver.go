@@ -30,6 +30,9 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 		t.auditLine(c, "submit driver", string(res.Driver))
 		t.auditSecrets(c, spec.Secrets, string(res.Driver))
 	}
+	if d, ok := t.findDriver(res.Driver); ok && c.GetStartUserServer() == nil {
+		t.beginRun(runOfDriver(d))
+	}
 	return res
 }
 
@@ -123,6 +126,7 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 	d.Worker, d.BackoffUntil = w.ID, 0
 	if d.StartedWall == 0 {
 		d.StartedWall = t.wall
+		t.runStarted(runOfDriver(d))
 	}
 	e := &model.Executor{
 		App: d.ID.Owner(), ID: model.ExecutorID(d.Attempt),

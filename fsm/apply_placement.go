@@ -71,6 +71,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	t.countWaitingApp(app, -1)
 	if app.State == model.AppWaiting {
 		app.State, app.StartedWall = model.AppRunning, t.wall
+		t.runStarted(runOfApp(app))
 	}
 	if app.Job != nil {
 		e.Job = t.takeIndex(app, w.ID)

@@ -96,6 +96,7 @@ func (t *tx) setDriver(d *model.Driver, state model.DriverState, reason string) 
 		d.ReservedTick = 0
 	}
 	if state.Terminal() {
+		t.endDriverRun(d, was)
 		t.endDriver(d)
 	} else if state == model.DriverKilling {
 		t.trackDriver(d)
@@ -152,6 +153,7 @@ func (t *tx) attemptEnded(d *model.Driver, e *model.Executor, before model.Execu
 		d.Finished = slices.Delete(d.Finished, 0, n)
 	}
 	t.handleDriverExit(d, e, before, known)
+	t.noteAttemptExit(d, e)
 }
 
 // handleDriverExit decides whether the driver terminates or is relaunched after an attempt exits.

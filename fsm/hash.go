@@ -193,5 +193,6 @@ func (h *hasher) meta(m *meta) Hash {
 		TicketKey:        m.ticketKey,
 		LastGeneration:   m.lastGeneration,
 		LastEvent:        m.lastEvent,
+		DroppedEvents:    m.droppedEvents,
 	})
 }

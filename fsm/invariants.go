@@ -47,6 +47,7 @@ func (s *state) checkInvariants() error {
 	c.checkBacklogs()
 	c.checkHistory()
 	c.checkLedger()
+	c.checkNamedJobs()
 	c.checkRequests()
 	c.checkAccess()
 	c.checkIndexes()

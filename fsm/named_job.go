@@ -17,8 +17,10 @@ func ownerPrefix(owner string, verified bool) []byte {
 
 func namedJobKey(k model.JobKey) []byte { return append(ownerPrefix(k.Owner, k.Verified), k.Name...) }
 
-// editNamedJob returns the writable record of a named job, which it creates if necessary.
+// editNamedJob returns the writable record of a named job, which it creates if necessary. The caller may
+// change it until the command ends.
 func (t *tx) editNamedJob(key model.JobKey) *model.NamedJob {
+	t.unindexNamedJob(key)
 	if _, ok := t.namedJobs.get(namedJobKey(key)); !ok {
 		t.namedJobs.insert(namedJobKey(key), &model.NamedJob{Key: key})
 	}
@@ -26,6 +28,23 @@ func (t *tx) editNamedJob(key model.JobKey) *model.NamedJob {
 	j.ChangeTick, j.ChangeIndex = t.tick, t.index
 	t.changedOnce(ChangeNamedJob)
 	return j
+}
+
+// removeNamedJob deletes a record, with its schedule and its pending events.
+func (t *tx) removeNamedJob(j *model.NamedJob) {
+	t.unindexNamedJob(j.Key)
+	delete(t.editedJobs, j.Key)
+	t.namedJobs.remove(namedJobKey(j.Key))
+	t.changedOnce(ChangeNamedJob)
+}
+
+// removeNamedJobsOf deletes the records of a removed user.
+func (t *tx) removeNamedJobsOf(user string) {
+	for _, verified := range []bool{true, false} {
+		for _, j := range t.namedJobs.collect(ownerPrefix(user, verified)) {
+			t.removeNamedJob(j)
+		}
+	}
 }
 
 // submitAs admits a valid submission as if its owner had sent it. via takes the place of the owner's credential in
@@ -71,5 +90,6 @@ func (b *builder) addNamedJob(j *model.NamedJob) error {
 		return fmt.Errorf("job %q of %q %w", j.Key.Name, j.Key.Owner, errTwice)
 	}
 	b.t.namedJobs.insert(namedJobKey(j.Key), j)
+	b.t.indexNamedJob(j, 1)
 	return nil
 }

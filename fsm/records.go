@@ -246,6 +246,7 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 	t.trimFinished(app, model.MaxFinishedExecutors)
 	if !app.ContextStopped {
 		t.handleExit(app, e, before)
+		t.noteServiceExit(app, e)
 	}
 }
 
@@ -310,6 +311,7 @@ func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason str
 	t.unlinkApp(app)
 	t.trimFinished(app, model.MaxFinishedExecutorsEnded)
 	t.recordApp(app)
+	t.endAppRun(app)
 	t.idleEnded(app)
 }
 

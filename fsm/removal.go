@@ -45,6 +45,7 @@ func (t *tx) endGeneration(c *replogv1.Command, user string, next int64) {
 		}
 	}
 	t.removeConnectProperties(c, user)
+	t.removeNamedJobsOf(user)
 
 	t.removals.remove([]byte(user))
 	if t.removals.n >= model.MaxRemovals {

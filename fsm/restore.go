@@ -163,6 +163,7 @@ func newBuilder(head *replogv1.SnapshotHeader, batch uint64) *builder {
 		predecessor:      head.GetPredecessor(),
 		predecessorIndex: head.GetPredecessorIndex(), ticketKey: head.GetTicketKey(),
 		lastGeneration: head.GetLastGeneration(), lastEvent: head.GetLastEvent(),
+		droppedEvents: head.GetDroppedEvents(),
 	}
 	base.tick = head.GetTick()
 	base.hash = new(hasher).meta(&base.meta)

@@ -79,7 +79,7 @@ func headerOf(s *state) *replogv1.SnapshotHeader {
 		FeatureLevel: s.meta.featureLevel, NextApp: s.meta.nextApp, EvictedThrough: s.meta.evictedThrough,
 		LastDriver: s.meta.lastDriver, DriverCursor: string(s.meta.driverCursor), Predecessor: s.meta.predecessor,
 		PredecessorIndex: s.meta.predecessorIndex, TicketKey: s.meta.ticketKey, LastGeneration: s.meta.lastGeneration,
-		LastEvent: s.meta.lastEvent,
+		LastEvent: s.meta.lastEvent, DroppedEvents: s.meta.droppedEvents,
 	}
 }
 

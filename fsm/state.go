@@ -23,6 +23,7 @@ type meta struct {
 	ticketKey        string // see View.TicketKey
 	lastGeneration   int64  // of the latest model.Removal
 	lastEvent        uint64 // number of the latest model.JobEvent
+	droppedEvents    uint64 // see View.DroppedEvents
 }
 
 // state is one immutable version of the replicated state.
@@ -79,6 +80,9 @@ type state struct {
 	deadlines index[struct{}]
 	backlogs  index[backlog] // by user; see admission.go
 	sums      sums
+	// See named_job_index.go.
+	namedJobIndex index[model.JobKey]
+	inactiveJobs  index[int]
 }
 
 func newState() *state {
@@ -117,6 +121,7 @@ func newState() *state {
 		idleDrivers: newIndex[uint64](), lingering: newIndex[uint64](), unfinished: newIndex[model.AppID](),
 		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
+		namedJobIndex: newIndex[model.JobKey](), inactiveJobs: newIndex[int](),
 	}
 	s.hash = new(hasher).meta(&s.meta)
 	return s

@@ -68,6 +68,10 @@ type tx struct {
 	sums                              sums
 	seq                               uint64
 
+	namedJobIndex indexTx[model.JobKey]
+	inactiveJobs  indexTx[int]
+	editedJobs    map[model.JobKey]bool // by the current command; they are in neither index
+
 	changes      []Change
 	terminations []Termination
 	audited      []model.AuditLine
@@ -87,6 +91,7 @@ func begin(s *state, index, batch uint64) *tx {
 		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
 		auditExpiring: s.auditExpiring.begin(), driverApps: s.driverApps.begin(),
 		idleDrivers: s.idleDrivers.begin(), lingering: s.lingering.begin(), unfinished: s.unfinished.begin(),
+		namedJobIndex: s.namedJobIndex.begin(), inactiveJobs: s.inactiveJobs.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -124,7 +129,9 @@ func cloneApp(a *model.App) *model.App {
 }
 
 func (t *tx) commit() *state {
+	t.indexEditedJobs() // after a rollback
 	next := &state{
+		namedJobIndex: t.namedJobIndex.commit(), inactiveJobs: t.inactiveJobs.commit(),
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
@@ -177,6 +184,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 		t.settleHolds()
 		t.cacheResult(c, res)
 		t.expireHistory()
+		t.expireNamedJobs()
 	}
 	return res
 }
@@ -275,6 +283,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.killDrivers(c, k.KillDrivers)
 	case *replogv1.Command_ExpireDrivers:
 		return t.expireDrivers(c, k.ExpireDrivers)
+	case *replogv1.Command_SettleNamedJob:
+		return t.settleNamedJob(k.SettleNamedJob)
 	}
 	// Unreachable: TestCommands_Complete checks that every command has a handler.
 	return reject(model.RejectInvalid, "the command has no handler")

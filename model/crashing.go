@@ -4,10 +4,10 @@ import "slices"
 
 // The thresholds of Crashing.
 const (
-	crashingFailures = 3
-	// crashingStableMs is far longer than the run that resets a backoff, because a Spark driver can take a
+	CrashingFailures = 3
+	// CrashingStableMs is far longer than the run that resets a backoff, because a Spark driver can take a
 	// minute to reach the statement that fails.
-	crashingStableMs = 5 * 60 * 1000
+	CrashingStableMs = 5 * 60 * 1000
 )
 
 // Crashing reports whether a supervised driver or a service keeps failing: three of its processes have failed
@@ -16,14 +16,14 @@ const (
 func Crashing(finished []*Executor, tick int64) bool {
 	failures, next := 0, tick
 	for _, e := range slices.Backward(finished) {
-		if next-e.StateTick >= crashingStableMs {
+		if next-e.StateTick >= CrashingStableMs {
 			return false
 		}
-		if !e.Crashed() || e.StateTick-e.PlacedTick >= crashingStableMs {
+		if !e.Crashed() || e.StateTick-e.PlacedTick >= CrashingStableMs {
 			continue
 		}
 		failures++
-		if failures == crashingFailures {
+		if failures == CrashingFailures {
 			return true
 		}
 		next = e.StateTick

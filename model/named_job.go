@@ -16,7 +16,17 @@ const (
 	MaxHandledSpans = 32
 	// MaxListedReplaced is the number of jobs that App.Replaces and Driver.Replaces list.
 	MaxListedReplaced = 10
+	// MaxPendingEvents bounds NamedJob.Events, and MaxNotices bounds NamedJob.Notices.
+	MaxPendingEvents = 10
+	MaxNotices       = 9
+	// MaxInactiveJobs bounds the named jobs that have neither a schedule nor an active run.
+	MaxInactiveJobs        = 10_000
+	MaxInactiveJobsPerUser = 1000
 )
+
+// QuietMs is how long trouble must have been absent, on the cluster clock, before it is reported again. It is
+// longer than an hour, so that an hourly job that keeps failing is one event.
+const QuietMs = 90 * 60 * 1000
 
 // JobKey identifies a job across its runs.
 type JobKey struct {
@@ -60,8 +70,14 @@ type NamedJob struct {
 	// LastSuccessWall and LastFailureWall are in ms since 1970, or 0 if there was none.
 	LastSuccessWall int64
 	LastFailureWall int64
-	// Trouble is the kind of the latest event that no recovery has followed, or empty.
+	// Trouble is what went wrong last, or empty after a recovery. It does not depend on a webhook.
 	Trouble EventKind
+	// StableTick is when the leader checks next whether a supervised driver or a service has recovered, or 0.
+	StableTick int64
+	// RecoveredTick is when Trouble was last cleared, or 0.
+	RecoveredTick int64
+	// Notices holds the trouble that webhooks have been told of, until they are told of the recovery.
+	Notices []Notice
 	// Events holds the events that the leader has yet to deliver, oldest first.
 	Events []JobEvent
 
@@ -73,11 +89,29 @@ type NamedJob struct {
 func (j *NamedJob) Clone() *NamedJob {
 	c := *j
 	c.Runs, c.Events = slices.Clone(j.Runs), slices.Clone(j.Events)
+	c.Notices = slices.Clone(j.Notices)
 	if j.Schedule != nil {
 		c.Schedule = new(*j.Schedule)
 		c.Schedule.Handled = slices.Clone(j.Schedule.Handled)
 	}
 	return &c
+}
+
+// ActiveRuns counts the entries of Runs that are active.
+func (j *NamedJob) ActiveRuns() (n int) {
+	for i := range j.Runs {
+		if j.Runs[i].State == RunActive {
+			n++
+		}
+	}
+	return n
+}
+
+// Notice records that a webhook has got an event of some kind, in order to suppress repetitions.
+type Notice struct {
+	Kind    EventKind
+	Webhook string
+	Tick    int64 // when the trouble occurred last, even if that was not reported
 }
 
 // Schedule starts a job at the due times of a cron expression. The leader computes the times, because masters may
@@ -134,6 +168,8 @@ type Run struct {
 	ID     AppID // or a DriverID; empty if nothing was started
 	State  RunState
 	Reason string // at most MaxHistoryReasonBytes
+	// Cause classifies the Reason of a skipped due time. Neighbors with the same State and Cause are merged.
+	Cause Rejection
 	// Due spans the entry's due times, and DueCount counts them. Both are zero for a run that a user has started.
 	Due      Span
 	DueCount int

@@ -104,6 +104,15 @@ func RedactText(text string) string {
 	return b.String() + text
 }
 
+// urlQuery matches a URL up to its query or fragment, and then the rest of it.
+var urlQuery = regexp.MustCompile(`(://[^\s?#]*[?#])[^\s"']+`)
+
+// RedactReason prepares a reason for leaving the cluster. It applies RedactText, and masks the whole query of every
+// URL. The result is one line of at most MaxReasonBytes.
+func RedactReason(reason string) string {
+	return TrimReason(urlQuery.ReplaceAllString(RedactText(reason), "${1}"+redacted))
+}
+
 // valueAfter returns the prefix of rest that is the value of name, or "" if name is just a word.
 func valueAfter(quote, name, separator, rest string) string {
 	upTo := func(ends string) string {

@@ -673,10 +673,18 @@ func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
 		modelNamedJob.LastSuccessWall = (*source).LastSuccessWall
 		modelNamedJob.LastFailureWall = (*source).LastFailureWall
 		modelNamedJob.Trouble = model.EventKind((*source).Trouble)
+		modelNamedJob.StableTick = (*source).StableTick
+		modelNamedJob.RecoveredTick = (*source).RecoveredTick
+		if (*source).Notices != nil {
+			modelNamedJob.Notices = make([]model.Notice, len((*source).Notices))
+			for j := 0; j < len((*source).Notices); j++ {
+				modelNamedJob.Notices[j] = pReplogv1NoticeToModelNotice((*source).Notices[j])
+			}
+		}
 		if (*source).Events != nil {
 			modelNamedJob.Events = make([]model.JobEvent, len((*source).Events))
-			for j := 0; j < len((*source).Events); j++ {
-				modelNamedJob.Events[j] = pReplogv1JobEventToModelJobEvent((*source).Events[j])
+			for k := 0; k < len((*source).Events); k++ {
+				modelNamedJob.Events[k] = pReplogv1JobEventToModelJobEvent((*source).Events[k])
 			}
 		}
 		modelNamedJob.ChangeTick = (*source).ChangeTick
@@ -711,6 +719,14 @@ func NamedJobToProto(source *model.NamedJob) *v1.NamedJob {
 		}
 		replogv1NamedJob.ChangeTick = (*source).ChangeTick
 		replogv1NamedJob.ChangeIndex = (*source).ChangeIndex
+		replogv1NamedJob.StableTick = (*source).StableTick
+		replogv1NamedJob.RecoveredTick = (*source).RecoveredTick
+		if (*source).Notices != nil {
+			replogv1NamedJob.Notices = make([]*v1.Notice, len((*source).Notices))
+			for k := 0; k < len((*source).Notices); k++ {
+				replogv1NamedJob.Notices[k] = modelNoticeToPReplogv1Notice((*source).Notices[k])
+			}
+		}
 		pReplogv1NamedJob = &replogv1NamedJob
 	}
 	return pReplogv1NamedJob
@@ -872,6 +888,7 @@ func RunFromProto(source *v1.Run) model.Run {
 		modelRun.ID = model.AppID((*source).Id)
 		modelRun.State = model.RunState((*source).State)
 		modelRun.Reason = (*source).Reason
+		modelRun.Cause = model.Rejection((*source).Cause)
 		modelRun.Due = pReplogv1SpanToModelSpan((*source).Due)
 		modelRun.DueCount = decodeInt64((*source).DueCount)
 		modelRun.SubmittedWall = (*source).SubmittedWall
@@ -891,6 +908,7 @@ func RunToProto(source model.Run) *v1.Run {
 	replogv1Run.SubmittedWall = source.SubmittedWall
 	replogv1Run.StartedWall = source.StartedWall
 	replogv1Run.EndedWall = source.EndedWall
+	replogv1Run.Cause = string(source.Cause)
 	return &replogv1Run
 }
 
@@ -1391,6 +1409,14 @@ func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
 	return &replogv1JobIndex
 }
 
+func modelNoticeToPReplogv1Notice(source model.Notice) *v1.Notice {
+	var replogv1Notice v1.Notice
+	replogv1Notice.Kind = string(source.Kind)
+	replogv1Notice.Webhook = source.Webhook
+	replogv1Notice.Tick = source.Tick
+	return &replogv1Notice
+}
+
 func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.ProcessSpec {
 	var replogv1ProcessSpec v1.ProcessSpec
 	replogv1ProcessSpec.Command = modelCommandToPReplogv1ProcessCommand(source.Command)
@@ -1857,6 +1883,16 @@ func pReplogv1JobProgressToPModelJobProgress(source *v1.JobProgress) *model.JobP
 		pModelJobProgress = &modelJobProgress
 	}
 	return pModelJobProgress
+}
+
+func pReplogv1NoticeToModelNotice(source *v1.Notice) model.Notice {
+	var modelNotice model.Notice
+	if source != nil {
+		modelNotice.Kind = model.EventKind((*source).Kind)
+		modelNotice.Webhook = (*source).Webhook
+		modelNotice.Tick = (*source).Tick
+	}
+	return modelNotice
 }
 
 func pReplogv1ProcessCommandToModelCommand(source *v1.ProcessCommand) model.Command {

@@ -4633,6 +4633,7 @@ type SnapshotHeader struct {
 	// Generation of the latest removal of a user.
 	LastGeneration int64  `protobuf:"varint,35,opt,name=last_generation,json=lastGeneration,proto3" json:"last_generation,omitempty"`
 	LastEvent      uint64 `protobuf:"varint,60,opt,name=last_event,json=lastEvent,proto3" json:"last_event,omitempty"` // number of the latest JobEvent
+	DroppedEvents  uint64 `protobuf:"varint,61,opt,name=dropped_events,json=droppedEvents,proto3" json:"dropped_events,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4768,6 +4769,13 @@ func (x *SnapshotHeader) GetLastGeneration() int64 {
 func (x *SnapshotHeader) GetLastEvent() uint64 {
 	if x != nil {
 		return x.LastEvent
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetDroppedEvents() uint64 {
+	if x != nil {
+		return x.DroppedEvents
 	}
 	return 0
 }
@@ -5805,6 +5813,9 @@ type NamedJob struct {
 	Events          []*JobEvent            `protobuf:"bytes,9,rep,name=events,proto3" json:"events,omitempty"`
 	ChangeTick      int64                  `protobuf:"varint,10,opt,name=change_tick,json=changeTick,proto3" json:"change_tick,omitempty"`
 	ChangeIndex     uint64                 `protobuf:"varint,11,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	StableTick      int64                  `protobuf:"varint,20,opt,name=stable_tick,json=stableTick,proto3" json:"stable_tick,omitempty"`
+	RecoveredTick   int64                  `protobuf:"varint,21,opt,name=recovered_tick,json=recoveredTick,proto3" json:"recovered_tick,omitempty"`
+	Notices         []*Notice              `protobuf:"bytes,22,rep,name=notices,proto3" json:"notices,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -5916,6 +5927,87 @@ func (x *NamedJob) GetChangeIndex() uint64 {
 	return 0
 }
 
+func (x *NamedJob) GetStableTick() int64 {
+	if x != nil {
+		return x.StableTick
+	}
+	return 0
+}
+
+func (x *NamedJob) GetRecoveredTick() int64 {
+	if x != nil {
+		return x.RecoveredTick
+	}
+	return 0
+}
+
+func (x *NamedJob) GetNotices() []*Notice {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+type Notice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Webhook       string                 `protobuf:"bytes,2,opt,name=webhook,proto3" json:"webhook,omitempty"`
+	Tick          int64                  `protobuf:"varint,3,opt,name=tick,proto3" json:"tick,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Notice) Reset() {
+	*x = Notice{}
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Notice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Notice) ProtoMessage() {}
+
+func (x *Notice) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Notice.ProtoReflect.Descriptor instead.
+func (*Notice) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *Notice) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Notice) GetWebhook() string {
+	if x != nil {
+		return x.Webhook
+	}
+	return ""
+}
+
+func (x *Notice) GetTick() int64 {
+	if x != nil {
+		return x.Tick
+	}
+	return 0
+}
+
 type Schedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cron          string                 `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
@@ -5934,7 +6026,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5946,7 +6038,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5959,7 +6051,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Schedule) GetCron() string {
@@ -6042,7 +6134,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6054,7 +6146,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6067,7 +6159,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Span) GetFirstWall() int64 {
@@ -6094,13 +6186,14 @@ type Run struct {
 	SubmittedWall int64                  `protobuf:"varint,6,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
 	StartedWall   int64                  `protobuf:"varint,7,opt,name=started_wall,json=startedWall,proto3" json:"started_wall,omitempty"`
 	EndedWall     int64                  `protobuf:"varint,8,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
+	Cause         string                 `protobuf:"bytes,9,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6205,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6218,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Run) GetId() string {
@@ -6184,6 +6277,13 @@ func (x *Run) GetEndedWall() int64 {
 	return 0
 }
 
+func (x *Run) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
 type JobEvent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -6199,7 +6299,7 @@ type JobEvent struct {
 
 func (x *JobEvent) Reset() {
 	*x = JobEvent{}
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6211,7 +6311,7 @@ func (x *JobEvent) String() string {
 func (*JobEvent) ProtoMessage() {}
 
 func (x *JobEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6224,7 +6324,7 @@ func (x *JobEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
 func (*JobEvent) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JobEvent) GetNumber() uint64 {
@@ -6783,7 +6883,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ciphertext\x12!\n" +
 	"\fupdated_wall\x18\x05 \x01(\x03R\vupdatedWall\x12!\n" +
 	"\fcreate_index\x18\x06 \x01(\x04R\vcreateIndex\x12\x1c\n" +
-	"\tinherited\x18\a \x01(\bR\tinherited\"\xac\x04\n" +
+	"\tinherited\x18\a \x01(\bR\tinherited\"\xd3\x04\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -6802,7 +6902,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ticket_key\x18\" \x01(\tR\tticketKey\x12'\n" +
 	"\x0flast_generation\x18# \x01(\x03R\x0elastGeneration\x12\x1d\n" +
 	"\n" +
-	"last_event\x18< \x01(\x04R\tlastEvent\"\x9c\x06\n" +
+	"last_event\x18< \x01(\x04R\tlastEvent\x12%\n" +
+	"\x0edropped_events\x18= \x01(\x04R\rdroppedEvents\"\x9c\x06\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -6890,7 +6991,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06JobKey\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"\xb1\x03\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xad\x04\n" +
 	"\bNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -6904,7 +7005,15 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vchange_tick\x18\n" +
 	" \x01(\x03R\n" +
 	"changeTick\x12!\n" +
-	"\fchange_index\x18\v \x01(\x04R\vchangeIndex\"\xcc\x02\n" +
+	"\fchange_index\x18\v \x01(\x04R\vchangeIndex\x12\x1f\n" +
+	"\vstable_tick\x18\x14 \x01(\x03R\n" +
+	"stableTick\x12%\n" +
+	"\x0erecovered_tick\x18\x15 \x01(\x03R\rrecoveredTick\x122\n" +
+	"\anotices\x18\x16 \x03(\v2\x18.hearth.replog.v1.NoticeR\anotices\"J\n" +
+	"\x06Notice\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
+	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
+	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xcc\x02\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x16\n" +
@@ -6922,7 +7031,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
-	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\xf3\x01\n" +
+	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\x89\x02\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -6932,7 +7041,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0esubmitted_wall\x18\x06 \x01(\x03R\rsubmittedWall\x12!\n" +
 	"\fstarted_wall\x18\a \x01(\x03R\vstartedWall\x12\x1d\n" +
 	"\n" +
-	"ended_wall\x18\b \x01(\x03R\tendedWall\"\xa8\x01\n" +
+	"ended_wall\x18\b \x01(\x03R\tendedWall\x12\x14\n" +
+	"\x05cause\x18\t \x01(\tR\x05cause\"\xa8\x01\n" +
 	"\bJobEvent\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -6954,7 +7064,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -7009,10 +7119,11 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*Submission)(nil),        // 50: hearth.replog.v1.Submission
 	(*JobKey)(nil),            // 51: hearth.replog.v1.JobKey
 	(*NamedJob)(nil),          // 52: hearth.replog.v1.NamedJob
-	(*Schedule)(nil),          // 53: hearth.replog.v1.Schedule
-	(*Span)(nil),              // 54: hearth.replog.v1.Span
-	(*Run)(nil),               // 55: hearth.replog.v1.Run
-	(*JobEvent)(nil),          // 56: hearth.replog.v1.JobEvent
+	(*Notice)(nil),            // 53: hearth.replog.v1.Notice
+	(*Schedule)(nil),          // 54: hearth.replog.v1.Schedule
+	(*Span)(nil),              // 55: hearth.replog.v1.Span
+	(*Run)(nil),               // 56: hearth.replog.v1.Run
+	(*JobEvent)(nil),          // 57: hearth.replog.v1.JobEvent
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -7088,16 +7199,17 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	19, // 70: hearth.replog.v1.Submission.app:type_name -> hearth.replog.v1.AppSpec
 	33, // 71: hearth.replog.v1.Submission.driver:type_name -> hearth.replog.v1.DriverSpec
 	51, // 72: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
-	53, // 73: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
-	55, // 74: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
-	56, // 75: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
-	54, // 76: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
-	54, // 77: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	54, // 73: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
+	56, // 74: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	57, // 75: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	53, // 76: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
+	55, // 77: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
+	55, // 78: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	79, // [79:79] is the sub-list for method output_type
+	79, // [79:79] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -7127,7 +7239,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

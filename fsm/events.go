@@ -1,0 +1,248 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// This file decides which events exist. The leader delivers them. Two rules make a loop one event:
+//
+//   - Trouble that a webhook has heard of is not reported again until it has been absent for model.QuietMs, or the
+//     webhook has heard of a recovery. A job that fails every minute has one event, and a nightly job one each night.
+//   - A recovery within model.QuietMs of the previous one is reported only once it has lasted that long. A job that
+//     fails every other minute has three events: failed, recovered, failed.
+//
+// So a webhook never believes that a job is healthy while it is not.
+
+// slowCrashWindowMs is the time in which model.CrashingFailures for each process make a crash loop, even if the
+// processes run for too long to satisfy model.Crashing.
+const slowCrashWindowMs = 60 * 60 * 1000
+
+// reportTrouble notes that something went wrong, and queues e unless it is a repetition or has no webhook.
+func (t *tx) reportTrouble(j *model.NamedJob, e model.JobEvent) {
+	j.Trouble = e.Kind
+	t.awaitStability(j, model.CrashingStableMs)
+	if e.Webhook == "" {
+		return
+	}
+	repeated := false
+	sameTrouble := func(n model.Notice) bool { return n.Kind == e.Kind && n.Webhook == e.Webhook }
+	if i := slices.IndexFunc(j.Notices, sameTrouble); i >= 0 {
+		repeated = t.tick-j.Notices[i].Tick < model.QuietMs
+		j.Notices = slices.Delete(j.Notices, i, i+1)
+	}
+	kept := j.Notices[max(0, len(j.Notices)+1-model.MaxNotices):]
+	j.Notices = slices.Concat(kept, []model.Notice{{Kind: e.Kind, Webhook: e.Webhook, Tick: t.tick}})
+	if !repeated {
+		t.queueEvent(j, e)
+	}
+}
+
+// recoverJob ends the trouble of a job, if it has any.
+func (t *tx) recoverJob(j *model.NamedJob, id model.AppID, reason string) {
+	if j.Trouble == "" {
+		return
+	}
+	flapping := j.RecoveredTick > 0 && t.tick-j.RecoveredTick < model.QuietMs
+	j.Trouble, j.StableTick, j.RecoveredTick = "", 0, t.tick
+	if !flapping {
+		t.reportRecovery(j, id, reason)
+	}
+}
+
+func withholdsRecovery(j *model.NamedJob) bool { return j.Trouble == "" && len(j.Notices) > 0 }
+
+// reportRecovery tells the webhooks that have heard of the trouble, even if the job now names another.
+func (t *tx) reportRecovery(j *model.NamedJob, id model.AppID, reason string) {
+	var told []string
+	for _, n := range j.Notices {
+		if !slices.Contains(told, n.Webhook) {
+			told = append(told, n.Webhook)
+			t.queueEvent(j, model.JobEvent{Kind: model.EventRecovered, Webhook: n.Webhook, Run: id, Reason: reason})
+		}
+	}
+	j.Notices = nil
+}
+
+// queueEvent completes e and appends it. A full queue loses its oldest event.
+func (t *tx) queueEvent(j *model.NamedJob, e model.JobEvent) {
+	t.meta.lastEvent++
+	e.Number, e.Wall, e.Reason = t.meta.lastEvent, t.wall, model.RedactReason(e.Reason)
+	j.Events = append(j.Events, e)
+	t.trimEvents(j)
+}
+
+func (t *tx) trimEvents(j *model.NamedJob) {
+	for len(j.Events) > model.MaxPendingEvents {
+		j.Events[1].Dropped += j.Events[0].Dropped + 1
+		j.Events = slices.Delete(j.Events, 0, 1)
+		t.meta.droppedEvents++
+	}
+}
+
+// noteServiceExit looks for a crash loop after executor e of a has exited.
+func (t *tx) noteServiceExit(a *model.App, e *model.Executor) {
+	if a.Spec.Kind == model.KindService && !a.State.Terminal() && e.Crashed() {
+		looping := t.crashLoops(a.Finished, a.Targets[model.ProfileDefault])
+		t.noteCrash(runOfApp(a), looping, e.StateTick-e.PlacedTick, fmt.Sprintf("executor %d: %s", e.ID, describe(e)))
+	}
+}
+
+// noteAttemptExit looks for a crash loop after attempt e of d has exited.
+func (t *tx) noteAttemptExit(d *model.Driver, e *model.Executor) {
+	if d.State == model.DriverRelaunching && e.Crashed() && !t.isUserServer(d) {
+		reason := JobReason(d, t.latestAppOf(d))
+		t.noteCrash(runOfDriver(d), t.crashLoops(d.Finished, 1), e.StateTick-e.PlacedTick, reason)
+	}
+}
+
+// noteAppFailure looks for a supervised driver that stays alive while one application after another fails.
+func (t *tx) noteAppFailure(a *model.App) {
+	d, ok := t.findDriver(a.Spec.JobDriver())
+	if !ok || !d.Spec.Supervise || t.isUserServer(d) {
+		return
+	}
+	if _, alive := t.findProcess(d.Ref()); !alive || d.State != model.DriverRunning {
+		return // the application ends because its driver does
+	}
+	failures, prefix := 0, string(driverAppsPrefix(d.ID))
+	t.driverApps.now().Descend(afterDriverApps(d.ID), func(key string, id model.AppID) bool {
+		rec, ended := t.history.get(historyKey(id))
+		recent := ended && t.tick-rec.EndedTick < slowCrashWindowMs
+		if !strings.HasPrefix(key, prefix) || !recent || rec.State == string(model.AppFinished) {
+			return !ended && strings.HasPrefix(key, prefix)
+		}
+		if rec.State != string(model.AppKilled) {
+			failures++
+		}
+		return failures < model.CrashingFailures
+	})
+	reason := fmt.Sprintf("application %s failed: %s", a.ID, a.Reason)
+	t.noteCrash(runOfDriver(d), failures == model.CrashingFailures, t.tick-a.SubmittedTick, reason)
+}
+
+// crashLoops reports whether a job that should have the given number of processes keeps failing.
+func (t *tx) crashLoops(finished []*model.Executor, processes int) bool {
+	recent := 0
+	for _, e := range slices.Backward(finished) {
+		if t.tick-e.StateTick >= slowCrashWindowMs {
+			break
+		}
+		if e.Crashed() {
+			recent++
+		}
+	}
+	return recent >= model.CrashingFailures*max(1, processes) || model.Crashing(finished, t.tick)
+}
+
+// noteCrash handles a failure within a long-running job, after ranMs. Any failure postpones a recovery.
+func (t *tx) noteCrash(r run, looping bool, ranMs int64, reason string) {
+	old, exists := t.namedJobs.get(namedJobKey(r.key))
+	inTrouble := exists && old.Trouble != ""
+	if !looping && !inTrouble {
+		return
+	}
+	j, ok := t.editJobOf(r)
+	if !ok {
+		return
+	}
+	if !looping {
+		t.awaitStability(j, model.CrashingStableMs)
+		return
+	}
+	if entryIndex(j, r.id) < 0 {
+		appendRun(j, r.entry())
+	}
+	j.LastFailureWall = t.wall
+	t.reportTrouble(j, model.JobEvent{Kind: model.EventCrashing, Webhook: r.spec.Notify, Run: r.id, Reason: reason})
+	// A job that fails every six minutes has not recovered after five.
+	t.awaitStability(j, min(2*ranMs, slowCrashWindowMs))
+}
+
+// awaitStability makes the leader check for a recovery, in ms at the earliest.
+func (t *tx) awaitStability(j *model.NamedJob, ms int64) {
+	if j.Trouble != "" && len(t.longRunningRuns(j)) > 0 {
+		j.StableTick = max(j.StableTick, t.tick+ms)
+	} else {
+		j.StableTick = 0
+	}
+}
+
+// longRunningRuns returns the active runs that can recover by being stable. A scheduled job has to succeed.
+func (t *tx) longRunningRuns(j *model.NamedJob) (ids []model.AppID) {
+	for _, entry := range j.Runs {
+		if entry.State != model.RunActive || j.Schedule != nil {
+			continue
+		}
+		if a, ok := t.findApp(entry.ID); ok && a.Spec.Kind == model.KindService {
+			ids = append(ids, entry.ID)
+		}
+		if d, ok := t.findDriver(model.DriverID(entry.ID)); ok && d.Spec.Supervise {
+			ids = append(ids, entry.ID)
+		}
+	}
+	return ids
+}
+
+// settleTick returns when the passage of time can change a job, or 0.
+func settleTick(j *model.NamedJob) int64 {
+	if withholdsRecovery(j) {
+		return j.RecoveredTick + model.QuietMs
+	}
+	return j.StableTick
+}
+
+// settleNamedJob is idempotent, and succeeds if the job is gone.
+func (t *tx) settleNamedJob(p *replogv1.SettleNamedJob) Result {
+	key := codec.JobKeyFromProto(p.GetKey())
+	if _, ok := t.namedJobs.get(namedJobKey(key)); !ok {
+		return Result{Repeated: true}
+	}
+	j := t.editNamedJob(key)
+	j.Events = slices.DeleteFunc(j.Events, func(e model.JobEvent) bool {
+		return slices.Contains(p.GetDelivered(), e.Number)
+	})
+	switch due := settleTick(j); {
+	case due == 0 || t.tick < due:
+	case withholdsRecovery(j):
+		t.reportRecovery(j, latestJob(j), fmt.Sprintf("no trouble for %d minutes", model.QuietMs/60_000))
+	default:
+		t.checkStability(j)
+	}
+	return Result{}
+}
+
+// latestJob returns the ID of the latest run, or "".
+func latestJob(j *model.NamedJob) model.AppID {
+	for _, entry := range slices.Backward(j.Runs) {
+		if entry.ID != "" {
+			return entry.ID
+		}
+	}
+	return ""
+}
+
+// checkStability lets a job recover if one of its processes has been RUNNING for long enough. Otherwise it
+// arranges the next check.
+func (t *tx) checkStability(j *model.NamedJob) {
+	waitMs := int64(model.CrashingStableMs)
+	for _, id := range t.longRunningRuns(j) {
+		owner := processKey(model.ExecutorRef{App: id})[:8]
+		t.executors.walk(owner, func(e *model.Executor) bool {
+			if e.State == model.ExecutorRunning {
+				waitMs = min(waitMs, e.RunningTick+model.CrashingStableMs-t.tick)
+			}
+			return waitMs > 0
+		})
+		if waitMs <= 0 {
+			t.recoverJob(j, id, "it has run for five minutes without a failure")
+			return
+		}
+	}
+	t.awaitStability(j, waitMs)
+}

@@ -1,0 +1,194 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// This file maintains NamedJob.Runs. events.go decides what is reported.
+
+// run is what a named job needs to know of an application or a driver.
+type run struct {
+	id    model.AppID
+	key   model.JobKey
+	queue string
+	spec  *model.ProcessSpec
+	// partOfJob is set for an application that is one job with its driver. It is no run of its own.
+	partOfJob bool
+	// longRunning is set for a supervised driver and a service.
+	longRunning bool
+
+	submittedWall, startedWall int64
+}
+
+func runOfApp(a *model.App) run {
+	return run{
+		id: a.ID, key: a.JobKey(), queue: a.Spec.QueueName(), spec: &a.Spec.ProcessSpec,
+		partOfJob: a.Spec.JobDriver() != "", longRunning: a.Spec.Kind == model.KindService,
+		submittedWall: a.SubmittedWall, startedWall: a.StartedWall,
+	}
+}
+
+func runOfDriver(d *model.Driver) run {
+	return run{
+		id: d.ID.Owner(), key: d.JobKey(), queue: d.Spec.QueueName(), spec: &d.Spec.ProcessSpec,
+		longRunning: d.Spec.Supervise, submittedWall: d.SubmittedWall, startedWall: d.StartedWall,
+	}
+}
+
+// activeRun looks up an application or driver that has not terminated.
+func (s *state) activeRun(id model.AppID) (run, bool) {
+	if a, ok := s.app(id); ok {
+		return runOfApp(a), !a.State.Terminal()
+	}
+	if d, ok := s.driver(model.DriverID(id)); ok {
+		return runOfDriver(d), !d.State.Terminal()
+	}
+	return run{}, false
+}
+
+func (r run) entry() model.Run {
+	return model.Run{ID: r.id, State: model.RunActive, SubmittedWall: r.submittedWall, StartedWall: r.startedWall}
+}
+
+// entryIndex returns the position of a job in j.Runs, or -1.
+func entryIndex(j *model.NamedJob, id model.AppID) int {
+	return slices.IndexFunc(j.Runs, func(entry model.Run) bool { return entry.ID == id })
+}
+
+// editJobOf returns the writable record that r belongs to, if any. A job that deserves a record can lack one
+// even after its submission: with more than MaxRuns active runs, some have no entry that would keep it.
+func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
+	_, exists := t.namedJobs.get(namedJobKey(r.key))
+	deserves := r.longRunning || r.spec.Notify != ""
+	wanted := exists || deserves
+	if r.partOfJob || !wanted {
+		return nil, false
+	}
+	if removal, ok := t.removals.get([]byte(r.key.Owner)); ok && removal.Covers(r.id) {
+		return nil, false
+	}
+	j := t.editNamedJob(r.key)
+	if !exists {
+		j.Queue, j.Notify = r.queue, r.spec.Notify
+	}
+	return j, true
+}
+
+// beginRun records a submission. Afterwards the last entry in Runs is that of r, if its name has a record.
+func (t *tx) beginRun(r run) {
+	j, ok := t.editJobOf(r)
+	if !ok {
+		return
+	}
+	if j.Schedule == nil {
+		j.Queue, j.Notify = r.queue, r.spec.Notify
+	}
+	appendRun(j, r.entry())
+	if r.longRunning {
+		t.awaitStability(j, model.CrashingStableMs)
+	}
+}
+
+// runStarted records the first placement of a job.
+func (t *tx) runStarted(r run) {
+	if j, ok := t.namedJobs.get(namedJobKey(r.key)); ok && entryIndex(j, r.id) >= 0 {
+		t.editNamedJob(r.key).Runs[entryIndex(j, r.id)].StartedWall = r.startedWall
+	}
+}
+
+// endAppRun records the outcome of an application that has just terminated.
+func (t *tx) endAppRun(a *model.App) {
+	failed := a.State == model.AppFailed || a.State == model.AppUnknown
+	t.endRun(runOfApp(a), a.State, a.Reason, failed)
+	if failed {
+		t.noteAppFailure(a)
+	}
+}
+
+// endDriverRun is like endAppRun. was is the driver's previous state.
+func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
+	if t.isUserServer(d) {
+		return
+	}
+	// A user's kill passes through KILLING. Hearth kills a driver at the deadline of a drain, for example.
+	killedByHearth := d.State == model.DriverKilled && was == model.DriverRunning
+	state := d.State.JobState()
+	t.endRun(runOfDriver(d), state, JobReason(d, t.latestAppOf(d)), state == model.AppFailed || killedByHearth)
+}
+
+// isUserServer reports whether d is a History Server or its owner's current Spark Connect server.
+func (t *tx) isUserServer(d *model.Driver) bool {
+	s, ok := t.servers.get([]byte(model.QualifiedName(d.Principal, d.Verified)))
+	current := ok && s.Driver == d.ID
+	return current || d.HistoryOf != ""
+}
+
+func (t *tx) endRun(r run, state model.AppState, reason string, failed bool) {
+	old, exists := t.namedJobs.get(namedJobKey(r.key))
+	listed := exists && entryIndex(old, r.id) >= 0
+	if !listed && state == model.AppKilled && !failed {
+		return // nothing to report, and it may be a Spark Connect server that a restart has replaced
+	}
+	j, ok := t.editJobOf(r)
+	if !ok {
+		return
+	}
+	if !listed {
+		appendRun(j, r.entry())
+	}
+	entry := &j.Runs[entryIndex(j, r.id)]
+	entry.State, entry.EndedWall = model.RunState(state), t.wall
+	entry.Reason = model.TrimText(reason, model.MaxHistoryReasonBytes)
+	switch {
+	case failed:
+		j.LastFailureWall = t.wall
+		t.reportTrouble(j, model.JobEvent{Kind: model.EventFailed, Webhook: r.spec.Notify, Run: r.id, Reason: reason})
+	case state == model.AppFinished:
+		j.LastSuccessWall = t.wall
+		t.recoverJob(j, r.id, "the run succeeded")
+	}
+}
+
+// addRun records due times that have no run. entry needs its State, Due, DueCount, Reason and Cause. It is merged
+// into the last entry if that has the same State and Cause. Unless the schedule was paused, j.Notify is told.
+func (t *tx) addRun(j *model.NamedJob, entry model.Run) {
+	entry.SubmittedWall = t.wall
+	entry.Reason = model.TrimText(model.TrimReason(entry.Reason), model.MaxHistoryReasonBytes)
+	if n := len(j.Runs); n > 0 && continues(j.Runs[n-1], entry) {
+		last := &j.Runs[n-1]
+		last.Due.LastWall, last.Reason = entry.Due.LastWall, entry.Reason
+		last.DueCount += entry.DueCount
+	} else {
+		appendRun(j, entry)
+	}
+	if entry.State == model.RunPaused {
+		return
+	}
+	reason := fmt.Sprintf("no run for %s: %s", model.RFC3339(entry.Due.FirstWall), entry.Reason)
+	if entry.DueCount > 1 {
+		reason = fmt.Sprintf("no run for %d due times from %s to %s: %s",
+			entry.DueCount, model.RFC3339(entry.Due.FirstWall), model.RFC3339(entry.Due.LastWall), entry.Reason)
+	}
+	t.reportTrouble(j, model.JobEvent{Kind: model.EventSkipped, Webhook: j.Notify, Reason: reason})
+}
+
+// continues does not compare the reasons, because their wording may differ between the masters' versions.
+func continues(last, next model.Run) bool {
+	return last.State == next.State && last.Cause == next.Cause && last.Due.LastWall < next.Due.FirstWall
+}
+
+// appendRun makes room by dropping the oldest entry that is not active. If all are, it drops one that a user has
+// started, which endRun adds again.
+func appendRun(j *model.NamedJob, entry model.Run) {
+	if len(j.Runs) >= model.MaxRuns {
+		i := slices.IndexFunc(j.Runs, func(old model.Run) bool { return old.State != model.RunActive })
+		if i < 0 {
+			i = max(0, slices.IndexFunc(j.Runs, func(old model.Run) bool { return old.DueCount == 0 }))
+		}
+		j.Runs = slices.Delete(j.Runs, i, i+1)
+	}
+	j.Runs = append(j.Runs, entry)
+}
