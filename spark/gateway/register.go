@@ -138,6 +138,9 @@ func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
 		spec.Require = map[string]string{}
 	}
 	spec.Require[installation] = model.SparkLabelValue
+	if s.attempt != "" { // the cluster-mode driver notifies for the whole job
+		spec.Notify = ""
+	}
 	if s.shufflePort != "" {
 		spec.Require[model.SparkLabelShufflePort] = s.shufflePort
 	}
@@ -186,6 +189,8 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 		spec.Secrets, err = model.ParseSecrets(value)
 	case "HEARTH_QUEUE":
 		spec.Queue = value
+	case "HEARTH_NOTIFY":
+		spec.Notify = value
 	case "HEARTH_REQUIRE":
 		spec.Require, err = config.ParseLabelList("label", value)
 	case "HEARTH_PREFER":
@@ -205,7 +210,7 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 	default:
 		err = errors.New("unknown setting: use HEARTH_ followed by " +
 			"QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, " +
-			"OVERHEAD_FACTOR, MIN_OVERHEAD, KILL_GRACE, " +
+			"OVERHEAD_FACTOR, MIN_OVERHEAD, KILL_GRACE, NOTIFY, " +
 			"SECRETS, REQUIREMENTS, PYTHON or SPARK_VERSION")
 	}
 	return err

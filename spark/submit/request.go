@@ -30,6 +30,12 @@ const (
 	MaxRuntimeProperty = "spark.hearth.driver.maxRuntime"
 	// MaxFailuresProperty is the number of failed attempts after which a supervised driver is not restarted.
 	MaxFailuresProperty = "spark.hearth.driver.maxFailures"
+	// ReplaceProperty is true or false, and sets model.ProcessSpec.Replace. It needs spark.app.name.
+	ReplaceProperty = "spark.hearth.driver.replace"
+	// NotifyProperty names the webhook that hears of the job's failures.
+	NotifyProperty = "spark.hearth.driver.notify"
+	// clientNotifyProperty is the form of NotifyProperty that also reaches the masters in client mode.
+	clientNotifyProperty = "spark.executorEnv.HEARTH_NOTIFY"
 	// QueueProperty names the queue of the driver and its executors.
 	QueueProperty = "spark.executorEnv.HEARTH_QUEUE"
 	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
@@ -55,6 +61,9 @@ var (
 	// ErrTokenProperty explains why TokenProperty must not be set.
 	ErrTokenProperty = errors.New("not allowed, because PySpark gives it to every task: " +
 		"remove it, and use the file that `hearth spark properties` writes")
+	errReplaceNeedsName = fmt.Errorf("%w: %s needs a name that selects the jobs to replace: "+
+		"set --name or spark.app.name to something other than the main class or the file",
+		model.ErrInvalid, ReplaceProperty)
 )
 
 // Request is a submission in cluster mode.
@@ -106,7 +115,7 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	argv, argvErr := r.argv()
 	props := r.driverProperties()
 	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), r.readMaxRuntime(&spec),
-		r.readSecrets(&spec), checkNoCredentials(argv, props)); err != nil {
+		r.readRecurring(&spec), r.readSecrets(&spec), checkNoCredentials(argv, props)); err != nil {
 		return model.DriverSpec{}, err
 	}
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")
@@ -211,9 +220,17 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 // readPolicy sets the driver's disconnect policy and kill grace. It also rejects unknown properties of
 // Hearth's, because a misspelled policy would silently allow overlapping attempts.
 func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
-	known := []string{DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, requireProperty}
+	known := []string{
+		DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty,
+		requireProperty,
+	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
-		if strings.HasPrefix(key, "spark.hearth.") && !slices.Contains(known, key) {
+		switch {
+		case !strings.HasPrefix(key, "spark.hearth."), slices.Contains(known, key):
+		case strings.HasSuffix(key, ".schedule"):
+			return fmt.Errorf("%w: %.64q: a schedule is not a property, because it starts no driver now; "+
+				"use `hearth spark submit --schedule`", model.ErrInvalid, key)
+		default:
 			return fmt.Errorf("%w: unknown property %.64q: use one of %s",
 				model.ErrInvalid, key, strings.Join(known, ", "))
 		}
@@ -230,6 +247,25 @@ func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 			model.ErrInvalid, DisconnectProperty, spec.Disconnect, model.DisconnectKeep, model.DisconnectSingleton)
 	}
 	return nil
+}
+
+func (r Request) readRecurring(spec *model.DriverSpec) (err error) {
+	spec.Notify = r.property(NotifyProperty, r.property(clientNotifyProperty, ""))
+	spec.Replace, err = strconv.ParseBool(r.property(ReplaceProperty, "false"))
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %s=%.64q: must be true or false",
+			model.ErrInvalid, ReplaceProperty, r.Properties[ReplaceProperty])
+	case spec.Replace && r.property("spark.app.name", "") == "":
+		return errReplaceNeedsName
+	}
+	return nil
+}
+
+// hasDefaultName reports whether the job has the name that spark-submit fills in when it is given none.
+func (r Request) hasDefaultName() bool {
+	name := r.property("spark.app.name", "")
+	return name == r.MainClass || name == path.Base(r.Resource)
 }
 
 // readSecrets must follow readLabels.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 )
 
 func jar(props ...string) Request {
@@ -123,6 +124,54 @@ func TestSpec_ReadsKillGrace(t *testing.T) {
 	t.Parallel()
 	if got := specOf(t, jar(KillGraceProperty+"=30s")).KillGraceMs; got != 30_000 {
 		t.Errorf("got %d ms, want 30 s", got)
+	}
+}
+
+func TestSpec_ReadsReplaceAndNotify(t *testing.T) {
+	t.Parallel()
+	spec := specOf(t, jar(ReplaceProperty+"=true", NotifyProperty+"=oncall", clientNotifyProperty+"=data", "spark.app.name=clicks"))
+	if !spec.Replace || spec.Notify != "oncall" {
+		t.Errorf("got replace %t and notify %q, want true and oncall", spec.Replace, spec.Notify)
+	}
+	if spec := specOf(t, jar(clientNotifyProperty+"=data")); spec.Replace || spec.Notify != "data" {
+		t.Errorf("got replace %t and notify %q, want false and data", spec.Replace, spec.Notify)
+	}
+	for property, want := range map[string]string{
+		ReplaceProperty + "=true":             "needs a name",
+		ReplaceProperty + "=yes":              "must be true or false",
+		"spark.hearth.driver.schedule=@daily": "hearth spark submit --schedule",
+	} {
+		if _, err := jar(property).Spec([]string{"m1:7077"}); !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got error %v, want %q", property, err, want)
+		}
+	}
+	if err := CheckDefaults(map[string]string{ReplaceProperty: "true"}); err == nil || !strings.Contains(err.Error(), "cannot have a default") {
+		t.Errorf("a default for %s: got error %v", ReplaceProperty, err)
+	}
+}
+
+// unusedCluster panics on any call but Close.
+type unusedCluster struct{ Cluster }
+
+func (unusedCluster) Close() error { return nil }
+
+// spark-submit always sends a name. Two unrelated jobs in files called main.py must not replace each other.
+func TestSubmit_ReplaceRejectsTheDefaultName(t *testing.T) {
+	t.Parallel()
+	s := Service{
+		Connect:  func(model.Secret, string) (Cluster, error) { return unusedCluster{}, nil },
+		Masters:  func() []string { return []string{"m1:7077"} },
+		Workers:  func() release.Workers { return nil },
+		Defaults: func() map[string]string { return nil },
+	}
+	for name, r := range map[string]Request{
+		"main.py": {Resource: "file:/jobs/main.py"},
+		"a.Main":  {Resource: "file:/jobs/a.jar", MainClass: "a.Main"},
+	} {
+		r.Properties = map[string]string{ReplaceProperty: "true", "spark.app.name": name}
+		if _, _, err := s.Submit(t.Context(), "", "", r); !errors.Is(err, errReplaceNeedsName) {
+			t.Errorf("%s: got error %v, want %v", name, err, errReplaceNeedsName)
+		}
 	}
 }
 

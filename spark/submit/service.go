@@ -88,6 +88,9 @@ func (s Service) Submit(
 		if err != nil {
 			return err
 		}
+		if spec.Replace && r.hasDefaultName() {
+			return errReplaceNeedsName
+		}
 		requestID, err := sent.requestID(token, sender) // replicas may differ in their defaults
 		if err != nil {
 			return err
