@@ -110,6 +110,14 @@ func printJob(w io.Writer, v api.AppView) {
 	if v.Reason != "" {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
 	}
+	if v.Replacing {
+		_, _ = fmt.Fprintf(w, "replaces    %s; it starts once the old processes have exited\n", joinIDs(v.Replaces))
+	} else if len(v.Replaces) > 0 {
+		_, _ = fmt.Fprintf(w, "replaces    %s\n", joinIDs(v.Replaces))
+	}
+	if v.Scheduled {
+		_, _ = fmt.Fprintf(w, "schedule    see hearth schedule show %s\n", scheduleArguments(v))
+	}
 	if v.Crashing {
 		_, _ = fmt.Fprintf(w, "crashing    it keeps crashing; see hearth why %s\n", v.ID)
 	}
@@ -165,6 +173,12 @@ func workerCell(id model.WorkerID, name string) string {
 
 // printProcess prints the optional fields that applications and drivers share.
 func printProcess(w io.Writer, v api.ProcessView) {
+	if v.ScheduledTime != "" {
+		_, _ = fmt.Fprintf(w, "due         %s\n", safetext.Line(v.ScheduledTime))
+	}
+	if v.Notify != "" {
+		_, _ = fmt.Fprintf(w, "notify      %s\n", safetext.Line(v.Notify))
+	}
 	if len(v.Require) > 0 {
 		_, _ = fmt.Fprintf(w, "requires    %s\n", safetext.Line(formatLabels(v.Require)))
 	}

@@ -36,7 +36,9 @@ why it is waiting. With --wait it behaves like "hearth driver wait".
 Workers download artifacts from http, https or file URLs and cache them by
 digest. Tarballs and zip files are not unpacked. File URLs are read on the worker
 as the driver's user. If the URL has no #sha256=DIGEST, submit downloads the
-artifact first to compute it. Use #name=PATH to change the file name.`,
+artifact first to compute it. Use #name=PATH to change the file name.
+
+` + recurringHelp,
 		Example: "  hearth driver submit --file job.py -- python3 job.py --date 2026-11-30\n" +
 			"  hearth driver submit --supervise --artifact https://example.org/jobs/driver -- ./driver\n" +
 			"  hearth driver submit --wait -- /bin/sh -c 'seq 100 | hearth run --chdir /srv ./simulate'",
@@ -45,7 +47,7 @@ artifact first to compute it. Use #name=PATH to change the file name.`,
 	}
 	cmd.Flags().SetInterspersed(false)
 	f.bind(cmd)
-	groupDriverFlags(cmd)
+	groupDriverFlags(cmd, s)
 	return cmd
 }
 
@@ -64,7 +66,7 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 }
 
 // groupDriverFlags arranges the help of `hearth driver submit`.
-func groupDriverFlags(cmd *cobra.Command) {
+func groupDriverFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Driver flags", "name", "cores", "memory", "resource", "enforce-memory")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
@@ -73,6 +75,7 @@ func groupDriverFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"supervise", "max-failures", "max-runtime", "kill-grace", "disconnect")
+	groupRecurringFlags(cmd, s)
 }
 
 // submit submits a driver that runs argv.
@@ -81,10 +84,10 @@ func (f *driverFlags) submit(cmd *cobra.Command, s cmdutil.Streams, argv []strin
 	if err != nil {
 		return err
 	}
-	return driverWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
-		resp, err := c.SubmitDriver(ctx, spec)
-		return string(resp.Driver), err
-	})
+	build := func(context.Context, *cmdutil.Session) (model.Submission, error) {
+		return model.Submission{Driver: &spec}, nil
+	}
+	return driverWorkload().send(cmd, s, &f.workFlags, build)
 }
 
 // spec builds the driver spec. The error lists all invalid flags.

@@ -36,6 +36,7 @@ type workFlags struct {
 	wait       bool
 	detach     bool
 	follow     bool
+	recurring  recurringFlags
 
 	maxFailures     int
 	enforceMemory   bool
@@ -46,14 +47,20 @@ type workFlags struct {
 
 // bind registers the common flags. kind is "application" or "driver".
 func (f *workFlags) bind(cmd *cobra.Command, kind string) {
+	f.bindWaiting(cmd, kind)
+	cmd.Flags().StringVar(&f.name, "name", "", kind+" name (default: the program name)")
+	f.python = bindPython(cmd.Flags())
+	f.recurring.bind(cmd)
+}
+
+// bindWaiting registers the flags that workload.submit reads.
+func (f *workFlags) bindWaiting(cmd *cobra.Command, kind string) {
 	f.cluster.Bind(cmd)
 	f.out.Bind(cmd)
 	fs := cmd.Flags()
 	fs.Lookup("timeout").DefValue = "no limit"
-	fs.StringVar(&f.name, "name", "", kind+" name (default: the program name)")
 	fs.BoolVar(&f.wait, "wait", false, "wait until the "+kind+" terminates and exit with its exit code")
 	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
-	f.python = bindPython(fs)
 	fs.BoolVar(&f.detach, "detach", false, "return without waiting for placement")
 	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false,
 		"kill the "+kind+" if this command gets SIGINT or SIGTERM")
@@ -132,6 +139,7 @@ func (f *workFlags) check(ps *problems) {
 // read parses the flags and adds any errors to ps.
 func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 	f.check(ps)
+	f.checkRecurring(f.name, ps)
 	ps.add(checkRuntime(f.maxRuntime))
 	memory, err := parseMemory(f.memory)
 	ps.add(err)
@@ -152,6 +160,8 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 		EnforceMemory: f.enforceMemory,
 		MaxFailures:   f.maxFailures,
 		Python:        f.python.spec(),
+		Replace:       f.recurring.replace,
+		Notify:        f.recurring.notify,
 	}}
 	w.process.Secrets, err = model.ParseSecrets(f.secrets...)
 	ps.add(wrapFlag("--secret", err))

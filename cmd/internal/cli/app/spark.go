@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -64,9 +66,13 @@ APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
 a file that is already on the workers.
 
 By default, submit returns once the driver is placed. With --wait it behaves
-like "hearth driver wait".`,
+like "hearth driver wait".
+
+` + recurringHelp,
 		Example: "  hearth spark submit --wait --py-files helpers.py etl.py 2026-11-30\n" +
-			"  hearth spark submit --supervise --class com.example.Stream https://example.org/stream.jar",
+			"  hearth spark submit --supervise --class com.example.Stream https://example.org/stream.jar\n" +
+			"  hearth spark submit --name clicks --supervise --replace --notify oncall stream.py\n" +
+			"  hearth spark submit --name nightly --schedule '0 2 * * *' --time-zone Europe/Berlin etl.py",
 		Version: cmdutil.BuildVersion().String(),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.kill == "" && f.status == "" {
@@ -90,14 +96,18 @@ like "hearth driver wait".`,
 				warnf(cmd, "%s", warning)
 			}
 			req.Version = launch.VersionIn(launch.ParseEnv(s.Env)["SPARK_HOME"])
-			register := func(ctx context.Context, c *cmdutil.Session) (string, error) {
-				return submitSpark(ctx, cmd, c, req)
+			if f.recurring.scheduled() { // a schedule outlives the workers' patch releases
+				req.Version = release.Series(req.Version)
 			}
-			return f.explain(driverWorkload().submit(cmd, s, &f.workFlags, register))
+			build := func(ctx context.Context, c *cmdutil.Session) (model.Submission, error) {
+				spec, err := sparkSpec(ctx, cmd, c, req)
+				return model.Submission{Driver: &spec}, err
+			}
+			return f.explain(driverWorkload().send(cmd, s, &f.workFlags, build))
 		},
 	}
 	f.bind(cmd)
-	groupSparkFlags(cmd)
+	groupSparkFlags(cmd, s)
 	return cmd
 }
 
@@ -132,7 +142,7 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 }
 
 // groupSparkFlags arranges the help of `hearth spark submit`.
-func groupSparkFlags(cmd *cobra.Command) {
+func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags", "class", "name", "conf", "spark-version", "env", "secret")
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
@@ -143,6 +153,7 @@ func groupSparkFlags(cmd *cobra.Command) {
 		"repositories")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"supervise", "max-failures", "max-runtime", "kill-grace", "disconnect")
+	groupRecurringFlags(cmd, s)
 	cmdutil.GroupFlags(cmd, "Properties file flags",
 		"properties-file", "extra-properties-file", "load-spark-defaults")
 	cmdutil.GroupFlags(cmd, "Driver JVM flags",
@@ -158,6 +169,8 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 	f.check(ps)
 	props := f.properties(cmd, s.Env, ps)
 	ps.add(addSecrets(props, f.secrets))
+	f.recurring.replace, _ = strconv.ParseBool(props[submit.ReplaceProperty]) // Request.Spec reports an error
+	f.checkRecurring(props["spark.app.name"], ps)
 	for _, name := range slices.Sorted(maps.Keys(ignoredSparkOptions())) {
 		if cmd.Flags().Changed(name) {
 			warnf(cmd, "--%s %s", name, cmd.Flags().Lookup(name).Usage)
@@ -292,27 +305,24 @@ func (f *sparkFlags) ship(req *submit.Request, what, location string, ps *proble
 	return "./" + name + location[len(path):]
 }
 
-func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, req submit.Request) (string, error) {
+// sparkSpec completes req with the cluster's defaults, Spark installations and masters.
+func sparkSpec(
+	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, req submit.Request,
+) (model.DriverSpec, error) {
 	cluster, err := c.Status(ctx)
 	if err != nil {
-		return "", err
+		return model.DriverSpec{}, err
 	}
 	settings, err := c.Settings(ctx)
 	if err != nil {
-		return "", err
+		return model.DriverSpec{}, err
 	}
 	workers := cmdutil.WorkersInService(cluster)
 	req, warning := req.WithDefaults(settings.SparkDefaults).SelectSpark(workers)
 	if warning != "" {
 		warnf(cmd, "%s", warning)
 	}
-	spec, err := req.WithShuffleService(workers).Spec(sparkMasters(cluster))
-	if err != nil {
-		return "", err
-	}
-	resp, err := c.SubmitDriver(ctx, spec)
-	printSizing(cmd, resp.Sizing)
-	return string(resp.Driver), err
+	return req.WithShuffleService(workers).Spec(sparkMasters(cluster))
 }
 
 // printSizing says what was chosen for Spark executors, if anything.

@@ -162,6 +162,11 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) 
 	if f.supervise {
 		given["spark.driver.supervise"] = "true"
 	}
+	for name, property := range map[string]string{"replace": submit.ReplaceProperty, "notify": submit.NotifyProperty} {
+		if flag := cmd.Flags().Lookup(name); flag.Changed {
+			given[property] = flag.Value.String()
+		}
+	}
 	ps.add(checkClusterMode(given))
 	props := f.defaults(env, ps)
 	if props[remoteProperty] != "" || getenv(env, "SPARK_REMOTE") != "" {

@@ -61,10 +61,13 @@ prints why it is waiting. With --wait it behaves like "hearth wait", and
 --follow also prints the output. The application stays active if --timeout
 expires, or if submit is interrupted without --kill-on-interrupt.
 
+` + recurringHelp + `
+
 With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 		Example: "  hearth submit --follow -- make test\n" +
 			"  hearth submit --completions 100 --wait -- sh -c './simulate $HEARTH_JOB_INDEX'\n" +
-			"  hearth submit --service --executors 3 -- /usr/bin/server --port 9000",
+			"  hearth submit --service --executors 3 -- /usr/bin/server --port 9000\n" +
+			"  hearth submit --name backup --schedule '30 1 * * *' --file backup.sh -- sh backup.sh",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			driver, err := f.asDriver(cmd)
@@ -78,22 +81,21 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 			if err != nil {
 				return err
 			}
-			register := func(ctx context.Context, c *cmdutil.Session) (string, error) {
+			build := func(ctx context.Context, c *cmdutil.Session) (model.Submission, error) {
 				command := &spec.Command
 				inCurrentDir := f.chdir == "" && command.Dir != ""
 				if inCurrentDir && dirIsOptional(ctx, s, c) {
 					command.Env = append(command.Env, trydir.Entry(command.Dir))
 					command.Dir = ""
 				}
-				resp, err := c.RegisterApp(ctx, spec)
-				return string(resp.App), err
+				return model.Submission{App: &spec}, nil
 			}
-			return appWorkload().submit(cmd, s, &f.workFlags, register)
+			return appWorkload().send(cmd, s, &f.workFlags, build)
 		},
 	}
 	cmd.Flags().SetInterspersed(false)
 	f.bind(cmd)
-	groupSubmitFlags(cmd)
+	groupSubmitFlags(cmd, s)
 	return cmd
 }
 
@@ -118,7 +120,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 }
 
 // groupSubmitFlags arranges the help of `hearth submit`.
-func groupSubmitFlags(cmd *cobra.Command) {
+func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags", "name", "executors", "completions", "service")
 	cmdutil.GroupFlags(cmd, "Resource flags", "cores", "memory", "resource", "max-cores", "enforce-memory")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
@@ -128,6 +130,7 @@ func groupSubmitFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"retries", "max-failures", "max-runtime", "kill-grace", "disconnect")
+	groupRecurringFlags(cmd, s)
 	cmdutil.GroupFlags(cmd, "Cluster mode flags", "deploy-mode", "supervise", "artifact")
 	cmdutil.GroupFlags(cmd, cmdutil.CompatibilityFlags, "executor-cores")
 }
@@ -185,6 +188,9 @@ func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
 	if f.service {
 		if fs.Changed("completions") || fs.Changed("retries") {
 			return errors.New("--completions and --retries apply to jobs; remove them or --service")
+		}
+		if f.recurring.scheduled() {
+			return errors.New("--schedule applies to jobs, because a service never finishes; remove it or --service")
 		}
 		return nil
 	}
