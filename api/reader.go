@@ -70,6 +70,12 @@ func (r Reader) MayKill(owner Owner) bool {
 	return r.Role.Includes(model.RoleSubmitter) && permitted
 }
 
+// MayRerun reports whether to offer r a rerun button. The FSM authorizes the rerun itself, and is stricter if the job
+// uses secrets.
+func (r Reader) MayRerun(job AppView) bool {
+	return job.Rerunnable && r.OnlyDriver == "" && r.MayKill(job.Owner())
+}
+
 // granted ignores the groups of workers, drivers and unverified names.
 func (r Reader) granted(access model.Access, owner Owner) bool {
 	verifiedUser := r.Role != model.RoleNone && r.OnlyDriver == "" && !r.Unverified

@@ -166,9 +166,11 @@ func (h *hasher) driver(d *model.Driver) Hash {
 }
 
 func (h *hasher) history(j *model.HistoryRecord) Hash {
-	p := codec.HistoryRecordToProto(j)
-	p.Reason = "" // Last has none
-	return h.sum(tagHistory, p)
+	rec := *j
+	rec.Reason = "" // Last has none
+	// The digest covers the rest of the submission.
+	rec.Submission = rec.Submission[:min(len(rec.Submission), 1)]
+	return h.sum(tagHistory, codec.HistoryRecordToProto(&rec))
 }
 
 func (h *hasher) usageRecord(r *model.UsageRecord) Hash {

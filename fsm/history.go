@@ -53,7 +53,8 @@ func (t *tx) recordApp(a *model.App) {
 	for _, e := range a.Finished[:max(0, len(a.Finished)-1)] {
 		others[e.Cause]++
 	}
-	t.recordHistory(a.Finished, model.HistoryRecord{
+	s, rerunnable := appSubmission(a)
+	t.recordHistory(a.Finished, s, rerunnable, model.HistoryRecord{
 		ID: a.ID, Name: a.Spec.Name, User: a.Spec.User, Principal: a.Principal, Verified: a.Verified,
 		Kind: a.Spec.Kind, Queue: a.Spec.QueueName(), Driver: a.Spec.Driver,
 		State: string(a.State), Reason: a.Reason, ExitCode: a.ExitCode,
@@ -88,7 +89,8 @@ func (t *tx) recordDriver(d *model.Driver) {
 	if d.HistoryOf != "" {
 		return
 	}
-	t.recordHistory(d.Finished, model.HistoryRecord{
+	s, rerunnable := driverSubmission(d)
+	t.recordHistory(d.Finished, s, rerunnable, model.HistoryRecord{
 		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User,
 		Principal: d.Principal, Verified: d.Verified, Key: d.Key,
 		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
@@ -99,22 +101,39 @@ func (t *tx) recordDriver(d *model.Driver) {
 	})
 }
 
-// recordHistory completes rec from the retained processes and stores it.
-func (t *tx) recordHistory(finished []*model.Executor, rec model.HistoryRecord) {
+// recordHistory completes rec from the retained processes and stores it, with s if the job is rerunnable.
+func (t *tx) recordHistory(finished []*model.Executor, s model.Submission, rerunnable bool, rec model.HistoryRecord) {
 	addAllocated(&rec.CoreMs, &rec.MemoryMiBMs, finished)
 	rec.Reason, rec.ChangeIndex = model.TrimText(rec.Reason, model.MaxHistoryReasonBytes), t.index
 	if len(finished) > 0 {
 		rec.Last = finished[len(finished)-1].Clone()
 		rec.Last.Reason, rec.Last.Secret, rec.Last.Resources = "", "", nil
 	}
-	t.history.remove(historyKey(rec.ID))
+	if old, ok := t.history.get(historyKey(rec.ID)); ok {
+		rec.SubmissionDigest, rec.Submission = old.SubmissionDigest, old.Submission
+		rec.ScheduledTime = old.ScheduledTime
+		t.replaceHistoryRecord(old, &rec)
+		return
+	}
+	if rerunnable {
+		t.attachSubmission(&rec, s)
+	}
 	t.addHistoryRecord(&rec)
 	t.expireHistory()
+	t.limitSubmissions(ownerPrefix(rec.Principal, rec.Verified))
+}
+
+// replaceHistoryRecord requires that both records have the same historyOrderKey.
+func (t *tx) replaceHistoryRecord(old, rec *model.HistoryRecord) {
+	t.history.remove(historyKey(old.ID))
+	t.indexSubmission(old, -1)
+	t.addHistoryRecord(rec)
 }
 
 func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
 	t.history.insert(historyKey(rec.ID), rec)
 	t.historyOrder.put(historyOrderKey(rec), rec)
+	t.indexSubmission(rec, 1)
 	t.indexDriverApp(rec.JobDriver(), rec.ID)
 }
 
@@ -132,6 +151,7 @@ func (t *tx) expireHistory() {
 		}
 		t.historyOrder.remove([]byte(key))
 		t.history.remove(historyKey(rec.ID))
+		t.indexSubmission(rec, -1)
 		t.indexDriverApp(rec.JobDriver(), rec.ID)
 	}
 }
@@ -210,6 +230,7 @@ func (b *builder) addHistoryRecord(rec *model.HistoryRecord) error {
 }
 
 func (c *checker) checkHistory() {
+	c.checkSubmissions()
 	if c.s.history.n != c.s.historyOrder.n {
 		c.bad("%d records, %d of them indexed", c.s.history.n, c.s.historyOrder.n)
 	}

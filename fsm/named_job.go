@@ -53,6 +53,8 @@ func (t *tx) submitAs(owner model.JobKey, via string, s model.Submission, token 
 	c := &replogv1.Command{Principal: owner.Owner, Wall: t.wall, OwnOnly: true}
 	if owner.Verified {
 		c.Credential = via
+	} else {
+		c.From = via // without either, the lines would count as the masters' own
 	}
 	if s.Driver != nil {
 		res := t.submitDriver(c, &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(*s.Driver)})

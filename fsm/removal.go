@@ -46,6 +46,7 @@ func (t *tx) endGeneration(c *replogv1.Command, user string, next int64) {
 	}
 	t.removeConnectProperties(c, user)
 	t.removeNamedJobsOf(user)
+	t.removeSubmissions(user)
 
 	t.removals.remove([]byte(user))
 	if t.removals.n >= model.MaxRemovals {

@@ -72,6 +72,10 @@ type state struct {
 	lingering    index[uint64]      // (driver, application) -> terminal application that is Unfinished
 	unfinished   index[model.AppID] // see unfinished.go
 	seq          uint64             // last sequence number of a request or audit line
+	// The history records that hold a submission; see submissions.go.
+	submissions     index[*model.HistoryRecord] // by digest
+	submissionOrder index[*model.HistoryRecord] // by submissionOrderKey
+	submissionBytes index[int]                  // by ownerPrefix
 	// Audit indexes.
 	auditByQuota  index[uint64] // (auditQuotaKey, sequence number) -> sequence number
 	auditCounts   index[int]    // by auditQuotaKey
@@ -122,6 +126,8 @@ func newState() *state {
 		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
 		namedJobIndex: newIndex[model.JobKey](), inactiveJobs: newIndex[int](),
+		submissions: newIndex[*model.HistoryRecord](), submissionOrder: newIndex[*model.HistoryRecord](),
+		submissionBytes: newIndex[int](),
 	}
 	s.hash = new(hasher).meta(&s.meta)
 	return s

@@ -62,6 +62,8 @@ type tx struct {
 	driverApps, unfinished            indexTx[model.AppID]
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
+	submissions, submissionOrder      indexTx[*model.HistoryRecord]
+	submissionBytes                   indexTx[int]
 	ledgerDays                        indexTx[int]
 	deadlines                         indexTx[struct{}]
 	backlogs                          indexTx[backlog]
@@ -88,7 +90,9 @@ func begin(s *state, index, batch uint64) *tx {
 		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
 		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
-		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
+		submissions: s.submissions.begin(), submissionOrder: s.submissionOrder.begin(),
+		submissionBytes: s.submissionBytes.begin(),
+		auditByQuota:    s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
 		auditExpiring: s.auditExpiring.begin(), driverApps: s.driverApps.begin(),
 		idleDrivers: s.idleDrivers.begin(), lingering: s.lingering.begin(), unfinished: s.unfinished.begin(),
 		namedJobIndex: s.namedJobIndex.begin(), inactiveJobs: s.inactiveJobs.begin(),
@@ -144,7 +148,9 @@ func (t *tx) commit() *state {
 		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
 		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
-		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
+		submissions: t.submissions.commit(), submissionOrder: t.submissionOrder.commit(),
+		submissionBytes: t.submissionBytes.commit(),
+		auditByQuota:    t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
 		auditExpiring: t.auditExpiring.commit(), driverApps: t.driverApps.commit(),
 		idleDrivers: t.idleDrivers.commit(), lingering: t.lingering.commit(), unfinished: t.unfinished.commit(),
 	}
@@ -277,6 +283,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.submitDriver(c, k.SubmitDriver)
 	case *replogv1.Command_StartUserServer:
 		return t.startUserServer(c, k.StartUserServer)
+	case *replogv1.Command_Rerun:
+		return t.rerun(c, k.Rerun)
 	case *replogv1.Command_KillDriver:
 		return t.killDriver(c, k.KillDriver)
 	case *replogv1.Command_KillDrivers:

@@ -27,6 +27,12 @@ type AuditLine struct {
 	Count int64
 }
 
+// Credentials of a job that Hearth has submitted in its verified owner's name.
+const (
+	CredentialRerun    = "rerun"
+	CredentialSchedule = "schedule"
+)
+
 // Refused reports whether the line records denied calls.
 func (l *AuditLine) Refused() bool { return l.Outcome == AuditRefused }
 
@@ -38,6 +44,8 @@ func (l *AuditLine) Owner() string {
 		return "user " + l.Principal
 	case IsDriver(AppID(l.Credential)):
 		return "drivers of " + l.Principal
+	case l.Credential == CredentialRerun, l.Credential == CredentialSchedule:
+		return "runs of " + l.Principal
 	case l.Credential == "" && l.From == "":
 		return "masters"
 	}

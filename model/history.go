@@ -17,6 +17,10 @@ const (
 	MaxHistoryReasonBytes = 256
 	// MaxHistoryPage bounds the records in one HistoryView.
 	MaxHistoryPage = 1000
+	// MaxUserSubmissionBytes bounds the submissions that the history keeps for one user, and MaxSubmissionBytes those
+	// of all users.
+	MaxUserSubmissionBytes = 16 << 20
+	MaxSubmissionBytes     = 64 << 20
 )
 
 // HistoryRecord is the compact record of a terminated application or cluster-mode driver. It outlives the App
@@ -52,8 +56,12 @@ type HistoryRecord struct {
 	EventLogApp AppID
 	// EventLog is set for an application that wrote one.
 	EventLog *EventLog
-	// Submission is what a rerun needs. It is nil if the job cannot run again.
-	Submission EncodedSubmission
+	// SubmissionDigest identifies the owner and the submission, without its ScheduledTime. It is nil if the job cannot
+	// run again. Of the records with one digest, only the latest has Submission, until MaxUserSubmissionBytes or
+	// MaxSubmissionBytes drops it.
+	SubmissionDigest []byte
+	Submission       EncodedSubmission
+	ScheduledTime    string
 
 	SubmittedWall int64
 	StartedWall   int64
@@ -73,6 +81,7 @@ func (rec *HistoryRecord) AsApp() *App {
 		Spec: AppSpec{
 			Name: rec.Name, User: rec.User, Kind: rec.Kind, Queue: rec.Queue, Driver: rec.Driver,
 			Profile: Profile{Cores: rec.Cores, MemoryMiB: rec.MemoryMiB}, Completions: rec.Completions,
+			ProcessSpec: ProcessSpec{ScheduledTime: rec.ScheduledTime},
 		},
 		Completed: rec.Completed, Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
 		Finished: rec.finished(), FinishedCount: rec.FinishedCount, NextExecutor: rec.NextExecutor,
@@ -87,6 +96,7 @@ func (rec *HistoryRecord) AsDriver() *Driver {
 		State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
 		Spec: DriverSpec{
 			Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB,
+			ProcessSpec: ProcessSpec{ScheduledTime: rec.ScheduledTime},
 		},
 		Finished: rec.finished(), Footprint: rec.Footprint, EventLogApp: rec.EventLogApp, ChangeIndex: rec.ChangeIndex,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,

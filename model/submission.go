@@ -20,8 +20,12 @@ func (s Submission) Validate() error {
 	switch {
 	case (s.App == nil) == (s.Driver == nil):
 		return fmt.Errorf("%w: a submission must have either an application or a driver", ErrInvalid)
+	case s.PythonLock != "" && CheckPythonLock(s.PythonLock) != nil:
+		return CheckPythonLock(s.PythonLock)
 	case s.Driver != nil:
 		return s.Driver.Validate()
+	case s.App.Driver != "":
+		return fmt.Errorf("%w: a submission cannot belong to a cluster-mode driver; omit the driver", ErrInvalid)
 	case s.App.Kind.HasDriver():
 		return fmt.Errorf("%w: the driver of a %s application runs outside the cluster, so the masters cannot start it; "+
 			"submit it in cluster mode", ErrInvalid, s.App.Kind)
@@ -59,4 +63,34 @@ func (s Submission) QueueName() string {
 		return s.Driver.QueueName()
 	}
 	return s.App.QueueName()
+}
+
+// Clone returns a copy whose spec may be modified.
+func (s Submission) Clone() Submission {
+	if s.Driver != nil {
+		s.Driver = new(s.Driver.Clone())
+	} else {
+		s.App = new(s.App.Clone())
+	}
+	return s
+}
+
+// WithoutRunValues returns a copy without the values that Hearth may choose for each run: the due time, the Python
+// lock, the masters' addresses, and the size of Spark executors. It is for comparisons, and cannot be run.
+func (s Submission) WithoutRunValues() Submission {
+	s = s.Clone()
+	s.PythonLock, s.Process().ScheduledTime = "", ""
+	s.Process().RequireCapabilities()
+	if d := s.Driver; d != nil {
+		d.MemoryMiB, d.Overhead = d.Profile().HeapMiB(), Overhead{}
+		d.ExecutorProfile = Profile{}
+		for _, name := range []string{ // package spark/submit writes these
+			"spark.master", "spark.executor.cores", "spark.executor.memory", "spark.executorEnv.HEARTH_DEFAULTS",
+			"spark.dynamicAllocation.enabled", "spark.dynamicAllocation.initialExecutors",
+			"spark.shuffle.service.enabled", "spark.shuffle.service.port", "spark.executorEnv." + SparkShufflePortVar,
+		} {
+			delete(d.SparkProperties, name)
+		}
+	}
+	return s
 }

@@ -548,7 +548,9 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
 		modelHistoryRecord.EventLogApp = model.AppID((*source).EventLogApp)
 		modelHistoryRecord.EventLog = pReplogv1EventLogToPModelEventLog((*source).EventLog)
+		modelHistoryRecord.SubmissionDigest = (*source).SubmissionDigest
 		modelHistoryRecord.Submission = decodeStoredSubmission((*source).Submission)
+		modelHistoryRecord.ScheduledTime = (*source).ScheduledTime
 		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
 		modelHistoryRecord.StartedWall = (*source).StartedWall
 		modelHistoryRecord.EndedWall = (*source).EndedWall
@@ -593,6 +595,8 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.EventLogApp = modelAppIDToString((*source).EventLogApp)
 		replogv1HistoryRecord.EventLog = pModelEventLogToPReplogv1EventLog((*source).EventLog)
 		replogv1HistoryRecord.Submission = encodeStoredSubmission((*source).Submission)
+		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
+		replogv1HistoryRecord.ScheduledTime = (*source).ScheduledTime
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
 	return pReplogv1HistoryRecord

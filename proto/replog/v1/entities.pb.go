@@ -3955,39 +3955,41 @@ func (x *Driver) GetConnect() bool {
 
 // A terminated application or driver in the history. model.HistoryRecord documents the fields.
 type HistoryRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Principal     string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
-	Kind          string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
-	Queue         string                 `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
-	Driver        string                 `protobuf:"bytes,7,opt,name=driver,proto3" json:"driver,omitempty"`
-	State         string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`
-	Reason        string                 `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
-	ExitCode      int32                  `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Cores         int32                  `protobuf:"varint,11,opt,name=cores,proto3" json:"cores,omitempty"`
-	MemoryMib     int64                  `protobuf:"varint,12,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Completed     int32                  `protobuf:"varint,13,opt,name=completed,proto3" json:"completed,omitempty"`
-	Completions   int32                  `protobuf:"varint,14,opt,name=completions,proto3" json:"completions,omitempty"`
-	CoreMs        int64                  `protobuf:"varint,15,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64                  `protobuf:"varint,16,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	Last          *Executor              `protobuf:"bytes,17,opt,name=last,proto3" json:"last,omitempty"`
-	SubmittedWall int64                  `protobuf:"varint,18,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
-	StartedWall   int64                  `protobuf:"varint,19,opt,name=started_wall,json=startedWall,proto3" json:"started_wall,omitempty"`
-	EndedWall     int64                  `protobuf:"varint,20,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
-	EndedTick     int64                  `protobuf:"varint,21,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
-	ChangeIndex   uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	FinishedCount []*CauseCount          `protobuf:"bytes,23,rep,name=finished_count,json=finishedCount,proto3" json:"finished_count,omitempty"`
-	NextExecutor  int32                  `protobuf:"varint,24,opt,name=next_executor,json=nextExecutor,proto3" json:"next_executor,omitempty"`
-	Key           string                 `protobuf:"bytes,25,opt,name=key,proto3" json:"key,omitempty"`
-	Footprint     *Footprint             `protobuf:"bytes,26,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	Verified      bool                   `protobuf:"varint,50,opt,name=verified,proto3" json:"verified,omitempty"`
-	EventLogApp   string                 `protobuf:"bytes,27,opt,name=event_log_app,json=eventLogApp,proto3" json:"event_log_app,omitempty"`
-	EventLog      *EventLog              `protobuf:"bytes,36,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"`
-	Submission    []byte                 `protobuf:"bytes,37,opt,name=submission,proto3" json:"submission,omitempty"` // a Submission message
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name             string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	User             string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	Principal        string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	Kind             string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
+	Queue            string                 `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
+	Driver           string                 `protobuf:"bytes,7,opt,name=driver,proto3" json:"driver,omitempty"`
+	State            string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`
+	Reason           string                 `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	ExitCode         int32                  `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Cores            int32                  `protobuf:"varint,11,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemoryMib        int64                  `protobuf:"varint,12,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Completed        int32                  `protobuf:"varint,13,opt,name=completed,proto3" json:"completed,omitempty"`
+	Completions      int32                  `protobuf:"varint,14,opt,name=completions,proto3" json:"completions,omitempty"`
+	CoreMs           int64                  `protobuf:"varint,15,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs      int64                  `protobuf:"varint,16,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	Last             *Executor              `protobuf:"bytes,17,opt,name=last,proto3" json:"last,omitempty"`
+	SubmittedWall    int64                  `protobuf:"varint,18,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
+	StartedWall      int64                  `protobuf:"varint,19,opt,name=started_wall,json=startedWall,proto3" json:"started_wall,omitempty"`
+	EndedWall        int64                  `protobuf:"varint,20,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
+	EndedTick        int64                  `protobuf:"varint,21,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
+	ChangeIndex      uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	FinishedCount    []*CauseCount          `protobuf:"bytes,23,rep,name=finished_count,json=finishedCount,proto3" json:"finished_count,omitempty"`
+	NextExecutor     int32                  `protobuf:"varint,24,opt,name=next_executor,json=nextExecutor,proto3" json:"next_executor,omitempty"`
+	Key              string                 `protobuf:"bytes,25,opt,name=key,proto3" json:"key,omitempty"`
+	Footprint        *Footprint             `protobuf:"bytes,26,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	Verified         bool                   `protobuf:"varint,50,opt,name=verified,proto3" json:"verified,omitempty"`
+	EventLogApp      string                 `protobuf:"bytes,27,opt,name=event_log_app,json=eventLogApp,proto3" json:"event_log_app,omitempty"`
+	EventLog         *EventLog              `protobuf:"bytes,36,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"`
+	Submission       []byte                 `protobuf:"bytes,37,opt,name=submission,proto3" json:"submission,omitempty"` // a Submission message
+	SubmissionDigest []byte                 `protobuf:"bytes,38,opt,name=submission_digest,json=submissionDigest,proto3" json:"submission_digest,omitempty"`
+	ScheduledTime    string                 `protobuf:"bytes,39,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HistoryRecord) Reset() {
@@ -4228,6 +4230,20 @@ func (x *HistoryRecord) GetSubmission() []byte {
 		return x.Submission
 	}
 	return nil
+}
+
+func (x *HistoryRecord) GetSubmissionDigest() []byte {
+	if x != nil {
+		return x.SubmissionDigest
+	}
+	return nil
+}
+
+func (x *HistoryRecord) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return ""
 }
 
 // The cached result of an applied request.
@@ -6806,7 +6822,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\treplacing\x18G \x01(\bR\treplacing\x12#\n" +
 	"\rreplaced_tick\x18H \x01(\x03R\freplacedTick\x12+\n" +
 	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\x12\x18\n" +
-	"\aconnect\x18J \x01(\bR\aconnect\"\xcf\a\n" +
+	"\aconnect\x18J \x01(\bR\aconnect\"\xa3\b\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -6843,7 +6859,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\tevent_log\x18$ \x01(\v2\x1a.hearth.replog.v1.EventLogR\beventLog\x12\x1e\n" +
 	"\n" +
 	"submission\x18% \x01(\fR\n" +
-	"submission\"[\n" +
+	"submission\x12+\n" +
+	"\x11submission_digest\x18& \x01(\fR\x10submissionDigest\x12%\n" +
+	"\x0escheduled_time\x18' \x01(\tR\rscheduledTime\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +

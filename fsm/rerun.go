@@ -1,0 +1,132 @@
+package fsm
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// rerun starts a terminated job again, as its owner.
+func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
+	id := model.AppID(p.GetId())
+	owner, stored, res := t.admitRerun(c, id)
+	if res.Rejection != model.RejectNone {
+		return res
+	}
+	s := codec.SubmissionFromProto(p.GetSubmission())
+	if err := s.Validate(); err != nil {
+		return reject(model.RejectInvalid, "%v", err)
+	}
+	if !sameWork(s, stored) {
+		return reject(model.RejectInvalid, "the submission differs from that of %s", id)
+	}
+	s.PythonLock, s.Process().ScheduledTime = stored.PythonLock, stored.Process().ScheduledTime
+	res = t.submitAs(owner, model.CredentialRerun, s, p.GetToken())
+	if res.Rejection == model.RejectNone {
+		t.auditLine(c, "rerun "+string(id), string(res.Job()))
+	}
+	return res
+}
+
+// sameWork reports whether two submissions differ only in what Hearth chooses for each run.
+func sameWork(a, b model.Submission) bool {
+	return bytes.Equal(codec.EncodeSubmission(a.WithoutRunValues()), codec.EncodeSubmission(b.WithoutRunValues()))
+}
+
+// admitRerun checks that the caller may rerun a job now, and returns its owner and submission. It changes nothing.
+func (t *tx) admitRerun(c *replogv1.Command, id model.AppID) (owner model.JobKey, s model.Submission, res Result) {
+	job, found := t.findSubmitted(id)
+	_, isDriver := callingAttempt(c)
+	switch {
+	case !found:
+		return owner, s, unknownJob(id)
+	case isDriver:
+		return owner, s, reject(model.RejectNotOwner, "a driver's credential cannot rerun a job: use an access token")
+	case !t.mayKill(c, job.key.Owner, job.key.Verified, job.queue):
+		return owner, s, reject(model.RejectNotOwner,
+			"%s belongs to %s; %s is in no group that may kill or rerun it: ask %[2]s or an operator",
+			id, job.key.Owner, t.callerName(c))
+	}
+	s, res = t.findSubmission(id)
+	if res.Rejection == model.RejectNone && !job.terminal {
+		res = reject(model.RejectJobActive,
+			"%s is still active; wait for it to end, or stop it with `hearth kill --wait %[1]s`", id)
+	}
+	if res.Rejection == model.RejectNone {
+		res = t.checkRerunSecrets(c, id, job.key, s)
+	}
+	if res.Rejection == model.RejectNone {
+		res = t.checkRerunOverlap(c, job.key, s)
+	}
+	return job.key, s, res
+}
+
+// checkRerunSecrets lets others start a job with secrets only if it would run unattended anyway. Otherwise an operator
+// could revive an old job that prints a secret, after the owner has rotated that secret.
+func (t *tx) checkRerunSecrets(c *replogv1.Command, id model.AppID, owner model.JobKey, s model.Submission) Result {
+	secrets := s.Process().Secrets
+	byOther := t.callerName(c) != owner.QualifiedOwner()
+	if len(secrets) > 0 && byOther && !t.isScheduled(owner, s) {
+		return reject(model.RejectNotOwner, "%s uses secrets of %s, so others may rerun it only while it is "+
+			"the current submission of a schedule of %[2]s: ask %[2]s to rerun it", id, owner.Owner)
+	}
+	for _, target := range slices.Sorted(maps.Keys(secrets)) {
+		if _, ok := t.secrets.get(secretKey(owner.QualifiedOwner(), secrets[target])); !ok {
+			// Unlike at submission, the name cannot be a misplaced value: it has been that of a secret.
+			return reject(model.RejectInvalid, "%s needs the secret %q, which has been deleted; "+
+				"%s must create it again with `hearth secret set %[2]s`", id, secrets[target], owner.Owner)
+		}
+	}
+	return Result{}
+}
+
+// isScheduled reports whether s is what the owner's schedule would start.
+func (t *tx) isScheduled(owner model.JobKey, s model.Submission) bool {
+	j, ok := t.namedJobs.get(namedJobKey(owner))
+	if !ok || j.Schedule == nil {
+		return false
+	}
+	current, err := codec.DecodeSubmission(j.Schedule.Submission)
+	return err == nil && sameWork(s, current)
+}
+
+// checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time, and from replacing one
+// that the caller may not kill.
+func (t *tx) checkRerunOverlap(c *replogv1.Command, owner model.JobKey, s model.Submission) Result {
+	j, named := t.namedJobs.get(namedJobKey(owner))
+	supervised := s.Driver != nil && s.Driver.Supervise
+	for _, id := range t.unfinishedJobs(owner) {
+		other, _ := t.findSubmitted(id)
+		switch {
+		case named && j.Schedule != nil:
+			return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s still runs; "+
+				"wait for it to end, or stop it with `hearth kill --wait %[2]s`", owner.Name, id)
+		case s.Process().Replace:
+			if !t.mayKill(c, owner.Owner, owner.Verified, other.queue) {
+				return reject(model.RejectNotOwner, "the rerun would replace %s in queue %s; %s is in no group that "+
+					"may kill that: ask %s or an operator", id, other.queue, t.callerName(c), owner.Owner)
+			}
+		case supervised, s.Kind() == model.KindService:
+			return reject(model.RejectJobActive, "%q still runs as %s, and a rerun would start a second copy; "+
+				"stop it first with `hearth kill --wait %[2]s`", owner.Name, id)
+		}
+	}
+	return Result{}
+}
+
+// Applied reports whether c is a retry of a request whose result the state still has.
+func (v *View) Applied(c *replogv1.Command) bool {
+	res, done := begin(v.s, v.Index()+1, 0).deduplicate(c) // the transaction only reads
+	return done && res.Rejection == model.RejectNone
+}
+
+// CheckRerun returns the owner and the submission of a job, or the *model.RejectedError with which the FSM would
+// refuse to rerun it for c's caller. The caller may modify the submission.
+func (v *View) CheckRerun(c *replogv1.Command, id model.AppID) (model.JobKey, model.Submission, error) {
+	owner, s, res := begin(v.s, v.Index()+1, 0).admitRerun(c, id) // the transaction only reads
+	return owner, s, res.Err()
+}

@@ -1,0 +1,267 @@
+package fsm
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+)
+
+// This file keeps the submissions of terminated jobs in the history. Of an owner's records with equal submissions,
+// only the latest holds the bytes, and the others find them by digest. So a schedule that runs every minute needs
+// the space of one submission.
+
+// appSubmission returns the submission of a batch job or a service that a user has started. It shares a's spec.
+func appSubmission(a *model.App) (model.Submission, bool) {
+	return model.Submission{App: &a.Spec, PythonLock: a.PythonLock}, !a.Spec.Kind.HasDriver() && a.Spec.Driver == ""
+}
+
+// driverSubmission returns the submission of a driver other than a server that Hearth manages. It shares d's spec.
+func driverSubmission(d *model.Driver) (model.Submission, bool) {
+	return model.Submission{Driver: &d.Spec, PythonLock: d.PythonLock}, !d.Connect && d.HistoryOf == ""
+}
+
+// withScheduledTime returns a shallow copy of s with another due time.
+func withScheduledTime(s model.Submission, due string) model.Submission {
+	if s.Driver != nil {
+		s.Driver = new(*s.Driver)
+	} else {
+		s.App = new(*s.App)
+	}
+	s.Process().ScheduledTime = due
+	return s
+}
+
+// submissionDigest includes the owner, so that no record depends on another user's.
+func submissionDigest(rec *model.HistoryRecord) []byte {
+	h := sha256.New()
+	h.Write(ownerPrefix(rec.Principal, rec.Verified))
+	h.Write(rec.Submission)
+	return h.Sum(nil)
+}
+
+// attachSubmission adds s to a record that is about to enter the history.
+func (t *tx) attachSubmission(rec *model.HistoryRecord, s model.Submission) {
+	if r, removed := t.removals.get([]byte(rec.Principal)); removed && r.Covers(rec.ID) {
+		return // a driver exits after the removal that has killed it
+	}
+	rec.ScheduledTime = s.Process().ScheduledTime
+	if rec.ScheduledTime != "" {
+		s = withScheduledTime(s, "")
+	}
+	rec.Submission = codec.EncodeSubmission(s)
+	rec.SubmissionDigest = submissionDigest(rec)
+	holder, shared := t.submissions.get(rec.SubmissionDigest)
+	if !shared {
+		return
+	}
+	rec.SubmissionDigest = holder.SubmissionDigest
+	if bytes.Compare(historyOrderKey(holder), historyOrderKey(rec)) > 0 { // the holder expires later
+		rec.Submission = nil
+		return
+	}
+	t.dropSubmission(holder)
+}
+
+// dropSubmission replaces rec with a record that does not hold its submission.
+func (t *tx) dropSubmission(rec *model.HistoryRecord) {
+	without := *rec
+	without.Submission = nil
+	t.replaceHistoryRecord(rec, &without)
+}
+
+// indexSubmission adds the submission that rec holds, if any, to the indexes. It removes it if by is -1.
+func (t *tx) indexSubmission(rec *model.HistoryRecord, by int) {
+	if len(rec.Submission) == 0 {
+		return
+	}
+	owner := ownerPrefix(rec.Principal, rec.Verified)
+	held, _ := t.submissionBytes.get(owner)
+	held += by * len(rec.Submission)
+	t.sums.submissionBytes += by * len(rec.Submission)
+	if held == 0 {
+		t.submissionBytes.remove(owner)
+	} else {
+		t.submissionBytes.put(owner, held)
+	}
+	if by > 0 {
+		t.submissions.put(rec.SubmissionDigest, rec)
+		t.submissionOrder.put(submissionOrderKey(rec), rec)
+	} else {
+		t.submissions.remove(rec.SubmissionDigest)
+		t.submissionOrder.remove(submissionOrderKey(rec))
+	}
+}
+
+func submissionOrderKey(rec *model.HistoryRecord) []byte {
+	return append(ownerPrefix(rec.Principal, rec.Verified), historyOrderKey(rec)...)
+}
+
+// limitSubmissions enforces the limits after an owner has added a submission. If all owners together have too much,
+// the one who has the most loses their oldest. owner is an ownerPrefix.
+func (t *tx) limitSubmissions(owner []byte) {
+	t.shrinkSubmissions(owner, model.MaxUserSubmissionBytes)
+	for t.sums.submissionBytes > model.MaxSubmissionBytes {
+		largest, most := "", 0
+		t.submissionBytes.walkPrefix(nil, func(owner string, held int) bool {
+			if held > most {
+				largest, most = owner, held
+			}
+			return true
+		})
+		t.shrinkSubmissions([]byte(largest), most-1)
+	}
+}
+
+// shrinkSubmissions drops an owner's oldest submissions until the rest take at most limit bytes.
+func (t *tx) shrinkSubmissions(owner []byte, limit int) {
+	for held, _ := t.submissionBytes.get(owner); held > limit; {
+		var oldest *model.HistoryRecord
+		t.submissionOrder.walkPrefix(owner, func(_ string, rec *model.HistoryRecord) bool {
+			oldest = rec
+			return false
+		})
+		held -= len(oldest.Submission)
+		t.dropSubmission(oldest)
+	}
+}
+
+// removeSubmissions drops all submissions of a user.
+func (t *tx) removeSubmissions(user string) {
+	t.shrinkSubmissions(ownerPrefix(user, true), 0)
+	t.shrinkSubmissions(ownerPrefix(user, false), 0)
+}
+
+// Submission returns what was submitted for an active or terminated job. The caller may modify it. id is that of a
+// driver, or of an application on its own. The error is a *model.RejectedError that says why there is none.
+func (v *View) Submission(id model.AppID) (model.Submission, error) {
+	s, res := begin(v.s, v.Index()+1, 0).findSubmission(id) // the transaction only reads
+	return s, res.Err()
+}
+
+// findSubmission is View.Submission.
+func (t *tx) findSubmission(id model.AppID) (model.Submission, Result) {
+	job, ok := t.findSubmitted(id)
+	if !ok {
+		return model.Submission{}, unknownJob(id)
+	}
+	none := func(format string, args ...any) (model.Submission, Result) {
+		return model.Submission{}, reject(model.RejectInvalid, "%s %s", id, fmt.Sprintf(format, args...))
+	}
+	r, removed := t.removals.get([]byte(job.key.Owner))
+	switch {
+	case removed && r.Covers(id):
+		return none("has no submission any more, because %s", model.RemovedReason(r.User))
+	case job.driver != "":
+		return none("was started by the program of %s, not submitted; use that driver's ID", job.driver)
+	case job.kind == model.KindSpark:
+		return none("ran in client mode, so the masters never had its program; " +
+			"start the program again, or submit it with `hearth spark submit`")
+	case job.kind.HasDriver():
+		return none("was driven by `hearth run` outside the cluster, so the masters never had its tasks; " +
+			"run that command again")
+	case job.server:
+		return none("is a Spark Connect or History Server, which Hearth starts on demand; " +
+			"connect to it or open its page")
+	case job.full != nil:
+		return job.full.Clone(), Result{}
+	}
+	holder, kept := t.submissions.get(job.record.SubmissionDigest)
+	if !kept {
+		return none("has no submission any more, because newer ones needed the space: "+
+			"the history keeps %d MiB of them for each user and %d MiB in all; submit the job again",
+			model.MaxUserSubmissionBytes>>20, model.MaxSubmissionBytes>>20)
+	}
+	s, err := codec.DecodeSubmission(holder.Submission)
+	if err != nil {
+		return none("has a submission that is no longer valid; submit the job again: %v", err)
+	}
+	s.Process().ScheduledTime = job.record.ScheduledTime
+	return s, Result{}
+}
+
+func unknownJob(id model.AppID) Result {
+	return reject(model.RejectUnknownApp, "job %.64q not found; `hearth history` lists the jobs on record", id)
+}
+
+// submitted is an application or a driver, from its full record or else from the history.
+type submitted struct {
+	key      model.JobKey
+	queue    string
+	kind     model.Kind
+	driver   model.DriverID // that has registered the application
+	terminal bool
+	server   bool // a Spark Connect or History Server
+	// Exactly one of these is set.
+	full   *model.Submission
+	record *model.HistoryRecord
+}
+
+func (t *tx) findSubmitted(id model.AppID) (submitted, bool) {
+	if a, ok := t.findApp(id); ok {
+		s, _ := appSubmission(a)
+		return submitted{
+			key: a.JobKey(), queue: a.Spec.QueueName(), kind: a.Spec.Kind, driver: a.Spec.Driver,
+			terminal: a.State.Terminal(), full: &s,
+		}, true
+	}
+	if d, ok := t.findDriver(model.DriverID(id)); ok {
+		s, byUser := driverSubmission(d)
+		return submitted{
+			key: d.JobKey(), queue: d.Spec.QueueName(), kind: model.KindDriver,
+			terminal: d.State.Terminal(), server: !byUser, full: &s,
+		}, true
+	}
+	rec, ok := t.history.get(historyKey(id))
+	if !ok || rec.ID != id {
+		return submitted{}, false
+	}
+	return submitted{
+		key: rec.JobKey(), queue: rec.Queue, kind: rec.Kind, driver: rec.Driver,
+		terminal: true, server: rec.Kind == model.KindDriver && len(rec.SubmissionDigest) == 0, record: rec,
+	}, true
+}
+
+// HasSubmission reports whether Submission would succeed. It decodes nothing, so a list can call it for each job.
+func (v *View) HasSubmission(id model.AppID) bool {
+	if a, ok := v.App(id); ok {
+		_, byUser := appSubmission(a)
+		return byUser && !v.RemovedSince(a.Principal, id)
+	}
+	if d, ok := v.Driver(model.DriverID(id)); ok {
+		_, byUser := driverSubmission(d)
+		return byUser && !v.RemovedSince(d.Principal, id)
+	}
+	rec, ok := v.HistoryRecord(id)
+	if !ok {
+		return false
+	}
+	_, kept := v.s.submissions.tree.get(rec.SubmissionDigest)
+	return kept && !v.RemovedSince(rec.Principal, id)
+}
+
+// checkSubmissions verifies the digests, and the indexes against a full scan.
+func (c *checker) checkSubmissions() {
+	want, holders, total := map[string]int{}, 0, 0
+	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool {
+		if len(rec.Submission) == 0 {
+			return true
+		}
+		want[string(ownerPrefix(rec.Principal, rec.Verified))] += len(rec.Submission)
+		holders, total = holders+1, total+len(rec.Submission)
+		byDigest, _ := c.s.submissions.tree.get(rec.SubmissionDigest)
+		byOwner, _ := c.s.submissionOrder.tree.get(submissionOrderKey(rec))
+		if byDigest != rec || byOwner != rec || !bytes.Equal(rec.SubmissionDigest, submissionDigest(rec)) {
+			c.bad("record %q: the digest or an index entry of its submission is not valid", rec.ID)
+		}
+		return true
+	})
+	got := maps.Collect(c.s.submissionBytes.tree.walk)
+	indexed := c.s.submissions.n == holders && c.s.submissionOrder.n == holders
+	if !indexed || !maps.Equal(got, want) || total != c.s.sums.submissionBytes {
+		c.bad("the indexes of submissions differ from the %d in the history", holders)
+	}
+}
