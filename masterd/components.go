@@ -303,6 +303,9 @@ func (m *Master) wireServices() {
 			Leader: m.leader, Hub: m.hub, Uploads: m.uploads, Cluster: m.cluster, CatchUp: m.access.CatchUp,
 			ConnectSpec: m.userServers.ConnectSpec, HistorySpec: m.userServers.HistorySpec,
 		},
+		Submissions: &endpoint.SubmissionService{
+			Views: m.views, Committer: committer, Resubmitter: endpoint.Resubmitter{View: view, Uploads: m.uploads},
+		},
 		Uploads: m.uploads,
 		Archive: m.archive,
 	}

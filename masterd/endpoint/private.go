@@ -31,12 +31,16 @@ func ownerOf(v *fsm.View, id model.AppID) api.Owner {
 func (vs *Views) authorizeRead(v *fsm.View, who api.Reader, what string, id model.AppID) error {
 	err := who.Check("the "+what+" of "+string(id), ownerOf(v, id))
 	if err != nil {
-		vs.Audit(model.AuditLine{
-			Principal: who.Principal, Credential: who.Credential, From: who.From,
-			Action: "read " + what, Object: string(id), Outcome: model.AuditRefused, Reason: err.Error(), Count: 1,
-		})
+		vs.auditDenial(who, "read "+what, string(id), err)
 	}
 	return err
+}
+
+func (vs *Views) auditDenial(who api.Reader, action, object string, denial error) {
+	vs.Audit(model.AuditLine{
+		Principal: who.Principal, Credential: who.Credential, From: who.From,
+		Action: action, Object: object, Outcome: model.AuditRefused, Reason: denial.Error(), Count: 1,
+	})
 }
 
 // checkUploads keeps a submitter from naming a file that it has not uploaded, or that a single failure

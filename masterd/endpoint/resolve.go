@@ -1,7 +1,6 @@
 package endpoint
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -189,9 +188,7 @@ func onlyJob(v *fsm.View, found []jobSummary, what, fix string) (job, error) {
 	if len(found) == 1 {
 		return jobOf(v, found[0].id)
 	}
-	slices.SortFunc(found, func(a, b jobSummary) int {
-		return cmp.Or(cmp.Compare(b.submitted, a.submitted), cmp.Compare(b.id, a.id))
-	})
+	slices.SortFunc(found, latestFirst)
 	var list []string
 	for _, j := range found[:min(len(found), maxAmbiguous)] {
 		list = append(list, fmt.Sprintf("%s (%s, submitted %s)", j.id, j.state, model.RFC3339(j.submitted)))

@@ -306,7 +306,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		av.UIURL = "" // the owner has chosen it, and could lure viewers to a server of their own
 	}
 	if av.Terminal {
-		av.HistoryURL = vs.appHistoryURL(v, a)
+		av.HistoryURL, av.Rerunnable = vs.appHistoryURL(v, a), v.HasSubmission(a.ID)
 	}
 	if j := a.Job; j != nil {
 		av.Job = &api.JobView{

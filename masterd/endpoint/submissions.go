@@ -1,0 +1,134 @@
+package endpoint
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/rpc"
+)
+
+// SubmissionService reruns jobs, and shows their owners what they have submitted.
+type SubmissionService struct {
+	Views       *Views
+	Committer   *Committer
+	Resubmitter Resubmitter
+}
+
+var _ rpc.SubmissionService = (*SubmissionService)(nil)
+
+// Rerun starts a terminated job again. It resolves id like findLatestJob.
+func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id model.AppID) (api.RunResponse, error) {
+	if !s.Committer.Leader.Leading() { // a new leader may not have applied the job's end yet
+		return api.RunResponse{}, s.Committer.Leader.NotLeader()
+	}
+	rerun := &replogv1.Rerun{Token: command.NewSecret()}
+	cmd := &replogv1.Command{Kind: &replogv1.Command_Rerun{Rerun: rerun}}
+	stamp(cmd, call)
+	// A retry needs only its request ID. It would fail the checks, because the first try has started a run.
+	if v := s.Committer.View(); !v.Applied(cmd) {
+		j, err := findLatestJob(v, readerOf(ctx), string(id))
+		if err != nil {
+			return api.RunResponse{}, err
+		}
+		owner, submission, err := v.CheckRerun(cmd, j.id())
+		if err != nil {
+			return api.RunResponse{}, err
+		}
+		if err := s.Resubmitter.Prepare(ctx, owner, submission); err != nil {
+			return api.RunResponse{}, err
+		}
+		rerun.Id, rerun.Submission = string(j.id()), codec.SubmissionToProto(submission)
+	}
+	res, err := s.Committer.commit(ctx, call, cmd)
+	if err != nil {
+		return api.RunResponse{}, err
+	}
+	return api.RunResponse{ID: res.Job(), Index: res.Index}, nil
+}
+
+// ReadSubmission is Views.Submission for the caller.
+func (s *SubmissionService) ReadSubmission(
+	ctx context.Context, _ rpc.CallInfo, req api.SubmissionRequest,
+) (model.Submission, error) {
+	return s.Views.Submission(readerOf(ctx), req)
+}
+
+// Submission returns what was submitted for a job or a schedule, from this replica. A job's name selects its latest
+// run. The error wraps model.ErrRejected unless who is the owner or an operator.
+func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.Submission, error) {
+	v := vs.View()
+	if (req.Job == "") == (req.Schedule.Name == "") {
+		return model.Submission{}, fmt.Errorf("%w: name either a job or a schedule", model.ErrInvalid)
+	}
+	if req.Job == "" {
+		return vs.scheduleSubmission(v, who, req.Schedule)
+	}
+	j, err := findLatestJob(v, who, req.Job)
+	if err != nil {
+		return model.Submission{}, err
+	}
+	if err := vs.authorizeSubmission(who, ownerOf(v, j.id()), string(j.id())); err != nil {
+		return model.Submission{}, err
+	}
+	return v.Submission(j.id())
+}
+
+func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.ScheduleRef) (model.Submission, error) {
+	user := cmp.Or(ref.User, who.Principal)
+	for _, verified := range []bool{!who.Unverified, who.Unverified} {
+		j, ok := v.NamedJob(model.JobKey{Owner: user, Verified: verified, Name: ref.Name})
+		if !ok || j.Schedule == nil {
+			continue
+		}
+		if err := vs.authorizeSubmission(who, api.Owner{User: user}, "schedule "+user+"/"+ref.Name); err != nil {
+			return model.Submission{}, err
+		}
+		return codec.DecodeSubmission(j.Schedule.Submission)
+	}
+	return model.Submission{}, model.RejectUnknownSchedule.Err(
+		fmt.Sprintf("%.64q has no schedule %.64q; see `hearth schedule list`", user, ref.Name))
+}
+
+// authorizeSubmission admits only the owner and operators, and audits a denial. A group's read access is not enough,
+// because environments and properties may hold passwords.
+func (vs *Views) authorizeSubmission(who api.Reader, owner api.Owner, object string) error {
+	if who.Owns(owner) {
+		return nil
+	}
+	err := fmt.Errorf("%w: only the owner (%q) and operators may read the submission of %s: ask one of them",
+		model.ErrRejected, owner.User, object)
+	vs.auditDenial(who, "read submission", object, err)
+	return err
+}
+
+// findLatestJob is like findJob, but a name that several jobs have selects the one that was submitted last.
+func findLatestJob(v *fsm.View, who api.Reader, text string) (job, error) {
+	j, err := findJob(v, who, text)
+	if err == nil || fullID.MatchString(text) {
+		return j, err
+	}
+	named := jobsNamed(v, who, text)
+	if len(named) == 0 {
+		return job{}, err
+	}
+	return jobOf(v, slices.MinFunc(named, latestFirst).id)
+}
+
+func latestFirst(a, b jobSummary) int {
+	return cmp.Or(cmp.Compare(b.submitted, a.submitted), cmp.Compare(b.id, a.id))
+}
+
+func (j job) id() model.AppID {
+	if j.driver != nil {
+		return j.driver.ID.Owner()
+	}
+	return j.app.ID
+}
