@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -69,11 +68,24 @@ func NewApp(s cmdutil.Streams) *cobra.Command {
 CORES and MEMORY are allocated, and USED is what a process really consumes. A
 terminated job has its totals instead, and the exit codes and reasons.
 
+With --submission, the owner or an operator sees what was submitted instead: the
+command, environment, files, names of secrets, Spark properties and locked libraries.
+Values that look like passwords are masked.
+
 ` + jobArgumentHelp,
-		Example: "  hearth app app-20261130061500-0003\n  hearth app etl.py",
+		Example: "  hearth app app-20261130061500-0003\n  hearth app etl.py --submission",
 		Args:    cobra.ExactArgs(1),
 	}
+	submission := cmd.Flags().Bool("submission", false, "show what was submitted")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		if *submission {
+			submitted, err := c.ReadSubmission(ctx, api.SubmissionRequest{Job: args[0]})
+			if err != nil {
+				return nil, nil, err
+			}
+			v := api.SubmissionViewOf(submitted)
+			return v, func(w io.Writer) error { return printSubmission(w, v) }, nil
+		}
 		v, err := c.Job(ctx, args[0])
 		if err != nil {
 			return nil, nil, err
@@ -161,6 +173,9 @@ func printJob(w io.Writer, v api.AppView) {
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %s\n", model.FormatExitCode(v.ExitCode))
 	}
+	if v.Rerunnable && v.State == model.AppFailed {
+		_, _ = fmt.Fprintf(w, "run again   hearth rerun %s\n", v.ID)
+	}
 }
 
 // workerCell formats a worker as "ID (NAME)".
@@ -231,11 +246,7 @@ func appExtras(v api.AppView) []string {
 
 // formatLabels formats labels as a sorted list of NAME=VALUE.
 func formatLabels(labels map[string]string) string {
-	list := make([]string, 0, len(labels))
-	for _, name := range slices.Sorted(maps.Keys(labels)) {
-		list = append(list, name+"="+labels[name])
-	}
-	return strings.Join(list, ", ")
+	return strings.Join(assignments(labels), ", ")
 }
 
 func formatCoreLimit(cores int) string {
