@@ -316,6 +316,9 @@ func (g gen) rare() *replogv1.Command {
 	case 11:
 		return ownOnly(killApp(g.app()), g.pick("principal", "ann", "bob"))
 	case 0:
+		if g.num("rerun", 0, 1) == 1 {
+			return rerunIn(g.v, g.app())
+		}
 		return killApp(g.app())
 	case 1:
 		return finish(g.app(), rapid.SampledFrom(model.AppStates()).Draw(g.rt, "end"), g.num("code", 0, 2))

@@ -39,7 +39,7 @@ func sameWork(a, b model.Submission) bool {
 
 // admitRerun checks that the caller may rerun a job now, and returns its owner and submission. It changes nothing.
 func (t *tx) admitRerun(c *replogv1.Command, id model.AppID) (owner model.JobKey, s model.Submission, res Result) {
-	job, found := t.findSubmitted(id)
+	job, found := t.findJobRecord(id)
 	_, isDriver := callingAttempt(c)
 	switch {
 	case !found:
@@ -100,7 +100,7 @@ func (t *tx) checkRerunOverlap(c *replogv1.Command, owner model.JobKey, s model.
 	j, named := t.namedJobs.get(namedJobKey(owner))
 	supervised := s.Driver != nil && s.Driver.Supervise
 	for _, id := range t.unfinishedJobs(owner) {
-		other, _ := t.findSubmitted(id)
+		other, _ := t.findJobRecord(id)
 		switch {
 		case named && j.Schedule != nil:
 			return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s still runs; "+

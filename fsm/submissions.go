@@ -144,7 +144,7 @@ func (v *View) Submission(id model.AppID) (model.Submission, error) {
 
 // findSubmission is View.Submission.
 func (t *tx) findSubmission(id model.AppID) (model.Submission, Result) {
-	job, ok := t.findSubmitted(id)
+	job, ok := t.findJobRecord(id)
 	if !ok {
 		return model.Submission{}, unknownJob(id)
 	}
@@ -187,8 +187,8 @@ func unknownJob(id model.AppID) Result {
 	return reject(model.RejectUnknownApp, "job %.64q not found; `hearth history` lists the jobs on record", id)
 }
 
-// submitted is an application or a driver, from its full record or else from the history.
-type submitted struct {
+// jobRecord is an application or a driver, from its full record or else from the history.
+type jobRecord struct {
 	key      model.JobKey
 	queue    string
 	kind     model.Kind
@@ -200,26 +200,26 @@ type submitted struct {
 	record *model.HistoryRecord
 }
 
-func (t *tx) findSubmitted(id model.AppID) (submitted, bool) {
+func (t *tx) findJobRecord(id model.AppID) (jobRecord, bool) {
 	if a, ok := t.findApp(id); ok {
 		s, _ := appSubmission(a)
-		return submitted{
+		return jobRecord{
 			key: a.JobKey(), queue: a.Spec.QueueName(), kind: a.Spec.Kind, driver: a.Spec.Driver,
 			terminal: a.State.Terminal(), full: &s,
 		}, true
 	}
 	if d, ok := t.findDriver(model.DriverID(id)); ok {
 		s, byUser := driverSubmission(d)
-		return submitted{
+		return jobRecord{
 			key: d.JobKey(), queue: d.Spec.QueueName(), kind: model.KindDriver,
 			terminal: d.State.Terminal(), server: !byUser, full: &s,
 		}, true
 	}
 	rec, ok := t.history.get(historyKey(id))
 	if !ok || rec.ID != id {
-		return submitted{}, false
+		return jobRecord{}, false
 	}
-	return submitted{
+	return jobRecord{
 		key: rec.JobKey(), queue: rec.Queue, kind: rec.Kind, driver: rec.Driver,
 		terminal: true, server: rec.Kind == model.KindDriver && len(rec.SubmissionDigest) == 0, record: rec,
 	}, true

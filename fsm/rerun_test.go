@@ -1,0 +1,324 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+func rerunWith(id model.AppID, s model.Submission) *replogv1.Command {
+	p := &replogv1.Rerun{Id: string(id), Submission: codec.SubmissionToProto(s), Token: token}
+	return &replogv1.Command{Principal: "root", Credential: "certificate", Kind: &replogv1.Command_Rerun{Rerun: p}}
+}
+
+// rerunIn returns an operator's command with the submission that v has, if any.
+func rerunIn(v *View, id model.AppID) *replogv1.Command {
+	s, _ := v.Submission(id)
+	return rerunWith(id, s)
+}
+
+func (w *world) rerunBy(user string, id model.AppID) *replogv1.Command {
+	return asSubmitter(user, "certificate", rerunIn(w.v(), id))
+}
+
+func (w *world) submitJob(user string, s model.Submission) model.AppID {
+	w.t.Helper()
+	if s.Driver != nil {
+		return w.after(1).must(asSubmitter(user, "certificate", submitDriver(*s.Driver))).Job()
+	}
+	return w.after(1).must(asSubmitter(user, "certificate", regApp(*s.App))).Job()
+}
+
+func (w *world) killJob(id model.AppID) model.AppID {
+	w.t.Helper()
+	if model.IsDriver(id) {
+		w.must(killDriver(model.DriverID(id)))
+	} else {
+		w.must(killApp(id))
+	}
+	return id
+}
+
+func (w *world) endedJob(user string, s model.Submission) model.AppID {
+	w.t.Helper()
+	return w.killJob(w.submitJob(user, s))
+}
+
+// evictFullRecords leaves only the history of the terminated jobs, and passes the state through a snapshot.
+func (w *world) evictFullRecords() {
+	w.t.Helper()
+	w.f.check = false // Restore checks the invariants
+	w.endApps(model.MaxEndedApps)
+	for range model.MaxEndedDrivers {
+		w.must(killDriver(w.after(1).must(asSubmitter("filler", "", submitDriver(driverOf(false)))).Driver))
+	}
+	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) wantSubmission(id model.AppID, want model.Submission) {
+	w.t.Helper()
+	got, err := w.v().Submission(id)
+	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); err != nil || diff != "" || !w.v().HasSubmission(id) {
+		w.t.Errorf("the submission of %s: error %v, difference (-want +got):\n%s", id, err, diff)
+	}
+}
+
+func (w *world) wantNoSubmission(id model.AppID, why string) {
+	w.t.Helper()
+	if _, err := w.v().Submission(id); err == nil || !strings.Contains(err.Error(), why) || w.v().HasSubmission(id) {
+		w.t.Errorf("the submission of %s: got the error %v, want one with %q", id, err, why)
+	}
+	w.rejectedWithText(rerunWith(id, model.Submission{App: new(jobSpecOf(1, 1))}), why)
+}
+
+func TestRerun_EveryKindKeepsItsSubmission(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	w.must(setting("policy", "fair"))
+	gang, spark := jobSpecOf(2, 2), driverOf(true)
+	gang.MinExecutors, gang.ScheduledTime = 2, "2026-12-01T02:00:00+01:00"
+	spark.Name, spark.Spark, spark.Python = "spark", true, model.NewPython("lib", "")
+	spark.MemoryMiB, spark.Overhead.BaseMiB = 896, 384
+	jobs := map[model.AppID]model.Submission{}
+	for _, s := range []model.Submission{{App: new(jobSpecOf(1, 3))}, {App: &gang}, {App: new(serviceSpec(2))}, {Driver: new(fullDriverSpec())}} {
+		jobs[w.endedJob("ann", s)] = s
+	}
+	failed := w.submitJob("ann", model.Submission{Driver: &spark})
+	w.launch(model.DriverID(failed), "w1")
+	w.proposesLock(failed, 1, lockHead+"lib==1\n")
+	w.rejected(w.rerunBy("ann", failed), model.RejectJobActive)
+	w.killJob(failed)
+	w.report1("w1", ended(failed, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	jobs[failed] = model.Submission{Driver: &spark, PythonLock: lockHead + "lib==1\n"}
+
+	rerunAll := func() {
+		t.Helper()
+		for id, want := range jobs {
+			res := w.must(rerunIn(w.v(), id))
+			w.wantSubmission(res.Job(), want)
+			line, _ := w.v().LastEvent()
+			if res.Token != "" || line.Principal != "root" || line.Action != "rerun "+string(id) || w.v().VerifiedOwner(res.Job()) != "ann" {
+				t.Errorf("got %+v and the audit line %+v, want a job of ann that root has started, and no token", res, line)
+			}
+			w.killJob(res.Job())
+		}
+	}
+	rerunAll()
+	w.evictFullRecords()
+	rerunAll()
+}
+
+func TestRerun_SaysWhyAJobHasNoSubmission(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	parent := w.submitJob("ann", model.Submission{Driver: new(driverOf(false))})
+	w.launch(model.DriverID(parent), "w1")
+	child := w.must(asSubmitter("ann", model.DriverID(parent).Ref(1).String(), regApp(jobSpecOf(1, 1)))).App
+	reasons := map[model.AppID]string{
+		w.killJob(child): string(parent),
+		w.killJob(w.must(regApp(sparkSpec())).App):              "client mode",
+		w.killJob(w.must(regApp(driverSpec())).App):             "hearth run",
+		w.killJob(w.must(startConnect("ann", false, "")).Job()): "Spark Connect",
+		"app-20200101000000-9999":                               "not found",
+	}
+	for range 2 {
+		for id, why := range reasons {
+			w.wantNoSubmission(id, why)
+		}
+		w.evictFullRecords()
+	}
+}
+
+func TestRerun_NeedsTheRightToKill(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	id := w.endedJob("ann", model.Submission{App: new(jobSpecOf(1, 1))})
+	own := model.DriverID(w.submitJob("ann", model.Submission{Driver: new(driverOf(false))}))
+	w.launch(own, "w1")
+	w.must(settingPairs("group.oncall.member.bob", "true", "group.oncall.user.ann", "read"))
+	w.rejected(w.rerunBy("bob", id), model.RejectNotOwner)
+	w.rejected(asSubmitter("ann", "", rerunIn(w.v(), id)), model.RejectNotOwner)
+	w.rejected(asSubmitter("ann", own.Ref(1).String(), rerunIn(w.v(), id)), model.RejectNotOwner)
+	w.must(setting("group.oncall.user.ann", "kill"))
+
+	changed := jobSpecOf(1, 1)
+	changed.Command.Argv = []string{"env"}
+	w.rejected(asSubmitter("bob", "certificate", rerunWith(id, model.Submission{App: &changed})), model.RejectInvalid)
+	base := w.index
+	first := w.must(withID(w.rerunBy("bob", id), "r1", base))
+	retry := withID(asSubmitter("bob", "certificate", rerunWith("", model.Submission{})), "r1", base)
+	if again := w.must(retry); again.App != first.App || again.Token != "" || !w.v().Applied(retry) {
+		t.Errorf("the retry got %+v, want %s and no token", again, first.App)
+	}
+}
+
+// withScheduleOf returns an uncommitted transaction in which a verified user has a schedule.
+func (w *world) withScheduleOf(user string, s model.Submission) *tx {
+	t := begin(w.v().s, w.index+1, rollbackBatch)
+	j := t.editNamedJob(model.JobKey{Owner: user, Verified: true, Name: s.Name()})
+	j.Schedule = &model.Schedule{Submission: codec.EncodeSubmission(s)}
+	return t
+}
+
+func TestRerun_OthersGetNoSecretsOutsideOfTheSchedule(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(setSecret("ann", "db", "1", ""))
+	current := driverOf(false)
+	current.Spark, current.Secrets = true, map[string]string{"DB": "db"}
+	current.SparkProperties = map[string]string{"spark.master": "spark://old:7077"}
+	run, debug := current.Clone(), current.Clone()
+	run.ScheduledTime, run.ExecutorProfile = "2026-12-01T02:00:00Z", model.Profile{Cores: 4, MemoryMiB: 4160}
+	run.SparkProperties = map[string]string{"spark.master": "spark://new:7077", "spark.executor.cores": "4"}
+	debug.SparkProperties["spark.driver.extraJavaOptions"] = "-Dprint=true"
+	runID, debugID := w.endedJob("ann", model.Submission{Driver: &run}), w.endedJob("ann", model.Submission{Driver: &debug})
+
+	w.rejectedWithText(rerunIn(w.v(), runID), "ask ann")
+	scheduled := w.withScheduleOf("ann", model.Submission{Driver: &current})
+	for id, want := range map[model.AppID]model.Rejection{runID: model.RejectNone, debugID: model.RejectNotOwner} {
+		if _, _, got := scheduled.admitRerun(rerunIn(w.v(), id), id); got.Rejection != want {
+			t.Errorf("%s with a schedule: got %+v, want %q", id, got, want)
+		}
+	}
+
+	w.must(w.rerunBy("ann", debugID))
+	scheduled = w.withScheduleOf("ann", model.Submission{Driver: &current})
+	if _, _, got := scheduled.admitRerun(w.rerunBy("ann", runID), runID); got.Rejection != model.RejectJobActive {
+		t.Errorf("while a run is active: got %+v, want %s", got, model.RejectJobActive)
+	}
+	w.must(deleteSecrets("ann", "db", false))
+	w.rejectedWithText(w.rerunBy("ann", debugID), `the secret "db"`)
+}
+
+func TestRerun_ReplacesButNeverDoubles(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for _, s := range []model.Submission{{App: new(serviceSpec(1))}, {Driver: new(driverOf(true))}} {
+		id := w.endedJob("ann", s)
+		active := w.must(w.rerunBy("ann", id)).Job()
+		w.rejectedWithText(w.rerunBy("ann", id), string(active))
+		w.killJob(active)
+	}
+
+	old, next := serviceSpec(1), serviceSpec(2)
+	old.Replace, next.Replace, next.Queue = true, true, "prod"
+	w.must(settingPairs("queue.prod.exists", "true", "group.oncall.member.bob", "true", "group.oncall.queue.default", "kill"))
+	oldID, nextID := w.submitJob("ann", model.Submission{App: &old}), w.submitJob("ann", model.Submission{App: &next})
+	w.rejected(w.rerunBy("bob", oldID), model.RejectNotOwner)
+	back := w.app(w.must(w.rerunBy("ann", oldID)).App)
+	if w.app(nextID).State != model.AppKilled || !cmp.Equal(back.Replaces, []model.AppID{nextID}) {
+		t.Errorf("the rollback replaces %v, want it to kill %s", back.Replaces, nextID)
+	}
+}
+
+func TestSubmissions_EqualOnesAreStoredOnce(t *testing.T) {
+	t.Parallel()
+	w, runs := newWorld(t), map[model.AppID]model.Submission{}
+	for minute := range 5 {
+		spec := jobSpecOf(1, 1)
+		spec.ScheduledTime = fmt.Sprintf("2026-12-01T02:%02d:00Z", minute)
+		runs[w.endedJob("ann", model.Submission{App: &spec})] = model.Submission{App: &spec}
+	}
+	w.endedJob("bob", model.Submission{App: new(jobSpecOf(1, 1))})
+	if got := w.v().s.submissions.n; got != 2 {
+		t.Errorf("the history holds %d submissions, want one for each user", got)
+	}
+	w.evictFullRecords()
+	for id, want := range runs {
+		w.wantSubmission(id, want)
+	}
+	w.after(model.DefaultHistoryRetentionMs + 1).endApps(1)
+	if got := w.v().s.sums.submissionBytes; got != 0 {
+		t.Errorf("an expired history holds %d bytes of submissions", got)
+	}
+}
+
+func TestSubmissions_LargeOnesDisplaceOnlyLargeUsers(t *testing.T) {
+	t.Parallel()
+	const size = model.MaxSpecBytes - 1024
+	w := newWorld(t)
+	w.f.check = false
+	small := model.Submission{App: new(jobSpecOf(1, 1))}
+	anns, data := w.endedJob("ann", small), make([]byte, size)
+	var first, last []model.AppID
+	fill := func(user string) {
+		for i := range model.MaxUserSubmissionBytes/size + 1 {
+			spec := jobSpecOf(1, i+1)
+			spec.Files[0].Data = data
+			id := w.endedJob(user, model.Submission{App: &spec})
+			if i == 0 {
+				first, last = append(first, id), append(last, "")
+			}
+			last[len(last)-1] = id
+		}
+	}
+	for i := range model.MaxSubmissionBytes/model.MaxUserSubmissionBytes + 1 {
+		fill(fmt.Sprint("user", i))
+		if got := w.v().s.sums.submissionBytes; got > min((i+1)*model.MaxUserSubmissionBytes, model.MaxSubmissionBytes) {
+			t.Errorf("%d users have %d bytes", i+1, got)
+		}
+	}
+	w.endApps(model.MaxEndedApps)
+	if err := w.v().s.checkInvariants(); err != nil {
+		t.Error(err)
+	}
+	w.wantSubmission(anns, small)
+	for i := range first {
+		w.wantNoSubmission(first[i], "newer ones needed the space")
+		if !w.v().HasSubmission(last[i]) {
+			t.Errorf("user %d has lost the latest submission", i)
+		}
+	}
+}
+
+func TestSubmissions_EndWithTheirOwner(t *testing.T) {
+	t.Parallel()
+	w, job := newWorld(t).withWorkers(1, 8), model.Submission{App: new(jobSpecOf(1, 1))}
+	anns, bobs := w.endedJob("ann", job), w.endedJob("bob", job)
+	running := w.submitJob("ann", model.Submission{Driver: new(driverOf(true))})
+	w.launch(model.DriverID(running), "w1")
+	w.must(removeUser("ann"))
+	w.report1("w1", ended(running, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	if got := w.v().s.submissions.n; got != 1 {
+		t.Errorf("the history holds %d submissions, want only Bob's", got)
+	}
+	successors := w.endedJob("ann", job)
+	for range 2 {
+		w.wantNoSubmission(anns, "was removed")
+		w.wantNoSubmission(running, "was removed")
+		w.wantSubmission(bobs, job)
+		w.wantSubmission(successors, job)
+		w.evictFullRecords()
+	}
+}
+
+// BenchmarkApplyJobs submits and ends batch jobs with different commands, 64 in an entry.
+func BenchmarkApplyJobs(b *testing.B) {
+	w := benchWorld(b, 1, 64)
+	b.ReportAllocs()
+	n := 0
+	for b.Loop() {
+		b.StopTimer()
+		var cmds []*replogv1.Command
+		for i := range 64 {
+			spec := jobSpecOf(1, 1)
+			spec.Command.Argv = []string{"./etl", fmt.Sprint(n + i)}
+			cmds = append(cmds, regApp(spec), killApp(model.AppIDFor(startWall, w.v().s.meta.nextApp+uint64(i))))
+		}
+		entry := encoded(b, cmds...)
+		b.StartTimer()
+		w.applied(entry)
+		n += 64
+	}
+	b.ReportMetric(float64(n)/b.Elapsed().Seconds(), "jobs/s")
+}
