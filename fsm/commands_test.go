@@ -135,6 +135,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"confirm_executors": 53, "expire_executors": 54, "settle_apps": 55, "preempt": 56,
 		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64, "start_user_server": 65,
 		"drain_workers": 70, "undrain_workers": 71, "stop_drained": 72,
+		"set_schedule": 90, "change_schedule": 91, "run_schedule": 92, "rerun": 93, "settle_named_job": 94,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("numbers (-want +got):\n%s", diff)
@@ -227,6 +228,7 @@ func samples() map[string]*replogv1.Command {
 	out["start_user_server"] = startConnect("ann", true, "1")
 	out["start_user_server"].GetStartUserServer().HistoryOf = string(sampleApp)
 	out["rerun"] = rerunWith(sampleApp, model.Submission{App: new(jobSpecOf(1, 1)), Driver: new(fullDriverSpec()), PythonLock: lockHead})
+	out["settle_named_job"] = settleJob("copies", 1, 2)
 	out["raise_feature_level"] = raiseLevel(2)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
 	out["set_secret"], out["delete_secrets"] = setSecret("ann", "db", "new", "old"), deleteSecrets("ann", "db", true)

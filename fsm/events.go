@@ -61,7 +61,7 @@ func withholdsRecovery(j *model.NamedJob) bool { return j.Trouble == "" && len(j
 func (t *tx) reportRecovery(j *model.NamedJob, id model.AppID, reason string) {
 	var told []string
 	for _, n := range j.Notices {
-		if !slices.Contains(told, n.Webhook) {
+		if !slices.Contains(told, n.Webhook) && t.hasWebhook(n.Webhook) {
 			told = append(told, n.Webhook)
 			t.queueEvent(j, model.JobEvent{Kind: model.EventRecovered, Webhook: n.Webhook, Run: id, Reason: reason})
 		}
@@ -74,11 +74,7 @@ func (t *tx) queueEvent(j *model.NamedJob, e model.JobEvent) {
 	t.meta.lastEvent++
 	e.Number, e.Wall, e.Reason = t.meta.lastEvent, t.wall, model.RedactReason(e.Reason)
 	j.Events = append(j.Events, e)
-	t.trimEvents(j)
-}
-
-func (t *tx) trimEvents(j *model.NamedJob) {
-	for len(j.Events) > model.MaxPendingEvents {
+	if len(j.Events) > model.MaxPendingEvents {
 		j.Events[1].Dropped += j.Events[0].Dropped + 1
 		j.Events = slices.Delete(j.Events, 0, 1)
 		t.meta.droppedEvents++
@@ -88,7 +84,7 @@ func (t *tx) trimEvents(j *model.NamedJob) {
 // noteServiceExit looks for a crash loop after executor e of a has exited.
 func (t *tx) noteServiceExit(a *model.App, e *model.Executor) {
 	if a.Spec.Kind == model.KindService && !a.State.Terminal() && e.Crashed() {
-		looping := t.crashLoops(a.Finished, a.Targets[model.ProfileDefault])
+		looping := t.crashLoops(a.JobKey(), a.Finished, a.Targets[model.ProfileDefault])
 		t.noteCrash(runOfApp(a), looping, e.StateTick-e.PlacedTick, fmt.Sprintf("executor %d: %s", e.ID, describe(e)))
 	}
 }
@@ -96,8 +92,8 @@ func (t *tx) noteServiceExit(a *model.App, e *model.Executor) {
 // noteAttemptExit looks for a crash loop after attempt e of d has exited.
 func (t *tx) noteAttemptExit(d *model.Driver, e *model.Executor) {
 	if d.State == model.DriverRelaunching && e.Crashed() && !t.isUserServer(d) {
-		reason := JobReason(d, t.latestAppOf(d))
-		t.noteCrash(runOfDriver(d), t.crashLoops(d.Finished, 1), e.StateTick-e.PlacedTick, reason)
+		looping := t.crashLoops(d.JobKey(), d.Finished, 1)
+		t.noteCrash(runOfDriver(d), looping, e.StateTick-e.PlacedTick, JobReason(d, t.latestAppOf(d)))
 	}
 }
 
@@ -110,27 +106,44 @@ func (t *tx) noteAppFailure(a *model.App) {
 	if _, alive := t.findProcess(d.Ref()); !alive || d.State != model.DriverRunning {
 		return // the application ends because its driver does
 	}
-	failures, prefix := 0, string(driverAppsPrefix(d.ID))
+	reason := fmt.Sprintf("application %s failed: %s", a.ID, a.Reason)
+	t.noteCrash(runOfDriver(d), t.appsKeepFailing(d), t.tick-a.SubmittedTick, reason)
+}
+
+// appsKeepFailing reports whether the latest applications of d to terminate have all failed recently.
+func (t *tx) appsKeepFailing(d *model.Driver) bool {
+	failures, since, prefix := 0, t.crashWindowStart(d.JobKey()), string(driverAppsPrefix(d.ID))
 	t.driverApps.now().Descend(afterDriverApps(d.ID), func(key string, id model.AppID) bool {
+		if !strings.HasPrefix(key, prefix) {
+			return false
+		}
 		rec, ended := t.history.get(historyKey(id))
-		recent := ended && t.tick-rec.EndedTick < slowCrashWindowMs
-		if !strings.HasPrefix(key, prefix) || !recent || rec.State == string(model.AppFinished) {
-			return !ended && strings.HasPrefix(key, prefix)
+		if !ended {
+			return true
 		}
-		if rec.State != string(model.AppKilled) {
-			failures++
+		if !isFailure(model.AppState(rec.State)) || rec.EndedTick < since {
+			return false
 		}
+		failures++
 		return failures < model.CrashingFailures
 	})
-	reason := fmt.Sprintf("application %s failed: %s", a.ID, a.Reason)
-	t.noteCrash(runOfDriver(d), failures == model.CrashingFailures, t.tick-a.SubmittedTick, reason)
+	return failures == model.CrashingFailures
+}
+
+// crashWindowStart returns the tick from which failures count. One failure after a recovery is no new loop.
+func (t *tx) crashWindowStart(key model.JobKey) int64 {
+	since := t.tick - slowCrashWindowMs
+	if j, ok := t.namedJobs.get(namedJobKey(key)); ok {
+		since = max(since, j.RecoveredTick)
+	}
+	return since
 }
 
 // crashLoops reports whether a job that should have the given number of processes keeps failing.
-func (t *tx) crashLoops(finished []*model.Executor, processes int) bool {
-	recent := 0
+func (t *tx) crashLoops(key model.JobKey, finished []*model.Executor, processes int) bool {
+	recent, since := 0, t.crashWindowStart(key)
 	for _, e := range slices.Backward(finished) {
-		if t.tick-e.StateTick >= slowCrashWindowMs {
+		if e.StateTick < since {
 			break
 		}
 		if e.Crashed() {
@@ -245,4 +258,43 @@ func (t *tx) checkStability(j *model.NamedJob) {
 		}
 	}
 	t.awaitStability(j, waitMs)
+}
+
+// keepEventsOf keeps what the webhooks have heard since a backup, and what they have yet to hear. Only the pending
+// events of a job that has no later record, as in a rebuilt cluster, are delivered again.
+func (t *tx) keepEventsOf(now *View) {
+	for later := range now.NamedJobs {
+		old, exists := t.namedJobs.get(namedJobKey(later.Key))
+		outdated := exists && later.ChangeTick < old.ChangeTick
+		needless := !exists && len(later.Events)+len(later.Notices) == 0
+		if outdated || needless {
+			continue
+		}
+		j := t.editNamedJob(later.Key)
+		if !exists {
+			j.Queue, j.Notify = later.Queue, later.Notify
+		}
+		j.Events, j.Notices = slices.Clone(later.Events), slices.Clone(later.Notices)
+		j.Trouble, j.RecoveredTick = later.Trouble, later.RecoveredTick
+		j.LastSuccessWall = max(j.LastSuccessWall, later.LastSuccessWall)
+		j.LastFailureWall = max(j.LastFailureWall, later.LastFailureWall)
+		t.awaitStability(j, model.CrashingStableMs)
+	}
+}
+
+// reportLostRuns fails the active runs that a restored backup lacks. Workers kill their processes.
+func (t *tx) reportLostRuns(now, backup *View) {
+	for later := range now.NamedJobs {
+		for _, entry := range later.Runs {
+			r, active := now.s.activeRun(entry.ID)
+			if _, kept := backup.s.activeRun(entry.ID); active && !kept && !now.isBeingKilled(entry.ID) {
+				t.endRun(r, model.AppUnknown, "lost: an operator restored a backup that does not have the job")
+			}
+		}
+	}
+}
+
+func (v *View) isBeingKilled(id model.AppID) bool {
+	d, ok := v.Driver(model.DriverID(id))
+	return ok && d.State == model.DriverKilling
 }

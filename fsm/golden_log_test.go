@@ -230,6 +230,7 @@ func scriptOperations(w *world) {
 	w.must(stopDrained("w1", w.index, "replaced", model.ExecutorRef{App: app}))
 	w.must(noteApp(app, "quarantined"))
 	w.must(excludeWorker("w1", "", false))
+	w.must(settleJob("copies"))
 	w.must(raiseLevel(2))
 	w.must(removeUser("ann"))
 }

@@ -52,6 +52,7 @@ func (g gen) driverCommand() *replogv1.Command {
 		s := driverOf(rapid.Bool().Draw(g.rt, "supervise"))
 		s.Disconnect, s.MaxRuntimeMs = g.disconnect(), int64(g.num("runtime", 0, 1)*20_000)
 		s.Spark, s.KillGraceMs = g.num("Spark driver", 0, 2) > 0, int64(g.num("grace", 0, 1)*30_000)
+		s.Notify = g.notify()
 		if kind := g.num("Connect server", 0, 11); kind > 7 {
 			return startConnect("ann", kind%2 == 0, []string{"", "1"}[kind/10])
 		}
@@ -175,6 +176,7 @@ func (g gen) spec() model.AppSpec {
 		return s
 	}
 	s := serviceSpec(g.num("copies", 0, 3))
+	s.Notify = g.notify()
 	if rapid.Bool().Draw(g.rt, "job") {
 		s.Completions = g.num("completions", 0, 4)
 		s.Kind, s.Retries, s.MinExecutors = model.KindJob, g.num("retries", 0, 2), g.num("gang", 0, 2)
@@ -281,12 +283,31 @@ func (g gen) command() *replogv1.Command {
 	case 9:
 		return g.rare()
 	case 10:
+		if g.num("named job", 0, 2) == 0 {
+			return g.namedJobCommand()
+		}
 		return settle(string(g.app()), string(g.app()))
 	case 11, 12, 13, 14:
 		return g.driverCommand()
 	default:
 		return g.workerCommand()
 	}
+}
+
+// namedJobCommand creates a webhook, or settles a job with the numbers of events that may be pending.
+func (g gen) namedJobCommand() *replogv1.Command {
+	if g.notify() == "" {
+		return setWebhook("oncall")
+	}
+	return settleJob(g.pick("name", "driver", "copies", "job"), uint64(g.num("delivered", 0, 5)))
+}
+
+// notify returns the webhook, once it exists.
+func (g gen) notify() string {
+	if _, ok := g.v.Secret(model.WebhookOwner, "oncall"); ok {
+		return "oncall"
+	}
+	return ""
 }
 
 func (g gen) rare() *replogv1.Command {

@@ -79,6 +79,8 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	t.meta.settings = &settings
 	t.mergeSecrets(v, backup)
 	t.repeatRemovals(v)
+	t.keepEventsOf(v)
+	t.reportLostRuns(v, backup)
 	now.tokens.walk(nil, func(tok *model.Token) bool {
 		own := tok.Clone()
 		if own.ExpiresTick != 0 {
@@ -161,6 +163,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 	singletonsGone := t.tick + r.SingletonLeaseMs + model.DefaultKillGraceMs
 	t.meta.nextApp = max(t.meta.nextApp, now.s.meta.nextApp) + gap
 	t.meta.lastDriver = max(t.meta.lastDriver, now.s.meta.lastDriver) + gap
+	t.meta.droppedEvents = now.s.meta.droppedEvents
 	t.meta.lastEvent = max(t.meta.lastEvent, now.s.meta.lastEvent) + gap
 	old.ActiveApps(func(a *model.App) bool {
 		later, ok := now.App(a.ID)

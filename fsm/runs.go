@@ -101,22 +101,25 @@ func (t *tx) runStarted(r run) {
 
 // endAppRun records the outcome of an application that has just terminated.
 func (t *tx) endAppRun(a *model.App) {
-	failed := a.State == model.AppFailed || a.State == model.AppUnknown
-	t.endRun(runOfApp(a), a.State, a.Reason, failed)
-	if failed {
+	t.endRun(runOfApp(a), a.State, a.Reason)
+	if isFailure(a.State) {
 		t.noteAppFailure(a)
 	}
 }
+
+func isFailure(s model.AppState) bool { return s == model.AppFailed || s == model.AppUnknown }
 
 // endDriverRun is like endAppRun. was is the driver's previous state.
 func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
 	if t.isUserServer(d) {
 		return
 	}
-	// A user's kill passes through KILLING. Hearth kills a driver at the deadline of a drain, for example.
-	killedByHearth := d.State == model.DriverKilled && was == model.DriverRunning
 	state := d.State.JobState()
-	t.endRun(runOfDriver(d), state, JobReason(d, t.latestAppOf(d)), state == model.AppFailed || killedByHearth)
+	// A user's kill passes through KILLING. Any other, such as that at the deadline of a drain, fails the run.
+	if d.State == model.DriverKilled && was == model.DriverRunning {
+		state = model.AppFailed
+	}
+	t.endRun(runOfDriver(d), state, JobReason(d, t.latestAppOf(d)))
 }
 
 // isUserServer reports whether d is a History Server or its owner's current Spark Connect server.
@@ -126,10 +129,11 @@ func (t *tx) isUserServer(d *model.Driver) bool {
 	return current || d.HistoryOf != ""
 }
 
-func (t *tx) endRun(r run, state model.AppState, reason string, failed bool) {
+func (t *tx) endRun(r run, state model.AppState, reason string) {
 	old, exists := t.namedJobs.get(namedJobKey(r.key))
 	listed := exists && entryIndex(old, r.id) >= 0
-	if !listed && state == model.AppKilled && !failed {
+	mayRecover := exists && state == model.AppFinished
+	if !listed && !mayRecover && !isFailure(state) {
 		return // nothing to report, and it may be a Spark Connect server that a restart has replaced
 	}
 	j, ok := t.editJobOf(r)
@@ -143,7 +147,7 @@ func (t *tx) endRun(r run, state model.AppState, reason string, failed bool) {
 	entry.State, entry.EndedWall = model.RunState(state), t.wall
 	entry.Reason = model.TrimText(reason, model.MaxHistoryReasonBytes)
 	switch {
-	case failed:
+	case isFailure(state):
 		j.LastFailureWall = t.wall
 		t.reportTrouble(j, model.JobEvent{Kind: model.EventFailed, Webhook: r.spec.Notify, Run: r.id, Reason: reason})
 	case state == model.AppFinished:

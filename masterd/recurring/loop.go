@@ -68,6 +68,7 @@ func Run(ctx context.Context, deps Deps) error {
 
 // scan visits every named job. Nothing in it may wait for anything but Raft.
 func (l *loop) scan(ctx context.Context, s *scan) {
+	defer l.settleDue(ctx, s) // after the schedules, whose runs are more urgent
 	s.view.NamedJobs(func(j *model.NamedJob) bool {
 		return ctx.Err() == nil
 	})

@@ -1,0 +1,432 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+const rigHour = 60 * rigMinute
+
+func annsJob(name string) model.JobKey { return model.JobKey{Owner: "ann", Name: name} }
+
+func settleJob(name string, delivered ...uint64) *replogv1.Command {
+	p := &replogv1.SettleNamedJob{Key: codec.JobKeyToProto(annsJob(name)), Delivered: delivered}
+	return &replogv1.Command{Kind: &replogv1.Command_SettleNamedJob{SettleNamedJob: p}}
+}
+
+// eventRig is a cluster with the webhook oncall, in which all of ann's jobs have the name "etl".
+type eventRig struct {
+	*world
+	heard []model.JobEvent
+}
+
+func newEventRig(t *testing.T) *eventRig {
+	t.Helper()
+	w := newCluster(t, "prod").withWorkers(1, 64)
+	w.must(setWebhook("oncall"))
+	return &eventRig{world: w}
+}
+
+func (r *eventRig) job() *model.NamedJob {
+	r.t.Helper()
+	j, ok := r.v().NamedJob(annsJob("etl"))
+	if !ok {
+		r.t.Fatal("the job has no record")
+	}
+	return j
+}
+
+func (r *eventRig) submit(supervise bool) model.DriverID {
+	spec := driverOf(supervise)
+	spec.Name, spec.Notify = "etl", "oncall"
+	return r.must(submitDriver(spec)).Driver
+}
+
+func (r *eventRig) register(spec model.AppSpec) model.AppID {
+	spec.Name, spec.Notify = "etl", "oncall"
+	return r.must(regApp(spec)).App
+}
+
+func (r *eventRig) exit(id model.DriverID, code int) {
+	r.report1("w1", ended(id.Owner(), r.driver(id).Attempt, model.ExecutorExited, model.CauseClean, code, 0))
+}
+
+// runOnce runs a driver that exits with code.
+func (r *eventRig) runOnce(code int) {
+	id := r.submit(false)
+	r.launch(id, "w1")
+	r.exit(id, code)
+}
+
+// pass lets time pass, and does what the leader does: it settles the job when that is due, and delivers its events.
+func (r *eventRig) pass(ms int64) {
+	end := r.tick + ms
+	for next, ok := r.v().NextSettleTick(); ok && next <= end; next, ok = r.v().NextSettleTick() {
+		r.tick = max(r.tick, next)
+		r.must(settleJob(r.v().NamedJobsToSettle(r.tick, 1)[0].Name))
+	}
+	r.tick = end
+	for j := range r.v().NamedJobsWithEvents {
+		for _, e := range j.Events {
+			r.heard = append(r.heard, e)
+			r.must(settleJob(j.Key.Name, e.Number))
+		}
+	}
+}
+
+// hears asserts the kinds of the events since the previous call, and returns the events.
+func (r *eventRig) hears(want string) []model.JobEvent {
+	r.t.Helper()
+	r.pass(0)
+	var kinds []string
+	for _, e := range r.heard {
+		kinds = append(kinds, string(e.Kind))
+	}
+	if got := strings.Join(kinds, " "); got != want {
+		r.t.Fatalf("got the events %q, want %q: %+v", got, want, r.heard)
+	}
+	heard := r.heard
+	r.heard = nil
+	return heard
+}
+
+// crash lets a supervised driver fail n times, each after ms.
+func (r *eventRig) crash(id model.DriverID, n int, ms int64) {
+	for range n {
+		r.launch(id, "w1")
+		r.pass(ms)
+		r.exit(id, 1)
+		r.pass(r.driver(id).Backoff)
+	}
+}
+
+func TestEvents_EachWayToEnd(t *testing.T) {
+	t.Parallel()
+	running := func(r *eventRig, supervise bool) model.DriverID {
+		id := r.submit(supervise)
+		r.launch(id, "w1")
+		return id
+	}
+	killedBy := func(r *eventRig, id model.DriverID, c *replogv1.Command) {
+		r.must(c)
+		r.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	}
+	for name, tc := range map[string]struct {
+		end           func(r *eventRig)
+		state, events string
+	}{
+		"driver succeeds": {func(r *eventRig) { r.runOnce(0) }, "FINISHED", ""},
+		"driver fails":    {func(r *eventRig) { r.runOnce(1) }, "FAILED", "failed"},
+		"worker is lost": {func(r *eventRig) {
+			running(r, false)
+			r.must(mark("w1", 1, r.worker("w1").ReportSeq, model.WorkerDead))
+		}, "FAILED", "failed"},
+		"user kills a queued driver": {func(r *eventRig) { r.must(killDriver(r.submit(true))) }, "KILLED", ""},
+		"user kills a running driver": {func(r *eventRig) {
+			id := running(r, true)
+			killedBy(r, id, killDriver(id))
+		}, "KILLED", ""},
+		"deadline of a drain": {func(r *eventRig) {
+			id := running(r, false)
+			r.must(drain(model.Drain{DeadlineTick: r.tick}, "w1"))
+			killedBy(r, id, stopDrained("w1", r.index, "deadline", id.Ref(1)))
+		}, "FAILED", "failed"},
+		"max_failures": {func(r *eventRig) {
+			spec := driverOf(true)
+			spec.Name, spec.Notify, spec.MaxFailures = "etl", "oncall", 3
+			r.crash(r.must(submitDriver(spec)).Driver, 3, 1000)
+		}, "FAILED", "failed"},
+		"max_runtime": {func(r *eventRig) {
+			spec := serviceSpec(1)
+			spec.MaxRuntimeMs = 1000
+			id := r.register(spec)
+			r.after(2000).must(settle(string(id)))
+		}, "FAILED", "failed"},
+		"batch job fails":      {func(r *eventRig) { r.fails(r.register(jobSpecOf(1, 1)), "w1", model.CauseApp) }, "FAILED", "failed"},
+		"user kills a service": {func(r *eventRig) { r.must(killApp(r.register(serviceSpec(1)))) }, "KILLED", ""},
+		"client is lost":       {func(r *eventRig) { r.must(finish(r.register(driverSpec()), model.AppUnknown, 255)) }, "UNKNOWN", "failed"},
+		"driver fails with its application": {func(r *eventRig) {
+			id := running(r, false)
+			r.register(ofDriver(id, 1))
+			r.exit(id, 1)
+		}, "FAILED", "failed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newEventRig(t)
+			tc.end(r)
+			r.hears(tc.events)
+			if runs := r.job().Runs; len(runs) != 1 || string(runs[0].State) != tc.state || runs[0].EndedWall == 0 {
+				t.Errorf("got the runs %+v, want one that is %s", runs, tc.state)
+			}
+		})
+	}
+}
+
+func TestEvents_LoopIsOneEventButEachNightIsReported(t *testing.T) {
+	t.Parallel()
+	for periodMs, want := range map[int64]string{rigMinute: "failed", rigHour: "failed", 24 * rigHour: "failed failed failed failed"} {
+		r := newEventRig(t)
+		for range 4 {
+			r.runOnce(1)
+			r.pass(periodMs)
+		}
+		r.hears(want)
+		r.runOnce(0)
+		r.runOnce(0)
+		r.hears("recovered")
+	}
+}
+
+func TestEvents_FlappingIsThreeEventsAndNeverHidesAFailure(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	for i := range 20 {
+		r.runOnce(1 - i%2)
+		r.pass(20 * rigMinute)
+	}
+	r.hears("failed recovered failed")
+	r.pass(model.QuietMs)
+	r.hears("recovered")
+}
+
+func TestEvents_CrashLoop(t *testing.T) {
+	t.Parallel()
+	for name, ranMs := range map[string]int64{"quick": 1000, "every six minutes": 6 * rigMinute} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newEventRig(t)
+			id := r.submit(true)
+			r.crash(id, 2, ranMs)
+			r.hears("")
+			r.crash(id, 30, ranMs)
+			r.hears("crashing")
+			r.pass(rigHour / 2) // waiting is not being stable
+			r.launch(id, "w1")
+			r.pass(model.CrashingStableMs - 1)
+			r.hears("")
+			r.pass(1)
+			r.hears("recovered")
+			r.exit(id, 1)
+			r.hears("")
+		})
+	}
+}
+
+func TestEvents_ServiceRecoversThroughANewVersion(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	old := r.register(serviceSpec(1))
+	for range 4 {
+		r.fails(old, "w1", model.CauseApp)
+		r.pass(model.BackoffMaxMs)
+	}
+	r.hears("crashing")
+	spec := serviceSpec(1)
+	spec.Name, spec.Replace = "etl", true // the webhook that has heard of the trouble hears of its end
+	fixed := r.must(regApp(spec)).App
+	r.report1("w1", stateReport(fixed, r.placed(fixed, "w1", 1), model.ExecutorRunning))
+	r.pass(model.CrashingStableMs)
+	if e := r.hears("recovered")[0]; e.Run != fixed || e.Webhook != "oncall" {
+		t.Errorf("got %+v, want an event about %s for oncall", e, fixed)
+	}
+}
+
+func TestEvents_DriverOutlivesItsFailingApplications(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	id := r.submit(true)
+	r.launch(id, "w1")
+	end := func(states ...model.AppState) {
+		for _, state := range states {
+			r.must(finish(r.must(regApp(ofDriver(id, 1))).App, state, 1))
+			r.pass(rigMinute)
+		}
+	}
+	end(model.AppFailed, model.AppFailed, model.AppFinished, model.AppFailed, model.AppFailed)
+	r.hears("")
+	for range 10 {
+		end(model.AppFailed)
+	}
+	r.hears("crashing")
+}
+
+func TestEvents_ReasonHoldsNoCredential(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	c := finish(r.register(driverSpec()), model.AppFailed, 1)
+	c.GetFinishApp().Reason = "GET https://ann:hunter2@s3.example.org/in?X-Amz-Id=hunter3&x=hunter4 failed with --password hunter5"
+	r.must(c)
+	if got := r.hears("failed")[0].Reason; strings.Contains(got, "hunter") || !strings.Contains(got, "s3.example.org/in?") {
+		t.Errorf("got the reason %q, want the host and the path without any credential", got)
+	}
+}
+
+func TestEvents_FullQueueCountsWhatItDrops(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	for range model.MaxPendingEvents + 3 {
+		r.after(24 * rigHour)
+		r.runOnce(1)
+	}
+	if events := r.job().Events; len(events) != model.MaxPendingEvents || events[0].Dropped != 3 || r.v().DroppedEvents() != 3 {
+		t.Errorf("got %+v and %d dropped, want the latest events and 3", events, r.v().DroppedEvents())
+	}
+}
+
+func TestEvents_Restore(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	r.runOnce(1)
+	backup := r.v()
+	first := r.hears("failed")[0]
+	r.runOnce(0)
+	pending, lost := r.job().Events[0], r.submit(true)
+	r.install(r.v().Restored(backup, Rollback{Wall: startWall + r.tick}))
+	got := r.hears("recovered failed")
+	if got[0] != pending || got[1].Run != lost.Owner() || !strings.Contains(got[1].Reason, "restored") {
+		t.Errorf("got %+v, want %+v and the loss of %s", got, pending, lost)
+	}
+	rebuilt := &eventRig{world: newCluster(t, "rebuilt")}
+	rebuilt.install(rebuilt.v().Restored(backup, Rollback{Wall: startWall + r.tick}))
+	if got := rebuilt.hears("failed")[0]; got != first {
+		t.Errorf("a rebuilt cluster repeats %+v, want %+v", got, first)
+	}
+}
+
+func TestRuns_OnlySomeJobsGetARecord(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 4)
+	w.must(regApp(jobSpecOf(1, 1)))
+	w.must(submitDriver(driverOf(false)))
+	server := w.must(startConnect("ann", false, "")).Driver
+	for range model.CrashingFailures {
+		w.after(rigMinute).launch(server, "w1")
+		w.report1("w1", ended(server.Owner(), w.driver(server).Attempt, model.ExecutorFailed, model.CauseApp, 1, 0))
+	}
+	w.after(rigMinute).launch(server, "w1")
+	w.must(startConnect("ann", true, ""))
+	w.report1("w1", ended(server.Owner(), w.driver(server).Attempt, model.ExecutorExited, model.CauseClean, 0, 0))
+	for j := range w.v().NamedJobs {
+		t.Errorf("got the record %+v, want none", j)
+	}
+	w.must(regApp(serviceSpec(1)))
+	batch := w.must(regApp(jobSpecOf(1, 1))).App
+	w.placed(batch, "w1", 1)
+	if j, _ := w.v().NamedJob(annsJob("copies")); len(j.Runs) != 2 || j.Runs[1].ID != batch || j.Runs[1].StartedWall == 0 {
+		t.Errorf("got %+v, want the service and the later batch job, which has started", j.Runs)
+	}
+}
+
+func TestRuns_ActiveRunWithoutAnEntryIsStillReported(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	first := r.register(driverSpec())
+	for range model.MaxRuns {
+		r.must(killApp(r.register(driverSpec())))
+	}
+	if got := r.job().Runs[0].ID; got != first {
+		t.Fatalf("the oldest entry is %s, want the active %s", got, first)
+	}
+	for range model.MaxRuns {
+		r.register(driverSpec())
+	}
+	r.must(finish(first, model.AppFailed, 1))
+	r.hears("failed")
+}
+
+func TestRuns_WeekOfSkipsIsOneEntryAndOneEvent(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	r.runOnce(0)
+	tx := begin(r.v().s, r.index+1, rollbackBatch)
+	add := func(state model.RunState, cause model.Rejection) {
+		tx.tick += rigMinute
+		due := model.Span{FirstWall: tx.tick, LastWall: tx.tick}
+		tx.addRun(tx.editNamedJob(annsJob("etl")), model.Run{State: state, Cause: cause, Due: due, DueCount: 1})
+	}
+	add(model.RunPaused, "")
+	for range 7 * 24 * 60 {
+		add(model.RunSkipped, model.RejectJobActive)
+	}
+	add(model.RunSkipped, model.RejectQuota)
+	r.install(tx.finishRollback())
+	r.hears("skipped")
+	if runs := r.job().Runs; len(runs) != 4 || runs[2].DueCount != 7*24*60 {
+		t.Errorf("got %+v, want the run, the pause, the week and the refusal", runs)
+	}
+}
+
+func TestNamedJobs_ExpireOnlyWhenNothingIsPending(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	exists := func() bool {
+		r.after(model.DefaultHistoryRetentionMs + 1).must(settle())
+		_, ok := r.v().NamedJob(annsJob("etl"))
+		return ok
+	}
+	id := r.register(driverSpec())
+	active := exists()
+	r.must(finish(id, model.AppFailed, 1))
+	pending := exists()
+	r.hears("failed")
+	if idle := exists(); !active || !pending || idle {
+		t.Errorf("kept while active: %t, with an event: %t, afterwards: %t; want true, true, false", active, pending, idle)
+	}
+}
+
+func TestNamedJobs_UniqueNamesAreBoundedWithADeadReceiver(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	r.f.check = false
+	fail := func(user string, names int) {
+		var cmds []*replogv1.Command
+		for i := range names {
+			spec := driverSpec()
+			spec.Name, spec.User, spec.Notify = fmt.Sprint(i), user, "oncall"
+			id := model.AppIDFor(startWall+r.tick, r.v().s.meta.nextApp+uint64(i))
+			cmds = append(cmds, ownOnly(regApp(spec), user), finish(id, model.AppFailed, 1))
+		}
+		for _, res := range r.do(cmds...) {
+			if res.Err() != nil {
+				t.Fatal(res.Err())
+			}
+		}
+		r.after(1)
+	}
+	fail("bob", 1)
+	fail("ann", model.MaxInactiveJobsPerUser+5)
+	if _, ok := r.v().NamedJob(model.JobKey{Owner: "bob", Name: "0"}); !ok || r.v().DroppedEvents() != 5 {
+		t.Errorf("bob's job is kept: %t, and %d events are dropped; want true and 5", ok, r.v().DroppedEvents())
+	}
+	for i := range model.MaxInactiveJobs/model.MaxInactiveJobsPerUser - 1 {
+		fail(fmt.Sprint("user", i), model.MaxInactiveJobsPerUser)
+	}
+	if got := r.v().s.namedJobs.n; got != model.MaxInactiveJobs || r.v().DroppedEvents() != 6 {
+		t.Errorf("got %d records and %d dropped events, want %d and 6", got, r.v().DroppedEvents(), model.MaxInactiveJobs)
+	}
+}
+
+func TestNamedJobs_EndWithTheirOwner(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	id := r.submit(true)
+	r.launch(id, "w1")
+	backup := r.v()
+	wantNone := func(when string) {
+		t.Helper()
+		for j := range r.v().NamedJobs {
+			t.Errorf("%s: got the record %+v, want none", when, j)
+		}
+	}
+	r.must(removeUser("ann"))
+	r.exit(id, 0)
+	wantNone("after the removal")
+	r.install(r.v().Restored(backup, Rollback{Wall: startWall + r.tick}))
+	wantNone("after a restore")
+}
