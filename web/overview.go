@@ -30,11 +30,12 @@ type clusterParts struct {
 
 // ownWork is the viewer's own part of the cluster.
 type ownWork struct {
-	User     string
-	Crashing []attention.Item
-	Jobs     []api.AppView // the newest waiting ones, then the newest running ones
-	Active   int           // also counts those without a row
-	Ended    []api.HistoryRecordView
+	User      string
+	Crashing  []attention.Item
+	Schedules []attention.Item // those that are failing
+	Jobs      []api.AppView    // the newest waiting ones, then the newest running ones
+	Active    int              // also counts those without a row
+	Ended     []api.HistoryRecordView
 	// ActiveURL and EndedURL list all of them.
 	ActiveURL, EndedURL string
 
@@ -108,7 +109,8 @@ func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clus
 // is not enough for the operator's reason, which may quote an application in another queue.
 func reasonFor(who api.Reader, item attention.Item, details attention.Details) string {
 	owner := api.Owner{User: item.User, Queue: item.Queue}
-	if item.Reason == "" || who.Owns(owner) || !who.Sees(owner) {
+	quotesOneQueue := item.Kind == attention.ScheduleFailing
+	if item.Reason == "" || quotesOneQueue || who.Owns(owner) || !who.Sees(owner) {
 		return who.Reason(owner, item.Reason)
 	}
 	id := model.AppID(item.Subject)
@@ -126,6 +128,7 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 		User: who.Principal, Limit: account.Limit, ConnectURL: h.connectURL(), Shares: sharesOf(s, who.Principal),
 		ActiveURL: "/apps?" + filter, EndedURL: "/history?" + filter,
 	}
+	own.Schedules = attention.FailingSchedules(troubledSchedules(s, &who))
 	var waiting, running, notebook []api.AppView
 	details := h.details(who)
 	for i := len(s.Cluster.Apps) - 1; i >= 0; i-- {
@@ -161,7 +164,9 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 }
 
 // Empty reports whether the user has no work, past or present.
-func (o *ownWork) Empty() bool { return o.Active == 0 && len(o.Ended) == 0 && o.Notebook == nil }
+func (o *ownWork) Empty() bool {
+	return o.Active == 0 && len(o.Ended) == 0 && len(o.Schedules) == 0 && o.Notebook == nil
+}
 
 // MoreJobs reports whether some of the user's active jobs are not on the page.
 func (o *ownWork) MoreJobs() bool { return o.Active > len(o.Jobs)+len(o.Crashing) }
@@ -191,9 +196,35 @@ func (h *Handler) connectURL() string {
 // attention returns what needs attention, as an operator sees it. All requests share the result.
 func (h *Handler) attention(s *Snapshot) []attention.Item {
 	s.findings.once.Do(func() {
-		s.findings.items = attention.List(&s.Cluster, s.Taken, h.details(api.Reader{Role: model.RoleOperator}))
+		details := h.details(api.Reader{Role: model.RoleOperator})
+		s.findings.items = attention.List(&s.Cluster, troubledSchedules(s, nil), s.Taken, details)
 	})
 	return s.findings.items
+}
+
+// troubledSchedules returns what attention.FailingSchedules needs, for one owner or, if that is nil, for all. Full
+// views would cost a cron computation for every schedule in every snapshot.
+func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) {
+	for _, j := range s.NamedJobs {
+		if j.Schedule == nil || j.Trouble == "" {
+			continue
+		}
+		if owner != nil && j.Key.Owner != owner.Principal {
+			continue
+		}
+		v := api.ScheduleView{
+			Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue, Paused: j.Schedule.Paused,
+			LastSuccessAt: model.RFC3339(j.LastSuccessWall),
+		}
+		for _, run := range slices.Backward(j.Runs[max(0, len(j.Runs)-api.MaxListedRuns):]) {
+			v.Runs = append(v.Runs, api.RunView{
+				ID: run.ID, State: run.State, Reason: run.Reason, DueCount: run.DueCount,
+				LastDueAt: model.RFC3339(run.Due.LastWall), EndedAt: model.RFC3339(run.EndedWall),
+			})
+		}
+		out = append(out, v)
+	}
+	return out
 }
 
 func (h *Handler) details(who api.Reader) attention.Details {
@@ -221,6 +252,11 @@ func attentionLink(item attention.Item) string {
 			return "/apps"
 		}
 		return "/apps/" + subject
+	case attention.ScheduleFailing:
+		if item.Omitted > 0 {
+			return "/schedules"
+		}
+		return "/schedules/" + url.PathEscape(item.User) + "/" + url.PathEscape(item.Name)
 	case attention.JobBlocked, attention.JobWaiting:
 		if item.Omitted > 0 {
 			return "/queue"

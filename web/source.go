@@ -89,6 +89,10 @@ type Snapshot struct {
 	// Queues holds the shares and the demand. Removable says by host name whether its workers can stop.
 	Queues    api.QueuesView
 	Removable map[string]bool
+	// NamedJobs holds the replicated records, by owner and name. They must not be modified.
+	NamedJobs []*model.NamedJob
+	// DroppedEvents counts the notifications that the cluster has ever dropped.
+	DroppedEvents uint64
 	// SparkDefaults is model.Settings.SparkDefaults.
 	SparkDefaults map[string]string
 	// StatsVersion changes whenever what processes use may have, at most every wire.StatsInterval.
@@ -103,6 +107,7 @@ type Snapshot struct {
 	names         func() map[string]string // by ID; built on first use
 	noWorkers     string                   // see attention.WhyNoWorkers
 	findings      *findings
+	exportedJobs  func() []*model.NamedJob // those that have metrics; selected on first use
 }
 
 // findings holds what needs attention in a Snapshot. It is filled on first use.

@@ -36,6 +36,7 @@ const (
 	ScratchLow        Kind = "SCRATCH_LOW"
 	NotMeasured       Kind = "NOT_MEASURED"
 	JobCrashing       Kind = "JOB_CRASHING"
+	ScheduleFailing   Kind = "SCHEDULE_FAILING"
 	JobBlocked        Kind = "JOB_BLOCKED"
 	JobWaiting        Kind = "JOB_WAITING"
 )
@@ -44,7 +45,7 @@ const (
 type Item struct {
 	Kind Kind `json:"kind"`
 	// Subject is the ID of a master, worker or job, and Name its name. Both are empty if the item is about the
-	// whole cluster, or counts omitted items.
+	// whole cluster, or counts omitted items. For a schedule, Subject is its failed run, if there is one.
 	Subject string `json:"subject"`
 	Name    string `json:"name"`
 	User    string `json:"user"` // User and Queue are those of a job
@@ -67,8 +68,9 @@ type Details struct {
 	Job func(model.AppID) api.AppView
 }
 
-// List returns what needs attention in c, the most urgent kind first. It makes at most 20 calls to details.
-func List(c *api.ClusterView, now time.Time, details Details) []Item {
+// List returns what needs attention in c and among the schedules, the most urgent kind first. It makes at most 20
+// calls to details.
+func List(c *api.ClusterView, schedules []api.ScheduleView, now time.Time, details Details) []Item {
 	var out []Item
 	noWorkers := WhyNoWorkers(c.Workers)
 	leaderless := c.Staleness.Leader == ""
@@ -91,6 +93,7 @@ func List(c *api.ClusterView, now time.Time, details Details) []Item {
 		})...)
 	}
 	out = append(out, crashingJobs(c.Apps, details)...)
+	out = append(out, FailingSchedules(schedules)...)
 	if !leaderless && noWorkers == "" { // otherwise all jobs wait for the same reason
 		out = append(out, waitingJobs(c.Apps, now, details.Why)...)
 	}

@@ -15,9 +15,10 @@ import (
 // rig is a healthy cluster with two workers and one running job.
 type rig struct {
 	api.ClusterView
-	why     api.Why
-	detail  api.AppView
-	lookups int
+	schedules []api.ScheduleView
+	why       api.Why
+	detail    api.AppView
+	lookups   int
 }
 
 func newRig() *rig {
@@ -35,7 +36,7 @@ func (r *rig) lines() (out []string) {
 		Why: func(model.AppID) api.Why { r.lookups++; return r.why },
 		Job: func(model.AppID) api.AppView { r.lookups++; return r.detail },
 	}
-	for _, item := range List(&r.ClusterView, time.Unix(1e9, 0), details) {
+	for _, item := range List(&r.ClusterView, r.schedules, time.Unix(1e9, 0), details) {
 		out = append(out, fmt.Sprintf("%s %s: %s [%s]", item.Kind, item.Subject, item.Text, item.Reason))
 	}
 	return out

@@ -47,6 +47,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		ExecutorResources: make(map[model.AppID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
 		Queues: s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
 	}
+	snap.NamedJobs, snap.DroppedEvents = slices.Collect(v.NamedJobs), v.DroppedEvents()
 	add := func(a *model.App) bool {
 		for _, e := range a.Finished {
 			snap.Causes[e.Cause]++

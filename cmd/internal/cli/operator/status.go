@@ -38,7 +38,8 @@ check.
 
 What needs attention is listed last: no live worker, unhealthy masters, workers
 that are unreachable, dead, short of disk or unable to measure, overdue drains,
-jobs that keep crashing, cannot start or have waited long, and these alarms:
+jobs that keep crashing, cannot start or have waited long, schedules whose last
+run failed or was skipped, and these alarms:
 
   DISK_FULL         a master is out of service because its disk is full
   MASTER_STUCK      a live voter is making no progress
@@ -64,7 +65,9 @@ jobs that keep crashing, cannot start or have waited long, and these alarms:
 			if err != nil {
 				return err
 			}
-			v := StatusView{ClusterView: cluster, Attention: attention.List(&cluster, time.Now(), detailsFrom(ctx, c))}
+			schedules, _ := c.Schedules(ctx, api.SchedulesRequest{}) // see detailsFrom
+			items := attention.List(&cluster, schedules.Schedules, time.Now(), detailsFrom(ctx, c))
+			v := StatusView{ClusterView: cluster, Attention: items}
 			if err := out.Print(s.Out, v, func(w io.Writer) error { return statusTable(w, v) }); err != nil {
 				return err
 			}

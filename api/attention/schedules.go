@@ -1,0 +1,50 @@
+package attention
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+// FailingSchedules returns the schedules that have had a failed run or a due time without a run, and no success
+// since. It leaves out those that are paused, and returns at most MaxPerKind items and one that counts the rest.
+func FailingSchedules(schedules []api.ScheduleView) []Item {
+	return bounded(schedules, ScheduleFailing, func(s *api.ScheduleView) (Item, bool) {
+		if s.Paused {
+			return Item{}, false
+		}
+		for _, run := range s.Runs {
+			text, at := describeTrouble(run), parseTime(cmp.Or(run.EndedAt, run.LastDueAt))
+			if text != "" && at.After(parseTime(s.LastSuccessAt)) {
+				return Item{
+					Subject: string(run.ID), Name: s.Name, User: s.User, Queue: s.Queue,
+					Since: model.RFC3339(at.UnixMilli()), Text: text, Reason: run.Reason,
+				}, true
+			}
+		}
+		return Item{}, false
+	})
+}
+
+// describeTrouble returns "" if nothing went wrong.
+func describeTrouble(run api.RunView) string {
+	hasNoRun := run.State == model.RunSkipped || run.State == model.RunMissed
+	switch state := model.AppState(run.State); {
+	case state == model.AppFailed || state == model.AppUnknown:
+		return "its last run failed"
+	case hasNoRun && run.DueCount > 1:
+		return fmt.Sprintf("%d due times in a row had no run", run.DueCount)
+	case hasNoRun:
+		return "a due time had no run"
+	}
+	return ""
+}
+
+// parseTime returns the zero time for "".
+func parseTime(rfc3339 string) time.Time {
+	t, _ := time.Parse(time.RFC3339, rfc3339)
+	return t
+}
