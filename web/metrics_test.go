@@ -310,10 +310,18 @@ func TestAlerts_UseExistingMetrics(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(hearth_\w+)\{\w+[=!]~?"([^"]+)"`).FindAllStringSubmatch(string(text), -1) {
 		for label := range strings.SplitSeq(m[2], "|") {
 			if !strings.HasPrefix(m[1], "hearth_worker_") {
-				value(t, families, m[1], label)
+				if !hasLabelValue(families[m[1]], label) {
+					t.Errorf("no series of %s has the label value %q", m[1], label)
+				}
 			}
 		}
 	}
+}
+
+func hasLabelValue(family *dto.MetricFamily, value string) bool {
+	return slices.ContainsFunc(family.GetMetric(), func(m *dto.Metric) bool {
+		return slices.ContainsFunc(m.GetLabel(), func(l *dto.LabelPair) bool { return l.GetValue() == value })
+	})
 }
 
 // checkQueries checks the metric and label names in the first submatch of each expression.

@@ -17,6 +17,7 @@ func measured(cores float64, memoryMiB int64) api.UsedView {
 func measuredFake() *fakeSource {
 	s := newFake()
 	s.snap.Cluster.Workers[0].Used = measured(1.5, 100)
+	s.snap.NamedJobs = []*model.NamedJob{failingNightly("ada")}
 	return s
 }
 

@@ -47,6 +47,7 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 	snap.sortedWorkers = degradedFirst(snap.Cluster.Workers)
 	snap.noWorkers, snap.findings = attention.WhyNoWorkers(snap.Cluster.Workers), &findings{}
 	snap.names = sync.OnceValue(snap.namesByID)
+	snap.exportedJobs = sync.OnceValue(func() []*model.NamedJob { return selectExportedJobs(snap.NamedJobs) })
 	c.snap, c.taken, c.cost = &snap, time.Now(), time.Since(began)
 	return c.snap, nil
 }

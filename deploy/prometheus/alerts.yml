@@ -112,6 +112,55 @@ groups:
         annotations:
           summary: The queue has not been empty for 30 minutes. Run hearth queue.
 
+  # These alerts have the labels queue, user and name, by which Alertmanager can route them to a job's owner.
+  - name: hearth-jobs
+    rules:
+      - alert: HearthJobFailed
+        # It ends with the next success, or after a day, because a job may never run again.
+        expr: |
+          max by (job, queue, user, name) (hearth_job_last_failure_timestamp_seconds) > time() - 86400
+          and max by (job, queue, user, name) (hearth_job_trouble{kind="failed"}) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: A run of this job has failed, and none has succeeded since. Run hearth why with its name.
+      - alert: HearthJobCrashing
+        expr: max by (job, queue, user, name) (hearth_job_trouble{kind="crashing"}) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: This supervised driver or service keeps crashing. Run hearth why with its name.
+      - alert: HearthScheduleSkipping
+        # A run that was skipped behind a slow one is forgiven when that succeeds.
+        expr: |
+          max by (job, queue, user, name) (hearth_job_trouble{kind="skipped"}) == 1
+          unless max by (job, queue, user, name) (hearth_schedule_paused) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A due time of this schedule has no run. Run hearth schedule list.
+      - alert: HearthScheduleOverdue
+        # No success since the due time before last, or the leader has not acted on a due time.
+        expr: |
+          (
+            max by (job, queue, user, name) (hearth_schedule_due_since_success) >= 2
+            or max by (job, queue, user, name) (hearth_schedule_next_due_timestamp_seconds) < time()
+          )
+          unless max by (job, queue, user, name) (hearth_schedule_paused) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: This schedule has had no success for a whole period, or starts no runs. Run hearth schedule list.
+      - alert: HearthJobsUnwatched
+        expr: max by (job) (hearth_jobs_omitted) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Too many jobs have names of their own, so some have no metrics and no alerts. Reuse names.
+      - alert: HearthNotificationsDropped
+        expr: max by (job) (delta(hearth_notifications_dropped[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Notifications were dropped, because too many were pending. Run hearth webhook list.
+
   - name: hearth-daemons
     rules:
       - alert: HearthDaemonDown

@@ -106,3 +106,37 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="HearthNoLeader"}', value: 1}
+
+  - name: a job's trouble raises one alert with its name
+    interval: 1m
+    input_series:
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="failed", instance="a", kind="failed"}', values: 1x40}
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="failed", instance="b", kind="failed"}', values: 1x40}
+      - {series: 'hearth_job_last_failure_timestamp_seconds{job="hearth", queue="default", user="ann", name="failed", instance="a"}', values: 60x40}
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="recovered", instance="a", kind="failed"}', values: 1x20 0x20}
+      - {series: 'hearth_job_last_failure_timestamp_seconds{job="hearth", queue="default", user="ann", name="recovered", instance="a"}', values: 60x40}
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="old", instance="a", kind="failed"}', values: 1x40}
+      - {series: 'hearth_job_last_failure_timestamp_seconds{job="hearth", queue="default", user="ann", name="old", instance="a"}', values: -90000x40}
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="crashing", instance="a", kind="crashing"}', values: 1x40}
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="skipping", instance="a", kind="skipped"}', values: 1x40}
+      - {series: 'hearth_schedule_due_since_success{job="hearth", queue="default", user="ann", name="running", instance="a"}', values: 1x40}
+      - {series: 'hearth_schedule_next_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="running", instance="a"}', values: 86400x40}
+      - {series: 'hearth_schedule_next_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="running", instance="stale"}', values: 60x40}
+      - {series: 'hearth_schedule_due_since_success{job="hearth", queue="default", user="ann", name="unsuccessful", instance="a"}', values: 2x40}
+      - {series: 'hearth_schedule_next_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="stuck", instance="a"}', values: 60x40}
+      - {series: 'hearth_schedule_due_since_success{job="hearth", queue="default", user="ann", name="paused", instance="a"}', values: 2x40}
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="paused", instance="a", kind="skipped"}', values: 1x40}
+      - {series: 'hearth_schedule_paused{job="hearth", queue="default", user="ann", name="paused", instance="a"}', values: 1x40}
+      - {series: 'hearth_jobs_omitted{job="hearth", instance="a"}', values: 1x40}
+      - {series: 'hearth_notifications_dropped{job="hearth", instance="a"}', values: 3x30 4x10}
+    promql_expr_test:
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="HearthJobFailed", name="failed"}', value: 1}
+          - {labels: '{alertname="HearthJobCrashing", name="crashing"}', value: 1}
+          - {labels: '{alertname="HearthScheduleSkipping", name="skipping"}', value: 1}
+          - {labels: '{alertname="HearthScheduleOverdue", name="unsuccessful"}', value: 1}
+          - {labels: '{alertname="HearthScheduleOverdue", name="stuck"}', value: 1}
+          - {labels: '{alertname="HearthJobsUnwatched"}', value: 1}
+          - {labels: '{alertname="HearthNotificationsDropped"}', value: 1}
