@@ -227,3 +227,14 @@ func TestOverview_ScansTheHistoryOnlyAfterAChange(t *testing.T) {
 	want("ada", false)
 	want("bob", false)
 }
+
+func TestOverview_FailingScheduleShowsItsReasonOnlyWithReadAccess(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	s.snap.NamedJobs = []*model.NamedJob{failingNightly("ada")}
+	item := []string{"SCHEDULE_FAILING", "/schedules/ada/nightly", "2 due times in a row had no run"}
+	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), append(item, "a private reason")...)
+	inOrder(t, pageAs(s, "root", model.RoleOperator, "/"), append(item, "a private reason")...)
+	inOrder(t, pageAs(s, "eve", model.RoleViewer, "/"), append(item, api.Hidden)...)
+	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/"), "SCHEDULE_FAILING")
+}
