@@ -1,6 +1,12 @@
 package api
 
-import "github.com/hearthd/hearth/model"
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
 
 // SetScheduleRequest creates the caller's schedule with the submission's name, or updates it.
 type SetScheduleRequest struct {
@@ -20,6 +26,36 @@ type SetScheduleResponse struct {
 type ScheduleRef struct {
 	User string // empty means the caller
 	Name string
+}
+
+// Path returns the path of the schedule's page in the web UI.
+func (r ScheduleRef) Path() string {
+	segment := func(text string) string {
+		if needsSuffix(text) {
+			text += "~"
+		}
+		// url.PathEscape would leave an @, which a chat server takes for a mention.
+		return strings.ReplaceAll(url.QueryEscape(text), "+", "%20")
+	}
+	return "/schedules/" + segment(r.User) + "/" + segment(r.Name)
+}
+
+// ScheduleRefOfSegments is the inverse of ScheduleRef.Path. It takes the last two segments, unescaped.
+func ScheduleRefOfSegments(user, name string) ScheduleRef {
+	text := func(segment string) string {
+		if needsSuffix(segment) {
+			return strings.TrimSuffix(segment, "~")
+		}
+		return segment
+	}
+	return ScheduleRef{User: text(user), Name: text(name)}
+}
+
+// needsSuffix reports whether text gets the suffix "~" in a path. Clients remove the segments "", "." and "..", even
+// if they are escaped, and http.ServeMux does not match an escaped "/". A text such as "..~" gets the suffix too, to
+// stay distinct.
+func needsSuffix(text string) bool {
+	return slices.Contains([]string{"", ".", "..", "/"}, strings.TrimRight(text, "~"))
 }
 
 // SchedulesRequest filters the list of schedules.
