@@ -31,8 +31,9 @@ func AuthorizeHTTP(policy Policy, r *http.Request, want model.Role) (Caller, err
 	return c, err
 }
 
-// webPrincipal names an HTTP client that has neither a certificate nor a token.
-const webPrincipal = "web-ui"
+// WebPrincipal names an HTTP client that has neither a certificate nor a token. It is also the user of the jobs
+// that such a client submits, so that they and their schedules show the same owner.
+const WebPrincipal = "http"
 
 // ForwardHTTP returns the context for a mutating call that a master sends to its own gRPC server on
 // behalf of an HTTP request. That server authorizes the call with the request's certificate and
@@ -46,7 +47,7 @@ func ForwardHTTP(policy Policy, r *http.Request) (context.Context, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Principal = cmp.Or(c.Principal, webPrincipal)
+	c.Principal = cmp.Or(c.Principal, WebPrincipal)
 	if r.TLS != nil && c.CertRole == "" {
 		c.CertRole = tlsconf.RoleClient
 	}
