@@ -3,6 +3,7 @@ package cron
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"strings"
 	"time"
 	_ "time/tzdata" // for hosts without a time zone database
@@ -15,8 +16,11 @@ const (
 	maxExprBytes = 512
 	// searchYears covers the rarest date that an expression can name: 29 February on one day of the week.
 	searchYears = 41
-	// allHours is the library's bit set for an hour field that matches every hour.
-	allHours = 1<<24 - 1
+	// allHours and allMinutes are the library's bit sets for a field that matches every value.
+	allHours   = 1<<24 - 1
+	allMinutes = 1<<60 - 1
+	// maxClockChange exceeds the daylight saving time of any zone.
+	maxClockChange = 3 * time.Hour
 
 	syntax = "give minute, hour, day of month, month and day of week, such as '0 2 * * *', " +
 		"or @hourly, @daily, @weekly, @monthly or @yearly"
@@ -135,4 +139,30 @@ func (s *Schedule) Next(after time.Time) time.Time {
 func offsetAt(t time.Time) time.Duration {
 	_, seconds := t.Zone()
 	return time.Duration(seconds) * time.Second
+}
+
+// Count returns the number of due times in the closed interval from start to end, and the first and the last of
+// them. It takes time in proportion to the days in the interval.
+func (s *Schedule) Count(start, end time.Time) (n int, first, last time.Time) {
+	hours, minutes := s.calendar.Hour&allHours, s.calendar.Minute&allMinutes
+	earliest := clockTime(bits.TrailingZeros64(hours), bits.TrailingZeros64(minutes))
+	latest := clockTime(bits.Len64(hours)-1, bits.Len64(minutes)-1)
+	for due := s.Next(start.Add(-time.Nanosecond)); !due.IsZero() && !due.After(end); due = s.Next(last) {
+		if n == 0 {
+			first = due
+		}
+		lastOfDay := due.Add(latest - earliest)
+		wholeDay := clockTime(due.Hour(), due.Minute()) == earliest && !lastOfDay.After(end)
+		// The margin excludes a time that a clock change has moved or repeated.
+		if wholeDay && offsetAt(due.Add(-maxClockChange)) == offsetAt(lastOfDay) {
+			n, last = n+bits.OnesCount64(hours)*bits.OnesCount64(minutes), lastOfDay
+		} else {
+			n, last = n+1, due
+		}
+	}
+	return n, first, last
+}
+
+func clockTime(hour, minute int) time.Duration {
+	return time.Duration(hour)*time.Hour + time.Duration(minute)*time.Minute
 }

@@ -103,3 +103,24 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestSchedule_CountAgreesWithNext(t *testing.T) {
+	start := time.Date(2026, time.March, 1, 7, 0, 0, 0, time.UTC)
+	end := start.AddDate(0, 9, 0)
+	for _, zone := range []string{"Europe/Berlin", "Australia/Lord_Howe", "America/Havana", "America/Santiago"} {
+		for _, expr := range []string{"*/30 * * * *", "0,45 0-3,23 * * *", "0 3 * * 0", "0 */6 * * 6,0", "0 0 1 1 *"} {
+			s, err := Parse(expr, zone)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var all []time.Time
+			for due := s.Next(start.Add(-time.Second)); !due.After(end); due = s.Next(due) {
+				all = append(all, due)
+			}
+			n, first, last := s.Count(start, end)
+			if n != len(all) || n > 0 && (!first.Equal(all[0]) || !last.Equal(all[n-1])) {
+				t.Errorf("%q in %s: Count = %d from %v to %v, want %d", expr, zone, n, first, last, len(all))
+			}
+		}
+	}
+}
