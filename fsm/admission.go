@@ -75,12 +75,19 @@ func (t *tx) checkQueue(tenant model.Tenant) (Result, bool) {
 		tenant.User, tenant.Queue, other), false
 }
 
-// checkQueuesKept rejects settings that lack the queue of an active application or driver.
+// checkQueuesKept rejects settings that lack the queue of a schedule, or of an active application or driver.
 func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 	const examples = 3
 	for _, q := range t.meta.settings.Queues {
 		if next.HasQueue(q.Name) {
 			continue
+		}
+		for _, j := range t.namedJobs.collect(nil) {
+			if j.Schedule != nil && j.Queue == q.Name {
+				return reject(model.RejectQueueInUse, "queue %s still has schedule %s of %s: "+
+					"submit it to another queue, or remove it with `hearth schedule delete`",
+					q.Name, j.Key.Name, j.Key.Owner), false
+			}
 		}
 		var ids []string
 		t.drivers.walk(nil, func(d *model.Driver) bool {

@@ -36,7 +36,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 		return driverCannotReplace(spec.Driver)
 	}
 	if d, ok := t.findDriver(spec.Driver); ok {
-		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
+		spec.Queue, spec.ScheduledTime = cmp.Or(spec.Queue, d.Spec.Queue), d.Spec.ScheduledTime
 	}
 	if a, ok := t.sameSparkApp(c, spec); ok {
 		return Result{App: a.ID, Token: a.Token, Repeated: true}

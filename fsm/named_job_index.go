@@ -196,6 +196,9 @@ func (c *checker) checkNamedJob(j *model.NamedJob) {
 	if len(j.Runs) > model.MaxRuns || len(j.Events) > model.MaxPendingEvents || len(j.Notices) > model.MaxNotices {
 		c.bad("named job %v: %d runs, %d events and %d notices", j.Key, len(j.Runs), len(j.Events), len(j.Notices))
 	}
+	if j.Schedule != nil {
+		c.checkSchedule(j)
+	}
 	var last uint64
 	for _, e := range j.Events {
 		if e.Number <= last || e.Number > c.s.meta.lastEvent || e.Webhook == "" {

@@ -17,8 +17,14 @@ func (t *tx) lockPython(e *model.Executor, lock string) {
 	}
 	t.editProcess(e) // wakes the worker's session, which responds with the lock that counts
 	if a, ok := t.findApp(e.App); ok && a.Spec.Python != nil {
+		if a.PythonLock == "" {
+			t.keepPythonLock(a.JobKey(), &a.Spec.ProcessSpec, lock)
+		}
 		t.editApp(a.Number).PythonLock = cmp.Or(a.PythonLock, lock)
 	} else if d, ok := t.findDriver(model.DriverID(e.App)); ok && d.Spec.Python != nil {
+		if d.PythonLock == "" {
+			t.keepPythonLock(d.JobKey(), &d.Spec.ProcessSpec, lock)
+		}
 		t.editDriver(d.Number).PythonLock = cmp.Or(d.PythonLock, lock)
 	}
 }

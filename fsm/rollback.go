@@ -49,6 +49,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 			"then run `hearth operator upgrade finalize`", model.ErrRejected, need, v.FeatureLevel())
 	}
 	t := beginRollback(backup, v, r)
+	t.rollBackSchedules(backup, v)
 	t.meta.cluster, t.meta.featureLevel = now.meta.cluster, now.meta.featureLevel
 	for _, m := range t.masters.collect(nil) {
 		t.masters.remove([]byte(m.ID))
@@ -133,6 +134,7 @@ func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity,
 			model.ErrRejected, survivor)
 	}
 	t := beginRollback(v, v, r)
+	t.rollBackSchedules(v, nil)
 	t.meta.cluster = cluster
 	for _, m := range t.masters.collect(nil) {
 		if m.ID != survivor && !m.Removed {

@@ -115,8 +115,10 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 // CheckSecrets returns a *model.RejectedError if c is a new submission that names a missing secret. Such a
 // command must not be appended to the log, because the name may be a misplaced value.
 func (v *View) CheckSecrets(c *replogv1.Command) error {
+	scheduled := c.GetSetSchedule().GetSubmission()
 	spec := cmp.Or(c.GetRegisterApp().GetSpec().GetProcessSpec(), c.GetSubmitDriver().GetSpec().GetProcessSpec(),
-		c.GetStartUserServer().GetSpec().GetProcessSpec())
+		c.GetStartUserServer().GetSpec().GetProcessSpec(),
+		scheduled.GetApp().GetProcessSpec(), scheduled.GetDriver().GetProcessSpec())
 	if len(spec.GetSecrets()) == 0 {
 		return nil
 	}

@@ -291,6 +291,12 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.killDrivers(c, k.KillDrivers)
 	case *replogv1.Command_ExpireDrivers:
 		return t.expireDrivers(c, k.ExpireDrivers)
+	case *replogv1.Command_SetSchedule:
+		return t.setSchedule(c, k.SetSchedule)
+	case *replogv1.Command_ChangeSchedule:
+		return t.changeSchedule(c, k.ChangeSchedule)
+	case *replogv1.Command_RunSchedule:
+		return t.runSchedule(c, k.RunSchedule)
 	case *replogv1.Command_SettleNamedJob:
 		return t.settleNamedJob(k.SettleNamedJob)
 	}

@@ -179,6 +179,12 @@ type Run struct {
 	EndedWall     int64
 }
 
+// Passed reports whether the entry is for due times that the leader has not tried to run.
+func (r Run) Passed() bool {
+	untried := r.State == RunMissed || r.State == RunPaused
+	return untried && r.ID == "" && r.DueCount > 0
+}
+
 // EventKind says what a notification reports.
 type EventKind string
 

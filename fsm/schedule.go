@@ -1,0 +1,390 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// This file implements the commands on schedules. The leader computes all due times. A command that moves a schedule's
+// next due time names the time that it expects, and records what became of the times in between. So a due time is
+// accounted for once, however often and by whichever leader the command is proposed.
+
+// maxCronBytes bounds an expression and a time zone together.
+const maxCronBytes = 1024
+
+func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
+	s := codec.SubmissionFromProto(p.GetSubmission())
+	if res, ok := checkSchedulable(c, s); !ok {
+		return res
+	}
+	if p.GetCron() == "" || len(p.GetCron())+len(p.GetTimeZone()) > maxCronBytes {
+		return reject(model.RejectInvalid, "a cron expression and its time zone must have 1 to %d bytes", maxCronBytes)
+	}
+	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name()}
+	if refusals := t.refusals(key, s); len(refusals) > 0 {
+		return refusals[0]
+	}
+	if _, twin := t.findSchedule(model.JobKey{Owner: key.Owner, Name: key.Name}); twin && key.Verified {
+		return reject(model.RejectInvalid, "schedule %s was submitted without a credential, and both would run; "+
+			"first delete it with `hearth schedule delete %[1]s`", key.Name)
+	}
+	encoded := codec.EncodeSubmission(s)
+	if res, ok := t.checkScheduleQuota(key, len(encoded)); !ok {
+		return res
+	}
+	old := &model.Schedule{}
+	if j, ok := t.findSchedule(key); ok {
+		old = j.Schedule
+	}
+	if res, ok := checkAdvance(old, p.GetAdvance()); !ok {
+		return res
+	}
+	j := t.editNamedJob(key)
+	j.Queue, j.Notify = s.QueueName(), s.Process().Notify
+	j.Schedule = cmp.Or(j.Schedule, &model.Schedule{})
+	j.Schedule.Cron, j.Schedule.TimeZone = p.GetCron(), p.GetTimeZone()
+	j.Schedule.Kind, j.Schedule.Submission = s.Kind(), encoded
+	j.Schedule.SubmitIndex, j.Schedule.SubmittedWall = t.index, t.wall
+	t.advance(j, p.GetAdvance())
+	t.auditLine(c, "set schedule", scheduleObject(key))
+	return Result{}
+}
+
+func checkSchedulable(c *replogv1.Command, s model.Submission) (Result, bool) {
+	if _, isDriver := callingAttempt(c); isDriver {
+		return reject(model.RejectNotOwner, "a driver's credential cannot create a schedule: use an access token"), false
+	}
+	if err := s.Validate(); err != nil {
+		return reject(model.RejectInvalid, "%v", err), false
+	}
+	var problem string
+	switch {
+	case s.Name() == "":
+		problem = "a schedule needs a name: give --name"
+	case s.Kind() == model.KindService:
+		problem = "a service never ends, so it cannot be scheduled: omit --service or --schedule"
+	case s.Process().Replace:
+		problem = "a schedule cannot replace: omit --replace, because submitting the name again updates the schedule"
+	case s.App != nil && s.App.Driver != "":
+		problem = "a scheduled job cannot belong to a driver"
+	default:
+		return Result{}, true
+	}
+	return reject(model.RejectInvalid, "%s", problem), false
+}
+
+// refusals lists the lasting reasons for which the FSM would not admit an owner's submission.
+func (t *tx) refusals(owner model.JobKey, s model.Submission) (refusals []Result) {
+	add := func(res Result, ok bool) {
+		if !ok {
+			refusals = append(refusals, res)
+		}
+	}
+	c := &replogv1.Command{Principal: owner.Owner}
+	if owner.Verified {
+		c.Credential = model.CredentialSchedule
+	}
+	if s.Driver != nil {
+		add(t.checkQueue((&model.Driver{Principal: owner.Owner, Spec: *s.Driver}).Tenant()))
+		add(t.admitSecrets(c, s.Driver.Secrets))
+	} else {
+		add(t.checkQueue((&model.App{Principal: owner.Owner, Verified: owner.Verified, Spec: *s.App}).Tenant()))
+		add(t.admitAppSecrets(c, s.App))
+	}
+	add(t.admitNotify(s.Process().Notify))
+	return refusals
+}
+
+// Refusals says why an owner's valid submission would not be admitted: for its queue, its secrets or its webhook.
+func (v *View) Refusals(owner model.JobKey, s model.Submission) (reasons []string) {
+	for _, res := range begin(v.s, v.Index()+1, 0).refusals(owner, s) { // the transaction only reads
+		reasons = append(reasons, res.Text)
+	}
+	return reasons
+}
+
+// checkScheduleQuota applies the limits of a user's waiting work to their schedules. The two are counted apart, or
+// the schedules could leave no room for their own runs. A schedule that does not grow is always admitted.
+func (t *tx) checkScheduleQuota(key model.JobKey, bytes int) (Result, bool) {
+	count, total, exists := 1, int64(bytes), false
+	for _, j := range t.namedJobs.collect(ownerPrefix(key.Owner, key.Verified)) {
+		switch {
+		case j.Schedule == nil:
+		case j.Key != key:
+			count, total = count+1, total+int64(len(j.Schedule.Submission))
+		case bytes <= len(j.Schedule.Submission):
+			return Result{}, true
+		default:
+			exists = true
+		}
+	}
+	const fix = "delete some, or ask an operator to raise the limit with `hearth settings set`"
+	switch s := t.meta.settings; {
+	case !exists && s.UserWaiting > 0 && count > s.UserWaiting:
+		return reject(model.RejectQuota, "user %q has %d schedules, and the limit is %s=%d: %s",
+			key.Owner, count-1, model.SettingUserWaiting, s.UserWaiting, fix), false
+	case s.UserWaitingMiB > 0 && total > s.UserWaitingMiB<<20:
+		return reject(model.RejectQuota, "the schedules of user %q would take %d KiB, and the limit is %s=%s: %s",
+			key.Owner, (total+1023)>>10, model.SettingUserWaitingSize, model.FormatMemory(s.UserWaitingMiB), fix), false
+	}
+	return Result{}, true
+}
+
+// findSchedule looks up a named job that has a schedule.
+func (t *tx) findSchedule(key model.JobKey) (*model.NamedJob, bool) {
+	j, ok := t.namedJobs.get(namedJobKey(key))
+	return j, ok && j.Schedule != nil
+}
+
+// scheduleObject names a schedule in the audit log.
+func scheduleObject(key model.JobKey) string { return key.QualifiedOwner() + "/" + key.Name }
+
+// authorizeSchedule looks up a schedule, and checks that the caller may kill its job.
+func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.NamedJob, Result, bool) {
+	j, ok := t.findSchedule(key)
+	_, isDriver := callingAttempt(c)
+	switch {
+	case !ok:
+		return nil, reject(model.RejectUnknownSchedule, "user %.64q has no schedule %.64q", key.Owner, key.Name), false
+	case isDriver:
+		return nil, reject(model.RejectNotOwner, "a driver's credential cannot use a schedule: use an access token"), false
+	case !t.mayKill(c, key.Owner, key.Verified, j.Queue):
+		return nil, reject(model.RejectNotOwner,
+			"schedule %s belongs to %s; %s is in no group that may kill its job: ask %[2]s or an operator",
+			key.Name, key.Owner, t.callerName(c)), false
+	}
+	return j, Result{}, true
+}
+
+func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Result {
+	old, res, ok := t.authorizeSchedule(c, codec.JobKeyFromProto(p.GetKey()))
+	if !ok {
+		return res
+	}
+	switch model.ScheduleAction(p.GetAction()) {
+	case model.SchedulePause:
+		if old.Schedule.Paused {
+			return Result{Repeated: true}
+		}
+		t.editNamedJob(old.Key).Schedule.Paused = true
+	case model.ScheduleResume:
+		if !old.Schedule.Paused {
+			return Result{Repeated: true}
+		}
+		if res, ok := checkAdvance(old.Schedule, p.GetAdvance()); !ok {
+			return res
+		}
+		j := t.editNamedJob(old.Key)
+		j.Schedule.Paused = false
+		t.advance(j, p.GetAdvance())
+	case model.ScheduleDelete:
+		t.editNamedJob(old.Key).Schedule = nil
+	default:
+		return reject(model.RejectInvalid, "unknown action %.64q on a schedule: use %s, %s or %s",
+			p.GetAction(), model.SchedulePause, model.ScheduleResume, model.ScheduleDelete)
+	}
+	t.auditLine(c, p.GetAction()+" schedule", scheduleObject(old.Key))
+	return Result{}
+}
+
+func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
+	j, res, ok := t.authorizeSchedule(c, codec.JobKeyFromProto(p.GetKey()))
+	switch {
+	case !ok:
+		return res
+	case j.Schedule.SubmitIndex != p.GetSubmitIndex():
+		return scheduleChanged()
+	case p.GetAdvance() != nil:
+		return t.runDue(j, p)
+	}
+	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
+		return reject(model.RejectJobActive,
+			"schedule %s has the active run %s: wait for it, or stop it with `hearth kill --wait`", j.Key.Name, active[0])
+	}
+	res = t.startRun(j.Key, p)
+	if res.Rejection == model.RejectNone {
+		t.auditLine(c, "run schedule", string(res.Job()))
+	}
+	return res
+}
+
+// runDue applies the leader's decision about a schedule. If that has a due time, it gets a run or a reason.
+func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
+	advance, due := p.GetAdvance(), p.GetDueWall()
+	if res, ok := checkAdvance(old.Schedule, advance); !ok {
+		return res
+	}
+	if old.Schedule.Paused && advance.GetNextDueWall() > advance.GetFromWall() {
+		return scheduleChanged()
+	}
+	if due == 0 {
+		t.advance(t.editNamedJob(old.Key), advance)
+		return Result{}
+	}
+	_, handled := old.Schedule.HandledAt(due)
+	if handled || due < advance.GetFromWall() || due >= advance.GetNextDueWall() {
+		return reject(model.RejectInvalid, "%s is not a pending due time", model.RFC3339(due))
+	}
+	active := t.unfinishedJobs(old.Key)
+	if len(active) == 0 && p.GetSubmission() == nil && p.GetRefusal() == "" {
+		return scheduleChanged() // the leader has expected a skip, but the previous run has just ended
+	}
+	j := t.editNamedJob(old.Key)
+	t.advance(j, advance)
+	entry := model.Run{State: model.RunSkipped, Due: model.Span{FirstWall: due, LastWall: due}, DueCount: 1}
+	addHandled(j.Schedule, entry.Due)
+	if len(active) > 0 {
+		entry.Cause = model.RejectJobActive
+		entry.Reason = fmt.Sprintf("the previous run, %s, is still active", active[0])
+		t.addRun(j, entry)
+		return Result{}
+	}
+	res := t.startRun(j.Key, p)
+	if res.Rejection != model.RejectNone {
+		entry.Cause, entry.Reason = res.Rejection, res.Text
+		t.addRun(j, entry)
+		return Result{}
+	}
+	started := &j.Runs[len(j.Runs)-1]
+	started.Due, started.DueCount = entry.Due, 1
+	return res
+}
+
+// startRun submits the job that the proposer has prepared.
+func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
+	if p.GetRefusal() != "" {
+		return reject(model.RejectInvalid, "%s", p.GetRefusal())
+	}
+	s := codec.SubmissionFromProto(p.GetSubmission())
+	if res, ok := checkSchedulable(nil, s); !ok {
+		return res
+	}
+	if s.Name() != key.Name {
+		return reject(model.RejectInvalid, "schedule %s cannot start a job with the name %s", key.Name, s.Name())
+	}
+	return t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
+}
+
+// scheduleChanged rejects a command that was computed from an earlier state. The proposer computes it again.
+func scheduleChanged() Result {
+	return reject(model.RejectTransition, "the schedule has just changed; try again")
+}
+
+func checkAdvance(s *model.Schedule, a *replogv1.Advance) (Result, bool) {
+	if a == nil || a.GetFromWall() != s.NextDueWall {
+		return scheduleChanged(), false
+	}
+	next, handled := a.GetNextDueWall(), a.GetHandled()
+	if next <= 0 || next > maxWall || handled.GetFirstWall() > handled.GetLastWall() {
+		return reject(model.RejectInvalid, "the command has an invalid due time"), false
+	}
+	for _, entry := range []*replogv1.Run{a.GetPassed(), a.GetShortened()} {
+		if entry != nil && !codec.RunFromProto(entry).Passed() {
+			return reject(model.RejectInvalid, "the command has an invalid entry for passed due times"), false
+		}
+	}
+	return Result{}, true
+}
+
+// advance applies a checked Advance.
+func (t *tx) advance(j *model.NamedJob, a *replogv1.Advance) {
+	s := j.Schedule
+	if a.GetNextDueWall() < s.NextDueWall {
+		reopen(j, a)
+	}
+	if a.GetNextDueWall() != s.NextDueWall {
+		s.NextDueWall, s.RestoredWall = a.GetNextDueWall(), 0
+	}
+	if a.GetPassed() != nil {
+		t.addRun(j, codec.RunFromProto(a.GetPassed()))
+	}
+	if span := a.GetHandled(); span != nil {
+		addHandled(s, model.Span{FirstWall: span.GetFirstWall(), LastWall: span.GetLastWall()})
+	}
+}
+
+// reopen withdraws the entries for due times that are pending again, because the clock was set back.
+func reopen(j *model.NamedJob, a *replogv1.Advance) {
+	kept := j.Runs[:0]
+	for _, r := range j.Runs {
+		_, handled := j.Schedule.HandledAt(r.Due.LastWall)
+		if r.Passed() && !handled && r.Due.LastWall >= a.GetNextDueWall() {
+			shortened := codec.RunFromProto(a.GetShortened())
+			if shortened.DueCount == 0 || shortened.Due.FirstWall != r.Due.FirstWall {
+				continue
+			}
+			r.Due, r.DueCount = shortened.Due, shortened.DueCount
+		}
+		kept = append(kept, r)
+	}
+	j.Runs = kept
+}
+
+// addHandled adds a span, and merges those that overlap. Beyond the limit it joins the two earliest, because a time
+// that never ran may be forgotten, but not one that did.
+func addHandled(s *model.Schedule, add model.Span) {
+	spans := append(slices.Clone(s.Handled), add)
+	slices.SortFunc(spans, func(a, b model.Span) int { return cmp.Compare(a.FirstWall, b.FirstWall) })
+	merged := spans[:1]
+	for _, span := range spans[1:] {
+		if last := &merged[len(merged)-1]; span.FirstWall <= last.LastWall {
+			last.LastWall = max(last.LastWall, span.LastWall)
+		} else {
+			merged = append(merged, span)
+		}
+	}
+	if len(merged) > model.MaxHandledSpans {
+		merged[1].FirstWall = merged[0].FirstWall
+		merged = merged[1:]
+	}
+	s.Handled = merged
+}
+
+// keepPythonLock gives a schedule the first lock that one of its runs has resolved, so that later runs have the same
+// libraries. The requirements differ if the schedule was submitted again in the meantime.
+func (t *tx) keepPythonLock(key model.JobKey, spec *model.ProcessSpec, lock string) {
+	j, ok := t.findSchedule(key)
+	if !ok || spec.ScheduledTime == "" {
+		return
+	}
+	s, err := codec.DecodeSubmission(j.Schedule.Submission)
+	if err != nil || s.PythonLock != "" {
+		return
+	}
+	if python := s.Process().Python; python != nil && *python == *spec.Python {
+		s.PythonLock = lock
+		t.editNamedJob(key).Schedule.Submission = codec.EncodeSubmission(s)
+	}
+}
+
+// Schedules visits the named jobs that have a schedule, by owner and name, until visit returns false.
+func (v *View) Schedules(visit func(*model.NamedJob) bool) {
+	v.NamedJobs(func(j *model.NamedJob) bool { return j.Schedule == nil || visit(j) })
+}
+
+// Scheduled reports whether a job has a schedule.
+func (v *View) Scheduled(key model.JobKey) bool {
+	j, ok := v.NamedJob(key)
+	return ok && j.Schedule != nil
+}
+
+func (c *checker) checkSchedule(j *model.NamedJob) {
+	s := j.Schedule
+	if s.Cron == "" || s.NextDueWall <= 0 || s.SubmitIndex > c.s.index || len(s.Handled) > model.MaxHandledSpans {
+		c.bad("schedule %v: %q at index %d, next due at %d, with %d spans",
+			j.Key, s.Cron, s.SubmitIndex, s.NextDueWall, len(s.Handled))
+	}
+	if submission, err := codec.DecodeSubmission(s.Submission); err != nil || submission.Name() != j.Key.Name {
+		c.bad("schedule %v: the submission is invalid or has another name", j.Key)
+	}
+	for i := 1; i < len(s.Handled); i++ {
+		if s.Handled[i].FirstWall <= s.Handled[i-1].LastWall {
+			c.bad("schedule %v: the handled spans overlap: %v", j.Key, s.Handled)
+		}
+	}
+}
