@@ -209,6 +209,7 @@ func (m *Master) wireLeader() {
 func (m *Master) runNamedJobs(ctx context.Context) error {
 	return recurring.Run(ctx, recurring.Deps{
 		Node: m.node, View: m.fsm.View, Hub: m.hub, Wall: m.deps.Wall, Log: m.log,
+		Prepare: endpoint.Resubmitter{View: m.fsm.View, Uploads: m.uploads}.Prepare,
 	})
 }
 
@@ -247,7 +248,7 @@ func (m *Master) wireViews() {
 		ID: m.ID(), Node: m.node, View: view, Leader: m.leader, Gossip: m.goss,
 		GRPCAddr: m.directory.GRPCAddr, Alarms: m.monitor.Alarms, Unready: m.monitor.Unready,
 		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
-		Connected: m.voters.Connected, Stats: m.stats,
+		Connected: m.voters.Connected, Stats: m.stats, Wall: m.deps.Wall, HasUpload: m.files.Has,
 	}
 	if m.cfg.SparkProxy.Open {
 		m.views.ProxyURL = m.webURL()
@@ -305,6 +306,9 @@ func (m *Master) wireServices() {
 		},
 		Submissions: &endpoint.SubmissionService{
 			Views: m.views, Committer: committer, Resubmitter: endpoint.Resubmitter{View: view, Uploads: m.uploads},
+		},
+		Schedules: &endpoint.ScheduleService{
+			Views: m.views, Committer: committer, Prepare: endpoint.Resubmitter{View: view, Uploads: m.uploads}.Prepare,
 		},
 		Uploads: m.uploads,
 		Archive: m.archive,

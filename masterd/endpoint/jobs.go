@@ -117,6 +117,7 @@ func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView,
 	view.ChangeIndex = max(driver.ChangeIndex, view.ChangeIndex)
 	view.Evicted = driver.Evicted
 	view.Rerunnable = driver.Terminal && v.HasSubmission(d.ID.Owner())
+	view.Scheduled = v.Scheduled(d.JobKey())
 	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Finished)
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
 	vs.sumActive(v, d, active, &view, who)

@@ -65,10 +65,14 @@ func (r Resubmitter) CheckFiles(ctx context.Context, owner model.JobKey, s model
 	if len(missing) == 0 { // the owner has just uploaded it again
 		return nil
 	}
-	list := strings.Join(missing[:min(len(missing), maxNamedFiles)], ", ")
-	if more := len(missing) - maxNamedFiles; more > 0 {
+	return fmt.Errorf("%w: uploaded files have expired or are missing from the masters: %s; "+
+		"the owner must submit the job again, which uploads them", model.ErrNotFound, listFiles(missing))
+}
+
+func listFiles(names []string) string {
+	list := strings.Join(names[:min(len(names), maxNamedFiles)], ", ")
+	if more := len(names) - maxNamedFiles; more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	return fmt.Errorf("%w: uploaded files have expired or are missing from the masters: %s; "+
-		"the owner must submit the job again, which uploads them", model.ErrNotFound, list)
+	return list
 }

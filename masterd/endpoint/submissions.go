@@ -82,19 +82,15 @@ func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.Su
 }
 
 func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.ScheduleRef) (model.Submission, error) {
-	user := cmp.Or(ref.User, who.Principal)
-	for _, verified := range []bool{!who.Unverified, who.Unverified} {
-		j, ok := v.NamedJob(model.JobKey{Owner: user, Verified: verified, Name: ref.Name})
-		if !ok || j.Schedule == nil {
-			continue
-		}
-		if err := vs.authorizeSubmission(who, api.Owner{User: user}, "schedule "+user+"/"+ref.Name); err != nil {
-			return model.Submission{}, err
-		}
-		return codec.DecodeSubmission(j.Schedule.Submission)
+	j, err := findSchedule(v, who, ref)
+	if err != nil {
+		return model.Submission{}, err
 	}
-	return model.Submission{}, model.RejectUnknownSchedule.Err(
-		fmt.Sprintf("%.64q has no schedule %.64q; see `hearth schedule list`", user, ref.Name))
+	user := j.Key.Owner
+	if err := vs.authorizeSubmission(who, api.Owner{User: user}, "schedule "+user+"/"+ref.Name); err != nil {
+		return model.Submission{}, err
+	}
+	return codec.DecodeSubmission(j.Schedule.Submission)
 }
 
 // authorizeSubmission admits only the owner and operators, and audits a denial. A group's read access is not enough,

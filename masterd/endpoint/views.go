@@ -39,6 +39,8 @@ type Views struct {
 	Connected      func(voter model.MasterID) bool
 	Yield          func(*fsm.View) *preempt.Yield // see explain.Options; may be nil
 	Stats          *stats.Store
+	Wall           func() time.Time
+	HasUpload      func(model.Upload) bool // on this master
 
 	quorumMu sync.Mutex
 	quorum   api.Quorum
@@ -323,6 +325,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		}
 		av.Target += t
 	}
+	av.Scheduled = a.Spec.JobDriver() == "" && v.Scheduled(a.JobKey())
 	av.Crashing = av.Active && a.Spec.Kind == model.KindService && vs.crashing(v, a.Finished)
 	av.Allocated = api.AmountView{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB}
 	v.Executors(a.ID, func(e *model.Executor) bool {

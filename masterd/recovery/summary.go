@@ -23,6 +23,7 @@ type Summary struct {
 	EndedApps     int `json:"ended_apps"`
 	ActiveDrivers int `json:"active_drivers"`
 	Executors     int `json:"executors"`
+	Schedules     int `json:"schedules"`
 	// UsageDays counts the days in the usage ledger.
 	UsageDays int `json:"usage_days"`
 }
@@ -38,10 +39,15 @@ func Inspect(snapshot []byte) (Summary, error) {
 
 func summarize(v *fsm.View) Summary {
 	last, _ := v.LastEvent()
+	schedules := 0
+	for range v.Schedules {
+		schedules++
+	}
 	return Summary{
 		Cluster: v.Cluster().ID, Epoch: v.Cluster().Epoch, Index: v.Index(), FeatureLevel: v.FeatureLevel(),
 		LastEvent: strings.TrimSpace(last.Action + " " + last.Object), LastEventAt: model.RFC3339(last.Wall),
 		Workers: v.CountWorkers(), ActiveApps: v.CountActive(), EndedApps: v.CountEnded(),
 		ActiveDrivers: v.CountActiveDrivers(), Executors: v.CountExecutors(), UsageDays: v.CountLedgerDays(),
+		Schedules: schedules,
 	}
 }

@@ -28,14 +28,17 @@ type Deps struct {
 	View func() *fsm.View
 	Hub  *watch.Hub
 	Wall func() time.Time
-	Log  hclog.Logger
+	// Prepare readies the submission of a schedule for a run.
+	Prepare Preparer
+	Log     hclog.Logger
 }
 
 // loop is the state of one call of Run.
 type loop struct {
 	Deps
 	// wake starts a scan. Background work notifies it when it has a result.
-	wake watch.Notifier
+	wake    watch.Notifier
+	starter starter
 }
 
 // scan is one pass over the named jobs.
@@ -54,6 +57,8 @@ func Run(ctx context.Context, deps Deps) error {
 	changed, unwatch := deps.Hub.WatchNamedJobs()
 	defer unwatch()
 	l := &loop{Deps: deps, wake: changed}
+	l.starter.began, l.starter.progress = time.Now(), map[model.JobKey]*progress{}
+	defer l.starter.running.Wait()
 	for {
 		s := &scan{view: l.View(), now: l.Wall(), wait: watch.Interval(false)}
 		l.scan(ctx, s)
@@ -68,8 +73,6 @@ func Run(ctx context.Context, deps Deps) error {
 
 // scan visits every named job. Nothing in it may wait for anything but Raft.
 func (l *loop) scan(ctx context.Context, s *scan) {
-	defer l.settleDue(ctx, s) // after the schedules, whose runs are more urgent
-	s.view.NamedJobs(func(j *model.NamedJob) bool {
-		return ctx.Err() == nil
-	})
+	l.scanSchedules(ctx, s)
+	l.settleDue(ctx, s) // after the schedules, whose runs are more urgent
 }

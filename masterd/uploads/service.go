@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
@@ -367,7 +368,7 @@ func (s *Service) sweep(ctx context.Context) {
 	}
 }
 
-// referenced lists the files of the active applications and drivers.
+// referenced lists the files of the schedules, and of the active applications and drivers.
 func referenced(v *fsm.View) []model.Upload {
 	set := map[model.Upload]bool{}
 	add := func(keys []model.Upload) bool {
@@ -382,5 +383,10 @@ func referenced(v *fsm.View) []model.Upload {
 	v.ActiveDrivers(func(d *model.Driver) bool {
 		return add(keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts))
 	})
+	for j := range v.Schedules {
+		if s, err := codec.DecodeSubmission(j.Schedule.Submission); err == nil { // the FSM has validated it
+			add(keysOf(j.Key.QualifiedOwner(), s.Process().Artifacts))
+		}
+	}
 	return slices.Collect(maps.Keys(set))
 }

@@ -112,6 +112,14 @@ func (s *Store) Bytes() int64 { return s.bytes.Load() }
 
 func (s *Store) path(id fileID) string { return filepath.Join(s.dir, id.String()) }
 
+// Has reports whether the store has a file. It does no I/O.
+func (s *Store) Has(key model.Upload) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, ok := s.files[idOf(key)]
+	return ok
+}
+
 // Touch reports whether the file is stored, and marks it as used.
 func (s *Store) Touch(key model.Upload) bool {
 	s.mu.Lock()

@@ -251,6 +251,9 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 		env[supervisor.EnvExecutorID] = strconv.Itoa(int(lr.Ref.Executor))
 	}
 	setJobVariables(env, lr)
+	if lr.Spec.ScheduledTime != "" {
+		env[model.EnvScheduledTime] = lr.Spec.ScheduledTime
+	}
 	env[EnvCores] = strconv.Itoa(lr.Cores)
 	env[EnvMemoryMiB] = strconv.FormatInt(lr.MemoryMiB, 10)
 	env[EnvMasters] = strings.Join(masters, ",")

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/masterd/recovery"
 )
 
@@ -20,6 +21,8 @@ type SnapshotView struct {
 	File    string           `json:"file"`
 	Bytes   int              `json:"bytes"`
 	State   recovery.Summary `json:"state"`
+	// Problems says, after a restore, which schedules lack a file, a secret or a webhook.
+	Problems []string `json:"problems,omitempty"`
 }
 
 func newSnapshotSave(s cmdutil.Streams) *cobra.Command {
@@ -107,13 +110,43 @@ that the snapshot came from, so that cluster must be gone.`,
 					v.State.Cluster, v.State.LastEventAt))
 		},
 	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		return v, func(w io.Writer) error {
-			_, err := fmt.Fprintf(w, "restored the state of %s from %s\n", v.State.Cluster, v.State.LastEventAt)
-			return err
-		}, c.RestoreSnapshot(ctx, data)
+		if err := c.RestoreSnapshot(ctx, data); err != nil {
+			return nil, nil, err
+		}
+		if v.State.Schedules > 0 {
+			v.Problems = scheduleProblems(ctx, c)
+		}
+		return v, v.printRestored, nil
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
+}
+
+// scheduleProblems describes what the schedules lack after a restore. That has succeeded, so an error is one more line.
+func scheduleProblems(ctx context.Context, c *cmdutil.Session) (lines []string) {
+	var list api.SchedulesView
+	err := c.ReadCurrent(ctx, func() (err error) {
+		list, err = c.Schedules(ctx, api.SchedulesRequest{})
+		return err
+	})
+	if err != nil {
+		return []string{fmt.Sprintf("cannot check the schedules; run `hearth schedule list`: %v", err)}
+	}
+	for _, s := range list.Schedules {
+		for _, problem := range s.Problems {
+			lines = append(lines, fmt.Sprintf("schedule %s of %s cannot run: %s", s.Name, s.User, problem))
+		}
+	}
+	return lines
+}
+
+func (v SnapshotView) printRestored(w io.Writer) error {
+	text := fmt.Sprintf("restored the state of %s from %s\n", v.State.Cluster, v.State.LastEventAt)
+	for _, problem := range v.Problems {
+		text += safetext.Line(problem) + "\n"
+	}
+	_, err := io.WriteString(w, text)
+	return err
 }
 
 func readSnapshot(path string) ([]byte, SnapshotView, error) {
@@ -146,7 +179,8 @@ workers       %d
 applications  %d active, %d ended
 drivers       %d active
 executors     %d
+schedules     %d
 usage         %d days
 `, s.Cluster, s.Epoch, s.FeatureLevel, s.Index, s.LastEventAt, s.LastEvent, s.Workers, s.ActiveApps, s.EndedApps,
-		s.ActiveDrivers, s.Executors, s.UsageDays)
+		s.ActiveDrivers, s.Executors, s.Schedules, s.UsageDays)
 }

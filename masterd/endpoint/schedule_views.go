@@ -1,0 +1,141 @@
+package endpoint
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/recurring"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	// nextDueTimes is the length of api.ScheduleView.Next.
+	nextDueTimes = 3
+	// maxNamedOwners bounds the users that an error lists.
+	maxNamedOwners = 5
+)
+
+// findSchedule resolves a reference. If a user has submitted a name both with and without a credential, it prefers
+// the caller's own, and otherwise the verified one. The user "ann (unverified)" selects the other.
+func findSchedule(v *fsm.View, who api.Reader, ref api.ScheduleRef) (*model.NamedJob, error) {
+	user := cmp.Or(ref.User, who.Principal)
+	verifiedFirst := user != who.Principal || !who.Unverified
+	if name, ok := strings.CutSuffix(user, model.QualifiedName("", false)); ok {
+		user, verifiedFirst = name, false
+	}
+	for _, verified := range []bool{verifiedFirst, !verifiedFirst} {
+		if j, ok := v.NamedJob(model.JobKey{Owner: user, Verified: verified, Name: ref.Name}); ok && j.Schedule != nil {
+			return j, nil
+		}
+	}
+	var others []string
+	for j := range v.Schedules {
+		if j.Key.Name == ref.Name && len(others) < maxNamedOwners {
+			others = append(others, strconv.Quote(j.Key.Owner))
+		}
+	}
+	fix := "see `hearth schedule list`"
+	if len(others) > 0 {
+		fix = "use --user for that of " + strings.Join(slices.Compact(others), " or ")
+	}
+	return nil, model.RejectUnknownSchedule.Err(fmt.Sprintf("user %.64q has no schedule %.64q; %s", user, ref.Name, fix))
+}
+
+// Schedules lists the schedules in the local replica.
+func (vs *Views) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
+	v := vs.View()
+	list := api.SchedulesView{Version: api.ViewVersion, Staleness: vs.staleness(v), Schedules: []api.ScheduleView{}}
+	for j := range v.Schedules {
+		if req.User == "" || req.User == j.Key.Owner {
+			view := vs.scheduleView(who, j, api.MaxListedRuns)
+			view.Problems = append(view.Problems, vs.problems(v, who, j, false)...)
+			list.Schedules = append(list.Schedules, view)
+		}
+	}
+	return list
+}
+
+// Schedule describes one schedule in the local replica. The error wraps model.ErrNotFound.
+func (vs *Views) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error) {
+	v := vs.View()
+	j, err := findSchedule(v, who, ref)
+	if err != nil {
+		return api.ScheduleView{}, err
+	}
+	view := vs.scheduleView(who, j, model.MaxRuns)
+	view.Problems = append(view.Problems, vs.problems(v, who, j, true)...)
+	return view, nil
+}
+
+// scheduleView describes a schedule with its latest runs, but does not check its submission.
+func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.ScheduleView {
+	s, now := j.Schedule, vs.Wall().UnixMilli()
+	view := api.ScheduleView{
+		Version: api.ViewVersion, Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue, Kind: s.Kind,
+		Cron: s.Cron, TimeZone: s.TimeZone, Paused: s.Paused, Notify: j.Notify,
+		SubmittedAt: model.RFC3339(s.SubmittedWall), LastSuccessAt: model.RFC3339(j.LastSuccessWall),
+		Next: []string{}, Problems: []string{}, Runs: []api.RunView{},
+	}
+	format := model.RFC3339
+	if table, err := recurring.NewTimetable(j); err != nil {
+		view.Problems = append(view.Problems, err.Error())
+	} else {
+		format = table.Format
+		for due := s.NextDueWall; !s.Paused && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {
+			view.Next = append(view.Next, format(due))
+		}
+	}
+	for _, r := range slices.Backward(j.Runs[max(0, len(j.Runs)-runs):]) {
+		run := api.RunView{
+			ID: r.ID, State: r.State, Reason: who.Reason(view.Owner(), r.Reason), DueCount: r.DueCount,
+			SubmittedAt: model.RFC3339(r.SubmittedWall), StartedAt: model.RFC3339(r.StartedWall),
+			EndedAt: model.RFC3339(r.EndedWall),
+		}
+		// A run may have been in another queue than the schedule is now, with other readers.
+		if owner := ownerOf(vs.View(), r.ID); owner.User != "" {
+			run.Reason = who.Reason(owner, r.Reason)
+		}
+		if r.DueCount > 0 {
+			run.DueAt, run.LastDueAt = format(r.Due.FirstWall), format(r.Due.LastWall)
+		}
+		if r.StartedWall != 0 {
+			run.ElapsedMs = max(0, cmp.Or(r.EndedWall, now)-r.StartedWall)
+		}
+		view.Runs = append(view.Runs, run)
+	}
+	return view
+}
+
+// problems says what would keep a schedule's job from starting. It looks for files on this master only. Checking the
+// size of executors visits every worker, which is too slow for a list.
+func (vs *Views) problems(v *fsm.View, who api.Reader, j *model.NamedJob, checkSize bool) []string {
+	s, err := codec.DecodeSubmission(j.Schedule.Submission)
+	if err != nil {
+		return []string{who.Reason(api.Owner{User: j.Key.Owner, Queue: j.Queue}, err.Error())}
+	}
+	problems := v.Refusals(j.Key, s)
+	var missing []string
+	for _, a := range s.Process().Artifacts {
+		if a.Uploaded() && !vs.HasUpload(model.Upload{Owner: j.Key.QualifiedOwner(), SHA256: a.SHA256}) {
+			missing = append(missing, strconv.Quote(a.Name))
+		}
+	}
+	if len(missing) > 0 {
+		problems = append(problems, "uploaded files are missing: "+listFiles(missing)+"; submit the schedule again")
+	}
+	if checkSize && s.Driver != nil {
+		if _, err := sizeExecutors(v, s.Driver, cmp.Or(j.Key.Owner, s.Driver.User)); err != nil {
+			problems = append(problems, err.Error())
+		}
+	}
+	if len(problems) > 0 && !who.Sees(api.Owner{User: j.Key.Owner, Queue: j.Queue}) {
+		return []string{api.Hidden}
+	}
+	return problems
+}

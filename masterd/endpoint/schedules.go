@@ -1,0 +1,194 @@
+package endpoint
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/masterd/recurring"
+	"github.com/hearthd/hearth/masterd/watch"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/rpc"
+)
+
+const (
+	// maxScheduleAttempts bounds how often a command is computed again because its schedule has changed meanwhile.
+	maxScheduleAttempts = 5
+	// An update that changes a schedule's times waits this long for a due run to start, and polls at this interval.
+	dueRunTimeout  = 2 * time.Second
+	dueRunInterval = 50 * time.Millisecond
+)
+
+// ScheduleService implements rpc.ScheduleService.
+type ScheduleService struct {
+	Views     *Views
+	Committer *Committer
+	Prepare   recurring.Preparer
+}
+
+var _ rpc.ScheduleService = (*ScheduleService)(nil)
+
+// commit proposes the command that build computes from the current state. It repeats that if the FSM finds that the
+// schedule has changed in between.
+func (s *ScheduleService) commit(
+	ctx context.Context, call rpc.CallInfo, build func() (*replogv1.Command, error),
+) (fsm.Result, error) {
+	for attempt := 1; ; attempt++ {
+		if !s.Views.Leader.Leading() { // a new leader may not have applied the schedule yet
+			return fsm.Result{}, s.Views.Leader.NotLeader()
+		}
+		cmd, err := build()
+		if err != nil {
+			return fsm.Result{}, err
+		}
+		res, err := s.Committer.commit(ctx, call, cmd)
+		if attempt == maxScheduleAttempts || !command.IsRejected(err, model.RejectTransition) {
+			return res, err
+		}
+	}
+}
+
+// SetSchedule implements rpc.ScheduleService.
+func (s *ScheduleService) SetSchedule(
+	ctx context.Context, call rpc.CallInfo, req api.SetScheduleRequest,
+) (api.SetScheduleResponse, error) {
+	key := model.JobKey{Owner: call.Principal, Verified: call.Credential != "", Name: req.Submission.Name()}
+	submission, err := s.checkSubmission(ctx, call, key, req.Submission)
+	if err != nil {
+		return api.SetScheduleResponse{}, err
+	}
+	set := &replogv1.SetSchedule{
+		Submission: submission, Cron: strings.Join(strings.Fields(req.Cron), " "), TimeZone: cmp.Or(req.TimeZone, "UTC"),
+	}
+	var old *model.NamedJob
+	res, err := s.commit(ctx, call, func() (_ *replogv1.Command, err error) {
+		old, set.Advance, err = s.planSubmission(ctx, key, set)
+		return &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}}, err
+	})
+	if err != nil {
+		return api.SetScheduleResponse{}, err
+	}
+	resp := api.SetScheduleResponse{Updated: old != nil, Index: res.Index}
+	if res.Repeated && old != nil { // old is the result of the first attempt, and only runs show that it is older
+		resp.Updated = len(old.Runs) > 0
+	}
+	v := s.Views.View()
+	if j, ok := v.NamedJob(key); ok && j.Schedule != nil {
+		resp.Schedule = s.Views.scheduleView(readerOf(ctx), j, model.MaxRuns)
+	}
+	return resp, nil
+}
+
+// checkSubmission returns what a schedule stores, after it has prepared a copy as for a run.
+func (s *ScheduleService) checkSubmission(
+	ctx context.Context, call rpc.CallInfo, key model.JobKey, given model.Submission,
+) (*replogv1.Submission, error) {
+	own := codec.SubmissionFromProto(codec.SubmissionToProto(given))
+	own.PythonLock, own.Process().ScheduledTime = "", ""
+	if own.Driver != nil {
+		own.Driver.User = userOf(call, own.Driver.User)
+	} else {
+		own.App.User = userOf(call, own.App.User)
+	}
+	stored := codec.SubmissionToProto(own)
+	return stored, s.Prepare(ctx, key, codec.SubmissionFromProto(stored))
+}
+
+// planSubmission returns the job's current schedule, if any, and the move to the new one. If new times would cost a
+// due time its run, it first gives the leader loop a moment to start that.
+func (s *ScheduleService) planSubmission(
+	ctx context.Context, key model.JobKey, set *replogv1.SetSchedule,
+) (*model.NamedJob, *replogv1.Advance, error) {
+	for began := time.Now(); ; {
+		j, ok := s.Views.View().NamedJob(key)
+		if !ok || j.Schedule == nil {
+			j = nil
+		}
+		advance, err := recurring.Submit(j, set.GetCron(), set.GetTimeZone(), s.Views.Wall().UnixMilli())
+		losesRun := advance.GetPassed() != nil && !j.Schedule.Paused
+		if !losesRun || time.Since(began) >= dueRunTimeout {
+			return j, advance, err
+		}
+		if err := watch.Sleep(ctx, dueRunInterval); err != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+// commitOn is like commit for a command on an existing schedule. If there is none, it still proposes the command, for
+// which build gets nil: this may be the retry of a request that was applied before the schedule was deleted.
+func (s *ScheduleService) commitOn(
+	ctx context.Context, call rpc.CallInfo, ref api.ScheduleRef, build func(*model.NamedJob) (*replogv1.Command, error),
+) (fsm.Result, error) {
+	var notFound error
+	res, err := s.commit(ctx, call, func() (*replogv1.Command, error) {
+		var j *model.NamedJob
+		j, notFound = findSchedule(s.Views.View(), readerOf(ctx), ref)
+		return build(j)
+	})
+	if notFound != nil && command.IsRejected(err, model.RejectUnknownSchedule) {
+		err = notFound
+	}
+	return res, err
+}
+
+// ChangeSchedule implements rpc.ScheduleService.
+func (s *ScheduleService) ChangeSchedule(
+	ctx context.Context, call rpc.CallInfo, ref api.ScheduleRef, action model.ScheduleAction,
+) error {
+	_, err := s.commitOn(ctx, call, ref, func(j *model.NamedJob) (*replogv1.Command, error) {
+		change := &replogv1.ChangeSchedule{Action: model.TrimText(string(action), model.MaxNameBytes)}
+		if j != nil {
+			change.Key = codec.JobKeyToProto(j.Key)
+		}
+		if j != nil && j.Schedule.Paused && action == model.ScheduleResume {
+			table, err := recurring.NewTimetable(j)
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+			}
+			change.Advance = table.Resume(s.Views.Wall().UnixMilli())
+		}
+		return &replogv1.Command{Kind: &replogv1.Command_ChangeSchedule{ChangeSchedule: change}}, nil
+	})
+	return err
+}
+
+// RunSchedule implements rpc.ScheduleService. The job's scheduled time is the current time.
+func (s *ScheduleService) RunSchedule(
+	ctx context.Context, call rpc.CallInfo, ref api.ScheduleRef,
+) (api.RunResponse, error) {
+	var refusal error // the caller gets it only after the FSM has authorized them
+	res, err := s.commitOn(ctx, call, ref, func(j *model.NamedJob) (*replogv1.Command, error) {
+		run := &replogv1.RunSchedule{}
+		if j != nil {
+			table, err := recurring.NewTimetable(j)
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+			}
+			run.Key, run.SubmitIndex = codec.JobKeyToProto(j.Key), j.Schedule.SubmitIndex
+			refusal = table.PrepareRun(ctx, s.Prepare, run, s.Views.Wall().UnixMilli())
+		}
+		return &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}, nil
+	})
+	if refusal != nil && command.IsRejected(err, model.RejectInvalid) {
+		err = refusal
+	}
+	return api.RunResponse{ID: res.Job(), Index: res.Index}, err
+}
+
+// Schedules implements rpc.ScheduleService.
+func (s *ScheduleService) Schedules(ctx context.Context, req api.SchedulesRequest) (api.SchedulesView, error) {
+	return s.Views.Schedules(readerOf(ctx), req), nil
+}
+
+// Schedule implements rpc.ScheduleService.
+func (s *ScheduleService) Schedule(ctx context.Context, _ rpc.CallInfo, ref api.ScheduleRef) (api.ScheduleView, error) {
+	return s.Views.Schedule(readerOf(ctx), ref)
+}

@@ -1,0 +1,188 @@
+package recurring
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/masterd/panics"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+const (
+	// maxStartsPerScan spreads the runs of many schedules with the same due time. Retries have their own allowance.
+	maxStartsPerScan = 64
+	// retryInterval is the pause after an attempt that has failed.
+	retryInterval = 5 * time.Second
+	// retryTimeout is how long a due time waits for a transient problem to end, before it is skipped.
+	retryTimeout = 5 * time.Minute
+	// settleTime is how long after an election a missing file may be on a master that is still starting.
+	settleTime = time.Minute
+)
+
+// Preparer adapts an owner's stored submission, in place, for a new run. It may block. An error that wraps
+// model.ErrInvalid, model.ErrTooLarge or model.ErrNotFound is permanent.
+type Preparer func(ctx context.Context, owner model.JobKey, s model.Submission) error
+
+// starter is the loop's state for schedules. Each attempt to move a schedule has its own goroutine, so that one
+// that waits for its files delays no other.
+type starter struct {
+	began    time.Time
+	progress map[model.JobKey]*progress
+	running  sync.WaitGroup
+}
+
+// progress is what the loop remembers of a schedule, for as long as its version and its next due time stay the same.
+type progress struct {
+	submitIndex uint64
+	nextDueWall int64
+	// checkedWall is the wall clock reading from which on the schedule is known not to be ahead of the clock.
+	checkedWall int64
+	// While busy is set, the remaining fields belong to the attempt's goroutine.
+	busy         atomic.Bool
+	firstAttempt time.Time
+	retryAt      time.Time
+}
+
+// scanSchedules starts an attempt for each schedule that is due, or is ahead of the clock.
+func (l *loop) scanSchedules(ctx context.Context, s *scan) {
+	now, scheduled := s.now.UnixMilli(), 0
+	started := map[bool]int{} // by whether they are retries
+	for j := range s.view.Schedules {
+		scheduled++
+		p := l.progressOf(j)
+		if p.busy.Load() {
+			continue
+		}
+		due := !j.Schedule.Paused && p.nextDueWall <= now
+		if !due && !j.Schedule.Paused {
+			s.wakeIn(time.UnixMilli(p.nextDueWall).Sub(s.now))
+		}
+		if !due && !p.aheadOfClock(j, now) {
+			continue
+		}
+		retry := !p.firstAttempt.IsZero()
+		if wait := time.Until(p.retryAt); wait > 0 || started[retry] >= maxStartsPerScan {
+			s.wakeIn(max(wait, 0))
+			continue
+		}
+		started[retry]++
+		l.startAttempt(ctx, j, p)
+	}
+	if len(l.starter.progress) > scheduled {
+		maps.DeleteFunc(l.starter.progress, func(key model.JobKey, _ *progress) bool { return !s.view.Scheduled(key) })
+	}
+}
+
+func (l *loop) progressOf(j *model.NamedJob) *progress {
+	p := l.starter.progress[j.Key]
+	if p == nil || p.submitIndex != j.Schedule.SubmitIndex || p.nextDueWall != j.Schedule.NextDueWall {
+		p = &progress{submitIndex: j.Schedule.SubmitIndex, nextDueWall: j.Schedule.NextDueWall, checkedWall: never}
+		l.starter.progress[j.Key] = p
+	}
+	return p
+}
+
+// aheadOfClock reports whether the schedule must go back. It computes that again only if the clock has gone back.
+func (p *progress) aheadOfClock(j *model.NamedJob, now int64) bool {
+	if now >= p.checkedWall {
+		return false
+	}
+	if table, err := NewTimetable(j); err == nil && table.rewind(now) != nil {
+		return true
+	}
+	p.checkedWall = now
+	return false
+}
+
+func (l *loop) startAttempt(ctx context.Context, j *model.NamedJob, p *progress) {
+	if p.firstAttempt.IsZero() {
+		p.firstAttempt = time.Now()
+	}
+	p.busy.Store(true)
+	l.starter.running.Go(func() {
+		log := l.Log.With("user", j.Key.Owner, "schedule", j.Key.Name)
+		err := panics.Guard(log, "schedule", func() error { return l.attempt(ctx, j, time.Since(p.firstAttempt)) })
+		outdated := command.IsRejected(err, model.RejectTransition, model.RejectUnknownSchedule)
+		if err != nil && !outdated && ctx.Err() == nil {
+			if p.retryAt.IsZero() {
+				log.Warn("failed to start a scheduled run; retrying", "err", err)
+			}
+			p.retryAt = time.Now().Add(retryInterval)
+		}
+		p.busy.Store(false)
+		l.wake.Notify()
+	})
+}
+
+// attempt proposes the next move of a schedule. waited is the time since the first attempt.
+func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Duration) error {
+	table, err := NewTimetable(j)
+	if err != nil {
+		return err
+	}
+	now := l.Wall().UnixMilli()
+	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(j.Key), SubmitIndex: j.Schedule.SubmitIndex}
+	if j.Schedule.NextDueWall > now {
+		run.Advance = table.rewind(now)
+	} else {
+		run.Advance, run.DueWall = table.due(now)
+	}
+	if run.GetAdvance() == nil {
+		return nil // the clock has changed since the scan
+	}
+	// The FSM decides whether the previous run is active. This check only saves the preparation.
+	if run.GetDueWall() != 0 && len(l.View().UnfinishedJobs(j.Key)) == 0 {
+		err := table.PrepareRun(ctx, l.Prepare, run, run.GetDueWall())
+		if err != nil && waited < retryTimeout && l.mayPass(err) {
+			return err
+		}
+	}
+	cmd := &replogv1.Command{Principal: "master", Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}
+	err = command.Commit(ctx, l.Node, cmd)
+	if errors.Is(err, model.ErrTooLarge) { // for a log entry
+		run.Submission, run.Refusal = nil, model.TrimReason(err.Error())
+		err = command.Commit(ctx, l.Node, cmd)
+	}
+	if err == nil && run.GetAdvance().GetNextDueWall() < j.Schedule.NextDueWall {
+		l.Log.Warn("a schedule was ahead of the wall clock, and has gone back; check the masters' clocks",
+			"user", j.Key.Owner, "schedule", j.Key.Name, "next", table.Format(run.GetAdvance().GetNextDueWall()))
+	}
+	return err
+}
+
+// mayPass reports whether a Preparer's error is transient.
+func (l *loop) mayPass(err error) bool {
+	if errors.Is(err, model.ErrNotFound) {
+		return time.Since(l.starter.began) < settleTime
+	}
+	return !errors.Is(err, model.ErrInvalid) && !errors.Is(err, model.ErrTooLarge)
+}
+
+// PrepareRun puts the schedule's job for a time into run. If that fails, it puts the error there as the refusal, and
+// also returns it. It blocks for at most command.Timeout.
+func (t Timetable) PrepareRun(ctx context.Context, prepare Preparer, run *replogv1.RunSchedule, wall int64) error {
+	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
+	defer cancel()
+	s, err := codec.DecodeSubmission(t.schedule.Submission)
+	if err == nil {
+		s.Process().ScheduledTime = t.Format(wall)
+		err = prepare(ctx, t.job.Key, s)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("%w: the masters have not copied the job's uploaded files in time", model.ErrUnavailable)
+	}
+	if err != nil {
+		run.Refusal = model.TrimReason(err.Error())
+		return err
+	}
+	run.Submission, run.Token = codec.SubmissionToProto(s), command.NewSecret()
+	return nil
+}
