@@ -56,9 +56,11 @@ func (t *tx) deleteWebhook(c *replogv1.Command, name string) Result {
 	}
 	discarded := 0
 	forWebhook := func(e model.JobEvent) bool { return e.Webhook == name }
+	awaitsRecovery := func(n model.Notice) bool { return n.Webhook == name }
 	for _, j := range t.namedJobs.collect(nil) {
-		if slices.ContainsFunc(j.Events, forWebhook) {
+		if slices.ContainsFunc(j.Events, forWebhook) || slices.ContainsFunc(j.Notices, awaitsRecovery) {
 			job := t.editNamedJob(j.Key)
+			job.Notices = slices.DeleteFunc(job.Notices, awaitsRecovery)
 			discarded += len(job.Events)
 			job.Events = slices.DeleteFunc(job.Events, forWebhook)
 			discarded -= len(job.Events)
