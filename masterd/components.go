@@ -3,6 +3,7 @@ package masterd
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -50,6 +51,7 @@ type components struct {
 	cluster      *endpoint.ClusterService
 	webSource    *endpoint.WebSource
 	userServers  *userserver.Manager
+	webhooks     *recurring.Webhooks
 	services     rpc.Services
 	server       *rpc.Server
 }
@@ -209,7 +211,8 @@ func (m *Master) wireLeader() {
 func (m *Master) runNamedJobs(ctx context.Context) error {
 	return recurring.Run(ctx, recurring.Deps{
 		Node: m.node, View: m.fsm.View, Hub: m.hub, Wall: m.deps.Wall, Log: m.log,
-		Prepare: endpoint.Resubmitter{View: m.fsm.View, Uploads: m.uploads}.Prepare,
+		Prepare:  endpoint.Resubmitter{View: m.fsm.View, Uploads: m.uploads}.Prepare,
+		Webhooks: m.webhooks,
 	})
 }
 
@@ -313,4 +316,20 @@ func (m *Master) wireServices() {
 		Uploads: m.uploads,
 		Archive: m.archive,
 	}
+	m.wireWebhooks(secrets)
+}
+
+func (m *Master) wireWebhooks(secrets *endpoint.SecretService) {
+	proxy := http.ProxyFromEnvironment
+	if m.deps.Network != nil {
+		proxy = nil // a simulated network cannot reach it
+	}
+	service := &endpoint.WebhookService{Secrets: secrets}
+	m.webhooks = &recurring.Webhooks{
+		View: m.fsm.View, Wall: m.deps.Wall, URL: service.URL, WebURL: m.webURL,
+		Transport: recurring.NewTransport(m.deps.dial, proxy),
+	}
+	service.Delivery = m.webhooks
+	m.services.Webhooks = service
+	m.monitor.CheckWebhooks = m.webhooks.Alarms
 }

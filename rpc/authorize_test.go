@@ -107,6 +107,10 @@ Access/DeleteSecrets         m       s o C
 Access/Secrets               m       s o C
 Access/RekeySecrets          m         o C
 Access/ProcessSecrets          w
+Webhooks/SetWebhook          m         o C
+Webhooks/DeleteWebhook       m         o C
+Webhooks/TestWebhook         m         o C
+Webhooks/Webhooks            m     v s o C
 Explain/Why                  m     v s o C  d
 Explain/Waiting              m     v s o C  d
 Explain/Queues               m     v s o C  d

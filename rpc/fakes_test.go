@@ -306,7 +306,17 @@ func allServices(f *fakeServices) Services {
 	return Services{
 		Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, Submitted: f,
 		Snapshots: f, Uploads: fakeUploads{}, Archive: fakeArchive{},
+		Webhooks: fakeWebhooks{},
 	}
+}
+
+type fakeWebhooks struct{}
+
+func (fakeWebhooks) SetWebhook(context.Context, CallInfo, string, model.Secret) error { return nil }
+func (fakeWebhooks) DeleteWebhook(context.Context, CallInfo, string) error            { return nil }
+func (fakeWebhooks) TestWebhook(context.Context, string) error                        { return nil }
+func (fakeWebhooks) Webhooks(context.Context) (api.WebhooksView, error) {
+	return api.WebhooksView{}, nil
 }
 
 // fakeLeader is a mutable LeaderInfo.

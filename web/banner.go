@@ -57,6 +57,8 @@ func effectOf(kind api.AlarmKind) string {
 		return "Jobs that use secrets may fail to start."
 	case api.AlarmLogArchive:
 		return "Logs may not be archived, and are then lost with their worker."
+	case api.AlarmWebhook:
+		return "Notifications are not reaching a webhook, so you may not hear of a failed job."
 	case api.AlarmWorkerUnhealthy:
 		return "A worker is unhealthy. New work goes to the others, and may wait longer."
 	}

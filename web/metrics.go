@@ -41,7 +41,7 @@ var (
 	gossipStatuses = []string{"alive", "leaving", "left", "failed"}
 	alarmKinds     = []api.AlarmKind{
 		api.AlarmStoreStalled, api.AlarmDiskFull, api.AlarmMasterStuck, api.AlarmStatesDiffer, api.AlarmNameUnresolved,
-		api.AlarmSecretsKey, api.AlarmLogArchive, api.AlarmSharedAccount, api.AlarmWorkerUnhealthy,
+		api.AlarmSecretsKey, api.AlarmLogArchive, api.AlarmSharedAccount, api.AlarmWorkerUnhealthy, api.AlarmWebhook,
 	}
 	causes = []model.Cause{
 		model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill, model.CausePreempted,

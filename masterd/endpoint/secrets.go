@@ -54,22 +54,36 @@ func (s *SecretService) allKeys() (*secretkeys.Set, error) {
 		return nil, err
 	}
 	for secret := range s.View().Secrets {
-		if !keys.Has(secret.KeyID) {
-			return nil, fmt.Errorf("secrets.key_file lacks key %s; "+
-				"an operator must restore it, or delete the secrets that need it", secret.KeyID)
+		if !lacksKey(keys, secret) {
+			continue
 		}
+		otherwise := "delete the secrets that need it"
+		if secret.IsWebhook() {
+			otherwise = "run `hearth webhook set " + secret.Name + "` again"
+		}
+		return nil, fmt.Errorf("secrets.key_file lacks key %s; an operator must restore it, or %s",
+			secret.KeyID, otherwise)
 	}
 	return keys, nil
 }
 
+func lacksKey(keys *secretkeys.Set, secret *model.StoredSecret) bool {
+	return !secret.Unencrypted() && !keys.Has(secret.KeyID)
+}
+
+// needsKeys reports whether this master has a key file, or should have one.
+func (s *SecretService) needsKeys() bool {
+	for secret := range s.View().Secrets {
+		if !secret.Unencrypted() {
+			return true
+		}
+	}
+	return s.KeyFile != ""
+}
+
 // CheckKeys returns an error if the key file is unusable, or lacks the key of a stored secret.
 func (s *SecretService) CheckKeys() (err error) {
-	needed := s.KeyFile != ""
-	s.View().Secrets(func(*model.StoredSecret) bool {
-		needed = true
-		return false
-	})
-	if needed {
+	if s.needsKeys() {
 		_, err = s.allKeys()
 	}
 	return err
@@ -103,6 +117,9 @@ func (s *SecretService) SetSecret(ctx context.Context, call rpc.CallInfo, name s
 
 // DeleteSecrets deletes one or all of a user's secrets. It needs no key.
 func (s *SecretService) DeleteSecrets(ctx context.Context, call rpc.CallInfo, req api.DeleteSecretsRequest) error {
+	if req.User == model.WebhookOwner {
+		return fmt.Errorf("%w: %q is not a user; see `hearth webhook delete`", model.ErrInvalid, req.User)
+	}
 	deletion := &replogv1.Command_DeleteSecrets{DeleteSecrets: &replogv1.DeleteSecrets{
 		Owner: cmp.Or(req.User, auth.CallerOf(ctx).QualifiedName()), Name: req.Name, All: req.All,
 	}}
@@ -114,7 +131,8 @@ func (s *SecretService) DeleteSecrets(ctx context.Context, call rpc.CallInfo, re
 func (s *SecretService) Secrets(ctx context.Context) (out []api.SecretView, _ error) {
 	caller := auth.CallerOf(ctx)
 	for secret := range s.View().Secrets {
-		if caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName() {
+		visible := caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName()
+		if visible && !secret.IsWebhook() {
 			out = append(out, api.SecretView{
 				User: secret.Owner, Name: secret.Name, KeyID: secret.KeyID,
 				UpdatedAt: model.RFC3339(secret.UpdatedWall),
@@ -124,7 +142,7 @@ func (s *SecretService) Secrets(ctx context.Context) (out []api.SecretView, _ er
 	return out, nil
 }
 
-// RekeySecrets commits a new ciphertext for each secret that is not under the primary key.
+// RekeySecrets commits a new ciphertext for each secret or webhook that is not under the primary key.
 func (s *SecretService) RekeySecrets(ctx context.Context) (string, error) {
 	if !s.Committer.Leader.Leading() {
 		return "", s.Committer.Leader.NotLeader()

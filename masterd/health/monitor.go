@@ -64,8 +64,10 @@ type Monitor struct {
 	CheckSecretKeys func() error
 	// CheckArchive, if set, returns the cause of api.AlarmLogArchive.
 	CheckArchive func() error
-	Alarms       *Alarms
-	Log          hclog.Logger
+	// CheckWebhooks, if set, returns the texts of api.AlarmWebhook, by webhook.
+	CheckWebhooks func() map[string]string
+	Alarms        *Alarms
+	Log           hclog.Logger
 
 	TokensRequired bool
 	Workers        func(visit func(*model.Worker) bool)
@@ -147,6 +149,9 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.Alarms.set(api.AlarmWorkerUnhealthy, m.unhealthyWorkers())
 			m.Alarms.set(api.AlarmSecretsKey, m.missingKeys())
 			m.Alarms.set(api.AlarmLogArchive, m.failingArchive())
+		}
+		if m.CheckWebhooks != nil && n%workerScanTicks == 0 {
+			m.Alarms.set(api.AlarmWebhook, m.CheckWebhooks())
 		}
 		if !m.Leader.Leading() {
 			voters = newProgress()

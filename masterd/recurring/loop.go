@@ -2,6 +2,7 @@ package recurring
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -31,6 +32,8 @@ type Deps struct {
 	// Prepare readies the submission of a schedule for a run.
 	Prepare Preparer
 	Log     hclog.Logger
+
+	Webhooks *Webhooks
 }
 
 // loop is the state of one call of Run.
@@ -39,6 +42,8 @@ type loop struct {
 	// wake starts a scan. Background work notifies it when it has a result.
 	wake    watch.Notifier
 	starter starter
+	// senders are the goroutines that deliver events.
+	senders sync.WaitGroup
 }
 
 // scan is one pass over the named jobs.
@@ -59,6 +64,7 @@ func Run(ctx context.Context, deps Deps) error {
 	l := &loop{Deps: deps, wake: changed}
 	l.starter.began, l.starter.progress = time.Now(), map[model.JobKey]*progress{}
 	defer l.starter.running.Wait()
+	defer l.senders.Wait()
 	for {
 		s := &scan{view: l.View(), now: l.Wall(), wait: watch.Interval(false)}
 		l.scan(ctx, s)
@@ -75,4 +81,7 @@ func Run(ctx context.Context, deps Deps) error {
 func (l *loop) scan(ctx context.Context, s *scan) {
 	l.scanSchedules(ctx, s)
 	l.settleDue(ctx, s) // after the schedules, whose runs are more urgent
+	for j := range s.view.NamedJobsWithEvents {
+		l.deliver(ctx, j)
+	}
 }

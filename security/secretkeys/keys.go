@@ -106,6 +106,9 @@ func (set *Set) Encrypt(owner, name string, value model.Secret) *model.StoredSec
 // Decrypt returns the value of a record. The error wraps model.ErrUnavailable if the key is missing, and
 // model.ErrRejected if the record was altered.
 func (set *Set) Decrypt(s *model.StoredSecret) (model.Secret, error) {
+	if s.Unencrypted() {
+		return model.Secret(s.Ciphertext), nil
+	}
 	if !set.Has(s.KeyID) {
 		return "", fmt.Errorf("%w: secrets.key_file lacks key %s; an operator must restore it",
 			model.ErrUnavailable, s.KeyID)

@@ -1,0 +1,68 @@
+package recurring
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+// message is the JSON that a webhook gets; see docs/notifications.md. Slack and Mattermost show Text and ignore the
+// rest, so no field may have a name that they interpret, such as type, channel or username.
+type message struct {
+	Text    string `json:"text"`
+	ID      string `json:"id"`
+	Event   string `json:"event"`
+	Time    string `json:"time"`
+	Cluster string `json:"cluster"`
+	User    string `json:"user"`
+	Name    string `json:"name"`
+	Run     string `json:"run"`
+	Reason  string `json:"reason"`
+	URL     string `json:"url"`
+	Dropped int    `json:"dropped"`
+}
+
+// messageOf returns the message for an event. webURL is the address of the web UI.
+func messageOf(cluster, webURL string, job model.JobKey, e model.JobEvent) message {
+	m := message{
+		// The time is part of the ID, because a cluster that has lost the end of its log reuses numbers.
+		ID:    fmt.Sprintf("%s-%d-%d", cluster, e.Wall, e.Number),
+		Event: string(e.Kind), Time: model.RFC3339(e.Wall), Cluster: cluster,
+		User: job.Owner, Name: job.Name, Run: string(e.Run), Reason: e.Reason, Dropped: e.Dropped,
+		URL: webURL + "/apps/" + string(e.Run),
+	}
+	if e.Kind == model.EventSkipped || e.Run == "" {
+		m.URL = webURL + api.ScheduleRef{User: job.Owner, Name: job.Name}.Path()
+	}
+	m.Text = fmt.Sprintf("Job %s of %s %s", literal(job.Name), literal(job.Owner), whatHappened(e.Kind))
+	if e.Reason != "" {
+		m.Text += ": " + literal(e.Reason)
+	}
+	if e.Dropped > 0 {
+		m.Text += fmt.Sprintf("\nEarlier notifications of this job that could not be delivered: %d", e.Dropped)
+	}
+	m.Text += "\n" + m.URL
+	return m
+}
+
+func whatHappened(kind model.EventKind) string {
+	switch kind {
+	case model.EventCrashing:
+		return "keeps crashing"
+	case model.EventSkipped:
+		return "skipped a run"
+	case model.EventFailed, model.EventRecovered:
+	}
+	return string(kind)
+}
+
+// literal quotes a user's text so that neither Slack nor Mattermost acts on it. A code span disables Markdown. Both
+// expand <!channel> and <URL|label> even there, and only Slack would decode &lt;, so angle brackets are replaced. A
+// zero-width space breaks mentions and links.
+func literal(text string) string {
+	inert := strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "@\u200b", "://", ":\u200b//")
+	return "`" + inert.Replace(safetext.Line(text)) + "`"
+}
