@@ -128,7 +128,8 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 		app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))
 	group("operate", "Operate a cluster:",
 		operator.NewStatus(s), operator.NewWorkers(s), operator.NewDrain(s), operator.NewUndrain(s),
-		operator.NewQueues(s), operator.NewSettings(s), operator.NewOperator(s), dev.NewSimulate(s))
+		operator.NewQueues(s), operator.NewSettings(s), operator.NewWebhook(s), operator.NewOperator(s),
+		dev.NewSimulate(s))
 	group("secure", "Secure a cluster:",
 		operator.NewCA(s), operator.NewToken(s), operator.NewSecret(s), operator.NewAudit(s),
 		operator.NewUser(s), operator.NewGroup(s), operator.NewLogin(s), operator.NewLogout(s))

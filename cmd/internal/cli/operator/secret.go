@@ -70,25 +70,34 @@ Running processes keep the old value.`,
 	return cmdutil.ClientCommand(s, cmd, call)
 }
 
-func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
-	value, prompted, err := promptHidden(s, "Value: ")
+// askHidden reads from a prompt that does not echo, or else from standard input.
+func askHidden(ctx context.Context, s cmdutil.Streams, prompt string) (string, error) {
+	value, prompted, err := promptHidden(s, prompt)
 	if !prompted {
 		var data []byte
 		data, err = io.ReadAll(io.LimitReader(s.In, model.MaxSecretBytes+int64(len("\r\n."))))
 		value = string(data)
+	}
+	if err != nil {
+		return "", fmt.Errorf("read the value: %w", err)
+	}
+	return value, ctx.Err() // Ctrl-C may have cut a pipe short
+}
+
+func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
+	value, err := askHidden(ctx, s, "Value: ")
+	if err != nil {
+		return "", err
 	}
 	line, rest, hasNewline := strings.Cut(value, "\n")
 	oneLineOfText := hasNewline && rest == "" && utf8.ValidString(line) && !strings.Contains(line, "\x00")
 	if oneLineOfText {
 		value = strings.TrimSuffix(line, "\r")
 	}
-	switch {
-	case err != nil:
-		return "", fmt.Errorf("read the value: %w", err)
-	case value == "" || len(value) > model.MaxSecretBytes:
+	if value == "" || len(value) > model.MaxSecretBytes {
 		return "", cmdutil.Usagef("the value must have 1 to %d bytes", model.MaxSecretBytes)
 	}
-	return model.Secret(value), ctx.Err() // Ctrl-C may have cut a pipe short
+	return model.Secret(value), nil
 }
 
 func newSecretList(s cmdutil.Streams) *cobra.Command {

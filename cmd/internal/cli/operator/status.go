@@ -47,6 +47,7 @@ run failed or was skipped, and these alarms:
   NAME_UNRESOLVED   a member's advertised host name does not resolve
   SECRETS_KEY       the key of users' secrets is missing, or masters differ
   SHARED_ACCOUNT    tokens are required, but a worker does not separate users
+  WEBHOOK           notifications have waited for delivery for two minutes
   WORKER_UNHEALTHY  a worker fails its own checks, or work that succeeds elsewhere`,
 		Example: "  hearth status --masters m1:7070,m2:7070,m3:7070",
 		Args:    cobra.NoArgs,
