@@ -9,11 +9,13 @@ plugins:
     exclude_types:
       - hearth.api.v1.Apps # served only over HTTP
       - hearth.api.v1.Drivers
+      - hearth.api.v1.Schedules
   - local: .cache/tools/bin/protoc-gen-openapiv2
     out: proto
     types:
       - hearth.api.v1.Apps
       - hearth.api.v1.Drivers
+      - hearth.api.v1.Schedules
     strategy: all
     opt:
       - grpc_api_configuration=proto/api/v1/http.yaml

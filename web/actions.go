@@ -22,6 +22,16 @@ type Actions interface {
 	SubmitDriver(r *http.Request, token, requestID string, spec model.DriverSpec) (model.DriverID, error)
 	KillApp(r *http.Request, token string, id model.AppID) error
 	KillDriver(r *http.Request, token string, id model.DriverID) error
+	// Rerun starts a terminated job again, and returns the new job. The leader resolves job, where a name selects
+	// the latest run. requestID is as for Submit.
+	Rerun(r *http.Request, token, requestID, job string) (model.AppID, error)
+	// SetSchedule creates or updates a schedule of the sender.
+	SetSchedule(r *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error)
+	// RunSchedule is like Rerun for the job of a schedule.
+	RunSchedule(r *http.Request, token, requestID string, ref api.ScheduleRef) (model.AppID, error)
+	ChangeSchedule(r *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error
+	// Webhooks changes nothing, but only the leader knows the state of deliveries.
+	Webhooks(r *http.Request, token string) (api.WebhooksView, error)
 	// Drain drains workers with the default deadline.
 	Drain(r *http.Request, token string, workers api.WorkerChoice) error
 	Undrain(r *http.Request, token string, workers api.WorkerChoice) error
@@ -30,10 +40,15 @@ type Actions interface {
 // registerActions adds the paths that the UI's forms post to. The kill paths are those of Spark's
 // MasterWebUI.
 func (h *Handler) registerActions() {
-	for path, f := range map[string]func(http.ResponseWriter, *http.Request) error{
+	forms := map[string]func(http.ResponseWriter, *http.Request) error{
 		"/app/kill": h.killApp, "/driver/kill": h.killJob, "/workers/kill": h.drainHosts,
 		"/workers/{id}/drain": h.changeWorker(Actions.Drain), "/workers/{id}/undrain": h.changeWorker(Actions.Undrain),
-	} {
+		"/apps/{id}/rerun": h.rerunJob, schedulePattern + "/run": h.runSchedule,
+	}
+	for _, action := range scheduleActions() {
+		forms[schedulePattern+"/"+string(action)] = h.changeSchedule(action)
+	}
+	for path, f := range forms {
 		handler := h.admit(h.action(func(w http.ResponseWriter, r *http.Request) error {
 			r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 			if err := r.ParseForm(); err != nil {
@@ -122,6 +137,49 @@ func (h *Handler) kill(r *http.Request, id string) (model.AppID, error) {
 		return job.ID, h.cfg.Actions.KillDriver(r, h.tokenOf(r), job.ClusterDriver.ID)
 	}
 	return job.ID, h.cfg.Actions.KillApp(r, h.tokenOf(r), job.ID)
+}
+
+// refusedError gives the error page of a form a heading, and a link back to the form's page.
+type refusedError struct {
+	error
+	heading, back string
+}
+
+func (e refusedError) Unwrap() error { return e.error }
+
+func (h *Handler) rerunJob(w http.ResponseWriter, r *http.Request) error {
+	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), "", r.PathValue("id"))
+	if err != nil {
+		return refusedError{err, "The job was not started", jobPath(r.PathValue("id"))}
+	}
+	http.Redirect(w, r, jobPath(string(id)), http.StatusSeeOther)
+	return nil
+}
+
+func (h *Handler) runSchedule(w http.ResponseWriter, r *http.Request) error {
+	ref := scheduleRefOf(r)
+	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), "", ref)
+	if err != nil {
+		return refusedError{err, "The job was not started", ref.Path()}
+	}
+	http.Redirect(w, r, jobPath(string(id)), http.StatusSeeOther)
+	return nil
+}
+
+// changeSchedule returns a handler that applies action to the schedule in the path and shows the result.
+func (h *Handler) changeSchedule(action model.ScheduleAction) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		ref := scheduleRefOf(r)
+		path := ref.Path()
+		if err := h.cfg.Actions.ChangeSchedule(r, h.tokenOf(r), ref, action); err != nil {
+			return refusedError{err, "The schedule was not changed", path}
+		}
+		if action == model.ScheduleDelete {
+			path = "/schedules"
+		}
+		http.Redirect(w, r, path, http.StatusSeeOther)
+		return nil
+	}
 }
 
 func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {

@@ -23,6 +23,9 @@ type fakeActions struct {
 	err    error
 	spec   model.AppSpec // of the last submission
 	driver model.DriverSpec
+
+	schedule  api.SetScheduleRequest
+	requestID string // of the last schedule, run or rerun
 }
 
 func (k *fakeActions) record(token string, what any) error {
@@ -46,6 +49,29 @@ func (k *fakeActions) KillApp(_ *http.Request, token string, id model.AppID) err
 
 func (k *fakeActions) KillDriver(_ *http.Request, token string, id model.DriverID) error {
 	return k.record(token, "driver "+id)
+}
+
+func (k *fakeActions) Rerun(_ *http.Request, token, requestID, job string) (model.AppID, error) {
+	k.requestID = requestID
+	return someApp, k.record(token, "rerun "+job)
+}
+
+func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error) {
+	k.schedule, k.requestID = req, requestID
+	return api.SetScheduleResponse{Updated: true}, k.record(token, "set schedule")
+}
+
+func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, ref api.ScheduleRef) (model.AppID, error) {
+	k.requestID = requestID
+	return someApp, k.record(token, fmt.Sprint("run ", ref))
+}
+
+func (k *fakeActions) ChangeSchedule(_ *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error {
+	return k.record(token, fmt.Sprint(action, " ", ref))
+}
+
+func (k *fakeActions) Webhooks(_ *http.Request, token string) (api.WebhooksView, error) {
+	return api.WebhooksView{Version: api.ViewVersion, Webhooks: []api.WebhookView{{Name: "oncall"}}}, k.record(token, "webhooks")
 }
 
 func (k *fakeActions) Drain(_ *http.Request, token string, workers api.WorkerChoice) error {
@@ -76,6 +102,15 @@ func TestActions_Requests(t *testing.T) {
 		{"drain", "POST", "/workers/w/drain", cookie, 303, []string{"right drain [w] []"}},
 		{"undrain", "POST", "/workers/w/undrain", cookie, 303, []string{"right undrain [w]"}},
 		{"drain from another site", "POST", "/workers/w/drain", header("Sec-Fetch-Site", "cross-site"), 403, nil},
+		{"rerun", "POST", "/apps/" + someDriver + "/rerun", cookie, 303, []string{"right rerun " + someDriver}},
+		{"rerun from another site", "POST", "/apps/" + someApp + "/rerun", header("Sec-Fetch-Site", "cross-site"), 403, nil},
+		{"run", "POST", "/schedules/ada/a%2Fb/run", cookie, 303, []string{"right run {ada a/b}"}},
+		{"run from the proxy port", "POST", "/schedules/ada/n/run", header("Sec-Fetch-Site", "same-site"), 403, nil},
+		{"run with a wrong token", "POST", "/schedules/ada/n/run", bearer("wrong"), 401, nil},
+		{"pause", "POST", "/schedules/ada/n/pause", cookie, 303, []string{"right pause {ada n}"}},
+		{"resume", "POST", "/schedules/ada/n/resume", cookie, 303, []string{"right resume {ada n}"}},
+		{"delete", "POST", "/schedules/ada/n/delete", cookie, 303, []string{"right delete {ada n}"}},
+		{"delete by GET", "GET", "/schedules/ada/n/delete", cookie, 405, nil},
 		{"no host", "POST", "/workers/kill/", cookie, 400, nil},
 		{"no terminate", "POST", "/app/kill/?id=a", cookie, 400, nil},
 		{"GET", "GET", killApp, cookie, 405, nil},

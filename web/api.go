@@ -134,7 +134,7 @@ func (h *Handler) findJob(r *http.Request, id string) (api.AppView, error) {
 }
 
 // findCaughtUp calls find. If that finds nothing, it lets the replica catch up and calls it again.
-func findCaughtUp[T any](h *Handler, r *http.Request, id string, find func(api.Reader, string) (T, error)) (T, error) {
+func findCaughtUp[K, T any](h *Handler, r *http.Request, id K, find func(api.Reader, K) (T, error)) (T, error) {
 	v, err := find(readerOf(r), id)
 	if errors.Is(err, model.ErrNotFound) && h.cfg.Source.CatchUp(r.Context()) == nil {
 		return find(readerOf(r), id)

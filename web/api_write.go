@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bufio"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -17,10 +18,15 @@ import (
 
 // registerWrites adds the POST methods of api.proto.
 func (h *Handler) registerWrites() {
-	for pattern, f := range map[string]func(http.ResponseWriter, *http.Request) error{
-		"POST /v1/apps": h.v1Submit, "POST /v1/apps/{id}/kill": h.v1Kill,
+	writes := map[string]func(http.ResponseWriter, *http.Request) error{
+		"POST /v1/apps": h.v1Submit, "POST /v1/apps/{id}/kill": h.v1Kill, "POST /v1/apps/{id}/rerun": h.v1Rerun,
 		"POST /v1/drivers": h.v1SubmitDriver, "POST /v1/drivers/{id}/kill": h.v1KillDriver,
-	} {
+		"POST /v1/schedules": h.v1SetSchedule, "POST /v1" + schedulePattern + "/run": h.v1RunSchedule,
+	}
+	for _, action := range scheduleActions() {
+		writes["POST /v1"+schedulePattern+"/"+string(action)] = h.v1ChangeSchedule(action)
+	}
+	for pattern, f := range writes {
 		h.mux.Handle(pattern, rejectBrowsers(h.admit(h.action(func(w http.ResponseWriter, r *http.Request) error {
 			if r.URL.RawQuery != "" {
 				return invalid("%s takes no query parameters; see /v1/openapi.json", pattern)
@@ -51,7 +57,8 @@ type submission interface {
 	GetRequestId() string
 }
 
-func readSubmission(w http.ResponseWriter, r *http.Request, in submission) error {
+// readRequest parses the body into in. The error quotes example.
+func readRequest(w http.ResponseWriter, r *http.Request, in submission, example string) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSubmitBytes))
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		return fmt.Errorf("%w: the request body exceeds %d bytes; put large files on shared storage",
@@ -63,14 +70,30 @@ func readSubmission(w http.ResponseWriter, r *http.Request, in submission) error
 	if err != nil {
 		return invalid("request body: %v; it must be a JSON object such as %s, "+
 			"with the fields of %s in /v1/openapi.json",
-			err, exampleBody, proto.MessageName(in).Name())
+			err, example, proto.MessageName(in).Name())
 	}
 	return nil
 }
 
+// readOptionalRequest is like readRequest for a body that may be empty, because it has only request_id.
+func readOptionalRequest(w http.ResponseWriter, r *http.Request, in submission) error {
+	body := bufio.NewReader(r.Body)
+	if _, err := body.Peek(1); errors.Is(err, io.EOF) {
+		return nil
+	}
+	r.Body = io.NopCloser(body)
+	return readRequest(w, r, in, `{"request_id": "retry-42"}`)
+}
+
+func setWarning(w http.ResponseWriter, warning string) {
+	if warning != "" {
+		w.Header().Set("Hearth-Warning", warning)
+	}
+}
+
 func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	var in apiv1.SubmitRequest
-	if err := readSubmission(w, r, &in); err != nil {
+	if err := readRequest(w, r, &in, exampleBody); err != nil {
 		return err
 	}
 	spec, err := specOf(&in)
@@ -81,22 +104,16 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if hint := model.SecretHint(spec.Command.Env, nil); hint != "" {
-		w.Header().Set("Hearth-Warning", hint)
-	}
+	setWarning(w, model.SecretHint(spec.Command.Env, nil))
 	return writeJSON(w, &apiv1.AppRef{Id: string(id)})
 }
 
 func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 	var in apiv1.SubmitDriverRequest
-	if err := readSubmission(w, r, &in); err != nil {
+	if err := readRequest(w, r, &in, exampleBody); err != nil {
 		return err
 	}
-	s, err := h.cfg.Cache.Snapshot()
-	if err != nil {
-		return err
-	}
-	spec, warning, err := driverSpecOf(&in, s.Cluster, s.SparkDefaults)
+	spec, warning, err := h.driverSpec(&in)
 	if err != nil {
 		return err
 	}
@@ -104,10 +121,33 @@ func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if warning != "" {
-		w.Header().Set("Hearth-Warning", warning)
-	}
+	setWarning(w, warning)
 	return writeJSON(w, &apiv1.DriverRef{Id: string(id)})
+}
+
+// driverSpec calls driverSpecOf with the cluster's current masters and defaults.
+func (h *Handler) driverSpec(in *apiv1.SubmitDriverRequest) (_ model.DriverSpec, warning string, _ error) {
+	s, err := h.cfg.Cache.Snapshot()
+	if err != nil {
+		return model.DriverSpec{}, "", err
+	}
+	return driverSpecOf(in, s.Cluster, s.SparkDefaults)
+}
+
+func (h *Handler) v1Rerun(w http.ResponseWriter, r *http.Request) error {
+	var in apiv1.RerunRequest
+	if err := readOptionalRequest(w, r, &in); err != nil {
+		return err
+	}
+	if in.GetId() != "" {
+		return invalid("id belongs in the path; the body takes only request_id")
+	}
+	in.Id = r.PathValue("id")
+	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), in.GetId())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, &apiv1.AppRef{Id: string(id)})
 }
 
 // requestID returns the ID by which the FSM deduplicates a submission, or "" if the client set none.
@@ -121,15 +161,15 @@ func requestID(who api.Reader, token string, in submission) string {
 	return fmt.Sprintf("http-%x", sha256.Sum256(identity))
 }
 
-func checkNoBody(r *http.Request) error {
+func checkNoBody(r *http.Request, action string) error {
 	if n, _ := r.Body.Read(make([]byte, 1)); n > 0 {
-		return invalid("a kill request takes no body")
+		return invalid("a %s request takes no body", action)
 	}
 	return nil
 }
 
 func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {
-	if err := checkNoBody(r); err != nil {
+	if err := checkNoBody(r, "kill"); err != nil {
 		return err
 	}
 	job, err := h.kill(r, r.PathValue("id"))
@@ -140,7 +180,7 @@ func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *Handler) v1KillDriver(w http.ResponseWriter, r *http.Request) error {
-	if err := checkNoBody(r); err != nil {
+	if err := checkNoBody(r, "kill"); err != nil {
 		return err
 	}
 	driver, err := h.findDriver(r, r.PathValue("id"))

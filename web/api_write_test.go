@@ -26,7 +26,7 @@ func TestSubmit_AllFields(t *testing.T) {
 		"command": ["sh", "run.sh"], "name": "n", "completions": 9, "executors": 4, "retries": 0, "cores": 2, "memory": "1g",
 		"resources": {"gpu": 1}, "max_cores": 6, "min_executors": 2, "env": {"B": "2", "A": "1"}, "chdir": "/data",
 		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m",
-		"kill_grace": "30s", "disconnect": "singleton", "enforce_memory": true}`))
+		"kill_grace": "30s", "disconnect": "singleton", "enforce_memory": true, "replace": true, "notify": "oncall"}`))
 	wants(t, w.Body.String(), `"id": "`+someApp)
 	want := model.AppSpec{
 		Name: "n", User: "http", Kind: model.KindJob, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
@@ -36,7 +36,7 @@ func TestSubmit_AllFields(t *testing.T) {
 			Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
 			Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},
 			Require: map[string]string{"a": "b"}, MaxRuntimeMs: 60_000, Disconnect: model.DisconnectSingleton,
-			KillGraceMs: 30_000, EnforceMemory: true,
+			KillGraceMs: 30_000, EnforceMemory: true, Replace: true, Notify: "oncall",
 		},
 	}
 	if diff := cmp.Diff(want, k.spec); diff != "" {
@@ -47,6 +47,7 @@ func TestSubmit_AllFields(t *testing.T) {
 func TestWrites_RejectedRequests(t *testing.T) {
 	with := func(fields string) func(*http.Request) { return body(`{"command": ["true"], ` + fields + `}`) }
 	const kill = "/v1/apps/" + someApp + "/kill"
+	scheduled := func(job string) func(*http.Request) { return body(`{"cron": "@daily", ` + job + `}`) }
 	for _, tc := range []struct {
 		path   string
 		change func(*http.Request)
@@ -83,6 +84,24 @@ func TestWrites_RejectedRequests(t *testing.T) {
 		{"/v1/drivers/none/kill", body("{}"), 400, "no body"},
 		{"/v1/drivers/none/kill", body(""), 404, "none"},
 		{"/v1/apps/none/kill", body(""), 404, "none"},
+		{"/v1/apps", with(`"replace": true`), 400, "set name"},
+		{"/v1/drivers", with(`"replace": true`), 400, "set name"},
+		{"/v1/drivers", body(`{"spark": {"resource": "a"}, "replace": true}`), 400, "set name"},
+		{"/v1/apps/" + someApp + "/rerun", body(`{"env": {}}`), 400, `unknown field "env"`},
+		{"/v1/apps/" + someApp + "/rerun", body(`{"id": "other"}`), 400, "belongs in the path"},
+		{"/v1/apps/" + someApp + "/rerun", header("Origin", "http://example.com"), 403, "browsers"},
+		{"/v1/schedules", body(`{"cron": "@daily"}`), 400, "either app or driver"},
+		{"/v1/schedules", scheduled(`"app": {}, "driver": {}`), 400, "either app or driver"},
+		{"/v1/schedules", body(`{"app": {}}`), 400, "cron: must not be empty"},
+		{"/v1/schedules", scheduled(`"command": ["true"]`), 400, `such as {"cron"`},
+		{"/v1/schedules", scheduled(`"app": {"command": ["true"]}`), 400, "set name"},
+		{"/v1/schedules", scheduled(`"driver": {"command": ["true"]}`), 400, "set name"},
+		{"/v1/schedules", scheduled(`"app": {"name": "n", "command": ["true"], "cores": 0}`), 400, "cores 0"},
+		{"/v1/schedules", scheduled(`"driver": {"name": "n", "request_id": "r"}`), 400, "next to cron"},
+		{"/v1/schedules", header("Origin", "http://example.com"), 403, "browsers"},
+		{"/v1/schedules/ada/n/run", body(`{"user": "bob"}`), 400, "belong in the path"},
+		{"/v1/schedules/ada/n/pause", body("{}"), 400, "a pause request takes no body"},
+		{"/v1/schedules/ada/n/delete", header("Sec-Fetch-Site", "same-origin"), 403, "browsers"},
 	} {
 		k := &fakeActions{}
 		h := handlerOf(newFake(), func(c *Config) { c.Gate, c.Actions = tokenGate{}, k })
@@ -167,7 +186,13 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 	}
 	served := maps.Clone(currentSchema().Responses["/v1/apps/{id}"])
 	maps.Copy(served, currentSchema().Responses["/v1/drivers/{id}"])
-	for message, prefix := range map[string]string{"App": "app.", "Executor": "app.executors.", "Driver": "driver."} {
+	for _, path := range []string{"/v1/schedules/{user}/{name}", "/v1/webhooks", "/v1/apps/{id}/submission"} {
+		maps.Copy(served, currentSchema().Responses[path])
+	}
+	for message, prefix := range map[string]string{
+		"App": "app.", "Executor": "app.executors.", "Driver": "driver.",
+		"Schedule": "schedule.", "Run": "schedule.runs.", "Webhook": "webhooks.", "Submission": "",
+	} {
 		if len(doc.Definitions[message].Properties) == 0 {
 			t.Errorf("the document lacks %s", message)
 		}

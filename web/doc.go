@@ -8,7 +8,7 @@
 // Pages work without JavaScript and load no external resources. With JavaScript they refresh on
 // server-sent events and draw charts with uPlot, which is vendored in the static directory.
 //
-// The paths that submit, kill and read logs are defined in proto/api/v1.
+// The paths that submit, schedule, rerun, kill and read logs are defined in proto/api/v1.
 //
 // All changes go through [Actions], with the credentials of the request. [ProxyConfig]
 // describes the reverse proxy for the UIs of Spark drivers.

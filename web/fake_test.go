@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -24,6 +25,8 @@ type fakeSource struct {
 
 	mergeLists    bool // Snapshot lists drivers as jobs
 	account       Account
+	schedules     []api.ScheduleView
+	submission    *model.Submission // of every job and schedule
 	waiting       []api.Why
 	history       api.HistoryView
 	historyAsked  api.HistoryRequest
@@ -290,6 +293,46 @@ func (s *fakeSource) History(who api.Reader, req api.HistoryRequest) (api.Histor
 	})
 	s.historyAsked = req
 	return v, nil
+}
+
+func (s *fakeSource) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
+	list := api.SchedulesView{Version: api.ViewVersion, Schedules: []api.ScheduleView{}}
+	for _, v := range s.schedules {
+		if req.User != "" && req.User != v.User {
+			continue
+		}
+		v.Runs = v.Runs[:min(len(v.Runs), api.MaxListedRuns)]
+		list.Schedules = append(list.Schedules, visibleSchedule(who, v))
+	}
+	return list
+}
+
+func (s *fakeSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error) {
+	for _, v := range s.schedules {
+		if v.User == cmp.Or(ref.User, who.Principal) && v.Name == ref.Name {
+			return visibleSchedule(who, v), nil
+		}
+	}
+	return api.ScheduleView{}, fmt.Errorf("%w: schedule %q", model.ErrNotFound, ref.Name)
+}
+
+func visibleSchedule(who api.Reader, v api.ScheduleView) api.ScheduleView {
+	v.Problems = mapped(v.Problems, func(text string) string { return who.Reason(v.Owner(), text) })
+	v.Runs = mapped(v.Runs, func(run api.RunView) api.RunView {
+		run.Reason = who.Reason(v.Owner(), run.Reason)
+		return run
+	})
+	return v
+}
+
+func (s *fakeSource) ScheduleOwner(model.AppID) string { return s.schedules[0].User }
+
+// Submission checks no access, so that tests see whether a page asks for more than it may show.
+func (s *fakeSource) Submission(api.Reader, api.SubmissionRequest) (api.SubmissionView, error) {
+	if s.submission == nil {
+		return api.SubmissionView{}, fmt.Errorf("%w: submission", model.ErrNotFound)
+	}
+	return api.SubmissionViewOf(*s.submission), nil
 }
 
 func (s *fakeSource) Account(string) Account { return s.account }

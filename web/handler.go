@@ -121,6 +121,8 @@ func (h *Handler) registerProtected() {
 	route("GET /workers/{id}", h.worker)
 	route("GET /apps", h.jobs)
 	route("GET /apps/{id}", h.job)
+	route("GET /schedules", h.schedules)
+	route("GET "+schedulePattern, h.schedule)
 	route("GET /queue", h.queue)
 	route("GET /queues", h.queues)
 	route("GET /history", h.history)
@@ -136,6 +138,10 @@ func (h *Handler) registerProtected() {
 	route("GET /v1/workers/{id}", h.v1Worker)
 	route("GET /v1/apps", h.v1Apps)
 	route("GET /v1/apps/{id}", h.v1App)
+	route("GET /v1/apps/{id}/submission", h.v1JobSubmission)
+	route("GET /v1/schedules", h.v1Schedules)
+	route("GET /v1"+schedulePattern, h.v1Schedule)
+	route("GET /v1"+schedulePattern+"/submission", h.v1ScheduleSubmission)
 	route("GET /v1/drivers", h.v1Drivers)
 	route("GET /v1/drivers/{id}", h.v1Driver)
 	route("GET /v1/queue", h.v1Queue)
@@ -146,6 +152,8 @@ func (h *Handler) registerProtected() {
 	h.mux.Handle("GET /drivers", h.admit(http.HandlerFunc(redirectToJobs)))
 	h.mux.Handle("GET /drivers/{id}", h.admit(http.HandlerFunc(redirectToJobs)))
 	h.mux.Handle("GET /v1/openapi.json", h.admit(h.bounded(v1OpenAPI)))
+	// This read waits for the leader, so it must not hold one of the slots that pages need.
+	h.mux.Handle("GET /v1/webhooks", h.admit(h.limited(h.actions, h.v1Webhooks)))
 	h.mux.Handle("GET /v1/schema", h.admit(h.bounded(h.v1Schema)))
 	h.mux.Handle("GET /logs/{app}/{executor}/{stream}", h.admit(h.readingLog(h.logPage)))
 	h.mux.Handle("GET /v1/logs/{app}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
@@ -209,7 +217,14 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 		plain(w, code, err.Error())
 		return
 	}
-	f := frame{Title: http.StatusText(code), Body: errorBody{Code: code, Text: err.Error()}}
+	body := errorBody{Code: code, Text: err.Error()}
+	if refused, ok := errors.AsType[refusedError](err); ok {
+		body.Back = refused.back
+		if code < http.StatusInternalServerError { // otherwise the change may have been made
+			body.Heading = refused.heading
+		}
+	}
+	f := frame{Title: http.StatusText(code), Body: body}
 	if readerOf(r).Role != model.RoleNone {
 		f.Snap, _ = h.cfg.Cache.Snapshot() // for the banner, which may explain the error
 	}

@@ -110,12 +110,18 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 	held := []api.Holding{{Name: hostile, Cores: 1}}
 	s.clusterSeries = []api.Point{{Queues: held, Users: held}}
 	s.jobSeries = map[model.AppID][]api.Point{s.snap.Cluster.Apps[0].ID: {{}}}
+	s.schedules = []api.ScheduleView{{
+		Name: hostile, User: hostile, Queue: hostile, Cron: hostile, TimeZone: hostile, Notify: hostile, Problems: []string{hostile},
+		Runs: []api.RunView{{State: model.RunSkipped, Reason: hostile}},
+	}}
+	s.submission = &model.Submission{App: &model.AppSpec{Name: hostile, ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{hostile}}}}}
 	h := handlerOf(s)
 	param := url.QueryEscape(hostile)
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout",
 		"/apps/driver-20261130120000-0001", "/apps/driver-20261130120000-0002",
 		"/apps?q=" + param + "&sort=" + param + "&state=" + param,
+		"/schedules", "/schedules?user=x" + param, schedulePath(hostile, hostile),
 		"/queues?by=user", "/queues?by=" + param + "&window=" + param,
 		"/history?name=" + param + "&user=" + param + "&queue=" + param + "&since=" + param + "&before=" + param,
 	} {
@@ -141,10 +147,10 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 }
 
 func TestPages_ContentSecurityPolicy(t *testing.T) {
-	h := handlerOf(newFake())
+	h := handlerOf(scheduleFake())
 	loads := regexp.MustCompile(`(?:src|<link [^>]*href)="([^"]*)"`)
 	for _, target := range []string{
-		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/queues", "/history",
+		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/queues", "/history", "/schedules", nightlyPath,
 		"/apps/driver-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout", "/apps/none",
 	} {
 		w := request(h, http.MethodGet, target)
@@ -168,7 +174,7 @@ func TestPages_ContentSecurityPolicy(t *testing.T) {
 
 // Crawls every link and checks that mutating methods and cross-site forms are rejected.
 func TestHandler_ReadOnly(t *testing.T) {
-	h := handlerOf(newFake())
+	h := handlerOf(scheduleFake())
 	seen := map[string]bool{}
 	links := regexp.MustCompile(`href="(/[^"]*|\?[^"]*)"`)
 	todo := []string{"/"}

@@ -42,6 +42,11 @@ type jobBody struct {
 	App      api.AppView
 	Why      api.Why
 	Killable bool
+	// RerunQuestion asks to confirm a rerun. It is empty unless the viewer may start one.
+	RerunQuestion string
+	SchedulePath  string // empty unless the job has a schedule
+	Replaced      []replacedJob
+	Submission    *api.SubmissionView // nil unless the viewer may read it
 	// UI is the application whose Spark UI the page links to. SparkPath is set on /app/?appId=.
 	UI        api.AppView
 	SparkPath bool
@@ -57,6 +62,12 @@ type jobBody struct {
 	Origins map[model.AppID]string
 	States  []string
 	Fields  []Field
+}
+
+// replacedJob is an entry of api.AppView.Replaces.
+type replacedJob struct {
+	ID       model.AppID
+	Recorded bool // it still has a page
 }
 
 func (h *Handler) job(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
@@ -85,6 +96,16 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		App: job, Why: why, Killable: !job.Terminal && readerOf(r).MayKill(job.Owner()), UI: job,
 		Chart: h.jobChart(job, s), Timeline: timelineOf(job, s), States: shownStates(), Fields: fieldsOf(job),
 	}
+	b.Submission = h.shownSubmission(r, job.Owner(), api.SubmissionRequest{Job: string(job.ID)})
+	if readerOf(r).MayRerun(job) {
+		b.RerunQuestion = b.rerunQuestion(s)
+	}
+	if job.Scheduled {
+		b.SchedulePath = schedulePath(h.cfg.Source.ScheduleOwner(job.ID), job.Name)
+	}
+	for _, old := range job.Replaces {
+		b.Replaced = append(b.Replaced, replacedJob{ID: old, Recorded: h.isRecorded(r, old)})
+	}
 	if tail, ok := logTailOf(job); ok {
 		b.Tail = &tail
 	}
@@ -99,6 +120,27 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		b.addDriver(s, q.values.Has("attempts"))
 	}
 	return b, nil
+}
+
+// rerunQuestion says what a rerun does to the owner's active jobs with the same name.
+func (b jobBody) rerunQuestion(s *Snapshot) string {
+	job, replaces := b.App, b.App.Replace
+	if b.Submission != nil {
+		replaces = b.Submission.Replace // the view of an evicted job lacks it
+	}
+	question := fmt.Sprintf("Run %s again, as %s?", job.Name, job.User)
+	i := slices.IndexFunc(s.Cluster.Apps, func(a api.AppView) bool { return a.User == job.User && a.Name == job.Name })
+	switch {
+	case job.Evicted && b.Submission == nil:
+		return question + " If it was submitted with --replace, this replaces any running version."
+	case i >= 0 && replaces:
+		return fmt.Sprintf("%s This kills and replaces the running version, %s.", question, s.Cluster.Apps[i].ID)
+	case i >= 0:
+		return fmt.Sprintf("%s %s has the same name and is still active.", question, s.Cluster.Apps[i].ID)
+	case replaces: // one may start while the question is open
+		return question + " This replaces any running version."
+	}
+	return question
 }
 
 // addDriver adds the attempts and the applications of a cluster-mode driver.

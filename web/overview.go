@@ -256,7 +256,7 @@ func attentionLink(item attention.Item) string {
 		if item.Omitted > 0 {
 			return "/schedules"
 		}
-		return "/schedules/" + url.PathEscape(item.User) + "/" + url.PathEscape(item.Name)
+		return schedulePath(item.User, item.Name)
 	case attention.JobBlocked, attention.JobWaiting:
 		if item.Omitted > 0 {
 			return "/queue"

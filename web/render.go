@@ -42,6 +42,8 @@ type frame struct {
 type errorBody struct {
 	Code int
 	Text string
+	// Heading and Back are those of a refusedError.
+	Heading, Back string
 }
 
 // render writes a page. It buffers the output so that a template error yields a clean 500.
@@ -69,7 +71,7 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
 		"overview", "workers", "worker", "apps", "app", "queue", "queues",
-		"history", "log", "error", "banner", "login", "self",
+		"schedules", "schedule", "history", "log", "error", "banner", "login", "self",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}
@@ -127,6 +129,12 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"ownlabels":     func(w api.WorkerView) []string { return attention.OwnLabels(&w) },
 		"workernote":    workerNote,
 		"usedamount":    usedAmount,
+
+		"duedate":    dueDate,
+		"duein":      dueIn,
+		"submission": submissionFields,
+		"runmark":    runMark,
+		"runsummary": runSummary,
 
 		"pathseg": url.PathEscape,
 		"ended":   exitStatus,
@@ -233,11 +241,11 @@ func tone(state string) string {
 		return "good"
 	case string(model.AppWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
 		string(model.WorkerRestarting),
-		string(model.DriverSubmitted), string(model.DriverRelaunching):
+		string(model.DriverSubmitted), string(model.DriverRelaunching), string(model.RunActive):
 		return "busy"
 	case string(model.WorkerUnreachable), string(model.DriverKilling), stateStopping, string(model.ExecutorStuck),
 		string(model.WorkerDraining), string(model.WorkerDrained), string(model.ExecutorDecommissioning),
-		string(model.AppUnknown):
+		string(model.AppUnknown), string(model.RunSkipped), string(model.RunMissed):
 		return "warn"
 	case string(model.WorkerDead), string(model.AppFailed), string(model.ExecutorLost), string(model.DriverError):
 		return "bad"

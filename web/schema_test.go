@@ -41,6 +41,12 @@ func currentSchema() apiSchema {
 		"/v1/why/{id}":     api.Why{},
 		"/v1/schema":       apiSchema{},
 		"/json":            sparkMaster{},
+
+		"/v1/schedules":                          api.SchedulesView{},
+		"/v1/schedules/{user}/{name}":            ScheduleDetail{},
+		"/v1/schedules/{user}/{name}/submission": api.SubmissionView{},
+		"/v1/apps/{id}/submission":               api.SubmissionView{},
+		"/v1/webhooks":                           api.WebhooksView{},
 	} {
 		fields := make(map[string]string)
 		schemaOf(reflect.TypeOf(view), "", fields)
@@ -153,6 +159,7 @@ func TestSchema_MatchesResponses(t *testing.T) {
 		"/v1/drivers": "/v1/drivers?ended=1", "/v1/drivers/{id}": "/v1/drivers/driver-20261130120000-0001",
 		"/v1/schema": "/v1/schema", "/json": "/json", "/v1/usage": "/v1/usage",
 		"/v1/queue": "/v1/queue", "/v1/queues": "/v1/queues", "/v1/why/{id}": "/v1/why/app-20261130120000-0002",
+		"/v1/schedules": "/v1/schedules", "/v1/webhooks": "/v1/webhooks",
 	} {
 		var response map[string]any
 		if err := json.Unmarshal(request(h, http.MethodGet, target).Body.Bytes(), &response); err != nil {

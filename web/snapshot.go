@@ -114,8 +114,8 @@ func (s *Snapshot) seesApps(who api.Reader, d *api.DriverView) bool {
 	})
 }
 
-func mapped[T any](list []T, f func(T) T) []T {
-	out := make([]T, len(list))
+func mapped[T, U any](list []T, f func(T) U) []U {
+	out := make([]U, len(list))
 	for i := range list {
 		out[i] = f(list[i])
 	}

@@ -38,6 +38,15 @@ type Source interface {
 	UsageReport(req api.UsageRequest) (api.UsageView, error)
 	// History lists one page of terminated applications and drivers.
 	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
+	// Schedules lists schedules, each with its latest api.MaxListedRuns runs.
+	Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView
+	// Schedule describes one schedule with all of its recorded runs. The error wraps model.ErrNotFound.
+	Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error)
+	// ScheduleOwner returns the user of the schedule that a job has if api.AppView.Scheduled is set. Without
+	// authentication, that can differ from the job's user. id is a full ID.
+	ScheduleOwner(id model.AppID) string
+	// Submission returns what was submitted for a job or a schedule. It returns model.ErrRejected unless who owns it.
+	Submission(who api.Reader, req api.SubmissionRequest) (api.SubmissionView, error)
 	// Account returns what the cluster has on record for an authenticated user.
 	Account(user string) Account
 	// OnWorker lists the unfinished executors on a worker.

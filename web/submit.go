@@ -21,11 +21,17 @@ const (
 	anonymousUser = "http"
 )
 
+// errReplaceNeedsName keeps a default name, such as python, from killing unrelated jobs.
+var errReplaceNeedsName = invalid("replace: kills your other jobs with the same name, so it needs one; set name")
+
 // specOf converts a request to a valid spec, with the defaults of `hearth submit`. The error lists
 // all invalid fields.
 func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
 	if len(in.GetCommand()) == 0 {
 		return model.AppSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
+	}
+	if in.GetReplace() && in.GetName() == "" {
+		return model.AppSpec{}, errReplaceNeedsName
 	}
 	process, profile, err := processOf(in, config.DefaultSubmitMemory)
 	process.Command.Dir = in.GetChdir()
@@ -102,6 +108,8 @@ type processFields interface {
 	GetEnv() map[string]string
 	GetSecrets() map[string]string
 	GetFiles() map[string]string
+	GetReplace() bool
+	GetNotify() string
 }
 
 // processOf parses in. The error lists all invalid fields.
@@ -124,7 +132,7 @@ func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model
 		EnforceMemory: in.GetEnforceMemory(), Secrets: in.GetSecrets(),
 		Disconnect:   model.DisconnectPolicy(in.GetDisconnect()).Effective(),
 		MaxRuntimeMs: runtime.Milliseconds(), MaxFailures: int(in.GetMaxFailures()),
-		Python: model.NewPython(in.GetRequirements(), in.GetPython()),
+		Python: model.NewPython(in.GetRequirements(), in.GetPython()), Replace: in.GetReplace(), Notify: in.GetNotify(),
 	}
 	if in.GetKillGrace() != "" {
 		p.KillGraceMs, err = config.ParseKillGrace(in.GetKillGrace())

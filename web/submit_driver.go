@@ -24,6 +24,9 @@ func driverSpecOf(
 		return spec, "", invalid(`set either command or spark; `+
 			`send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
 	}
+	if in.GetReplace() && givenName(in) == "" {
+		return spec, "", errReplaceNeedsName
+	}
 	process, profile, err := processOf(in, config.DefaultDriverMemory)
 	if err := errors.Join(checkCounts(map[string]*int32{"cores": in.Cores}), err); err != nil {
 		return spec, "", err
@@ -37,6 +40,11 @@ func driverSpecOf(
 		Queue: in.GetQueue(), Supervise: in.GetSupervise(),
 	}
 	return spec, model.SecretHint(spec.Command.Env, nil), spec.Validate()
+}
+
+// givenName returns the name that the user has chosen, or "" if the driver gets a default one.
+func givenName(in *apiv1.SubmitDriverRequest) string {
+	return cmp.Or(in.GetName(), in.GetSpark().GetConf()["spark.app.name"])
 }
 
 func sparkSpecOf(
@@ -77,7 +85,7 @@ func sparkProperties(in *apiv1.SubmitDriverRequest) map[string]string {
 	for key, value := range map[string]string{
 		"spark.app.name": in.GetName(), "spark.driver.memory": in.GetMemory(), submit.QueueProperty: in.GetQueue(),
 		submit.MaxRuntimeProperty: in.GetMaxRuntime(), submit.KillGraceProperty: in.GetKillGrace(),
-		submit.DisconnectProperty:       in.GetDisconnect(),
+		submit.DisconnectProperty: in.GetDisconnect(), submit.NotifyProperty: in.GetNotify(),
 		model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
 		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()),
 	} {
@@ -93,6 +101,9 @@ func sparkProperties(in *apiv1.SubmitDriverRequest) map[string]string {
 	}
 	if in.GetSupervise() {
 		props["spark.driver.supervise"] = "true"
+	}
+	if in.GetReplace() {
+		props[submit.ReplaceProperty] = "true"
 	}
 	for name, amount := range in.GetResources() {
 		props["spark.driver.resource."+name+".amount"] = strconv.Itoa(int(amount))

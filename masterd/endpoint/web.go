@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"crypto/hkdf"
 	"crypto/sha256"
@@ -176,6 +177,44 @@ func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 			model.ErrNotFound, j.app.ID)
 	}
 	return s.Views.driverDetail(v, j.driver, who), nil
+}
+
+// Schedules lists the schedules.
+func (s *WebSource) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
+	return s.Views.Schedules(who, req)
+}
+
+// Schedule describes one schedule.
+func (s *WebSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error) {
+	return s.Views.Schedule(who, withWebUser(who, ref))
+}
+
+// withWebUser makes a reference to the caller's schedule select the one that WebActions would change.
+func withWebUser(who api.Reader, ref api.ScheduleRef) api.ScheduleRef {
+	ref.User = cmp.Or(ref.User, who.Principal, auth.WebPrincipal)
+	return ref
+}
+
+// ScheduleOwner implements web.Source.
+func (s *WebSource) ScheduleOwner(id model.AppID) string {
+	j, err := jobOf(s.View(), id)
+	switch {
+	case err != nil:
+		return ""
+	case j.driver != nil:
+		return j.driver.Principal
+	}
+	return j.app.Principal
+}
+
+// Submission describes what was submitted for a job or a schedule.
+func (s *WebSource) Submission(who api.Reader, req api.SubmissionRequest) (api.SubmissionView, error) {
+	req.Schedule = withWebUser(who, req.Schedule)
+	submission, err := s.Views.Submission(who, req)
+	if err != nil {
+		return api.SubmissionView{}, err
+	}
+	return api.SubmissionViewOf(submission), nil
 }
 
 // Account returns an authenticated user's limit and Spark Connect server.

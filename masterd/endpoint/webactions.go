@@ -65,6 +65,60 @@ func (k WebActions) KillDriver(r *http.Request, token string, id model.DriverID)
 	})
 }
 
+// Rerun starts a terminated job again.
+func (k WebActions) Rerun(r *http.Request, token, requestID, job string) (id model.AppID, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		call.RequestID = cmp.Or(requestID, call.RequestID)
+		resp, err := master.Rerun(ctx, call, model.AppID(job))
+		id = resp.ID
+		return err
+	})
+	return id, err
+}
+
+// SetSchedule creates or updates a schedule.
+func (k WebActions) SetSchedule(
+	r *http.Request, token, requestID string, req api.SetScheduleRequest,
+) (resp api.SetScheduleResponse, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		call.RequestID = cmp.Or(requestID, call.RequestID)
+		resp, err = master.SetSchedule(ctx, call, req)
+		return err
+	})
+	return resp, err
+}
+
+// RunSchedule starts the job of a schedule now.
+func (k WebActions) RunSchedule(
+	r *http.Request, token, requestID string, ref api.ScheduleRef,
+) (id model.AppID, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		call.RequestID = cmp.Or(requestID, call.RequestID)
+		resp, err := master.RunSchedule(ctx, call, ref)
+		id = resp.ID
+		return err
+	})
+	return id, err
+}
+
+// ChangeSchedule pauses, resumes or deletes a schedule.
+func (k WebActions) ChangeSchedule(
+	r *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction,
+) error {
+	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		return master.ChangeSchedule(ctx, call, ref, action)
+	})
+}
+
+// Webhooks lists the webhooks.
+func (k WebActions) Webhooks(r *http.Request, token string) (list api.WebhooksView, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, _ rpc.CallInfo) error {
+		list, err = master.Webhooks(ctx)
+		return err
+	})
+	return list, err
+}
+
 // Drain drains workers with the default deadline.
 func (k WebActions) Drain(r *http.Request, token string, workers api.WorkerChoice) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {

@@ -79,7 +79,11 @@ type SubmitRequest struct {
 	// Python version of that environment, such as 3.12. Default: the worker's.
 	Python string `protobuf:"bytes,25,opt,name=python,proto3" json:"python,omitempty"`
 	// Names of your secrets, by target: VARIABLE, or file:VARIABLE for the path of a private file.
-	Secrets       map[string]string `protobuf:"bytes,27,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Secrets map[string]string `protobuf:"bytes,27,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Kill your other jobs with this name, and start once all their processes have exited. Needs name.
+	Replace bool `protobuf:"varint,28,opt,name=replace,proto3" json:"replace,omitempty"`
+	// The name of a webhook that hears of the job's failures and recoveries.
+	Notify        string `protobuf:"bytes,29,opt,name=notify,proto3" json:"notify,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +300,20 @@ func (x *SubmitRequest) GetSecrets() map[string]string {
 	return nil
 }
 
+func (x *SubmitRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *SubmitRequest) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
+}
+
 // The fields correspond to the flags of `hearth driver submit` and `hearth spark submit`. Either
 // command or spark is required.
 type SubmitDriverRequest struct {
@@ -338,7 +356,11 @@ type SubmitDriverRequest struct {
 	// Python version of that environment, such as 3.12. Default: the worker's.
 	Python string `protobuf:"bytes,19,opt,name=python,proto3" json:"python,omitempty"`
 	// Names of your secrets, by target: VARIABLE, file:VARIABLE or a Spark property.
-	Secrets       map[string]string `protobuf:"bytes,21,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Secrets map[string]string `protobuf:"bytes,21,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Kill your other jobs with this name, and start once all their processes have exited. Needs name.
+	Replace bool `protobuf:"varint,22,opt,name=replace,proto3" json:"replace,omitempty"`
+	// The name of a webhook that hears of the job's failures and recoveries.
+	Notify        string `protobuf:"bytes,23,opt,name=notify,proto3" json:"notify,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -511,6 +533,20 @@ func (x *SubmitDriverRequest) GetSecrets() map[string]string {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *SubmitDriverRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *SubmitDriverRequest) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
 }
 
 type SparkApplication struct {
@@ -1019,6 +1055,16 @@ type App struct {
 	HistoryUrl string `protobuf:"bytes,13,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	// Set for a job in cluster mode.
 	ClusterDriver *Driver `protobuf:"bytes,14,opt,name=cluster_driver,json=clusterDriver,proto3" json:"cluster_driver,omitempty"`
+	// Processes that were told to stop and may still run. A terminal job can have some.
+	Stopping int32 `protobuf:"varint,15,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// Set for a terminal job whose submission is on record.
+	Rerunnable bool `protobuf:"varint,16,opt,name=rerunnable,proto3" json:"rerunnable,omitempty"`
+	// The IDs of the jobs that this one has replaced, at most 10.
+	Replaces []string `protobuf:"bytes,17,rep,name=replaces,proto3" json:"replaces,omitempty"`
+	// Set while the job waits for their processes to exit.
+	Replacing bool `protobuf:"varint,18,opt,name=replacing,proto3" json:"replacing,omitempty"`
+	// The due time, if a schedule has started the job.
+	ScheduledTime string `protobuf:"bytes,19,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1149,6 +1195,41 @@ func (x *App) GetClusterDriver() *Driver {
 		return x.ClusterDriver
 	}
 	return nil
+}
+
+func (x *App) GetStopping() int32 {
+	if x != nil {
+		return x.Stopping
+	}
+	return 0
+}
+
+func (x *App) GetRerunnable() bool {
+	if x != nil {
+		return x.Rerunnable
+	}
+	return false
+}
+
+func (x *App) GetReplaces() []string {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
+func (x *App) GetReplacing() bool {
+	if x != nil {
+		return x.Replacing
+	}
+	return false
+}
+
+func (x *App) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return ""
 }
 
 type Executor struct {
@@ -1382,11 +1463,951 @@ func (x *LogsResponse) GetText() string {
 	return ""
 }
 
+type RerunRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of an application or a driver, a unique prefix, or the name of one of your jobs.
+	// A name selects its latest run.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Makes retries safe: the same user sending the same request again gets the same job.
+	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RerunRequest) Reset() {
+	*x = RerunRequest{}
+	mi := &file_api_v1_api_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RerunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RerunRequest) ProtoMessage() {}
+
+func (x *RerunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
+func (*RerunRequest) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RerunRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RerunRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+// Values that look like passwords are masked.
+type Submission struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// job, service or driver.
+	Kind    string   `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Queue   string   `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	Command []string `protobuf:"bytes,4,rep,name=command,proto3" json:"command,omitempty"`
+	// As NAME=value.
+	Env          []string `protobuf:"bytes,5,rep,name=env,proto3" json:"env,omitempty"`
+	Replace      bool     `protobuf:"varint,6,opt,name=replace,proto3" json:"replace,omitempty"`
+	Notify       string   `protobuf:"bytes,7,opt,name=notify,proto3" json:"notify,omitempty"`
+	Requirements string   `protobuf:"bytes,8,opt,name=requirements,proto3" json:"requirements,omitempty"`
+	// The versions that a run has resolved from requirements.
+	PythonLock    string `protobuf:"bytes,9,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Submission) Reset() {
+	*x = Submission{}
+	mi := &file_api_v1_api_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Submission) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Submission) ProtoMessage() {}
+
+func (x *Submission) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Submission.ProtoReflect.Descriptor instead.
+func (*Submission) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Submission) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Submission) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Submission) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *Submission) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *Submission) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *Submission) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *Submission) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
+}
+
+func (x *Submission) GetRequirements() string {
+	if x != nil {
+		return x.Requirements
+	}
+	return ""
+}
+
+func (x *Submission) GetPythonLock() string {
+	if x != nil {
+		return x.PythonLock
+	}
+	return ""
+}
+
+type ListWebhooksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListWebhooksRequest) Reset() {
+	*x = ListWebhooksRequest{}
+	mi := &file_api_v1_api_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListWebhooksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListWebhooksRequest) ProtoMessage() {}
+
+func (x *ListWebhooksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListWebhooksRequest.ProtoReflect.Descriptor instead.
+func (*ListWebhooksRequest) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{16}
+}
+
+type ListWebhooksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Webhooks      []*Webhook             `protobuf:"bytes,1,rep,name=webhooks,proto3" json:"webhooks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListWebhooksResponse) Reset() {
+	*x = ListWebhooksResponse{}
+	mi := &file_api_v1_api_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListWebhooksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListWebhooksResponse) ProtoMessage() {}
+
+func (x *ListWebhooksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListWebhooksResponse.ProtoReflect.Descriptor instead.
+func (*ListWebhooksResponse) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ListWebhooksResponse) GetWebhooks() []*Webhook {
+	if x != nil {
+		return x.Webhooks
+	}
+	return nil
+}
+
+// No response has a webhook's URL.
+type Webhook struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The value for notify.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Events that wait for delivery.
+	Pending       int32 `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Webhook) Reset() {
+	*x = Webhook{}
+	mi := &file_api_v1_api_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Webhook) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Webhook) ProtoMessage() {}
+
+func (x *Webhook) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Webhook.ProtoReflect.Descriptor instead.
+func (*Webhook) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Webhook) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Webhook) GetPending() int32 {
+	if x != nil {
+		return x.Pending
+	}
+	return 0
+}
+
+// Either app or driver is required. It must have a name, and cannot set service, replace or request_id.
+type SetScheduleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Five fields, such as "0 2 * * *", or a descriptor such as @daily.
+	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
+	// An IANA name, such as Europe/Berlin. Default: UTC.
+	TimeZone string               `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	App      *SubmitRequest       `protobuf:"bytes,3,opt,name=app,proto3" json:"app,omitempty"`
+	Driver   *SubmitDriverRequest `protobuf:"bytes,4,opt,name=driver,proto3" json:"driver,omitempty"`
+	// Makes retries safe: the same user sending the same request again does not undo a later update.
+	RequestId     string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetScheduleRequest) Reset() {
+	*x = SetScheduleRequest{}
+	mi := &file_api_v1_api_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetScheduleRequest) ProtoMessage() {}
+
+func (x *SetScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetScheduleRequest.ProtoReflect.Descriptor instead.
+func (*SetScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *SetScheduleRequest) GetCron() string {
+	if x != nil {
+		return x.Cron
+	}
+	return ""
+}
+
+func (x *SetScheduleRequest) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *SetScheduleRequest) GetApp() *SubmitRequest {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *SetScheduleRequest) GetDriver() *SubmitDriverRequest {
+	if x != nil {
+		return x.Driver
+	}
+	return nil
+}
+
+func (x *SetScheduleRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type SetScheduleResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// Set if the schedule existed before.
+	Updated       bool `protobuf:"varint,2,opt,name=updated,proto3" json:"updated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetScheduleResponse) Reset() {
+	*x = SetScheduleResponse{}
+	mi := &file_api_v1_api_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetScheduleResponse) ProtoMessage() {}
+
+func (x *SetScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetScheduleResponse.ProtoReflect.Descriptor instead.
+func (*SetScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *SetScheduleResponse) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *SetScheduleResponse) GetUpdated() bool {
+	if x != nil {
+		return x.Updated
+	}
+	return false
+}
+
+type ListSchedulesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Default: all users.
+	User          string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchedulesRequest) Reset() {
+	*x = ListSchedulesRequest{}
+	mi := &file_api_v1_api_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchedulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchedulesRequest) ProtoMessage() {}
+
+func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
+func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ListSchedulesRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+type ListSchedulesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By user and name.
+	Schedules     []*Schedule `protobuf:"bytes,1,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchedulesResponse) Reset() {
+	*x = ListSchedulesResponse{}
+	mi := &file_api_v1_api_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchedulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchedulesResponse) ProtoMessage() {}
+
+func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
+func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
+	if x != nil {
+		return x.Schedules
+	}
+	return nil
+}
+
+type ScheduleRef struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The owner, or ~ for yourself.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// The job's name. If it is ".", ".." or "/" followed by any number of "~", append one more "~".
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleRef) Reset() {
+	*x = ScheduleRef{}
+	mi := &file_api_v1_api_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleRef) ProtoMessage() {}
+
+func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleRef.ProtoReflect.Descriptor instead.
+func (*ScheduleRef) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ScheduleRef) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ScheduleRef) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type RunScheduleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The owner, or ~ for yourself.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// The job's name. If it is ".", ".." or "/" followed by any number of "~", append one more "~".
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Makes retries safe: the same user sending the same request again gets the same job.
+	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunScheduleRequest) Reset() {
+	*x = RunScheduleRequest{}
+	mi := &file_api_v1_api_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunScheduleRequest) ProtoMessage() {}
+
+func (x *RunScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunScheduleRequest.ProtoReflect.Descriptor instead.
+func (*RunScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *RunScheduleRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type ChangeScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeScheduleResponse) Reset() {
+	*x = ChangeScheduleResponse{}
+	mi := &file_api_v1_api_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeScheduleResponse) ProtoMessage() {}
+
+func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
+func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{25}
+}
+
+type ScheduleStatusResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleStatusResponse) Reset() {
+	*x = ScheduleStatusResponse{}
+	mi := &file_api_v1_api_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleStatusResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleStatusResponse) ProtoMessage() {}
+
+func (x *ScheduleStatusResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleStatusResponse.ProtoReflect.Descriptor instead.
+func (*ScheduleStatusResponse) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ScheduleStatusResponse) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// Times are in RFC 3339 format. Due times have the offset of time_zone.
+type Schedule struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	User     string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Cron     string                 `protobuf:"bytes,3,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone string                 `protobuf:"bytes,4,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Paused   bool                   `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`
+	Notify   string                 `protobuf:"bytes,6,opt,name=notify,proto3" json:"notify,omitempty"`
+	// The next three due times. Empty while paused.
+	Next []string `protobuf:"bytes,7,rep,name=next,proto3" json:"next,omitempty"`
+	// Empty if no run has succeeded.
+	LastSuccessAt string `protobuf:"bytes,8,opt,name=last_success_at,json=lastSuccessAt,proto3" json:"last_success_at,omitempty"`
+	// What would keep a run from starting now. Only users with read access see the texts.
+	Problems []string `protobuf:"bytes,9,rep,name=problems,proto3" json:"problems,omitempty"`
+	// The latest first.
+	Runs          []*Run `protobuf:"bytes,10,rep,name=runs,proto3" json:"runs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Schedule) Reset() {
+	*x = Schedule{}
+	mi := &file_api_v1_api_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Schedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Schedule) ProtoMessage() {}
+
+func (x *Schedule) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
+func (*Schedule) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Schedule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Schedule) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Schedule) GetCron() string {
+	if x != nil {
+		return x.Cron
+	}
+	return ""
+}
+
+func (x *Schedule) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *Schedule) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *Schedule) GetNotify() string {
+	if x != nil {
+		return x.Notify
+	}
+	return ""
+}
+
+func (x *Schedule) GetNext() []string {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *Schedule) GetLastSuccessAt() string {
+	if x != nil {
+		return x.LastSuccessAt
+	}
+	return ""
+}
+
+func (x *Schedule) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *Schedule) GetRuns() []*Run {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+// One run, or consecutive due times that have no run for the same reason.
+type Run struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The job's ID. Empty if nothing was started.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// ACTIVE, the final state of the job, or SKIPPED, MISSED or PAUSED. Later versions may add states.
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// Only users with read access see it.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The first of due_count due times. Empty if a user has started the run.
+	DueAt         string `protobuf:"bytes,4,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	DueCount      int32  `protobuf:"varint,5,opt,name=due_count,json=dueCount,proto3" json:"due_count,omitempty"`
+	StartedAt     string `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	EndedAt       string `protobuf:"bytes,7,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Run) Reset() {
+	*x = Run{}
+	mi := &file_api_v1_api_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Run) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Run) ProtoMessage() {}
+
+func (x *Run) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Run.ProtoReflect.Descriptor instead.
+func (*Run) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Run) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Run) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Run) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Run) GetDueAt() string {
+	if x != nil {
+		return x.DueAt
+	}
+	return ""
+}
+
+func (x *Run) GetDueCount() int32 {
+	if x != nil {
+		return x.DueCount
+	}
+	return 0
+}
+
+func (x *Run) GetStartedAt() string {
+	if x != nil {
+		return x.StartedAt
+	}
+	return ""
+}
+
+func (x *Run) GetEndedAt() string {
+	if x != nil {
+		return x.EndedAt
+	}
+	return ""
+}
+
 var File_api_v1_api_proto protoreflect.FileDescriptor
 
 const file_api_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\xb6\v\n" +
+	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\xe8\v\n" +
 	"\rSubmitRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x12\x1d\n" +
 	"\n" +
@@ -1419,7 +2440,9 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\fmax_failures\x18\x17 \x01(\x05R\vmaxFailures\x12\"\n" +
 	"\frequirements\x18\x18 \x01(\tR\frequirements\x12\x16\n" +
 	"\x06python\x18\x19 \x01(\tR\x06python\x12C\n" +
-	"\asecrets\x18\x1b \x03(\v2).hearth.api.v1.SubmitRequest.SecretsEntryR\asecrets\x1a<\n" +
+	"\asecrets\x18\x1b \x03(\v2).hearth.api.v1.SubmitRequest.SecretsEntryR\asecrets\x12\x18\n" +
+	"\areplace\x18\x1c \x01(\bR\areplace\x12\x16\n" +
+	"\x06notify\x18\x1d \x01(\tR\x06notify\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
@@ -1447,7 +2470,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06_coresB\f\n" +
 	"\n" +
 	"_max_coresB\x10\n" +
-	"\x0e_min_executors\"\x83\t\n" +
+	"\x0e_min_executors\"\xb5\t\n" +
 	"\x13SubmitDriverRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x125\n" +
 	"\x05spark\x18\x02 \x01(\v2\x1f.hearth.api.v1.SparkApplicationR\x05spark\x12\x1d\n" +
@@ -1474,7 +2497,9 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\fmax_failures\x18\x11 \x01(\x05R\vmaxFailures\x12\"\n" +
 	"\frequirements\x18\x12 \x01(\tR\frequirements\x12\x16\n" +
 	"\x06python\x18\x13 \x01(\tR\x06python\x12I\n" +
-	"\asecrets\x18\x15 \x03(\v2/.hearth.api.v1.SubmitDriverRequest.SecretsEntryR\asecrets\x1a<\n" +
+	"\asecrets\x18\x15 \x03(\v2/.hearth.api.v1.SubmitDriverRequest.SecretsEntryR\asecrets\x12\x18\n" +
+	"\areplace\x18\x16 \x01(\bR\areplace\x12\x16\n" +
+	"\x06notify\x18\x17 \x01(\tR\x06notify\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
@@ -1527,7 +2552,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\vKillRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"6\n" +
 	"\x0eStatusResponse\x12$\n" +
-	"\x03app\x18\x01 \x01(\v2\x12.hearth.api.v1.AppR\x03app\"\xb8\x03\n" +
+	"\x03app\x18\x01 \x01(\v2\x12.hearth.api.v1.AppR\x03app\"\xd5\x04\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1544,7 +2569,14 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\texecutors\x18\f \x03(\v2\x17.hearth.api.v1.ExecutorR\texecutors\x12\x1f\n" +
 	"\vhistory_url\x18\r \x01(\tR\n" +
 	"historyUrl\x12<\n" +
-	"\x0ecluster_driver\x18\x0e \x01(\v2\x15.hearth.api.v1.DriverR\rclusterDriver\"\xbc\x01\n" +
+	"\x0ecluster_driver\x18\x0e \x01(\v2\x15.hearth.api.v1.DriverR\rclusterDriver\x12\x1a\n" +
+	"\bstopping\x18\x0f \x01(\x05R\bstopping\x12\x1e\n" +
+	"\n" +
+	"rerunnable\x18\x10 \x01(\bR\n" +
+	"rerunnable\x12\x1a\n" +
+	"\breplaces\x18\x11 \x03(\tR\breplaces\x12\x1c\n" +
+	"\treplacing\x18\x12 \x01(\bR\treplacing\x12%\n" +
+	"\x0escheduled_time\x18\x13 \x01(\tR\rscheduledTime\"\xbc\x01\n" +
 	"\bExecutor\x12\x1a\n" +
 	"\bexecutor\x18\x01 \x01(\x05R\bexecutor\x12\x1b\n" +
 	"\tjob_index\x18\x02 \x01(\x05R\bjobIndex\x12\x16\n" +
@@ -1561,17 +2593,97 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x05limit\x18\x05 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06follow\x18\x06 \x01(\bR\x06follow\"\"\n" +
 	"\fLogsResponse\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\tR\x04text2\x81\x02\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\"=\n" +
+	"\fRerunRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\"\xed\x01\n" +
+	"\n" +
+	"Submission\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x18\n" +
+	"\acommand\x18\x04 \x03(\tR\acommand\x12\x10\n" +
+	"\x03env\x18\x05 \x03(\tR\x03env\x12\x18\n" +
+	"\areplace\x18\x06 \x01(\bR\areplace\x12\x16\n" +
+	"\x06notify\x18\a \x01(\tR\x06notify\x12\"\n" +
+	"\frequirements\x18\b \x01(\tR\frequirements\x12\x1f\n" +
+	"\vpython_lock\x18\t \x01(\tR\n" +
+	"pythonLock\"\x15\n" +
+	"\x13ListWebhooksRequest\"J\n" +
+	"\x14ListWebhooksResponse\x122\n" +
+	"\bwebhooks\x18\x01 \x03(\v2\x16.hearth.api.v1.WebhookR\bwebhooks\"7\n" +
+	"\aWebhook\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\apending\x18\x02 \x01(\x05R\apending\"\xd0\x01\n" +
+	"\x12SetScheduleRequest\x12\x12\n" +
+	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
+	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12.\n" +
+	"\x03app\x18\x03 \x01(\v2\x1c.hearth.api.v1.SubmitRequestR\x03app\x12:\n" +
+	"\x06driver\x18\x04 \x01(\v2\".hearth.api.v1.SubmitDriverRequestR\x06driver\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x05 \x01(\tR\trequestId\"d\n" +
+	"\x13SetScheduleResponse\x123\n" +
+	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\x12\x18\n" +
+	"\aupdated\x18\x02 \x01(\bR\aupdated\"*\n" +
+	"\x14ListSchedulesRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\"N\n" +
+	"\x15ListSchedulesResponse\x125\n" +
+	"\tschedules\x18\x01 \x03(\v2\x17.hearth.api.v1.ScheduleR\tschedules\"5\n" +
+	"\vScheduleRef\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"[\n" +
+	"\x12RunScheduleRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\"\x18\n" +
+	"\x16ChangeScheduleResponse\"M\n" +
+	"\x16ScheduleStatusResponse\x123\n" +
+	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\"\x93\x02\n" +
+	"\bSchedule\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
+	"\x04cron\x18\x03 \x01(\tR\x04cron\x12\x1b\n" +
+	"\ttime_zone\x18\x04 \x01(\tR\btimeZone\x12\x16\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\x12\x16\n" +
+	"\x06notify\x18\x06 \x01(\tR\x06notify\x12\x12\n" +
+	"\x04next\x18\a \x03(\tR\x04next\x12&\n" +
+	"\x0flast_success_at\x18\b \x01(\tR\rlastSuccessAt\x12\x1a\n" +
+	"\bproblems\x18\t \x03(\tR\bproblems\x12&\n" +
+	"\x04runs\x18\n" +
+	" \x03(\v2\x12.hearth.api.v1.RunR\x04runs\"\xb1\x01\n" +
+	"\x03Run\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x15\n" +
+	"\x06due_at\x18\x04 \x01(\tR\x05dueAt\x12\x1b\n" +
+	"\tdue_count\x18\x05 \x01(\x05R\bdueCount\x12\x1d\n" +
+	"\n" +
+	"started_at\x18\x06 \x01(\tR\tstartedAt\x12\x19\n" +
+	"\bended_at\x18\a \x01(\tR\aendedAt2\xda\x03\n" +
 	"\x04Apps\x12=\n" +
 	"\x06Submit\x12\x1c.hearth.api.v1.SubmitRequest\x1a\x15.hearth.api.v1.AppRef\x12>\n" +
 	"\x06Status\x12\x15.hearth.api.v1.AppRef\x1a\x1d.hearth.api.v1.StatusResponse\x129\n" +
-	"\x04Kill\x12\x1a.hearth.api.v1.KillRequest\x1a\x15.hearth.api.v1.AppRef\x12?\n" +
+	"\x04Kill\x12\x1a.hearth.api.v1.KillRequest\x1a\x15.hearth.api.v1.AppRef\x12;\n" +
+	"\x05Rerun\x12\x1b.hearth.api.v1.RerunRequest\x1a\x15.hearth.api.v1.AppRef\x12A\n" +
+	"\rJobSubmission\x12\x15.hearth.api.v1.AppRef\x1a\x19.hearth.api.v1.Submission\x12W\n" +
+	"\fListWebhooks\x12\".hearth.api.v1.ListWebhooksRequest\x1a#.hearth.api.v1.ListWebhooksResponse\x12?\n" +
 	"\x04Logs\x12\x1a.hearth.api.v1.LogsRequest\x1a\x1b.hearth.api.v1.LogsResponse2\xf0\x01\n" +
 	"\aDrivers\x12L\n" +
 	"\fSubmitDriver\x12\".hearth.api.v1.SubmitDriverRequest\x1a\x18.hearth.api.v1.DriverRef\x12M\n" +
 	"\fDriverStatus\x12\x18.hearth.api.v1.DriverRef\x1a#.hearth.api.v1.DriverStatusResponse\x12H\n" +
 	"\n" +
-	"KillDriver\x12 .hearth.api.v1.KillDriverRequest\x1a\x18.hearth.api.v1.DriverRefB.Z,github.com/hearthd/hearth/proto/api/v1;apiv1b\x06proto3"
+	"KillDriver\x12 .hearth.api.v1.KillDriverRequest\x1a\x18.hearth.api.v1.DriverRef2\xa6\x05\n" +
+	"\tSchedules\x12T\n" +
+	"\vSetSchedule\x12!.hearth.api.v1.SetScheduleRequest\x1a\".hearth.api.v1.SetScheduleResponse\x12Z\n" +
+	"\rListSchedules\x12#.hearth.api.v1.ListSchedulesRequest\x1a$.hearth.api.v1.ListSchedulesResponse\x12S\n" +
+	"\x0eScheduleStatus\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ScheduleStatusResponse\x12K\n" +
+	"\x12ScheduleSubmission\x12\x1a.hearth.api.v1.ScheduleRef\x1a\x19.hearth.api.v1.Submission\x12G\n" +
+	"\vRunSchedule\x12!.hearth.api.v1.RunScheduleRequest\x1a\x15.hearth.api.v1.AppRef\x12R\n" +
+	"\rPauseSchedule\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponse\x12S\n" +
+	"\x0eResumeSchedule\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponse\x12S\n" +
+	"\x0eDeleteSchedule\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponseB.Z,github.com/hearthd/hearth/proto/api/v1;apiv1b\x06proto3"
 
 var (
 	file_api_v1_api_proto_rawDescOnce sync.Once
@@ -1585,72 +2697,116 @@ func file_api_v1_api_proto_rawDescGZIP() []byte {
 	return file_api_v1_api_proto_rawDescData
 }
 
-var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_api_v1_api_proto_goTypes = []any{
-	(*SubmitRequest)(nil),        // 0: hearth.api.v1.SubmitRequest
-	(*SubmitDriverRequest)(nil),  // 1: hearth.api.v1.SubmitDriverRequest
-	(*SparkApplication)(nil),     // 2: hearth.api.v1.SparkApplication
-	(*DriverRef)(nil),            // 3: hearth.api.v1.DriverRef
-	(*KillDriverRequest)(nil),    // 4: hearth.api.v1.KillDriverRequest
-	(*DriverStatusResponse)(nil), // 5: hearth.api.v1.DriverStatusResponse
-	(*Driver)(nil),               // 6: hearth.api.v1.Driver
-	(*AppRef)(nil),               // 7: hearth.api.v1.AppRef
-	(*KillRequest)(nil),          // 8: hearth.api.v1.KillRequest
-	(*StatusResponse)(nil),       // 9: hearth.api.v1.StatusResponse
-	(*App)(nil),                  // 10: hearth.api.v1.App
-	(*Executor)(nil),             // 11: hearth.api.v1.Executor
-	(*LogsRequest)(nil),          // 12: hearth.api.v1.LogsRequest
-	(*LogsResponse)(nil),         // 13: hearth.api.v1.LogsResponse
-	nil,                          // 14: hearth.api.v1.SubmitRequest.ResourcesEntry
-	nil,                          // 15: hearth.api.v1.SubmitRequest.EnvEntry
-	nil,                          // 16: hearth.api.v1.SubmitRequest.FilesEntry
-	nil,                          // 17: hearth.api.v1.SubmitRequest.RequireEntry
-	nil,                          // 18: hearth.api.v1.SubmitRequest.PreferEntry
-	nil,                          // 19: hearth.api.v1.SubmitRequest.SecretsEntry
-	nil,                          // 20: hearth.api.v1.SubmitDriverRequest.ResourcesEntry
-	nil,                          // 21: hearth.api.v1.SubmitDriverRequest.EnvEntry
-	nil,                          // 22: hearth.api.v1.SubmitDriverRequest.FilesEntry
-	nil,                          // 23: hearth.api.v1.SubmitDriverRequest.RequireEntry
-	nil,                          // 24: hearth.api.v1.SubmitDriverRequest.SecretsEntry
-	nil,                          // 25: hearth.api.v1.SparkApplication.ConfEntry
+	(*SubmitRequest)(nil),          // 0: hearth.api.v1.SubmitRequest
+	(*SubmitDriverRequest)(nil),    // 1: hearth.api.v1.SubmitDriverRequest
+	(*SparkApplication)(nil),       // 2: hearth.api.v1.SparkApplication
+	(*DriverRef)(nil),              // 3: hearth.api.v1.DriverRef
+	(*KillDriverRequest)(nil),      // 4: hearth.api.v1.KillDriverRequest
+	(*DriverStatusResponse)(nil),   // 5: hearth.api.v1.DriverStatusResponse
+	(*Driver)(nil),                 // 6: hearth.api.v1.Driver
+	(*AppRef)(nil),                 // 7: hearth.api.v1.AppRef
+	(*KillRequest)(nil),            // 8: hearth.api.v1.KillRequest
+	(*StatusResponse)(nil),         // 9: hearth.api.v1.StatusResponse
+	(*App)(nil),                    // 10: hearth.api.v1.App
+	(*Executor)(nil),               // 11: hearth.api.v1.Executor
+	(*LogsRequest)(nil),            // 12: hearth.api.v1.LogsRequest
+	(*LogsResponse)(nil),           // 13: hearth.api.v1.LogsResponse
+	(*RerunRequest)(nil),           // 14: hearth.api.v1.RerunRequest
+	(*Submission)(nil),             // 15: hearth.api.v1.Submission
+	(*ListWebhooksRequest)(nil),    // 16: hearth.api.v1.ListWebhooksRequest
+	(*ListWebhooksResponse)(nil),   // 17: hearth.api.v1.ListWebhooksResponse
+	(*Webhook)(nil),                // 18: hearth.api.v1.Webhook
+	(*SetScheduleRequest)(nil),     // 19: hearth.api.v1.SetScheduleRequest
+	(*SetScheduleResponse)(nil),    // 20: hearth.api.v1.SetScheduleResponse
+	(*ListSchedulesRequest)(nil),   // 21: hearth.api.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),  // 22: hearth.api.v1.ListSchedulesResponse
+	(*ScheduleRef)(nil),            // 23: hearth.api.v1.ScheduleRef
+	(*RunScheduleRequest)(nil),     // 24: hearth.api.v1.RunScheduleRequest
+	(*ChangeScheduleResponse)(nil), // 25: hearth.api.v1.ChangeScheduleResponse
+	(*ScheduleStatusResponse)(nil), // 26: hearth.api.v1.ScheduleStatusResponse
+	(*Schedule)(nil),               // 27: hearth.api.v1.Schedule
+	(*Run)(nil),                    // 28: hearth.api.v1.Run
+	nil,                            // 29: hearth.api.v1.SubmitRequest.ResourcesEntry
+	nil,                            // 30: hearth.api.v1.SubmitRequest.EnvEntry
+	nil,                            // 31: hearth.api.v1.SubmitRequest.FilesEntry
+	nil,                            // 32: hearth.api.v1.SubmitRequest.RequireEntry
+	nil,                            // 33: hearth.api.v1.SubmitRequest.PreferEntry
+	nil,                            // 34: hearth.api.v1.SubmitRequest.SecretsEntry
+	nil,                            // 35: hearth.api.v1.SubmitDriverRequest.ResourcesEntry
+	nil,                            // 36: hearth.api.v1.SubmitDriverRequest.EnvEntry
+	nil,                            // 37: hearth.api.v1.SubmitDriverRequest.FilesEntry
+	nil,                            // 38: hearth.api.v1.SubmitDriverRequest.RequireEntry
+	nil,                            // 39: hearth.api.v1.SubmitDriverRequest.SecretsEntry
+	nil,                            // 40: hearth.api.v1.SparkApplication.ConfEntry
 }
 var file_api_v1_api_proto_depIdxs = []int32{
-	14, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
-	15, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
-	16, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
-	17, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
-	18, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
-	19, // 5: hearth.api.v1.SubmitRequest.secrets:type_name -> hearth.api.v1.SubmitRequest.SecretsEntry
+	29, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
+	30, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
+	31, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
+	32, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
+	33, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
+	34, // 5: hearth.api.v1.SubmitRequest.secrets:type_name -> hearth.api.v1.SubmitRequest.SecretsEntry
 	2,  // 6: hearth.api.v1.SubmitDriverRequest.spark:type_name -> hearth.api.v1.SparkApplication
-	20, // 7: hearth.api.v1.SubmitDriverRequest.resources:type_name -> hearth.api.v1.SubmitDriverRequest.ResourcesEntry
-	21, // 8: hearth.api.v1.SubmitDriverRequest.env:type_name -> hearth.api.v1.SubmitDriverRequest.EnvEntry
-	22, // 9: hearth.api.v1.SubmitDriverRequest.files:type_name -> hearth.api.v1.SubmitDriverRequest.FilesEntry
-	23, // 10: hearth.api.v1.SubmitDriverRequest.require:type_name -> hearth.api.v1.SubmitDriverRequest.RequireEntry
-	24, // 11: hearth.api.v1.SubmitDriverRequest.secrets:type_name -> hearth.api.v1.SubmitDriverRequest.SecretsEntry
-	25, // 12: hearth.api.v1.SparkApplication.conf:type_name -> hearth.api.v1.SparkApplication.ConfEntry
+	35, // 7: hearth.api.v1.SubmitDriverRequest.resources:type_name -> hearth.api.v1.SubmitDriverRequest.ResourcesEntry
+	36, // 8: hearth.api.v1.SubmitDriverRequest.env:type_name -> hearth.api.v1.SubmitDriverRequest.EnvEntry
+	37, // 9: hearth.api.v1.SubmitDriverRequest.files:type_name -> hearth.api.v1.SubmitDriverRequest.FilesEntry
+	38, // 10: hearth.api.v1.SubmitDriverRequest.require:type_name -> hearth.api.v1.SubmitDriverRequest.RequireEntry
+	39, // 11: hearth.api.v1.SubmitDriverRequest.secrets:type_name -> hearth.api.v1.SubmitDriverRequest.SecretsEntry
+	40, // 12: hearth.api.v1.SparkApplication.conf:type_name -> hearth.api.v1.SparkApplication.ConfEntry
 	6,  // 13: hearth.api.v1.DriverStatusResponse.driver:type_name -> hearth.api.v1.Driver
 	10, // 14: hearth.api.v1.StatusResponse.app:type_name -> hearth.api.v1.App
 	11, // 15: hearth.api.v1.App.executors:type_name -> hearth.api.v1.Executor
 	6,  // 16: hearth.api.v1.App.cluster_driver:type_name -> hearth.api.v1.Driver
-	0,  // 17: hearth.api.v1.Apps.Submit:input_type -> hearth.api.v1.SubmitRequest
-	7,  // 18: hearth.api.v1.Apps.Status:input_type -> hearth.api.v1.AppRef
-	8,  // 19: hearth.api.v1.Apps.Kill:input_type -> hearth.api.v1.KillRequest
-	12, // 20: hearth.api.v1.Apps.Logs:input_type -> hearth.api.v1.LogsRequest
-	1,  // 21: hearth.api.v1.Drivers.SubmitDriver:input_type -> hearth.api.v1.SubmitDriverRequest
-	3,  // 22: hearth.api.v1.Drivers.DriverStatus:input_type -> hearth.api.v1.DriverRef
-	4,  // 23: hearth.api.v1.Drivers.KillDriver:input_type -> hearth.api.v1.KillDriverRequest
-	7,  // 24: hearth.api.v1.Apps.Submit:output_type -> hearth.api.v1.AppRef
-	9,  // 25: hearth.api.v1.Apps.Status:output_type -> hearth.api.v1.StatusResponse
-	7,  // 26: hearth.api.v1.Apps.Kill:output_type -> hearth.api.v1.AppRef
-	13, // 27: hearth.api.v1.Apps.Logs:output_type -> hearth.api.v1.LogsResponse
-	3,  // 28: hearth.api.v1.Drivers.SubmitDriver:output_type -> hearth.api.v1.DriverRef
-	5,  // 29: hearth.api.v1.Drivers.DriverStatus:output_type -> hearth.api.v1.DriverStatusResponse
-	3,  // 30: hearth.api.v1.Drivers.KillDriver:output_type -> hearth.api.v1.DriverRef
-	24, // [24:31] is the sub-list for method output_type
-	17, // [17:24] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	18, // 17: hearth.api.v1.ListWebhooksResponse.webhooks:type_name -> hearth.api.v1.Webhook
+	0,  // 18: hearth.api.v1.SetScheduleRequest.app:type_name -> hearth.api.v1.SubmitRequest
+	1,  // 19: hearth.api.v1.SetScheduleRequest.driver:type_name -> hearth.api.v1.SubmitDriverRequest
+	27, // 20: hearth.api.v1.SetScheduleResponse.schedule:type_name -> hearth.api.v1.Schedule
+	27, // 21: hearth.api.v1.ListSchedulesResponse.schedules:type_name -> hearth.api.v1.Schedule
+	27, // 22: hearth.api.v1.ScheduleStatusResponse.schedule:type_name -> hearth.api.v1.Schedule
+	28, // 23: hearth.api.v1.Schedule.runs:type_name -> hearth.api.v1.Run
+	0,  // 24: hearth.api.v1.Apps.Submit:input_type -> hearth.api.v1.SubmitRequest
+	7,  // 25: hearth.api.v1.Apps.Status:input_type -> hearth.api.v1.AppRef
+	8,  // 26: hearth.api.v1.Apps.Kill:input_type -> hearth.api.v1.KillRequest
+	14, // 27: hearth.api.v1.Apps.Rerun:input_type -> hearth.api.v1.RerunRequest
+	7,  // 28: hearth.api.v1.Apps.JobSubmission:input_type -> hearth.api.v1.AppRef
+	16, // 29: hearth.api.v1.Apps.ListWebhooks:input_type -> hearth.api.v1.ListWebhooksRequest
+	12, // 30: hearth.api.v1.Apps.Logs:input_type -> hearth.api.v1.LogsRequest
+	1,  // 31: hearth.api.v1.Drivers.SubmitDriver:input_type -> hearth.api.v1.SubmitDriverRequest
+	3,  // 32: hearth.api.v1.Drivers.DriverStatus:input_type -> hearth.api.v1.DriverRef
+	4,  // 33: hearth.api.v1.Drivers.KillDriver:input_type -> hearth.api.v1.KillDriverRequest
+	19, // 34: hearth.api.v1.Schedules.SetSchedule:input_type -> hearth.api.v1.SetScheduleRequest
+	21, // 35: hearth.api.v1.Schedules.ListSchedules:input_type -> hearth.api.v1.ListSchedulesRequest
+	23, // 36: hearth.api.v1.Schedules.ScheduleStatus:input_type -> hearth.api.v1.ScheduleRef
+	23, // 37: hearth.api.v1.Schedules.ScheduleSubmission:input_type -> hearth.api.v1.ScheduleRef
+	24, // 38: hearth.api.v1.Schedules.RunSchedule:input_type -> hearth.api.v1.RunScheduleRequest
+	23, // 39: hearth.api.v1.Schedules.PauseSchedule:input_type -> hearth.api.v1.ScheduleRef
+	23, // 40: hearth.api.v1.Schedules.ResumeSchedule:input_type -> hearth.api.v1.ScheduleRef
+	23, // 41: hearth.api.v1.Schedules.DeleteSchedule:input_type -> hearth.api.v1.ScheduleRef
+	7,  // 42: hearth.api.v1.Apps.Submit:output_type -> hearth.api.v1.AppRef
+	9,  // 43: hearth.api.v1.Apps.Status:output_type -> hearth.api.v1.StatusResponse
+	7,  // 44: hearth.api.v1.Apps.Kill:output_type -> hearth.api.v1.AppRef
+	7,  // 45: hearth.api.v1.Apps.Rerun:output_type -> hearth.api.v1.AppRef
+	15, // 46: hearth.api.v1.Apps.JobSubmission:output_type -> hearth.api.v1.Submission
+	17, // 47: hearth.api.v1.Apps.ListWebhooks:output_type -> hearth.api.v1.ListWebhooksResponse
+	13, // 48: hearth.api.v1.Apps.Logs:output_type -> hearth.api.v1.LogsResponse
+	3,  // 49: hearth.api.v1.Drivers.SubmitDriver:output_type -> hearth.api.v1.DriverRef
+	5,  // 50: hearth.api.v1.Drivers.DriverStatus:output_type -> hearth.api.v1.DriverStatusResponse
+	3,  // 51: hearth.api.v1.Drivers.KillDriver:output_type -> hearth.api.v1.DriverRef
+	20, // 52: hearth.api.v1.Schedules.SetSchedule:output_type -> hearth.api.v1.SetScheduleResponse
+	22, // 53: hearth.api.v1.Schedules.ListSchedules:output_type -> hearth.api.v1.ListSchedulesResponse
+	26, // 54: hearth.api.v1.Schedules.ScheduleStatus:output_type -> hearth.api.v1.ScheduleStatusResponse
+	15, // 55: hearth.api.v1.Schedules.ScheduleSubmission:output_type -> hearth.api.v1.Submission
+	7,  // 56: hearth.api.v1.Schedules.RunSchedule:output_type -> hearth.api.v1.AppRef
+	25, // 57: hearth.api.v1.Schedules.PauseSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	25, // 58: hearth.api.v1.Schedules.ResumeSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	25, // 59: hearth.api.v1.Schedules.DeleteSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	42, // [42:60] is the sub-list for method output_type
+	24, // [24:42] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_api_v1_api_proto_init() }
@@ -1666,9 +2822,9 @@ func file_api_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_v1_api_proto_rawDesc), len(file_api_v1_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   41,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_api_v1_api_proto_goTypes,
 		DependencyIndexes: file_api_v1_api_proto_depIdxs,

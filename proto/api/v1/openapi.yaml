@@ -31,3 +31,7 @@ openapiOptions:
       option:
         jsonSchema:
           required: [command]
+    - message: hearth.api.v1.SetScheduleRequest
+      option:
+        jsonSchema:
+          required: [cron]

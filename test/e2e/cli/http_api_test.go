@@ -34,7 +34,9 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	}
 	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
 	var script, want string
-	for _, heading := range []string{"## Run a job", "## Retry safely", "## Kill", "## Run a driver"} {
+	for _, heading := range []string{
+		"## Run a job", "## Retry safely", "## Kill", "## Run a driver", "## Replace and rerun", "## Schedule a job",
+	} {
 		script += strings.Join(e2e.DocBlocks(t, page, heading, "sh"), "")
 		want += strings.Join(e2e.DocBlocks(t, page, heading, "text"), "")
 	}

@@ -211,6 +211,50 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	b.Until(t, "the banner is gone", `!document.body.textContent.includes("No live worker")`)
 }
 
+func TestWeb_ScheduleAndRerun(t *testing.T) {
+	testtier.Long(t)
+	t.Setenv(e2e.SecureVariable, "1")
+	b, c, _, site := openSite(t, e2e.Size{Masters: 3, Workers: 1})
+	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
+	b.Open(t, site+"/schedules", ".login")
+	b.LogIn(t, e2e.ReadToken(t, ann), "pre.command")
+	shots(t, b, "schedules-none")
+
+	c.As(t, ann, "submit", "--name", "etl/../nächtlich 1", "--schedule", "0 2 29 2 *", "--memory", "64m", "--",
+		"sh", "-c", "echo no such table >&2; exit 2").WantCode(t, 0)
+	b.Until(t, "the list has the schedule", `!!document.querySelector("td.name a")`)
+	b.Follow(t, "td.name a", `form[action$="/run"]`)
+	schedule := browser.Eval[string](t, b, "location.href")
+	b.Press(t, "/run", `form[action$="/rerun"]`) // the job's page gets the button when the job has failed
+	first := browser.Eval[string](t, b, "location.pathname")
+	b.Until(t, "the page has the submission", `document.querySelector(".submission").textContent.includes("exit 2")`)
+	b.Press(t, "/rerun", fmt.Sprintf(`form[action$="/rerun"]:not([action^=%q])`, first+"/"))
+
+	b.Follow(t, `.about a[href^="/schedules/"]`, ".bars")
+	b.Until(t, "both runs have a bar", `document.querySelectorAll('.bars a.bad[href^="/apps/"]').length === 2`)
+	shots(t, b, "schedule")
+	b.Press(t, "/pause", `form[action$="/resume"]`)
+	b.Press(t, "/resume", `form[action$="/pause"]`)
+	b.Open(t, site+"/schedules", "td.strip .bad")
+	shots(t, b, "schedules")
+	wantQuiet(t, b, site)
+
+	b.Press(t, "/logout", ".login")
+	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleSubmitter, "bob")), ".tiles")
+	for _, page := range []string{site + "/schedules", schedule, site + first} {
+		b.Open(t, page, "table.rows")
+		html := browser.Eval[string](t, b, `document.querySelector("main").innerHTML`)
+		if strings.Contains(html, "no such table") || strings.Contains(html, `method="post"`) {
+			t.Errorf("%s shows another user a reason, a submission or a button:\n%s", page, html)
+		}
+	}
+
+	b.Press(t, "/logout", ".login")
+	b.LogIn(t, e2e.ReadToken(t, ann), ".tiles")
+	b.Open(t, schedule, ".bars")
+	b.Press(t, "/delete", "pre.command")
+}
+
 // checkJobChart kills an executor of the application whose page is open, and points at the mark that appears.
 func checkJobChart(t *testing.T, c *e2e.Cluster, b *browser.Browser, app model.AppID) {
 	t.Helper()

@@ -1,0 +1,116 @@
+package web
+
+import (
+	"net/http"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+)
+
+// This file implements the service Schedules of api.proto.
+
+const (
+	// schedulePattern matches the results of api.ScheduleRef.Path.
+	schedulePattern = "/schedules/{user}/{name}"
+	exampleSchedule = `{"cron": "0 2 * * *", "app": {"name": "nightly", "command": ["echo", "hello"]}}`
+)
+
+// ScheduleDetail is the response of /v1/schedules/{user}/{name}.
+type ScheduleDetail struct {
+	Version   int              `json:"version"`
+	Staleness api.Staleness    `json:"staleness"`
+	Schedule  api.ScheduleView `json:"schedule"`
+}
+
+func scheduleActions() []model.ScheduleAction {
+	return []model.ScheduleAction{model.SchedulePause, model.ScheduleResume, model.ScheduleDelete}
+}
+
+func (h *Handler) v1Schedules(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
+	return writeJSON(w, h.cfg.Source.Schedules(readerOf(r), api.SchedulesRequest{User: r.URL.Query().Get("user")}))
+}
+
+func (h *Handler) v1Schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	v, err := h.findSchedule(r)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, ScheduleDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Schedule: v})
+}
+
+func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
+	var in apiv1.SetScheduleRequest
+	if err := readRequest(w, r, &in, exampleSchedule); err != nil {
+		return err
+	}
+	submission, warning, err := h.scheduledJobOf(&in)
+	if err != nil {
+		return err
+	}
+	req := api.SetScheduleRequest{Submission: submission, Cron: in.GetCron(), TimeZone: in.GetTimeZone()}
+	resp, err := h.cfg.Actions.SetSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
+	if err != nil {
+		return err
+	}
+	setWarning(w, warning)
+	return writeJSON(w, resp)
+}
+
+// scheduledJobOf converts the job of a schedule like one that is submitted directly.
+func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.Submission, warning string, _ error) {
+	app, driver := in.GetApp(), in.GetDriver()
+	switch {
+	case (app == nil) == (driver == nil):
+		return model.Submission{}, "", invalid("set either app or driver; send a body such as %s", exampleSchedule)
+	case in.GetCron() == "":
+		return model.Submission{}, "", invalid("cron: must not be empty; send a body such as %s", exampleSchedule)
+	case app.GetRequestId() != "" || driver.GetRequestId() != "":
+		return model.Submission{}, "", invalid("request_id: applies to the whole request; move it next to cron")
+	case app.GetName() == "" && givenName(driver) == "":
+		return model.Submission{}, "", invalid("name: a schedule is identified by the name of its job; " +
+			"set name in app or driver")
+	case app != nil:
+		spec, err := specOf(app)
+		return model.Submission{App: &spec}, model.SecretHint(spec.Command.Env, nil), err
+	}
+	spec, warning, err := h.driverSpec(driver)
+	return model.Submission{Driver: &spec}, warning, err
+}
+
+func (h *Handler) v1RunSchedule(w http.ResponseWriter, r *http.Request) error {
+	var in apiv1.RunScheduleRequest
+	if err := readOptionalRequest(w, r, &in); err != nil {
+		return err
+	}
+	if in.GetUser() != "" || in.GetName() != "" {
+		return invalid("user and name belong in the path; the body takes only request_id")
+	}
+	ref := scheduleRefOf(r)
+	in.User, in.Name = ref.User, ref.Name
+	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), ref)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, &apiv1.AppRef{Id: string(id)})
+}
+
+func (h *Handler) v1ChangeSchedule(action model.ScheduleAction) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if err := checkNoBody(r, string(action)); err != nil {
+			return err
+		}
+		if err := h.cfg.Actions.ChangeSchedule(r, h.tokenOf(r), scheduleRefOf(r), action); err != nil {
+			return err
+		}
+		return writeJSON(w, &apiv1.ChangeScheduleResponse{})
+	}
+}
+
+func (h *Handler) v1Webhooks(w http.ResponseWriter, r *http.Request) error {
+	list, err := h.cfg.Actions.Webhooks(r, h.tokenOf(r))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, list)
+}
