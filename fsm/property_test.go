@@ -45,6 +45,13 @@ func (g gen) disconnect() model.DisconnectPolicy {
 	return rapid.SampledFrom([]model.DisconnectPolicy{"", model.DisconnectKeep, model.DisconnectSingleton}).Draw(g.rt, "disconnect")
 }
 
+// mayReplace lets some submissions of every kind share a name, and some of those replace it.
+func (g gen) mayReplace(name *string, s *model.ProcessSpec) {
+	if n := g.num("replace", 0, 3); n > 1 {
+		*name, s.Replace = "driver", n == 3
+	}
+}
+
 func (g gen) driverCommand() *replogv1.Command {
 	id, _ := g.driver()
 	switch g.num("driver command", 0, 21) {
@@ -53,6 +60,7 @@ func (g gen) driverCommand() *replogv1.Command {
 		s.Disconnect, s.MaxRuntimeMs = g.disconnect(), int64(g.num("runtime", 0, 1)*20_000)
 		s.Spark, s.KillGraceMs = g.num("Spark driver", 0, 2) > 0, int64(g.num("grace", 0, 1)*30_000)
 		s.Notify = g.notify()
+		g.mayReplace(&s.Name, &s.ProcessSpec)
 		if kind := g.num("Connect server", 0, 11); kind > 7 {
 			return startConnect("ann", kind%2 == 0, []string{"", "1"}[kind/10])
 		}
@@ -60,7 +68,7 @@ func (g gen) driverCommand() *replogv1.Command {
 	case 12, 13:
 		return killDriver(id)
 	case 14:
-		return expireDrivers(id)
+		return expireDrivers(append(g.v.TimedOutDrivers(maxTick), id)...)
 	case 15:
 		return killDrivers()
 	case 16, 17, 18, 19, 20, 21:
@@ -261,7 +269,9 @@ func (g gen) workerCommand() *replogv1.Command {
 func (g gen) command() *replogv1.Command {
 	switch g.num("command", 0, 19) {
 	case 0, 1:
-		return regApp(g.spec())
+		s := g.spec()
+		g.mayReplace(&s.Name, &s.ProcessSpec)
+		return regApp(s)
 	case 2, 3, 4, 5:
 		return place(g.placements()...)
 	case 6:
@@ -384,7 +394,7 @@ func TestApply_RandomCommands(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		a, b := newChecked(), New()
 
-		tick := int64(1)
+		tick, order := int64(1), submissionOrder{}
 		entries := uint64(rapid.IntRange(1, 50).Draw(rt, "entries"))
 		for index := uint64(1); index <= entries; index++ {
 			tick += int64(rapid.SampledFrom([]int{0, 1, 500, 2000, 11_000, 700_000}).Draw(rt, "pass"))
@@ -396,7 +406,8 @@ func TestApply_RandomCommands(t *testing.T) {
 			before := a.View()
 			oa, err := a.Apply(index, entry)
 			if err == nil {
-				err = errors.Join(checkTerminations(before, a.View(), oa.Terminations), checkSingletons(before, a.View(), cmds))
+				err = errors.Join(checkTerminations(before, a.View(), oa.Terminations), checkSingletons(before, a.View(), cmds),
+					order.check(a.View(), oa.Results))
 			}
 			if err != nil {
 				rt.Fatal(err)

@@ -32,6 +32,7 @@ const (
 var whyCodes = map[api.WhyCode]blocking{
 	api.WhyNoLeader:   blocksEverything,
 	api.WhyQuarantine: blocksEverything,
+	api.WhyReplacing:  blocksEverything,
 	api.WhyBackoff:    blocksEverything,
 
 	api.WhyNoWorkers:      blocksProfile,

@@ -15,9 +15,9 @@ const (
 	minIsolationProbes = 2
 )
 
-// watchIsolation kills supervised drivers when the host has had no contact with the leader or any other host for
-// worker_failed_timeout, so that a driver does not run twice during a network partition. isolated probes the other
-// hosts. It runs until ctx is canceled.
+// watchIsolation kills supervised drivers and jobs with Replace when the host has had no contact with the leader or
+// any other host for worker_failed_timeout, so that they do not run beside their successors during a network
+// partition. isolated probes the other hosts. It runs until ctx is canceled.
 //
 // The leader marks such a worker DEAD after the same timeout, counted from a later moment, and then waits
 // model.DriverUnconfirmedExitMs before it relaunches the drivers elsewhere. That covers one probe interval and the
