@@ -118,6 +118,10 @@ func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView,
 	view.Evicted = driver.Evicted
 	view.Rerunnable = driver.Terminal && v.HasSubmission(d.ID.Owner())
 	view.Scheduled = v.Scheduled(d.JobKey())
+	view.Replaces, view.Replacing, view.Stopping = d.Replaces, d.Replacing, v.StoppingProcesses(view.ID)
+	if d.Replacing {
+		view.Reason = driver.Reason
+	}
 	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Finished)
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
 	vs.sumActive(v, d, active, &view, who)

@@ -307,6 +307,10 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 	case vs.TLS || vs.TokensRequired:
 		av.UIURL = "" // the owner has chosen it, and could lure viewers to a server of their own
 	}
+	av.Replaces, av.Replacing, av.Stopping = a.Replaces, a.Replacing, v.StoppingProcesses(a.ID)
+	if a.Replacing && !a.Quarantined {
+		av.Reason = model.ReplacingReason(v.StoppingJobs(a.JobKey()))
+	}
 	if av.Terminal {
 		av.HistoryURL, av.Rerunnable = vs.appHistoryURL(v, a), v.HasSubmission(a.ID)
 	}
@@ -469,6 +473,9 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 	}
 	if view.Terminal && seesApp(v, who, d.EventLogApp) {
 		view.HistoryURL = vs.historyURL(v, d.EventLogApp)
+	}
+	if d.Replacing {
+		view.Reason = model.ReplacingReason(v.StoppingJobs(d.JobKey()))
 	}
 	if d.State.Queued() && d.BackoffUntil > v.Tick() {
 		view.BackoffLeftMs = max(0, d.BackoffUntil-vs.tick(v))

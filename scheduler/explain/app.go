@@ -68,7 +68,7 @@ func (x *Explainer) app(a *model.App) api.Why {
 		Reasons: []api.WhyReason{}, Cores: a.CoresGranted, SubmittedAt: model.RFC3339(a.SubmittedWall),
 	}
 	stopped := *a
-	stopped.Stopping = 0
+	stopped.Stopping, stopped.Replacing = 0, false
 	out.Wanted, out.Live = totals(&stopped)
 	if a.State.Terminal() {
 		remarks := slices.Concat(x.strandedOutput(a), x.appFailures(a), x.appBorrowedMemory(a), x.idleCores(a.ID))
@@ -79,6 +79,9 @@ func (x *Explainer) app(a *model.App) api.Why {
 	if a.ContextStopped {
 		out.Text = fmt.Sprintf("needs no more executors; the exit of driver %s decides its outcome", a.Spec.Driver)
 		return out
+	}
+	if a.Replacing {
+		return x.replacing(out, a.JobKey(), a.SubmittedTick)
 	}
 	var reasons []api.WhyReason
 	out.Waiting = x.waits(a)
@@ -114,6 +117,24 @@ func (x *Explainer) app(a *model.App) api.Why {
 		reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
 	}
 	return finish(out, append(reasons, x.appBorrowedMemory(a)...))
+}
+
+// replacing completes out for a job that has waited since a tick for the jobs that it replaces.
+func (x *Explainer) replacing(out api.Why, key model.JobKey, since int64) api.Why {
+	out.Waiting, out.AgeMs = true, max(0, x.v.Tick()-since)
+	var reasons []api.WhyReason
+	if x.opt.NoLeader {
+		reasons = append(reasons, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
+	}
+	old := x.v.StoppingJobs(key)
+	reasons = append(reasons, api.WhyReason{Code: api.WhyReplacing, Text: model.ReplacingReason(old)})
+	// The workers matter if a process is STUCK or its host is cut off.
+	if d, ok := x.v.Driver(model.DriverID(old[0])); ok {
+		reasons = append(reasons, x.process(d)...)
+	} else if a, ok := x.v.App(old[0]); ok {
+		reasons = append(reasons, x.ending(a)...)
+	}
+	return finish(out, reasons)
 }
 
 // stoppingSingletons explains why a singleton's replacements have to wait.

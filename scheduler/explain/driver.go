@@ -25,7 +25,7 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 	}
 	for _, d := range x.drivers {
 		h := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: 1}
-		x.driverQueue.add(h, d.BackoffUntil <= x.v.Tick())
+		x.driverQueue.add(h, !d.Blocked(x.v.Tick()))
 	}
 	return x.driverQueue
 }
@@ -52,6 +52,8 @@ func (x *Explainer) driver(d *model.Driver) api.Why {
 		reason := x.opt.Reader.Reason(api.DriverOwner(d), d.Reason)
 		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
 		return out
+	case d.Replacing:
+		return x.replacing(out, d.JobKey(), d.SubmittedTick)
 	case d.State.Queued():
 		out.Waiting = true
 		out.AgeMs = max(0, x.v.Tick()-d.WaitingSince())

@@ -26,6 +26,8 @@ type View interface {
 	DriverApps(id model.DriverID, f func(*model.App) bool)
 	// QueuedDrivers visits the queued drivers in order, including those in backoff.
 	QueuedDrivers(f func(*model.Driver) bool)
+	// StoppingJobs lists the jobs that a replacement with this key waits for.
+	StoppingJobs(key model.JobKey) []model.AppID
 
 	// Worker looks up a worker in any state.
 	Worker(id model.WorkerID) (*model.Worker, bool)

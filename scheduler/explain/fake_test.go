@@ -199,6 +199,8 @@ func (s *state) QueuedDrivers(f func(*model.Driver) bool) {
 	}
 }
 
+func (*state) StoppingJobs(model.JobKey) []model.AppID { return nil }
+
 func (s *state) WaitingDrivers(f func(*model.Driver) bool) {
 	s.QueuedDrivers(func(d *model.Driver) bool { return d.BackoffUntil > s.tick || f(d) })
 }

@@ -116,6 +116,9 @@ func (c *census) addQueuedDrivers() {
 		slots = most - c.v.PlacedDrivers()
 	}
 	c.v.QueuedDrivers(func(d *model.Driver) bool {
+		if d.Replacing { // it asks for nothing yet, like an application
+			return true
+		}
 		l, n := c.load(d.Tenant()), needOfDriver(d)
 		l.waiting = l.waiting.Plus(1, n.size())
 		l.idle++

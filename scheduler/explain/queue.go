@@ -59,7 +59,7 @@ func (x *Explainer) waiting() *waitQueue {
 	}
 	x.queue = newWaitQueue()
 	x.v.ActiveApps(func(a *model.App) bool {
-		if x.waits(a) {
+		if a.Replacing || x.waits(a) {
 			x.apps = append(x.apps, a)
 		}
 		return true
@@ -72,7 +72,7 @@ func (x *Explainer) waiting() *waitQueue {
 		for _, w := range wants(a) {
 			h.Amount += int64(w.wanted - w.live)
 		}
-		x.queue.add(h, !a.Quarantined && !x.v.AppBlocked(a.ID))
+		x.queue.add(h, !a.Replacing && !a.Quarantined && !x.v.AppBlocked(a.ID))
 	}
 	return x.queue
 }
