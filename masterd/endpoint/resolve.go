@@ -99,18 +99,25 @@ type jobSummary struct {
 	owner     api.Owner
 	state     model.AppState
 	submitted int64
+	replace   bool // it was submitted with ProcessSpec.Replace; only a full record tells
+	killing   bool // it is a driver that is KILLING
 }
 
 // summarize describes a job that is known to exist.
 func summarize(v *fsm.View, id model.AppID) jobSummary {
 	if a, ok := v.App(id); ok {
-		return jobSummary{id, api.AppOwner(a), a.State, a.SubmittedWall}
+		return jobSummary{
+			id: id, owner: api.AppOwner(a), state: a.State, submitted: a.SubmittedWall, replace: a.Spec.Replace,
+		}
 	}
 	if d, ok := v.Driver(model.DriverID(id)); ok {
-		return jobSummary{id, api.DriverOwner(d), d.State.JobState(), d.SubmittedWall}
+		return jobSummary{
+			id: id, owner: api.DriverOwner(d), state: d.State.JobState(), submitted: d.SubmittedWall,
+			replace: d.Spec.Replace, killing: d.State == model.DriverKilling,
+		}
 	}
 	rec, _ := v.HistoryRecord(id)
-	return jobSummary{id, api.RecordOwner(rec), recordedJobState(rec), rec.SubmittedWall}
+	return jobSummary{id: id, owner: api.RecordOwner(rec), state: recordedJobState(rec), submitted: rec.SubmittedWall}
 }
 
 func recordedJobState(rec *model.HistoryRecord) model.AppState {
@@ -120,64 +127,87 @@ func recordedJobState(rec *model.HistoryRecord) model.AppState {
 	return model.AppState(rec.State)
 }
 
-// matchingJobs returns the jobs with a driver or an application that matches, in no order. It looks at the full
-// records, and at the history if withHistory is set.
-func matchingJobs(v *fsm.View, withHistory bool, matches func(id model.AppID, name string) bool) []jobSummary {
-	found := map[model.AppID]jobSummary{}
-	visit := func(id model.AppID, name string, driver model.DriverID) bool {
-		if matches(id, name) {
-			id = jobID(v, id, driver)
-			found[id] = summarize(v, id)
-		}
-		return true
-	}
-	visitApp := func(a *model.App) bool { return visit(a.ID, a.Spec.Name, a.Spec.JobDriver()) }
-	visitDriver := func(d *model.Driver) bool { return visit(d.ID.Owner(), d.Spec.Name, "") }
+// jobSearch collects the jobs with a driver or an application that matches.
+type jobSearch struct {
+	v       *fsm.View
+	matches func(id model.AppID, name string) bool
+	found   map[model.AppID]jobSummary
+}
+
+// searchRecent starts a search with the full records.
+func searchRecent(v *fsm.View, matches func(id model.AppID, name string) bool) *jobSearch {
+	s := &jobSearch{v: v, matches: matches, found: map[model.AppID]jobSummary{}}
+	visitApp := func(a *model.App) bool { return s.visit(a.ID, a.Spec.Name, a.Spec.JobDriver()) }
+	visitDriver := func(d *model.Driver) bool { return s.visit(d.ID.Owner(), d.Spec.Name, "") }
 	v.ActiveApps(visitApp)
 	v.EndedApps(visitApp)
 	v.ActiveDrivers(visitDriver)
 	v.EndedDrivers(visitDriver)
-	if withHistory {
-		v.History("", func(rec *model.HistoryRecord) bool { return visit(rec.ID, rec.Name, rec.JobDriver()) })
+	return s
+}
+
+func (s *jobSearch) addHistory() {
+	s.v.History("", func(rec *model.HistoryRecord) bool { return s.visit(rec.ID, rec.Name, rec.JobDriver()) })
+}
+
+func (s *jobSearch) visit(id model.AppID, name string, driver model.DriverID) bool {
+	if s.matches(id, name) {
+		id = jobID(s.v, id, driver)
+		s.found[id] = summarize(s.v, id)
 	}
-	return slices.Collect(maps.Values(found))
+	return true
 }
 
 // jobsWithPrefix turns to the history only if no active or recent job matches.
 func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
-	matches := func(id model.AppID, _ string) bool { return strings.HasPrefix(string(id), prefix) }
-	if recent := matchingJobs(v, false, matches); len(recent) > 0 {
-		return recent
+	s := searchRecent(v, func(id model.AppID, _ string) bool { return strings.HasPrefix(string(id), prefix) })
+	if len(s.found) == 0 {
+		s.addHistory()
 	}
-	return matchingJobs(v, true, matches)
+	return slices.Collect(maps.Values(s.found))
 }
 
-// jobsNamed returns the active jobs of who that have a name or, if there are none, the terminated ones. An
-// operator gets no others, so that `hearth kill etl` cannot hit a stranger. Without authentication a browser
-// has no user name, so all jobs count.
+// jobsNamed returns the jobs of who that a name stands for. That is the first of these that exists:
+//
+//  1. the active jobs that are not being killed;
+//  2. the newest job, if it has replaced the others;
+//  3. the jobs that are being killed;
+//  4. the terminated jobs.
 func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
-	active, ended := ownJobsNamed(v, who, name, false)
-	if len(active) == 0 {
-		active, ended = ownJobsNamed(v, who, name, true)
+	s := searchRecent(v, func(_ model.AppID, other string) bool { return other == name })
+	running, killing, ended := s.ownJobs(who)
+	if len(running) > 0 {
+		return running
 	}
-	if len(active) > 0 {
-		return active
+	if recent := slices.Concat(killing, ended); len(recent) > 0 {
+		if newest := slices.MinFunc(recent, latestFirst); newest.replace {
+			return []jobSummary{newest}
+		}
 	}
+	if len(killing) > 0 {
+		return killing
+	}
+	s.addHistory()
+	_, _, ended = s.ownJobs(who)
 	return ended
 }
 
-func ownJobsNamed(v *fsm.View, who api.Reader, name string, withHistory bool) (active, ended []jobSummary) {
+// ownJobs divides the found jobs of who. An operator gets no others, so that `hearth kill etl` cannot hit a
+// stranger. Without authentication a browser has no user name, so all jobs count.
+func (s *jobSearch) ownJobs(who api.Reader) (running, killing, ended []jobSummary) {
 	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
-	for _, j := range matchingJobs(v, withHistory, func(_ model.AppID, other string) bool { return other == name }) {
+	for _, j := range s.found {
 		switch {
 		case j.owner.User != who.Principal && !ownsAll:
 		case j.state.Terminal():
 			ended = append(ended, j)
+		case j.killing:
+			killing = append(killing, j)
 		default:
-			active = append(active, j)
+			running = append(running, j)
 		}
 	}
-	return active, ended
+	return running, killing, ended
 }
 
 // maxAmbiguous bounds the jobs that an error lists.

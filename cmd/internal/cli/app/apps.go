@@ -57,7 +57,8 @@ a job in cluster mode, spark for one in client mode, job or service for
 
 // jobArgumentHelp describes the argument JOB in the help of the commands that take one.
 const jobArgumentHelp = `JOB is the ID of a driver or an application, a unique prefix of one, or the name of
-one of your own jobs. If several have the name, an active one wins.`
+one of your own jobs. If several have the name, an active one wins, or else
+the newest if it has replaced the others.`
 
 // NewApp returns the `hearth app` command.
 func NewApp(s cmdutil.Streams) *cobra.Command {
