@@ -3,8 +3,12 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -149,5 +153,39 @@ func (c *Client) WaitEnded(ctx context.Context, app model.AppID) (api.AppView, e
 			return view, err
 		}
 		after = view.ChangeIndex
+	}
+}
+
+// WaitStopped blocks until a job has terminated and all its processes have exited, and returns its last view. id is
+// the full ID of a driver or an application. It does not wait for the jobs that this one replaces; see
+// api.AppView.Replaces. A job that has expired from the history yields model.ErrNotFound.
+func (c *Client) WaitStopped(ctx context.Context, id model.AppID) (api.AppView, error) {
+	return c.pollJob(ctx, id, func(job api.AppView) bool { return job.Terminal && job.Stopping == 0 })
+}
+
+// WaitExited blocks until an executor that has been placed has exited, or is lost.
+func (c *Client) WaitExited(ctx context.Context, ref model.ExecutorRef) error {
+	runs := func(e api.ExecutorView) bool { return e.App == ref.App && e.ID == ref.Executor && !e.Terminal }
+	_, err := c.pollJob(ctx, ref.App, func(job api.AppView) bool { return !slices.ContainsFunc(job.Executors, runs) })
+	return err
+}
+
+// The bounds of the time between two reads of pollJob.
+const (
+	pollFirst = 20 * time.Millisecond
+	pollMax   = time.Second
+)
+
+// pollJob reads a job until done returns true. It asks the leader, because a replica may not know the job or its
+// executors yet.
+func (c *Client) pollJob(ctx context.Context, id model.AppID, done func(api.AppView) bool) (api.AppView, error) {
+	for delay := pollFirst; ; delay = min(2*delay, pollMax) {
+		job, err := c.strongJob(ctx, string(id))
+		if err != nil || done(job) {
+			return job, err
+		}
+		if err := retry.Sleep(ctx, delay); err != nil {
+			return job, fmt.Errorf("wait for the processes of %s: %w", id, err)
+		}
 	}
 }

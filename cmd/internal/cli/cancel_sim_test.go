@@ -29,7 +29,7 @@ func TestSimKill_ContinuesAfterTerminatedTarget(t *testing.T) {
 		s.want("driver wait "+driver, 7)
 		s.want("kill "+app+"/0", 0)
 		time.Sleep(20 * time.Second)
-		s.want("kill "+driver+" "+app+"/0 "+app, cmdutil.ExitFailed, "already FAILED", "killed: "+app)
+		s.want("kill "+driver+" "+app+"/0 "+app, cmdutil.ExitFailed, "already FAILED", "told to stop: "+app)
 		s.want("wait --timeout 1m "+app, cmdutil.ExitKilled)
 	})
 }

@@ -85,14 +85,14 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 				s.want("kill "+target, cmdutil.ExitUsage, "is an attempt", "`hearth kill "+executor+"`", "`hearth kill "+id+"`")
 				target = executor
 			}
-			s.want("kill "+target, 0, "killed "+executor)
+			s.want("kill "+target, 0, "stopping "+executor)
 			time.Sleep(5 * time.Second) // for the replacement
 		}
 		jobs := runJSON[app.AppsView](s, "apps").Apps
 		if len(jobs) != 1 || jobs[0].Kind != model.KindDriver || jobs[0].Allocated.Cores != 2 || jobs[0].Running != 1 {
 			t.Errorf("got %+v, want one job with a driver and an executor", jobs)
 		}
-		s.want("kill "+string(first), 0, "killed "+id)
+		s.want("kill "+string(first), 0, "stopping "+id)
 		time.Sleep(30 * time.Second)
 
 		var totals []int64
@@ -138,7 +138,7 @@ func TestSimJob_KillStopsASupervisedDriver(t *testing.T) {
 			name := fmt.Sprint("stream", way)
 			driver := s.startDriver(name+".py", 0, "sleep", "forever")
 			own := s.registerFor(driver, 1, name, 1)
-			s.want("kill "+waysToName(driver, own, name)[way], 0, "killed "+string(driver))
+			s.want("kill "+waysToName(driver, own, name)[way], 0, "stopping "+string(driver))
 			s.want("wait --timeout 1m "+string(own), cmdutil.ExitKilled)
 		}
 		time.Sleep(time.Minute)
@@ -171,11 +171,11 @@ func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 		}
 		s.want("app web", 0, web+"  web  RUNNING", string(driver))
 		s.want("usage --by job", 0, string(driver), etl, web)
-		s.want("kill etl", 0, "killed "+etl)
+		s.want("kill --wait etl", 0, "killed "+etl)
 
 		step := submit(quickJob(), "step", "sleep", "forever")
 		s.c.Running(model.AppID(step), 1, 10*time.Second)
-		inside.want("kill step", 0, "killed "+step)
+		inside.want("kill step", 0, "stopping "+step)
 		inside.want("wait --timeout 1m step", cmdutil.ExitKilled)
 		inside.want("logs --follow --timeout 1m step", 1, "output of "+step+"/0") // simulated processes have no log
 

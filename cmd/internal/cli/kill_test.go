@@ -66,7 +66,7 @@ func TestKill_ResolvesAllIDsFirst(t *testing.T) {
 			"several prefixes",
 			[]string{"kill", string(futureApp)[:12], string(futureDriver)[:12]},
 			cmdutil.ExitOK,
-			"killed " + string(futureApp) + ", " + string(futureDriver), string(futureApp) + " " + string(futureDriver),
+			"stopping " + string(futureApp) + ", " + string(futureDriver), string(futureApp) + " " + string(futureDriver),
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

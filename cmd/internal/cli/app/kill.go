@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -26,6 +28,10 @@ func NewKill(s cmdutil.Streams) *cobra.Command {
 their kill grace (default: 10 seconds). A killed executor is replaced if its
 application still needs it.
 
+It prints "stopping" for what may still have processes. With --wait, it returns 0
+once they have all exited, also those of the jobs that JOB replaces, and also if JOB
+had already terminated. That has no time limit without --timeout (exit code 124).
+
 ` + jobArgumentHelp + `
 
 In cluster mode, either ID kills the driver and its applications, and a supervised
@@ -40,11 +46,13 @@ With --user, list all jobs of that user, including their Spark Connect server, a
 kill them after a confirmation. With --all-drivers, an operator kills the
 cluster-mode jobs of all users after a confirmation.`,
 		Example: "  hearth kill etl.py\n" +
+			"  hearth kill --wait clicks\n" +
 			"  hearth kill app-20261130061500-0003/2\n" +
 			"  hearth kill --user ann",
 	}
 	user := cmdutil.BindUser(cmd, "kill all work of this user")
 	allDrivers := cmd.Flags().Bool("all-drivers", false, "kill the cluster-mode jobs of all users")
+	wait := cmd.Flags().Bool("wait", false, "wait until all processes have exited")
 	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt of --user and --all-drivers")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -65,28 +73,194 @@ cluster-mode jobs of all users after a confirmation.`,
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		if *allDrivers {
-			if err := c.KillDrivers(ctx, reason); err != nil {
-				return nil, nil, err
-			}
-			return cmdutil.Done("killed all drivers")
+		k := &killer{c: c, cmd: cmd, reason: reason, wait: *wait}
+		var text string
+		var err error
+		switch {
+		case *allDrivers:
+			text, err = k.killDrivers(ctx)
+		case *user != "":
+			text, err = k.killWorkOf(ctx, s, user.String(), *yes)
+		default:
+			text, err = k.killAll(ctx, args)
 		}
-		if *user == "" {
-			return killAll(ctx, c, args, reason)
-		}
-		targets, err := confirmUserTargets(ctx, s, c, user.String(), *yes)
 		if err != nil {
 			return nil, nil, err
-		} else if len(targets) == 0 {
-			return cmdutil.Done("%s has no active work", user)
 		}
-		timeout, _ := cmd.Flags().GetDuration("timeout")
-		afterPrompt, cancel := context.WithTimeout(cmd.Context(), timeout)
-		defer cancel()
-		//nolint:contextcheck // the prompt must not count against --timeout
-		return killTargets(afterPrompt, targets, reason)
+		return cmdutil.Done("%s", text)
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
+}
+
+// killer is one run of `hearth kill`. Its kill methods return the text to print.
+type killer struct {
+	c      *cmdutil.Session
+	cmd    *cobra.Command
+	reason string
+	wait   bool
+}
+
+// hintWait follows the list of what is stopping.
+const hintWait = "; hearth kill --wait waits for the exit"
+
+// killAll resolves all IDs before it kills anything, so that a typo has no effect.
+func (k *killer) killAll(ctx context.Context, ids []string) (string, error) {
+	targets := make([]killTarget, 0, len(ids))
+	for _, id := range ids {
+		v, err := findTarget(ctx, k.c, id)
+		if err != nil {
+			return "", err
+		}
+		targets = append(targets, v)
+	}
+	text, err := k.killTargets(ctx, targets)
+	if err != nil || !k.wait {
+		return text, err
+	}
+	return text, k.await(func(ctx context.Context) error { //nolint:contextcheck // see await
+		for _, v := range targets {
+			if err := v.awaitExit(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (k *killer) killDrivers(ctx context.Context) (string, error) {
+	if err := k.c.KillDrivers(ctx, k.reason); err != nil {
+		return "", err
+	}
+	if !k.wait {
+		return "stopping all drivers" + hintWait, nil
+	}
+	isDriver := func(job api.AppView) bool { return job.ClusterDriver != nil }
+	return "killed all drivers", k.awaitStopping(isDriver) //nolint:contextcheck // see await
+}
+
+//nolint:contextcheck // the prompt must not count against --timeout
+func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string, yes bool) (string, error) {
+	targets, err := confirmUserTargets(ctx, s, k.c, user, yes)
+	if err != nil {
+		return "", err
+	}
+	text := user + " has no active work"
+	if len(targets) > 0 {
+		afterPrompt, cancel := context.WithTimeout(k.cmd.Context(), k.timeout())
+		defer cancel()
+		text, err = k.killTargets(afterPrompt, targets)
+	}
+	if err != nil || !k.wait {
+		return text, err
+	}
+	return text, k.awaitStopping(func(job api.AppView) bool { return job.User == user })
+}
+
+// killTargets continues after a target that cannot be killed, usually because it has just terminated. With --wait
+// that is no error, and the text is the one to print after the wait.
+func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string, error) {
+	var killed, stopping []string
+	var errs []error
+	for _, v := range targets {
+		err := v.kill(ctx, k.reason)
+		if k.wait && errors.Is(err, model.ErrEnded) {
+			v.was, err = cmp.Or(v.was, "terminated"), nil
+		}
+		if err != nil {
+			errs = append(errs, err)
+			if ctx.Err() != nil {
+				break
+			}
+			continue
+		}
+		name := v.id
+		if v.was != "" {
+			name += " (already " + v.was + ")"
+		}
+		if k.wait || k.hasStopped(ctx, v) {
+			killed = append(killed, name)
+		} else {
+			stopping = append(stopping, name)
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		if names := slices.Concat(killed, stopping); len(names) > 0 {
+			err = fmt.Errorf("%w; told to stop: %s", err, strings.Join(names, ", "))
+		}
+		return "", err
+	}
+	var parts []string
+	if len(killed) > 0 {
+		parts = append(parts, "killed "+strings.Join(killed, ", "))
+	}
+	if len(stopping) > 0 {
+		parts = append(parts, "stopping "+strings.Join(stopping, ", ")+hintWait)
+	}
+	return strings.Join(parts, "; "), nil
+}
+
+// hasStopped reports whether a target that was just killed is known to have no process.
+func (k *killer) hasStopped(ctx context.Context, v killTarget) bool {
+	if v.hadProcesses {
+		return false
+	}
+	job, err := k.c.App(ctx, api.AppRequest{ID: v.id, Merge: true, Strong: true}) // one may have been placed since
+	return err == nil && job.Terminal && job.Stopping == 0
+}
+
+func (k *killer) timeout() time.Duration {
+	timeout, _ := k.cmd.Flags().GetDuration("timeout")
+	return timeout
+}
+
+// await calls wait with a context of its own, which has no deadline unless --timeout was passed.
+func (k *killer) await(wait func(context.Context) error) error {
+	flags := cmdutil.ClusterFlags{Timeout: k.timeout()}
+	ctx, cancel := flags.WaitContext(k.cmd)
+	defer cancel()
+	err := wait(ctx)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return &cmdutil.ExitError{
+			Code: cmdutil.ExitTimeout,
+			Err:  fmt.Errorf("processes may still run %s after the kill: %w", flags.Timeout, err),
+		}
+	}
+	return err
+}
+
+// awaitStopping waits for the matching jobs whose processes are stopping, also if they were killed earlier.
+func (k *killer) awaitStopping(matches func(api.AppView) bool) error {
+	return k.await(func(ctx context.Context) error {
+		var list api.AppsResponse
+		err := k.c.ReadCurrent(ctx, func() (err error) {
+			list, err = k.c.Apps(ctx, api.AppsRequest{Ended: true, Merge: true})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		var ids []model.AppID
+		for _, job := range list.Apps {
+			killing := job.ClusterDriver != nil && job.ClusterDriver.State == model.DriverKilling
+			lingers := job.Terminal && job.Stopping > 0
+			stopping := killing || lingers
+			if stopping && matches(job) {
+				ids = append(ids, job.ID)
+			}
+		}
+		return awaitStopped(ctx, k.c, ids)
+	})
+}
+
+// awaitStopped blocks until the jobs have no process.
+func awaitStopped(ctx context.Context, c *cmdutil.Session, ids []model.AppID) error {
+	for _, id := range ids {
+		// A job expires from the history only after its last exit.
+		if _, err := c.WaitStopped(ctx, id); err != nil && !errors.Is(err, model.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 // confirmUserTargets lists a user's work, and asks whether to kill it.
@@ -113,48 +287,11 @@ func confirmUserTargets(
 
 // killTarget is a resolved job or executor.
 type killTarget struct {
-	id   string
-	was  string // terminal state, if it has already terminated
-	kill func(ctx context.Context, why string) error
-}
-
-// killAll resolves all IDs before it kills anything, so that a typo has no effect.
-func killAll(ctx context.Context, c *cmdutil.Session, ids []string, why string) (any, func(io.Writer) error, error) {
-	targets := make([]killTarget, 0, len(ids))
-	for _, id := range ids {
-		v, err := findTarget(ctx, c, id)
-		if err != nil {
-			return nil, nil, err
-		}
-		targets = append(targets, v)
-	}
-	return killTargets(ctx, targets, why)
-}
-
-// killTargets continues after a target that cannot be killed, usually because it has just terminated.
-func killTargets(ctx context.Context, targets []killTarget, why string) (any, func(io.Writer) error, error) {
-	names := make([]string, 0, len(targets))
-	var errs []error
-	for _, v := range targets {
-		if err := v.kill(ctx, why); err != nil {
-			errs = append(errs, err)
-			if ctx.Err() != nil {
-				break
-			}
-			continue
-		}
-		if v.was != "" {
-			v.id += " (already " + v.was + ")"
-		}
-		names = append(names, v.id)
-	}
-	if err := errors.Join(errs...); err != nil {
-		if len(names) > 0 {
-			err = fmt.Errorf("%w; killed: %s", err, strings.Join(names, ", "))
-		}
-		return nil, nil, err
-	}
-	return cmdutil.Done("killed %s", strings.Join(names, ", "))
+	id           string
+	was          string // terminal state, if it has already terminated
+	hadProcesses bool   // when it was resolved
+	kill         func(ctx context.Context, why string) error
+	awaitExit    func(ctx context.Context) error // nil for the targets of --user
 }
 
 // cutProcess splits JOB/N. Other slashes belong to the name of the job, unless they follow a full ID.
@@ -170,17 +307,40 @@ func cutProcess(text string) (job, number string, found bool) {
 	return text[:i], text[i+1:], true
 }
 
+// findJobOrParent looks up the job of an argument that seems to name a process of the job parent. If the whole text
+// is the name of a job, such as "etl/2", that one wins. parent may be the whole text.
+func findJobOrParent(
+	ctx context.Context, c jobReader, text, parent string,
+) (job api.AppView, wholeText bool, err error) {
+	if _, notID := model.AppID(parent).Number(); notID != nil && parent != text {
+		job, err = c.App(ctx, api.AppRequest{ID: text, Merge: true})
+		if !errors.Is(err, model.ErrNotFound) {
+			return job, true, err
+		}
+	}
+	job, err = c.App(ctx, api.AppRequest{ID: parent, Merge: true})
+	return job, parent == text, err
+}
+
+// jobReader is the part of client.Client that looks up a job.
+type jobReader interface {
+	App(ctx context.Context, req api.AppRequest) (api.AppView, error)
+}
+
 // findTarget resolves JOB or JOB/N.
 func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarget, error) {
 	id, number, single := cutProcess(text)
-	job, err := c.Job(ctx, id)
+	job, wholeText, err := findJobOrParent(ctx, c, text, id)
 	if err != nil {
 		return killTarget{}, err
 	}
-	if single {
+	if single && !wholeText {
 		return findExecutor(c, job, id, number)
 	}
-	target := killTarget{id: string(job.ID)}
+	target := killTarget{id: string(job.ID), hadProcesses: job.Allocated.Cores > 0}
+	target.awaitExit = func(ctx context.Context) error {
+		return awaitStopped(ctx, c, append([]model.AppID{job.ID}, job.Replaces...))
+	}
 	if job.Terminal {
 		target.was = string(job.State)
 	}
@@ -213,13 +373,16 @@ func findExecutor(c *cmdutil.Session, job api.AppView, id, number string) (killT
 		return killTarget{}, fmt.Errorf("%w: executor %s/%s", model.ErrNotFound, id, number)
 	}
 	found := job.Executors[i]
-	return killTarget{id: ref.String(), kill: func(ctx context.Context, why string) error {
+	target := killTarget{id: ref.String(), hadProcesses: true}
+	target.awaitExit = func(ctx context.Context) error { return c.WaitExited(ctx, ref) }
+	target.kill = func(ctx context.Context, why string) error {
 		if found.Terminal {
 			return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, found.State)
 		}
 		req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
 		return c.KillExecutors(ctx, req)
-	}}, nil
+	}
+	return target, nil
 }
 
 // refuseAttempt returns the error for id/n, where id stands for the driver of job.

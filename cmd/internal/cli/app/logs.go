@@ -199,6 +199,7 @@ func formatTail(n int64) string {
 
 // logArgument is JOB, JOB/N or JOB/N/STREAM.
 type logArgument struct {
+	text   string // without the stream; it may be the name of a job, such as "etl/2"
 	job    string
 	chosen selection
 	stream api.LogStream
@@ -209,14 +210,14 @@ func parseLogArgument(text string) (logArgument, error) {
 	if m := regexp.MustCompile(`^(.+?)/(\d{1,9})(?:/(stdout|stderr))?$`).FindStringSubmatch(text); m != nil {
 		n, _ := strconv.Atoi(m[2]) // the pattern admits only numbers
 		chosen := selection{first: model.ExecutorID(n), only: true}
-		return logArgument{job: m[1], chosen: chosen, stream: api.LogStream(m[3])}, nil
+		return logArgument{text: m[1] + "/" + m[2], job: m[1], chosen: chosen, stream: api.LogStream(m[3])}, nil
 	}
 	id, _, hasSlash := strings.Cut(text, "/")
 	if _, err := model.AppID(id).Number(); err == nil && hasSlash {
 		return logArgument{}, cmdutil.Usagef(
 			"process %q: want ID/N, ID/N/stdout or ID/N/stderr, where N is a number from 0", text)
 	}
-	return logArgument{job: text}, nil
+	return logArgument{text: text, job: text}, nil
 }
 
 // logTarget is a resolved logArgument.
@@ -233,9 +234,12 @@ func (t logTarget) wholeClusterJob() bool { return t.job.ClusterDriver != nil &&
 func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.Duration) (logTarget, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	job, err := c.App(ctx, api.AppRequest{ID: a.job, Merge: true})
+	job, wholeText, err := findJobOrParent(ctx, c, a.text, a.job)
 	if err != nil {
 		return logTarget{}, err
+	}
+	if wholeText {
+		a.job, a.chosen = a.text, selection{}
 	}
 	target := logTarget{job: job, chosen: a.chosen}
 	if job.ClusterDriver == nil {

@@ -20,7 +20,7 @@ import (
 
 type sendChunk = func(api.LogChunk) error
 
-// fakeJob is a cluster with one job, which any ID or name finds.
+// fakeJob is a cluster with one job, which any ID or name without a slash finds.
 type fakeJob struct {
 	waiter
 	readLogFunc
@@ -40,6 +40,8 @@ func (j *fakeJob) Settings(context.Context) (model.Settings, error) {
 
 func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.AppView, error) {
 	switch {
+	case strings.Contains(req.ID, "/"):
+		return api.AppView{}, model.ErrNotFound
 	case j.driver == nil:
 		return j.apps[0], nil
 	case req.Merge:

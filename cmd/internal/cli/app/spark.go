@@ -220,7 +220,11 @@ func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
 	id := model.WithoutSubmissionKeys(f.kill + f.status) // the ID may come from spark-submit
 	call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
 		if f.kill != "" {
-			return killAll(ctx, c, []string{id}, "")
+			text, err := (&killer{c: c, cmd: cmd}).killAll(ctx, []string{id})
+			if err != nil {
+				return nil, nil, err
+			}
+			return cmdutil.Done("%s", text)
 		}
 		return driverStatus(ctx, c, id)
 	}

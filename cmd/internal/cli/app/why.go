@@ -29,6 +29,7 @@ Use it when Spark logs "Initial job has not accepted any resources".
 
   NO_LEADER           the cluster has no leader
   QUARANTINE          the leader skips the application after an internal error
+  REPLACING           the jobs that it replaces still have processes
   BACKOFF             relaunch is delayed after an exit
   NO_WORKERS          no workers are registered
   NO_LABEL            no worker has the required labels
@@ -73,7 +74,7 @@ For work that has run, it names the cause of a failure and the setting to change
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		id, _, _ := cutProcess(args[0])
 		if _, err := model.AppID(id).Number(); err != nil { // the leader resolves a name
-			job, err := c.App(ctx, api.AppRequest{ID: id, Merge: true})
+			job, _, err := findJobOrParent(ctx, c, args[0], id)
 			if err != nil {
 				return nil, nil, err
 			}
