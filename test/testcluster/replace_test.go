@@ -44,7 +44,10 @@ func awaitSuccessor(t *testing.T, c *testcluster.Cluster, old model.AppID) (next
 
 func TestSimReplace_ConcurrentDeploymentsAndFailover(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		leader, _ := besideLeader(c)
+		c.StartMasters(3)
+		c.StartWorkers(2)
+		leader := c.Settled(20 * time.Second)
+		c.AwaitWorkers(2, 10*time.Second)
 		old := submitDriver(t, c, slowStream())
 		awaitDriver(c, old, model.DriverRunning, 1, 10*time.Second)
 		began := c.View().Tick()
