@@ -262,9 +262,10 @@ func (t *tx) checkStability(j *model.NamedJob) {
 
 // keepEventsOf keeps what the webhooks have heard since a backup, and what they have yet to hear. Only the pending
 // events of a job that has no later record, as in a rebuilt cluster, are delivered again.
-func (t *tx) keepEventsOf(now *View) {
+func (t *tx) keepEventsOf(now, backup *View) {
 	for later := range now.NamedJobs {
-		old, exists := t.namedJobs.get(namedJobKey(later.Key))
+		_, exists := t.namedJobs.get(namedJobKey(later.Key))
+		old, _ := backup.NamedJob(later.Key) // the rollback may have changed the record since
 		outdated := exists && later.ChangeTick < old.ChangeTick
 		needless := !exists && len(later.Events)+len(later.Notices) == 0
 		if outdated || needless {

@@ -80,7 +80,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	t.meta.settings = &settings
 	t.mergeSecrets(v, backup)
 	t.repeatRemovals(v)
-	t.keepEventsOf(v)
+	t.keepEventsOf(v, backup)
 	t.reportLostRuns(v, backup)
 	now.tokens.walk(nil, func(tok *model.Token) bool {
 		own := tok.Clone()
