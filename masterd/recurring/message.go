@@ -28,8 +28,9 @@ type message struct {
 // messageOf returns the message for an event. webURL is the address of the web UI.
 func messageOf(cluster, webURL string, job model.JobKey, e model.JobEvent) message {
 	m := message{
-		// The time is part of the ID, because a cluster that has lost the end of its log reuses numbers.
-		ID:    fmt.Sprintf("%s-%d-%d", cluster, e.Wall, e.Number),
+		// The time is part of the ID, because a cluster that has lost the end of its log reuses numbers. The
+		// cluster is not, because a restore into a rebuilt cluster repeats events.
+		ID:    fmt.Sprintf("%d-%d", e.Wall, e.Number),
 		Event: string(e.Kind), Time: model.RFC3339(e.Wall), Cluster: cluster,
 		User: job.Owner, Name: job.Name, Run: string(e.Run), Reason: e.Reason, Dropped: e.Dropped,
 		URL: webURL + "/apps/" + string(e.Run),
