@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sizing"
 )
@@ -83,5 +85,28 @@ func TestSizeExecutors_RejectsInvalidProperties(t *testing.T) {
 		if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), value) {
 			t.Errorf("%s=%s: got %v, want an error that names the value", name, value, err)
 		}
+	}
+}
+
+// The FSM compares a run with its schedule, so model must know every property that Hearth chooses for a run.
+func TestRefresh_ChangesOnlyRunValues(t *testing.T) {
+	spec, err := Request{Resource: "job.py"}.Spec([]string{"old:7077"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := model.Submission{Driver: &spec}.WithoutRunValues()
+	for _, name := range []string{shufflePortProperty, shuffleRequireProperty} {
+		spec.SparkProperties[name] = "7337"
+	}
+	spec.SparkProperties[shuffleProperty] = "true"
+	if _, err := SizeExecutors(&spec, largeSite()); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, model.Submission{Driver: &spec}.WithoutRunValues()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	Refresh(&spec, []string{"m1:7077", "m2:7077"}, nil)
+	if got := spec.SparkProperties; got["spark.master"] != "spark://m1:7077,m2:7077" || got[shuffleProperty] != "" {
+		t.Errorf("got %v, want the current masters, and no shuffle service where no worker has it", got)
 	}
 }
