@@ -122,7 +122,7 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 		dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker)
 	group("run", "Run applications:",
 		app.NewRun(s), app.NewSubmit(s), app.NewDriver(s), app.NewSpark(s), app.NewSchedule(s),
-		app.NewWait(s), app.NewKill(s))
+		app.NewRerun(s), app.NewWait(s), app.NewKill(s))
 	group("inspect", "Inspect applications:",
 		app.NewApps(s), app.NewApp(s), app.NewHistory(s), app.NewUsage(s),
 		app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))

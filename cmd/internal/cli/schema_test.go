@@ -27,6 +27,7 @@ var jsonOutputs = []struct {
 	view    any
 }{
 	{"app", api.AppView{}},
+	{"app --submission", api.SubmissionView{}},
 	{"apps", app.AppsView{}},
 	{"audit", operator.AuditView{}},
 	{"audit -f, for each line", api.AuditView{}},

@@ -33,6 +33,8 @@ type team struct {
 	ca     *testca.Authority
 }
 
+const teamUploadRetention = time.Minute
+
 func runTeam(t *testing.T, masters int, test func(*testing.T, team)) {
 	t.Helper()
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
@@ -42,6 +44,7 @@ func runTeam(t *testing.T, masters int, test func(*testing.T, team)) {
 			src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
 			deps.ServerTLS, deps.ClientTLS = src.Server(), src.Client()
 			cfg.TokensRequired, cfg.SecretsKeyFile = true, key
+			cfg.Uploads.Retention = teamUploadRetention
 			cfg.Spark.Connect.Servers.IdleTimeout = time.Hour
 			cfg.Spark.RPC.Open, cfg.Spark.Connect.Port.Open, cfg.Spark.Connect.Servers.Version = true, true, "4.1"
 		}

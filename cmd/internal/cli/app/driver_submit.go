@@ -87,7 +87,7 @@ func (f *driverFlags) submit(cmd *cobra.Command, s cmdutil.Streams, argv []strin
 	build := func(context.Context, *cmdutil.Session) (model.Submission, error) {
 		return model.Submission{Driver: &spec}, nil
 	}
-	return driverWorkload().send(cmd, s, &f.workFlags, build)
+	return f.send(cmd, s, build)
 }
 
 // spec builds the driver spec. The error lists all invalid flags.

@@ -53,7 +53,7 @@ func (f *workFlags) bind(cmd *cobra.Command, kind string) {
 	f.recurring.bind(cmd)
 }
 
-// bindWaiting registers the flags that workload.submit reads.
+// bindWaiting registers the flags that startAndWait reads.
 func (f *workFlags) bindWaiting(cmd *cobra.Command, kind string) {
 	f.cluster.Bind(cmd)
 	f.out.Bind(cmd)

@@ -88,11 +88,11 @@ func (f *workFlags) checkRecurring(name string, ps *problems) {
 type buildFunc func(context.Context, *cmdutil.Session) (model.Submission, error)
 
 // send starts the job that build returns and waits as the flags require, or else schedules it.
-func (w workload[V]) send(cmd *cobra.Command, s cmdutil.Streams, f *workFlags, build buildFunc) error {
+func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc) error {
 	if f.recurring.scheduled() {
 		return f.setSchedule(cmd, s, build)
 	}
-	return w.submit(cmd, s, f, func(ctx context.Context, c *cmdutil.Session) (string, error) {
+	return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
 		job, err := build(ctx, c)
 		if err != nil {
 			return "", err

@@ -125,25 +125,10 @@ like "hearth wait", and has its exit codes.`,
 		if err := ps.usageError(func() error { return nil }); err != nil {
 			return err
 		}
-		c, err := f.cluster.Connect(cmd, s)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = c.Close() }()
-		ctx, cancel := f.cluster.RequestContext(cmd)
-		defer cancel()
-		schedule, err := c.Schedule(ctx, ref(args))
-		if err != nil {
-			return faultCode(f.wait || f.follow, err)
-		}
-		register := func(ctx context.Context, c *cmdutil.Session) (string, error) {
+		return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
 			resp, err := c.RunSchedule(ctx, ref(args))
 			return string(resp.ID), err
-		}
-		if schedule.Kind == model.KindDriver {
-			return driverWorkload().submit(cmd, s, &f, register)
-		}
-		return appWorkload().submit(cmd, s, &f, register)
+		})
 	}
 	f.bindWaiting(cmd, "job")
 	return cmd

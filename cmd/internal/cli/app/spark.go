@@ -103,7 +103,7 @@ like "hearth driver wait".
 				spec, err := sparkSpec(ctx, cmd, c, req)
 				return model.Submission{Driver: &spec}, err
 			}
-			return f.explain(driverWorkload().send(cmd, s, &f.workFlags, build))
+			return f.explain(f.send(cmd, s, build))
 		},
 	}
 	f.bind(cmd)

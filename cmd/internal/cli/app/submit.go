@@ -90,7 +90,7 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 				}
 				return model.Submission{App: &spec}, nil
 			}
-			return appWorkload().send(cmd, s, &f.workFlags, build)
+			return f.send(cmd, s, build)
 		},
 	}
 	cmd.Flags().SetInterspersed(false)

@@ -156,9 +156,9 @@ func (w workload[V]) awaitSubmitted(ctx context.Context, c waiter, out io.Writer
 	return w.awaitTerminal(ctx, c, v)
 }
 
-// submit calls register, prints the new ID and waits for the workload.
-func (w workload[V]) submit(
-	cmd *cobra.Command, s cmdutil.Streams, f *workFlags,
+// startAndWait calls register, prints the new ID and waits for the application or driver as the flags require.
+func (f *workFlags) startAndWait(
+	cmd *cobra.Command, s cmdutil.Streams,
 	register func(context.Context, *cmdutil.Session) (id string, err error),
 ) error {
 	c, err := f.cluster.Connect(cmd, s)
@@ -172,10 +172,9 @@ func (w workload[V]) submit(
 	if err := f.local.upload(ctx, c.Client, s.Err); err != nil {
 		return faultCode(wait, err)
 	}
-	afterInterrupt := min(f.cluster.Timeout, cmdutil.DefaultTimeout) // --timeout can be hours
 	registerCtx, timeout := ctx, f.cluster.Timeout
 	if f.killOnInterrupt && ctx.Err() == nil { // the kill needs the ID
-		registerCtx, timeout = context.WithoutCancel(ctx), afterInterrupt
+		registerCtx, timeout = context.WithoutCancel(ctx), f.timeoutAfterInterrupt()
 	}
 	registerCtx, cancel := context.WithTimeout(registerCtx, timeout)
 	defer cancel()
@@ -183,7 +182,22 @@ func (w workload[V]) submit(
 	if err != nil {
 		return faultCode(wait, err)
 	}
-	s = serialized(s)
+	if model.IsDriver(model.AppID(id)) {
+		return driverWorkload().attend(ctx, cmd, c, serialized(s), f, id)
+	}
+	return appWorkload().attend(ctx, cmd, c, serialized(s), f, id)
+}
+
+// timeoutAfterInterrupt bounds the requests that outlast an interrupt. --timeout can be hours.
+func (f *workFlags) timeoutAfterInterrupt() time.Duration {
+	return min(f.cluster.Timeout, cmdutil.DefaultTimeout)
+}
+
+// attend prints the ID of a new workload, and waits for it as the flags require.
+func (w workload[V]) attend(
+	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, s cmdutil.Streams, f *workFlags, id string,
+) (err error) {
+	wait := f.wait || f.follow
 	stop := w.reportStalls(ctx, c, s, id)
 	defer stop()
 	var v V
@@ -198,7 +212,7 @@ func (w workload[V]) submit(
 		v, err = w.awaitSubmitted(ctx, c, s.Err, id, f)
 	}
 	if err != nil && f.killOnInterrupt && cmd.Context().Err() != nil {
-		return w.killInterrupted(ctx, c, id, afterInterrupt)
+		return w.killInterrupted(ctx, c, id, f.timeoutAfterInterrupt())
 	}
 	if err != nil {
 		return waitAborted(err, wait, f.cluster.Timeout, w.kind+" "+id, "hearth kill "+id)

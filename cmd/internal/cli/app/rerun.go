@@ -1,0 +1,71 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+// NewRerun returns the `hearth rerun` command.
+func NewRerun(s cmdutil.Streams) *cobra.Command {
+	var f workFlags
+	cmd := &cobra.Command{
+		Use:   "rerun JOB",
+		Short: "Run a terminated job again",
+		Long: `Run a terminated job again, and print the new job's ID. It has the same settings,
+files, locked libraries and due time, and reads the current secrets. To see what
+will run, use "hearth app JOB --submission".
+
+JOB is the ID of a driver or an application, a unique prefix of one, or the name of
+one of your own jobs, which selects its latest run.
+
+The new job belongs to the same owner. Anyone who may kill a job may rerun it. If it
+uses secrets, others than the owner may rerun it only while it is the current
+submission of the owner's schedule.
+
+A job that was submitted with --replace replaces the active version again, so a
+rerun of an earlier version is a rollback. Client-mode Spark applications and those
+of "hearth run" cannot be rerun, because their drivers ran outside the cluster.
+
+By default, rerun returns once the job is placed. With --wait or --follow it behaves
+like "hearth wait", and has its exit codes.`,
+		Example: "  hearth rerun nightly --follow\n  hearth rerun driver-20261130061500-0003 --wait",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var ps problems
+			f.check(&ps)
+			if err := ps.usageError(func() error { return nil }); err != nil {
+				return err
+			}
+			return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
+				resp, err := c.Rerun(ctx, model.AppID(args[0]))
+				if err == nil {
+					printRerun(ctx, c, s.Err, string(resp.ID))
+				}
+				return string(resp.ID), err
+			})
+		},
+	}
+	f.bindWaiting(cmd, "job")
+	return cmd
+}
+
+// printRerun says which due time the new job id has kept, and what it stops.
+func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) {
+	job, err := c.Job(ctx, id)
+	if err != nil { // the job is submitted, and the wait reports a lasting error
+		return
+	}
+	if job.ScheduledTime != "" {
+		_, _ = fmt.Fprintf(w, "hearth: %s keeps the due time %s\n", id, safetext.Line(job.ScheduledTime))
+	}
+	if len(job.Replaces) > 0 {
+		printReplaced(ctx, c, w, id)
+	}
+}

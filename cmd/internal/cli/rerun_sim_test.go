@@ -1,0 +1,115 @@
+//go:build linux
+
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
+)
+
+// printedID runs a command that prints only an ID.
+func (s *simCLI) printedID(line string) string {
+	s.t.Helper()
+	words := strings.Fields(line)
+	var out strings.Builder
+	streams := s.s
+	streams.Out, streams.Err = &out, &strings.Builder{}
+	if code := execute(s.t.Context(), append([]string{words[0], "--masters", s.addr}, words[1:]...), streams); code != 0 {
+		s.t.Fatalf("hearth %s: exit code %d: %s", line, code, streams.Err)
+	}
+	return strings.TrimSpace(out.String())
+}
+
+// evictApps leaves only the history of the terminated applications.
+func (x team) evictApps() {
+	x.t.Helper()
+	cluster, spec := x.master.Services.Cluster, testcluster.Sleepers("filler", 1)
+	spec.Profile.Cores = 99
+	for i := range model.MaxEndedApps {
+		resp, err := cluster.RegisterApp(x.t.Context(), rpc.CallInfo{RequestID: fmt.Sprint("submit-", i)}, spec)
+		if err == nil {
+			err = cluster.KillApp(x.t.Context(), rpc.CallInfo{RequestID: fmt.Sprint("kill-", i)}, resp.App, "")
+		}
+		if err != nil {
+			x.t.Fatal(err)
+		}
+	}
+}
+
+func TestSimRerun_OnSecuredCluster(t *testing.T) {
+	runTeam(t, 1, func(t *testing.T, x team) {
+		x.c.TuneWorker = func(host string, deps *workerd.Deps) {
+			src := x.ca.Source(t, tlsconf.RoleWorker, host, x.c.Addr(host))
+			deps.ServerTLS, deps.ClientTLS, deps.CABundle = src.Server(), src.Client(), src.Authorities
+		}
+		x.c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192, SharedSecrets: true})
+		x.c.AwaitWorkers(1, 10*time.Second)
+		ann, bob, olga := x.invite("add ann"), x.invite("add bob"), x.invite("add olga --role operator")
+		gus := x.invite("add gus --group oncall")
+		x.want("group grant oncall kill --user ann", 0)
+		storeSecret := func(value string) {
+			ann.s.In = strings.NewReader(value)
+			ann.want("secret set db", 0)
+		}
+		storeSecret("first")
+		large := filepath.Join(t.TempDir(), "model.bin")
+		if err := os.WriteFile(large, make([]byte, model.MaxSpecBytes), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		etl := ann.printedID("submit --name etl --private-dir --env DAY=monday --env PASSWORD=hunter2 -- fail 7")
+		withSecret := ann.printedID("submit --name load --private-dir --secret DB=db -- sleep 1")
+		withFile := ann.printedID("submit --name train --detach --cores 99 --file " + large + " -- sleep 1")
+		ann.want("rerun train", cmdutil.ExitFailed, "still active", withFile)
+		ann.want("kill train", 0)
+		ann.want("kill "+ann.printedID("rerun --detach train"), 0)
+		ann.want("wait "+withSecret, 0)
+		x.evictApps()
+
+		if v := runJSON[api.AppView](ann, "app", etl); !v.Evicted || !v.Rerunnable {
+			t.Errorf("got %+v, want an evicted job that is rerunnable", v)
+		}
+		ann.want("app "+etl, 0, "hearth rerun "+etl)
+		ann.want("app etl --submission", 0, "fail 7", "DAY=monday", "PASSWORD=*")
+		if v := runJSON[api.SubmissionView](olga, "app", withSecret, "--submission"); v.Secrets["DB"] != "db" {
+			t.Errorf("got %+v, want the name of the secret", v)
+		}
+		gus.want("app --submission "+etl, cmdutil.ExitRejected, "only the owner")
+		bob.want("rerun "+etl, cmdutil.ExitRejected, "ask ann")
+		gus.want("rerun --wait "+etl, 7)
+		ann.want("rerun --wait etl", 7) // the name has two runs now
+		if v := runJSON[api.AppView](olga, "rerun", etl); v.User != "ann" || string(v.ID) == etl {
+			t.Errorf("got %+v, want a new job of ann", v)
+		}
+		x.want("audit", 0, "rerun "+etl)
+
+		time.Sleep(teamUploadRetention + time.Minute)
+		ann.want("rerun train", cmdutil.ExitFailed, `"model.bin"`, "submit the job again")
+
+		old := ann.printedID("submit --deploy-mode cluster --name clicks --supervise --replace -- sleep 600")
+		current := ann.printedID("submit --deploy-mode cluster --name clicks --supervise --replace -- sleep 601")
+		ann.want("rerun "+old, 0, "stopping "+current)
+
+		olga.want("rerun "+withSecret, cmdutil.ExitRejected, "ask ann")
+		gus.want("rerun "+withSecret, cmdutil.ExitRejected, "ask ann")
+		storeSecret("second")
+		x.c.Net.Partition("w1", x.master.Host) // a process gets its secrets only until it has started
+		ref := model.ExecutorRef{App: model.AppID(ann.printedID("rerun load"))}
+		placed, _ := x.master.View().Executor(ref)
+		if got, err := x.master.Services.Access.ProcessSecrets(t.Context(), ref, placed.Secret); err != nil || got["db"] != "second" {
+			t.Errorf("the rerun gets the secrets %v and the error %v, want the second value", got, err)
+		}
+	})
+}
