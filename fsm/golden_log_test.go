@@ -215,6 +215,8 @@ func scriptPreemption(w *world) {
 
 func scriptOperations(w *world) {
 	w.withWorkers(1, 4).must(regMaster("m1", "a:1"))
+	job := w.endedJob("cy", model.Submission{App: new(jobSpecOf(1, 1))})
+	w.killJob(w.must(rerunIn(w.v(), job)).App)
 	w.must(removeMaster("m1"))
 	w.must(createToken("ann", model.RoleSubmitter, 0))
 	w.must(revokeToken(hashOf("ann")))
