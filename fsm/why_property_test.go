@@ -297,6 +297,7 @@ func (g *whyGen) submitApp() {
 	if g.oneIn(2, "gang") {
 		spec.MinExecutors = min(n, oneOf(g, "min_executors", 2, 3))
 	}
+	spec.Replace = g.oneIn(10, "replace")
 	g.submit(regApp(spec))
 }
 
@@ -308,6 +309,7 @@ func (g *whyGen) submitDriver() {
 		spec.Spark, spec.ExecutorProfile, spec.ExecutorRequire = true, g.profile(), g.labels()
 		spec.ExecutorProfile.Cores *= 2 // large executors make headroom scarce
 	}
+	spec.Replace = g.oneIn(10, "replace")
 	g.submit(submitDriver(spec))
 }
 

@@ -52,6 +52,12 @@ var cases = []struct {
 		a.Quarantined, a.Reason = true, "quarantined by the leader"
 		return "a", Options{}
 	}, false, []string{"QUARANTINE quarantined by the leader"}},
+	{"replacing", func(s *state) (string, Options) {
+		s.worker("w1", 8, 8192, 0)
+		s.app("a", 1, 1, 1024).Replacing = true
+		s.stopping = []model.AppID{"driver-1", "driver-2"}
+		return "a", Options{}
+	}, false, []string{"REPLACING waits for driver-1 and other jobs to exit, which it replaces"}},
 	{"backoff", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)

@@ -20,6 +20,7 @@ type state struct {
 	apps      []*model.App
 	executors []*model.Executor
 	drivers   []*model.Driver
+	stopping  []model.AppID // the jobs that any replacement waits for
 	history   map[model.AppID]*model.HistoryRecord
 }
 
@@ -199,7 +200,7 @@ func (s *state) QueuedDrivers(f func(*model.Driver) bool) {
 	}
 }
 
-func (*state) StoppingJobs(model.JobKey) []model.AppID { return nil }
+func (s *state) StoppingJobs(model.JobKey) []model.AppID { return s.stopping }
 
 func (s *state) WaitingDrivers(f func(*model.Driver) bool) {
 	s.QueuedDrivers(func(d *model.Driver) bool { return d.BackoffUntil > s.tick || f(d) })
