@@ -61,7 +61,7 @@ var (
 //
 //  1. the full ID of a driver or an application, also as Spark prints it;
 //  2. a prefix of an ID that includes a digit;
-//  3. the name of the driver or of an application, among the jobs of who.
+//  3. the name of the driver or of an application, among the jobs of who. That of a schedule selects its latest run.
 //
 // A shorter prefix, such as "d" or "app-", can only be a name. It would otherwise stand for whichever job happens
 // to be the only one, and a kill could hit a stranger.
@@ -79,7 +79,15 @@ func findJob(v *fsm.View, who api.Reader, text string) (job, error) {
 			return onlyJob(v, byPrefix, fmt.Sprintf("prefix %.64q", id), "use a longer prefix")
 		}
 	}
-	if named := jobsNamed(v, who, text); len(named) > 0 {
+	named := jobsNamed(v, who, text)
+	_, noSchedule := findSchedule(v, who, api.ScheduleRef{Name: text})
+	switch scheduled := noSchedule == nil; {
+	case scheduled && len(named) == 0:
+		return job{}, model.RejectUnknownApp.Err(fmt.Sprintf("schedule %.64q has no run on record: "+
+			"`hearth schedule show` says when it is due, and `hearth schedule run` starts it now", text))
+	case scheduled && named[0].state.Terminal(): // then all are
+		return jobOf(v, slices.MinFunc(named, latestFirst).id)
+	case len(named) > 0:
 		return onlyJob(v, named, fmt.Sprintf("name %.64q", text), "use an ID")
 	}
 	if strings.HasPrefix("app-", text) || strings.HasPrefix("driver-", text) {
