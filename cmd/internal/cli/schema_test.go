@@ -47,7 +47,7 @@ var jsonOutputs = []struct {
 	{"queue", api.WaitingView{}},
 	{"queues", api.QueuesView{}},
 	{"schedule list", api.SchedulesView{}},
-	{"schedule show", app.ScheduleShowView{}},
+	{"schedule show", api.ScheduleView{}},
 	{"schedule pause, schedule resume, schedule delete", cmdutil.DoneView{}},
 	{"submit, driver submit, spark submit, with --schedule", app.ScheduledView{}},
 	{"settings get", operator.SettingsView{}},

@@ -80,12 +80,7 @@ Values that look like passwords are masked.
 	submission := cmd.Flags().Bool("submission", false, "show what was submitted")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		if *submission {
-			submitted, err := c.ReadSubmission(ctx, api.SubmissionRequest{Job: args[0]})
-			if err != nil {
-				return nil, nil, err
-			}
-			v := api.SubmissionViewOf(submitted)
-			return v, func(w io.Writer) error { return printSubmission(w, v) }, nil
+			return showSubmission(ctx, c, api.SubmissionRequest{Job: args[0]})
 		}
 		v, err := c.Job(ctx, args[0])
 		if err != nil {

@@ -159,7 +159,7 @@ func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string,
 // killTargets continues after a target that cannot be killed, usually because it has just terminated. With --wait
 // that is no error, and the text is the one to print after the wait.
 func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string, error) {
-	var killed, stopping []string
+	var killed, stopping, notes []string
 	var errs []error
 	for _, v := range targets {
 		err := v.kill(ctx, k.reason)
@@ -172,6 +172,9 @@ func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string,
 				break
 			}
 			continue
+		}
+		if v.note != "" {
+			notes = append(notes, v.note)
 		}
 		name := v.id
 		if v.was != "" {
@@ -196,7 +199,7 @@ func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string,
 	if len(stopping) > 0 {
 		parts = append(parts, "stopping "+strings.Join(stopping, ", ")+hintWait)
 	}
-	return strings.Join(parts, "; "), nil
+	return strings.Join(append(parts, notes...), "; "), nil
 }
 
 // hasStopped reports whether a target that was just killed is known to have no process.
@@ -289,6 +292,7 @@ func confirmUserTargets(
 type killTarget struct {
 	id           string
 	was          string // terminal state, if it has already terminated
+	note         string // what the kill leaves in place
 	hadProcesses bool   // when it was resolved
 	kill         func(ctx context.Context, why string) error
 	awaitExit    func(ctx context.Context) error // nil for the targets of --user
@@ -343,6 +347,10 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 	}
 	if job.Terminal {
 		target.was = string(job.State)
+	}
+	if job.Scheduled {
+		target.note = fmt.Sprintf("schedule %s stays: to stop it, use `hearth schedule pause %s`",
+			shellWord(job.Name), scheduleArguments(job))
 	}
 	target.kill = func(ctx context.Context, why string) error {
 		if job.ClusterDriver != nil {

@@ -79,28 +79,25 @@ func bindSchedule(cmd *cobra.Command, s cmdutil.Streams) func(args []string) api
 	return func(args []string) api.ScheduleRef { return api.ScheduleRef{User: user.String(), Name: args[0]} }
 }
 
-// ScheduleShowView is the output of `hearth schedule show -o json`.
-type ScheduleShowView struct {
-	api.ScheduleView
-}
-
 func newScheduleShow(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
-		Short: "Show a schedule, its runs and what it runs",
+		Short: "Show a schedule and its runs",
 		Long: fmt.Sprintf(`Show a schedule with its last %d entries, the latest first. An entry is a run, or
 the reason why a due time has none. DUE is in the schedule's time zone, and is "-"
-for a run that a user has started. The owner also sees what was submitted.`, model.MaxRuns),
-		Example: "  hearth schedule show nightly\n  hearth schedule show nightly --user ann -o json",
+for a run that a user has started.
+
+With --submission, the owner or an operator sees what the schedule runs instead.`, model.MaxRuns),
+		Example: "  hearth schedule show nightly\n  hearth schedule show nightly --user ann --submission",
 	}
 	ref := bindSchedule(cmd, s)
+	submission := cmd.Flags().Bool("submission", false, "show what was submitted")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		schedule, err := c.Schedule(ctx, ref(args))
-		if err != nil {
-			return nil, nil, err
+		if *submission {
+			return showSubmission(ctx, c, api.SubmissionRequest{Schedule: ref(args)})
 		}
-		v := ScheduleShowView{ScheduleView: schedule}
-		return v, func(w io.Writer) error { return scheduleTable(w, v.ScheduleView) }, nil
+		v, err := c.Schedule(ctx, ref(args))
+		return v, func(w io.Writer) error { return scheduleTable(w, v) }, err
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/run"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -29,6 +31,18 @@ func (l *submissionLines) addIf(set bool, name string, value any) {
 	if set {
 		l.add(name, fmt.Sprint(value))
 	}
+}
+
+// showSubmission implements the flag --submission.
+func showSubmission(
+	ctx context.Context, c *cmdutil.Session, req api.SubmissionRequest,
+) (any, func(io.Writer) error, error) {
+	submitted, err := c.ReadSubmission(ctx, req)
+	if err != nil {
+		return nil, nil, err
+	}
+	v := api.SubmissionViewOf(submitted)
+	return v, func(w io.Writer) error { return printSubmission(w, v) }, nil
 }
 
 // printSubmission prints what was submitted, with enough detail to write the command again.

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -67,30 +68,46 @@ For work that has run, it names the cause of a failure and the setting to change
   TASK_FAILED         a Spark executor in which a task failed, and its host
   STRANDED_OUTPUT     a Spark executor wrote output that its driver cannot see
   BORROWED_MEMORY     a process uses or has used memory beyond its allocation
-  IDLE_CORES          it finished, but left most of its cores idle`,
+  IDLE_CORES          it finished, but left most of its cores idle
+
+For the name of a schedule, it explains the latest run, and adds:
+
+  SCHEDULE            a due time without a run, a problem, and the next due time`,
 		Example: "  hearth why app-20261130061500-0003\n  hearth why app-20261130061500-0003 -o json",
 		Args:    cobra.ExactArgs(1),
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		id, _, _ := cutProcess(args[0])
-		if _, err := model.AppID(id).Number(); err != nil { // the leader resolves a name
-			job, _, err := findJobOrParent(ctx, c, args[0], id)
-			if err != nil {
-				return nil, nil, err
-			}
-			id = string(job.ID)
-		}
-		v, err := c.Why(ctx, id)
-		if err != nil {
-			return nil, nil, err
-		}
-		return v, func(w io.Writer) error { return whyTable(w, v) }, nil
+		v, err := explain(ctx, c, args[0])
+		return v, func(w io.Writer) error { return whyTable(w, v) }, err
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }
 
+// explain resolves the argument of `hearth why`. For the name of a schedule, it also explains the next run.
+func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, error) {
+	id, _, _ := cutProcess(text)
+	if _, err := model.AppID(id).Number(); err == nil {
+		return c.Why(ctx, id)
+	}
+	job, _, err := findJobOrParent(ctx, c, text, id)
+	if errors.Is(err, model.ErrNotFound) {
+		if schedule, scheduleErr := explainSchedule(ctx, c, text); scheduleErr == nil {
+			return schedule, nil
+		}
+	}
+	if err != nil {
+		return api.Why{}, err
+	}
+	v, err := c.Why(ctx, string(job.ID))
+	if err == nil && job.Scheduled && job.Name == text {
+		schedule, _ := explainSchedule(ctx, c, text) // without a leader, the job's reasons still say so
+		v.Reasons = append(v.Reasons, schedule.Reasons...)
+	}
+	return v, err
+}
+
 func whyTable(w io.Writer, v api.Why) error {
-	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, v.Name, whyState(v))
+	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", cmdutil.OrDash(v.ID), v.Name, whyState(v))
 	if len(v.Reasons) == 0 {
 		_, err := fmt.Fprintln(w, whyText(v))
 		return err

@@ -50,8 +50,8 @@ func newUserRemove(s cmdutil.Streams) *cobra.Command {
 		Use:   "remove NAME",
 		Short: "Revoke a user's access, kill their work and delete their secrets",
 		Long: `Show what a user has, and remove it after a confirmation: tokens with their
-browser sessions and Spark secrets, all applications and drivers, secrets, saved
-Spark Connect properties, and their entries in groups, queues and limits.
+browser sessions and Spark secrets, all applications and drivers, schedules, secrets,
+saved Spark Connect properties, and their entries in groups, queues and limits.
 
 Their processes get no kill grace. Workers delete their Python environments, their
 /tmp and an allocated home. The history, logs and a Unix account's home are kept.
@@ -280,6 +280,9 @@ func (u *userState) removalSteps(hasRun bool) (steps []string) {
 	}
 	for _, w := range u.work {
 		steps = append(steps, fmt.Sprintf("kill %s (%s)", w.ID, w.Name))
+	}
+	if len(u.schedules) > 0 {
+		steps = append(steps, "delete their schedules: "+strings.Join(u.schedules, ", "))
 	}
 	if len(u.secrets) > 0 {
 		steps = append(steps, "delete their secrets: "+strings.Join(u.secrets, ", "))

@@ -17,6 +17,7 @@ type userState struct {
 	otherTokens []api.TokenView
 	work        []cmdutil.Work
 	secrets     []string
+	schedules   []string
 	properties  bool // saved for Spark Connect
 	settings    model.Settings
 	cluster     api.ClusterView
@@ -56,6 +57,13 @@ func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
 			u.secrets = append(u.secrets, secret.Name)
 		}
 	}
+	schedules, err := c.Schedules(ctx, api.SchedulesRequest{User: u.name})
+	if err != nil {
+		return err
+	}
+	for _, schedule := range schedules.Schedules {
+		u.schedules = append(u.schedules, schedule.Name)
+	}
 	connect, err := c.ConnectServers(ctx)
 	if err != nil {
 		return err
@@ -74,8 +82,8 @@ func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
 // checkUnused returns an error if a new holder of the name would get the data of an earlier one. Groups,
 // queues and limits do not count, because an operator may set them up in advance.
 func (u *userState) checkUnused(ctx context.Context, c *cmdutil.Session) error {
-	if len(u.work)+len(u.secrets) > 0 || u.properties {
-		return fmt.Errorf("%w: an earlier user %s still has work, secrets or saved properties: "+
+	if len(u.work)+len(u.schedules)+len(u.secrets) > 0 || u.properties {
+		return fmt.Errorf("%w: an earlier user %s still has work, schedules, secrets or saved properties: "+
 			"run hearth user remove %[2]s, or pass --reuse-name if this is the same person", model.ErrRejected, u.name)
 	}
 	hasRun, err := u.hasRunWork(ctx, c)

@@ -110,6 +110,8 @@ func newWebhookTest(s cmdutil.Streams) *cobra.Command {
 		Short: "Make the leader post a test message",
 		Long:  "Make the leader post a test message. The command fails unless the receiver\naccepts it within 4s.",
 		Args:  oneWebhookName,
+
+		ValidArgsFunction: cmdutil.CompleteWebhooks(s),
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		if err := c.TestWebhook(ctx, args[0]); err != nil {
@@ -127,6 +129,8 @@ func newWebhookDelete(s cmdutil.Streams) *cobra.Command {
 		Long: `Delete a webhook and discard its pending events. The command fails while a
 schedule or an active job names it.`,
 		Args: oneWebhookName,
+
+		ValidArgsFunction: cmdutil.CompleteWebhooks(s),
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		before, _ := findWebhook(ctx, c, args[0])

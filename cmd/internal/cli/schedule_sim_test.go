@@ -1,0 +1,168 @@
+//go:build linux
+
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+// withCron splits a command line into words, in which ~ stands for a space.
+func withCron(line string) []string {
+	words := strings.Fields(line)
+	for i, word := range words {
+		words[i] = strings.ReplaceAll(word, "~", " ")
+	}
+	return words
+}
+
+// match is like expect for a line in the syntax of withCron. It returns stdout.
+func (s *simCLI) match(line string, code int, patterns ...string) string {
+	s.t.Helper()
+	var out, errs strings.Builder
+	streams := s.s
+	streams.Out, streams.Err = &out, &errs
+	streams.Env = append(streams.Env, "HEARTH_MASTERS="+s.addr)
+	got := execute(s.t.Context(), withCron(line), streams)
+	text := regexp.MustCompile(" +").ReplaceAllString(errs.String()+out.String(), " ")
+	if got != code {
+		s.t.Errorf("hearth %s: got exit code %d, want %d:\n%s", line, got, code, text)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?m)" + pattern).MatchString(text) {
+			s.t.Errorf("hearth %s: output does not match %q:\n%s", line, pattern, text)
+		}
+	}
+	return strings.TrimSpace(out.String())
+}
+
+// No master is running, so each error comes before any upload.
+func TestSubmit_RejectsBadRecurringFlags(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--schedule @daily":         "--schedule needs --name",
+		"--replace":                 "--replace needs --name",
+		"--name n --time-zone UTC":  "--time-zone applies to --schedule",
+		"--name n --schedule=":      "must not be empty",
+		"--name n --schedule 0~2~*": "needs 5 fields",
+		"--name n --schedule @daily --time-zone Mars/Olympus": "unknown time zone",
+		"--name n --schedule @daily --replace":                "already updates the schedule",
+		"--name n --schedule @daily --wait":                   "hearth schedule run NAME --wait",
+		"--name n --schedule @daily --follow":                 "hearth schedule run NAME --wait",
+		"--name n --notify https://example.org/hook":          "webhook",
+	} {
+		for _, command := range []string{"submit", "submit --deploy-mode cluster", "driver submit", "spark submit"} {
+			code, _, stderr := runLine(t, withCron(command+" "+flags+" file:/app.py")...)
+			if code != cmdutil.ExitUsage || !strings.Contains(stderr, want) {
+				t.Errorf("%s %s: got exit code %d and %q, want %q", command, flags, code, stderr, want)
+			}
+		}
+	}
+	if code, _, stderr := runLine(t, withCron("submit --service --name n --schedule @daily true")...); !strings.Contains(stderr, "never finishes") {
+		t.Errorf("a scheduled service: got exit code %d and %q", code, stderr)
+	}
+}
+
+func TestSimSchedule_FromSubmissionToDeletion(t *testing.T) {
+	for _, command := range []string{"submit --private-dir", "driver submit"} {
+		t.Run(command, func(t *testing.T) {
+			runJobs(t, func(t *testing.T, s *simCLI) {
+				submit := command + " --name nightly --schedule 0~2~*~*~* --time-zone Europe/Berlin -- "
+				name := s.match(submit+"fail 7", 0, `created schedule nightly: 0 2 \* \* \* \(Europe/Berlin\)`,
+					`(due \w{3} \S+ 02:00 \+01:00\n.*){3}`, "`hearth schedule run nightly`")
+				if name != "nightly" {
+					t.Errorf("got %q on stdout, want only the name", name)
+				}
+				s.match("why nightly", 0, "nightly SCHEDULED", `next due \w{3} \S+ 02:00`)
+				s.match("logs nightly", cmdutil.ExitUnknownJob, `schedule "nightly" has no run`)
+				s.match("schedule show nightly", 0, "It has not run yet")
+				s.match("schedule show nightly --submission", 0, "^command fail 7")
+
+				failed := s.match("schedule run nightly --wait", 7)
+				s.match("schedule pause nightly", 0, "paused schedule nightly$")
+				s.match(submit+"sleep 1", 0, "updated schedule nightly", "it is paused")
+				finished := s.match("schedule run nightly --wait", 0)
+				s.match("schedule list", 0, `^nightly \S+ 0 2 \* \* \* \(Europe/Berlin\) paused FINISHED F\. -$`)
+				s.match("schedule show nightly", 0, finished+` FINISHED .*\n.*`+failed+" FAILED .*7")
+				s.match("why nightly", 0, finished+" nightly FINISHED", "is paused")
+				s.match("app nightly", 0, "^"+finished, `^due \S+\+01:00$`, "hearth schedule show nightly")
+				s.match("schedule resume nightly", 0, `next due \w{3} \S+ 02:00 \+01:00`)
+
+				s.match(command+" --name nightly --schedule *~*~*~*~* -o json -- sleep forever", 0, `"updated": true`, `"time_zone": "UTC"`)
+				time.Sleep(3*time.Minute + 10*time.Second)
+				s.match("schedule list", 0, ` SKIPPED F\.AS `)
+				s.match("schedule show nightly", 0, `\+00:00 and \d later - SKIPPED - - .*still active`, `\+00:00 \S+ ACTIVE \S+ \dm`)
+				s.match("why nightly", 0, "nightly RUNNING", "SKIPPED: .*still active")
+				s.match("schedule run nightly", cmdutil.ExitFailed, "active run")
+				s.match("schedule pause nightly", 0, "its active run continues")
+				s.match("kill nightly", 0, "schedule nightly stays")
+				s.match("__complete schedule run ni", 0, "^nightly$")
+				s.match("schedule delete nightly", 0, "deleted schedule nightly")
+				s.match("schedule run nightly", cmdutil.ExitFailed, "no schedule")
+			})
+		})
+	}
+}
+
+func TestSimSchedule_OtherUsers(t *testing.T) {
+	runTeam(t, 3, func(_ *testing.T, x team) {
+		ann, bob := x.invite("add ann"), x.invite("add bob")
+		ann.s.In = strings.NewReader("hunter2")
+		ann.want("secret set db", 0)
+		ann.match("driver submit --name etl --schedule @yearly --secret DB=db -- private-program", 0)
+		ann.want("secret delete db", 0)
+		time.Sleep(time.Second) // for the standby
+		ann.match("schedule list", 0, `^etl ann .*secret for DB`)
+		ann.match("why etl", 0, "secret for DB")
+		ann.match("schedule show etl", 0, "^problem secret for DB")
+		ann.match("schedule show etl --submission", 0, "private-program")
+		bob.match("schedule show etl --user ann", 0, "@yearly")
+		bob.match("schedule show etl --user ann --submission", cmdutil.ExitRejected)
+		bob.match("schedule pause etl", cmdutil.ExitFailed, "--user")
+		bob.match("schedule pause etl --user ann", cmdutil.ExitRejected, "belongs to ann")
+		x.match("schedule pause etl --user ann", 0)
+		x.match("user remove ann --yes", 0, "delete their schedules: etl")
+		time.Sleep(time.Second)
+		if left := runJSON[api.SchedulesView](x.simCLI, "schedule", "list").Schedules; len(left) > 0 {
+			x.t.Errorf("got %+v after the removal", left)
+		}
+	})
+}
+
+func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+		}
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		script := filepath.Join(t.TempDir(), "job.py")
+		if err := os.WriteFile(script, []byte("print(1)"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.s.In = strings.NewReader("https://chat.example.org/hook")
+		s.match("webhook set oncall", 0)
+		s.match("__complete spark submit --notify on", 0, "^oncall$")
+		s.match("__complete webhook test on", 0, "^oncall$")
+
+		deploy := "spark submit --detach --name clicks --supervise --replace --notify oncall " + script
+		first := s.match(deploy, 0, "nothing is replaced")
+		second := s.match(deploy, 0, "stopping "+first+"; .* starts once")
+		s.match("app "+second, 0, "^replaces "+first, "^notify oncall$")
+		s.match("app "+first, 0, string(model.AppKilled))
+
+		s.match("spark submit -c spark.app.name=nightly -c spark.standalone.submit.waitAppCompletion=true "+
+			"--schedule 0~2~*~*~* --time-zone Europe/Berlin --notify oncall "+script, 0, "created schedule nightly")
+		s.match("schedule show nightly --submission", 0, "^file job.py", "^notify oncall$")
+	})
+}
