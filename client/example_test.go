@@ -144,3 +144,41 @@ func ExampleClient_RegisterAppWithID() {
 	fmt.Println("same application:", first.App == second.App)
 	// Output: same application: true
 }
+
+// Schedule a job for each New Year's Day, and try it now.
+func ExampleClient_SetSchedule() {
+	c, err := client.New(client.Config{Masters: masters()})
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	spec := model.AppSpec{
+		Name: "yearly", Kind: model.KindJob,
+		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
+		Executors: 1, Completions: 1,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"printenv", model.EnvScheduledTime}}},
+	}
+	set, err := c.SetSchedule(ctx, api.SetScheduleRequest{
+		Submission: model.Submission{App: &spec}, Cron: "0 2 1 1 *", TimeZone: "Europe/Berlin",
+	})
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(len(set.Schedule.Next), "due times")
+
+	run, err := c.RunSchedule(ctx, api.ScheduleRef{Name: "yearly"})
+	if err != nil {
+		panic(err)
+	}
+	app, err := c.WaitEnded(ctx, run.ID)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(app.State)
+	// Output:
+	// 3 due times
+	// FINISHED
+}
