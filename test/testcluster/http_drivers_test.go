@@ -24,7 +24,9 @@ func callAPI(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, token,
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Header.Set("Authorization", "Bearer "+token)
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.Net.Host("client").Dial(ctx, addr)
 	}}
