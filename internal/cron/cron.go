@@ -41,7 +41,7 @@ func Parse(expr, zone string) (*Schedule, error) {
 		return nil, err
 	}
 	if len(expr) > maxExprBytes {
-		return nil, fmt.Errorf("schedule has %d bytes, and the limit is %d; use ranges and steps", len(expr), maxExprBytes)
+		return nil, fmt.Errorf("schedule has %d bytes, and the limit is %d; use ranges", len(expr), maxExprBytes)
 	}
 	fields := strings.Fields(expr)
 	calendar, err := parseFields(fields)
@@ -106,12 +106,14 @@ func (s *Schedule) Zone() *time.Location { return s.zone }
 // Next returns the first due time that is later than after, in the schedule's time zone. It returns the zero time if
 // there is none within 41 years.
 func (s *Schedule) Next(after time.Time) time.Time {
-	// Each iteration searches one period in which the zone's offset is constant.
-	from := after.Truncate(time.Second).Add(time.Second).In(s.zone)
+	// Each iteration searches one period in which the zone's offset is constant. The first is that of after, because
+	// a time that the clocks skip is due at the end of a period.
+	period := after.Truncate(time.Second).In(s.zone)
+	from := period.Add(time.Second)
 	for limit := from.AddDate(searchYears, 0, 0); from.Before(limit); {
-		offset := offsetAt(from)
-		start, end := from.ZoneBounds()
-		if !end.IsZero() && !end.After(from) {
+		offset := offsetAt(period)
+		start, end := period.ZoneBounds()
+		if !end.IsZero() && !end.After(period) {
 			end = from.Add(time.Hour) // ZoneBounds can end a leap year one day early
 		}
 		if s.fixed && !start.IsZero() {
@@ -131,7 +133,7 @@ func (s *Schedule) Next(after time.Time) time.Time {
 		if s.fixed && skipped {
 			return end
 		}
-		from = end
+		period, from = end, end
 	}
 	return time.Time{}
 }
