@@ -57,7 +57,7 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 
 func checkSchedulable(c *replogv1.Command, s model.Submission) (Result, bool) {
 	if _, isDriver := callingAttempt(c); isDriver {
-		return reject(model.RejectNotOwner, "a driver's credential cannot create a schedule: use an access token"), false
+		return reject(model.RejectNotOwner, "a driver's credential cannot schedule a job: use a token"), false
 	}
 	if err := s.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err), false
@@ -152,7 +152,7 @@ func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.Na
 	case !ok:
 		return nil, reject(model.RejectUnknownSchedule, "user %.64q has no schedule %.64q", key.Owner, key.Name), false
 	case isDriver:
-		return nil, reject(model.RejectNotOwner, "a driver's credential cannot use a schedule: use an access token"), false
+		return nil, reject(model.RejectNotOwner, "a driver's credential cannot use a schedule: use a token"), false
 	case !t.mayKill(c, key.Owner, key.Verified, j.Queue):
 		return nil, reject(model.RejectNotOwner,
 			"schedule %s belongs to %s; %s is in no group that may kill its job: ask %[2]s or an operator",
@@ -204,7 +204,8 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	}
 	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
 		return reject(model.RejectJobActive,
-			"schedule %s has the active run %s: wait for it, or stop it with `hearth kill --wait`", j.Key.Name, active[0])
+			"schedule %s has the active run %s: wait for it, or stop it with `hearth kill --wait`",
+			j.Key.Name, active[0])
 	}
 	res = t.startRun(j.Key, p)
 	if res.Rejection == model.RejectNone {
@@ -250,8 +251,9 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		t.addRun(j, entry)
 		return Result{}
 	}
-	started := &j.Runs[len(j.Runs)-1]
-	started.Due, started.DueCount = entry.Due, 1
+	if i := entryIndex(j, res.Job()); i >= 0 {
+		j.Runs[i].Due, j.Runs[i].DueCount = entry.Due, 1
+	}
 	return res
 }
 

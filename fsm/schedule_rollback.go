@@ -21,7 +21,6 @@ func (t *tx) rollBackSchedules(old, now *View) {
 			sameTimes := later.Schedule.Cron == s.Cron && later.Schedule.TimeZone == s.TimeZone
 			if sameTimes && old.Cluster().ID == now.Cluster().ID {
 				s.NextDueWall, s.RestoredWall = later.Schedule.NextDueWall, later.Schedule.RestoredWall
-				j.LastSuccessWall, j.LastFailureWall = later.LastSuccessWall, later.LastFailureWall
 				j.Runs = t.runsAfterRestore(old, later.Runs)
 				continue
 			}
@@ -32,7 +31,8 @@ func (t *tx) rollBackSchedules(old, now *View) {
 	}
 }
 
-// runsAfterRestore adapts the current entries to the jobs in a backup.
+// runsAfterRestore adapts the current entries to the jobs in a backup. reportLostRuns later fails the
+// runs that the backup lacks, unless a user was killing them anyway.
 func (t *tx) runsAfterRestore(backup *View, current []model.Run) []model.Run {
 	runs := slices.Clone(current)
 	for i := range runs {
@@ -40,7 +40,7 @@ func (t *tx) runsAfterRestore(backup *View, current []model.Run) []model.Run {
 		if r, active := backup.s.activeRun(entry.ID); active {
 			entry.State, entry.Reason, entry.StartedWall, entry.EndedWall = model.RunActive, "", r.startedWall, 0
 		} else if entry.State == model.RunActive {
-			entry.State, entry.Reason = model.RunState(model.AppKilled), "killed by the restore of a snapshot"
+			entry.State, entry.Reason = model.RunState(model.AppKilled), "killed"
 			entry.EndedWall = t.wall
 		}
 	}

@@ -44,7 +44,8 @@ func findSchedule(v *fsm.View, who api.Reader, ref api.ScheduleRef) (*model.Name
 	if len(others) > 0 {
 		fix = "use --user for that of " + strings.Join(slices.Compact(others), " or ")
 	}
-	return nil, model.RejectUnknownSchedule.Err(fmt.Sprintf("user %.64q has no schedule %.64q; %s", user, ref.Name, fix))
+	text := fmt.Sprintf("user %.64q has no schedule %.64q; %s", user, ref.Name, fix)
+	return nil, model.RejectUnknownSchedule.Err(text)
 }
 
 // Schedules lists the schedules in the local replica.

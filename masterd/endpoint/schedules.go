@@ -65,7 +65,9 @@ func (s *ScheduleService) SetSchedule(
 		return api.SetScheduleResponse{}, err
 	}
 	set := &replogv1.SetSchedule{
-		Submission: submission, Cron: strings.Join(strings.Fields(req.Cron), " "), TimeZone: cmp.Or(req.TimeZone, "UTC"),
+		Submission: submission,
+		Cron:       strings.Join(strings.Fields(req.Cron), " "),
+		TimeZone:   cmp.Or(req.TimeZone, "UTC"),
 	}
 	var old *model.NamedJob
 	res, err := s.commit(ctx, call, func() (_ *replogv1.Command, err error) {
