@@ -44,12 +44,12 @@ func sharingKeys(s *model.Settings) []key {
 		},
 		{
 			section: "cluster", name: "user_waiting",
-			usage: "maximum number of a user's waiting applications and drivers; 0 means unlimited",
+			usage: "maximum number of a user's waiting jobs, and of their schedules; 0 means unlimited",
 			value: intValue(&s.UserWaiting, 0, math.MaxInt32),
 		},
 		{
 			section: "cluster", name: "user_waiting_size",
-			usage: "maximum total size of the specifications of a user's waiting work; 0 means unlimited",
+			usage: "maximum total size of a user's waiting jobs, and of their schedules; 0 means unlimited",
 			value: memoryValue(&s.UserWaitingMiB),
 		},
 	}
