@@ -232,6 +232,7 @@ func samples() map[string]*replogv1.Command {
 	out["raise_feature_level"] = raiseLevel(2)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
 	out["set_secret"], out["delete_secrets"] = setSecret("ann", "db", "new", "old"), deleteSecrets("ann", "db", true)
+	scheduleSamples(out)
 	for name, c := range out {
 		env(withID(c, "req-"+name, 3))
 	}

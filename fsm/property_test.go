@@ -321,6 +321,9 @@ func (g gen) notify() string {
 }
 
 func (g gen) rare() *replogv1.Command {
+	if g.num("on a schedule", 0, 4) == 4 {
+		return g.scheduleCommand()
+	}
 	switch g.num("rare", 0, 11) {
 	case 7:
 		return createToken(g.pick("holder", "ann", "bob", "master"),

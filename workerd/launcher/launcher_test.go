@@ -228,7 +228,7 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 	id := model.DriverID("driver-20261130061500-0007")
 	spec := wire.LaunchSpec{
 		Kind:        model.KindDriver,
-		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"./driver"}}},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"./driver"}}, ScheduledTime: "2027-01-01T02:00:00Z"},
 	}
 	req, err := l.Prepare(&wire.LaunchRequest{
 		Ref: id.Ref(2), Spec: spec, Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"},
@@ -236,7 +236,9 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"HEARTH_DRIVER_ID=" + string(id), "HEARTH_DRIVER_ATTEMPT=2", "HEARTH_MASTERS=m1:1,m2:2,m3:3"} {
+	for _, want := range []string{
+		"HEARTH_DRIVER_ID=" + string(id), "HEARTH_DRIVER_ATTEMPT=2", "HEARTH_MASTERS=m1:1,m2:2,m3:3", "HEARTH_SCHEDULED_TIME=2027-01-01T02:00:00Z",
+	} {
 		if !slices.Contains(req.Env, want) {
 			t.Errorf("environment lacks %s: %v", want, req.Env)
 		}

@@ -1,0 +1,264 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// nightlyKey is the job that these tests schedule. Its due times are full hours after startWall.
+func nightlyKey() model.JobKey { return model.JobKey{Owner: "ann", Verified: true, Name: "nightly"} }
+
+func dueAt(hour int) int64 { return startWall + int64(hour)*3_600_000 }
+
+func nightlyDriver() model.Submission {
+	spec := driverOf(false)
+	spec.Name = "nightly"
+	return model.Submission{Driver: &spec}
+}
+
+func setSchedule(s model.Submission, from, next int64) *replogv1.Command {
+	set := &replogv1.SetSchedule{
+		Submission: codec.SubmissionToProto(s), Cron: "@hourly", TimeZone: "UTC", Advance: &replogv1.Advance{FromWall: from, NextDueWall: next},
+	}
+	return asSubmitter("ann", "certificate", &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})
+}
+
+func changeSchedule(action model.ScheduleAction, from, next int64) *replogv1.Command {
+	change := &replogv1.ChangeSchedule{
+		Key: codec.JobKeyToProto(nightlyKey()), Action: string(action), Advance: &replogv1.Advance{FromWall: from, NextDueWall: next},
+	}
+	return &replogv1.Command{Kind: &replogv1.Command_ChangeSchedule{ChangeSchedule: change}}
+}
+
+// runSchedule returns the leader's command for a due time, or a user's if hour is 0.
+func runSchedule(s model.Submission, version uint64, hour int) *replogv1.Command {
+	s.Process().ScheduledTime = "2026-12-01T02:00:00Z"
+	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(nightlyKey()), Submission: codec.SubmissionToProto(s), SubmitIndex: version, Token: "token"}
+	if hour > 0 {
+		run.DueWall, run.Advance = dueAt(hour), &replogv1.Advance{FromWall: dueAt(hour), NextDueWall: dueAt(hour + 1)}
+	}
+	return &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}
+}
+
+func (w *world) nightly() *model.NamedJob {
+	j, _ := w.v().NamedJob(nightlyKey())
+	return j
+}
+
+func (w *world) runNightly(hour int) *replogv1.Command {
+	w.t.Helper()
+	s, err := codec.DecodeSubmission(w.nightly().Schedule.Submission)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return runSchedule(s, w.nightly().Schedule.SubmitIndex, hour)
+}
+
+// nightlyRunsAre compares the entries in the form "STATE HOUR xCOUNT".
+func (w *world) nightlyRunsAre(want ...string) {
+	w.t.Helper()
+	var got []string
+	for _, r := range w.nightly().Runs {
+		got = append(got, fmt.Sprintf("%s %d x%d", r.State, max(0, r.Due.FirstWall-startWall)/3_600_000, r.DueCount))
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		w.t.Fatalf("runs (-want +got):\n%s", diff)
+	}
+}
+
+func TestSchedule_DueTimeHasOneRunOrOneReason(t *testing.T) {
+	t.Parallel()
+	w, s := newWorld(t), nightlyDriver()
+	s.Driver.Secrets = map[string]string{"PASSWORD": "db"}
+	w.must(setSecret("ann", "db", "1", ""))
+	w.must(setSchedule(s, 0, dueAt(1)))
+	outdated := w.runNightly(1)
+	w.must(setSchedule(s, dueAt(1), dueAt(1)))
+	w.rejected(outdated, model.RejectTransition)
+	w.must(changeSchedule(model.SchedulePause, 0, 0))
+	w.rejected(w.runNightly(1), model.RejectTransition)
+	w.must(changeSchedule(model.ScheduleResume, dueAt(1), dueAt(1)))
+
+	id := w.must(w.runNightly(1)).Driver
+	if got := w.driver(id).JobKey(); got != nightlyKey() {
+		t.Errorf("the run is the job %v, want %v", got, nightlyKey())
+	}
+	w.rejected(w.runNightly(1), model.RejectTransition)
+	w.rejected(setSchedule(s, dueAt(1), dueAt(1)), model.RejectTransition)
+	w.refused(w.runNightly(0), model.RejectJobActive, string(id))
+	w.do(w.runNightly(2), w.runNightly(3))
+	unprepared := w.runNightly(4)
+	unprepared.GetRunSchedule().Submission = nil
+	w.must(killDriver(id))
+	w.rejected(unprepared, model.RejectTransition)
+	w.must(w.runNightly(0))
+	w.must(killDrivers())
+	w.must(deleteSecrets("ann", "db", false))
+	w.must(w.runNightly(4))
+	w.nightlyRunsAre("KILLED 1 x1", "SKIPPED 2 x2", "KILLED 0 x0", "SKIPPED 4 x1")
+	if got := w.nightly().Runs[3].Reason; !cmp.Equal([]string{got}, w.v().Refusals(nightlyKey(), s)) || !strings.Contains(got, "PASSWORD") {
+		t.Errorf("the reason is %q and the refusals are %q, want the missing secret in both", got, w.v().Refusals(nightlyKey(), s))
+	}
+}
+
+func TestSchedule_SubmissionIsChecked(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 4)
+	w.must(setting("queue.prod.users", "bob"))
+	for want, change := range map[string]func(*model.DriverSpec){
+		"omit --replace":         func(s *model.DriverSpec) { s.Replace = true },
+		"may not submit to":      func(s *model.DriverSpec) { s.Queue = "prod" },
+		"there is no webhook":    func(s *model.DriverSpec) { s.Notify = "oncall" },
+		"no secret of that name": func(s *model.DriverSpec) { s.Secrets = map[string]string{"PASSWORD": "db"} },
+	} {
+		s := nightlyDriver()
+		change(s.Driver)
+		w.rejectedWithText(setSchedule(s, 0, dueAt(1)), want)
+		if err := w.v().CheckSecrets(setSchedule(s, 0, dueAt(1))); (err != nil) != (s.Driver.Secrets != nil) {
+			t.Errorf("%s: CheckSecrets = %v", want, err)
+		}
+	}
+	w.rejectedWithText(setSchedule(model.Submission{App: new(serviceSpec(1))}, 0, dueAt(1)), "a service never ends")
+	w.must(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))))
+	w.rejectedWithText(setSchedule(nightlyDriver(), 0, dueAt(1)), "both would run")
+}
+
+func TestSchedule_IsOpenToThoseWhoMayKillItsJob(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 4)
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	driver := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Driver
+	w.launch(driver, "w1")
+	w.rejected(asSubmitter("ann", driver.Ref(1).String(), setSchedule(nightlyDriver(), dueAt(1), dueAt(1))), model.RejectNotOwner)
+	for _, c := range []*replogv1.Command{w.runNightly(0), changeSchedule(model.SchedulePause, 0, 0), changeSchedule(model.ScheduleDelete, 0, 0)} {
+		w.rejected(asSubmitter("bob", "certificate", c), model.RejectNotOwner)
+		w.rejected(asSubmitter("ann", "", c), model.RejectNotOwner)
+		w.rejected(asSubmitter("ann", driver.Ref(1).String(), c), model.RejectNotOwner)
+		w.must(asSubmitter("ann", "certificate", c))
+		if line := w.last.Audit[len(w.last.Audit)-1]; !strings.HasSuffix(line.Action, " schedule") || line.Principal != "ann" {
+			t.Errorf("the last audit line is %+v, want ann's action on the schedule", line)
+		}
+	}
+	w.rejected(changeSchedule(model.SchedulePause, 0, 0), model.RejectUnknownSchedule)
+}
+
+func TestSchedule_CountsAgainstLimitsAndKeepsItsQueue(t *testing.T) {
+	t.Parallel()
+	w, s, other := newWorld(t), nightlyDriver(), nightlyDriver()
+	w.must(settingPairs("user_waiting", "1", "user_waiting_size", "1MiB", "queue.etl.exists", "true"))
+	s.Driver.Queue, other.Driver.Name = "etl", "other"
+	w.must(setSchedule(s, 0, dueAt(1)))
+	w.refused(setSchedule(other, 0, dueAt(1)), model.RejectQuota, "1 schedules", "user_waiting=1")
+	w.refused(setting("queue.etl.exists", "false"), model.RejectQueueInUse, "schedule nightly of ann")
+	waiting := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Driver
+	w.must(w.runNightly(1))
+	w.must(killDriver(waiting))
+	w.must(w.runNightly(2))
+	w.nightlyRunsAre("SKIPPED 1 x1", "ACTIVE 2 x1")
+
+	w.must(setting("user_waiting", "0"))
+	other.Driver.Command.Env = []string{"A=" + strings.Repeat("a", 110<<10)}
+	for i := range 9 {
+		other.Driver.Name = fmt.Sprint("other", i)
+		w.must(setSchedule(other, 0, dueAt(1)))
+	}
+	other.Driver.Name = "last"
+	w.refused(setSchedule(other, 0, dueAt(1)), model.RejectQuota, "user_waiting_size")
+}
+
+func TestSchedule_KeepsFirstPythonLockUntilSubmittedAgain(t *testing.T) {
+	t.Parallel()
+	w, s := newWorld(t).withWorkers(1, 8), nightlyDriver()
+	s.Driver.Python = model.NewPython("lib", "")
+	w.must(setSchedule(s, 0, dueAt(1)))
+	for i, want := range []string{"lib==0\n", "lib==0\n", "lib==2\n"} {
+		id := w.must(w.runNightly(i + 1)).Driver
+		if i == 1 { // the active run must not bring its lock back
+			w.must(setSchedule(s, dueAt(3), dueAt(3)))
+		}
+		w.launch(id, "w1")
+		w.proposesLock(id.Owner(), 1, fmt.Sprintf("%slib==%d\n", lockHead, i))
+		if got := w.driver(id).PythonLock; got != lockHead+want {
+			t.Errorf("run %d has the lock %q, want %q", i, got, want)
+		}
+		w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
+	}
+}
+
+func TestSchedule_ApplicationsHaveTheirDriversTime(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	id := w.must(w.runNightly(1)).Driver
+	w.launch(id, "w1")
+	app := w.must(asSubmitter("ann", id.Ref(1).String(), regApp(ofDriver(id, 1)))).App
+	if got, want := w.app(app).Spec.ScheduledTime, w.driver(id).Spec.ScheduledTime; got != want || want == "" {
+		t.Errorf("the application has the time %q, want its driver's, %q", got, want)
+	}
+}
+
+func TestSchedule_RestoreDoesNotRepeatDueTimes(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod")
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	first := w.must(w.runNightly(1)).Driver
+	backup := w.v()
+	w.must(killDriver(first))
+	w.must(w.runNightly(2))
+	w.install(w.v().Restored(backup, Rollback{Wall: dueAt(2) + 1}))
+	w.nightlyRunsAre("ACTIVE 1 x1", "UNKNOWN 2 x1")
+	if s := w.nightly().Schedule; s.NextDueWall != dueAt(3) || s.RestoredWall != 0 || len(s.Handled) != 2 {
+		t.Errorf("in the same cluster: got %+v, want the progress from before the restore", s)
+	}
+	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
+	for _, unaware := range []*world{w, newCluster(t, "new")} {
+		unaware.install(unaware.v().Restored(backup, Rollback{Wall: dueAt(5)}))
+		if s := unaware.nightly().Schedule; s.NextDueWall != dueAt(2) || s.RestoredWall != dueAt(5) {
+			t.Errorf("without a record of later runs: got %+v, want the time of the restore", s)
+		}
+	}
+}
+
+// scheduleSamples adds this file's commands to samples.
+func scheduleSamples(out map[string]*replogv1.Command) {
+	missed := codec.RunToProto(model.Run{State: model.RunMissed, Due: model.Span{FirstWall: dueAt(1), LastWall: dueAt(2)}, DueCount: 2})
+	out["set_schedule"] = setSchedule(nightlyDriver(), 0, dueAt(1))
+	out["change_schedule"] = changeSchedule(model.ScheduleResume, dueAt(1), dueAt(3))
+	out["run_schedule"] = runSchedule(nightlyDriver(), 7, 3)
+	run := out["run_schedule"].GetRunSchedule()
+	run.Refusal, run.Advance.Passed, run.Advance.Shortened, run.Advance.Handled = "no file", missed, missed, missed.GetDue()
+}
+
+// scheduleCommand returns a random command on the schedule, which usually matches its current state.
+func (g gen) scheduleCommand() *replogv1.Command {
+	s, from, version := nightlyDriver(), int64(0), uint64(0)
+	if g.v.Scheduled(nightlyKey()) {
+		j, _ := g.v.NamedJob(nightlyKey())
+		from, version = j.Schedule.NextDueWall, j.Schedule.SubmitIndex
+	}
+	hour := int(max(0, from-startWall) / 3_600_000)
+	switch g.num("schedule command", 0, 5) {
+	case 0, 1:
+		return setSchedule(s, from, dueAt(g.num("next", 1, 4)))
+	case 2:
+		return changeSchedule(model.ScheduleAction(g.pick("action", "pause", "resume", "delete", "")), from, dueAt(hour+1))
+	}
+	return runSchedule(s, version, hour*g.num("due", 0, 2))
+}
+
+// scriptSchedule is part of scriptedLog.
+func scriptSchedule(w *world) {
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	w.must(w.runNightly(1))
+	w.must(w.runNightly(2))
+	w.must(changeSchedule(model.SchedulePause, 0, 0))
+	w.must(changeSchedule(model.ScheduleResume, dueAt(3), dueAt(5)))
+	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
+}
