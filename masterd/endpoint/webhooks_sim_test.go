@@ -57,10 +57,10 @@ func startReceiver(t *testing.T, c *testcluster.Cluster) (url model.Secret, next
 	return model.Secret("http://" + c.Addr("chat") + "/hooks/hunter2"), next, func() { accepted <- struct{}{} }
 }
 
-func submitFailingJob(c *testcluster.Cluster, name string) model.AppID {
+func failingJob(name string) model.AppSpec {
 	spec := testcluster.Sleepers(name, 1)
 	spec.Kind, spec.Completions, spec.Command.Argv, spec.Notify = model.KindJob, 1, []string{"fail", "3"}, "oncall"
-	return c.Submit(spec)
+	return spec
 }
 
 func awaitWebhookAlarm(c *testcluster.Cluster, want bool) {
@@ -84,7 +84,7 @@ func TestSimWebhooks_FailoverRepeatsEventAndDeadReceiverRaisesAlarm(t *testing.T
 		if err := cl.SetWebhook(t.Context(), "oncall", url); err != nil {
 			t.Fatal(err)
 		}
-		id := submitFailingJob(c, "first")
+		id := c.Submit(failingJob("first"))
 		first := next()
 		if first.Event != "failed" || !strings.HasPrefix(first.URL, "http://"+c.Addr(leader.Host)) || !strings.HasSuffix(first.URL, "/apps/"+string(id)) {
 			t.Errorf("got %+v, want the failure with a link to the job", first)
@@ -105,7 +105,7 @@ func TestSimWebhooks_FailoverRepeatsEventAndDeadReceiverRaisesAlarm(t *testing.T
 		})
 
 		c.Net.Isolate("chat")
-		submitFailingJob(c, "second")
+		c.Submit(failingJob("second"))
 		awaitWebhookAlarm(c, true)
 		list, err := cl.Webhooks(t.Context())
 		if err != nil || list.Webhooks[0].Pending != 1 || list.Webhooks[0].LastError != "no response within 10s" {
@@ -175,6 +175,14 @@ func TestSimWebhooks_URLIsKeptLikeSecret(t *testing.T) {
 		if err != nil || list.Webhooks[0].Host != "" {
 			t.Errorf("got %+v, %v; want no host for a caller who is not an operator", list, err)
 		}
+
+		spec := failingJob("nightly")
+		_, err = cl.SetSchedule(t.Context(), api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "@daily"})
+		check(err)
+		if err := cl.DeleteWebhook(t.Context(), "oncall"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), "schedule nightly") {
+			t.Errorf("delete the webhook of a schedule: got %v, want ErrConflict with its name", err)
+		}
+		check(cl.ChangeSchedule(t.Context(), api.ScheduleRef{Name: "nightly"}, model.ScheduleDelete))
 		check(cl.DeleteWebhook(t.Context(), "oncall"))
 		if err := cl.TestWebhook(t.Context(), "oncall"); !errors.Is(err, model.ErrNotFound) {
 			t.Errorf("test after the deletion: got %v, want ErrNotFound", err)
