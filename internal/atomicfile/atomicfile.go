@@ -3,6 +3,7 @@ package atomicfile
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,7 +20,16 @@ const TempSuffix = ".tmp"
 //
 // Calls for the same path must not be concurrent.
 func Write(path string, data []byte, mode fs.FileMode) error {
-	if err := replace(path, data, mode); err != nil {
+	return Stream(path, mode, func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	})
+}
+
+// Stream is like Write for content that is too large to hold in memory. It calls write at most once,
+// with an unbuffered writer. If write fails, the old file remains and Stream wraps that error.
+func Stream(path string, mode fs.FileMode, write func(io.Writer) error) error {
+	if err := replace(path, mode, write); err != nil {
 		return fmt.Errorf("replace %s: %w", path, err)
 	}
 	if err := SyncDir(filepath.Dir(path)); err != nil {
@@ -28,12 +38,12 @@ func Write(path string, data []byte, mode fs.FileMode) error {
 	return nil
 }
 
-func replace(path string, data []byte, mode fs.FileMode) error {
+func replace(path string, mode fs.FileMode, write func(io.Writer) error) error {
 	temp := path + TempSuffix
 	if err := os.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	err := create(temp, data, mode)
+	err := create(temp, mode, write)
 	if err == nil {
 		err = os.Rename(temp, path)
 	}
@@ -46,12 +56,12 @@ func replace(path string, data []byte, mode fs.FileMode) error {
 }
 
 // create writes a new file. O_EXCL keeps it from following a symlink.
-func create(path string, data []byte, mode fs.FileMode) error {
+func create(path string, mode fs.FileMode, write func(io.Writer) error) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	err = write(f)
 	if err == nil {
 		err = f.Chmod(mode)
 	}

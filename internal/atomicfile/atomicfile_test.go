@@ -2,6 +2,7 @@ package atomicfile
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -115,6 +116,28 @@ func TestWrite_FailureKeepsOldFile(t *testing.T) {
 		t.Error("Write succeeded despite the blocked temporary path")
 	}
 	content(t, dir, map[string]string{"f": "old"})
+}
+
+func TestStream_ReplacesOnlyAfterSuccess(t *testing.T) {
+	dir := t.TempDir()
+	stream := func(result error, parts ...string) error {
+		return Stream(filepath.Join(dir, "f"), 0o600, func(w io.Writer) error {
+			for _, part := range parts {
+				if _, err := io.WriteString(w, part); err != nil {
+					return err
+				}
+			}
+			return result
+		})
+	}
+	if err := stream(nil, "one ", "two"); err != nil {
+		t.Fatal(err)
+	}
+	content(t, dir, map[string]string{"f": "one two"})
+	if err := stream(syscall.ENOSPC, "half"); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("got %v, want the error of the callback", err)
+	}
+	content(t, dir, map[string]string{"f": "one two"})
 }
 
 func TestWrite_SyncsBeforeRename(t *testing.T) {

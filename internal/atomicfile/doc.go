@@ -1,3 +1,3 @@
-// Package atomicfile replaces small files atomically and durably. After a crash, a file holds
+// Package atomicfile replaces files atomically and durably. After a crash, a file holds
 // either its old or its new content.
 package atomicfile

@@ -216,18 +216,8 @@ func (s *Store) saveOrWarn() {
 	}
 }
 
-// save replaces the file. Unlike atomicfile.Write, it needs memory for only one page.
-func (s *Store) save() error {
-	temp := s.path() + atomicfile.TempSuffix
-	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, datadir.FileMode)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(s.writePages(f), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(temp))
-	}
-	return os.Rename(temp, s.path())
-}
+// save replaces the file. It needs memory for only one page.
+func (s *Store) save() error { return atomicfile.Stream(s.path(), datadir.FileMode, s.writePages) }
 
 func (s *Store) writePages(w io.Writer) error {
 	ids := s.jobsAfter("")
