@@ -188,6 +188,9 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, proxy *e2e.Node, token string)
 		if err != nil {
 			t.Fatal(err)
 		}
+		if spec.Kind.HasDriver() {
+			t.Cleanup(e2e.HoldDriverSession(t, cl, resp))
+		}
 		apps = append(apps, string(resp.App))
 	}
 	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{

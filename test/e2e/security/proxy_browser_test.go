@@ -70,13 +70,15 @@ func (c proxyCluster) register(t *testing.T, user string, page http.HandlerFunc)
 	token := c.CreateToken(t, model.RoleSubmitter, user)
 	ui := httptest.NewServer(sparktest.GuardedUI(sparkSecretOf(t, c.Cluster, c.Masters[0], token), page))
 	t.Cleanup(ui.Close)
-	resp, err := clientAs(t, c.Cluster, token).RegisterApp(t.Context(), model.AppSpec{
+	cl := clientAs(t, c.Cluster, token)
+	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{
 		Name: user, Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: ui.Listener.Addr().String(),
 		Spark: &model.SparkSpec{MainClass: "Main", Identity: user, UIURL: ui.URL, PeerHost: "127.0.0.1"},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(e2e.HoldDriverSession(t, cl, resp))
 	link = "/proxy/" + string(resp.App) + "/"
 	if out := c.Run(t, "app", string(resp.App)).Stdout; strings.Contains(out, ui.URL) || !strings.Contains(out, c.site+link) {
 		t.Errorf("want a link only to the proxy in:\n%s", out)

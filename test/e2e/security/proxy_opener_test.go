@@ -108,7 +108,6 @@ func runAttack(t *testing.T, step string) string {
 	b.Open(t, c.site, ".login")
 	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), ".tiles")
 
-	// The applications come last, because they have no driver and soon time out.
 	anns := c.register(t, "ann", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, annsPage) })
 	bobs := c.register(t, "bob", serve)
 	b.Open(t, c.site+anns, "body > h2")

@@ -87,6 +87,7 @@ func (x *exposure) borrowUIPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer e2e.HoldDriverSession(t, c, his)()
 	leader := x.leader(t)
 	for app, want := range map[model.AppID]string{his.App: "rejects the application's key", x.sparkApps[0]: "only the owner"} {
 		got := x.client.shell(t, bob, fmt.Sprintf(`curl -s --noproxy '*' --cacert ca.pem -H "Authorization: Bearer $(cat token)" `+
