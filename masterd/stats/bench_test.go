@@ -41,7 +41,9 @@ func BenchmarkInterval_Leader(b *testing.B) {
 			if err := proto.Unmarshal(messages[i], &in); err != nil {
 				b.Fatal(err)
 			}
-			s.accept(id, convert.WorkerStatsFromProto(&in), time.Now(), 0)
+			// Report would ignore samples that follow each other so closely.
+			stats := validated(w.fsm.View(), id, convert.WorkerStatsFromProto(&in), s.sampleOf(id))
+			s.keep(id, &sample{stats, time.Now()})
 		}
 		s.update(b.Context())
 		for range wire.StatsInterval / allocationInterval {

@@ -62,19 +62,20 @@ func (x *sample) process(ref model.ExecutorRef) (wire.ProcessStats, bool) {
 // Report takes a sample from a worker's session. It ignores one that follows the previous one within a second,
 // and processes that are not placed on that worker. It does not block.
 func (s *Store) Report(worker model.WorkerID, stats wire.WorkerStats) {
-	s.accept(worker, stats, time.Now(), minSampleGap)
-}
-
-// accept stores a sample if it is at least gap newer than the worker's previous one.
-func (s *Store) accept(worker model.WorkerID, stats wire.WorkerStats, received time.Time, gap time.Duration) {
-	previous := s.sampleOf(worker)
-	if previous != nil && received.Sub(previous.received) < gap {
+	now, previous := time.Now(), s.sampleOf(worker)
+	if previous != nil && now.Sub(previous.received) < minSampleGap {
 		return
 	}
-	next := &sample{validated(s.deps.View(), worker, stats, previous), received}
+	s.keep(worker, &sample{validated(s.deps.View(), worker, stats, previous), now})
+}
+
+// keep stores a worker's sample, unless the store has a newer one.
+func (s *Store) keep(worker model.WorkerID, x *sample) {
 	s.samplesMu.Lock()
 	defer s.samplesMu.Unlock()
-	s.samples[worker] = next
+	if previous := s.samples[worker]; previous == nil || !x.received.Before(previous.received) {
+		s.samples[worker] = x
+	}
 }
 
 // validated returns a copy of in with plausible values, and with only the processes that were placed on worker.
@@ -239,8 +240,8 @@ func (s *Store) fetchPages(ctx context.Context, peer Peer, last string) error {
 		if err != nil {
 			return err
 		}
-		for _, x := range page.Samples {
-			s.accept(x.Worker, x.Stats, asked.Add(-time.Duration(x.AgeMs)*time.Millisecond), 0)
+		for _, x := range page.Samples { // the leader has validated and sorted them
+			s.keep(x.Worker, &sample{x.Stats, asked.Add(-time.Duration(x.AgeMs) * time.Millisecond)})
 		}
 		s.pollCursor = page.Next
 		reached := last != "" && page.Next >= last
