@@ -27,8 +27,8 @@ func (s Submission) Validate() error {
 	case s.App.Driver != "":
 		return fmt.Errorf("%w: a submission cannot belong to a cluster-mode driver; omit the driver", ErrInvalid)
 	case s.App.Kind.HasDriver():
-		return fmt.Errorf("%w: the driver of a %s application runs outside the cluster, so the masters cannot start it; "+
-			"submit it in cluster mode", ErrInvalid, s.App.Kind)
+		return fmt.Errorf("%w: the driver of a %s application runs outside the cluster, "+
+			"so the masters cannot start it; submit it in cluster mode", ErrInvalid, s.App.Kind)
 	}
 	return s.App.Validate()
 }
