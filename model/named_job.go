@@ -28,6 +28,13 @@ const (
 // longer than an hour, so that an hourly job that keeps failing is one event.
 const QuietMs = 90 * 60 * 1000
 
+// A supervised driver or a service is down once none of its processes has been RUNNING for DownMs. A process counts
+// only after UpMs, so that a loop of launches and losses is down too.
+const (
+	DownMs = 10 * 60 * 1000
+	UpMs   = 60 * 1000
+)
+
 // JobKey identifies a job across its runs.
 type JobKey struct {
 	// Owner is the principal that submitted the job. Verified is as in App.
@@ -74,6 +81,8 @@ type NamedJob struct {
 	Trouble EventKind
 	// StableTick is when the leader checks next whether a supervised driver or a service has recovered, or 0.
 	StableTick int64
+	// DownTick is when the leader checks next whether a supervised driver or a service is down, or 0.
+	DownTick int64
 	// RecoveredTick is when Trouble was last cleared, or 0.
 	RecoveredTick int64
 	// Notices holds the trouble that webhooks have been told of, until they are told of the recovery.
@@ -168,6 +177,8 @@ type Run struct {
 	ID     AppID // or a DriverID; empty if nothing was started
 	State  RunState
 	Reason string // at most MaxHistoryReasonBytes
+	// Queue is the queue that the run had. It decides who may read Reason.
+	Queue string
 	// Cause classifies the Reason of a skipped due time. Neighbors with the same State and Cause are merged.
 	Cause Rejection
 	// Due spans the entry's due times, and DueCount counts them. Both are zero for a run that a user has started.
@@ -192,6 +203,7 @@ type EventKind string
 const (
 	EventFailed    EventKind = "failed"
 	EventCrashing  EventKind = "crashing" // see Crashing
+	EventDown      EventKind = "down"     // a supervised driver or a service has had no process for DownMs
 	EventSkipped   EventKind = "skipped"  // a due time has no run
 	EventRecovered EventKind = "recovered"
 )

@@ -678,6 +678,7 @@ func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
 		modelNamedJob.LastFailureWall = (*source).LastFailureWall
 		modelNamedJob.Trouble = model.EventKind((*source).Trouble)
 		modelNamedJob.StableTick = (*source).StableTick
+		modelNamedJob.DownTick = (*source).DownTick
 		modelNamedJob.RecoveredTick = (*source).RecoveredTick
 		if (*source).Notices != nil {
 			modelNamedJob.Notices = make([]model.Notice, len((*source).Notices))
@@ -731,6 +732,7 @@ func NamedJobToProto(source *model.NamedJob) *v1.NamedJob {
 				replogv1NamedJob.Notices[k] = modelNoticeToPReplogv1Notice((*source).Notices[k])
 			}
 		}
+		replogv1NamedJob.DownTick = (*source).DownTick
 		pReplogv1NamedJob = &replogv1NamedJob
 	}
 	return pReplogv1NamedJob
@@ -892,6 +894,7 @@ func RunFromProto(source *v1.Run) model.Run {
 		modelRun.ID = model.AppID((*source).Id)
 		modelRun.State = model.RunState((*source).State)
 		modelRun.Reason = (*source).Reason
+		modelRun.Queue = (*source).Queue
 		modelRun.Cause = model.Rejection((*source).Cause)
 		modelRun.Due = pReplogv1SpanToModelSpan((*source).Due)
 		modelRun.DueCount = decodeInt64((*source).DueCount)
@@ -913,6 +916,7 @@ func RunToProto(source model.Run) *v1.Run {
 	replogv1Run.StartedWall = source.StartedWall
 	replogv1Run.EndedWall = source.EndedWall
 	replogv1Run.Cause = string(source.Cause)
+	replogv1Run.Queue = source.Queue
 	return &replogv1Run
 }
 

@@ -5832,6 +5832,7 @@ type NamedJob struct {
 	StableTick      int64                  `protobuf:"varint,20,opt,name=stable_tick,json=stableTick,proto3" json:"stable_tick,omitempty"`
 	RecoveredTick   int64                  `protobuf:"varint,21,opt,name=recovered_tick,json=recoveredTick,proto3" json:"recovered_tick,omitempty"`
 	Notices         []*Notice              `protobuf:"bytes,22,rep,name=notices,proto3" json:"notices,omitempty"`
+	DownTick        int64                  `protobuf:"varint,23,opt,name=down_tick,json=downTick,proto3" json:"down_tick,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -5962,6 +5963,13 @@ func (x *NamedJob) GetNotices() []*Notice {
 		return x.Notices
 	}
 	return nil
+}
+
+func (x *NamedJob) GetDownTick() int64 {
+	if x != nil {
+		return x.DownTick
+	}
+	return 0
 }
 
 type Notice struct {
@@ -6203,6 +6211,7 @@ type Run struct {
 	StartedWall   int64                  `protobuf:"varint,7,opt,name=started_wall,json=startedWall,proto3" json:"started_wall,omitempty"`
 	EndedWall     int64                  `protobuf:"varint,8,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	Cause         string                 `protobuf:"bytes,9,opt,name=cause,proto3" json:"cause,omitempty"`
+	Queue         string                 `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6296,6 +6305,13 @@ func (x *Run) GetEndedWall() int64 {
 func (x *Run) GetCause() string {
 	if x != nil {
 		return x.Cause
+	}
+	return ""
+}
+
+func (x *Run) GetQueue() string {
+	if x != nil {
+		return x.Queue
 	}
 	return ""
 }
@@ -7009,7 +7025,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06JobKey\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"\xad\x04\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xca\x04\n" +
 	"\bNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -7027,7 +7043,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vstable_tick\x18\x14 \x01(\x03R\n" +
 	"stableTick\x12%\n" +
 	"\x0erecovered_tick\x18\x15 \x01(\x03R\rrecoveredTick\x122\n" +
-	"\anotices\x18\x16 \x03(\v2\x18.hearth.replog.v1.NoticeR\anotices\"J\n" +
+	"\anotices\x18\x16 \x03(\v2\x18.hearth.replog.v1.NoticeR\anotices\x12\x1b\n" +
+	"\tdown_tick\x18\x17 \x01(\x03R\bdownTick\"J\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
@@ -7049,7 +7066,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
-	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\x89\x02\n" +
+	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\x9f\x02\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -7060,7 +7077,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\fstarted_wall\x18\a \x01(\x03R\vstartedWall\x12\x1d\n" +
 	"\n" +
 	"ended_wall\x18\b \x01(\x03R\tendedWall\x12\x14\n" +
-	"\x05cause\x18\t \x01(\tR\x05cause\"\xa8\x01\n" +
+	"\x05cause\x18\t \x01(\tR\x05cause\x12\x14\n" +
+	"\x05queue\x18\n" +
+	" \x01(\tR\x05queue\"\xa8\x01\n" +
 	"\bJobEvent\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
