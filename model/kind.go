@@ -96,7 +96,7 @@ func (s *AppSpec) Policy() Policy {
 	if p.Singleton {
 		p.Replace = ReplaceAfterExit
 	}
-	p.StopsIfIsolated = s.Replace && !p.Singleton
+	p.StopsIfIsolated = s.hasSuccessor() && !p.Singleton
 	if s.MaxFailures > 0 {
 		p.Failure.Limit = s.MaxFailures
 	}
@@ -111,13 +111,16 @@ func (s *AppSpec) Policy() Policy {
 func (s *DriverSpec) Policy() Policy {
 	p := KindDriver.Policy()
 	p.Singleton, p.Failure.Limit = s.Disconnect.Singleton(), s.MaxFailures
-	hasSuccessor := s.Supervise || s.Replace
+	hasSuccessor := s.Supervise || s.hasSuccessor()
 	p.StopsIfIsolated = hasSuccessor && !p.Singleton
 	if !s.Supervise {
 		p.Exit, p.Drain, p.Stop = ExitEndsDriver, DrainWait, StopSignal
 	}
 	return p
 }
+
+// hasSuccessor reports whether a later job with the same name must not overlap with this one.
+func (s *ProcessSpec) hasSuccessor() bool { return s.Replace || s.ScheduledTime != "" }
 
 // Policy says how the processes of a workload are treated. A process is an executor or a driver attempt.
 type Policy struct {
