@@ -135,6 +135,9 @@ type Schedule struct {
 	// SubmitIndex is the log index of the latest submission.
 	SubmitIndex   uint64
 	SubmittedWall int64
+	// SinceWall is when the schedule was created, got other times or was resumed, whichever is the latest. A clock
+	// that is set back reopens no due time before it.
+	SinceWall int64
 	// NextDueWall is the earliest due time that has neither a run nor a reason.
 	NextDueWall int64
 	// Handled holds the spans in which every due time has run, may have run, or was skipped. No time in them runs

@@ -1622,6 +1622,7 @@ func pModelScheduleToPReplogv1Schedule(source *model.Schedule) *v1.Schedule {
 			}
 		}
 		replogv1Schedule.RestoredWall = (*source).RestoredWall
+		replogv1Schedule.SinceWall = (*source).SinceWall
 		pReplogv1Schedule = &replogv1Schedule
 	}
 	return pReplogv1Schedule
@@ -1983,6 +1984,7 @@ func pReplogv1ScheduleToPModelSchedule(source *v1.Schedule) *model.Schedule {
 		modelSchedule.Submission = decodeStoredSubmission((*source).Submission)
 		modelSchedule.SubmitIndex = (*source).SubmitIndex
 		modelSchedule.SubmittedWall = (*source).SubmittedWall
+		modelSchedule.SinceWall = (*source).SinceWall
 		modelSchedule.NextDueWall = (*source).NextDueWall
 		if (*source).Handled != nil {
 			modelSchedule.Handled = make([]model.Span, len((*source).Handled))

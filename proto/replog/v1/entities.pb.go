@@ -6044,6 +6044,7 @@ type Schedule struct {
 	NextDueWall   int64                  `protobuf:"varint,8,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
 	Handled       []*Span                `protobuf:"bytes,9,rep,name=handled,proto3" json:"handled,omitempty"`
 	RestoredWall  int64                  `protobuf:"varint,10,opt,name=restored_wall,json=restoredWall,proto3" json:"restored_wall,omitempty"`
+	SinceWall     int64                  `protobuf:"varint,11,opt,name=since_wall,json=sinceWall,proto3" json:"since_wall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6144,6 +6145,13 @@ func (x *Schedule) GetHandled() []*Span {
 func (x *Schedule) GetRestoredWall() int64 {
 	if x != nil {
 		return x.RestoredWall
+	}
+	return 0
+}
+
+func (x *Schedule) GetSinceWall() int64 {
+	if x != nil {
+		return x.SinceWall
 	}
 	return 0
 }
@@ -7048,7 +7056,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
-	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xcc\x02\n" +
+	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xeb\x02\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x16\n" +
@@ -7062,7 +7070,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\rnext_due_wall\x18\b \x01(\x03R\vnextDueWall\x120\n" +
 	"\ahandled\x18\t \x03(\v2\x16.hearth.replog.v1.SpanR\ahandled\x12#\n" +
 	"\rrestored_wall\x18\n" +
-	" \x01(\x03R\frestoredWall\"B\n" +
+	" \x01(\x03R\frestoredWall\x12\x1d\n" +
+	"\n" +
+	"since_wall\x18\v \x01(\x03R\tsinceWall\"B\n" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
