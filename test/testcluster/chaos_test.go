@@ -19,15 +19,20 @@ const (
 	longChaos  = 20 * time.Second
 )
 
+// startUp is about the time that a cluster needs before the first fault.
+const startUp = time.Second
+
 func randomFaults(t *testing.T, c *testcluster.Cluster) {
-	c.StartMasters(3)
-	c.StartWorkers(3)
-	c.Settled(20 * time.Second)
-	c.AwaitWorkers(3, 10*time.Second)
 	duration := shortChaos
 	if c.Rand.Intn(8) == 0 {
 		duration = longChaos
 	}
+	// Start just before a full minute, so that the schedule is due during the faults.
+	time.Sleep(time.Minute - startUp - time.Duration(c.Rand.Int63n(int64(duration))))
+	c.StartMasters(3)
+	c.StartWorkers(3)
+	c.Settled(20 * time.Second)
+	c.AwaitWorkers(3, 10*time.Second)
 	fair := c.Seed%2 == 1
 	if fair {
 		c.Contend(3 * 4)

@@ -35,12 +35,16 @@ type observations struct {
 	alive    map[string]int    // running processes by application or driver
 	most     map[string]int    // peak of alive
 	launched int
+	// version is the latest process of replacedJob, and dueStarts counts processes by their due time.
+	version   string
+	dueStarts map[string]int
 }
 
 func (l *observations) init() {
 	l.starts, l.living = make(map[string]string), make(map[string]int)
 	l.single, l.dials = make(map[string]int), make(map[string]int)
 	l.alive, l.most = make(map[string]int), make(map[string]int)
+	l.dueStarts = make(map[string]int)
 }
 
 func (l *observations) submitted(s submission) {

@@ -196,6 +196,7 @@ func (ps *processes) start(req supervisor.StartRequest) (supervisor.Started, err
 	}
 	ps.all[req.Key] = p
 	ps.history.started(ps.host, req.Key, req.Leased)
+	ps.history.startedRecurring(req.Key, req.Env)
 	prog := ps.run(req)
 	go func() {
 		defer close(p.gone)

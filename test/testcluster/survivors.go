@@ -25,6 +25,7 @@ func slowToStop() []string { return []string{"lingering", "3"} }
 type Survivors struct {
 	singleton               model.AppID
 	singletonDriver, driver model.DriverID // both supervised
+	firstDue                string         // of scheduledJob
 }
 
 func (c *Cluster) startSurvivors() Survivors {
@@ -43,7 +44,10 @@ func (c *Cluster) startSurvivors() Survivors {
 		}
 		return reply.Driver
 	}
-	return Survivors{singleton: c.Submit(spec), singletonDriver: supervise(model.DisconnectSingleton), driver: supervise("")}
+	return Survivors{
+		singleton: c.Submit(spec), singletonDriver: supervise(model.DisconnectSingleton), driver: supervise(""),
+		firstDue: c.startRecurring(),
+	}
 }
 
 // startOperator drains and undrains workers and kills executors at random, until stop is called. It
@@ -95,7 +99,8 @@ func (c *Cluster) allWorkers() (all api.WorkerChoice) {
 }
 
 // CheckSurvivors repairs all faults and drains, and checks that each survivor runs again and that the
-// singletons have never had two processes. It kills the other applications to make room.
+// singletons have never had two processes. One version of the replaced job must be left, and each due
+// time must have one run or a reason. It kills the other applications to make room.
 func (c *Cluster) CheckSurvivors(s Survivors) {
 	c.t.Helper()
 	for _, w := range c.workers {
@@ -120,14 +125,15 @@ func (c *Cluster) CheckSurvivors(s Survivors) {
 	})
 	c.Quiesce()
 	c.View().ActiveApps(func(a *model.App) bool {
-		if a.ID != s.singleton && a.Spec.Completions == 0 {
+		if a.ID != s.singleton && a.Spec.Name != replacedJob && a.Spec.Completions == 0 {
 			c.Kill(a.ID)
 		}
 		return true
 	})
 	c.Until("the survivors run", quiesceTimeout, func() error {
-		return errors.Join(c.IsRunning(s.singleton, 1), c.driverRuns(s.singletonDriver), c.driverRuns(s.driver))
+		return errors.Join(c.IsRunning(s.singleton, 1), c.driverRuns(s.singletonDriver), c.driverRuns(s.driver), c.oneVersionRuns())
 	})
+	c.Until("the due times are handled", quiesceTimeout, func() error { return c.dueTimesHandled(cl, s.firstDue) })
 	for _, id := range []model.AppID{s.singleton, s.singletonDriver.Owner()} {
 		if n := c.PeakProcesses(id); n != 1 {
 			c.t.Errorf("singleton %s had up to %d processes, want 1", id, n)

@@ -61,6 +61,8 @@ type chaosRun struct {
 	// greedy holds the GPUs that Spark leaves. It exists only with the fair policy.
 	greedy model.AppID
 	urgent *client.Client // of the user who submits to the urgent queue
+	// firstDue is the schedule's first due time.
+	firstDue string
 }
 
 // TestChaos_RandomFaults runs rounds of random faults under load, and checks the guarantees in
@@ -87,6 +89,7 @@ func TestChaos_RandomFaults(t *testing.T) {
 	c.startDrivers(t)
 	c.startSpark(t, install)
 	c.share(t, policy)
+	c.startSchedule(t)
 
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for n, left := 1, total; left > 0; n, left = n+1, left-roundLength {
@@ -97,6 +100,9 @@ func TestChaos_RandomFaults(t *testing.T) {
 		}
 	}
 	c.checkCoverage(t, total)
+	if err := c.Client.ChangeSchedule(t.Context(), api.ScheduleRef{Name: scheduledJob}, model.ScheduleDelete); err != nil {
+		t.Fatal(err)
+	}
 	c.spark.Finish(t, c.Cluster)
 	c.spark.Kill()
 	if err := c.Client.KillDrivers(t.Context(), "the test is over"); err != nil {
@@ -235,6 +241,8 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 	batch := c.startBatch(fmt.Sprintf("batch-%d", n))
 	defer batch.Stop()
 	counters := c.startCounters(t)
+	stopDeployers := c.startDeployers(t, seed)
+	defer stopDeployers()
 
 	c.play(t, schedule, requests.More)
 
@@ -244,11 +252,14 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 	}
 	requests.End(t)
 	batch.End(t)
+	stopDeployers()
 	c.undrain(t)
 	c.awaitRecovery(t)
 	c.checkBatchJobs(t, batch.Rec.Operations())
 	c.checkSurvivors(t)
 	c.checkDrivers(t)
+	c.checkReplaced(t)
+	c.checkSchedule(t)
 	c.checkSparkJobs(t)
 	c.checkArchive(t, counters)
 	c.awaitRecovery(t)
@@ -521,7 +532,7 @@ func (c *chaosRun) checkCoverage(t *testing.T, total time.Duration) {
 	}
 	if total >= conclusiveRun {
 		want = append(want, "acknowledged: kill", "Spark jobs", "Spark executors replaced", "singletons replaced", "elections")
-		want = append(want, "default driver relaunched", "singleton driver relaunched")
+		want = append(want, "default driver relaunched", "singleton driver relaunched", "scheduled runs", "versions replaced")
 		for _, kind := range faultKinds {
 			want = append(want, "fault: "+kind.name)
 		}
