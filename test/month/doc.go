@@ -2,10 +2,10 @@
 // policy=fair. It checks that every store levels off, and that what the docs promise to keep is kept.
 // Run it with make month. docs/sizing.md has the results.
 //
-// The FSM, the scheduler, preemption, outlier detection, the log archive, uploads and metrics are real. So
-// are each worker's executor table, work directory, cleaner and artifact cache. The test calls them
-// directly, every five simulated minutes, because a month of heartbeats would take hours. It therefore does not
-// cover Raft, gossip, sessions or the Spark gateway.
+// The FSM, the scheduler, preemption, outlier detection, schedules, notifications, the log archive, uploads,
+// the series of resource use and metrics are real. So are each worker's executor table, work directory, cleaner
+// and artifact cache. The test calls them directly, every five simulated minutes, because a month of heartbeats
+// would take hours. It therefore does not cover Raft, gossip, sessions or the Spark gateway.
 //
 // A census finds the stores by reflection, so a new map or slice in those components needs no change here.
 // If the test reports one that has a limit which a month does not reach, add it to limits.

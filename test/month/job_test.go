@@ -30,6 +30,7 @@ type program struct {
 	notebook  bool // the driver is the user's Spark Connect server
 	secret    bool
 	require   map[string]string
+	notify    string
 }
 
 // job plays a Spark driver in cluster mode, and its gateway.
@@ -47,15 +48,19 @@ type job struct {
 	target  int
 }
 
-// submit queues a driver. Each submission but a notebook uploads a new file.
-func (s *simulation) submit(owner caller, p program) {
+func (p program) spec(owner caller) model.DriverSpec {
 	spec := model.DriverSpec{Name: p.name, User: owner.name, Queue: p.queue, Cores: 1, MemoryMiB: 1024, Supervise: p.supervise}
-	spec.Command, spec.Require = anyCommand(), p.require
+	spec.Command, spec.Require, spec.Notify = anyCommand(), p.require, p.notify
 	if p.secret {
 		spec.Secrets = map[string]string{"PASSWORD": secretName}
 		spec.Require = model.WithCapability(spec.Require, model.CapabilitySecrets)
 	}
-	cmd := &replogv1.Command{}
+	return spec
+}
+
+// submit queues a driver. Each submission but a notebook uploads a new file.
+func (s *simulation) submit(owner caller, p program) {
+	spec, cmd := p.spec(owner), &replogv1.Command{}
 	if p.notebook {
 		server := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(spec)}
 		cmd.Kind = &replogv1.Command_StartUserServer{StartUserServer: server}

@@ -29,6 +29,10 @@ func limits() census {
 		// Each person has a share of the audit log, and so do their drivers, the operator and the masters.
 		auditOwners = 2*(teamSize+days/week+1) + 2
 		auditLines  = auditOwners*model.MaxAuditWork + model.MaxAuditChanges
+		// The number of named jobs levels off below this. The web UI's snapshot may hold a second copy of each.
+		namedJobs = 2 * teamSize
+		// The charts have three rings of a day's slots. They fill slowly here, because they are written twice a day.
+		chartHoldings = 3 * (24*12 + 1) * 8
 	)
 	return census{
 		"fsm.state.requests":             model.MaxCachedResults,
@@ -41,6 +45,9 @@ func limits() census {
 		"fsm.state.tokens":               model.MaxTokens,
 		"fsm.state.ledger":               model.UsageRetentionDays * tenantsPerDay,
 		"fsm.state.ledgerDays":           model.UsageRetentionDays,
+		"model.NamedJob.Runs":            2 * namedJobs * model.MaxRuns,
+		"stats.slot.Queues":              chartHoldings,
+		"stats.slot.Users":               chartHoldings,
 		"reconcile.Table.tombstones":     workers * tombstones,
 		"reconcile.Table.tombstoneOrder": workers * tombstones,
 	}
@@ -52,6 +59,8 @@ func exercised() []string {
 	return []string{
 		"fsm.state.history", "fsm.state.gone", "outlier.Detector.users", "preempt.Planner.lastReservedTick",
 		"uploads.Store.files", "fetch.Cache.checks", "series of hearth_user_share",
+		"fsm.state.namedJobs", "model.NamedJob.Events", "model.Schedule.Submission", "model.Schedule.Handled",
+		"model.HistoryRecord.Submission", "series of hearth_job_last_success_timestamp_seconds", "stats.Store.jobs",
 		"files in master/archive", "files in master/uploads", "files in work/app-*", "files in work/artifacts",
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -23,6 +24,8 @@ const (
 	cleanUpInterval = 12 * time.Hour
 	// sweepTime is long enough for one sweep of the archive and of the uploads.
 	sweepTime = 15 * time.Second
+	// statsTime is long enough for one sweep of the series of resource use.
+	statsTime = 65 * time.Second
 	// maxRounds ends a step that does not settle.
 	maxRounds = 100
 )
@@ -35,6 +38,7 @@ func TestMonth_LevelsOffAndKeepsPromises(t *testing.T) {
 		for n := 1; n <= days; n++ {
 			s.runDay()
 			s.promises.checkDaily(s.running())
+			s.named.checkDaily()
 			if n >= firstCensus {
 				midnights = append(midnights, s.takeCensus())
 			}
@@ -49,6 +53,7 @@ type simulation struct {
 	dir      string
 	master   *master
 	workers  map[model.WorkerID]*worker
+	named    *namedJobs
 	team     *team
 	jobs     []*job // unfinished ones
 	promises *promises
@@ -65,6 +70,7 @@ func newSimulation(t *testing.T, dir string) *simulation {
 			w.close()
 		}
 	})
+	s.named = newNamedJobs(s)
 	s.team = newTeam(s)
 	return s
 }
@@ -84,6 +90,7 @@ func (s *simulation) runDay() {
 			event()
 		}
 		delete(s.agenda, now.Unix())
+		s.named.runLoop()
 		s.settle()
 		next := now.Add(step)
 		if next.Truncate(cleanUpInterval).Equal(next) {
@@ -118,6 +125,21 @@ func (s *simulation) cleanUp() {
 	time.Sleep(sweepTime)
 	stop()
 	s.promises.checkAfterCleanUp()
+	s.recordUse()
+}
+
+// recordUse gives a series to each job that runs now, and removes those that have expired.
+func (s *simulation) recordUse() {
+	for _, w := range s.workers {
+		var sample wire.WorkerStats
+		for ref := range w.processes {
+			sample.Processes = append(sample.Processes, wire.ProcessStats{Ref: ref, Used: model.Used{MilliCores: 500, MemoryMiB: 512}})
+		}
+		s.master.stats.Report(w.id, sample)
+	}
+	stop := start(s.t, s.master.stats.Run)
+	time.Sleep(statsTime)
+	stop()
 }
 
 func (s *simulation) sortedWorkers() (list []*worker) {

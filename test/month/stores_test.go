@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/masterd/archive"
 	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/masterd/health"
+	"github.com/hearthd/hearth/masterd/stats"
 	"github.com/hearthd/hearth/masterd/uploads"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
@@ -32,6 +33,7 @@ type stores struct {
 	uploadsDir string
 	archive    *archive.Service
 	uploads    *uploads.Service
+	stats      *stats.Store
 	sweeping   atomic.Bool
 	registry   *prometheus.Registry
 	activity   *web.Activity
@@ -56,6 +58,10 @@ func newStores(m *master, dir string) *stores {
 		CatchUp: upToDate, Leading: func() bool { return true }, Log: log,
 	})
 	must(m.t, err)
+	s.stats = stats.NewStore(stats.Deps{
+		ID: masterID, DataDir: s.dataDir, View: m.View, Tick: m.tick, Leader: func() model.MasterID { return masterID },
+		CatchUp: upToDate, Wall: time.Now, Log: log,
+	})
 
 	source := &endpoint.WebSource{View: m.View, Wall: time.Now, Views: &endpoint.Views{
 		ID: masterID, View: m.View, Node: s.node, Gossip: s.node, Alarms: health.NewAlarms(log, time.Now),
@@ -98,7 +104,7 @@ func (s *stores) count(c census) {
 		c["series of "+f.GetName()] = len(f.GetMetric())
 		c["series"] += len(f.GetMetric())
 	}
-	c.countMemory(s.archive, s.uploads, s.activity, s.board)
+	c.countMemory(s.archive, s.uploads, s.stats, s.activity, s.board)
 	c.countFiles(t, "master", s.dataDir)
 }
 

@@ -39,14 +39,18 @@ func newTeam(s *simulation) *team {
 	for range teamSize {
 		t.people = append(t.people, t.hire())
 	}
-	t.setQueue(t.newcomer(), "true")
+	t.welcome(t.newcomer())
 	for _, owner := range t.people[:2] {
 		s.submit(owner, program{
-			name: "stream", supervise: true, secret: true, runtime: forever,
+			name: "stream", supervise: true, secret: true, notify: liveWebhook, runtime: forever,
 			executors: []int{1, 2}, interval: 10 * time.Minute, cores: 2,
 		})
 	}
 	s.submit(t.people[2], program{name: "waits for a GPU", require: map[string]string{"gpu": "yes"}})
+	s.named.schedule(t.people[3], 4, program{
+		name: "report", secret: true, notify: liveWebhook, runtime: 20 * time.Minute, executors: []int{1}, interval: time.Hour, cores: 2,
+	})
+	s.named.schedule(t.people[4], 12, program{name: "forgotten", notify: deadWebhook, exitCode: 1})
 	return t
 }
 
@@ -68,10 +72,11 @@ func (t *team) planDay() {
 	}
 	t.after(time.Hour, func() { t.issueToken("ci", time.Hour) })
 	t.after(2*time.Hour, func() { t.setSecret(t.people[weekday]) })
+	t.submitAfter(5*time.Hour, t.people[5], program{name: "export of " + time.Now().Format(time.DateOnly), notify: liveWebhook, exitCode: 1})
 	t.planAutoscaling()
 	for _, person := range t.people {
 		nightly := program{
-			name: "nightly", secret: true, runtime: between(20*time.Minute, 2*time.Hour),
+			name: "nightly", secret: true, notify: liveWebhook, runtime: between(20*time.Minute, 2*time.Hour),
 			executors: []int{3}, interval: time.Hour, cores: 2,
 		}
 		if random.IntN(10) == 0 {
@@ -135,7 +140,7 @@ func (t *team) hire() caller {
 	return person
 }
 
-// replaceNewcomer does what hearth user remove and hearth user add do. A newcomer has a queue of their own.
+// replaceNewcomer does what hearth user remove and hearth user add do.
 func (t *team) replaceNewcomer() {
 	old := t.newcomer()
 	revoke := &replogv1.RevokeToken{Id: old.credential}
@@ -143,8 +148,15 @@ func (t *team) replaceNewcomer() {
 	secrets := &replogv1.DeleteSecrets{Owner: old.name, All: true}
 	t.change(t.operator, old.name+"/"+secretName, &replogv1.Command{Kind: &replogv1.Command_DeleteSecrets{DeleteSecrets: secrets}})
 	t.setQueue(old, "false")
+	t.named.unschedule(old, "trial")
 	t.people[teamSize-1] = t.hire()
-	t.setQueue(t.newcomer(), "true")
+	t.welcome(t.newcomer())
+}
+
+// welcome gives a newcomer a queue and a schedule.
+func (t *team) welcome(person caller) {
+	t.setQueue(person, "true")
+	t.named.schedule(person, 12, program{name: "trial", notify: liveWebhook})
 }
 
 func queueOf(person caller) string { return "trial-" + person.name }
