@@ -139,7 +139,8 @@ func installOnOtherAddresses(t *testing.T, s e2e.SparkInstall) {
 // guideRig has hosts that meet the install guide's requirements. The rig's commands use the stored login.
 type guideRig struct {
 	*rig
-	guide *e2e.Guide
+	guide   *e2e.Guide
+	prelude string // precedes the installation on each host
 }
 
 // newGuideRig runs step 1. Only s is in /opt/spark.
@@ -151,7 +152,7 @@ func newGuideRig(t *testing.T, s e2e.SparkInstall, more ...e2e.SparkInstall) gui
 		t.Cleanup(func() { h.checkInstalledLogs(t) })
 	}
 	hosts.client.shell(t, rigOperator, "mkdir bin dist; ln -s /usr/bin/hearth bin; touch dist/hearth_0_amd64.deb")
-	r := guideRig{hosts, e2e.NewGuide(e2e.RepoPath("docs/quickstart.md"))}
+	r := guideRig{hosts, e2e.NewGuide(e2e.RepoPath("docs/quickstart.md")), guideShell}
 	r.step(t, "1. Describe the cluster")
 	return r
 }
@@ -181,7 +182,7 @@ func (r guideRig) install(t *testing.T, heading, user string, hosts ...*rigHost)
 	scp := fmt.Sprintf(`scp() { tar --transform 's|.*/||S' -Pcf "%s/${3%%:}" "$1" "$2"; }`, transit)
 	for _, h := range hosts {
 		r.guide.Run(t, r.client.as(rigOperator), scp, strings.Replace(blocks[0], guideHosts, h.Addr, 1))
-		out += r.guide.Run(t, h.as(user), "tar --no-same-owner -xf "+transit+"/"+h.Addr+"\n"+guideShell, blocks[1])
+		out += r.guide.Run(t, h.as(user), "tar --no-same-owner -xf "+transit+"/"+h.Addr+"\n"+r.prelude, blocks[1])
 	}
 	wantMatches(t, out, "this host has joined prod\n$")
 	return out
@@ -217,13 +218,7 @@ func (r guideRig) finishGuide(t *testing.T) (lost *rigHost) {
 		t.Errorf("want four lines from hearth run, got:\n%s", out)
 	}
 	service := model.AppID(regexp.MustCompile(`(?m)^app-\S+$`).FindString(out))
-	r.awaitStatus(t, "a master leads", func(v api.ClusterView) string {
-		if i := slices.IndexFunc(v.Masters, func(m api.MasterView) bool { return m.ID == v.Staleness.Leader }); i >= 0 {
-			lost = r.host(t, v.Masters[i].Name)
-			return ""
-		}
-		return fmt.Sprintf("%+v", v.Staleness)
-	})
+	lost = r.installedLeader(t, nil)
 	lost.PowerOff(t)
 	r.await(t, "the lost executor is replaced", func() string {
 		now := e2e.RunningExecutors(r.describe(t, service))
