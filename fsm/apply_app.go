@@ -78,6 +78,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 		a.Job.Gang = &model.Gang{}
 	}
 	if spec.Replace {
+		if res, ok := t.admitReplacement(a.JobKey(), a.Tenant(), appDemand(a)); !ok {
+			return res
+		}
 		a.Replaces, a.Replacing = t.replaceJobs(c, a.JobKey(), a.ID)
 	}
 	t.meta.nextApp++

@@ -48,6 +48,9 @@ func (t *tx) queueDriver(c *replogv1.Command, d *model.Driver, spec model.Driver
 		return res
 	}
 	if spec.Replace && d.HistoryOf == "" {
+		if res, ok := t.admitReplacement(d.JobKey(), d.Tenant(), driverDemands(&spec)...); !ok {
+			return res
+		}
 		d.Replaces, d.Replacing = t.replaceJobs(c, d.JobKey(), d.ID.Owner())
 	}
 	t.meta.lastDriver = number

@@ -220,6 +220,37 @@ func TestReplace_RejectedSubmissionKillsNothing(t *testing.T) {
 	w.driverIs(old, model.DriverRunning, 1)
 }
 
+func TestReplace_RefusesAJobThatCouldNeverStart(t *testing.T) {
+	t.Parallel()
+	driver := func(change func(*model.DriverSpec)) *replogv1.Command {
+		s := streamDriver(true)
+		change(&s)
+		return submitDriver(s)
+	}
+	gang, huge := jobSpecOf(9, 9), serviceSpec(1)
+	gang.MinExecutors, huge.Profile.MemoryMiB = 9, 500<<10
+	for want, c := range map[string]*replogv1.Command{
+		"memory=500g":             streamApp(huge, true),
+		"its gang of 9 processes": streamApp(gang, true),
+		"requires: zone=mars":     driver(func(s *model.DriverSpec) { s.Require = map[string]string{"zone": "mars"} }),
+		"fpga=1":                  driver(func(s *model.DriverSpec) { s.Resources = map[string]int{"fpga": 1} }),
+		"limit of queue small":    driver(func(s *model.DriverSpec) { s.Queue, s.Cores = "small", 2 }),
+		"limit of user ann":       driver(func(s *model.DriverSpec) { s.Cores = 4 }),
+		"no room for its executor": driver(func(s *model.DriverSpec) {
+			s.Spark, s.ExecutorProfile = true, model.Profile{Cores: 5, MemoryMiB: 512}
+		}),
+	} {
+		w := newWorld(t).withWorkers(2, 4)
+		w.must(settingPairs("queue.small.max_cores", "1", "user_cores", "3"))
+		old := w.must(submitDriver(streamDriver(false))).Driver
+		w.launch(old, "w1")
+		w.refused(c, model.RejectInvalid, want, "hearth kill "+string(old))
+		w.driverIs(old, model.DriverRunning, 1)
+		w.must(killDriver(old))
+		w.must(c)
+	}
+}
+
 func TestReplace_TakesTheOldPlaceInTheQuota(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
