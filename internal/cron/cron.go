@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"path"
 	"strings"
+	"sync"
 	"time"
 	_ "time/tzdata" // for hosts without a time zone database
 
@@ -87,16 +89,24 @@ func parseFields(fields []string) (*gocron.SpecSchedule, error) {
 	return calendar, nil
 }
 
+// zones maps the names that have been loaded to their *time.Location.
+var zones sync.Map //nolint:gochecknoglobals // a cache of the host's time zone database
+
 func loadZone(name string) (*time.Location, error) {
 	if name == "" {
 		return time.UTC, nil
 	}
+	cached, _ := zones.Load(name)
+	if location, ok := cached.(*time.Location); ok {
+		return location, nil
+	}
 	// IANA names start with a capital. Others, such as localtime and right/UTC, depend on the host, as Local does.
-	portable := name != "Local" && name[0] >= 'A' && name[0] <= 'Z'
+	portable := name != "Local" && name[0] >= 'A' && name[0] <= 'Z' && name == path.Clean(name)
 	location, err := time.LoadLocation(name)
 	if err != nil || !portable {
 		return nil, fmt.Errorf("unknown time zone %.64q; give an IANA name, such as Europe/Berlin or UTC", name)
 	}
+	zones.Store(name, location)
 	return location, nil
 }
 

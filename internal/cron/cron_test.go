@@ -58,6 +58,16 @@ func TestSchedule_Next(t *testing.T) {
 	}
 }
 
+func TestParse_LoadsAZoneOnce(t *testing.T) {
+	first, err := Parse("@daily", "Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if second, err := Parse("@hourly", "Europe/Berlin"); err != nil || second.Zone() != first.Zone() {
+		t.Errorf("the zone was loaded again (error: %v)", err)
+	}
+}
+
 func TestParse_Errors(t *testing.T) {
 	tests := []struct{ expr, zone, want string }{
 		{"", "", "needs 5 fields and has 0"},
@@ -79,6 +89,7 @@ func TestParse_Errors(t *testing.T) {
 		{strings.Repeat("0,", 300) + "0 * * * *", "", "limit is 512"},
 		{"@daily", "Local", "IANA name"},
 		{"@daily", "localtime", "IANA name"},
+		{"@daily", "Europe//Berlin", "IANA name"},
 		{"@daily", "Berlin", `unknown time zone "Berlin"`},
 		{"@daily", "Europe/../../etc/passwd", "IANA name"},
 	}
