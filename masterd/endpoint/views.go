@@ -42,6 +42,8 @@ type Views struct {
 	Wall           func() time.Time
 	HasUpload      func(model.Upload) bool // on this master
 
+	outlines fsm.Outlines
+
 	quorumMu sync.Mutex
 	quorum   api.Quorum
 	quorumAt time.Time

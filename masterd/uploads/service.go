@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
@@ -54,7 +53,8 @@ type Deps struct {
 // Service implements rpc.UploadService on a master. It is safe for concurrent use.
 type Service struct {
 	Deps
-	missing atomic.Int64
+	missing  atomic.Int64
+	outlines fsm.Outlines
 
 	ctx     context.Context //nolint:containedctx // copies outlive the call that starts them
 	stop    context.CancelFunc
@@ -317,7 +317,7 @@ func (s *Service) Evacuate(ctx context.Context, leaving model.MasterID) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 	}
-	for _, key := range slices.DeleteFunc(referenced(s.View()), s.Store.Touch) {
+	for _, key := range slices.DeleteFunc(s.referenced(), s.Store.Touch) {
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		_, readErr := s.readFrom(probe, leaving, key)
 		cancel() // closes the file; ReplicateUpload makes the copy, because it outlives a call that times out
@@ -356,7 +356,7 @@ func (s *Service) Run(ctx context.Context) error {
 }
 
 func (s *Service) sweep(ctx context.Context) {
-	missing := s.Store.Sweep(referenced(s.View()), s.Retention)
+	missing := s.Store.Sweep(s.referenced(), s.Retention)
 	before := s.missing.Swap(int64(len(missing)))
 	for _, key := range missing {
 		if err := s.ReplicateUpload(ctx, key); err == nil {
@@ -369,8 +369,8 @@ func (s *Service) sweep(ctx context.Context) {
 }
 
 // referenced lists the files of the schedules, and of the active applications and drivers.
-func referenced(v *fsm.View) []model.Upload {
-	set := map[model.Upload]bool{}
+func (s *Service) referenced() []model.Upload {
+	v, set := s.View(), map[model.Upload]bool{}
 	add := func(keys []model.Upload) bool {
 		for _, key := range keys {
 			set[key] = true
@@ -384,8 +384,8 @@ func referenced(v *fsm.View) []model.Upload {
 		return add(keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts))
 	})
 	for j := range v.Schedules {
-		if s, err := codec.DecodeSubmission(j.Schedule.Submission); err == nil { // the FSM has validated it
-			add(keysOf(j.Key.QualifiedOwner(), s.Process().Artifacts))
+		if job, err := s.outlines.Of(v, j); err == nil { // the FSM has validated it
+			add(keysOf(j.Key.QualifiedOwner(), job.Process().Artifacts))
 		}
 	}
 	return slices.Collect(maps.Keys(set))
