@@ -111,7 +111,7 @@ func isFailure(s model.AppState) bool { return s == model.AppFailed || s == mode
 
 // endDriverRun is like endAppRun. was is the driver's previous state.
 func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
-	if t.isUserServer(d) {
+	if t.isUserServer(d) || t.hasOutcome(runOfDriver(d)) {
 		return
 	}
 	state := d.State.JobState()
@@ -120,6 +120,17 @@ func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
 		state = model.AppFailed
 	}
 	t.endRun(runOfDriver(d), state, JobReason(d, t.latestAppOf(d)))
+}
+
+// hasOutcome reports whether a run's entry is final. That precedes the job's termination only after a restore.
+func (t *tx) hasOutcome(r run) bool {
+	j, ok := t.namedJobs.get(namedJobKey(r.key))
+	return ok && isFinalIn(j, r.id)
+}
+
+func isFinalIn(j *model.NamedJob, id model.AppID) bool {
+	i := entryIndex(j, id)
+	return i >= 0 && j.Runs[i].State != model.RunActive
 }
 
 // isUserServer reports whether d is a History Server or its owner's current Spark Connect server.

@@ -14,8 +14,12 @@ import (
 // next due time names the time that it expects, and records what became of the times in between. So a due time is
 // accounted for once, however often and by whichever leader the command is proposed.
 
-// maxCronBytes bounds an expression and a time zone together.
-const maxCronBytes = 1024
+const (
+	// maxCronBytes bounds an expression and a time zone together.
+	maxCronBytes = 1024
+	// maxSchedulesPerUser applies whatever the quota, because `hearth status` and the web UI list all schedules.
+	maxSchedulesPerUser = 1000
+)
 
 func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	s := codec.SubmissionFromProto(p.GetSubmission())
@@ -29,7 +33,12 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	if refusals := t.refusals(key, s); len(refusals) > 0 {
 		return refusals[0]
 	}
-	if _, twin := t.findSchedule(model.JobKey{Owner: key.Owner, Name: key.Name}); twin && key.Verified {
+	_, twin := t.findSchedule(model.JobKey{Owner: key.Owner, Verified: !key.Verified, Name: key.Name})
+	if twin && !key.Verified {
+		return reject(model.RejectInvalid, "schedule %s was submitted with a credential, and both would run; "+
+			"use a token or a certificate to update it", key.Name)
+	}
+	if twin {
 		return reject(model.RejectInvalid, "schedule %s was submitted without a credential, and both would run; "+
 			"first delete it with `hearth schedule delete %[1]s`", key.Name)
 	}
@@ -47,6 +56,9 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	j := t.editNamedJob(key)
 	j.Queue, j.Notify = s.QueueName(), s.Process().Notify
 	j.Schedule = cmp.Or(j.Schedule, &model.Schedule{})
+	if j.Schedule.Cron != p.GetCron() || j.Schedule.TimeZone != p.GetTimeZone() {
+		j.Schedule.SinceWall = max(j.Schedule.SinceWall, t.wall)
+	}
 	j.Schedule.Cron, j.Schedule.TimeZone = p.GetCron(), p.GetTimeZone()
 	j.Schedule.Kind, j.Schedule.Submission = s.Kind(), encoded
 	j.Schedule.SubmitIndex, j.Schedule.SubmittedWall = t.index, t.wall
@@ -125,6 +137,9 @@ func (t *tx) checkScheduleQuota(key model.JobKey, bytes int) (Result, bool) {
 	}
 	const fix = "delete some, or ask an operator to raise the limit with `hearth settings set`"
 	switch s := t.meta.settings; {
+	case !exists && count > maxSchedulesPerUser:
+		return reject(model.RejectQuota, "user %q has %d schedules, which is the most for one user: delete some",
+			key.Owner, count-1), false
 	case !exists && s.UserWaiting > 0 && count > s.UserWaiting:
 		return reject(model.RejectQuota, "user %q has %d schedules, and the limit is %s=%d: %s",
 			key.Owner, count-1, model.SettingUserWaiting, s.UserWaiting, fix), false
@@ -180,7 +195,7 @@ func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Res
 			return res
 		}
 		j := t.editNamedJob(old.Key)
-		j.Schedule.Paused = false
+		j.Schedule.Paused, j.Schedule.SinceWall = false, max(j.Schedule.SinceWall, t.wall)
 		t.advance(j, p.GetAdvance())
 	case model.ScheduleDelete:
 		t.editNamedJob(old.Key).Schedule = nil

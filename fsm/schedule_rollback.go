@@ -6,38 +6,77 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// rollBackSchedules keeps the due times that have run since old from running again. now is the state that old
-// replaces, or nil in a quorum recovery. If now does not tell what has run, the leader records the due times up to
-// the rollback, and starts none of them.
+// rollBackSchedules keeps the due times that have run since old from running again, and undoes no pause. now is the
+// state that old replaces, or nil in a quorum recovery. If now does not tell what has run, the leader records the due
+// times up to the rollback, and starts none of them.
 func (t *tx) rollBackSchedules(old, now *View) {
+	sameCluster := now != nil && old.Cluster().ID == now.Cluster().ID
 	for was := range old.Schedules {
+		var ended []model.AppID
+		if sameCluster {
+			ended = t.endPastRuns(was, now)
+		}
 		j := t.editNamedJob(was.Key)
 		s := j.Schedule
 		if now != nil && now.Scheduled(j.Key) {
 			later, _ := now.NamedJob(j.Key)
+			s.Paused, s.SinceWall = later.Schedule.Paused, max(s.SinceWall, later.Schedule.SinceWall)
 			for _, span := range later.Schedule.Handled {
 				addHandled(s, span)
 			}
 			sameTimes := later.Schedule.Cron == s.Cron && later.Schedule.TimeZone == s.TimeZone
-			if sameTimes && old.Cluster().ID == now.Cluster().ID {
+			if sameTimes && sameCluster {
 				s.NextDueWall, s.RestoredWall = later.Schedule.NextDueWall, later.Schedule.RestoredWall
-				j.Runs = t.runsAfterRestore(old, later.Runs)
+				j.Runs = t.runsAfterRestore(old, later.Runs, ended)
 				continue
 			}
+		} else if sameCluster {
+			s.Paused = true // it was deleted, perhaps because its job must not run
 		}
 		if s.NextDueWall <= t.wall {
 			s.RestoredWall = t.wall
 		}
 	}
+	t.settleGangs()
+	t.settleHolds()
 }
 
-// runsAfterRestore adapts the current entries to the jobs in a backup. reportLostRuns later fails the
-// runs that the backup lacks, unless a user was killing them anyway.
-func (t *tx) runsAfterRestore(backup *View, current []model.Run) []model.Run {
+// endPastRuns kills and returns the runs of a restored schedule that have ended since the backup, so that they do not
+// run again. Their entries get the outcomes that now has.
+func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.AppID) {
+	const reason = "the run had already ended when an operator restored a backup"
+	later, known := now.NamedJob(was.Key)
+	for _, entry := range was.Runs {
+		_, continues := now.s.activeRun(entry.ID)
+		final := known && isFinalIn(later, entry.ID)
+		if continues && !final && !now.isBeingKilled(entry.ID) {
+			continue
+		}
+		a, isApp := t.findApp(entry.ID)
+		d, isDriver := t.findDriver(model.DriverID(entry.ID))
+		switch {
+		case isApp && !a.State.Terminal() && a.Spec.ScheduledTime != "":
+			t.endApp(a, model.AppKilled, exitKilled, reason)
+		case isDriver && !d.State.Terminal() && d.Spec.ScheduledTime != "":
+			t.halt(d, model.DriverKilled, exitKilled, reason)
+		default:
+			continue
+		}
+		ended = append(ended, entry.ID)
+		if j := t.editNamedJob(was.Key); final {
+			j.Runs[entryIndex(j, entry.ID)] = later.Runs[entryIndex(later, entry.ID)]
+		}
+	}
+	return ended
+}
+
+// runsAfterRestore adapts the current entries to the jobs in a backup, apart from those that have ended.
+// reportLostRuns later fails the runs that the backup lacks, unless a user was killing them anyway.
+func (t *tx) runsAfterRestore(backup *View, current []model.Run, ended []model.AppID) []model.Run {
 	runs := slices.Clone(current)
 	for i := range runs {
 		entry := &runs[i]
-		if r, active := backup.s.activeRun(entry.ID); active {
+		if r, active := backup.s.activeRun(entry.ID); active && !slices.Contains(ended, entry.ID) {
 			entry.State, entry.Reason, entry.StartedWall, entry.EndedWall = model.RunActive, "", r.startedWall, 0
 		} else if entry.State == model.RunActive {
 			entry.State, entry.Reason = model.RunState(model.AppKilled), "killed"

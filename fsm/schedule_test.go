@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -128,6 +129,9 @@ func TestSchedule_SubmissionIsChecked(t *testing.T) {
 	w.rejectedWithText(setSchedule(model.Submission{App: new(serviceSpec(1))}, 0, dueAt(1)), "a service never ends")
 	w.must(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))))
 	w.rejectedWithText(setSchedule(nightlyDriver(), 0, dueAt(1)), "both would run")
+	w = newWorld(t)
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	w.rejectedWithText(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))), "both would run")
 }
 
 func TestSchedule_IsOpenToThoseWhoMayKillItsJob(t *testing.T) {
@@ -213,7 +217,7 @@ func TestSchedule_RestoreDoesNotRepeatDueTimes(t *testing.T) {
 	w.must(killDriver(first))
 	w.must(w.runNightly(2))
 	w.install(w.v().Restored(backup, Rollback{Wall: dueAt(2) + 1}))
-	w.nightlyRunsAre("ACTIVE 1 x1", "UNKNOWN 2 x1")
+	w.nightlyRunsAre("KILLED 1 x1", "UNKNOWN 2 x1")
 	if s := w.nightly().Schedule; s.NextDueWall != dueAt(3) || s.RestoredWall != 0 || len(s.Handled) != 2 {
 		t.Errorf("in the same cluster: got %+v, want the progress from before the restore", s)
 	}
@@ -222,6 +226,107 @@ func TestSchedule_RestoreDoesNotRepeatDueTimes(t *testing.T) {
 		unaware.install(unaware.v().Restored(backup, Rollback{Wall: dueAt(5)}))
 		if s := unaware.nightly().Schedule; s.NextDueWall != dueAt(2) || s.RestoredWall != dueAt(5) {
 			t.Errorf("without a record of later runs: got %+v, want the time of the restore", s)
+		}
+	}
+}
+
+func TestSchedule_RestoreUndoesNoPauseOrDeletion(t *testing.T) {
+	t.Parallel()
+	for _, action := range []model.ScheduleAction{model.SchedulePause, model.ScheduleDelete} {
+		w, rebuilt := newCluster(t, "prod"), newCluster(t, "new")
+		w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+		backup := w.v()
+		w.must(changeSchedule(action, 0, 0))
+		w.install(w.v().Restored(backup, Rollback{Wall: dueAt(2)}))
+		rebuilt.install(rebuilt.v().Restored(backup, Rollback{Wall: dueAt(2)}))
+		if !w.nightly().Schedule.Paused || rebuilt.nightly().Schedule.Paused {
+			t.Errorf("%s: want the schedule paused in its own cluster only", action)
+		}
+	}
+}
+
+// nightlyKinds returns a scheduled driver and a scheduled batch job.
+func nightlyKinds() []model.Submission {
+	job := jobSpecOf(1, 1)
+	job.Name = "nightly"
+	return []model.Submission{nightlyDriver(), {App: &job}}
+}
+
+func TestSchedule_RestoreDoesNotReviveARunThatHasEnded(t *testing.T) {
+	t.Parallel()
+	for _, s := range nightlyKinds() {
+		for _, deleted := range []bool{false, true} {
+			w := newCluster(t, "prod").withWorkers(1, 4)
+			w.must(setSchedule(s, 0, dueAt(1)))
+			id := w.must(w.runNightly(1)).Job()
+			process := int(w.tryPlace(id, "w1").Executor)
+			w.report1("w1", stateReport(id, process, model.ExecutorRunning))
+			backup := w.v()
+			w.report1("w1", ended(id, process, model.ExecutorExited, model.CauseClean, 0, 0))
+			if deleted {
+				w.must(changeSchedule(model.ScheduleDelete, 0, 0))
+			}
+			for range 2 {
+				w.install(w.v().Restored(backup, Rollback{Wall: dueAt(1) + 1}))
+				w.nightlyRunsAre("FINISHED 1 x1")
+			}
+			w.must(regWorker("w1", 2, 4)) // it no longer has the process
+			w.nightlyRunsAre("FINISHED 1 x1")
+			if _, active := w.v().s.activeRun(id); active || w.nightly().Trouble != "" {
+				t.Errorf("%s: active = %t, and the trouble is %q, want neither", id, active, w.nightly().Trouble)
+			}
+		}
+	}
+}
+
+// A worker that is cut off kills the run within DriverUnconfirmedExitMs of being declared dead.
+func TestSchedule_NextRunWaitsForAnUnconfirmedExit(t *testing.T) {
+	t.Parallel()
+	for _, s := range nightlyKinds() {
+		r := newRig(t, 2, 4, forever)
+		r.must(setSchedule(s, 0, dueAt(1)))
+		id := r.must(r.runNightly(1)).Job()
+		r.startJob(id, "w1")
+		r.powerOff("w1")
+		if s.App != nil {
+			r.must(killApp(id))
+		}
+		r.after(model.DriverUnconfirmedExitMs).expireDeadlines()
+		r.refused(r.runNightly(0), model.RejectJobActive, string(id))
+		r.after(1).expireDeadlines()
+		r.must(r.runNightly(0))
+	}
+}
+
+func TestSchedule_NumberPerUserIsBounded(t *testing.T) {
+	t.Parallel()
+	w, s := newWorld(t), nightlyDriver()
+	var all []*replogv1.Command
+	for i := range maxSchedulesPerUser {
+		s.Driver.Name = fmt.Sprint("job", i)
+		all = append(all, setSchedule(s, 0, dueAt(1)))
+	}
+	for batch := range slices.Chunk(all, 250) {
+		w.do(batch...)
+	}
+	w.must(setSchedule(s, dueAt(1), dueAt(1)))
+	w.refused(setSchedule(nightlyDriver(), 0, dueAt(1)), model.RejectQuota, "1000 schedules")
+}
+
+func TestOutlines_DecodeEachSubmissionOnce(t *testing.T) {
+	w, s := newWorld(t), nightlyDriver()
+	var outlines Outlines
+	for i, file := range []string{"old.jar", "new.jar"} {
+		s.Driver.Artifacts = []model.Artifact{{Name: file, URL: "https://example.org/a", SHA256: strings.Repeat("ab", 32)}}
+		w.must(setSchedule(s, int64(i)*dueAt(1), dueAt(1)))
+		v, j := w.v(), w.nightly()
+		allocs := testing.AllocsPerRun(10, func() {
+			if got, err := outlines.Of(v, j); err != nil || got.Driver.Artifacts[0].Name != file {
+				t.Errorf("got %+v and %v, want the file %s", got.Driver, err, file)
+			}
+		})
+		if allocs > 0 {
+			t.Errorf("a repeated call allocates %v times", allocs)
 		}
 	}
 }
