@@ -88,6 +88,9 @@ func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.S
 		view.Problems = append(view.Problems, err.Error())
 	} else {
 		format = table.Format
+		if err := table.CheckClock(now); err != nil {
+			view.Problems = append(view.Problems, err.Error())
+		}
 		for due := s.NextDueWall; !s.Paused && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {
 			view.Next = append(view.Next, format(due))
 		}
@@ -116,7 +119,10 @@ func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.S
 // problems says what would keep a schedule's job from starting. It looks for files on this master only. Checking the
 // size of executors visits every worker, which is too slow for a list.
 func (vs *Views) problems(v *fsm.View, who api.Reader, j *model.NamedJob, checkSize bool) []string {
-	s, err := codec.DecodeSubmission(j.Schedule.Submission)
+	s, err := vs.outlines.Of(v, j)
+	if checkSize {
+		s, err = codec.DecodeSubmission(j.Schedule.Submission)
+	}
 	if err != nil {
 		return []string{who.Reason(api.Owner{User: j.Key.Owner, Queue: j.Queue}, err.Error())}
 	}

@@ -31,7 +31,9 @@ type Deps struct {
 	Wall func() time.Time
 	// Prepare readies the submission of a schedule for a run.
 	Prepare Preparer
-	Log     hclog.Logger
+	// WorkerTimeout is how long a new leader waits for a silent worker, before it declares it dead.
+	WorkerTimeout time.Duration
+	Log           hclog.Logger
 
 	Webhooks *Webhooks
 }
@@ -63,6 +65,7 @@ func Run(ctx context.Context, deps Deps) error {
 	defer unwatch()
 	l := &loop{Deps: deps, wake: changed}
 	l.starter.began, l.starter.progress = time.Now(), map[model.JobKey]*progress{}
+	l.starter.inherited = unfinishedRuns(l.View())
 	defer l.starter.running.Wait()
 	defer l.senders.Wait()
 	for {

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/masterd/panics"
@@ -25,6 +27,8 @@ const (
 	retryTimeout = 5 * time.Minute
 	// settleTime is how long after an election a missing file may be on a master that is still starting.
 	settleTime = time.Minute
+	// lostRunTime is how long a run may stay unfinished after its worker's timeout, because its exit is unconfirmed.
+	lostRunTime = 2 * model.DriverUnconfirmedExitMs * time.Millisecond
 )
 
 // Preparer adapts an owner's stored submission, in place, for a new run. It may block. An error that wraps
@@ -37,6 +41,18 @@ type starter struct {
 	began    time.Time
 	progress map[model.JobKey]*progress
 	running  sync.WaitGroup
+	// inherited holds the runs that were unfinished when the term began. They may have exited without a leader.
+	inherited map[model.AppID]bool
+}
+
+func unfinishedRuns(v *fsm.View) map[model.AppID]bool {
+	runs := map[model.AppID]bool{}
+	for j := range v.Schedules {
+		for _, id := range v.UnfinishedJobs(j.Key) {
+			runs[id] = true
+		}
+	}
+	return runs
 }
 
 // progress is what the loop remembers of a schedule, for as long as its version and its next due time stay the same.
@@ -92,7 +108,7 @@ func (l *loop) progressOf(j *model.NamedJob) *progress {
 
 // aheadOfClock reports whether the schedule must go back. It computes that again only if the clock has gone back.
 func (p *progress) aheadOfClock(j *model.NamedJob, now int64) bool {
-	if now >= p.checkedWall {
+	if now >= p.checkedWall || now < j.Schedule.SinceWall {
 		return false
 	}
 	if table, err := NewTimetable(j); err == nil && table.rewind(now) != nil {
@@ -138,8 +154,13 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Durat
 	if run.GetAdvance() == nil {
 		return nil // the clock has changed since the scan
 	}
+	previous := l.View().UnfinishedJobs(j.Key)
+	lastChance := table.following(now)-now <= 2*retryInterval.Milliseconds()
+	if run.GetDueWall() != 0 && !lastChance && l.mayHaveExited(previous) {
+		return fmt.Errorf("the workers may have yet to report the exit of the previous run, %s", previous[0])
+	}
 	// The FSM decides whether the previous run is active. This check only saves the preparation.
-	if run.GetDueWall() != 0 && len(l.View().UnfinishedJobs(j.Key)) == 0 {
+	if run.GetDueWall() != 0 && len(previous) == 0 {
 		err := table.PrepareRun(ctx, l.Prepare, run, run.GetDueWall())
 		if err != nil && waited < retryTimeout && l.mayPass(err) {
 			return err
@@ -156,6 +177,13 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Durat
 			"user", j.Key.Owner, "schedule", j.Key.Name, "next", table.Format(run.GetAdvance().GetNextDueWall()))
 	}
 	return err
+}
+
+// mayHaveExited reports whether a run is from before the term, and its workers may have neither reported nor been
+// declared dead yet.
+func (l *loop) mayHaveExited(runs []model.AppID) bool {
+	young := time.Since(l.starter.began) < l.WorkerTimeout+lostRunTime
+	return young && slices.ContainsFunc(runs, func(id model.AppID) bool { return l.starter.inherited[id] })
 }
 
 // mayPass reports whether a Preparer's error is transient.

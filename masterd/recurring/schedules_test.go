@@ -107,6 +107,7 @@ func (r *scheduleRig) elect() {
 	var running sync.WaitGroup
 	running.Go(func() {
 		deps := Deps{Node: r, View: r.fsm.View, Hub: r.hub, Wall: r.wall, Prepare: r.prepare, Log: hclog.NewNullLogger()}
+		deps.WorkerTimeout = time.Minute
 		if err := Run(ctx, deps); err != nil {
 			r.t.Error(err)
 		}
@@ -287,4 +288,53 @@ func TestSchedules_RecoveryStartsNothingThatMayHaveRun(t *testing.T) {
 			t.Errorf("the reason is %q, want the restore", got)
 		}
 	})
+}
+
+func TestSchedules_NewLeaderLetsWorkersReportThePreviousRun(t *testing.T) {
+	withScheduleRig(t, "2027-01-01T00:59:30Z", func(_ *testing.T, r *scheduleRig) {
+		r.submit("exited", "@hourly", "UTC")
+		r.submit("active", "@hourly", "UTC")
+		r.submit("often", "* * * * *", "UTC")
+		r.elect()
+		time.Sleep(time.Minute)
+		r.stopLeader()
+		time.Sleep(time.Hour)
+		r.elect()
+		time.Sleep(time.Minute)
+		r.endRun("exited")
+		time.Sleep(20 * time.Second)
+		r.wantRuns("exited", "KILLED 2027-01-01 01:00 x1", "ACTIVE 2027-01-01 02:00 x1")
+		r.wantRuns("active", "ACTIVE 2027-01-01 01:00 x1", "SKIPPED 2027-01-01 02:00 x1")
+		r.wantRuns("often", "ACTIVE 2027-01-01 01:00 x1", "MISSED 2027-01-01 01:01 x59", "SKIPPED 2027-01-01 02:00 x2")
+	})
+}
+
+func TestSchedules_ClockThatIsBehindReopensNoTimeThatDidNotCount(t *testing.T) {
+	for _, behind := range []time.Duration{2 * time.Hour, 57 * 365 * 24 * time.Hour} {
+		withScheduleRig(t, "2027-01-01T00:30:00Z", func(t *testing.T, r *scheduleRig) {
+			r.submit("resumed", "@hourly", "UTC")
+			r.change("resumed", model.SchedulePause)
+			r.submit("changed", "@yearly", "UTC")
+			time.Sleep(3 * time.Hour)
+			r.change("resumed", model.ScheduleResume)
+			r.submit("changed", "@hourly", "UTC")
+			r.submit("created", "@hourly", "UTC")
+			r.submit("updated", "@yearly", "UTC")
+			r.skewMs.Store(-behind.Milliseconds())
+			r.submit("updated", "@hourly", "UTC")
+			r.elect()
+			time.Sleep(time.Minute)
+			table, err := NewTimetable(r.job("created"))
+			if err != nil || table.CheckClock(r.wall().UnixMilli()) == nil || table.CheckClock(r.now()) != nil {
+				t.Errorf("want a problem only while the clock is behind (error: %v)", err)
+			}
+			r.skewMs.Store(0)
+			time.Sleep(30 * time.Minute)
+			const first = "ACTIVE 2027-01-01 04:00 x1"
+			r.wantRuns("resumed", "PAUSED 2027-01-01 01:00 x3", first)
+			for _, name := range []string{"changed", "created", "updated"} {
+				r.wantRuns(name, first)
+			}
+		})
+	}
 }

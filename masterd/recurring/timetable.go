@@ -131,9 +131,9 @@ func (t Timetable) due(now int64) (advance *replogv1.Advance, due int64) {
 }
 
 // rewind returns the move back to the first due time after now, or nil if the schedule is not ahead of the clock. It
-// is ahead after a leader's clock was.
+// is ahead after a leader's clock was. A clock that is before Schedule.SinceWall is taken to be behind.
 func (t Timetable) rewind(now int64) *replogv1.Advance {
-	if t.Next(now+maxSkewMs) >= t.schedule.NextDueWall {
+	if now < t.schedule.SinceWall || t.Next(now+maxSkewMs) >= t.schedule.NextDueWall {
 		return nil
 	}
 	advance := &replogv1.Advance{FromWall: t.schedule.NextDueWall, NextDueWall: t.Next(now)}
@@ -153,6 +153,15 @@ func (t Timetable) shorten(next int64) *replogv1.Run {
 		}
 	}
 	return nil
+}
+
+// CheckClock returns an error if a schedule waits for the clock to reach Schedule.SinceWall.
+func (t Timetable) CheckClock(now int64) error {
+	if now+maxSkewMs >= t.schedule.SinceWall {
+		return nil
+	}
+	return fmt.Errorf("it was submitted or resumed at %s, which is in the future; correct the masters' clocks, "+
+		"or if they are right now, delete the schedule and submit it again", t.Format(t.schedule.SinceWall))
 }
 
 // Resume returns the move of a paused schedule past the due times up to now.
@@ -179,7 +188,7 @@ func Submit(j *model.NamedJob, expr, zone string, now int64) (*replogv1.Advance,
 	if s.Cron == expr && s.TimeZone == zone {
 		return advance, nil
 	}
-	advance.NextDueWall = Timetable{schedule: s, cron: parsed}.Next(now)
+	advance.NextDueWall = Timetable{schedule: s, cron: parsed}.Next(max(now, s.SinceWall))
 	old, err := NewTimetable(j)
 	switch {
 	case err != nil: // the old times are unknown, and the update repairs that

@@ -124,10 +124,13 @@ func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.App)
 	return nil
 }
 
-// followRewind withdraws the reasons of times that are pending again, and checks that the entries do the same.
+// followRewind withdraws the missed times that are pending again, and checks that the entries do the same.
 func (s *yearSchedule) followRewind(before, after *model.NamedJob) error {
 	passed := func(due int64) bool { return s.ledger[due] == model.RunMissed || s.ledger[due] == model.RunPaused }
 	for _, due := range s.between(after.Schedule.NextDueWall, before.Schedule.NextDueWall) {
+		if s.ledger[due] == model.RunPaused {
+			return fmt.Errorf("%s was paused, and is pending again", model.RFC3339(due))
+		}
 		if passed(due) {
 			delete(s.ledger, due)
 		}
@@ -252,8 +255,9 @@ func (y *year) pass(due int64, faults bool) {
 		y.mu.Lock()
 		outcome := s.ledger[due]
 		y.mu.Unlock()
-		// Recording a reason for everything would not do: a healthy leader must try each due time.
-		healthy := due-y.saneSince > 5*minuteMs && !y.job(s.name).Schedule.Paused
+		// Recording a reason for everything would not do: a healthy leader must try each due time. A pause lasts until
+		// the time that the clock showed at its end.
+		healthy := due-y.saneSince > 5*minuteMs && !y.job(s.name).Schedule.Paused && outcome != model.RunPaused
 		tried := outcome == model.RunActive || outcome == model.RunSkipped
 		if healthy && len(s.between(due, due)) == 1 && !tried {
 			y.t.Fatalf("%q in %s: %s is %q under a healthy leader", s.expr, s.zone, model.RFC3339(due), outcome)
