@@ -166,3 +166,14 @@ func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
 		s.match("schedule show nightly --submission", 0, "^file job.py", "^notify oncall$")
 	})
 }
+
+func TestSimSchedule_RestoreNamesThoseThatAreGoneOrBack(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		backup := filepath.Join(t.TempDir(), "backup.snap")
+		s.match("submit --private-dir --name old --schedule @daily -- true", 0)
+		s.match("operator snapshot save "+backup, 0)
+		s.match("schedule delete old", 0)
+		s.match("submit --private-dir --name new --schedule @daily -- true", 0)
+		s.match("operator snapshot restore --yes "+backup, 0, "^schedule old of .* is back, and is paused", "^schedule new of .* is gone")
+	})
+}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -21,7 +22,7 @@ type SnapshotView struct {
 	File    string           `json:"file"`
 	Bytes   int              `json:"bytes"`
 	State   recovery.Summary `json:"state"`
-	// Problems says, after a restore, which schedules lack a file, a secret or a webhook.
+	// Problems says, after a restore, which schedules are gone, are back, or lack a file, a secret or a webhook.
 	Problems []string `json:"problems,omitempty"`
 }
 
@@ -110,11 +111,20 @@ that the snapshot came from, so that cluster must be gone.`,
 					v.State.Cluster, v.State.LastEventAt))
 		},
 	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		before, beforeErr := listSchedules(ctx, c)
 		if err := c.RestoreSnapshot(ctx, data); err != nil {
 			return nil, nil, err
 		}
+		var after []api.ScheduleView
+		var afterErr error
 		if v.State.Schedules > 0 {
-			v.Problems = scheduleProblems(ctx, c)
+			after, afterErr = listSchedules(ctx, c)
+		}
+		if afterErr == nil {
+			v.Problems = scheduleProblems(before, after)
+		}
+		if err := cmp.Or(beforeErr, afterErr); err != nil { // the restore has succeeded
+			v.Problems = append(v.Problems, "cannot check the schedules; run `hearth schedule list`: "+err.Error())
 		}
 		return v, v.printRestored, nil
 	})
@@ -122,19 +132,34 @@ that the snapshot came from, so that cluster must be gone.`,
 	return cmd
 }
 
-// scheduleProblems describes what the schedules lack after a restore. That has succeeded, so an error is one more line.
-func scheduleProblems(ctx context.Context, c *cmdutil.Session) (lines []string) {
+func listSchedules(ctx context.Context, c *cmdutil.Session) ([]api.ScheduleView, error) {
 	var list api.SchedulesView
 	err := c.ReadCurrent(ctx, func() (err error) {
 		list, err = c.Schedules(ctx, api.SchedulesRequest{})
 		return err
 	})
-	if err != nil {
-		return []string{fmt.Sprintf("cannot check the schedules; run `hearth schedule list`: %v", err)}
+	return list.Schedules, err
+}
+
+// scheduleProblems describes the schedules that a restore has left unable to run, has brought back, or has removed.
+func scheduleProblems(before, after []api.ScheduleView) (lines []string) {
+	title := func(s api.ScheduleView) string { return fmt.Sprintf("schedule %s of %s", s.Name, s.User) }
+	unmatched := map[string]bool{}
+	for _, s := range before {
+		unmatched[title(s)] = true
 	}
-	for _, s := range list.Schedules {
+	for _, s := range after {
+		if s.Paused && !unmatched[title(s)] {
+			lines = append(lines, title(s)+" is back, and is paused: resume or delete it with `hearth schedule`")
+		}
+		delete(unmatched, title(s))
 		for _, problem := range s.Problems {
-			lines = append(lines, fmt.Sprintf("schedule %s of %s cannot run: %s", s.Name, s.User, problem))
+			lines = append(lines, title(s)+" cannot run: "+problem)
+		}
+	}
+	for _, s := range before {
+		if unmatched[title(s)] {
+			lines = append(lines, title(s)+" is gone, because the snapshot lacks it: its owner must submit it again")
 		}
 	}
 	return lines
