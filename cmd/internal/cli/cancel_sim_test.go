@@ -54,6 +54,10 @@ func TestSimSubmit_KillOnInterrupt(t *testing.T) {
 			if got := execute(ctx, args, streams); got != cmdutil.ExitKilled {
 				t.Errorf("%s: got exit code %d, want 130:\n%s", tc.submit, got, &out)
 			}
+			hadProcess := tc.code == cmdutil.ExitKilled && !strings.Contains(tc.submit, "--cores 99")
+			if strings.Contains(out.String(), "interrupted: stopping") != hadProcess {
+				t.Errorf("%s: want \"stopping\" only if a process may still run:\n%s", tc.submit, &out)
+			}
 			s.want(tc.wait+" --timeout 20s "+regexp.MustCompile(`(app|driver)-[\d-]+`).FindString(out.String()), tc.code)
 		}
 		s.want("submit --detach --kill-on-interrupt true", cmdutil.ExitUsage, "mutually exclusive")

@@ -180,7 +180,7 @@ func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string,
 		if v.was != "" {
 			name += " (already " + v.was + ")"
 		}
-		if k.wait || k.hasStopped(ctx, v) {
+		if k.wait || v.hasStopped(ctx, k.c) {
 			killed = append(killed, name)
 		} else {
 			stopping = append(stopping, name)
@@ -203,11 +203,11 @@ func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string,
 }
 
 // hasStopped reports whether a target that was just killed is known to have no process.
-func (k *killer) hasStopped(ctx context.Context, v killTarget) bool {
+func (v killTarget) hasStopped(ctx context.Context, c *cmdutil.Session) bool {
 	if v.hadProcesses {
 		return false
 	}
-	job, err := k.c.App(ctx, api.AppRequest{ID: v.id, Merge: true, Strong: true}) // one may have been placed since
+	job, err := c.App(ctx, api.AppRequest{ID: v.id, Merge: true, Strong: true}) // one may have been placed since
 	return err == nil && job.Terminal && job.Stopping == 0
 }
 

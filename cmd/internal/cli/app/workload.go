@@ -233,8 +233,10 @@ func (w workload[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id
 		err = target.kill(ctx, "the submitting command was interrupted")
 	}
 	switch {
-	case err == nil:
+	case err == nil && target.hasStopped(ctx, c):
 		err = fmt.Errorf("killed %s %s", w.kind, id)
+	case err == nil:
+		err = fmt.Errorf("stopping %s %s%s", w.kind, id, hintWait)
 	case !errors.Is(err, model.ErrEnded):
 		err = fmt.Errorf("%s %s may still be active: %w; stop it with hearth kill %[2]s", w.kind, id, err)
 	}
