@@ -15,7 +15,7 @@ const (
 	minIsolationProbes = 2
 )
 
-// watchIsolation kills supervised drivers and jobs with Replace when the host has had no contact with the leader or
+// watchIsolation kills the processes with model.Policy.StopsIfIsolated when it has had no contact with the leader or
 // any other host for worker_failed_timeout, so that they do not run beside their successors during a network
 // partition. isolated probes the other hosts. It runs until ctx is canceled.
 //
