@@ -152,6 +152,7 @@ func TestSimSchedule_KeepsItsUploadsAndSaysWhatARestoreLacks(t *testing.T) {
 		time.Sleep(time.Minute)
 		noError(c, cl.RestoreSnapshot(ctx, backup))
 		wantProblem(true)
+		noError(c, cl.ChangeSchedule(ctx, ref, model.ScheduleResume)) // it was deleted, so it comes back paused
 		submit(true)
 		wantProblem(false)
 	})
