@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/fsm/codec"
@@ -15,8 +14,8 @@ import (
 )
 
 // This file delivers events. Each webhook with pending events has one sender, so a receiver delays only its own
-// events. A sender works in rounds, in which every job has one turn. An event that always fails thus cannot block
-// other jobs.
+// events. Owners take turns at a sender, and so do the jobs of one owner. Neither a user with many failing jobs nor
+// an event that always fails can thus block others.
 
 const (
 	postTimeout = 10 * time.Second
@@ -36,13 +35,16 @@ type sender struct {
 	backoff *retry.Backoff
 	// nextPost is the earliest time for another request.
 	nextPost time.Time
-	// rejected holds the jobs of which the receiver has rejected every pending event.
-	rejected map[model.JobKey]rejection
+	// turns holds the latest turn of each job with pending events, and ownerTurns when each owner had theirs.
+	turns      map[model.JobKey]turn
+	ownerTurns map[string]time.Time
 }
 
-type rejection struct {
-	newest uint64 // the number of the last rejected event
-	at     time.Time
+// turn is one attempt to deliver an event of a job.
+type turn struct {
+	at       time.Time
+	newest   uint64 // the number of the job's last event
+	rejected bool   // the receiver has rejected all of its events
 }
 
 // deliver starts the senders that a job's events need. It does not block.
@@ -53,7 +55,7 @@ func (l *loop) deliver(ctx context.Context, j *model.NamedJob) {
 		}
 		s := &sender{
 			Deps: l.Deps, webhook: e.Webhook,
-			backoff: retry.New(postInterval, maxBackoff), rejected: map[model.JobKey]rejection{},
+			backoff: retry.New(postInterval, maxBackoff), ownerTurns: map[string]time.Time{},
 		}
 		l.senders.Go(func() {
 			s.run(ctx)
@@ -66,49 +68,48 @@ func (l *loop) deliver(ctx context.Context, j *model.NamedJob) {
 // run returns when no event is pending, or ctx is done.
 func (s *sender) run(ctx context.Context) {
 	for {
-		jobs, pending := s.nextRound()
+		job, events, pending := s.nextTurn()
 		if !pending {
 			return
 		}
-		for _, job := range jobs {
-			if ctx.Err() == nil {
-				s.takeTurn(ctx, job)
-			}
+		if len(events) > 0 {
+			rejected := s.takeTurn(ctx, job, events)
+			s.turns[job] = turn{at: time.Now(), newest: events[len(events)-1].Number, rejected: rejected}
+			s.ownerTurns[job.QualifiedOwner()] = time.Now()
 		}
-		if retry.Sleep(ctx, postInterval) != nil {
+		if retry.Sleep(ctx, max(postInterval, time.Until(s.nextPost))) != nil {
 			return
 		}
 	}
 }
 
-// nextRound returns the jobs that have a turn, the one with the oldest event first. A round retries at most one
-// rejected job, so that many of them cannot delay new events.
-func (s *sender) nextRound() (jobs []model.JobKey, pending bool) {
-	oldest, rejected := map[model.JobKey]uint64{}, map[model.JobKey]rejection{}
-	var retryJob model.JobKey
-	retryBefore := time.Now().Add(-rejectedInterval)
+// nextTurn selects the owner who has waited longest for a turn, and then their job that has. A job with a new event
+// counts as never having had one. It returns no events if all jobs wait out rejectedInterval.
+func (s *sender) nextTurn() (next model.JobKey, nextEvents []model.JobEvent, pending bool) {
+	turns := map[model.JobKey]turn{}
 	for j := range s.View().NamedJobsWithEvents {
 		events := s.eventsOf(j)
 		if len(events) == 0 {
 			continue
 		}
-		r, ok := s.rejected[j.Key]
-		if !ok || r.newest != events[len(events)-1].Number {
-			jobs, oldest[j.Key] = append(jobs, j.Key), events[0].Number
+		pending = true
+		if last := s.turns[j.Key]; last.newest == events[len(events)-1].Number {
+			turns[j.Key] = last
+		}
+		last := turns[j.Key]
+		if last.rejected && time.Since(last.at) < rejectedInterval {
 			continue
 		}
-		rejected[j.Key] = r
-		if r.at.Before(retryBefore) {
-			retryJob, retryBefore = j.Key, r.at
+		if nextEvents == nil || cmp.Or(
+			s.ownerTurns[j.Key.QualifiedOwner()].Compare(s.ownerTurns[next.QualifiedOwner()]),
+			last.at.Compare(turns[next].at),
+			cmp.Compare(events[0].Number, nextEvents[0].Number),
+		) < 0 {
+			next, nextEvents = j.Key, events
 		}
 	}
-	slices.SortFunc(jobs, func(a, b model.JobKey) int { return cmp.Compare(oldest[a], oldest[b]) })
-	if _, ok := rejected[retryJob]; ok {
-		jobs = append(jobs, retryJob)
-		delete(rejected, retryJob)
-	}
-	s.rejected = rejected
-	return jobs, len(jobs)+len(rejected) > 0
+	s.turns = turns
+	return next, nextEvents, pending
 }
 
 func (s *sender) eventsOf(j *model.NamedJob) (events []model.JobEvent) {
@@ -122,14 +123,11 @@ func (s *sender) eventsOf(j *model.NamedJob) (events []model.JobEvent) {
 
 // takeTurn delivers a job's oldest event. If the receiver rejects that even without its reason, the next event
 // takes its place, and reports it as dropped. Sending it later would put a failure after its recovery.
-func (s *sender) takeTurn(ctx context.Context, job model.JobKey) {
-	j, ok := s.View().NamedJob(job)
-	if !ok {
-		return
-	}
+// The result is true if the receiver has rejected every event.
+func (s *sender) takeTurn(ctx context.Context, job model.JobKey, events []model.JobEvent) (rejected bool) {
 	var settled []uint64
 	dropped := 0
-	for _, e := range s.eventsOf(j) {
+	for _, e := range events {
 		settled = append(settled, e.Number)
 		e.Dropped += dropped
 		err := s.send(ctx, job, e)
@@ -141,13 +139,11 @@ func (s *sender) takeTurn(ctx context.Context, job model.JobKey) {
 			s.settle(ctx, job, settled)
 		}
 		if !isRejection(err) {
-			return
+			return false
 		}
 		dropped = e.Dropped + 1
 	}
-	if len(settled) > 0 {
-		s.rejected[job] = rejection{newest: settled[len(settled)-1], at: time.Now()}
-	}
+	return true
 }
 
 // send posts an event once the pause after the previous request is over.

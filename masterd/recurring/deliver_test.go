@@ -356,3 +356,33 @@ func TestWebhooks_DeletionDiscardsPendingEventsAndSaysSo(t *testing.T) {
 		}
 	})
 }
+
+func TestDelivery_OneUsersBacklogDelaysNobodyAndIsNoAlarm(t *testing.T) {
+	withDelivery(t, func(t *testing.T, r *deliveryRig) {
+		alarmedWithin := func(d time.Duration) (alarmed bool) {
+			for range d / time.Second {
+				time.Sleep(time.Second)
+				alarmed = len(r.webhooks.Alarms()) > 0 || alarmed
+			}
+			return alarmed
+		}
+		r.receiver("chat", accept)
+		r.state.Sender = "bob"
+		for i := range 200 {
+			r.finish(fmt.Sprint(i), "chat", 1)
+		}
+		r.after(1500 * time.Millisecond)
+		r.state.Sender = "ann"
+		r.finish("page", "chat", 1)
+		r.wantAfter(time.Second, "page failed")
+
+		r.webhooks.Alarms()
+		if alarmedWithin(alarmAge + 10*time.Second) {
+			t.Error("got an alarm while the backlog is being delivered")
+		}
+		r.net.Isolate("chat")
+		if !alarmedWithin(alarmAge + 10*time.Second) {
+			t.Error("got no alarm for a dead receiver")
+		}
+	})
+}

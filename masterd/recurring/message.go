@@ -53,6 +53,8 @@ func whatHappened(kind model.EventKind) string {
 	switch kind {
 	case model.EventCrashing:
 		return "keeps crashing"
+	case model.EventDown:
+		return "is down"
 	case model.EventSkipped:
 		return "skipped a run"
 	case model.EventFailed, model.EventRecovered:
