@@ -49,6 +49,10 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if spec.JobDriver() != "" {
 		spec.Notify = "" // its driver notifies for the whole job
 	}
+	if spec.Notify != "" && spec.Driver != "" {
+		return reject(model.RejectInvalid, "notify: a job that driver %s submits cannot notify a webhook; "+
+			"submit the driver with notify, and let it fail if the job does", spec.Driver)
+	}
 	if res, ok := t.admitNotify(spec.Notify); !ok {
 		return res
 	}
@@ -228,6 +232,9 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	changed := len(added) > 0
 	for id, count := range targets {
 		changed = changed || app.Targets[id] != count
+	}
+	if changed && app.Targets[model.ProfileDefault] == 0 {
+		t.watchDowntime(runOfApp(app), true)
 	}
 	app.Profiles, app.Targets = maps.Clone(app.Profiles), targets
 	maps.Copy(app.Profiles, added)

@@ -31,6 +31,8 @@ func auditClassOf(l *model.AuditLine) auditClass {
 		return auditDenial
 	case aboutWorkload, aboutItself, l.Action == "spark secret": // a script may fetch that for each job
 		return auditWork
+	case l.Action == "read submission": // its object may be a schedule
+		return auditWork
 	}
 	return auditChange
 }

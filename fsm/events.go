@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -186,24 +187,31 @@ func (t *tx) awaitStability(j *model.NamedJob, ms int64) {
 	}
 }
 
-// longRunningRuns returns the active runs that can recover by being stable. A scheduled job has to succeed.
-func (t *tx) longRunningRuns(j *model.NamedJob) (ids []model.AppID) {
+// longRunningRuns returns the active runs that can be down, and recover by being stable. A scheduled job is not
+// among them: it skips a due time if it never ends, and has to succeed.
+func (t *tx) longRunningRuns(j *model.NamedJob) (runs []run) {
 	for _, entry := range j.Runs {
 		if entry.State != model.RunActive || j.Schedule != nil {
 			continue
 		}
 		if a, ok := t.findApp(entry.ID); ok && a.Spec.Kind == model.KindService {
-			ids = append(ids, entry.ID)
+			runs = append(runs, runOfApp(a))
 		}
 		if d, ok := t.findDriver(model.DriverID(entry.ID)); ok && d.Spec.Supervise {
-			ids = append(ids, entry.ID)
+			runs = append(runs, runOfDriver(d))
 		}
 	}
-	return ids
+	return runs
 }
 
 // settleTick returns when the passage of time can change a job, or 0.
 func settleTick(j *model.NamedJob) int64 {
+	recovery := recoveryTick(j)
+	return min(cmp.Or(recovery, j.DownTick), cmp.Or(j.DownTick, recovery))
+}
+
+// recoveryTick returns when a job may recover, or its withheld recovery is reported, or 0.
+func recoveryTick(j *model.NamedJob) int64 {
 	if withholdsRecovery(j) {
 		return j.RecoveredTick + model.QuietMs
 	}
@@ -220,7 +228,10 @@ func (t *tx) settleNamedJob(p *replogv1.SettleNamedJob) Result {
 	j.Events = slices.DeleteFunc(j.Events, func(e model.JobEvent) bool {
 		return slices.Contains(p.GetDelivered(), e.Number)
 	})
-	switch due := settleTick(j); {
+	if j.DownTick > 0 && t.tick >= j.DownTick {
+		t.checkDowntime(j)
+	}
+	switch due := recoveryTick(j); {
 	case due == 0 || t.tick < due:
 	case withholdsRecovery(j):
 		t.reportRecovery(j, latestJob(j), fmt.Sprintf("no trouble for %d minutes", model.QuietMs/60_000))
@@ -244,16 +255,18 @@ func latestJob(j *model.NamedJob) model.AppID {
 // arranges the next check.
 func (t *tx) checkStability(j *model.NamedJob) {
 	waitMs := int64(model.CrashingStableMs)
-	for _, id := range t.longRunningRuns(j) {
-		owner := processKey(model.ExecutorRef{App: id})[:8]
-		t.executors.walk(owner, func(e *model.Executor) bool {
+	for _, r := range t.longRunningRuns(j) {
+		if !r.mayRecover(j) {
+			continue
+		}
+		t.executors.walk(r.processPrefix(), func(e *model.Executor) bool {
 			if e.State == model.ExecutorRunning {
 				waitMs = min(waitMs, e.RunningTick+model.CrashingStableMs-t.tick)
 			}
 			return waitMs > 0
 		})
 		if waitMs <= 0 {
-			t.recoverJob(j, id, "it has run for five minutes without a failure")
+			t.recoverJob(j, r.id, "it has run for five minutes without a failure")
 			return
 		}
 	}

@@ -415,6 +415,9 @@ func TestNamedJobs_UniqueNamesAreBoundedWithADeadReceiver(t *testing.T) {
 	if got := r.v().s.namedJobs.n; got != model.MaxInactiveJobs || r.v().DroppedEvents() != 6 {
 		t.Errorf("got %d records and %d dropped events, want %d and 6", got, r.v().DroppedEvents(), model.MaxInactiveJobs)
 	}
+	if _, ok := r.v().NamedJob(model.JobKey{Owner: "bob", Name: "0"}); !ok {
+		t.Error("bob's only job is evicted, want one of a user who has more")
+	}
 }
 
 func TestNamedJobs_EndWithTheirOwner(t *testing.T) {
@@ -434,4 +437,141 @@ func TestNamedJobs_EndWithTheirOwner(t *testing.T) {
 	wantNone("after the removal")
 	r.install(r.v().Restored(backup, Rollback{Wall: startWall + r.tick}))
 	wantNone("after a restore")
+}
+
+func TestEvents_Down(t *testing.T) {
+	t.Parallel()
+	lose := func(r *eventRig, id model.DriverID) {
+		report := ended(id.Owner(), r.driver(id).Attempt, model.ExecutorFailed, model.CauseInfra, -1, 0)
+		report.Reason = "cannot fetch secrets"
+		r.report1("w1", report)
+	}
+	stable := func(r *eventRig) model.DriverID {
+		id := r.submit(true)
+		r.launch(id, "w1")
+		r.pass(rigHour)
+		return id
+	}
+	// Each function returns ten minutes after the outage has begun.
+	for name, tc := range map[string]struct {
+		outage func(r *eventRig) model.DriverID
+		reason string
+	}{
+		"never starts": {func(r *eventRig) model.DriverID {
+			id := r.submit(true)
+			r.pass(model.DownMs)
+			return id
+		}, "it has not started"},
+		"fits nowhere after a loss": {func(r *eventRig) model.DriverID {
+			id := stable(r)
+			lose(r, id)
+			r.pass(model.DownMs - 1)
+			r.hears("")
+			r.pass(1)
+			return id
+		}, "attempt 1: "},
+		"loses each attempt": {func(r *eventRig) model.DriverID {
+			id := r.submit(true)
+			for range model.DownMs / 30_000 {
+				r.launch(id, "w1")
+				r.pass(20_000)
+				lose(r, id)
+				r.pass(10_000)
+			}
+			return id
+		}, "cannot fetch secrets"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newEventRig(t)
+			id := tc.outage(r)
+			if e := r.hears("down")[0]; e.Run != id.Owner() || !strings.Contains(e.Reason, tc.reason) {
+				t.Errorf("got %+v, want %s and %q", e, id, tc.reason)
+			}
+			r.pass(2 * model.QuietMs)
+			r.launch(id, "w1")
+			lose(r, id)
+			r.pass(rigHour)
+			r.hears("")
+			r.launch(id, "w1")
+			r.pass(model.CrashingStableMs)
+			r.hears("recovered")
+		})
+	}
+	t.Run("replacement waits", func(t *testing.T) {
+		t.Parallel()
+		r, spec := newEventRig(t), serviceSpec(1)
+		stable(r)
+		spec.Replace = true
+		id := r.register(spec)
+		r.pass(model.DownMs)
+		if e := r.hears("down")[0]; e.Run != id || !strings.Contains(e.Reason, textReplacing) {
+			t.Errorf("got %+v, want that %s %s", e, id, textReplacing)
+		}
+	})
+	t.Run("only if it should run", func(t *testing.T) {
+		t.Parallel()
+		r := newEventRig(t)
+		r.must(killDriver(r.submit(true)))
+		r.submit(false)
+		id := r.register(serviceSpec(1))
+		r.must(targets(id, model.ProfileDefault, 0))
+		r.pass(rigHour)
+		r.hears("")
+		r.must(targets(id, model.ProfileDefault, 1))
+		r.pass(model.DownMs)
+		r.hears("down")
+	})
+}
+
+func TestEvents_UnrelatedSuccessIsNoRecovery(t *testing.T) {
+	t.Parallel()
+	for name, spec := range map[string]model.AppSpec{"without notify": driverSpec(), "Spark in client mode": sparkSpec()} {
+		r := newEventRig(t)
+		r.runOnce(1)
+		spec.Name = "etl"
+		if spec.Spark != nil {
+			spec.Notify = "oncall"
+		}
+		r.must(finish(r.must(regApp(spec)).App, model.AppFinished, 0))
+		r.pass(2 * model.QuietMs)
+		r.hears("failed")
+		if got := r.job().LastSuccessWall; got != 0 {
+			t.Errorf("%s: got a success at %d, want none", name, got)
+		}
+		r.runOnce(0)
+		r.hears("recovered")
+	}
+}
+
+func TestRuns_DriversJobCannotTouchASchedule(t *testing.T) {
+	t.Parallel()
+	w, forged := newEventRig(t), jobSpecOf(1, 1)
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	id := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Driver
+	w.launch(id, "w1")
+	forged.Name = "nightly"
+	w.must(asSubmitter("ann", id.Ref(1).String(), regApp(forged)))
+	w.must(w.runNightly(1))
+	w.nightlyRunsAre("ACTIVE 1 x1")
+	forged.Notify = "oncall"
+	w.refused(asSubmitter("ann", id.Ref(1).String(), regApp(forged)), model.RejectInvalid, "cannot notify")
+}
+
+func TestRuns_KeepTheirQueue(t *testing.T) {
+	t.Parallel()
+	w, moved := newEventRig(t), nightlyDriver()
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	w.must(w.runNightly(1))
+	w.must(w.runNightly(2))
+	moved.Driver.Queue = "prod"
+	w.must(setSchedule(moved, dueAt(3), dueAt(3)))
+	w.must(w.runNightly(3))
+	var queues []string
+	for _, r := range w.nightly().Runs {
+		queues = append(queues, r.Queue)
+	}
+	if got := strings.Join(queues, " "); got != "default default prod" {
+		t.Errorf("got the queues %q, want the old one for the run and the first skip", got)
+	}
 }

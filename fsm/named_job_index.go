@@ -110,12 +110,27 @@ func (t *tx) expireNamedJobs() {
 			return
 		}
 		j := t.firstNamedJob([]byte{jobsInactive})
-		tooOld := t.tick-j.ChangeTick > retentionMs && !owesEvent(j)
-		if n <= model.MaxInactiveJobs && !tooOld {
+		switch {
+		case t.tick-j.ChangeTick > retentionMs && !owesEvent(j):
+			t.evictNamedJob(j)
+		case n > model.MaxInactiveJobs:
+			t.evictNamedJob(t.firstNamedJob(slices.Concat([]byte{jobsInactiveByOwner}, t.largestOwner())))
+		default:
 			return
 		}
-		t.evictNamedJob(j)
 	}
+}
+
+// largestOwner returns the ownerPrefix of the user with the most inactive jobs.
+func (t *tx) largestOwner() []byte {
+	largest, most := "", 0
+	t.inactiveJobs.walkPrefix(nil, func(owner string, n int) bool {
+		if owner != "" && n > most {
+			largest, most = owner, n
+		}
+		return true
+	})
+	return []byte(largest)
 }
 
 // firstNamedJob returns the job with the first index key that has a prefix. There must be one.

@@ -153,9 +153,11 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 	}
 	if a, ok := t.findApp(e.App); ok {
 		t.recordUsage(a.Tenant(), e)
+		t.watchDowntime(runOfApp(a), t.stayedUp(e))
 		t.executorEnded(t.editApp(a.Number), e, before)
 	} else if d, ok := t.findDriver(model.DriverID(e.App)); ok {
 		t.recordUsage(d.Tenant(), e)
+		t.watchDowntime(runOfDriver(d), t.stayedUp(e))
 		t.attemptEnded(t.editDriver(d.Number), e, before, how.known)
 	}
 }

@@ -17,7 +17,7 @@ func (t *tx) lockPython(e *model.Executor, lock string) {
 	}
 	t.editProcess(e) // wakes the worker's session, which responds with the lock that counts
 	if a, ok := t.findApp(e.App); ok && a.Spec.Python != nil {
-		if a.PythonLock == "" {
+		if a.PythonLock == "" && a.Spec.Driver == "" {
 			t.keepPythonLock(a.JobKey(), &a.Spec.ProcessSpec, lock)
 		}
 		t.editApp(a.Number).PythonLock = cmp.Or(a.PythonLock, lock)

@@ -15,8 +15,9 @@ type run struct {
 	key   model.JobKey
 	queue string
 	spec  *model.ProcessSpec
-	// partOfJob is set for an application that is one job with its driver. It is no run of its own.
-	partOfJob bool
+	// ignored is set for an application that is no run. What a cluster-mode driver registers must not affect its
+	// owner's other jobs, and a Spark driver in client mode never tells whether it has succeeded.
+	ignored bool
 	// longRunning is set for a supervised driver and a service.
 	longRunning bool
 
@@ -26,7 +27,7 @@ type run struct {
 func runOfApp(a *model.App) run {
 	return run{
 		id: a.ID, key: a.JobKey(), queue: a.Spec.QueueName(), spec: &a.Spec.ProcessSpec,
-		partOfJob: a.Spec.JobDriver() != "", longRunning: a.Spec.Kind == model.KindService,
+		ignored: a.Spec.Driver != "" || a.Spec.Kind == model.KindSpark, longRunning: a.Spec.Kind == model.KindService,
 		submittedWall: a.SubmittedWall, startedWall: a.StartedWall,
 	}
 }
@@ -50,7 +51,18 @@ func (s *state) activeRun(id model.AppID) (run, bool) {
 }
 
 func (r run) entry() model.Run {
-	return model.Run{ID: r.id, State: model.RunActive, SubmittedWall: r.submittedWall, StartedWall: r.startedWall}
+	return model.Run{
+		ID: r.id, State: model.RunActive, Queue: r.queue, SubmittedWall: r.submittedWall, StartedWall: r.startedWall,
+	}
+}
+
+// processPrefix is the prefix of the keys of r's processes.
+func (r run) processPrefix() []byte { return processKey(model.ExecutorRef{App: r.id})[:8] }
+
+// mayRecover reports whether r can end the trouble of j. A webhook hears of a recovery only from a run whose name
+// its owner must have given. Any other may be an unrelated job with a default name, such as python.
+func (r run) mayRecover(j *model.NamedJob) bool {
+	return len(j.Notices) == 0 || r.spec.Notify != "" || r.spec.Replace || r.spec.ScheduledTime != ""
 }
 
 // entryIndex returns the position of a job in j.Runs, or -1.
@@ -64,7 +76,7 @@ func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
 	_, exists := t.namedJobs.get(namedJobKey(r.key))
 	deserves := r.longRunning || r.spec.Notify != ""
 	wanted := exists || deserves
-	if r.partOfJob || !wanted {
+	if r.ignored || !wanted {
 		return nil, false
 	}
 	if removal, ok := t.removals.get([]byte(r.key.Owner)); ok && removal.Covers(r.id) {
@@ -89,6 +101,7 @@ func (t *tx) beginRun(r run) {
 	appendRun(j, r.entry())
 	if r.longRunning {
 		t.awaitStability(j, model.CrashingStableMs)
+		t.watchDowntime(r, true)
 	}
 }
 
@@ -143,8 +156,8 @@ func (t *tx) isUserServer(d *model.Driver) bool {
 func (t *tx) endRun(r run, state model.AppState, reason string) {
 	old, exists := t.namedJobs.get(namedJobKey(r.key))
 	listed := exists && entryIndex(old, r.id) >= 0
-	mayRecover := exists && state == model.AppFinished
-	if !listed && !mayRecover && !isFailure(state) {
+	succeeded := exists && state == model.AppFinished && r.mayRecover(old)
+	if !listed && !succeeded && !isFailure(state) {
 		return // nothing to report, and it may be a Spark Connect server that a restart has replaced
 	}
 	j, ok := t.editJobOf(r)
@@ -161,16 +174,16 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 	case isFailure(state):
 		j.LastFailureWall = t.wall
 		t.reportTrouble(j, model.JobEvent{Kind: model.EventFailed, Webhook: r.spec.Notify, Run: r.id, Reason: reason})
-	case state == model.AppFinished:
+	case state == model.AppFinished && r.mayRecover(j):
 		j.LastSuccessWall = t.wall
 		t.recoverJob(j, r.id, "the run succeeded")
 	}
 }
 
 // addRun records due times that have no run. entry needs its State, Due, DueCount, Reason and Cause. It is merged
-// into the last entry if that has the same State and Cause. Unless the schedule was paused, j.Notify is told.
+// into the last entry if that has the same State, Cause and Queue. Unless the schedule was paused, j.Notify is told.
 func (t *tx) addRun(j *model.NamedJob, entry model.Run) {
-	entry.SubmittedWall = t.wall
+	entry.SubmittedWall, entry.Queue = t.wall, j.Queue
 	entry.Reason = model.TrimText(model.TrimReason(entry.Reason), model.MaxHistoryReasonBytes)
 	if n := len(j.Runs); n > 0 && continues(j.Runs[n-1], entry) {
 		last := &j.Runs[n-1]
@@ -192,7 +205,8 @@ func (t *tx) addRun(j *model.NamedJob, entry model.Run) {
 
 // continues does not compare the reasons, because their wording may differ between the masters' versions.
 func continues(last, next model.Run) bool {
-	return last.State == next.State && last.Cause == next.Cause && last.Due.LastWall < next.Due.FirstWall
+	alike := last.State == next.State && last.Cause == next.Cause && last.Queue == next.Queue
+	return alike && last.Due.LastWall < next.Due.FirstWall
 }
 
 // appendRun makes room by dropping the oldest entry that is not active. If all are, it drops one that a user has

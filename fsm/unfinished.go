@@ -55,7 +55,7 @@ func (t *tx) driverStage(d *model.Driver) stage {
 // trackApp must be called after an application was added, or its stage may have changed.
 func (t *tx) trackApp(a *model.App) {
 	now := appStage(a)
-	if a.Spec.JobDriver() == "" {
+	if a.Spec.Driver == "" {
 		t.setStage(a.JobKey(), a.ID, now)
 	}
 	driver, err := a.Spec.Driver.Number()
@@ -132,7 +132,8 @@ func (t *tx) unfinishedJobs(key model.JobKey) []model.AppID {
 }
 
 // UnfinishedJobs lists the jobs with a key that are active or may still have a process, the active ones first. The
-// executors of a driver's applications count as its processes. Spark Connect and History Servers are left out.
+// executors of a driver's applications count as its processes. Those applications are left out, even batch jobs, and
+// so are Spark Connect and History Servers.
 func (v *View) UnfinishedJobs(key model.JobKey) []model.AppID {
 	return firstValues(v.s.unfinished.tree.m, unfinishedPrefix(key), noLimit)
 }

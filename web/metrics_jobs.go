@@ -75,7 +75,7 @@ func namedJobGauges() []gauge {
 		job("hearth_job_active_runs", "Waiting and running runs of the named job, up to 30.",
 			func(j *model.NamedJob) (float64, bool) { return float64(j.ActiveRuns()), true }),
 		family("hearth_job_trouble",
-			"1 for what went wrong last, until the named job recovers: failed, crashing or skipped.",
+			"1 for what went wrong last, until the named job recovers: failed, crashing, down or skipped.",
 			append(slices.Clone(labels), "kind"), emitTrouble),
 		job("hearth_schedule_paused", "1 if the schedule is paused.", func(j *model.NamedJob) (float64, bool) {
 			return bit(j.Schedule != nil && j.Schedule.Paused), j.Schedule != nil
@@ -110,7 +110,8 @@ func emitTrouble(s *Snapshot, _ Node, set func(float64, ...string)) {
 	for _, j := range s.exportedJobs() {
 		// A job that its owner has killed, or whose schedule they have deleted, has not recovered but is over.
 		ongoing := map[model.EventKind]bool{
-			model.EventFailed: true, model.EventCrashing: j.ActiveRuns() > 0, model.EventSkipped: j.Schedule != nil,
+			model.EventFailed: true, model.EventSkipped: j.Schedule != nil,
+			model.EventCrashing: j.ActiveRuns() > 0, model.EventDown: j.ActiveRuns() > 0,
 		}
 		for kind, possible := range ongoing {
 			set(bit(possible && j.Trouble == kind), j.Queue, j.Key.Owner, j.Key.Name, string(kind))

@@ -29,7 +29,8 @@ func TestMetrics_NamedJobs(t *testing.T) {
 	s, twin := newFake(), failingNightly("ada")
 	twin.Key.Verified = false
 	killed := &model.NamedJob{Key: model.JobKey{Owner: "ada", Name: "stream"}, Queue: "etl", Trouble: model.EventCrashing}
-	s.snap.NamedJobs, s.snap.DroppedEvents = []*model.NamedJob{failingNightly("ada"), twin, killed}, 3
+	down := &model.NamedJob{Key: model.JobKey{Owner: "ada", Name: "views"}, Queue: "etl", Trouble: model.EventDown, Runs: []model.Run{{State: model.RunActive}}}
+	s.snap.NamedJobs, s.snap.DroppedEvents = []*model.NamedJob{failingNightly("ada"), twin, killed, down}, 3
 	reg, _, _ := masterRegistry(s, follower)
 	families, nightly := gather(t, reg), []string{"nightly", "etl", "ada"}
 	for _, tc := range []struct {
@@ -44,6 +45,7 @@ func TestMetrics_NamedJobs(t *testing.T) {
 		{"hearth_job_trouble", []string{"skipped", "nightly", "etl", "ada"}, 1},
 		{"hearth_job_trouble", []string{"failed", "nightly", "etl", "ada"}, 0},
 		{"hearth_job_trouble", []string{"crashing", "stream", "etl", "ada"}, 0},
+		{"hearth_job_trouble", []string{"down", "views", "etl", "ada"}, 1},
 		{"hearth_schedule_paused", nightly, 0},
 		{"hearth_schedule_next_due_timestamp_seconds", nightly, 7000},
 		{"hearth_schedule_due_since_success", nightly, 5},

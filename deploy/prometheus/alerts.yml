@@ -128,6 +128,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This supervised driver or service keeps crashing. Run hearth why with its name.
+      - alert: HearthJobDown
+        expr: max by (job, queue, user, name) (hearth_job_trouble{kind="down"}) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: This supervised driver or service has not run for ten minutes. Run hearth why with its name.
       - alert: HearthScheduleSkipping
         # A run that was skipped behind a slow one is forgiven when that succeeds.
         expr: |

@@ -118,6 +118,7 @@ tests:
       - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="old", instance="a", kind="failed"}', values: 1x40}
       - {series: 'hearth_job_last_failure_timestamp_seconds{job="hearth", queue="default", user="ann", name="old", instance="a"}', values: -90000x40}
       - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="crashing", instance="a", kind="crashing"}', values: 1x40}
+      - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="down", instance="a", kind="down"}', values: 1x40}
       - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="skipping", instance="a", kind="skipped"}', values: 1x40}
       - {series: 'hearth_schedule_due_since_success{job="hearth", queue="default", user="ann", name="running", instance="a"}', values: 1x40}
       - {series: 'hearth_schedule_next_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="running", instance="a"}', values: 86400x40}
@@ -135,6 +136,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="HearthJobFailed", name="failed"}', value: 1}
           - {labels: '{alertname="HearthJobCrashing", name="crashing"}', value: 1}
+          - {labels: '{alertname="HearthJobDown", name="down"}', value: 1}
           - {labels: '{alertname="HearthScheduleSkipping", name="skipping"}', value: 1}
           - {labels: '{alertname="HearthScheduleOverdue", name="unsuccessful"}', value: 1}
           - {labels: '{alertname="HearthScheduleOverdue", name="stuck"}', value: 1}
