@@ -212,17 +212,21 @@ func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) 
 		if owner != nil && j.Key.Owner != owner.Principal {
 			continue
 		}
-		v := api.ScheduleView{
-			Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue, Paused: j.Schedule.Paused,
-			LastSuccessAt: model.RFC3339(j.LastSuccessWall),
-		}
 		for _, run := range slices.Backward(j.Runs[max(0, len(j.Runs)-api.MaxListedRuns):]) {
-			v.Runs = append(v.Runs, api.RunView{
-				ID: run.ID, State: run.State, Reason: run.Reason, DueCount: run.DueCount,
-				LastDueAt: model.RFC3339(run.Due.LastWall), EndedAt: model.RFC3339(run.EndedWall),
-			})
+			// The queue is the run's, because it decides who may read the reason.
+			candidate := []api.ScheduleView{{
+				Name: j.Key.Name, User: j.Key.Owner, Queue: run.Queue, Paused: j.Schedule.Paused,
+				LastSuccessAt: model.RFC3339(j.LastSuccessWall),
+				Runs: []api.RunView{{
+					ID: run.ID, State: run.State, Reason: run.Reason, DueCount: run.DueCount,
+					LastDueAt: model.RFC3339(run.Due.LastWall), EndedAt: model.RFC3339(run.EndedWall),
+				}},
+			}}
+			if len(attention.FailingSchedules(candidate)) > 0 {
+				out = append(out, candidate...)
+				break
+			}
 		}
-		out = append(out, v)
 	}
 	return out
 }

@@ -238,3 +238,16 @@ func TestOverview_FailingScheduleShowsItsReasonOnlyWithReadAccess(t *testing.T) 
 	inOrder(t, pageAs(s, "eve", model.RoleViewer, "/"), append(item, api.Hidden)...)
 	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/"), "SCHEDULE_FAILING")
 }
+
+func TestOverview_ReasonOfARunBelongsToTheQueueThatItHad(t *testing.T) {
+	t.Parallel()
+	j := failingNightly("ada")
+	j.Runs[len(j.Runs)-1].Queue = "payroll"
+	item := attention.FailingSchedules(troubledSchedules(&Snapshot{NamedJobs: []*model.NamedJob{j}}, nil))[0]
+	for queue, want := range map[string]string{j.Queue: api.Hidden, "payroll": "a private reason"} {
+		vera := api.Reader{Principal: "vera", Role: model.RoleViewer, Groups: queueGrant(queue)}
+		if got := reasonFor(vera, item, attention.Details{}); got != want {
+			t.Errorf("with a grant on %s: got the reason %q, want %q", queue, got, want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -41,6 +42,23 @@ func (vs *Views) auditDenial(who api.Reader, action, object string, denial error
 		Principal: who.Principal, Credential: who.Credential, From: who.From,
 		Action: action, Object: object, Outcome: model.AuditRefused, Reason: denial.Error(), Count: 1,
 	})
+}
+
+// auditRead records a permitted read, unless it repeats one of the current hour. Pages of the web UI reload themselves.
+func (vs *Views) auditRead(who api.Reader, action, object string) {
+	line := model.AuditLine{
+		Principal: who.Principal, Credential: who.Credential, From: who.From,
+		Action: action, Object: object, Outcome: model.AuditOK, Count: 1,
+	}
+	vs.readsMu.Lock()
+	defer vs.readsMu.Unlock()
+	if time.Since(vs.readsAt) >= time.Hour || len(vs.reads) >= model.MaxAuditWork {
+		vs.reads, vs.readsAt = map[model.AuditLine]bool{}, time.Now()
+	}
+	if !vs.reads[line] {
+		vs.reads[line] = true
+		vs.Audit(line)
+	}
 }
 
 // checkUploads keeps a submitter from naming a file that it has not uploaded, or that a single failure

@@ -96,14 +96,11 @@ func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.S
 		}
 	}
 	for _, r := range slices.Backward(j.Runs[max(0, len(j.Runs)-runs):]) {
+		owner := api.Owner{User: j.Key.Owner, Queue: r.Queue} // the schedule may have moved to other readers since
 		run := api.RunView{
-			ID: r.ID, State: r.State, Reason: who.Reason(view.Owner(), r.Reason), DueCount: r.DueCount,
+			ID: r.ID, State: r.State, Reason: who.Reason(owner, r.Reason), DueCount: r.DueCount,
 			SubmittedAt: model.RFC3339(r.SubmittedWall), StartedAt: model.RFC3339(r.StartedWall),
 			EndedAt: model.RFC3339(r.EndedWall),
-		}
-		// A run may have been in another queue than the schedule is now, with other readers.
-		if owner := ownerOf(vs.View(), r.ID); owner.User != "" {
-			run.Reason = who.Reason(owner, r.Reason)
 		}
 		if r.DueCount > 0 {
 			run.DueAt, run.LastDueAt = format(r.Due.FirstWall), format(r.Due.LastWall)

@@ -62,7 +62,8 @@ func (s *SubmissionService) ReadSubmission(
 }
 
 // Submission returns what was submitted for a job or a schedule, from this replica. A job's name selects its latest
-// run. The error wraps model.ErrRejected unless who is the owner or an operator.
+// run. The error wraps model.ErrRejected unless who is the owner or an operator. Only an owner who may submit gets it
+// unmasked.
 func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.Submission, error) {
 	v := vs.View()
 	if (req.Job == "") == (req.Schedule.Name == "") {
@@ -75,10 +76,8 @@ func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.Su
 	if err != nil {
 		return model.Submission{}, err
 	}
-	if err := vs.authorizeSubmission(who, ownerOf(v, j.id()), string(j.id())); err != nil {
-		return model.Submission{}, err
-	}
-	return v.Submission(j.id())
+	read := func() (model.Submission, error) { return v.Submission(j.id()) }
+	return vs.readSubmission(who, ownerOf(v, j.id()), string(j.id()), read)
 }
 
 func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.ScheduleRef) (model.Submission, error) {
@@ -86,23 +85,53 @@ func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.Schedul
 	if err != nil {
 		return model.Submission{}, err
 	}
-	user := j.Key.Owner
-	if err := vs.authorizeSubmission(who, api.Owner{User: user}, "schedule "+user+"/"+ref.Name); err != nil {
-		return model.Submission{}, err
-	}
-	return codec.DecodeSubmission(j.Schedule.Submission)
+	read := func() (model.Submission, error) { return codec.DecodeSubmission(j.Schedule.Submission) }
+	return vs.readSubmission(who, api.Owner{User: j.Key.Owner}, "schedule "+j.Key.Owner+"/"+ref.Name, read)
 }
 
-// authorizeSubmission admits only the owner and operators, and audits a denial. A group's read access is not enough,
-// because environments and properties may hold passwords.
-func (vs *Views) authorizeSubmission(who api.Reader, owner api.Owner, object string) error {
-	if who.Owns(owner) {
-		return nil
+// readSubmission admits only the owner and operators, and audits everyone but the owner. A group's read access is not
+// enough, because environments and properties may hold passwords that masking misses.
+func (vs *Views) readSubmission(
+	who api.Reader, owner api.Owner, object string, read func() (model.Submission, error),
+) (model.Submission, error) {
+	if !who.Owns(owner) {
+		err := fmt.Errorf("%w: only the owner (%q) and operators may read the submission of %s: ask one of them",
+			model.ErrRejected, owner.User, object)
+		vs.auditDenial(who, "read submission", object, err)
+		return model.Submission{}, err
 	}
-	err := fmt.Errorf("%w: only the owner (%q) and operators may read the submission of %s: ask one of them",
-		model.ErrRejected, owner.User, object)
-	vs.auditDenial(who, "read submission", object, err)
-	return err
+	s, err := read()
+	switch {
+	case err != nil:
+		return model.Submission{}, err
+	case who.Principal != owner.User || who.Unverified:
+		vs.auditRead(who, "read submission", object)
+	case who.Role.Includes(model.RoleSubmitter):
+		return s, nil
+	}
+	return masked(s), nil
+}
+
+// masked returns a copy of s that has no more than its api.SubmissionView shows.
+func masked(s model.Submission) model.Submission {
+	s = s.Clone()
+	v, p := api.SubmissionViewOf(s), s.Process()
+	p.Command.Argv, p.Command.Env, p.SparkProperties = v.Command, v.Env, v.SparkProperties
+	p.Files, p.Artifacts = slices.Clone(p.Files), slices.Clone(p.Artifacts)
+	for i := range p.Files {
+		p.Files[i].Data = nil
+	}
+	for i, a := range p.Artifacts {
+		if !a.Uploaded() {
+			p.Artifacts[i].URL = model.RedactURL(a.URL)
+		}
+	}
+	if p.Python != nil { // it may name an index with a password
+		p.Python = new(*p.Python)
+		p.Python.Requirements = model.RedactText(p.Python.Requirements)
+	}
+	s.PythonLock = model.RedactText(s.PythonLock)
+	return s
 }
 
 // findLatestJob is like findJob, but a name that several jobs have selects the one that was submitted last.

@@ -48,6 +48,10 @@ type Views struct {
 	quorum   api.Quorum
 	quorumAt time.Time
 
+	readsMu sync.Mutex
+	reads   map[model.AuditLine]bool // what auditRead has recorded since readsAt
+	readsAt time.Time
+
 	// HistoryProxyURL is the address of the web UI, if this master starts History Servers.
 	HistoryProxyURL string
 }
@@ -331,7 +335,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		}
 		av.Target += t
 	}
-	av.Scheduled = a.Spec.JobDriver() == "" && v.Scheduled(a.JobKey())
+	av.Scheduled = a.Spec.Driver == "" && v.Scheduled(a.JobKey())
 	av.Crashing = av.Active && a.Spec.Kind == model.KindService && vs.crashing(v, a.Finished)
 	av.Allocated = api.AmountView{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB}
 	v.Executors(a.ID, func(e *model.Executor) bool {
