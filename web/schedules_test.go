@@ -246,3 +246,11 @@ func TestRuns_RequestIDCoversThePath(t *testing.T) {
 		seen[first] = true
 	}
 }
+
+func TestSubmit_NotifyNeedsAName(t *testing.T) {
+	_, appErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, Notify: "oncall"})
+	_, _, driverErr := driverSpecOf(&apiv1.SubmitDriverRequest{Command: []string{"python"}, Notify: "oncall"}, api.ClusterView{}, nil)
+	for _, err := range []error{appErr, driverErr} {
+		wants(t, fmt.Sprint(err), "notify:", "set name")
+	}
+}

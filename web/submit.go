@@ -21,8 +21,17 @@ const (
 	anonymousUser = "http"
 )
 
-// errReplaceNeedsName keeps a default name, such as python, from killing unrelated jobs.
-var errReplaceNeedsName = invalid("replace: kills your other jobs with the same name, so it needs one; set name")
+// checkName keeps a default name, such as python, from making one job of unrelated ones.
+func checkName(name string, replace bool, notify string) error {
+	switch {
+	case name != "":
+	case replace:
+		return invalid("replace: kills your other jobs with the same name, so it needs one; set name")
+	case notify != "":
+		return invalid("notify: reports failures and recoveries by the job's name, so it needs one; set name")
+	}
+	return nil
+}
 
 // specOf converts a request to a valid spec, with the defaults of `hearth submit`. The error lists
 // all invalid fields.
@@ -30,8 +39,8 @@ func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
 	if len(in.GetCommand()) == 0 {
 		return model.AppSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
 	}
-	if in.GetReplace() && in.GetName() == "" {
-		return model.AppSpec{}, errReplaceNeedsName
+	if err := checkName(in.GetName(), in.GetReplace(), in.GetNotify()); err != nil {
+		return model.AppSpec{}, err
 	}
 	process, profile, err := processOf(in, config.DefaultSubmitMemory)
 	process.Command.Dir = in.GetChdir()

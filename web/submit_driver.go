@@ -24,8 +24,8 @@ func driverSpecOf(
 		return spec, "", invalid(`set either command or spark; `+
 			`send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
 	}
-	if in.GetReplace() && givenName(in) == "" {
-		return spec, "", errReplaceNeedsName
+	if err := checkName(givenName(in), in.GetReplace(), in.GetNotify()); err != nil {
+		return spec, "", err
 	}
 	process, profile, err := processOf(in, config.DefaultDriverMemory)
 	if err := errors.Join(checkCounts(map[string]*int32{"cores": in.Cores}), err); err != nil {

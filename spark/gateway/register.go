@@ -138,9 +138,6 @@ func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
 		spec.Require = map[string]string{}
 	}
 	spec.Require[installation] = model.SparkLabelValue
-	if s.attempt != "" { // the cluster-mode driver notifies for the whole job
-		spec.Notify = ""
-	}
 	if s.shufflePort != "" {
 		spec.Require[model.SparkLabelShufflePort] = s.shufflePort
 	}
@@ -190,7 +187,8 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 	case "HEARTH_QUEUE":
 		spec.Queue = value
 	case "HEARTH_NOTIFY":
-		spec.Notify = value
+		err = errors.New("not supported, because a driver in client mode does not tell whether it has failed: " +
+			"remove it, and use `hearth spark submit --name NAME --notify WEBHOOK`")
 	case "HEARTH_REQUIRE":
 		spec.Require, err = config.ParseLabelList("label", value)
 	case "HEARTH_PREFER":

@@ -48,17 +48,9 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 	}
 }
 
-func TestSpecOf_NotifiesOnlyInClientMode(t *testing.T) {
-	for attempt, want := range map[string]string{"": "oncall", "driver-1/1": ""} {
-		spec, _, err := specOf(registration(map[string]string{"HEARTH_NOTIFY": "oncall", model.SparkDriverVar: attempt}))
-		if err != nil || spec.Notify != want {
-			t.Errorf("attempt %q: got webhook %q and error %v, want %q", attempt, spec.Notify, err, want)
-		}
-	}
-}
-
 func TestSpecOf_RejectsBadSettings(t *testing.T) {
 	for _, tc := range []struct{ name, value, want string }{
+		{"HEARTH_NOTIFY", "oncall", "hearth spark submit"},
 		{"HEARTH_QUEU", "nightly", "spark.executorEnv.HEARTH_QUEU: unknown setting"},
 		{"HEARTH_REQUIRE", "ssd", "want NAME=VALUE"},
 		{"HEARTH_MIN_EXECUTORS", "two", "must be an integer"},

@@ -32,10 +32,8 @@ const (
 	MaxFailuresProperty = "spark.hearth.driver.maxFailures"
 	// ReplaceProperty is true or false, and sets model.ProcessSpec.Replace. It needs spark.app.name.
 	ReplaceProperty = "spark.hearth.driver.replace"
-	// NotifyProperty names the webhook that hears of the job's failures.
+	// NotifyProperty names the webhook that hears of the job's failures. It needs spark.app.name.
 	NotifyProperty = "spark.hearth.driver.notify"
-	// clientNotifyProperty is the form of NotifyProperty that also reaches the masters in client mode.
-	clientNotifyProperty = "spark.executorEnv.HEARTH_NOTIFY"
 	// QueueProperty names the queue of the driver and its executors.
 	QueueProperty = "spark.executorEnv.HEARTH_QUEUE"
 	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
@@ -61,9 +59,9 @@ var (
 	// ErrTokenProperty explains why TokenProperty must not be set.
 	ErrTokenProperty = errors.New("not allowed, because PySpark gives it to every task: " +
 		"remove it, and use the file that `hearth spark properties` writes")
-	errReplaceNeedsName = fmt.Errorf("%w: %s needs a name that selects the jobs to replace: "+
+	errNeedsName = fmt.Errorf("%w: a job with %s or %s needs a name that identifies it across its runs: "+
 		"set --name or spark.app.name to something other than the main class or the file",
-		model.ErrInvalid, ReplaceProperty)
+		model.ErrInvalid, ReplaceProperty, NotifyProperty)
 )
 
 // Request is a submission in cluster mode.
@@ -250,17 +248,19 @@ func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 }
 
 func (r Request) readRecurring(spec *model.DriverSpec) (err error) {
-	spec.Notify = r.property(NotifyProperty, r.property(clientNotifyProperty, ""))
+	spec.Notify = r.property(NotifyProperty, "")
 	spec.Replace, err = strconv.ParseBool(r.property(ReplaceProperty, "false"))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %s=%.64q: must be true or false",
 			model.ErrInvalid, ReplaceProperty, r.Properties[ReplaceProperty])
-	case spec.Replace && r.property("spark.app.name", "") == "":
-		return errReplaceNeedsName
+	case needsName(spec) && r.property("spark.app.name", "") == "":
+		return errNeedsName
 	}
 	return nil
 }
+
+func needsName(spec *model.DriverSpec) bool { return spec.Replace || spec.Notify != "" }
 
 // hasDefaultName reports whether the job has the name that spark-submit fills in when it is given none.
 func (r Request) hasDefaultName() bool {

@@ -129,15 +129,13 @@ func TestSpec_ReadsKillGrace(t *testing.T) {
 
 func TestSpec_ReadsReplaceAndNotify(t *testing.T) {
 	t.Parallel()
-	spec := specOf(t, jar(ReplaceProperty+"=true", NotifyProperty+"=oncall", clientNotifyProperty+"=data", "spark.app.name=clicks"))
+	spec := specOf(t, jar(ReplaceProperty+"=true", NotifyProperty+"=oncall", "spark.app.name=clicks"))
 	if !spec.Replace || spec.Notify != "oncall" {
 		t.Errorf("got replace %t and notify %q, want true and oncall", spec.Replace, spec.Notify)
 	}
-	if spec := specOf(t, jar(clientNotifyProperty+"=data")); spec.Replace || spec.Notify != "data" {
-		t.Errorf("got replace %t and notify %q, want false and data", spec.Replace, spec.Notify)
-	}
 	for property, want := range map[string]string{
 		ReplaceProperty + "=true":             "needs a name",
+		NotifyProperty + "=oncall":            "needs a name",
 		ReplaceProperty + "=yes":              "must be true or false",
 		"spark.hearth.driver.schedule=@daily": "hearth spark submit --schedule",
 	} {
@@ -156,7 +154,7 @@ type unusedCluster struct{ Cluster }
 func (unusedCluster) Close() error { return nil }
 
 // spark-submit always sends a name. Two unrelated jobs in files called main.py must not replace each other.
-func TestSubmit_ReplaceRejectsTheDefaultName(t *testing.T) {
+func TestSubmit_ReplaceAndNotifyRejectTheDefaultName(t *testing.T) {
 	t.Parallel()
 	s := Service{
 		Connect:  func(model.Secret, string) (Cluster, error) { return unusedCluster{}, nil },
@@ -168,9 +166,11 @@ func TestSubmit_ReplaceRejectsTheDefaultName(t *testing.T) {
 		"main.py": {Resource: "file:/jobs/main.py"},
 		"a.Main":  {Resource: "file:/jobs/a.jar", MainClass: "a.Main"},
 	} {
-		r.Properties = map[string]string{ReplaceProperty: "true", "spark.app.name": name}
-		if _, _, err := s.Submit(t.Context(), "", "", r); !errors.Is(err, errReplaceNeedsName) {
-			t.Errorf("%s: got error %v, want %v", name, err, errReplaceNeedsName)
+		for property, value := range map[string]string{ReplaceProperty: "true", NotifyProperty: "oncall"} {
+			r.Properties = map[string]string{property: value, "spark.app.name": name}
+			if _, _, err := s.Submit(t.Context(), "", "", r); !errors.Is(err, errNeedsName) {
+				t.Errorf("%s with %s: got error %v, want %v", name, property, err, errNeedsName)
+			}
 		}
 	}
 }

@@ -88,8 +88,8 @@ func (s Service) Submit(
 		if err != nil {
 			return err
 		}
-		if spec.Replace && r.hasDefaultName() {
-			return errReplaceNeedsName
+		if needsName(&spec) && r.hasDefaultName() {
+			return errNeedsName
 		}
 		requestID, err := sent.requestID(token, sender) // replicas may differ in their defaults
 		if err != nil {

@@ -52,6 +52,7 @@ func TestSubmit_RejectsBadRecurringFlags(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--schedule @daily":         "--schedule needs --name",
 		"--replace":                 "--replace needs --name",
+		"--notify oncall":           "--notify needs --name",
 		"--name n --time-zone UTC":  "--time-zone applies to --schedule",
 		"--name n --schedule=":      "must not be empty",
 		"--name n --schedule 0~2~*": "needs 5 fields",

@@ -66,6 +66,9 @@ func (f *workFlags) checkRecurring(name string, ps *problems) {
 		if r.replace && unnamed {
 			ps.add(errors.New("--replace needs --name, which selects the jobs to replace"))
 		}
+		if r.notify != "" && unnamed {
+			ps.add(errors.New("--notify needs --name, which identifies the job whose failures and recovery it reports"))
+		}
 		return
 	}
 	if _, err := cron.Parse(r.cron, r.timeZone); err != nil {

@@ -83,7 +83,8 @@ func newGroupGrant(s cmdutil.Streams) *cobra.Command {
 		Long: `Set a group's access to past, current and future work.
 
   read   logs, reasons, command lines and the Spark UI
-  kill   also kill it; the member needs the role submitter
+  kill   also kill it, rerun it, and run, pause, resume or delete its
+         schedules; the member needs the role submitter
   none   remove the grant
 
 No grant includes secrets, environments, uploads or a Spark Connect session.`,

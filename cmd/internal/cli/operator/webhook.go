@@ -19,7 +19,8 @@ func NewWebhook(s cmdutil.Streams) *cobra.Command {
 		Short: "Manage the webhooks that jobs notify of failures",
 		Long: `A webhook is a named URL, such as that of a Slack or Mattermost channel. An
 operator sets it, and users name it with --notify. The leader posts a message when
-such a job fails, keeps crashing, skips a run or recovers. No command prints a URL.`,
+such a job fails, keeps crashing, is down, skips a run or recovers. No command
+prints a URL.`,
 		Example: "  hearth webhook set oncall\n  hearth spark submit --name clicks --notify oncall stream.py",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
