@@ -564,6 +564,7 @@ func TestRuns_KeepTheirQueue(t *testing.T) {
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
 	w.must(w.runNightly(1))
 	w.must(w.runNightly(2))
+	w.must(setting("queue.prod.exists", "true"))
 	moved.Driver.Queue = "prod"
 	w.must(setSchedule(moved, dueAt(3), dueAt(3)))
 	w.must(w.runNightly(3))
