@@ -126,11 +126,6 @@ func masked(s model.Submission) model.Submission {
 			p.Artifacts[i].URL = model.RedactURL(a.URL)
 		}
 	}
-	if p.Python != nil { // it may name an index with a password
-		p.Python = new(*p.Python)
-		p.Python.Requirements = model.RedactText(p.Python.Requirements)
-	}
-	s.PythonLock = model.RedactText(s.PythonLock)
 	return s
 }
 

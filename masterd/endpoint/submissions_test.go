@@ -17,7 +17,6 @@ func TestSubmission_OnlyTheSubmittingOwnerReadsItUnmasked(t *testing.T) {
 	spec.Command = model.Command{Argv: []string{"load", "--password", "hunter2"}, Env: []string{"PASSWORD=hunter2"}}
 	spec.Files = []model.File{{Name: "key", Mode: 0o600, Data: []byte("hunter2")}}
 	spec.Artifacts = []model.Artifact{{Name: "a", URL: "https://s3/a?id=hunter2", SHA256: strings.Repeat("0", 64)}}
-	spec.Python = &model.Python{Requirements: "a @ https://ann:hunter2@pypi.example.org/a.whl"}
 	req := api.SubmissionRequest{Job: string(state.Submit(spec))}
 	audited := 0
 	views := &Views{View: state.View, Audit: func(model.AuditLine) { audited++ }}
@@ -29,7 +28,7 @@ func TestSubmission_OnlyTheSubmittingOwnerReadsItUnmasked(t *testing.T) {
 		{api.Reader{Principal: "olga", Role: model.RoleOperator}, 0, 0},
 		{api.Reader{Principal: teststate.Owner, Role: model.RoleOperator, Unverified: true}, 0, 1},
 		{api.Reader{Principal: teststate.Owner, Role: model.RoleViewer}, 0, 0},
-		{api.Reader{Principal: teststate.Owner, Role: model.RoleSubmitter}, 5, 0},
+		{api.Reader{Principal: teststate.Owner, Role: model.RoleSubmitter}, 4, 0},
 	} {
 		audited = 0
 		s, err := views.Submission(tc.who, req)
