@@ -230,6 +230,7 @@ func scriptOperations(w *world) {
 	w.must(confirm(app, int32(w.placed(app, "w1", 1))))
 	w.must(drain(model.Drain{}, "w1"))
 	w.must(stopDrained("w1", w.index, "replaced", model.ExecutorRef{App: app}))
+	w.must(targets(app, 0, 3))
 	w.must(noteApp(app, "quarantined"))
 	w.must(excludeWorker("w1", "", false))
 	w.must(settleJob("copies"))
