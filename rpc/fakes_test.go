@@ -306,8 +306,40 @@ func allServices(f *fakeServices) Services {
 	return Services{
 		Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, Submitted: f,
 		Snapshots: f, Uploads: fakeUploads{}, Archive: fakeArchive{},
-		Webhooks: fakeWebhooks{},
+		Schedules: fakeSchedules{}, Submissions: fakeSubmissions{}, Webhooks: fakeWebhooks{},
 	}
+}
+
+type fakeSchedules struct{}
+
+func (fakeSchedules) SetSchedule(context.Context, CallInfo, api.SetScheduleRequest) (api.SetScheduleResponse, error) {
+	return api.SetScheduleResponse{}, nil
+}
+
+func (fakeSchedules) ChangeSchedule(context.Context, CallInfo, api.ScheduleRef, model.ScheduleAction) error {
+	return nil
+}
+
+func (fakeSchedules) RunSchedule(context.Context, CallInfo, api.ScheduleRef) (api.RunResponse, error) {
+	return api.RunResponse{}, nil
+}
+
+func (fakeSchedules) Schedules(context.Context, api.SchedulesRequest) (api.SchedulesView, error) {
+	return api.SchedulesView{}, nil
+}
+
+func (fakeSchedules) Schedule(context.Context, CallInfo, api.ScheduleRef) (api.ScheduleView, error) {
+	return api.ScheduleView{}, nil
+}
+
+type fakeSubmissions struct{}
+
+func (fakeSubmissions) Rerun(context.Context, CallInfo, model.AppID) (api.RunResponse, error) {
+	return api.RunResponse{}, nil
+}
+
+func (fakeSubmissions) ReadSubmission(context.Context, CallInfo, api.SubmissionRequest) (model.Submission, error) {
+	return model.Submission{}, nil
 }
 
 type fakeWebhooks struct{}

@@ -257,6 +257,8 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 					switch path := urlOf(route, id); {
 					case strings.Contains(route, "/logs/"):
 						wantText(path, logOwner+"/77")
+					case strings.HasSuffix(route, "/submission") && strings.HasPrefix(route, "/v1/"):
+						wantText(path, `"/opt/running"`)
 					case strings.HasPrefix(route, "/v1/"):
 						wantText(path, `"id": "`+driver)
 					case !strings.HasPrefix(route, "/proxy/"):

@@ -3,6 +3,7 @@
 package month
 
 import (
+	"context"
 	"maps"
 	"os"
 	"slices"
@@ -137,8 +138,13 @@ func (s *simulation) recordUse() {
 		}
 		s.master.stats.Report(w.id, sample)
 	}
-	stop := start(s.t, s.master.stats.Run)
-	time.Sleep(statsTime)
+	runFor(s.t, statsTime, s.master.stats.Run)
+}
+
+// runFor runs a loop for a span of virtual time.
+func runFor(t *testing.T, span time.Duration, loop func(context.Context) error) {
+	stop := start(t, loop)
+	time.Sleep(span)
 	stop()
 }
 

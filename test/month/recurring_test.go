@@ -76,9 +76,7 @@ func (n *namedJobs) runLoop() {
 		Node: n, View: n.master.View, Hub: n.master.hub, Wall: time.Now, Log: hclog.NewNullLogger(), Webhooks: n.webhooks,
 		Prepare: endpoint.Resubmitter{View: n.master.View, Uploads: n.master.uploads}.Prepare,
 	}
-	stop := start(n.t, func(ctx context.Context) error { return recurring.Run(ctx, deps) })
-	time.Sleep(loopTime)
-	stop()
+	runFor(n.t, loopTime, func(ctx context.Context) error { return recurring.Run(ctx, deps) })
 }
 
 func (n *namedJobs) ClusterTick() int64 { return n.master.tick() }

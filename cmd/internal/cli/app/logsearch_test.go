@@ -20,7 +20,7 @@ import (
 
 type sendChunk = func(api.LogChunk) error
 
-// fakeJob is a cluster with one job, which any ID or name without a slash finds.
+// fakeJob is a cluster with one job, which its name finds, and any other text without a slash.
 type fakeJob struct {
 	waiter
 	readLogFunc
@@ -39,8 +39,9 @@ func (j *fakeJob) Settings(context.Context) (model.Settings, error) {
 }
 
 func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.AppView, error) {
+	isName := func() bool { return j.driver != nil && req.ID == j.driver().Name }
 	switch {
-	case strings.Contains(req.ID, "/"):
+	case strings.Contains(req.ID, "/") && !isName():
 		return api.AppView{}, model.ErrNotFound
 	case j.driver == nil:
 		return j.apps[0], nil

@@ -60,7 +60,7 @@ func TestStatus_WarnsAboutDeadVoter(t *testing.T) {
 			Staleness: api.Staleness{Master: "m1", Leader: "m1"},
 			Masters:   []api.MasterView{{ID: "m1", Voter: true, Alive: true}, {ID: "m2", Voter: true, Alive: true}, {ID: "m3", Voter: true, Alive: alive}},
 		}
-		err := statusTable(&out, StatusView{cluster, attention.List(&cluster, time.Now(), attention.Details{})})
+		err := statusTable(&out, StatusView{cluster, attention.List(&cluster, nil, time.Now(), attention.Details{})})
 		if err != nil || strings.Contains(out.String(), "m3: it is down") == alive {
 			t.Errorf("m3 alive %t: got %q and %v", alive, &out, err)
 		}
