@@ -107,6 +107,13 @@ Access/DeleteSecrets         m       s o C
 Access/Secrets               m       s o C
 Access/RekeySecrets          m         o C
 Access/ProcessSecrets          w
+Schedules/SetSchedule        m       s o C
+Schedules/ChangeSchedule     m       s o C
+Schedules/RunSchedule        m       s o C
+Schedules/Schedules          m     v s o C
+Schedules/Schedule           m     v s o C
+Submissions/Rerun            m       s o C
+Submissions/ReadSubmission   m     v s o C
 Webhooks/SetWebhook          m         o C
 Webhooks/DeleteWebhook       m         o C
 Webhooks/TestWebhook         m         o C
