@@ -64,7 +64,8 @@ func (t *tx) trackApp(a *model.App) {
 	}
 	if now == stageStopping {
 		t.lingering.put(byDriverKey(driver, a.Number), a.Number)
-	} else if now == stageFinished {
+	}
+	if now == stageFinished {
 		t.lingering.remove(byDriverKey(driver, a.Number))
 	}
 }

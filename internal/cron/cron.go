@@ -78,7 +78,7 @@ func parseFields(fields []string) (*gocron.SpecSchedule, error) {
 	// As in Vixie cron, a day is due if either day field matches, unless one of them starts with *.
 	const options = gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow | gocron.Descriptor |
 		gocron.DowOrDom | gocron.StepWildcard
-	parsed, err := gocron.NewParser(options).WithMaxSearchYears(searchYears).Parse(expr)
+	parsed, err := gocron.MustNewParser(options).WithMaxSearchYears(searchYears).Parse(expr)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %s", err, syntax)
 	}

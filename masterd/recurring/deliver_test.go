@@ -312,14 +312,16 @@ func TestWebhooks_ErrorOmitsURL(t *testing.T) {
 		"the receiver responded 404 Not Found":                                               status(404, "Cannot POST /hooks/hunter_two"),
 		"the receiver responded 401 Unauthorized":                                            status(401, "hunter_two"),
 		"the receiver responded 302 Found; redirects are not followed, so set the final URL": status(302, ""),
-		"no response within 4s":                                                              func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() },
+		"no response within 4s": func(_ http.ResponseWriter, req *http.Request) {
+			<-req.Context().Done()
+		},
 		"net/http: HTTP/1.x transport connection broken: malformed HTTP status code": func(w http.ResponseWriter, req *http.Request) {
 			conn, _, _ := http.NewResponseController(w).Hijack()
 			fmt.Fprintf(conn, "POST %s HTTP/1.1\r\n\r\n", req.URL.Path)
 			conn.Close()
 		},
 		"the receiver responded 500 Internal Server Error": func(w http.ResponseWriter, req *http.Request) {
-			w.WriteHeader(500)
+			w.WriteHeader(http.StatusInternalServerError)
 			for req.Context().Err() == nil { // an endless body
 				io.WriteString(w, strings.Repeat("x", 4096))
 				time.Sleep(time.Millisecond)

@@ -190,8 +190,10 @@ func Submit(j *model.NamedJob, expr, zone string, now int64) (*replogv1.Advance,
 	}
 	advance.NextDueWall = Timetable{schedule: s, cron: parsed}.Next(max(now, s.SinceWall))
 	old, err := NewTimetable(j)
+	if err != nil {
+		return advance, nil //nolint:nilerr // the old times are unknown, and the update repairs that
+	}
 	switch {
-	case err != nil: // the old times are unknown, and the update repairs that
 	case s.NextDueWall > now:
 		advance.Shortened = old.shorten(advance.GetNextDueWall())
 	case s.Paused:

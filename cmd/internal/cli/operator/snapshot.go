@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -166,11 +167,11 @@ func scheduleProblems(before, after []api.ScheduleView) (lines []string) {
 }
 
 func (v SnapshotView) printRestored(w io.Writer) error {
-	text := fmt.Sprintf("restored the state of %s from %s\n", v.State.Cluster, v.State.LastEventAt)
+	lines := []string{fmt.Sprintf("restored the state of %s from %s", v.State.Cluster, v.State.LastEventAt)}
 	for _, problem := range v.Problems {
-		text += safetext.Line(problem) + "\n"
+		lines = append(lines, safetext.Line(problem))
 	}
-	_, err := io.WriteString(w, text)
+	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
 }
 
