@@ -68,7 +68,7 @@ func namedJobGauges() []gauge {
 		job("hearth_job_last_success_timestamp_seconds", "When a run of the named job last succeeded; 0 if none has.",
 			func(j *model.NamedJob) (float64, bool) { return secondsOf(j.LastSuccessWall), true }),
 		job("hearth_job_last_failure_timestamp_seconds",
-			"When a run of the named job last failed, or crashed in a loop; 0 if none has.",
+			"When a run of the named job last failed, crashed in a loop or was down; 0 if none has.",
 			func(j *model.NamedJob) (float64, bool) { return secondsOf(j.LastFailureWall), true }),
 		job("hearth_job_last_duration_seconds",
 			"Time from the first placement to the end of the named job's latest terminated run.", lastDuration),

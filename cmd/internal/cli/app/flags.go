@@ -110,7 +110,7 @@ func addSecrets(props map[string]string, flags []string) error {
 const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
 
 const disconnectUsage = "policy if a worker loses the leader: " +
-	"keep (continue, except with --supervise or --replace on a host that is cut off) " +
+	"keep (continue, except with --supervise, --replace or --schedule on a host that is cut off) " +
 	"or singleton (stop before a replacement starts)"
 
 // work holds the parsed workFlags.
