@@ -101,6 +101,7 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 // showsFields checks that page lists every field of view with its JSON value.
 func showsFields(t *testing.T, page string, view any) {
 	t.Helper()
+	_, page, _ = strings.Cut(page, `<dl data-live="fields">`) // a job's submission has fields with the same names
 	v := reflect.ValueOf(view)
 	for i := range v.NumField() {
 		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
@@ -194,6 +195,8 @@ func TestMetrics_MatchDocs(t *testing.T) {
 		}
 	}
 	c.Run(t, "submit", "--service", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
+	c.Run(t, "submit", "--name", "yearly", "--schedule", "@yearly", "--memory", "64m", "--", "true").WantCode(t, 0)
+	c.Run(t, "schedule", "run", "yearly", "--wait").WantCode(t, 0)
 	for _, m := range c.Masters {
 		check(m, false)
 	}

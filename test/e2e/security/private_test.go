@@ -38,7 +38,7 @@ const (
 	canary = "canary"
 	// password is only ever passed in ways that the deny-list recognizes.
 	password = "hunter2"
-	// unprinted marks data that no process prints, and that Hearth does not show even to its owner.
+	// unprinted marks data that no process prints, and that Hearth shows only in the submission, never to a group.
 	unprinted = canary + "-unprinted"
 )
 
@@ -105,6 +105,14 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 				}
 			}
 			wantAbsent(t, name, seen, password)
+			if token == ann {
+				for _, endpoint := range []string{"/v1/apps/{id}/submission", "/apps/{id}", "/app/{$}"} {
+					if !strings.Contains(seen[endpoint], unprinted) {
+						return fmt.Sprintf("no submission in %s: %s", endpoint, e2e.Clip(seen[endpoint]))
+					}
+					delete(seen, endpoint)
+				}
+			}
 			wantAbsent(t, name, seen, unprinted)
 			return ""
 		})
