@@ -216,8 +216,9 @@ func TestWeb_ScheduleAndRerun(t *testing.T) {
 	t.Setenv(e2e.SecureVariable, "1")
 	b, c, _, site := openSite(t, e2e.Size{Masters: 3, Workers: 1})
 	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
-	b.Open(t, site+"/schedules", ".login")
-	b.LogIn(t, e2e.ReadToken(t, ann), "pre.command")
+	b.Open(t, site+"/login", ".login")
+	b.LogIn(t, e2e.ReadToken(t, ann), ".tiles")
+	b.Open(t, site+"/schedules", "pre.command")
 	shots(t, b, "schedules-none")
 
 	c.As(t, ann, "submit", "--name", "etl/../nächtlich 1", "--schedule", "0 2 29 2 *", "--memory", "64m", "--",
