@@ -241,8 +241,24 @@ func (in *installer) makeDirs() error {
 				return err
 			}
 		}
+		if err := l.makeDataDir(role); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// makeDataDir creates the data directory of a daemon that has its own account, which cannot write to /var/lib.
+// Without a package, nothing else does.
+func (l Layout) makeDataDir(role tlsconf.Role) error {
+	dir, owner := l.dataDir(role), l.account(role)
+	if owner == nil || exists(dir) {
+		return nil
+	}
+	if err := datadir.Prepare(dir); err != nil {
+		return err
+	}
+	return os.Chown(dir, int(owner.Uid), int(owner.Gid))
 }
 
 func (in *installer) writeFile(f file) error {

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,6 +119,19 @@ func TestInit_BundlesHoldOnlyTheirOwnKeys(t *testing.T) {
 				t.Errorf("the bundle of %s has %q: %t, want %t", host, secret, got, want)
 			}
 		}
+	}
+}
+
+func TestMakeDirs_GivesTheMasterItsDataDirectory(t *testing.T) {
+	needRoot(t)
+	const master = 64123
+	in := installer{Options: Options{Layout: userLayout(t.TempDir())}, roles: []tlsconf.Role{tlsconf.RoleMaster}}
+	in.Layout.master = &syscall.Credential{Uid: master, Gid: master}
+	check(in.makeDirs())
+	var stat syscall.Stat_t
+	check(syscall.Stat(in.Layout.dataDir(tlsconf.RoleMaster), &stat))
+	if stat.Uid != master {
+		t.Errorf("the directory belongs to UID %d, want %d", stat.Uid, master)
 	}
 }
 
