@@ -12,14 +12,14 @@ import (
 // worker and driver, and a supervisor holds the output of every process.
 const minOpenFiles = 4096
 
-// requireOpenFiles fails at startup if the limit is too low, rather than later under load. The Go
-// runtime has already raised the soft limit to the hard limit.
+// requireOpenFiles fails at startup if the limit is too low, rather than later under load. It checks
+// the hard limit, because the Go runtime has already raised the soft limit to at least one below that.
 func requireOpenFiles() error {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil {
 		return fmt.Errorf("read open file limit: %w", err)
 	}
-	return enoughOpenFiles(l.Cur)
+	return enoughOpenFiles(l.Max)
 }
 
 func enoughOpenFiles(limit uint64) error {
