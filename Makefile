@@ -49,8 +49,8 @@ PACKAGES ?= ./test/testcluster ./workerd ./masterd/... ./raftnode ./...
 # Many tests wait for timers or child processes, so run more of them than there are cores.
 TEST_JOBS ?= $(shell echo $$(( $$(getconf _NPROCESSORS_ONLN) + 2 )))
 TEST_FLAGS = -p $(TEST_JOBS) -parallel $(TEST_JOBS) $(call timeout,20m)
-# Only make hunt varies the seeds and the order.
-TEST_ENV = GOGC=400 HEARTH_SIM_SEEDS=1 RAPID_SEED=1
+# Only make hunt varies the seeds and the order. With umask 002, Hearth may refuse the tests' temporary directories.
+TEST_ENV = umask 022; GOGC=400 HEARTH_SIM_SEEDS=1 RAPID_SEED=1
 
 test: $(TOOLS)/gotestsum ## run the tests that have fixed inputs and no real clock (PACKAGES=./fsm; RUN=regexp runs any test)
 	@$(TEST_ENV) $(call gotest,$(if $(value RUN),,-short -skip ^TestSim) $(call run,.) $(TEST_FLAGS) $(PACKAGES))
