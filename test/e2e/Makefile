@@ -57,11 +57,14 @@ $(VM)/root.ext4: vm/image.sh | vm-tools
 
 .PHONY: vm-tools
 vm-tools:
-	@$(call need,qemu-system-x86_64 mmdebstrap mkfs.ext4,qemu-system-x86 mmdebstrap e2fsprogs)
+	@$(call need,qemu-system-x86_64 mmdebstrap mkfs.ext4 ar,qemu-system-x86 mmdebstrap e2fsprogs binutils)
 
+# Every test installs the deb, so the VM gets it uncompressed: xz can take over a minute on an emulated CPU.
 vm: $(VM)/root.ext4 ## test the deb under systemd in QEMU; needs root (CGROUP=v1 as on RHEL 8)
 	@$(MAKE) -C deploy package PACKAGES_FOR=amd64 PACKAGE_DIR=$(VM)/dist >/dev/null
-	@mkdir -p $(VM)/payload && cp $(VM)/dist/*.deb $(VM)/payload/hearth.deb && cp docs/quickstart.md $(VM)/payload
+	@mkdir -p $(VM)/payload && cp docs/quickstart.md $(VM)/payload
+	@cd $(VM)/dist; dpkg-deb --ctrl-tarfile *.deb >control.tar; dpkg-deb --fsys-tarfile *.deb >data.tar; \
+		echo 2.0 >debian-binary; ar rc plain debian-binary control.tar data.tar; mv plain $(VM)/payload/hearth.deb
 	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./test/e2e/system && \
 		echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(VM_TESTS))'" >$(VM)/payload/main
 	test/e2e/vm/boot.sh $(VM) $(VM)/payload $(if $(filter v1,$(CGROUP)),$(CGROUP_V1))
