@@ -65,6 +65,13 @@ contents:
     packager: rpm
     file_info: { mode: 0644 }
 
+  # rpm removes only the directories that a package lists.
+  - dst: /usr/share/doc/hearth
+    type: dir
+    file_info: { mode: 0755 }
+  - dst: /usr/share/doc/hearth/examples
+    type: dir
+    file_info: { mode: 0755 }
   - src: LICENSE
     dst: /usr/share/doc/hearth/copyright
     file_info: { mode: 0644 }
