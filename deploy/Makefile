@@ -25,16 +25,27 @@ package: $(TOOLS)/nfpm ## build tarballs, deb, rpm and OCI images in dist/ (PACK
 				$(TOOLS)/nfpm package --config deploy/package/nfpm.yaml --packager $$kind --target $(PACKAGE_DIR)/; \
 		done; \
 		$(CACHE)/package/dist image -version "$$version" -arch $$arch -binary $(CACHE)/package/hearth-$$arch \
-			-licenses $(CACHE)/package/THIRD-PARTY-LICENSES $(PACKAGE_DIR)/image-$$arch; \
-		mv $(PACKAGE_DIR)/image-$$arch/image.tar "$(PACKAGE_DIR)/hearth_$${version//+/-}_$$arch.oci.tar"; \
+			-licenses $(CACHE)/package/THIRD-PARTY-LICENSES "$(PACKAGE_DIR)/hearth_$${version//+/-}_$$arch.oci.tar"; \
 	done
 	@$(CACHE)/package/dist sums $(PACKAGE_DIR)
 	@cat $(PACKAGE_DIR)/SHA256SUMS
 
-check: package ## check that the packages are reproducible and installable
+ARM64_VM := $(CACHE)/vm-arm64
+
+$(ARM64_VM)/root.cpio: $(ROOT)/test/e2e/vm/image-arm64.sh | package-tools
+	$< $(ARM64_VM)
+
+.PHONY: package-tools
+package-tools:
+	@$(call need,ip rpm rpm2archive cpio systemd-analyze,iproute2 rpm rpm2cpio cpio systemd)
+	@$(call need,podman crun,podman crun)
+	@$(call need,qemu-system-aarch64 mmdebstrap,qemu-system-arm mmdebstrap)
+
+check: package-tools $(ARM64_VM)/root.cpio package ## check that the packages are reproducible and run a job; needs root
 	umask 077; $(MAKE) -C deploy package PACKAGE_DIR=$(CACHE)/package-again
 	cmp $(PACKAGE_DIR)/SHA256SUMS $(CACHE)/package-again/SHA256SUMS
-	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 -run '^Test(Deb|Tarball|SystemdUnits|RPM)_' ./deploy/dist
+	HEARTH_PACKAGES=$(PACKAGE_DIR) HEARTH_ARM64_VM=$(ARM64_VM) $(GO) test -tags packages -count=1 $(call timeout,20m) \
+		$(call run,^Test(Deb|RPM|Tarball|Container|ARM64|Packages|SystemdUnits)_) ./deploy/dist
 
 alerts: $(TOOLS)/promtool ## test the Prometheus alert rules
 	$(TOOLS)/promtool check rules deploy/prometheus/alerts.yml

@@ -4,12 +4,14 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -18,6 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
+	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
 // The image's user. It is referenced by UID, so that runtimes need no name lookup.
@@ -36,14 +39,15 @@ type image struct {
 	at       time.Time
 }
 
-// ports returns the default ports from package config.
+// ports returns the default ports of a master, and the usual one of Spark Connect.
 func ports() []string {
-	return []string{"6066/tcp", "7070/tcp", "7071/tcp", "7072/tcp", "7072/udp", "7077/tcp", "8080/tcp"}
+	return []string{
+		"6066/tcp", "7070/tcp", "7071/tcp", "7072/tcp", "7072/udp", "7077/tcp", "8080/tcp", "8090/tcp", "15002/tcp",
+	}
 }
 
-// writeImage writes image.tar, an OCI image layout, to dir. It also writes rootfs.tar and a
-// Dockerfile for building the same image offline with other tools.
-func writeImage(dir string, im image) error {
+// writeImage writes an OCI archive to path.
+func writeImage(path string, im image) error {
 	if im.version == "" || im.arch == "" || im.binary == "" || im.licenses == "" {
 		return errUsage
 	}
@@ -55,15 +59,22 @@ func writeImage(dir string, im image) error {
 	if err != nil {
 		return err
 	}
-	for name, data := range map[string][]byte{"rootfs.tar": root, "image.tar": oci, "Dockerfile": im.dockerfile()} {
-		if err := writeFile(filepath.Join(dir, name), data); err != nil {
-			return err
-		}
-	}
-	return nil
+	return writeFile(path, oci)
 }
 
-// root builds the only layer: the binary, its licenses, a user and a data directory.
+// publicCAs returns Mozilla's root certificates as PEM. A master needs them for S3 and notifications. It omits
+// those with constraints, which PEM cannot express.
+func publicCAs() []byte {
+	out := []byte("# The root certificates of Mozilla's NSS, under the Mozilla Public License 2.0.\n")
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return out
+}
+
+// root builds the only layer: the binary, its licenses, public CAs, a user and a data directory.
 func (im image) root() ([]byte, error) {
 	binary, err := os.ReadFile(filepath.Clean(im.binary))
 	if err != nil {
@@ -80,6 +91,9 @@ func (im image) root() ([]byte, error) {
 	t.file("etc/group", 0o644, []byte("root:x:0:\n"+imageUser+":x:"+id+":\n"))
 	t.file("etc/passwd", 0o644, []byte("root:x:0:0:root:/:/nologin\n"+
 		imageUser+":x:"+id+":"+id+":Hearth:"+imageHome+":/nologin\n"))
+	t.dir("etc/ssl/", 0o755, 0)
+	t.dir("etc/ssl/certs/", 0o755, 0)
+	t.file("etc/ssl/certs/ca-certificates.crt", 0o644, publicCAs())
 	t.dir("tmp/", 0o1777, 0)
 	t.dir("usr/", 0o755, 0)
 	t.dir("usr/bin/", 0o755, 0)
@@ -118,11 +132,12 @@ func (im image) ociTarball(root []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	tag := strings.ReplaceAll(im.version, "+", "-") // a tag cannot have the plus sign of "+dirty"
 	index := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{
 		Platform: im.config().Platform(),
 		Annotations: map[string]string{
-			"org.opencontainers.image.ref.name": im.version,
-			"io.containerd.image.name":          "hearth:" + im.version,
+			"org.opencontainers.image.ref.name": tag,
+			"io.containerd.image.name":          "hearth:" + tag,
 		},
 	}})
 	if _, err := layout.Write(dir, index); err != nil {
@@ -179,20 +194,6 @@ func (im image) labels() map[string]string {
 		"org.opencontainers.image.licenses": "Apache-2.0",
 		"org.opencontainers.image.source":   "https://github.com/hearthd/hearth",
 	}
-}
-
-// dockerfile returns a Dockerfile that builds an equivalent image from rootfs.tar.
-func (im image) dockerfile() []byte {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "# docker build -t hearth:%s .\nFROM scratch\nADD rootfs.tar /\n"+
-		"ENV PATH=/usr/bin\nUSER %d:%d\nWORKDIR %s\nVOLUME %s\n",
-		im.version, imageUID, imageUID, imageHome, imageHome)
-	for _, p := range ports() {
-		fmt.Fprintf(&b, "EXPOSE %s\n", p)
-	}
-	fmt.Fprintf(&b, "LABEL org.opencontainers.image.version=%q\n"+
-		"ENTRYPOINT [\"/usr/bin/hearth\"]\nCMD [\"--help\"]\n", im.version)
-	return b.Bytes()
 }
 
 // tarWriter builds a tar file in which all entries have the same timestamp. Errors are sticky.

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -47,8 +48,8 @@ func untar(t *testing.T, data []byte) (map[string]entry, map[string][]byte) {
 	}
 }
 
-// buildImage builds an image with a placeholder binary and returns the output files.
-func buildImage(t *testing.T, at time.Time) map[string][]byte {
+// buildImage builds an image with a placeholder binary and returns its archive.
+func buildImage(t *testing.T, at time.Time) []byte {
 	t.Helper()
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "hearth")
@@ -56,17 +57,14 @@ func buildImage(t *testing.T, at time.Time) map[string][]byte {
 		t.Fatal(err)
 	}
 	out := filepath.Join(dir, "out")
-	if err := writeImage(out, image{version: "1.2.3", arch: "arm64", binary: binary, licenses: binary, at: at}); err != nil {
+	if err := writeImage(out, image{version: "1.2.3+dirty", arch: "arm64", binary: binary, licenses: binary, at: at}); err != nil {
 		t.Fatal(err)
 	}
-	files := map[string][]byte{}
-	for _, name := range []string{"rootfs.tar", "image.tar", "Dockerfile"} {
-		var err error
-		if files[name], err = os.ReadFile(filepath.Join(out, name)); err != nil {
-			t.Fatal(err)
-		}
+	archive, err := os.ReadFile(out)
+	if err != nil {
+		t.Fatal(err)
 	}
-	return files
+	return archive
 }
 
 // blob returns the blob that d refers to, after checking its digest and size.
@@ -84,16 +82,41 @@ func blob(t *testing.T, files map[string][]byte, d v1.Descriptor, into any) []by
 	return data
 }
 
+// imageLayer returns the only layer of an OCI archive, uncompressed.
+func imageLayer(t *testing.T, archive []byte) []byte {
+	t.Helper()
+	_, files := untar(t, archive)
+	var top v1.IndexManifest
+	if err := json.Unmarshal(files["index.json"], &top); err != nil || len(top.Manifests) != 1 {
+		t.Fatalf("index %+v, %v", top, err)
+	}
+	var m v1.Manifest
+	blob(t, files, top.Manifests[0], &m)
+	if len(m.Layers) != 1 {
+		t.Fatalf("%d layers, want 1", len(m.Layers))
+	}
+	z, err := gzip.NewReader(bytes.NewReader(blob(t, files, m.Layers[0], nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	layer, err := io.ReadAll(z)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return layer
+}
+
 func TestImage_RootFS(t *testing.T) {
 	at := time.Unix(1700000000, 0).UTC()
-	out := buildImage(t, at)
-	entries, files := untar(t, out["rootfs.tar"])
+	entries, files := untar(t, imageLayer(t, buildImage(t, at)))
 	want := map[string]entry{
 		"etc/": {0o755, 0, at.Unix()}, "etc/group": {0o644, 0, at.Unix()}, "etc/passwd": {0o644, 0, at.Unix()},
 		"THIRD-PARTY-LICENSES": {0o644, 0, at.Unix()},
 		"tmp/":                 {0o1777, 0, at.Unix()}, "usr/": {0o755, 0, at.Unix()}, "usr/bin/": {0o755, 0, at.Unix()},
 		"usr/bin/hearth": {0o755, 0, at.Unix()}, "var/": {0o755, 0, at.Unix()}, "var/lib/": {0o755, 0, at.Unix()},
 		"var/lib/hearth/": {0o700, imageUID, at.Unix()},
+		"etc/ssl/":        {0o755, 0, at.Unix()}, "etc/ssl/certs/": {0o755, 0, at.Unix()},
+		"etc/ssl/certs/ca-certificates.crt": {0o644, 0, at.Unix()},
 	}
 	if diff := cmp.Diff(want, entries); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
@@ -101,17 +124,15 @@ func TestImage_RootFS(t *testing.T) {
 	if got := string(files["usr/bin/hearth"]); got != "the program" {
 		t.Errorf("the binary is %q", got)
 	}
-	for _, line := range []string{"FROM scratch", "ADD rootfs.tar /", "USER 7070:7070", `ENTRYPOINT ["/usr/bin/hearth"]`} {
-		if !strings.Contains(string(out["Dockerfile"]), line+"\n") {
-			t.Errorf("the Dockerfile lacks %q:\n%s", line, out["Dockerfile"])
-		}
+	if !x509.NewCertPool().AppendCertsFromPEM(files["etc/ssl/certs/ca-certificates.crt"]) {
+		t.Error("the image has no CA certificates")
 	}
 }
 
 func TestImage_Layout(t *testing.T) {
 	at := time.Unix(1700000000, 0).UTC()
 	out := buildImage(t, at)
-	_, files := untar(t, out["image.tar"])
+	_, files := untar(t, out)
 	if got := strings.Join(strings.Fields(string(files["oci-layout"])), ""); got != `{"imageLayoutVersion":"1.0.0"}` {
 		t.Errorf("oci-layout is %q", got)
 	}
@@ -127,23 +148,15 @@ func TestImage_Layout(t *testing.T) {
 	if top.Manifests[0].MediaType != types.OCIManifestSchema1 || m.Config.MediaType != types.OCIConfigJSON || m.Layers[0].MediaType != types.OCILayer {
 		t.Errorf("want OCI media types in %+v and %+v", top, m)
 	}
-	z, err := gzip.NewReader(bytes.NewReader(blob(t, files, m.Layers[0], nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	layer, err := io.ReadAll(z)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(layer, out["rootfs.tar"]) {
-		t.Error("the layer is not rootfs.tar")
+	if name := top.Manifests[0].Annotations["io.containerd.image.name"]; name != "hearth:1.2.3-dirty" {
+		t.Errorf("the image is named %q, want a valid tag", name)
 	}
 	var c v1.ConfigFile
 	blob(t, files, m.Config, &c)
 	if c.Architecture != "arm64" || c.OS != "linux" || !c.Created.Equal(at) || c.Config.User != "7070:7070" {
 		t.Errorf("config %+v", c)
 	}
-	if diff := cmp.Diff("["+digest(layer)+"]", fmt.Sprint(c.RootFS.DiffIDs)); diff != "" {
+	if diff := cmp.Diff("["+digest(imageLayer(t, out))+"]", fmt.Sprint(c.RootFS.DiffIDs)); diff != "" {
 		t.Errorf("layers of the config (-want +got):\n%s", diff)
 	}
 	if len(files) != 5 {
@@ -153,10 +166,10 @@ func TestImage_Layout(t *testing.T) {
 
 func TestImage_Reproducible(t *testing.T) {
 	at := time.Unix(1700000000, 0)
-	if diff := cmp.Diff(buildImage(t, at), buildImage(t, at)); diff != "" {
+	if !bytes.Equal(buildImage(t, at), buildImage(t, at)) {
 		t.Error("two images differ")
 	}
-	if cmp.Equal(buildImage(t, at), buildImage(t, at.Add(time.Second))) {
+	if bytes.Equal(buildImage(t, at), buildImage(t, at.Add(time.Second))) {
 		t.Error("timestamp does not affect the image")
 	}
 }

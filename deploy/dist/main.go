@@ -2,7 +2,7 @@
 // and checksums. Its output is reproducible.
 //
 // nfpm builds the deb and rpm packages from deploy/package. Tests with the build tag "packages"
-// install them.
+// install them, and run a job on each kind of package.
 package main
 
 import (
@@ -27,7 +27,7 @@ func main() {
 }
 
 var errUsage = errors.New("usage: dist manual -version V -configuration FILE DIR | " +
-	"dist image -version V -arch A -binary FILE -licenses FILE DIR | dist sums DIR")
+	"dist image -version V -arch A -binary FILE -licenses FILE OUT | dist sums DIR")
 
 // run executes one subcommand.
 func run(args []string, getenv func(string) string, stderr io.Writer) error {
@@ -47,9 +47,9 @@ func run(args []string, getenv func(string) string, stderr io.Writer) error {
 	if fs.NArg() != 1 {
 		return errUsage
 	}
-	dir := fs.Arg(0)
+	out := fs.Arg(0)
 	if args[0] == "sums" {
-		return writeSums(dir)
+		return writeSums(out)
 	}
 	seconds, err := strconv.ParseInt(getenv(epochVariable), 10, 64)
 	if err != nil {
@@ -61,9 +61,9 @@ func run(args []string, getenv func(string) string, stderr io.Writer) error {
 	}
 	switch args[0] {
 	case "manual":
-		return writeManual(dir, *version, *configuration, at)
+		return writeManual(out, *version, *configuration, at)
 	case "image":
-		return writeImage(dir, image{version: *version, arch: *arch, binary: *binary, licenses: *licenses, at: at})
+		return writeImage(out, image{version: *version, arch: *arch, binary: *binary, licenses: *licenses, at: at})
 	}
 	return errUsage
 }
