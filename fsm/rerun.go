@@ -120,13 +120,13 @@ func (t *tx) checkRerunOverlap(c *replogv1.Command, owner model.JobKey, s model.
 
 // Applied reports whether c is a retry of a request whose result the state still has.
 func (v *View) Applied(c *replogv1.Command) bool {
-	res, done := begin(v.s, v.Index()+1, 0).deduplicate(c) // the transaction only reads
+	res, done := v.readOnly().deduplicate(c)
 	return done && res.Rejection == model.RejectNone
 }
 
 // CheckRerun returns the owner and the submission of a job, or the *model.RejectedError with which the FSM would
 // refuse to rerun it for c's caller. The caller may modify the submission.
 func (v *View) CheckRerun(c *replogv1.Command, id model.AppID) (model.JobKey, model.Submission, error) {
-	owner, s, res := begin(v.s, v.Index()+1, 0).admitRerun(c, id) // the transaction only reads
+	owner, s, res := v.readOnly().admitRerun(c, id)
 	return owner, s, res.Err()
 }

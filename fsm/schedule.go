@@ -114,7 +114,7 @@ func (t *tx) refusals(owner model.JobKey, s model.Submission) (refusals []Result
 
 // Refusals says why an owner's valid submission would not be admitted: for its queue, its secrets or its webhook.
 func (v *View) Refusals(owner model.JobKey, s model.Submission) (reasons []string) {
-	for _, res := range begin(v.s, v.Index()+1, 0).refusals(owner, s) { // the transaction only reads
+	for _, res := range v.readOnly().refusals(owner, s) {
 		reasons = append(reasons, res.Text)
 	}
 	return reasons

@@ -119,17 +119,14 @@ func (v *View) CheckSecrets(c *replogv1.Command) error {
 	spec := cmp.Or(c.GetRegisterApp().GetSpec().GetProcessSpec(), c.GetSubmitDriver().GetSpec().GetProcessSpec(),
 		c.GetStartUserServer().GetSpec().GetProcessSpec(),
 		scheduled.GetApp().GetProcessSpec(), scheduled.GetDriver().GetProcessSpec())
-	if len(spec.GetSecrets()) == 0 {
+	if len(spec.GetSecrets()) == 0 || v.Applied(c) {
 		return nil
 	}
-	t, secrets := begin(v.s, v.Index()+1, 0), map[string]string{} // t only reads
-	if res, done := t.deduplicate(c); done && res.Rejection == model.RejectNone {
-		return nil
-	}
+	secrets := map[string]string{}
 	for _, entry := range spec.GetSecrets() {
 		secrets[entry.GetName()] = entry.GetValue()
 	}
-	res, _ := t.admitSecrets(c, secrets)
+	res, _ := v.readOnly().admitSecrets(c, secrets)
 	return res.Err()
 }
 

@@ -138,7 +138,7 @@ func (t *tx) removeSubmissions(user string) {
 // Submission returns what was submitted for an active or terminated job. The caller may modify it. id is that of a
 // driver, or of an application on its own. The error is a *model.RejectedError that says why there is none.
 func (v *View) Submission(id model.AppID) (model.Submission, error) {
-	s, res := begin(v.s, v.Index()+1, 0).findSubmission(id) // the transaction only reads
+	s, res := v.readOnly().findSubmission(id)
 	return s, res.Err()
 }
 

@@ -18,6 +18,9 @@ func (v *View) Index() uint64 { return v.s.index }
 // Tick is the cluster clock of the last entry applied, in ms.
 func (v *View) Tick() int64 { return v.s.tick }
 
+// readOnly returns a transaction that is never committed, so that a View can run the checks of a command.
+func (v *View) readOnly() *tx { return begin(v.s, v.Index()+1, 0) }
+
 // Cluster is the cluster's identity; zero before the bootstrap.
 func (v *View) Cluster() model.ClusterIdentity { return v.s.meta.cluster }
 
