@@ -19,11 +19,15 @@ const (
 )
 
 func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
-	spec := codec.SpecFromProto(p.GetSpec())
+	return t.registerAppSpec(c, codec.SpecFromProto(p.GetSpec()), p.GetToken())
+}
+
+// registerAppSpec validates, admits and adds an application of the caller. It takes ownership of spec.
+func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token string) Result {
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
-	if n := len(p.GetToken()); n == 0 || n > maxTokenBytes {
+	if n := len(token); n == 0 || n > maxTokenBytes {
 		return reject(model.RejectInvalid, "token: %d bytes, want 1 to %d", n, maxTokenBytes)
 	}
 	if ref, is := callingAttempt(c); is && spec.Driver == "" {
@@ -59,7 +63,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	spec.Profile = t.meta.settings.Allocation(spec.Profile)
 	a := &model.App{
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,
-		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Token: model.Secret(p.GetToken()),
+		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Token: model.Secret(token),
 		Spec: spec, State: model.AppWaiting, Live: map[int]int{}, FinishedCount: map[model.Cause]int{},
 		Profiles:   map[int]model.Profile{model.ProfileDefault: spec.Profile},
 		Targets:    map[int]int{model.ProfileDefault: spec.Executors},

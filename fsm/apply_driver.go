@@ -9,7 +9,11 @@ import (
 )
 
 func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result {
-	spec := codec.DriverSpecFromProto(p.GetSpec())
+	return t.submitDriverSpec(c, &model.Driver{Key: model.Secret(p.GetKey())}, codec.DriverSpecFromProto(p.GetSpec()))
+}
+
+// submitDriverSpec validates spec, and queues d with it as a driver of the caller. It takes ownership of both.
+func (t *tx) submitDriverSpec(c *replogv1.Command, d *model.Driver, spec model.DriverSpec) Result {
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
@@ -22,15 +26,12 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 	if res, ok := t.admitNotify(spec.Notify); !ok {
 		return res
 	}
-	res := t.queueDriver(c, &model.Driver{
-		Key: model.Secret(p.GetKey()), RequestID: c.GetRequestId(), Principal: c.GetPrincipal(),
-		Credential: c.GetCredential(), Verified: t.verified(c),
-	}, spec)
+	d.RequestID, d.Principal = c.GetRequestId(), c.GetPrincipal()
+	d.Credential, d.Verified = c.GetCredential(), t.verified(c)
+	res := t.queueDriver(c, d, spec)
 	if res.Rejection == model.RejectNone {
-		t.auditLine(c, "submit driver", string(res.Driver))
-		t.auditSecrets(c, spec.Secrets, string(res.Driver))
-	}
-	if d, ok := t.findDriver(res.Driver); ok && c.GetStartUserServer() == nil {
+		t.auditLine(c, "submit driver", string(d.ID))
+		t.auditSecrets(c, spec.Secrets, string(d.ID))
 		t.beginRun(runOfDriver(d))
 	}
 	return res

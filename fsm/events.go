@@ -92,7 +92,7 @@ func (t *tx) noteServiceExit(a *model.App, e *model.Executor) {
 
 // noteAttemptExit looks for a crash loop after attempt e of d has exited.
 func (t *tx) noteAttemptExit(d *model.Driver, e *model.Executor) {
-	if d.State == model.DriverRelaunching && e.Crashed() && !t.isUserServer(d) {
+	if d.State == model.DriverRelaunching && e.Crashed() {
 		looping := t.crashLoops(d.JobKey(), d.Finished, 1)
 		t.noteCrash(runOfDriver(d), looping, e.StateTick-e.PlacedTick, JobReason(d, t.latestAppOf(d)))
 	}
@@ -101,7 +101,7 @@ func (t *tx) noteAttemptExit(d *model.Driver, e *model.Executor) {
 // noteAppFailure looks for a supervised driver that stays alive while one application after another fails.
 func (t *tx) noteAppFailure(a *model.App) {
 	d, ok := t.findDriver(a.Spec.JobDriver())
-	if !ok || !d.Spec.Supervise || t.isUserServer(d) {
+	if !ok || !d.Spec.Supervise {
 		return
 	}
 	if _, alive := t.findProcess(d.Ref()); !alive || d.State != model.DriverRunning {

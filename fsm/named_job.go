@@ -3,7 +3,6 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -57,13 +56,13 @@ func (t *tx) submitAs(owner model.JobKey, via string, s model.Submission, token 
 		c.From = via // without either, the lines would count as the masters' own
 	}
 	if s.Driver != nil {
-		res := t.submitDriver(c, &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(*s.Driver)})
+		res := t.submitDriverSpec(c, &model.Driver{}, *s.Driver)
 		if d, ok := t.findDriver(res.Driver); ok {
 			t.editDriver(d.Number).PythonLock = s.PythonLock
 		}
 		return res
 	}
-	res := t.registerApp(c, &replogv1.RegisterApp{Spec: codec.SpecToProto(*s.App), Token: token})
+	res := t.registerAppSpec(c, *s.App, token)
 	if a, ok := t.findApp(res.App); ok {
 		t.editApp(a.Number).PythonLock = s.PythonLock
 	}

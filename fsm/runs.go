@@ -15,8 +15,10 @@ type run struct {
 	key   model.JobKey
 	queue string
 	spec  *model.ProcessSpec
-	// ignored is set for an application that is no run. What a cluster-mode driver registers must not affect its
-	// owner's other jobs, and a Spark driver in client mode never tells whether it has succeeded.
+	// ignored is set for work that is not a run, whatever its name:
+	//   - an application that a cluster-mode driver registers, which must not affect the owner's other jobs
+	//   - a Spark application in client mode, whose driver never reports whether it has succeeded
+	//   - a Spark Connect or History Server
 	ignored bool
 	// longRunning is set for a supervised driver and a service.
 	longRunning bool
@@ -35,7 +37,8 @@ func runOfApp(a *model.App) run {
 func runOfDriver(d *model.Driver) run {
 	return run{
 		id: d.ID.Owner(), key: d.JobKey(), queue: d.Spec.QueueName(), spec: &d.Spec.ProcessSpec,
-		longRunning: d.Spec.Supervise, submittedWall: d.SubmittedWall, startedWall: d.StartedWall,
+		ignored: d.IsUserServer(), longRunning: d.Spec.Supervise,
+		submittedWall: d.SubmittedWall, startedWall: d.StartedWall,
 	}
 }
 
@@ -70,12 +73,12 @@ func entryIndex(j *model.NamedJob, id model.AppID) int {
 	return slices.IndexFunc(j.Runs, func(entry model.Run) bool { return entry.ID == id })
 }
 
-// editJobOf returns the writable record that r belongs to, if any. A job that deserves a record can lack one
-// even after its submission: with more than MaxRuns active runs, some have no entry that would keep it.
+// editJobOf returns the writable record that r belongs to. There is none if r is ignored or its owner was removed.
+// A missing record is created if r is long-running or notifies a webhook. That can also happen after the submission:
+// with more than MaxRuns active runs, some have no entry that would keep the record from expiring.
 func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
 	_, exists := t.namedJobs.get(namedJobKey(r.key))
-	deserves := r.longRunning || r.spec.Notify != ""
-	wanted := exists || deserves
+	wanted := exists || r.longRunning || r.spec.Notify != ""
 	if r.ignored || !wanted {
 		return nil, false
 	}
@@ -89,7 +92,7 @@ func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
 	return j, true
 }
 
-// beginRun records a submission. Afterwards the last entry in Runs is that of r, if its name has a record.
+// beginRun appends the entry of a new job to Runs. It does nothing if editJobOf finds no record for r.
 func (t *tx) beginRun(r run) {
 	j, ok := t.editJobOf(r)
 	if !ok {
@@ -124,7 +127,7 @@ func isFailure(s model.AppState) bool { return s == model.AppFailed || s == mode
 
 // endDriverRun is like endAppRun. was is the driver's previous state.
 func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
-	if t.isUserServer(d) || t.hasOutcome(runOfDriver(d)) {
+	if t.hasOutcome(runOfDriver(d)) {
 		return
 	}
 	state := d.State.JobState()
@@ -146,19 +149,12 @@ func isFinalIn(j *model.NamedJob, id model.AppID) bool {
 	return i >= 0 && j.Runs[i].State != model.RunActive
 }
 
-// isUserServer reports whether d is a History Server or its owner's current Spark Connect server.
-func (t *tx) isUserServer(d *model.Driver) bool {
-	s, ok := t.servers.get([]byte(model.QualifiedName(d.Principal, d.Verified)))
-	current := ok && s.Driver == d.ID
-	return current || d.HistoryOf != ""
-}
-
 func (t *tx) endRun(r run, state model.AppState, reason string) {
 	old, exists := t.namedJobs.get(namedJobKey(r.key))
 	listed := exists && entryIndex(old, r.id) >= 0
 	succeeded := exists && state == model.AppFinished && r.mayRecover(old)
 	if !listed && !succeeded && !isFailure(state) {
-		return // nothing to report, and it may be a Spark Connect server that a restart has replaced
+		return // there is no entry to complete, and nothing to report
 	}
 	j, ok := t.editJobOf(r)
 	if !ok {

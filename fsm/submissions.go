@@ -21,7 +21,7 @@ func appSubmission(a *model.App) (model.Submission, bool) {
 
 // driverSubmission returns the submission of a driver other than a server that Hearth manages. It shares d's spec.
 func driverSubmission(d *model.Driver) (model.Submission, bool) {
-	return model.Submission{Driver: &d.Spec, PythonLock: d.PythonLock}, !d.Connect && d.HistoryOf == ""
+	return model.Submission{Driver: &d.Spec, PythonLock: d.PythonLock}, !d.IsUserServer()
 }
 
 // withScheduledTime returns a shallow copy of s with another due time.

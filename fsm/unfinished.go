@@ -72,7 +72,7 @@ func (t *tx) trackApp(a *model.App) {
 
 // trackDriver is like trackApp. Spark Connect and History Servers are not indexed.
 func (t *tx) trackDriver(d *model.Driver) {
-	if d.Connect || d.HistoryOf != "" {
+	if d.IsUserServer() {
 		t.setStage(d.JobKey(), d.ID.Owner(), stageFinished)
 	} else {
 		t.setStage(d.JobKey(), d.ID.Owner(), t.driverStage(d))

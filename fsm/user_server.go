@@ -25,16 +25,14 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 	if res, ok := t.admitConnectProperties(next); !ok {
 		return res
 	}
-	if codec.DriverSpecFromProto(p.GetSpec()).Replace {
+	spec := codec.DriverSpecFromProto(p.GetSpec())
+	if spec.Replace {
 		return reject(model.RejectInvalid, "replace: a Spark Connect server cannot replace a job; remove the option")
 	}
-	res := t.submitDriver(c, &replogv1.SubmitDriver{Spec: p.GetSpec()})
+	res := t.submitDriverSpec(c, &model.Driver{Connect: true}, spec)
 	if res.Rejection != model.RejectNone {
 		return res
 	}
-	server := t.editDriver(t.meta.lastDriver)
-	server.Connect = true
-	t.trackDriver(server)
 	next.Driver = res.Driver
 	t.putUserServer(next)
 	if running {

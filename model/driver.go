@@ -272,6 +272,9 @@ type Driver struct {
 // Ref returns the ID of the latest attempt's process.
 func (d *Driver) Ref() ExecutorRef { return d.ID.Ref(d.Attempt) }
 
+// IsUserServer reports whether Hearth runs the driver for its owner, as a Spark Connect or History Server.
+func (d *Driver) IsUserServer() bool { return d.Connect || d.HistoryOf != "" }
+
 // Blocked reports whether a queued driver may not be placed at tick, because it backs off or waits for the jobs
 // that it replaces.
 func (d *Driver) Blocked(tick int64) bool { return d.Replacing || tick < d.BackoffUntil }
