@@ -70,6 +70,12 @@ func GangNeeds(a *App) int {
 	return max(min(a.Spec.MinExecutors, Wanted(a, ProfileDefault))-a.Live[ProfileDefault], 0)
 }
 
+// StartsOnHolds reports whether a profile is a gang for which capacity is held. The gang needs no other
+// capacity, and the scheduler seeks none for further executors until the gang has started.
+func StartsOnHolds(a *App, profile int) bool {
+	return profile == ProfileDefault && HoldCount(a, profile) > 0 && GangNeeds(a) > 0
+}
+
 // WaitingSince returns the latest of these ticks: the application's submission, the exit of the jobs
 // that it has replaced, and its latest executor exit.
 func WaitingSince(a *App) int64 {

@@ -133,14 +133,10 @@ func joined[V any](m map[string]V) string {
 func (q *queue) wanting(a *model.App, left int) []want {
 	out := q.now[:0]
 	for id, p := range a.Profiles {
-		if left < max(p.Cores, 1) {
+		if left < max(p.Cores, 1) || model.StartsOnHolds(a, id) {
 			continue
 		}
-		held := model.HoldCount(a, id)
-		if held > 0 && id == model.ProfileDefault && model.GangNeeds(a) > 0 {
-			continue // a gang with holds starts on them
-		}
-		if live, wanted := a.Live[id]+held, model.Wanted(a, id); live < wanted {
+		if live, wanted := a.Live[id]+model.HoldCount(a, id), model.Wanted(a, id); live < wanted {
 			out = append(out, want{profile: id, live: live, wanted: wanted, bucket: q.bucket(a, id, &p)})
 		}
 	}

@@ -171,7 +171,7 @@ func (x *Explainer) blockers(a *model.App) []api.WhyReason {
 	}
 	reasons = x.stopping(a.Holds)
 	for _, w := range wants(a) {
-		if startsOnHolds(a, w.profile) {
+		if model.StartsOnHolds(a, w.profile) {
 			continue
 		}
 		if len(reasons) < maxReasons && model.Unmet(a, w.profile) > 0 {
@@ -179,12 +179,6 @@ func (x *Explainer) blockers(a *model.App) []api.WhyReason {
 		}
 	}
 	return reasons
-}
-
-// startsOnHolds reports whether a profile is a gang for which capacity is held. The gang needs no other
-// capacity, and the scheduler seeks none for further executors until the gang has started.
-func startsOnHolds(a *model.App, profile int) bool {
-	return profile == model.ProfileDefault && model.GangNeeds(a) > 0 && model.HoldCount(a, profile) > 0
 }
 
 // finish truncates the reasons and fills in the summary.
