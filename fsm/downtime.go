@@ -8,7 +8,7 @@ import (
 )
 
 // This file detects a supervised driver or a service that is down without crashing: it fits nowhere, waits for the
-// job that it replaces, or loses one process after another. It recovers like one that has crashed; see events.go.
+// job that it replaces, or loses one process after another. It recovers in checkStability.
 
 // stayedUp reports whether a process has run for long enough to end a downtime.
 func (t *tx) stayedUp(e *model.Executor) bool {
@@ -21,7 +21,7 @@ func (t *tx) watchDowntime(r run, restart bool) {
 	if !r.longRunning {
 		return
 	}
-	j, ok := t.namedJobs.get(namedJobKey(r.key))
+	j, ok := t.findNamedJob(r.key)
 	if !ok || entryIndex(j, r.id) < 0 {
 		return
 	}
@@ -50,14 +50,18 @@ func (t *tx) checkDowntime(j *model.NamedJob) {
 		}
 		down, reason = r, why
 	}
-	outage := j.Trouble == model.EventCrashing || j.Trouble == model.EventDown
-	reported := outage && j.LastFailureWall > down.submittedWall
+	reported := inOutage(j) && j.LastFailureWall > down.submittedWall
 	if down.id == "" || reported {
 		return
 	}
 	j.LastFailureWall = t.wall
 	reason = "no process has stayed up in ten minutes; " + reason
 	t.reportTrouble(j, model.JobEvent{Kind: model.EventDown, Webhook: down.spec.Notify, Run: down.id, Reason: reason})
+}
+
+// inOutage reports whether the trouble of a job is that of a supervised driver or a service that does not stay up.
+func inOutage(j *model.NamedJob) bool {
+	return j.Trouble == model.EventCrashing || j.Trouble == model.EventDown
 }
 
 // whyDown says what has last happened to an active service or driver, and whether it should have a process.

@@ -353,7 +353,7 @@ func TestRuns_WeekOfSkipsIsOneEntryAndOneEvent(t *testing.T) {
 	add := func(state model.RunState, cause model.Rejection) {
 		tx.tick += rigMinute
 		due := model.Span{FirstWall: tx.tick, LastWall: tx.tick}
-		tx.addRun(tx.editNamedJob(annsJob("etl")), model.Run{State: state, Cause: cause, Due: due, DueCount: 1})
+		tx.recordNoRun(tx.editNamedJob(annsJob("etl")), model.Run{State: state, Cause: cause, Due: due, DueCount: 1})
 	}
 	add(model.RunPaused, "")
 	for range 7 * 24 * 60 {

@@ -16,11 +16,15 @@ func ownerPrefix(owner string, verified bool) []byte {
 
 func namedJobKey(k model.JobKey) []byte { return append(ownerPrefix(k.Owner, k.Verified), k.Name...) }
 
+func (t *tx) findNamedJob(key model.JobKey) (*model.NamedJob, bool) {
+	return t.namedJobs.get(namedJobKey(key))
+}
+
 // editNamedJob returns the writable record of a named job, which it creates if necessary. The caller may
 // change it until the command ends.
 func (t *tx) editNamedJob(key model.JobKey) *model.NamedJob {
 	t.unindexNamedJob(key)
-	if _, ok := t.namedJobs.get(namedJobKey(key)); !ok {
+	if _, ok := t.findNamedJob(key); !ok {
 		t.namedJobs.insert(namedJobKey(key), &model.NamedJob{Key: key})
 	}
 	j, _ := t.namedJobs.edit(namedJobKey(key))

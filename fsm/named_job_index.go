@@ -74,7 +74,7 @@ func (t *tx) unindexNamedJob(key model.JobKey) {
 		t.editedJobs = map[model.JobKey]bool{}
 	}
 	t.editedJobs[key] = true
-	if j, ok := t.namedJobs.get(namedJobKey(key)); ok {
+	if j, ok := t.findNamedJob(key); ok {
 		t.indexNamedJob(j, -1)
 	}
 }
@@ -88,7 +88,7 @@ func (t *tx) indexEditedJobs() []model.JobKey {
 	edited := slices.SortedFunc(maps.Keys(t.editedJobs), byKey)
 	t.editedJobs = nil
 	for _, key := range edited {
-		if j, ok := t.namedJobs.get(namedJobKey(key)); ok {
+		if j, ok := t.findNamedJob(key); ok {
 			t.indexNamedJob(j, 1)
 		}
 	}
@@ -136,7 +136,7 @@ func (t *tx) largestOwner() []byte {
 // firstNamedJob returns the job with the first index key that has a prefix. There must be one.
 func (t *tx) firstNamedJob(prefix []byte) (j *model.NamedJob) {
 	t.namedJobIndex.walkPrefix(prefix, func(_ string, key model.JobKey) bool {
-		j, _ = t.namedJobs.get(namedJobKey(key))
+		j, _ = t.findNamedJob(key)
 		return false
 	})
 	return j

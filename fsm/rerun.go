@@ -86,8 +86,8 @@ func (t *tx) checkRerunSecrets(c *replogv1.Command, id model.AppID, owner model.
 
 // isScheduled reports whether s is what the owner's schedule would start.
 func (t *tx) isScheduled(owner model.JobKey, s model.Submission) bool {
-	j, ok := t.namedJobs.get(namedJobKey(owner))
-	if !ok || j.Schedule == nil {
+	j, ok := t.findSchedule(owner)
+	if !ok {
 		return false
 	}
 	current, err := codec.DecodeSubmission(j.Schedule.Submission)
@@ -97,12 +97,12 @@ func (t *tx) isScheduled(owner model.JobKey, s model.Submission) bool {
 // checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time, and from replacing one
 // that the caller may not kill.
 func (t *tx) checkRerunOverlap(c *replogv1.Command, owner model.JobKey, s model.Submission) Result {
-	j, named := t.namedJobs.get(namedJobKey(owner))
+	_, scheduled := t.findSchedule(owner)
 	supervised := s.Driver != nil && s.Driver.Supervise
 	for _, id := range t.unfinishedJobs(owner) {
 		other, _ := t.findJobRecord(id)
 		switch {
-		case named && j.Schedule != nil:
+		case scheduled:
 			return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s still runs; "+
 				"wait for it to end, or stop it with `hearth kill --wait %[2]s`", owner.Name, id)
 		case s.Process().Replace:

@@ -7,7 +7,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file maintains NamedJob.Runs. events.go decides what is reported.
+// This file maintains NamedJob.Runs, and reports the runs that fail, succeed or are skipped to events.go.
 
 // run is what a named job needs to know of an application or a driver.
 type run struct {
@@ -77,7 +77,7 @@ func entryIndex(j *model.NamedJob, id model.AppID) int {
 // A missing record is created if r is long-running or notifies a webhook. That can also happen after the submission:
 // with more than MaxRuns active runs, some have no entry that would keep the record from expiring.
 func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
-	_, exists := t.namedJobs.get(namedJobKey(r.key))
+	_, exists := t.findNamedJob(r.key)
 	wanted := exists || r.longRunning || r.spec.Notify != ""
 	if r.ignored || !wanted {
 		return nil, false
@@ -110,7 +110,7 @@ func (t *tx) beginRun(r run) {
 
 // runStarted records the first placement of a job.
 func (t *tx) runStarted(r run) {
-	if j, ok := t.namedJobs.get(namedJobKey(r.key)); ok && entryIndex(j, r.id) >= 0 {
+	if j, ok := t.findNamedJob(r.key); ok && entryIndex(j, r.id) >= 0 {
 		t.editNamedJob(r.key).Runs[entryIndex(j, r.id)].StartedWall = r.startedWall
 	}
 }
@@ -140,7 +140,7 @@ func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
 
 // hasOutcome reports whether a run's entry is final. That precedes the job's termination only after a restore.
 func (t *tx) hasOutcome(r run) bool {
-	j, ok := t.namedJobs.get(namedJobKey(r.key))
+	j, ok := t.findNamedJob(r.key)
 	return ok && isFinalIn(j, r.id)
 }
 
@@ -150,7 +150,7 @@ func isFinalIn(j *model.NamedJob, id model.AppID) bool {
 }
 
 func (t *tx) endRun(r run, state model.AppState, reason string) {
-	old, exists := t.namedJobs.get(namedJobKey(r.key))
+	old, exists := t.findNamedJob(r.key)
 	listed := exists && entryIndex(old, r.id) >= 0
 	succeeded := exists && state == model.AppFinished && r.mayRecover(old)
 	if !listed && !succeeded && !isFailure(state) {
@@ -176,9 +176,9 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 	}
 }
 
-// addRun records due times that have no run. entry needs its State, Due, DueCount, Reason and Cause. It is merged
-// into the last entry if that has the same State, Cause and Queue. Unless the schedule was paused, j.Notify is told.
-func (t *tx) addRun(j *model.NamedJob, entry model.Run) {
+// recordNoRun records why due times have no run. entry needs its State, Due, DueCount, Reason and Cause. It is merged
+// into the last entry if that has the same State, Cause and Queue. Unless the schedule was paused, it raises an event.
+func (t *tx) recordNoRun(j *model.NamedJob, entry model.Run) {
 	entry.SubmittedWall, entry.Queue = t.wall, j.Queue
 	entry.Reason = model.TrimText(model.TrimReason(entry.Reason), model.MaxHistoryReasonBytes)
 	if n := len(j.Runs); n > 0 && continues(j.Runs[n-1], entry) {
@@ -199,7 +199,8 @@ func (t *tx) addRun(j *model.NamedJob, entry model.Run) {
 	t.reportTrouble(j, model.JobEvent{Kind: model.EventSkipped, Webhook: j.Notify, Reason: reason})
 }
 
-// continues does not compare the reasons, because their wording may differ between the masters' versions.
+// continues reports whether next can be merged into last. It does not compare the reasons, because their wording may
+// differ between the masters' versions.
 func continues(last, next model.Run) bool {
 	alike := last.State == next.State && last.Cause == next.Cause && last.Queue == next.Queue
 	return alike && last.Due.LastWall < next.Due.FirstWall

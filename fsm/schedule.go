@@ -152,7 +152,7 @@ func (t *tx) checkScheduleQuota(key model.JobKey, bytes int) (Result, bool) {
 
 // findSchedule looks up a named job that has a schedule.
 func (t *tx) findSchedule(key model.JobKey) (*model.NamedJob, bool) {
-	j, ok := t.namedJobs.get(namedJobKey(key))
+	j, ok := t.findNamedJob(key)
 	return j, ok && j.Schedule != nil
 }
 
@@ -257,13 +257,13 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	if len(active) > 0 {
 		entry.Cause = model.RejectJobActive
 		entry.Reason = fmt.Sprintf("the previous run, %s, is still active", active[0])
-		t.addRun(j, entry)
+		t.recordNoRun(j, entry)
 		return Result{}
 	}
 	res := t.startRun(j.Key, p)
 	if res.Rejection != model.RejectNone {
 		entry.Cause, entry.Reason = res.Rejection, res.Text
-		t.addRun(j, entry)
+		t.recordNoRun(j, entry)
 		return Result{}
 	}
 	if i := entryIndex(j, res.Job()); i >= 0 {
@@ -318,7 +318,7 @@ func (t *tx) advance(j *model.NamedJob, a *replogv1.Advance) {
 		s.NextDueWall, s.RestoredWall = a.GetNextDueWall(), 0
 	}
 	if a.GetPassed() != nil {
-		t.addRun(j, codec.RunFromProto(a.GetPassed()))
+		t.recordNoRun(j, codec.RunFromProto(a.GetPassed()))
 	}
 	if span := a.GetHandled(); span != nil {
 		addHandled(s, model.Span{FirstWall: span.GetFirstWall(), LastWall: span.GetLastWall()})

@@ -6,6 +6,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// This file adapts named jobs to a restore or a quorum recovery; see rollback.go.
+
 // rollBackSchedules keeps the due times that have run since old from running again, and undoes no pause. now is the
 // state that old replaces, or nil in a quorum recovery. If now does not tell what has run, the leader records the due
 // times up to the rollback, and starts none of them.
@@ -84,4 +86,44 @@ func (t *tx) runsAfterRestore(backup *View, current []model.Run, ended []model.A
 		}
 	}
 	return runs
+}
+
+// keepEventsOf carries the current trouble, notices and pending events into a restored backup, so that webhooks
+// neither lose an event nor get one again. A job that now lacks, as in a rebuilt cluster, keeps those of the backup.
+func (t *tx) keepEventsOf(now, backup *View) {
+	for later := range now.NamedJobs {
+		_, exists := t.findNamedJob(later.Key)
+		old, _ := backup.NamedJob(later.Key) // the rollback may have changed the record since
+		outdated := exists && later.ChangeTick < old.ChangeTick
+		needless := !exists && len(later.Events)+len(later.Notices) == 0
+		if outdated || needless {
+			continue
+		}
+		j := t.editNamedJob(later.Key)
+		if !exists {
+			j.Queue, j.Notify = later.Queue, later.Notify
+		}
+		j.Events, j.Notices = slices.Clone(later.Events), slices.Clone(later.Notices)
+		j.Trouble, j.RecoveredTick = later.Trouble, later.RecoveredTick
+		j.LastSuccessWall = max(j.LastSuccessWall, later.LastSuccessWall)
+		j.LastFailureWall = max(j.LastFailureWall, later.LastFailureWall)
+		t.awaitStability(j, model.CrashingStableMs)
+	}
+}
+
+// reportLostRuns fails the active runs that a restored backup lacks. Workers kill their processes.
+func (t *tx) reportLostRuns(now, backup *View) {
+	for later := range now.NamedJobs {
+		for _, entry := range later.Runs {
+			r, active := now.s.activeRun(entry.ID)
+			if _, kept := backup.s.activeRun(entry.ID); active && !kept && !now.isBeingKilled(entry.ID) {
+				t.endRun(r, model.AppUnknown, "lost: an operator restored a backup that does not have the job")
+			}
+		}
+	}
+}
+
+func (v *View) isBeingKilled(id model.AppID) bool {
+	d, ok := v.Driver(model.DriverID(id))
+	return ok && d.State == model.DriverKilling
 }

@@ -1,0 +1,106 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// This file implements the timers of a named job. The FSM cannot wait, so a record has the ticks of its next checks,
+// and the leader proposes SettleNamedJob when the earliest of them has come.
+
+// settleTick returns the tick of a job's next check, or 0 if it needs none.
+func settleTick(j *model.NamedJob) int64 {
+	recovery := recoveryTick(j)
+	if recovery == 0 || j.DownTick == 0 {
+		return max(recovery, j.DownTick)
+	}
+	return min(recovery, j.DownTick)
+}
+
+// recoveryTick returns when a job may recover, or its withheld recovery is reported, or 0.
+func recoveryTick(j *model.NamedJob) int64 {
+	if withholdsRecovery(j) {
+		return j.RecoveredTick + model.QuietMs
+	}
+	return j.StableTick
+}
+
+// settleNamedJob removes delivered events, and runs the checks that are due. It is idempotent, and succeeds if the
+// job is gone.
+func (t *tx) settleNamedJob(p *replogv1.SettleNamedJob) Result {
+	key := codec.JobKeyFromProto(p.GetKey())
+	if _, ok := t.findNamedJob(key); !ok {
+		return Result{Repeated: true}
+	}
+	j := t.editNamedJob(key)
+	j.Events = slices.DeleteFunc(j.Events, func(e model.JobEvent) bool {
+		return slices.Contains(p.GetDelivered(), e.Number)
+	})
+	isDue := func(tick int64) bool { return tick > 0 && tick <= t.tick }
+	if isDue(j.DownTick) {
+		t.checkDowntime(j)
+	}
+	if isDue(recoveryTick(j)) {
+		if withholdsRecovery(j) {
+			t.reportWithheldRecovery(j)
+		} else {
+			t.checkStability(j)
+		}
+	}
+	return Result{}
+}
+
+// awaitStability delays the next checkStability until at least ms from now. It cancels the check unless the job is
+// in trouble and has a long-running run.
+func (t *tx) awaitStability(j *model.NamedJob, ms int64) {
+	if j.Trouble != "" && len(t.longRunningRuns(j)) > 0 {
+		j.StableTick = max(j.StableTick, t.tick+ms)
+	} else {
+		j.StableTick = 0
+	}
+}
+
+// checkStability lets a job recover if one of its processes has been RUNNING for model.CrashingStableMs. Otherwise
+// it sets the next check.
+func (t *tx) checkStability(j *model.NamedJob) {
+	var longestMs int64
+	for _, r := range t.longRunningRuns(j) {
+		if !r.mayRecover(j) {
+			continue
+		}
+		t.executors.walk(r.processPrefix(), func(e *model.Executor) bool {
+			if e.State == model.ExecutorRunning {
+				longestMs = max(longestMs, t.tick-e.RunningTick)
+			}
+			return longestMs < model.CrashingStableMs
+		})
+		if longestMs >= model.CrashingStableMs {
+			t.recoverJob(j, r.id, "it has run for five minutes without a failure")
+			return
+		}
+	}
+	t.awaitStability(j, model.CrashingStableMs-longestMs)
+}
+
+// longRunningRuns returns the active runs that can be down, and that recover by being stable. A scheduled job has
+// none: if it never ends it skips a due time, and it recovers by succeeding.
+func (t *tx) longRunningRuns(j *model.NamedJob) (runs []run) {
+	if j.Schedule != nil {
+		return nil
+	}
+	for _, entry := range j.Runs {
+		if entry.State != model.RunActive {
+			continue
+		}
+		if a, ok := t.findApp(entry.ID); ok && a.Spec.Kind == model.KindService {
+			runs = append(runs, runOfApp(a))
+		}
+		if d, ok := t.findDriver(model.DriverID(entry.ID)); ok && d.Spec.Supervise {
+			runs = append(runs, runOfDriver(d))
+		}
+	}
+	return runs
+}
