@@ -47,6 +47,17 @@ type turn struct {
 	rejected bool   // the receiver has rejected all of its events
 }
 
+// rank orders the jobs that wait for a turn.
+type rank struct {
+	ownerTurn, jobTurn time.Time // the latest ones
+	oldestEvent        uint64
+}
+
+func (r rank) before(other rank) bool {
+	byOwner, byJob := r.ownerTurn.Compare(other.ownerTurn), r.jobTurn.Compare(other.jobTurn)
+	return cmp.Or(byOwner, byJob, cmp.Compare(r.oldestEvent, other.oldestEvent)) < 0
+}
+
 // deliver starts the senders that a job's events need. It does not block.
 func (l *loop) deliver(ctx context.Context, j *model.NamedJob) {
 	for _, e := range j.Events {
@@ -86,7 +97,8 @@ func (s *sender) run(ctx context.Context) {
 // nextTurn selects the owner who has waited longest for a turn, and then their job that has. A job with a new event
 // counts as never having had one. It returns no events if all jobs wait out rejectedInterval.
 func (s *sender) nextTurn() (next model.JobKey, nextEvents []model.JobEvent, pending bool) {
-	turns := map[model.JobKey]turn{}
+	var best rank
+	turns := map[model.JobKey]turn{} // without the jobs that have no events left, or a new one
 	for j := range s.View().NamedJobsWithEvents {
 		events := s.eventsOf(j)
 		if len(events) == 0 {
@@ -100,12 +112,9 @@ func (s *sender) nextTurn() (next model.JobKey, nextEvents []model.JobEvent, pen
 		if last.rejected && time.Since(last.at) < rejectedInterval {
 			continue
 		}
-		if nextEvents == nil || cmp.Or(
-			s.ownerTurns[j.Key.QualifiedOwner()].Compare(s.ownerTurns[next.QualifiedOwner()]),
-			last.at.Compare(turns[next].at),
-			cmp.Compare(events[0].Number, nextEvents[0].Number),
-		) < 0 {
-			next, nextEvents = j.Key, events
+		r := rank{ownerTurn: s.ownerTurns[j.Key.QualifiedOwner()], jobTurn: last.at, oldestEvent: events[0].Number}
+		if nextEvents == nil || r.before(best) {
+			next, nextEvents, best = j.Key, events, r
 		}
 	}
 	s.turns = turns

@@ -25,20 +25,20 @@ const (
 	retryInterval = 5 * time.Second
 	// retryTimeout is how long a due time waits for a transient problem to end, before it is skipped.
 	retryTimeout = 5 * time.Minute
-	// settleTime is how long after an election a missing file may be on a master that is still starting.
-	settleTime = time.Minute
-	// lostRunTime is how long a run may stay unfinished after its worker's timeout, because its exit is unconfirmed.
-	lostRunTime = 2 * model.DriverUnconfirmedExitMs * time.Millisecond
+	// missingFileGrace is how long after an election a missing file may be on a master that is still starting.
+	missingFileGrace = time.Minute
+	// unconfirmedExitGrace is how long a run may stay unfinished after its worker's timeout.
+	unconfirmedExitGrace = 2 * model.DriverUnconfirmedExitMs * time.Millisecond
 )
 
 // Preparer adapts an owner's stored submission, in place, for a new run. It may block. An error that wraps
 // model.ErrInvalid, model.ErrTooLarge or model.ErrNotFound is permanent.
 type Preparer func(ctx context.Context, owner model.JobKey, s model.Submission) error
 
-// starter is the loop's state for schedules. Each attempt to move a schedule has its own goroutine, so that one
-// that waits for its files delays no other.
+// starter is the loop's state for schedules. Each attempt to advance a schedule has its own goroutine, so that
+// one that waits for its files delays no other.
 type starter struct {
-	began    time.Time
+	began    time.Time // the start of the term
 	progress map[model.JobKey]*progress
 	running  sync.WaitGroup
 	// inherited holds the runs that were unfinished when the term began. They may have exited without a leader.
@@ -59,7 +59,7 @@ func unfinishedRuns(v *fsm.View) map[model.AppID]bool {
 type progress struct {
 	submitIndex uint64
 	nextDueWall int64
-	// checkedWall is the wall clock reading from which on the schedule is known not to be ahead of the clock.
+	// checkedWall is the earliest wall time at which the schedule was found not to need a rewind.
 	checkedWall int64
 	// While busy is set, the remaining fields belong to the attempt's goroutine.
 	busy         atomic.Bool
@@ -70,7 +70,7 @@ type progress struct {
 // scanSchedules starts an attempt for each schedule that is due, or is ahead of the clock.
 func (l *loop) scanSchedules(ctx context.Context, s *scan) {
 	now, scheduled := s.now.UnixMilli(), 0
-	started := map[bool]int{} // by whether they are retries
+	var firstAttempts, retries int
 	for j := range s.view.Schedules {
 		scheduled++
 		p := l.progressOf(j)
@@ -84,12 +84,16 @@ func (l *loop) scanSchedules(ctx context.Context, s *scan) {
 		if !due && !p.aheadOfClock(j, now) {
 			continue
 		}
-		retry := !p.firstAttempt.IsZero()
-		if wait := time.Until(p.retryAt); wait > 0 || started[retry] >= maxStartsPerScan {
+		started := &retries
+		if p.firstAttempt.IsZero() {
+			started = &firstAttempts
+		}
+		wait := time.Until(p.retryAt)
+		if wait > 0 || *started >= maxStartsPerScan {
 			s.wakeIn(max(wait, 0))
 			continue
 		}
-		started[retry]++
+		*started++
 		l.startAttempt(ctx, j, p)
 	}
 	if len(l.starter.progress) > scheduled {
@@ -106,7 +110,7 @@ func (l *loop) progressOf(j *model.NamedJob) *progress {
 	return p
 }
 
-// aheadOfClock reports whether the schedule must go back. It computes that again only if the clock has gone back.
+// aheadOfClock reports whether the schedule needs a rewind. It computes that again only if the clock has gone back.
 func (p *progress) aheadOfClock(j *model.NamedJob, now int64) bool {
 	if now >= p.checkedWall || now < j.Schedule.SinceWall {
 		return false
@@ -138,7 +142,7 @@ func (l *loop) startAttempt(ctx context.Context, j *model.NamedJob, p *progress)
 	})
 }
 
-// attempt proposes the next move of a schedule. waited is the time since the first attempt.
+// attempt proposes the next advance of a schedule. waited is the time since the first attempt.
 func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Duration) error {
 	table, err := NewTimetable(j)
 	if err != nil {
@@ -147,34 +151,49 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Durat
 	now := l.Wall().UnixMilli()
 	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(j.Key), SubmitIndex: j.Schedule.SubmitIndex}
 	if j.Schedule.NextDueWall > now {
-		run.Advance = table.rewind(now)
-	} else {
-		run.Advance, run.DueWall = table.due(now)
+		return l.rewind(ctx, table, run, now)
 	}
+	run.Advance, run.DueWall = table.due(now)
+	if run.GetDueWall() == 0 {
+		return l.propose(ctx, run)
+	}
+	// The FSM skips the due time if the previous run is still active. Then there is no job to prepare.
+	if previous := l.View().UnfinishedJobs(j.Key); len(previous) > 0 {
+		lastChance := table.following(now)-now <= 2*retryInterval.Milliseconds()
+		if !lastChance && l.mayHaveExited(previous) {
+			return fmt.Errorf("the workers may have yet to report the exit of the previous run, %s", previous[0])
+		}
+		return l.propose(ctx, run)
+	}
+	err = table.PrepareRun(ctx, l.Prepare, run, run.GetDueWall())
+	if err != nil && waited < retryTimeout && l.isTransient(err) {
+		return err
+	}
+	return l.propose(ctx, run) // with the job, or with the error as the reason for a skip
+}
+
+// rewind proposes run with the advance that takes a schedule back to the first due time after now.
+func (l *loop) rewind(ctx context.Context, table Timetable, run *replogv1.RunSchedule, now int64) error {
+	run.Advance = table.rewind(now)
 	if run.GetAdvance() == nil {
 		return nil // the clock has changed since the scan
 	}
-	previous := l.View().UnfinishedJobs(j.Key)
-	lastChance := table.following(now)-now <= 2*retryInterval.Milliseconds()
-	if run.GetDueWall() != 0 && !lastChance && l.mayHaveExited(previous) {
-		return fmt.Errorf("the workers may have yet to report the exit of the previous run, %s", previous[0])
+	if err := l.propose(ctx, run); err != nil {
+		return err
 	}
-	// The FSM decides whether the previous run is active. This check only saves the preparation.
-	if run.GetDueWall() != 0 && len(previous) == 0 {
-		err := table.PrepareRun(ctx, l.Prepare, run, run.GetDueWall())
-		if err != nil && waited < retryTimeout && l.mayPass(err) {
-			return err
-		}
-	}
+	l.Log.Warn("a schedule was ahead of the wall clock, and has gone back; check the masters' clocks",
+		"user", table.job.Key.Owner, "schedule", table.job.Key.Name,
+		"next", table.Format(run.GetAdvance().GetNextDueWall()))
+	return nil
+}
+
+// propose commits run. If its job is too large for a log entry, that becomes the reason for a skip.
+func (l *loop) propose(ctx context.Context, run *replogv1.RunSchedule) error {
 	cmd := &replogv1.Command{Principal: "master", Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}
-	err = command.Commit(ctx, l.Node, cmd)
-	if errors.Is(err, model.ErrTooLarge) { // for a log entry
+	err := command.Commit(ctx, l.Node, cmd)
+	if errors.Is(err, model.ErrTooLarge) {
 		run.Submission, run.Refusal = nil, model.TrimReason(err.Error())
 		err = command.Commit(ctx, l.Node, cmd)
-	}
-	if err == nil && run.GetAdvance().GetNextDueWall() < j.Schedule.NextDueWall {
-		l.Log.Warn("a schedule was ahead of the wall clock, and has gone back; check the masters' clocks",
-			"user", j.Key.Owner, "schedule", j.Key.Name, "next", table.Format(run.GetAdvance().GetNextDueWall()))
 	}
 	return err
 }
@@ -182,14 +201,14 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Durat
 // mayHaveExited reports whether a run is from before the term, and its workers may have neither reported nor been
 // declared dead yet.
 func (l *loop) mayHaveExited(runs []model.AppID) bool {
-	young := time.Since(l.starter.began) < l.WorkerTimeout+lostRunTime
+	young := time.Since(l.starter.began) < l.WorkerTimeout+unconfirmedExitGrace
 	return young && slices.ContainsFunc(runs, func(id model.AppID) bool { return l.starter.inherited[id] })
 }
 
-// mayPass reports whether a Preparer's error is transient.
-func (l *loop) mayPass(err error) bool {
+// isTransient reports whether a Preparer's error is transient.
+func (l *loop) isTransient(err error) bool {
 	if errors.Is(err, model.ErrNotFound) {
-		return time.Since(l.starter.began) < settleTime
+		return time.Since(l.starter.began) < missingFileGrace
 	}
 	return !errors.Is(err, model.ErrInvalid) && !errors.Is(err, model.ErrTooLarge)
 }

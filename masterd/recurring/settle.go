@@ -15,7 +15,7 @@ const (
 	settleRetryDelay = time.Second
 )
 
-// settleDue lets the FSM reevaluate the jobs that may have recovered. It has no clock of its own.
+// settleDue proposes SettleNamedJob for the jobs that are due to be checked for downtime or a recovery.
 func (l *loop) settleDue(ctx context.Context, s *scan) {
 	next, ok := s.view.NextSettleTick()
 	if !ok {

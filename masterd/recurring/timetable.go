@@ -13,11 +13,21 @@ import (
 const (
 	// never is the next due time of a schedule that has none: the last ms of the year 9999.
 	never = 253402300799999
-	// maxSkewMs is how far the wall clock may go back without reopening due times. The masters' clocks differ a little.
+	// maxSkewMs is how far the wall clock may go back without a rewind. The masters' clocks differ a little.
 	maxSkewMs = 60_000
 )
 
-// Timetable computes what becomes of a schedule's due times. It is pure. All times are in ms since 1970.
+// Timetable computes what becomes of a schedule's due times. It reads no clock, and changes nothing: its results are
+// replogv1.Advance messages, which the FSM applies. All times are in ms since 1970.
+//
+// A due time is pending from Schedule.NextDueWall on, unless it is in Schedule.Handled. It leaves that state in one
+// of two ways:
+//
+//   - The leader tries to run it. It is then handled for good, so that it never runs twice.
+//   - The leader passes it, after an outage or a pause. A rewind can make it pending again.
+//
+// For example, a leader whose clock is a year ahead passes 364 times of a daily schedule, and runs the 365th. Once
+// the clock is right, a rewind makes the 364 pending again. The 365th does not run a second time.
 type Timetable struct {
 	job      *model.NamedJob
 	schedule *model.Schedule
@@ -35,7 +45,7 @@ func (t Timetable) Format(wall int64) string {
 	return time.UnixMilli(wall).In(t.cron.Zone()).Format(time.RFC3339)
 }
 
-// following returns the first due time that is later than after, even if it is handled.
+// following returns the first time of the cron expression that is later than after, even if it is handled.
 func (t Timetable) following(after int64) int64 {
 	due := t.cron.Next(time.UnixMilli(after))
 	if due.IsZero() {
@@ -55,7 +65,7 @@ func (t Timetable) Next(after int64) int64 {
 	return due
 }
 
-// count returns an entry that has only the due times from first to last, apart from those in Schedule.Handled.
+// count returns an entry whose Due and DueCount cover the due times from first to last that are not handled.
 func (t Timetable) count(first, last int64) (entry model.Run) {
 	add := func(first, last int64) {
 		n, earliest, latest := t.cron.Count(time.UnixMilli(first), time.UnixMilli(last))
@@ -78,23 +88,23 @@ func (t Timetable) count(first, last int64) (entry model.Run) {
 	return entry
 }
 
-// excuse is why due times get no run.
-type excuse struct {
+// passReason says why the leader passes due times without trying to run them.
+type passReason struct {
 	state  model.RunState
 	cause  model.Rejection // keeps entries with different reasons from being merged
 	reason string
 }
 
-func superseded() excuse {
-	return excuse{model.RunMissed, "OUTAGE", "no leader could start the job before its next due time"}
+func superseded() passReason {
+	return passReason{model.RunMissed, "OUTAGE", "no leader could start the job before its next due time"}
 }
 
-func restored() excuse {
-	return excuse{model.RunMissed, "RESTORE", "may have run before the restore or the recovery of the cluster"}
+func restored() passReason {
+	return passReason{model.RunMissed, "RESTORE", "may have run before the restore or the recovery of the cluster"}
 }
 
-// passUntil returns the move past the pending due times up to last.
-func (t Timetable) passUntil(last int64, why excuse) *replogv1.Advance {
+// passUntil returns the advance past the pending due times up to last.
+func (t Timetable) passUntil(last int64, why passReason) *replogv1.Advance {
 	advance := &replogv1.Advance{FromWall: t.schedule.NextDueWall, NextDueWall: t.Next(last)}
 	if entry := t.count(advance.GetFromWall(), last); entry.DueCount > 0 {
 		entry.State, entry.Cause, entry.Reason = why.state, why.cause, why.reason
@@ -103,7 +113,8 @@ func (t Timetable) passUntil(last int64, why excuse) *replogv1.Advance {
 	return advance
 }
 
-// due returns the move of a schedule whose next due time has come, and the time to run, or 0 if there is none.
+// due returns the advance of a schedule whose next due time has come, and the time to run, or 0 if there is none.
+// Of several pending times, only the latest runs.
 func (t Timetable) due(now int64) (advance *replogv1.Advance, due int64) {
 	if s := t.schedule; s.NextDueWall <= s.RestoredWall {
 		advance = t.passUntil(min(s.RestoredWall, now), restored())
@@ -117,20 +128,27 @@ func (t Timetable) due(now int64) (advance *replogv1.Advance, due int64) {
 		return advance, 0
 	}
 	advance.Passed = t.passUntil(due-1, superseded()).GetPassed()
-	advance.Handled = &replogv1.Span{FirstWall: due, LastWall: due}
-	previous := int64(0)
-	for _, span := range t.schedule.Handled {
-		if span.LastWall < due {
-			previous = span.LastWall
-		}
-	}
-	if previous != 0 && t.following(previous) == due {
-		advance.Handled.FirstWall = previous // extends that span
-	}
+	advance.Handled = t.handledSpan(due)
 	return advance, due
 }
 
-// rewind returns the move back to the first due time after now, or nil if the schedule is not ahead of the clock. It
+// handledSpan returns the span that marks a due time as handled. If the preceding due time is handled too, the span
+// starts there, so that the FSM merges the two. Consecutive runs thus need only one span.
+func (t Timetable) handledSpan(due int64) *replogv1.Span {
+	span := &replogv1.Span{FirstWall: due, LastWall: due}
+	var previous int64
+	for _, handled := range t.schedule.Handled {
+		if handled.LastWall < due {
+			previous = handled.LastWall
+		}
+	}
+	if previous != 0 && t.following(previous) == due {
+		span.FirstWall = previous
+	}
+	return span
+}
+
+// rewind returns the advance back to the first due time after now, or nil if the schedule is not ahead of the clock. It
 // is ahead after a leader's clock was. A clock that is before Schedule.SinceWall is taken to be behind.
 func (t Timetable) rewind(now int64) *replogv1.Advance {
 	if now < t.schedule.SinceWall || t.Next(now+maxSkewMs) >= t.schedule.NextDueWall {
@@ -164,15 +182,15 @@ func (t Timetable) CheckClock(now int64) error {
 		"or if they are right now, delete the schedule and submit it again", t.Format(t.schedule.SinceWall))
 }
 
-// Resume returns the move of a paused schedule past the due times up to now.
+// Resume returns the advance of a paused schedule past the due times up to now.
 func (t Timetable) Resume(now int64) *replogv1.Advance {
 	if from := t.schedule.NextDueWall; from > now {
 		return &replogv1.Advance{FromWall: from, NextDueWall: from}
 	}
-	return t.passUntil(now, excuse{model.RunPaused, "PAUSE", "the schedule was paused"})
+	return t.passUntil(now, passReason{model.RunPaused, "PAUSE", "the schedule was paused"})
 }
 
-// Submit returns the move that gives a job a cron expression. j is nil if the job has no schedule yet. If the times
+// Submit returns the advance that gives a job a cron expression. j is nil if the job has no schedule yet. If the times
 // stay the same, so does the next due time, and a pending run starts with the new submission. The error wraps
 // model.ErrInvalid.
 func Submit(j *model.NamedJob, expr, zone string, now int64) (*replogv1.Advance, error) {
@@ -199,7 +217,7 @@ func Submit(j *model.NamedJob, expr, zone string, now int64) (*replogv1.Advance,
 	case s.Paused:
 		advance.Passed = old.Resume(now).GetPassed()
 	default:
-		changed := excuse{model.RunMissed, "UPDATE", "the schedule got other times before the job could start"}
+		changed := passReason{model.RunMissed, "UPDATE", "the schedule got other times before the job could start"}
 		advance.Passed = old.passUntil(now, changed).GetPassed()
 	}
 	return advance, nil
