@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -105,13 +104,9 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 		if len(ids) == 0 {
 			continue
 		}
-		list := strings.Join(ids[:min(len(ids), examples)], ", ")
-		if len(ids) > examples {
-			list += fmt.Sprintf(" and %d more", len(ids)-examples)
-		}
 		return reject(model.RejectQueueInUse,
 			"queue %s still has active work (%s): wait for it to finish or stop it with `hearth kill`",
-			q.Name, list), false
+			q.Name, model.JoinFirst(ids, examples)), false
 	}
 	return Result{}, true
 }

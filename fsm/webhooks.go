@@ -3,7 +3,6 @@ package fsm
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -32,16 +31,10 @@ func (t *tx) admitNotify(name string) (Result, bool) {
 	}
 	fix := "ask an operator to run `hearth webhook set " + name + "`"
 	if len(names) > 0 {
-		fix = "choose from `hearth webhook list` (" + firstNames(names) + "), or " + fix
+		listed := model.JoinFirst(names, maxNamesInRejection)
+		fix = "choose from `hearth webhook list` (" + listed + "), or " + fix
 	}
 	return reject(model.RejectInvalid, "notify: there is no webhook %s; %s", name, fix), false
-}
-
-func firstNames(names []string) string {
-	if more := len(names) - maxNamesInRejection; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamesInRejection], ", "), more)
-	}
-	return strings.Join(names, ", ")
 }
 
 // deleteWebhook refuses while a job would lose its notifications. It discards the events that are still pending,
@@ -52,7 +45,7 @@ func (t *tx) deleteWebhook(c *replogv1.Command, name string) Result {
 	}
 	if users := t.webhookUsers(name); len(users) > 0 {
 		return reject(model.RejectJobActive, "webhook %s is in use: replace its URL with `hearth webhook set`, "+
-			"or first submit these jobs with another --notify: %s", name, firstNames(users))
+			"or first submit these jobs with another --notify: %s", name, model.JoinFirst(users, maxNamesInRejection))
 	}
 	discarded := 0
 	forWebhook := func(e model.JobEvent) bool { return e.Webhook == name }

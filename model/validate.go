@@ -399,3 +399,11 @@ func TrimText(s string, limit int) string {
 	}
 	return s[:cut] + "…"
 }
+
+// JoinFirst joins up to limit names, and counts the others, as in "a, b and 3 more".
+func JoinFirst(names []string, limit int) string {
+	if len(names) <= limit {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
+}

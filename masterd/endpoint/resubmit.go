@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
@@ -69,10 +68,4 @@ func (r Resubmitter) CheckFiles(ctx context.Context, owner model.JobKey, s model
 		"the owner must submit the job again, which uploads them", model.ErrNotFound, listFiles(missing))
 }
 
-func listFiles(names []string) string {
-	list := strings.Join(names[:min(len(names), maxNamedFiles)], ", ")
-	if more := len(names) - maxNamedFiles; more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
-	return list
-}
+func listFiles(names []string) string { return model.JoinFirst(names, maxNamedFiles) }

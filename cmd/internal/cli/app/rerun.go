@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -38,22 +39,32 @@ like "hearth wait", and has its exit codes.`,
 		Example: "  hearth rerun nightly --follow\n  hearth rerun driver-20261130061500-0003 --wait",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var ps problems
-			f.check(&ps)
-			if err := ps.usageError(func() error { return nil }); err != nil {
-				return err
-			}
-			return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
+			return f.startStored(cmd, s, func(ctx context.Context, c *cmdutil.Session) (api.RunResponse, error) {
 				resp, err := c.Rerun(ctx, model.AppID(args[0]))
 				if err == nil {
 					printRerun(ctx, c, s.Err, string(resp.ID))
 				}
-				return string(resp.ID), err
+				return resp, err
 			})
 		},
 	}
 	f.bindWaiting(cmd, "job")
 	return cmd
+}
+
+// startStored calls start, which runs a submission that the masters have stored, and waits as the flags require.
+func (f *workFlags) startStored(
+	cmd *cobra.Command, s cmdutil.Streams, start func(context.Context, *cmdutil.Session) (api.RunResponse, error),
+) error {
+	var ps problems
+	f.check(&ps)
+	if err := ps.usageError(func() error { return nil }); err != nil {
+		return err
+	}
+	return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
+		resp, err := start(ctx, c)
+		return string(resp.ID), err
+	})
 }
 
 // printRerun says which due time the new job id has kept, and what it stops.

@@ -117,14 +117,8 @@ like "hearth wait", and has its exit codes.`,
 	}
 	ref := bindSchedule(cmd, s)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var ps problems
-		f.check(&ps)
-		if err := ps.usageError(func() error { return nil }); err != nil {
-			return err
-		}
-		return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
-			resp, err := c.RunSchedule(ctx, ref(args))
-			return string(resp.ID), err
+		return f.startStored(cmd, s, func(ctx context.Context, c *cmdutil.Session) (api.RunResponse, error) {
+			return c.RunSchedule(ctx, ref(args))
 		})
 	}
 	f.bindWaiting(cmd, "job")
