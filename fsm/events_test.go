@@ -524,6 +524,33 @@ func TestEvents_Down(t *testing.T) {
 	})
 }
 
+func TestEvents_ScalingToZeroEndsAnOutage(t *testing.T) {
+	t.Parallel()
+	for trouble, cause := range map[string]func(*eventRig, model.AppID){
+		"down": func(r *eventRig, _ model.AppID) { r.pass(model.DownMs) },
+		"crashing": func(r *eventRig, id model.AppID) {
+			for range 4 {
+				r.fails(id, "w1", model.CauseApp)
+				r.pass(model.BackoffMaxMs)
+			}
+		},
+	} {
+		r := newEventRig(t)
+		id := r.register(serviceSpec(1))
+		cause(r, id)
+		r.hears(trouble)
+		r.must(targets(id, model.ProfileDefault, 0))
+		r.pass(model.CrashingStableMs)
+		r.hears("recovered")
+		if got := r.job().Trouble; got != "" {
+			t.Errorf("the trouble is %q, want none", got)
+		}
+		r.must(targets(id, model.ProfileDefault, 1))
+		r.pass(model.DownMs)
+		r.hears("down")
+	}
+}
+
 func TestEvents_UnrelatedSuccessIsNoRecovery(t *testing.T) {
 	t.Parallel()
 	for name, spec := range map[string]model.AppSpec{"without notify": driverSpec(), "Spark in client mode": sparkSpec()} {

@@ -63,11 +63,16 @@ func (t *tx) awaitStability(j *model.NamedJob, ms int64) {
 	}
 }
 
-// checkStability lets a job recover if one of its processes has been RUNNING for model.CrashingStableMs. Otherwise
-// it sets the next check.
+// checkStability lets a job recover if one of its processes has been RUNNING for model.CrashingStableMs, or if it
+// no longer needs a process. Otherwise it sets the next check.
 func (t *tx) checkStability(j *model.NamedJob) {
+	runs := t.longRunningRuns(j)
+	if inOutage(j) && t.scaledToZero(runs) {
+		t.recoverJob(j, runs[0].id, "it was scaled to zero")
+		return
+	}
 	var longestMs int64
-	for _, r := range t.longRunningRuns(j) {
+	for _, r := range runs {
 		if !r.mayRecover(j) {
 			continue
 		}
@@ -83,6 +88,16 @@ func (t *tx) checkStability(j *model.NamedJob) {
 		}
 	}
 	t.awaitStability(j, model.CrashingStableMs-longestMs)
+}
+
+// scaledToZero reports whether there are runs, and all of them are services with a target of 0.
+func (t *tx) scaledToZero(runs []run) bool {
+	for _, r := range runs {
+		if a, ok := t.findApp(r.id); !ok || a.Targets[model.ProfileDefault] != 0 {
+			return false
+		}
+	}
+	return len(runs) > 0
 }
 
 // longRunningRuns returns the active runs that can be down, and that recover by being stable. A scheduled job has
