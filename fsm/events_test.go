@@ -551,23 +551,37 @@ func TestEvents_ScalingToZeroEndsAnOutage(t *testing.T) {
 	}
 }
 
-func TestEvents_UnrelatedSuccessIsNoRecovery(t *testing.T) {
+func TestEvents_SparkInClientModeIsNoRecovery(t *testing.T) {
 	t.Parallel()
-	for name, spec := range map[string]model.AppSpec{"without notify": driverSpec(), "Spark in client mode": sparkSpec()} {
+	r := newEventRig(t)
+	r.runOnce(1)
+	r.must(finish(r.register(sparkSpec()), model.AppFinished, 0))
+	r.pass(2 * model.QuietMs)
+	r.hears("failed")
+	if got := r.job().LastSuccessWall; got != 0 {
+		t.Errorf("got a success at %d, want none", got)
+	}
+	r.runOnce(0)
+	r.hears("recovered")
+}
+
+func TestEvents_JobRecoversAfterDroppingNotify(t *testing.T) {
+	t.Parallel()
+	for _, supervise := range []bool{false, true} {
 		r := newEventRig(t)
 		r.runOnce(1)
+		spec := driverOf(supervise)
 		spec.Name = "etl"
-		if spec.Spark != nil {
-			spec.Notify = "oncall"
+		id := r.must(submitDriver(spec)).Driver
+		r.launch(id, "w1")
+		if supervise {
+			r.pass(model.CrashingStableMs)
+		} else {
+			r.exit(id, 0)
 		}
-		r.must(finish(r.must(regApp(spec)).App, model.AppFinished, 0))
-		r.pass(2 * model.QuietMs)
-		r.hears("failed")
-		if got := r.job().LastSuccessWall; got != 0 {
-			t.Errorf("%s: got a success at %d, want none", name, got)
+		if e := r.hears("failed recovered")[1]; e.Webhook != "oncall" || r.job().Trouble != "" {
+			t.Errorf("got %+v and the trouble %q, want an event for oncall and no trouble", e, r.job().Trouble)
 		}
-		r.runOnce(0)
-		r.hears("recovered")
 	}
 }
 

@@ -62,12 +62,6 @@ func (r run) entry() model.Run {
 // processPrefix is the prefix of the keys of r's processes.
 func (r run) processPrefix() []byte { return processKey(model.ExecutorRef{App: r.id})[:8] }
 
-// mayRecover reports whether r can end the trouble of j. A webhook hears of a recovery only from a run whose name
-// its owner must have given. Any other may be an unrelated job with a default name, such as python.
-func (r run) mayRecover(j *model.NamedJob) bool {
-	return len(j.Notices) == 0 || r.spec.Notify != "" || r.spec.Replace || r.spec.ScheduledTime != ""
-}
-
 // entryIndex returns the position of a job in j.Runs, or -1.
 func entryIndex(j *model.NamedJob, id model.AppID) int {
 	return slices.IndexFunc(j.Runs, func(entry model.Run) bool { return entry.ID == id })
@@ -152,7 +146,7 @@ func isFinalIn(j *model.NamedJob, id model.AppID) bool {
 func (t *tx) endRun(r run, state model.AppState, reason string) {
 	old, exists := t.findNamedJob(r.key)
 	listed := exists && entryIndex(old, r.id) >= 0
-	succeeded := exists && state == model.AppFinished && r.mayRecover(old)
+	succeeded := exists && state == model.AppFinished
 	if !listed && !succeeded && !isFailure(state) {
 		return // there is no entry to complete, and nothing to report
 	}
@@ -170,7 +164,7 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 	case isFailure(state):
 		j.LastFailureWall = t.wall
 		t.reportTrouble(j, model.JobEvent{Kind: model.EventFailed, Webhook: r.spec.Notify, Run: r.id, Reason: reason})
-	case state == model.AppFinished && r.mayRecover(j):
+	case state == model.AppFinished:
 		j.LastSuccessWall = t.wall
 		t.recoverJob(j, r.id, "the run succeeded")
 	}

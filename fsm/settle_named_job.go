@@ -73,9 +73,6 @@ func (t *tx) checkStability(j *model.NamedJob) {
 	}
 	var longestMs int64
 	for _, r := range runs {
-		if !r.mayRecover(j) {
-			continue
-		}
 		t.executors.walk(r.processPrefix(), func(e *model.Executor) bool {
 			if e.State == model.ExecutorRunning {
 				longestMs = max(longestMs, t.tick-e.RunningTick)
