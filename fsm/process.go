@@ -33,6 +33,9 @@ func (t *tx) findProcess(ref model.ExecutorRef) (*model.Executor, bool) {
 // policyOf returns the policy of e's owner.
 func (t *tx) policyOf(e *model.Executor) model.Policy {
 	if a, ok := t.findApp(e.App); ok {
+		if d, ok := t.findDriver(a.Spec.Driver); ok {
+			return a.Spec.PolicyUnder(d)
+		}
 		return a.Spec.Policy()
 	}
 	d, _ := t.findDriver(model.DriverID(e.App)) // an owner outlives its unfinished processes

@@ -332,6 +332,37 @@ func TestReplace_WaitsForAnUnconfirmedExit(t *testing.T) {
 	}
 }
 
+// The old driver exits on a healthy host, while the host of its executor is cut off.
+func TestReplace_StopsAndWaitsForAnIsolatedExecutor(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*model.DriverSpec){
+		"replace":    func(s *model.DriverSpec) { s.Replace = true },
+		"supervised": func(s *model.DriverSpec) { s.Supervise = true },
+		"singleton":  func(s *model.DriverSpec) { s.Disconnect = model.DisconnectSingleton },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, spec := newRig(t, 2, 4, forever), driverOf(false)
+			spec.Name = streamKey.Name
+			change(&spec)
+			old := r.must(submitDriver(spec)).Driver
+			driverExit := r.startJob(old.Owner(), "w2")
+			app := r.must(regApp(ofDriver(old, 1))).App
+			r.startJob(app, "w1")
+			if !r.v().Policy(app).StopsIfIsolated {
+				t.Error("the executor's worker is not told to kill it if the host is cut off")
+			}
+			next := r.must(submitDriver(streamDriver(true))).Job()
+			driverExit()
+			r.powerOff("w1")
+			r.after(model.DriverUnconfirmedExitMs).expireDeadlines()
+			r.waitsFor(next, old.Owner())
+			r.after(1).expireDeadlines()
+			r.startJob(next, "w2")
+		})
+	}
+}
+
 func TestReplace_WaitsForASingletonsLeaseAndAStuckProcess(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)

@@ -130,6 +130,9 @@ func (v *View) Executor(ref model.ExecutorRef) (*model.Executor, bool) {
 // unknown.
 func (v *View) Policy(owner model.AppID) model.Policy {
 	if a, ok := v.s.app(owner); ok {
+		if d, ok := v.s.driver(a.Spec.Driver); ok {
+			return a.Spec.PolicyUnder(d)
+		}
 		return a.Spec.Policy()
 	}
 	if d, ok := v.s.driver(model.DriverID(owner)); ok {

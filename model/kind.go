@@ -106,6 +106,18 @@ func (s *AppSpec) Policy() Policy {
 	return p
 }
 
+// PolicyUnder returns the policy of an application that the cluster-mode driver d has registered. If d must not
+// overlap with its successor, neither must the application's processes. A Spark executor that is cut off from its
+// driver would otherwise go on with its tasks, and write beside the next version.
+func (s *AppSpec) PolicyUnder(d *Driver) Policy {
+	p, driver := s.Policy(), d.Spec.Policy()
+	driverIsFenced := driver.StopsIfIsolated || driver.Singleton
+	if driverIsFenced && !d.IsUserServer() {
+		p.StopsIfIsolated = !p.Singleton
+	}
+	return p
+}
+
 // Policy returns the policy of the driver. One that is not supervised runs only once, so it is not
 // stopped in favor of another attempt.
 func (s *DriverSpec) Policy() Policy {

@@ -169,7 +169,7 @@ type DisconnectPolicy string
 // Disconnect policies. The default is DisconnectKeep.
 const (
 	// DisconnectKeep keeps the executor running. Its state is reconciled when the worker
-	// reconnects. Supervised drivers and jobs with Replace are the exceptions: they are killed if their
+	// reconnects. The exception is a process with Policy.StopsIfIsolated, which is killed if its
 	// host is also cut off from all other hosts.
 	DisconnectKeep DisconnectPolicy = "keep"
 	// DisconnectSingleton prevents an executor from overlapping with its replacement. The
