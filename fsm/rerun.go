@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"maps"
-	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -68,20 +66,13 @@ func (t *tx) admitRerun(c *replogv1.Command, id model.AppID) (owner model.JobKey
 // checkRerunSecrets lets others start a job with secrets only if it would run unattended anyway. Otherwise an operator
 // could revive an old job that prints a secret, after the owner has rotated that secret.
 func (t *tx) checkRerunSecrets(c *replogv1.Command, id model.AppID, owner model.JobKey, s model.Submission) Result {
-	secrets := s.Process().Secrets
 	byOther := t.callerName(c) != owner.QualifiedOwner()
-	if len(secrets) > 0 && byOther && !t.isScheduled(owner, s) {
+	if len(s.Process().Secrets) > 0 && byOther && !t.isScheduled(owner, s) {
 		return reject(model.RejectNotOwner, "%s uses secrets of %s, so others may rerun it only while it is "+
 			"the current submission of a schedule of %[2]s: ask %[2]s to rerun it", id, owner.Owner)
 	}
-	for _, target := range slices.Sorted(maps.Keys(secrets)) {
-		if _, ok := t.secrets.get(secretKey(owner.QualifiedOwner(), secrets[target])); !ok {
-			// Unlike at submission, the name cannot be a misplaced value: it has been that of a secret.
-			return reject(model.RejectInvalid, "%s needs the secret %q, which has been deleted; "+
-				"%s must create it again with `hearth secret set %[2]s`", id, secrets[target], owner.Owner)
-		}
-	}
-	return Result{}
+	res, _ := t.checkStoredSecrets(owner, s)
+	return res
 }
 
 // isScheduled reports whether s is what the owner's schedule would start.

@@ -30,6 +30,9 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 		return reject(model.RejectInvalid, "a cron expression and its time zone must have 1 to %d bytes", maxCronBytes)
 	}
 	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name()}
+	if res, ok := t.admitSecrets(c, s.Process().Secrets); !ok {
+		return res
+	}
 	if refusals := t.refusals(key, s); len(refusals) > 0 {
 		return refusals[0]
 	}
@@ -90,29 +93,24 @@ func checkSchedulable(c *replogv1.Command, s model.Submission) (Result, bool) {
 	return reject(model.RejectInvalid, "%s", problem), false
 }
 
-// refusals lists the lasting reasons for which the FSM would not admit an owner's submission.
+// refusals lists the lasting reasons for which the FSM would not admit a schedule's submission.
 func (t *tx) refusals(owner model.JobKey, s model.Submission) (refusals []Result) {
 	add := func(res Result, ok bool) {
 		if !ok {
 			refusals = append(refusals, res)
 		}
 	}
-	c := &replogv1.Command{Principal: owner.Owner}
-	if owner.Verified {
-		c.Credential = model.CredentialSchedule
-	}
 	if s.Driver != nil {
 		add(t.checkQueue((&model.Driver{Principal: owner.Owner, Spec: *s.Driver}).Tenant()))
-		add(t.admitSecrets(c, s.Driver.Secrets))
 	} else {
 		add(t.checkQueue((&model.App{Principal: owner.Owner, Verified: owner.Verified, Spec: *s.App}).Tenant()))
-		add(t.admitAppSecrets(c, s.App))
 	}
+	add(t.checkStoredSecrets(owner, s))
 	add(t.admitNotify(s.Process().Notify))
 	return refusals
 }
 
-// Refusals says why an owner's valid submission would not be admitted: for its queue, its secrets or its webhook.
+// Refusals says why a schedule's submission would not be admitted: for its queue, its secrets or its webhook.
 func (v *View) Refusals(owner model.JobKey, s model.Submission) (reasons []string) {
 	for _, res := range v.readOnly().refusals(owner, s) {
 		reasons = append(reasons, res.Text)
@@ -283,6 +281,9 @@ func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
 	}
 	if s.Name() != key.Name {
 		return reject(model.RejectInvalid, "schedule %s cannot start a job with the name %s", key.Name, s.Name())
+	}
+	if res, ok := t.checkStoredSecrets(key, s); !ok {
+		return res
 	}
 	return t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
 }

@@ -112,6 +112,19 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 	return Result{}, true
 }
 
+// checkStoredSecrets checks that the owner still has the secrets of a submission that was admitted earlier. Unlike
+// admitSecrets, it names a missing one: that name has been a secret's, so it is no misplaced value.
+func (t *tx) checkStoredSecrets(owner model.JobKey, s model.Submission) (Result, bool) {
+	secrets := s.Process().Secrets
+	for _, target := range slices.Sorted(maps.Keys(secrets)) {
+		if _, ok := t.secrets.get(secretKey(owner.QualifiedOwner(), secrets[target])); !ok {
+			return reject(model.RejectInvalid, "the secret %q for %s has been deleted; "+
+				"%s must create it again with `hearth secret set %[1]s`", secrets[target], target, owner.Owner), false
+		}
+	}
+	return Result{}, true
+}
+
 // CheckSecrets returns a *model.RejectedError if c is a new submission that names a missing secret. Such a
 // command must not be appended to the log, because the name may be a misplaced value.
 func (v *View) CheckSecrets(c *replogv1.Command) error {

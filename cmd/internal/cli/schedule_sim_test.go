@@ -123,9 +123,9 @@ func TestSimSchedule_OtherUsers(t *testing.T) {
 		ann.match("driver submit --name etl --schedule @yearly --secret DB=db -- private-program", 0)
 		ann.want("secret delete db", 0)
 		time.Sleep(time.Second) // for the standby
-		ann.match("schedule list", 0, `^etl ann .*secret for DB`)
-		ann.match("why etl", 0, "secret for DB")
-		ann.match("schedule show etl", 0, "^problem secret for DB")
+		ann.match("schedule list", 0, `^etl ann .*secret "db" for DB`)
+		ann.match("why etl", 0, `secret "db" for DB`)
+		ann.match("schedule show etl", 0, `^problem the secret "db" for DB .*hearth secret set db`)
 		ann.match("schedule show etl --submission", 0, "private-program")
 		bob.match("schedule show etl --user ann", 0, "@yearly")
 		bob.match("schedule show etl --user ann --submission", cmdutil.ExitRejected)
