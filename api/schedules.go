@@ -113,8 +113,9 @@ type RunView struct {
 
 // RunResponse identifies the job that a rerun, or a run of a schedule, has started.
 type RunResponse struct {
-	ID    model.AppID `json:"id"` // or a DriverID
-	Index uint64      `json:"-"`
+	ID     model.AppID `json:"id"` // or a DriverID
+	Index  uint64      `json:"-"`
+	Sizing string      `json:"-"` // as in SubmitDriverResponse
 }
 
 // SubmissionRequest selects either a job or a schedule.

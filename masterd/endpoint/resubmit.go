@@ -20,23 +20,24 @@ type Resubmitter struct {
 
 // Prepare adapts a valid submission, in place, to the current cluster: a Spark driver gets the masters' current
 // addresses, and the executor size is chosen again unless the owner has set it. Prepare then blocks until a majority
-// of the masters has the owner's uploaded files.
+// of the masters has the owner's uploaded files. sizing is as in api.SubmitDriverResponse.
 //
 // An error that wraps model.ErrNotFound names the missing files. One that wraps model.ErrInvalid or
 // model.ErrTooLarge is permanent too. After any other, a retry may succeed.
-func (r Resubmitter) Prepare(ctx context.Context, owner model.JobKey, s model.Submission) error {
+func (r Resubmitter) Prepare(ctx context.Context, owner model.JobKey, s model.Submission) (sizing string, err error) {
 	s.Process().RequireCapabilities()
 	if spec := s.Driver; spec != nil && spec.Spark {
 		v := r.View()
 		submit.Refresh(spec, sparkAddrs(v), SparkWorkers(v))
-		if _, err := sizeExecutors(v, spec, cmp.Or(owner.Owner, spec.User)); err != nil {
-			return err
+		sizing, err = sizeExecutors(v, spec, cmp.Or(owner.Owner, spec.User))
+		if err != nil {
+			return "", err
 		}
 	}
 	if err := s.Validate(); err != nil {
-		return err
+		return "", err
 	}
-	return r.CheckFiles(ctx, owner, s)
+	return sizing, r.CheckFiles(ctx, owner, s)
 }
 
 // maxNamedFiles bounds the missing files that an error lists.

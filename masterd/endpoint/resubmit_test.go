@@ -51,7 +51,7 @@ func TestResubmitter_PreparingTwiceChangesNothing(t *testing.T) {
 	s := model.Submission{Driver: &spec}
 	for range 2 {
 		s = s.Clone()
-		if err := (Resubmitter{View: func() *fsm.View { return v }}).Prepare(t.Context(), model.JobKey{Owner: "ann"}, s); err != nil {
+		if _, err := (Resubmitter{View: func() *fsm.View { return v }}).Prepare(t.Context(), model.JobKey{Owner: "ann"}, s); err != nil {
 			t.Fatal(err)
 		}
 		runs = append(runs, s)

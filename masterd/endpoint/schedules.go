@@ -100,7 +100,8 @@ func (s *ScheduleService) checkSubmission(
 		own.App.User = userOf(call, own.App.User)
 	}
 	stored := codec.SubmissionToProto(own)
-	return stored, s.Prepare(ctx, key, codec.SubmissionFromProto(stored))
+	_, err := s.Prepare(ctx, key, codec.SubmissionFromProto(stored))
+	return stored, err
 }
 
 // planSubmission returns the job's current schedule, if any, and the move to the new one. If new times would cost a
@@ -166,6 +167,7 @@ func (s *ScheduleService) ChangeSchedule(
 func (s *ScheduleService) RunSchedule(
 	ctx context.Context, call rpc.CallInfo, ref api.ScheduleRef,
 ) (api.RunResponse, error) {
+	var sizing string
 	var refusal error // the caller gets it only after the FSM has authorized them
 	res, err := s.commitOn(ctx, call, ref, func(j *model.NamedJob) (*replogv1.Command, error) {
 		run := &replogv1.RunSchedule{}
@@ -175,14 +177,17 @@ func (s *ScheduleService) RunSchedule(
 				return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 			}
 			run.Key, run.SubmitIndex = codec.JobKeyToProto(j.Key), j.Schedule.SubmitIndex
-			refusal = table.PrepareRun(ctx, s.Prepare, run, s.Views.Wall().UnixMilli())
+			sizing, refusal = table.PrepareRun(ctx, s.Prepare, run, s.Views.Wall().UnixMilli())
 		}
 		return &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}, nil
 	})
 	if refusal != nil && command.IsRejected(err, model.RejectInvalid) {
 		err = refusal
 	}
-	return api.RunResponse{ID: res.Job(), Index: res.Index}, err
+	if err != nil {
+		return api.RunResponse{}, err
+	}
+	return api.RunResponse{ID: res.Job(), Index: res.Index, Sizing: sizing}, nil
 }
 
 // Schedules implements rpc.ScheduleService.

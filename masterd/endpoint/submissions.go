@@ -32,6 +32,7 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 	rerun := &replogv1.Rerun{Token: command.NewSecret()}
 	cmd := &replogv1.Command{Kind: &replogv1.Command_Rerun{Rerun: rerun}}
 	stamp(cmd, call)
+	var sizing string
 	// A retry needs only its request ID. It would fail the checks, because the first try has started a run.
 	if v := s.Committer.View(); !v.Applied(cmd) {
 		j, err := findLatestJob(v, readerOf(ctx), string(id))
@@ -42,7 +43,8 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 		if err != nil {
 			return api.RunResponse{}, err
 		}
-		if err := s.Resubmitter.Prepare(ctx, owner, submission); err != nil {
+		sizing, err = s.Resubmitter.Prepare(ctx, owner, submission)
+		if err != nil {
 			return api.RunResponse{}, err
 		}
 		rerun.Id, rerun.Submission = string(j.id()), codec.SubmissionToProto(submission)
@@ -51,7 +53,7 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 	if err != nil {
 		return api.RunResponse{}, err
 	}
-	return api.RunResponse{ID: res.Job(), Index: res.Index}, nil
+	return api.RunResponse{ID: res.Job(), Index: res.Index, Sizing: sizing}, nil
 }
 
 // ReadSubmission is Views.Submission for the caller.

@@ -31,9 +31,9 @@ const (
 	unconfirmedExitGrace = 2 * model.DriverUnconfirmedExitMs * time.Millisecond
 )
 
-// Preparer adapts an owner's stored submission, in place, for a new run. It may block. An error that wraps
-// model.ErrInvalid, model.ErrTooLarge or model.ErrNotFound is permanent.
-type Preparer func(ctx context.Context, owner model.JobKey, s model.Submission) error
+// Preparer adapts an owner's stored submission, in place, for a new run, and says which size it has chosen for Spark
+// executors. It may block. An error that wraps model.ErrInvalid, model.ErrTooLarge or model.ErrNotFound is permanent.
+type Preparer func(ctx context.Context, owner model.JobKey, s model.Submission) (sizing string, err error)
 
 // starter is the loop's state for schedules. Each attempt to advance a schedule has its own goroutine, so that
 // one that waits for its files delays no other.
@@ -165,7 +165,7 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Durat
 		}
 		return l.propose(ctx, run)
 	}
-	err = table.PrepareRun(ctx, l.Prepare, run, run.GetDueWall())
+	_, err = table.PrepareRun(ctx, l.Prepare, run, run.GetDueWall())
 	if err != nil && waited < retryTimeout && l.isTransient(err) {
 		return err
 	}
@@ -215,21 +215,23 @@ func (l *loop) isTransient(err error) bool {
 
 // PrepareRun puts the schedule's job for a time into run. If that fails, it puts the error there as the refusal, and
 // also returns it. It blocks for at most command.Timeout.
-func (t Timetable) PrepareRun(ctx context.Context, prepare Preparer, run *replogv1.RunSchedule, wall int64) error {
+func (t Timetable) PrepareRun(
+	ctx context.Context, prepare Preparer, run *replogv1.RunSchedule, wall int64,
+) (sizing string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	s, err := codec.DecodeSubmission(t.schedule.Submission)
 	if err == nil {
 		s.Process().ScheduledTime = t.Format(wall)
-		err = prepare(ctx, t.job.Key, s)
+		sizing, err = prepare(ctx, t.job.Key, s)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w: the masters have not copied the job's uploaded files in time", model.ErrUnavailable)
 	}
 	if err != nil {
 		run.Refusal = model.TrimReason(err.Error())
-		return err
+		return "", err
 	}
 	run.Submission, run.Token = codec.SubmissionToProto(s), command.NewSecret()
-	return nil
+	return sizing, nil
 }

@@ -42,7 +42,7 @@ func withScheduleRig(t *testing.T, start string, test func(t *testing.T, r *sche
 	t.Helper()
 	leaktest.Bubble(t, func(t *testing.T) {
 		r := &scheduleRig{t: t, fsm: fsm.New(), hub: watch.NewHub(), stopLeader: func() {}}
-		r.prepare = func(context.Context, model.JobKey, model.Submission) error { return nil }
+		r.prepare = func(context.Context, model.JobKey, model.Submission) (string, error) { return "", nil }
 		r.propose = func(cmd *replogv1.Command) (fsm.Result, error) { return r.apply(cmd), nil }
 		r.observe = func(_, _ *fsm.View, _ *replogv1.Command, _ fsm.Result) {}
 		at, err := time.Parse(time.RFC3339, start)
@@ -211,15 +211,15 @@ func TestSchedules_UpdateAccountsForThePendingDueTime(t *testing.T) {
 func TestSchedules_RetriesOnlyTransientProblemsAndDelaysNoOther(t *testing.T) {
 	withScheduleRig(t, "2027-01-01T00:30:00Z", func(t *testing.T, r *scheduleRig) {
 		recovers := time.Now().Add(32 * time.Minute)
-		r.prepare = func(ctx context.Context, key model.JobKey, _ model.Submission) error {
+		r.prepare = func(ctx context.Context, key model.JobKey, _ model.Submission) (string, error) {
 			switch {
 			case key.Name == "gone":
-				return fmt.Errorf("%w: app.jar", model.ErrNotFound)
+				return "", fmt.Errorf("%w: app.jar", model.ErrNotFound)
 			case key.Name == "copying" && time.Now().Before(recovers), strings.HasPrefix(key.Name, "hung"):
 				<-ctx.Done()
-				return ctx.Err()
+				return "", ctx.Err()
 			}
-			return nil
+			return "", nil
 		}
 		for i := range 3 * maxStartsPerScan {
 			r.submit(fmt.Sprint("hung", i), "@hourly", "UTC")

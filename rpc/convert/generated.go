@@ -1962,6 +1962,7 @@ func RunResponseFromProto(source *v1.RunResponse) api.RunResponse {
 	if source != nil {
 		apiRunResponse.ID = model.AppID((*source).Id)
 		apiRunResponse.Index = (*source).Index
+		apiRunResponse.Sizing = (*source).Sizing
 	}
 	return apiRunResponse
 }
@@ -1970,6 +1971,7 @@ func RunResponseToProto(source api.RunResponse) *v1.RunResponse {
 	var clusterv1RunResponse v1.RunResponse
 	clusterv1RunResponse.Id = modelAppIDToString(source.ID)
 	clusterv1RunResponse.Index = source.Index
+	clusterv1RunResponse.Sizing = source.Sizing
 	return &clusterv1RunResponse
 }
 

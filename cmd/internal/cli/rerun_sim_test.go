@@ -12,6 +12,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -46,6 +48,24 @@ func (x team) evictApps() {
 			x.t.Fatal(err)
 		}
 	}
+}
+
+func TestSimRerun_PrintsTheSizeOfExecutors(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+		}
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
+		const size = `hearth: executors get \d+ cores?`
+		s.match("settings set policy=fair", 0)
+		s.match("kill --wait "+s.match("spark submit --detach --name etl file:/app.py", 0, size), 0)
+		s.match("rerun --detach etl", 0, size)
+		s.match("spark submit --name nightly --schedule @yearly file:/app.py", 0)
+		s.match("schedule run --detach nightly", 0, size)
+	})
 }
 
 func TestSimRerun_OnSecuredCluster(t *testing.T) {

@@ -724,6 +724,7 @@ type RunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Sizing        string                 `protobuf:"bytes,3,opt,name=sizing,proto3" json:"sizing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -770,6 +771,13 @@ func (x *RunResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *RunResponse) GetSizing() string {
+	if x != nil {
+		return x.Sizing
+	}
+	return ""
 }
 
 // Has either job or schedule.
@@ -1121,10 +1129,11 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"elapsed_ms\x18\n" +
 	" \x01(\x03R\telapsedMs\"\x1e\n" +
 	"\fRerunRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"3\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"K\n" +
 	"\vRunResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"a\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
+	"\x06sizing\x18\x03 \x01(\tR\x06sizing\"a\n" +
 	"\x11SubmissionRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12:\n" +
 	"\bschedule\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ScheduleRefR\bschedule\"9\n" +

@@ -63,6 +63,7 @@ func (f *workFlags) startStored(
 	}
 	return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
 		resp, err := start(ctx, c)
+		printSizing(cmd, resp.Sizing)
 		return string(resp.ID), err
 	})
 }
