@@ -196,5 +196,7 @@ func (h *hasher) meta(m *meta) Hash {
 		LastGeneration:   m.lastGeneration,
 		LastEvent:        m.lastEvent,
 		DroppedEvents:    m.droppedEvents,
+		WallOffset:       m.wallClock.offset,
+		WallJumpTick:     m.wallClock.jumpTick,
 	})
 }

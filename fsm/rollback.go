@@ -160,6 +160,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 
 	t := begin(old.s, max(old.Index(), now.Index())+gap*indexesPerID, rollbackBatch)
 	t.tick, t.wall = max(old.Tick(), now.Tick(), r.Tick), r.Wall
+	t.meta.wallClock = newWallClock(t.wall, t.tick)
 	// A singleton that old does not know may be running. Its lease expires, or it is killed when its
 	// worker reconnects.
 	singletonsGone := t.tick + r.SingletonLeaseMs + model.DefaultKillGraceMs

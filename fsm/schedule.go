@@ -237,7 +237,11 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		return scheduleChanged()
 	}
 	if due == 0 {
-		t.advance(t.editNamedJob(old.Key), advance)
+		j := t.editNamedJob(old.Key)
+		if advance.GetNextDueWall() < advance.GetFromWall() { // a rewind: the clock was ahead, and is right again
+			j.Schedule.SinceWall = min(j.Schedule.SinceWall, t.wall)
+		}
+		t.advance(j, advance)
 		return Result{}
 	}
 	_, handled := old.Schedule.HandledAt(due)

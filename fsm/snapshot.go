@@ -80,6 +80,7 @@ func headerOf(s *state) *replogv1.SnapshotHeader {
 		LastDriver: s.meta.lastDriver, DriverCursor: string(s.meta.driverCursor), Predecessor: s.meta.predecessor,
 		PredecessorIndex: s.meta.predecessorIndex, TicketKey: s.meta.ticketKey, LastGeneration: s.meta.lastGeneration,
 		LastEvent: s.meta.lastEvent, DroppedEvents: s.meta.droppedEvents,
+		WallOffset: s.meta.wallClock.offset, WallJumpTick: s.meta.wallClock.jumpTick,
 	}
 }
 

@@ -191,6 +191,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 		t.cacheResult(c, res)
 		t.expireHistory()
 		t.expireNamedJobs()
+		t.meta.wallClock = t.meta.wallClock.after(t.wall, t.tick)
 	}
 	return res
 }

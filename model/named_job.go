@@ -136,7 +136,7 @@ type Schedule struct {
 	SubmitIndex   uint64
 	SubmittedWall int64
 	// SinceWall is when the schedule was created, got other times or was resumed, whichever is the latest. A clock
-	// that is set back reopens no due time before it.
+	// that is behind reopens no due time before it. If it is itself from a clock that was ahead, a rewind lowers it.
 	SinceWall int64
 	// NextDueWall is the earliest due time that has neither a run nor a reason.
 	NextDueWall int64

@@ -88,7 +88,7 @@ func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.S
 		view.Problems = append(view.Problems, err.Error())
 	} else {
 		format = table.Format
-		if err := table.CheckClock(now); err != nil {
+		if err := table.CheckClock(now); err != nil && vs.View().ClockIsBehind(now, vs.Node.ClusterTick()) {
 			view.Problems = append(view.Problems, err.Error())
 		}
 		for due := s.NextDueWall; !s.Paused && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {

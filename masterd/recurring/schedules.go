@@ -81,7 +81,7 @@ func (l *loop) scanSchedules(ctx context.Context, s *scan) {
 		if !due && !j.Schedule.Paused {
 			s.wakeIn(time.UnixMilli(p.nextDueWall).Sub(s.now))
 		}
-		if !due && !p.aheadOfClock(j, now) {
+		if !due && !l.needsRewind(j, p, now) {
 			continue
 		}
 		started := &retries
@@ -110,9 +110,9 @@ func (l *loop) progressOf(j *model.NamedJob) *progress {
 	return p
 }
 
-// aheadOfClock reports whether the schedule needs a rewind. It computes that again only if the clock has gone back.
-func (p *progress) aheadOfClock(j *model.NamedJob, now int64) bool {
-	if now >= p.checkedWall || now < j.Schedule.SinceWall {
+// needsRewind reports whether a schedule is ahead of the clock. It computes that again only if the clock has gone back.
+func (l *loop) needsRewind(j *model.NamedJob, p *progress, now int64) bool {
+	if now >= p.checkedWall || l.waitsForClock(j, now) {
 		return false
 	}
 	if table, err := NewTimetable(j); err == nil && table.rewind(now) != nil {
@@ -120,6 +120,12 @@ func (p *progress) aheadOfClock(j *model.NamedJob, now int64) bool {
 	}
 	p.checkedWall = now
 	return false
+}
+
+// waitsForClock reports whether the clock is behind, so that a rewind could start due times from before the schedule
+// was created or resumed. If the clock is right, it was ahead back then, and the schedule must not wait for that time.
+func (l *loop) waitsForClock(j *model.NamedJob, now int64) bool {
+	return now < j.Schedule.SinceWall && l.View().ClockIsBehind(now, l.Node.ClusterTick())
 }
 
 func (l *loop) startAttempt(ctx context.Context, j *model.NamedJob, p *progress) {
@@ -175,7 +181,7 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Durat
 // rewind proposes run with the advance that takes a schedule back to the first due time after now.
 func (l *loop) rewind(ctx context.Context, table Timetable, run *replogv1.RunSchedule, now int64) error {
 	run.Advance = table.rewind(now)
-	if run.GetAdvance() == nil {
+	if run.GetAdvance() == nil || l.waitsForClock(table.job, now) {
 		return nil // the clock has changed since the scan
 	}
 	if err := l.propose(ctx, run); err != nil {

@@ -260,6 +260,62 @@ func TestSchedules_SaneLeaderUndoesAClockThatWasAYearAhead(t *testing.T) {
 	})
 }
 
+func TestSchedules_SubmittedUnderAClockThatIsAheadRunsAtTheNextRealTime(t *testing.T) {
+	for _, ahead := range []time.Duration{3 * time.Hour, 365 * 24 * time.Hour} {
+		withScheduleRig(t, "2027-01-01T00:30:00Z", func(_ *testing.T, r *scheduleRig) {
+			r.submit("resumed", "@hourly", "UTC")
+			r.change("resumed", model.SchedulePause)
+			r.submit("changed", "@yearly", "UTC")
+			time.Sleep(2 * time.Hour)
+			r.skewMs.Store(ahead.Milliseconds())
+			r.change("resumed", model.ScheduleResume)
+			r.submit("changed", "@hourly", "UTC")
+			r.submit("created", "@hourly", "UTC")
+			r.elect()
+			time.Sleep(time.Minute)
+			r.skewMs.Store(0)
+			time.Sleep(30 * time.Minute)
+			const first = "ACTIVE 2027-01-01 03:00 x1"
+			r.wantRuns("resumed", "PAUSED 2027-01-01 01:00 x2", first)
+			r.wantRuns("changed", first)
+			r.wantRuns("created", first)
+		})
+	}
+}
+
+func TestSchedules_TimeThatRanEarlyAfterTheSubmissionDoesNotRunAgain(t *testing.T) {
+	withScheduleRig(t, "2027-01-01T00:59:00Z", func(_ *testing.T, r *scheduleRig) {
+		r.skewMs.Store(2 * time.Hour.Milliseconds())
+		r.submit("etl", "@hourly", "UTC")
+		r.elect()
+		time.Sleep(2 * time.Minute)
+		r.skewMs.Store(0)
+		for range 3 {
+			r.endRun("etl")
+			time.Sleep(time.Hour)
+		}
+		r.wantRuns("etl", "KILLED 2027-01-01 03:00 x1", "KILLED 2027-01-01 02:00 x1", "ACTIVE 2027-01-01 04:00 x1")
+	})
+}
+
+// After days, a wrong clock counts as right. So does the corrected one, after as many.
+func TestSchedules_ClockThatWasAheadForDaysDelaysAScheduleOnlyForDays(t *testing.T) {
+	withScheduleRig(t, "2027-01-01T00:30:00Z", func(_ *testing.T, r *scheduleRig) {
+		r.skewMs.Store(365 * dayMs)
+		r.submit("other", "@yearly", "UTC")
+		r.skipTo(r.now() + 4*dayMs)
+		r.submit("etl", "@hourly", "UTC")
+		r.skewMs.Store(0)
+		r.change("other", model.ScheduleDelete) // any command shows the correction
+		r.elect()
+		time.Sleep(time.Hour)
+		r.wantRuns("etl")
+		r.skipTo(r.now() + 3*dayMs)
+		time.Sleep(time.Hour)
+		r.wantRuns("etl", "ACTIVE 2027-01-08 02:00 x1")
+	})
+}
+
 func TestSchedules_RecoveryStartsNothingThatMayHaveRun(t *testing.T) {
 	withScheduleRig(t, "2027-01-01T00:30:00Z", func(t *testing.T, r *scheduleRig) {
 		r.submit("etl", "@hourly", "UTC")

@@ -149,9 +149,9 @@ func (t Timetable) handledSpan(due int64) *replogv1.Span {
 }
 
 // rewind returns the advance back to the first due time after now, or nil if the schedule is not ahead of the clock. It
-// is ahead after a leader's clock was. A clock that is before Schedule.SinceWall is taken to be behind.
+// is ahead after a leader's clock was. The caller must have ruled out that now is from a clock that is behind.
 func (t Timetable) rewind(now int64) *replogv1.Advance {
-	if now < t.schedule.SinceWall || t.Next(now+maxSkewMs) >= t.schedule.NextDueWall {
+	if t.Next(now+maxSkewMs) >= t.schedule.NextDueWall {
 		return nil
 	}
 	advance := &replogv1.Advance{FromWall: t.schedule.NextDueWall, NextDueWall: t.Next(now)}
@@ -173,7 +173,7 @@ func (t Timetable) shorten(next int64) *replogv1.Run {
 	return nil
 }
 
-// CheckClock returns an error if a schedule waits for the clock to reach Schedule.SinceWall.
+// CheckClock returns an error if a clock that is behind makes the schedule wait for Schedule.SinceWall.
 func (t Timetable) CheckClock(now int64) error {
 	if now+maxSkewMs >= t.schedule.SinceWall {
 		return nil

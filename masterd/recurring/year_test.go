@@ -29,6 +29,8 @@ type yearSchedule struct {
 
 	due    []int64
 	ledger map[int64]model.RunState // RunActive for each time that has had a run
+	// resumedAt is the true time of the latest resume.
+	resumedAt int64
 }
 
 // yearSchedules finds the due times by reading each zone's clock every minute. A fixed time is due when the clock
@@ -128,7 +130,7 @@ func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.App)
 func (s *yearSchedule) followRewind(before, after *model.NamedJob) error {
 	passed := func(due int64) bool { return s.ledger[due] == model.RunMissed || s.ledger[due] == model.RunPaused }
 	for _, due := range s.between(after.Schedule.NextDueWall, before.Schedule.NextDueWall) {
-		if s.ledger[due] == model.RunPaused {
+		if s.ledger[due] == model.RunPaused && due <= s.resumedAt {
 			return fmt.Errorf("%s was paused, and is pending again", model.RFC3339(due))
 		}
 		if passed(due) {
@@ -232,6 +234,7 @@ func (y *year) fault(due int64) {
 		y.elect()
 	case n < 100 && y.job(s.name).Schedule.Paused:
 		y.stopLeader()
+		s.resumedAt = y.now()
 		y.change(s.name, model.ScheduleResume)
 		y.elect()
 	}
@@ -255,9 +258,8 @@ func (y *year) pass(due int64, faults bool) {
 		y.mu.Lock()
 		outcome := s.ledger[due]
 		y.mu.Unlock()
-		// Recording a reason for everything would not do: a healthy leader must try each due time. A pause lasts until
-		// the time that the clock showed at its end.
-		healthy := due-y.saneSince > 5*minuteMs && !y.job(s.name).Schedule.Paused && outcome != model.RunPaused
+		// Recording a reason for everything would not do: a healthy leader must try each due time.
+		healthy := due-y.saneSince > 5*minuteMs && !y.job(s.name).Schedule.Paused
 		tried := outcome == model.RunActive || outcome == model.RunSkipped
 		if healthy && len(s.between(due, due)) == 1 && !tried {
 			y.t.Fatalf("%q in %s: %s is %q under a healthy leader", s.expr, s.zone, model.RFC3339(due), outcome)
