@@ -36,7 +36,10 @@ type scheduleRig struct {
 
 	mu         sync.Mutex
 	stopLeader func()
+	electedAt  time.Time
 }
+
+const rigWorkerTimeout = time.Minute
 
 func withScheduleRig(t *testing.T, start string, test func(t *testing.T, r *scheduleRig)) {
 	t.Helper()
@@ -103,11 +106,12 @@ func (r *scheduleRig) must(cmd *replogv1.Command) {
 // elect replaces the leader, if there is one.
 func (r *scheduleRig) elect() {
 	r.stopLeader()
+	r.electedAt = time.Now()
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
 		deps := Deps{Node: r, View: r.fsm.View, Hub: r.hub, Wall: r.wall, Prepare: r.prepare, Log: hclog.NewNullLogger()}
-		deps.WorkerTimeout = time.Minute
+		deps.WorkerTimeout = rigWorkerTimeout
 		if err := Run(ctx, deps); err != nil {
 			r.t.Error(err)
 		}

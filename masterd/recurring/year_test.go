@@ -240,6 +240,20 @@ func (y *year) fault(due int64) {
 	}
 }
 
+// outcome returns what has become of a due time. A new leader first gives the previous run time to report its exit.
+func (y *year) outcome(s *yearSchedule, due int64) model.RunState {
+	booked := func() model.RunState {
+		y.mu.Lock()
+		defer y.mu.Unlock()
+		return s.ledger[due]
+	}
+	pending := len(s.between(due, due)) == 1 && booked() == ""
+	if pending && len(y.fsm.View().UnfinishedJobs(annsJob(s.name))) > 0 {
+		time.Sleep(time.Until(y.electedAt.Add(rigWorkerTimeout + unconfirmedExitGrace + 40*time.Second)))
+	}
+	return booked()
+}
+
 // pass lets one due time of any schedule pass.
 func (y *year) pass(due int64, faults bool) {
 	if !testtier.Full() {
@@ -255,9 +269,7 @@ func (y *year) pass(due int64, faults bool) {
 	}
 	time.Sleep(time.Duration(max(0, due-y.now())+40_000) * time.Millisecond)
 	for _, s := range y.schedules {
-		y.mu.Lock()
-		outcome := s.ledger[due]
-		y.mu.Unlock()
+		outcome := y.outcome(s, due)
 		// Recording a reason for everything would not do: a healthy leader must try each due time.
 		healthy := due-y.saneSince > 5*minuteMs && !y.job(s.name).Schedule.Paused
 		tried := outcome == model.RunActive || outcome == model.RunSkipped
