@@ -80,10 +80,13 @@ func (c Class) Source(release string) model.File {
 // BytecodeScript compiles PySpark when it is run as a program, and loads the result when it is imported.
 const BytecodeScript = "sitecustomize.py"
 
-// StartupFiles returns Training and BytecodeScript, and the files that they read.
+// UnsignedJars holds the security properties with which a JVM caches Janino's classes.
+const UnsignedJars = "unsigned.security"
+
+// StartupFiles returns Training, BytecodeScript and UnsignedJars, and the files that they read.
 func StartupFiles(release string) []model.File {
 	files := []model.File{Training.Source(release), WarmUp.Source(release)}
-	for _, name := range []string{"training.py", BytecodeScript} {
+	for _, name := range []string{"training.py", BytecodeScript, UnsignedJars} {
 		files = append(files, model.File{Name: name, Mode: 0o600, Data: read("startup/" + name)})
 	}
 	return files

@@ -114,7 +114,7 @@ func (in *Installation) CreateClassCache(ctx context.Context, dir string, config
 			"--class", jvm.Compiler, "spark-internal", jvm.Training.FileName(), string(jvm.Training), "a", "b",
 		},
 		{
-			in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump",
+			in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump", "-Djava.security.properties=" + jvm.UnsignedJars,
 			"-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + cache,
 		},
 		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"},

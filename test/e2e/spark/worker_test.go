@@ -306,6 +306,28 @@ func fakeNice(t *testing.T, dir string) string {
 	return path
 }
 
+// wantFewUncachedClasses runs a SQL job on the worker with the label sharing=on, and checks which classes its JVMs read
+// from jars. Each such class is parsed and verified at every start.
+func wantFewUncachedClasses(t *testing.T, c *e2e.Cluster, worker *e2e.Node) {
+	t.Helper()
+	const logClasses = "-Xlog:class+load:file=classes.log"
+	e2e.StartLogged(t, "job", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--wait", "--total-executor-cores", "1", "-c", "spark.ui.enabled=false",
+		"-c", "spark.hearth.driver.require=sharing=on", "-c", "spark.executorEnv.HEARTH_REQUIRE=sharing=on",
+		"-c", "spark.driver.extraJavaOptions="+logClasses, "-c", "spark.executor.extraJavaOptions="+logClasses,
+		e2e.SparkTestdata(t, "report.py"), "100").Succeed(t)
+	logs := e2e.Glob(t, c.DataDir(worker), "work/*/*/classes.log")
+	if len(logs) != 2 {
+		t.Fatalf("got the logs %q, want those of a driver and an executor", logs)
+	}
+	// A local job with default settings would cache none of these.
+	uncached := regexp.MustCompile(`org\.(codehaus\.janino\.|apache\.spark\.\S*(EventLog|CoarseGrained))\S* source: file:`)
+	for _, log := range logs {
+		if classes := uncached.FindAllString(e2e.ReadText(t, log), -1); len(classes) > 0 {
+			t.Errorf("%s: %d classes are not cached, such as %s", log, len(classes), classes[0])
+		}
+	}
+}
+
 func TestSparkResources_ClassSharing(t *testing.T) {
 	t.Setenv("PATH", filepath.Dir(fakeNice(t, t.TempDir()))+":"+os.Getenv("PATH"))
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
@@ -333,6 +355,8 @@ func TestSparkResources_ClassSharing(t *testing.T) {
 		d.Want(t, `sorted(sc.parallelize([0, 1], 2).barrier().mapPartitions(lambda _: [type(__import__("pyspark").__loader__).__name__]).collect())`,
 			`["SparkImporter","zipimporter"]`)
 		d.Finish(t, c)
+
+		wantFewUncachedClasses(t, c, sharing)
 
 		// Drivers share classes too. An archive that cannot be used only costs speed, and prints nothing.
 		archive := e2e.Glob(t, c.DataDir(sharing), "work/spark-cds/*.jsa")[0]
