@@ -100,6 +100,7 @@ public class ConnectServer {
     conf.set(
         INTERCEPTORS,
         (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
+    context = createContext(conf);
     spark = SparkSession.builder().config(conf).getOrCreate();
     ((org.apache.spark.sql.classic.SparkSession) spark)
         .extensions()
@@ -111,7 +112,6 @@ public class ConnectServer {
             });
     // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
     spark.sessionState();
-    context = spark.sparkContext();
     // Where Spark finds Calls.
     Thread.currentThread().setContextClassLoader(ConnectServer.class.getClassLoader());
     SparkConnectService.start(context);
@@ -119,6 +119,22 @@ public class ConnectServer {
       lastBusyNanos = System.nanoTime();
     }
     Relay.sparkPort = SparkConnectService$.MODULE$.localPort();
+  }
+
+  /**
+   * Creates the SparkContext while another thread initializes Spark SQL, which takes about as long.
+   * Two threads that initialize Spark SQL's classes can deadlock, because those refer to each
+   * other. So the thread has exited before this method returns, and does not run beside a plugin or
+   * a listener.
+   */
+  private static SparkContext createContext(SparkConf conf) throws InterruptedException {
+    Thread initializer = new SqlInitializer();
+    if (!conf.contains("spark.plugins") && !conf.contains("spark.extraListeners")) {
+      initializer.start();
+    }
+    SparkContext created = new SparkContext(conf);
+    initializer.join();
+    return created;
   }
 
   /**
@@ -268,6 +284,25 @@ public class ConnectServer {
   static synchronized void endCall() {
     calls--;
     markBusy();
+  }
+
+  /** Runs the slowest static initializers that every SparkSession needs. */
+  static class SqlInitializer extends Thread {
+    static final String[] CLASSES = {
+      "org.apache.spark.sql.ml.InternalFunctionRegistration$", // starts Scala's reflection
+      "org.apache.spark.sql.catalyst.analysis.FunctionRegistry$",
+      "org.apache.spark.sql.internal.SQLConf$",
+    };
+
+    public void run() {
+      for (String name : CLASSES) {
+        try {
+          Class.forName(name);
+        } catch (ClassNotFoundException e) {
+          // Another release or a custom build may lack it.
+        }
+      }
+    }
   }
 
   /**

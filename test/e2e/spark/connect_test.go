@@ -173,6 +173,32 @@ func TestSparkConnect_StartWarmsUp(t *testing.T) {
 	})
 }
 
+// A plugin or a listener could deadlock with the second thread.
+func TestSparkConnect_InitializesSQLConcurrently(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		for listener, wantConcurrent := range map[string]bool{"": true, "org.apache.spark.scheduler.StatsReportListener": false} {
+			conf := quickServers(t)
+			conf["spark.driver.extraJavaOptions"] = "-Xlog:class+load:file=classes.log:tid"
+			if listener != "" {
+				conf["spark.extraListeners"] = listener
+			}
+			c, url := newConnectCluster(t, s, conf)
+			s.StartConnectClient(t, url).Want(t, "spark.version", strconv.Quote(s.Version))
+			log := e2e.ReadText(t, e2e.Glob(t, c.DataDir(c.Workers[0]), "work/driver-*/1/classes.log")[0])
+			threadOf := func(class string) string {
+				match := regexp.MustCompile(`\[(\d+) *\] \S*\b` + regexp.QuoteMeta(class) + ` source:`).FindStringSubmatch(log)
+				if match == nil {
+					t.Fatalf("the server has not loaded %s", class)
+				}
+				return match[1]
+			}
+			if got := threadOf("FunctionRegistry$") != threadOf("ConnectServer"); got != wantConcurrent {
+				t.Errorf("with the listener %q, a second thread initialized SQL: got %t, want %t", listener, got, wantConcurrent)
+			}
+		}
+	})
+}
+
 func TestSparkConnect_ReportsFailedStart(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		for property, value := range map[string]string{"spark.serializer": "org.example.Missing", "spark.sql.shuffle.partitions": "plenty"} {
