@@ -8,58 +8,56 @@ import (
 	"net/http"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/hearthd/hearth/test/bench"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// Compares a SQL job with and without the log archive and the event log, and then the time to that job's Spark UI
-// with start-history-server.sh on the same log.
+// Compares the CPU time of a SQL job with and without the log archive and the event log, and then the time to that
+// job's Spark UI with start-history-server.sh on the same log.
 func TestHistory_Benchmark(t *testing.T) {
 	s, sharing := e2e.StandaloneInstall(t), os.Getenv("HEARTH_BENCH_SHARING") != "false"
 	// The archive has no switch, but this store takes nothing.
 	on, off := historyCluster(t, s, sharing), historyCluster(t, s, sharing, "--archive-store=/dev/null/off")
 	r := bench.NewReport("history")
-	compare := func(metric, peer string, target float64, a, b func() time.Duration) {
-		seconds := func(f func() time.Duration) bench.Measure {
-			return func(context.Context) (float64, error) { return f().Seconds(), nil }
-		}
-		pairs, err := bench.Alternate(t.Context(), e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1), seconds(a), seconds(b))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.Figure(metric+", hearth", "s", pairs.A)
-		r.Figure(metric+", "+peer, "s", pairs.B)
-		r.AtMost(metric+", hearth / "+peer, pairs.Ratio().Median, target)
-	}
-	compare("SQL job", "archiving off", 1.03, func() time.Duration { return timeReport(t, on) },
-		func() time.Duration { return timeReport(t, off, "-c", "spark.eventLog.enabled=false") })
+	measureArchiving(t, r, on, off)
 
 	events, dir := e2e.Glob(t, on.DataDir(on.Workers[0]), "work/driver-*/1/.hearth-events/eventlog_v2_*")[0], t.TempDir()
 	app := strings.TrimPrefix(path.Base(events), "eventlog_v2_")
 	if err := os.Rename(e2e.CopyInto(t, dir, path.Join(events, "../0")), path.Join(dir, app)); err != nil {
 		t.Fatal(err)
 	}
-	compare("to the Spark UI", "start-history-server.sh", 1, func() time.Duration {
+	hearth := func(context.Context) (float64, error) {
 		took := timePage(t, time.Now(), "http://"+on.Masters[0].HTTP+"/proxy/"+app+"/")
 		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(on.Run(t, "apps").Stdout)
 		on.Run(t, "kill", server).WantCode(t, 0)
 		on.Run(t, "driver", "wait", server)
 		on.Masters[0].Fetch(t, "/proxy/"+app+"/") // reports the kill
-		return took
-	}, func() time.Duration {
+		return took.Seconds(), nil
+	}
+	script := func(context.Context) (float64, error) {
 		began := time.Now()
 		server := e2e.StartLogged(t, "history server", []string{
 			"SPARK_HOME=" + s.Home, "SPARK_NO_DAEMONIZE=1", "SPARK_LOG_DIR=" + t.TempDir(), "SPARK_PID_DIR=" + t.TempDir(), "SPARK_LOCAL_IP=127.0.0.1",
 			"SPARK_HISTORY_OPTS=-Dspark.history.ui.port=0 -Dspark.history.fs.logDirectory=" + dir,
 		}, s.Home+"/sbin/start-history-server.sh")
 		defer server.Kill()
-		return timePage(t, began, "http://127.0.0.1:"+server.AwaitLog(t, `started at http://\S+:(\d+)`)[1]+"/history/"+app+"/jobs/")
-	})
+		return timePage(t, began, "http://127.0.0.1:"+server.AwaitLog(t, `started at http://\S+:(\d+)`)[1]+"/history/"+app+"/jobs/").Seconds(), nil
+	}
+	pairs, err := bench.Alternate(t.Context(), e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1), hearth, script)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Figure("to the Spark UI, hearth", "s", pairs.A)
+	r.Figure("to the Spark UI, start-history-server.sh", "s", pairs.B)
+	r.AtMost("to the Spark UI, hearth / start-history-server.sh", pairs.Ratio().Median, 1)
 	r.Note("Spark %s; three masters and one worker; class sharing: %t; %s.", s.Version, sharing, e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
@@ -88,11 +86,85 @@ func awaitClassSharing(t *testing.T, c *e2e.Cluster) {
 	})
 }
 
-func timeReport(t *testing.T, c *e2e.Cluster, flags ...string) time.Duration {
-	began, rows := time.Now(), fmt.Sprint(e2e.NumberFrom(t, "HEARTH_BENCH_ROWS", 20_000_000))
+// jobCPU is the CPU time of one job, in seconds.
+type jobCPU struct{ driver, executors, daemons float64 }
+
+func (c jobCPU) total() float64 { return c.driver + c.executors + c.daemons }
+
+// measureArchiving runs a SQL job on both clusters. They run concurrently, so that they see the same load.
+func measureArchiving(t *testing.T, r *bench.Report, on, off *e2e.Cluster) {
+	var with, without []jobCPU
+	for range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
+		onBefore, offBefore := daemonsCPU(t, on), daemonsCPU(t, off)
+		onJob, offJob := startReport(t, on), startReport(t, off, "-c", "spark.eventLog.enabled=false")
+		a, b := awaitCPU(t, on, onJob), awaitCPU(t, off, offJob)
+		awaitArchived(t, on)
+		a.daemons, b.daemons = daemonsCPU(t, on)-onBefore, daemonsCPU(t, off)-offBefore
+		t.Logf("archiving: %+v; off: %+v", a, b)
+		// Retries against the store that takes nothing must not count in favor of archiving.
+		b.daemons = min(b.daemons, a.daemons)
+		with, without = append(with, a), append(without, b)
+	}
+	compare := func(metric string, of func(jobCPU) float64) (pairs bench.Pairs) {
+		for i := range with {
+			pairs.A, pairs.B = append(pairs.A, of(with[i])), append(pairs.B, of(without[i]))
+		}
+		r.Figure(metric+", hearth", "s", pairs.A)
+		r.Figure(metric+", archiving off", "s", pairs.B)
+		return pairs
+	}
+	compare("driver's CPU time", func(c jobCPU) float64 { return c.driver })
+	compare("executors' CPU time", func(c jobCPU) float64 { return c.executors })
+	compare("daemons' CPU time", func(c jobCPU) float64 { return c.daemons })
+	total := compare("SQL job's CPU time", jobCPU.total)
+	r.AtMost("SQL job's CPU time, hearth / archiving off", total.Ratio().Median, 1.03)
+}
+
+func startReport(t *testing.T, c *e2e.Cluster, flags ...string) *e2e.SparkProcess {
+	rows := fmt.Sprint(e2e.NumberFrom(t, "HEARTH_BENCH_ROWS", 20_000_000))
 	argv := append([]string{e2e.Binary, "spark", "submit", "--wait", "--total-executor-cores", "2", "-c", "spark.ui.enabled=false"}, flags...)
-	e2e.StartLogged(t, "job", c.Env(c.MasterList), append(argv, e2e.SparkTestdata(t, "report.py"), rows)...).Succeed(t)
-	return time.Since(began)
+	return e2e.StartLogged(t, "job", c.Env(c.MasterList), append(argv, e2e.SparkTestdata(t, "report.py"), rows)...)
+}
+
+// awaitCPU waits for a submission to succeed, and returns the CPU time of its driver and executors.
+func awaitCPU(t *testing.T, c *e2e.Cluster, submission *e2e.SparkProcess) jobCPU {
+	submission.Succeed(t)
+	driver := c.Driver(t, submission.AwaitLog(t, `driver-\d+-\d+`)[0])
+	executors := footprint(t, c, driver.Apps[0])
+	return jobCPU{driver: float64(driver.Footprint.CPUMs) / 1000, executors: float64(executors.CPUMs) / 1000}
+}
+
+// awaitArchived waits until the worker has sent all output to the archive.
+func awaitArchived(t *testing.T, c *e2e.Cluster) {
+	e2e.Eventually(t, e2e.SparkWithin, "all output is archived", func() string {
+		pending, _ := filepath.Glob(c.DataDir(c.Workers[0]) + "/work/.unarchived/*") // the pattern is valid
+		return strings.Join(pending, " ")
+	})
+}
+
+// daemonsCPU returns the seconds of CPU time that the masters, the worker and its supervisor have used.
+func daemonsCPU(t *testing.T, c *e2e.Cluster) (seconds float64) {
+	daemons := regexp.MustCompile(`^\S+ (master|worker|supervisor) `)
+	found := 0
+	for _, p := range e2e.ScanProcs(c.Markers) {
+		if !daemons.MatchString(p.Cmdline) {
+			continue
+		}
+		process, err := procfs.NewProc(p.PID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stat, err := process.Stat()
+		if err != nil {
+			t.Fatal(err)
+		}
+		seconds += stat.CPUTime()
+		found++
+	}
+	if want := len(c.Masters) + 2*len(c.Workers); found != want {
+		t.Fatalf("found %d daemons, want %d", found, want)
+	}
+	return seconds
 }
 
 // timePage loads a page until it has status 200. Like a browser, it stays on Hearth's waiting page for a second.
