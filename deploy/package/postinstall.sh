@@ -20,9 +20,9 @@ fi
 if systemctl is-active --quiet hearth-worker; then
 	# The reload fails harmlessly if the cluster has no leader.
 	systemctl reload hearth-worker ||
-		echo "hearth: the worker runs the former version on; once the cluster has a leader: systemctl reload hearth-worker" >&2
+		echo "hearth: the worker still runs the old version; once the cluster has a leader, run: systemctl reload hearth-worker" >&2
 fi
 if systemctl is-active --quiet hearth-master; then
 	# Restarting masters automatically could lose the quorum.
-	echo "hearth: the master runs the former version on; one master after the other: systemctl restart hearth-master"
+	echo "hearth: the master still runs the old version; on one master at a time, run: systemctl restart hearth-master"
 fi
