@@ -20,10 +20,9 @@ func childrenOf(parent int) ([]int, error) {
 	}), err
 }
 
-// orphansOf lists the orphans inherited by a subreaper, and possibly other children. It takes one
-// read, because the kernel reparents orphans to the main thread (find_new_reaper in kernel/exit.c).
+// orphansOf lists the orphans inherited by a subreaper, and possibly other children.
 func orphansOf(pid int) ([]int, error) {
-	if children, err := proc.ThreadChildren(pid, pid); err == nil {
+	if children, err := proc.Orphans(pid); err == nil {
 		return children, nil
 	}
 	return childrenOf(pid)

@@ -5,7 +5,6 @@ package cgroup
 import (
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"os"
 	"path/filepath"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/proc"
 )
 
 // Mount is the standard mount point of the cgroup hierarchy.
@@ -82,12 +83,7 @@ func (d Dir) Open(file string, flag int) (*os.File, error) {
 
 // Read returns the contents of a control file without surrounding white space.
 func (d Dir) Read(file string) (string, error) {
-	f, err := d.Open(file, os.O_RDONLY)
-	if err != nil {
-		return "", fmt.Errorf("read cgroup: %w", err)
-	}
-	defer func() { _ = f.Close() }()
-	b, err := io.ReadAll(f)
+	b, err := proc.ReadFile(filepath.Join(string(d), file))
 	if err != nil {
 		return "", fmt.Errorf("read cgroup: %w", err)
 	}

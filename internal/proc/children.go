@@ -5,7 +5,6 @@ package proc
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -14,7 +13,7 @@ import (
 )
 
 // HasChildrenFiles reports whether the kernel lists each thread's children in /proc
-// (CONFIG_PROC_CHILDREN). Children and ThreadChildren fail without it.
+// (CONFIG_PROC_CHILDREN). Children and Orphans fail without it.
 func HasChildrenFiles() bool {
 	return unix.Access(ChildrenFile(os.Getpid(), os.Getpid()), unix.R_OK) == nil
 }
@@ -22,9 +21,9 @@ func HasChildrenFiles() bool {
 // ChildrenFile returns the path of the file that lists the children of a thread.
 func ChildrenFile(pid, tid int) string { return path(pid, "task/"+strconv.Itoa(tid)+"/children") }
 
-// ThreadChildren lists the children of one thread of a process.
-func ThreadChildren(pid, tid int) ([]int, error) {
-	b, err := os.ReadFile(ChildrenFile(pid, tid))
+// threadChildren lists the children of one thread of a process.
+func threadChildren(pid, tid int) ([]int, error) {
+	b, err := ReadFile(ChildrenFile(pid, tid))
 	if err != nil {
 		return nil, fmt.Errorf("list children of process %d: %w", pid, err)
 	}
@@ -51,41 +50,20 @@ func Children(pid int) ([]int, error) {
 		if thread.PID == pid {
 			continue
 		}
-		children, err := ThreadChildren(pid, thread.PID)
+		children, err := threadChildren(pid, thread.PID)
 		if err != nil && !IsGone(err) {
 			return nil, err
 		}
 		all = append(all, children...)
 	}
 	// Read the main thread last, because it inherits the children of threads that exit.
-	children, err := ThreadChildren(pid, pid)
+	children, err := threadChildren(pid, pid)
 	if err != nil {
 		return nil, err
 	}
 	return append(all, children...), nil
 }
 
-// Walk returns the descendants of a process, parents before children. Unlike Scan, its cost does not
-// depend on other processes. ok is false if the descendants have more than maxThreads threads, if
-// one has exited and may have passed on its children, or if the kernel lacks children files.
-func Walk(pid, maxThreads int) (below []Stat, ok bool) {
-	queue, err := Children(pid)
-	if err != nil {
-		return nil, false
-	}
-	for ; len(queue) > 0; queue = queue[1:] {
-		children, err := Children(queue[0])
-		if err != nil {
-			return nil, false
-		}
-		stat, err := ReadStat(queue[0])
-		// The parent check rejects a PID that was reused after it was listed.
-		related := stat.PPID == pid || slices.ContainsFunc(below, func(p Stat) bool { return p.PID == stat.PPID })
-		maxThreads -= stat.Threads
-		if err != nil || !related || stat.Zombie() || maxThreads < 0 {
-			return nil, false
-		}
-		below, queue = append(below, stat), append(queue, children...)
-	}
-	return below, true
-}
+// Orphans lists the orphans that a subreaper has inherited, and possibly other children. It takes one read, because
+// the kernel reparents orphans to the main thread (find_new_reaper in kernel/exit.c).
+func Orphans(pid int) ([]int, error) { return threadChildren(pid, pid) }

@@ -33,7 +33,7 @@
 //
 // Client.Sample measures the CPU time and memory of entries, from their cgroups or else from /proc.
 //
-// Without cgroups, an orphan that leaves its process group and clears its environment between two
-// scans cannot be attributed to an entry. It is killed when the supervisor is idle or exits. Setuid
-// programs lose their Pdeathsig. The package is Linux only.
+// An orphan cannot be attributed to an entry if it has left its process group, cleared its environment,
+// and either left its cgroup or, without cgroups, lost its parent between two sweeps. It is killed when
+// the supervisor is idle or exits. Setuid programs lose their Pdeathsig. The package is Linux only.
 package supervisor

@@ -85,6 +85,6 @@ const (
 // parallelStarts returns the limit on concurrent starts. More than one per core only adds latency.
 func parallelStarts() int { return max(2, runtime.GOMAXPROCS(0)) }
 
-// maxWalkedThreads is the size of the process tree above which a sweep scans all processes instead.
+// maxWalkedThreads is how many threads a sweep or a sample reads before it scans all processes instead.
 // A walk reads a file per thread, and a JVM has hundreds.
 const maxWalkedThreads = 512

@@ -48,12 +48,13 @@ func (s *Server) descendants() ([]proc.Stat, error) {
 	return below, nil
 }
 
-// walkOrScan is like descendants, but cheaper for a small tree. It may miss a process that is reparented meanwhile.
+// walkOrScan is like descendants, but cheaper for a small or quiet tree. It may miss a process that is reparented
+// meanwhile.
 func (s *Server) walkOrScan() ([]proc.Stat, error) {
-	if below, ok := proc.Walk(s.info.Proc.PID, maxWalkedThreads); ok {
+	if below, ok := s.walker.Walk(s.info.Proc.PID, maxWalkedThreads); ok {
 		return below, nil
 	}
-	return s.descendants() // the tree is too large to walk, or the kernel does not list children
+	return s.descendants() // too much of the tree has run, or the kernel does not list children
 }
 
 // members returns the live processes of e. It avoids a scan if e has only its main process.
@@ -86,7 +87,7 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 		mains[e.proc.id()] = e
 		byProcessGroup[e.proc.PID] = e // the main process leads its group
 	}
-	known := maps.Clone(s.owned)
+	known, shims := maps.Clone(s.owned), maps.Clone(s.shims)
 	s.mu.Unlock()
 	if s.cgroup != nil {
 		for _, e := range active {
@@ -104,7 +105,7 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 		if e == nil {
 			e = cmp.Or(mains[p.ID], known[p.ID], byProcessGroup[p.PGID], inCgroup[p.PID])
 		}
-		if e == nil {
+		if e == nil && shims[p.PID] == nil {
 			e = byEnviron(p.PID, active)
 		}
 		groups[e] = append(groups[e], p)
@@ -163,6 +164,9 @@ func (s *Server) sweep(stop <-chan struct{}) {
 // sweepProcesses records which entry each descendant belongs to, while its parent is still alive to tell, and forgets
 // processes that have exited. If no entry is active, it kills the descendants that belong to none.
 func (s *Server) sweepProcesses() {
+	if s.relyOnCgroups() {
+		return
+	}
 	below, err := s.walkOrScan()
 	if err != nil {
 		s.log.Warn("failed to scan processes", "err", err)
@@ -200,6 +204,25 @@ func (s *Server) sweepProcesses() {
 		s.log.Warn("killing unattributed process", "pid", p.PID)
 		_ = p.Signal(unix.SIGKILL) // retried on the next sweep
 	}
+}
+
+// relyOnCgroups reports whether entries are running and all have a cgroup, which tells whose a process is without a
+// sweep. It then forgets the owners that a scan has recorded, except for entries that are being killed.
+func (s *Server) relyOnCgroups() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	running := false
+	for _, e := range s.entries {
+		if e.state != StateRunning {
+			continue
+		}
+		if e.cgroup == nil {
+			return false
+		}
+		running = true
+	}
+	maps.DeleteFunc(s.owned, func(_ proc.ID, e *entry) bool { return !e.killing })
+	return running
 }
 
 // saveExits retries writing the exits that could not be written to the exit log, for example on a full disk.
@@ -240,7 +263,7 @@ func (s *Server) saveExits() {
 // another process group, session or namespace. If a main process has exited and there are no
 // strays, its whole tree has exited.
 func (s *Server) hasStrayChildren() (bool, error) {
-	children, err := proc.Children(s.info.Proc.PID)
+	children, err := proc.Orphans(s.info.Proc.PID)
 	if err != nil {
 		return false, err
 	}

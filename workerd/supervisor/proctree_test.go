@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/workerd/supervisor/limits"
 )
 
 // startFamily starts a shell with two children. The second is a shell with a child of its own.
@@ -103,9 +105,58 @@ func TestSweep_DoesNotScanTheHost(t *testing.T) {
 	if err != nil || s.owned[st.ID] != mains[shell] {
 		t.Errorf("the grandchild belongs to %v (%v), want its parent's entry", s.owned[st.ID], err)
 	}
-	if _, ok := proc.Walk(parent, 2); ok {
+	if _, ok := new(proc.Walker).Walk(parent, 2); ok {
 		t.Error("a walk limited to 2 threads visited 3")
 	}
+}
+
+func TestSweep_LeavesEntriesToTheirCgroups(t *testing.T) {
+	s := newServer(Config{StateDir: t.TempDir()}, nil)
+	s.info.Proc.PID = 1 << 30 // a walk fails, and falls back to a scan
+	s.scans = newCoalescer(func() ([]proc.Stat, error) {
+		t.Error("the sweep read /proc")
+		return nil, nil
+	})
+	running := &entry{state: StateRunning, cgroup: new(limits.Group)}
+	stopping := &entry{state: StateRunning, cgroup: new(limits.Group), killing: true}
+	s.entries = map[string]*entry{"running": running, "stopping": stopping}
+	s.owned = map[proc.ID]*entry{{PID: 1}: running, {PID: 2}: stopping}
+	s.sweepProcesses()
+	if len(s.owned) != 1 || s.owned[proc.ID{PID: 2}] != stopping {
+		t.Errorf("got owners %v, want only that of the entry that is being killed", s.owned)
+	}
+}
+
+func TestWalk_RereadsOnlyProcessesThatHaveRun(t *testing.T) {
+	testtier.Real(t)
+	parent, lone, shell, grandchild := startFamily(t)
+	if !proc.HasChildrenFiles() {
+		t.Skip("kernel lacks CONFIG_PROC_CHILDREN")
+	}
+	var w proc.Walker
+	finds := func(maxThreads int, want ...int) bool {
+		below, ok := w.Walk(parent, maxThreads)
+		var got []int
+		for _, p := range below {
+			got = append(got, p.PID)
+		}
+		return ok && slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want)))
+	}
+	poll(t, "a walk that reads no thread", func() bool {
+		return finds(maxWalkedThreads, lone, shell, grandchild) && finds(0, lone, shell, grandchild)
+	})
+	// A stopped shell cannot reap its child.
+	if err := unix.Kill(shell, unix.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	poll(t, "the shell to stop", func() bool {
+		st, _ := proc.ReadStat(shell)
+		return st.State == 'T'
+	})
+	if err := unix.Kill(grandchild, unix.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	poll(t, "a walk without the zombie", func() bool { return finds(maxWalkedThreads, lone, shell) })
 }
 
 func TestSoleProcess_Detection(t *testing.T) {

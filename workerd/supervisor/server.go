@@ -97,6 +97,7 @@ type Server struct {
 	log            hclog.Logger
 	exits          *exitStore
 	scans          *coalescer[[]proc.Stat]
+	walker         proc.Walker
 	cgroup         *limits.Tree // nil without cgroups
 	cgroupsEnabled atomic.Bool  // whether new processes get a cgroup
 	info           Info
