@@ -48,26 +48,40 @@ func (g *Group) CPUTime() (time.Duration, bool) {
 
 // cpuTime is CPUTime for a caller that holds mu.
 func (g *Group) cpuTime() (time.Duration, bool) {
-	if g.v2 { // cpu.stat exists even without the cpu controller
-		for key, micros := range g.uniqueDirs()[0].Values("cpu.stat") {
+	v1Dir := g.dirs[CPU]
+	if g.tree.accounting != nil {
+		v1Dir = g.accounting
+	}
+	counter, ok := g.cpuCounter(v1Dir)
+	if !ok {
+		return 0, false
+	}
+	return counter - g.cpuBefore, true
+}
+
+// cpuTime returns the sum of the counters behind Group.CPUTime, including those of removed Groups.
+func (t *Tree) cpuTime() (time.Duration, bool) {
+	if t.accounting != nil {
+		return t.cpuCounter(t.accounting.dirs[cpuacct])
+	}
+	return t.cpuCounter(t.dirs[CPU])
+}
+
+// cpuCounter reads the CPU time of the cgroup and its descendants. With v1 that is in v1Dir, which may be empty.
+func (n node) cpuCounter(v1Dir cgroup.Dir) (time.Duration, bool) {
+	if n.v2 { // cpu.stat exists even without the cpu controller
+		for key, micros := range n.uniqueDirs()[0].Values("cpu.stat") {
 			if key == "usage_usec" {
-				return time.Duration(micros)*time.Microsecond - g.cpuBefore, true
+				return time.Duration(micros) * time.Microsecond, true
 			}
 		}
 		return 0, false
 	}
-	dir := g.dirs[CPU]
-	if g.tree.accounting != nil {
-		dir = g.accounting
-	}
-	if dir == "" {
+	if v1Dir == "" {
 		return 0, false
 	}
-	nanos, ok := dir.Int("cpuacct.usage")
-	if !ok {
-		return 0, false
-	}
-	return time.Duration(nanos) - g.cpuBefore, true
+	nanos, ok := v1Dir.Int("cpuacct.usage")
+	return time.Duration(nanos), ok
 }
 
 // CountCPU makes CPUTime work on a host that mounts cpuacct apart from cpu, and does nothing elsewhere. It moves the

@@ -69,6 +69,7 @@ type Group struct {
 	kernelPeak     int64 // the peak memory that the kernel reports, less maxCache
 	removed        bool  // its cgroup may now belong to another Group
 	sawPIDShortage bool  // the host was short of process IDs at some time
+	reading        reading
 
 	cpuBefore  time.Duration // the cgroup's CPU counter when the Group started; negative after CountCPU
 	accounting cgroup.Dir    // see CountCPU
@@ -293,6 +294,7 @@ func (g *Group) recount() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.uncharged, g.undercounts = max(0, held-charged), incomplete
+	g.reading = reading{}
 	g.recountAt = time.Now().Add(max(maxPoll, 100*time.Since(began)))
 }
 

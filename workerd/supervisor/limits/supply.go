@@ -4,7 +4,6 @@ package limits
 
 import (
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/cgroup"
+	"github.com/hearthd/hearth/internal/proc"
 )
 
 // unlimited exceeds any real amount, and leaves room for arithmetic.
@@ -48,7 +48,7 @@ func hostMemory(procDir string) (memory pool, swap bool) {
 
 // readAmounts parses lines such as "NAME: 12 kB" and "NAME TYPE 12288" into bytes. An unreadable file has none.
 func readAmounts(path string) map[string]int64 {
-	text, _ := os.ReadFile(path)
+	text, _ := proc.ReadFile(path)
 	amounts := map[string]int64{}
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) == 3 && f[2] == "kB" {
@@ -74,7 +74,7 @@ func (t *Tree) measure() supply {
 	}
 
 	var hostTasks int64
-	load, _ := os.ReadFile("/proc/loadavg") // "0.1 0.2 0.3 RUNNABLE/ALL PID"
+	load, _ := proc.ReadFile("/proc/loadavg") // "0.1 0.2 0.3 RUNNABLE/ALL PID"
 	_, all, _ := strings.Cut(string(load), "/")
 	_, _ = fmt.Sscan(all, &hostTasks)
 	s.tasks.restrict(1<<22, hostTasks) // PID_MAX_LIMIT
@@ -136,7 +136,7 @@ func (n node) tasks() (count int64) {
 
 // readInt returns 0 if the file is unreadable.
 func readInt(path string) (n int64) {
-	text, _ := os.ReadFile(path)
+	text, _ := proc.ReadFile(path)
 	_, _ = fmt.Sscan(string(text), &n)
 	return n
 }

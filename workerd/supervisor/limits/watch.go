@@ -15,6 +15,9 @@ const (
 	bytesPerMs, tasksPerMs = 4 << 20, 50
 	// minPoll and maxPoll bound the time between two polls.
 	minPoll, maxPoll = 25 * time.Millisecond, time.Second
+	// Even if no process uses CPU time, the host is measured every maxQuietHost, and a Group every maxQuietGroup.
+	// That finds changes from outside, such as a lower limit or a deleted file in a tmpfs.
+	maxQuietHost, maxQuietGroup = 5 * time.Second, time.Minute
 	// maxIdle is how many cgroups a poll keeps for reuse.
 	maxIdle = 64
 	// releaseWait is how long a killed Group may take to free its memory before another is killed.
@@ -23,6 +26,12 @@ const (
 
 // minFreeMemory returns the free bytes below which memory is short.
 func minFreeMemory(memory pool) int64 { return min(memory.total/8, 256<<20+memory.total/256) }
+
+// spareBytes is negative when memory is short.
+func (s supply) spareBytes() int64 { return s.memory.free - minFreeMemory(s.memory) }
+
+// spareTasks is negative when process IDs are short, which is when less than a quarter is free.
+func (s supply) spareTasks() int64 { return s.tasks.free - s.tasks.total/4 }
 
 // ceiling returns the kernel's memory limit for a Group, which stops it if it exhausts the host between two polls.
 // That is what it uses plus the idle memory, but at least its allocation plus largestExcess, so that the kernel does
@@ -33,6 +42,29 @@ func (s Spec) ceiling(used, largestExcess int64, memory pool) int64 {
 	}
 	idle := memory.free - min(minFreeMemory(memory), memory.free)/2
 	return min(max(used+idle, s.AllocatedBytes+largestExcess), cmp.Or(s.HardLimitBytes, unlimited))
+}
+
+// reading is what a poll has read from a Group's cgroup.
+type reading struct {
+	at        time.Time
+	cpu       time.Duration // read before the other values
+	hasCPU    bool
+	used      int64 // bytes
+	unseen    int64 // the part of used that the kernel's limit does not count
+	taskCount int64
+}
+
+// refresh updates g.reading. A process cannot allocate, fork or die without using CPU time, so it reads nothing else
+// if that has not changed, unless the host is short of something. The caller holds mu.
+func (g *Group) refresh(s supply) {
+	cpu, hasCPU := g.cpuTime()
+	quiet := hasCPU && g.reading.hasCPU && cpu == g.reading.cpu
+	short := s.spareBytes() < 0 || s.spareTasks() < 0
+	if quiet && !short && s.at.Sub(g.reading.at) < maxQuietGroup {
+		return
+	}
+	used, unseen := g.observe(), g.unseen(s)
+	g.reading = reading{at: s.at, cpu: cpu, hasCPU: hasCPU, used: used + unseen, unseen: unseen, taskCount: g.tasks()}
 }
 
 // sample is a Group at one poll.
@@ -50,6 +82,11 @@ func (s sample) excess() int64 { return s.used - s.spec.AllocatedBytes }
 type watcher struct {
 	firstVictim *Group    // has maxOOMScore, so that the kernel kills it first
 	shortSince  time.Time // zero unless memory is short
+
+	// These are from the last poll that measured the host.
+	interval   time.Duration
+	treeCPU    time.Duration
+	validUntil time.Time // before this, other programs cannot make memory short
 }
 
 // Watch kills Groups that cause a shortage or have run into a limit, until stop is closed. It polls while any cgroup
@@ -77,27 +114,50 @@ func (t *Tree) Watch(stop <-chan struct{}) {
 	}
 }
 
-// poll measures the host and each Group once. It kills the Groups that have run into a limit, or that are to blame
-// for a shortage of process IDs or memory. It returns the time until the next poll, which is shorter the less is free.
+// poll enforces the limits, and returns the time until the next poll, which is shorter the less is free. If no
+// process has run since the last poll and memory is plentiful, it reads one file, however many Groups there are.
 func (w *watcher) poll(t *Tree, groups []*Group) time.Duration {
+	cpu, hasCPU := t.cpuTime()
+	quiet := hasCPU && cpu == w.treeCPU && !slices.ContainsFunc(groups, (*Group).mayRunUnnoticed)
+	if quiet && time.Now().Add(w.interval).Before(w.validUntil) {
+		return w.interval
+	}
 	s := t.measure()
-	spareTasks := s.tasks.free - s.tasks.total/4 // process IDs are short when less than a quarter is free
+	w.enforce(t, groups, s)
+	memoryMs, tasksMs := s.spareBytes()/bytesPerMs, s.spareTasks()/tasksPerMs
+	w.interval = min(max(time.Duration(min(memoryMs, tasksMs))*time.Millisecond, minPoll), maxPoll)
+	w.treeCPU = cpu
+	w.validUntil = s.at.Add(min(time.Duration(memoryMs)*time.Millisecond, maxQuietHost))
+	return w.interval
+}
+
+// mayRunUnnoticed reports whether the Group needs a poll even if the Tree's CPU time has not changed, because it is
+// new or that time does not include it.
+func (g *Group) mayRunUnnoticed() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return !g.reading.hasCPU
+}
+
+// enforce kills the Groups that have run into a limit, or that are to blame for a shortage of process IDs or memory.
+func (w *watcher) enforce(t *Tree, groups []*Group, s supply) {
 	samples := make([]sample, 0, len(groups))
 	for _, g := range groups {
 		g.mu.Lock()
-		g.sawPIDShortage = g.sawPIDShortage || spareTasks < 0
+		g.sawPIDShortage = g.sawPIDShortage || s.spareTasks() < 0
 		if g.removed {
 			g.mu.Unlock()
 			continue
 		}
-		used, unseen := g.observe(), g.unseen(s)
+		g.refresh(s)
+		r := g.reading
 		lostProcessToOOM := g.usage.BytesAtOOMKill > 0 && !g.spec.SurvivesOOM
 		dying := g.usage.KilledByWatch || g.usage.TaskLimitHit > 0 || lostProcessToOOM
 		stuck := g.usage.KilledByWatch && time.Since(g.killedAt) > releaseWait // do not count on what it holds any more
 		g.mu.Unlock()
 		if !stuck {
 			samples = append(samples, sample{
-				Group: g, used: used + unseen, taskCount: g.tasks(), unseen: unseen, dying: dying,
+				Group: g, used: r.used, taskCount: r.taskCount, unseen: r.unseen, dying: dying,
 			})
 		}
 	}
@@ -116,8 +176,6 @@ func (w *watcher) poll(t *Tree, groups []*Group) time.Duration {
 	if t.Has(Memory) {
 		w.shareMemory(samples, s.memory)
 	}
-	ms := min((s.memory.free-minFreeMemory(s.memory))/bytesPerMs, spareTasks/tasksPerMs)
-	return min(max(time.Duration(ms)*time.Millisecond, minPoll), maxPoll)
 }
 
 // taskVictims returns the Groups with the most tasks per core, as many as it takes to free a quarter of all
