@@ -49,6 +49,11 @@ func OpenRegular(root dirtree.Root, name string) (*os.File, fs.FileInfo, error) 
 		return nil, nil, err
 	}
 	defer dir.Close()
+	return OpenRegularIn(dir, name)
+}
+
+// OpenRegularIn is OpenRegular for a caller that has already opened the directory of name with OpenDir.
+func OpenRegularIn(dir *os.File, name string) (*os.File, fs.FileInfo, error) {
 	f, err := OpenNoFollow(dir, filepath.Base(name), ReadFlags)
 	if err != nil {
 		return nil, nil, err

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
@@ -29,6 +31,7 @@ const (
 	maxRotatedSegments = 100
 	maxSegmentBytes    = 1 << 50 // keeps sparse files from overflowing offsets
 	eventOffsetBits    = 50      // keeps the forged name of an event log's file from overflowing offsets
+	maxMarkBytes       = 64      // two numbers and a colon
 	followPoll         = 100 * time.Millisecond
 )
 
@@ -182,19 +185,24 @@ func wait(ctx context.Context, tick <-chan time.Time) error {
 
 // openAll opens all segments and finds their offsets. After an error, none is open.
 func (t *tail) openAll() error {
-	open := t.openRotated
+	dir, err := t.root.OpenDir(filepath.Dir(t.path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	open := func() error { return t.openRotated(dir) }
 	if filepath.Base(t.path) == string(api.LogEvents) {
 		open = t.openEvents
 	}
 	for range maxRotatedSegments { // repeat while a rotation moves the mark during the attempt
-		mark := t.mark()
+		mark := t.mark(dir)
 		err := open()
 		for _, f := range t.segments {
 			info, statErr := f.Stat()
 			t.infos = append(t.infos, info)
 			err = errors.Join(err, statErr)
 		}
-		if err == nil && mark == t.mark() {
+		if err == nil && mark == t.mark(dir) {
 			t.start = t.firstEvent + mark.Start(t.infos)
 			t.end = t.start
 			for _, info := range t.infos {
@@ -212,9 +220,13 @@ func (t *tail) openAll() error {
 }
 
 // mark returns the record of the last rotation, from which the offset of the oldest segment follows.
-func (t *tail) mark() logfile.Mark {
-	text, _ := t.root.Readlink(t.path + logfile.MarkSuffix) // there is none before the first rotation
-	return logfile.ParseMark(text)
+func (t *tail) mark(dir *os.File) logfile.Mark {
+	var text [maxMarkBytes]byte
+	n, err := unix.Readlinkat(int(dir.Fd()), filepath.Base(t.path)+logfile.MarkSuffix, text[:])
+	if err != nil {
+		return logfile.Mark{} // there is none before the first rotation
+	}
+	return logfile.ParseMark(string(text[:n]))
 }
 
 // openEvents opens the newest files of an event log, whose names are their offsets. See docs/formats/event-log.md.
@@ -234,7 +246,7 @@ func (t *tail) openEvents() error {
 	}
 	slices.Sort(offsets)
 	for _, offset := range offsets[max(0, len(offsets)-maxRotatedSegments):] {
-		f, _, err := jobfile.OpenRegular(t.root, filepath.Join(path, strconv.FormatInt(offset, 10)))
+		f, _, err := jobfile.OpenRegularIn(dir, filepath.Join(path, strconv.FormatInt(offset, 10)))
 		if errors.Is(err, fs.ErrNotExist) { // the driver has just deleted it, and all older ones
 			t.close()
 			t.segments = nil
@@ -254,7 +266,8 @@ func (t *tail) openEvents() error {
 	return nil
 }
 
-func (t *tail) openRotated() error {
+// openRotated opens the segments of stdout or stderr, which are in dir.
+func (t *tail) openRotated(dir *os.File) error {
 	missing := 0
 	var newest []*os.File // newest first
 	for i := range maxRotatedSegments {
@@ -262,7 +275,7 @@ func (t *tail) openRotated() error {
 		if i > 0 {
 			name += "." + strconv.Itoa(i)
 		}
-		f, info, err := jobfile.OpenRegular(t.root, name)
+		f, info, err := jobfile.OpenRegularIn(dir, name)
 		if errors.Is(err, fs.ErrNotExist) && i > 0 {
 			missing++
 			if missing > 1 { // a rotation in progress leaves one name unused

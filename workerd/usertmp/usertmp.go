@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -31,6 +32,8 @@ const (
 const (
 	// launchLink, in a launch's entry of workdir.TempsDir, is a symlink that names its entry of workdir.UserTempsDir.
 	launchLink = "user-tmp"
+	// tempMode is the mode of /tmp.
+	tempMode = fs.ModeSticky | 0o777
 	// maxTempAge is how long an unused entry of such a /tmp is kept.
 	maxTempAge = 7 * 24 * time.Hour
 	// maxSweepTime is how long Expire may run. An atime that is further after its start is forged.
@@ -62,10 +65,23 @@ func (s *Store) Use(key, owner string, user *account.Account) (string, error) {
 	errs := []error{root.Symlink(name, filepath.Join(workdir.LaunchOf(key).TempDir(), launchLink))}
 	for _, base := range []string{Tmp, VarTmp} {
 		dir := filepath.Join(workdir.UserTempsDir, name, base)
-		errs = append(errs, root.MkdirAll(dir, 0o700), root.Chmod(dir, fs.ModeSticky|0o777))
+		if isPrepared(root, dir, user) {
+			continue
+		}
+		errs = append(errs, root.MkdirAll(dir, 0o700), root.Chmod(dir, tempMode))
 		errs = append(errs, root.Lchown(dir, user.UID, user.GID)) // tells dirtree whose directories it may enter
 	}
 	return filepath.Join(s.dir.Path(), workdir.UserTempsDir, name), errors.Join(errs...)
+}
+
+// isPrepared reports whether dir is still as an earlier call of Use has left it.
+func isPrepared(root dirtree.Root, dir string, user *account.Account) bool {
+	info, err := root.Lstat(dir)
+	if err != nil || info.Mode() != fs.ModeDir|tempMode {
+		return false
+	}
+	st := info.Sys().(*syscall.Stat_t)
+	return int(st.Uid) == user.UID && int(st.Gid) == user.GID
 }
 
 // List returns the directories of all owners. A launch may change InUse unless the caller holds s.mu.
