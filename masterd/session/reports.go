@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/wire"
@@ -53,7 +54,7 @@ func (s *workerSession) reportLoop(ctx context.Context) error {
 			batch := s.gather(r)
 			held = append(held, batch...)
 			if urgent(batch) || len(held) > maxHeldReports {
-				if err := s.commitReports(ctx, held); err != nil {
+				if err := s.commitAndPause(ctx, held); err != nil {
 					return err
 				}
 				held = nil
@@ -121,6 +122,16 @@ func (s *workerSession) commitLazily(ctx context.Context, batch []wire.WorkerRep
 		late.done <- reportsOutcome{results, err}
 	}()
 	return late, nil
+}
+
+// commitAndPause commits a batch, and then pauses for as long as that took, up to lazyCommitDelay. The exits of a job
+// array then share log entries, and so do the placements that replace them. A lone exit does not wait.
+func (s *workerSession) commitAndPause(ctx context.Context, batch []wire.WorkerReport) error {
+	began := time.Now()
+	if err := s.commitReports(ctx, batch); err != nil {
+		return err
+	}
+	return watch.Sleep(ctx, min(time.Since(began), lazyCommitDelay))
 }
 
 // commitReports commits a batch in one proposal and acknowledges it.

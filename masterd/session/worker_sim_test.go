@@ -100,6 +100,29 @@ func TestWorkerSession_RejectsStaleHello(t *testing.T) {
 	})
 }
 
+// Each log entry costs every master two fsyncs, so a stream of reports must not keep one in flight all the time.
+func TestSimWorkerSession_BurstOfReportsSharesEntries(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		const latency, reports, gap = 2 * time.Millisecond, 200, time.Millisecond
+		c.Net.SetLatency(latency, 0)
+		c.StartMasters(3)
+		leader := c.Settled(testTimeout)
+		w := c.StartFakeWorker("worker-a")
+		running := []model.ExecutorReport{testcluster.RunningReport(launched(t, c, w, testcluster.Sleepers("one", 1)))}
+		before := leader.Node.LastIndex()
+		const first, last = 2, reports + 1 // launched has sent report 1
+		for seq := uint64(first); seq <= last; seq++ {
+			w.Send(wire.WorkerUp{Report: &wire.WorkerReport{Incarnation: w.Hello.Incarnation, Seq: seq, Executors: running}})
+			time.Sleep(gap)
+		}
+		w.Next("the last ack", func(d wire.WorkerDown) bool { return d.ReportAck != nil && d.ReportAck.Seq == last })
+		const roundTrips = uint64(reports * gap / (2 * latency))
+		if entries := leader.Node.LastIndex() - before; entries > roundTrips*6/10 {
+			t.Errorf("got %d log entries in the time of %d round trips, want about half as many", entries, roundTrips)
+		}
+	})
+}
+
 // Acks are cumulative, so acknowledging past a gap could drop an exit report.
 func TestWorkerSession_ReportGapIsNotAcked(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
