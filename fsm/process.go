@@ -208,23 +208,22 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 
 // Bounds of what a process can have used. They are generous, because they only have to catch corrupt reports.
 const (
-	useSlackFactor   = 2           // times the size of the host
 	useSlackMs       = 3600 * 1000 // added to the lifetime of the process
-	maxHostCores     = 4096
-	maxHostMemoryMiB = 1 << 26 // 64 TiB
+	maxUsedCores     = 8192
+	maxUsedMemoryMiB = 1 << 27 // 128 TiB
 )
 
 // plausibleUse reports whether e's host can have supplied the sums in its exit report. One impossible sum would
 // otherwise dominate the ledger's totals until its day expires.
 func (t *tx) plausibleUse(e *model.Executor, rep model.ExecutorReport) bool {
-	cores, memoryMiB := int64(maxHostCores), int64(maxHostMemoryMiB)
-	if w, ok := t.findWorker(e.Worker); ok { // a worker may offer more than its host has
-		cores = min(cores, int64(max(w.Offer.CoresTotal, w.Offer.Cores)))
-		memoryMiB = min(memoryMiB, max(w.Offer.MemoryTotalMiB, w.Offer.MemoryMiB))
+	cores, memoryMiB := int64(maxUsedCores), int64(maxUsedMemoryMiB)
+	if w, ok := t.findWorker(e.Worker); ok {
+		hostCores, hostMiB := w.Offer.PlausibleUse()
+		cores, memoryMiB = min(cores, hostCores), min(memoryMiB, hostMiB)
 	}
 	// The cluster clock stops while there is no leader, and the wall clock can be set back.
 	lifetimeMs := max(t.tick-e.PlacedTick, t.wall-e.PlacedWall, 0) + useSlackMs
-	return rep.CPUMs/lifetimeMs <= useSlackFactor*cores && rep.UsedMemoryMiBMs/lifetimeMs <= useSlackFactor*memoryMiB
+	return rep.CPUMs/lifetimeMs <= cores && rep.UsedMemoryMiBMs/lifetimeMs <= memoryMiB
 }
 
 // maxSignal is the highest valid signal number.

@@ -35,6 +35,11 @@ type ProcessStats struct {
 	UsedMemoryMiBMs int64
 }
 
+// UnmeasuredProcess returns a ProcessStats in which every value is model.Unmeasured.
+func UnmeasuredProcess() ProcessStats {
+	return ProcessStats{Used: model.UnmeasuredUse(), CPUMs: model.Unmeasured, UsedMemoryMiBMs: model.Unmeasured}
+}
+
 // SamplesPage is part of the samples that a master has, in the order of the workers' IDs.
 type SamplesPage struct {
 	Samples []WorkerSample

@@ -54,7 +54,7 @@ func (q usageQuery) sample(e *model.Executor) wire.ProcessStats {
 	if sample, ok := q.latest(e); ok {
 		return sample
 	}
-	return wire.ProcessStats{CPUMs: model.Unmeasured, UsedMemoryMiBMs: model.Unmeasured}
+	return wire.UnmeasuredProcess()
 }
 
 func (q usageQuery) run() api.UsageView {

@@ -23,9 +23,6 @@ const (
 	minSampleGap  = time.Second
 	maxProcesses  = 4096
 	maxFaultBytes = 200
-	// hostSlack times its host's cores and memory is the most that a worker's processes may use together. Their
-	// samples are not simultaneous, and may count shared pages twice.
-	hostSlack = 2
 
 	maxMilliCores  = 4096 * 1000
 	maxMemoryMiB   = 1 << 26 // 64 TiB
@@ -120,10 +117,9 @@ func placedRef(
 }
 
 // fitHost scales down a worker's processes if their sum is implausible. Otherwise one bad sample would set the
-// scale of the cluster's chart for a day. A worker may offer more than its host has.
+// scale of the cluster's chart for a day.
 func fitHost(processes []wire.ProcessStats, o *model.Offer) {
-	maxCPU := hostSlack * 1000 * int64(max(o.CoresTotal, o.Cores))
-	maxMiB := hostSlack * max(o.MemoryTotalMiB, o.MemoryMiB)
+	maxCores, maxMiB := o.PlausibleUse()
 	var totalCPU, totalMiB int64
 	for _, p := range processes {
 		totalCPU += max(0, p.Used.MilliCores)
@@ -131,7 +127,7 @@ func fitHost(processes []wire.ProcessStats, o *model.Offer) {
 	}
 	for i := range processes {
 		u := &processes[i].Used
-		u.MilliCores, u.MemoryMiB = scaled(u.MilliCores, totalCPU, maxCPU), scaled(u.MemoryMiB, totalMiB, maxMiB)
+		u.MilliCores, u.MemoryMiB = scaled(u.MilliCores, totalCPU, 1000*maxCores), scaled(u.MemoryMiB, totalMiB, maxMiB)
 	}
 }
 

@@ -109,7 +109,7 @@ func (s *Sums) Process(e *model.Executor) (wire.ProcessStats, bool) {
 func (s *Sums) measure(e *model.Executor) sum {
 	x := s.samples[e.Worker]
 	p, sampled := x.process(model.ExecutorRef{App: e.App, Executor: e.ID})
-	unknown := model.Used{MilliCores: model.Unmeasured, MemoryMiB: model.Unmeasured, DiskMiB: model.Unmeasured}
+	unknown := model.UnmeasuredUse()
 	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
 	young := starting || s.tick-e.StateTick < maxAge.Milliseconds()
 	switch {

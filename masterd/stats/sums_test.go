@@ -171,7 +171,7 @@ func TestReport_DistrustsTheWorker(t *testing.T) {
 		s.Report("liar", lie)
 		s.Report("liar", wire.WorkerStats{}) // too soon
 		got := s.samples["liar"]
-		plausible, capped := used(maxMilliCores, none, maxDiskMiB), used(hostSlack*64_000, none, maxDiskMiB)
+		plausible, capped := used(maxMilliCores, none, maxDiskMiB), used(2*64_000, none, maxDiskMiB)
 		equal(t, "processes", got.Processes, []wire.ProcessStats{{Ref: model.ExecutorRef{App: own}, Used: capped, CPUMs: maxCPUMs}})
 		equal(t, "host", got.Host, plausible)
 		equal(t, "disk", got.DiskTotalMiB, 0)

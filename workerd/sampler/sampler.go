@@ -112,13 +112,9 @@ func (f *faults) add(what string, err error) (ok bool) {
 	return false
 }
 
-func unmeasured() model.Used {
-	return model.Used{MilliCores: model.Unmeasured, MemoryMiB: model.Unmeasured, DiskMiB: model.Unmeasured}
-}
-
 func (s *Sampler) sample(ctx context.Context) wire.WorkerStats {
 	var failed faults
-	stats := wire.WorkerStats{Host: unmeasured(), Processes: s.sampleProcesses(ctx, &failed)}
+	stats := wire.WorkerStats{Host: model.UnmeasuredUse(), Processes: s.sampleProcesses(ctx, &failed)}
 	if cpu, err := s.host.CPUTime(); failed.add("the host's CPU use", err) {
 		now := time.Now()
 		if used := cpu - s.hostCPU; !s.hostCPUAt.IsZero() && used >= 0 {
@@ -152,7 +148,7 @@ func (s *Sampler) sampleProcesses(ctx context.Context, failed *faults) []wire.Pr
 	for i, ref := range refs {
 		p, ok := measured[ref]
 		if !ok {
-			p = wire.ProcessStats{Used: unmeasured(), CPUMs: model.Unmeasured, UsedMemoryMiBMs: model.Unmeasured}
+			p = wire.UnmeasuredProcess()
 		}
 		p.Ref, p.Used.DiskMiB = ref, model.Unmeasured
 		if mib, ok := diskMiB[ref]; ok {

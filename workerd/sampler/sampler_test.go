@@ -90,7 +90,7 @@ func TestSampler_PaceAndFaults(t *testing.T) {
 
 		old, young := model.ExecutorRef{App: "a"}, model.ExecutorRef{App: "b"}
 		unknown := func(ref model.ExecutorRef) wire.ProcessStats {
-			return wire.ProcessStats{Ref: ref, Used: unmeasured(), CPUMs: model.Unmeasured, UsedMemoryMiBMs: model.Unmeasured}
+			return wire.ProcessStats{Ref: ref, Used: model.UnmeasuredUse(), CPUMs: model.Unmeasured, UsedMemoryMiBMs: model.Unmeasured}
 		}
 		f.set(func() { f.running = []model.ExecutorRef{old, young} })
 		for range 80 { // a burst of launches changes nothing after the first
