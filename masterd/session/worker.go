@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/masterd/panics"
@@ -103,18 +101,28 @@ func (s *workerSession) serve(ctx context.Context) error {
 	if err := s.stream.Send(wire.WorkerDown{Welcome: s.welcome()}); err != nil {
 		return err
 	}
-	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.m.detached(gctx, "worker session receive loop", s.recvLoop) })
-	g.Go(func() error {
-		return panics.Guard(s.m.Log, "worker session report loop", func() error { return s.reportLoop(gctx) })
-	})
-	g.Go(func() error {
-		return panics.Guard(s.m.Log, "worker session sync loop", func() error { return s.syncLoop(gctx, changes) })
-	})
-	g.Go(func() error { return s.m.detached(gctx, "worker session send loop", s.sendLoop) })
-	err := g.Wait()
+	err := s.runLoops(ctx, changes)
 	s.m.Log.Info("worker session closed", "worker", string(s.hello.Worker), "err", err)
 	return err
+}
+
+// runLoops runs the session until a loop fails, and returns that error. Goroutine stacks are much of what a worker
+// costs the leader, so no goroutine only waits for another.
+func (s *workerSession) runLoops(ctx context.Context, changes *watch.ExecutorWatch) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	run := func(what string, loop func(context.Context) error) {
+		fail(panics.Guard(s.m.Log, what, func() error { return loop(ctx) }))
+	}
+	// These two are not awaited, because an unresponsive peer must not delay the end of a term. They exit when the
+	// handler returns and gRPC closes the stream.
+	go run("worker session receive loop", s.recvLoop)
+	go run("worker session send loop", s.sendLoop)
+	var reports sync.WaitGroup
+	reports.Go(func() { run("worker session report loop", s.reportLoop) })
+	run("worker session sync loop", func(ctx context.Context) error { return s.syncLoop(ctx, changes) })
+	reports.Wait()
+	return context.Cause(ctx)
 }
 
 // admit rejects a worker that belongs to another cluster or has seen a newer term. It also rejects
@@ -319,6 +327,7 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 	if err := s.killOrphans(ctx, s.hello.Inventory); err != nil {
 		return err
 	}
+	s.hello.Inventory = nil // the session would keep it in memory
 	var touched []model.ExecutorRef
 	var all, due bool
 	var at time.Time // time of the next full scan
