@@ -200,6 +200,36 @@ func TestSimSnapshot_FollowerCatchesUp(t *testing.T) {
 	})
 }
 
+// Raft's own pause between attempts would be 10 s by the end of each outage.
+func TestSimCluster_RestartedFollowerCatchesUpPromptly(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newRig(t, seed, 3, func(c *Config) { c.TrailingLogs = 2 })
+		defer r.stop()
+		follower := r.members[0]
+		if follower == r.leader() {
+			follower = r.members[1]
+		}
+		for _, snapshot := range []bool{false, true} {
+			r.crash(follower)
+			for i := range 5 {
+				r.propose(fmt.Sprint("missed", snapshot, i))
+			}
+			if snapshot {
+				if err := r.leader().node.Snapshot(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(25 * time.Second)
+			r.start(follower)
+			began := time.Now()
+			r.converge()
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("with a snapshot: %t: caught up in %s, want at most 1s", snapshot, took)
+			}
+		}
+	})
+}
+
 func TestSimCluster_RemovedMasterCausesNoElection(t *testing.T) {
 	simulate(t, func(t *testing.T, seed int64) {
 		r := newRig(t, seed, 4, nil)

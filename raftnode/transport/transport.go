@@ -118,7 +118,13 @@ func (t *Transport) route(id raft.ServerID, configured raft.ServerAddress) raft.
 func (t *Transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	return t.send(func() error { return t.NetworkTransport.AppendEntries(id, t.route(id, target), args, resp) })
+	send := func() error {
+		return t.send(func() error { return t.NetworkTransport.AppendEntries(id, t.route(id, target), args, resp) })
+	}
+	if isHeartbeat(args) {
+		return send()
+	}
+	return t.redial(args.Term, send)
 }
 
 // RequestVote implements raft.Transport.
@@ -140,7 +146,9 @@ func (t *Transport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	return t.NetworkTransport.InstallSnapshot(id, t.route(id, target), args, resp, data)
+	return t.redial(args.Term, func() error { // a failed dial has read no data
+		return t.NetworkTransport.InstallSnapshot(id, t.route(id, target), args, resp, data)
+	})
 }
 
 // TimeoutNow implements raft.Transport.
