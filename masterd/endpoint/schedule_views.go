@@ -51,15 +51,41 @@ func findSchedule(v *fsm.View, who api.Reader, ref api.ScheduleRef) (*model.Name
 // Schedules lists the schedules in the local replica.
 func (vs *Views) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
 	v := vs.View()
-	list := api.SchedulesView{Version: api.ViewVersion, Staleness: vs.staleness(v), Schedules: []api.ScheduleView{}}
+	list := vs.listSchedules(v, who, req.User)
+	return api.SchedulesView{Version: api.ViewVersion, Staleness: vs.staleness(v), Schedules: list}
+}
+
+// scheduleCache holds results of describeSchedule. A record is immutable, so a changed schedule has another key.
+type scheduleCache map[*model.NamedJob]*api.ScheduleView
+
+// listSchedules describes the schedules of one user, or of all. It reuses the descriptions of the previous list,
+// because computing and formatting times is slow, and an open page asks every second.
+func (vs *Views) listSchedules(v *fsm.View, who api.Reader, user string) []api.ScheduleView {
+	list, now := []api.ScheduleView{}, vs.Wall().UnixMilli()
+	previous, _ := vs.listedSchedules.Load().(scheduleCache)
+	cache := make(scheduleCache, len(previous))
 	for j := range v.Schedules {
-		if req.User == "" || req.User == j.Key.Owner {
-			view := vs.scheduleView(who, j, api.MaxListedRuns)
-			view.Problems = append(view.Problems, vs.problems(v, who, j, false)...)
-			list.Schedules = append(list.Schedules, view)
+		described, reusable := previous[j], !dependsOnClock(j.Schedule, now)
+		if user == "" || user == j.Key.Owner {
+			if described == nil || !reusable {
+				described = new(vs.describeSchedule(j, api.MaxListedRuns, now))
+			}
+			view := completeRuns(*described, who, j, now)
+			view.Problems = append(slices.Clip(view.Problems), vs.problems(v, who, j, false)...)
+			list = append(list, view)
+		}
+		if reusable {
+			cache[j] = described
 		}
 	}
+	vs.listedSchedules.Store(cache)
 	return list
+}
+
+// dependsOnClock reports whether now affects describeSchedule: a due time is pending, or the clock is behind.
+func dependsOnClock(s *model.Schedule, now int64) bool {
+	pending := !s.Paused && now > s.NextDueWall
+	return pending || now < s.SinceWall
 }
 
 // Schedule describes one schedule in the local replica. The error wraps model.ErrNotFound.
@@ -76,7 +102,13 @@ func (vs *Views) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView
 
 // scheduleView describes a schedule with its latest runs, but does not check its submission.
 func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.ScheduleView {
-	s, now := j.Schedule, vs.Wall().UnixMilli()
+	now := vs.Wall().UnixMilli()
+	return completeRuns(vs.describeSchedule(j, runs, now), who, j, now)
+}
+
+// describeSchedule returns the part of scheduleView that is the same for all readers. See completeRuns.
+func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.ScheduleView {
+	s := j.Schedule
 	view := api.ScheduleView{
 		Version: api.ViewVersion, Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue, Kind: s.Kind,
 		Cron: s.Cron, TimeZone: s.TimeZone, Paused: s.Paused, Notify: j.Notify,
@@ -96,19 +128,29 @@ func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.S
 		}
 	}
 	for _, r := range slices.Backward(j.Runs[max(0, len(j.Runs)-runs):]) {
-		owner := api.Owner{User: j.Key.Owner, Queue: r.Queue} // the schedule may have moved to other readers since
 		run := api.RunView{
-			ID: r.ID, State: r.State, Reason: who.Reason(owner, r.Reason), DueCount: r.DueCount,
+			ID: r.ID, State: r.State, DueCount: r.DueCount,
 			SubmittedAt: model.RFC3339(r.SubmittedWall), StartedAt: model.RFC3339(r.StartedWall),
 			EndedAt: model.RFC3339(r.EndedWall),
 		}
 		if r.DueCount > 0 {
 			run.DueAt, run.LastDueAt = format(r.Due.FirstWall), format(r.Due.LastWall)
 		}
+		view.Runs = append(view.Runs, run)
+	}
+	return view
+}
+
+// completeRuns returns a copy of a result of describeSchedule, with the reason and the duration of each run.
+func completeRuns(view api.ScheduleView, who api.Reader, j *model.NamedJob, now int64) api.ScheduleView {
+	view.Runs = slices.Clone(view.Runs)
+	for i := range view.Runs {
+		run, r := &view.Runs[i], &j.Runs[len(j.Runs)-1-i]
+		owner := api.Owner{User: j.Key.Owner, Queue: r.Queue} // the schedule may have moved to other readers since
+		run.Reason = who.Reason(owner, r.Reason)
 		if r.StartedWall != 0 {
 			run.ElapsedMs = max(0, cmp.Or(r.EndedWall, now)-r.StartedWall)
 		}
-		view.Runs = append(view.Runs, run)
 	}
 	return view
 }

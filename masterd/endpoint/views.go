@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -42,7 +43,8 @@ type Views struct {
 	Wall           func() time.Time
 	HasUpload      func(model.Upload) bool // on this master
 
-	outlines fsm.Outlines
+	outlines        fsm.Outlines
+	listedSchedules atomic.Value // a scheduleCache, which is never modified
 
 	quorumMu sync.Mutex
 	quorum   api.Quorum
