@@ -170,6 +170,9 @@ func (v *View) WorkerExecutors(worker model.WorkerID, visit func(*model.Executor
 // ID, until visit returns false.
 func (v *View) AllExecutors(visit func(*model.Executor) bool) { v.s.executors.walk(nil, visit) }
 
+// CountProcesses counts the non-terminal executors and driver attempts.
+func (v *View) CountProcesses() int { return v.s.executors.n }
+
 // CountExecutors counts the non-terminal executors, excluding driver attempts.
 func (v *View) CountExecutors() int { return v.s.executors.n - v.s.placedDrivers() }
 

@@ -85,7 +85,8 @@ type WorkerDown struct {
 	// keep the executors, and exits.
 	RestartAck *RestartAck
 	// DrainAck is the response to WorkerUp.Drain.
-	DrainAck *DrainAck
+	DrainAck   *DrainAck
+	StatsPause *StatsPause
 }
 
 // WorkerWelcome is the response to WorkerHello, sent once the registration is committed.

@@ -7,7 +7,7 @@ import (
 )
 
 // StatsInterval is how often a worker that runs processes sends WorkerStats. An idle worker sends them every
-// IdleStatsInterval. Every worker also sends them soon after its session has opened.
+// IdleStatsInterval. Every worker also sends them soon after its session has opened. StatsPause overrides all three.
 const (
 	StatsInterval     = 5 * time.Second
 	IdleStatsInterval = 30 * time.Second
@@ -24,6 +24,12 @@ type WorkerStats struct {
 	Processes []ProcessStats
 	// Fault says why a value is model.Unmeasured. It is empty if the value is only not known yet.
 	Fault string
+}
+
+// StatsPause is the response to WorkerStats in a large cluster. The worker keeps measuring, but sends no sample for
+// that long, even on a new session. Then it sends its latest.
+type StatsPause struct {
+	Ms int64
 }
 
 // ProcessStats is one sample of an executor or driver with all its descendants, such as Python workers.

@@ -103,6 +103,7 @@ type agent struct {
 	sampler    *sampler.Sampler  // nil on a simulated worker
 	lastStats  *wire.WorkerStats // nil before the first sample; never modified
 	statsSent  bool              // on this session
+	statsDue   time.Time         // the end of the last wire.StatsPause
 	hostMemory host.MemoryMonitor
 
 	calls chan func() // from do
@@ -271,7 +272,9 @@ func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	if a.stop.begun && !a.stop.leaveSent && a.table.Live() == 0 && a.reports.Len() == 0 {
 		return &wire.WorkerUp{Leave: &wire.WorkerLeave{Reason: "stopped"}}, next
 	}
-	return a.unsentStats(), next
+	stats, wake := a.unsentStats(now)
+	sooner(wake)
+	return stats, next
 }
 
 // sent records that the session has accepted m.
@@ -479,6 +482,8 @@ func (a *agent) handleRequest(d wire.WorkerDown) {
 		}
 	case d.DrainAck != nil:
 		a.handleDrainAck(d.DrainAck)
+	case d.StatsPause != nil:
+		a.statsDue = time.Now().Add(time.Duration(d.StatsPause.Ms) * time.Millisecond)
 	}
 }
 

@@ -124,3 +124,23 @@ func TestAgent_FencesEveryLeaderMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestAgent_HoldsSamplesDuringAPause(t *testing.T) {
+	a := sessionAgent(t)
+	began := time.Now()
+	a.handleRequest(wire.WorkerDown{StatsPause: &wire.StatsPause{Ms: 20_000}})
+	a.lastStats = &wire.WorkerStats{}
+	err := serveCall(a, func() error {
+		return a.Welcome(t.Context(), "m1:7070", &wire.WorkerWelcome{Fence: currentFence}, make(chan wire.WorkerUp))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	up, wake := a.unsentStats(began)
+	if up != nil || wake.Before(began.Add(20*time.Second)) {
+		t.Fatalf("on a new session: got %+v and a wait of %s, want nothing for 20s", up, wake.Sub(began))
+	}
+	if up, _ := a.unsentStats(wake); up == nil || up.Stats != a.lastStats {
+		t.Errorf("after the pause: got %+v, want the last sample", up)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -82,12 +83,15 @@ func (a *agent) PublishStats(ctx context.Context, stats wire.WorkerStats) {
 	})
 }
 
-// unsentStats returns the last sample if this session has not had it, or else nil.
-func (a *agent) unsentStats() *wire.WorkerUp {
+// unsentStats returns the last sample if this session has not had it. During a pause, it returns when that ends.
+func (a *agent) unsentStats(now time.Time) (up *wire.WorkerUp, wake time.Time) {
 	if a.lastStats == nil || a.statsSent || a.stop.leaveSent {
-		return nil
+		return nil, time.Time{}
 	}
-	return &wire.WorkerUp{Stats: a.lastStats}
+	if now.Before(a.statsDue) {
+		return nil, a.statsDue
+	}
+	return &wire.WorkerUp{Stats: a.lastStats}, time.Time{}
 }
 
 // usedByProcess returns what each running process used in the last sample.

@@ -66,8 +66,8 @@ type Deps struct {
 	Conn    func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	// SparkSecret returns the wire.LaunchRequest.SparkSecret of a Spark process.
 	SparkSecret func(model.ExecutorRef) model.Secret
-	// ReportStats takes a worker's sample. It must not block.
-	ReportStats func(model.WorkerID, wire.WorkerStats)
+	// ReportStats takes a worker's sample, and returns the length of a wire.StatsPause, or 0. It must not block.
+	ReportStats func(model.WorkerID, wire.WorkerStats) time.Duration
 }
 
 // Leader connects a Manager to the term that it serves.

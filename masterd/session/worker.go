@@ -223,7 +223,7 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 		case up.Drain != nil:
 			err = s.drain(ctx, *up.Drain)
 		case up.Stats != nil:
-			s.m.ReportStats(s.hello.Worker, *up.Stats)
+			err = s.takeStats(*up.Stats)
 		default:
 			err = fmt.Errorf("%w: unknown worker session message", model.ErrInvalid)
 		}
@@ -231,6 +231,15 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// takeStats passes on a sample. In a large cluster, it tells the worker when to send the next.
+func (s *workerSession) takeStats(stats wire.WorkerStats) error {
+	pause := s.m.ReportStats(s.hello.Worker, stats)
+	if pause == 0 {
+		return nil
+	}
+	return s.send(wire.WorkerDown{StatsPause: &wire.StatsPause{Ms: pause.Milliseconds()}})
 }
 
 // takeReport queues a report for commit. Acks are cumulative, so a sequence gap closes the session.

@@ -2,14 +2,21 @@ package session
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"runtime/pprof"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
@@ -127,4 +134,77 @@ func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
 			t.Errorf("got requests %+v and polling %v, want %+v", o.list, s.unsettled, step)
 		}
 	}
+}
+
+// chanStream is a worker's stream. Recv fails once up is closed.
+type chanStream struct {
+	rpc.WorkerSessionStream
+	up   chan wire.WorkerUp
+	down chan wire.WorkerDown
+}
+
+func (s chanStream) SendAll(list []wire.WorkerDown) error {
+	for _, d := range list {
+		s.down <- d
+	}
+	return nil
+}
+
+func (s chanStream) Recv() (wire.WorkerUp, error) {
+	if up, ok := <-s.up; ok {
+		return up, nil
+	}
+	return wire.WorkerUp{}, io.EOF
+}
+
+// runSession runs a session's loops in a bubble until stop is called, and waits until they are idle.
+func runSession(t *testing.T, m *Manager) (stream chanStream, stop func()) {
+	t.Helper()
+	hello(t, m, 1)
+	stream = chanStream{up: make(chan wire.WorkerUp), down: make(chan wire.WorkerDown, 1)}
+	s := &workerSession{m: m, stream: stream, hello: wire.WorkerHello{Worker: workerID, Incarnation: 1}}
+	changes, unwatch := m.Hub.WatchWorker(workerID)
+	ended := make(chan error, 1)
+	go func() { ended <- s.runLoops(t.Context(), changes) }()
+	synctest.Wait()
+	return stream, func() {
+		defer unwatch()
+		close(stream.up)
+		if err := <-ended; !errors.Is(err, io.EOF) {
+			t.Errorf("got %v, want the error of the stream", err)
+		}
+	}
+}
+
+// Each goroutine costs the leader of 5,000 workers about 40 MiB.
+func TestWorkerSession_NeedsFourGoroutines(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		var stop func()
+		pprof.Do(t.Context(), pprof.Labels("test", t.Name()), func(context.Context) { _, stop = runSession(t, newTestManager(t)) })
+		defer stop()
+		var stacks strings.Builder
+		if err := pprof.Lookup("goroutine").WriteTo(&stacks, 1); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Count(stacks.String(), `"test":"`+t.Name()); got != 4 { // goroutines inherit labels
+			t.Errorf("got %d goroutines, want 4:\n%s", got, &stacks)
+		}
+	})
+}
+
+func TestWorkerSession_PassesOnTheStatsPause(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		m := newTestManager(t)
+		var pause time.Duration
+		m.ReportStats = func(model.WorkerID, wire.WorkerStats) time.Duration { return pause }
+		stream, stop := runSession(t, m)
+		defer stop()
+		for _, pause = range []time.Duration{0, 20 * time.Second} {
+			stream.up <- wire.WorkerUp{Stats: &wire.WorkerStats{}}
+			synctest.Wait()
+		}
+		if got := (<-stream.down).StatsPause; got == nil || got.Ms != 20_000 {
+			t.Errorf("got %+v first, want a pause of 20 s", got)
+		}
+	})
 }

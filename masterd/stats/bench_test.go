@@ -20,7 +20,7 @@ func heapMiB() float64 {
 	return float64(m.HeapAlloc) / (1 << 20)
 }
 
-// BenchmarkInterval_Leader measures the leader's work in one wire.StatsInterval, with 5,000 workers, 1,000 jobs of 100
+// BenchmarkInterval_Leader measures the leader's work in one interval, with 5,000 workers, 1,000 jobs of 100
 // processes and two standbys. It includes protobuf, but not gRPC. The jobs' series are full.
 func BenchmarkInterval_Leader(b *testing.B) {
 	workers := workerIDs(5000)
@@ -34,6 +34,7 @@ func BenchmarkInterval_Leader(b *testing.B) {
 	}
 	before := heapMiB()
 	s := w.store("m1", "")
+	interval := s.nextInterval(w.fsm.View())
 	b.ReportAllocs()
 	for b.Loop() {
 		for i, id := range workers {
@@ -45,14 +46,17 @@ func BenchmarkInterval_Leader(b *testing.B) {
 			stats := validated(w.fsm.View(), id, convert.WorkerStatsFromProto(&in), s.sampleOf(id))
 			s.keep(id, &sample{stats, time.Now()})
 		}
-		s.update(b.Context())
-		for range wire.StatsInterval / allocationInterval {
+		for range interval / wire.StatsInterval {
+			s.update(b.Context())
+		}
+		for range interval / allocationInterval {
 			s.recordCluster(allocationAt(w.fsm.View()))
 		}
 		for range 2 {
 			servePoll(b, s)
 		}
 	}
+	b.ReportMetric(100*b.Elapsed().Seconds()/float64(b.N)/interval.Seconds(), "%core")
 	samples := heapMiB()
 	for _, j := range s.jobs {
 		j.reallocate(activePoints / len(s.jobs))

@@ -5,4 +5,6 @@
 // master matches its samples with its own replica, publishes the result as immutable Sums, and extends its
 // series. A master that has missed some time copies the series of its peers. A disposable file keeps them across
 // a restart of all masters.
+//
+// In a large cluster, workers send samples and standbys poll for them less often. See Store.nextInterval.
 package stats

@@ -48,7 +48,7 @@ func TestSums_ExplainASlowDiskMeasurement(t *testing.T) {
 			s.Report("w2", w.sample("w2", used(500, 100, none)))
 			s.update(t.Context())
 			equal(t, "used", w.appUsed(s, app), view(1000, 200, 1, note))
-			time.Sleep(maxAge)
+			time.Sleep(maxAge(wire.StatsInterval))
 		}
 		equal(t, "worker", w.workerView(s, "w2").Used, view(500, 100, none, notePending))
 	})
@@ -180,12 +180,12 @@ func TestStandby_ResumesASlowPoll(t *testing.T) {
 		}}
 		standby.deps.Peer = func(model.MasterID) (Peer, error) { return slow, nil }
 		for polls := 1; polls <= 3; polls++ {
-			equal(t, "note", standby.poll(t.Context()), noteCutOff)
+			equal(t, "note", standby.poll(t.Context(), wire.StatsInterval), noteCutOff)
 			equal(t, "samples", len(standby.samples), polls)
 		}
 		delay = 0
 		clear(standby.samples)
-		equal(t, "note after a fast poll", standby.poll(t.Context()), noteSilent)
+		equal(t, "note after a fast poll", standby.poll(t.Context(), wire.StatsInterval), noteSilent)
 		equal(t, "samples after a fast poll", len(standby.samples), 3)
 	})
 }

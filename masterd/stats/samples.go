@@ -12,11 +12,27 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
-// A sample is too old once its worker has missed about two more. The rest is a standby's delay.
 const (
-	maxAge     = 4 * wire.StatsInterval
-	maxIdleAge = 2*wire.IdleStatsInterval + 2*wire.StatsInterval
+	// timePerProcess limits the samples of all workers to 5,000 processes a second.
+	timePerProcess = time.Second / 5000
+	// maxSpeedUp is how much the interval can shrink in one update. A faster change would make samples count as too
+	// old while their workers still wait out a long pause.
+	maxSpeedUp = time.Second
 )
+
+// nextInterval returns how often busy workers should send samples, and standbys poll for them.
+func (s *Store) nextInterval(v *fsm.View) time.Duration {
+	return max(wire.StatsInterval, time.Duration(v.CountProcesses())*s.timePerProcess, s.Sums().interval-maxSpeedUp)
+}
+
+// maxAge returns the age at which a sample is too old: its worker has missed about two more. The rest is a standby's
+// delay.
+func maxAge(interval time.Duration) time.Duration { return 4 * interval }
+
+// maxIdleAge is maxAge for a worker without processes.
+func maxIdleAge(interval time.Duration) time.Duration {
+	return 2*max(wire.IdleStatsInterval, interval) + 2*interval
+}
 
 // Limits on what a worker reports. Workers run users' code, so they are not trusted.
 const (
@@ -57,13 +73,17 @@ func (x *sample) process(ref model.ExecutorRef) (wire.ProcessStats, bool) {
 }
 
 // Report takes a sample from a worker's session. It ignores one that follows the previous one within a second,
-// and processes that are not placed on that worker. It does not block.
-func (s *Store) Report(worker model.WorkerID, stats wire.WorkerStats) {
+// and processes that are not placed on that worker. It returns how long the worker must wait before it sends the
+// next, or 0 if it may send every sample. It does not block.
+func (s *Store) Report(worker model.WorkerID, stats wire.WorkerStats) (pause time.Duration) {
 	now, previous := time.Now(), s.sampleOf(worker)
-	if previous != nil && now.Sub(previous.received) < minSampleGap {
-		return
+	if previous == nil || now.Sub(previous.received) >= minSampleGap {
+		s.keep(worker, &sample{validated(s.deps.View(), worker, stats, previous), now})
 	}
-	s.keep(worker, &sample{validated(s.deps.View(), worker, stats, previous), now})
+	if interval := s.Sums().interval; interval > wire.StatsInterval {
+		return interval
+	}
+	return 0
 }
 
 // keep stores a worker's sample, unless the store has a newer one.
@@ -151,12 +171,12 @@ func clampUsed(u model.Used) model.Used {
 func clamp(value, limit int64) int64 { return max(model.Unmeasured, min(value, limit)) }
 
 // freshSamples deletes the samples that are too old or whose workers are gone, and returns the others.
-func (s *Store) freshSamples(v *fsm.View) map[model.WorkerID]*sample {
+func (s *Store) freshSamples(v *fsm.View, interval time.Duration) map[model.WorkerID]*sample {
 	fresh := s.allSamples()
 	for id, x := range fresh {
-		limit := maxIdleAge
+		limit := maxIdleAge(interval)
 		if len(x.Processes) > 0 && v.Usage(id).Cores > 0 {
-			limit = maxAge
+			limit = maxAge(interval)
 		}
 		if w, ok := v.Worker(id); ok && !w.State.Gone() && time.Since(x.received) <= limit {
 			continue

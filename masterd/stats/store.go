@@ -17,8 +17,8 @@ const (
 	// allocationInterval is how often the cluster's allocation is sampled. A shorter peak may be missed.
 	allocationInterval = time.Second
 	sweepInterval      = time.Minute
-	// A master that has recorded nothing, or has had no samples from the leader, for maxAbsence copies the series
-	// of its peers.
+	// A master that has recorded nothing, or has failed to poll the leader, for maxAbsence copies the series of its
+	// peers.
 	maxAbsence = 3 * wire.StatsInterval
 	// pollTimeout limits one poll of the leader, with all its pages.
 	pollTimeout = 3 * time.Second
@@ -48,8 +48,9 @@ type Deps struct {
 
 // Store holds one master's samples and series. It is safe for concurrent use, and reads never wait for I/O.
 type Store struct {
-	deps Deps
-	sums atomic.Pointer[Sums]
+	deps           Deps
+	timePerProcess time.Duration // tests raise it
+	sums           atomic.Pointer[Sums]
 	// upToDate is set while the replica follows the leader. Only then do the series change.
 	upToDate atomic.Bool
 	// missed is set while peers may have points that this master lacks.
@@ -58,7 +59,7 @@ type Store struct {
 	loaded atomic.Bool
 
 	// Only update uses these.
-	polled      time.Time      // when this master last had all of the leader's samples
+	pollDue     time.Time      // the first update after this time polls the leader
 	pollCursor  string         // the page at which the last poll failed
 	leader      model.MasterID // at the last poll
 	leaderSince time.Time
@@ -74,17 +75,17 @@ type Store struct {
 // NewStore returns an empty Store. Call Run and Preserve once each.
 func NewStore(deps Deps) *Store {
 	s := &Store{
-		deps: deps, polled: time.Now(), leaderSince: time.Now(), samples: make(map[model.WorkerID]*sample),
-		jobs: make(map[model.AppID]*jobSeries), cluster: newClusterSeries(),
+		deps: deps, timePerProcess: timePerProcess, pollDue: time.Now(), leaderSince: time.Now(),
+		samples: make(map[model.WorkerID]*sample), jobs: make(map[model.AppID]*jobSeries), cluster: newClusterSeries(),
 	}
-	s.sums.Store(&Sums{})
+	s.sums.Store(&Sums{interval: wire.StatsInterval})
 	return s
 }
 
 // Sums returns the result of the latest interval. A nil Store has measured nothing.
 func (s *Store) Sums() *Sums {
 	if s == nil {
-		return &Sums{}
+		return &Sums{interval: wire.StatsInterval}
 	}
 	return s.sums.Load()
 }
@@ -135,11 +136,12 @@ func every(ctx context.Context, interval time.Duration, f func()) {
 // update does the work of one interval.
 func (s *Store) update(ctx context.Context) {
 	now, wallMs := time.Now(), s.deps.Wall().UnixMilli()
-	silence := s.poll(ctx)
+	interval := s.nextInterval(s.deps.View())
+	silence := s.poll(ctx, interval)
 	v := s.deps.View()
-	sums, jobs := sumUp(v, s.deps.Tick(), s.freshSamples(v), silence)
-	if time.Since(s.leaderSince) >= maxAge { // workers need time to reach a new leader
-		sums.overdue = overdueWorkers(v, sums.tick, sums.samples)
+	sums, jobs := sumUp(v, s.deps.Tick(), interval, s.freshSamples(v, interval), silence)
+	if time.Since(s.leaderSince) >= maxAge(interval) { // workers need time to reach a new leader
+		sums.overdue = sums.overdueWorkers(v)
 	}
 	previous := s.sums.Load()
 	sums.Version = previous.Version
@@ -152,9 +154,9 @@ func (s *Store) update(ctx context.Context) {
 	}
 }
 
-// poll fetches the leader's samples, unless this master leads. It returns the note for a worker that then has no
-// fresh sample.
-func (s *Store) poll(ctx context.Context) (silence string) {
+// poll fetches the leader's samples once per interval, unless this master leads. It returns the note for a worker
+// that then has no fresh sample.
+func (s *Store) poll(ctx context.Context, interval time.Duration) (silence string) {
 	leader := s.deps.Leader()
 	if leader != s.leader {
 		s.leader, s.leaderSince = leader, time.Now()
@@ -163,15 +165,18 @@ func (s *Store) poll(ctx context.Context) (silence string) {
 		s.upToDate.Store(false)
 		return noteNoLeader
 	}
+	if time.Now().Before(s.pollDue) {
+		return noteSilent
+	}
 	if leader != s.deps.ID {
 		if err := s.fetchSamples(ctx, leader); err != nil {
 			s.deps.Log.Debug("failed to fetch samples from the leader", "leader", string(leader), "err", err)
 			return noteCutOff
 		}
 	}
-	if time.Since(s.polled) > maxAbsence { // copying during the failure would add to a slow leader's load
+	if time.Since(s.pollDue) > maxAbsence { // copying during the failure would add to a slow leader's load
 		s.missed.Store(true)
 	}
-	s.polled = time.Now()
+	s.pollDue = time.Now().Add(interval - wire.StatsInterval)
 	return noteSilent
 }

@@ -2,6 +2,7 @@ package stats
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
@@ -32,15 +33,16 @@ type Sums struct {
 	// Version changes whenever the samples may have.
 	Version uint64
 
-	tick    int64
-	silence string // why a worker has no fresh sample
-	samples map[model.WorkerID]*sample
-	overdue map[model.WorkerID]bool // workers that have had the time to send a sample, and have none
-	owners  map[model.AppID]*sum    // applications and drivers
-	workers map[model.WorkerID]*sum
-	tenants map[model.Tenant]*sum
-	queues  map[string]*sum
-	cluster sum
+	tick     int64
+	interval time.Duration // between two samples that a busy worker sends
+	silence  string        // why a worker has no fresh sample
+	samples  map[model.WorkerID]*sample
+	overdue  map[model.WorkerID]bool // workers that have had the time to send a sample, and have none
+	owners   map[model.AppID]*sum    // applications and drivers
+	workers  map[model.WorkerID]*sum
+	tenants  map[model.Tenant]*sum
+	queues   map[string]*sum
+	cluster  sum
 }
 
 // sum adds up processes. The zero value has none, and uses nothing.
@@ -111,7 +113,7 @@ func (s *Sums) measure(e *model.Executor) sum {
 	p, sampled := x.process(model.ExecutorRef{App: e.App, Executor: e.ID})
 	unknown := model.UnmeasuredUse()
 	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
-	young := starting || s.tick-e.StateTick < maxAge.Milliseconds()
+	young := starting || s.tick-e.StateTick < maxAge(s.interval).Milliseconds()
 	switch {
 	case sampled && young:
 		return sumOf(p.Used, x.Fault)
@@ -195,10 +197,10 @@ type jobSum struct {
 
 // sumUp matches the active processes of v with their samples. It also returns the sums by job.
 func sumUp(
-	v *fsm.View, tick int64, samples map[model.WorkerID]*sample, silence string,
+	v *fsm.View, tick int64, interval time.Duration, samples map[model.WorkerID]*sample, silence string,
 ) (*Sums, map[model.AppID]*jobSum) {
 	s := &Sums{
-		tick: tick, silence: silence, samples: samples,
+		tick: tick, interval: interval, silence: silence, samples: samples,
 		owners: make(map[model.AppID]*sum), workers: make(map[model.WorkerID]*sum, len(samples)),
 		tenants: make(map[model.Tenant]*sum), queues: make(map[string]*sum),
 	}
@@ -230,10 +232,10 @@ func sumUp(
 }
 
 // overdueWorkers returns the workers without a sample, except those that have only just joined or come back.
-func overdueWorkers(v *fsm.View, tick int64, samples map[model.WorkerID]*sample) map[model.WorkerID]bool {
+func (s *Sums) overdueWorkers(v *fsm.View) map[model.WorkerID]bool {
 	overdue := make(map[model.WorkerID]bool)
 	for w := range v.Workers {
-		if samples[w.ID] == nil && tick-w.StateTick >= maxAge.Milliseconds() {
+		if s.samples[w.ID] == nil && s.tick-w.StateTick >= maxAge(s.interval).Milliseconds() {
 			overdue[w.ID] = true
 		}
 	}

@@ -124,7 +124,7 @@ func TestSums_WorkerHasTimeToReachANewLeader(t *testing.T) {
 		equal(t, "long without a leader", noteAfter(time.Minute, "w1"), noteNoLeader)
 		w.setLeader("m1")
 		equal(t, "new leader", noteAfter(5*time.Second, "w1"), api.NoteNotYet)
-		equal(t, "later", noteAfter(maxAge, "w1"), noteSilent)
+		equal(t, "later", noteAfter(maxAge(wire.StatsInterval), "w1"), noteSilent)
 		w.apply(command.RegisterWorker(wire.WorkerHello{Worker: "w2", Incarnation: 1, Offer: model.Offer{
 			Hostname: "w2", GRPCAddr: "10.0.0.2:7073", Cores: 1, MemoryMiB: 1024,
 		}}))
@@ -203,7 +203,7 @@ func TestStandby_CopiesEveryPageWithItsAge(t *testing.T) {
 		if page, _ := leader.Samples(t.Context(), ""); page.Next == "" {
 			t.Error("all samples are on one page")
 		}
-		time.Sleep(maxAge)
+		time.Sleep(maxAge(wire.StatsInterval))
 		standby.update(t.Context())
 		n := int64(len(workers))
 		equal(t, "used", w.appUsed(standby, app), view(1000*n, n, n, ""))

@@ -86,6 +86,8 @@ func WorkerDownToProto(m wire.WorkerDown) *pb.WorkerDown {
 		out.Kind = &pb.WorkerDown_RestartAck{RestartAck: &pb.RestartAck{}}
 	case m.DrainAck != nil:
 		out.Kind = &pb.WorkerDown_DrainAck{DrainAck: DrainAckToProto(*m.DrainAck)}
+	case m.StatsPause != nil:
+		out.Kind = &pb.WorkerDown_StatsPause{StatsPause: &pb.StatsPause{Ms: m.StatsPause.Ms}}
 	}
 	return out
 }
@@ -116,6 +118,8 @@ func WorkerDownFromProto(m *pb.WorkerDown) (wire.WorkerDown, bool) {
 		out.RestartAck = &wire.RestartAck{}
 	case *pb.WorkerDown_DrainAck:
 		out.DrainAck = new(DrainAckFromProto(k.DrainAck))
+	case *pb.WorkerDown_StatsPause:
+		out.StatsPause = &wire.StatsPause{Ms: k.StatsPause.GetMs()}
 	default:
 		return out, false
 	}

@@ -145,6 +145,7 @@ type simWorker struct {
 	unsent     []model.ExecutorReport
 	seq, acked uint64
 	pings      []time.Time // send times of unacknowledged heartbeats
+	statsDue   time.Time   // the end of the last wire.StatsPause
 }
 
 func (w *simWorker) notify() {
@@ -233,6 +234,9 @@ func (w *simWorker) handle(down wire.WorkerDown) {
 		w.slack.Observe(time.Since(w.pings[0]))
 		w.pings = w.pings[1:]
 		return
+	case down.StatsPause != nil:
+		w.statsDue = time.Now().Add(time.Duration(down.StatsPause.Ms) * time.Millisecond)
+		return
 	case down.Launch != nil:
 		if _, again := w.held[down.Launch.Ref]; !again {
 			w.held[down.Launch.Ref] = struct{}{}
@@ -269,6 +273,13 @@ func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient
 			w.mu.Unlock()
 			up.Heartbeat = &wire.Heartbeat{Number: number}
 		case <-sampleDue.C:
+			w.mu.Lock()
+			pause := time.Until(w.statsDue)
+			w.mu.Unlock()
+			if pause > 0 {
+				sampleDue.Reset(pause)
+				continue
+			}
 			up.Stats = w.sample()
 			sampleDue.Reset(wire.StatsInterval)
 		case <-w.wake:

@@ -270,6 +270,7 @@ type WorkerDown struct {
 	//	*WorkerDown_DrainAck
 	//	*WorkerDown_Launches
 	//	*WorkerDown_Purge
+	//	*WorkerDown_StatsPause
 	Kind          isWorkerDown_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -420,6 +421,15 @@ func (x *WorkerDown) GetPurge() *PurgeRequest {
 	return nil
 }
 
+func (x *WorkerDown) GetStatsPause() *StatsPause {
+	if x != nil {
+		if x, ok := x.Kind.(*WorkerDown_StatsPause); ok {
+			return x.StatsPause
+		}
+	}
+	return nil
+}
+
 type isWorkerDown_Kind interface {
 	isWorkerDown_Kind()
 }
@@ -472,6 +482,10 @@ type WorkerDown_Purge struct {
 	Purge *PurgeRequest `protobuf:"bytes,12,opt,name=purge,proto3,oneof"`
 }
 
+type WorkerDown_StatsPause struct {
+	StatsPause *StatsPause `protobuf:"bytes,13,opt,name=stats_pause,json=statsPause,proto3,oneof"`
+}
+
 func (*WorkerDown_Welcome) isWorkerDown_Kind() {}
 
 func (*WorkerDown_HeartbeatAck) isWorkerDown_Kind() {}
@@ -495,6 +509,8 @@ func (*WorkerDown_DrainAck) isWorkerDown_Kind() {}
 func (*WorkerDown_Launches) isWorkerDown_Kind() {}
 
 func (*WorkerDown_Purge) isWorkerDown_Kind() {}
+
+func (*WorkerDown_StatsPause) isWorkerDown_Kind() {}
 
 type Fence struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1150,6 +1166,51 @@ func (x *WorkerStats) GetFault() string {
 	return ""
 }
 
+// The response to WorkerStats in a large cluster: how long to wait before sending the next.
+type StatsPause struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ms            int64                  `protobuf:"varint,1,opt,name=ms,proto3" json:"ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatsPause) Reset() {
+	*x = StatsPause{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatsPause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatsPause) ProtoMessage() {}
+
+func (x *StatsPause) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatsPause.ProtoReflect.Descriptor instead.
+func (*StatsPause) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *StatsPause) GetMs() int64 {
+	if x != nil {
+		return x.Ms
+	}
+	return 0
+}
+
 type ProcessStats struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Ref             *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
@@ -1162,7 +1223,7 @@ type ProcessStats struct {
 
 func (x *ProcessStats) Reset() {
 	*x = ProcessStats{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	mi := &file_cluster_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1235,7 @@ func (x *ProcessStats) String() string {
 func (*ProcessStats) ProtoMessage() {}
 
 func (x *ProcessStats) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	mi := &file_cluster_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1248,7 @@ func (x *ProcessStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStats.ProtoReflect.Descriptor instead.
 func (*ProcessStats) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProcessStats) GetRef() *ExecutorRef {
@@ -1229,7 +1290,7 @@ type Used struct {
 
 func (x *Used) Reset() {
 	*x = Used{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1302,7 @@ func (x *Used) String() string {
 func (*Used) ProtoMessage() {}
 
 func (x *Used) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1315,7 @@ func (x *Used) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Used.ProtoReflect.Descriptor instead.
 func (*Used) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Used) GetMilliCores() int64 {
@@ -1287,7 +1348,7 @@ type WorkerLeave struct {
 
 func (x *WorkerLeave) Reset() {
 	*x = WorkerLeave{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1360,7 @@ func (x *WorkerLeave) String() string {
 func (*WorkerLeave) ProtoMessage() {}
 
 func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1373,7 @@ func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeave.ProtoReflect.Descriptor instead.
 func (*WorkerLeave) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WorkerLeave) GetReason() string {
@@ -1341,7 +1402,7 @@ type WorkerWelcome struct {
 
 func (x *WorkerWelcome) Reset() {
 	*x = WorkerWelcome{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1414,7 @@ func (x *WorkerWelcome) String() string {
 func (*WorkerWelcome) ProtoMessage() {}
 
 func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1427,7 @@ func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerWelcome.ProtoReflect.Descriptor instead.
 func (*WorkerWelcome) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkerWelcome) GetFence() *Fence {
@@ -1434,7 +1495,7 @@ type ReportAck struct {
 
 func (x *ReportAck) Reset() {
 	*x = ReportAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1507,7 @@ func (x *ReportAck) String() string {
 func (*ReportAck) ProtoMessage() {}
 
 func (x *ReportAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1520,7 @@ func (x *ReportAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAck.ProtoReflect.Descriptor instead.
 func (*ReportAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReportAck) GetSeq() uint64 {
@@ -1501,7 +1562,7 @@ type LaunchRequest struct {
 
 func (x *LaunchRequest) Reset() {
 	*x = LaunchRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1574,7 @@ func (x *LaunchRequest) String() string {
 func (*LaunchRequest) ProtoMessage() {}
 
 func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1587,7 @@ func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequest.ProtoReflect.Descriptor instead.
 func (*LaunchRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LaunchRequest) GetFence() *Fence {
@@ -1666,7 +1727,7 @@ type LaunchSpec struct {
 
 func (x *LaunchSpec) Reset() {
 	*x = LaunchSpec{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1739,7 @@ func (x *LaunchSpec) String() string {
 func (*LaunchSpec) ProtoMessage() {}
 
 func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1752,7 @@ func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchSpec.ProtoReflect.Descriptor instead.
 func (*LaunchSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LaunchSpec) GetProcessSpec() *ProcessSpec {
@@ -1768,7 +1829,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1841,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1854,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Gang) GetAttempt() int64 {
@@ -1830,7 +1891,7 @@ type LaunchRequests struct {
 
 func (x *LaunchRequests) Reset() {
 	*x = LaunchRequests{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1903,7 @@ func (x *LaunchRequests) String() string {
 func (*LaunchRequests) ProtoMessage() {}
 
 func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1916,7 @@ func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequests.ProtoReflect.Descriptor instead.
 func (*LaunchRequests) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LaunchRequests) GetFence() *Fence {
@@ -1895,7 +1956,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +1968,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +1981,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *KillRequest) GetFence() *Fence {
@@ -1977,7 +2038,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2050,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2063,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PurgeRequest) GetFence() *Fence {
@@ -2029,7 +2090,7 @@ type AppEndedNotice struct {
 
 func (x *AppEndedNotice) Reset() {
 	*x = AppEndedNotice{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2102,7 @@ func (x *AppEndedNotice) String() string {
 func (*AppEndedNotice) ProtoMessage() {}
 
 func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2115,7 @@ func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEndedNotice.ProtoReflect.Descriptor instead.
 func (*AppEndedNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AppEndedNotice) GetFence() *Fence {
@@ -2081,7 +2142,7 @@ type Reregister struct {
 
 func (x *Reregister) Reset() {
 	*x = Reregister{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2154,7 @@ func (x *Reregister) String() string {
 func (*Reregister) ProtoMessage() {}
 
 func (x *Reregister) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2167,7 @@ func (x *Reregister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reregister.ProtoReflect.Descriptor instead.
 func (*Reregister) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Reregister) GetFence() *Fence {
@@ -2131,7 +2192,7 @@ type LeaveAck struct {
 
 func (x *LeaveAck) Reset() {
 	*x = LeaveAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2204,7 @@ func (x *LeaveAck) String() string {
 func (*LeaveAck) ProtoMessage() {}
 
 func (x *LeaveAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2217,7 @@ func (x *LeaveAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAck.ProtoReflect.Descriptor instead.
 func (*LeaveAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 type WorkerRestart struct {
@@ -2168,7 +2229,7 @@ type WorkerRestart struct {
 
 func (x *WorkerRestart) Reset() {
 	*x = WorkerRestart{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2241,7 @@ func (x *WorkerRestart) String() string {
 func (*WorkerRestart) ProtoMessage() {}
 
 func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2254,7 @@ func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRestart.ProtoReflect.Descriptor instead.
 func (*WorkerRestart) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WorkerRestart) GetWindowMs() int64 {
@@ -2211,7 +2272,7 @@ type WorkerStopping struct {
 
 func (x *WorkerStopping) Reset() {
 	*x = WorkerStopping{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[24]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2284,7 @@ func (x *WorkerStopping) String() string {
 func (*WorkerStopping) ProtoMessage() {}
 
 func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[24]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2297,7 @@ func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStopping.ProtoReflect.Descriptor instead.
 func (*WorkerStopping) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 type RestartAck struct {
@@ -2247,7 +2308,7 @@ type RestartAck struct {
 
 func (x *RestartAck) Reset() {
 	*x = RestartAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[25]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2320,7 @@ func (x *RestartAck) String() string {
 func (*RestartAck) ProtoMessage() {}
 
 func (x *RestartAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[25]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2333,7 @@ func (x *RestartAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartAck.ProtoReflect.Descriptor instead.
 func (*RestartAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 type DrainAck struct {
@@ -2285,7 +2346,7 @@ type DrainAck struct {
 
 func (x *DrainAck) Reset() {
 	*x = DrainAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[26]
+	mi := &file_cluster_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2358,7 @@ func (x *DrainAck) String() string {
 func (*DrainAck) ProtoMessage() {}
 
 func (x *DrainAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[26]
+	mi := &file_cluster_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2371,7 @@ func (x *DrainAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAck.ProtoReflect.Descriptor instead.
 func (*DrainAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainAck) GetRefused() string {
@@ -2337,7 +2398,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\bstopping\x18\x06 \x01(\v2!.hearth.cluster.v1.WorkerStoppingH\x00R\bstopping\x125\n" +
 	"\x05drain\x18\a \x01(\v2\x1d.hearth.cluster.v1.DrainTermsH\x00R\x05drain\x126\n" +
 	"\x05stats\x18\b \x01(\v2\x1e.hearth.cluster.v1.WorkerStatsH\x00R\x05statsB\x06\n" +
-	"\x04kind\"\xff\x05\n" +
+	"\x04kind\"\xc1\x06\n" +
 	"\n" +
 	"WorkerDown\x12<\n" +
 	"\awelcome\x18\x01 \x01(\v2 .hearth.cluster.v1.WorkerWelcomeH\x00R\awelcome\x12C\n" +
@@ -2356,7 +2417,9 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\tdrain_ack\x18\n" +
 	" \x01(\v2\x1b.hearth.cluster.v1.DrainAckH\x00R\bdrainAck\x12?\n" +
 	"\blaunches\x18\v \x01(\v2!.hearth.cluster.v1.LaunchRequestsH\x00R\blaunches\x127\n" +
-	"\x05purge\x18\f \x01(\v2\x1f.hearth.cluster.v1.PurgeRequestH\x00R\x05purgeB\x06\n" +
+	"\x05purge\x18\f \x01(\v2\x1f.hearth.cluster.v1.PurgeRequestH\x00R\x05purge\x12@\n" +
+	"\vstats_pause\x18\r \x01(\v2\x1d.hearth.cluster.v1.StatsPauseH\x00R\n" +
+	"statsPauseB\x06\n" +
 	"\x04kind\"\xbc\x01\n" +
 	"\x05Fence\x12<\n" +
 	"\acluster\x18\x01 \x01(\v2\".hearth.cluster.v1.ClusterIdentityR\acluster\x12\x12\n" +
@@ -2433,7 +2496,10 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x04host\x18\x01 \x01(\v2\x17.hearth.cluster.v1.UsedR\x04host\x12$\n" +
 	"\x0edisk_total_mib\x18\x02 \x01(\x12R\fdiskTotalMib\x12=\n" +
 	"\tprocesses\x18\x03 \x03(\v2\x1f.hearth.cluster.v1.ProcessStatsR\tprocesses\x12\x14\n" +
-	"\x05fault\x18\x04 \x01(\tR\x05fault\"\xb1\x01\n" +
+	"\x05fault\x18\x04 \x01(\tR\x05fault\"\x1c\n" +
+	"\n" +
+	"StatsPause\x12\x0e\n" +
+	"\x02ms\x18\x01 \x01(\x03R\x02ms\"\xb1\x01\n" +
 	"\fProcessStats\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12+\n" +
 	"\x04used\x18\x02 \x01(\v2\x17.hearth.cluster.v1.UsedR\x04used\x12\x15\n" +
@@ -2554,7 +2620,7 @@ func file_cluster_v1_worker_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_worker_proto_rawDescData
 }
 
-var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_cluster_v1_worker_proto_goTypes = []any{
 	(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
 	(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
@@ -2565,101 +2631,103 @@ var file_cluster_v1_worker_proto_goTypes = []any{
 	(*ExecutorReport)(nil),  // 6: hearth.cluster.v1.ExecutorReport
 	(*WorkerReport)(nil),    // 7: hearth.cluster.v1.WorkerReport
 	(*WorkerStats)(nil),     // 8: hearth.cluster.v1.WorkerStats
-	(*ProcessStats)(nil),    // 9: hearth.cluster.v1.ProcessStats
-	(*Used)(nil),            // 10: hearth.cluster.v1.Used
-	(*WorkerLeave)(nil),     // 11: hearth.cluster.v1.WorkerLeave
-	(*WorkerWelcome)(nil),   // 12: hearth.cluster.v1.WorkerWelcome
-	(*ReportAck)(nil),       // 13: hearth.cluster.v1.ReportAck
-	(*LaunchRequest)(nil),   // 14: hearth.cluster.v1.LaunchRequest
-	(*LaunchSpec)(nil),      // 15: hearth.cluster.v1.LaunchSpec
-	(*Gang)(nil),            // 16: hearth.cluster.v1.Gang
-	(*LaunchRequests)(nil),  // 17: hearth.cluster.v1.LaunchRequests
-	(*KillRequest)(nil),     // 18: hearth.cluster.v1.KillRequest
-	(*PurgeRequest)(nil),    // 19: hearth.cluster.v1.PurgeRequest
-	(*AppEndedNotice)(nil),  // 20: hearth.cluster.v1.AppEndedNotice
-	(*Reregister)(nil),      // 21: hearth.cluster.v1.Reregister
-	(*LeaveAck)(nil),        // 22: hearth.cluster.v1.LeaveAck
-	(*WorkerRestart)(nil),   // 23: hearth.cluster.v1.WorkerRestart
-	(*WorkerStopping)(nil),  // 24: hearth.cluster.v1.WorkerStopping
-	(*RestartAck)(nil),      // 25: hearth.cluster.v1.RestartAck
-	(*DrainAck)(nil),        // 26: hearth.cluster.v1.DrainAck
-	nil,                     // 27: hearth.cluster.v1.Offer.ResourcesEntry
-	nil,                     // 28: hearth.cluster.v1.Offer.LabelsEntry
-	nil,                     // 29: hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	nil,                     // 30: hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	(*Heartbeat)(nil),       // 31: hearth.cluster.v1.Heartbeat
-	(*DrainTerms)(nil),      // 32: hearth.cluster.v1.DrainTerms
-	(*ClusterIdentity)(nil), // 33: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),     // 34: hearth.cluster.v1.ExecutorRef
-	(*ProcessSpec)(nil),     // 35: hearth.cluster.v1.ProcessSpec
-	(*SparkSpec)(nil),       // 36: hearth.cluster.v1.SparkSpec
-	(*Addresses)(nil),       // 37: hearth.cluster.v1.Addresses
-	(*Empty)(nil),           // 38: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),      // 39: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 40: hearth.cluster.v1.LogChunk
+	(*StatsPause)(nil),      // 9: hearth.cluster.v1.StatsPause
+	(*ProcessStats)(nil),    // 10: hearth.cluster.v1.ProcessStats
+	(*Used)(nil),            // 11: hearth.cluster.v1.Used
+	(*WorkerLeave)(nil),     // 12: hearth.cluster.v1.WorkerLeave
+	(*WorkerWelcome)(nil),   // 13: hearth.cluster.v1.WorkerWelcome
+	(*ReportAck)(nil),       // 14: hearth.cluster.v1.ReportAck
+	(*LaunchRequest)(nil),   // 15: hearth.cluster.v1.LaunchRequest
+	(*LaunchSpec)(nil),      // 16: hearth.cluster.v1.LaunchSpec
+	(*Gang)(nil),            // 17: hearth.cluster.v1.Gang
+	(*LaunchRequests)(nil),  // 18: hearth.cluster.v1.LaunchRequests
+	(*KillRequest)(nil),     // 19: hearth.cluster.v1.KillRequest
+	(*PurgeRequest)(nil),    // 20: hearth.cluster.v1.PurgeRequest
+	(*AppEndedNotice)(nil),  // 21: hearth.cluster.v1.AppEndedNotice
+	(*Reregister)(nil),      // 22: hearth.cluster.v1.Reregister
+	(*LeaveAck)(nil),        // 23: hearth.cluster.v1.LeaveAck
+	(*WorkerRestart)(nil),   // 24: hearth.cluster.v1.WorkerRestart
+	(*WorkerStopping)(nil),  // 25: hearth.cluster.v1.WorkerStopping
+	(*RestartAck)(nil),      // 26: hearth.cluster.v1.RestartAck
+	(*DrainAck)(nil),        // 27: hearth.cluster.v1.DrainAck
+	nil,                     // 28: hearth.cluster.v1.Offer.ResourcesEntry
+	nil,                     // 29: hearth.cluster.v1.Offer.LabelsEntry
+	nil,                     // 30: hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	nil,                     // 31: hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	(*Heartbeat)(nil),       // 32: hearth.cluster.v1.Heartbeat
+	(*DrainTerms)(nil),      // 33: hearth.cluster.v1.DrainTerms
+	(*ClusterIdentity)(nil), // 34: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),     // 35: hearth.cluster.v1.ExecutorRef
+	(*ProcessSpec)(nil),     // 36: hearth.cluster.v1.ProcessSpec
+	(*SparkSpec)(nil),       // 37: hearth.cluster.v1.SparkSpec
+	(*Addresses)(nil),       // 38: hearth.cluster.v1.Addresses
+	(*Empty)(nil),           // 39: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),      // 40: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 41: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_worker_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
-	31, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
+	32, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
 	7,  // 2: hearth.cluster.v1.WorkerUp.report:type_name -> hearth.cluster.v1.WorkerReport
-	11, // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
-	23, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
-	24, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
-	32, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
+	12, // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
+	24, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
+	25, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
+	33, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
 	8,  // 7: hearth.cluster.v1.WorkerUp.stats:type_name -> hearth.cluster.v1.WorkerStats
-	12, // 8: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
-	31, // 9: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
-	13, // 10: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
-	14, // 11: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
-	18, // 12: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
-	20, // 13: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
-	21, // 14: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
-	22, // 15: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
-	25, // 16: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
-	26, // 17: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
-	17, // 18: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
-	19, // 19: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
-	33, // 20: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	27, // 21: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
-	28, // 22: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
-	33, // 23: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	4,  // 24: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
-	6,  // 25: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
-	34, // 26: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	6,  // 27: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
-	10, // 28: hearth.cluster.v1.WorkerStats.host:type_name -> hearth.cluster.v1.Used
-	9,  // 29: hearth.cluster.v1.WorkerStats.processes:type_name -> hearth.cluster.v1.ProcessStats
-	34, // 30: hearth.cluster.v1.ProcessStats.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	10, // 31: hearth.cluster.v1.ProcessStats.used:type_name -> hearth.cluster.v1.Used
-	3,  // 32: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 33: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
-	34, // 34: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	15, // 35: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
-	29, // 36: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	35, // 37: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	16, // 38: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
-	36, // 39: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	3,  // 40: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
-	14, // 41: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
-	3,  // 42: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
-	34, // 43: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	3,  // 44: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
-	30, // 45: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	3,  // 46: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 47: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
-	37, // 48: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	37, // 49: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	1,  // 50: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
-	38, // 51: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
-	39, // 52: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	2,  // 53: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
-	0,  // 54: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
-	40, // 55: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	53, // [53:56] is the sub-list for method output_type
-	50, // [50:53] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	13, // 8: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
+	32, // 9: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
+	14, // 10: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
+	15, // 11: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
+	19, // 12: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
+	21, // 13: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
+	22, // 14: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
+	23, // 15: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
+	26, // 16: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
+	27, // 17: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
+	18, // 18: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
+	20, // 19: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
+	9,  // 20: hearth.cluster.v1.WorkerDown.stats_pause:type_name -> hearth.cluster.v1.StatsPause
+	34, // 21: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	28, // 22: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
+	29, // 23: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
+	34, // 24: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	4,  // 25: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
+	6,  // 26: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
+	35, // 27: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	6,  // 28: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
+	11, // 29: hearth.cluster.v1.WorkerStats.host:type_name -> hearth.cluster.v1.Used
+	10, // 30: hearth.cluster.v1.WorkerStats.processes:type_name -> hearth.cluster.v1.ProcessStats
+	35, // 31: hearth.cluster.v1.ProcessStats.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	11, // 32: hearth.cluster.v1.ProcessStats.used:type_name -> hearth.cluster.v1.Used
+	3,  // 33: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
+	3,  // 34: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
+	35, // 35: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	16, // 36: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
+	30, // 37: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	36, // 38: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	17, // 39: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
+	37, // 40: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	3,  // 41: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
+	15, // 42: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
+	3,  // 43: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
+	35, // 44: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	3,  // 45: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
+	31, // 46: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	3,  // 47: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
+	3,  // 48: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
+	38, // 49: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	38, // 50: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	1,  // 51: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
+	39, // 52: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
+	40, // 53: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	2,  // 54: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
+	0,  // 55: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
+	41, // 56: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	54, // [54:57] is the sub-list for method output_type
+	51, // [51:54] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_worker_proto_init() }
@@ -2691,6 +2759,7 @@ func file_cluster_v1_worker_proto_init() {
 		(*WorkerDown_DrainAck)(nil),
 		(*WorkerDown_Launches)(nil),
 		(*WorkerDown_Purge)(nil),
+		(*WorkerDown_StatsPause)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2698,7 +2767,7 @@ func file_cluster_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_worker_proto_rawDesc), len(file_cluster_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
