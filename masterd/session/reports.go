@@ -125,11 +125,15 @@ func (s *workerSession) commitLazily(ctx context.Context, batch []wire.WorkerRep
 }
 
 // commitAndPause commits a batch, and then pauses for as long as that took, up to lazyCommitDelay. The exits of a job
-// array then share log entries, and so do the placements that replace them. A lone exit does not wait.
+// array then share log entries, and so do the placements that replace them. It does not pause after a full batch,
+// since the next one could not be larger.
 func (s *workerSession) commitAndPause(ctx context.Context, batch []wire.WorkerReport) error {
 	began := time.Now()
 	if err := s.commitReports(ctx, batch); err != nil {
 		return err
+	}
+	if len(batch) >= sessionReports {
+		return nil
 	}
 	return watch.Sleep(ctx, min(time.Since(began), lazyCommitDelay))
 }
