@@ -266,7 +266,7 @@ func (g *Group) observe() (used int64) {
 // unseen returns the memory that the Group uses besides what observe returns: swap, and pages from before the
 // cgroup's counters were reset. It measures the latter again in the background when that is due. The caller holds mu.
 func (g *Group) unseen(s supply) int64 {
-	if !g.recountAt.IsZero() && !s.at.Before(g.recountAt) {
+	if g.recountDue(s.at) {
 		g.recountAt = time.Time{}
 		go g.recount()
 	}
@@ -274,6 +274,11 @@ func (g *Group) unseen(s supply) int64 {
 		return g.uncharged + g.swapped()
 	}
 	return g.uncharged
+}
+
+// recountDue reports whether it is time to call recount. The caller holds mu.
+func (g *Group) recountDue(now time.Time) bool {
+	return !g.recountAt.IsZero() && !now.Before(g.recountAt)
 }
 
 // recount measures g.uncharged, the memory that the Group's processes hold but its cgroup does not count. The kernel
@@ -294,7 +299,7 @@ func (g *Group) recount() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.uncharged, g.undercounts = max(0, held-charged), incomplete
-	g.reading = reading{}
+	g.reading = reading{} // the next poll must not skip the Group
 	g.recountAt = time.Now().Add(max(maxPoll, 100*time.Since(began)))
 }
 

@@ -261,7 +261,6 @@ func (t *Tree) Resume(agentPID int) error {
 		if _, enabled := g.dirs[Memory].Int("memory.current"); t.v2 && t.Has(Memory) && !enabled {
 			g.mu.Lock()
 			g.recountAt, g.undercounts = time.Now(), true
-			g.reading = reading{}
 			g.mu.Unlock()
 		}
 	}

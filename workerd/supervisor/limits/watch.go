@@ -54,11 +54,11 @@ type reading struct {
 	taskCount int64
 }
 
-// refresh updates g.reading. A process cannot allocate, fork or die without using CPU time, so it reads nothing else
-// if that has not changed, unless the host is short of something. The caller holds mu.
+// refresh updates g.reading. A process needs CPU time to allocate, fork or exit, so refresh reads nothing else if
+// that has not changed, unless the host is short of something. The caller holds mu.
 func (g *Group) refresh(s supply) {
 	cpu, hasCPU := g.cpuTime()
-	quiet := hasCPU && g.reading.hasCPU && cpu == g.reading.cpu
+	quiet := hasCPU && g.reading.hasCPU && cpu == g.reading.cpu && !g.recountDue(s.at)
 	short := s.spareBytes() < 0 || s.spareTasks() < 0
 	if quiet && !short && s.at.Sub(g.reading.at) < maxQuietGroup {
 		return
@@ -118,7 +118,7 @@ func (t *Tree) Watch(stop <-chan struct{}) {
 // process has run since the last poll and memory is plentiful, it reads one file, however many Groups there are.
 func (w *watcher) poll(t *Tree, groups []*Group) time.Duration {
 	cpu, hasCPU := t.cpuTime()
-	quiet := hasCPU && cpu == w.treeCPU && !slices.ContainsFunc(groups, (*Group).mayRunUnnoticed)
+	quiet := hasCPU && cpu == w.treeCPU && !slices.ContainsFunc(groups, (*Group).needsPoll)
 	if quiet && time.Now().Add(w.interval).Before(w.validUntil) {
 		return w.interval
 	}
@@ -131,12 +131,12 @@ func (w *watcher) poll(t *Tree, groups []*Group) time.Duration {
 	return w.interval
 }
 
-// mayRunUnnoticed reports whether the Group needs a poll even if the Tree's CPU time has not changed, because it is
-// new or that time does not include it.
-func (g *Group) mayRunUnnoticed() bool {
+// needsPoll reports whether the Group needs a poll even if the Tree's CPU time has not changed: it is new, or
+// that time does not include it, or its memory must be recounted.
+func (g *Group) needsPoll() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.reading.hasCPU
+	return !g.reading.hasCPU || g.recountDue(time.Now())
 }
 
 // enforce kills the Groups that have run into a limit, or that are to blame for a shortage of process IDs or memory.
@@ -239,8 +239,21 @@ func (w *watcher) shareMemory(samples []sample, memory pool) {
 		}
 	}
 	for _, s := range samples {
-		s.moveCeiling(s.spec.ceiling(s.used-s.unseen, largestExcess, memory), minFreeMemory(memory)/16)
+		s.adjustCeiling(largestExcess, memory)
 	}
+}
+
+// adjustCeiling moves the Group's ceiling to what it could take. It reads the Group's memory again before a decrease,
+// because refresh misses growth that the CPU counter does not show yet, as on a tickless CPU.
+func (s sample) adjustCeiling(largestExcess int64, memory pool) {
+	tolerance := minFreeMemory(memory) / 16
+	to := s.spec.ceiling(s.used-s.unseen, largestExcess, memory)
+	s.mu.Lock()
+	if !s.removed && to < s.ceiling-tolerance {
+		to = max(to, s.spec.ceiling(s.observe(), largestExcess, memory))
+	}
+	s.mu.Unlock()
+	s.moveCeiling(to, tolerance)
 }
 
 // moveCeiling changes the kernel's memory limit for the Group. It skips a decrease of at most tolerance bytes.

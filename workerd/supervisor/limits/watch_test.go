@@ -49,8 +49,8 @@ func TestRefresh_SkipsOnlyQuietGroupsOnAHealthyHost(t *testing.T) {
 	}
 }
 
-// restingWatcher returns a watcher that has polled the Groups, on a host whose memory would last for an hour.
-func restingWatcher(tree *Tree, groups []*Group) *watcher {
+// idleWatcher returns a watcher that has polled the Groups, on a host whose memory would last for an hour.
+func idleWatcher(tree *Tree, groups []*Group) *watcher {
 	w := new(watcher)
 	w.poll(tree, groups)
 	w.validUntil = time.Now().Add(time.Hour)
@@ -61,7 +61,7 @@ func restingWatcher(tree *Tree, groups []*Group) *watcher {
 func TestPoll_CostAtRestDoesNotGrowWithGroups(t *testing.T) {
 	allocations := func(n int) float64 {
 		tree, groups := fakeTree(t, n)
-		w := restingWatcher(tree, groups)
+		w := idleWatcher(tree, groups)
 		return testing.AllocsPerRun(100, func() { w.poll(tree, groups) })
 	}
 	if one, many := allocations(1), allocations(20); many > one+1 {
@@ -69,17 +69,34 @@ func TestPoll_CostAtRestDoesNotGrowWithGroups(t *testing.T) {
 	}
 }
 
-func TestPoll_EndsItsRest(t *testing.T) {
+func TestPoll_ResumesFullPolling(t *testing.T) {
 	for name, change := range map[string]func(*Tree, *Group, *watcher){
 		"a process has run":       func(tree *Tree, _ *Group, _ *watcher) { _ = tree.dirs[Memory].Write("cpu.stat", "usage_usec 6") },
 		"a Group is not counted":  func(_ *Tree, g *Group, _ *watcher) { g.reading.hasCPU = false },
+		"a recount is due":        func(_ *Tree, g *Group, _ *watcher) { g.recountAt = time.Now() },
 		"memory could turn short": func(_ *Tree, _ *Group, w *watcher) { w.validUntil = time.Now() },
 	} {
 		tree, groups := fakeTree(t, 1)
-		g, w := groups[0], restingWatcher(tree, groups)
+		g, w := groups[0], idleWatcher(tree, groups)
 		writeFiles(t, g.dirs[Memory], map[string]string{"cpu.stat": "usage_usec 6", "memory.stat": "active_anon 200"})
 		change(tree, g, w)
 		w.poll(tree, groups)
-		diff(t, name, g.reading.used, int64(200))
+		g.mu.Lock()
+		used := g.usage.PeakBytes // unlike g.reading, a recount in the background does not reset it
+		g.mu.Unlock()
+		diff(t, name, used, int64(200))
+	}
+}
+
+func TestShareMemory_RereadsAGroupBeforeLoweringItsCeiling(t *testing.T) {
+	const gib = 1 << 30
+	_, groups := fakeTree(t, 1)
+	g := groups[0]
+	g.spec.AllocatedBytes, g.ceiling = gib, 10*gib
+	// The Group has grown from 1 to 7 GiB since it was last read.
+	writeFiles(t, g.dirs[Memory], map[string]string{"memory.stat": fmt.Sprint("active_anon ", 7*gib), "memory.max": "max"})
+	new(watcher).shareMemory([]sample{{Group: g, used: gib}}, pool{total: 16 * gib, free: 3 * gib})
+	if g.ceiling < 9*gib {
+		t.Errorf("got a ceiling of %d MiB for a Group that uses 7 GiB while 3 GiB are free", g.ceiling>>20)
 	}
 }
