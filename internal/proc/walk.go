@@ -17,11 +17,11 @@ var errTooManyThreads = errors.New("too many threads")
 // again only if one of them has run. The zero value is ready for use, and it is safe for concurrent use.
 type Walker struct {
 	mu       sync.Mutex
-	families map[int]family // by the PID of the child
+	subtrees map[int]subtree // by the PID of the child
 }
 
-// family is a process and its live descendants, parents before children.
-type family struct {
+// subtree is a process and its live descendants, parents before children.
+type subtree struct {
 	members []Stat
 	clocks  map[int]time.Duration // their CPU times before they were read; nil if one had exited
 	threads int
@@ -36,66 +36,66 @@ func (w *Walker) Walk(pid, maxThreads int) (below []Stat, ok bool) {
 	if err != nil {
 		return nil, false
 	}
-	known := w.families
-	w.families = make(map[int]family, len(children))
+	known := w.subtrees
+	w.subtrees = make(map[int]subtree, len(children))
 	ok = true
 	for _, child := range children {
-		f := known[child]
-		if !f.unchanged() {
-			f, err = readFamily(pid, child, maxThreads)
-			maxThreads -= f.threads
+		sub := known[child]
+		if !sub.unchanged() {
+			sub, err = readSubtree(pid, child, maxThreads)
+			maxThreads -= sub.threads
 			if err != nil {
 				ok = false
-				continue // the next walk can still use the other families
+				continue // the next walk can still use the other subtrees
 			}
 		}
-		w.families[child] = f
-		below = append(below, f.members...)
+		w.subtrees[child] = sub
+		below = append(below, sub.members...)
 	}
 	return below, ok
 }
 
-// unchanged reports whether no member has run since the family was read. It takes one system call for each.
-func (f family) unchanged() bool {
-	for pid, before := range f.clocks {
+// unchanged reports whether no member has run since the subtree was read. It takes one system call for each.
+func (sub subtree) unchanged() bool {
+	for pid, before := range sub.clocks {
 		if now, err := cpuClock(pid); err != nil || now != before {
 			return false
 		}
 	}
-	return len(f.clocks) > 0
+	return len(sub.clocks) > 0
 }
 
-// readFamily reads child, a child of parent, and its descendants.
-func readFamily(parent, child, maxThreads int) (family, error) {
-	f := family{clocks: map[int]time.Duration{}}
+// readSubtree reads child, a child of parent, and its descendants.
+func readSubtree(parent, child, maxThreads int) (subtree, error) {
+	sub := subtree{clocks: map[int]time.Duration{}}
 	complete := true
 	for queue := []int{child}; len(queue) > 0; queue = queue[1:] {
-		if f.threads >= maxThreads {
-			return f, errTooManyThreads
+		if sub.threads >= maxThreads {
+			return sub, errTooManyThreads
 		}
 		pid := queue[0]
 		clock, clockErr := cpuClock(pid)
 		children, childrenErr := Children(pid)
 		stat, statErr := ReadStat(pid)
 		// The parent check rejects a PID that was reused after it was listed.
-		_, parentIsMember := f.clocks[stat.PPID]
+		_, parentIsMember := sub.clocks[stat.PPID]
 		related := stat.PPID == parent || parentIsMember
 		switch err := errors.Join(childrenErr, statErr); {
 		case err != nil && !IsGone(err):
-			return f, err
+			return sub, err
 		case err != nil || !related || stat.Dead():
 			complete = false
 			continue
 		}
 		complete = complete && clockErr == nil
-		f.members, queue = append(f.members, stat), append(queue, children...)
-		f.clocks[pid] = clock
-		f.threads += stat.Threads
+		sub.members, queue = append(sub.members, stat), append(queue, children...)
+		sub.clocks[pid] = clock
+		sub.threads += stat.Threads
 	}
 	if !complete {
-		f.clocks = nil
+		sub.clocks = nil
 	}
-	return f, nil
+	return sub, nil
 }
 
 // cpuClock returns the CPU time of all threads of a process, to the nanosecond. It needs no permission.

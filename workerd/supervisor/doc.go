@@ -33,7 +33,7 @@
 //
 // Client.Sample measures the CPU time and memory of entries, from their cgroups or else from /proc.
 //
-// An orphan cannot be attributed to an entry if it has left its process group, cleared its environment,
-// and either left its cgroup or, without cgroups, lost its parent between two sweeps. It is killed when
-// the supervisor is idle or exits. Setuid programs lose their Pdeathsig. The package is Linux only.
+// An orphan that has left its process group and cleared its environment may escape its entry. With
+// cgroups, it must also leave its cgroup. Without them, it must lose its parent between two sweeps. It is
+// killed when the supervisor is idle or exits. Setuid programs lose their Pdeathsig. The package is Linux only.
 package supervisor

@@ -162,9 +162,11 @@ func (s *Server) sweep(stop <-chan struct{}) {
 }
 
 // sweepProcesses records which entry each descendant belongs to, while its parent is still alive to tell, and forgets
-// processes that have exited. If no entry is active, it kills the descendants that belong to none.
+// processes that have exited. If no entry is active, it kills the descendants that belong to none. It reads nothing
+// from /proc while cgroups do that job.
 func (s *Server) sweepProcesses() {
-	if s.relyOnCgroups() {
+	if s.cgroupsTrackAllEntries() {
+		s.forgetOwners()
 		return
 	}
 	below, err := s.walkOrScan()
@@ -206,9 +208,8 @@ func (s *Server) sweepProcesses() {
 	}
 }
 
-// relyOnCgroups reports whether entries are running and all have a cgroup, which tells whose a process is without a
-// sweep. It then forgets the owners that a scan has recorded, except for entries that are being killed.
-func (s *Server) relyOnCgroups() bool {
+// cgroupsTrackAllEntries reports whether entries are running, and each has a cgroup that lists its processes.
+func (s *Server) cgroupsTrackAllEntries() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	running := false
@@ -221,8 +222,14 @@ func (s *Server) relyOnCgroups() bool {
 		}
 		running = true
 	}
-	maps.DeleteFunc(s.owned, func(_ proc.ID, e *entry) bool { return !e.killing })
 	return running
+}
+
+// forgetOwners forgets which entries own the processes that a scan has found, except for entries that are being killed.
+func (s *Server) forgetOwners() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.owned, func(_ proc.ID, e *entry) bool { return !e.killing })
 }
 
 // saveExits retries writing the exits that could not be written to the exit log, for example on a full disk.
