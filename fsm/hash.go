@@ -197,6 +197,7 @@ func (h *hasher) meta(m *meta) Hash {
 		LastEvent:        m.lastEvent,
 		DroppedEvents:    m.droppedEvents,
 		WallOffset:       m.wallClock.offset,
+		WallJumpOffset:   m.wallClock.jumpOffset,
 		WallJumpTick:     m.wallClock.jumpTick,
 	})
 }

@@ -13,25 +13,28 @@ const (
 
 // wallClock is what the commands have shown of the leaders' wall clocks.
 type wallClock struct {
-	offset   int64 // the usual value of wall - tick
-	jumpTick int64 // since when the commands have had another offset, or 0
+	offset     int64 // the usual value of wall - tick
+	jumpOffset int64 // the other value that the latest commands have had
+	jumpTick   int64 // since when they have had it, or 0
 }
 
 func newWallClock(wall, tick int64) wallClock { return wallClock{offset: wall - tick} }
 
 // after returns c updated with a reading of both clocks.
 func (c wallClock) after(wall, tick int64) wallClock {
-	jump := wall - tick - c.offset
+	offset := wall - tick
 	switch {
-	case -wallToleranceMs <= jump && jump <= wallToleranceMs:
-		c.jumpTick = 0
-	case c.jumpTick == 0:
-		c.jumpTick = tick
+	case sameOffset(offset, c.offset):
+		return wallClock{offset: c.offset}
+	case c.jumpTick == 0 || !sameOffset(offset, c.jumpOffset):
+		return wallClock{offset: c.offset, jumpOffset: offset, jumpTick: tick}
 	case tick-c.jumpTick > wallJumpMs:
-		return newWallClock(wall, tick)
+		return wallClock{offset: offset}
 	}
 	return c
 }
+
+func sameOffset(a, b int64) bool { return max(a-b, b-a) <= wallToleranceMs }
 
 // ClockIsBehind reports whether a wall clock shows an earlier time than it should at a tick of the cluster clock.
 func (v *View) ClockIsBehind(wall, tick int64) bool {

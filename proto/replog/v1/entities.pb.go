@@ -4650,11 +4650,11 @@ type SnapshotHeader struct {
 	LastGeneration int64  `protobuf:"varint,35,opt,name=last_generation,json=lastGeneration,proto3" json:"last_generation,omitempty"`
 	LastEvent      uint64 `protobuf:"varint,60,opt,name=last_event,json=lastEvent,proto3" json:"last_event,omitempty"` // number of the latest JobEvent
 	DroppedEvents  uint64 `protobuf:"varint,61,opt,name=dropped_events,json=droppedEvents,proto3" json:"dropped_events,omitempty"`
-	// The wall clock's usual lead over the cluster clock, and since when the leaders have shown another, or 0.
-	WallOffset    int64 `protobuf:"varint,62,opt,name=wall_offset,json=wallOffset,proto3" json:"wall_offset,omitempty"`
-	WallJumpTick  int64 `protobuf:"varint,63,opt,name=wall_jump_tick,json=wallJumpTick,proto3" json:"wall_jump_tick,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WallOffset     int64  `protobuf:"varint,62,opt,name=wall_offset,json=wallOffset,proto3" json:"wall_offset,omitempty"`               // the wall clock's usual lead over the cluster clock, in ms
+	WallJumpTick   int64  `protobuf:"varint,63,opt,name=wall_jump_tick,json=wallJumpTick,proto3" json:"wall_jump_tick,omitempty"`       // since when the leaders have shown another lead, or 0
+	WallJumpOffset int64  `protobuf:"varint,64,opt,name=wall_jump_offset,json=wallJumpOffset,proto3" json:"wall_jump_offset,omitempty"` // that other lead
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
@@ -4809,6 +4809,13 @@ func (x *SnapshotHeader) GetWallOffset() int64 {
 func (x *SnapshotHeader) GetWallJumpTick() int64 {
 	if x != nil {
 		return x.WallJumpTick
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetWallJumpOffset() int64 {
+	if x != nil {
+		return x.WallJumpOffset
 	}
 	return 0
 }
@@ -6942,7 +6949,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ciphertext\x12!\n" +
 	"\fupdated_wall\x18\x05 \x01(\x03R\vupdatedWall\x12!\n" +
 	"\fcreate_index\x18\x06 \x01(\x04R\vcreateIndex\x12\x1c\n" +
-	"\tinherited\x18\a \x01(\bR\tinherited\"\x9a\x05\n" +
+	"\tinherited\x18\a \x01(\bR\tinherited\"\xc4\x05\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -6965,7 +6972,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0edropped_events\x18= \x01(\x04R\rdroppedEvents\x12\x1f\n" +
 	"\vwall_offset\x18> \x01(\x03R\n" +
 	"wallOffset\x12$\n" +
-	"\x0ewall_jump_tick\x18? \x01(\x03R\fwallJumpTick\"\x9c\x06\n" +
+	"\x0ewall_jump_tick\x18? \x01(\x03R\fwallJumpTick\x12(\n" +
+	"\x10wall_jump_offset\x18@ \x01(\x03R\x0ewallJumpOffset\"\x9c\x06\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
