@@ -101,7 +101,7 @@ public class ConnectServer {
         INTERCEPTORS,
         (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
     context = createContext(conf);
-    spark = SparkSession.builder().config(conf).getOrCreate();
+    spark = SparkSession.builder().sparkContext(context).config(conf).getOrCreate();
     ((org.apache.spark.sql.classic.SparkSession) spark)
         .extensions()
         .injectCheckRule(
@@ -124,17 +124,30 @@ public class ConnectServer {
   /**
    * Creates the SparkContext while another thread initializes Spark SQL, which takes about as long.
    * Two threads that initialize Spark SQL's classes can deadlock, because those refer to each
-   * other. So the thread has exited before this method returns, and does not run beside a plugin or
-   * a listener.
+   * other. So the thread has exited before this method returns, and does not run beside third-party
+   * code.
    */
   private static SparkContext createContext(SparkConf conf) throws InterruptedException {
     Thread initializer = new SqlInitializer();
-    if (!conf.contains("spark.plugins") && !conf.contains("spark.extraListeners")) {
+    if (!hasThirdPartyCode(conf)) {
       initializer.start();
     }
     SparkContext created = new SparkContext(conf);
     initializer.join();
     return created;
+  }
+
+  /** Reports whether the constructor of a SparkContext would run code that may use Spark SQL. */
+  private static boolean hasThirdPartyCode(SparkConf conf) {
+    for (String plugin : conf.get("spark.plugins.defaultList", "").split(",")) {
+      if (!plugin.isEmpty() && !plugin.startsWith("Hearth")) {
+        return true;
+      }
+    }
+    return conf.contains("spark.plugins")
+        || conf.contains("spark.extraListeners")
+        || conf.contains("spark.shuffle.manager")
+        || conf.contains("spark.shuffle.sort.io.plugin.class");
   }
 
   /**
