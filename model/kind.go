@@ -106,8 +106,8 @@ func (s *AppSpec) Policy() Policy {
 	return p
 }
 
-// PolicyUnder returns the policy of an application that the cluster-mode driver d has registered. If d must not
-// overlap with its successor, neither must the application's processes. A Spark executor that is cut off from its
+// PolicyUnder returns the policy of an application that the cluster-mode driver d has registered. If a worker that
+// is cut off would kill d, it also kills the application's processes. A Spark executor that is cut off from its
 // driver would otherwise go on with its tasks, and write beside the next version.
 func (s *AppSpec) PolicyUnder(d *Driver) Policy {
 	p, driver := s.Policy(), d.Spec.Policy()
