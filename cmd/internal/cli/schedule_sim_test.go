@@ -159,6 +159,7 @@ func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
 		deploy := "spark submit --detach --name clicks --supervise --replace --notify oncall " + script
 		first := s.match(deploy, 0, "nothing is replaced")
 		second := s.match(deploy, 0, "stopping "+first+"; .* starts once")
+		s.match("spark submit --detach --name clicks --supervise "+script, cmdutil.ExitFailed, second+".*--replace")
 		s.match("app "+second, 0, "^replaces "+first, "^notify oncall$")
 		s.match("app "+first, 0, string(model.AppKilled))
 
@@ -176,5 +177,26 @@ func TestSimSchedule_RestoreNamesThoseThatAreGoneOrBack(t *testing.T) {
 		s.match("schedule delete old", 0)
 		s.match("submit --private-dir --name new --schedule @daily -- true", 0)
 		s.match("operator snapshot restore --yes "+backup, 0, "^schedule old of .* is back, and is paused", "^schedule new of .* is gone")
+	})
+}
+
+func TestSimSubmit_RefusesSecondCopyOfNamedJob(t *testing.T) {
+	runTeam(t, 1, func(_ *testing.T, x team) {
+		ann, bob := x.invite("add ann"), x.invite("add bob")
+		for name, command := range map[string]string{
+			"web": "submit --service --private-dir", "clicks": "driver submit --supervise", "views": "submit --deploy-mode cluster --supervise",
+		} {
+			unnamed := command + " --detach -- sleep forever"
+			named := command + " --detach --name " + name + " -- sleep forever"
+			bob.match(named, 0)
+			first := ann.match(named, 0)
+			ann.match(named, cmdutil.ExitFailed, first+".*--replace.*another --name")
+			ann.match("driver submit --detach --name "+name+" -- sleep forever", 0)
+			ann.match(named, cmdutil.ExitFailed, first)
+			ann.match("kill "+first, 0)
+			ann.match(named, 0)
+			ann.match(unnamed, 0)
+			ann.match(unnamed, 0)
+		}
 	})
 }

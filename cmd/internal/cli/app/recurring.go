@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/cron"
 	"github.com/hearthd/hearth/internal/safetext"
@@ -27,6 +28,7 @@ type recurringFlags struct {
 	notify   string
 	cron     string
 	timeZone string
+	named    bool // the user has chosen the job's name
 }
 
 func (r *recurringFlags) bind(cmd *cobra.Command) {
@@ -55,10 +57,12 @@ func groupRecurringFlags(cmd *cobra.Command, s cmdutil.Streams) {
 
 func (r *recurringFlags) scheduled() bool { return r.cron != "" }
 
-// checkRecurring adds any errors in the recurringFlags to ps. name is the one that the user has given, if any.
+// checkRecurring adds any errors in the recurringFlags to ps, and sets their field named. name is the one that the
+// user has given, if any.
 func (f *workFlags) checkRecurring(name string, ps *problems) {
-	r := f.recurring
 	unnamed := strings.TrimSpace(name) == ""
+	f.recurring.named = !unnamed
+	r := f.recurring
 	if !r.scheduled() {
 		if r.timeZone != "" {
 			ps.add(errors.New("--time-zone applies to --schedule; add that, or remove --time-zone"))
@@ -99,6 +103,12 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 		job, err := build(ctx, c)
 		if err != nil {
 			return "", err
+		}
+		parent, _ := client.DriverFromEnv(s.Env) // what a driver starts ends with it, and cannot use --replace
+		if f.recurring.named && parent == "" {
+			if err := refuseSecondCopy(ctx, c, job); err != nil {
+				return "", err
+			}
 		}
 		id, err := start(ctx, cmd, c, job)
 		if err == nil && job.Process().Replace {

@@ -1,0 +1,14 @@
+package cmdutil
+
+import (
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+// RunsForEver reports whether job, a merged view, is an active service or supervised driver that is not being killed.
+func RunsForEver(job api.AppView) bool {
+	if d := job.ClusterDriver; d != nil {
+		return d.Supervise && !d.Terminal && d.State != model.DriverKilling
+	}
+	return job.Kind == model.KindService && !job.Terminal
+}
