@@ -200,3 +200,23 @@ func TestSimSubmit_RefusesSecondCopyOfNamedJob(t *testing.T) {
 		}
 	})
 }
+
+func TestSimSubmit_NotesWhatNewVersionDrops(t *testing.T) {
+	runTeam(t, 1, func(_ *testing.T, x team) {
+		x.s.In = strings.NewReader("https://chat.example.org/hook")
+		x.match("webhook set data", 0)
+		ann := x.invite("add ann")
+		ann.s.In = strings.NewReader("hunter2")
+		ann.match("secret set db", 0)
+		const flags = " --notify data --max-runtime 4h --secret DB=db --supervise"
+		dropped := []string{"no longer has --notify data$", "no longer has --max-runtime 4h", "no longer has --secret DB=db$", "no longer has --supervise$"}
+
+		ann.match("driver submit --name nightly --schedule 0~2~*~*~* --time-zone Europe/Berlin"+flags+" -- true", 0)
+		ann.match("driver submit --name nightly --schedule 0~3~*~*~* -- true", 0, append(dropped,
+			"now has --time-zone UTC instead of Europe/Berlin$", `now has --schedule .0 3 \* \* \*. instead of .0 2 `)...)
+		ann.match("driver submit --name nightly --schedule 0~3~*~*~* -- false", 0, `schedule run nightly.\nnightly$`) // no note
+
+		ann.match("driver submit --detach --name clicks --replace"+flags+" -- sleep forever", 0)
+		ann.match("driver submit --detach --name clicks --replace -- sleep forever", 0, dropped...)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -112,7 +113,10 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 		}
 		id, err := start(ctx, cmd, c, job)
 		if err == nil && job.Process().Replace {
-			printReplaced(ctx, c, s.Err, id)
+			if replaced := printReplaced(ctx, c, s.Err, id); len(replaced) > 0 {
+				old := string(slices.Max(replaced))
+				printChanges(s.Err, jobSettings(ctx, c, old), jobSettings(ctx, c, id))
+			}
 		}
 		return id, err
 	})
@@ -128,8 +132,8 @@ func start(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, job mode
 	return string(resp.Driver), err
 }
 
-// printReplaced says what the new job id replaces.
-func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) {
+// printReplaced says what the new job id replaces, and returns those jobs.
+func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) []model.AppID {
 	job, err := c.Job(ctx, id)
 	switch {
 	case err != nil: // the job is submitted, and the wait reports a lasting error
@@ -140,6 +144,7 @@ func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id stri
 		_, _ = fmt.Fprintf(w, "hearth: stopping %s; %s starts once all of the old processes have exited\n",
 			joinIDs(job.Replaces), id)
 	}
+	return job.Replaces
 }
 
 func joinIDs(ids []model.AppID) string {
@@ -175,6 +180,7 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 		return err
 	}
 	req := api.SetScheduleRequest{Submission: job, Cron: f.recurring.cron, TimeZone: f.recurring.timeZone}
+	before := scheduleSettings(ctx, c, job.Name())
 	resp, err := c.SetSchedule(ctx, req)
 	if err != nil {
 		return err
@@ -185,6 +191,9 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 		warnf(cmd, "%s", safetext.Line(warning))
 	}
 	printScheduled(safetext.NewWriter(s.Err), v)
+	if v.Updated {
+		printChanges(s.Err, before, scheduleSettings(ctx, c, v.Name))
+	}
 	return f.out.Print(s.Out, v, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, v.Name)
 		return err
