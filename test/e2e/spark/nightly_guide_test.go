@@ -103,5 +103,6 @@ func TestSparkTools_NightlyGuide(t *testing.T) {
 		}
 		follow("7. Change it", `updated schedule nightly: 30 \d+ \* \* 1-5`)
 		follow("8. Pause or delete it", "paused schedule", "resumed schedule", "deleted schedule")
+		follow("Redo a past day", `2026-12-24: 50 customers`)
 	})
 }
