@@ -184,7 +184,15 @@ func TestProgram_NamesWhatWorkersHide(t *testing.T) {
 		"OSError: [Errno 30] Read-only file system: '/usr/local/out'":                       "systemd unit",
 		"cat: /data/tmp/in: No such file or directory":                                      "",
 		"File hdfs://name/tmp/in does not exist":                                            "",
-		"cannot parse /tmp/in":                                                              "",
+		"java.io.IOException: mkdir of file:/shared/clicks/checkpoint failed":               "the job's UID",
+		"java.io.FileNotFoundException: /shared/out/a (Permission denied)":                  "the job's UID",
+		"java.nio.file.AccessDeniedException: /shared/out":                                  "the job's UID",
+		"PermissionError: [Errno 13] Permission denied: '/shared/out'":                      "the job's UID",
+		"mkdir: cannot create directory '/shared/out': Permission denied":                   "the job's UID",
+		`AccessControlException: Permission denied: user=ann, access=WRITE, inode="/"`:      "",
+		"java.nio.file.AccessDeniedException: s3a://bucket/out":                             "",
+		"git@example.org: Permission denied (publickey).":                                   "",
+		"cannot parse /tmp/in": "",
 	} {
 		if got := Program(line).Remedy; !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got the remedy %q, want %q", line, got, want)

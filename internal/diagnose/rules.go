@@ -10,6 +10,8 @@ const (
 
 	// scopeSettings is for a plugin that suits only some of the cluster's Spark releases.
 	scopeSettings = "move its settings from the cluster's defaults to one installation's spark-defaults.conf"
+	// grantAccess is for a job whose Unix account is not the one that has created a path.
+	grantAccess = "give access to the job's UID, which `hearth submit --follow id` prints"
 	// linkageError matches the errors of code that was compiled against other classes than it runs with.
 	linkageError = `(NoSuchMethod|NoSuchField|AbstractMethod|IncompatibleClassChange|Verify)Error: .*|` +
 		`NoClassDefFoundError: (scala|org/apache/spark)/\S+$`
@@ -178,9 +180,16 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		executor: "compile for the workers' Java, or set JAVA_HOME",
 	},
 	{
-		pattern:  regexp.MustCompile(`Mkdirs failed to create file:\S+`),
-		cause:    "a local output directory cannot be created",
-		executor: "write to storage that all hosts share; a relative path or warehouse is on the driver's host",
+		pattern:  regexp.MustCompile(`Mkdirs failed to create file:\S+|mkdir of file:\S+ failed`),
+		cause:    "a local directory cannot be created",
+		executor: "use a path that all hosts share, and " + grantAccess,
+	},
+	{
+		// HDFS, S3 and ssh word their refusals differently.
+		pattern: regexp.MustCompile(`^.*/.*(: Permission denied|\(Permission denied\))$|` +
+			`\[Errno 13\] Permission denied.*|AccessDeniedException: /.*`),
+		cause:    "access to a local path is denied",
+		executor: grantAccess,
 	},
 	{
 		pattern: regexp.MustCompile(`^.*` + temporaryPath + `.*(` + missingFile + `).*|` +
