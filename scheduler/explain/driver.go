@@ -100,19 +100,25 @@ func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
 	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others, x.driverBorrowedMemory(d)))
 }
 
-// crashes names the latest failure of a supervised driver that keeps crashing.
+// crashes names the latest failure of a supervised driver that has not been stable since.
 func (x *Explainer) crashes(d *model.Driver) []api.WhyReason {
-	if !model.Crashing(d.Finished, x.v.Tick()) {
-		return nil
-	}
 	var last *model.Executor
 	for _, e := range d.Finished {
 		if e.Crashed() {
 			last = e
 		}
 	}
+	if last == nil {
+		return nil
+	}
+	what := "failed"
+	if model.Crashing(d.Finished, x.v.Tick()) {
+		what = "keeps crashing, last"
+	} else if x.v.Tick()-last.StateTick >= model.CrashingStableMs {
+		return nil
+	}
 	reason := x.opt.Reader.Reason(api.DriverOwner(d), last.Failure())
-	what := fmt.Sprintf("keeps crashing, last in attempt %d: %s", last.ID, reason)
+	what += fmt.Sprintf(" in attempt %d: %s", last.ID, reason)
 	return []api.WhyReason{x.processReason(api.WhyCrashing, last, what)}
 }
 

@@ -46,6 +46,13 @@ var cases = []struct {
 		}
 		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
 	}, false, []string{"CRASHING the driver on w1 keeps crashing, last in attempt 3: exit code 3; see `hearth logs driver-1/3`"}},
+	{"driver that has just failed once", func(s *state) (string, Options) {
+		s.worker("w1", 8, 8192, 0)
+		d := s.driver("driver-1", 1, 512)
+		d.State, d.Worker = model.DriverRunning, "w1"
+		d.Finished = []*model.Executor{{App: "driver-1", ID: 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, StateTick: s.tick}}
+		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
+	}, false, []string{"CRASHING the driver on w1 failed in attempt 1: exit code 3; see `hearth logs driver-1/1`"}},
 	{"quarantined", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)

@@ -64,7 +64,7 @@ Use it when Spark logs "Initial job has not accepted any resources".
 For work that has run, it names the cause of a failure and the setting to change.
 
   FIRST_FAILURE       the process that failed first, and its host
-  CRASHING            a supervised driver runs again, but keeps crashing
+  CRASHING            a supervised driver runs again after a recent failure
   TASK_FAILED         a Spark executor in which a task failed, and its host
   STRANDED_OUTPUT     a Spark executor wrote output that its driver cannot see
   BORROWED_MEMORY     a process uses or has used memory beyond its allocation
