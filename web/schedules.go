@@ -52,8 +52,7 @@ func (s scheduleRow) NextAt() string {
 
 // Troubled reports whether the overview lists the schedule as failing, or its next run could not start.
 func (s scheduleRow) Troubled() bool {
-	cannotStart := len(s.Problems) > 0 && !s.Paused
-	return cannotStart || len(attention.FailingSchedules([]api.ScheduleView{s.ScheduleView})) > 0
+	return len(attention.FailingSchedules([]api.ScheduleView{s.ScheduleView})) > 0
 }
 
 // OldestFirst returns the runs in the order of a chart.

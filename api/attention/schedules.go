@@ -10,7 +10,8 @@ import (
 )
 
 // FailingSchedules returns the schedules that have had a failed run or a due time without a run, and no success
-// since. It leaves out those that are paused, and returns at most MaxPerKind items and one that counts the rest.
+// since, and those with Problems. It leaves out those that are paused, and returns at most MaxPerKind items and one
+// that counts the rest.
 func FailingSchedules(schedules []api.ScheduleView) []Item {
 	return bounded(schedules, ScheduleFailing, func(s *api.ScheduleView) (Item, bool) {
 		if s.Paused {
@@ -25,7 +26,12 @@ func FailingSchedules(schedules []api.ScheduleView) []Item {
 				}, true
 			}
 		}
-		return Item{}, false
+		if len(s.Problems) == 0 {
+			return Item{}, false
+		}
+		return Item{
+			Name: s.Name, User: s.User, Queue: s.Queue, Text: "its next run cannot start", Reason: s.Problems[0],
+		}, true
 	})
 }
 

@@ -20,6 +20,7 @@ func TestList_FailingSchedules(t *testing.T) {
 		"killed":         {api.ScheduleView{Runs: []api.RunView{{State: "KILLED", EndedAt: failed.EndedAt}}}, ""},
 		"failed":         {api.ScheduleView{Runs: []api.RunView{{State: model.RunActive}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
 		"skipped":        {api.ScheduleView{Runs: []api.RunView{skipped, failed}}, "SCHEDULE_FAILING : 3 due times in a row had no run [busy]"},
+		"cannot start":   {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
 		"paused":         {api.ScheduleView{Paused: true, Runs: []api.RunView{failed}}, ""},
 		"slow run ended": {api.ScheduleView{LastSuccessAt: "2026-03-01T02:30:00.000Z", Runs: []api.RunView{skipped}}, ""},
 	} {

@@ -121,8 +121,10 @@ func TestSimSchedule_OtherUsers(t *testing.T) {
 		ann.s.In = strings.NewReader("hunter2")
 		ann.want("secret set db", 0)
 		ann.match("driver submit --name etl --schedule @yearly --secret DB=db -- private-program", 0)
-		ann.want("secret delete db", 0)
+		stream := ann.match("driver submit --detach --name clicks --supervise --secret DB=db -- sleep forever", 0)
+		ann.match("secret delete db", 0, "schedule etl needs db", stream+`\) needs db`, "^deleted secret db")
 		time.Sleep(time.Second) // for the standby
+		ann.match("status", 0, `SCHEDULE_FAILING .*etl.*its next run cannot start`)
 		ann.match("schedule list", 0, `^etl ann .*secret "db" for DB`)
 		ann.match("why etl", 0, `secret "db" for DB`)
 		ann.match("schedule show etl", 0, `^problem the secret "db" for DB .*hearth secret set db`)

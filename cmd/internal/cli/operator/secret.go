@@ -1,9 +1,11 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
 )
@@ -143,8 +146,12 @@ func newSecretDelete(s cmdutil.Streams) *cobra.Command {
 	cmd.Flags().StringVar(&req.User, "user", "", "owner of the secret; only an operator may name another user")
 	cmd.Flags().BoolVar(&req.All, "all", false, "delete all of the user's secrets")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		before, listErr := c.Secrets(ctx) // a leaked secret must be deleted even if this fails
 		if err := c.DeleteSecrets(ctx, req); err != nil {
 			return nil, nil, err
+		}
+		if err := cmp.Or(listErr, warnOfDependents(ctx, c, safetext.NewWriter(s.Err), before)); err != nil {
+			_, _ = fmt.Fprintf(s.Err, "hearth: warning: cannot check which schedules and jobs will fail: %v\n", err)
 		}
 		if req.All {
 			return cmdutil.Done("deleted all of the user's secrets")
@@ -152,6 +159,54 @@ func newSecretDelete(s cmdutil.Streams) *cobra.Command {
 		return cmdutil.Done("deleted secret %s", req.Name)
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
+}
+
+// warnOfDependents names the schedules, services and supervised drivers that need a deleted secret. before lists the
+// secrets before the deletion. The difference also tells their owner, whose name a client with a token does not know.
+func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, before []api.SecretView) error {
+	after, err := c.Secrets(ctx)
+	if err != nil {
+		return err
+	}
+	deleted := map[string][]string{} // names by user
+	for _, old := range before {
+		if !slices.ContainsFunc(after, func(x api.SecretView) bool { return x.User == old.User && x.Name == old.Name }) {
+			user := strings.TrimSuffix(old.User, model.QualifiedName("", false))
+			deleted[user] = append(deleted[user], old.Name)
+		}
+	}
+	warn := func(user string, req api.SubmissionRequest, who, effect string) {
+		if len(deleted[user]) == 0 {
+			return
+		}
+		submitted, err := c.ReadSubmission(ctx, req)
+		if err != nil { // it has just ended, or has no submission of its own
+			return
+		}
+		needed := slices.Collect(maps.Values(submitted.Process().Secrets))
+		for _, name := range deleted[user] {
+			if slices.Contains(needed, name) {
+				_, _ = fmt.Fprintf(w, "hearth: warning: %s needs %s, and %s until `hearth secret set %[2]s`\n",
+					who, name, effect)
+			}
+		}
+	}
+	schedules, err := c.Schedules(ctx, api.SchedulesRequest{})
+	if err != nil {
+		return err
+	}
+	for _, schedule := range schedules.Schedules {
+		ref := api.ScheduleRef{User: schedule.User, Name: schedule.Name}
+		warn(ref.User, api.SubmissionRequest{Schedule: ref}, "schedule "+ref.Name, "skips its runs")
+	}
+	jobs, err := c.Apps(ctx, api.AppsRequest{Merge: true})
+	for _, job := range jobs.Apps {
+		if cmdutil.RunsForEver(job) {
+			who := fmt.Sprintf("job %s (%s)", job.Name, job.ID)
+			warn(job.User, api.SubmissionRequest{Job: string(job.ID)}, who, "cannot start new processes")
+		}
+	}
+	return err
 }
 
 func newSecretKeys(s cmdutil.Streams) *cobra.Command {
