@@ -108,7 +108,7 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 		}
 		if overdue || !time.Now().Before(deadline) {
 			return nil, fmt.Errorf("your Spark Connect server %s is not ready after %s: %s "+
-				"(see `hearth why` and `hearth logs %[1]s`)",
+				"(see `hearth why %[1]s` and `hearth logs %[1]s`)",
 				id, p.cfg.StartTimeout, cmp.Or(obstacle, p.cfg.Cluster.Why(c, id), "Spark is still starting"))
 		}
 		if retry.Sleep(call.Context(), pollInterval) != nil {

@@ -16,10 +16,13 @@ import (
 const (
 	// maxTailBytes is how much of stderr is searched for the line that a failure reason quotes.
 	maxTailBytes = 4 << 10
-	// withheldTail replaces the stderr tail of a process with secrets, which the masters would store. Masking the
-	// values would miss those that are encoded, truncated, or passed on by a driver.
-	withheldTail = "see `hearth logs`; the output of a process with secrets is not quoted"
 )
+
+// withheldTail replaces the stderr tail of a process with secrets, which the masters would store. Masking the
+// values would miss those that are encoded, truncated, or passed on by a driver.
+func withheldTail(ref model.ExecutorRef) string {
+	return "see `hearth logs " + ref.String() + "`; the output of a process with secrets is not quoted"
+}
 
 // Diagnoser finds the cause of a failure in the logs of a process. Its methods block if the work volume hangs.
 type Diagnoser struct{ Dir jobfile.Tree }
@@ -74,7 +77,7 @@ func Sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnos
 	case !hasSecrets(w, ref):
 		f.Quote = jobfile.SanitizeLine(f.Quote)
 	case f.Cause == "" && f.Quote != "":
-		f.Host, f.Quote = "", withheldTail
+		f.Host, f.Quote = "", withheldTail(ref)
 	default:
 		f.Host, f.Quote = "", ""
 	}

@@ -18,10 +18,10 @@ func TestCause_WithSecretsHasRemedyButNoOutput(t *testing.T) {
 	const task = "Exception in task 0.0\nLost task 0.0 in stage 0.0 (TID 0) (sesame executor 0): \n"
 	for line, want := range map[string]string{
 		"ModuleNotFoundError: No module named 'sesame'": "a Python module is missing; add it with --requirements",
-		"ValueError: sesame":                            withheldTail,
+		"ValueError: sesame":                            "see `hearth logs REF`",
 	} {
 		for _, r := range []model.ExecutorRef{ref(0), model.DriverIDFor(0, 1).Ref(1)} {
-			w := testWorkDir(t)
+			w, want := testWorkDir(t), strings.ReplaceAll(want, "REF", r.String())
 			dir, err := w.Create(r, "")
 			if err != nil {
 				t.Fatal(err)

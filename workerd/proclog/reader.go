@@ -140,7 +140,7 @@ func (t *tail) run(ctx context.Context, offset int64, follow bool) error {
 			return err
 		}
 		if !alive || !follow {
-			return fmt.Errorf("%w: the process has not started (see `hearth why`), or its log was deleted",
+			return fmt.Errorf("%w: the process has not started (see `hearth why JOB`), or its log was deleted",
 				model.ErrNotFound)
 		}
 		if err := wait(ctx, tick.C); err != nil {
