@@ -20,7 +20,7 @@ func TestPages_TimesHaveDates(t *testing.T) {
 
 func TestPages_IdleExecutorsExceedTarget(t *testing.T) {
 	t.Parallel()
-	for target, want := range map[int]string{0: "(idle)", 1: "(needs 1)", 2: "of 2<"} {
+	for target, want := range map[int]string{0: "(needs no more)", 1: "(needs 1)", 2: "of 2<"} {
 		s := newFake()
 		s.snap.Cluster.Apps[0].Target = target
 		wants(t, get(t, handlerOf(s), "/apps"), want)

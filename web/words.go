@@ -95,8 +95,10 @@ func wanted(have, target int) string {
 	switch {
 	case target == model.TargetUnlimited:
 		return "(as many as fit)"
-	case target == 0:
+	case target == 0 && have == 0:
 		return "(idle)"
+	case target == 0: // also between the batches of a stream, which keeps its executors
+		return "(needs no more)"
 	case have > target:
 		return fmt.Sprintf("(needs %d)", target)
 	}
