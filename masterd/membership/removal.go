@@ -56,13 +56,14 @@ func (r *Removal) Err() error {
 	return redirect{to: addr}
 }
 
+// RemovedText is the response of a removed master, also at /readyz.
+const RemovedText = "this master was removed from the cluster: use the other masters, and stop this one"
+
 // redirect is the error of a removed master. Clients follow it like a standby's redirect. Its text has no
 // address, because unauthenticated clients see it.
 type redirect struct{ to string }
 
-func (redirect) Error() string {
-	return "this master was removed from the cluster: use the other masters, and stop this one"
-}
+func (redirect) Error() string { return RemovedText }
 
 func (e redirect) Unwrap() error { return rpc.NotLeader(e.to) }
 

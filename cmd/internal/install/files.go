@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,8 @@ type file struct {
 	action action
 	// replaced is the shared key that text replaces, or empty. This host may have its last copy.
 	replaced string
+	// onlyMasters is set if text replaces settings that differ only in the list of masters.
+	onlyMasters bool
 }
 
 // isSharedKey reports whether a file is a key that all hosts or users have, and that renewing does not change.
@@ -65,15 +68,23 @@ func hasKeys(text, current string) bool {
 
 func (f file) isConfig() bool { return filepath.Ext(f.name) == ".hcl" }
 
+// readAtStart reports whether a daemon must restart to get a change. Daemons reload their other files.
+func (f file) readAtStart() bool { return f.isConfig() || f.name == sparkSecretFile }
+
+// withoutMasters removes the settings of configTemplate that only serve to join a cluster.
+func withoutMasters(text string) string {
+	return regexp.MustCompile(`(?m)^  (join|bootstrap_expect) = .*$`).ReplaceAllString(text, "")
+}
+
 // howToApply says how a running daemon gets the operator's edits. Credentials need no step.
-func (f file) howToApply(path string) string {
+func (in *installer) howToApply(f file) string {
 	switch {
 	case !f.isConfig():
 		return ""
 	case f.role == tlsconf.RoleMaster:
-		return "; to apply new edits, restart the master"
+		return "; to apply new edits, restart the master" + in.restartCost()
 	}
-	return "; to apply new edits, run hearth worker restart --config " + path
+	return "; to apply new edits, run hearth worker restart --config " + in.Layout.path(f.name)
 }
 
 func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
@@ -130,6 +141,7 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 			in.Layout.path(name), name)
 	case err != nil || digest(string(current)) == written:
 		f.action = replace
+		f.onlyMasters = f.isConfig() && withoutMasters(string(current)) == withoutMasters(text)
 		if isSharedKey(name) {
 			f.replaced = string(current)
 		}
@@ -185,7 +197,7 @@ func (in *installer) write() error {
 		return nil
 	}
 	r := record{Bundle: *in.Bundle, Bind: in.Bind, SparkHomes: in.SparkHomes, Digests: map[string]string{}}
-	r.Bundle.Files = nil
+	r.Bundle.Files, r.Current = nil, in.current
 	if in.previous.Proxy != nil || in.proxy != (config.Proxy{}) {
 		r.Proxy = &in.proxy
 	}
@@ -217,7 +229,7 @@ func (in *installer) reportFiles() {
 					"delete that if you meant to change it", path, in.Layout.path(f.backupName()))
 			}
 		case edited:
-			in.report("keep", "files", "%s, which was edited%s", path, f.howToApply(path))
+			in.report("keep", "files", "%s, which was edited%s", path, in.howToApply(f))
 		case conflict:
 			in.warn("files", "%s was edited and stays as it is: merge %[1]s.new into it, then delete that", path)
 		case unchanged:

@@ -46,6 +46,9 @@ type record struct {
 	Proxy      *config.Proxy `json:"proxy,omitempty"` // nil if there has never been one
 	// Digests has the SHA-256 of each file as Run wrote it. A file that differs has been edited.
 	Digests map[string]string `json:"digests"`
+	// Current has the start time of each daemon whose files differ from what it has read at most in the list of
+	// masters.
+	Current map[tlsconf.Role]time.Time `json:"current,omitempty"`
 }
 
 type installer struct {
@@ -55,6 +58,7 @@ type installer struct {
 	daemonEnv []string
 	proxy     config.Proxy
 	files     []file
+	current   map[tlsconf.Role]time.Time // as in record
 	// master and worker are the settings that the daemons will have, including the operator's edits.
 	master   config.MasterConfig
 	worker   config.WorkerConfig
@@ -79,6 +83,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := in.plan(ctx); err != nil {
 		return err
 	}
+	in.current = in.currentDaemons()
 	in.check(ctx)
 	if in.problems > 0 {
 		return errors.New("nothing was changed: fix what is marked FAIL, and run this command again")

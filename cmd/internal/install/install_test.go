@@ -205,21 +205,27 @@ func TestRun_KeepsEdits(t *testing.T) {
 	h.wantNoChange(t, "keep .*worker.hcl"+succeeds)
 }
 
-func TestRun_AppliesFilesOfEarlierRun(t *testing.T) {
-	h := newHost(t)
-	h.run(t, succeeds)
+// fakeDaemon starts a process that passes for both daemons, and returns its ID.
+func (h *host) fakeDaemon(t *testing.T) int {
 	daemon := exec.CommandContext(t.Context(), "sh", "-c", "echo; read line", h.Layout.path("master.hcl"), h.Layout.path("worker.hcl"))
 	must(daemon.StdinPipe())
 	out := must(daemon.StdoutPipe())
 	check(daemon.Start())
 	t.Cleanup(func() { daemon.Wait() })
 	must(out.Read(make([]byte, 1)))
+	return daemon.Process.Pid
+}
+
+func TestRun_AppliesFilesOfEarlierRun(t *testing.T) {
+	h := newHost(t)
+	h.run(t, succeeds)
+	pid := h.fakeDaemon(t)
 	h.NoStart, h.DryRun = false, true
 	for started, want := range map[time.Duration]string{
 		-time.Hour: "master +has new settings.*reload worker", time.Hour: "master +is running.*worker +is running",
 	} {
 		for _, role := range h.Bundle.Roles(masterHost) {
-			write(h.Layout.endpointsFile(role), fmt.Sprintf(`{"pid": %d}`, daemon.Process.Pid))
+			write(h.Layout.endpointsFile(role), fmt.Sprintf(`{"pid": %d}`, pid))
 			check(os.Chtimes(h.Layout.endpointsFile(role), time.Time{}, time.Now().Add(started)))
 		}
 		h.run(t, want+succeeds)

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
 
@@ -66,12 +68,67 @@ func (in *installer) unapplied(f file) bool {
 	if f.action != unchanged {
 		return f.action == replace
 	}
+	return in.newerThanDaemon(f)
+}
+
+func (in *installer) newerThanDaemon(f file) bool {
 	written, err := os.Stat(in.Layout.path(f.name))
 	if err != nil {
 		return false
 	}
 	started, err := os.Stat(in.Layout.endpointsFile(f.role))
 	return err == nil && written.ModTime().After(started.ModTime())
+}
+
+// currentDaemons returns record.Current. It must run before the files are written.
+func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
+	current := map[tlsconf.Role]time.Time{}
+	for _, role := range in.roles {
+		started, err := os.Stat(in.Layout.endpointsFile(role))
+		if err != nil {
+			continue
+		}
+		wasCurrent := in.previous.Current[role].Equal(started.ModTime())
+		differs := func(f file) bool {
+			switch {
+			case f.role != role || !f.readAtStart():
+				return false
+			case f.action != unchanged && !f.onlyMasters:
+				return true
+			}
+			return !wasCurrent && in.newerThanDaemon(f)
+		}
+		if !slices.ContainsFunc(in.files, differs) {
+			current[role] = started.ModTime().UTC()
+		}
+	}
+	return current
+}
+
+// needsRestart reports whether a running daemon lacks a setting that it needs. A member of the cluster learns the
+// masters from gossip, so only a daemon that has yet to join needs a new list of them.
+func (in *installer) needsRestart(ctx context.Context, role tlsconf.Role, pid int) bool {
+	changed := func(f file) bool { return f.role == role && f.readAtStart() && in.unapplied(f) }
+	if !slices.ContainsFunc(in.files, changed) {
+		return false
+	}
+	if _, ok := in.current[role]; !ok {
+		return true
+	}
+	if role == tlsconf.RoleWorker {
+		return in.joined(ctx, role) != nil
+	}
+	// Unlike /readyz, this file does not depend on a leader at this moment.
+	_, err := localcluster.ReadEndpoints(in.Layout.dataDir(role), localcluster.ReadyFile, pid)
+	return err != nil
+}
+
+// restartCost returns the end of a sentence that asks for a master's restart.
+func (in *installer) restartCost() string {
+	if len(in.Bundle.Masters) > 2 {
+		return ""
+	}
+	return "; with fewer than three masters, that pauses the cluster until this one is back"
 }
 
 func command(ctx context.Context, argv ...string) (string, error) {
@@ -90,18 +147,13 @@ func (in *installer) start(ctx context.Context, role tlsconf.Role) error {
 		return err
 	}
 	e, running := in.running(role)
-	// Daemons reload their other files.
-	changed := slices.ContainsFunc(in.files, func(f file) bool {
-		readAtStart := f.isConfig() || f.name == sparkSecretFile
-		return f.role == role && readAtStart && in.unapplied(f)
-	})
 	switch topic := string(role); {
 	case !running:
 		in.report("start", topic, "for its log, run %s", strings.Join(in.Layout.logCommand(role), " "))
 		if !in.DryRun {
 			return in.launch(ctx, self, role)
 		}
-	case !changed:
+	case !in.needsRestart(ctx, role, e.PID):
 		in.ok(topic, "is running as process %d", e.PID)
 	case role == tlsconf.RoleWorker:
 		in.report("reload", topic, "its executors keep running")
@@ -109,9 +161,11 @@ func (in *installer) start(ctx context.Context, role tlsconf.Role) error {
 			_, err = command(ctx, append([]string{self, "worker", "restart"}, in.Layout.daemonFlags(role)...)...)
 		}
 	case in.Layout.systemd:
-		in.warn(topic, "has new settings: on one master at a time, run systemctl restart %s", unit(role))
+		in.warn(topic, "has new settings: on one master at a time, run systemctl restart %s%s",
+			unit(role), in.restartCost())
 	default:
-		in.warn(topic, "has new settings: on one master at a time, run kill %d and then hearth cluster install", e.PID)
+		in.warn(topic, "has new settings: on one master at a time, run kill %d and then hearth cluster install%s",
+			e.PID, in.restartCost())
 	}
 	return err
 }
@@ -171,6 +225,10 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 	deadline := time.Now().Add(startTimeout)
 	for _, role := range in.roles {
 		for err := in.joined(ctx, role); err != nil; err = in.joined(ctx, role) {
+			if strings.Contains(err.Error(), membership.RemovedText) {
+				return fmt.Errorf("this host was removed from cluster %s: to stop its daemons, run %s",
+					in.Bundle.Name, in.stopCommand())
+			}
 			if len(missing) > 0 {
 				in.report("done", "cluster", "waiting for %s: install there too or, if you have, open the firewall",
 					strings.Join(missing, " and "))
@@ -187,6 +245,21 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 	}
 	in.report("done", "cluster", "this host has joined %s", in.Bundle.Name)
 	return nil
+}
+
+// stopCommand returns the command that stops this host's daemons.
+func (in *installer) stopCommand() string {
+	var units, pids []string
+	for _, role := range in.roles {
+		units = append(units, unit(role))
+		if e, ok := in.running(role); ok {
+			pids = append(pids, strconv.Itoa(e.PID))
+		}
+	}
+	if in.Layout.systemd {
+		return "systemctl disable --now " + strings.Join(units, " ")
+	}
+	return "kill " + strings.Join(pids, " ")
 }
 
 // joined returns nil once a daemon is ready.
