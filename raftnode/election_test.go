@@ -167,3 +167,21 @@ func TestSimStartElection_TimesOutWhenRaftIsBusy(t *testing.T) {
 		r.unchanged(lead, term)
 	})
 }
+
+func TestSimFailover_RemovedMasterLogsNoFailure(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newFailoverRig(t, seed, 3, PresetLAN)
+		defer r.stop()
+		lead := r.settle()
+		// hashicorp/raft tells a server of its removal only if no append to it is in flight.
+		r.converge()
+		time.Sleep(10 * time.Millisecond)
+		if err := lead.node.RemoveServer(testContext(t), r.standbys(lead)[0].id); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		if n := strings.Count(r.logs.String(), "cannot confirm leader failure"); n > 0 {
+			t.Errorf("got %d warnings, want none", n)
+		}
+	})
+}

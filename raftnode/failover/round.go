@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,9 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
+
+// errNoVote is normal for a master that was removed, or has yet to be promoted.
+var errNoVote = errors.New("this master is not a voter")
 
 // voter is a master that has confirmed the failure.
 type voter struct {
@@ -153,7 +157,11 @@ func (f *Monitor) replace(ctx context.Context, l *attempt, at Position) (over bo
 	found := time.Since(l.began)
 	agreed, need, err := f.ask(ctx, l)
 	if err != nil {
-		f.log.Warn("cannot confirm leader failure", "err", err)
+		// The configuration cannot change before the next contact with a leader.
+		f.silence.exhaust(f.replica.raft.LastContact())
+		if !errors.Is(err, errNoVote) {
+			f.log.Warn("cannot confirm leader failure", "err", err)
+		}
 		return true
 	}
 	if len(agreed) < need {
@@ -235,9 +243,11 @@ func (f *Monitor) ask(ctx context.Context, l *attempt) (agreed []voter, need int
 	if err != nil {
 		return nil, 0, err
 	}
-	if !slices.Contains(voters, f.replica.id) || len(voters) > maxVoters {
-		return nil, 0, fmt.Errorf("%w: this master is not a voter, or there are more than %d voters",
-			model.ErrRejected, maxVoters)
+	if !slices.Contains(voters, f.replica.id) {
+		return nil, 0, errNoVote
+	}
+	if len(voters) > maxVoters {
+		return nil, 0, fmt.Errorf("%w: there are more than %d voters", model.ErrRejected, maxVoters)
 	}
 	need = len(voters)/2 + 1
 	agreed = []voter{{f.replica.id, f.replica.LastLog()}}
