@@ -22,6 +22,7 @@ type overviewBody struct {
 type clusterParts struct {
 	Attention []attention.Item // without what the banner says in full
 	Calm      bool             // nothing needs attention
+	Quorum    string           // the warning of hearth status, or empty
 	Usage     clusterChart
 	Jobs      []api.AppView // of other users, newest first
 	MoreJobs  bool          // some of theirs have no row
@@ -81,7 +82,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) error {
 func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clusterParts {
 	who, items := readerOf(r), h.attention(s)
 	parts := &clusterParts{
-		Calm: len(items) == 0, Usage: h.clusterChart(r, s, nil),
+		Calm: len(items) == 0, Quorum: attention.QuorumWarning(&s.Cluster), Usage: h.clusterChart(r, s, nil),
 		Workers: s.sortedWorkers[:min(len(s.sortedWorkers), overviewRows)],
 	}
 	details := h.details(who)
@@ -270,7 +271,7 @@ func attentionLink(item attention.Item) string {
 		if item.Omitted > 0 {
 			return "/v1/alarms"
 		}
-	case attention.NoLeader, attention.NoWorkers, attention.MasterUnhealthy:
+	case attention.NoLeader, attention.NoWorkers, attention.MasterUnhealthy, attention.TwoMasters:
 	}
 	return ""
 }

@@ -23,7 +23,8 @@ func pageAs(s *fakeSource, user string, role model.Role, target string) string {
 func healthy() *fakeSource {
 	s := newFake()
 	c := &s.snap.Cluster
-	c.Alarms, c.Masters, c.Workers = nil, c.Masters[:2], c.Workers[:1]
+	c.Alarms, c.Workers = nil, c.Workers[:1]
+	c.Masters[2].Voter, c.Masters[2].Alive, c.Masters[2].Healthy = true, true, true
 	return s
 }
 
@@ -74,6 +75,20 @@ func TestOverview_NewUserIsToldWhatToTry(t *testing.T) {
 		inOrder(t, page, "Nothing needs attention", "sorting", "alpha", "10.0.0.1:7071")
 		lacks(t, page, "Your jobs")
 	}
+}
+
+func TestOverview_WarnsAboutTheQuorumLikeStatus(t *testing.T) {
+	t.Parallel()
+	const warning = "the next failure of a master costs the quorum"
+	page := func(masters int) string {
+		s := healthy()
+		s.snap.Cluster.Masters = s.snap.Cluster.Masters[:masters]
+		return pageAs(s, "olga", model.RoleOperator, "/")
+	}
+	lacks(t, page(3), "costs the quorum")
+	inOrder(t, page(2), "Needs attention", "TWO_MASTERS</span> the failure", warning)
+	lacks(t, page(2), "all good")
+	wants(t, page(1), warning)
 }
 
 func TestOverview_CrashingJobFollowsReadAccess(t *testing.T) {

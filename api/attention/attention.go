@@ -30,6 +30,7 @@ const (
 	NoWorkers         Kind = "NO_WORKERS"
 	Alarm             Kind = "ALARM" // includes the workers that fail their own checks
 	MasterUnhealthy   Kind = "MASTER_UNHEALTHY"
+	TwoMasters        Kind = "TWO_MASTERS"
 	WorkerUnreachable Kind = "WORKER_UNREACHABLE"
 	WorkerDead        Kind = "WORKER_DEAD"
 	DrainOverdue      Kind = "DRAIN_OVERDUE"
@@ -82,6 +83,7 @@ func List(c *api.ClusterView, schedules []api.ScheduleView, now time.Time, detai
 	out = append(out, alarms(c.Alarms)...)
 	if !leaderless { // otherwise NoLeader names the masters that are missing
 		out = append(out, unhealthyMasters(c)...)
+		out = append(out, twoMasters(c)...)
 	}
 	for _, rule := range workerRules() {
 		if rule.kind == NotMeasured && leaderless { // samples pass through the leader
@@ -157,4 +159,44 @@ func unhealthyMasters(c *api.ClusterView) []Item {
 		}
 		return item, item.Text != ""
 	})
+}
+
+// twoMasters reports the size that is never intended: it fails twice as often as a single master. A voter that is
+// down has its own item.
+func twoMasters(c *api.ClusterView) []Item {
+	if q := liveVoters(c); q.Voters != 2 || q.Reachable != 2 {
+		return nil
+	}
+	return []Item{{
+		Kind: TwoMasters,
+		Text: "the failure of either master costs the quorum; add a third with `hearth cluster add --master`",
+	}}
+}
+
+// QuorumWarning returns a warning if the cluster has a leader but cannot lose another voter, or else "".
+func QuorumWarning(c *api.ClusterView) string {
+	q := liveVoters(c)
+	if c.Staleness.Leader == "" || q.Reachable > q.Needed() {
+		return ""
+	}
+	text := fmt.Sprintf("the next failure of a master costs the quorum (voters up: %d of %d, needed: %d)",
+		q.Reachable, q.Voters, q.Needed())
+	if q.Reachable == q.Voters {
+		text += "; three masters survive one"
+	}
+	return text
+}
+
+// liveVoters counts the voters that gossip reports alive as reachable.
+func liveVoters(c *api.ClusterView) (q api.Quorum) {
+	for _, m := range c.Masters {
+		if !m.Voter {
+			continue
+		}
+		q.Voters++
+		if m.Alive {
+			q.Reachable++
+		}
+	}
+	return q
 }

@@ -55,6 +55,9 @@ func TestList_EachKind(t *testing.T) {
 		"no leader":      {func(r *rig, _ *api.WorkerView, _ *api.AppView) { r.Staleness.Leader = "" }, "NO_LEADER : 1 of 1 voters"},
 		"no worker":      {func(r *rig, _ *api.WorkerView, j *api.AppView) { r.Workers, j.Live, r.why.Never = nil, 0, true }, "no worker is registered"},
 		"lagging master": {func(r *rig, _ *api.WorkerView, _ *api.AppView) { r.Masters[0].Healthy = false }, "MASTER_UNHEALTHY m: it lags"},
+		"two masters": {func(r *rig, _ *api.WorkerView, _ *api.AppView) {
+			r.Masters = append(r.Masters, r.Masters[0])
+		}, "TWO_MASTERS : the failure of either master costs the quorum"},
 		"all drained": {func(r *rig, w *api.WorkerView, _ *api.AppView) {
 			w.State, r.Workers[1].State = model.WorkerDrained, model.WorkerLeft
 		}, "1 DRAINED, 1 LEFT); return one to service"},

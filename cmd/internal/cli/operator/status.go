@@ -36,10 +36,10 @@ leader. If there is no leader, status prints the last known state and exits with
 3. Nothing else changes the exit code, so that one user's job cannot fail a health
 check.
 
-What needs attention is listed last: no live worker, unhealthy masters, workers
-that are unreachable, dead, short of disk or unable to measure, overdue drains,
-jobs that keep crashing, cannot start or have waited long, schedules whose last
-run failed or was skipped, and these alarms:
+What needs attention is listed last: no live worker, unhealthy masters, only two
+masters, workers that are unreachable, dead, short of disk or unable to measure,
+overdue drains, jobs that keep crashing, cannot start or have waited long,
+schedules whose last run failed or was skipped, and these alarms:
 
   DISK_FULL         a master is out of service because its disk is full
   MASTER_STUCK      a live voter is making no progress
@@ -123,8 +123,8 @@ func statusTable(w io.Writer, v StatusView) error {
 	if err := mastersTable(w, v.Masters); err != nil {
 		return err
 	}
-	if v.Staleness.Leader != "" { // otherwise checkLeader explains
-		warnAboutVoters(w, v.Masters)
+	if text := attention.QuorumWarning(&v.ClusterView); text != "" {
+		_, _ = fmt.Fprintf(w, "warning: %s\n", text)
 	}
 	_, _ = fmt.Fprintln(w)
 	if err := workersTable(w, v.Workers); err != nil {
@@ -160,30 +160,6 @@ func printAttention(w io.Writer, items []attention.Item) {
 			_, _ = fmt.Fprintf(w, "    %s\n", safetext.Line(item.Reason))
 		}
 	}
-}
-
-// warnAboutVoters says if the cluster cannot lose another voter.
-func warnAboutVoters(w io.Writer, masters []api.MasterView) {
-	var q api.Quorum
-	for _, m := range masters {
-		if !m.Voter {
-			continue
-		}
-		q.Voters++
-		if m.Alive {
-			q.Reachable++
-		}
-	}
-	if q.Reachable > q.Needed() {
-		return
-	}
-	fix := ""
-	if q.Reachable == q.Voters {
-		fix = "; three masters survive one"
-	}
-	_, _ = fmt.Fprintf(w, "warning: the next failure of a master costs the quorum "+
-		"(voters up: %d of %d, needed: %d)%s\n",
-		q.Reachable, q.Voters, q.Needed(), fix)
 }
 
 func mastersTable(w io.Writer, masters []api.MasterView) error {
