@@ -3,6 +3,7 @@ package userserver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -41,6 +42,10 @@ func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
 		return connect.Caller{}, errConnectNeedsToken
 	}
 	who, err := auth.AuthorizeHTTP(c.deps.Access, r, model.RoleSubmitter)
+	if token != "" && errors.Is(err, model.ErrUnauthenticated) { // getOrCreate() reuses a session and its token
+		err = fmt.Errorf("%w. If you have a new login, call spark.stop() and connect again: "+
+			"a session keeps its first token", err)
+	}
 	return connect.Caller{
 		User:  who.Principal,
 		Token: token,

@@ -279,6 +279,7 @@ func TestSimSparkConnect_NeedsSubmitterToken(t *testing.T) {
 		viewer, _ := sparkUser(t, operator, api.CreateTokenRequest{Name: "vic", Role: model.RoleViewer})
 		cc.call(m, "")(codes.Unauthenticated, ";token=")
 		cc.call(m, "guess")(codes.Unauthenticated, "token")
+		cc.call(m, "guess")(codes.Unauthenticated, "If you have a new login, call spark.stop()")
 		cc.call(m, annsSecret)(codes.Unauthenticated, "token")
 		cc.call(m, viewer.Reveal())(codes.FailedPrecondition, "requires the role submitter")
 		if n := c.View().CountActiveDrivers(); n != 0 {
