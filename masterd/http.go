@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -75,6 +76,21 @@ func (m *Master) webURL() string {
 	return "http://" + m.HTTPAddr()
 }
 
+// publicAddr replaces the host of addr with that of publicURL, if this master's certificate has that name. Any other
+// name may belong to a proxy that forwards only the web UI.
+func publicAddr(addr, publicURL string, server *tls.Config) string {
+	_, port, addrErr := net.SplitHostPort(addr)
+	public, urlErr := url.Parse(publicURL)
+	if addrErr != nil || urlErr != nil || server == nil || server.GetCertificate == nil {
+		return addr
+	}
+	cert, err := server.GetCertificate(&tls.ClientHelloInfo{})
+	if err != nil || cert.Leaf == nil || cert.Leaf.VerifyHostname(public.Hostname()) != nil {
+		return addr
+	}
+	return net.JoinHostPort(public.Hostname(), port)
+}
+
 // serveHTTP serves the web UI, JSON API, metrics and health checks until ctx is canceled.
 func (m *Master) serveHTTP(ctx context.Context) error {
 	gate := endpoint.WebGate{Policy: m.access}
@@ -84,7 +100,7 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 		Gate: gate, Actions: endpoint.WebActions{Policy: m.access, Conn: dialSelf},
 		Proxy: m.proxyConfig(), History: m.userServers.HistoryUI,
 		Audit: m.access.Note, Limited: m.limited, PublicURL: m.cfg.PublicURL,
-		SparkAddr: m.SparkAddr(), ConnectAddr: m.SparkConnectAddr(),
+		SparkAddr: m.SparkAddr(), ConnectAddr: publicAddr(m.SparkConnectAddr(), m.cfg.PublicURL, m.deps.ServerTLS),
 		Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
 		Profiles: &web.ProfileConfig{
 			Admit: gate.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,

@@ -41,7 +41,7 @@ type Config struct {
 	Profiles *ProfileConfig
 	// SparkAddr is the advertised host:port of the Spark gateway, or empty if it is closed.
 	SparkAddr string
-	// ConnectAddr is the advertised host:port of Spark Connect, or empty if it is off.
+	// ConnectAddr is the host:port of Spark Connect for notebooks, or empty if it is off.
 	ConnectAddr string
 	// PublicURL is the address of a load balancer or public name for the web UI, or empty.
 	PublicURL string
