@@ -30,7 +30,7 @@ func newHostsRig(t *testing.T, c *testcluster.Cluster) hostsRig {
 	r := hostsRig{newSimCLI(t, c, c.Settled(20*time.Second)), filepath.Join(t.TempDir(), "prod"), map[string]*testcluster.Worker{}}
 	spec := install.Spec{Operator: "olga"}
 	for _, host := range []string{"m1", "m2", "m3", "w1"} {
-		r.workers[host] = c.StartWorkerOn(host, workerd.Config{Cores: 4, MemoryMiB: 4096})
+		r.workers[host] = c.StartWorkerOn(host, workerd.Config{Name: "host-" + host, Cores: 4, MemoryMiB: 4096})
 		spec.Hosts = append(spec.Hosts, c.Addr(host))
 	}
 	if _, err := install.Init(r.dir, spec); err != nil {
@@ -85,6 +85,20 @@ func TestSimClusterRemove_WorkerThenLeader(t *testing.T) {
 		r.want("status", 0, warning+" (voters up: 2 of 2, needed: 2)")
 		c.DropMaster(leader)
 		c.Expect = 2
+	})
+}
+
+func TestSimClusterRemove_TakesNameAndAsksOnTerminal(t *testing.T) {
+	screen, terminal := openTerminal(t)
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		r := newHostsRig(t, c)
+		r.want("cluster remove "+r.dir+" unknown", cmdutil.ExitUsage, "name one of "+c.Addr("m1"))
+		r.s.In = terminal
+		screen.WriteString("n\n")
+		r.want("cluster remove "+r.dir+" host-w1", cmdutil.ExitRejected, "Remove "+c.Addr("w1")+" from prod", "nothing was changed")
+		r.wantWorker("w1", model.WorkerAlive)
+		r.want("cluster remove --yes "+r.dir+" host-w1", 0, "removed "+c.Addr("w1"))
+		r.wantWorker("w1", model.WorkerDrained)
 	})
 }
 

@@ -105,7 +105,9 @@ func TestSimUser_AddAndRenew(t *testing.T) {
 		olga := x.invite("add olga --role operator --connect "+addr, "as olga (operator)")
 		ann := olga.invite("add ann --group a,b --expires 10s", "as ann (submitter)", url, `"~/.config/hearth/login"`)
 		ann.want("login --show", 0, "as ann", url)
-		ann.want("user add eve", cmdutil.ExitRejected, "operator")
+		for _, command := range []string{"user add eve", "user renew ann", "user remove olga", "user list"} {
+			ann.want(command, cmdutil.ExitRejected, "hearth: rejected: this `hearth user ", "command requires the role operator; ann has")
+		}
 		olga.invite("add bob --connect unknown.example.org:"+port, "does not work from here", url)
 		olga.invite("add carl --connect unknown.example.org:1", "off or unreachable")
 		if out := olga.invite("add vic --role viewer").run("login", "--show"); strings.Contains(out, "sc://") {

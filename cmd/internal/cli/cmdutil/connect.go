@@ -2,7 +2,10 @@ package cmdutil
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -134,9 +137,23 @@ func (f *ClusterFlags) Call(
 	defer cancel()
 	view, table, err := call(ctx, c)
 	if err != nil {
-		return err
+		return ExplainRole(cmd, err)
 	}
 	return out.Print(s.Out, view, table)
+}
+
+// ExplainRole rewords the refusal of the caller's role, so that it names cmd instead of the request that cmd has sent
+// first. It returns other errors as they are.
+func ExplainRole(cmd *cobra.Command, err error) error {
+	if !errors.Is(err, model.ErrRejected) {
+		return err
+	}
+	// The masters send no code for this refusal; see auth.Authorizer.Admit.
+	refusal := regexp.MustCompile(`requires the role \w+; \S+ has the role \w+$`).FindString(err.Error())
+	if refusal == "" {
+		return err
+	}
+	return fmt.Errorf("%w: this `%s` command %s", model.ErrRejected, cmd.CommandPath(), refusal)
 }
 
 // ClientCommand adds the cluster and output flags to cmd, and makes it run call through ClusterFlags.Call.

@@ -23,13 +23,19 @@ type Streams struct {
 	Dialer rpc.DialFunc // dials masters; nil means TCP
 }
 
+// Interactive reports whether stdin is a terminal.
+func (s Streams) Interactive() bool {
+	f, ok := s.In.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
 // Confirm prompts for confirmation unless yes is set. It returns an error if the user declines or
 // stdin is not a terminal.
 func Confirm(s Streams, yes bool, command, question string) error {
 	if yes {
 		return nil
 	}
-	if f, ok := s.In.(*os.File); !ok || !term.IsTerminal(int(f.Fd())) {
+	if !s.Interactive() {
 		return Usagef("%s: cannot prompt for confirmation without a terminal; pass --yes", command)
 	}
 	_, _ = fmt.Fprintf(s.Err, "%s [y/N] ", question)

@@ -20,6 +20,7 @@ import (
 func newClusterRemove(s cmdutil.Streams) *cobra.Command {
 	var terms cmdutil.DrainFlags
 	var out cmdutil.Output
+	var yes bool
 	r := hostRemoval{cmd: &cobra.Command{
 		Use:   "remove DIR HOST",
 		Short: "Retire a host",
@@ -28,6 +29,9 @@ func newClusterRemove(s cmdutil.Streams) *cobra.Command {
   1. Drain its worker, and wait until its work has moved and its logs are archived.
   2. Copy its master's files to the others, and remove that master from Raft.
   3. Revoke its certificates, delete it from DIR, and renew the other bundles.
+
+HOST is as in DIR, or the name that "hearth status" shows. On a terminal, the
+command asks for confirmation.
 
 It needs an operator's login, and changes nothing if the cluster would lose its
 quorum or its last master. It prints what is left to do on the hosts. If it is
@@ -49,7 +53,7 @@ pass it.`,
 			return err
 		}
 		r.host = install.CanonicalHost(args[1])
-		if err := r.dir.CheckRemove(r.host); err != nil {
+		if err := r.checkHost(s); err != nil {
 			return err
 		}
 		r.session, err = r.flags.Connect(cmd, s)
@@ -57,13 +61,14 @@ pass it.`,
 			return err
 		}
 		defer func() { _ = r.session.Close() }()
-		if err := r.run(); err != nil {
-			return err
+		if err := r.run(s, yes); err != nil {
+			return cmdutil.ExplainRole(cmd, err)
 		}
 		view, table, _ := cmdutil.Done("%s", r.nextSteps())
 		return out.Print(s.Out, view, table)
 	}
 	r.progress = s.Err
+	r.cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	terms.Bind(r.cmd.Flags())
 	r.flags.Bind(r.cmd)
 	out.Bind(r.cmd)
@@ -81,9 +86,56 @@ type hostRemoval struct {
 	terms    model.DrainTerms
 }
 
-func (r *hostRemoval) run() error {
+// checkHost refuses a host that cannot be removed. It replaces a daemon's name with its host.
+func (r *hostRemoval) checkHost(s cmdutil.Streams) error {
+	err := r.dir.CheckRemove(r.host)
+	if !errors.Is(err, model.ErrInvalid) || net.ParseIP(r.host) != nil {
+		return err
+	}
+	hosts, lookupErr := r.hostsNamed(s, r.host)
+	switch {
+	case lookupErr != nil:
+		return fmt.Errorf("%w\ncannot look up that name: %w", err, lookupErr)
+	case len(hosts) == 0:
+		return err
+	case len(hosts) > 1:
+		return cmdutil.Usagef("several hosts have the name %s: name one of %s", r.host, strings.Join(hosts, ", "))
+	}
+	r.host = hosts[0]
+	return r.dir.CheckRemove(r.host)
+}
+
+// hostsNamed returns the directory's hosts that have a master or worker of that name.
+func (r *hostRemoval) hostsNamed(s cmdutil.Streams, name string) ([]string, error) {
+	session, err := r.flags.Connect(r.cmd, s)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = session.Close() }()
+	ctx, cancel := r.flags.RequestContext(r.cmd)
+	defer cancel()
+	status, err := session.Status(ctx)
+	named := map[string]bool{}
+	for _, m := range status.Masters {
+		if strings.EqualFold(m.Name, name) {
+			named[hostOf(m.RaftAddr)] = true
+		}
+	}
+	for _, w := range status.Workers {
+		if strings.EqualFold(w.Name, name) {
+			named[hostOf(w.GRPCAddr)] = true
+		}
+	}
+	return slices.DeleteFunc(r.dir.Hosts(), func(host string) bool { return !named[host] }), err
+}
+
+func (r *hostRemoval) run(s cmdutil.Streams, yes bool) error {
 	masters, workers, err := r.findDaemons()
 	if err != nil {
+		return err
+	}
+	question := fmt.Sprintf("Remove %s from %s, and revoke its certificates?", r.host, r.dir.Name)
+	if err := cmdutil.Confirm(s, yes || !s.Interactive(), "cluster remove", question); err != nil {
 		return err
 	}
 	if len(masters)+len(workers) == 0 {
@@ -194,7 +246,8 @@ func (r *hostRemoval) nextSteps() string {
 1. On %[1]s, if it still runs, stop the daemons and delete their keys and data:
      sudo systemctl disable --now hearth-worker hearth-master
      sudo rm -r /etc/hearth /var/lib/hearth-{master,worker,work}
-   Without systemd, kill them. Without root, their files are in ~/.local/state/hearth.
+   Without systemd, kill them: hearth cluster install prints their process IDs.
+   Without root, their files are in ~/.local/state/hearth.
 2. Install the new bundle on each other host. Until then it accepts the revoked certificates.
      sudo hearth cluster install HOST.bundle
 3. Log in again, to get the revocations and the current masters:
