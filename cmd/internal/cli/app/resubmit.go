@@ -19,8 +19,8 @@ import (
 // make this check, because they do not know whether the user has chosen the name.
 func refuseSecondCopy(ctx context.Context, c *cmdutil.Session, job model.Submission) error {
 	v := api.SubmissionViewOf(job)
-	runsForEver := v.Supervise || v.Kind == model.KindService
-	if !runsForEver || v.Replace {
+	longRunning := v.Supervise || v.Kind == model.KindService
+	if !longRunning || v.Replace {
 		return nil
 	}
 	others, err := ownJobsNamed(ctx, c, v.Name)
@@ -28,7 +28,7 @@ func refuseSecondCopy(ctx context.Context, c *cmdutil.Session, job model.Submiss
 		return err
 	}
 	for _, other := range others {
-		if cmdutil.RunsForEver(other) {
+		if cmdutil.IsLongRunning(other) {
 			return fmt.Errorf("your job %q is already active as %s, and this would start a second copy; "+
 				"add --replace to stop that one first, or choose another --name", v.Name, other.ID)
 		}

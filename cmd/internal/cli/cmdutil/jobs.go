@@ -5,8 +5,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// RunsForEver reports whether job, a merged view, is an active service or supervised driver that is not being killed.
-func RunsForEver(job api.AppView) bool {
+// IsLongRunning reports whether job, a merged view, is an active service or supervised driver that is not being killed.
+func IsLongRunning(job api.AppView) bool {
 	if d := job.ClusterDriver; d != nil {
 		return d.Supervise && !d.Terminal && d.State != model.DriverKilling
 	}

@@ -201,7 +201,7 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 	}
 	jobs, err := c.Apps(ctx, api.AppsRequest{Merge: true})
 	for _, job := range jobs.Apps {
-		if cmdutil.RunsForEver(job) {
+		if cmdutil.IsLongRunning(job) {
 			who := fmt.Sprintf("job %s (%s)", job.Name, job.ID)
 			warn(job.User, api.SubmissionRequest{Job: string(job.ID)}, who, "cannot start new processes")
 		}
