@@ -129,7 +129,8 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 		User: who.Principal, Limit: account.Limit, ConnectURL: h.connectURL(), Shares: sharesOf(s, who.Principal),
 		ActiveURL: "/apps?" + filter, EndedURL: "/history?" + filter,
 	}
-	own.Schedules = attention.FailingSchedules(troubledSchedules(s, &who))
+	schedules := h.cfg.Source.Schedules(who, api.SchedulesRequest{User: who.Principal}).Schedules
+	own.Schedules = attention.FailingSchedules(withBlocked(troubledSchedules(s, &who), schedules))
 	var waiting, running, notebook []api.AppView
 	details := h.details(who)
 	for i := len(s.Cluster.Apps) - 1; i >= 0; i-- {
@@ -197,14 +198,32 @@ func (h *Handler) connectURL() string {
 // attention returns what needs attention, as an operator sees it. All requests share the result.
 func (h *Handler) attention(s *Snapshot) []attention.Item {
 	s.findings.once.Do(func() {
-		details := h.details(api.Reader{Role: model.RoleOperator})
-		s.findings.items = attention.List(&s.Cluster, troubledSchedules(s, nil), s.Taken, details)
+		operator := api.Reader{Role: model.RoleOperator}
+		details := h.details(operator)
+		schedules := h.cfg.Source.Schedules(operator, api.SchedulesRequest{}).Schedules
+		failing := withBlocked(troubledSchedules(s, nil), schedules)
+		s.findings.items = attention.List(&s.Cluster, failing, s.Taken, details)
 	})
 	return s.findings.items
 }
 
-// troubledSchedules returns what attention.FailingSchedules needs, for one owner or, if that is nil, for all. Full
-// views would cost a cron computation for every schedule in every snapshot.
+// withBlocked adds to troubled the other schedules whose next run cannot start.
+func withBlocked(troubled, schedules []api.ScheduleView) []api.ScheduleView {
+	listed := map[api.ScheduleRef]bool{}
+	for _, v := range troubled {
+		listed[api.ScheduleRef{User: v.User, Name: v.Name}] = true
+	}
+	for _, v := range schedules {
+		if len(v.Problems) > 0 && !listed[api.ScheduleRef{User: v.User, Name: v.Name}] {
+			v.Runs = nil // their reasons may belong to another queue
+			troubled = append(troubled, v)
+		}
+	}
+	return troubled
+}
+
+// troubledSchedules returns the schedules with a failed or skipped run, for one owner or, if that is nil, for all.
+// Each has only that run.
 func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) {
 	for _, j := range s.NamedJobs {
 		if j.Schedule == nil || j.Trouble == "" {

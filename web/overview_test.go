@@ -254,6 +254,17 @@ func TestOverview_FailingScheduleShowsItsReasonOnlyWithReadAccess(t *testing.T) 
 	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/"), "SCHEDULE_FAILING")
 }
 
+func TestOverview_ListsAScheduleThatCannotStart(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	s.schedules = []api.ScheduleView{{Name: "nightly", User: "ada", Queue: "default", Problems: []string{"a missing secret"}}}
+	item := []string{"SCHEDULE_FAILING", "/schedules/ada/nightly", "its next run cannot start"}
+	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), append(item, "a missing secret")...)
+	inOrder(t, pageAs(s, "root", model.RoleOperator, "/"), append(item, "a missing secret")...)
+	inOrder(t, pageAs(s, "eve", model.RoleViewer, "/"), append(item, api.Hidden)...)
+	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/"), "SCHEDULE_FAILING")
+}
+
 func TestOverview_ReasonOfARunBelongsToTheQueueThatItHad(t *testing.T) {
 	t.Parallel()
 	j := failingNightly("ada")
