@@ -85,6 +85,8 @@ func (n *Node) TransferLeadership(ctx context.Context, to model.MasterID) error 
 	case <-ctx.Done():
 		return fmt.Errorf("%s: %w: another transfer or a restore is in progress", what, model.ErrUnavailable)
 	}
+	n.trans.SetTransferring(true)
+	defer n.trans.SetTransferring(false)
 	return n.await(ctx, what, func() error {
 		err := ask().Error()
 		if err != nil && !errors.Is(err, raft.ErrNotLeader) && n.raft.State() != raft.Leader {

@@ -136,6 +136,28 @@ func (r *rig) spareConnections(lead, to *member) {
 	asked.Wait()
 }
 
+func TestSimTransfer_CrashedTargetDoesNotBlockCommands(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newRig(t, seed, 3, nil)
+		defer r.stop()
+		r.propose("before")
+		r.converge()
+		lead, target := r.leader(), r.follower()
+		r.crash(target)
+		r.propose("missed")
+		time.Sleep(time.Second)
+		for range 2 { // Raft queues one request for a follower that is busy with an RPC
+			if err := lead.node.TransferLeadership(t.Context(), target.id); err == nil {
+				t.Fatal("leadership went to a member that has crashed")
+			}
+		}
+		if _, err := lead.node.Propose(t.Context(), command("after")); err != nil {
+			t.Errorf("after the failed transfers: %v", err)
+		}
+		r.start(target)
+	})
+}
+
 func TestSimTransfer_UnreachableTargetReturnsErrStuck(t *testing.T) {
 	simulate(t, func(t *testing.T, seed int64) {
 		r := newRig(t, seed, 3, nil)

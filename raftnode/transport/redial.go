@@ -19,8 +19,7 @@ const (
 // doubles its pause after each failed replication RPC, up to 10 s, and nothing ends that pause when the follower
 // returns. Refused connections would reach the maximum in 10 s.
 //
-// To Raft this looks like a dial to a host that is slow to respond. The wait must stay bounded, because a leadership
-// transfer to that follower waits for the RPC.
+// To Raft this looks like a dial to a host that is slow to respond.
 func (t *Transport) redial(term uint64, send func() error) error {
 	deadline := time.Now().Add(RPCTimeout)
 	backoff := retry.New(redialFirst, redialMax)
@@ -34,11 +33,15 @@ func (t *Transport) redial(term uint64, send func() error) error {
 		case <-t.done:
 			return err
 		}
-		if !t.leads(term) {
+		if !t.leads(term) || t.transferring.Load() {
 			return err
 		}
 	}
 }
+
+// SetTransferring says whether a leadership transfer is in progress. Replication RPCs then stop redialing: a transfer
+// to a follower that is down waits for its RPC, and Raft rejects all commands meanwhile.
+func (t *Transport) SetTransferring(transferring bool) { t.transferring.Store(transferring) }
 
 func (t *Transport) leads(term uint64) bool {
 	r := t.raft.Load()

@@ -38,6 +38,7 @@ type Transport struct {
 	allowTransfer atomic.Pointer[func(sender raft.ServerID) error]
 	gate          atomic.Pointer[Gate]
 	uncommitted   atomic.Pointer[func(error)]
+	transferring  atomic.Bool
 	// raft is nil until Attach.
 	raft atomic.Pointer[raft.Raft]
 	// received is the index of the latest command sent to this node, with the sender's term.
