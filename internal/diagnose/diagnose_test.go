@@ -191,6 +191,8 @@ func TestProgram_NamesWhatWorkersHide(t *testing.T) {
 		"mkdir: cannot create directory '/shared/out': Permission denied":                   "the job's UID",
 		`AccessControlException: Permission denied: user=ann, access=WRITE, inode="/"`:      "",
 		"java.nio.file.AccessDeniedException: s3a://bucket/out":                             "",
+		"sh: 1: ./run.sh: Permission denied":                                                "executable",
+		"PermissionError: [Errno 13] Permission denied":                                     "", // such as for port 80
 		"git@example.org: Permission denied (publickey).":                                   "",
 		"cannot parse /tmp/in": "",
 	} {

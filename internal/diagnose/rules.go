@@ -187,9 +187,9 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 	{
 		// HDFS, S3 and ssh word their refusals differently.
 		pattern: regexp.MustCompile(`^.*/.*(: Permission denied|\(Permission denied\))$|` +
-			`\[Errno 13\] Permission denied.*|AccessDeniedException: /.*`),
+			`\[Errno 13\] Permission denied: '.*|AccessDeniedException: /.*`),
 		cause:    "access to a local path is denied",
-		executor: grantAccess,
+		executor: grantAccess + "; a script must also be executable",
 	},
 	{
 		pattern: regexp.MustCompile(`^.*` + temporaryPath + `.*(` + missingFile + `).*|` +
