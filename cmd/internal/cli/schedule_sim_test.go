@@ -165,6 +165,14 @@ func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
 		s.match("app "+second, 0, "^replaces "+first, "^notify oncall$")
 		s.match("app "+first, 0, string(model.AppKilled))
 
+		defaults := filepath.Join(t.TempDir(), "defaults.conf")
+		if err := os.WriteFile(defaults, []byte("spark.app.name team\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // a default name identifies no job
+			s.match("spark submit --detach --supervise --properties-file "+defaults+" "+script, 0)
+		}
+
 		s.match("spark submit -c spark.app.name=nightly -c spark.standalone.submit.waitAppCompletion=true "+
 			"--schedule 0~2~*~*~* --time-zone Europe/Berlin --notify oncall "+script, 0, "created schedule nightly")
 		s.match("schedule show nightly --submission", 0, "^file job.py", "^notify oncall$")

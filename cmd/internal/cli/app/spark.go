@@ -171,6 +171,9 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 	ps.add(addSecrets(props, f.secrets))
 	f.recurring.replace, _ = strconv.ParseBool(props[submit.ReplaceProperty]) // Request.Spec reports an error
 	f.checkRecurring(props["spark.app.name"], ps)
+	// A name from a properties file may be the default of many jobs.
+	setsName := func(conf string) bool { return strings.HasPrefix(conf, "spark.app.name=") }
+	f.recurring.named = f.name != "" || slices.ContainsFunc(f.conf, setsName)
 	for _, name := range slices.Sorted(maps.Keys(ignoredSparkOptions())) {
 		if cmd.Flags().Changed(name) {
 			warnf(cmd, "--%s %s", name, cmd.Flags().Lookup(name).Usage)
