@@ -96,7 +96,8 @@ func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
 			case f.action != unchanged && !f.onlyMasters:
 				return true
 			}
-			return !wasCurrent && in.newerThanDaemon(f)
+			changedByHand := f.action == unchanged && digest(f.text) != in.previous.Digests[f.name]
+			return (!wasCurrent || changedByHand) && in.newerThanDaemon(f)
 		}
 		if !slices.ContainsFunc(in.files, differs) {
 			current[role] = started.ModTime().UTC()
@@ -235,7 +236,8 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 				return ctx.Err()
 			}
 			if time.Now().After(deadline) {
-				problem := fmt.Errorf("runs, but has not joined (%w): allow TCP and UDP between the hosts", err)
+				problem := fmt.Errorf("runs, but has not joined (%w): allow TCP and UDP between the hosts; "+
+					"if this host was removed, run %s", err, in.stopCommand())
 				return in.withLog(ctx, role, problem)
 			}
 			if err := retry.Sleep(ctx, pollInterval); err != nil {

@@ -75,6 +75,15 @@ func TestRun_OtherMastersNeedNoRestart(t *testing.T) {
 	h.install(t, "master +has new settings[^\n]*cluster install\n.*worker +is running")
 }
 
+func TestRun_SecretCopiedByHandNeedsRestart(t *testing.T) {
+	h, _ := runningHost(t, "")
+	h.install(t, "master +is running")
+	const secret = "another secret of the length that Spark's secrets have"
+	write(h.cluster.path(sparkSecretFile), secret)
+	write(h.Layout.path(sparkSecretFile), secret)
+	h.install(t, "master +has new settings")
+}
+
 func TestRun_DaemonsThatHaveNotJoinedNeedTheNewMasters(t *testing.T) {
 	h, _ := runningHost(t, "no leader is known")
 	must(h.cluster.Add([]string{"127.77.0.3"}, true))
