@@ -97,7 +97,8 @@ func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
 				return true
 			}
 			changedByHand := f.action == unchanged && digest(f.text) != in.previous.Digests[f.name]
-			return (!wasCurrent || changedByHand) && in.newerThanDaemon(f)
+			applied := wasCurrent && !changedByHand
+			return !applied && in.newerThanDaemon(f)
 		}
 		if !slices.ContainsFunc(in.files, differs) {
 			current[role] = started.ModTime().UTC()
