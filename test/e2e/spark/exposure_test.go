@@ -32,7 +32,10 @@ const makeInputs = `echo ` + inputCanary + ` >creds.conf; echo 'SECRET = "` + in
 `
 
 const inputFlags = ` --files creds.conf,large.conf --py-files helper.py --jars 'lib.jar,my lib.jar' --archives 'env.tgz#env,plain.tgz' ` +
-	`--total-executor-cores 1 `
+	`--total-executor-cores 1 -c ` + idleTimeout + `=1h `
+
+// idleTimeout is raised, because the executors must keep listening for as long as the attacks take.
+const idleTimeout = "spark.dynamicAllocation.executorIdleTimeout"
 
 // inputStreams are the names of those files on a driver's file server, and ways out of its directories.
 var inputStreams = []string{
@@ -68,6 +71,7 @@ func TestSparkDeployment_Exposure(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		conf := quickServers(t)
 		delete(conf, "spark.ui.enabled")
+		conf[idleTimeout] = "1h"
 		conf["spark.hearth.driver.require"], conf["spark.executorEnv.HEARTH_REQUIRE"] = "host=host1", "host=host3"
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}, largeFirstWorker: true}).withConnect(t, conf)
 		x := &exposure{rig: r, version: s.Version}
