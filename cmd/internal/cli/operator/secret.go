@@ -170,7 +170,8 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 	}
 	deleted := map[string][]string{} // names by user
 	for _, old := range before {
-		if !slices.ContainsFunc(after, func(x api.SecretView) bool { return x.User == old.User && x.Name == old.Name }) {
+		same := func(x api.SecretView) bool { return x.User == old.User && x.Name == old.Name }
+		if !slices.ContainsFunc(after, same) {
 			user := strings.TrimSuffix(old.User, model.QualifiedName("", false))
 			deleted[user] = append(deleted[user], old.Name)
 		}
