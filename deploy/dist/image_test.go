@@ -82,10 +82,9 @@ func blob(t *testing.T, files map[string][]byte, d v1.Descriptor, into any) []by
 	return data
 }
 
-// imageLayer returns the only layer of an OCI archive, uncompressed.
-func imageLayer(t *testing.T, archive []byte) []byte {
+// manifests returns the index of an OCI archive, and the manifest of its only image, which has one layer.
+func manifests(t *testing.T, files map[string][]byte) (v1.IndexManifest, v1.Manifest) {
 	t.Helper()
-	_, files := untar(t, archive)
 	var top v1.IndexManifest
 	if err := json.Unmarshal(files["index.json"], &top); err != nil || len(top.Manifests) != 1 {
 		t.Fatalf("index %+v, %v", top, err)
@@ -95,6 +94,14 @@ func imageLayer(t *testing.T, archive []byte) []byte {
 	if len(m.Layers) != 1 {
 		t.Fatalf("%d layers, want 1", len(m.Layers))
 	}
+	return top, m
+}
+
+// imageLayer returns the only layer of an OCI archive, uncompressed.
+func imageLayer(t *testing.T, archive []byte) []byte {
+	t.Helper()
+	_, files := untar(t, archive)
+	_, m := manifests(t, files)
 	z, err := gzip.NewReader(bytes.NewReader(blob(t, files, m.Layers[0], nil)))
 	if err != nil {
 		t.Fatal(err)
@@ -136,15 +143,7 @@ func TestImage_Layout(t *testing.T) {
 	if got := strings.Join(strings.Fields(string(files["oci-layout"])), ""); got != `{"imageLayoutVersion":"1.0.0"}` {
 		t.Errorf("oci-layout is %q", got)
 	}
-	var top v1.IndexManifest
-	if err := json.Unmarshal(files["index.json"], &top); err != nil || len(top.Manifests) != 1 {
-		t.Fatalf("index %+v, %v", top, err)
-	}
-	var m v1.Manifest
-	blob(t, files, top.Manifests[0], &m)
-	if len(m.Layers) != 1 {
-		t.Fatalf("%d layers, want 1", len(m.Layers))
-	}
+	top, m := manifests(t, files)
 	if top.Manifests[0].MediaType != types.OCIManifestSchema1 || m.Config.MediaType != types.OCIConfigJSON || m.Layers[0].MediaType != types.OCILayer {
 		t.Errorf("want OCI media types in %+v and %+v", top, m)
 	}
