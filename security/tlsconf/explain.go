@@ -2,6 +2,7 @@ package tlsconf
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -50,6 +51,24 @@ func (c *alertingConn) Read(p []byte) (int, error) {
 	}
 	c.received = true
 	return n, err
+}
+
+// Rejects reports whether the HTTP/2 server at addr rejects the certificate of the client config cfg. It blocks until
+// the server responds or ctx is done. A server that cannot be reached rejects nothing.
+func Rejects(ctx context.Context, cfg *tls.Config, addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // an invalid address fails the dial
+	dialer := tls.Dialer{Config: ForHost(cfg, host)}
+	dialer.Config.NextProtos = []string{"h2"}
+	conn, err := dialer.DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	// In TLS 1.3 the alert follows the handshake. A server that accepts the client sends its HTTP/2 settings instead.
+	_, err = conn.Read(make([]byte, 1))
+	return err != nil && isCertAlert(err)
 }
 
 // Explain adds details of the local certificate to err if the peer rejected it, since a TLS alert

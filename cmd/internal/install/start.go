@@ -224,12 +224,17 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 		conn, err := dialer.DialContext(ctx, "tcp", hostPort(host, config.DefaultMasterGRPCPort))
 		return err == nil && conn.Close() == nil
 	})
+	rejected := in.rejectedByMasters(ctx, missing)
 	deadline := time.Now().Add(startTimeout)
 	for _, role := range in.roles {
 		for err := in.joined(ctx, role); err != nil; err = in.joined(ctx, role) {
 			if strings.Contains(err.Error(), membership.RemovedText) {
 				return fmt.Errorf("this host was removed from cluster %s: to stop its daemons, run %s",
 					in.Bundle.Name, in.stopCommand())
+			}
+			if rejected {
+				return fmt.Errorf("the masters of %s reject this host's certificate, and their logs say why: "+
+					"install a current bundle or, if this host was removed, run %s", in.Bundle.Name, in.stopCommand())
 			}
 			if len(missing) > 0 {
 				in.report("done", "cluster", "waiting for %s: install there too or, if you have, open the firewall",
@@ -248,6 +253,25 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 	}
 	in.report("done", "cluster", "this host has joined %s", in.Bundle.Name)
 	return nil
+}
+
+// rejectedByMasters reports whether other masters run, and all of them reject the worker's certificate.
+func (in *installer) rejectedByMasters(ctx context.Context, missing []string) bool {
+	var files tlsconf.Files
+	files.CAFile, files.CertFile, files.KeyFile = in.worker.TLS.Paths()
+	source, err := tlsconf.Load(files)
+	if err != nil || source == nil { // the worker reports invalid files
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	running := slices.DeleteFunc(in.otherMasters(), func(host string) bool { return slices.Contains(missing, host) })
+	for _, host := range running {
+		if !tlsconf.Rejects(ctx, source.Client(), hostPort(host, config.DefaultMasterGRPCPort)) {
+			return false
+		}
+	}
+	return len(running) > 0
 }
 
 // stopCommand returns the command that stops this host's daemons.

@@ -153,3 +153,28 @@ func removeLeadersHost(t *testing.T, _ e2e.SparkInstall) {
 	r.awaitHealthy(t)
 	r.awaitStreams(t, streams, nil)
 }
+
+// Only the rejection of its certificate tells a host without a master that it was removed.
+func TestSparkDeployment_InstallOnRemovedWorker(t *testing.T) {
+	testtier.Long(t)
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newGuideRig(t, s)
+		r.install(t, installStep, "root", r.hosts...)
+		r.logIn(t)
+		r.step(t, "Add a host")
+		r.install(t, installStep, "root", r.client)
+		r.step(t, "Remove a host")
+		r.install(t, installStep, "root", r.hosts...)
+		for _, h := range r.hosts {
+			r.await(t, h.name+" has loaded the revocations", func() string {
+				return r.client.shell(t, "root", "cd /etc/hearth/worker-tls; "+
+					"curl -sk --cert cert.pem --key key.pem https://"+h.Addr+":8080/healthz || true")
+			})
+		}
+		r.await(t, "the worker has lost its session", func() string {
+			return r.client.shell(t, "root", "curl -skf https://"+r.client.Addr+":8081/readyz || true")
+		})
+		wantMatches(t, r.client.shell(t, "root", r.prelude+"; ! hearth cluster install 2>&1"),
+			`reject this host's certificate.*was removed, run kill \d+`)
+	})
+}
