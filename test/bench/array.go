@@ -26,14 +26,15 @@ func Array(ctx context.Context, cfg RunConfig) (*Report, error) {
 		b.report.Note("Each run is one array of %d `true`, from submission until the last has exited. One worker offers %d cores.", cfg.Tasks, cfg.Jobs)
 		b.report.Note("Hearth is set up as packaged: TLS, required tokens, and a root worker that runs work as its owner.")
 		b.report.Note("Hearth has three masters, and Slurm one controller without accounting. Tuned Slurm has %s.", slurmTuned)
-		if err := b.compareWithSlurm(ctx, "Slurm", slurmDefault); err != nil {
+		// With its defaults Slurm takes minutes, and its timers set its rate, so one pair is enough.
+		if err := b.compareWithSlurm(ctx, "Slurm", slurmDefault, 1); err != nil {
 			return err
 		}
-		return b.compareWithSlurm(ctx, "tuned Slurm", slurmTuned)
+		return b.compareWithSlurm(ctx, "tuned Slurm", slurmTuned, cfg.Pairs)
 	})
 }
 
-func (b *shellRun) compareWithSlurm(ctx context.Context, name, scheduler string) (err error) {
+func (b *shellRun) compareWithSlurm(ctx context.Context, name, scheduler string, pairs int) (err error) {
 	dir, err := os.MkdirTemp(b.cfg.Dir, "hearth-bench-slurm-")
 	if err != nil {
 		return fmt.Errorf("create data directory: %w", err)
@@ -46,7 +47,7 @@ func (b *shellRun) compareWithSlurm(ctx context.Context, name, scheduler string)
 	}
 	b.cfg.progress("measuring an array of %d against %s", b.cfg.Tasks, name)
 	size := strconv.Itoa(b.cfg.Tasks)
-	got, err := Alternate(ctx, b.cfg.Pairs,
+	got, err := Alternate(ctx, pairs,
 		b.hearth("submit", "--wait", "--completions", size, "--memory", "64m", "--", "true"),
 		b.timed(peer.env, "sh", "-c", sbatchAndWait, "sh", size))
 	if err != nil {
