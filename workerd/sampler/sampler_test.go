@@ -80,6 +80,8 @@ func TestSampler_PaceAndFaults(t *testing.T) {
 			t.Helper()
 			time.Sleep(time.Duration(seconds)*time.Second - time.Since(f.began))
 			synctest.Wait()
+			f.mu.Lock()
+			defer f.mu.Unlock()
 			if diff := cmp.Diff(want, f.last); diff != "" {
 				t.Errorf("after %d s (-want +got):\n%s", seconds, diff)
 			}
