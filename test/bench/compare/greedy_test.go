@@ -40,12 +40,12 @@ var neighbors = []neighbor{
 // a missed target without failing.
 func TestGreedy_Benchmark(t *testing.T) {
 	s, samples, r := e2e.StandaloneInstall(t), sparkSamples{}, bench.NewReport("greedy")
-	for range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
-		t.Run("hearth", func(t *testing.T) {
+	for round := range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
+		t.Run(inRound("hearth", round), func(t *testing.T) {
 			samples.add(t, "hearth", measureGreedy(t, s, "hearth", slices.Repeat(neighbors, greedyRounds), r))
 		})
 		for _, hog := range neighbors[1:] { // each needs a new cluster, since it can kill Standalone's worker
-			t.Run("standalone, "+hog.name, func(t *testing.T) {
+			t.Run(inRound("standalone, "+hog.name, round), func(t *testing.T) {
 				samples.add(t, "standalone", measureGreedy(t, s, "standalone", []neighbor{neighbors[0], hog}, r))
 			})
 		}

@@ -34,7 +34,7 @@ func TestPython_Benchmark(t *testing.T) {
 	s, samples, r := e2e.StandaloneInstall(t), sparkSamples{}, bench.NewReport("python")
 	t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels
 	for round := range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
-		t.Run("pair", func(t *testing.T) { samples.add(t, "hearth", measurePython(t, s, round%2 == 1)) })
+		t.Run(inRound("pair", round), func(t *testing.T) { samples.add(t, "hearth", measurePython(t, s, round%2 == 1)) })
 	}
 	if t.Failed() {
 		return

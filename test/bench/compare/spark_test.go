@@ -61,6 +61,10 @@ func (s sparkSamples) add(t *testing.T, manager string, sample map[string]float6
 	}
 }
 
+// inRound names a subtest that repeats. Go would otherwise add "#01" to its name and its temporary directory, and
+// spark-submit cuts a path off at "#".
+func inRound(name string, round int) string { return fmt.Sprintf("%s-%d", name, round+1) }
+
 // Compares Hearth with Spark Standalone and ZooKeeper. It reports missed targets without failing.
 func TestStandalone_Benchmark(t *testing.T) {
 	s := e2e.StandaloneInstall(t)
@@ -86,9 +90,9 @@ func TestStandalone_Benchmark(t *testing.T) {
 	managers := map[string]sparkManager{"hearth": hearthManager, "standalone": standalone, "tuned": tuned}
 	alternate := func(t *testing.T, measure func(t *testing.T, name string) map[string]float64) {
 		order := slices.Sorted(maps.Keys(managers))
-		for range rounds {
+		for round := range rounds {
 			for _, name := range order {
-				t.Run(name, func(t *testing.T) { samples.add(t, name, measure(t, name)) })
+				t.Run(inRound(name, round), func(t *testing.T) { samples.add(t, name, measure(t, name)) })
 			}
 			slices.Reverse(order)
 		}

@@ -39,7 +39,7 @@ func TestYARN_Benchmark(t *testing.T) {
 	samples, order := map[string][]float64{}, []string{"yarn", "hearth"}
 	for round := range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
 		for _, name := range order {
-			t.Run(fmt.Sprint(name, round+1), func(t *testing.T) {
+			t.Run(inRound(name, round), func(t *testing.T) {
 				var node sharedNode
 				if name == "yarn" {
 					node = startYARN(t, s, jars)
