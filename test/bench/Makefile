@@ -46,13 +46,13 @@ BEFORE ?=
 OLD    := $(CACHE)/before
 
 replay: POLICY = fair
-replay: build ## waits, against EASY backfilling (TRACE=absolute path; BEFORE=revision also draws the plot)
+replay: build ## waits, against EASY backfilling (TRACE=absolute path; BEFORE=revision plots both in .cache/replay.svg)
 	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see docs/performance.md" >&2; exit 1; }
 ifneq ($(BEFORE),)
 	rm -rf $(OLD) && mkdir -p $(OLD)/src && git archive $(BEFORE) | tar -x -C $(OLD)/src
 	$(GO) -C $(OLD)/src build -o $(OLD)/hearth ./cmd/hearth && rm -r $(OLD)/src
 endif
-	$(GO) run $(BENCH) --trace "$(TRACE)" $(if $(BEFORE),--before $(OLD)/hearth --plot docs/images/replay.svg)
+	$(GO) run $(BENCH) --trace "$(TRACE)" $(if $(BEFORE),--before $(OLD)/hearth --plot $(CACHE)/replay.svg)
 
 spark: build netns-tools install-spark ## against Standalone; needs root (ONLY=job, recovery or relaunch)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
