@@ -248,6 +248,7 @@ var volatile = []struct {
 var intendedDifferences = []struct{ phrase, pattern string }{
 	{"has Hearth's `HEARTH_` variables", `(variable |spark.executorEnv.)_?HEARTH_\w+: <none>`},
 	{"own log links and scratch directory", `variable SPARK_(\w*LOG_URL_\w+|EXECUTOR_DIRS|LAUNCH_WITH_SCALA):|SPARK_LOCAL_DIRS: .*/scratch/`},
+	{"has a private `TMPDIR`", `variable TMPDIR: \S+ -> "`},
 	{"decommissioning and block migration turned on", `executor property spark.(storage.)?decommission.\S+: <none>`},
 	{"describe the submitter's machine", `driver variable (SPARK_(CONF_DIR|LOCAL_DIRS)|LC_ALL):|driver class path: "TEMP/:JARS" -> "CONF/:JARS"`},
 	{"describe the submitter's machine", `^rpc: driver class path: "probe-[\d.]+jar:TEMP/:JARS" -> "probe-[\d.]+jar:CONF/:JARS"`},
