@@ -215,6 +215,9 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 		}
 		return ""
 	})
+	if !e2e.Secure() { // with a token, the crawler is the job's owner
+		awaitAuditedReads(t, c, "/v1/apps/"+string(app)+"/submission")
+	}
 	hash := func() string {
 		v, err := c.Leader(t).View()
 		if err != nil {
@@ -254,6 +257,27 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 		t.Errorf("the crawler found %d pages only", seen)
 	}
 	t.Logf("%d pages of %d daemons", seen, len(c.Nodes()))
+}
+
+// awaitAuditedReads reads another user's submission through each master, and waits for the audit log, which is
+// part of the state. A master audits only the first such read in an hour.
+func awaitAuditedReads(t *testing.T, c *e2e.Cluster, path string) {
+	t.Helper()
+	for _, m := range c.Masters {
+		m.Page(t, path)
+	}
+	e2e.Eventually(t, e2e.SettleWithin, "each master has audited its read", func() string {
+		reads := 0
+		for _, line := range c.AuditLog(t, c.Leader(t)) {
+			if line.Action == "read submission" {
+				reads += int(line.Count)
+			}
+		}
+		if reads != len(c.Masters) {
+			return fmt.Sprintf("%d reads", reads)
+		}
+		return ""
+	})
 }
 
 func TestWeb_LogsThroughAnyMaster(t *testing.T) {
