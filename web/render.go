@@ -78,13 +78,18 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	return out
 }
 
+// idOrLiteral matches an ID, or the whole of a command, path or URL, so that an ID inside one is not matched alone.
+var idOrLiteral = regexp.MustCompile("`[^`]*`" + `|\bhearth [^,;:()]+|/\S+|\b(app|driver|worker)-[0-9a-f-]+`)
+
+// replaceIDs replaces the IDs in text with their names. Commands and paths keep their IDs, because users copy them:
+// in a command, a job's name would select its latest run.
+func replaceIDs(text string, names map[string]string) string {
+	return idOrLiteral.ReplaceAllStringFunc(text, func(match string) string { return cmp.Or(names[match], match) })
+}
+
 func functions(static staticFiles, secure, proxied bool) template.FuncMap {
-	ids := regexp.MustCompile(`\b(app|driver|worker)-[0-9a-f-]+`)
 	return template.FuncMap{
-		"named": func(text any, s *Snapshot) string {
-			name := func(id string) string { return cmp.Or(s.names()[id], id) }
-			return ids.ReplaceAllStringFunc(fmt.Sprint(text), name)
-		},
+		"named":      func(text any, s *Snapshot) string { return replaceIDs(fmt.Sprint(text), s.names()) },
 		"asset":      static.url,
 		"ago":        ago,
 		"date":       date,

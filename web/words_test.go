@@ -76,3 +76,19 @@ func TestLists_NamesInsteadOfIDs(t *testing.T) {
 	}
 	wants(t, get(t, h, "/workers/worker-1111111111"), ">&lt;nightly&gt;</a>")
 }
+
+func TestReplaceIDs_KeepsCommandsAndPaths(t *testing.T) {
+	t.Parallel()
+	names := map[string]string{"driver-1-3": "nightly", "worker-1-b4": "h3"}
+	for text, want := range map[string]string{
+		"driver-1-3/1 failed on worker-1-b4, not worker-2": "nightly/1 failed on h3, not worker-2",
+		"see `hearth logs driver-1-3/1` on worker-1-b4":    "see `hearth logs driver-1-3/1` on h3",
+		"run hearth kill driver-1-3 (on worker-1-b4)":      "run hearth kill driver-1-3 (on h3)",
+		"no file /work/driver-1-3/1/a.csv on worker-1-b4":  "no file /work/driver-1-3/1/a.csv on h3",
+		"open https://example.org/apps?id=driver-1-3":      "open https://example.org/apps?id=driver-1-3",
+	} {
+		if got := replaceIDs(text, names); got != want {
+			t.Errorf("replaceIDs(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
