@@ -84,6 +84,9 @@ func (m *Manager) connectStrandedReason(v *fsm.View, d *model.Driver) string {
 		return ""
 	}
 	app := connectApp(v, d.ID)
+	if app != nil && app.ContextStopped {
+		return "" // it is exiting, and a kill would turn FINISHED into KILLED
+	}
 	reason := leaveReason(v, d, app)
 	if !readyForCalls(d, app) {
 		return reason // it cannot be running a query

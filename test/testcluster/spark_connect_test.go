@@ -351,6 +351,32 @@ func TestSimSparkConnect_DrainAsksUntilDeadline(t *testing.T) {
 	})
 }
 
+// replaceRelease upgrades Spark on all workers, which keep their processes.
+func replaceRelease(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	for _, w := range c.Workers() {
+		c.HandOver(w, time.Minute)
+		w.SetSparkHomes(sparktest.Home(t, "2.13-4.1.0"))
+		c.RestartWorker(w)
+	}
+}
+
+func TestSimSparkConnect_KillsServerWithoutReleaseOrExecutor(t *testing.T) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Driver, _ *connectServer, _ *sparkDriver) {
+		replaceRelease(t, c)
+		awaitDriver(c, d.ID, model.DriverKilled, 1, 5*time.Second)
+	})
+}
+
+func TestSimSparkConnect_SparesServerThatIsExiting(t *testing.T) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Driver, _ *connectServer, spark *sparkDriver) {
+		spark.stop(spark.awaitApp(time.Second))
+		replaceRelease(t, c)
+		time.Sleep(5 * time.Second)
+		awaitDriver(c, d.ID, model.DriverRunning, 1, time.Second)
+	})
+}
+
 func TestSimSparkConnect_FailsJobsOnlyWithoutProspect(t *testing.T) {
 	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, _ *model.Driver, server *connectServer, spark *sparkDriver) {
 		if _, err := c.Client().RegisterApp(t.Context(), model.AppSpec{

@@ -30,6 +30,9 @@ type Worker struct {
 // Up reports whether the worker was started and has not been stopped or killed.
 func (w *Worker) Up() bool { return w.proc != nil }
 
+// SetSparkHomes sets the Spark installations that the worker offers from its next start.
+func (w *Worker) SetSparkHomes(homes ...string) { w.cfg.Spark.Homes = homes }
+
 // Exited reports whether the worker exited on its own.
 func (w *Worker) Exited() bool { return w.proc != nil && w.proc.ended() }
 
