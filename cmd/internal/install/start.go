@@ -224,7 +224,6 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 		conn, err := dialer.DialContext(ctx, "tcp", hostPort(host, config.DefaultMasterGRPCPort))
 		return err == nil && conn.Close() == nil
 	})
-	rejected := in.rejectedByMasters(ctx, missing)
 	deadline := time.Now().Add(startTimeout)
 	for _, role := range in.roles {
 		for err := in.joined(ctx, role); err != nil; err = in.joined(ctx, role) {
@@ -232,7 +231,7 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 				return fmt.Errorf("this host was removed from cluster %s: to stop its daemons, run %s",
 					in.Bundle.Name, in.stopCommand())
 			}
-			if rejected {
+			if in.rejectedByMasters(ctx, missing) {
 				return fmt.Errorf("the masters of %s reject this host's certificate, and their logs say why: "+
 					"install a current bundle or, if this host was removed, run %s", in.Bundle.Name, in.stopCommand())
 			}
