@@ -158,11 +158,7 @@ func removeLeadersHost(t *testing.T, _ e2e.SparkInstall) {
 func TestSparkDeployment_InstallOnRemovedWorker(t *testing.T) {
 	testtier.Long(t)
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		r := newGuideRig(t, s)
-		r.install(t, installStep, "root", r.hosts...)
-		r.logIn(t)
-		r.step(t, "Add a host")
-		r.install(t, installStep, "root", r.client)
+		r := newFourHostRig(t, s)
 		r.step(t, "Remove a host")
 		r.install(t, installStep, "root", r.hosts...)
 		for _, h := range r.hosts {

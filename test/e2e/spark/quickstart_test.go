@@ -85,12 +85,7 @@ func TestSparkDeployment_QuickstartNotebook(t *testing.T) {
 func TestSparkDeployment_QuickstartAddAndRenew(t *testing.T) {
 	testtier.Long(t)
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		r := newGuideRig(t, s)
-		r.install(t, installStep, "root", r.hosts...)
-		r.logIn(t)
-		r.step(t, "Add a host")
-		r.install(t, installStep, "root", r.client)
-		r.awaitWorker(t, r.client, model.WorkerAlive)
+		r := newFourHostRig(t, s)
 		r.hosts = append(r.hosts, r.client)
 
 		r.step(t, "Renew the certificates")
@@ -154,6 +149,18 @@ func newGuideRig(t *testing.T, s e2e.SparkInstall, more ...e2e.SparkInstall) gui
 	hosts.client.shell(t, rigOperator, "mkdir bin dist; ln -s /usr/bin/hearth bin; touch dist/hearth_0_amd64.deb")
 	r := guideRig{hosts, e2e.NewGuide(e2e.RepoPath("docs/quickstart.md")), guideShell}
 	r.step(t, "1. Describe the cluster")
+	return r
+}
+
+// newFourHostRig installs three hosts, and then adds the client as a host without a master.
+func newFourHostRig(t *testing.T, s e2e.SparkInstall) guideRig {
+	t.Helper()
+	r := newGuideRig(t, s)
+	r.install(t, installStep, "root", r.hosts...)
+	r.logIn(t)
+	r.step(t, "Add a host")
+	r.install(t, installStep, "root", r.client)
+	r.awaitWorker(t, r.client, model.WorkerAlive)
 	return r
 }
 
