@@ -85,7 +85,7 @@ func List(c *api.ClusterView, schedules []api.ScheduleView, now time.Time, detai
 		out = append(out, unhealthyMasters(c)...)
 		out = append(out, twoMasters(c)...)
 	}
-	for _, rule := range workerRules() {
+	for _, rule := range workerRules(c.Workers) {
 		if rule.kind == NotMeasured && leaderless { // samples pass through the leader
 			continue
 		}

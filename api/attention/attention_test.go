@@ -25,8 +25,11 @@ func newRig() *rig {
 	return &rig{ClusterView: api.ClusterView{
 		Staleness: api.Staleness{Leader: "m"},
 		Masters:   []api.MasterView{{ID: "m", Voter: true, Alive: true, Healthy: true}},
-		Workers:   []api.WorkerView{{ID: "w", State: model.WorkerAlive}, {ID: "other", State: model.WorkerAlive}},
-		Apps:      []api.AppView{{ID: "j", State: model.AppRunning, Live: 1, Target: 1}},
+		Workers: []api.WorkerView{
+			{ID: "w", State: model.WorkerAlive, GRPCAddr: "h1:7073"},
+			{ID: "other", State: model.WorkerAlive, GRPCAddr: "h2:7073"},
+		},
+		Apps: []api.AppView{{ID: "j", State: model.AppRunning, Live: 1, Target: 1}},
 	}}
 }
 
@@ -64,6 +67,9 @@ func TestList_EachKind(t *testing.T) {
 		"unreachable":  {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State = model.WorkerUnreachable }, "WORKER_UNREACHABLE w"},
 		"dead":         {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State = model.WorkerDead }, "WORKER_DEAD w"},
 		"dead by plan": {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State, w.Drain = model.WorkerDead, &api.DrainView{} }, ""},
+		"dead, on a rebuilt host": {func(r *rig, w *api.WorkerView, _ *api.AppView) {
+			w.State, w.GRPCAddr = model.WorkerDead, r.Workers[1].GRPCAddr
+		}, ""},
 		"overdue drain": {func(_ *rig, w *api.WorkerView, _ *api.AppView) {
 			w.State, w.Drain = model.WorkerDraining, &api.DrainView{}
 		}, "DRAIN_OVERDUE w"},

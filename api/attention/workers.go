@@ -23,10 +23,10 @@ type workerRule struct {
 	check func(*api.WorkerView) string
 }
 
-func workerRules() []workerRule {
+func workerRules(workers []api.WorkerView) []workerRule {
 	return []workerRule{
 		{WorkerUnreachable, unreachable},
-		{WorkerDead, dead},
+		{WorkerDead, deadAmong(workers)},
 		{DrainOverdue, overdue},
 		{ScratchLow, scratchLow},
 		{NotMeasured, CannotMeasure},
@@ -40,12 +40,21 @@ func unreachable(w *api.WorkerView) string {
 	return cmp.Or(w.Reason, "it does not respond") + "; check its host and network"
 }
 
-// dead ignores a worker that an operator had taken out of service.
-func dead(w *api.WorkerView) string {
-	if w.State != model.WorkerDead || w.Drain != nil {
-		return ""
+// deadAmong returns the check for dead workers. It ignores one that an operator had taken out of service, and one
+// whose address another worker now has, as on a rebuilt host.
+func deadAmong(workers []api.WorkerView) func(*api.WorkerView) string {
+	inUse := make(map[string]bool, len(workers))
+	for i := range workers {
+		if !workers[i].State.Gone() {
+			inUse[workers[i].GRPCAddr] = true
+		}
 	}
-	return cmp.Or(w.Reason, "it does not respond") + "; check its host, and start it again"
+	return func(w *api.WorkerView) string {
+		if w.State != model.WorkerDead || w.Drain != nil || inUse[w.GRPCAddr] {
+			return ""
+		}
+		return cmp.Or(w.Reason, "it does not respond") + "; check its host, and start it again"
+	}
 }
 
 func overdue(w *api.WorkerView) string {
