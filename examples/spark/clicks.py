@@ -20,7 +20,8 @@ spark.sparkContext.setLogLevel("WARN")
 
 
 def save(counts, batch):
-    # A batch runs again if its driver is stopped. Overwriting makes that harmless.
+    # A batch runs again if its driver is stopped. Overwriting keeps the totals right, but it is
+    # not atomic: if others read them while the stream runs, write to a database or an Iceberg table.
     counts.write.mode("overwrite").json(directory + "/counts")
     print("saved batch", batch)
 

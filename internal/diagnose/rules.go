@@ -11,7 +11,7 @@ const (
 	// scopeSettings is for a plugin that suits only some of the cluster's Spark releases.
 	scopeSettings = "move its settings from the cluster's defaults to one installation's spark-defaults.conf"
 	// grantAccess is for a job whose Unix account is not the one that has created a path.
-	grantAccess = "give access to the job's UID, which `hearth submit --follow id` prints"
+	grantAccess = "give access to the job's UID, which `hearth submit --private-dir --follow id` prints"
 	// linkageError matches the errors of code that was compiled against other classes than it runs with.
 	linkageError = `(NoSuchMethod|NoSuchField|AbstractMethod|IncompatibleClassChange|Verify)Error: .*|` +
 		`NoClassDefFoundError: (scala|org/apache/spark)/\S+$`

@@ -251,7 +251,9 @@ func (r *hostRemoval) nextSteps() string {
 2. Install the new bundle on each other host. Until then it accepts the revoked certificates.
      sudo hearth cluster install HOST.bundle
 3. Log in again, to get the revocations and the current masters:
-     hearth cluster login %[3]s`, r.host, r.dir.Name, r.dir.Dir())
+     hearth cluster login %[3]s
+   Other users get both with a new login file:
+     hearth user renew NAME`, r.host, r.dir.Name, r.dir.Dir())
 	if r.dir.DNSName != "" {
 		text += fmt.Sprintf("\n4. Make sure that %s does not resolve to %s.", r.dir.DNSName, r.host)
 	}
