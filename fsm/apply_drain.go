@@ -140,7 +140,7 @@ func (t *tx) recommission(id model.WorkerID) {
 	back := make(map[model.AppID]int) // cores
 	for _, e := range t.unfinishedOn(id) {
 		a, ok := t.findApp(e.App)
-		if !ok || e.State != model.ExecutorDecommissioning || e.PreemptTick > 0 {
+		if !ok || !isDraining(e) {
 			continue
 		}
 		rule := a.Spec.Policy().Drain
@@ -193,6 +193,21 @@ func (t *tx) trimExecutors(
 		}
 	}
 	return ended
+}
+
+// isDraining reports whether e is decommissioned because of a drain, and not preempted.
+func isDraining(e *model.Executor) bool {
+	return e.State == model.ExecutorDecommissioning && e.PreemptTick == 0
+}
+
+// countDraining adds n to the Draining count of e's application, if e is draining.
+func (t *tx) countDraining(e *model.Executor, n int) {
+	if !isDraining(e) {
+		return
+	}
+	if a, ok := t.findApp(e.App); ok {
+		t.editApp(a.Number).Draining += n
+	}
 }
 
 // leave marks e as Leaving, which exempts it from core limits.

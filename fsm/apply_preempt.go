@@ -231,6 +231,7 @@ func (t *tx) evict(e *model.Executor, reason string) {
 		t.allocateAttempt(d, -1, e)
 	}
 	t.leave(e)
+	t.countDraining(e, -1)
 	e.PreemptTick = t.tick + t.meta.settings.PreemptGraceMs
 	t.countVictim(e, 1)
 }

@@ -376,3 +376,26 @@ func TestUndrain_DoesNotRestoreSparkExecutors(t *testing.T) {
 	w.must(undrain("w1"))
 	w.checkState(app, id, model.ExecutorDecommissioning)
 }
+
+func TestDrain_SparkWithTargetZeroWantsOnePeer(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(2, 8)
+	app := w.must(regApp(sparkSpec())).App
+	w.must(targets(app, 0, 2))
+	first, second := w.running(app, "w1"), w.running(app, "w1")
+	w.must(targets(app, 0, 0))
+	check := func(when string, want int) {
+		t.Helper()
+		if got := model.Wanted(w.app(app), model.ProfileDefault); got != want {
+			t.Errorf("%s: it wants %d executors, want %d", when, got, want)
+		}
+	}
+
+	check("before the drain", 0)
+	w.must(drain(model.Drain{}, "w1"))
+	check("during the drain", 1)
+	w.report1("w1", ended(app, first, model.ExecutorExited, model.CauseClean, 0, 0))
+	check("after the first exit", 1)
+	w.report1("w1", ended(app, second, model.ExecutorExited, model.CauseClean, 0, 0))
+	check("after the last exit", 0)
+}

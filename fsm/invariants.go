@@ -159,13 +159,17 @@ func (c *checker) checkApp(a *model.App) {
 	if !slices.Contains(model.AppStates(), a.State) {
 		c.bad("application %s: state %q", a.ID, a.State)
 	}
-	live, stopping, cores, leaving := map[int]int{}, 0, 0, 0
+	live := map[int]int{}
+	var stopping, draining, cores, leaving int
 	var memoryMiB int64
 	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		cores += e.Cores
 		memoryMiB += e.MemoryMiB
 		if e.Leaving {
 			leaving += e.Cores
+		}
+		if isDraining(e) {
+			draining++
 		}
 		if e.State.Live() {
 			live[e.Profile]++
@@ -176,6 +180,9 @@ func (c *checker) checkApp(a *model.App) {
 	})
 	if memoryMiB != a.MemoryGrantedMiB {
 		c.bad("application %s: counts %d MiB; recomputed %d", a.ID, a.MemoryGrantedMiB, memoryMiB)
+	}
+	if draining != a.Draining {
+		c.bad("application %s: counts %d draining executors; recomputed %d", a.ID, a.Draining, draining)
 	}
 	if stopping != a.Stopping {
 		c.bad("application %s: counts %d stopping executors; recomputed %d", a.ID, a.Stopping, stopping)

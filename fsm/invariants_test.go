@@ -37,6 +37,7 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"usage too high", func(t *tx) { t.editUsage("w1").Cores++ }, "recorded usage is"},
 		{"orphaned usage", func(t *tx) { t.editUsage("w9").Cores++ }, "usage without executors"},
 		{"an application miscounts its live executors", app(func(a *model.App) { a.Live[0]++ }), "counts live"},
+		{"an application miscounts its draining executors", app(func(a *model.App) { a.Draining++ }), "draining executors"},
 		{"an application miscounts its stopping executors", app(func(a *model.App) { a.Stopping++ }), "stopping executors"},
 		{"a singleton is replaced before it stops", func(t *tx) {
 			a, _ := t.findApp(sampleApp)

@@ -73,8 +73,10 @@ func (t *tx) moveProcess(e *model.Executor, state model.ExecutorState, reason st
 	e = t.editProcess(e)
 	before := e.State
 	t.countVictim(e, -1)
+	t.countDraining(e, -1)
 	e.State, e.StateTick = state, t.tick
 	t.countVictim(e, 1)
+	t.countDraining(e, 1)
 	if reason != "" || state == model.ExecutorRunning { // RUNNING clears the launch's progress
 		e.Reason = model.TrimReason(reason)
 	}
@@ -138,6 +140,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 		t.countVictim(e, -1)
 		how = preemptedExit(e, how)
 	}
+	t.countDraining(e, -1)
 	t.release(e)
 	t.executors.remove(key)
 	t.byWorker.remove(byWorkerKey(e.Worker, key))

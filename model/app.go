@@ -138,6 +138,8 @@ type App struct {
 	Live map[int]int
 	// Stopping counts the executors that are no longer live but may still run.
 	Stopping int
+	// Draining counts those of them that are DECOMMISSIONING because of a drain, and not preempted.
+	Draining int
 	// Holds is the capacity that preemption is freeing for the application.
 	Holds []Hold
 	// ReservedTick is when the application got its reservation, or 0. Its next placement ends that.

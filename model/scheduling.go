@@ -16,6 +16,11 @@ func Wanted(a *App, profile int) int {
 	if target == TargetUnlimited {
 		target = MaxExecutors
 	}
+	// With dynamic allocation, Spark's target is 0 unless tasks wait, even if its executors are in use.
+	// A drained executor still needs a peer that takes over its blocks and the next tasks.
+	if a.Draining > 0 && profile == ProfileDefault && a.Spec.Policy().Drain == DrainDecommission {
+		target = max(target, 1)
+	}
 	if c := a.Spec.Completions; c > 0 && profile == ProfileDefault {
 		target = min(target, c-a.Completed)
 	}

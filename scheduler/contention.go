@@ -117,7 +117,7 @@ func processesOf(a *model.App, profile int) int {
 	if a.Job != nil {
 		target = min(target, a.Spec.Completions-a.Completed-a.Job.Failed)
 	}
-	return max(target, a.Live[profile])
+	return max(target, a.Live[profile], model.Wanted(a, profile))
 }
 
 // contested reports whether different rivals could together need more of a resource than some worker has.

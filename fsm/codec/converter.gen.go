@@ -33,6 +33,7 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelApp.Live = decodeProfileCounts((*source).Live)
 		modelApp.Stopping = decodeInt32((*source).Stopping)
+		modelApp.Draining = decodeInt32((*source).Draining)
 		if (*source).Holds != nil {
 			modelApp.Holds = make([]model.Hold, len((*source).Holds))
 			for i := 0; i < len((*source).Holds); i++ {
@@ -124,6 +125,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.Quarantined = (*source).Quarantined
 		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
 		replogv1App.Stopping = encodeInt32((*source).Stopping)
+		replogv1App.Draining = encodeInt32((*source).Draining)
 		replogv1App.ContextStopped = (*source).ContextStopped
 		replogv1App.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1App.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs

@@ -315,6 +315,25 @@ func TestSimSpark_DecommissionWaitsForReplacement(t *testing.T) {
 	})
 }
 
+// An idle notebook, and a stream that keeps up, ask for no executors although they use one.
+func TestSimSpark_DrainReplacesExecutorAboveTarget(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		sparkCluster(t, c)
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", Dynamic: true}, c.Masters()...)
+		defer d.close()
+		app := d.awaitApp(time.Second)
+		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
+		e, _ := c.View().Executor(c.Running(app, 1, 5*time.Second)[0])
+		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 0}))
+
+		drain := api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{string(e.Worker)}}}
+		if _, err := c.Client().DrainWorkers(t.Context(), drain); err != nil {
+			t.Fatal(err)
+		}
+		d.await(5*time.Second, "ExecutorUpdated", "id", 1, "state", "RUNNING")
+	})
+}
+
 // Spark blames the running tasks for an exit with any code but 56, and for a disconnect that it gets
 // no explanation for within 5 s. With a host in the update, it forgets the host's shuffle output.
 func TestSimSpark_StopsDoNotCountAgainstTasks(t *testing.T) {

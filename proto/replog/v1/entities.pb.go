@@ -2476,6 +2476,7 @@ type App struct {
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
 	// The number of unfinished executors that are not live.
 	Stopping int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Draining int32 `protobuf:"varint,36,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The application only waits for the exit of its cluster-mode Spark driver.
 	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
@@ -2739,6 +2740,13 @@ func (x *App) GetCoresLeaving() int32 {
 func (x *App) GetStopping() int32 {
 	if x != nil {
 		return x.Stopping
+	}
+	return 0
+}
+
+func (x *App) GetDraining() int32 {
+	if x != nil {
+		return x.Draining
 	}
 	return 0
 }
@@ -6685,7 +6693,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xca\r\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xe6\r\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6721,7 +6729,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x03job\x18\x1c \x01(\v2\x1d.hearth.replog.v1.JobProgressR\x03job\x12 \n" +
 	"\vquarantined\x18\x1d \x01(\bR\vquarantined\x12#\n" +
 	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
-	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12'\n" +
+	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12\x1a\n" +
+	"\bdraining\x18$ \x01(\x05R\bdraining\x12'\n" +
 	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +

@@ -193,11 +193,20 @@ func TestSparkAllocation_TrackingAndDrainKeepBlocks(t *testing.T) {
 		c.AwaitIdle(t)
 		d.Finish(t, c)
 
-		// A static application has a replacement for the blocks to migrate to even while it is idle.
-		d.StartContext(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{"spark.dynamicAllocation.enabled": "false"})
+		// An idle application asks for no executor, but gets one for its blocks to migrate to.
+		d.StartContext(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
+			"spark.dynamicAllocation.maxExecutors":        "1",
+			"spark.dynamicAllocation.executorIdleTimeout": "60s",
+		})
 		d.Eval(t, countedShuffle(t))
 		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
 		d.Want(t, "cached.sum()", "45")
+		e2e.Eventually(t, e2e.SparkWithin, "Spark asks for no executor", func() string {
+			if target := c.Describe(t, d.App).Target; target != 0 {
+				return fmt.Sprintf("the target is %d", target)
+			}
+			return ""
+		})
 		old := e2e.RunningExecutors(c.Describe(t, d.App))[0]
 		c.Run(t, "drain", string(old.Worker)).WantCode(t, 0)
 		e2e.Eventually(t, e2e.SparkWithin, "the drained executor exits by itself", func() string {
