@@ -4,6 +4,7 @@ package spark
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/api"
@@ -79,7 +80,11 @@ func TestSparkDefaults_SmallHeapBorrows(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := newLargeCluster(t, s)
 		submit := []string{e2e.Binary, "spark", "submit", "--follow", "-c", "spark.executor.memory=1g"}
-		finishHeapJobs(t, c.Env(c.MasterList), submit, "skewed")
+		job := "skewed"
+		if strings.HasPrefix(s.Version, "3.") { // it needs more than the 4 GiB to which the heap may grow
+			job = "less_skewed"
+		}
+		finishHeapJobs(t, c.Env(c.MasterList), submit, job)
 		app := wantNoExecutorLost(t, c)
 		why := c.Run(t, "why", string(app.ID), "-o", "json").WantCode(t, 0).Stdout
 		wantMatches(t, why, "BORROWED_MEMORY", `spark\.executor\.memory`)

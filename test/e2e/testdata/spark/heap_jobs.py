@@ -39,6 +39,11 @@ def skewed(spark, _out):
     collect_groups(spark, groups=1, megabytes=600)
 
 
+def less_skewed(spark, _out):
+    """Collects one group of 300 MB, which does not fit into 1 GiB on Spark 3."""
+    collect_groups(spark, groups=1, megabytes=300)
+
+
 def collect_groups(spark, groups, megabytes):
     size = 1000 * megabytes
     rows = spark.range(0, groups * size, 1, 4)
