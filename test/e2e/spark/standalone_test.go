@@ -56,7 +56,7 @@ func TestStandalone_SameResults(t *testing.T) {
 	s.Env = []string{"PYTHONPATH=" + numpy}
 	var drivers []*e2e.SparkDriver
 	for _, url := range urls {
-		d := s.StartIdleDriver(t, e2e.SparkConf{"spark.executorEnv.PYTHONPATH": numpy}, "--master", url)
+		d := s.StartIdleDriver(t, e2e.SparkConf{"spark.cores.max": "1", "spark.executorEnv.PYTHONPATH": numpy}, "--master", url)
 		if err := os.Symlink(filepath.Join(s.Home, "data"), filepath.Join(d.Cmd.Dir, "data")); err != nil {
 			t.Fatal(err)
 		}
