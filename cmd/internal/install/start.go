@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -224,6 +225,7 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 		conn, err := dialer.DialContext(ctx, "tcp", hostPort(host, config.DefaultMasterGRPCPort))
 		return err == nil && conn.Close() == nil
 	})
+	rejected := sync.OnceValue(func() bool { return in.rejectedByMasters(ctx, missing) })
 	deadline := time.Now().Add(startTimeout)
 	for _, role := range in.roles {
 		for err := in.joined(ctx, role); err != nil; err = in.joined(ctx, role) {
@@ -231,7 +233,7 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 				return fmt.Errorf("this host was removed from cluster %s: to stop its daemons, run %s",
 					in.Bundle.Name, in.stopCommand())
 			}
-			if in.rejectedByMasters(ctx, missing) {
+			if rejected() {
 				return fmt.Errorf("the masters of %s reject this host's certificate, and their logs say why: "+
 					"install a current bundle or, if this host was removed, run %s", in.Bundle.Name, in.stopCommand())
 			}
