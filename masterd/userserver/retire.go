@@ -23,6 +23,8 @@ const (
 	pauseFactor = 10
 	// historyQueueTimeout retires a History Server that is not placed. A page that still waits starts another.
 	historyQueueTimeout = 30 * time.Minute
+	// exitGrace is the time that a server which has stopped Spark gets to exit, from its last executor's exit.
+	exitGrace = time.Minute
 
 	reasonDraining  = "its worker is draining"
 	reasonNoRelease = "no worker in service has its Spark release"
@@ -84,8 +86,9 @@ func (m *Manager) connectStrandedReason(v *fsm.View, d *model.Driver) string {
 		return ""
 	}
 	app := connectApp(v, d.ID)
-	if app != nil && app.ContextStopped {
-		return "" // it is exiting, and a kill would turn FINISHED into KILLED
+	exiting := app != nil && app.ContextStopped
+	if exiting && m.msSince(model.WaitingSince(app)) < exitGrace.Milliseconds() {
+		return "" // a kill would turn FINISHED into KILLED
 	}
 	reason := leaveReason(v, d, app)
 	if !readyForCalls(d, app) {

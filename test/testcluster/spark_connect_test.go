@@ -374,6 +374,7 @@ func TestSimSparkConnect_SparesServerThatIsExiting(t *testing.T) {
 		replaceRelease(t, c)
 		time.Sleep(5 * time.Second)
 		awaitDriver(c, d.ID, model.DriverRunning, 1, time.Second)
+		awaitDriver(c, d.ID, model.DriverKilled, 1, time.Minute) // it hangs
 	})
 }
 
