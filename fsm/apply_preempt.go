@@ -231,7 +231,7 @@ func (t *tx) evict(e *model.Executor, reason string) {
 		t.allocateAttempt(d, -1, e)
 	}
 	t.leave(e)
-	t.countDraining(e, -1)
+	t.countDraining(e, -1) // until it has a PreemptTick, a DECOMMISSIONING executor counts as draining
 	e.PreemptTick = t.tick + t.meta.settings.PreemptGraceMs
 	t.countVictim(e, 1)
 }

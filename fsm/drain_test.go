@@ -399,3 +399,20 @@ func TestDrain_SparkWithTargetZeroWantsOnePeer(t *testing.T) {
 	w.report1("w1", ended(app, second, model.ExecutorExited, model.CauseClean, 0, 0))
 	check("after the last exit", 0)
 }
+
+func TestDrain_OnlyDrainedSparkWantsPeer(t *testing.T) {
+	t.Parallel()
+	w, anns, bens := contended(t, sparkSpec())
+	w.must(targets(anns, 0, 0))
+	w.claimed(takes(bens, 1, anns, 3))
+	if got := model.Wanted(w.app(anns), model.ProfileDefault); got != 0 {
+		t.Errorf("a preempted Spark application wants %d executors, want 0", got)
+	}
+
+	w.must(drain(model.Drain{}, "w1"))
+	tasks := w.app(anns).Clone()
+	tasks.Spec = driverSpec()
+	if got := model.Wanted(tasks, model.ProfileDefault); got != 0 {
+		t.Errorf("a drained task runner wants %d executors, want 0", got)
+	}
+}

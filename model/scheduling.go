@@ -6,8 +6,8 @@ import (
 )
 
 // Wanted returns the desired number of live executors for a profile: its target, capped at the
-// remaining completions, less the singletons that are still stopping. The result is never negative,
-// and MaxExecutors means unlimited. The FSM rejects placements beyond it.
+// remaining completions, less the singletons that are still stopping. A drain can raise Spark's 0 to 1.
+// The result is never negative, and MaxExecutors means unlimited. The FSM rejects placements beyond it.
 func Wanted(a *App, profile int) int {
 	target, ok := a.Targets[profile]
 	if !ok || a.State.Terminal() || a.ContextStopped || a.Replacing {
