@@ -323,7 +323,8 @@ func TestSimSpark_DrainReplacesExecutorAboveTarget(t *testing.T) {
 		defer d.close()
 		app := d.awaitApp(time.Second)
 		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
-		e, _ := c.View().Executor(c.Running(app, 1, 5*time.Second)[0])
+		refs := c.Running(app, 1, 5*time.Second)
+		e, _ := c.View().Executor(refs[0])
 		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 0}))
 
 		drain := api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{string(e.Worker)}}}
