@@ -298,8 +298,11 @@ func (s *sharing) checkSettled() {
 func TestPreemption_InvariantsAndTermination(t *testing.T) {
 	t.Parallel()
 	victims := 0
+	seeds := []uint64{8528, 19470} // two users of one queue and another queue preempted in a circle
 	for i := range uint64(testtier.Scale(testtier.Size(20, 500), 20_000)) {
-		seed := uint64(testtier.FirstSeed(t)) + i
+		seeds = append(seeds, uint64(testtier.FirstSeed(t))+i)
+	}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newSharing(t, seed)
 			for range 40 {
