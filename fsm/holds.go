@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/hearthd/hearth/model"
 )
 
@@ -199,7 +197,7 @@ func (t *tx) trimHolds(a *model.App) {
 	}
 }
 
-type amounts = *btree.Map[string, model.Amount]
+type amounts = *ordered[model.Amount]
 
 // holdersOn returns the owners of the holds whose keys have a prefix, sorted by ID.
 func holdersOn(holds amounts, prefix []byte) []model.AppID {

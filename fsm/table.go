@@ -3,8 +3,6 @@ package fsm
 import (
 	"strings"
 	"sync"
-
-	"github.com/tidwall/btree"
 )
 
 // entry is a table record. It is immutable once its batch commits; later batches copy it on write.
@@ -46,7 +44,7 @@ func (t table[T]) begin(tx *tx, clone func(*T) *T, hash func(*T) Hash) tableTx[T
 // tableTx changes a table within one batch.
 type tableTx[T any] struct {
 	base  table[T]
-	own   *btree.Map[string, *entry[T]] // nil until the first write
+	own   *ordered[*entry[T]] // nil until the first write
 	n     int
 	batch uint64
 	dirty []*entry[T]
@@ -59,14 +57,14 @@ type tableTx[T any] struct {
 }
 
 // now returns the table including uncommitted changes. The result is read-only.
-func (t *tableTx[T]) now() *btree.Map[string, *entry[T]] {
+func (t *tableTx[T]) now() *ordered[*entry[T]] {
 	if t.own != nil {
 		return t.own
 	}
 	return t.base.tree.m
 }
 
-func (t *tableTx[T]) writer() *btree.Map[string, *entry[T]] {
+func (t *tableTx[T]) writer() *ordered[*entry[T]] {
 	if t.own == nil {
 		t.own = t.base.tree.edit()
 	}
@@ -189,18 +187,18 @@ func (x index[V]) begin() indexTx[V] { return indexTx[V]{base: x, n: x.n} }
 // indexTx changes an index within one batch.
 type indexTx[V any] struct {
 	base index[V]
-	own  *btree.Map[string, V] // nil until the first write
+	own  *ordered[V] // nil until the first write
 	n    int
 }
 
-func (x *indexTx[V]) now() *btree.Map[string, V] {
+func (x *indexTx[V]) now() *ordered[V] {
 	if x.own != nil {
 		return x.own
 	}
 	return x.base.tree.m
 }
 
-func (x *indexTx[V]) writer() *btree.Map[string, V] {
+func (x *indexTx[V]) writer() *ordered[V] {
 	if x.own == nil {
 		x.own = x.base.tree.edit()
 	}
@@ -254,13 +252,13 @@ const treeDegree = 12
 // are written.
 type tree[V any] struct {
 	copying sync.Mutex // Map.Copy writes to a field of the original that readers do not use
-	m       *btree.Map[string, V]
+	m       *ordered[V]
 }
 
-func newTree[V any]() *tree[V] { return &tree[V]{m: btree.NewMap[string, V](treeDegree)} }
+func newTree[V any]() *tree[V] { return &tree[V]{m: newOrdered[V](treeDegree)} }
 
 // edit returns a writable copy for use by one goroutine.
-func (t *tree[V]) edit() *btree.Map[string, V] {
+func (t *tree[V]) edit() *ordered[V] {
 	t.copying.Lock()
 	defer t.copying.Unlock()
 	return t.m.Copy()
@@ -280,7 +278,7 @@ func (t *tree[V]) walkPrefix(prefix []byte, visit func(key string, v V) bool) {
 	walkPrefix(t.m, prefix, visit)
 }
 
-func walkPrefix[V any](m *btree.Map[string, V], prefix []byte, visit func(key string, v V) bool) {
+func walkPrefix[V any](m *ordered[V], prefix []byte, visit func(key string, v V) bool) {
 	p := string(prefix)
 	m.Ascend(p, func(key string, v V) bool { return strings.HasPrefix(key, p) && visit(key, v) })
 }

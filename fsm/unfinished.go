@@ -3,8 +3,6 @@ package fsm
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/hearthd/hearth/model"
 )
 
@@ -119,7 +117,7 @@ func (t *tx) markUnconfirmed(id model.AppID, until int64) {
 const noLimit = -1
 
 // firstValues returns the first limit values whose keys begin with prefix.
-func firstValues[V any](m *btree.Map[string, V], prefix []byte, limit int) (values []V) {
+func firstValues[V any](m *ordered[V], prefix []byte, limit int) (values []V) {
 	walkPrefix(m, prefix, func(_ string, v V) bool {
 		values = append(values, v)
 		return len(values) != limit
@@ -206,6 +204,6 @@ func (c *checker) checkUnfinished() {
 	}
 }
 
-func sameEntries[V comparable](a, b *btree.Map[string, V]) bool {
+func sameEntries[V comparable](a, b *ordered[V]) bool {
 	return slices.Equal(a.Keys(), b.Keys()) && slices.Equal(a.Values(), b.Values())
 }
