@@ -1,6 +1,9 @@
 package model
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // Sentinel errors. Package rpc maps them to status codes and back, so errors.Is works across RPCs.
 var (
@@ -19,7 +22,30 @@ var (
 	ErrDeclaredDead    = errors.New("declared dead")
 	ErrUnauthenticated = errors.New("unauthenticated")
 	ErrEnded           = errors.New("already terminated")
+	ErrOverloaded      = errors.New("overloaded")
 )
+
+// OverloadedError reports that a server is working, but has refused a request to protect itself or other users.
+// The request had no effect. The error matches ErrOverloaded and ErrUnavailable.
+type OverloadedError struct {
+	Reason string
+	// RetryAfter is how long the client should wait before it sends the request again.
+	RetryAfter time.Duration
+}
+
+// Error renders the reason.
+func (e *OverloadedError) Error() string { return ErrOverloaded.Error() + ": " + e.Reason }
+
+// Unwrap returns ErrOverloaded and ErrUnavailable.
+func (e *OverloadedError) Unwrap() []error { return []error{ErrOverloaded, ErrUnavailable} }
+
+// RetryAfter returns the delay that the OverloadedError in err asks for, or 0 if err has none.
+func RetryAfter(err error) time.Duration {
+	if overloaded, ok := errors.AsType[*OverloadedError](err); ok {
+		return overloaded.RetryAfter
+	}
+	return 0
+}
 
 // Rejection is the reason the FSM rejected a command or a placement. A rejected command has no
 // effect.

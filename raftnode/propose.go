@@ -305,7 +305,7 @@ func proposeError(err error) error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return fmt.Errorf("propose: %w: %w", model.ErrNotLeader, err)
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return fmt.Errorf("propose: %w: overloaded: %w", model.ErrUnavailable, err)
+		return fmt.Errorf("propose: %w", overloaded(err.Error()))
 	}
 	return fmt.Errorf("propose: %w: %w", model.ErrOutcomeUnknown, err)
 }

@@ -64,8 +64,8 @@ func (q *proposalQueue) putLocked(p *proposal) error {
 		return fmt.Errorf("%w: this master is stopping", model.ErrUnavailable)
 	}
 	if q.commands+len(p.cmds) > MaxQueuedCommands || q.bytes+p.bytes > MaxQueuedBytes {
-		return fmt.Errorf("%w: overloaded: the proposal queue holds %d commands and %d bytes; the limits are %d and %d",
-			model.ErrUnavailable, q.commands, q.bytes, MaxQueuedCommands, MaxQueuedBytes)
+		return overloaded(fmt.Sprintf("the proposal queue holds %d commands and %d bytes; the limits are %d and %d",
+			q.commands, q.bytes, MaxQueuedCommands, MaxQueuedBytes))
 	}
 	q.waiting = append(q.waiting, p)
 	q.commands += len(p.cmds)
@@ -75,6 +75,11 @@ func (q *proposalQueue) putLocked(p *proposal) error {
 		q.signalLocked()
 	}
 	return nil
+}
+
+// overloaded returns the error for a command that was not proposed because Raft is behind.
+func overloaded(reason string) error {
+	return &model.OverloadedError{Reason: reason, RetryAfter: time.Second}
 }
 
 // putDeferred queues a proposal that waits up to maxWait to share an entry with another.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -66,6 +67,7 @@ func errorTable() []errorRow {
 		{model.ErrTooLarge, pb.ErrorCode_ERROR_CODE_TOO_LARGE, codes.ResourceExhausted},
 		{model.ErrConflict, pb.ErrorCode_ERROR_CODE_CONFLICT, codes.FailedPrecondition},
 		{model.ErrRejected, pb.ErrorCode_ERROR_CODE_REJECTED, codes.PermissionDenied},
+		{model.ErrOverloaded, pb.ErrorCode_ERROR_CODE_OVERLOADED, codes.Unavailable},
 		{model.ErrUnavailable, pb.ErrorCode_ERROR_CODE_UNAVAILABLE, codes.Unavailable},
 	}
 }
@@ -92,7 +94,7 @@ func transportSentinel(c codes.Code) error {
 }
 
 // RemoteError is an error returned by an RPC. It matches the same model sentinels,
-// *model.RejectedError and *NotLeaderError as the server's error.
+// *model.RejectedError, *model.OverloadedError and *NotLeaderError as the server's error.
 type RemoteError struct {
 	text        string
 	wraps       []error
@@ -153,6 +155,7 @@ func encodeError(err error) (codes.Code, string, *pb.ErrorDetail) {
 		detail.Rejection = validText(string(rejected.Reason))
 		detail.RejectionText = model.TrimReason(rejected.Text)
 	}
+	detail.RetryAfterMs = model.RetryAfter(err).Milliseconds()
 	detail.LeaderAddr, _ = LeaderHint(err)
 	detail.LeaderAddr = validText(detail.LeaderAddr)
 	text := safetext.Lines(model.TrimText(err.Error(), 2*MaxErrorBytes))
@@ -210,6 +213,9 @@ func wrapsOf(detail *pb.ErrorDetail) []error {
 		out = append(out, &model.RejectedError{
 			Reason: model.Rejection(detail.GetRejection()), Text: detail.GetRejectionText(),
 		})
+	}
+	if ms := detail.GetRetryAfterMs(); ms > 0 {
+		out = append(out, &model.OverloadedError{RetryAfter: time.Duration(ms) * time.Millisecond})
 	}
 	for _, c := range detail.GetCodes() {
 		for _, row := range errorTable() {

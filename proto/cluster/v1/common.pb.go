@@ -44,6 +44,7 @@ const (
 	ErrorCode_ERROR_CODE_DECLARED_DEAD   ErrorCode = 13
 	ErrorCode_ERROR_CODE_UNAUTHENTICATED ErrorCode = 14
 	ErrorCode_ERROR_CODE_ENDED           ErrorCode = 15
+	ErrorCode_ERROR_CODE_OVERLOADED      ErrorCode = 16
 )
 
 // Enum value maps for ErrorCode.
@@ -65,6 +66,7 @@ var (
 		13: "ERROR_CODE_DECLARED_DEAD",
 		14: "ERROR_CODE_UNAUTHENTICATED",
 		15: "ERROR_CODE_ENDED",
+		16: "ERROR_CODE_OVERLOADED",
 	}
 	ErrorCode_value = map[string]int32{
 		"ERROR_CODE_UNSPECIFIED":     0,
@@ -83,6 +85,7 @@ var (
 		"ERROR_CODE_DECLARED_DEAD":   13,
 		"ERROR_CODE_UNAUTHENTICATED": 14,
 		"ERROR_CODE_ENDED":           15,
+		"ERROR_CODE_OVERLOADED":      16,
 	}
 )
 
@@ -157,7 +160,9 @@ type ErrorDetail struct {
 	Rejection     string `protobuf:"bytes,2,opt,name=rejection,proto3" json:"rejection,omitempty"`
 	RejectionText string `protobuf:"bytes,3,opt,name=rejection_text,json=rejectionText,proto3" json:"rejection_text,omitempty"`
 	// The leader's gRPC address, if known.
-	LeaderAddr    string `protobuf:"bytes,4,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
+	LeaderAddr string `protobuf:"bytes,4,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
+	// With ERROR_CODE_OVERLOADED, how long the client should wait before it retries.
+	RetryAfterMs  int64 `protobuf:"varint,5,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -218,6 +223,13 @@ func (x *ErrorDetail) GetLeaderAddr() string {
 		return x.LeaderAddr
 	}
 	return ""
+}
+
+func (x *ErrorDetail) GetRetryAfterMs() int64 {
+	if x != nil {
+		return x.RetryAfterMs
+	}
+	return 0
 }
 
 type ClusterIdentity struct {
@@ -1700,13 +1712,14 @@ var File_cluster_v1_common_proto protoreflect.FileDescriptor
 const file_cluster_v1_common_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/common.proto\x12\x11hearth.cluster.v1\"\a\n" +
-	"\x05Empty\"\xa7\x01\n" +
+	"\x05Empty\"\xcd\x01\n" +
 	"\vErrorDetail\x122\n" +
 	"\x05codes\x18\x01 \x03(\x0e2\x1c.hearth.cluster.v1.ErrorCodeR\x05codes\x12\x1c\n" +
 	"\trejection\x18\x02 \x01(\tR\trejection\x12%\n" +
 	"\x0erejection_text\x18\x03 \x01(\tR\rrejectionText\x12\x1f\n" +
 	"\vleader_addr\x18\x04 \x01(\tR\n" +
-	"leaderAddr\"R\n" +
+	"leaderAddr\x12$\n" +
+	"\x0eretry_after_ms\x18\x05 \x01(\x03R\fretryAfterMs\"R\n" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
@@ -1868,7 +1881,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\vdeadline_ms\x18\x01 \x01(\x03R\n" +
 	"deadlineMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tidle_only\x18\x03 \x01(\bR\bidleOnly*\xc6\x03\n" +
+	"\tidle_only\x18\x03 \x01(\bR\bidleOnly*\xe1\x03\n" +
 	"\tErrorCode\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ERROR_CODE_NOT_LEADER\x10\x01\x12\x18\n" +
@@ -1886,7 +1899,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x16ERROR_CODE_STALE_EPOCH\x10\f\x12\x1c\n" +
 	"\x18ERROR_CODE_DECLARED_DEAD\x10\r\x12\x1e\n" +
 	"\x1aERROR_CODE_UNAUTHENTICATED\x10\x0e\x12\x14\n" +
-	"\x10ERROR_CODE_ENDED\x10\x0fB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"\x10ERROR_CODE_ENDED\x10\x0f\x12\x19\n" +
+	"\x15ERROR_CODE_OVERLOADED\x10\x10B6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_common_proto_rawDescOnce sync.Once
