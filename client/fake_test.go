@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/test/testport"
 )
@@ -184,7 +185,8 @@ func (m *fakeMaster) LeaderAddr() string {
 	return m.c.leader
 }
 
-func (m *fakeMaster) RegisterApp(_ context.Context, call rpc.CallInfo, _ model.AppSpec) (api.RegisterAppResponse, error) {
+func (m *fakeMaster) RegisterApp(ctx context.Context, call rpc.CallInfo, _ model.AppSpec) (api.RegisterAppResponse, error) {
+	limit.TurnFrom(ctx).End() // as a master does before it waits for Raft
 	app, err := m.c.commit(call)
 	if err == nil && m.afterCommit != nil {
 		err = m.afterCommit()

@@ -261,8 +261,10 @@ func (m *Master) wireViews() {
 	}
 	m.cluster = &endpoint.ClusterService{
 		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views,
-		Committer: &endpoint.Committer{Node: m.node, View: view, Leader: m.leader},
-		Leader:    m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Uploads: m.uploads, Log: m.log,
+		Committer: &endpoint.Committer{
+			Node: m.node, View: view, Leader: m.leader, Pending: endpoint.NewPendingPool(m.limited),
+		},
+		Leader: m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Uploads: m.uploads, Log: m.log,
 		RaiseFeatureLevel: m.reconciler.RaiseFeatureLevel, Archive: m.archive,
 	}
 	m.webSource = &endpoint.WebSource{

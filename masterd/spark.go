@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/spark/gateway"
@@ -127,8 +128,9 @@ func (m *Master) serveSpark(ctx context.Context) error {
 
 // sparkREST chooses the handlers of the REST submission API, for its own port and for the Spark RPC port.
 func (m *Master) sparkREST() (r gateway.REST) {
+	turns := limit.NewQueue("Spark REST requests", m.limited)
 	if m.sparkSecured() {
-		r.OnRPCPort = rest.Handler{Service: m.sparkDrivers(true), BySubmissionID: true}
+		r.OnRPCPort = rest.Handler{Service: m.sparkDrivers(true), BySubmissionID: true, Turns: turns}
 	}
 	if m.restLis == nil {
 		return r
@@ -140,7 +142,9 @@ func (m *Master) sparkREST() (r gateway.REST) {
 		return leader != ""
 	}
 	r.Listener = m.restLis
-	r.Handler = rest.Handler{Service: m.sparkDrivers(needsToken), User: m.access.RESTUser, Ready: knowsLeader}
+	r.Handler = rest.Handler{
+		Service: m.sparkDrivers(needsToken), User: m.access.RESTUser, Ready: knowsLeader, Turns: turns,
+	}
 	if !needsToken {
 		r.Handler = web.RequireLocalHost(r.Handler, m.cfg.Advertise)
 	}

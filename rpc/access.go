@@ -92,31 +92,30 @@ func (s *accessServer) RecordAudit(ctx context.Context, in *pb.RecordAuditReques
 }
 
 type accessClient struct {
-	conn *Conn
-	pb   pb.AccessClient
+	pb pb.AccessClient
 }
 
 var _ AccessService = (*accessClient)(nil)
 
 // AccessClient returns an AccessService that calls c. See ClusterClient for timeouts and errors.
 func AccessClient(c *Conn) AccessService {
-	return &accessClient{conn: c, pb: pb.NewAccessClient(c.cc)}
+	return &accessClient{pb: pb.NewAccessClient(c.cc)}
 }
 
 func (c *accessClient) CreateToken(ctx context.Context, call CallInfo, req api.CreateTokenRequest) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.CreateToken, &pb.CreateTokenRequest{
+	_, err := callWrite(withCall(ctx, call), c.pb.CreateToken, &pb.CreateTokenRequest{
 		Name: req.Name, Role: string(req.Role), Hash: req.Hash[:], LifetimeMs: req.LifetimeMs,
 	})
 	return err
 }
 
 func (c *accessClient) RevokeToken(ctx context.Context, call CallInfo, id model.TokenID) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.RevokeToken, &pb.RevokeTokenRequest{Id: string(id)})
+	_, err := callWrite(withCall(ctx, call), c.pb.RevokeToken, &pb.RevokeTokenRequest{Id: string(id)})
 	return err
 }
 
 func (c *accessClient) RemoveUser(ctx context.Context, call CallInfo, name string) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.RemoveUser, &pb.UserRequest{Name: name})
+	_, err := callWrite(withCall(ctx, call), c.pb.RemoveUser, &pb.UserRequest{Name: name})
 	return err
 }
 

@@ -74,15 +74,21 @@ func (s *Server) admit(ctx context.Context, name string, m method) (context.Cont
 	}
 	c := auth.CallerOf(ctx)
 	user := s.userOf(c)
-	if c.Role == model.RoleNone && c.CertRole == tlsconf.RoleClient && c.CertName != "" {
-		// The rule ignores tokens, but only they tell the users of one certificate apart.
-		user = limit.User("(certificate " + c.CertName + ")")
+	if c.Role == model.RoleNone && c.CertRole == tlsconf.RoleClient {
+		// The rule ignores tokens, but only they tell apart the users who share a certificate or have none.
+		if c.CertName != "" {
+			user = limit.User("(certificate " + c.CertName + ")")
+		}
 		if holder, err := s.authz.ResolveUser(ctx, c); err == nil {
-			user = s.userOf(holder)
+			user, c.Principal = s.userOf(holder), holder.Principal
 		}
 	}
+	ctx = context.WithValue(ctx, queuedAsKey{}, user.Named(c.Principal))
 	return limit.WithUser(ctx, user), admitConn(conn, c.CertRole, user)
 }
+
+// queuedAsKey is the context key of the limit.User under which an admitted call takes turns.
+type queuedAsKey struct{}
 
 func admitConn(conn *limit.Conn, role tlsconf.Role, user limit.User) error {
 	if role == tlsconf.RoleWorker {
@@ -165,6 +171,7 @@ func (s *Server) limitStream(
 		cost = MaxMessageBytes + streamWindow
 	} else if session {
 		pool, cost = s.userSessions, 1
+		limited.queue = s.sessionQueue
 	}
 	release, err = pool.Take(user, cost)
 	if err != nil {

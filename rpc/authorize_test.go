@@ -71,6 +71,7 @@ func call(ctx context.Context, t testing.TB, c *Conn, name string, m grpc.Method
 //   - d: current attempt of a cluster-mode driver
 const policy = `
 Cluster/Staleness            m w c v s o C  d
+Cluster/AwaitLeader          m w c v s o C  d
 Cluster/Status               m w   v s o C  d
 Cluster/Apps                 m     v s o C  d
 Cluster/History              m     v s o C  d
@@ -487,7 +488,7 @@ func TestAudit_RecordsServiceDenials(t *testing.T) {
 	}
 	want := []model.AuditLine{
 		{Principal: "ann", From: "127.0.0.1", Action: "kill app", Object: "app-1", Outcome: model.AuditRefused, Reason: "it is bob's (NOT_OWNER)", Count: 1},
-		{From: "127.0.0.1", Action: "transfer leadership", Object: "m2", Outcome: model.AuditOK, Count: 1},
+		{Principal: "ann", From: "127.0.0.1", Action: "transfer leadership", Object: "m2", Outcome: model.AuditOK, Count: 1},
 	}
 	if got := access.auditLines(); !slices.Equal(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

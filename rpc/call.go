@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
 
@@ -35,25 +36,12 @@ type CallInfo struct {
 }
 
 // withCall adds call to the outgoing metadata.
-func withCall(ctx context.Context, c *Conn, call CallInfo) context.Context {
-	principal := call.Principal
-	if principal == "" {
-		principal = c.principal
-	}
+func withCall(ctx context.Context, call CallInfo) context.Context {
 	kv := []string{mdRequestID, call.RequestID, mdBase, strconv.FormatUint(call.Base, 10)}
-	if principal != "" {
-		kv = append(kv, auth.HeaderPrincipal, auth.HeaderValue(principal))
+	if call.Principal != "" {
+		kv = append(kv, auth.HeaderPrincipal, auth.HeaderValue(call.Principal))
 	}
 	return metadata.AppendToOutgoingContext(ctx, kv...)
-}
-
-// withPrincipal declares the client's user in a read that resolves the name of a job. Without authentication, the
-// master has no other way to know whose job is meant.
-func withPrincipal(ctx context.Context, c *Conn) context.Context {
-	if c.principal == "" {
-		return ctx
-	}
-	return metadata.AppendToOutgoingContext(ctx, auth.HeaderPrincipal, auth.HeaderValue(c.principal))
 }
 
 // callInfo builds a CallInfo from the incoming metadata and the authenticated caller.
@@ -95,7 +83,10 @@ func (sentTracker) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Co
 
 func (sentTracker) HandleConn(context.Context, stats.ConnStats) {}
 
+// withDeadline prepares the context of an outgoing call. If a master makes the call while it serves a
+// user, that user's turn ends here, because the call waits for the network.
 func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit.TurnFrom(ctx).End()
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}

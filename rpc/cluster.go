@@ -81,7 +81,8 @@ type ClusterService interface {
 
 type clusterServer struct {
 	pb.UnimplementedClusterServer
-	svc ClusterService
+	svc    ClusterService
+	server *Server
 }
 
 func (s *clusterServer) RegisterApp(ctx context.Context, in *pb.RegisterAppRequest) (*pb.RegisterAppResponse, error) {
@@ -230,8 +231,7 @@ func (s *clusterServer) ReadLog(in *pb.LogRequest, ss grpc.ServerStreamingServer
 }
 
 type clusterClient struct {
-	conn *Conn
-	pb   pb.ClusterClient
+	pb pb.ClusterClient
 }
 
 var _ ClusterService = (*clusterClient)(nil)
@@ -240,34 +240,34 @@ var _ ClusterService = (*clusterClient)(nil)
 // without a deadline use UnaryTimeout. A write whose response is lost fails with
 // model.ErrOutcomeUnknown.
 func ClusterClient(c *Conn) ClusterService {
-	return &clusterClient{conn: c, pb: pb.NewClusterClient(c.cc)}
+	return &clusterClient{pb: pb.NewClusterClient(c.cc)}
 }
 
 func (c *clusterClient) RegisterApp(
 	ctx context.Context, call CallInfo, spec model.AppSpec,
 ) (api.RegisterAppResponse, error) {
 	in := &pb.RegisterAppRequest{Spec: convert.AppSpecToProto(spec)}
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.RegisterApp, in)
+	out, err := callWrite(withCall(ctx, call), c.pb.RegisterApp, in)
 	return convert.RegisterAppResponseFromProto(out), err
 }
 
 func (c *clusterClient) FinishApp(ctx context.Context, call CallInfo, req api.FinishAppRequest) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.FinishApp, convert.FinishAppRequestToProto(req))
+	_, err := callWrite(withCall(ctx, call), c.pb.FinishApp, convert.FinishAppRequestToProto(req))
 	return err
 }
 
 func (c *clusterClient) KillApp(ctx context.Context, call CallInfo, app model.AppID, reason string) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.KillApp, &pb.KillAppRequest{App: string(app), Reason: reason})
+	_, err := callWrite(withCall(ctx, call), c.pb.KillApp, &pb.KillAppRequest{App: string(app), Reason: reason})
 	return err
 }
 
 func (c *clusterClient) KillExecutors(ctx context.Context, call CallInfo, req api.KillExecutorsRequest) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.KillExecutors, convert.KillExecutorsRequestToProto(req))
+	_, err := callWrite(withCall(ctx, call), c.pb.KillExecutors, convert.KillExecutorsRequestToProto(req))
 	return err
 }
 
 func (c *clusterClient) SetTargets(ctx context.Context, call CallInfo, req api.SetTargetsRequest) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetTargets, convert.SetTargetsRequestToProto(req))
+	_, err := callWrite(withCall(ctx, call), c.pb.SetTargets, convert.SetTargetsRequestToProto(req))
 	return err
 }
 
@@ -292,7 +292,7 @@ func (c *clusterClient) History(ctx context.Context, req api.HistoryRequest) (ap
 }
 
 func (c *clusterClient) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
-	out, err := callRead(withPrincipal(ctx, c.conn), c.pb.App, convert.AppRequestToProto(req))
+	out, err := callRead(ctx, c.pb.App, convert.AppRequestToProto(req))
 	return convert.AppViewFromProto(out), err
 }
 
@@ -312,14 +312,14 @@ func (c *clusterClient) Settings(ctx context.Context) (model.Settings, error) {
 }
 
 func (c *clusterClient) SetSettings(ctx context.Context, call CallInfo, values map[string]string) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetSettings, &pb.SetSettingsRequest{Values: values})
+	_, err := callWrite(withCall(ctx, call), c.pb.SetSettings, &pb.SetSettingsRequest{Values: values})
 	return err
 }
 
 func (c *clusterClient) DrainWorkers(
 	ctx context.Context, call CallInfo, req api.DrainRequest,
 ) (api.DrainResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.DrainWorkers, convert.DrainRequestToProto(req))
+	out, err := callWrite(withCall(ctx, call), c.pb.DrainWorkers, convert.DrainRequestToProto(req))
 	return convert.DrainResponseFromProto(out), err
 }
 
@@ -327,7 +327,7 @@ func (c *clusterClient) UndrainWorkers(
 	ctx context.Context, call CallInfo, workers api.WorkerChoice,
 ) (api.DrainResponse, error) {
 	in := &pb.UndrainWorkersRequest{Workers: convert.WorkerChoiceToProto(workers)}
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.UndrainWorkers, in)
+	out, err := callWrite(withCall(ctx, call), c.pb.UndrainWorkers, in)
 	return convert.DrainResponseFromProto(out), err
 }
 
@@ -342,7 +342,7 @@ func (c *clusterClient) TransferLeadership(ctx context.Context, to model.MasterI
 }
 
 func (c *clusterClient) RemoveMaster(ctx context.Context, call CallInfo, id model.MasterID) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.RemoveMaster, &pb.RemoveMasterRequest{Id: string(id)})
+	_, err := callWrite(withCall(ctx, call), c.pb.RemoveMaster, &pb.RemoveMasterRequest{Id: string(id)})
 	return err
 }
 

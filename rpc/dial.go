@@ -29,7 +29,7 @@ type DialConfig struct {
 	TLS *tls.Config
 	// Dial defaults to TCP.
 	Dial DialFunc
-	// Principal identifies the caller in the audit log if it has no certificate or token.
+	// Principal identifies the caller if it has no certificate or token.
 	Principal string
 	// Token is the access token. It requires TLS, a loopback address or Gateway.
 	Token model.Secret
@@ -40,13 +40,15 @@ type DialConfig struct {
 	Gateway bool
 	// IdleTimeout, if set, disconnects after this long without a call. The next call reconnects.
 	IdleTimeout time.Duration
+	// SlowHandshakes lets a handshake continue for HandshakeTimeout, although each call stops waiting for it
+	// after DialTimeout. In a burst of clients, starting again would discard the work that both sides have done.
+	SlowHandshakes bool
 }
 
 // Conn is a connection to one server that reconnects on demand. It is safe for concurrent use.
 type Conn struct {
-	cc        *grpc.ClientConn
-	addr      string
-	principal string
+	cc   *grpc.ClientConn
+	addr string
 }
 
 // Dial returns a Conn for host:port without blocking. Calls fail with model.ErrUnavailable if they
@@ -74,6 +76,10 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 			return d.DialContext(ctx, "tcp", addr)
 		}
 	}
+	connectTimeout := DialTimeout
+	if cfg.SlowHandshakes {
+		connectTimeout = HandshakeTimeout
+	}
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithContextDialer(dial),
@@ -85,13 +91,14 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 			Backoff: backoff.Config{
 				BaseDelay: BackoffFirst, Multiplier: 1.6, Jitter: 0.2, MaxDelay: BackoffMax,
 			},
-			MinConnectTimeout: DialTimeout,
+			MinConnectTimeout: connectTimeout,
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: KeepaliveInterval, Timeout: KeepaliveTimeout, PermitWithoutStream: true,
 		}),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
+		grpc.WithPerRPCCredentials(auth.Credentials{Token: cfg.Token, Gateway: cfg.Gateway, Principal: cfg.Principal}),
 		grpc.WithStatsHandler(sentTracker{}),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(newCodec()),
@@ -99,8 +106,8 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 			grpc.MaxCallSendMsgSize(MaxResponseBytes),
 		),
 	}
-	if cfg.Token != "" || cfg.Gateway {
-		options = append(options, grpc.WithPerRPCCredentials(auth.Credentials{Token: cfg.Token, Gateway: cfg.Gateway}))
+	if cfg.SlowHandshakes {
+		options = append(options, slowHandshakeOptions(addr, dial)...)
 	}
 	if cfg.Token != "" && cfg.OnExpiry != nil {
 		options = append(options, grpc.WithUnaryInterceptor(watchExpiry(cfg.OnExpiry)))
@@ -109,7 +116,7 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w: %w", addr, model.ErrInvalid, err)
 	}
-	return &Conn{cc: cc, addr: addr, principal: cfg.Principal}, nil
+	return &Conn{cc: cc, addr: addr}, nil
 }
 
 // Addr returns the address given to Dial.

@@ -98,33 +98,32 @@ func (s *driversServer) ConnectServers(ctx context.Context, _ *pb.Empty) (*pb.Co
 }
 
 type driversClient struct {
-	conn *Conn
-	pb   pb.DriversClient
+	pb pb.DriversClient
 }
 
 var _ DriversService = (*driversClient)(nil)
 
 // DriversClient returns a DriversService that calls c. See ClusterClient for timeouts and errors.
 func DriversClient(c *Conn) DriversService {
-	return &driversClient{conn: c, pb: pb.NewDriversClient(c.cc)}
+	return &driversClient{pb: pb.NewDriversClient(c.cc)}
 }
 
 func (c *driversClient) SubmitDriver(
 	ctx context.Context, call CallInfo, spec model.DriverSpec,
 ) (api.SubmitDriverResponse, error) {
 	in := &pb.SubmitDriverRequest{Spec: convert.DriverSpecToProto(spec)}
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.SubmitDriver, in)
+	out, err := callWrite(withCall(ctx, call), c.pb.SubmitDriver, in)
 	return convert.SubmitDriverResponseFromProto(out), err
 }
 
 func (c *driversClient) KillDriver(ctx context.Context, call CallInfo, id model.DriverID, reason string) error {
 	in := &pb.KillDriverRequest{Id: string(id), Reason: reason}
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.KillDriver, in)
+	_, err := callWrite(withCall(ctx, call), c.pb.KillDriver, in)
 	return err
 }
 
 func (c *driversClient) KillDrivers(ctx context.Context, call CallInfo, reason string) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.KillDrivers, &pb.KillDriversRequest{Reason: reason})
+	_, err := callWrite(withCall(ctx, call), c.pb.KillDrivers, &pb.KillDriversRequest{Reason: reason})
 	return err
 }
 
@@ -147,12 +146,11 @@ func (c *driversClient) StartConnectServer(
 	ctx context.Context, call CallInfo, req api.StartConnectServerRequest,
 ) (api.SubmitDriverResponse, error) {
 	in := convert.StartConnectServerRequestToProto(req)
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.StartConnectServer, in)
+	out, err := callWrite(withCall(ctx, call), c.pb.StartConnectServer, in)
 	return convert.SubmitDriverResponseFromProto(out), err
 }
 
 func (c *driversClient) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
-	ctx = withCall(ctx, c.conn, CallInfo{}) // Own needs an unverified name too
 	out, err := callRead(ctx, c.pb.ConnectServers, &pb.Empty{})
 	return convert.ConnectServersViewFromProto(out), err
 }

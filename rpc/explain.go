@@ -46,19 +46,18 @@ func (s *explainServer) Usage(ctx context.Context, in *pb.UsageRequest) (*pb.Usa
 }
 
 type explainClient struct {
-	conn *Conn
-	pb   pb.ExplainClient
+	pb pb.ExplainClient
 }
 
 var _ ExplainService = (*explainClient)(nil)
 
 // ExplainClient returns an ExplainService that calls c. See ClusterClient for timeouts and errors.
 func ExplainClient(c *Conn) ExplainService {
-	return &explainClient{conn: c, pb: pb.NewExplainClient(c.cc)}
+	return &explainClient{pb: pb.NewExplainClient(c.cc)}
 }
 
 func (c *explainClient) Why(ctx context.Context, id string) (api.Why, error) {
-	out, err := callRead(withPrincipal(ctx, c.conn), c.pb.Why, &pb.WhyRequest{Id: id})
+	out, err := callRead(ctx, c.pb.Why, &pb.WhyRequest{Id: id})
 	return convert.WhyFromProto(out), err
 }
 

@@ -66,7 +66,7 @@ func (x *fuzzTarget) rawBytes(t *testing.T, data []byte) {
 func (x *fuzzTarget) body(t *testing.T, index int, data []byte) {
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
-	ctx = withCall(ctx, x.conn, CallInfo{RequestID: "fuzz"})
+	ctx = withCall(ctx, CallInfo{RequestID: "fuzz"})
 	m := grpc.MethodInfo{Name: "Nonesuch"}
 	if index < len(x.methods) {
 		m = x.methods[index]

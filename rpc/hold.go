@@ -63,6 +63,7 @@ func holdUntil(ctx context.Context, limit time.Duration) time.Time {
 // await blocks until changed is closed or the given time. It returns false if ctx is done or the
 // server is stopping.
 func (s *Server) await(ctx context.Context, changed <-chan struct{}, until time.Time) bool {
+	limit.TurnFrom(ctx).End()
 	t := time.NewTimer(time.Until(until))
 	defer t.Stop()
 	select {

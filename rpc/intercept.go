@@ -20,8 +20,8 @@ import (
 // maxStackBytes limits the stack trace logged for a panic.
 const maxStackBytes = 8 << 10
 
-// unary intercepts unary calls. It recovers panics, authorizes the caller, validates the request
-// ID, routes to the leader and encodes errors.
+// unary intercepts unary calls. It recovers panics, authorizes the caller, waits for the caller's
+// turn, validates the request ID, routes to the leader and encodes errors.
 func (s *Server) unary(
 	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (resp any, err error) {
@@ -41,6 +41,12 @@ func (s *Server) unary(
 		return nil, toStatus(err)
 	}
 	defer release()
+	turn, err := s.awaitTurn(ctx, m, req)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	defer turn.End()
+	ctx = limit.WithTurn(ctx, turn)
 	// A client can send the headers, and hold back the request until its token has been revoked.
 	if caller := auth.CallerOf(ctx); model.IsTokenID(caller.Credential) {
 		if _, err := s.authz.Admit(ctx, info.FullMethod, m.rule, caller); err != nil {
@@ -65,6 +71,7 @@ func (s *Server) unary(
 		resp, err = s.serve(ctx, info.FullMethod, m, req, handler)
 	}
 	if err == nil {
+		turn.Charge(costOf(resp))
 		resp, err = s.respond(ctx, m, resp)
 	}
 	return resp, toStatus(err)
@@ -100,12 +107,13 @@ func (s *Server) audit(ctx context.Context, name string, m method, req any, err 
 	}
 }
 
-// auditDenial records a call that admit denied. It reads the request, which names the object, only if
-// the caller has authenticated. req is nil for a stream.
+// auditDenial paces and records a call that admit denied. It reads the request, which names the object, only
+// if the caller has authenticated. req is nil for a stream.
 func (s *Server) auditDenial(ctx context.Context, name string, req any, err error) {
 	if !auth.IsDenial(err) {
 		return
 	}
+	s.paceDenial(ctx)
 	c := auth.CallerOf(ctx)
 	var received any
 	if req != nil && c.Credential != "" {
@@ -137,6 +145,11 @@ func (s *Server) stream(
 		return toStatus(err)
 	}
 	defer release()
+	turn, err := s.awaitTurn(ctx, m, nil)
+	if err != nil {
+		return toStatus(err)
+	}
+	turn.End() // a stream mostly waits
 	ctx, done := s.handlerContext(ctx, m)
 	defer done()
 	if m.rule.MinRole != model.RoleNone {

@@ -76,7 +76,8 @@ const (
 	// default because a master has one mostly idle connection per worker.
 	sessionBuffer = 4 << 10
 	// HandshakeTimeout limits the TLS and HTTP/2 handshakes of an accepted connection.
-	HandshakeTimeout = 5 * time.Second
+	// It is as long as a burst of several thousand clients takes.
+	HandshakeTimeout = 30 * time.Second
 	// StopGrace bounds how long a stopping server waits for calls in flight.
 	StopGrace = 2 * time.Second
 )

@@ -102,6 +102,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_FinalizeUpgrade_FullMethodName:    {route: leaderIdempotent, rule: operator, audit: true},
 		pb.Cluster_ChangeGossipKeys_FullMethodName:   {route: localWrite, rule: operator, audit: true},
 		pb.Cluster_Staleness_FullMethodName:          {route: local, rule: anyMember},
+		pb.Cluster_AwaitLeader_FullMethodName:        {route: blocking, rule: anyMember},
 		pb.Cluster_Status_FullMethodName:             {route: local, rule: viewerOrMember},
 		pb.Cluster_Apps_FullMethodName:               {route: local, rule: viewerOrDriver},
 		pb.Cluster_History_FullMethodName:            {route: local, rule: viewerOrDriver},

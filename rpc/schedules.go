@@ -60,20 +60,19 @@ func (s *schedulesServer) Schedule(ctx context.Context, in *pb.ScheduleRef) (*pb
 }
 
 type schedulesClient struct {
-	conn *Conn
-	pb   pb.SchedulesClient
+	pb pb.SchedulesClient
 }
 
 // ScheduleClient returns a ScheduleService that calls c. See ClusterClient for timeouts and errors.
 func ScheduleClient(c *Conn) ScheduleService {
-	return &schedulesClient{conn: c, pb: pb.NewSchedulesClient(c.cc)}
+	return &schedulesClient{pb: pb.NewSchedulesClient(c.cc)}
 }
 
 func (c *schedulesClient) SetSchedule(
 	ctx context.Context, call CallInfo, req api.SetScheduleRequest,
 ) (api.SetScheduleResponse, error) {
 	in := &pb.SetScheduleRequest{Submission: submissionToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone}
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetSchedule, in)
+	out, err := callWrite(withCall(ctx, call), c.pb.SetSchedule, in)
 	return convert.SetScheduleResponseFromProto(out), err
 }
 
@@ -81,14 +80,14 @@ func (c *schedulesClient) ChangeSchedule(
 	ctx context.Context, call CallInfo, ref api.ScheduleRef, action model.ScheduleAction,
 ) error {
 	in := &pb.ChangeScheduleRequest{Schedule: convert.ScheduleRefToProto(ref), Action: string(action)}
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.ChangeSchedule, in)
+	_, err := callWrite(withCall(ctx, call), c.pb.ChangeSchedule, in)
 	return err
 }
 
 func (c *schedulesClient) RunSchedule(
 	ctx context.Context, call CallInfo, ref api.ScheduleRef,
 ) (api.RunResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.RunSchedule, convert.ScheduleRefToProto(ref))
+	out, err := callWrite(withCall(ctx, call), c.pb.RunSchedule, convert.ScheduleRefToProto(ref))
 	return convert.RunResponseFromProto(out), err
 }
 
@@ -98,6 +97,6 @@ func (c *schedulesClient) Schedules(ctx context.Context, req api.SchedulesReques
 }
 
 func (c *schedulesClient) Schedule(ctx context.Context, call CallInfo, ref api.ScheduleRef) (api.ScheduleView, error) {
-	out, err := callRead(withCall(ctx, c.conn, call), c.pb.Schedule, convert.ScheduleRefToProto(ref))
+	out, err := callRead(withCall(ctx, call), c.pb.Schedule, convert.ScheduleRefToProto(ref))
 	return convert.ScheduleViewFromProto(out), err
 }

@@ -65,13 +65,13 @@ func (s *accessServer) ProcessSecrets(
 
 func (c *accessClient) SetSecret(ctx context.Context, call CallInfo, name string, value model.Secret) error {
 	in := &pb.SetSecretRequest{Name: name, Value: []byte(value)}
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetSecret, in)
+	_, err := callWrite(withCall(ctx, call), c.pb.SetSecret, in)
 	return err
 }
 
 func (c *accessClient) DeleteSecrets(ctx context.Context, call CallInfo, req api.DeleteSecretsRequest) error {
 	in := &pb.DeleteSecretsRequest{User: req.User, Name: req.Name, All: req.All}
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.DeleteSecrets, in)
+	_, err := callWrite(withCall(ctx, call), c.pb.DeleteSecrets, in)
 	return err
 }
 

@@ -93,6 +93,9 @@ type Server struct {
 	held    holdLimiter
 	// requests holds the bytes of users' calls, and forwarded those calls that are at the leader.
 	requests, forwarded *limit.Pool
+	// Only masters have queues. Sessions have their own, so that a user's flood of calls does not disconnect
+	// that user's running drivers.
+	callQueue, sessionQueue *limit.Queue
 
 	stopping context.Context //nolint:containedctx // canceled when shutdown begins
 	stop     context.CancelFunc
@@ -110,6 +113,10 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 	s.arriving = limit.NewPool("arriving gRPC requests", maxArriving, cfg.Limited)
 	s.userSessions = limit.NewPool("driver sessions", maxUserSessions, cfg.Limited)
 	s.forwarded = limit.NewPool("forwarded calls", MaxStreamsPerConn, cfg.Limited)
+	if services.Cluster != nil {
+		s.callQueue = limit.NewQueue("gRPC calls", cfg.Limited)
+		s.sessionQueue = limit.NewQueue("driver session messages", cfg.Limited)
+	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.fwd = &forwarder{cfg: DialConfig{TLS: cfg.ForwardTLS, Dial: cfg.Dial}, conns: cfg.Peers}
 	opts := []grpc.ServerOption{
@@ -149,7 +156,7 @@ func (s *Server) register(v Services) {
 	healthpb.RegisterHealthServer(r, &healthServer{server: s})
 	reflection.Register(s.grpc)
 	if v.Cluster != nil {
-		pb.RegisterClusterServer(r, &clusterServer{svc: v.Cluster})
+		pb.RegisterClusterServer(r, &clusterServer{svc: v.Cluster, server: s})
 	}
 	if v.Workers != nil {
 		pb.RegisterWorkerSessionsServer(r, &workerSessionsServer{svc: v.Workers})

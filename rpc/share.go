@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
@@ -22,9 +23,9 @@ type share struct {
 
 func (s *Server) shareOf(user limit.User) share { return share{s.requests, s.arriving, user} }
 
-// receive waits for its turn, reads a request with recv and decodes it into m.
+// receive waits until few other requests are arriving, reads a request with recv and decodes it into m.
 func (s share) receive(ctx context.Context, recv func(any) error, m any) (release func(), err error) {
-	arrived, err := s.awaitTurn(ctx)
+	arrived, err := s.awaitArrival(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -39,8 +40,8 @@ func (s share) receive(ctx context.Context, recv func(any) error, m any) (releas
 	return s.decode(f.data, m)
 }
 
-// awaitTurn takes a unit of s.arriving. Until then, the call counts as what gRPC can buffer for it.
-func (s share) awaitTurn(ctx context.Context) (release func(), err error) {
+// awaitArrival takes a unit of s.arriving. Until then, the call counts as what gRPC can buffer for it.
+func (s share) awaitArrival(ctx context.Context) (release func(), err error) {
 	waited, err := s.pool.Take(s.user, streamWindow)
 	if err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (s share) awaitTurn(ctx context.Context) (release func(), err error) {
 	defer waited()
 	ctx, cancel := context.WithTimeout(ctx, arrivalWait)
 	defer cancel()
-	return s.arriving.Wait(ctx, s.user)
+	return s.arriving.Wait(ctx, s.user, 1)
 }
 
 // readSessionMessage reads the next message of a user's session. gRPC has one size limit for all methods,
@@ -126,6 +127,7 @@ type userStream struct {
 	bulk    bool // such as an upload; the stream's own cost covers what it receives
 	session bool // heartbeats detect a stalled peer
 	cost    *streamCost
+	queue   *limit.Queue // paces the messages of a session
 
 	mu      sync.Mutex // RecvMsg can outlive the handler
 	release func()     // of the last message received
@@ -141,6 +143,9 @@ func (s *userStream) RecvMsg(m any) (err error) {
 		s.hold(nil)
 		var data []byte
 		data, err = readSessionMessage(s.ServerStream)
+		if err == nil { // a refusal would end the session, so the message waits for as long as it takes
+			err = s.queue.Pace(s.Context(), s.user, limit.RequestCost+time.Duration(len(data))*limit.ByteCost)
+		}
 		if err == nil {
 			release, err = s.decode(data, m)
 		}

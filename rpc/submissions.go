@@ -55,23 +55,22 @@ func (s *submissionsServer) ReadSubmission(ctx context.Context, in *pb.Submissio
 }
 
 type submissionsClient struct {
-	conn *Conn
-	pb   pb.SubmissionsClient
+	pb pb.SubmissionsClient
 }
 
 // SubmissionClient returns a SubmissionService that calls c. See ClusterClient for timeouts and errors.
 func SubmissionClient(c *Conn) SubmissionService {
-	return &submissionsClient{conn: c, pb: pb.NewSubmissionsClient(c.cc)}
+	return &submissionsClient{pb: pb.NewSubmissionsClient(c.cc)}
 }
 
 func (c *submissionsClient) Rerun(ctx context.Context, call CallInfo, id model.AppID) (api.RunResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.Rerun, &pb.RerunRequest{Id: string(id)})
+	out, err := callWrite(withCall(ctx, call), c.pb.Rerun, &pb.RerunRequest{Id: string(id)})
 	return convert.RunResponseFromProto(out), err
 }
 
 func (c *submissionsClient) ReadSubmission(
 	ctx context.Context, call CallInfo, req api.SubmissionRequest,
 ) (model.Submission, error) {
-	out, err := callRead(withCall(ctx, c.conn, call), c.pb.ReadSubmission, convert.SubmissionRequestToProto(req))
+	out, err := callRead(withCall(ctx, call), c.pb.ReadSubmission, convert.SubmissionRequestToProto(req))
 	return submissionFromProto(out), err
 }

@@ -97,17 +97,16 @@ func (s *uploadsServer) ReadUpload(in *pb.UploadKey, ss grpc.ServerStreamingServ
 }
 
 type uploadsClient struct {
-	conn *Conn
-	pb   pb.UploadsClient
+	pb pb.UploadsClient
 }
 
 // UploadClient returns an UploadService that calls c. See ClusterClient for errors.
 func UploadClient(c *Conn) UploadService {
-	return &uploadsClient{conn: c, pb: pb.NewUploadsClient(c.cc)}
+	return &uploadsClient{pb: pb.NewUploadsClient(c.cc)}
 }
 
 func (c *uploadsClient) Upload(ctx context.Context, key model.Upload, size int64, data io.Reader) error {
-	stream, cancel, err := openStream(withCall(ctx, c.conn, CallInfo{Principal: key.Owner}), false, c.pb.Upload)
+	stream, cancel, err := openStream(withCall(ctx, CallInfo{Principal: key.Owner}), false, c.pb.Upload)
 	if err != nil {
 		return err
 	}
@@ -121,7 +120,7 @@ func (c *uploadsClient) Upload(ctx context.Context, key model.Upload, size int64
 }
 
 func (c *uploadsClient) CommitUpload(ctx context.Context, key model.Upload) error {
-	ctx, cancel := context.WithTimeout(withCall(ctx, c.conn, CallInfo{Principal: key.Owner}), uploadCopy)
+	ctx, cancel := context.WithTimeout(withCall(ctx, CallInfo{Principal: key.Owner}), uploadCopy)
 	defer cancel()
 	_, err := callRead(ctx, c.pb.CommitUpload, &pb.CommitUploadRequest{Sha256: key.SHA256})
 	return err

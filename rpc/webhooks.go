@@ -44,23 +44,22 @@ func (s *webhooksServer) Webhooks(ctx context.Context, _ *pb.Empty) (*pb.Webhook
 }
 
 type webhooksClient struct {
-	conn *Conn
-	pb   pb.WebhooksClient
+	pb pb.WebhooksClient
 }
 
 // WebhookClient returns a WebhookService that calls c. See ClusterClient for timeouts and errors.
 func WebhookClient(c *Conn) WebhookService {
-	return &webhooksClient{conn: c, pb: pb.NewWebhooksClient(c.cc)}
+	return &webhooksClient{pb: pb.NewWebhooksClient(c.cc)}
 }
 
 func (c *webhooksClient) SetWebhook(ctx context.Context, call CallInfo, name string, url model.Secret) error {
 	in := &pb.SetWebhookRequest{Name: name, Url: url.Reveal()}
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetWebhook, in)
+	_, err := callWrite(withCall(ctx, call), c.pb.SetWebhook, in)
 	return err
 }
 
 func (c *webhooksClient) DeleteWebhook(ctx context.Context, call CallInfo, name string) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.DeleteWebhook, &pb.WebhookRef{Name: name})
+	_, err := callWrite(withCall(ctx, call), c.pb.DeleteWebhook, &pb.WebhookRef{Name: name})
 	return err
 }
 

@@ -50,15 +50,22 @@ func readerOf(r *http.Request) api.Reader {
 	return who
 }
 
-// identify authenticates r and admits its connection. The returned request carries the user.
+// identify authenticates r, admits its connection and paces its user. The returned request carries the user.
 func (h *Handler) identify(r *http.Request) (*http.Request, error) {
 	who, err := h.authorize(r)
 	if err != nil {
+		h.paceDenial(r)
 		return r, err
 	}
 	user := limit.UserOf(who.Principal, who.Credential, who.Role)
 	ctx := limit.WithUser(context.WithValue(r.Context(), readerKey{}, who), user)
-	return r.WithContext(ctx), limit.AdmitHTTP(ctx, user)
+	r = r.WithContext(ctx)
+	if err := limit.AdmitHTTP(ctx, user); err != nil {
+		return r, err
+	}
+	turn, err := h.awaitTurn(r, limit.RequestCost)
+	turn.End()
+	return r, err
 }
 
 // admit wraps next with authentication. Browsers get the login form on failure.
@@ -73,12 +80,12 @@ func (h *Handler) admit(next http.Handler) http.Handler {
 		if errors.Is(err, model.ErrUnauthenticated) {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="hearth"`)
 		}
-		if wantsPage(r) && h.cfg.Gate.Login() {
+		if wantsPage(r) && code != http.StatusTooManyRequests && h.cfg.Gate.Login() {
 			body := loginBody{Next: r.URL.RequestURI(), Error: h.loginError(r, err)}
 			h.render(w, r, code, "login", frame{Title: "Log in", Bare: true, Body: body})
 			return
 		}
-		plain(w, code, err.Error())
+		plainError(w, err)
 	})
 }
 
@@ -133,6 +140,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	token, next := strings.TrimSpace(r.PostFormValue("token")), localRedirect(r.PostFormValue("next"))
 	if _, err := h.cfg.Gate.Admit(r, token); token == "" || err != nil {
+		h.paceDenial(r)
 		text := "enter a token"
 		if err != nil {
 			text = err.Error()

@@ -15,8 +15,7 @@ import (
 func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	release, err := h.viewers.Take(limit.UserFrom(r.Context()), 1)
 	if err != nil {
-		w.Header().Set("Retry-After", "30")
-		plain(w, http.StatusServiceUnavailable, err.Error())
+		plainError(w, err)
 		return
 	}
 	defer release()

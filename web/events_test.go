@@ -125,7 +125,7 @@ func TestEvents_ViewerLimit(t *testing.T) {
 		}
 		synctest.Wait()
 		w := request(h, http.MethodGet, "/events")
-		if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
+		if w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") == "" {
 			t.Errorf("one too many: status %d", w.Code)
 		}
 		if page := request(h, http.MethodGet, "/"); page.Code != http.StatusOK {

@@ -61,6 +61,8 @@ type Handler struct {
 	ended  endedCache
 
 	requests, scrapes, viewers, logs, follows, bodies, actions, proxied *limit.Pool
+
+	turns *limit.Queue
 }
 
 // New returns a Handler for cfg.
@@ -75,6 +77,7 @@ func New(cfg Config) *Handler {
 		bodies:   limit.NewPool("HTTP request bodies", maxBodies, cfg.Limited),
 		actions:  limit.NewPool("HTTP changes", maxActions, cfg.Limited),
 		proxied:  limit.NewPool("proxied requests", maxProxied, cfg.Limited),
+		turns:    limit.NewQueue("HTTP requests", cfg.Limited),
 	}
 	h.pages = sync.OnceValue(func() map[string]*template.Template {
 		return loadPages(h.static, cfg.Secure, cfg.Proxy != nil)
@@ -159,10 +162,11 @@ func (h *Handler) registerProtected() {
 	h.mux.Handle("GET /v1/logs/{app}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
 	h.mux.Handle("GET /events", h.admit(http.HandlerFunc(h.events)))
 	if h.cfg.Metrics != nil {
-		h.mux.Handle("GET /metrics", h.admit(h.limited(h.scrapes, func(w http.ResponseWriter, r *http.Request) error {
+		scrape := func(w http.ResponseWriter, r *http.Request) error {
 			h.cfg.Metrics.ServeHTTP(w, r)
 			return nil
-		})))
+		}
+		h.mux.Handle("GET /metrics", h.admit(h.limited(h.scrapes, h.inTurn(scrape))))
 	}
 }
 
@@ -184,24 +188,25 @@ func (h *Handler) hardened(next http.Handler) http.Handler {
 	})
 }
 
-// bounded limits the number of concurrent requests and converts errors to responses.
-func (h *Handler) bounded(f func(http.ResponseWriter, *http.Request) error) http.Handler {
-	return h.limited(h.requests, f)
+// handlerFunc is a handler that leaves the response to its error to the caller.
+type handlerFunc func(http.ResponseWriter, *http.Request) error
+
+// bounded runs f in the user's turn, limits the number of concurrent requests and converts errors to responses.
+func (h *Handler) bounded(f handlerFunc) http.Handler {
+	return h.limited(h.requests, h.inTurn(f))
 }
 
 // limited runs f within the user's share of slots.
-func (h *Handler) limited(slots *limit.Pool, f func(http.ResponseWriter, *http.Request) error) http.Handler {
+func (h *Handler) limited(slots *limit.Pool, f handlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), maxRequestWait)
+		ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
 		defer cancel()
-		release, err := slots.Wait(ctx, limit.UserFrom(ctx))
-		if err != nil {
-			w.Header().Set("Retry-After", "5")
-			plain(w, http.StatusServiceUnavailable, err.Error())
-			return
+		release, err := slots.Wait(ctx, limit.UserFrom(ctx), 1)
+		if err == nil {
+			defer release()
+			err = f(w, r)
 		}
-		defer release()
-		if err := f(w, r); err != nil {
+		if err != nil {
 			h.fail(w, r, err)
 		}
 	})
@@ -213,8 +218,8 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if code == http.StatusInternalServerError {
 		h.cfg.Logger.Warn("HTTP request failed", "path", r.URL.Path, "err", err)
 	}
-	if !wantsPage(r) {
-		plain(w, code, err.Error())
+	if !wantsPage(r) || code == http.StatusTooManyRequests { // a refusal must cost less than a page
+		plainError(w, err)
 		return
 	}
 	body := errorBody{Code: code, Text: err.Error()}
@@ -245,6 +250,8 @@ func statusOf(err error) int {
 		return http.StatusConflict
 	case errors.Is(err, model.ErrRejected):
 		return http.StatusForbidden
+	case errors.Is(err, model.ErrOverloaded) && !errors.Is(err, model.ErrOutcomeUnknown):
+		return http.StatusTooManyRequests
 	case errors.Is(err, model.ErrUnavailable), errors.Is(err, context.DeadlineExceeded),
 		errors.Is(err, context.Canceled),
 		errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrNotLeader),
@@ -252,6 +259,12 @@ func statusOf(err error) int {
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError
+}
+
+// plainError responds with err as plain text.
+func plainError(w http.ResponseWriter, err error) {
+	limit.SetRetryAfter(w.Header(), err)
+	plain(w, statusOf(err), err.Error())
 }
 
 func plain(w http.ResponseWriter, code int, text string) {

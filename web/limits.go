@@ -13,9 +13,8 @@ const (
 	overviewRows    = 5
 	overviewFewRows = 3
 
-	// maxRequests limits concurrent requests. Others wait up to maxRequestWait and then get a 503.
-	maxRequests    = 16
-	maxRequestWait = 2 * time.Second
+	// maxRequests limits concurrent requests. Others wait up to limit.MaxWait and then get a 429.
+	maxRequests = 16
 	// maxViewers limits event streams. Further browsers fall back to polling.
 	maxViewers = 64
 	// maxLogReads limits concurrent log reads.

@@ -146,7 +146,7 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 		if errors.Is(err, model.ErrUnauthenticated) {
 			err = fmt.Errorf("%w (in a browser, log in to the master's web UI first)", err)
 		}
-		plain(w, statusOf(err), err.Error())
+		plainError(w, err)
 		return
 	}
 	h.limited(h.proxied, func(w http.ResponseWriter, r *http.Request) error {
@@ -165,7 +165,7 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 			return nil
 		}
 		if err != nil {
-			plain(w, statusOf(err), err.Error())
+			plainError(w, err)
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)
@@ -197,7 +197,7 @@ func (h *Handler) redirectToApplication(w http.ResponseWriter, r *http.Request) 
 	given := r.PathValue("id")
 	app, err := h.proxiedApp(readerOf(r), given)
 	if err != nil {
-		plain(w, statusOf(err), err.Error())
+		plainError(w, err)
 		return true
 	}
 	if string(app) == given {

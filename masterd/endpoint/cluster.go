@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
 
@@ -169,6 +170,7 @@ func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppVi
 		if !s.Leader.Leading() {
 			return api.AppView{}, s.Leader.NotLeader()
 		}
+		limit.TurnFrom(ctx).End() // the check waits for a quorum
 		if err := s.Node.VerifyLeader(ctx); err != nil {
 			return api.AppView{}, fmt.Errorf("verify leadership: %w", err)
 		}

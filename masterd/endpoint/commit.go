@@ -3,6 +3,9 @@ package endpoint
 import (
 	"context"
 	"errors"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/command"
@@ -10,6 +13,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // Committer proposes commands on behalf of clients.
@@ -17,6 +21,21 @@ type Committer struct {
 	Node   command.Proposer
 	View   func() *fsm.View
 	Leader Leader
+	// Pending is the result of NewPendingPool.
+	Pending *limit.Pool
+}
+
+// Clients' commands may wait for Raft with up to maxPendingBytes, and each counts as at least minPendingBytes.
+// That is enough for full batches. More would only delay the leader's own commands, such as workers' reports,
+// and those of other users.
+const (
+	maxPendingBytes = 4 << 20
+	minPendingBytes = 4 << 10
+)
+
+// NewPendingPool returns the pool that bounds the clients' commands which have been proposed but not yet applied.
+func NewPendingPool(observe limit.Observer) *limit.Pool {
+	return limit.NewPool("bytes of uncommitted requests", maxPendingBytes, observe)
 }
 
 // commit proposes a client's command. If the outcome is unknown, the client retries with the same
@@ -36,6 +55,11 @@ func (c *Committer) commit(ctx context.Context, call rpc.CallInfo, cmd *replogv1
 		}
 		return fsm.Result{}, err
 	}
+	release, err := c.awaitRoom(ctx, cmd)
+	if err != nil {
+		return fsm.Result{}, err
+	}
+	defer release()
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	res, err := c.Node.Propose(ctx, cmd)
@@ -47,6 +71,18 @@ func (c *Committer) commit(ctx context.Context, call rpc.CallInfo, cmd *replogv1
 		return fsm.Result{}, err
 	}
 	return res, res.Err()
+}
+
+// awaitRoom ends the caller's turn, charges the caller for replicating cmd, and waits for room in c.Pending.
+func (c *Committer) awaitRoom(ctx context.Context, cmd *replogv1.Command) (release func(), err error) {
+	turn, size := limit.TurnFrom(ctx), proto.Size(cmd)
+	turn.End()
+	turn.Charge(limit.CommitCost + time.Duration(size)*limit.ByteCost)
+	ctx, cancel := context.WithTimeout(ctx, limit.MaxWait)
+	defer cancel()
+	// A command that is too large for Raft must reach Propose, which explains why it can never succeed.
+	size = min(max(size, minPendingBytes), raftnode.DefaultMaxBatchBytes)
+	return c.Pending.Wait(ctx, turn.User(), size)
 }
 
 // accepting reports whether this master may propose client commands. A newly elected leader need

@@ -14,6 +14,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // DriversService manages cluster-mode drivers.
@@ -118,6 +119,7 @@ func (s *DriversService) Driver(ctx context.Context, req api.DriverRequest) (api
 		if !s.Leader.Leading() {
 			return api.DriverView{}, s.Leader.NotLeader()
 		}
+		limit.TurnFrom(ctx).End() // the check waits for a quorum
 		if err := s.Node.VerifyLeader(ctx); err != nil {
 			return api.DriverView{}, fmt.Errorf("verify leadership: %w", err)
 		}

@@ -88,6 +88,9 @@ func WithOrigin(ctx context.Context, host string) context.Context {
 type Credentials struct {
 	Token   model.Secret // may be empty
 	Gateway bool         // see HeaderGateway
+	// Principal is sent unless the call declares its own. Without authentication, a master has no other way
+	// to know whose turn a call takes, or whose job a name means.
+	Principal string
 }
 
 var _ credentials.PerRPCCredentials = Credentials{}
@@ -97,6 +100,12 @@ func (c Credentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[s
 	headers := map[string]string{}
 	if c.Token != "" {
 		headers[HeaderAuthorization] = bearerScheme + c.Token.Reveal()
+	}
+	if c.Principal != "" {
+		declared, _ := metadata.FromOutgoingContext(ctx)
+		if len(declared.Get(HeaderPrincipal)) == 0 {
+			headers[HeaderPrincipal] = HeaderValue(c.Principal)
+		}
 	}
 	if c.Gateway {
 		origin, _ := ctx.Value(originKey{}).(string)

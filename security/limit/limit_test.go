@@ -59,12 +59,12 @@ func TestPool_WaitersDelayOnlyTheirUser(t *testing.T) {
 		results := make(chan string, 2)
 		for i := range 2 {
 			go func() {
-				_, err := p.Wait(ctx, "bob")
+				_, err := p.Wait(ctx, "bob", 1)
 				results <- fmt.Sprint(i, err == nil)
 			}()
 			synctest.Wait()
 		}
-		release, err := p.Wait(ctx, "ann")
+		release, err := p.Wait(ctx, "ann", 1)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,11 +5,16 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"net/http"
+	"runtime"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // Defaults of a Port.
@@ -76,6 +81,9 @@ func connAt(e *list.Element) *Conn {
 
 // Accept returns the next connection. It is already closed if admitted connections fill the port.
 func (l *listener) Accept() (net.Conn, error) {
+	// In a burst, new connections wait in the kernel's backlog while the process has other work. Otherwise
+	// thousands of handshakes would be runnable together, and Raft's goroutines would queue behind them.
+	runtime.Gosched()
 	nc, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -94,6 +102,23 @@ func (l *listener) Accept() (net.Conn, error) {
 	l.mu.Unlock()
 	l.evict()
 	return c, nil
+}
+
+// Close also closes the anonymous connections, because a gRPC server that stops would wait for their handshakes.
+func (l *listener) Close() error {
+	err := l.Listener.Close()
+	var anonymous []*Conn
+	l.mu.Lock()
+	for _, h := range l.hosts {
+		for e := h.conns.Front(); e != nil; e = e.Next() {
+			anonymous = append(anonymous, connAt(e))
+		}
+	}
+	l.mu.Unlock()
+	for _, c := range anonymous {
+		_ = c.Close() // its user sees the error
+	}
+	return err
 }
 
 // evict closes anonymous connections until the listener is within its limits.
@@ -308,6 +333,13 @@ func (c *Conn) delistLocked() {
 func AdmitHTTP(ctx context.Context, user User) error {
 	local, _ := ctx.Value(http.LocalAddrContextKey).(net.Addr)
 	return ConnOf(local).Admit(user)
+}
+
+// SetRetryAfter sets the header Retry-After if err says when to retry. It rounds up to whole seconds.
+func SetRetryAfter(h http.Header, err error) {
+	if after := model.RetryAfter(err); after > 0 {
+		h.Set("Retry-After", strconv.Itoa(int(math.Ceil(after.Seconds()))))
+	}
 }
 
 // ConnState returns an http.Server hook that makes a connection anonymous again after each request, so

@@ -1,10 +1,12 @@
 package limit
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -51,9 +53,16 @@ func UserFrom(ctx context.Context) User {
 // concurrently, and may be nil.
 type Observer func(name string, reason error)
 
-// refuse reports and returns an error that wraps model.ErrUnavailable.
+// retryAfter is the shortest time that a refused client is asked to wait.
+const retryAfter = time.Second
+
+// refuse reports and returns a *model.OverloadedError.
 func (o Observer) refuse(name string, size int, detail string) error {
-	err := fmt.Errorf("%w: too many %s (limit %d): %s", model.ErrUnavailable, name, size, detail)
+	reason := fmt.Sprintf("too many %s (limit %d): %s", name, size, detail)
+	return o.report(name, &model.OverloadedError{Reason: reason, RetryAfter: retryAfter})
+}
+
+func (o Observer) report(name string, err error) error {
 	if o != nil {
 		o(name, err)
 	}
@@ -69,23 +78,26 @@ type Pool struct {
 	size    int
 	observe Observer
 
-	mu      sync.Mutex
-	used    int
-	held    map[User]int
-	waiters []waiter // oldest first
+	mu   sync.Mutex
+	used int
+	held map[User]int
+	// waiting has the waiters of each user, oldest first. rotation has the same users in the order in which
+	// they are served.
+	waiting  map[User]*list.List
+	rotation []User
 }
 
 type waiter struct {
-	user    User
+	units   int
 	granted chan struct{}
 }
 
 // NewPool returns a pool of size units. name is their plural, such as "log streams".
 func NewPool(name string, size int, observe Observer) *Pool {
-	return &Pool{name: name, size: size, observe: observe, held: map[User]int{}}
+	return &Pool{name: name, size: size, observe: observe, held: map[User]int{}, waiting: map[User]*list.List{}}
 }
 
-// Take takes n units without blocking. The error wraps model.ErrUnavailable and names the limit.
+// Take takes n units without blocking. The error is a *model.OverloadedError that names the limit.
 // Call release once.
 func (p *Pool) Take(user User, n int) (release func(), err error) {
 	p.mu.Lock()
@@ -97,36 +109,72 @@ func (p *Pool) Take(user User, n int) (release func(), err error) {
 	return func() { p.release(user, n) }, nil
 }
 
-// Wait is like Take for one unit, but waits for it until ctx is done.
-func (p *Pool) Wait(ctx context.Context, user User) (release func(), err error) {
-	release = func() { p.release(user, 1) }
+// Wait is like Take, but waits for the units until ctx is done. Waiting users are served in rotation.
+func (p *Pool) Wait(ctx context.Context, user User, n int) (release func(), err error) {
+	release = func() { p.release(user, n) }
 	p.mu.Lock()
-	if p.takeLocked(user, 1) {
+	if p.waiting[user] == nil && p.takeLocked(user, n) {
 		p.mu.Unlock()
 		return release, nil
 	}
-	w := waiter{user, make(chan struct{})}
-	p.waiters = append(p.waiters, w)
+	if p.waiting[user] == nil {
+		p.waiting[user] = list.New()
+		p.rotation = append(p.rotation, user)
+	}
+	w := waiter{units: n, granted: make(chan struct{})}
+	entry := p.waiting[user].PushBack(w)
 	p.mu.Unlock()
 	select {
 	case <-w.granted:
 	case <-ctx.Done():
-		if p.withdraw(w) {
+		if p.withdraw(user, entry) {
 			return nil, p.refuse(user)
 		}
 	}
 	return release, nil
 }
 
-// withdraw removes w from the queue. It returns false if w already has its unit.
-func (p *Pool) withdraw(w waiter) bool {
+// withdraw removes a waiter. It returns false if the waiter already has its units.
+func (p *Pool) withdraw(user User, entry *list.Element) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.Index(p.waiters, w)
-	if i >= 0 {
-		p.waiters = slices.Delete(p.waiters, i, i+1)
+	select {
+	case <-waiterAt(entry).granted:
+		return false
+	default:
 	}
-	return i >= 0
+	p.dequeueLocked(user, entry)
+	p.grantLocked() // the user's next waiter may need less
+	return true
+}
+
+func waiterAt(e *list.Element) waiter {
+	w, _ := e.Value.(waiter)
+	return w
+}
+
+// dequeueLocked removes a waiter, and also its user from the rotation if that was the user's last one.
+func (p *Pool) dequeueLocked(user User, entry *list.Element) {
+	p.waiting[user].Remove(entry)
+	if p.waiting[user].Len() == 0 {
+		delete(p.waiting, user)
+		p.rotation = slices.DeleteFunc(p.rotation, func(u User) bool { return u == user })
+	}
+}
+
+// grantLocked serves each user's oldest waiter, for as long as any of those fits.
+func (p *Pool) grantLocked() {
+	for i := 0; i < len(p.rotation); {
+		user := p.rotation[i]
+		oldest := p.waiting[user].Front()
+		if !p.takeLocked(user, waiterAt(oldest).units) {
+			i++
+			continue
+		}
+		close(waiterAt(oldest).granted)
+		p.rotation = append(slices.Delete(p.rotation, i, i+1), user)
+		p.dequeueLocked(user, oldest)
+	}
 }
 
 // Held returns the number of units that user holds.
@@ -157,15 +205,7 @@ func (p *Pool) release(user User, n int) {
 	if p.held[user] == 0 {
 		delete(p.held, user)
 	}
-	waiting := p.waiters[:0]
-	for _, w := range p.waiters {
-		if p.takeLocked(w.user, 1) {
-			close(w.granted)
-		} else {
-			waiting = append(waiting, w)
-		}
-	}
-	p.waiters = waiting
+	p.grantLocked()
 }
 
 func (p *Pool) refuse(user User) error {

@@ -61,6 +61,7 @@ type Config struct {
 type Proxy struct {
 	cfg       Config
 	calls     *limit.Pool
+	turns     *limit.Queue
 	transport *http.Transport
 	buffers   sync.Pool
 	failed    sync.Map // by Caller.Owner, the *failedStart of the last restartDelay
@@ -70,6 +71,7 @@ type Proxy struct {
 func NewProxy(cfg Config) *Proxy {
 	return &Proxy{
 		cfg: cfg, calls: limit.NewPool("Spark Connect calls", maxCalls, cfg.Limited),
+		turns:   limit.NewQueue("Spark Connect calls", cfg.Limited),
 		buffers: sync.Pool{New: func() any { return new([copyBytes]byte) }},
 	}
 }
@@ -147,8 +149,10 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	if !strings.HasPrefix(r.URL.Path, servicePath) {
 		return errOtherService
 	}
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	caller, err := p.cfg.Cluster.Authenticate(r)
 	if err != nil {
+		_ = p.turns.Pace(r.Context(), limit.Stranger(host), limit.RequestCost) // the call fails in any case
 		return err
 	}
 	if err := connOf(r).Admit(caller.Share); err != nil {
@@ -159,6 +163,9 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer release()
+	if err := p.turns.Pace(r.Context(), caller.Share.Named(host), limit.RequestCost); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	call := r.Clone(ctx)

@@ -36,6 +36,7 @@ var (
 // safe for concurrent use.
 type conn struct {
 	nc     net.Conn
+	host   string // of the peer
 	auth   auth.Peer
 	user   limit.User
 	dialed bool
@@ -87,7 +88,8 @@ func open(ctx context.Context, nc net.Conn, handshake func(net.Conn) (net.Conn, 
 		return nil, err
 	}
 	return &conn{
-		nc: secured, closed: make(chan struct{}), replies: make(chan frame.Frame, 1), acks: make(chan model.AppID, 1),
+		nc: secured, host: hostOf(nc), closed: make(chan struct{}),
+		replies: make(chan frame.Frame, 1), acks: make(chan model.AppID, 1),
 	}, nil
 }
 

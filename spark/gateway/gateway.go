@@ -74,6 +74,7 @@ type Gateway struct {
 	tasks sync.WaitGroup
 
 	drivers, buffered *limit.Pool
+	turns             *limit.Queue
 
 	mu    sync.Mutex
 	links map[model.AppID]*link
@@ -85,6 +86,7 @@ func New(cfg Config) *Gateway {
 		cfg: cfg, links: map[model.AppID]*link{},
 		drivers:  limit.NewPool("Spark drivers", maxDrivers(), cfg.Limited),
 		buffered: limit.NewPool("Spark frame bytes", maxBufferedBytes, cfg.Limited),
+		turns:    limit.NewQueue("Spark messages", cfg.Limited),
 	}
 }
 

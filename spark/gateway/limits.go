@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/frame"
+	"github.com/hearthd/hearth/spark/message"
 )
 
 const (
@@ -64,6 +65,22 @@ func (g *Gateway) admit(ctx context.Context, c *conn) (release func(), err error
 		return nil, err
 	}
 	return release, nil
+}
+
+// pace waits for the turn of c's user, and charges that user cost. Spark repeats no message that is refused,
+// so pace waits for as long as it takes. It fails only if ctx is done.
+func (g *Gateway) pace(ctx context.Context, c *conn, cost time.Duration) error {
+	return g.turns.Pace(ctx, c.user.Named(c.host), cost)
+}
+
+// costOf estimates the CPU time for handling a decoded message.
+func costOf(content any) time.Duration {
+	switch content.(type) {
+	case message.RegisterApplication, message.RequestSubmitDriver, message.RequestDriverStatus,
+		message.RequestKillDriver:
+		return limit.ConnectionCost // each opens a connection with the sender's credential
+	}
+	return limit.CommitCost
 }
 
 // refuse fails the first request on an inbound connection, which puts reason in the peer's log.

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 )
@@ -76,6 +77,10 @@ func (g *Gateway) read(ctx context.Context, c *conn, messages chan<- heldFrame) 
 			g.logClosed(c.nc.RemoteAddr(), err)
 			return
 		}
+		if g.pace(ctx, c, limit.RequestCost+time.Duration(len(f.Body))*limit.ByteCost) != nil {
+			f.release()
+			return
+		}
 		if f.Type == frame.Response || f.Type == frame.Failure {
 			if !c.expectsLongReply.Swap(false) {
 				f.Body = f.Body[:min(len(f.Body), smallFrame)] // only a stack trace is longer
@@ -122,6 +127,9 @@ func (g *Gateway) handle(ctx context.Context, c *conn, body []byte) (reply []byt
 	}
 	content, err := message.Decode(env.Content)
 	if err != nil {
+		return nil, err
+	}
+	if err := g.pace(ctx, c, costOf(content)); err != nil {
 		return nil, err
 	}
 	switch m := content.(type) {

@@ -7,6 +7,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -108,4 +110,16 @@ func TestTargetsOf_DefersOnlyTheExcess(t *testing.T) {
 	if len(excess) != 1 || excess[0] != last || req.Totals[last] != 0 || req.Totals[last-1] != 1 {
 		t.Errorf("got excess %v and totals %d, %d; want [%d], 1, 0", excess, req.Totals[last-1], req.Totals[last], last)
 	}
+}
+
+func TestServe_FloodIsSlowedDownButLosesNoMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const messages = 10_000 // their estimated cost is 3 s, of which 2 s are free
+		one, _ := exchange(t, Config{}, greeting())
+		began := time.Now()
+		all, _ := exchange(t, Config{}, bytes.Repeat(greeting(), messages))
+		if took := time.Since(began); took < 4*time.Second || len(all) != messages*len(one) {
+			t.Errorf("got %d responses in %s, want %d in at least 4s", len(all)/len(one), took, messages)
+		}
+	})
 }

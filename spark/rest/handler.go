@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 
@@ -31,6 +32,8 @@ type Handler struct {
 	// User, if set, verifies a token or Spark secret in the local replica, and returns the holder of its
 	// share of the connections.
 	User func(ctx context.Context, token model.Secret) (limit.User, error)
+	// Turns, if set, paces each user's requests.
+	Turns *limit.Queue
 }
 
 // ServeHTTP implements http.Handler.
@@ -69,12 +72,14 @@ func (h Handler) route(r *http.Request) response {
 		problem := fmt.Sprintf("The submission ID is missing; use /v1/submissions/%s/ID.", action)
 		return errorResponse(http.StatusBadRequest, problem)
 	}
-	if r.ContentLength == 0 {
-		h.admit(r, bearer(r))
-	}
-	switch r.Method + " " + collection + "/" + action {
-	case "POST submissions/create":
+	request := r.Method + " " + collection + "/" + action
+	if request == "POST submissions/create" {
 		return h.create(r)
+	}
+	if err := h.admit(r, bearer(r), r.ContentLength == 0); err != nil {
+		return failure(err)
+	}
+	switch request {
 	case "GET submissions/status":
 		return h.status(r, id)
 	case "POST submissions/kill":
@@ -98,16 +103,25 @@ func (h Handler) route(r *http.Request) response {
 		"Unknown request; under /v1/submissions, use POST create, kill/ID or killall, or GET status/ID or readyz.")
 }
 
-// admit protects a complete request from eviction while it waits for the leader. Until then its body
-// counts as anonymous, because spark-submit's credential is in the body. A request that is not admitted
-// still goes to the leader, which decides and audits it.
-func (h Handler) admit(r *http.Request, token model.Secret) {
-	if h.User == nil || token == "" {
-		return
+// admit waits for the turn of the token's user. It also protects a complete request from eviction while it
+// waits for the leader. Until then its body counts as anonymous, because spark-submit's credential is in the
+// body. A request without a valid token still goes to the leader, which decides and audits it.
+func (h Handler) admit(r *http.Request, token model.Secret, complete bool) error {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	queuedAs := limit.Stranger(host)
+	if h.User != nil && token != "" {
+		user, err := h.User(r.Context(), token)
+		if err == nil {
+			queuedAs = user.Named(host)
+		}
+		if err == nil && complete {
+			_ = limit.AdmitHTTP(r.Context(), user) // see above
+		}
 	}
-	if user, err := h.User(r.Context(), token); err == nil {
-		_ = limit.AdmitHTTP(r.Context(), user) // see above
-	}
+	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
+	defer cancel()
+	// Service opens a connection for each request.
+	return h.Turns.Pace(ctx, queuedAs, limit.ConnectionCost)
 }
 
 func (h Handler) create(r *http.Request) response {
@@ -117,12 +131,11 @@ func (h Handler) create(r *http.Request) response {
 	} else if err != nil {
 		return failure(fmt.Errorf("%w: read the request body: %w", model.ErrInvalid, err))
 	}
-	req, unknown, err := parseCreate(body)
-	if err != nil {
+	req, unknown, invalid := parseCreate(body)
+	token := cmp.Or(bearer(r), req.OwnSecret())
+	if err := cmp.Or(h.admit(r, token, true), invalid); err != nil {
 		return failure(err)
 	}
-	token := cmp.Or(bearer(r), req.OwnSecret())
-	h.admit(r, token)
 	id, message, err := h.Service.Submit(r.Context(), token, "", req)
 	if err != nil {
 		return failure(err)

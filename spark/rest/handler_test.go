@@ -14,12 +14,15 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/submit"
 	"github.com/hearthd/hearth/test/sparktest"
 )
@@ -289,5 +292,26 @@ func TestCreate_EvictedBodiesReuseMemory(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	if each := (after.TotalAlloc - before.TotalAlloc) / requests; each >= maxBodyBytes {
 		t.Errorf("allocated %d bytes for each body, want less than its %d", each, maxBodyBytes)
+	}
+}
+
+func TestHandler_FloodIsToldWhenToRetry(t *testing.T) {
+	for _, request := range []string{"POST create", "GET status/" + driverID, "POST kill/" + driverID} {
+		synctest.Test(t, func(t *testing.T) {
+			var c fakeCluster
+			h := c.handler()
+			h.Turns = limit.NewQueue("requests", nil)
+			h.User = func(_ context.Context, token model.Secret) (limit.User, error) {
+				return limit.User(token.Reveal()), nil
+			}
+			_ = h.Turns.Pace(t.Context(), "bob", time.Minute)
+			w := do(t, h, request, minimal+"}", "Authorization", "Bearer bob")
+			if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || c.calls != nil {
+				t.Errorf("%s: got %d with %v after %q, want 503 with Retry-After and no call", request, w.Code, w.Header(), c.calls)
+			}
+			if w := do(t, h, request, minimal+"}", "Authorization", "Bearer ann"); w.Code != http.StatusOK {
+				t.Errorf("%s: another user got %d, want 200", request, w.Code)
+			}
+		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -23,16 +24,17 @@ type fields map[string]any
 type response struct {
 	code   int
 	fields fields
+	err    error // of a failure
 }
 
 // result returns the response to a request that was processed, with or without success.
 func result(action string, success bool, f fields) response {
 	f["action"], f["success"] = action, success
-	return response{http.StatusOK, f}
+	return response{code: http.StatusOK, fields: f}
 }
 
 func errorResponse(code int, message string) response {
-	return response{code, fields{"action": "ErrorResponse", "message": message}}
+	return response{code: code, fields: fields{"action": "ErrorResponse", "message": message}}
 }
 
 func failure(err error) response {
@@ -49,7 +51,9 @@ func failure(err error) response {
 	case errors.Is(err, model.ErrInvalid):
 		code = http.StatusBadRequest
 	}
-	return errorResponse(code, err.Error())
+	resp := errorResponse(code, err.Error())
+	resp.err = err
+	return resp
 }
 
 // write uses Spark's layout: sorted keys, one per line, with a space on both sides of the colon.
@@ -66,6 +70,7 @@ func (r response) write(w http.ResponseWriter) {
 	if r.code == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
+	limit.SetRetryAfter(w.Header(), r.err)
 	w.WriteHeader(r.code)
 	_, _ = fmt.Fprintf(w, "{\n%s\n}\n", strings.Join(lines, ",\n")) // the client may be gone
 }

@@ -417,6 +417,51 @@ func (x *SetTargetsRequest) GetExcluded() []string {
 	return nil
 }
 
+type AwaitLeaderRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The call returns as soon as the master knows a leader with another gRPC address than this.
+	OtherThan     string `protobuf:"bytes,1,opt,name=other_than,json=otherThan,proto3" json:"other_than,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitLeaderRequest) Reset() {
+	*x = AwaitLeaderRequest{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitLeaderRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitLeaderRequest) ProtoMessage() {}
+
+func (x *AwaitLeaderRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitLeaderRequest.ProtoReflect.Descriptor instead.
+func (*AwaitLeaderRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AwaitLeaderRequest) GetOtherThan() string {
+	if x != nil {
+		return x.OtherThan
+	}
+	return ""
+}
+
 type AppsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
@@ -428,7 +473,7 @@ type AppsRequest struct {
 
 func (x *AppsRequest) Reset() {
 	*x = AppsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -440,7 +485,7 @@ func (x *AppsRequest) String() string {
 func (*AppsRequest) ProtoMessage() {}
 
 func (x *AppsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -453,7 +498,7 @@ func (x *AppsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppsRequest.ProtoReflect.Descriptor instead.
 func (*AppsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AppsRequest) GetEnded() bool {
@@ -480,7 +525,7 @@ type AppsResponse struct {
 
 func (x *AppsResponse) Reset() {
 	*x = AppsResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -492,7 +537,7 @@ func (x *AppsResponse) String() string {
 func (*AppsResponse) ProtoMessage() {}
 
 func (x *AppsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -505,7 +550,7 @@ func (x *AppsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppsResponse.ProtoReflect.Descriptor instead.
 func (*AppsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AppsResponse) GetStaleness() *StalenessView {
@@ -535,7 +580,7 @@ type AppRequest struct {
 
 func (x *AppRequest) Reset() {
 	*x = AppRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +592,7 @@ func (x *AppRequest) String() string {
 func (*AppRequest) ProtoMessage() {}
 
 func (x *AppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +605,7 @@ func (x *AppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppRequest.ProtoReflect.Descriptor instead.
 func (*AppRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AppRequest) GetId() string {
@@ -594,7 +639,7 @@ type WaitAppRequest struct {
 
 func (x *WaitAppRequest) Reset() {
 	*x = WaitAppRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -606,7 +651,7 @@ func (x *WaitAppRequest) String() string {
 func (*WaitAppRequest) ProtoMessage() {}
 
 func (x *WaitAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -619,7 +664,7 @@ func (x *WaitAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitAppRequest.ProtoReflect.Descriptor instead.
 func (*WaitAppRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WaitAppRequest) GetApp() string {
@@ -658,7 +703,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +715,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +728,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HistoryRequest) GetUser() string {
@@ -758,7 +803,7 @@ type HistoryView struct {
 
 func (x *HistoryView) Reset() {
 	*x = HistoryView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +815,7 @@ func (x *HistoryView) String() string {
 func (*HistoryView) ProtoMessage() {}
 
 func (x *HistoryView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +828,7 @@ func (x *HistoryView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryView.ProtoReflect.Descriptor instead.
 func (*HistoryView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryView) GetVersion() int64 {
@@ -862,7 +907,7 @@ type HistoryRecordView struct {
 
 func (x *HistoryRecordView) Reset() {
 	*x = HistoryRecordView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +919,7 @@ func (x *HistoryRecordView) String() string {
 func (*HistoryRecordView) ProtoMessage() {}
 
 func (x *HistoryRecordView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +932,7 @@ func (x *HistoryRecordView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecordView.ProtoReflect.Descriptor instead.
 func (*HistoryRecordView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryRecordView) GetId() string {
@@ -1054,7 +1099,7 @@ type WorkersResponse struct {
 
 func (x *WorkersResponse) Reset() {
 	*x = WorkersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1111,7 @@ func (x *WorkersResponse) String() string {
 func (*WorkersResponse) ProtoMessage() {}
 
 func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1124,7 @@ func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersResponse.ProtoReflect.Descriptor instead.
 func (*WorkersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkersResponse) GetStaleness() *StalenessView {
@@ -1107,7 +1152,7 @@ type WorkerChoice struct {
 
 func (x *WorkerChoice) Reset() {
 	*x = WorkerChoice{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1164,7 @@ func (x *WorkerChoice) String() string {
 func (*WorkerChoice) ProtoMessage() {}
 
 func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1177,7 @@ func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerChoice.ProtoReflect.Descriptor instead.
 func (*WorkerChoice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkerChoice) GetIds() []string {
@@ -1161,7 +1206,7 @@ type DrainWorkersRequest struct {
 
 func (x *DrainWorkersRequest) Reset() {
 	*x = DrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1218,7 @@ func (x *DrainWorkersRequest) String() string {
 func (*DrainWorkersRequest) ProtoMessage() {}
 
 func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1231,7 @@ func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1219,7 +1264,7 @@ type UndrainWorkersRequest struct {
 
 func (x *UndrainWorkersRequest) Reset() {
 	*x = UndrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1276,7 @@ func (x *UndrainWorkersRequest) String() string {
 func (*UndrainWorkersRequest) ProtoMessage() {}
 
 func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1289,7 @@ func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*UndrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UndrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1264,7 +1309,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1321,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1334,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DrainResponse) GetWorkers() []string {
@@ -1313,7 +1358,7 @@ type DrainView struct {
 
 func (x *DrainView) Reset() {
 	*x = DrainView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1370,7 @@ func (x *DrainView) String() string {
 func (*DrainView) ProtoMessage() {}
 
 func (x *DrainView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1383,7 @@ func (x *DrainView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainView.ProtoReflect.Descriptor instead.
 func (*DrainView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DrainView) GetReason() string {
@@ -1385,7 +1430,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1442,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1455,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SetSettingsRequest) GetValues() map[string]string {
@@ -1429,7 +1474,7 @@ type RaftServersResponse struct {
 
 func (x *RaftServersResponse) Reset() {
 	*x = RaftServersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1486,7 @@ func (x *RaftServersResponse) String() string {
 func (*RaftServersResponse) ProtoMessage() {}
 
 func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1499,7 @@ func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServersResponse.ProtoReflect.Descriptor instead.
 func (*RaftServersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RaftServersResponse) GetMasters() []*MasterView {
@@ -1473,7 +1518,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1530,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1543,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1517,7 +1562,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1574,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1587,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveMasterRequest) GetId() string {
@@ -1561,7 +1606,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1618,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1631,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FinalizeUpgradeResponse) GetFeatureLevel() uint32 {
@@ -1605,7 +1650,7 @@ type GossipMembersResponse struct {
 
 func (x *GossipMembersResponse) Reset() {
 	*x = GossipMembersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1662,7 @@ func (x *GossipMembersResponse) String() string {
 func (*GossipMembersResponse) ProtoMessage() {}
 
 func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1675,7 @@ func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMembersResponse.ProtoReflect.Descriptor instead.
 func (*GossipMembersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GossipMembersResponse) GetMembers() []*GossipMemberView {
@@ -1656,7 +1701,7 @@ type ChangeGossipKeysRequest struct {
 
 func (x *ChangeGossipKeysRequest) Reset() {
 	*x = ChangeGossipKeysRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1713,7 @@ func (x *ChangeGossipKeysRequest) String() string {
 func (*ChangeGossipKeysRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1726,7 @@ func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChangeGossipKeysRequest) GetAction() string {
@@ -1726,7 +1771,7 @@ type GossipKeysView struct {
 
 func (x *GossipKeysView) Reset() {
 	*x = GossipKeysView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1783,7 @@ func (x *GossipKeysView) String() string {
 func (*GossipKeysView) ProtoMessage() {}
 
 func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1796,7 @@ func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysView.ProtoReflect.Descriptor instead.
 func (*GossipKeysView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GossipKeysView) GetKeys() []*GossipKeyView {
@@ -1800,7 +1845,7 @@ type GossipKeyView struct {
 
 func (x *GossipKeyView) Reset() {
 	*x = GossipKeyView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1857,7 @@ func (x *GossipKeyView) String() string {
 func (*GossipKeyView) ProtoMessage() {}
 
 func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1870,7 @@ func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeyView.ProtoReflect.Descriptor instead.
 func (*GossipKeyView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GossipKeyView) GetId() string {
@@ -1881,7 +1926,7 @@ type SettingsView struct {
 
 func (x *SettingsView) Reset() {
 	*x = SettingsView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +1938,7 @@ func (x *SettingsView) String() string {
 func (*SettingsView) ProtoMessage() {}
 
 func (x *SettingsView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +1951,7 @@ func (x *SettingsView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingsView.ProtoReflect.Descriptor instead.
 func (*SettingsView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SettingsView) GetSpreadOutApps() bool {
@@ -2086,7 +2131,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2143,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2156,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Queue) GetName() string {
@@ -2183,7 +2228,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2240,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2253,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Group) GetName() string {
@@ -2250,7 +2295,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2307,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2320,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Grant) GetName() string {
@@ -2308,7 +2353,7 @@ type StalenessView struct {
 
 func (x *StalenessView) Reset() {
 	*x = StalenessView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2365,7 @@ func (x *StalenessView) String() string {
 func (*StalenessView) ProtoMessage() {}
 
 func (x *StalenessView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2378,7 @@ func (x *StalenessView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StalenessView.ProtoReflect.Descriptor instead.
 func (*StalenessView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StalenessView) GetMaster() string {
@@ -2415,7 +2460,7 @@ type ClusterView struct {
 
 func (x *ClusterView) Reset() {
 	*x = ClusterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2472,7 @@ func (x *ClusterView) String() string {
 func (*ClusterView) ProtoMessage() {}
 
 func (x *ClusterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2485,7 @@ func (x *ClusterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterView.ProtoReflect.Descriptor instead.
 func (*ClusterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ClusterView) GetVersion() int64 {
@@ -2546,7 +2591,7 @@ type AlarmView struct {
 
 func (x *AlarmView) Reset() {
 	*x = AlarmView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2603,7 @@ func (x *AlarmView) String() string {
 func (*AlarmView) ProtoMessage() {}
 
 func (x *AlarmView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2616,7 @@ func (x *AlarmView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlarmView.ProtoReflect.Descriptor instead.
 func (*AlarmView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AlarmView) GetKind() string {
@@ -2623,7 +2668,7 @@ type MasterView struct {
 
 func (x *MasterView) Reset() {
 	*x = MasterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +2680,7 @@ func (x *MasterView) String() string {
 func (*MasterView) ProtoMessage() {}
 
 func (x *MasterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +2693,7 @@ func (x *MasterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterView.ProtoReflect.Descriptor instead.
 func (*MasterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MasterView) GetId() string {
@@ -2781,7 +2826,7 @@ type WorkerView struct {
 
 func (x *WorkerView) Reset() {
 	*x = WorkerView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +2838,7 @@ func (x *WorkerView) String() string {
 func (*WorkerView) ProtoMessage() {}
 
 func (x *WorkerView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +2851,7 @@ func (x *WorkerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerView.ProtoReflect.Descriptor instead.
 func (*WorkerView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WorkerView) GetId() string {
@@ -3076,7 +3121,7 @@ type AppView struct {
 
 func (x *AppView) Reset() {
 	*x = AppView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3133,7 @@ func (x *AppView) String() string {
 func (*AppView) ProtoMessage() {}
 
 func (x *AppView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3146,7 @@ func (x *AppView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppView.ProtoReflect.Descriptor instead.
 func (*AppView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AppView) GetVersion() int64 {
@@ -3457,7 +3502,7 @@ type DriverView struct {
 
 func (x *DriverView) Reset() {
 	*x = DriverView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3469,7 +3514,7 @@ func (x *DriverView) String() string {
 func (*DriverView) ProtoMessage() {}
 
 func (x *DriverView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3482,7 +3527,7 @@ func (x *DriverView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverView.ProtoReflect.Descriptor instead.
 func (*DriverView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DriverView) GetVersion() int64 {
@@ -3741,7 +3786,7 @@ type AmountView struct {
 
 func (x *AmountView) Reset() {
 	*x = AmountView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3753,7 +3798,7 @@ func (x *AmountView) String() string {
 func (*AmountView) ProtoMessage() {}
 
 func (x *AmountView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3766,7 +3811,7 @@ func (x *AmountView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmountView.ProtoReflect.Descriptor instead.
 func (*AmountView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AmountView) GetCores() int64 {
@@ -3803,7 +3848,7 @@ type UsedView struct {
 
 func (x *UsedView) Reset() {
 	*x = UsedView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +3860,7 @@ func (x *UsedView) String() string {
 func (*UsedView) ProtoMessage() {}
 
 func (x *UsedView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +3873,7 @@ func (x *UsedView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedView.ProtoReflect.Descriptor instead.
 func (*UsedView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UsedView) GetCores() float64 {
@@ -3871,7 +3916,7 @@ type JobView struct {
 
 func (x *JobView) Reset() {
 	*x = JobView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3883,7 +3928,7 @@ func (x *JobView) String() string {
 func (*JobView) ProtoMessage() {}
 
 func (x *JobView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3896,7 +3941,7 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobView.ProtoReflect.Descriptor instead.
 func (*JobView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JobView) GetRetries() int64 {
@@ -3959,7 +4004,7 @@ type ExecutorView struct {
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3971,7 +4016,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3984,7 +4029,7 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExecutorView) GetApp() string {
@@ -4168,7 +4213,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4180,7 +4225,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4193,7 +4238,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -4243,7 +4288,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4255,7 +4300,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4268,7 +4313,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UserLimits) GetName() string {
@@ -4311,7 +4356,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4323,7 +4368,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4336,7 +4381,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -4448,7 +4493,10 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x12R\x05value:\x028\x01\x1aW\n" +
 	"\rProfilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x05value:\x028\x01\"9\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x05value:\x028\x01\"3\n" +
+	"\x12AwaitLeaderRequest\x12\x1d\n" +
+	"\n" +
+	"other_than\x18\x01 \x01(\tR\totherThan\"9\n" +
 	"\vAppsRequest\x12\x14\n" +
 	"\x05ended\x18\x01 \x01(\bR\x05ended\x12\x14\n" +
 	"\x05merge\x18\x02 \x01(\bR\x05merge\"~\n" +
@@ -4876,7 +4924,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
 	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
 	"\x15max_rss_allocated_mib\x18\n" +
-	" \x01(\x03R\x12maxRssAllocatedMib2\x8b\x0f\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib2\xe3\x0f\n" +
 	"\aCluster\x12\\\n" +
 	"\vRegisterApp\x12%.hearth.cluster.v1.RegisterAppRequest\x1a&.hearth.cluster.v1.RegisterAppResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
@@ -4884,7 +4932,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rKillExecutors\x12'.hearth.cluster.v1.KillExecutorsRequest\x1a\x18.hearth.cluster.v1.Empty\x12L\n" +
 	"\n" +
 	"SetTargets\x12$.hearth.cluster.v1.SetTargetsRequest\x1a\x18.hearth.cluster.v1.Empty\x12G\n" +
-	"\tStaleness\x12\x18.hearth.cluster.v1.Empty\x1a .hearth.cluster.v1.StalenessView\x12B\n" +
+	"\tStaleness\x12\x18.hearth.cluster.v1.Empty\x1a .hearth.cluster.v1.StalenessView\x12V\n" +
+	"\vAwaitLeader\x12%.hearth.cluster.v1.AwaitLeaderRequest\x1a .hearth.cluster.v1.StalenessView\x12B\n" +
 	"\x06Status\x12\x18.hearth.cluster.v1.Empty\x1a\x1e.hearth.cluster.v1.ClusterView\x12G\n" +
 	"\x04Apps\x12\x1e.hearth.cluster.v1.AppsRequest\x1a\x1f.hearth.cluster.v1.AppsResponse\x12@\n" +
 	"\x03App\x12\x1d.hearth.cluster.v1.AppRequest\x1a\x1a.hearth.cluster.v1.AppView\x12G\n" +
@@ -4917,7 +4966,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*RegisterAppRequest)(nil),        // 0: hearth.cluster.v1.RegisterAppRequest
 	(*RegisterAppResponse)(nil),       // 1: hearth.cluster.v1.RegisterAppResponse
@@ -4925,175 +4974,178 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*KillAppRequest)(nil),            // 3: hearth.cluster.v1.KillAppRequest
 	(*KillExecutorsRequest)(nil),      // 4: hearth.cluster.v1.KillExecutorsRequest
 	(*SetTargetsRequest)(nil),         // 5: hearth.cluster.v1.SetTargetsRequest
-	(*AppsRequest)(nil),               // 6: hearth.cluster.v1.AppsRequest
-	(*AppsResponse)(nil),              // 7: hearth.cluster.v1.AppsResponse
-	(*AppRequest)(nil),                // 8: hearth.cluster.v1.AppRequest
-	(*WaitAppRequest)(nil),            // 9: hearth.cluster.v1.WaitAppRequest
-	(*HistoryRequest)(nil),            // 10: hearth.cluster.v1.HistoryRequest
-	(*HistoryView)(nil),               // 11: hearth.cluster.v1.HistoryView
-	(*HistoryRecordView)(nil),         // 12: hearth.cluster.v1.HistoryRecordView
-	(*WorkersResponse)(nil),           // 13: hearth.cluster.v1.WorkersResponse
-	(*WorkerChoice)(nil),              // 14: hearth.cluster.v1.WorkerChoice
-	(*DrainWorkersRequest)(nil),       // 15: hearth.cluster.v1.DrainWorkersRequest
-	(*UndrainWorkersRequest)(nil),     // 16: hearth.cluster.v1.UndrainWorkersRequest
-	(*DrainResponse)(nil),             // 17: hearth.cluster.v1.DrainResponse
-	(*DrainView)(nil),                 // 18: hearth.cluster.v1.DrainView
-	(*SetSettingsRequest)(nil),        // 19: hearth.cluster.v1.SetSettingsRequest
-	(*RaftServersResponse)(nil),       // 20: hearth.cluster.v1.RaftServersResponse
-	(*TransferLeadershipRequest)(nil), // 21: hearth.cluster.v1.TransferLeadershipRequest
-	(*RemoveMasterRequest)(nil),       // 22: hearth.cluster.v1.RemoveMasterRequest
-	(*FinalizeUpgradeResponse)(nil),   // 23: hearth.cluster.v1.FinalizeUpgradeResponse
-	(*GossipMembersResponse)(nil),     // 24: hearth.cluster.v1.GossipMembersResponse
-	(*ChangeGossipKeysRequest)(nil),   // 25: hearth.cluster.v1.ChangeGossipKeysRequest
-	(*GossipKeysView)(nil),            // 26: hearth.cluster.v1.GossipKeysView
-	(*GossipKeyView)(nil),             // 27: hearth.cluster.v1.GossipKeyView
-	(*SettingsView)(nil),              // 28: hearth.cluster.v1.SettingsView
-	(*Queue)(nil),                     // 29: hearth.cluster.v1.Queue
-	(*Group)(nil),                     // 30: hearth.cluster.v1.Group
-	(*Grant)(nil),                     // 31: hearth.cluster.v1.Grant
-	(*StalenessView)(nil),             // 32: hearth.cluster.v1.StalenessView
-	(*ClusterView)(nil),               // 33: hearth.cluster.v1.ClusterView
-	(*AlarmView)(nil),                 // 34: hearth.cluster.v1.AlarmView
-	(*MasterView)(nil),                // 35: hearth.cluster.v1.MasterView
-	(*WorkerView)(nil),                // 36: hearth.cluster.v1.WorkerView
-	(*AppView)(nil),                   // 37: hearth.cluster.v1.AppView
-	(*DriverView)(nil),                // 38: hearth.cluster.v1.DriverView
-	(*AmountView)(nil),                // 39: hearth.cluster.v1.AmountView
-	(*UsedView)(nil),                  // 40: hearth.cluster.v1.UsedView
-	(*JobView)(nil),                   // 41: hearth.cluster.v1.JobView
-	(*ExecutorView)(nil),              // 42: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 43: hearth.cluster.v1.GossipMemberView
-	(*UserLimits)(nil),                // 44: hearth.cluster.v1.UserLimits
-	(*Footprint)(nil),                 // 45: hearth.cluster.v1.Footprint
-	nil,                               // 46: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 47: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 48: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 49: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	nil,                               // 50: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	nil,                               // 52: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 53: hearth.cluster.v1.AppView.EndedExecutorsEntry
-	nil,                               // 54: hearth.cluster.v1.DriverView.ResourcesEntry
-	nil,                               // 55: hearth.cluster.v1.AmountView.ResourcesEntry
-	nil,                               // 56: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*AppSpec)(nil),                   // 57: hearth.cluster.v1.AppSpec
-	(*DrainTerms)(nil),                // 58: hearth.cluster.v1.DrainTerms
-	(*AppSpecView)(nil),               // 59: hearth.cluster.v1.AppSpecView
-	(*Overhead)(nil),                  // 60: hearth.cluster.v1.Overhead
-	(*ProcessView)(nil),               // 61: hearth.cluster.v1.ProcessView
-	(*Profile)(nil),                   // 62: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 63: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 64: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 65: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 66: hearth.cluster.v1.LogChunk
+	(*AwaitLeaderRequest)(nil),        // 6: hearth.cluster.v1.AwaitLeaderRequest
+	(*AppsRequest)(nil),               // 7: hearth.cluster.v1.AppsRequest
+	(*AppsResponse)(nil),              // 8: hearth.cluster.v1.AppsResponse
+	(*AppRequest)(nil),                // 9: hearth.cluster.v1.AppRequest
+	(*WaitAppRequest)(nil),            // 10: hearth.cluster.v1.WaitAppRequest
+	(*HistoryRequest)(nil),            // 11: hearth.cluster.v1.HistoryRequest
+	(*HistoryView)(nil),               // 12: hearth.cluster.v1.HistoryView
+	(*HistoryRecordView)(nil),         // 13: hearth.cluster.v1.HistoryRecordView
+	(*WorkersResponse)(nil),           // 14: hearth.cluster.v1.WorkersResponse
+	(*WorkerChoice)(nil),              // 15: hearth.cluster.v1.WorkerChoice
+	(*DrainWorkersRequest)(nil),       // 16: hearth.cluster.v1.DrainWorkersRequest
+	(*UndrainWorkersRequest)(nil),     // 17: hearth.cluster.v1.UndrainWorkersRequest
+	(*DrainResponse)(nil),             // 18: hearth.cluster.v1.DrainResponse
+	(*DrainView)(nil),                 // 19: hearth.cluster.v1.DrainView
+	(*SetSettingsRequest)(nil),        // 20: hearth.cluster.v1.SetSettingsRequest
+	(*RaftServersResponse)(nil),       // 21: hearth.cluster.v1.RaftServersResponse
+	(*TransferLeadershipRequest)(nil), // 22: hearth.cluster.v1.TransferLeadershipRequest
+	(*RemoveMasterRequest)(nil),       // 23: hearth.cluster.v1.RemoveMasterRequest
+	(*FinalizeUpgradeResponse)(nil),   // 24: hearth.cluster.v1.FinalizeUpgradeResponse
+	(*GossipMembersResponse)(nil),     // 25: hearth.cluster.v1.GossipMembersResponse
+	(*ChangeGossipKeysRequest)(nil),   // 26: hearth.cluster.v1.ChangeGossipKeysRequest
+	(*GossipKeysView)(nil),            // 27: hearth.cluster.v1.GossipKeysView
+	(*GossipKeyView)(nil),             // 28: hearth.cluster.v1.GossipKeyView
+	(*SettingsView)(nil),              // 29: hearth.cluster.v1.SettingsView
+	(*Queue)(nil),                     // 30: hearth.cluster.v1.Queue
+	(*Group)(nil),                     // 31: hearth.cluster.v1.Group
+	(*Grant)(nil),                     // 32: hearth.cluster.v1.Grant
+	(*StalenessView)(nil),             // 33: hearth.cluster.v1.StalenessView
+	(*ClusterView)(nil),               // 34: hearth.cluster.v1.ClusterView
+	(*AlarmView)(nil),                 // 35: hearth.cluster.v1.AlarmView
+	(*MasterView)(nil),                // 36: hearth.cluster.v1.MasterView
+	(*WorkerView)(nil),                // 37: hearth.cluster.v1.WorkerView
+	(*AppView)(nil),                   // 38: hearth.cluster.v1.AppView
+	(*DriverView)(nil),                // 39: hearth.cluster.v1.DriverView
+	(*AmountView)(nil),                // 40: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),                  // 41: hearth.cluster.v1.UsedView
+	(*JobView)(nil),                   // 42: hearth.cluster.v1.JobView
+	(*ExecutorView)(nil),              // 43: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 44: hearth.cluster.v1.GossipMemberView
+	(*UserLimits)(nil),                // 45: hearth.cluster.v1.UserLimits
+	(*Footprint)(nil),                 // 46: hearth.cluster.v1.Footprint
+	nil,                               // 47: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 48: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 49: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 50: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	nil,                               // 53: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 54: hearth.cluster.v1.AppView.EndedExecutorsEntry
+	nil,                               // 55: hearth.cluster.v1.DriverView.ResourcesEntry
+	nil,                               // 56: hearth.cluster.v1.AmountView.ResourcesEntry
+	nil,                               // 57: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*AppSpec)(nil),                   // 58: hearth.cluster.v1.AppSpec
+	(*DrainTerms)(nil),                // 59: hearth.cluster.v1.DrainTerms
+	(*AppSpecView)(nil),               // 60: hearth.cluster.v1.AppSpecView
+	(*Overhead)(nil),                  // 61: hearth.cluster.v1.Overhead
+	(*ProcessView)(nil),               // 62: hearth.cluster.v1.ProcessView
+	(*Profile)(nil),                   // 63: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 64: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 65: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 66: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 67: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	57, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
-	46, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	47, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	32, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	37, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
-	32, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	12, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
-	45, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
-	32, // 8: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	36, // 9: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
-	14, // 10: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	58, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
-	14, // 12: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	48, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	35, // 14: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	43, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
-	27, // 16: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
-	29, // 17: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	44, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
-	30, // 19: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
-	49, // 20: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	31, // 21: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
-	31, // 22: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
-	32, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	35, // 24: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
-	36, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	37, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
-	34, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	50, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	51, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	52, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
-	18, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	40, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
-	40, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
-	42, // 34: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	59, // 35: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
-	53, // 36: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
-	41, // 37: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
-	45, // 38: hearth.cluster.v1.AppView.footprint:type_name -> hearth.cluster.v1.Footprint
-	60, // 39: hearth.cluster.v1.AppView.overhead:type_name -> hearth.cluster.v1.Overhead
-	39, // 40: hearth.cluster.v1.AppView.allocated:type_name -> hearth.cluster.v1.AmountView
-	40, // 41: hearth.cluster.v1.AppView.used:type_name -> hearth.cluster.v1.UsedView
-	38, // 42: hearth.cluster.v1.AppView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
-	60, // 43: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
-	54, // 44: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	61, // 45: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	42, // 46: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	45, // 47: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
-	40, // 48: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
-	55, // 49: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	56, // 50: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	40, // 51: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
-	62, // 52: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	63, // 53: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	63, // 54: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	63, // 55: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	58, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
+	47, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	48, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	33, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	38, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
+	33, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	13, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
+	46, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
+	33, // 8: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	37, // 9: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
+	15, // 10: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	59, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	15, // 12: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	49, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	36, // 14: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
+	44, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	28, // 16: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
+	30, // 17: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
+	45, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
+	31, // 19: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
+	50, // 20: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	32, // 21: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
+	32, // 22: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
+	33, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	36, // 24: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
+	37, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
+	38, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
+	35, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
+	51, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	52, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	53, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	19, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
+	41, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
+	41, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
+	43, // 34: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	60, // 35: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
+	54, // 36: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
+	42, // 37: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
+	46, // 38: hearth.cluster.v1.AppView.footprint:type_name -> hearth.cluster.v1.Footprint
+	61, // 39: hearth.cluster.v1.AppView.overhead:type_name -> hearth.cluster.v1.Overhead
+	40, // 40: hearth.cluster.v1.AppView.allocated:type_name -> hearth.cluster.v1.AmountView
+	41, // 41: hearth.cluster.v1.AppView.used:type_name -> hearth.cluster.v1.UsedView
+	39, // 42: hearth.cluster.v1.AppView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
+	61, // 43: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
+	55, // 44: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
+	62, // 45: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	43, // 46: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	46, // 47: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
+	41, // 48: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
+	56, // 49: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	57, // 50: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	41, // 51: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	63, // 52: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	64, // 53: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	64, // 54: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	64, // 55: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
 	0,  // 56: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
 	2,  // 57: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
 	3,  // 58: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
 	4,  // 59: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
 	5,  // 60: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	64, // 61: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	64, // 62: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	6,  // 63: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
-	8,  // 64: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
-	64, // 65: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	9,  // 66: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
-	64, // 67: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	19, // 68: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	64, // 69: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	21, // 70: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	22, // 71: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	64, // 72: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	64, // 73: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	65, // 74: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	64, // 75: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	25, // 76: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	15, // 77: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	16, // 78: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	10, // 79: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
-	1,  // 80: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
-	64, // 81: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	64, // 82: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
-	64, // 83: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	64, // 84: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	32, // 85: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	33, // 86: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	7,  // 87: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	37, // 88: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
-	13, // 89: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	37, // 90: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
-	28, // 91: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	64, // 92: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	20, // 93: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	64, // 94: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	64, // 95: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	23, // 96: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	24, // 97: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	66, // 98: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	26, // 99: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	26, // 100: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	17, // 101: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	17, // 102: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	11, // 103: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
-	80, // [80:104] is the sub-list for method output_type
-	56, // [56:80] is the sub-list for method input_type
+	65, // 61: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	6,  // 62: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
+	65, // 63: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	7,  // 64: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
+	9,  // 65: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
+	65, // 66: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	10, // 67: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
+	65, // 68: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	20, // 69: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	65, // 70: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	22, // 71: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	23, // 72: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	65, // 73: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	65, // 74: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	66, // 75: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	65, // 76: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	26, // 77: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	16, // 78: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	17, // 79: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	11, // 80: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
+	1,  // 81: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
+	65, // 82: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	65, // 83: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
+	65, // 84: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	65, // 85: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	33, // 86: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	33, // 87: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
+	34, // 88: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	8,  // 89: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
+	38, // 90: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
+	14, // 91: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	38, // 92: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
+	29, // 93: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	65, // 94: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	21, // 95: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	65, // 96: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	65, // 97: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	24, // 98: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	25, // 99: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	67, // 100: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	27, // 101: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	27, // 102: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	18, // 103: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	18, // 104: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	12, // 105: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
+	81, // [81:106] is the sub-list for method output_type
+	56, // [56:81] is the sub-list for method input_type
 	56, // [56:56] is the sub-list for extension type_name
 	56, // [56:56] is the sub-list for extension extendee
 	0,  // [0:56] is the sub-list for field type_name
@@ -5105,14 +5157,14 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{}
+	file_cluster_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

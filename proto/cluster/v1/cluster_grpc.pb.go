@@ -28,6 +28,7 @@ const (
 	Cluster_KillExecutors_FullMethodName      = "/hearth.cluster.v1.Cluster/KillExecutors"
 	Cluster_SetTargets_FullMethodName         = "/hearth.cluster.v1.Cluster/SetTargets"
 	Cluster_Staleness_FullMethodName          = "/hearth.cluster.v1.Cluster/Staleness"
+	Cluster_AwaitLeader_FullMethodName        = "/hearth.cluster.v1.Cluster/AwaitLeader"
 	Cluster_Status_FullMethodName             = "/hearth.cluster.v1.Cluster/Status"
 	Cluster_Apps_FullMethodName               = "/hearth.cluster.v1.Cluster/Apps"
 	Cluster_App_FullMethodName                = "/hearth.cluster.v1.Cluster/App"
@@ -58,6 +59,8 @@ type ClusterClient interface {
 	KillExecutors(ctx context.Context, in *KillExecutorsRequest, opts ...grpc.CallOption) (*Empty, error)
 	SetTargets(ctx context.Context, in *SetTargetsRequest, opts ...grpc.CallOption) (*Empty, error)
 	Staleness(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*StalenessView, error)
+	// Like Staleness, but first waits a few seconds for a change of leader.
+	AwaitLeader(ctx context.Context, in *AwaitLeaderRequest, opts ...grpc.CallOption) (*StalenessView, error)
 	Status(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ClusterView, error)
 	Apps(ctx context.Context, in *AppsRequest, opts ...grpc.CallOption) (*AppsResponse, error)
 	App(ctx context.Context, in *AppRequest, opts ...grpc.CallOption) (*AppView, error)
@@ -142,6 +145,16 @@ func (c *clusterClient) Staleness(ctx context.Context, in *Empty, opts ...grpc.C
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StalenessView)
 	err := c.cc.Invoke(ctx, Cluster_Staleness_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) AwaitLeader(ctx context.Context, in *AwaitLeaderRequest, opts ...grpc.CallOption) (*StalenessView, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StalenessView)
+	err := c.cc.Invoke(ctx, Cluster_AwaitLeader_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -347,6 +360,8 @@ type ClusterServer interface {
 	KillExecutors(context.Context, *KillExecutorsRequest) (*Empty, error)
 	SetTargets(context.Context, *SetTargetsRequest) (*Empty, error)
 	Staleness(context.Context, *Empty) (*StalenessView, error)
+	// Like Staleness, but first waits a few seconds for a change of leader.
+	AwaitLeader(context.Context, *AwaitLeaderRequest) (*StalenessView, error)
 	Status(context.Context, *Empty) (*ClusterView, error)
 	Apps(context.Context, *AppsRequest) (*AppsResponse, error)
 	App(context.Context, *AppRequest) (*AppView, error)
@@ -394,6 +409,9 @@ func (UnimplementedClusterServer) SetTargets(context.Context, *SetTargetsRequest
 }
 func (UnimplementedClusterServer) Staleness(context.Context, *Empty) (*StalenessView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Staleness not implemented")
+}
+func (UnimplementedClusterServer) AwaitLeader(context.Context, *AwaitLeaderRequest) (*StalenessView, error) {
+	return nil, status.Error(codes.Unimplemented, "method AwaitLeader not implemented")
 }
 func (UnimplementedClusterServer) Status(context.Context, *Empty) (*ClusterView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
@@ -574,6 +592,24 @@ func _Cluster_Staleness_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).Staleness(ctx, req.(*Empty))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_AwaitLeader_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AwaitLeaderRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).AwaitLeader(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_AwaitLeader_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).AwaitLeader(ctx, req.(*AwaitLeaderRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -925,6 +961,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Staleness",
 			Handler:    _Cluster_Staleness_Handler,
+		},
+		{
+			MethodName: "AwaitLeader",
+			Handler:    _Cluster_AwaitLeader_Handler,
 		},
 		{
 			MethodName: "Status",

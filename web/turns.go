@@ -1,0 +1,53 @@
+package web
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/hearthd/hearth/security/limit"
+)
+
+// awaitTurn blocks until it is the turn of the user whom identify has found, for at most limit.MaxWait.
+func (h *Handler) awaitTurn(r *http.Request, cost time.Duration) (*limit.Turn, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
+	defer cancel()
+	return h.turns.Wait(ctx, limit.UserFrom(ctx).Named(readerOf(r).Principal), cost)
+}
+
+// paceDenial delays the response to a request that has failed authentication, so that repeating it gains the
+// sender no CPU time.
+func (h *Handler) paceDenial(r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
+	defer cancel()
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	_ = h.turns.Pace(ctx, limit.Stranger(host), limit.CommitCost) // the request fails in any case, and is audited
+}
+
+// inTurn makes f compute in its user's turn.
+func (h *Handler) inTurn(f handlerFunc) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		turn, err := h.awaitTurn(r, 0) // identify has charged for the request itself
+		if err != nil {
+			return err
+		}
+		defer turn.End()
+		return f(turnWriter{w, turn}, r.WithContext(limit.WithTurn(r.Context(), turn)))
+	}
+}
+
+// turnWriter ends a turn before it writes, because a slow reader must not keep other users waiting.
+type turnWriter struct {
+	http.ResponseWriter
+	turn *limit.Turn
+}
+
+func (w turnWriter) Write(p []byte) (int, error) {
+	w.turn.End()
+	w.turn.Charge(time.Duration(len(p)) * limit.ByteCost)
+	return w.ResponseWriter.Write(p)
+}
+
+// Unwrap serves http.ResponseController.
+func (w turnWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
