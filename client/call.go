@@ -15,13 +15,17 @@ import (
 
 // Per-attempt timeouts.
 const (
-	// AttemptTimeout limits one attempt at one master.
-	AttemptTimeout = 5 * time.Second
+	// AttemptTimeout limits one attempt at one master. It doubles after each timeout, up to
+	// maxAttemptTimeout, because repeating a slow request makes its master slower still.
+	AttemptTimeout    = 5 * time.Second
+	maxAttemptTimeout = 20 * time.Second
 	// FirstReadTimeout limits each attempt in the first round of a read, so that a frozen master
 	// does not delay a read that any other could serve.
 	FirstReadTimeout = time.Second
 	// WaitSlice limits a blocking query at one master, which may be partitioned from the leader.
 	WaitSlice = 20 * time.Second
+	// starvedGrace is how long a call stays with a master that times out while the client itself is starved.
+	starvedGrace = 15 * time.Second
 	// transferTimeout includes the time the target of a leadership transfer needs to catch up.
 	transferTimeout = 15 * time.Second
 )
@@ -76,18 +80,20 @@ type call struct {
 // loop tries the masters that f selects until the call succeeds, fails permanently or ctx is done.
 func (c *Client) loop(ctx context.Context, f *LeaderFinder, k call) error {
 	t := attemptHistory{what: k.what, readOnly: k.readOnly}
+	addr, start := f.Next(), time.Now()
 	for attempt := 0; ; attempt++ {
 		timeout := k.timeout
 		if k.failFast && attempt < len(f.Seeds()) {
 			timeout = FirstReadTimeout
 		}
-		addr := f.Next()
 		actx, giveUp := context.WithCancel(ctx)
 		stop := func() {}
 		if f == c.leader {
 			stop = c.watchAttempt(ctx, f, addr, giveUp)
 		}
+		began := time.Now()
 		err := c.try(actx, addr, timeout, k.fn)
+		took := time.Since(began)
 		stop()
 		giveUp()
 		if err == nil {
@@ -106,11 +112,20 @@ func (c *Client) loop(ctx context.Context, f *LeaderFinder, k call) error {
 		if fix := t.misconfigured(f, addr, err); fix != nil {
 			return fmt.Errorf("%s: %w: %s: %w", k.what, model.ErrUnauthenticated, addr, fix)
 		}
-		f.Failed(addr, err)
 		c.log.Debug("retrying request", "call", k.what, "master", addr, "err", err)
+		if took >= k.timeout {
+			k.timeout = max(k.timeout, min(2*k.timeout, maxAttemptTimeout))
+		}
+		timedOut := took >= min(timeout, rpc.DialTimeout) && !rpc.FromService(err)
+		if timedOut && time.Since(start) < starvedGrace && starved(ctx) {
+			k.failFast = false
+			continue
+		}
+		f.Failed(addr, err)
 		if werr := f.Wait(ctx); werr != nil {
 			return t.contextError(werr)
 		}
+		addr = f.Next()
 	}
 }
 
@@ -175,6 +190,8 @@ func (t *attemptHistory) contextError(cause error) error {
 	switch {
 	case t.unknown && !t.readOnly:
 		sentinel = model.ErrOutcomeUnknown
+	case errors.Is(t.last, model.ErrOverloaded):
+		return fmt.Errorf("%s: %w (%w)", t.what, t.last, cause)
 	case t.leader:
 		sentinel = model.ErrNoLeader
 	}

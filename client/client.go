@@ -28,7 +28,7 @@ type Config struct {
 	// Rand generates jitter and request IDs. The client takes ownership of it. If nil, a securely
 	// seeded generator is used.
 	Rand *rand.Rand
-	// Principal identifies the caller in the audit log if it has no certificate or token.
+	// Principal identifies the caller if it has no certificate or token.
 	Principal string
 	// Token is the access token, if the cluster requires one. Logger gets one warning if it expires soon.
 	Token model.Secret
@@ -50,6 +50,7 @@ const maxConns = MaxSeeds + 8
 // context is done first, the error wraps the context's error and one of:
 //
 //   - model.ErrOutcomeUnknown if the call may have taken effect,
+//   - model.ErrOverloaded, and with it model.ErrUnavailable, if the masters kept asking for a later retry,
 //   - model.ErrNoLeader if masters responded but there was no leader,
 //   - model.ErrUnavailable if no master responded.
 //
@@ -155,7 +156,7 @@ func (c *Client) conn(addr string) (*rpc.Conn, error) {
 	}
 	conn, err := rpc.Dial(addr, rpc.DialConfig{
 		TLS: c.cfg.TLS, Dial: c.cfg.Dialer, Principal: c.cfg.Principal, Token: c.cfg.Token, Gateway: c.cfg.Gateway,
-		OnExpiry: c.warnExpiry,
+		OnExpiry: c.warnExpiry, SlowHandshakes: true,
 	})
 	if err != nil {
 		return nil, err

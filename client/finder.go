@@ -20,6 +20,8 @@ const (
 	// shortens each delay by up to half.
 	RetryFirst = 20 * time.Millisecond
 	RetryMax   = 400 * time.Millisecond
+	// OverloadMax bounds the backoff at an overloaded master, unless that master asks for a longer one.
+	OverloadMax = 4 * time.Second
 	// MaxHintsInRow limits consecutive redirects, which breaks cycles of stale leader hints.
 	MaxHintsInRow = 3
 	// MaxSeeds is the maximum number of addresses in a LeaderFinder.
@@ -37,7 +39,8 @@ const (
 //	}
 //
 // It prefers the latest leader hint, then the last known leader, then all known masters in round
-// robin order. It is safe for concurrent use.
+// robin order. It stays with a master that is overloaded, and backs off instead, because the other masters
+// would only forward to the same leader. It is safe for concurrent use.
 type LeaderFinder struct {
 	mu      sync.Mutex
 	rnd     *rand.Rand
@@ -51,6 +54,8 @@ type LeaderFinder struct {
 	hint    string         // follow this next
 	hints   int            // followed in a row
 	failed  string         // the last that failed
+	// overloadPause is the least delay before each attempt. It is 0 unless the last attempt met an overload.
+	overloadPause time.Duration
 	// dead holds addresses that were unreachable on the last attempt.
 	dead map[string]bool
 }
@@ -150,7 +155,7 @@ func (f *LeaderFinder) Reached(addr string) {
 	defer f.mu.Unlock()
 	f.leader, f.hint, f.failed = addr, "", ""
 	delete(f.dead, addr)
-	f.hints, f.tried, f.due = 0, 0, 0
+	f.hints, f.tried, f.due, f.overloadPause = 0, 0, 0, 0
 	f.backoff.Reset()
 }
 
@@ -171,6 +176,10 @@ func (f *LeaderFinder) Failed(addr string, err error) {
 	hint, ok := rpc.LeaderHint(err)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.backOffLocked(model.RetryAfter(err)) {
+		f.leader = addr
+		return
+	}
 	f.failed = addr
 	if !rpc.FromService(err) {
 		if len(f.dead) >= MaxSeeds {
@@ -193,8 +202,21 @@ func (f *LeaderFinder) Failed(addr string, err error) {
 	f.hint, f.leader = hint, ""
 }
 
-// Wait backs off once every master has been tried and there is no hint to follow. It returns
-// ctx.Err() if ctx is done.
+// backOffLocked sets the pause after a failure. retryAfter is the delay that an overloaded master has asked
+// for, and 0 after any other failure. It reports whether to try the same master again, which is right until
+// the pause has reached OverloadMax. By then the cause may be a limit of that master alone.
+func (f *LeaderFinder) backOffLocked(retryAfter time.Duration) (stay bool) {
+	if retryAfter == 0 {
+		f.overloadPause = 0
+		return false
+	}
+	stay = f.overloadPause < OverloadMax
+	f.overloadPause = max(retryAfter, min(2*f.overloadPause, OverloadMax))
+	return stay
+}
+
+// Wait backs off if a master is overloaded, or once every master has been tried and there is no hint to
+// follow. It returns ctx.Err() if ctx is done.
 func (f *LeaderFinder) Wait(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -209,6 +231,9 @@ func (f *LeaderFinder) Wait(ctx context.Context) error {
 func (f *LeaderFinder) pause() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.overloadPause > 0 { // up to twice as long, so that clients that were refused together do not return together
+		return retry.Jitter(2*f.overloadPause, 0.5, f.rnd.Int64N)
+	}
 	if f.hint != "" || f.due == 0 {
 		return 0
 	}

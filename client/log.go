@@ -49,7 +49,7 @@ func (c *Client) ReadLog(ctx context.Context, req api.LogRequest, w func(api.Log
 		if got {
 			refusals = 0
 		}
-		if rpc.FromService(err) && errors.Is(err, model.ErrUnavailable) {
+		if rpc.FromService(err) && errors.Is(err, model.ErrUnavailable) && !errors.Is(err, model.ErrOverloaded) {
 			refusals++
 			if refusals >= maxLogRefusals {
 				return t.finalError(err)

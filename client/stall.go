@@ -2,22 +2,23 @@ package client
 
 import (
 	"context"
+	"errors"
+	"runtime"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
 // Stall detection timing.
 const (
-	recheckAfter   = 200 * time.Millisecond
-	recheckTimeout = 500 * time.Millisecond
-	// An election can finish at any moment, so the first quickRechecks polls are recheckEvery
-	// apart. Later ones are recheckAfter apart.
-	recheckEvery  = 20 * time.Millisecond
-	quickRechecks = 50
+	// A slow call's master is first probed after recheckAfter. While the master responds to the probes,
+	// the interval doubles up to recheckMax. Jitter shortens each interval by up to half.
+	recheckAfter = 200 * time.Millisecond
+	recheckMax   = 1600 * time.Millisecond
 	// unresponsiveAfter is how long a probe may be outstanding before the master counts as stalled.
 	// Probing overlaps the election, so it adds no failover latency.
 	unresponsiveAfter = 100 * time.Millisecond
@@ -112,63 +113,85 @@ func (c *Client) leaveWatch(w *stuckWatch) {
 	}
 }
 
-// pollOthers returns a leader other than addr as reported by the other masters, or "".
-func (c *Client) pollOthers(ctx context.Context, f *LeaderFinder, addr string) string {
-	for _, other := range f.Seeds() {
-		if other == addr || ctx.Err() != nil {
-			continue
-		}
-		if st, err := c.probe(ctx, other); err == nil && st.LeaderAddr != "" && st.LeaderAddr != addr &&
-			st.LagMs <= maxLeaderLag.Milliseconds() {
-			return st.LeaderAddr
-		}
-	}
-	return ""
-}
-
 // awaitStuck blocks until addr is unresponsive or leaderless and another master reports a new
 // leader. It returns that leader's address, or "" if ctx is done.
 func (c *Client) awaitStuck(ctx context.Context, f *LeaderFinder, addr string) string {
-	ctx, cancel := context.WithCancel(ctx)
-	var probes sync.WaitGroup
-	defer probes.Wait()
-	defer cancel()
-	var asked time.Time
-	var healthy chan bool // result of the outstanding probe, if any
-	for n := 0; ctx.Err() == nil; n++ {
-		if healthy == nil {
-			result := make(chan bool, 1)
-			asked, healthy = time.Now(), result
-			probes.Go(func() {
-				st, err := c.probe(ctx, addr)
-				result <- err == nil && st.LeaderAddr != ""
-			})
-		}
-		next := c.pollOthers(ctx, f, addr)
-		stuck := time.Since(asked) >= unresponsiveAfter
-		select {
-		case ok := <-healthy:
-			stuck, healthy = !ok, nil
-		default:
-		}
-		if next != "" && stuck && ctx.Err() == nil {
+	intervals, rnd := retry.New(2*recheckAfter, recheckMax), c.childRand()
+	for {
+		if next := c.checkStuck(ctx, f, addr); next != "" {
 			return next
 		}
-		delay := recheckAfter
-		if n < quickRechecks {
-			delay = recheckEvery
+		if retry.Sleep(ctx, retry.Jitter(intervals.Next(), 0.5, rnd.Int64N)) != nil {
+			return ""
 		}
-		_ = retry.Sleep(ctx, delay) // the loop condition checks ctx
+	}
+}
+
+// checkStuck probes addr once. Only if the probe is late or finds no leader, it asks each other master once to
+// report a leader other than addr. It returns the first such leader. It returns "" if addr turns out to be
+// working, or if no master reports another leader in time.
+func (c *Client) checkStuck(ctx context.Context, f *LeaderFinder, addr string) string {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
+	defer cancel()
+	suspect, failed := context.WithTimeout(ctx, unresponsiveAfter)
+	defer failed()
+	calls.Go(func() {
+		if c.isWorking(ctx, addr) {
+			cancel()
+		}
+		failed()
+	})
+	<-suspect.Done()
+	if starved(ctx) || ctx.Err() != nil {
+		return ""
+	}
+	others := slices.DeleteFunc(f.Seeds(), func(seed string) bool { return seed == addr })
+	leaders := make(chan string, len(others))
+	for _, other := range others {
+		calls.Go(func() { leaders <- c.otherLeader(ctx, other, addr) })
+	}
+	for range others {
+		if next := <-leaders; next != "" {
+			return next
+		}
 	}
 	return ""
 }
 
-func (c *Client) probe(ctx context.Context, addr string) (api.Staleness, error) {
+// starved reports whether this process has to wait long for the CPU, as on a host where thousands of clients
+// start together. A late response then says nothing about a master, and more connections would make it later.
+func starved(ctx context.Context) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	began := time.Now()
+	time.Sleep(time.Microsecond) // lets other processes run
+	runtime.Gosched()            // lets other goroutines run
+	return time.Since(began) >= unresponsiveAfter/2
+}
+
+// isWorking reports whether the master at addr knows a leader, or says that it is overloaded.
+func (c *Client) isWorking(ctx context.Context, addr string) bool {
 	conn, err := c.conn(addr)
 	if err != nil {
-		return api.Staleness{}, err
+		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
-	defer cancel()
-	return rpc.ClusterClient(conn).Staleness(ctx)
+	st, err := rpc.ClusterClient(conn).Staleness(ctx)
+	return st.LeaderAddr != "" || errors.Is(err, model.ErrOverloaded)
+}
+
+// otherLeader waits until the master at addr is in contact with a leader other than suspect, and returns that
+// leader. It returns "" if that takes longer than rpc.CallHold.
+func (c *Client) otherLeader(ctx context.Context, addr, suspect string) string {
+	conn, err := c.conn(addr)
+	if err != nil {
+		return ""
+	}
+	st, err := rpc.AwaitLeader(ctx, conn, suspect)
+	if err != nil || st.LeaderAddr == suspect || st.LagMs > maxLeaderLag.Milliseconds() {
+		return ""
+	}
+	return st.LeaderAddr
 }

@@ -25,8 +25,8 @@ func TestStall_FrozenLeader(t *testing.T) {
 		if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took < election || took > election+2*recheckEvery {
-			t.Errorf("completed after %s, want at most %s after the election at %s", took, 2*recheckEvery, election)
+		if took := time.Since(began); took < election || took > election+noPause {
+			t.Errorf("completed after %s, want at most %s after the election at %s", took, noPause, election)
 		}
 	})
 }
@@ -62,8 +62,8 @@ func TestStall_SlowCallsShareProbes(t *testing.T) {
 		all.Wait()
 		fc.mu.Lock()
 		defer fc.mu.Unlock()
-		if most := int(slow/recheckEvery) + 2; leader.asked == 0 || leader.asked > most || other.asked > most {
-			t.Errorf("probed the leader %d times and the standby %d times, want 1 to %d", leader.asked, other.asked, most)
+		if leader.asked == 0 || leader.asked > 5 || other.asked > 0 {
+			t.Errorf("probed the leader %d times and the standby %d times, want 1 to 5 and 0", leader.asked, other.asked)
 		}
 	})
 }

@@ -1,9 +1,9 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -54,13 +54,18 @@ func (c *Client) ensureBase(ctx context.Context, what string, renew bool) (uint6
 	if base := c.knownBase(); base > 0 && !renew {
 		return base, nil
 	}
+	began := time.Now()
 	st, err := read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.Staleness, error) {
 		return m.Staleness(ctx)
 	})
 	if err == nil {
 		c.sawIndex(st.AppliedIndex)
-		// Without a leader, start at the master that responded. The others may be frozen.
-		c.leader.Hint(cmp.Or(st.LeaderAddr, c.reader.Leader()))
+		// Without a leader, start at the master that responded, because the others may be frozen. Do the same
+		// after a slow response, because a second connection costs more than the forwarding that it saves.
+		if st.LeaderAddr == "" || time.Since(began) >= recheckAfter {
+			st.LeaderAddr = c.reader.Leader()
+		}
+		c.leader.Hint(st.LeaderAddr)
 	}
 	return c.knownBase(), err
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -195,13 +196,14 @@ func (s *Manager) afterAttempt(ctx context.Context, addr string, welcomed bool, 
 	}
 	hint, hinted := rpc.LeaderHint(err)
 	s.trackHint(addr, hint, welcomed, err)
-	// Each Hello that reaches the leader costs a Raft entry, even if it is rejected. Others are cheap to repeat.
-	reachedLeader := welcomed || helloRequested || errors.Is(err, model.ErrRejected)
-	if hinted || !reachedLeader || lived > backoffMax {
+	// Each Hello that the leader processes costs a Raft entry, even if it is rejected. After other failures,
+	// including an overload, the finder backs off.
+	processed := welcomed || helloRequested || errors.Is(err, model.ErrRejected)
+	if hinted || !processed || lived > backoffMax {
 		s.backoff.Reset()
 		return
 	}
-	_ = s.backoff.Wait(ctx)
+	_ = retry.Sleep(ctx, retry.Jitter(s.backoff.Next(), 0.5, rand.Int64N))
 }
 
 // trackHint counts consecutive failures to dial the leader that standbys redirect to. addr is the master that was

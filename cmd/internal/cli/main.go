@@ -54,7 +54,8 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 		for line := range strings.SplitSeq(strings.TrimRight(err.Error(), "\n"), "\n") {
 			_, _ = fmt.Fprintln(s.Err, "hearth: "+safetext.Lines(line))
 		}
-		if errors.Is(err, model.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
+		responded := errors.Is(err, model.ErrOverloaded)
+		if !responded && errors.Is(err, model.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
 			_, _ = fmt.Fprintln(s.Err, "hearth: no response from any master; "+
 				"check that they are running and reachable. "+
 				"To select a cluster, use `hearth login FILE`, or --masters and, with TLS, --tls-dir")
