@@ -30,6 +30,12 @@ failover: build $(ETCD) ## leader failover, against etcd
 place: build $(ETCD) ## placements, against etcd
 	$(GO) run $(BENCH) --pairs $(pairs) --etcd "$$(ls $(ETCD) 2>/dev/null)"
 
+SECURE ?=
+
+# The clients get CPU 1, and the masters share CPU 0.
+burst: build $(ETCD) ## bursts of clients and one user's floods (SECURE=1 uses TLS and tokens)
+	$(GO) run -exec 'taskset -c 1' $(BENCH) --pairs $(or $(PAIRS),3) --etcd "$$(ls $(ETCD) 2>/dev/null)" $(if $(SECURE),--secure)
+
 run: build ## shell tasks, against GNU parallel
 	$(GO) run $(BENCH) --pairs $(pairs)
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -35,7 +36,8 @@ type Rig struct {
 	Policy   string    // the cluster's scheduling policy; empty for the default
 	Progress io.Writer // optional
 
-	packaged bool // TLS, required tokens, and a root worker that runs work as its owner
+	packaged bool     // TLS, required tokens, and a root worker that runs work as its owner
+	wrapper  []string // the command that starts each daemon, if any
 }
 
 func (r Rig) progress(format string, args ...any) {
@@ -112,13 +114,16 @@ type cluster struct {
 	grpc  []string // master addresses
 	serf  string   // gossip address of the first master
 
-	packaged bool // see Rig
+	http []string // master addresses, in the order of grpc
+
+	packaged bool     // see Rig
+	wrapper  []string // see Rig
 }
 
 // startMasters starts three masters with the rig's policy and waits until they are ready. The
 // caller must stop the result even on error.
 func startMasters(ctx context.Context, rig Rig, dir string) (*cluster, error) {
-	c := &cluster{exe: rig.Exe, env: rig.Env, dir: dir, packaged: rig.packaged}
+	c := &cluster{exe: rig.Exe, env: rig.Env, dir: dir, packaged: rig.packaged, wrapper: rig.wrapper}
 	if c.packaged {
 		if err := c.prepareSecurity(ctx); err != nil {
 			return c, err
@@ -146,7 +151,7 @@ func startMasters(ctx context.Context, rig Rig, dir string) (*cluster, error) {
 		if err != nil {
 			return c, err
 		}
-		c.grpc = append(c.grpc, endpoints.GRPC)
+		c.grpc, c.http = append(c.grpc, endpoints.GRPC), append(c.http, endpoints.HTTP)
 	}
 	if c.packaged {
 		if err := c.script(ctx, createToken); err != nil {
@@ -175,7 +180,7 @@ func (c *cluster) startWorker(ctx context.Context, cores int) error {
 }
 
 func (c *cluster) daemon(name, role string, args []string) (*localcluster.Process, error) {
-	argv := append([]string{c.exe, role, "--data-dir", filepath.Join(c.dir, name)}, args...)
+	argv := slices.Concat(c.wrapper, []string{c.exe, role, "--data-dir", filepath.Join(c.dir, name)}, args)
 	if c.packaged {
 		argv = append(argv, c.packagedArgs(name, role)...)
 	}

@@ -96,7 +96,7 @@ func (p *place) start(ctx context.Context) (err error) {
 		return nil
 	}
 	p.cfg.progress("starting three etcd members")
-	p.etcd, err = startEtcd(ctx, p.cfg.Etcd, p.cfg.Env, p.dir)
+	p.etcd, err = startEtcd(ctx, p.cfg.Etcd, p.cfg.Rig, p.dir)
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,8 +28,8 @@ type etcd struct {
 
 // startEtcd starts the cluster from the peers/etcd binary. The caller must stop the result even on
 // error.
-func startEtcd(ctx context.Context, binary string, env []string, dir string) (*etcd, error) {
-	e := &etcd{}
+func startEtcd(ctx context.Context, binary string, rig Rig, dir string) (*etcd, error) {
+	e, env := &etcd{}, rig.Env
 	ports, err := freePorts(ctx, 2*masters)
 	if err != nil {
 		return e, err
@@ -39,11 +40,11 @@ func startEtcd(ctx context.Context, binary string, env []string, dir string) (*e
 		names = append(names, fmt.Sprintf("m%d=http://%s", n, peers[n]))
 	}
 	for n := range masters {
-		p, err := localcluster.Start(dir, fmt.Sprintf("etcd-%d", n+1), command(env, []string{
+		p, err := localcluster.Start(dir, fmt.Sprintf("etcd-%d", n+1), command(env, slices.Concat(rig.wrapper, []string{
 			binary, "serve", "-name", fmt.Sprintf("m%d", n), "-dir", filepath.Join(dir, fmt.Sprintf("etcd-%d", n+1)),
 			"-client", "http://" + clients[n], "-peer", "http://" + peers[n], "-cluster", strings.Join(names, ","),
 			"-heartbeat", "100", "-election", "1000", // etcd's defaults
-		}))
+		})))
 		if err != nil {
 			return e, err
 		}
@@ -92,7 +93,12 @@ func (e *etcd) send(line string) (string, error) {
 
 // putRate writes total keys, one per request, and returns puts per second.
 func (e *etcd) putRate(total int) (float64, error) {
-	response, err := e.send(fmt.Sprintf("load %d 1 %d %d", inFlight, total, payloadBytes))
+	return e.rate(fmt.Sprintf("load %d 1 %d %d", inFlight, total, payloadBytes), total)
+}
+
+// rate sends a command that writes total keys, and returns puts per second.
+func (e *etcd) rate(line string, total int) (float64, error) {
+	response, err := e.send(line)
 	if err != nil {
 		return 0, err
 	}

@@ -27,7 +27,7 @@ against a peer in alternating runs. Compare the ratios: absolute rates depend
 on the machine and its load.`,
 		SilenceUsage: true,
 	}
-	root.AddCommand(newPlace(), newRun(), newArray(), newScale(), newReplay())
+	root.AddCommand(newPlace(), newBurst(), newRun(), newArray(), newScale(), newReplay())
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal terminates the process
 	if root.ExecuteContext(ctx) != nil {
@@ -88,6 +88,17 @@ func newPlace() *cobra.Command {
 	cmd.Flags().StringVar(&conf.Etcd, "etcd", os.Getenv("HEARTH_BENCH_ETCD"), "path of the peers/etcd binary ($HEARTH_BENCH_ETCD)")
 	cmd.Flags().IntVar(&conf.Saturated, "saturated", 20480, "placements per run")
 	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Place(ctx, conf) })
+}
+
+func newBurst() *cobra.Command {
+	var conf bench.BurstConfig
+	cmd := &cobra.Command{Use: "burst", Short: "Measure bursts of clients, and submissions beside another user's flood"}
+	cmd.Flags().StringVar(&conf.Etcd, "etcd", os.Getenv("HEARTH_BENCH_ETCD"), "path of the peers/etcd binary ($HEARTH_BENCH_ETCD)")
+	cmd.Flags().BoolVar(&conf.Secure, "secure", false, "use TLS and tokens")
+	cmd.Flags().IntSliceVar(&conf.Clients, "clients", []int{100, 1000, 4000}, "sizes of the bursts; the first is the baseline")
+	cmd.Flags().DurationVar(&conf.Flood, "flood", 8*time.Second, "length of each flood; 0 skips them")
+	cmd.Flags().StringVar(&conf.MastersCPU, "masters-cpu", "0", "the CPU that all masters share")
+	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Burst(ctx, conf) })
 }
 
 func newRun() *cobra.Command {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -79,6 +80,12 @@ func (t *timer) handle(words []string) (string, error) {
 			return "", err
 		}
 		return "armed", t.arm(n)
+	case len(words) == 2 && words[0] == "burst":
+		n, err := strconv.Atoi(words[1])
+		if err != nil {
+			return "", err
+		}
+		return t.burst(n)
 	case len(words) == 1 && words[0] == "go":
 		return t.put()
 	case len(words) == 1 && words[0] == "connect":
@@ -177,6 +184,27 @@ func (t *timer) put() (string, error) {
 		case <-tick.C:
 		}
 	}
+}
+
+// burst starts n clients that each connect and put one key, and returns the seconds until all have finished.
+func (t *timer) burst(n int) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), goLimit)
+	defer cancel()
+	errs := make([]error, n)
+	began := time.Now()
+	var clients sync.WaitGroup
+	for i := range n {
+		clients.Go(func() {
+			c, err := dial(t.endpoints...)
+			if err == nil {
+				_, err = c.Put(ctx, "burst"+strconv.Itoa(i), strings.Repeat("x", valueLen))
+				_ = c.Close()
+			}
+			errs[i] = err
+		})
+	}
+	clients.Wait()
+	return fmt.Sprint(time.Since(began).Seconds()), cmp.Or(errs...)
 }
 
 // monotonic reads CLOCK_MONOTONIC, which is comparable across processes.
