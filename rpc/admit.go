@@ -59,7 +59,7 @@ func (s *Server) userOf(c auth.Caller) limit.User {
 }
 
 // admit authorizes a call from its headers and admits its connection. The returned context carries
-// the auth.Caller, even after an error, and its limit.User.
+// the auth.Caller, even after an error, and its limit.User and place.
 func (s *Server) admit(ctx context.Context, name string, m method) (context.Context, error) {
 	conn := connOf(ctx)
 	conn.Charge(anonymousCallCost)
@@ -83,12 +83,9 @@ func (s *Server) admit(ctx context.Context, name string, m method) (context.Cont
 			user, c.Principal = s.userOf(holder), holder.Principal
 		}
 	}
-	ctx = context.WithValue(ctx, queuedAsKey{}, user.Named(c.Principal))
+	ctx = s.withPlace(ctx, m, c, user)
 	return limit.WithUser(ctx, user), admitConn(conn, c.CertRole, user)
 }
-
-// queuedAsKey is the context key of the limit.User under which an admitted call takes turns.
-type queuedAsKey struct{}
 
 func admitConn(conn *limit.Conn, role tlsconf.Role, user limit.User) error {
 	if role == tlsconf.RoleWorker {
@@ -165,13 +162,15 @@ func (s *Server) limitStream(
 		return ss, func() {}, nil
 	}
 	session := m.by == byLeaderStream
-	limited := &userStream{ServerStream: ss, share: s.shareOf(user), session: session, bulk: clientStreams && !session}
+	limited := &userStream{
+		ServerStream: ss, share: s.shareOf(user), place: placeOf(ctx),
+		session: session, bulk: clientStreams && !session,
+	}
 	pool, cost := s.requests, callCost
 	if limited.bulk {
 		cost = MaxMessageBytes + streamWindow
 	} else if session {
 		pool, cost = s.userSessions, 1
-		limited.queue = s.sessionQueue
 	}
 	release, err = pool.Take(user, cost)
 	if err != nil {

@@ -41,11 +41,14 @@ func (s *Server) unary(
 		return nil, toStatus(err)
 	}
 	defer release()
-	turn, err := s.awaitTurn(ctx, m, req)
+	turn, err := awaitTurn(ctx, limit.RequestCost)
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	defer turn.End()
+	if m.blocking || m.rule.MinRole == model.RoleOperator { // these mostly wait, for a change or for other hosts
+		turn.End()
+	}
 	ctx = limit.WithTurn(ctx, turn)
 	// A client can send the headers, and hold back the request until its token has been revoked.
 	if caller := auth.CallerOf(ctx); model.IsTokenID(caller.Credential) {
@@ -113,8 +116,9 @@ func (s *Server) auditDenial(ctx context.Context, name string, req any, err erro
 	if !auth.IsDenial(err) {
 		return
 	}
-	s.paceDenial(ctx)
 	c := auth.CallerOf(ctx)
+	ctx = s.withDeniedPlace(ctx, c)
+	_ = pace(ctx, limit.CommitCost) // the call fails in any case
 	var received any
 	if req != nil && c.Credential != "" {
 		if release, err := s.receive(ctx, limit.UserOf(c.Principal, c.Credential, c.Role), req); err == nil {
@@ -145,11 +149,9 @@ func (s *Server) stream(
 		return toStatus(err)
 	}
 	defer release()
-	turn, err := s.awaitTurn(ctx, m, nil)
-	if err != nil {
+	if err := pace(ctx, limit.RequestCost); err != nil {
 		return toStatus(err)
 	}
-	turn.End() // a stream mostly waits
 	ctx, done := s.handlerContext(ctx, m)
 	defer done()
 	if m.rule.MinRole != model.RoleNone {

@@ -93,9 +93,8 @@ type Server struct {
 	held    holdLimiter
 	// requests holds the bytes of users' calls, and forwarded those calls that are at the leader.
 	requests, forwarded *limit.Pool
-	// Only masters have queues. Sessions have their own, so that a user's flood of calls does not disconnect
-	// that user's running drivers.
-	callQueue, sessionQueue *limit.Queue
+	// Only masters have queues. See withPlace.
+	callQueue, controlQueue *limit.Queue
 
 	stopping context.Context //nolint:containedctx // canceled when shutdown begins
 	stop     context.CancelFunc
@@ -115,7 +114,7 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 	s.forwarded = limit.NewPool("forwarded calls", MaxStreamsPerConn, cfg.Limited)
 	if services.Cluster != nil {
 		s.callQueue = limit.NewQueue("gRPC calls", cfg.Limited)
-		s.sessionQueue = limit.NewQueue("driver session messages", cfg.Limited)
+		s.controlQueue = limit.NewQueue("probes and drivers' messages", cfg.Limited)
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.fwd = &forwarder{cfg: DialConfig{TLS: cfg.ForwardTLS, Dial: cfg.Dial}, conns: cfg.Peers}

@@ -23,21 +23,39 @@ type share struct {
 
 func (s *Server) shareOf(user limit.User) share { return share{s.requests, s.arriving, user} }
 
-// receive waits until few other requests are arriving, reads a request with recv and decodes it into m.
+// receive reads a request with recv and decodes it into m. The user pays for a large request before it is decoded.
 func (s share) receive(ctx context.Context, recv func(any) error, m any) (release func(), err error) {
-	arrived, err := s.awaitArrival(ctx)
+	data, undecoded, err := s.read(ctx, recv)
 	if err != nil {
 		return nil, err
+	}
+	if len(data) > maxUnpacedBytes {
+		err = pace(ctx, time.Duration(len(data))*limit.ByteCost)
+	}
+	undecoded()
+	if err != nil {
+		return nil, err
+	}
+	return s.decode(data, m)
+}
+
+// read waits until few other requests are arriving, and then reads one. Its bytes count until release.
+func (s share) read(ctx context.Context, recv func(any) error) (data []byte, release func(), err error) {
+	arrived, err := s.awaitArrival(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
 	defer arrived()
 	var f userFrame
 	if err := unlessStalled(recv, &f); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if f.size > maxUserMessage {
-		return nil, fmt.Errorf("%w: a request of %d bytes: the limit is %d", model.ErrTooLarge, f.size, maxUserMessage)
+		err := fmt.Errorf("%w: a request of %d bytes: the limit is %d", model.ErrTooLarge, f.size, maxUserMessage)
+		return nil, nil, err
 	}
-	return s.decode(f.data, m)
+	release, err = s.pool.Take(s.user, callCost+f.size)
+	return f.data, release, err
 }
 
 // awaitArrival takes a unit of s.arriving. Until then, the call counts as what gRPC can buffer for it.
@@ -127,7 +145,7 @@ type userStream struct {
 	bulk    bool // such as an upload; the stream's own cost covers what it receives
 	session bool // heartbeats detect a stalled peer
 	cost    *streamCost
-	queue   *limit.Queue // paces the messages of a session
+	place   place
 
 	mu      sync.Mutex // RecvMsg can outlive the handler
 	release func()     // of the last message received
@@ -143,17 +161,22 @@ func (s *userStream) RecvMsg(m any) (err error) {
 		s.hold(nil)
 		var data []byte
 		data, err = readSessionMessage(s.ServerStream)
-		if err == nil { // a refusal would end the session, so the message waits for as long as it takes
-			err = s.queue.Pace(s.Context(), s.user, limit.RequestCost+time.Duration(len(data))*limit.ByteCost)
+		if err == nil {
+			err = s.paceSession(len(data))
 		}
 		if err == nil {
 			release, err = s.decode(data, m)
 		}
 	default:
-		release, err = s.receive(s.Context(), s.ServerStream.RecvMsg, m)
+		release, err = s.receive(context.WithValue(s.Context(), placeKey{}, s.place), s.ServerStream.RecvMsg, m)
 	}
 	s.hold(release)
 	return err
+}
+
+// paceSession waits for as long as it takes, because a refusal would end the session.
+func (s *userStream) paceSession(bytes int) error {
+	return s.place.queue.Pace(s.Context(), s.place.user, limit.RequestCost+time.Duration(bytes)*limit.ByteCost)
 }
 
 func (s *userStream) SendMsg(m any) error {

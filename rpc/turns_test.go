@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math/rand"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/wire"
@@ -106,7 +108,7 @@ func TestTurns_UsersWithoutAuthenticationTakeTurnsByName(t *testing.T) {
 func TestTurns_FloodOfCallsDoesNotDelayTheUsersSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, as := guarded(t, &fakeServices{})
-		_ = s.callQueue.Pace(t.Context(), limit.Operator.Named(""), time.Minute) // a session's rule ignores the token
+		_ = s.callQueue.Pace(t.Context(), limit.Operator.Named("127.0.0.1"), time.Minute) // a session's rule ignores the token
 		began := time.Now()
 		session, err := OpenDriverSession(t.Context(), as("submitter"), false)
 		if err != nil {
@@ -116,6 +118,20 @@ func TestTurns_FloodOfCallsDoesNotDelayTheUsersSessions(t *testing.T) {
 		err = session.Send(wire.DriverUp{Heartbeat: &wire.Heartbeat{Number: 1}})
 		if _, recvErr := session.Recv(); err != nil || recvErr != nil || time.Since(began) > 50*time.Millisecond {
 			t.Errorf("got %v and %v after %s, want a prompt ack", err, recvErr, time.Since(began))
+		}
+	})
+}
+
+func TestTurns_LargeRequestOfAUserInDebtIsNotDecoded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, as := guarded(t, &fakeServices{})
+		garbage := &rawFrame{data: bytes.Repeat([]byte{0xff}, 2*maxUnpacedBytes)}
+		for _, want := range []error{model.ErrInvalid, model.ErrOverloaded} {
+			err := as("submitter").cc.Invoke(t.Context(), pb.Cluster_RegisterApp_FullMethodName, garbage, &rawFrame{})
+			if !errors.Is(fromStatus(err), want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+			_ = s.callQueue.Pace(t.Context(), "submitter", 3*time.Second)
 		}
 	})
 }

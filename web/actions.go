@@ -64,7 +64,7 @@ func (h *Handler) registerActions() {
 // action limits the number of concurrent actions. It reads the body before it takes a slot, so that
 // slow clients cannot block operators.
 func (h *Handler) action(f func(http.ResponseWriter, *http.Request) error) http.Handler {
-	next := h.limited(h.actions, f)
+	next := h.limited(h.actions, h.inTurn(f))
 	return h.limited(h.bodies, func(w http.ResponseWriter, r *http.Request) error {
 		body, err := io.ReadAll(io.LimitReader(r.Body, maxSubmitBytes+1)) // f rejects a body that is too large
 		if err != nil {

@@ -1,8 +1,8 @@
 package web
 
 import (
+	"cmp"
 	"context"
-	"net"
 	"net/http"
 	"time"
 
@@ -13,7 +13,7 @@ import (
 func (h *Handler) awaitTurn(r *http.Request, cost time.Duration) (*limit.Turn, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
 	defer cancel()
-	return h.turns.Wait(ctx, limit.UserFrom(ctx).Named(readerOf(r).Principal), cost)
+	return h.turns.Wait(ctx, limit.UserFrom(ctx).Named(cmp.Or(readerOf(r).Principal, limit.HostOf(r))), cost)
 }
 
 // paceDenial delays the response to a request that has failed authentication, so that repeating it gains the
@@ -21,8 +21,7 @@ func (h *Handler) awaitTurn(r *http.Request, cost time.Duration) (*limit.Turn, e
 func (h *Handler) paceDenial(r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
 	defer cancel()
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	_ = h.turns.Pace(ctx, limit.Stranger(host), limit.CommitCost) // the request fails in any case, and is audited
+	_ = h.turns.Pace(ctx, limit.Stranger(limit.HostOf(r)), limit.CommitCost) // the request fails in any case
 }
 
 // inTurn makes f compute in its user's turn.

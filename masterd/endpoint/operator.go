@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -18,6 +19,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -96,8 +98,14 @@ func (s *ClusterService) GossipMembers(context.Context) ([]api.GossipMemberView,
 	return out, nil
 }
 
+// gossipQueryCost is what a user pays for a query that every member of the cluster must answer.
+const gossipQueryCost = 100 * time.Millisecond
+
 // GossipKeys queries all gossip members for their installed keys.
-func (s *ClusterService) GossipKeys(context.Context) (api.GossipKeysView, error) {
+func (s *ClusterService) GossipKeys(ctx context.Context) (api.GossipKeysView, error) {
+	turn := limit.TurnFrom(ctx)
+	turn.End()
+	turn.Charge(gossipQueryCost)
 	r, err := s.Gossip.Keys()
 	return gossipKeysView(r), gossipKeyError(err)
 }

@@ -335,6 +335,12 @@ func AdmitHTTP(ctx context.Context, user User) error {
 	return ConnOf(local).Admit(user)
 }
 
+// HostOf returns the address from which r came, without its port.
+func HostOf(r *http.Request) string {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return host
+}
+
 // SetRetryAfter sets the header Retry-After if err says when to retry. It rounds up to whole seconds.
 func SetRetryAfter(h http.Header, err error) {
 	if after := model.RetryAfter(err); after > 0 {

@@ -1,12 +1,10 @@
 package limit
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
@@ -214,10 +212,11 @@ func (t *Turn) Charge(cost time.Duration) {
 	}
 }
 
-// User returns the user whose turn it is. For a nil Turn, that is Operator.
+// User returns the user whose turn it is. All work that needs no turn counts as one further user. The result
+// is never Operator, so no flood can take a whole Pool under it.
 func (t *Turn) User() User {
 	if t == nil {
-		return Operator
+		return "(daemons)"
 	}
 	return t.user
 }
@@ -235,11 +234,18 @@ func TurnFrom(ctx context.Context) *Turn {
 	return t
 }
 
-// Named returns the user under which u takes turns. Operators, and so all users of a cluster without
-// authentication, take turns by a name, which is their principal or else their host. Then one operator's
-// script does not delay the others.
+// Named returns the user under which u takes turns. Operator and Unverified each stand for many callers, so those
+// take turns by a name, such as their principal or their host. Then one operator's script does not delay the
+// others, nor does one user's on a cluster without authentication.
 func (u User) Named(name string) User {
-	return cmp.Or(u, User(strings.TrimSpace("(operator) "+name)))
+	switch u {
+	case Operator:
+		return User("(operator) " + name)
+	case Unverified:
+		return Unverified + " " + User(name)
+	default:
+		return u
+	}
 }
 
 // Stranger returns the user under which the requests that fail authentication at one host take turns.

@@ -149,7 +149,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	if !strings.HasPrefix(r.URL.Path, servicePath) {
 		return errOtherService
 	}
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	host := limit.HostOf(r)
 	caller, err := p.cfg.Cluster.Authenticate(r)
 	if err != nil {
 		_ = p.turns.Pace(r.Context(), limit.Stranger(host), limit.RequestCost) // the call fails in any case

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
@@ -20,6 +20,8 @@ const (
 	statusUnknownVersion = 468
 	// maxBodyBytes leaves room for JSON escapes in the largest driver spec.
 	maxBodyBytes = 4 * model.MaxSpecBytes
+	// maxUnpacedBytes is the size up to which limit.ConnectionCost also covers the parsing of a body.
+	maxUnpacedBytes = 32 << 10
 )
 
 // Handler serves the API. It is safe for concurrent use.
@@ -107,7 +109,7 @@ func (h Handler) route(r *http.Request) response {
 // waits for the leader. Until then its body counts as anonymous, because spark-submit's credential is in the
 // body. A request without a valid token still goes to the leader, which decides and audits it.
 func (h Handler) admit(r *http.Request, token model.Secret, complete bool) error {
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	host := limit.HostOf(r)
 	queuedAs := limit.Stranger(host)
 	if h.User != nil && token != "" {
 		user, err := h.User(r.Context(), token)
@@ -118,10 +120,13 @@ func (h Handler) admit(r *http.Request, token model.Secret, complete bool) error
 			_ = limit.AdmitHTTP(r.Context(), user) // see above
 		}
 	}
+	return h.pace(r, queuedAs, limit.ConnectionCost) // Service opens a connection for each request
+}
+
+func (h Handler) pace(r *http.Request, user limit.User, cost time.Duration) error {
 	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
 	defer cancel()
-	// Service opens a connection for each request.
-	return h.Turns.Pace(ctx, queuedAs, limit.ConnectionCost)
+	return h.Turns.Pace(ctx, user, cost)
 }
 
 func (h Handler) create(r *http.Request) response {
@@ -130,6 +135,11 @@ func (h Handler) create(r *http.Request) response {
 		return failure(fmt.Errorf("%w: the request body exceeds %d bytes", model.ErrTooLarge, maxBodyBytes))
 	} else if err != nil {
 		return failure(fmt.Errorf("%w: read the request body: %w", model.ErrInvalid, err))
+	}
+	if len(body) > maxUnpacedBytes { // the user is not known before the body is parsed
+		if err := h.pace(r, limit.Stranger(limit.HostOf(r)), time.Duration(len(body))*limit.ByteCost); err != nil {
+			return failure(err)
+		}
 	}
 	req, unknown, invalid := parseCreate(body)
 	token := cmp.Or(bearer(r), req.OwnSecret())
