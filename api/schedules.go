@@ -58,9 +58,12 @@ func needsSuffix(text string) bool {
 	return slices.Contains([]string{"", ".", "..", "/"}, strings.TrimRight(text, "~"))
 }
 
+// Caller stands for the caller's own name in SchedulesRequest.User, as it does in the path of a schedule.
+const Caller = "~"
+
 // SchedulesRequest filters the list of schedules.
 type SchedulesRequest struct {
-	User string // empty means all users
+	User string // a name or Caller; empty means all users
 }
 
 // SchedulesView is the output of `hearth schedule list`.

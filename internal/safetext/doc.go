@@ -4,4 +4,6 @@
 //
 // Package model rejects unsafe names and escapes reasons before they are stored. The CLI's tables and
 // errors, the daemons' logs and the web UI escape all their output again.
+//
+// [IsShellWord] and [ShellWord] keep a name from running a command when it is completed or pasted in a shell.
 package safetext

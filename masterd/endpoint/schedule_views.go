@@ -50,6 +50,9 @@ func findSchedule(v *fsm.View, who api.Reader, ref api.ScheduleRef) (*model.Name
 
 // Schedules lists the schedules in the local replica.
 func (vs *Views) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
+	if req.User == api.Caller {
+		req.User = cmp.Or(who.Principal, api.Caller) // a caller without a name must not get all users' schedules
+	}
 	v := vs.View()
 	list := vs.listSchedules(v, who, req.User)
 	return api.SchedulesView{Version: api.ViewVersion, Staleness: vs.staleness(v), Schedules: list}

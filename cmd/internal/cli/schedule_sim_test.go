@@ -142,6 +142,28 @@ func TestSimSchedule_OtherUsers(t *testing.T) {
 	})
 }
 
+func TestSimSchedule_NamesCannotInjectShellCommands(t *testing.T) {
+	runTeam(t, 1, func(t *testing.T, x team) {
+		ann, bob := x.invite("add ann"), x.invite("add bob")
+		ann.match("submit --name etl-ann --schedule @yearly -- true", 0)
+		for _, name := range []string{"etl-bob", "etl`id`", "etl$(id)", "etl;id", "etl*", "etl:id", `etl\'";id;#`, "-etl"} {
+			bob.match("submit --name="+name+" --schedule @yearly -- true", 0)
+		}
+		for flags, want := range map[string]string{"": "etl-ann", "--user bob": "etl-bob"} {
+			var out strings.Builder
+			streams := ann.s
+			streams.Out, streams.Env = &out, append(streams.Env, "HEARTH_MASTERS="+ann.addr)
+			execute(t.Context(), append(strings.Fields("__complete schedule show "+flags), ""), streams)
+			if got, _, _ := strings.Cut(out.String(), "\n:"); got != want {
+				t.Errorf("with flags %q: Ann is offered %q, want only %s", flags, got, want)
+			}
+		}
+		id := bob.match(`schedule run --detach etl\'";id;#`, 0)
+		x.match("app "+id, 0, "hearth schedule show NAME --user bob$")
+		x.match("kill "+id, 0, "`hearth schedule pause NAME --user bob`")
+	})
+}
+
 func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -350,7 +351,7 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 	}
 	if job.Scheduled {
 		target.note = fmt.Sprintf("schedule %s stays: to stop it, use `hearth schedule pause %s`",
-			shellWord(job.Name), scheduleArguments(job))
+			safetext.Line(job.Name), scheduleArguments(job))
 	}
 	target.kill = func(ctx context.Context, why string) error {
 		if job.ClusterDriver != nil {

@@ -201,11 +201,11 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 }
 
 func printScheduled(w io.Writer, v ScheduledView) {
-	verb, name := "created", shellWord(v.Name)
+	verb, name := "created", safetext.ShellWord(v.Name, "NAME")
 	if v.Updated {
 		verb = "updated"
 	}
-	_, _ = fmt.Fprintf(w, "hearth: %s schedule %s: %s\n", verb, name, formatCron(v.ScheduleView))
+	_, _ = fmt.Fprintf(w, "hearth: %s schedule %s: %s\n", verb, v.Name, formatCron(v.ScheduleView))
 	for _, due := range v.Next {
 		_, _ = fmt.Fprintf(w, "hearth:   due %s\n", formatDue(due))
 	}

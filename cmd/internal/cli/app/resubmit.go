@@ -112,7 +112,7 @@ func scheduleSettings(ctx context.Context, c *cmdutil.Session, name string) sett
 		return nil
 	}
 	s := settingsOf(v)
-	s["--schedule "], s["--time-zone "] = shellWord(schedule.Cron), schedule.TimeZone
+	s["--schedule "], s["--time-zone "] = safetext.ShellWord(schedule.Cron, "CRON"), schedule.TimeZone
 	return s
 }
 

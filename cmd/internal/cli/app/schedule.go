@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -70,7 +71,7 @@ func bindSchedule(cmd *cobra.Command, s cmdutil.Streams) func(args []string) api
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.ValidArgsFunction = cmdutil.Complete(s,
 		func(ctx context.Context, c *cmdutil.Session) (names []string, err error) {
-			list, err := c.Schedules(ctx, api.SchedulesRequest{User: user.String()})
+			list, err := c.Schedules(ctx, api.SchedulesRequest{User: cmp.Or(user.String(), api.Caller)})
 			for _, v := range list.Schedules {
 				names = append(names, v.Name)
 			}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/run"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -103,10 +102,7 @@ func formatDueTimes(r api.RunView) string {
 	return formatDue(r.DueAt)
 }
 
-// shellWord quotes a name for a command that the user may paste.
-func shellWord(name string) string { return safetext.Line(run.Quote(name)) }
-
 // scheduleArguments returns the arguments of `hearth schedule` that select the schedule of a job, for any caller.
 func scheduleArguments(job api.AppView) string {
-	return shellWord(job.Name) + " --user " + shellWord(job.User)
+	return safetext.ShellWord(job.Name, "NAME") + " --user " + safetext.ShellWord(job.User, "USER")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
 )
 
 // What `hearth why` adds to the masters' explanation, if its argument is the name of a schedule.
@@ -37,7 +38,8 @@ func explainSchedule(ctx context.Context, c *cmdutil.Session, name string) (api.
 		add(true, "the next run cannot start: %s", problem)
 	}
 	if v.Paused {
-		add(true, "the schedule is paused; to continue, use `hearth schedule resume %s`", shellWord(v.Name))
+		add(true, "the schedule is paused; to continue, use `hearth schedule resume %s`",
+			safetext.ShellWord(v.Name, "NAME"))
 	} else {
 		add(false, "the schedule is next due %s", formatNext(v, 1))
 	}

@@ -17,6 +17,10 @@ const completionTimeout = 2 * time.Second
 
 // Complete returns a shell completion that asks the cluster for names. It offers nothing after an error. The
 // command must have the ClusterFlags.
+//
+// Every completion that is not a constant must use Complete, because it offers only names that need no quotes. Bash
+// inserts the common prefix of several candidates unquoted, and on the next Tab cobra's script passes the line to
+// eval. A name such as "etl$(id)" would then run a command as the user who pressed Tab.
 func Complete(s Streams, names func(context.Context, *Session) ([]string, error)) cobra.CompletionFunc {
 	s.Err = io.Discard
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
@@ -29,7 +33,7 @@ func Complete(s Streams, names func(context.Context, *Session) ([]string, error)
 		defer cancel()
 		list, _ := names(ctx, c)
 		list = slices.DeleteFunc(list, func(name string) bool {
-			return !strings.HasPrefix(name, prefix) || safetext.Line(name) != name
+			return !strings.HasPrefix(name, prefix) || !safetext.IsShellWord(name)
 		})
 		slices.Sort(list)
 		return slices.Compact(list), cobra.ShellCompDirectiveNoFileComp
