@@ -34,6 +34,16 @@ func TestDocs_NamedTestsExist(t *testing.T) {
 	}
 }
 
+func TestReadme_ShowsMakeDemoAndMakeTestTogether(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(root, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`(?m)^make demo( .*)?\nmake test( .*)?$`).Match(text) {
+		t.Error("README.md must have a line `make demo` and then a line `make test`, the first commands of a newcomer")
+	}
+}
+
 var testFuncs = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)[A-Za-z0-9_]*)\(`)
 
 // testsIn lists the tests in dir, regardless of build tags.
