@@ -62,7 +62,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	e := &model.Executor{
 		App: app.ID, ID: app.NextExecutor, Profile: p.Profile,
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources,
-		Secret: p.Secret, ReservedTick: app.ReservedTick,
+		Secret: p.Secret, ReservedTick: app.ReservedTick, Claimed: hold >= 0,
 	}
 	if together == 1 {
 		app.ReservedTick = 0

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/api"
@@ -172,6 +173,82 @@ func TestReservation_LaterWorkOfItsUserDoesNotExposeIt(t *testing.T) {
 	small.Require = map[string]string{"zone": "a"}
 	s.must(fromUser("cy", regApp(small)))
 	s.expect(20, "ben", 12)
+}
+
+func TestReservation_SharesDoNotUndoItsClaim(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	anns := s.submit("ann", 1, 0)
+	elsewhere := regWorker("w2", 1, 2)
+	elsewhere.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
+	s.expect(2, "ann", 1)
+	s.must(elsewhere)
+	s.must(fromUser("ben", regApp(inZone(withCores(jobSpecOf(1, 1), 2), "b")))) // older work, which is more than Cy asks for
+	s.expect(2, "ben", 2)
+	s.submit("ben", 8, 0)
+	s.expect(7, "ben", 2)
+	s.submit("ben", 1, 0) // a borrower
+	s.expect(2, "ben", 3)
+	s.must(killApp(anns))
+	s.expect(15, "ben", 10)
+
+	cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).App
+	s.expect(30, "ben", 10)
+	why := explain.New(s.v().At(s.tick), explain.Options{}).App(s.app(cys))
+	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has preempted others for its reservation") {
+		t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
+	}
+}
+
+// Ann and Ben run services in one queue, and Cy's short jobs in another queue keep the large worker full.
+func TestReservation_WorkStartsAgainAfterAHigherPriorityPreemptsIt(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	s.f.check = false
+	small := regWorker("w2", 1, 2)
+	small.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
+	s.must(small)
+	s.must(setting("queue.x.weight", "1"))
+	s.must(setting("queue.urgent.priority", "10"))
+	submit := func(user, queue, zone string, cores int, spec model.AppSpec) model.AppID {
+		return s.must(fromUser(user, regApp(inQueue(inZone(withCores(spec, cores), zone), queue)))).App
+	}
+	submit("ann", "default", "b", 1, serviceSpec(1))
+	submit("ben", "default", "b", 1, serviceSpec(1))
+	for _, seconds := range []int64{7, 11, 13, 17, 19, 23, 29, 31} {
+		s.runMs[submit("cy", "x", "a", 1, jobSpecOf(1, 100_000))] = seconds * 1000
+	}
+	s.expect(3, "cy", 8)
+	submit("ben", "default", "a", 6, jobSpecOf(1, 20))
+	s.expect(90, "ben", 7)
+
+	urgent := submit("ops", "urgent", "a", 4, jobSpecOf(1, 1))
+	s.runMs[urgent] = 10_000
+	for !s.finished(urgent) {
+		s.second()
+	}
+	s.expect(0, "ben", 1)
+	s.expect(60, "ben", 7)
+}
+
+// Each of Ann's jobs gets a reservation while it waits for her earlier ones.
+func TestReservation_ABacklogOfSmallJobsStillYieldsAShare(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	var first []model.AppID
+	for range 8 {
+		first = append(first, s.submit("ann", 1, 0))
+	}
+	for range 8 {
+		s.submit("ann", 1, 0)
+	}
+	for _, id := range first {
+		s.expect(10, "ann", 8)
+		s.must(killApp(id))
+	}
+	s.expect(10, "ann", 8)
+	s.must(fromUser("ben", regApp(serviceSpec(8))))
+	s.expect(60, "ben", 4)
 }
 
 func TestReservation_EndsWithItsDemand(t *testing.T) {

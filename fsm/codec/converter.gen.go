@@ -466,6 +466,7 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.Leaving = (*source).Leaving
 		modelExecutor.PreemptTick = (*source).PreemptTick
 		modelExecutor.ReservedTick = (*source).ReservedTick
+		modelExecutor.Claimed = (*source).Claimed
 		modelExecutor.CPUMs = (*source).CpuMs
 		modelExecutor.MaxRSSMiB = (*source).MaxRssMib
 		modelExecutor.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
@@ -517,6 +518,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.MaxRssMib = (*source).MaxRSSMiB
 		replogv1Executor.UsedMemoryMibMs = (*source).UsedMemoryMiBMs
 		replogv1Executor.ReservedTick = (*source).ReservedTick
+		replogv1Executor.Claimed = (*source).Claimed
 		pReplogv1Executor = &replogv1Executor
 	}
 	return pReplogv1Executor

@@ -169,6 +169,9 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
 	case a.Job != nil && model.BreaksGang(a, model.ProfileDefault, 1):
 		return "the gang of a job yields only to a higher priority or an older reservation"
+	case x.runsOnlyOnClaimedReservation(a):
+		return fmt.Sprintf("%s has preempted others for its reservation, "+
+			"so it yields only to a higher priority or an older reservation", a.ID)
 	}
 	gainer, loser := "queue "+t.Queue, "queue "+q.Name
 	if q.Name == t.Queue {
@@ -178,6 +181,18 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 		return fmt.Sprintf("the drivers of %s need their last executor", loser)
 	}
 	return fmt.Sprintf("%s would be left with a smaller share than %s", loser, gainer)
+}
+
+// runsOnlyOnClaimedReservation reports whether shares may preempt no executor of a, because each one started
+// through the claim of a reservation.
+func (x *Explainer) runsOnlyOnClaimedReservation(a *model.App) bool {
+	all := true
+	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
+		protected := e.Claimed && e.ReservedTick != 0 && !fairshare.Splits(a, e.Profile)
+		all = protected || !e.State.Live()
+		return all
+	})
+	return all
 }
 
 // strandsDrivers reports whether preempting any executor of a for d would leave its scope only drivers.

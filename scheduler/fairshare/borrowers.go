@@ -33,9 +33,6 @@ func (tr *Trial) mayTakeFromBorrower(d *Demand, victimTenant model.Tenant, keptA
 	if claimantScope == victimScope {
 		return true // the user's own later work, so no share changes hands
 	}
-	if d.Tenant.Queue != victimTenant.Queue && tr.mayPreemptInCircle(d) {
-		return false
-	}
 	kept := keptAfterClaim(victimScope)
 	keepsOnlyDrivers := !IncludesExecutor(kept, tr.AllocatedToDrivers(victimScope))
 	if keepsOnlyDrivers {
@@ -44,18 +41,6 @@ func (tr *Trial) mayTakeFromBorrower(d *Demand, victimTenant model.Tenant, keptA
 		kept = model.Amount{}
 	}
 	return tr.shareAtMost(d.Tenant, tr.OlderWork(d, claimantScope), victimTenant, kept)
-}
-
-// mayPreemptInCircle reports whether taking from another queue's borrowers could repeat for ever. Ben's
-// reservation takes a core from that queue, which takes one back from Ann, who shares Ben's queue. Ben has older
-// work, so she takes his new core, and he reserves again.
-func (tr *Trial) mayPreemptInCircle(d *Demand) bool {
-	if !d.reservesAgain {
-		return false
-	}
-	user, queue := model.MemberScope(d.Tenant), model.QueueScope(d.Tenant.Queue)
-	sharesQueue := tr.Allocated(queue).Cores > tr.Allocated(user).Cores
-	return sharesQueue && tr.startedBy(user, d.ReservedTick).hasExecutor
 }
 
 // OlderWork returns the part of a scope's allocation that counts against the reservation of d: the live

@@ -1,10 +1,6 @@
 package fairshare
 
-import (
-	"slices"
-
-	"github.com/hearthd/hearth/model"
-)
+import "github.com/hearthd/hearth/model"
 
 // Demand is what a waiting driver, or one profile of an application, may claim.
 type Demand struct {
@@ -29,8 +25,6 @@ type Demand struct {
 	CannotRun bool
 	// ReservedTick is when the claimant's reservation began, or 0. It is set only with CannotRun.
 	ReservedTick int64
-	// reservesAgain is set if an executor that the claimant got through an earlier reservation was preempted.
-	reservesAgain bool
 }
 
 // MinCores returns the fewest cores with which one process can start: 1 if its cores are unset.
@@ -86,8 +80,6 @@ func AppDemand(app *model.App, profile int, settings model.Settings) Demand {
 	if len(app.Live) == 0 || gangIncomplete {
 		d.CannotRun = true
 		d.ReservedTick = app.ReservedTick
-		undone := func(e *model.Executor) bool { return e.ReservedTick > 0 && e.PreemptTick > 0 }
-		d.reservesAgain = d.ReservedTick > 0 && slices.ContainsFunc(app.Finished, undone)
 	}
 	return d
 }

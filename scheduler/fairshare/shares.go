@@ -79,21 +79,27 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 
 	// The shares allow it, but three kinds of victim have more protection.
 	app, isApp := tr.App(victim.App)
+	hasHigherPriority := tr.settings.Queue(d.Tenant.Queue).Priority > owner.Queue.Priority
 	switch {
 	case !isApp:
 		// A driver loses all of its work, so it yields to let other work start, but not to let it grow.
 		return d.CannotRun && gained.isMinClaim
 	case app.Job != nil && ef.breaksGang(app, victim):
 		// Every member would lose its work, and a job ends by itself. Only a higher priority need not wait.
-		return owner.Queue.Priority < tr.settings.Queue(d.Tenant.Queue).Priority
-	case victim.ReservedTick != 0 && !Splits(app, victim.Profile):
-		// It started through a reservation, so only its tenant's work from before then counts. Suppose that
-		// Ben got 8 cores that way, and later starts 4 more. Counting those would let Cy stop the large
-		// process for 1 core, and the wait for the reservation would have been in vain.
-		olderWork := func(scope model.Scope) model.Amount { return tr.startedBy(scope, victim.ReservedTick-1).amount }
-		return tr.sharesAllow(d.Tenant, gained, owner.Tenant, olderWork)
+		return hasHigherPriority
+	case victim.ReservedTick == 0, Splits(app, victim.Profile):
+		return true
+	case victim.Claimed:
+		// It has preempted others for its reservation. If shares could stop it, it would reserve and preempt
+		// again, possibly for ever.
+		return hasHigherPriority
 	}
-	return true
+
+	// It started on free capacity through a reservation, so only its tenant's work from before then counts.
+	// Suppose that Ben got 8 cores that way, and later starts 4 more. Counting those would let Cy stop the large
+	// process for 1 core, and the wait for the reservation would have been in vain.
+	olderWork := func(scope model.Scope) model.Amount { return tr.startedBy(scope, victim.ReservedTick-1).amount }
+	return tr.sharesAllow(d.Tenant, gained, owner.Tenant, olderWork)
 }
 
 // MayTake reports whether the shares could let the claimant gain an amount while the victim loses

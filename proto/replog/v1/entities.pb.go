@@ -2884,6 +2884,7 @@ type Executor struct {
 	MaxRssMib       int64     `protobuf:"varint,29,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
 	UsedMemoryMibMs int64     `protobuf:"varint,30,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
 	ReservedTick    int64     `protobuf:"varint,35,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the reservation that it started with, or 0
+	Claimed         bool      `protobuf:"varint,36,opt,name=claimed,proto3" json:"claimed,omitempty"`                               // placed on a hold
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3133,6 +3134,13 @@ func (x *Executor) GetReservedTick() int64 {
 		return x.ReservedTick
 	}
 	return 0
+}
+
+func (x *Executor) GetClaimed() bool {
+	if x != nil {
+		return x.Claimed
+	}
+	return false
 }
 
 // model.JobProgress documents the fields of these three messages.
@@ -6747,7 +6755,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
 	"\treplacing\x18G \x01(\bR\treplacing\x12#\n" +
 	"\rreplaced_tick\x18H \x01(\x03R\freplacedTick\x12+\n" +
-	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\"\xb3\a\n" +
+	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\"\xcd\a\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -6787,7 +6795,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06cpu_ms\x18\x1c \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\x12+\n" +
 	"\x12used_memory_mib_ms\x18\x1e \x01(\x03R\x0fusedMemoryMibMs\x12#\n" +
-	"\rreserved_tick\x18# \x01(\x03R\freservedTick\"\x9e\x02\n" +
+	"\rreserved_tick\x18# \x01(\x03R\freservedTick\x12\x18\n" +
+	"\aclaimed\x18$ \x01(\bR\aclaimed\"\x9e\x02\n" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
