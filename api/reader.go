@@ -70,10 +70,10 @@ func (r Reader) MayKill(owner Owner) bool {
 	return r.Role.Includes(model.RoleSubmitter) && permitted
 }
 
-// MayRerun reports whether to offer r a rerun button. The FSM authorizes the rerun itself, and is stricter if the job
-// uses secrets.
-func (r Reader) MayRerun(job AppView) bool {
-	return job.Rerunnable && r.OnlyDriver == "" && r.MayKill(job.Owner())
+// MayStart reports whether to offer r the buttons that rerun a job, or run or change a schedule. No grant includes
+// them. The FSM authorizes the request itself.
+func (r Reader) MayStart(owner Owner) bool {
+	return r.Role.Includes(model.RoleSubmitter) && r.OnlyDriver == "" && r.Owns(owner)
 }
 
 // granted ignores the groups of workers, drivers and unverified names.

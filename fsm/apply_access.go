@@ -127,6 +127,9 @@ func (t *tx) mayManage(c *replogv1.Command, owner string, verified bool) bool {
 
 // mayKill is like mayManage, but also admits the members of a group with kill access. A driver's
 // credential and an unverified name belong to no group.
+//
+// Use it only for commands that stop a whole job. Whatever starts a process needs mayManage, because the process
+// runs as its owner, and the member may be able to write a file that it executes.
 func (t *tx) mayKill(c *replogv1.Command, owner string, verified bool, queue string) bool {
 	if t.mayManage(c, owner, verified) {
 		return true
@@ -153,6 +156,24 @@ func (t *tx) authorizeKill(c *replogv1.Command, a *model.App) (Result, bool) {
 	return reject(model.RejectNotOwner,
 		"application %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
 		a.ID, a.Principal, t.callerName(c), a.Principal), false
+}
+
+// authorizeDriverKill checks that the caller may kill a driver, and the applications that end with it. They can be
+// in other queues than the driver.
+func (t *tx) authorizeDriverKill(c *replogv1.Command, d *model.Driver) (Result, bool) {
+	if !t.mayKill(c, d.Principal, d.Verified, d.Spec.QueueName()) {
+		return reject(model.RejectNotOwner,
+			"driver %s in queue %s belongs to %s; %s is in no group that may kill it: ask %[3]s or an operator",
+			d.ID, d.Spec.QueueName(), d.Principal, t.callerName(c)), false
+	}
+	for _, a := range t.appsOf(d) {
+		if !t.mayKill(c, d.Principal, d.Verified, a.Spec.QueueName()) {
+			return reject(model.RejectNotOwner,
+				"killing %s also kills %s in queue %s; %s is in no group that may kill that: ask %s or an operator",
+				d.ID, a.ID, a.Spec.QueueName(), t.callerName(c), d.Principal), false
+		}
+	}
+	return Result{}, true
 }
 
 // verified reports whether the command's principal is authenticated. A driver's credential is only as

@@ -157,13 +157,15 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 		return res
 	}
 	reason := cmp.Or(p.GetReason(), "killed")
-	switch d, ok := t.sparkDriverOf(&a.Spec); {
-	case !ok:
+	d, hasDriver := t.sparkDriverOf(&a.Spec)
+	if hasDriver {
+		if res, ok := t.authorizeDriverKill(c, d); !ok {
+			return res
+		}
+	}
+	switch {
+	case !hasDriver:
 		t.endApp(a, model.AppKilled, exitKilled, reason)
-	case !t.mayKill(c, d.Principal, d.Verified, d.Spec.QueueName()):
-		return reject(model.RejectNotOwner,
-			"killing %s also kills %s in queue %s; %s is in no group that may kill that: ask %s or an operator",
-			a.ID, d.ID, d.Spec.QueueName(), t.callerName(c), d.Principal)
 	case d.State == model.DriverKilling && a.ContextStopped:
 		return Result{App: a.ID, Repeated: true}
 	default:

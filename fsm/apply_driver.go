@@ -147,13 +147,13 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 
 func (t *tx) killDriver(c *replogv1.Command, p *replogv1.KillDriver) Result {
 	d, ok := t.findDriverOrEvicted(model.DriverID(p.GetDriver()))
-	switch {
-	case !ok:
+	if !ok {
 		return reject(model.RejectUnknownDriver, "driver %q not found", p.GetDriver())
-	case !t.mayKill(c, d.Principal, d.Verified, d.Spec.QueueName()):
-		return reject(model.RejectNotOwner,
-			"driver %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
-			d.ID, d.Principal, t.callerName(c), d.Principal)
+	}
+	if res, ok := t.authorizeDriverKill(c, d); !ok {
+		return res
+	}
+	switch {
 	case d.State == model.DriverKilled || d.State == model.DriverKilling:
 		return Result{Driver: d.ID, Repeated: true}
 	case d.State.Terminal():

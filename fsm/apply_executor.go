@@ -41,6 +41,11 @@ func (t *tx) mayKillExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Re
 	if !ok {
 		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
 	}
+	if !t.mayManage(c, a.Principal, a.Verified) {
+		return reject(model.RejectNotOwner, "application %s belongs to %s; %s may not kill single executors, because "+
+			"they restart as %[2]s: ask %[2]s or an operator, or kill the whole job if a group of yours may",
+			a.ID, a.Principal, t.callerName(c))
+	}
 	if res, ok := t.authorizeKill(c, a); !ok {
 		return res
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
 func TestGroups_KillNeedsGrantAndUsersOwnCredential(t *testing.T) {
@@ -88,4 +89,43 @@ func TestGroups_KillStaysInGrantedQueue(t *testing.T) {
 	w.rejected(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner)
 	w.must(setting("group.oncall.queue.default", "kill"))
 	w.must(asSubmitter("bob", "certificate", killApp(app)))
+}
+
+func TestGroups_KillOfDriverNeedsTheQueuesOfItsApplications(t *testing.T) {
+	t.Parallel()
+	w, spec := newWorld(t).withWorkers(1, 4), serviceSpec(1)
+	w.must(settingPairs("queue.prod.users", "etl", "group.oncall.member.bob", "true", "group.oncall.queue.default", "kill"))
+	id := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Driver
+	w.launch(id, "w1")
+	spec.Queue, spec.Driver, spec.Attempt = "prod", id, 1
+	w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec)))
+	w.refused(asSubmitter("bob", "certificate", killDriver(id)), model.RejectNotOwner, "in queue prod")
+	w.must(setting("group.oncall.queue.prod", "kill"))
+	w.must(asSubmitter("bob", "certificate", killDriver(id)))
+}
+
+func TestGroups_KillGrantStartsNothing(t *testing.T) {
+	t.Parallel()
+	for _, grant := range []string{"group.oncall.user.ann", "group.oncall.queue.default"} {
+		w := newWorld(t).withWorkers(1, 4)
+		w.must(settingPairs("group.oncall.member.bob", "true", grant, "kill"))
+		w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+		ended := w.endedJob("ann", model.Submission{App: new(jobSpecOf(1, 1))})
+		service := w.submitJob("ann", model.Submission{App: new(serviceSpec(1))})
+		for _, c := range []*replogv1.Command{
+			rerunIn(w.v(), ended), killExecs(service, 0), w.runNightly(0),
+			changeSchedule(model.SchedulePause, 0, 0), changeSchedule(model.ScheduleResume, 0, 0),
+			changeSchedule(model.ScheduleDelete, 0, 0),
+		} {
+			w.rejected(asSubmitter("bob", "certificate", c), model.RejectNotOwner)
+		}
+
+		replacement := serviceSpec(1)
+		replacement.Replace, replacement.User = true, "ann"
+		bobs := w.app(w.must(asSubmitter("bob", "certificate", regApp(replacement))).App)
+		if bobs.Principal != "bob" || len(bobs.Replaces) > 0 {
+			t.Errorf("Bob's job belongs to %s and replaces %v, want his own that replaces nothing", bobs.Principal, bobs.Replaces)
+		}
+		w.must(asSubmitter("bob", "certificate", killApp(service)))
+	}
 }

@@ -44,9 +44,9 @@ func (t *tx) admitRerun(c *replogv1.Command, id model.AppID) (owner model.JobKey
 		return owner, s, unknownJob(id)
 	case isDriver:
 		return owner, s, reject(model.RejectNotOwner, "a driver's credential cannot rerun a job: use an access token")
-	case !t.mayKill(c, job.key.Owner, job.key.Verified, job.queue):
+	case !t.mayManage(c, job.key.Owner, job.key.Verified):
 		return owner, s, reject(model.RejectNotOwner,
-			"%s belongs to %s; %s is in no group that may kill or rerun it: ask %[2]s or an operator",
+			"%s belongs to %s; %s may not rerun it, because it would run as its owner: ask %[2]s or an operator",
 			id, job.key.Owner, t.callerName(c))
 	}
 	s, res = t.findSubmission(id)
@@ -55,56 +55,28 @@ func (t *tx) admitRerun(c *replogv1.Command, id model.AppID) (owner model.JobKey
 			"%s is still active; wait for it to end, or stop it with `hearth kill --wait %[1]s`", id)
 	}
 	if res.Rejection == model.RejectNone {
-		res = t.checkRerunSecrets(c, id, job.key, s)
+		res, _ = t.checkStoredSecrets(job.key, s)
 	}
 	if res.Rejection == model.RejectNone {
-		res = t.checkRerunOverlap(c, job.key, s)
+		res = t.checkRerunOverlap(job.key, s)
 	}
 	return job.key, s, res
 }
 
-// checkRerunSecrets lets others start a job with secrets only if it would run unattended anyway. Otherwise an operator
-// could revive an old job that prints a secret, after the owner has rotated that secret.
-func (t *tx) checkRerunSecrets(c *replogv1.Command, id model.AppID, owner model.JobKey, s model.Submission) Result {
-	byOther := t.callerName(c) != owner.QualifiedOwner()
-	if len(s.Process().Secrets) > 0 && byOther && !t.isScheduled(owner, s) {
-		return reject(model.RejectNotOwner, "%s uses secrets of %s, so others may rerun it only while it is "+
-			"the current submission of a schedule of %[2]s: ask %[2]s to rerun it", id, owner.Owner)
-	}
-	res, _ := t.checkStoredSecrets(owner, s)
-	return res
-}
-
-// isScheduled reports whether s is what the owner's schedule would start.
-func (t *tx) isScheduled(owner model.JobKey, s model.Submission) bool {
-	j, ok := t.findSchedule(owner)
-	if !ok {
-		return false
-	}
-	current, err := codec.DecodeSubmission(j.Schedule.Submission)
-	return err == nil && sameWork(s, current)
-}
-
-// checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time, and from replacing one
-// that the caller may not kill.
-func (t *tx) checkRerunOverlap(c *replogv1.Command, owner model.JobKey, s model.Submission) Result {
+// checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time.
+func (t *tx) checkRerunOverlap(owner model.JobKey, s model.Submission) Result {
+	active := t.unfinishedJobs(owner)
 	_, scheduled := t.findSchedule(owner)
 	supervised := s.Driver != nil && s.Driver.Supervise
-	for _, id := range t.unfinishedJobs(owner) {
-		other, _ := t.findJobRecord(id)
-		switch {
-		case scheduled:
-			return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s still runs; "+
-				"wait for it to end, or stop it with `hearth kill --wait %[2]s`", owner.Name, id)
-		case s.Process().Replace:
-			if !t.mayKill(c, owner.Owner, owner.Verified, other.queue) {
-				return reject(model.RejectNotOwner, "the rerun would replace %s in queue %s; %s is in no group that "+
-					"may kill that: ask %s or an operator", id, other.queue, t.callerName(c), owner.Owner)
-			}
-		case supervised, s.Kind() == model.KindService:
-			return reject(model.RejectJobActive, "%q still runs as %s, and a rerun would start a second copy; "+
-				"stop it first with `hearth kill --wait %[2]s`", owner.Name, id)
-		}
+	switch {
+	case len(active) == 0:
+	case scheduled:
+		return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s still runs; "+
+			"wait for it to end, or stop it with `hearth kill --wait %[2]s`", owner.Name, active[0])
+	case s.Process().Replace: // it starts only after the others have exited
+	case supervised, s.Kind() == model.KindService:
+		return reject(model.RejectJobActive, "%q still runs as %s, and a rerun would start a second copy; "+
+			"stop it first with `hearth kill --wait %[2]s`", owner.Name, active[0])
 	}
 	return Result{}
 }

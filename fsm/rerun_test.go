@@ -139,24 +139,22 @@ func TestRerun_SaysWhyAJobHasNoSubmission(t *testing.T) {
 	}
 }
 
-func TestRerun_NeedsTheRightToKill(t *testing.T) {
+func TestRerun_NeedsTheOwnersOwnCredential(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	id := w.endedJob("ann", model.Submission{App: new(jobSpecOf(1, 1))})
 	own := model.DriverID(w.submitJob("ann", model.Submission{Driver: new(driverOf(false))}))
 	w.launch(own, "w1")
-	w.must(settingPairs("group.oncall.member.bob", "true", "group.oncall.user.ann", "read"))
 	w.rejected(w.rerunBy("bob", id), model.RejectNotOwner)
 	w.rejected(asSubmitter("ann", "", rerunIn(w.v(), id)), model.RejectNotOwner)
 	w.rejected(asSubmitter("ann", own.Ref(1).String(), rerunIn(w.v(), id)), model.RejectNotOwner)
-	w.must(setting("group.oncall.user.ann", "kill"))
 
 	changed := jobSpecOf(1, 1)
 	changed.Command.Argv = []string{"env"}
-	w.rejected(asSubmitter("bob", "certificate", rerunWith(id, model.Submission{App: &changed})), model.RejectInvalid)
+	w.rejected(asSubmitter("ann", "certificate", rerunWith(id, model.Submission{App: &changed})), model.RejectInvalid)
 	base := w.index
-	first := w.must(withID(w.rerunBy("bob", id), "r1", base))
-	retry := withID(asSubmitter("bob", "certificate", rerunWith("", model.Submission{})), "r1", base)
+	first := w.must(withID(w.rerunBy("ann", id), "r1", base))
+	retry := withID(asSubmitter("ann", "certificate", rerunWith("", model.Submission{})), "r1", base)
 	if again := w.must(retry); again.App != first.App || again.Token != "" || !w.v().Applied(retry) {
 		t.Errorf("the retry got %+v, want %s and no token", again, first.App)
 	}
@@ -170,34 +168,21 @@ func (w *world) withScheduleOf(user string, s model.Submission) *tx {
 	return t
 }
 
-func TestRerun_OthersGetNoSecretsOutsideOfTheSchedule(t *testing.T) {
+func TestRerun_NeedsItsSecretsAndAnIdleSchedule(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.must(setSecret("ann", "db", "1", ""))
-	current := driverOf(false)
-	current.Spark, current.Secrets = true, map[string]string{"DB": "db"}
-	current.SparkProperties = map[string]string{"spark.master": "spark://old:7077"}
-	run, debug := current.Clone(), current.Clone()
-	run.ScheduledTime, run.ExecutorProfile = "2026-12-01T02:00:00Z", model.Profile{Cores: 4, MemoryMiB: 4160}
-	run.SparkProperties = map[string]string{"spark.master": "spark://new:7077", "spark.executor.cores": "4"}
-	debug.SparkProperties["spark.driver.extraJavaOptions"] = "-Dprint=true"
-	runID, debugID := w.endedJob("ann", model.Submission{Driver: &run}), w.endedJob("ann", model.Submission{Driver: &debug})
+	spec := driverOf(false)
+	spec.Secrets = map[string]string{"DB": "db"}
+	id := w.endedJob("ann", model.Submission{Driver: &spec})
 
-	w.rejectedWithText(rerunIn(w.v(), runID), "ask ann")
-	scheduled := w.withScheduleOf("ann", model.Submission{Driver: &current})
-	for id, want := range map[model.AppID]model.Rejection{runID: model.RejectNone, debugID: model.RejectNotOwner} {
-		if _, _, got := scheduled.admitRerun(rerunIn(w.v(), id), id); got.Rejection != want {
-			t.Errorf("%s with a schedule: got %+v, want %q", id, got, want)
-		}
-	}
-
-	w.must(w.rerunBy("ann", debugID))
-	scheduled = w.withScheduleOf("ann", model.Submission{Driver: &current})
-	if _, _, got := scheduled.admitRerun(w.rerunBy("ann", runID), runID); got.Rejection != model.RejectJobActive {
+	w.must(w.rerunBy("ann", id))
+	scheduled := w.withScheduleOf("ann", model.Submission{Driver: &spec})
+	if _, _, got := scheduled.admitRerun(w.rerunBy("ann", id), id); got.Rejection != model.RejectJobActive {
 		t.Errorf("while a run is active: got %+v, want %s", got, model.RejectJobActive)
 	}
 	w.must(deleteSecrets("ann", "db", false))
-	w.rejectedWithText(w.rerunBy("ann", debugID), `the secret "db"`)
+	w.rejectedWithText(w.rerunBy("ann", id), `the secret "db"`)
 }
 
 func TestRerun_ReplacesButNeverDoubles(t *testing.T) {
@@ -211,10 +196,8 @@ func TestRerun_ReplacesButNeverDoubles(t *testing.T) {
 	}
 
 	old, next := serviceSpec(1), serviceSpec(2)
-	old.Replace, next.Replace, next.Queue = true, true, "prod"
-	w.must(settingPairs("queue.prod.exists", "true", "group.oncall.member.bob", "true", "group.oncall.queue.default", "kill"))
+	old.Replace, next.Replace = true, true
 	oldID, nextID := w.submitJob("ann", model.Submission{App: &old}), w.submitJob("ann", model.Submission{App: &next})
-	w.rejected(w.rerunBy("bob", oldID), model.RejectNotOwner)
 	back := w.app(w.must(w.rerunBy("ann", oldID)).App)
 	if w.app(nextID).State != model.AppKilled || !cmp.Equal(back.Replaces, []model.AppID{nextID}) {
 		t.Errorf("the rollback replaces %v, want it to kill %s", back.Replaces, nextID)

@@ -157,7 +157,7 @@ func (t *tx) findSchedule(key model.JobKey) (*model.NamedJob, bool) {
 // scheduleObject names a schedule in the audit log.
 func scheduleObject(key model.JobKey) string { return key.QualifiedOwner() + "/" + key.Name }
 
-// authorizeSchedule looks up a schedule, and checks that the caller may kill its job.
+// authorizeSchedule looks up a schedule, and checks that the caller is its owner or an operator.
 func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.NamedJob, Result, bool) {
 	j, ok := t.findSchedule(key)
 	_, isDriver := callingAttempt(c)
@@ -166,9 +166,9 @@ func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.Na
 		return nil, reject(model.RejectUnknownSchedule, "user %.64q has no schedule %.64q", key.Owner, key.Name), false
 	case isDriver:
 		return nil, reject(model.RejectNotOwner, "a driver's credential cannot use a schedule: use a token"), false
-	case !t.mayKill(c, key.Owner, key.Verified, j.Queue):
+	case !t.mayManage(c, key.Owner, key.Verified):
 		return nil, reject(model.RejectNotOwner,
-			"schedule %s belongs to %s; %s is in no group that may kill its job: ask %[2]s or an operator",
+			"schedule %s belongs to %s; %s may not run or change it: ask %[2]s or an operator",
 			key.Name, key.Owner, t.callerName(c)), false
 	}
 	return j, Result{}, true

@@ -134,7 +134,7 @@ func TestSchedule_SubmissionIsChecked(t *testing.T) {
 	w.rejectedWithText(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))), "both would run")
 }
 
-func TestSchedule_IsOpenToThoseWhoMayKillItsJob(t *testing.T) {
+func TestSchedule_NeedsTheOwnersOwnCredential(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))

@@ -190,7 +190,6 @@ func unknownJob(id model.AppID) Result {
 // jobRecord is an application or a driver, from its full record or else from the history.
 type jobRecord struct {
 	key      model.JobKey
-	queue    string
 	kind     model.Kind
 	driver   model.DriverID // that has registered the application
 	terminal bool
@@ -204,14 +203,14 @@ func (t *tx) findJobRecord(id model.AppID) (jobRecord, bool) {
 	if a, ok := t.findApp(id); ok {
 		s, _ := appSubmission(a)
 		return jobRecord{
-			key: a.JobKey(), queue: a.Spec.QueueName(), kind: a.Spec.Kind, driver: a.Spec.Driver,
+			key: a.JobKey(), kind: a.Spec.Kind, driver: a.Spec.Driver,
 			terminal: a.State.Terminal(), full: &s,
 		}, true
 	}
 	if d, ok := t.findDriver(model.DriverID(id)); ok {
 		s, byUser := driverSubmission(d)
 		return jobRecord{
-			key: d.JobKey(), queue: d.Spec.QueueName(), kind: model.KindDriver,
+			key: d.JobKey(), kind: model.KindDriver,
 			terminal: d.State.Terminal(), server: !byUser, full: &s,
 		}, true
 	}
@@ -220,7 +219,7 @@ func (t *tx) findJobRecord(id model.AppID) (jobRecord, bool) {
 		return jobRecord{}, false
 	}
 	return jobRecord{
-		key: rec.JobKey(), queue: rec.Queue, kind: rec.Kind, driver: rec.Driver,
+		key: rec.JobKey(), kind: rec.Kind, driver: rec.Driver,
 		terminal: true, server: rec.Kind == model.KindDriver && len(rec.SubmissionDigest) == 0, record: rec,
 	}, true
 }

@@ -22,7 +22,7 @@ type Access string
 const (
 	AccessNone Access = "none"
 	AccessRead Access = "read" // logs, reasons, command lines and the Spark UI
-	AccessKill Access = "kill" // includes AccessRead
+	AccessKill Access = "kill" // also kill whole jobs, but start nothing
 )
 
 // The kinds of a group's entries; see GroupSetting.

@@ -31,7 +31,7 @@ type CallInfo struct {
 	// The server sets the remaining fields.
 	Credential string       // see auth.Caller
 	From       string       // host
-	OwnOnly    bool         // the caller may kill only its own work, and what its groups may
+	OwnOnly    bool         // the caller may act only on its own work, and kill what its groups may
 	CertRole   tlsconf.Role // empty without TLS
 }
 

@@ -97,7 +97,7 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		Chart: h.jobChart(job, s), Timeline: timelineOf(job, s), States: shownStates(), Fields: fieldsOf(job),
 	}
 	b.Submission = h.shownSubmission(r, job.Owner(), api.SubmissionRequest{Job: string(job.ID)})
-	if readerOf(r).MayRerun(job) {
+	if job.Rerunnable && readerOf(r).MayStart(job.Owner()) {
 		b.RerunQuestion = b.rerunQuestion(s)
 	}
 	if job.Scheduled {

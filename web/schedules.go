@@ -132,7 +132,7 @@ func (h *Handler) schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	if err != nil {
 		return err
 	}
-	b := scheduleBody{scheduleRow: scheduleRowOf(v), MayChange: readerOf(r).MayKill(v.Owner())}
+	b := scheduleBody{scheduleRow: scheduleRowOf(v), MayChange: readerOf(r).MayStart(v.Owner())}
 	b.Submission = h.shownSubmission(r, v.Owner(), api.SubmissionRequest{
 		Schedule: api.ScheduleRef{User: v.User, Name: v.Name},
 	})

@@ -162,6 +162,19 @@ func TestSubmission_MasksPasswords(t *testing.T) {
 	lacks(t, get(t, h, nightlyPath), "<dt>prefer", "<dt>supervise")
 }
 
+func TestPages_KillGrantGetsNoButtonThatStartsWork(t *testing.T) {
+	s := scheduleFake()
+	s.snap.Ended[0].Rerunnable = true
+	groups := model.Settings{Groups: []model.Group{{Members: []string{"gina"}, Users: []model.Grant{{Name: "ada", Kill: true}}}}}
+	for user, check := range map[string]func(*testing.T, string, ...string){"ada": wants, "gina": lacks} {
+		h := handlerOf(s, func(c *Config) {
+			c.Gate = readerGate{who: api.Reader{Principal: user, Role: model.RoleSubmitter, Groups: groups}}
+		})
+		check(t, get(t, h, "/apps/"+doneApp), "/rerun")
+		check(t, get(t, h, nightlyPath), nightlyPath+"/run", nightlyPath+"/pause", nightlyPath+"/delete")
+	}
+}
+
 func TestJobPage_Rerun(t *testing.T) {
 	s := scheduleFake()
 	job, page := &s.snap.Ended[0], func() string { return get(t, handlerOf(s), "/apps/"+doneApp) }

@@ -108,7 +108,8 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 		}
 		gus.want("app --submission "+etl, cmdutil.ExitRejected, "only the owner")
 		bob.want("rerun "+etl, cmdutil.ExitRejected, "ask ann")
-		gus.want("rerun --wait "+etl, 7)
+		gus.want("rerun "+etl, cmdutil.ExitRejected, "ask ann")
+		olga.want("rerun --wait "+etl, 7)
 		ann.want("rerun --wait etl", 7) // the name has two runs now
 		if v := runJSON[api.AppView](olga, "rerun", etl); v.User != "ann" || string(v.ID) == etl {
 			t.Errorf("got %+v, want a new job of ann", v)
@@ -122,8 +123,6 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 		current := ann.printedID("submit --deploy-mode cluster --name clicks --supervise --replace -- sleep 601")
 		ann.want("rerun "+old, 0, "stopping "+current)
 
-		olga.want("rerun "+withSecret, cmdutil.ExitRejected, "ask ann")
-		gus.want("rerun "+withSecret, cmdutil.ExitRejected, "ask ann")
 		storeSecret("second")
 		x.c.Net.Partition("w1", x.master.Host) // a process gets its secrets only until it has started
 		ref := model.ExecutorRef{App: model.AppID(ann.printedID("rerun load"))}

@@ -26,9 +26,7 @@ will run, use "hearth app JOB --submission".
 JOB is the ID of a driver or an application, a unique prefix of one, or the name of
 one of your own jobs, which selects its latest run.
 
-The new job belongs to the same owner. Anyone who may kill a job may rerun it. If it
-uses secrets, others than the owner may rerun it only while it is the current
-submission of the owner's schedule.
+The new job belongs to the same owner. Only the owner and operators may rerun a job.
 
 A job that was submitted with --replace replaces the active version again, so a
 rerun of an earlier version is a rollback. Client-mode Spark applications and those

@@ -67,7 +67,7 @@ right. Consecutive due times that did not run for the same reason are one entry.
 
 // bindSchedule gives cmd the argument NAME and the flag --user. The result converts the arguments.
 func bindSchedule(cmd *cobra.Command, s cmdutil.Streams) func(args []string) api.ScheduleRef {
-	user := cmdutil.BindUser(cmd, "owner of the schedule, for operators and groups (default: you)")
+	user := cmdutil.BindUser(cmd, "owner of the schedule (default: you)")
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.ValidArgsFunction = cmdutil.Complete(s,
 		func(ctx context.Context, c *cmdutil.Session) (names []string, err error) {

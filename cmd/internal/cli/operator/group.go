@@ -83,11 +83,12 @@ func newGroupGrant(s cmdutil.Streams) *cobra.Command {
 		Long: `Set a group's access to past, current and future work.
 
   read   logs, reasons, command lines and the Spark UI
-  kill   also kill it, rerun it, and run, pause, resume or delete its
-         schedules; the member needs the role submitter
+  kill   also kill whole jobs; the member needs the role submitter
   none   remove the grant
 
-No grant includes secrets, environments, uploads or a Spark Connect session.`,
+No grant includes secrets, environments, uploads or a Spark Connect session.
+Only the owner and operators may rerun a job, kill single executors, or run or
+change a schedule.`,
 		Example: "  hearth group grant oncall kill --queue prod\n  hearth group grant analysts read --user airflow,dbt",
 		Args:    groupArgs(cobra.ExactArgs(2)),
 	}
