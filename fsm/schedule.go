@@ -43,7 +43,7 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	}
 	if twin {
 		return reject(model.RejectInvalid, "schedule %s was submitted without a credential, and both would run; "+
-			"first delete it with `hearth schedule delete %[1]s`", key.Name)
+			"first delete it with `hearth schedule delete NAME`", key.Name)
 	}
 	encoded := codec.EncodeSubmission(s)
 	if res, ok := t.checkScheduleQuota(key, len(encoded)); !ok {

@@ -128,7 +128,7 @@ func TestSchedule_SubmissionIsChecked(t *testing.T) {
 	}
 	w.rejectedWithText(setSchedule(model.Submission{App: new(serviceSpec(1))}, 0, dueAt(1)), "a service never ends")
 	w.must(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))))
-	w.rejectedWithText(setSchedule(nightlyDriver(), 0, dueAt(1)), "both would run")
+	w.rejectedWithText(setSchedule(nightlyDriver(), 0, dueAt(1)), "both would run; first delete it with `hearth schedule delete NAME`")
 	w = newWorld(t)
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
 	w.rejectedWithText(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))), "both would run")
