@@ -162,6 +162,11 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 		if res, ok := t.authorizeDriverKill(c, d); !ok {
 			return res
 		}
+	} else if a.Spec.Driver != "" && !t.mayManage(c, a.Principal, a.Verified) {
+		// The driver would go on, or fail and be restarted, so this kill could start a process as its owner.
+		return reject(model.RejectNotOwner,
+			"application %s was submitted by %s; a group may kill it only with its driver: use `hearth kill %[2]s`",
+			a.ID, a.Spec.Driver)
 	}
 	switch {
 	case !hasDriver:

@@ -104,6 +104,25 @@ func TestGroups_KillOfDriverNeedsTheQueuesOfItsApplications(t *testing.T) {
 	w.must(asSubmitter("bob", "certificate", killDriver(id)))
 }
 
+// The driver would outlive its application, or fail and be restarted, and could then run new code as its owner.
+func TestGroups_KillGrantDoesNotKillAnApplicationWithoutItsDriver(t *testing.T) {
+	t.Parallel()
+	w, spec := newWorld(t).withWorkers(1, 4), serviceSpec(1)
+	w.must(settingPairs("queue.dev.users", "etl", "group.oncall.member.bob", "true", "group.oncall.queue.dev", "kill"))
+	id := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Driver
+	w.launch(id, "w1")
+	spec.Queue, spec.Driver, spec.Attempt = "dev", id, 1
+	register := func() model.AppID { return w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec))).App }
+	app := register()
+	w.refused(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner, "hearth kill "+string(id))
+	w.must(setting("group.oncall.queue.default", "kill"))
+	w.refused(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner, "hearth kill "+string(id))
+	w.must(asSubmitter("etl", "certificate", killApp(app)))
+	w.must(asSubmitter("etl", id.Ref(1).String(), killApp(register())))
+	register()
+	w.must(asSubmitter("bob", "certificate", killDriver(id)))
+}
+
 func TestGroups_KillGrantStartsNothing(t *testing.T) {
 	t.Parallel()
 	for _, grant := range []string{"group.oncall.user.ann", "group.oncall.queue.default"} {
