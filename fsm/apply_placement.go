@@ -56,13 +56,15 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 		return rejectPlacement(r, "worker %s: %s", w.ID, why)
 	}
 	app := t.editApp(a.Number)
+	claimed := false
 	if hold >= 0 {
+		claimed = app.ReservedTick != 0 && app.Holds[hold].CrossQueue
 		t.dropHolds(a.ID, func(i int, _ model.Hold) bool { return i == hold })
 	}
 	e := &model.Executor{
 		App: app.ID, ID: app.NextExecutor, Profile: p.Profile,
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources,
-		Secret: p.Secret, ReservedTick: app.ReservedTick, Claimed: hold >= 0,
+		Secret: p.Secret, ReservedTick: app.ReservedTick, Claimed: claimed,
 	}
 	if together == 1 {
 		app.ReservedTick = 0

@@ -53,8 +53,13 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 	if why := t.checkCapacity(&o, c.Holds, victims); why != "" {
 		return model.RejectDoesNotFit, why
 	}
+	stopped := slices.Concat(victims...)
+	crossQueue := t.preemptsPeerQueue(o.tenant.Queue, stopped)
+	for i := range c.Holds {
+		c.Holds[i].CrossQueue = crossQueue
+	}
 	t.addHolds(o.id, c.Holds...)
-	for _, v := range slices.Concat(victims...) {
+	for _, v := range stopped {
 		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", o.id, o.tenant.User, o.tenant.Queue))
 		if v.returned > 0 { // settleHolds drops it if the owner no longer wants it
 			smaller := model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned}
@@ -62,6 +67,16 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 		}
 	}
 	return model.RejectNone, ""
+}
+
+// preemptsPeerQueue reports whether a live victim is in another queue with the priority of the claimant's queue.
+// Only such a queue can respond with a claim against the claimant's queue.
+func (t *tx) preemptsPeerQueue(queue string, victims []victim) bool {
+	s := t.meta.settings
+	return slices.ContainsFunc(victims, func(v victim) bool {
+		samePriority := s.Queue(v.tenant.Queue).Priority == s.Queue(queue).Priority
+		return v.State.Live() && v.tenant.Queue != queue && samePriority
+	})
 }
 
 // reserve starts or ends a reservation. The FSM only stores it; package fairshare gives it a meaning.

@@ -179,25 +179,101 @@ func TestReservation_SharesDoNotUndoItsClaim(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
 	anns := s.submit("ann", 1, 0)
-	elsewhere := regWorker("w2", 1, 2)
+	elsewhere := regWorker("w2", 1, 4)
 	elsewhere.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
 	s.expect(2, "ann", 1)
 	s.must(elsewhere)
+	s.must(setting("queue.x.weight", "1"))
+	s.must(fromUser("dee", regApp(inQueue(inZone(withCores(jobSpecOf(1, 1), 2), "b"), "x"))))
 	s.must(fromUser("ben", regApp(inZone(withCores(jobSpecOf(1, 1), 2), "b")))) // older work, which is more than Cy asks for
 	s.expect(2, "ben", 2)
 	s.submit("ben", 8, 0)
 	s.expect(7, "ben", 2)
-	s.submit("ben", 1, 0) // a borrower
-	s.expect(2, "ben", 3)
+	s.must(fromUser("dee", regApp(inQueue(inZone(jobSpecOf(1, 1), "a"), "x")))) // a borrower
+	s.expect(2, "dee", 3)
 	s.must(killApp(anns))
 	s.expect(15, "ben", 10)
 
 	cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).App
 	s.expect(30, "ben", 10)
 	why := explain.New(s.v().At(s.tick), explain.Options{}).App(s.app(cys))
-	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has preempted others for its reservation") {
+	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has preempted another queue for its reservation") {
 		t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
 	}
+}
+
+// Ben's service takes all of w1 from Dee for its reservation. Then Cy, who shares Ben's queue, wants a core there.
+func TestReservation_WhichClaimsShieldAnExecutor(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name, deesQueue           string
+		workerCores, profileCores int
+		shielded                  bool
+	}{
+		{"victim in another queue", "x", 1, 1, true},
+		{"victim in the same queue", "default", 1, 1, false},
+		{"victim of a lower priority", "low", 1, 1, false},
+		{"unset cores that cannot shrink", "x", 1, 0, true},
+		{"unset cores that can shrink", "x", 2, 0, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			s := fairCluster(t, 1, tc.workerCores)
+			elsewhere := regWorker("w2", 1, 2)
+			elsewhere.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
+			s.must(elsewhere)
+			s.must(settingPairs("queue.x.weight", "1", "queue.low.priority", "-1"))
+			s.must(fromUser("ben", regApp(inZone(withCores(jobSpecOf(1, 1), 2), "b")))) // older work
+			dees := s.must(fromUser("dee", regApp(inQueue(inZone(withCores(jobSpecOf(1, 1), tc.workerCores), "a"), tc.deesQueue)))).App
+			s.expect(2, "dee", tc.workerCores)
+
+			bens := s.must(fromUser("ben", regApp(inZone(withCores(serviceSpec(1), tc.profileCores), "a")))).App
+			s.claimed(model.Claim{Claimant: bens, Reserve: true})
+			s.claimed(model.Claim{
+				Claimant: bens, Victims: []model.Victim{{Ref: model.ExecutorRef{App: dees}}},
+				Holds: []model.Hold{{Worker: "w1", Incarnation: 1, Cores: tc.workerCores}},
+			})
+			s.must(killApp(dees))
+			s.expect(15, "ben", 2+tc.workerCores)
+
+			cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).App
+			if !tc.shielded {
+				s.expect(30, "cy", 1)
+				return
+			}
+			s.expect(30, "cy", 0)
+			why := explain.New(s.v().At(s.tick), explain.Options{}).App(s.app(cys))
+			if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "for its reservation") {
+				t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
+			}
+		})
+	}
+}
+
+// Each of Ann's services starts by preempting a job of her own, which borrowed a core from its reservation.
+func TestReservation_PreemptingOwnBorrowersStillYieldsAShare(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	var first []model.AppID
+	for range 8 {
+		first = append(first, s.submit("ann", 1, 0))
+	}
+	s.expect(2, "ann", 8)
+	for pair := range slices.Chunk(first, 2) {
+		s.must(fromUser("ann", regApp(withCores(serviceSpec(1), 2))))
+		s.expect(10, "ann", 8)
+		borrower := s.submit("ann", 1, 0)
+		s.must(killApp(pair[0]))
+		s.expect(15, "ann", 8)
+		s.must(killApp(pair[1]))
+		s.expect(30, "ann", 8)
+		s.must(killApp(borrower))
+	}
+	if s.victims != 4 {
+		t.Fatalf("Ann's services preempted %d borrowers, want 4", s.victims)
+	}
+	s.must(fromUser("ben", regApp(serviceSpec(8))))
+	s.expect(60, "ben", 4)
 }
 
 // Ann and Ben run services in one queue, and Cy's short jobs in another queue keep the large worker full.

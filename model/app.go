@@ -238,7 +238,7 @@ type Executor struct {
 	PreemptTick int64
 	// ReservedTick is that of its owner when the process was placed.
 	ReservedTick int64
-	// Claimed is set if the executor was placed on a hold, so that others may have been preempted for it.
+	// Claimed is set if the executor had a reservation, and was placed on a hold with CrossQueue.
 	Claimed bool
 	// CPUMs, MaxRSSMiB and UsedMemoryMiBMs are what the process and its children used. They are 0 until it has
 	// exited, and if they were not measured.

@@ -1391,6 +1391,7 @@ func modelHoldToPReplogv1Hold(source model.Hold) *v1.Hold {
 	replogv1Hold.Incarnation = source.Incarnation
 	replogv1Hold.Cores = encodeInt32(source.Cores)
 	replogv1Hold.UntilTick = source.UntilTick
+	replogv1Hold.CrossQueue = source.CrossQueue
 	return &replogv1Hold
 }
 
@@ -1813,6 +1814,7 @@ func pReplogv1HoldToModelHold(source *v1.Hold) model.Hold {
 		modelHold.Incarnation = (*source).Incarnation
 		modelHold.Cores = decodeInt32((*source).Cores)
 		modelHold.UntilTick = (*source).UntilTick
+		modelHold.CrossQueue = (*source).CrossQueue
 	}
 	return modelHold
 }

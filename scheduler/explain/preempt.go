@@ -169,8 +169,8 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
 	case a.Job != nil && model.BreaksGang(a, model.ProfileDefault, 1):
 		return "the gang of a job yields only to a higher priority or an older reservation"
-	case x.runsOnlyOnClaimedReservation(a):
-		return fmt.Sprintf("%s has preempted others for its reservation, "+
+	case x.allShielded(a):
+		return fmt.Sprintf("%s has preempted another queue for its reservation, "+
 			"so it yields only to a higher priority or an older reservation", a.ID)
 	}
 	gainer, loser := "queue "+t.Queue, "queue "+q.Name
@@ -183,13 +183,11 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 	return fmt.Sprintf("%s would be left with a smaller share than %s", loser, gainer)
 }
 
-// runsOnlyOnClaimedReservation reports whether shares may preempt no executor of a, because each one started
-// through the claim of a reservation.
-func (x *Explainer) runsOnlyOnClaimedReservation(a *model.App) bool {
+// allShielded reports whether every live executor of a is fairshare.Shielded.
+func (x *Explainer) allShielded(a *model.App) bool {
 	all := true
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
-		protected := e.Claimed && e.ReservedTick != 0 && !fairshare.Splits(a, e.Profile)
-		all = protected || !e.State.Live()
+		all = fairshare.Shielded(a, e) || !e.State.Live()
 		return all
 	})
 	return all

@@ -87,19 +87,27 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	case app.Job != nil && ef.breaksGang(app, victim):
 		// Every member would lose its work, and a job ends by itself. Only a higher priority need not wait.
 		return hasHigherPriority
+	case Shielded(app, victim):
+		return hasHigherPriority
 	case victim.ReservedTick == 0, Splits(app, victim.Profile):
 		return true
-	case victim.Claimed:
-		// It has preempted others for its reservation. If shares could stop it, it would reserve and preempt
-		// again, possibly for ever.
-		return hasHigherPriority
 	}
 
-	// It started on free capacity through a reservation, so only its tenant's work from before then counts.
+	// It started through a reservation, so only its tenant's work from before then counts.
 	// Suppose that Ben got 8 cores that way, and later starts 4 more. Counting those would let Cy stop the large
 	// process for 1 core, and the wait for the reservation would have been in vain.
 	olderWork := func(scope model.Scope) model.Amount { return tr.startedBy(scope, victim.ReservedTick-1).amount }
 	return tr.sharesAllow(d.Tenant, gained, owner.Tenant, olderWork)
+}
+
+// Shielded reports whether shares may not preempt an executor, because it has preempted another queue for its
+// reservation. Three claims could otherwise repeat for ever: Ben's reservation takes a core from another queue,
+// that queue takes one from Ann, who shares Ben's queue, and she takes Ben's new core.
+//
+// An executor that can be split into a smaller one is not shielded, because it may fill a whole worker.
+func Shielded(app *model.App, e *model.Executor) bool {
+	canShrink := e.Cores > 1 && Splits(app, e.Profile)
+	return e.Claimed && !canShrink
 }
 
 // MayTake reports whether the shares could let the claimant gain an amount while the victim loses
