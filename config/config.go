@@ -424,7 +424,7 @@ func DefaultWorker() WorkerConfig {
 		Worker: Worker{
 			HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
 			WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID,
-			Python: WorkerPython{CacheMiB: DefaultPythonCacheMiB},
+			Python: WorkerPython{CacheMiB: DefaultPythonCacheMiB, SparkPackages: true},
 		},
 		Log: Log{Level: "info", Format: LogFormatText},
 	}

@@ -258,7 +258,7 @@ func TestLoad_ListsAndMappings(t *testing.T) {
 		Labels:         map[string]string{"zone": "a", "disk": "ssd"},
 		HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
 		WorkDir: "/w", WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID,
-		Python: WorkerPython{CacheMiB: DefaultPythonCacheMiB},
+		Python: WorkerPython{CacheMiB: DefaultPythonCacheMiB, SparkPackages: true},
 	}
 	fs := pflag.NewFlagSet("worker", pflag.ContinueOnError)
 	BindWorkerFlags(fs)

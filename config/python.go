@@ -14,6 +14,8 @@ type WorkerPython struct {
 	Index string
 	// CacheMiB is the size above which unused environments and downloads are removed.
 	CacheMiB int64
+	// SparkPackages makes the worker add the packages that PySpark needs to the Python of Spark work.
+	SparkPackages bool
 }
 
 func pythonKeys(p *WorkerPython) []key {
@@ -45,6 +47,12 @@ func pythonKeys(p *WorkerPython) []key {
 			section: "worker", name: "python_cache", flag: "python-cache",
 			usage: "disk space for unused Python environments; the least recently used are removed first",
 			value: memoryValue(&p.CacheMiB),
+		},
+		{
+			section: "worker", name: "pyspark_packages", flag: "pyspark-packages",
+			usage: "install pandas, PyArrow, NumPy and gRPC for Spark work that lacks them, " +
+				"in the versions that this release pins",
+			value: boolValue(&p.SparkPackages),
 		},
 	}
 }

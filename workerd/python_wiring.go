@@ -27,8 +27,9 @@ func (w *Worker) setUpPython(_ context.Context, p *parts) error {
 		w.log.Warn("found no uv that jobs can run; install it or set worker.uv",
 			"missing_capability", model.CapabilityPython)
 	}
+	tool := uv.Tool{Path: path, Index: conf.Index, OmitSparkPackages: !conf.SparkPackages}
 	p.agent.python.Config = python.Config{
-		Tool: uv.Tool{Path: path, Index: conf.Index}, Worker: p.id.ID, BootID: p.id.BootID, Environ: environ,
+		Tool: tool, Worker: p.id.ID, BootID: p.id.BootID, Environ: environ,
 		Accounts: p.accounts, Cache: p.pythonCache, SelectSpark: p.spark.Select, Log: w.log,
 	}
 	return nil

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testport"
 	"github.com/hearthd/hearth/test/testtier"
@@ -45,5 +48,25 @@ func TestSparkExecutor_ListsPythonPackagesOnlyAfterChange(t *testing.T) {
 		if starts, _ := os.ReadFile(filepath.Join(dir, "starts")); len(starts) != step.wantStarts {
 			t.Fatalf("executor %d: Python has started %d times, want %d", n, len(starts), step.wantStarts)
 		}
+	}
+}
+
+// The interpreter lacks pandas. It takes the place of uv too, and would fail as that.
+func TestSparkExecutor_WarnsOfPackagesThatAreTurnedOff(t *testing.T) {
+	testtier.Real(t)
+	interpreter := filepath.Join(t.TempDir(), "python3")
+	writeScript(t, interpreter, `[ "$2" = compare ] && echo 'basic pandas>=2'`)
+	leader, driver := newFakeLeader(t), testport.Listen(t).Addr().String()
+	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
+	r.cfg.Spark.Homes = []string{newSparkHome(t, "PYSPARK_PYTHON="+interpreter)}
+	r.cfg.Python = config.WorkerPython{UV: interpreter, SparkPackages: false}
+	r.start()
+	t.Cleanup(r.stop)
+	s := leader.welcomed(3)
+	s.runSpark(ref(0), driver, "exit 0")
+	s.reported(ref(0), model.ExecutorExited)
+	const want = "need pandas, which Hearth has not added because worker.pyspark_packages is false"
+	if got, err := r.log(ref(0), api.LogStderr, false); !strings.Contains(got, want) {
+		t.Errorf("got stderr %q, %v, want %q in it", got, err, want)
 	}
 }

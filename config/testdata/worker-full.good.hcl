@@ -34,6 +34,8 @@ worker {
   python_index = "https://pypi.example.org/simple"
   python_cache = "1g"
 
+  pyspark_packages = false
+
   run_as    = "hearth-jobs"
   sandbox   = true
   min_uid   = 500

@@ -87,7 +87,7 @@ func (b *Builder) Prepare(ctx context.Context, l Launch) (Env, error) {
 	if err := p.installRequirements(ctx); err != nil {
 		return Env{}, fmt.Errorf("%s: %w", model.PreparingPython, err)
 	}
-	return Env{venv: p.venv}, nil
+	return Env{venv: p.venv, warning: p.omitted()}, nil
 }
 
 // preparation is one call of Prepare.

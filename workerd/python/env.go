@@ -16,7 +16,7 @@ import (
 type Env struct {
 	venv       string // built from the workload's requirements
 	supplement string // a directory with the packages that the host's Python lacks
-	warning    string // why there is no supplement
+	warning    string // why packages that PySpark needs are missing
 }
 
 // Activate makes the process use the environment.

@@ -40,6 +40,18 @@ func (p *preparation) installRequirements(ctx context.Context) error {
 	return err
 }
 
+// omitted returns a warning if the environment lacks packages that PySpark needs, and otherwise "".
+func (p *preparation) omitted() string {
+	names := uv.Omitted(p.Request.Spec.Python, p.sparkRelease(), p.lock)
+	switch {
+	case len(names) == 0:
+		return ""
+	case p.builder.Tool.OmitSparkPackages:
+		return omittedWarning(names, turnedOff)
+	}
+	return omittedWarning(names, "its versions conflict with the requirements, or the index lacks them")
+}
+
 // currentLock returns the lock that the leader has sent, or "".
 func (p *preparation) currentLock(ctx context.Context) string {
 	p.lock = cmp.Or(p.lock, p.Request.Spec.PythonLock)

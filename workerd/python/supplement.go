@@ -96,11 +96,23 @@ func (p *preparation) installMissing(ctx context.Context, host hostPython) error
 	if len(names) == 0 {
 		return nil
 	}
+	if p.builder.Tool.OmitSparkPackages {
+		return errors.New(omittedWarning(names, turnedOff))
+	}
 	if err := p.install(ctx, p.builder.Tool.Supplement(host.Path, missing)); err != nil {
 		return fmt.Errorf("some of PySpark's features need %s, which this worker cannot install: %w",
 			strings.Join(names, ", "), err)
 	}
 	return nil
+}
+
+// turnedOff is a reason for omittedWarning.
+const turnedOff = "worker.pyspark_packages is false"
+
+// omittedWarning tells the owner of a process that it lacks packages, and how to get them.
+func omittedWarning(names []string, reason string) string {
+	return fmt.Sprintf("some of PySpark's features need %s, which Hearth has not added because %s; "+
+		"to get them, list them in --requirements", strings.Join(names, ", "), reason)
 }
 
 // packageListing is the result of uv.FindMissing, which holds while none of its sources changes.

@@ -82,6 +82,9 @@ func (in *installer) checkPySpark(ctx context.Context, spark *launch.Installatio
 		in.warn("Python", "jobs cannot list the packages of %s: %v", python, err)
 	case names == "":
 		in.ok("Python", "%s, with the packages that Spark %s needs", version, spark.Version)
+	case !in.worker.Worker.Python.SparkPackages:
+		in.warn("Python", "%s lacks %s, and worker.pyspark_packages is false, so Python UDFs will fail "+
+			"unless jobs list them in --requirements: install them on this host", version, names)
 	case !hasUV:
 		in.warn("Python", "%s lacks %s, so Python UDFs will fail: %s", version, names, installUV)
 	default:

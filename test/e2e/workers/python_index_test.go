@@ -150,6 +150,61 @@ func TestPython_LockGetsWhatSparkNeeds(t *testing.T) {
 	}
 }
 
+// The index has a later release of each package that Hearth adds, and of a dependency. Its wheels have no upload times.
+func TestPython_PySparkPackagesArePinned(t *testing.T) {
+	t.Setenv("UV_CACHE_DIR", t.TempDir())
+	t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the shims of version managers are slow
+	index := pythonCluster{dir: t.TempDir()}
+	index.publishAs(t, "pandas", "2.2", "Requires-Dist: pytz")
+	index.publishAs(t, "pandas", "2.99", "Requires-Dist: pytz")
+	for _, wheel := range []string{"pyarrow 20", "pyarrow 25.9", "pyarrow 999", "numpy 1.26", "numpy 1.99", "numpy 2", "numpy 999", "pytz 1"} {
+		pkg, version, _ := strings.Cut(wheel, " ")
+		index.publishAs(t, pkg, version, "")
+	}
+	index.publishAs(t, "lib", "1", "Requires-Dist: numpy")
+	path, digest := index.publishAs(t, "pytz", "9999", "")
+	pylock := fmt.Sprintf("lock-version = '1.0'\ncreated-by = 'test'\n[[packages]]\nname = 'pytz'\nversion = '9999'\n"+
+		"wheels = [{ path = %q, hashes = { sha256 = %q } }]", path, digest)
+	tool := uv.Tool{Path: e2e.UV(t), Index: index.dir}
+	locked := func(tool uv.Tool, requirements string) string {
+		_, lock := runCommand(t, tool.Resolve(model.NewPython(requirements, ""), "4.3.0"))
+		return strings.Join(regexp.MustCompile(`\S+==\S+`).FindAllString(lock, -1), " ")
+	}
+	for requirements, want := range map[string]string{
+		"pyspark":                             "numpy==2 pandas==2.2 pyarrow==25.9 pytz==1",
+		"lib":                                 "lib==1 numpy==999 pandas==2.2 pyarrow==25.9 pytz==1",
+		"pyarrow\nPyTZ==9999":                 "numpy==2 pandas==2.2 pyarrow==999 pytz==9999",
+		model.ConstrainOption + " pyarrow>99": "numpy==2 pandas==2.2 pyarrow==999 pytz==1",
+		pylock:                                "numpy==2 pandas==2.2 pyarrow==25.9 pytz==9999",
+	} {
+		if got := locked(tool, requirements); got != want {
+			t.Errorf("%s: got %s, want %s", requirements, got, want)
+		}
+	}
+	off := uv.Tool{Path: tool.Path, Index: tool.Index, OmitSparkPackages: true}
+	if got, want := locked(off, "lib"), "lib==1 numpy==999"; got != want {
+		t.Errorf("turned off: got %s, want %s", got, want)
+	}
+
+	host := t.TempDir()
+	python := host + "/bin/python"
+	runIn(t, "", tool.Path, "venv", "-qp", "/usr/bin/python3", host)
+	supplemented := func(spark string) string {
+		_, missing := runCommand(t, uv.FindMissing(python, spark))
+		dir, _ := runCommand(t, tool.Supplement(python, missing))
+		out := runIn(t, "", "env", "PYTHONPATH="+filepath.Join(dir, uv.Venv, uv.SupplementPath),
+			python, "-c", "import numpy, pandas, pyarrow, pytz")
+		return strings.Join(strings.Fields(out), " ")
+	}
+	if got, want := supplemented("3.5.0"), "numpy 1.26 pandas 2.2 pyarrow 20 pytz 1"; got != want {
+		t.Errorf("on an empty host: got %s, want %s", got, want)
+	}
+	runIn(t, "", tool.Path, "pip", "install", "-qp", host, "--no-index", "-f", index.dir, "numpy", "pytz")
+	if got, want := supplemented("4.3.0"), "numpy 999 pandas 2.2 pyarrow 25.9 pytz 9999"; got != want {
+		t.Errorf("on a host with newer packages: got %s, want %s", got, want)
+	}
+}
+
 // runIn runs a program that must succeed in dir, and returns its output.
 func runIn(t *testing.T, dir string, argv ...string) string {
 	t.Helper()

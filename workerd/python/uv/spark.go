@@ -15,14 +15,36 @@ import (
 //go:embed supplement.py
 var supplementSource string
 
+// pins holds the version of each package that this release of Hearth adds for PySpark, for each version of Python.
+//
+// Each pin is an upper bound. uv takes the newest version that it may, so it normally installs exactly that one.
+// Unlike "==", a bound also lets uv find an older version that suits a host's NumPy or protobuf, and unlike
+// --exclude-newer, it works with an index that has no upload times.
+//
+//go:embed pins.txt
+var pins string
+
+// pinsSource selects the pins that apply to one build.
+//
+//go:embed pins.py
+var pinsSource string
+
 // SupplementPath is the directory in the Venv of a Supplement that processes need in their PYTHONPATH.
 const SupplementPath = "supplement"
 
 const (
+	// selectPins writes bounds.txt, a file of constraints. Its arguments are those of pins.py.
+	selectPins = `venv/bin/python -IS pins.py >bounds.txt`
+	// The last versions of NumPy 1, and of a PyArrow that can be imported with it. PyArrow 26 cannot, and its
+	// metadata does not say so. supplement.py has the same bounds.
+	lastNumPy1           = ",<=1.26.4"
+	lastPyArrowForNumPy1 = ",<=25.0.1"
+
 	// planSupplement sets $packages to all.txt, or to basic.txt if Spark Connect's packages have no solution, for
-	// which uv exits with 1. pins.txt keeps uv from replacing what the host has.
+	// which uv exits with 1. kept.txt keeps uv from replacing what the host has.
 	planSupplement = `venv/bin/python -I supplement.py pretend
-install() { "$uv" pip install -q --only-binary :all: -c pins.txt "$@"; }
+` + selectPins + ` host.txt
+install() { "$uv" pip install -q --only-binary :all: -c kept.txt -c bounds.txt "$@"; }
 plan() { (` + shortTimeouts + `; install --dry-run "$@"); }
 packages=all.txt
 plan "$@" -r all.txt || {
@@ -41,7 +63,7 @@ venv/bin/python -I supplement.py finish
 func basicPackages(spark string) []string {
 	switch {
 	case release.Compare(spark, "4.0") < 0:
-		return []string{"pandas>=1.0.5,<3", "pyarrow>=4,<26", "numpy>=1.15,<2"}
+		return []string{"pandas>=1.0.5,<3", "pyarrow>=4" + lastPyArrowForNumPy1, "numpy>=1.15" + lastNumPy1}
 	case release.Compare(spark, "4.1") < 0:
 		return []string{"pandas>=2,<3", "pyarrow>=11", "numpy>=1.21"}
 	case release.Compare(spark, "4.2") < 0:
@@ -93,7 +115,7 @@ func sparkRequirements(p *model.Python, spark string) string {
 			continue
 		}
 		if name == "numpy" && chosen("pyarrow") { // that PyArrow may need NumPy 2
-			requirement = strings.TrimSuffix(requirement, ",<2")
+			requirement = strings.TrimSuffix(requirement, lastNumPy1)
 		}
 		text.WriteString(requirement + "\n--only-binary " + name + "\n")
 	}
@@ -103,12 +125,34 @@ func sparkRequirements(p *model.Python, spark string) string {
 // lockedSparkPackages returns the names of those sparkRequirements that a resolution has included in lock.
 func lockedSparkPackages(p *model.Python, spark, lock string) string {
 	var names strings.Builder
-	for line := range strings.Lines(sparkRequirements(p, spark)) {
-		if name := packageName.FindString(line); strings.Contains(lock, "\n"+name+"==") {
+	for _, name := range sparkPackageNames(p, spark) {
+		if isLocked(lock, name) {
 			names.WriteString(name + "\n")
 		}
 	}
 	return names.String()
+}
+
+// sparkPackageNames returns the names in sparkRequirements.
+func sparkPackageNames(p *model.Python, spark string) (names []string) {
+	for line := range strings.Lines(sparkRequirements(p, spark)) {
+		if !strings.HasPrefix(line, "--") {
+			names = append(names, packageName.FindString(line))
+		}
+	}
+	return names
+}
+
+func isLocked(lock, name string) bool { return strings.Contains(lock, "\n"+name+"==") }
+
+// Omitted returns the names of the packages that PySpark needs, and that neither p nor its lock has.
+func Omitted(p *model.Python, spark, lock string) (names []string) {
+	for _, name := range sparkPackageNames(p, spark) {
+		if !isLocked(lock, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // FindMissing returns the command that compares the packages of an interpreter with the needs of a release of
@@ -154,6 +198,8 @@ func (t Tool) CheckSupplement(python, missing string) Command {
 }
 
 func (t Tool) supplement(python, missing, script string) Command {
-	files := map[string]string{"supplement.py": supplementSource, "missing.txt": missing}
+	files := map[string]string{
+		"supplement.py": supplementSource, "missing.txt": missing, "pins.txt": pins, "pins.py": pinsSource,
+	}
 	return t.command(python, pipFile{}, planSupplement+script, files)
 }

@@ -41,7 +41,8 @@ def compare(basic, connect):
 
     # PyArrow 26 cannot be imported with NumPy 1, and its metadata does not say so.
     if numbers(installed("numpy") or "2")[0] < 2:
-        basic = re.sub(r"pyarrow\S*", r"\g<0>,<26", basic)
+        basic = re.sub(r"pyarrow\S*", r"\g<0>,<=25.0.1", basic)
+        basic = re.sub(r"numpy\S*", r"\g<0>,<=1.26.4", basic)
     elif numbers(installed("pyarrow") or "0")[0] >= 26:
         basic = re.sub(r"numpy\S*", "numpy>=2", basic)
 
@@ -54,8 +55,6 @@ def compare(basic, connect):
                 names.add(name)
                 continue
             names.discard(name)
-            if version and name in BINARY_DEPENDENCIES:
-                requirement += ",<%d" % (numbers(version)[0] + 1)
             lines.append(kind + " " + requirement)
     if lines:
         lines += ["has %s==%s" % (name, installed(name)) for name in sorted(names) if installed(name)]
@@ -79,7 +78,7 @@ def dist_info(pin):
 
 def pretend():
     """Writes uv's input, and records the host's packages as installed. uv ignores those outside the environment."""
-    pins = []
+    kept = []
     for pin in read("has"):
         name, version = pin.split("==")
         os.mkdir(dist_info(pin))
@@ -87,8 +86,9 @@ def pretend():
         write(dist_info(pin) + "/RECORD", [os.path.basename(dist_info(pin)) + "/METADATA,,"])
         write(dist_info(pin) + "/WHEEL", ["Wheel-Version: 1.0", "Tag: py3-none-any"])
         if name not in PURE_DEPENDENCIES:
-            pins.append(pin)
-    write("pins.txt", pins)
+            kept.append(pin)
+    write("kept.txt", kept)
+    write("host.txt", read("has"))
     write("basic.txt", read("basic"))
     write("all.txt", read("basic", "connect"))
 

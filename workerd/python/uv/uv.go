@@ -30,9 +30,12 @@ export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 `
 	compile = `"$uv" pip compile "$@" --no-header --no-annotate ` +
 		`--excludes excludes.txt -c constraints.txt requirements.txt`
-	// PyArrow 26 cannot be imported with NumPy 1, and its metadata does not say so.
-	capPyArrow       = `if grep -q '^numpy==1\.' frozen.txt; then sed -i 's/^pyarrow>.*/&,<26/' spark.txt; fi`
-	compileWithSpark = compile + ` spark.txt >frozen.txt && ` + capPyArrow + ` && ` + compile + ` spark.txt`
+	capPyArrow = `if grep -q '^numpy==1\.' frozen.txt; then ` +
+		`sed -i 's/^pyarrow>.*/&` + lastPyArrowForNumPy1 + `/' spark.txt; fi`
+	// The first resolution finds the packages that the user has asked for, which no pin may hold back.
+	compileWithSpark = compile + ` >own.txt && ` + selectPins + ` own.txt constraints.txt && ` +
+		compilePinned + ` >frozen.txt && ` + capPyArrow + ` && ` + compilePinned
+	compilePinned = compile + ` -c bounds.txt spark.txt`
 
 	// uv expands variables only in a requirements file.
 	expandVariables = `venv/bin/python -IS -c 'import os, re, sys
@@ -41,8 +44,8 @@ sys.stdout.buffer.write(re.sub(rb"\$\{([A-Z0-9_]+)\}", value, sys.stdin.buffer.r
 	installPylock = expandVariables + ` <pylock.toml >pylock.expanded.toml &&
 "$uv" pip install -q "$@" -r pylock.expanded.toml && rm pylock.expanded.toml`
 	// uv cannot resolve against a pylock.toml, only against what it has installed from one.
-	addSparkToPylock = `"$uv" pip freeze >frozen.txt && ` + capPyArrow + ` &&
-"$uv" pip install -q "$@" -c frozen.txt -r spark.txt && "$uv" pip freeze`
+	addSparkToPylock = `"$uv" pip freeze >frozen.txt && ` + capPyArrow + ` && ` + selectPins + ` frozen.txt &&
+"$uv" pip install -q "$@" -c frozen.txt -c bounds.txt -r spark.txt && "$uv" pip freeze`
 
 	// The lock is only a constraint, so it cannot add a package.
 	installLocked = `"$uv" pip install -q "$@" -c lock.txt -r spark.txt`
@@ -68,6 +71,8 @@ type Tool struct {
 	Path string
 	// Index is the URL of a package index, or an absolute directory of wheels. If it is empty, uv decides.
 	Index string
+	// OmitSparkPackages is set if the operator does not want the packages that PySpark needs to be added.
+	OmitSparkPackages bool
 }
 
 // CheckIndex fails if Index is a directory without files, such as an unused mount point. uv would blame the
@@ -104,12 +109,14 @@ func (c Command) DependsOn(variable string) bool {
 }
 
 // Resolve returns the command that prints the input of Lock. spark is the release of a Spark driver or executor, and
-// otherwise empty. The result includes what PySpark needs. If that conflicts with p, the command resolves p alone,
-// except for a Connect server, where it fails.
+// otherwise empty. The result includes what PySpark needs, unless OmitSparkPackages is set. If that conflicts with p,
+// the command resolves p alone, except for a Connect server, where it fails.
 func (t Tool) Resolve(p *model.Python, spark string) Command {
 	pip := parsePip(p)
 	files := requirementFiles(p, pip, spark)
-	files["spark.txt"] = sparkRequirements(p, spark)
+	if spark != "" && !t.OmitSparkPackages {
+		files["spark.txt"], files["pins.txt"], files["pins.py"] = sparkRequirements(p, spark), pins, pinsSource
+	}
 	withSpark, withoutSpark := compileWithSpark, compile
 	if p.IsPylock() {
 		withSpark, withoutSpark = installPylock+" && "+addSparkToPylock, "true"

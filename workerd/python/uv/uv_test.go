@@ -1,11 +1,13 @@
 package uv
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 )
 
 const lock = "# python 3.11\na==1\n"
@@ -147,9 +149,36 @@ func TestFailure_AdvisesOnlyWhatHearthHas(t *testing.T) {
 }
 
 func TestSparkRequirements_Spark3KeepsNumPy1UnlessPyArrowIsChosen(t *testing.T) {
-	for requirements, want := range map[string]string{"requests": "numpy>=1.15,<2\n", "pyarrow==26": "numpy>=1.15\n"} {
+	for requirements, want := range map[string]string{"requests": "numpy>=1.15,<=1.26.4\n", "pyarrow==26": "numpy>=1.15\n"} {
 		if got := sparkRequirements(model.NewPython(requirements, ""), "3.5.10"); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q in it", requirements, got, want)
+		}
+	}
+}
+
+func TestPins_SuitEveryReleaseOfSparkAndPython(t *testing.T) {
+	minimum := regexp.MustCompile(`^(.*)>=([\d.]+)`)
+	for _, spark := range []string{"3.4.0", "3.5.0", "4.0.0", "4.1.0", "4.2.0", "4.3.0"} {
+		for _, python := range []string{"3.8", "3.9", "3.10", "3.11", "3.12", "3.13", "3.14"} {
+			if release.Compare(python, OldestPython(spark)) < 0 {
+				continue
+			}
+			for _, requirement := range slices.Concat(basicPackages(spark), connectPackages(spark)) {
+				need := minimum.FindStringSubmatch(requirement)
+				pin := regexp.MustCompile(`(?m)^` + need[1] + `<=(\S+) ; python_version [=>]= '` + python + `'$`).FindStringSubmatch(pins)
+				if pin == nil || release.Compare(pin[1], need[2]) < 0 {
+					t.Errorf("Spark %s with Python %s needs %s: got the pin %q; see tools/pin-pyspark-packages.sh", spark, python, requirement, pin)
+				}
+			}
+		}
+	}
+}
+
+func TestOmitted_NamesWhatNeitherLockNorUserHas(t *testing.T) {
+	p := model.NewPython("pyarrow @ https://host/pyarrow.whl", "")
+	for spark, want := range map[string][]string{"4.3.0": {"pandas"}, "": nil} {
+		if got := Omitted(p, spark, lock+"numpy==2\n"); !slices.Equal(got, want) {
+			t.Errorf("Spark %q: got %q, want %q", spark, got, want)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func groupWorkerFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Resource flags", "cores", "memory", "label", "resources", "discovery")
 	cmdutil.GroupFlags(cmd, "Spark flags",
 		"spark-home", "spark-shuffle-service", "spark-shuffle-port", "spark-class-sharing", "spark-secret-file")
-	cmdutil.GroupFlags(cmd, "Python flags", "python-index", "python-cache", "uv")
+	cmdutil.GroupFlags(cmd, "Python flags", "python-index", "python-cache", "pyspark-packages", "uv")
 	cmdutil.GroupFlags(cmd, "Disk flags", "work-dir", "work-budget", "artifact-cache")
 	cmdutil.GroupFlags(cmd, "Account and isolation flags",
 		"run-as", "shared-account", "shared-secrets", "sandbox", "min-uid", "pass-env")
