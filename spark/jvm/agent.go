@@ -12,8 +12,8 @@ func AgentJar() []byte { return read("agent/agent.jar") }
 type Feature string
 
 const (
-	// Guard closes connections whose peer sends a request before it has authenticated. If it cannot attach to
-	// a release, the JVM prints the reason and exits with 1.
+	// Guard closes connections whose peer sends a request before it has authenticated, and refuses to open a
+	// port that has no authentication. If it cannot attach to a release, the JVM prints the reason and exits with 1.
 	Guard Feature = "guard"
 	// Codecs loads the native compression libraries while the disk has room for them.
 	Codecs Feature = "codecs"
@@ -21,6 +21,10 @@ const (
 
 // GuardedProperty is "true" in a JVM that Guard has attached to. A driver's registration includes it.
 const GuardedProperty = "spark.network.hearth.guarded"
+
+// StreamingShuffleProperty is "true" for a job or session that may use Spark 4.3's streaming shuffle although that
+// ignores spark.authenticate. Otherwise Guard fails the tasks that would open its port.
+const StreamingShuffleProperty = "spark.hearth.allowUnauthenticatedStreamingShuffle"
 
 // AgentOption returns the JVM option that loads the agent from path, which must not contain "=".
 func AgentOption(path string, features ...Feature) string {

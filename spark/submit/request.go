@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
@@ -220,7 +221,7 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty,
-		requireProperty,
+		requireProperty, jvm.StreamingShuffleProperty,
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		switch {

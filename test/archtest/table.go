@@ -70,6 +70,7 @@ func HearthRules() Rules {
 			{"workerd/python/uv", "model/release", "releases differ in the packages that they need"},
 			{"spark/guard", "spark/jvm", "client-mode drivers load the agent"},
 			{"spark/launch", "spark/jvm", "processes get the code that runs inside Spark"},
+			{"spark/submit", "spark/jvm", "a submission may set the agent's property"},
 			{"rpc", "rpc/auth", "the interceptors enforce authorization"},
 			{"cmd/hearth", "cmd/internal/cli", "main only calls cli.Main"},
 			{"cmd/commandtree", "cmd/internal/cli", "man pages describe the real commands"},

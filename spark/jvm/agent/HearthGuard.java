@@ -59,10 +59,14 @@ public class HearthGuard extends ChannelInboundHandlerAdapter {
     Field field = TransportChannelHandler.class.getDeclaredField("transportContext");
     field.setAccessible(true);
     TransportConf conf = ((TransportContext) field.get(transport)).getConf();
-    if (conf.getModuleName().startsWith("streaming-shuffle")) {
+    if (HearthStreamingShuffle.uses(conf)) {
       return false; // Spark 4.3 makes no handshake there
     }
-    return Boolean.parseBoolean(conf.get("spark.authenticate", "false").trim());
+    return isTrue(conf.get("spark.authenticate", "false"));
+  }
+
+  static boolean isTrue(String setting) {
+    return Boolean.parseBoolean(setting.trim());
   }
 
   boolean isAuthenticated() {

@@ -9,34 +9,53 @@ import org.apache.xbean.asm9.MethodVisitor;
 import org.apache.xbean.asm9.Opcodes;
 
 /**
- * Adds "HearthGuard.attach(channel, rpcHandler);" to the start of
- * TransportRequestHandler.channelActive, with the ASM library that ships with Spark. This is the
- * only change to Spark's code.
+ * Makes Hearth's only two changes to Spark's code, with the ASM library that ships with Spark:
+ *
+ * <ul>
+ *   <li>TransportRequestHandler.channelActive starts with HearthGuard.attach(channel, rpcHandler).
+ *   <li>TransportContext.createServer starts with HearthStreamingShuffle.checkServer(this).
+ * </ul>
  */
 class HearthGuardInstaller implements ClassFileTransformer {
-  static final String TARGET = "org/apache/spark/network/server/TransportRequestHandler";
+  static final String HANDLER = "org/apache/spark/network/server/TransportRequestHandler";
+  static final String CONTEXT = "org/apache/spark/network/TransportContext";
   static final String CHANNEL = "Lio/netty/channel/Channel;";
   static final String RPC_HANDLER = "Lorg/apache/spark/network/server/RpcHandler;";
 
+  /** The class and the name of the methods to change. */
+  final String target;
+
+  final String method;
+
   boolean installed;
+
+  HearthGuardInstaller(String target, String method) {
+    this.target = target;
+    this.method = method;
+  }
 
   /** Throws unless this release has everything that the guard relies on. */
   static void install(Instrumentation jvm) throws Exception {
-    HearthGuardInstaller installer = new HearthGuardInstaller();
-    jvm.addTransformer(installer);
-    Class target = load(TARGET);
-    jvm.removeTransformer(installer); // it would slow down the loading of shared classes
-    if (!installer.installed) {
-      throw new IllegalStateException("cannot change " + target.getName() + ".channelActive");
-    }
-    requireField(target, "channel", CHANNEL);
-    requireField(target, "rpcHandler", RPC_HANDLER);
+    Class handler = new HearthGuardInstaller(HANDLER, "channelActive").loadChanged(jvm);
+    new HearthGuardInstaller(CONTEXT, "createServer").loadChanged(jvm);
+    requireField(handler, "channel", CHANNEL);
+    requireField(handler, "rpcHandler", RPC_HANDLER);
     requireField(
         load("org/apache/spark/network/server/TransportChannelHandler"),
         "transportContext",
-        "Lorg/apache/spark/network/TransportContext;");
+        "L" + CONTEXT + ";");
     load("org/apache/spark/network/crypto/AuthRpcHandler").asSubclass(AbstractAuthRpcHandler.class);
     AbstractAuthRpcHandler.class.getMethod("isAuthenticated", new Class[0]);
+  }
+
+  Class loadChanged(Instrumentation jvm) throws ClassNotFoundException {
+    jvm.addTransformer(this);
+    Class changed = load(target);
+    jvm.removeTransformer(this); // it would slow down the loading of shared classes
+    if (!installed) {
+      throw new IllegalStateException("cannot change " + changed.getName() + "." + method);
+    }
+    return changed;
   }
 
   /** Does not initialize the class, which would start Spark's logging too early. */
@@ -54,12 +73,12 @@ class HearthGuardInstaller implements ClassFileTransformer {
 
   public byte[] transform(
       ClassLoader loader, String name, Class old, ProtectionDomain domain, byte[] code) {
-    if (!TARGET.equals(name)) {
+    if (!target.equals(name)) {
       return null;
     }
     ClassReader reader = new ClassReader(code);
     ClassWriter writer = new ClassWriter(reader, ClassWriter.COMPUTE_MAXS);
-    Finder finder = new Finder(writer);
+    Finder finder = new Finder(writer, target, method);
     reader.accept(finder, 0);
     byte[] changed = writer.toByteArray();
     // Last, because the JVM ignores an exception here and loads the original.
@@ -68,36 +87,60 @@ class HearthGuardInstaller implements ClassFileTransformer {
   }
 
   static class Finder extends ClassVisitor {
+    final String target;
+    final String method;
     boolean found;
 
-    Finder(ClassVisitor next) {
+    Finder(ClassVisitor next, String target, String method) {
       super(Opcodes.ASM9, next);
+      this.target = target;
+      this.method = method;
     }
 
     public MethodVisitor visitMethod(
         int access, String name, String descriptor, String signature, String[] exceptions) {
-      MethodVisitor method = super.visitMethod(access, name, descriptor, signature, exceptions);
-      if (!name.equals("channelActive") || !descriptor.equals("()V")) {
-        return method;
+      MethodVisitor next = super.visitMethod(access, name, descriptor, signature, exceptions);
+      if (!name.equals(method) || (access & Opcodes.ACC_STATIC) != 0) {
+        return next;
       }
       found = true;
-      return new Prologue(method);
+      if (target.equals(HANDLER)) {
+        return new AttachGuard(next);
+      }
+      return new CheckServer(next);
     }
   }
 
-  static class Prologue extends MethodVisitor {
-    Prologue(MethodVisitor next) {
+  static class AttachGuard extends MethodVisitor {
+    AttachGuard(MethodVisitor next) {
       super(Opcodes.ASM9, next);
     }
 
     public void visitCode() {
       super.visitCode();
       visitVarInsn(Opcodes.ALOAD, 0);
-      visitFieldInsn(Opcodes.GETFIELD, TARGET, "channel", CHANNEL);
+      visitFieldInsn(Opcodes.GETFIELD, HANDLER, "channel", CHANNEL);
       visitVarInsn(Opcodes.ALOAD, 0);
-      visitFieldInsn(Opcodes.GETFIELD, TARGET, "rpcHandler", RPC_HANDLER);
+      visitFieldInsn(Opcodes.GETFIELD, HANDLER, "rpcHandler", RPC_HANDLER);
       visitMethodInsn(
           Opcodes.INVOKESTATIC, "HearthGuard", "attach", "(" + CHANNEL + RPC_HANDLER + ")V", false);
+    }
+  }
+
+  static class CheckServer extends MethodVisitor {
+    CheckServer(MethodVisitor next) {
+      super(Opcodes.ASM9, next);
+    }
+
+    public void visitCode() {
+      super.visitCode();
+      visitVarInsn(Opcodes.ALOAD, 0);
+      visitMethodInsn(
+          Opcodes.INVOKESTATIC,
+          "HearthStreamingShuffle",
+          "checkServer",
+          "(L" + CONTEXT + ";)V",
+          false);
     }
   }
 }
