@@ -638,7 +638,7 @@ func healthKeys(w *Worker) []key {
 		{
 			section: "worker", name: "health_timeout", flag: "health-timeout",
 			value: durationValue(&w.HealthTimeout, time.Second, maxInterval),
-			usage: "time after which the health command is killed and has failed",
+			usage: "time after which the health command is killed and has failed; longer on an overloaded host",
 		},
 	}
 }

@@ -36,7 +36,7 @@ const (
 	// stepDownPercent is the leader lease as a percentage of the heartbeat timeout. Safety does not
 	// depend on the lease, so it is long enough to tolerate CPU starvation.
 	stepDownPercent = 90
-	// storeStallLimit is how long one store call may take.
+	// storeStallLimit is how long one store call may take, unless the host is busy.
 	storeStallLimit = 10 * time.Second
 	// transferStuckLimit is how long a leadership transfer may block commands before Raft is
 	// restarted.

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/raftnode/store"
@@ -58,6 +59,7 @@ type Node struct {
 // entries are applied once there is a leader. It returns store.ErrCorrupt for corrupt data. After
 // an error the caller must close deps.Stream.
 func Open(cfg Config, deps Deps) (*Node, error) {
+	simulatedDisk := deps.Disk != nil
 	cfg, deps = cfg.withDefaults(), deps.withDefaults()
 	if err := errors.Join(cfg.validate(), deps.validate()); err != nil {
 		return nil, err
@@ -81,7 +83,11 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	if err := n.state.readConfigIndex(); err != nil {
 		return nil, errors.Join(err, st.Close())
 	}
-	n.watchdog = newWatchdog(deps.Disk, func() bool { return n.raft.State() == raft.Leader }, n.fail)
+	busy := func() bool { return false } // the real host's load says nothing about a simulated disk
+	if !simulatedDisk {
+		busy = hang.VolumeBusy(cfg.DataDir)
+	}
+	n.watchdog = newWatchdog(deps.Disk, busy, func() bool { return n.raft.State() == raft.Leader }, n.fail)
 	n.trans = transport.New(deps.Stream, cfg.ID, deps.Identity, deps.Resolve, log)
 	space := &n.watchdog.space
 	space.dir, space.closing = cfg.DataDir, n.closing

@@ -12,15 +12,17 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/raftnode/store"
 )
 
 // watchdog detects store writes that fail or hang, which hashicorp/raft does not act on.
 //
 // A hung write is fatal on a leader, because its heartbeats would prevent the election of a working
-// one. A follower is left to recover.
+// one. A follower is left to recover. A write that is slow because the host is busy gets more time.
 type watchdog struct {
 	disk    func(what string) error
+	busy    hang.Busy // only check calls it
 	leading func() bool
 	fail    func(error)
 	space   spaceGuard
@@ -40,6 +42,7 @@ type pendingCall struct {
 	what  string
 	since time.Time
 	seen  int // number of checks that found it pending
+	quiet int // the same, since the host was last busy
 }
 
 const (
@@ -47,10 +50,13 @@ const (
 	// storeStallChecks counts checks instead of time, so that a paused process does not look like a
 	// stalled disk.
 	storeStallChecks = int(storeStallLimit / storeCheckInterval)
+	// storeBusyChecks bounds the wait on a busy host. It is far below hang.MaxExtension, because the whole cluster
+	// waits for the leader's write, and another master may be faster.
+	storeBusyChecks = 3 * storeStallChecks
 )
 
-func newWatchdog(disk func(string) error, leading func() bool, fail func(error)) *watchdog {
-	return &watchdog{disk: disk, leading: leading, fail: fail, pending: make(map[uint64]*pendingCall)}
+func newWatchdog(disk func(string) error, busy hang.Busy, leading func() bool, fail func(error)) *watchdog {
+	return &watchdog{disk: disk, busy: busy, leading: leading, fail: fail, pending: make(map[uint64]*pendingCall)}
 }
 
 // run checks pending calls until done is closed or the leader's store stalls.
@@ -66,7 +72,7 @@ func (w *watchdog) run(done <-chan struct{}) {
 			w.check()
 			if stall, ok := w.stalled(); ok && w.leading() {
 				w.fail(fmt.Errorf("raft store stalled: the leader's call to %s has not returned for %s",
-					stall.What, storeStallLimit))
+					stall.What, time.Since(stall.Since).Round(time.Second)))
 				return
 			}
 		}
@@ -74,11 +80,28 @@ func (w *watchdog) run(done <-chan struct{}) {
 }
 
 func (w *watchdog) check() {
+	busy := w.hasSlowCall() && w.busy()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, call := range w.pending {
 		call.seen++
+		call.quiet++
+		if busy {
+			call.quiet = 0
+		}
 	}
+}
+
+// hasSlowCall reports whether a call was already pending at the previous check.
+func (w *watchdog) hasSlowCall() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, call := range w.pending {
+		if call.seen > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // stalled returns the oldest stalled call.
@@ -87,7 +110,8 @@ func (w *watchdog) stalled() (stall Stall, ok bool) {
 	defer w.mu.Unlock()
 	for _, call := range w.pending {
 		oldest := !ok || call.since.Before(stall.Since)
-		if call.seen > storeStallChecks && oldest {
+		stalled := call.quiet > storeStallChecks || call.seen > storeBusyChecks
+		if stalled && oldest {
 			stall, ok = Stall{What: call.what, Since: call.since}, true
 		}
 	}

@@ -44,7 +44,7 @@ func (f *failures) all() string {
 }
 
 func testWatch(leading func() bool, fail func(error)) *watchdog {
-	return newWatchdog(Deps{}.withDefaults().Disk, leading, fail)
+	return newWatchdog(Deps{}.withDefaults().Disk, func() bool { return false }, leading, fail)
 }
 
 func leads(yes bool) func() bool { return func() bool { return yes } }
@@ -98,6 +98,20 @@ func TestWatchdog_StallFailsLeader(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestWatchdog_WaitsLongerOnBusyHost(t *testing.T) {
+	for write, fatal := range map[time.Duration]bool{25 * time.Second: false, 35 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var f failures
+			w := testWatch(leads(true), f.add)
+			w.busy = func() bool { return true }
+			stallFor(t, w, write, func() {})
+			if got := f.all(); (got != "") != fatal {
+				t.Errorf("a write of %s: got %q, want a failure: %t", write, got, fatal)
+			}
+		})
+	}
 }
 
 func TestWatchdog_ReportsFollowerStall(t *testing.T) {

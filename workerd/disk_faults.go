@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -24,8 +25,11 @@ const (
 	// diskCheckInterval is the time between checks while idle. Each launch checks too.
 	diskCheckInterval = 5 * time.Second
 
-	// diskCheckTimeout is how long a check may take before that counts as a disk fault.
+	// diskCheckTimeout is how long a check may take before that counts as a disk fault. It is longer on a busy host:
+	// see hang.WithTimeout.
 	diskCheckTimeout = 10 * time.Second
+	// diskRecoveryWait is how long a launch then waits for the check to return. It is below model.LaunchingMs.
+	diskRecoveryWait = 30 * time.Second
 	// workDirTimeout is how long the agent or the session waits for optional work directory access.
 	workDirTimeout = 2 * time.Second
 
@@ -35,6 +39,9 @@ const (
 	ballastFile  = "ballast"
 	ballastBytes = 1 << 20
 )
+
+// errUnresponsive is only a suspicion. Unlike other disk faults, it may end without a repair.
+var errUnresponsive = errors.New("unresponsive")
 
 // diskCheck checks one directory.
 type diskCheck func(dir string) error
@@ -54,8 +61,8 @@ func checkRecovered(dir string) error { return datadir.CheckRecovered(dir, 0) }
 // and applies a check to it and to the data directory. If the work volume is full, it wakes the cleaner. A check that
 // hangs for diskCheckTimeout fails.
 func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
-	hasBallast := false
-	run := func(check diskCheck) error {
+	var hasBallast atomic.Bool
+	checkWorkDir := w.guardDisk(p.dir.Path(), func(check diskCheck) error {
 		err := w.repairWorkDir(p)
 		if err == nil {
 			err = check(p.dir.Path())
@@ -63,25 +70,40 @@ func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 		if datadir.IsFull(err) {
 			p.cleaner.Reclaim()
 		}
-		if err == nil {
-			err = check(w.cfg.DataDir)
-		}
+		return err
+	})
+	checkDataDir := w.guardDisk(w.cfg.DataDir, func(check diskCheck) error {
+		err := check(w.cfg.DataDir)
 		if err == nil && w.deps.Disk != nil {
 			err = w.deps.Disk()
 		}
-		if err == nil && !hasBallast {
+		if err == nil && !hasBallast.Load() {
 			createBallast(w.log, w.cfg.DataDir)
 		}
-		hasBallast = err == nil // persist may use it up during a fault
+		return err
+	})
+	return func(check diskCheck) error {
+		err := checkWorkDir(check)
+		if err == nil {
+			err = checkDataDir(check)
+		}
+		hasBallast.Store(err == nil) // persist may use it up during a fault
 		return err
 	}
-	guard := hang.NewGuard(diskCheckTimeout)
+}
+
+// guardDisk returns a function like run that fails with errUnresponsive if the volume of dir hangs.
+func (w *Worker) guardDisk(dir string, run func(diskCheck) error) func(diskCheck) error {
+	var busy hang.Busy
+	if w.deps.Disk == nil { // the real host's load says nothing about a simulated disk
+		busy = hang.VolumeBusy(dir)
+	}
+	guard := hang.NewDetector(diskCheckTimeout, busy)
 	return func(check diskCheck) error {
 		if err, ok := hang.Call(guard, func() error { return run(check) }); ok {
 			return err
 		}
-		return fmt.Errorf("%s or %s is unresponsive: a check has been blocked for over %s",
-			p.dir.Path(), w.cfg.DataDir, diskCheckTimeout)
+		return fmt.Errorf("%s is %w: a check has been blocked for over %s", dir, errUnresponsive, diskCheckTimeout)
 	}
 }
 
@@ -139,7 +161,7 @@ func (a *agent) persist(save func() error) error {
 }
 
 // checkDisks returns the reason why the worker cannot launch processes, if any. During a disk fault it applies
-// checkRecovered instead of check. It blocks for up to diskCheckTimeout, so only run's first check, which precedes
+// checkRecovered instead of check. It blocks while a disk hangs, so only run's first check, which precedes
 // the event loop, and other goroutines may call it.
 func (a *agent) checkDisks(check diskCheck) error {
 	if a.diskFaulty.Load() {

@@ -51,7 +51,7 @@ func (a *agent) perform(effects []reconcile.Effect) {
 // callSupervisor runs f in the background, with a timeout. The number of executors bounds these calls.
 func (a *agent) callSupervisor(f func(context.Context)) {
 	a.background.Go(func() {
-		ctx, cancel := context.WithTimeout(a.backgroundCtx, supervisorCallTimeout)
+		ctx, cancel := hang.WithTimeout(a.backgroundCtx, supervisorCallTimeout, nil)
 		defer cancel()
 		f(ctx)
 	})

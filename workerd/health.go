@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/lifecycle"
@@ -60,10 +61,15 @@ func checkName(failure string) string {
 	return check
 }
 
+// scriptGuard returns a guard for a script that is killed after timeout. On a hung mount, it may survive SIGKILL.
+func scriptGuard(timeout time.Duration) *hang.Guard {
+	return hang.NewDetector(timeout+workDirTimeout, hang.CPUBusy)
+}
+
 // healthCommand returns a function that runs the operator's health command and describes its failure. That returns
 // "" if the command passes, or if there is none.
 func (w *Worker) healthCommand() func(context.Context) string {
-	guard := hang.NewGuard(w.cfg.HealthTimeout + workDirTimeout) // on a hung mount, it may survive SIGKILL
+	guard := scriptGuard(w.cfg.HealthTimeout)
 	return func(ctx context.Context) string {
 		if w.cfg.HealthCommand == "" {
 			return ""
@@ -122,7 +128,7 @@ func (w *Worker) watchHealth(ctx context.Context, a *agent) error {
 // watchResources repeats the discovery scripts of resources such as GPUs, until ctx is canceled. It withdraws from
 // the offer each address that was found at startup and is now missing, and offers it again when it returns.
 func (w *Worker) watchResources(ctx context.Context, p *parts) error {
-	a, guard := p.agent, hang.NewGuard(host.DiscoveryTimeout+workDirTimeout)
+	a, guard := p.agent, scriptGuard(host.DiscoveryTimeout)
 	for retry.Sleep(ctx, w.cfg.HealthInterval) == nil {
 		missing := model.Resources{}
 		var failures []string

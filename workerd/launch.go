@@ -147,14 +147,35 @@ func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
 // the executor is reported as LOST.
 func (l *launching) checkFreeSpace(ctx context.Context) error {
 	err := l.checkDisks(checkSpace)
-	if err == nil {
-		return nil
+	if errors.Is(err, errUnresponsive) {
+		err = l.awaitDisks(ctx, err)
+	}
+	if err == nil || errors.Is(err, errLaunchSettled) {
+		return err
 	}
 	_ = l.do(context.WithoutCancel(ctx), func() {
 		l.setDiskFault(err)
 		l.perform(l.table.StartFailed(l.ref, diskFaultError(err.Error()), workerAtFault))
 	})
 	return errLaunchSettled
+}
+
+// awaitDisks repeats a check that has failed with errUnresponsive, for up to diskRecoveryWait, and returns the last
+// result. The leader places nothing more here in the meantime, but a disk that was only slow costs no launch.
+func (l *launching) awaitDisks(ctx context.Context, err error) error {
+	_ = l.do(ctx, func() {
+		l.setDiskFault(err)
+		l.table.FetchProgress(l.ref, "waiting for the worker's disk: "+err.Error())
+	})
+	wait, cancel := hang.WithTimeout(ctx, diskRecoveryWait, nil)
+	defer cancel()
+	for errors.Is(err, errUnresponsive) && retry.Sleep(wait, killPollInterval) == nil {
+		if err := l.endIfKilled(ctx); err != nil {
+			return err
+		}
+		err = l.runDiskCheck(checkSpace)
+	}
+	return err
 }
 
 func (l *launching) resolveAccount(ctx context.Context) (err error) {
@@ -172,7 +193,7 @@ func (l *launching) probeDriver(ctx context.Context) error {
 	if spec.DriverAddr == "" {
 		return nil
 	}
-	dialCtx, cancel := context.WithTimeout(ctx, driverDialTimeout)
+	dialCtx, cancel := hang.WithTimeout(ctx, driverDialTimeout, nil)
 	defer cancel()
 	conn, err := l.dialAs(l.user)(dialCtx, spec.DriverAddr)
 	if err == nil {

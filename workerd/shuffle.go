@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -136,7 +137,7 @@ func (s *shuffleManager) start(ctx context.Context) error {
 	if err := s.service.Prepare(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, supervisorCallTimeout)
+	ctx, cancel := hang.WithTimeout(ctx, supervisorCallTimeout, hang.CPUBusy)
 	defer cancel()
 	started, err := runner.Start(ctx, s.service.Request)
 	if err == nil {

@@ -103,7 +103,7 @@ func (w *Worker) labels(p *parts, installed []*launch.Installation) map[string]s
 func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 	a, guards := p.agent, make(map[*launch.Installation]*hang.Guard)
 	for _, in := range p.spark.Installed {
-		guards[in] = hang.NewGuard(diskCheckTimeout)
+		guards[in] = hang.NewDetector(diskCheckTimeout, hang.VolumeBusy(in.Home))
 	}
 	for retry.Sleep(ctx, sparkCheckInterval) == nil {
 		var failures []string

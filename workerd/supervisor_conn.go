@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
@@ -43,7 +44,7 @@ func newSupervisorConn(log hclog.Logger, open OpenRunner, workerID string) *supe
 
 // connect attaches to a supervisor or starts one, and returns it with its process list.
 func (k *supervisorConn) connect(ctx context.Context, known []supervisor.Proc) (Runner, []supervisor.Entry, error) {
-	ctx, cancel := context.WithTimeout(ctx, orphanTimeout+supervisorCallTimeout)
+	ctx, cancel := hang.WithTimeout(ctx, orphanTimeout+supervisorCallTimeout, hang.CPUBusy)
 	defer cancel()
 	c, err := k.open(ctx, k.workerID, known)
 	if err != nil {

@@ -25,8 +25,9 @@ type ID struct {
 
 // Process states from proc_pid_stat(5).
 const (
-	StateZombie = 'Z'
-	StateDead   = 'X'
+	StateRunning = 'R' // or waiting for a CPU
+	StateZombie  = 'Z'
+	StateDead    = 'X'
 )
 
 // Stat is a subset of /proc/PID/stat.
@@ -69,6 +70,18 @@ func statOf(p procfs.Proc) (Stat, error) {
 		ID:   ID{PID: p.PID, StartTicks: s.Starttime},
 		PPID: s.PPID, PGID: s.PGRP, SID: s.Session, State: s.State[0], Threads: s.NumThreads,
 	}, nil
+}
+
+// Runnable reports whether no thread of a process sleeps or is stopped. It also returns true if the process is gone.
+func Runnable(pid int) bool {
+	threads, _ := procfs.AllThreads(pid)
+	for _, thread := range threads {
+		s, err := statOf(thread)
+		if err == nil && s.State != StateRunning && !s.Zombie() {
+			return false
+		}
+	}
+	return true
 }
 
 // PIDs lists all visible processes.

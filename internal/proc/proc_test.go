@@ -93,3 +93,10 @@ func TestReadWithin_BlockedFile(t *testing.T) {
 		}
 	}
 }
+
+func TestRunnable_IsFalseForSleepingThreads(t *testing.T) {
+	const noProcess = 1 << 30
+	if Runnable(os.Getpid()) || !Runnable(noProcess) { // the Go runtime always has idle threads
+		t.Errorf("got %t for this process and %t for none, want false and true", Runnable(os.Getpid()), Runnable(noProcess))
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -154,7 +155,7 @@ func (in *Installation) source(ctx context.Context, configure func(*exec.Cmd)) e
 	if _, err := os.Stat(script); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	ctx, cancel := hang.WithTimeout(ctx, sourceTimeout, hang.CPUBusy)
 	defer cancel()
 	// Spark ignores the script's status, which is only that of its last command. A syntax error or
 	// an unreadable file would silently drop settings, so check for those first.

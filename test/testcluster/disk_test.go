@@ -88,6 +88,27 @@ func TestSimFullDisk_WorkerKeepsExecutorsAndReturns(t *testing.T) {
 	})
 }
 
+func TestSimHungDisk_LaunchWaitsForSlowDiskButNotForever(t *testing.T) {
+	for hangs, wantLost := range map[time.Duration]int{25 * time.Second: 0, 50 * time.Second: 2} {
+		t.Run(hangs.String(), func(t *testing.T) {
+			testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+				c.StartMasters(1)
+				c.StartWorkers(1)
+				c.Settled(20 * time.Second)
+				repair := c.HangDisk(c.Worker(0).Host)
+				defer repair()
+				app := c.Submit(testcluster.Sleepers("during", 2))
+				time.Sleep(hangs)
+				repair()
+				running := c.Running(app, 2, 10*time.Second)
+				if got := min(running[0].Executor, running[1].Executor); int(got) != wantLost {
+					t.Errorf("got the executors %v, want %d lost launches before them", running, wantLost)
+				}
+			})
+		})
+	}
+}
+
 func TestSimHungDisk_WorkerKeepsExecutorsAndReturns(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		c.StartMasters(1)

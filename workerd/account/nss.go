@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/workerd/jobfile"
 )
 
@@ -31,7 +32,7 @@ var loginName = regexp.MustCompile(`^(\w[\w.@-]*)?[A-Za-z_][\w.@-]*$`)
 // queryNSS runs getent or id, because a static binary cannot load the modules of the name service.
 func queryNSS(ctx context.Context, program string, args ...string) (string, error) {
 	const getentNotFound = 2
-	ctx, cancel := context.WithTimeout(ctx, nssTimeout)
+	ctx, cancel := hang.WithTimeout(ctx, nssTimeout, hang.CPUBusy)
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)

@@ -37,7 +37,7 @@ func NewLocalRoots(dir *workdir.Dir) *LocalRoots { return &LocalRoots{dir: dir} 
 
 // Usable returns the directories in SPARK_LOCAL_DIRS that a new Spark process should get, and the problem
 // of each other one. Spark spreads its files evenly, so one full volume would fail every job. Volumes that are
-// nearly full serve only if there is no other. The call blocks for up to ten seconds for each root that hangs.
+// nearly full serve only if there is no other. The call blocks for at least ten seconds for each root that hangs.
 func (r *LocalRoots) Usable(roots []string) (usable []string, leftOut LocalRootProblems, err error) {
 	var low []string
 	leftOut = LocalRootProblems{}

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
@@ -85,7 +86,9 @@ func (d *download) run(ctx context.Context) error {
 		}
 	}
 	backoff := retry.New(backoffFirst, backoffMax)
-	lastProgress := time.Now()
+	// An attempt also stalls while this host is starved of CPU, so only idle decides when to give up.
+	idle, stop := hang.WithTimeout(ctx, stallTimeout, nil)
+	defer func() { stop() }()
 	for {
 		before := d.transfer.progress()
 		err := d.attempt(ctx)
@@ -94,12 +97,13 @@ func (d *download) run(ctx context.Context) error {
 		}
 		if d.transfer.progress() > before {
 			backoff.Reset()
-			lastProgress = time.Now()
+			stop()
+			idle, stop = hang.WithTimeout(ctx, stallTimeout, nil)
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if _, again := errors.AsType[retryableError](err); !again || time.Since(lastProgress) > stallTimeout {
+		if _, again := errors.AsType[retryableError](err); !again || idle.Err() != nil {
 			return err
 		}
 		d.cache.log.Debug("artifact download interrupted; retrying",

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -83,9 +84,10 @@ func CheckHealth(ctx context.Context, limit time.Duration, command string, envir
 	return err
 }
 
-// runScript runs argv as the worker's user in its own process group, which it kills after limit.
+// runScript runs argv as the worker's user in its own process group, which it kills after limit. A busy
+// host extends that.
 func runScript(ctx context.Context, limit time.Duration, argv, environ []string, stdout, stderr io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := hang.WithTimeout(ctx, limit, hang.CPUBusy)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr = stdout, stderr

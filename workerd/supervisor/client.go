@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/unixsocket"
 )
 
@@ -62,7 +63,7 @@ func Attach(ctx context.Context, socket, workerID string) (*Client, error) {
 
 // attachConn performs the handshake and takes ownership of conn.
 func attachConn(ctx context.Context, conn net.Conn, workerID string) (*Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	ctx, cancel := hang.WithTimeout(ctx, helloTimeout, hang.CPUBusy)
 	defer cancel()
 	c := &Client{
 		conn:    conn,

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/unixsocket"
 )
 
@@ -165,7 +166,8 @@ func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 	if err := unixsocket.CheckPeer(a.c); err != nil {
 		return err
 	}
-	_ = a.c.SetReadDeadline(time.Now().Add(helloTimeout))
+	// An agent that is starved of CPU would take a closed connection to mean that there is no supervisor.
+	_ = a.c.SetReadDeadline(time.Now().Add(hang.MaxExtension * helloTimeout))
 	in := bufio.NewReaderSize(a.c, readBufferBytes)
 	first, err := readRequest(in)
 	if err != nil {

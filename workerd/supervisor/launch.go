@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
@@ -92,7 +93,7 @@ func supervisorCommand(exe string, args []string, cfg LaunchConfig) (*exec.Cmd, 
 
 // awaitSupervisor attaches as soon as the process pid is listening.
 func awaitSupervisor(ctx context.Context, pid int, exited <-chan error, cfg LaunchConfig) (*Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
+	ctx, cancel := hang.WithTimeout(ctx, launchTimeout, hang.CPUBusy)
 	defer cancel()
 	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()

@@ -3,10 +3,12 @@
 package supervisor
 
 import (
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/workerd/supervisor/limits"
@@ -174,6 +176,8 @@ func (s *Server) stopProcesses(e *entry) {
 			wait = min(poll, killAt.Sub(now))
 		case now.Before(stuckAt):
 			wait = min(poll, stuckAt.Sub(now))
+		case onlyNeedCPU(left) && now.Before(killAt.Add(hang.MaxExtension*s.cfg.StuckAfter)):
+			wait = poll
 		default:
 			s.reportStuck(e, left)
 			wait = poll
@@ -182,6 +186,12 @@ func (s *Server) stopProcesses(e *entry) {
 			backoff.Reset()
 		}
 	}
+}
+
+// onlyNeedCPU reports whether all of the killed processes are running or runnable, so that they will exit as soon as
+// they have had enough CPU time. A stuck process sleeps in the kernel.
+func onlyNeedCPU(killed []proc.Stat) bool {
+	return !slices.ContainsFunc(killed, func(p proc.Stat) bool { return !proc.Runnable(p.PID) })
 }
 
 // outsideSignalledTrees returns the processes that neither got SIGTERM nor descend from a live process that

@@ -22,7 +22,7 @@ import (
 // local directories. The links let the cleaner find them after SPARK_LOCAL_DIRS has changed.
 const localLinkPrefix = ".hearth-local-"
 
-// localRootTimeout is how long a call to a directory in SPARK_LOCAL_DIRS may block.
+// localRootTimeout is how long a call to a directory in SPARK_LOCAL_DIRS may block, unless the host is busy.
 const localRootTimeout = 10 * time.Second
 
 // LocalDirs returns the application's scratch directory below each root, which mkdir creates. Like
@@ -70,7 +70,10 @@ func (w *Dir) LinkLocalDir(app model.AppID, root string) (string, error) {
 
 // OnLocalRoot runs call, which accesses root, and fails if root hangs.
 func (w *Dir) OnLocalRoot(root string, call func() error) error {
-	guard, _ := w.rootGuards.LoadOrStore(root, hang.NewGuard(localRootTimeout))
+	guard, found := w.rootGuards.Load(root)
+	if !found {
+		guard, _ = w.rootGuards.LoadOrStore(root, hang.NewDetector(localRootTimeout, hang.VolumeBusy(root)))
+	}
 	if err, inTime := hang.Call(guard.(*hang.Guard), call); inTime {
 		return err
 	}
