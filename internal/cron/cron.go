@@ -21,6 +21,8 @@ const (
 	// allHours and allMinutes are the library's bit sets for a field that matches every value.
 	allHours   = 1<<24 - 1
 	allMinutes = 1<<60 - 1
+	// starBit is the library's mark on a field that starts with *.
+	starBit = 1 << 63
 	// maxClockChange exceeds the daylight saving time of any zone.
 	maxClockChange = 3 * time.Hour
 
@@ -30,7 +32,7 @@ const (
 
 // Schedule is a cron expression in a time zone. It is immutable.
 type Schedule struct {
-	calendar *gocron.SpecSchedule // matches clock readings, which it gets as times in UTC
+	calendar *gocron.SpecSchedule // a bit set for each field
 	zone     *time.Location
 	fixed    bool // it names times of day, not a rhythm
 }
@@ -50,7 +52,6 @@ func Parse(expr, zone string) (*Schedule, error) {
 	if err != nil {
 		return nil, fmt.Errorf("schedule %q: %w", expr, err)
 	}
-	calendar.Location = time.UTC
 	rhythm := calendar.Hour&allHours == allHours
 	if len(fields) > 1 {
 		rhythm = rhythm || fields[0][0] == '*' || fields[1][0] == '*'
@@ -75,10 +76,10 @@ func parseFields(fields []string) (*gocron.SpecSchedule, error) {
 	case len(fields) < 5 && !strings.HasPrefix(expr, "@"):
 		return nil, fmt.Errorf("it needs 5 fields and has %d; %s, in quotes", len(fields), syntax)
 	}
-	// As in Vixie cron, a day is due if either day field matches, unless one of them starts with *.
+	// With the last two options, the parser sets starBit as Vixie cron would.
 	const options = gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow | gocron.Descriptor |
 		gocron.DowOrDom | gocron.StepWildcard
-	parsed, err := gocron.MustNewParser(options).WithMaxSearchYears(searchYears).Parse(expr)
+	parsed, err := gocron.MustNewParser(options).Parse(expr)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %s", err, syntax)
 	}
@@ -120,6 +121,7 @@ func (s *Schedule) Next(after time.Time) time.Time {
 	// a time that the clocks skip is due at the end of a period.
 	period := after.Truncate(time.Second).In(s.zone)
 	from := period.Add(time.Second)
+	var searchedFrom, reading time.Time // no clock reading between the two matches
 	for limit := from.AddDate(searchYears, 0, 0); from.Before(limit); {
 		offset := offsetAt(period)
 		start, end := period.ZoneBounds()
@@ -132,7 +134,10 @@ func (s *Schedule) Next(after time.Time) time.Time {
 				from = repeatedUntil
 			}
 		}
-		reading := s.calendar.Next(from.UTC().Add(offset - time.Second))
+		clock := from.UTC().Add(offset)
+		if reading.IsZero() || clock.Before(searchedFrom) || clock.After(reading) {
+			searchedFrom, reading = clock, s.nextReading(clock)
+		}
 		if reading.IsZero() {
 			break
 		}
@@ -146,6 +151,62 @@ func (s *Schedule) Next(after time.Time) time.Time {
 		period, from = end, end
 	}
 	return time.Time{}
+}
+
+// nextReading returns the first clock reading from start on that matches, or the zero time. Readings are times in
+// UTC. The library's own search takes milliseconds for a rare date, because it handles time zones at each step.
+func (s *Schedule) nextReading(start time.Time) time.Time {
+	year, month, day := start.Date()
+	for lastYear := year + searchYears; year <= lastYear; year, month = year+1, time.January {
+		for ; month <= time.December; month, day = month+1, 1 {
+			for days := s.daysIn(year, month) >> day << day; days != 0; days &= days - 1 {
+				midnight := time.Date(year, month, bits.TrailingZeros64(days), 0, 0, 0, 0, time.UTC)
+				if clock, ok := s.nextClockTime(start.Sub(midnight)); ok {
+					return midnight.Add(clock)
+				}
+			}
+		}
+	}
+	return time.Time{}
+}
+
+// daysIn returns the matching days of a month as a bit set.
+func (s *Schedule) daysIn(year int, month time.Month) uint64 {
+	c := s.calendar
+	if c.Month&(1<<month) == 0 {
+		return 0
+	}
+	var all, byWeekday uint64
+	weekday := time.Date(year, month, 1, 0, 0, 0, 0, time.UTC).Weekday()
+	for day := range time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day() {
+		bit := uint64(1) << (day + 1)
+		all |= bit
+		if c.Dow&(1<<weekday) != 0 {
+			byWeekday |= bit
+		}
+		weekday = (weekday + 1) % 7
+	}
+	// As in Vixie cron, a day is due if either day field matches, unless one of them starts with *.
+	if (c.Dom|c.Dow)&starBit != 0 {
+		return c.Dom & byWeekday
+	}
+	return c.Dom&all | byWeekday
+}
+
+// nextClockTime returns the first matching time of day that is not before earliest, which may be negative.
+func (s *Schedule) nextClockTime(earliest time.Duration) (time.Duration, bool) {
+	for hours := s.calendar.Hour & allHours; hours != 0; hours &= hours - 1 {
+		hour := bits.TrailingZeros64(hours)
+		if clockTime(hour, 59) < earliest {
+			continue
+		}
+		for minutes := s.calendar.Minute & allMinutes; minutes != 0; minutes &= minutes - 1 {
+			if clock := clockTime(hour, bits.TrailingZeros64(minutes)); clock >= earliest {
+				return clock, true
+			}
+		}
+	}
+	return 0, false
 }
 
 func offsetAt(t time.Time) time.Duration {

@@ -1,6 +1,6 @@
 // Package cron computes the due times of a cron expression in a time zone.
 //
-// A library parses the expression and matches it against the calendar. This package decides what happens
+// A library parses the expression. This package searches the calendar, and decides what happens
 // when the clocks change, as Vixie cron does:
 //
 //   - A fixed time, such as "30 2 * * *", is due once on both days. If 02:30 does not exist, it is due
