@@ -21,6 +21,7 @@ const (
 	DefaultSnapshotThreshold = 8192
 	DefaultSnapshotInterval  = time.Minute
 	DefaultTrailingLogs      = 10240
+	DefaultSnapshotBytes     = 16 << 20
 	// DefaultMaxInflight is the number of uncommitted entries. Two keep the disk and the network
 	// busy.
 	DefaultMaxInflight = 2
@@ -56,6 +57,7 @@ type Config struct {
 	SnapshotThreshold uint64        // entries since the last snapshot
 	SnapshotInterval  time.Duration // how often the threshold is checked
 	TrailingLogs      uint64        // entries kept behind a snapshot for slow followers
+	SnapshotBytes     int64         // limits both numbers of entries by size; see logBudget
 	MaxInflight       int           // uncommitted entries
 	MaxBatchBytes     int           // encoded commands per entry
 }
@@ -65,6 +67,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.SnapshotThreshold, DefaultSnapshotThreshold)
 	setDefault(&c.SnapshotInterval, DefaultSnapshotInterval)
 	setDefault(&c.TrailingLogs, DefaultTrailingLogs)
+	setDefault(&c.SnapshotBytes, DefaultSnapshotBytes)
 	setDefault(&c.MaxInflight, DefaultMaxInflight)
 	setDefault(&c.MaxBatchBytes, DefaultMaxBatchBytes)
 	return c

@@ -21,9 +21,11 @@ type adapter struct {
 	fsm       *fsm.FSM
 	onApplied func(index uint64, changes []fsm.Change)
 	onOutcome func(index uint64, outcome fsm.Outcome) // may be nil
-	fail      func(error)
-	snapshots raft.SnapshotStore
-	observer  Observer
+	// onSnapshot is called when a snapshot is on disk, before Raft truncates the log.
+	onSnapshot func() error
+	fail       func(error)
+	snapshots  raft.SnapshotStore
+	observer   Observer
 
 	clock       clock
 	applied     atomic.Uint64
@@ -88,7 +90,7 @@ func (a *adapter) Snapshot() (raft.FSMSnapshot, error) {
 	if a.broken {
 		return nil, errStateBroken
 	}
-	return persister{a.fsm.Snapshot(), a.fail, a.observer}, nil
+	return persister{a.fsm.Snapshot(), a.onSnapshot, a.fail, a.observer}, nil
 }
 
 // Restore implements raft.FSM. A failed restore leaves the state as it was.
@@ -123,6 +125,7 @@ func (a *adapter) readConfigIndex() error {
 // Raft would only log the error.
 type persister struct {
 	snapshot io.WriterTo
+	written  func() error // may be nil
 	fail     func(error)
 	observer Observer
 }
@@ -140,7 +143,10 @@ func (p persister) Persist(sink raft.SnapshotSink) (err error) {
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("finish snapshot %s: %w", sink.ID(), err)
 	}
-	return nil
+	if p.written == nil {
+		return nil
+	}
+	return p.written()
 }
 
 // Release implements raft.FSMSnapshot.

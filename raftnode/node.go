@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -37,6 +38,9 @@ type Node struct {
 
 	// appending is a mutex that Restore and TransferLeadership hold to keep proposals out of the log.
 	appending chan struct{}
+	// lastEntry is closed when the latest entry that this node has proposed is applied or has failed.
+	lastEntry      atomic.Pointer[chan struct{}]
+	snapshotWanted chan struct{}
 
 	queue    *proposalQueue
 	calls    *calls
@@ -48,6 +52,7 @@ type Node struct {
 	failed    chan error
 	failMu    sync.Mutex
 	failErr   error
+	started   chan struct{} // closed when raft is set
 	closing   chan struct{} // closed when Close stops accepting work
 	done      chan struct{} // closed when Raft has shut down
 	tasks     sync.WaitGroup
@@ -73,12 +78,16 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 		cfg: cfg, log: log, wall: deps.Wall, fsm: deps.FSM, store: st,
 		terms: newTermTracker(), queue: newProposalQueue(), calls: newCalls(), observer: deps.Observer,
 		failed: make(chan error, 1), closing: make(chan struct{}), done: make(chan struct{}),
-		appending: make(chan struct{}, 1),
+		appending: make(chan struct{}, 1), snapshotWanted: make(chan struct{}, 1), started: make(chan struct{}),
 	}
 	n.transfer = &transferCheck{fail: n.fail}
 	n.state = &adapter{
 		fsm: deps.FSM, snapshots: st, observer: deps.Observer,
-		onApplied: deps.OnApplied, onOutcome: deps.OnOutcome, fail: n.fail,
+		onOutcome: deps.OnOutcome, onSnapshot: n.limitTrailingLogs, fail: n.fail,
+		onApplied: func(index uint64, changes []fsm.Change) {
+			n.requestSnapshotIfDue()
+			deps.OnApplied(index, changes)
+		},
 	}
 	if err := n.state.readConfigIndex(); err != nil {
 		return nil, errors.Join(err, st.Close())
@@ -98,6 +107,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	if err := n.startRaft(); err != nil {
 		return nil, errors.Join(err, n.trans.Close(), st.Close())
 	}
+	close(n.started)
 	n.replica = failover.NewReplica(cfg.ID, n.raft, n.state.members.Load)
 	n.trans.Attach(n.raft, n.replica.AllowTransfer)
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.terms.observe))
@@ -114,6 +124,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 		n.tasks.Go(func() { n.failover.Run(n.closing) })
 	}
 	n.tasks.Go(n.collect)
+	n.tasks.Go(n.compact)
 	n.tasks.Go(func() { n.terms.run(n.done) })
 	n.tasks.Go(func() { n.watchdog.run(n.done) })
 	go n.watchSpace() // Close must not wait for a check of a hung disk

@@ -173,14 +173,17 @@ func (n *Node) collect() {
 			failAll(batch, fmt.Errorf("propose: %w: this master is stopping", model.ErrUnavailable))
 			return
 		}
-		began := time.Now()
+		began, delivered := time.Now(), make(chan struct{})
+		n.lastEntry.Store(&delivered)
 		future := n.append(entry)
 		batch = n.respondEarly(batch, entry)
 		go func() {
 			defer n.calls.leave()
 			n.deliver(batch, future, began)
+			close(delivered)
 			<-inflight
 		}()
+		n.pace(len(entry))
 	}
 }
 

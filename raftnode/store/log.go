@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 
 	"github.com/hashicorp/raft"
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -91,6 +92,9 @@ func (s *Store) StoreLogs(entries []*raft.Log) (err error) {
 	if err := s.db.StoreLogs(entries); err != nil {
 		return err
 	}
+	for _, e := range entries {
+		s.sizes.add(e.Index, entryBytes(e))
+	}
 	s.mark.logIndex = entries[len(entries)-1].Index
 	s.mark.saveRaised()
 	return nil
@@ -109,7 +113,11 @@ func (s *Store) DeleteRange(first, last uint64) (err error) {
 			return err
 		}
 	}
-	return s.db.DeleteRange(first, last)
+	if err := s.db.DeleteRange(first, last); err != nil {
+		return err
+	}
+	s.sizes.remove(first, last)
+	return nil
 }
 
 // IsMonotonic implements raft.MonotonicLogStore. It makes Raft delete the whole log after it
@@ -117,21 +125,27 @@ func (s *Store) DeleteRange(first, last uint64) (err error) {
 // (https://github.com/hashicorp/raft/issues/697).
 func (*Store) IsMonotonic() bool { return true }
 
-// verifyLog reads the log from its end. It must reach back to the newest snapshot without a gap.
+// verifyLog reads and measures the log from its end. It must reach back to the newest snapshot without a gap.
 func (s *Store) verifyLog() error {
 	last, err := s.LastIndex()
 	if err != nil {
 		return err
 	}
 	s.mark.logIndex = max(s.mark.logIndex, last)
+	var sizes []int64 // the newest first
 	for index := s.mark.logIndex; index > 0; index-- {
-		err := s.GetLog(index, new(raft.Log))
+		var e raft.Log
+		err := s.GetLog(index, &e)
 		if errors.Is(err, raft.ErrLogNotFound) {
 			break
 		}
 		if err != nil {
 			return err
 		}
+		sizes = append(sizes, entryBytes(&e))
+	}
+	for age, size := range slices.Backward(sizes) {
+		s.sizes.add(s.mark.logIndex-uint64(age), size)
 	}
 	return nil
 }

@@ -62,7 +62,15 @@ type snapshotSink struct {
 	store    *Store
 	index    uint64
 	data     *os.File
+	bytes    int64
 	finished bool
+}
+
+// Write implements raft.SnapshotSink.
+func (k *snapshotSink) Write(p []byte) (int, error) {
+	n, err := k.SnapshotSink.Write(p)
+	k.bytes += int64(n)
+	return n, err
 }
 
 // Cancel implements raft.SnapshotSink.
@@ -99,6 +107,7 @@ func (k *snapshotSink) Close() error {
 	defer s.mu.Unlock()
 	s.mark.snapshotIndex = max(s.mark.snapshotIndex, k.index)
 	s.mark.saveRaised()
+	s.sizes.addSnapshot(k.index, k.bytes)
 	return nil
 }
 
@@ -184,5 +193,6 @@ func (s *Store) verifyNewestSnapshot() error {
 			fmt.Errorf("it is at term %d, older than snapshot %s at term %d", s.state.term, meta.ID, meta.Term))
 	}
 	s.mark.snapshotIndex = meta.Index
+	s.sizes.addSnapshot(meta.Index, meta.Size)
 	return nil
 }

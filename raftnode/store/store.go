@@ -46,6 +46,7 @@ type Store struct {
 	dir       string
 	db        *raftboltdb.BoltStore
 	snapshots *raft.FileSnapshotStore
+	sizes     Sizes
 
 	mu              sync.Mutex // serializes writes with the watermark updates that describe them
 	mark            *watermark

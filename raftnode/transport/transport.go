@@ -38,6 +38,7 @@ type Transport struct {
 	allowTransfer atomic.Pointer[func(sender raft.ServerID) error]
 	gate          atomic.Pointer[Gate]
 	uncommitted   atomic.Pointer[func(error)]
+	snapshotSend  atomic.Value // see LastSnapshotSend
 	transferring  atomic.Bool
 	// raft is nil until Attach.
 	raft atomic.Pointer[raft.Raft]
@@ -148,8 +149,26 @@ func (t *Transport) InstallSnapshot(
 	resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	return t.redial(args.Term, func() error { // a failed dial has read no data
-		return t.NetworkTransport.InstallSnapshot(id, t.route(id, target), args, resp, data)
+		return t.NetworkTransport.InstallSnapshot(id, t.route(id, target), args, resp, timedReader{data, &t.snapshotSend})
 	})
+}
+
+// LastSnapshotSend returns when this node last sent a part of a snapshot, or the zero time.
+func (t *Transport) LastSnapshotSend() time.Time {
+	at, _ := t.snapshotSend.Load().(time.Time)
+	return at
+}
+
+// timedReader records the time of its latest read.
+type timedReader struct {
+	io.Reader
+	at *atomic.Value
+}
+
+// Read implements io.Reader.
+func (r timedReader) Read(p []byte) (int, error) {
+	r.at.Store(time.Now())
+	return r.Reader.Read(p)
 }
 
 // TimeoutNow implements raft.Transport.
