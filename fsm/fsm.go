@@ -57,6 +57,8 @@ type Result struct {
 	Placements []PlacementResult
 	// Repeated is set if the command was a duplicate and had no effect.
 	Repeated bool
+	// Remembered is set by DryRun if this is the stored result of an earlier command with the same request ID.
+	Remembered bool
 }
 
 // Err returns nil for an accepted command, else a *model.RejectedError.

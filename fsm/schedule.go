@@ -220,6 +220,9 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 			"schedule %s has the active run %s: wait for it, or stop it with `hearth kill --wait`",
 			j.Key.Name, active[0])
 	}
+	if p.GetSubmission() == nil && p.GetRefusal() == "" {
+		return scheduleChanged() // the leader has expected a refusal, and has prepared no job
+	}
 	res = t.startRun(j.Key, p)
 	if res.Rejection == model.RejectNone {
 		t.auditLine(c, "run schedule", string(res.Job()))

@@ -122,9 +122,6 @@ func TestSchedule_SubmissionIsChecked(t *testing.T) {
 		s := nightlyDriver()
 		change(s.Driver)
 		w.rejectedWithText(setSchedule(s, 0, dueAt(1)), want)
-		if err := w.v().CheckSecrets(setSchedule(s, 0, dueAt(1))); (err != nil) != (s.Driver.Secrets != nil) {
-			t.Errorf("%s: CheckSecrets = %v", want, err)
-		}
 	}
 	w.rejectedWithText(setSchedule(model.Submission{App: new(serviceSpec(1))}, 0, dueAt(1)), "a service never ends")
 	w.must(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))))

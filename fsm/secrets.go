@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -123,24 +122,6 @@ func (t *tx) checkStoredSecrets(owner model.JobKey, s model.Submission) (Result,
 		}
 	}
 	return Result{}, true
-}
-
-// CheckSecrets returns a *model.RejectedError if c is a new submission that names a missing secret. Such a
-// command must not be appended to the log, because the name may be a misplaced value.
-func (v *View) CheckSecrets(c *replogv1.Command) error {
-	scheduled := c.GetSetSchedule().GetSubmission()
-	spec := cmp.Or(c.GetRegisterApp().GetSpec().GetProcessSpec(), c.GetSubmitDriver().GetSpec().GetProcessSpec(),
-		c.GetStartUserServer().GetSpec().GetProcessSpec(),
-		scheduled.GetApp().GetProcessSpec(), scheduled.GetDriver().GetProcessSpec())
-	if len(spec.GetSecrets()) == 0 || v.Applied(c) {
-		return nil
-	}
-	secrets := map[string]string{}
-	for _, entry := range spec.GetSecrets() {
-		secrets[entry.GetName()] = entry.GetValue()
-	}
-	res, _ := v.readOnly().admitSecrets(c, secrets)
-	return res.Err()
 }
 
 // inheritSecretProperties protects the executors of a program that has cleared its list of secrets. They still get

@@ -65,10 +65,14 @@ func (w *world) do(cmds ...*replogv1.Command) []Result {
 	if err != nil {
 		w.t.Fatalf("encode: %v", err)
 	}
+	predicted := w.dryRun(cmds[0])
 	w.index++
 	out, err := w.f.Apply(w.index, entry)
 	if err != nil {
 		w.t.Fatalf("apply %v: %v", cmds, err)
+	}
+	if got := out.Results[0]; got.Rejection != predicted.Rejection || got.Job() != predicted.Job() {
+		w.t.Fatalf("apply %v: got %+v, but its dry run gave %+v", cmds[0], got, predicted)
 	}
 	w.last = out
 	for _, c := range out.Changes {

@@ -16,9 +16,16 @@ import (
 	"github.com/hearthd/hearth/security/limit"
 )
 
+// CommitNode is the subset of *raftnode.Node that a Committer uses.
+type CommitNode interface {
+	command.Proposer
+	DryRun(cmd *replogv1.Command) fsm.Result
+	ConfirmCurrent(ctx context.Context) error
+}
+
 // Committer proposes commands on behalf of clients.
 type Committer struct {
-	Node   command.Proposer
+	Node   CommitNode
 	View   func() *fsm.View
 	Leader Leader
 	// Pending is the result of NewPendingPool.
@@ -48,21 +55,14 @@ func (c *Committer) commit(ctx context.Context, call rpc.CallInfo, cmd *replogv1
 		return fsm.Result{}, err
 	}
 	stamp(cmd, call)
-	caughtUp := c.Leader.Leading()
-	if err := c.View().CheckSecrets(cmd); err != nil {
-		if !caughtUp { // the secret may be in an entry that this leader has yet to apply
-			err = c.Leader.NotLeader()
-		}
-		return fsm.Result{}, err
-	}
-	release, err := c.awaitRoom(ctx, cmd)
-	if err != nil {
-		return fsm.Result{}, err
-	}
-	defer release()
+	return c.commitStamped(ctx, cmd)
+}
+
+// commitStamped is commit for a command that already names its caller.
+func (c *Committer) commitStamped(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
-	res, err := c.Node.Propose(ctx, cmd)
+	res, err := c.proposeIfAccepted(ctx, cmd)
 	// A redirect makes the server hold the call until the transfer is over.
 	if errors.Is(err, model.ErrNotLeader) || errors.Is(err, raftnode.ErrTransferring) {
 		return fsm.Result{}, c.Leader.NotLeader()
@@ -83,6 +83,34 @@ func (c *Committer) awaitRoom(ctx context.Context, cmd *replogv1.Command) (relea
 	// A command that is too large for Raft must reach Propose, which explains why it can never succeed.
 	size = min(max(size, minPendingBytes), raftnode.DefaultMaxBatchBytes)
 	return c.Pending.Wait(ctx, turn.User(), size)
+}
+
+// proposeIfAccepted keeps retries, and commands that a dry run refuses, out of the log. A refused command would cost
+// every master disk space, and the name of a missing secret may be a misplaced value. The FSM still checks what is
+// proposed, because the state can change in between. See docs/adr/0002-commands-and-request-ids.md.
+func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error) {
+	caughtUp := c.Leader.Leading()
+	res := c.Node.DryRun(cmd)
+	release, err := c.awaitRoom(ctx, cmd)
+	if err != nil {
+		return fsm.Result{}, err
+	}
+	defer release()
+	if res.Rejection != model.RejectNone {
+		// A refusal counts only if the state is current. It is not on a leader that has yet to apply the entries of
+		// earlier terms, or was deposed, or has the first attempt of this request in flight.
+		if !caughtUp {
+			return fsm.Result{}, model.ErrNotLeader
+		}
+		if err := c.Node.ConfirmCurrent(ctx); err != nil {
+			return fsm.Result{}, err
+		}
+		res = c.Node.DryRun(cmd)
+	}
+	if res.Rejection != model.RejectNone || res.Remembered {
+		return res, nil
+	}
+	return c.Node.Propose(ctx, cmd)
 }
 
 // accepting reports whether this master may propose client commands. A newly elected leader need

@@ -7,7 +7,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
-	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/web"
@@ -49,7 +48,7 @@ func (vs *Views) shownOnDemand(v *fsm.View, app model.AppID) (*model.HistoryReco
 		return rec, errNoHistoryUI
 	}
 	// The server would load a file that someone with the removed user's token may have written. The FSM also
-	// refuses to start one, but this check hides the link and costs no Raft entry.
+	// refuses to start one, but this check hides the link.
 	if v.RemovedSince(rec.Principal, app) {
 		return rec, fmt.Errorf("%w: application %s has no History Server, because %s",
 			model.ErrNotFound, app, model.RemovedReason(rec.Principal))
@@ -85,15 +84,11 @@ func (s *DriversService) StartHistoryServer(
 	if err := s.View().CheckHistoryServer(rec, spec); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
-	defer cancel()
-	res, err := s.Node.Propose(ctx, &replogv1.Command{Principal: viewer, Kind: &replogv1.Command_StartUserServer{
+	start := &replogv1.Command_StartUserServer{
 		StartUserServer: &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(spec), HistoryOf: string(app)},
-	}})
-	if err != nil {
-		return "", err
 	}
-	return res.Driver, res.Err()
+	res, err := s.Committer.commitStamped(ctx, &replogv1.Command{Principal: viewer, Kind: start})
+	return res.Driver, err
 }
 
 // ReadEventLog streams an archived event log to the worker that is launching its History Server.

@@ -125,7 +125,7 @@ func (s *ScheduleService) planSubmission(
 	}
 }
 
-// commitOn is like commit for a command on an existing schedule. If there is none, it still proposes the command, for
+// commitOn is like commit for a command on an existing schedule. If there is none, it still commits the command, for
 // which build gets nil: this may be the retry of a request that was applied before the schedule was deleted.
 func (s *ScheduleService) commitOn(
 	ctx context.Context, call rpc.CallInfo, ref api.ScheduleRef, build func(*model.NamedJob) (*replogv1.Command, error),
@@ -168,18 +168,25 @@ func (s *ScheduleService) RunSchedule(
 	ctx context.Context, call rpc.CallInfo, ref api.ScheduleRef,
 ) (api.RunResponse, error) {
 	var sizing string
-	var refusal error // the caller gets it only after the FSM has authorized them
+	var refusal error
 	res, err := s.commitOn(ctx, call, ref, func(j *model.NamedJob) (*replogv1.Command, error) {
 		run := &replogv1.RunSchedule{}
-		if j != nil {
-			table, err := recurring.NewTimetable(j)
-			if err != nil {
-				return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
-			}
-			run.Key, run.SubmitIndex = codec.JobKeyToProto(j.Key), j.Schedule.SubmitIndex
-			sizing, refusal = table.PrepareRun(ctx, s.Prepare, run, s.Views.Wall().UnixMilli())
+		cmd := &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}
+		if j == nil {
+			return cmd, nil
 		}
-		return &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}, nil
+		run.Key, run.SubmitIndex = codec.JobKeyToProto(j.Key), j.Schedule.SubmitIndex
+		// The job may be large and somebody else's, so it is prepared only if the FSM misses nothing else.
+		stamp(cmd, call)
+		if s.Committer.Node.DryRun(cmd).Rejection != model.RejectTransition {
+			return cmd, nil
+		}
+		table, err := recurring.NewTimetable(j)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+		}
+		sizing, refusal = table.PrepareRun(ctx, s.Prepare, run, s.Views.Wall().UnixMilli())
+		return cmd, nil
 	})
 	if refusal != nil && command.IsRejected(err, model.RejectInvalid) {
 		err = refusal

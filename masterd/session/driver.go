@@ -165,8 +165,18 @@ func (s *driverSession) confirmLoop(ctx context.Context) error {
 }
 
 // confirm commits executor registrations lazily, since the driver is already using the executors. A
-// burst of launches then costs one commit per lazyCommitDelay.
+// burst of launches then costs one commit per lazyCommitDelay. Confirmations that would change nothing
+// stay out of the log.
 func (s *driverSession) confirm(ctx context.Context, ids []model.ExecutorID) error {
+	v := s.m.View()
+	slices.Sort(ids)
+	ids = slices.DeleteFunc(slices.Compact(ids), func(id model.ExecutorID) bool {
+		e, ok := v.Executor(model.ExecutorRef{App: s.hello.App, Executor: id})
+		return !ok || !e.State.CanBecome(model.ExecutorRunning)
+	})
+	if len(ids) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	cmds := []*replogv1.Command{command.ConfirmExecutors(s.hello.App, ids)}

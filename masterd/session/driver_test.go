@@ -1,11 +1,15 @@
 package session
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
@@ -63,5 +67,41 @@ func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 	}
 	if _, sent := incremental.sent[refs[0].Executor]; sent {
 		t.Errorf("%s is still tracked after terminating", refs[0])
+	}
+}
+
+// confirmRecorder records the executors of the confirmations that are proposed, and commits none.
+type confirmRecorder struct {
+	Node
+	proposed [][]int32
+}
+
+func (n *confirmRecorder) ProposeDeferred(_ context.Context, cmds []*replogv1.Command, _ time.Duration) (func() ([]fsm.Result, error), error) {
+	n.proposed = append(n.proposed, cmds[0].GetConfirmExecutors().GetExecutors())
+	return func() ([]fsm.Result, error) { return []fsm.Result{{}}, nil }, nil
+}
+
+func TestDriverSession_ProposesOnlyConfirmationsWithAnEffect(t *testing.T) {
+	m := newTestManager(t)
+	hello(t, m, 1)
+	spec := model.AppSpec{
+		Name: "two", Kind: model.KindService, Executors: 2,
+		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
+	}
+	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+		Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
+	}}}).App
+	p := model.Placement{App: app, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 64, Secret: "secret"}
+	commit(t, m, command.PlaceExecutors([]model.Placement{p, p}))
+	commit(t, m, command.ConfirmExecutors(app, []model.ExecutorID{0}))
+	node := &confirmRecorder{Node: m.Node}
+	m.Node = node
+	s := &driverSession{m: m, hello: wire.DriverHello{App: app}}
+	if err := errors.Join(s.confirm(t.Context(), []model.ExecutorID{0, 7}), s.confirm(t.Context(), []model.ExecutorID{1, 0, 1, -1})); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([][]int32{{1}}, node.proposed); diff != "" {
+		t.Errorf("proposed confirmations (-want +got):\n%s", diff)
 	}
 }

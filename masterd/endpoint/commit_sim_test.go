@@ -1,0 +1,117 @@
+package endpoint_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/masterd/endpoint"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func callOf(user, request string) rpc.CallInfo {
+	return rpc.CallInfo{RequestID: request, Principal: user, Credential: model.CredentialCertificate, OwnOnly: true}
+}
+
+func batch(name string) model.AppSpec {
+	spec := testcluster.Sleepers(name, 1)
+	spec.Kind, spec.Completions = model.KindJob, 1
+	return spec
+}
+
+func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		m, ctx := startOne(t, c)
+		cluster, schedules := m.Services.Cluster, *m.Services.Schedules.(*endpoint.ScheduleService)
+		prepare, prepared := schedules.Prepare, 0
+		schedules.Prepare = func(ctx context.Context, key model.JobKey, s model.Submission) (string, error) {
+			prepared++
+			return prepare(ctx, key, s)
+		}
+		etl := api.ScheduleRef{User: "ann", Name: "etl"}
+		set := api.SetScheduleRequest{Cron: "@yearly", Submission: model.Submission{App: new(batch("etl"))}}
+		_, setErr := schedules.SetSchedule(ctx, callOf("ann", "set"), set)
+		run, runErr := schedules.RunSchedule(ctx, callOf("ann", "run"), etl)
+		own, ownErr := cluster.RegisterApp(ctx, callOf("bob", "own"), batch("own"))
+		if err := errors.Join(setErr, runErr, ownErr); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		before, bob := m.Node.LastIndex(), callOf("bob", "refused")
+		prepared = 0
+
+		lost := batch("lost")
+		lost.Queue = "none"
+		second := func(_ any, err error) error { return err }
+		for what, err := range map[string]error{
+			"run her schedule":       second(schedules.RunSchedule(ctx, bob, etl)),
+			"run an active schedule": second(schedules.RunSchedule(ctx, callOf("ann", "again"), etl)),
+			"pause her schedule":     schedules.ChangeSchedule(ctx, bob, etl, model.SchedulePause),
+			"kill her job":           cluster.KillApp(ctx, bob, run.ID, ""),
+			"resize her job":         cluster.SetTargets(ctx, bob, api.SetTargetsRequest{App: run.ID, Token: "wrong"}),
+			"use an unknown queue":   second(cluster.RegisterApp(ctx, bob, lost)),
+			"kill an unknown driver": m.Services.Drivers.KillDriver(ctx, bob, "driver-20261130061500-0009", ""),
+		} {
+			if _, refused := errors.AsType[*model.RejectedError](err); !refused {
+				t.Errorf("%s: got %v, want a refusal", what, err)
+			}
+		}
+		if got, err := schedules.RunSchedule(ctx, callOf("ann", "run"), etl); err != nil || got.ID != run.ID {
+			t.Errorf("retry of a run: got %s, %v, want %s", got.ID, err, run.ID)
+		}
+		if got, err := cluster.RegisterApp(ctx, callOf("bob", "own"), batch("own")); err != nil || got != own {
+			t.Errorf("retry of a submission: got %+v, %v, want %+v", got, err, own)
+		}
+		// The FSM takes this for a retry, before it authorizes anything.
+		_, _ = schedules.RunSchedule(ctx, callOf("bob", "own"), etl)
+		if got := m.Node.LastIndex() - before; got != 0 || prepared != 0 {
+			t.Errorf("got %d entries and %d prepared jobs, want none", got, prepared)
+		}
+	})
+}
+
+func TestSimCommit_FloodOfRefusalsIsAuditedInFewEntries(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		m, ctx := startOne(t, c)
+		cl, before := c.Client(), m.Node.LastIndex()
+		const calls = 200
+		for range calls {
+			if err := cl.KillApp(ctx, "app-20261130061500-0009", ""); !errors.Is(err, model.ErrNotFound) {
+				t.Fatalf("got %v, want ErrNotFound", err)
+			}
+		}
+		c.Until("every refusal is audited", time.Minute, func() error {
+			audited := 0
+			for _, l := range slices.DeleteFunc(m.View().Audit(0), func(l model.AuditLine) bool { return !l.Refused() }) {
+				audited += l.Count
+			}
+			if audited != calls {
+				return fmt.Errorf("got %d, want %d", audited, calls)
+			}
+			return nil
+		})
+		if got := m.Node.LastIndex() - before; got > 10 {
+			t.Errorf("%d refusals made %d entries, want at most 10", calls, got)
+		}
+	})
+}
+
+func TestSimCommit_LeaderWithoutQuorumDoesNotRefuse(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(3)
+		m := c.Settled(time.Minute)
+		c.Net.Isolate(m.Host)
+		defer c.Net.Heal()
+		time.Sleep(50 * time.Millisecond) // the last responses arrive
+		err := m.Services.Cluster.KillApp(t.Context(), callOf("ann", "kill"), "app-20261130061500-0001", "")
+		if !errors.Is(err, model.ErrNotLeader) {
+			t.Errorf("got %v, want ErrNotLeader: another leader may know the application", err)
+		}
+	})
+}
