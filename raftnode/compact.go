@@ -17,9 +17,8 @@ const (
 	followerCatchUp = 10 * time.Second
 )
 
-// logBudget returns how many bytes of entries trigger a snapshot, and how many are kept after it. It is at
-// least the size of a snapshot, so that a large state is not rewritten for a few entries, and so that the log
-// reaches back far enough for a follower that has needed a long time to install the snapshot.
+// logBudget returns how many bytes of entries trigger a snapshot. It is at least the size of a snapshot, so that
+// a large state is not rewritten for a few entries.
 func (n *Node) logBudget() int64 { return max(n.cfg.SnapshotBytes, n.store.Sizes().Snapshot()) }
 
 // snapshotDue counts only applied entries, because a snapshot cannot replace the others.
@@ -62,10 +61,13 @@ func (n *Node) compact() {
 
 // limitTrailingLogs sets how many entries hashicorp/raft keeps when it next truncates the log. It runs at the
 // end of every snapshot, whatever has triggered that.
+//
+// It keeps two budgets. The first reaches back to the previous snapshot, which a follower may still be
+// installing. The second covers what the leader appends during that installation.
 func (n *Node) limitTrailingLogs() error {
 	<-n.started
 	c := n.raft.ReloadableConfig()
-	c.TrailingLogs = min(n.cfg.TrailingLogs, n.store.Sizes().NewestWithin(n.logBudget()))
+	c.TrailingLogs = min(n.cfg.TrailingLogs, n.store.Sizes().NewestWithin(2*n.logBudget()))
 	return n.raft.ReloadConfig(c)
 }
 

@@ -15,7 +15,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-const testBudget = 256 << 10
+const testBudget = 128 << 10
 
 func smallBudget(c *Config) { c.SnapshotBytes = testBudget }
 
@@ -60,9 +60,9 @@ func TestSimCompaction_LargeEntriesLeaveTheLogBounded(t *testing.T) {
 	simulate(t, func(t *testing.T, seed int64) {
 		r := newRig(t, seed, 3, smallBudget)
 		defer r.stop()
-		r.flood(r.leader(), 16*testBudget)
+		r.flood(r.leader(), 12*testBudget)
 		// Less than the budget is written between two restarts, so the sizes must survive those.
-		for range 6 {
+		for range 5 {
 			r.flood(r.leader(), testBudget*3/4)
 			for _, m := range r.members {
 				r.crash(m)
@@ -72,8 +72,8 @@ func TestSimCompaction_LargeEntriesLeaveTheLogBounded(t *testing.T) {
 		r.converge()
 		for _, m := range r.members {
 			first, _ := m.node.store.FirstIndex()
-			if entries := m.node.LastIndex() - first; entries > 30 {
-				t.Errorf("%s keeps %d entries, want at most 16 large ones and a few barriers", m.id, entries)
+			if entries := m.node.LastIndex() - first; entries > 24 {
+				t.Errorf("%s keeps %d entries, want at most 12 large ones and a few barriers", m.id, entries)
 			}
 			info, err := os.Stat(filepath.Join(m.dir, Dir, "raft.db"))
 			if err != nil {
@@ -131,9 +131,9 @@ func TestSimCompaction_SlowSnapshotPacesTheLeader(t *testing.T) {
 		defer r.stop()
 		defer close(release)
 		began := time.Now()
-		r.flood(r.leader(), 4*testBudget+pacedBytesPerSecond/4)
-		if took := time.Since(began); took < time.Second/4 {
-			t.Errorf("the entries took %s while a snapshot was stuck, want at least 250ms", took)
+		r.flood(r.leader(), 4*testBudget+pacedBytesPerSecond/10)
+		if took := time.Since(began); took < time.Second/10 {
+			t.Errorf("the entries took %s while a snapshot was stuck, want at least 100ms", took)
 		}
 	})
 }
@@ -145,7 +145,7 @@ func TestSimCompaction_SlowFollowerInstallsOneSnapshot(t *testing.T) {
 			d.OnApplied = func(_ uint64, changes []fsm.Change) {
 				if changes == nil {
 					installs.Add(1)
-					time.Sleep(60 * time.Millisecond) // restoring 1 MiB at twice the paced rate
+					time.Sleep(50 * time.Millisecond) // restoring 512 KiB at 10 MiB a second
 				}
 			}
 		})
@@ -155,9 +155,10 @@ func TestSimCompaction_SlowFollowerInstallsOneSnapshot(t *testing.T) {
 		r.crash(behind)
 		r.grow(lead, 4*testBudget)
 		r.flood(lead, 8*testBudget)
+		time.Sleep(25 * time.Second) // the leader gives up on the older snapshot that it has opened
 		r.start(behind)
 		eventually(t, "the follower installs a snapshot", time.Minute, func() bool { return installs.Load() > 0 })
-		r.flood(lead, 16*testBudget)
+		r.flood(lead, 20*testBudget)
 		r.converge()
 		if got := installs.Load(); got != 1 {
 			t.Errorf("the follower installed %d snapshots, want 1", got)
