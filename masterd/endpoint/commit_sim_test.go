@@ -56,7 +56,6 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 			"kill her job":           cluster.KillApp(ctx, bob, run.ID, ""),
 			"resize her job":         cluster.SetTargets(ctx, bob, api.SetTargetsRequest{App: run.ID, Token: "wrong"}),
 			"use an unknown queue":   second(cluster.RegisterApp(ctx, bob, lost)),
-			"kill an unknown driver": m.Services.Drivers.KillDriver(ctx, bob, "driver-20261130061500-0009", ""),
 		} {
 			if _, refused := errors.AsType[*model.RejectedError](err); !refused {
 				t.Errorf("%s: got %v, want a refusal", what, err)
@@ -89,7 +88,7 @@ func TestSimCommit_FloodOfRefusalsIsAuditedInFewEntries(t *testing.T) {
 		c.Until("every refusal is audited", time.Minute, func() error {
 			audited := 0
 			for _, l := range slices.DeleteFunc(m.View().Audit(0), func(l model.AuditLine) bool { return !l.Refused() }) {
-				audited += l.Count
+				audited += int(l.Count)
 			}
 			if audited != calls {
 				return fmt.Errorf("got %d, want %d", audited, calls)
