@@ -21,7 +21,7 @@ func (h *Handler) v1Usage(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 	if err := req.GroupBy(strings.Split(cmp.Or(q.Get("by"), "user"), ",")); err != nil {
 		return err
 	}
-	v, err := h.cfg.Source.UsageReport(req)
+	v, err := h.cfg.Source.UsageReport(r.Context(), req)
 	if err != nil {
 		return err
 	}

@@ -417,7 +417,7 @@ func (s *fakeSource) Waiting(api.Reader) api.WaitingView {
 	return api.WaitingView{Version: api.ViewVersion, Staleness: s.snap.Cluster.Staleness, Waiting: append([]api.Why{}, s.waiting...)}
 }
 
-func (s *fakeSource) UsageReport(api.UsageRequest) (api.UsageView, error) {
+func (s *fakeSource) UsageReport(context.Context, api.UsageRequest) (api.UsageView, error) {
 	return api.UsageView{Version: api.ViewVersion, Rows: []api.UsageRow{}, Ranking: &api.UsageRanking{}}, nil
 }
 

@@ -35,7 +35,7 @@ type Source interface {
 	// Waiting lists waiting jobs in scheduling order.
 	Waiting(who api.Reader) api.WaitingView
 	// UsageReport sums what past and current processes were allocated and what they used.
-	UsageReport(req api.UsageRequest) (api.UsageView, error)
+	UsageReport(ctx context.Context, req api.UsageRequest) (api.UsageView, error)
 	// History lists one page of terminated applications and drivers.
 	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
 	// Schedules lists schedules, each with its latest api.MaxListedRuns runs.

@@ -234,7 +234,7 @@ func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, req api.Log
 			found = true
 			return send(c)
 		})
-		if err == nil || found {
+		if err == nil || found || ctx.Err() != nil {
 			return err
 		}
 		if !errors.Is(err, model.ErrNotFound) {

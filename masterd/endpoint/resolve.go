@@ -135,18 +135,30 @@ func recordedJobState(rec *model.HistoryRecord) model.AppState {
 	return model.AppState(rec.State)
 }
 
+// maxMatches is the number of jobs from which a search of the history looks only for later submissions. A job
+// that runs every minute has many more records, and describing them all would take far longer than the scan.
+const maxMatches = 1000
+
 // jobSearch collects the jobs with a driver or an application that matches.
 type jobSearch struct {
 	v       *fsm.View
 	matches func(id model.AppID, name string) bool
+	ofUser  func(user string) bool
 	found   map[model.AppID]jobSummary
+	latest  int64 // the latest submission in found
 }
 
 // searchRecent starts a search with the full records.
-func searchRecent(v *fsm.View, matches func(id model.AppID, name string) bool) *jobSearch {
-	s := &jobSearch{v: v, matches: matches, found: map[model.AppID]jobSummary{}}
-	visitApp := func(a *model.App) bool { return s.visit(a.ID, a.Spec.Name, a.Spec.JobDriver()) }
-	visitDriver := func(d *model.Driver) bool { return s.visit(d.ID.Owner(), d.Spec.Name, "") }
+func searchRecent(v *fsm.View, ofUser func(string) bool, matches func(id model.AppID, name string) bool) *jobSearch {
+	s := &jobSearch{v: v, matches: matches, ofUser: ofUser, found: map[model.AppID]jobSummary{}}
+	visit := func(id model.AppID, name string, driver model.DriverID) bool {
+		if matches(id, name) {
+			s.add(id, driver)
+		}
+		return true
+	}
+	visitApp := func(a *model.App) bool { return visit(a.ID, a.Spec.Name, a.Spec.JobDriver()) }
+	visitDriver := func(d *model.Driver) bool { return visit(d.ID.Owner(), d.Spec.Name, "") }
 	v.ActiveApps(visitApp)
 	v.EndedApps(visitApp)
 	v.ActiveDrivers(visitDriver)
@@ -155,20 +167,35 @@ func searchRecent(v *fsm.View, matches func(id model.AppID, name string) bool) *
 }
 
 func (s *jobSearch) addHistory() {
-	s.v.History("", func(rec *model.HistoryRecord) bool { return s.visit(rec.ID, rec.Name, rec.JobDriver()) })
+	s.v.History("", func(rec *model.HistoryRecord) bool {
+		surplus := len(s.found) >= maxMatches && rec.SubmittedWall < s.latest
+		if surplus || !s.matches(rec.ID, rec.Name) {
+			return true
+		}
+		// Without a credential, an application can declare another user than its driver.
+		mayDiffer := !rec.Verified && rec.JobDriver() != ""
+		if mayDiffer || s.ofUser(rec.User) {
+			s.add(rec.ID, rec.JobDriver())
+		}
+		return true
+	})
 }
 
-func (s *jobSearch) visit(id model.AppID, name string, driver model.DriverID) bool {
-	if s.matches(id, name) {
-		id = jobID(s.v, id, driver)
-		s.found[id] = summarize(s.v, id)
+// add adds the job of a driver or an application, if it is of the right user.
+func (s *jobSearch) add(id model.AppID, driver model.DriverID) {
+	if _, known := s.found[driver.Owner()]; known {
+		return
 	}
-	return true
+	j := summarize(s.v, jobID(s.v, id, driver))
+	if s.ofUser(j.owner.User) {
+		s.found[j.id], s.latest = j, max(s.latest, j.submitted)
+	}
 }
 
 // jobsWithPrefix turns to the history only if no active or recent job matches.
 func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
-	s := searchRecent(v, func(id model.AppID, _ string) bool { return strings.HasPrefix(string(id), prefix) })
+	anyUser := func(string) bool { return true }
+	s := searchRecent(v, anyUser, func(id model.AppID, _ string) bool { return strings.HasPrefix(string(id), prefix) })
 	if len(s.found) == 0 {
 		s.addHistory()
 	}
@@ -181,9 +208,14 @@ func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
 //  2. the newest job, if it has replaced the others;
 //  3. the jobs that are being killed;
 //  4. the terminated jobs.
+//
+// An operator gets only their own jobs too, so that `hearth kill etl` cannot hit a stranger. Without authentication a
+// browser has no user name, so all jobs count.
 func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
-	s := searchRecent(v, func(_ model.AppID, other string) bool { return other == name })
-	running, killing, ended := s.ownJobs(who)
+	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
+	own := func(user string) bool { return ownsAll || user == who.Principal }
+	s := searchRecent(v, own, func(_ model.AppID, other string) bool { return other == name })
+	running, killing, ended := s.byState()
 	if len(running) > 0 {
 		return running
 	}
@@ -196,17 +228,13 @@ func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
 		return killing
 	}
 	s.addHistory()
-	_, _, ended = s.ownJobs(who)
+	_, _, ended = s.byState()
 	return ended
 }
 
-// ownJobs divides the found jobs of who. An operator gets no others, so that `hearth kill etl` cannot hit a
-// stranger. Without authentication a browser has no user name, so all jobs count.
-func (s *jobSearch) ownJobs(who api.Reader) (running, killing, ended []jobSummary) {
-	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
+func (s *jobSearch) byState() (running, killing, ended []jobSummary) {
 	for _, j := range s.found {
 		switch {
-		case j.owner.User != who.Principal && !ownsAll:
 		case j.state.Terminal():
 			ended = append(ended, j)
 		case j.killing:
@@ -231,9 +259,13 @@ func onlyJob(v *fsm.View, found []jobSummary, what, fix string) (job, error) {
 	for _, j := range found[:min(len(found), maxAmbiguous)] {
 		list = append(list, fmt.Sprintf("%s (%s, submitted %s)", j.id, j.state, model.RFC3339(j.submitted)))
 	}
-	if older := len(found) - len(list); older > 0 {
-		list = append(list, fmt.Sprintf("and %d older ones", older))
+	atLeast := ""
+	if len(found) >= maxMatches {
+		atLeast = "at least "
 	}
-	return job{}, fmt.Errorf("%w: %s matches %d jobs: %s; %s",
-		model.ErrInvalid, what, len(found), strings.Join(list, ", "), fix)
+	if older := len(found) - len(list); older > 0 {
+		list = append(list, fmt.Sprintf("and %s%d older ones", atLeast, older))
+	}
+	return job{}, fmt.Errorf("%w: %s matches %s%d jobs: %s; %s",
+		model.ErrInvalid, what, atLeast, len(found), strings.Join(list, ", "), fix)
 }

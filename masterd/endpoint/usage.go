@@ -16,16 +16,16 @@ import (
 
 // Usage sums what was allocated and used. As in the history, every viewer sees all users' numbers and the names
 // of their jobs.
-func (s *ExplainService) Usage(_ context.Context, req api.UsageRequest) (api.UsageView, error) {
-	return s.Views.usage(s.View(), req, s.Wall())
+func (s *ExplainService) Usage(ctx context.Context, req api.UsageRequest) (api.UsageView, error) {
+	return s.Views.usage(ctx, s.View(), req, s.Wall())
 }
 
 // UsageReport is like ExplainService.Usage.
-func (s *WebSource) UsageReport(req api.UsageRequest) (api.UsageView, error) {
-	return s.Views.usage(s.View(), req, s.Wall())
+func (s *WebSource) UsageReport(ctx context.Context, req api.UsageRequest) (api.UsageView, error) {
+	return s.Views.usage(ctx, s.View(), req, s.Wall())
 }
 
-func (vs *Views) usage(v *fsm.View, req api.UsageRequest, now time.Time) (api.UsageView, error) {
+func (vs *Views) usage(ctx context.Context, v *fsm.View, req api.UsageRequest, now time.Time) (api.UsageView, error) {
 	if err := req.Validate(); err != nil {
 		return api.UsageView{}, err
 	}
@@ -34,8 +34,11 @@ func (vs *Views) usage(v *fsm.View, req api.UsageRequest, now time.Time) (api.Us
 	}
 	out := usageQuery{
 		v: v, req: req, tick: vs.tick(v), wall: now.UnixMilli(),
-		latest: vs.Stats.Sums().Process,
+		latest: vs.Stats.Sums().Process, done: ctx.Done(),
 	}.run()
+	if err := ctx.Err(); err != nil {
+		return api.UsageView{}, err
+	}
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
 	return out, nil
 }
@@ -47,6 +50,17 @@ type usageQuery struct {
 	tick, wall int64 // the present, on the cluster clock and the wall clock
 	// latest is stats.Sums.Process.
 	latest func(*model.Executor) (wire.ProcessStats, bool)
+	// done is closed when the caller has gone. The query then stops early, and its result is incomplete.
+	done <-chan struct{}
+}
+
+func (q usageQuery) cancelled() bool {
+	select {
+	case <-q.done:
+		return true
+	default:
+		return false
+	}
 }
 
 // sample returns the latest sample of an unfinished process. If there is none, the sums are model.Unmeasured.

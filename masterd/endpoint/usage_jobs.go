@@ -101,6 +101,9 @@ func (q usageQuery) rankJobs(since int64) (rows []api.UsageRow, total model.Usag
 	tally := jobTally{usageQuery: q, since: since, byID: map[model.AppID]*jobUsage{}}
 	tally.addTerminated()
 	tally.addUnfinished()
+	if q.cancelled() {
+		return nil, total, ranking
+	}
 	var jobs []*jobUsage
 	for _, j := range tally.byID {
 		if sums := j.sums(); sums.CoreMs > 0 && !q.excludes(j.tenant.User) {
@@ -151,7 +154,7 @@ func (t jobTally) addTerminated() {
 		if rec.Last != nil {
 			add(rec.ID, &rec.Footprint, rec.CoreMs, rec.MemoryMiBMs, rec.StartedWall, rec.Last.EndedWall)
 		}
-		return true
+		return !t.cancelled()
 	})
 	addActive := func(id model.AppID, f *model.Footprint, u model.UsageSums, from int64, finished []*model.Executor) {
 		for _, e := range finished {
@@ -180,7 +183,7 @@ func (t jobTally) addUnfinished() {
 		u := e.UsageUntil(t.tick, sample.CPUMs, sample.UsedMemoryMiBMs)
 		u = t.cut(u, t.wall-(t.tick-e.PlacedTick), t.wall)
 		t.jobOf(e.App).add(e.App, u, sample.Used.MemoryMiB, e.MemoryMiB)
-		return true
+		return !t.cancelled()
 	})
 }
 

@@ -221,7 +221,7 @@ func TestUsage_FiltersByUserBeforeTheLimit(t *testing.T) {
 			t.Errorf("%+v: got %q, want only bob's usage", req, describeRows(got.Rows...))
 		}
 	}
-	if _, err := new(Views).usage(r.View(), api.UsageRequest{ByJob: true, ByDay: true}, time.Time{}); !errors.Is(err, model.ErrInvalid) {
+	if _, err := new(Views).usage(t.Context(), r.View(), api.UsageRequest{ByJob: true, ByDay: true}, time.Time{}); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("by job and day: got %v, want ErrInvalid", err)
 	}
 }
