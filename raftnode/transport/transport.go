@@ -148,8 +148,9 @@ func (t *Transport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
+	data = timedReader{data, &t.snapshotSend}
 	return t.redial(args.Term, func() error { // a failed dial has read no data
-		return t.NetworkTransport.InstallSnapshot(id, t.route(id, target), args, resp, timedReader{data, &t.snapshotSend})
+		return t.NetworkTransport.InstallSnapshot(id, t.route(id, target), args, resp, data)
 	})
 }
 
