@@ -85,9 +85,10 @@ func (w *watchdog) check() {
 	defer w.mu.Unlock()
 	for _, call := range w.pending {
 		call.seen++
-		call.quiet++
-		if busy {
+		if busy && call.quiet <= storeStallChecks { // a stalled call stays stalled
 			call.quiet = 0
+		} else {
+			call.quiet++
 		}
 	}
 }
