@@ -19,13 +19,17 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 		User: c.GetPrincipal(), Verified: t.verified(c), Properties: p.GetProperties(),
 	})
 	old, running := t.serverDriver(next.Owner())
+	spec := codec.DriverSpecFromProto(p.GetSpec())
 	if running && !p.GetRestart() {
+		// The spec is not used, but a refusal keeps a misplaced value of a secret out of the log.
+		if res, ok := t.admitSecrets(c, spec.Secrets); !ok {
+			return res
+		}
 		return Result{Driver: old.ID}
 	}
 	if res, ok := t.admitConnectProperties(next); !ok {
 		return res
 	}
-	spec := codec.DriverSpecFromProto(p.GetSpec())
 	if spec.Replace {
 		return reject(model.RejectInvalid, "replace: a Spark Connect server cannot replace a job; remove the option")
 	}

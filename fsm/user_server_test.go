@@ -112,3 +112,15 @@ func TestConnect_RevokingLastTokenRemovesProperties(t *testing.T) {
 		t.Errorf("a removed user has the record %+v", s)
 	}
 }
+
+// The leader proposes only what the FSM accepts, and the name of a missing secret may be a misplaced value.
+func TestConnect_RunningServerDoesNotExcuseAMissingSecret(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(startConnect("ann", false, ""))
+	spec := driverOf(true)
+	spec.Secrets = map[string]string{"PASSWORD": "hunter2"}
+	again := startConnect("ann", false, "")
+	again.GetStartUserServer().Spec = codec.DriverSpecToProto(spec)
+	w.rejected(again, model.RejectInvalid)
+}
