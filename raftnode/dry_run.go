@@ -16,18 +16,13 @@ func (n *Node) DryRun(cmd *replogv1.Command) fsm.Result {
 	return n.fsm.View().DryRun(cmd)
 }
 
-// ConfirmCurrent blocks until the entries that this node has in flight are applied, and a quorum has
-// acknowledged a heartbeat. Unlike VerifyLeader, it writes nothing. In return, a leader that was deposed during
+// ConfirmCurrent blocks until all earlier proposals of this node are applied, and a quorum has acknowledged a
+// heartbeat or an entry. Unlike VerifyLeader, it writes nothing. In return, a leader that was deposed during
 // a pause can pass once, on a response from before the pause. It fails with [model.ErrNotLeader] unless ctx
 // ends first.
 func (n *Node) ConfirmCurrent(ctx context.Context) error {
-	inFlight := n.lastEntry.Load()
-	err := n.await(ctx, "confirm leadership", func() error {
-		if inFlight != nil {
-			<-*inFlight
-		}
-		return n.raft.VerifyLeader().Error()
-	})
+	// An empty proposal waits behind the earlier ones, and shares the next entry if there is one.
+	_, err := n.propose(ctx, nil, 0)
 	switch {
 	case err == nil:
 		return nil
@@ -36,4 +31,16 @@ func (n *Node) ConfirmCurrent(ctx context.Context) error {
 	}
 	// Not wrapped: ErrOutcomeUnknown would claim that something may have changed.
 	return fmt.Errorf("%w: %s", model.ErrNotLeader, err.Error())
+}
+
+// confirm responds to a batch without commands, after the previous entry has been delivered. All callers in the
+// batch share one verification, because many pending verifications block hashicorp/raft's heartbeats.
+func (n *Node) confirm(batch []*proposal, previous <-chan struct{}) {
+	if previous != nil {
+		<-previous
+	}
+	err := n.raft.VerifyLeader().Error()
+	for _, p := range batch {
+		p.respond(nil, err)
+	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -37,9 +36,7 @@ type Node struct {
 	failover *failover.Monitor // nil without Deps.Failover
 
 	// appending is a mutex that Restore and TransferLeadership hold to keep proposals out of the log.
-	appending chan struct{}
-	// lastEntry is closed when the latest entry that this node has proposed is applied or has failed.
-	lastEntry      atomic.Pointer[chan struct{}]
+	appending      chan struct{}
 	snapshotWanted chan struct{}
 
 	queue    *proposalQueue

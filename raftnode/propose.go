@@ -154,6 +154,7 @@ func shallowCopy(cmd *replogv1.Command) *replogv1.Command {
 // while earlier entries are in flight, so no timer is needed.
 func (n *Node) collect() {
 	inflight := make(chan struct{}, n.cfg.MaxInflight)
+	var lastDelivered <-chan struct{} // of the latest entry
 	for {
 		select {
 		case inflight <- struct{}{}:
@@ -173,8 +174,16 @@ func (n *Node) collect() {
 			failAll(batch, fmt.Errorf("propose: %w: this master is stopping", model.ErrUnavailable))
 			return
 		}
+		if entry == nil {
+			go func(previous <-chan struct{}) {
+				defer n.calls.leave()
+				n.confirm(batch, previous)
+				<-inflight
+			}(lastDelivered)
+			continue
+		}
 		began, delivered := time.Now(), make(chan struct{})
-		n.lastEntry.Store(&delivered)
+		lastDelivered = delivered
 		future := n.append(entry)
 		batch = n.respondEarly(batch, entry)
 		go func() {
@@ -211,8 +220,12 @@ func (n *Node) nextBatch() []*proposal {
 	}
 }
 
-// encode stamps and encodes a batch. A proposal that cannot be encoded fails alone.
+// encode stamps and encodes a batch. A proposal that cannot be encoded fails alone. A batch without
+// commands has no entry.
 func (n *Node) encode(batch []*proposal) ([]byte, []*proposal) {
+	if countCommands(batch) == 0 {
+		return nil, batch
+	}
 	wall, tick := n.wall().UnixMilli(), n.ClusterTick()
 	var cmds []*replogv1.Command
 	for _, p := range batch {
@@ -231,7 +244,7 @@ func (n *Node) encode(batch []*proposal) ([]byte, []*proposal) {
 	}
 	good := make([]*proposal, 0, len(batch))
 	for _, p := range batch {
-		if _, err := fsm.EncodeBatch(p.cmds); err != nil {
+		if _, err := fsm.EncodeBatch(p.cmds); err != nil && len(p.cmds) > 0 {
 			p.respond(nil, fmt.Errorf("propose: %w", err))
 			continue
 		}

@@ -48,7 +48,7 @@ func TestCommit_StaleStateRefusesNothing(t *testing.T) {
 		"an entry in flight overturns a refusal": {true, unknown, nil},
 	} {
 		node := &laggingNode{stale: tc.stale}
-		c := &Committer{Node: node, Leader: electedLeader{caughtUp: tc.caughtUp}}
+		c := &Committer{Node: node, Leader: electedLeader{caughtUp: tc.caughtUp}, Pending: NewPendingPool(nil)}
 		_, err := c.commitStamped(t.Context(), &replogv1.Command{})
 		if !errors.Is(err, tc.want) || node.proposed != (tc.want == nil) {
 			t.Errorf("%s: got %v and proposed %t, want %v", name, err, node.proposed, tc.want)
