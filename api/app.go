@@ -6,7 +6,7 @@ import "github.com/hearthd/hearth/model"
 // environment and files can contain secrets.
 type ProcessView struct {
 	Disconnect   string            `json:"disconnect"`             // keep or singleton
-	Require      map[string]string `json:"require"`                // labels of workers
+	Require      map[string]string `json:"require,omitempty"`      // labels of workers; not in a list
 	MaxRuntimeMs int64             `json:"max_runtime_ms"`         // by the cluster's clock; 0 = no limit
 	KillGraceMs  int64             `json:"kill_grace_ms"`          // 0 = the setting kill_grace
 	MaxFailures  int               `json:"max_failures,omitempty"` // 0 = no limit
@@ -38,7 +38,7 @@ type AppSpecView struct {
 	Queue string `json:"queue"`
 	// MinExecutors is the gang size, or 0 for none.
 	MinExecutors int               `json:"min_executors"`
-	Prefer       map[string]string `json:"prefer"`
+	Prefer       map[string]string `json:"prefer,omitempty"` // not in a list
 	// Driver is the owning cluster-mode driver, if any.
 	Driver model.DriverID `json:"driver"`
 	// DriverAddr is the host:port of the driver, if there is one.
@@ -46,7 +46,8 @@ type AppSpecView struct {
 	// UIURL is where to open a Spark driver's web UI, if it has one. With TLS or required tokens, that is
 	// never an address that the driver has chosen.
 	UIURL string `json:"ui_url"`
-	// Sizing says in one line what Hearth has chosen for a Spark application's executors, if anything.
+	// Sizing says in one line what Hearth has chosen for a Spark application's executors, if anything. It is
+	// not in a list.
 	Sizing string `json:"sizing,omitempty"`
 }
 
@@ -68,5 +69,5 @@ type JobView struct {
 	Retries       int   `json:"retries"` // per index, or for the whole gang
 	Gang          bool  `json:"gang"`    // the indexes fail and restart together
 	Failed        int   `json:"failed"`
-	FailedIndexes []int `json:"failed_indexes,omitempty"` // sorted, at most MaxFailedIndexes
+	FailedIndexes []int `json:"failed_indexes,omitempty"` // sorted, at most MaxFailedIndexes; not in a list
 }

@@ -18,6 +18,8 @@ type ConnectServersView struct {
 	Version   int                 `json:"version"`
 	Staleness Staleness           `json:"staleness"`
 	Servers   []ConnectServerView `json:"servers"`
+	// NextPageToken is as in Page.
+	NextPageToken string `json:"next_page_token"`
 }
 
 // ConnectServerView describes one user's Spark Connect server.

@@ -1,6 +1,11 @@
 package api
 
-import "github.com/hearthd/hearth/model"
+import (
+	"path"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
 
 // DriverView is one driver in cluster mode; Attempts is filled by `hearth driver
 // status ID` only.
@@ -29,7 +34,8 @@ type DriverView struct {
 	BackoffLeftMs int64 `json:"backoff_left_ms"`
 	// QueuePosition is the 1-based position in the driver queue, or 0 if not queued.
 	QueuePosition int            `json:"queue_position"`
-	Command       []string       `json:"command"`
+	Command       []string       `json:"command,omitempty"` // not in a list
+	MainClass     string         `json:"main_class"`        // see MainClass
 	SubmittedAt   string         `json:"submitted_at"`
 	StartedAt     string         `json:"started_at"`
 	EndedAt       string         `json:"ended_at"`
@@ -53,3 +59,30 @@ type Counts map[string]int
 // MaxListedApps is how many of its latest applications a cluster-mode job names in a list. A supervised driver
 // can have thousands. The view of a single job has all that are on record.
 const MaxListedApps = 10
+
+// MainClass returns the --class of a spark-submit command, or else its script or jar. For other
+// commands it returns the program.
+func MainClass(argv []string) string {
+	if len(argv) == 0 {
+		return ""
+	}
+	if path.Base(argv[0]) != "spark-submit" {
+		return argv[0]
+	}
+	for i := 1; i < len(argv); i++ {
+		option, value, joined := strings.Cut(argv[i], "=")
+		switch {
+		case !strings.HasPrefix(option, "-"):
+			return path.Base(argv[i])
+		case option == "--verbose", option == "-v", option == "--supervise", option == "--load-spark-defaults":
+			continue // these take no value
+		case !joined && i+1 < len(argv):
+			i++
+			value = argv[i]
+		}
+		if option == "--class" {
+			return value
+		}
+	}
+	return argv[0]
+}

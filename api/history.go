@@ -15,16 +15,13 @@ type HistoryRequest struct {
 	Queue   string
 	State   string
 	SinceMs int64 // earliest termination, in ms since 1970
-	// Before continues a listing: it is the last record of the previous page.
-	Before model.AppID
-	// Limit is the page size. 0 means MaxHistoryPage.
-	Limit int
+	Page
 	// Merge lists jobs. A cluster-mode driver and its applications are then one record, which appears when the
 	// driver has terminated. It has an application's state, and Name matches any of its names.
 	Merge bool
 }
 
-// Validate checks the state and the limit. Errors wrap ErrInvalid.
+// Validate checks the state. Errors wrap ErrInvalid.
 func (r HistoryRequest) Validate() error {
 	if r.Merge && r.State != "" && !model.AppState(r.State).Terminal() {
 		final := slices.DeleteFunc(model.AppStates(), func(s model.AppState) bool { return !s.Terminal() })
@@ -34,9 +31,6 @@ func (r HistoryRequest) Validate() error {
 		final := slices.DeleteFunc(model.DriverStates(), func(s model.DriverState) bool { return !s.Terminal() })
 		return fmt.Errorf("%w: state %.64q: must be one of %v",
 			model.ErrInvalid, r.State, append(final, model.DriverState(model.AppUnknown)))
-	}
-	if r.Limit < 0 || r.Limit > model.MaxHistoryPage {
-		return fmt.Errorf("%w: limit %d: must be between 0 and %d", model.ErrInvalid, r.Limit, model.MaxHistoryPage)
 	}
 	return nil
 }
@@ -53,8 +47,8 @@ type HistoryView struct {
 	Version   int                 `json:"version"`
 	Staleness Staleness           `json:"staleness"`
 	Records   []HistoryRecordView `json:"records"` // the latest termination first
-	// More is set if the limit left out older records that match.
-	More bool `json:"more"`
+	// NextPageToken is as in Page.
+	NextPageToken string `json:"next_page_token"`
 	// Full is set if the history holds history_max_records, so that records expire early.
 	Full bool `json:"full"`
 	// OldestAt is when the oldest record in the whole history terminated.

@@ -9,8 +9,10 @@ type QueuesView struct {
 	Policy    model.SchedulingPolicy `json:"policy"`
 	Total     AmountView             `json:"total"` // offered by schedulable workers
 	Queues    []QueueView            `json:"queues"`
-	// Demand is the waiting work that more workers would start.
-	Demand []DemandView `json:"demand"`
+	// Demand is the waiting work that more workers would start, the largest count first. It has at most
+	// MaxPageBytes, and OmittedDemand sums the counts of the rest.
+	Demand        []DemandView `json:"demand"`
+	OmittedDemand int          `json:"omitted_demand"`
 }
 
 // QueueView is one queue. model.Queue documents its options.
@@ -44,7 +46,7 @@ type LoadView struct {
 	Allocated AmountView `json:"allocated"`
 	Used      UsedView   `json:"used"`
 	// Waiting is the unmet demand. It omits applications without a target or a core limit, which set
-	// WantsAll instead.
+	// WantsAll instead. It names at most model.MaxResourceNames resources, plus those that workers offer.
 	Waiting  AmountView `json:"waiting"`
 	WantsAll bool       `json:"wants_all"`
 	// RunningWorkloads and WaitingWorkloads count the workloads that have a process, or wait for a first one.

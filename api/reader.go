@@ -139,7 +139,10 @@ func (r Reader) Driver(v DriverView) DriverView {
 	owner := v.Owner()
 	v.Reason, v.Attempts = r.Reason(owner, v.Reason), r.executors(owner, v.Attempts)
 	if !r.Sees(owner) {
-		v.Command, v.HistoryURL = []string{Hidden}, ""
+		v.MainClass, v.HistoryURL = Hidden, ""
+		if len(v.Command) > 0 {
+			v.Command = []string{Hidden}
+		}
 	}
 	return v
 }

@@ -101,14 +101,18 @@ func (r SetTargetsRequest) Validate() error {
 
 // AppsRequest filters the list of applications.
 type AppsRequest struct {
-	Ended bool // include terminated applications
-	Merge bool // as in AppRequest
+	Ended bool           // include terminated applications
+	Merge bool           // as in AppRequest
+	User  string         // only this user's, unless it is empty
+	State model.AppState // only those in this state, unless it is empty
+	Page
 }
 
 // AppsResponse lists the applications in one master's replica.
 type AppsResponse struct {
-	Staleness Staleness
-	Apps      []AppView
+	Staleness     Staleness
+	Apps          []AppView // see AppView.Row
+	NextPageToken string
 }
 
 // AppRequest selects one application.
@@ -138,13 +142,17 @@ type SubmitDriverResponse struct {
 
 // DriversRequest filters the list of cluster-mode drivers.
 type DriversRequest struct {
-	Ended bool // include terminated drivers
+	Ended bool              // include terminated drivers
+	User  string            // only this user's, unless it is empty
+	State model.DriverState // only those in this state, unless it is empty
+	Page
 }
 
 // DriversResponse lists the drivers in one master's replica.
 type DriversResponse struct {
-	Staleness Staleness
-	Drivers   []DriverView
+	Staleness     Staleness
+	Drivers       []DriverView // see DriverView.Row
+	NextPageToken string
 }
 
 // DriverRequest selects one driver.

@@ -64,6 +64,7 @@ const Caller = "~"
 // SchedulesRequest filters the list of schedules.
 type SchedulesRequest struct {
 	User string // a name or Caller; empty means all users
+	Page
 }
 
 // SchedulesView is the output of `hearth schedule list`.
@@ -71,6 +72,8 @@ type SchedulesView struct {
 	Version   int            `json:"version"`
 	Staleness Staleness      `json:"staleness"`
 	Schedules []ScheduleView `json:"schedules"` // by user and name
+	// NextPageToken is as in Page.
+	NextPageToken string `json:"next_page_token"`
 }
 
 // MaxListedRuns is how many of its latest runs a schedule has in a list.

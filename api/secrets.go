@@ -8,6 +8,12 @@ type SecretView struct {
 	UpdatedAt string `json:"updated_at"`
 }
 
+// SecretsResponse lists secrets by user and name.
+type SecretsResponse struct {
+	Secrets       []SecretView
+	NextPageToken string
+}
+
 // DeleteSecretsRequest selects the secrets to delete.
 type DeleteSecretsRequest struct {
 	// User defaults to the caller. Only an operator may name another.

@@ -19,6 +19,8 @@ type UsageRequest struct {
 	ByDay   bool
 	// ByJob lists the MaxUsageJobs jobs that waste the most. It excludes the other columns.
 	ByJob bool
+	// Page does not apply to ByJob.
+	Page
 }
 
 // GroupBy sets the columns that are named: user, queue, day or job. Errors wrap ErrInvalid.
@@ -55,7 +57,9 @@ type UsageView struct {
 	Staleness Staleness  `json:"staleness"`
 	Since     string     `json:"since"` // start of the first day
 	Rows      []UsageRow `json:"rows"`
-	// Total also counts the jobs that are left out of Rows.
+	// NextPageToken is as in Page.
+	NextPageToken string `json:"next_page_token"`
+	// Total also counts the other pages, and the jobs that are left out of Rows.
 	Total UsageRow `json:"total"`
 	// Ranking is present if the rows are jobs.
 	Ranking *UsageRanking `json:"ranking,omitempty"`

@@ -30,10 +30,14 @@ type ClusterView struct {
 	StateHash string       `json:"state_hash"`
 	Masters   []MasterView `json:"masters"`
 	Workers   []WorkerView `json:"workers"`
-	Apps      []AppView    `json:"apps"` // active ones
-	EndedApps int          `json:"ended_apps"`
-	Alarms    []AlarmView  `json:"alarms"` // active alarms on the responding master
-	Access    Access       `json:"access"` // authentication mode of the responding master, if reported
+	// Apps has a bounded selection of the active jobs, in submission order; see attention.Shortlist.
+	Apps []AppView `json:"apps"`
+	// ActiveApps counts all active jobs, and CrashingApps those with AppView.Crashing.
+	ActiveApps   int         `json:"active_apps"`
+	CrashingApps int         `json:"crashing_apps"`
+	EndedApps    int         `json:"ended_apps"`
+	Alarms       []AlarmView `json:"alarms"` // active alarms on the responding master
+	Access       Access      `json:"access"` // authentication mode of the responding master, if reported
 	// FeatureLevel is the level in use, and MaxFeatureLevel the highest that the responding master
 	// supports.
 	FeatureLevel    uint32 `json:"feature_level"`

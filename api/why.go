@@ -29,6 +29,8 @@ type Why struct {
 	// AgeMs is the wait time since submission or since the latest executor or attempt was lost. It
 	// is 0 if not waiting.
 	AgeMs int64 `json:"age_ms"`
+	// Position is the 1-based place among all waiting jobs. It is 0 outside a WaitingView.
+	Position int `json:"position"`
 }
 
 // WhyKind is the type of object being explained.
@@ -164,9 +166,12 @@ const (
 )
 
 // WaitingView is the output of `hearth queue`. It has one entry for each job that waits for its driver or
-// for executors, in scheduling order.
+// for executors, in scheduling order. That order changes all the time, so pages divide the jobs by ID instead.
+// Each page is sorted by Why.Position.
 type WaitingView struct {
 	Version   int       `json:"version"`
 	Staleness Staleness `json:"staleness"`
 	Waiting   []Why     `json:"waiting"` // their Staleness is zero
+	// NextPageToken is as in Page.
+	NextPageToken string `json:"next_page_token"`
 }

@@ -70,18 +70,20 @@ func (c *Client) SetTargets(ctx context.Context, req api.SetTargetsRequest) erro
 		})
 }
 
-// Apps lists applications, or with req.Merge jobs.
+// Apps lists applications, or with req.Merge jobs. It follows pages; see api.Page.
 func (c *Client) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
-	return read(ctx, c, "list applications", func(ctx context.Context, m rpc.MasterClient) (api.AppsResponse, error) {
-		return m.Apps(ctx, req)
-	})
+	out, err := readPages(ctx, c, "list applications", &req.Page,
+		func(ctx context.Context, m rpc.MasterClient) (api.AppsResponse, error) { return m.Apps(ctx, req) },
+		func(v *api.AppsResponse) (*[]api.AppView, string) { return &v.Apps, v.NextPageToken })
+	out.Apps = withoutRepeats(out.Apps, func(a *api.AppView) model.AppID { return a.ID })
+	return out, err
 }
 
-// History returns one page of the history.
+// History lists the history. It follows pages; see api.Page.
 func (c *Client) History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error) {
-	return read(ctx, c, "list the history", func(ctx context.Context, m rpc.MasterClient) (api.HistoryView, error) {
-		return m.History(ctx, req)
-	})
+	return readPages(ctx, c, "list the history", &req.Page,
+		func(ctx context.Context, m rpc.MasterClient) (api.HistoryView, error) { return m.History(ctx, req) },
+		func(v *api.HistoryView) (*[]api.HistoryRecordView, string) { return &v.Records, v.NextPageToken })
 }
 
 // App returns an application and its executors, or with req.Merge a job. If a replica does not have it, App

@@ -76,11 +76,13 @@ func (c *Client) KillDrivers(ctx context.Context, reason string) error {
 		})
 }
 
-// Drivers lists cluster-mode drivers.
+// Drivers lists cluster-mode drivers. It follows pages; see api.Page.
 func (c *Client) Drivers(ctx context.Context, req api.DriversRequest) (api.DriversResponse, error) {
-	return read(ctx, c, "list drivers", func(ctx context.Context, m rpc.MasterClient) (api.DriversResponse, error) {
-		return m.Drivers(ctx, req)
-	})
+	out, err := readPages(ctx, c, "list drivers", &req.Page,
+		func(ctx context.Context, m rpc.MasterClient) (api.DriversResponse, error) { return m.Drivers(ctx, req) },
+		func(v *api.DriversResponse) (*[]api.DriverView, string) { return &v.Drivers, v.NextPageToken })
+	out.Drivers = withoutRepeats(out.Drivers, func(d *api.DriverView) model.DriverID { return d.ID })
+	return out, err
 }
 
 // Driver returns a driver and its attempts. If a replica does not have it, Driver checks with the
@@ -126,8 +128,10 @@ func (c *Client) StartConnectServer(
 
 // ConnectServers lists the Spark Connect servers of all users.
 func (c *Client) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
-	const what = "list Spark Connect servers"
-	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.ConnectServersView, error) {
-		return m.ConnectServers(ctx)
-	})
+	var page api.Page
+	return readPages(ctx, c, "list Spark Connect servers", &page,
+		func(ctx context.Context, m rpc.MasterClient) (api.ConnectServersView, error) {
+			return m.ConnectServers(ctx, page)
+		},
+		func(v *api.ConnectServersView) (*[]api.ConnectServerView, string) { return &v.Servers, v.NextPageToken })
 }

@@ -248,7 +248,7 @@ func (m *fakeMaster) Usage(context.Context, api.UsageRequest) (api.UsageView, er
 	return api.UsageView{}, nil
 }
 
-func (m *fakeMaster) Waiting(context.Context) (api.WaitingView, error) {
+func (m *fakeMaster) Waiting(context.Context, api.Page) (api.WaitingView, error) {
 	return api.WaitingView{}, nil
 }
 

@@ -42,11 +42,11 @@ func (c *Client) RunSchedule(ctx context.Context, ref api.ScheduleRef) (api.RunR
 	return out, err
 }
 
-// Schedules lists schedules, each with its latest api.MaxListedRuns runs.
+// Schedules lists schedules, each with its latest api.MaxListedRuns runs. It follows pages; see api.Page.
 func (c *Client) Schedules(ctx context.Context, req api.SchedulesRequest) (api.SchedulesView, error) {
-	return read(ctx, c, "list schedules", func(ctx context.Context, m rpc.MasterClient) (api.SchedulesView, error) {
-		return m.Schedules(ctx, req)
-	})
+	return readPages(ctx, c, "list schedules", &req.Page,
+		func(ctx context.Context, m rpc.MasterClient) (api.SchedulesView, error) { return m.Schedules(ctx, req) },
+		func(v *api.SchedulesView) (*[]api.ScheduleView, string) { return &v.Schedules, v.NextPageToken })
 }
 
 // Schedule returns one schedule with all of its recorded runs. It needs a leader.

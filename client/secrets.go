@@ -30,9 +30,14 @@ func (c *Client) DeleteSecrets(ctx context.Context, req api.DeleteSecretsRequest
 
 // Secrets lists the caller's secrets, or for an operator those of all users. No call returns their values.
 func (c *Client) Secrets(ctx context.Context) ([]api.SecretView, error) {
-	return readLeader(ctx, c, "list secrets", func(ctx context.Context, m rpc.MasterClient) ([]api.SecretView, error) {
-		return m.Secrets(ctx)
-	})
+	var page api.Page
+	fn := func(ctx context.Context, m rpc.MasterClient) (api.SecretsResponse, error) {
+		return m.Secrets(ctx, page)
+	}
+	out, err := followPages(&page,
+		func() (api.SecretsResponse, error) { return readLeader(ctx, c, "list secrets", fn) },
+		func(v *api.SecretsResponse) (*[]api.SecretView, string) { return &v.Secrets, v.NextPageToken })
+	return out.Secrets, err
 }
 
 // RekeySecrets encrypts all secrets under the first key in the leader's key file, and returns that key's

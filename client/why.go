@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -21,12 +23,14 @@ func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 	return out, err
 }
 
-// Waiting lists the waiting jobs.
+// Waiting lists all waiting jobs, in scheduling order.
 func (c *Client) Waiting(ctx context.Context) (api.WaitingView, error) {
-	const what = "list waiting jobs"
-	return read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.WaitingView, error) {
-		return m.Waiting(ctx)
-	})
+	var page api.Page
+	out, err := readPages(ctx, c, "list waiting jobs", &page,
+		func(ctx context.Context, m rpc.MasterClient) (api.WaitingView, error) { return m.Waiting(ctx, page) },
+		func(v *api.WaitingView) (*[]api.Why, string) { return &v.Waiting, v.NextPageToken })
+	slices.SortStableFunc(out.Waiting, func(a, b api.Why) int { return cmp.Compare(a.Position, b.Position) })
+	return out, err
 }
 
 // Queues returns the shares and the demand of all queues and users.
@@ -37,11 +41,11 @@ func (c *Client) Queues(ctx context.Context) (api.QueuesView, error) {
 }
 
 // Usage sums what past and current processes were allocated and what they used. With req.ByJob, it lists the jobs
-// that waste the most.
+// that waste the most. It follows pages; see api.Page.
 func (c *Client) Usage(ctx context.Context, req api.UsageRequest) (api.UsageView, error) {
-	return read(ctx, c, "read usage", func(ctx context.Context, m rpc.MasterClient) (api.UsageView, error) {
-		return m.Usage(ctx, req)
-	})
+	return readPages(ctx, c, "read usage", &req.Page,
+		func(ctx context.Context, m rpc.MasterClient) (api.UsageView, error) { return m.Usage(ctx, req) },
+		func(v *api.UsageView) (*[]api.UsageRow, string) { return &v.Rows, v.NextPageToken })
 }
 
 const reasonTimeout = time.Second

@@ -15,8 +15,6 @@ const (
 	MaxHistoryRecords         = 1_000_000
 	// MaxHistoryReasonBytes bounds the reason in a HistoryRecord.
 	MaxHistoryReasonBytes = 256
-	// MaxHistoryPage bounds the records in one HistoryView.
-	MaxHistoryPage = 1000
 	// MaxUserSubmissionBytes bounds the submissions that the history keeps for one user, and MaxSubmissionBytes those
 	// of all users.
 	MaxUserSubmissionBytes = 16 << 20

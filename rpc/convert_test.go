@@ -156,7 +156,7 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"audit request":          roundTrip(convert.AuditRequestToProto, convert.AuditRequestFromProto),
 		"audit response":         roundTrip(convert.AuditResponseToProto, convert.AuditResponseFromProto),
 		"token view":             roundTrip(convert.TokenViewToProto, convert.TokenViewFromProto),
-		"secret view":            roundTrip(convert.SecretViewToProto, convert.SecretViewFromProto),
+		"secrets":                roundTrip(convert.SecretsResponseToProto, convert.SecretsResponseFromProto),
 		"settings":               roundTrip(convert.SettingsToProto, convert.SettingsFromProto),
 		"cluster view":           roundTrip(convert.ClusterViewToProto, convert.ClusterViewFromProto),
 		"gossip member":          roundTrip(convert.GossipMemberViewToProto, convert.GossipMemberViewFromProto),

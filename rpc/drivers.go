@@ -32,7 +32,7 @@ type DriversService interface {
 		ctx context.Context, call CallInfo, req api.StartConnectServerRequest,
 	) (api.SubmitDriverResponse, error)
 	// ConnectServers lists the Spark Connect servers in the local replica.
-	ConnectServers(ctx context.Context) (api.ConnectServersView, error)
+	ConnectServers(ctx context.Context, page api.Page) (api.ConnectServersView, error)
 	// StartHistoryServer returns the driver of an application's History Server, which it queues if necessary. The
 	// calling master has authorized the viewer. Leader only.
 	StartHistoryServer(ctx context.Context, app model.AppID, viewer string) (model.DriverID, error)
@@ -92,8 +92,8 @@ func (s *driversServer) StartConnectServer(
 	return convert.SubmitDriverResponseToProto(out), err
 }
 
-func (s *driversServer) ConnectServers(ctx context.Context, _ *pb.Empty) (*pb.ConnectServersView, error) {
-	out, err := s.svc.ConnectServers(ctx)
+func (s *driversServer) ConnectServers(ctx context.Context, in *pb.PageRequest) (*pb.ConnectServersView, error) {
+	out, err := s.svc.ConnectServers(ctx, convert.PageFromProto(in))
 	return convert.ConnectServersViewToProto(out), err
 }
 
@@ -150,7 +150,7 @@ func (c *driversClient) StartConnectServer(
 	return convert.SubmitDriverResponseFromProto(out), err
 }
 
-func (c *driversClient) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
-	out, err := callRead(ctx, c.pb.ConnectServers, &pb.Empty{})
+func (c *driversClient) ConnectServers(ctx context.Context, page api.Page) (api.ConnectServersView, error) {
+	out, err := callRead(ctx, c.pb.ConnectServers, convert.PageToProto(page))
 	return convert.ConnectServersViewFromProto(out), err
 }

@@ -13,7 +13,7 @@ type ExplainService interface {
 	// Why explains why an application or driver is waiting. id may be a unique prefix.
 	Why(ctx context.Context, id string) (api.Why, error)
 	// Waiting lists the waiting applications and drivers.
-	Waiting(ctx context.Context) (api.WaitingView, error)
+	Waiting(ctx context.Context, page api.Page) (api.WaitingView, error)
 	// Queues returns the shares and the demand of all queues and users.
 	Queues(ctx context.Context) (api.QueuesView, error)
 	// Usage sums past and current allocations.
@@ -30,8 +30,8 @@ func (s *explainServer) Why(ctx context.Context, in *pb.WhyRequest) (*pb.WhyView
 	return convert.WhyToProto(out), err
 }
 
-func (s *explainServer) Waiting(ctx context.Context, _ *pb.Empty) (*pb.WaitingResponse, error) {
-	out, err := s.svc.Waiting(ctx)
+func (s *explainServer) Waiting(ctx context.Context, in *pb.PageRequest) (*pb.WaitingResponse, error) {
+	out, err := s.svc.Waiting(ctx, convert.PageFromProto(in))
 	return convert.WaitingViewToProto(out), err
 }
 
@@ -61,8 +61,8 @@ func (c *explainClient) Why(ctx context.Context, id string) (api.Why, error) {
 	return convert.WhyFromProto(out), err
 }
 
-func (c *explainClient) Waiting(ctx context.Context) (api.WaitingView, error) {
-	out, err := callRead(ctx, c.pb.Waiting, &pb.Empty{})
+func (c *explainClient) Waiting(ctx context.Context, page api.Page) (api.WaitingView, error) {
+	out, err := callRead(ctx, c.pb.Waiting, convert.PageToProto(page))
 	return convert.WaitingViewFromProto(out), err
 }
 

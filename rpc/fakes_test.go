@@ -119,7 +119,7 @@ func (f *fakeServices) Usage(context.Context, api.UsageRequest) (api.UsageView, 
 	return api.UsageView{}, nil
 }
 
-func (f *fakeServices) Waiting(context.Context) (api.WaitingView, error) {
+func (f *fakeServices) Waiting(context.Context, api.Page) (api.WaitingView, error) {
 	return api.WaitingView{}, nil
 }
 
@@ -256,7 +256,9 @@ func (f *fakeServices) DeleteSecrets(context.Context, CallInfo, api.DeleteSecret
 	return nil
 }
 
-func (f *fakeServices) Secrets(context.Context) ([]api.SecretView, error) { return nil, nil }
+func (f *fakeServices) Secrets(context.Context, api.Page) (api.SecretsResponse, error) {
+	return api.SecretsResponse{}, nil
+}
 
 func (f *fakeServices) RekeySecrets(context.Context) (string, error) { return "", nil }
 
@@ -526,6 +528,6 @@ func (f *fakeServices) ReadEventLog(context.Context, model.ExecutorRef, model.Se
 	return nil
 }
 
-func (f *fakeServices) ConnectServers(context.Context) (api.ConnectServersView, error) {
+func (f *fakeServices) ConnectServers(context.Context, api.Page) (api.ConnectServersView, error) {
 	return api.ConnectServersView{}, nil
 }

@@ -50,7 +50,7 @@ func (s *schedulesServer) RunSchedule(ctx context.Context, in *pb.ScheduleRef) (
 }
 
 func (s *schedulesServer) Schedules(ctx context.Context, in *pb.SchedulesRequest) (*pb.SchedulesView, error) {
-	out, err := s.svc.Schedules(ctx, api.SchedulesRequest{User: in.GetUser()})
+	out, err := s.svc.Schedules(ctx, convert.SchedulesRequestFromProto(in))
 	return convert.SchedulesViewToProto(out), err
 }
 
@@ -92,7 +92,7 @@ func (c *schedulesClient) RunSchedule(
 }
 
 func (c *schedulesClient) Schedules(ctx context.Context, req api.SchedulesRequest) (api.SchedulesView, error) {
-	out, err := callRead(ctx, c.pb.Schedules, &pb.SchedulesRequest{User: req.User})
+	out, err := callRead(ctx, c.pb.Schedules, convert.SchedulesRequestToProto(req))
 	return convert.SchedulesViewFromProto(out), err
 }
 

@@ -17,7 +17,7 @@ type SecretService interface {
 	// DeleteSecrets deletes one or all of a user's secrets. Leader only.
 	DeleteSecrets(ctx context.Context, call CallInfo, req api.DeleteSecretsRequest) error
 	// Secrets lists the caller's secrets, or for an operator those of all users. Leader only.
-	Secrets(ctx context.Context) ([]api.SecretView, error)
+	Secrets(ctx context.Context, page api.Page) (api.SecretsResponse, error)
 	// RekeySecrets encrypts all secrets under the primary key, and returns its ID. Leader only.
 	RekeySecrets(ctx context.Context) (string, error)
 	// ProcessSecrets returns the values, by name, of the secrets of a process that the calling worker is
@@ -41,9 +41,9 @@ func (s *accessServer) DeleteSecrets(ctx context.Context, in *pb.DeleteSecretsRe
 	return &pb.Empty{}, s.svc.DeleteSecrets(ctx, callInfo(ctx), req)
 }
 
-func (s *accessServer) Secrets(ctx context.Context, _ *pb.Empty) (*pb.SecretsResponse, error) {
-	out, err := s.svc.Secrets(ctx)
-	return &pb.SecretsResponse{Secrets: each(out, convert.SecretViewToProto)}, err
+func (s *accessServer) Secrets(ctx context.Context, in *pb.PageRequest) (*pb.SecretsResponse, error) {
+	out, err := s.svc.Secrets(ctx, convert.PageFromProto(in))
+	return convert.SecretsResponseToProto(out), err
 }
 
 func (s *accessServer) RekeySecrets(ctx context.Context, _ *pb.Empty) (*pb.RekeySecretsResponse, error) {
@@ -75,9 +75,9 @@ func (c *accessClient) DeleteSecrets(ctx context.Context, call CallInfo, req api
 	return err
 }
 
-func (c *accessClient) Secrets(ctx context.Context) ([]api.SecretView, error) {
-	out, err := callRead(ctx, c.pb.Secrets, &pb.Empty{})
-	return each(out.GetSecrets(), convert.SecretViewFromProto), err
+func (c *accessClient) Secrets(ctx context.Context, page api.Page) (api.SecretsResponse, error) {
+	out, err := callRead(ctx, c.pb.Secrets, convert.PageToProto(page))
+	return convert.SecretsResponseFromProto(out), err
 }
 
 func (c *accessClient) RekeySecrets(ctx context.Context) (string, error) {

@@ -1,10 +1,13 @@
 package web
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/safetext"
@@ -40,11 +43,10 @@ type WorkerDetail struct {
 
 // AppsView is the response of /v1/apps.
 type AppsView struct {
-	Version   int           `json:"version"`
-	Staleness api.Staleness `json:"staleness"`
-	Total     int           `json:"total"`
-	Matches   int           `json:"matches"`
-	Apps      []api.AppView `json:"apps"`
+	Version       int           `json:"version"`
+	Staleness     api.Staleness `json:"staleness"`
+	Apps          []api.AppView `json:"apps"`
+	NextPageToken string        `json:"next_page_token"`
 }
 
 // AppDetail is the response of /v1/apps/{id}.
@@ -72,8 +74,8 @@ func writeJSON(w http.ResponseWriter, v any) error {
 	return nil
 }
 
-func (h *Handler) v1Cluster(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
-	return writeJSON(w, s.Cluster)
+func (h *Handler) v1Cluster(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	return writeJSON(w, s.status(readerOf(r)))
 }
 
 func (h *Handler) v1Masters(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
@@ -86,17 +88,41 @@ func (h *Handler) v1Alarms(w http.ResponseWriter, _ *http.Request, s *Snapshot) 
 	return writeJSON(w, AlarmsView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Alarms: s.Cluster.Alarms})
 }
 
-// apiQuery parses a list query. API responses are paginated only on request.
-func apiQuery(r *http.Request, n int, more ...string) query {
-	q := readQuery(r, more...)
-	if v := r.URL.Query(); !v.Has("page") && !v.Has("rows") {
-		q.Rows = max(1, n)
+// pageOf parses the parameters page_size and page_token. It rejects those of the web UI's lists, so that a script
+// does not take the first page for the one that it has asked for.
+func pageOf(r *http.Request) (api.Page, error) {
+	q := r.URL.Query()
+	for _, name := range []string{"page", "rows", "sort", "q"} {
+		if q.Has(name) {
+			return api.Page{}, invalid("%s: not a parameter of this list; use page_size and page_token", name)
+		}
 	}
-	return q
+	size, err := strconv.Atoi(cmp.Or(q.Get("page_size"), "0"))
+	if err != nil {
+		return api.Page{}, invalid("page_size %.64q: must be a number of rows", q.Get("page_size"))
+	}
+	return api.Page{PageSize: size, PageToken: q.Get("page_token")}, nil
+}
+
+// servePage responds with the result of read for the page that r asks for.
+func servePage[V any](w http.ResponseWriter, r *http.Request, read func(api.Page) (V, error)) error {
+	page, err := pageOf(r)
+	if err != nil {
+		return err
+	}
+	view, err := read(page)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, view)
 }
 
 func (h *Handler) v1Workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	t := workerPage(s.Cluster.Workers, apiQuery(r, len(s.Cluster.Workers)))
+	q := readQuery(r)
+	if !r.URL.Query().Has("page") && !r.URL.Query().Has("rows") {
+		q.Rows = max(1, len(s.Cluster.Workers))
+	}
+	t := workerPage(s.Cluster.Workers, q)
 	return writeJSON(w, WorkersView{
 		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Workers: t.Rows,
 	})
@@ -117,14 +143,16 @@ func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 }
 
 // v1Apps lists active jobs. ?ended=1 appends retained terminated ones, newest first.
-func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	list := s.Cluster.Apps
-	if r.URL.Query().Get("ended") == "1" {
-		list = append(append([]api.AppView{}, list...), s.Ended...)
-	}
-	t := appPage(list, apiQuery(r, len(list), "user"))
-	return writeJSON(w, AppsView{
-		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Apps: t.Rows,
+func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
+	return servePage(w, r, func(page api.Page) (AppsView, error) {
+		q := r.URL.Query()
+		list, err := h.cfg.Source.Apps(readerOf(r), api.AppsRequest{
+			Merge: true, Ended: q.Get("ended") == "1", User: q.Get("user"),
+			State: model.AppState(strings.ToUpper(q.Get("state"))), Page: page,
+		})
+		return AppsView{
+			Version: api.ViewVersion, Staleness: list.Staleness, Apps: list.Apps, NextPageToken: list.NextPageToken,
+		}, err
 	})
 }
 

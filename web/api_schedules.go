@@ -28,7 +28,9 @@ func scheduleActions() []model.ScheduleAction {
 }
 
 func (h *Handler) v1Schedules(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
-	return writeJSON(w, h.cfg.Source.Schedules(readerOf(r), api.SchedulesRequest{User: r.URL.Query().Get("user")}))
+	return servePage(w, r, func(page api.Page) (api.SchedulesView, error) {
+		return h.cfg.Source.Schedules(readerOf(r), api.SchedulesRequest{User: r.URL.Query().Get("user"), Page: page})
+	})
 }
 
 func (h *Handler) v1Schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) error {

@@ -21,9 +21,8 @@ func (h *Handler) v1Usage(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 	if err := req.GroupBy(strings.Split(cmp.Or(q.Get("by"), "user"), ",")); err != nil {
 		return err
 	}
-	v, err := h.cfg.Source.UsageReport(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, v)
+	return servePage(w, r, func(page api.Page) (api.UsageView, error) {
+		req.Page = page
+		return h.cfg.Source.UsageReport(r.Context(), req)
+	})
 }

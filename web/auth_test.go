@@ -148,11 +148,11 @@ type readCloser struct{ *strings.Reader }
 func (readCloser) Close() error { return nil }
 
 func TestSearch_CannotProbeHiddenReasons(t *testing.T) {
-	for owner, want := range map[string]string{"ada": `"matches": 1`, "bob": `"matches": 0`} {
+	for owner, want := range map[string]string{"ada": "<strong>done", "bob": "No jobs match the filter"} {
 		s := newFake()
 		s.snap.Ended[0].User, s.snap.Ended[0].Reason = owner, "hunter2"
 		h := handlerOf(s, func(c *Config) { c.Gate = tokenGate{} })
-		wants(t, request(h, http.MethodGet, "/v1/apps?ended=1&q=hunter", bearer("right")).Body.String(), want)
+		wants(t, request(h, http.MethodGet, "/apps?q=hunter", bearer("right")).Body.String(), want)
 	}
 }
 

@@ -1,21 +1,19 @@
 package web
 
 import (
-	"cmp"
 	"net/http"
-	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 )
 
-// DriversView is the response of /v1/drivers. Total and Matches count drivers before and after
-// filtering.
+// DriversView is the response of /v1/drivers.
 type DriversView struct {
-	Version   int              `json:"version"`
-	Staleness api.Staleness    `json:"staleness"`
-	Total     int              `json:"total"`
-	Matches   int              `json:"matches"`
-	Drivers   []api.DriverView `json:"drivers"`
+	Version       int              `json:"version"`
+	Staleness     api.Staleness    `json:"staleness"`
+	Drivers       []api.DriverView `json:"drivers"`
+	NextPageToken string           `json:"next_page_token"`
 }
 
 // DriverDetail is the response of /v1/drivers/{id}.
@@ -27,14 +25,17 @@ type DriverDetail struct {
 
 // v1Drivers lists active drivers in submission order. ?ended=1 appends retained terminated ones,
 // newest first.
-func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	list := s.Drivers
-	if r.URL.Query().Get("ended") == "1" {
-		list = slices.Concat(list, s.EndedDrivers)
-	}
-	t := driverPage(list, apiQuery(r, len(list)))
-	return writeJSON(w, DriversView{
-		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Drivers: t.Rows,
+func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
+	return servePage(w, r, func(page api.Page) (DriversView, error) {
+		q := r.URL.Query()
+		list, err := h.cfg.Source.Drivers(readerOf(r), api.DriversRequest{
+			Ended: q.Get("ended") == "1", User: q.Get("user"),
+			State: model.DriverState(strings.ToUpper(q.Get("state"))), Page: page,
+		})
+		return DriversView{
+			Version: api.ViewVersion, Staleness: list.Staleness, Drivers: list.Drivers,
+			NextPageToken: list.NextPageToken,
+		}, err
 	})
 }
 
@@ -49,25 +50,4 @@ func (h *Handler) v1Driver(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 		return err
 	}
 	return writeJSON(w, DriverDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Driver: v})
-}
-
-func driverPage(list []api.DriverView, q query) table[api.DriverView] {
-	type D = api.DriverView
-	return page(
-		list, q,
-		func(d *D) string { return string(d.State) },
-		func(d *D) []string {
-			return []string{string(d.ID), d.Name, d.User, d.Queue, d.WorkerName, string(d.Worker), d.Reason}
-		},
-		map[string]func(a, b *D) int{
-			"name":      func(a, b *D) int { return cmp.Compare(a.Name, b.Name) },
-			"user":      func(a, b *D) int { return cmp.Compare(a.User, b.User) },
-			"queue":     func(a, b *D) int { return cmp.Compare(a.Queue, b.Queue) },
-			"state":     func(a, b *D) int { return cmp.Compare(a.State, b.State) },
-			"attempt":   func(a, b *D) int { return cmp.Compare(a.Attempt, b.Attempt) },
-			"worker":    func(a, b *D) int { return cmp.Compare(a.Worker, b.Worker) },
-			"cores":     func(a, b *D) int { return cmp.Compare(a.Cores, b.Cores) },
-			"submitted": func(a, b *D) int { return cmp.Compare(a.SubmittedAt, b.SubmittedAt) },
-		},
-	)
 }

@@ -32,11 +32,8 @@ func TestAPI_Drivers(t *testing.T) {
 	t.Parallel()
 	h := handlerOf(fakeWithDrivers())
 	for target, want := range map[string][]string{
-		"/v1/drivers":                        {"nightly", "patient"},
-		"/v1/drivers?ended=1":                {"nightly", "patient", "yesterday"},
-		"/v1/drivers?state=error&ended=1":    {"yesterday"},
-		"/v1/drivers?rows=1&page=2":          {"patient"},
-		"/v1/drivers?sort=-name&q=driver-20": {"patient", "nightly"},
+		"/v1/drivers":         {"nightly", "patient"},
+		"/v1/drivers?ended=1": {"nightly", "patient", "yesterday"},
 	} {
 		var v DriversView
 		if err := json.Unmarshal([]byte(get(t, h, target)), &v); err != nil {
@@ -48,6 +45,11 @@ func TestAPI_Drivers(t *testing.T) {
 		}
 		if strings.Join(names, " ") != strings.Join(want, " ") || v.Version != api.ViewVersion || v.Staleness.AppliedIndex != 4711 {
 			t.Errorf("%s: %v of version %d at %d, want %v", target, names, v.Version, v.Staleness.AppliedIndex, want)
+		}
+	}
+	for _, query := range []string{"page=2", "sort=name", "page_size=many"} {
+		if code := request(h, http.MethodGet, "/v1/drivers?"+query).Code; code != http.StatusBadRequest {
+			t.Errorf("%s: status %d, want 400", query, code)
 		}
 	}
 	var one DriverDetail

@@ -50,7 +50,9 @@ func (c *endedCache) of(source Source, who api.Reader, s *Snapshot) ([]api.Histo
 		return entry.records, nil
 	}
 
-	page, err := source.History(who, api.HistoryRequest{User: who.Principal, Limit: overviewFewRows, Merge: true})
+	page, err := source.History(who, api.HistoryRequest{
+		User: who.Principal, Page: api.Page{PageSize: overviewFewRows}, Merge: true,
+	})
 	if err != nil {
 		return nil, err
 	}

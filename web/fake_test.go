@@ -130,7 +130,8 @@ func fakeDriver(n int, name string, state model.DriverState, attempt int, submit
 	d := api.DriverView{
 		Version: api.ViewVersion, ID: model.DriverID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada", Queue: "batch",
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Attempt: attempt, Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1},
-		Supervise: n != 2, Command: []string{"/opt/nightly", "--day", "7"}, SubmittedAt: submitted, EndedAt: ended, Apps: []model.AppID{},
+		Supervise: n != 2, Command: []string{"/opt/nightly", "--day", "7"}, MainClass: "/opt/nightly",
+		SubmittedAt: submitted, EndedAt: ended, Apps: []model.AppID{},
 		ProcessView: api.ProcessView{Disconnect: "keep"},
 	}
 	if attempt > 0 {
@@ -295,16 +296,38 @@ func (s *fakeSource) History(who api.Reader, req api.HistoryRequest) (api.Histor
 	return v, nil
 }
 
-func (s *fakeSource) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
-	list := api.SchedulesView{Version: api.ViewVersion, Schedules: []api.ScheduleView{}}
+func (s *fakeSource) Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error) {
+	return api.SchedulesView{Version: api.ViewVersion, Schedules: s.AllSchedules(who, req.User)}, nil
+}
+
+func (s *fakeSource) AllSchedules(who api.Reader, user string) []api.ScheduleView {
+	list := []api.ScheduleView{}
 	for _, v := range s.schedules {
-		if req.User != "" && req.User != v.User {
+		if user != "" && user != v.User {
 			continue
 		}
 		v.Runs = v.Runs[:min(len(v.Runs), api.MaxListedRuns)]
-		list.Schedules = append(list.Schedules, visibleSchedule(who, v))
+		list = append(list, visibleSchedule(who, v))
 	}
 	return list
+}
+
+// Apps and Drivers apply only Ended. The tests of package endpoint cover filters and pages.
+func (s *fakeSource) Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse, error) {
+	snap, err := s.Snapshot()
+	list := snap.Cluster.Apps
+	if req.Ended {
+		list = slices.Concat(list, snap.Ended)
+	}
+	return api.AppsResponse{Staleness: snap.Cluster.Staleness, Apps: mapped(list, who.App)}, err
+}
+
+func (s *fakeSource) Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error) {
+	list := s.snap.Drivers
+	if req.Ended {
+		list = slices.Concat(list, s.snap.EndedDrivers)
+	}
+	return api.DriversResponse{Staleness: s.snap.Cluster.Staleness, Drivers: mapped(list, who.Driver)}, nil
 }
 
 func (s *fakeSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error) {
@@ -413,9 +436,11 @@ func (s *fakeSource) Why(_ api.Reader, id string) (api.Why, error) {
 	return api.Why{}, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
 }
 
-func (s *fakeSource) Waiting(api.Reader) api.WaitingView {
-	return api.WaitingView{Version: api.ViewVersion, Staleness: s.snap.Cluster.Staleness, Waiting: append([]api.Why{}, s.waiting...)}
+func (s *fakeSource) Waiting(who api.Reader, _ api.Page) (api.WaitingView, error) {
+	return api.WaitingView{Version: api.ViewVersion, Staleness: s.snap.Cluster.Staleness, Waiting: s.AllWaiting(who)}, nil
 }
+
+func (s *fakeSource) AllWaiting(api.Reader) []api.Why { return append([]api.Why{}, s.waiting...) }
 
 func (s *fakeSource) UsageReport(context.Context, api.UsageRequest) (api.UsageView, error) {
 	return api.UsageView{Version: api.ViewVersion, Rows: []api.UsageRow{}, Ranking: &api.UsageRanking{}}, nil

@@ -109,14 +109,22 @@ func (h *Handler) registerPublic() {
 }
 
 func (h *Handler) registerProtected() {
-	route := func(pattern string, f func(w http.ResponseWriter, r *http.Request, s *Snapshot) error) {
+	type handler = func(w http.ResponseWriter, r *http.Request, s *Snapshot) error
+	// An unfiltered handler must pass the snapshot's jobs and drivers through the Reader itself.
+	unfiltered := func(pattern string, f handler) {
 		h.mux.Handle(pattern, h.admit(h.bounded(func(w http.ResponseWriter, r *http.Request) error {
 			s, err := h.cfg.Cache.Snapshot()
 			if err != nil {
 				return err
 			}
-			return f(w, r, s.visibleTo(readerOf(r)))
+			return f(w, r, s)
 		})))
+	}
+	// Filtering copies every job, which only the web UI's searches need.
+	route := func(pattern string, f handler) {
+		unfiltered(pattern, func(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+			return f(w, r, s.visibleTo(readerOf(r)))
+		})
 	}
 	h.mux.Handle("GET /{$}", h.admit(h.bounded(h.overview)))
 	h.mux.Handle("GET /banner", h.admit(h.bounded(h.banner)))
@@ -129,29 +137,29 @@ func (h *Handler) registerProtected() {
 	route("GET /queue", h.queue)
 	route("GET /queues", h.queues)
 	route("GET /history", h.history)
-	route("GET /json", h.sparkJSON)
-	route("GET /json/{$}", h.sparkJSON)
-	route("GET /json/{field}", h.sparkJSON)
+	unfiltered("GET /json", h.sparkJSON)
+	unfiltered("GET /json/{$}", h.sparkJSON)
+	unfiltered("GET /json/{field}", h.sparkJSON)
 	route("GET /app/{$}", h.sparkAppPage)
-	route("GET /metrics/master/json", h.sparkMetrics)
-	route("GET /metrics/master/json/{$}", h.sparkMetrics)
-	route("GET /v1/cluster", h.v1Cluster)
-	route("GET /v1/masters", h.v1Masters)
-	route("GET /v1/workers", h.v1Workers)
-	route("GET /v1/workers/{id}", h.v1Worker)
-	route("GET /v1/apps", h.v1Apps)
-	route("GET /v1/apps/{id}", h.v1App)
-	route("GET /v1/apps/{id}/submission", h.v1JobSubmission)
-	route("GET /v1/schedules", h.v1Schedules)
-	route("GET /v1"+schedulePattern, h.v1Schedule)
-	route("GET /v1"+schedulePattern+"/submission", h.v1ScheduleSubmission)
-	route("GET /v1/drivers", h.v1Drivers)
-	route("GET /v1/drivers/{id}", h.v1Driver)
-	route("GET /v1/queue", h.v1Queue)
-	route("GET /v1/queues", h.v1Queues)
-	route("GET /v1/why/{id}", h.v1Why)
-	route("GET /v1/usage", h.v1Usage)
-	route("GET /v1/alarms", h.v1Alarms)
+	unfiltered("GET /metrics/master/json", h.sparkMetrics)
+	unfiltered("GET /metrics/master/json/{$}", h.sparkMetrics)
+	unfiltered("GET /v1/cluster", h.v1Cluster)
+	unfiltered("GET /v1/masters", h.v1Masters)
+	unfiltered("GET /v1/workers", h.v1Workers)
+	unfiltered("GET /v1/workers/{id}", h.v1Worker)
+	unfiltered("GET /v1/apps", h.v1Apps)
+	unfiltered("GET /v1/apps/{id}", h.v1App)
+	unfiltered("GET /v1/apps/{id}/submission", h.v1JobSubmission)
+	unfiltered("GET /v1/schedules", h.v1Schedules)
+	unfiltered("GET /v1"+schedulePattern, h.v1Schedule)
+	unfiltered("GET /v1"+schedulePattern+"/submission", h.v1ScheduleSubmission)
+	unfiltered("GET /v1/drivers", h.v1Drivers)
+	unfiltered("GET /v1/drivers/{id}", h.v1Driver)
+	unfiltered("GET /v1/queue", h.v1Queue)
+	unfiltered("GET /v1/queues", h.v1Queues)
+	unfiltered("GET /v1/why/{id}", h.v1Why)
+	unfiltered("GET /v1/usage", h.v1Usage)
+	unfiltered("GET /v1/alarms", h.v1Alarms)
 	h.mux.Handle("GET /drivers", h.admit(http.HandlerFunc(redirectToJobs)))
 	h.mux.Handle("GET /drivers/{id}", h.admit(http.HandlerFunc(redirectToJobs)))
 	h.mux.Handle("GET /v1/openapi.json", h.admit(h.bounded(v1OpenAPI)))

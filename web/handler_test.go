@@ -123,7 +123,7 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 		"/apps?q=" + param + "&sort=" + param + "&state=" + param,
 		"/schedules", "/schedules?user=x" + param, schedulePath(hostile, hostile),
 		"/queues?by=user", "/queues?by=" + param + "&window=" + param,
-		"/history?name=" + param + "&user=" + param + "&queue=" + param + "&since=" + param + "&before=" + param,
+		"/history?name=" + param + "&user=" + param + "&queue=" + param + "&since=" + param + "&page_token=" + param,
 	} {
 		page := get(t, h, target)
 		if n := strings.Count(page, "<script") - strings.Count(page, `<script src="/static/`); n != 0 {

@@ -19,7 +19,7 @@ type historyBody struct {
 	Periods  []historyPeriod
 	// Newest and Older are the URLs of the first and the next page. They are empty if there is no other.
 	Newest, Older string
-	// Query sorts by use. That covers only the newest model.MaxHistoryPage matches, and Sorted pages through them.
+	// Query sorts by use. That covers only the newest page of matches, and Sorted pages through them.
 	Query  query
 	Sorted *table[api.HistoryRecordView]
 }
@@ -37,7 +37,7 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 	body := historyBody{
 		Request: api.HistoryRequest{
 			User: q.values.Get("user"), Name: q.values.Get("name"), Queue: q.values.Get("queue"), State: q.State,
-			Before: model.AppID(strings.TrimSpace(r.URL.Query().Get("before"))), Limit: q.Rows, Merge: true,
+			Page: api.Page{PageSize: q.Rows, PageToken: r.URL.Query().Get("page_token")}, Merge: true,
 		},
 		Filtered: len(q.values) > 0, Query: q,
 		States: texts([]model.AppState{
@@ -54,7 +54,7 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 	}
 	byUse := historyOrders()[strings.TrimPrefix(q.Sort, "-")] != nil
 	if byUse {
-		body.Request.Before, body.Request.Limit = "", model.MaxHistoryPage
+		body.Request.Page = api.Page{PageSize: api.MaxPageSize}
 	}
 	err := body.Request.Validate()
 	if err == nil {
@@ -63,14 +63,14 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 	if err != nil {
 		return err
 	}
-	if body.Request.Before != "" {
-		body.Newest = q.with("before", "")
+	if body.Request.PageToken != "" {
+		body.Newest = q.with("page_token", "")
 	}
 	if byUse {
 		body.Sorted = new(sortedHistory(body.Records, q))
 		body.Records = body.Sorted.Rows
-	} else if body.More {
-		body.Older = q.with("before", body.Records[len(body.Records)-1].ID)
+	} else if body.NextPageToken != "" {
+		body.Older = q.with("page_token", body.NextPageToken)
 	}
 	h.render(w, r, http.StatusOK, "history", frame{Title: "History", Nav: "history", Snap: s, Body: body})
 	return nil

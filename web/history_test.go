@@ -2,20 +2,20 @@ package web
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
 )
 
 func TestHistoryPage_FiltersAndPages(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.history.More = true
-	page := get(t, handlerOf(s), "/history?user=Ada&name=ETL&queue=batch&state=failed&since=7d&rows=2&before=app-9")
+	s.history.NextPageToken = "next"
+	page := get(t, handlerOf(s), "/history?user=Ada&name=ETL&queue=batch&state=failed&since=7d&rows=2&page_token=this")
 	want := api.HistoryRequest{
-		User: "Ada", Name: "ETL", Queue: "batch", State: "FAILED", Before: "app-9", Limit: 2, Merge: true,
+		User: "Ada", Name: "ETL", Queue: "batch", State: "FAILED", Page: api.Page{PageSize: 2, PageToken: "this"}, Merge: true,
 		SinceMs: s.snap.Taken.Add(-7 * 24 * time.Hour).UnixMilli(),
 	}
 	if s.historyAsked != want {
@@ -24,7 +24,7 @@ func TestHistoryPage_FiltersAndPages(t *testing.T) {
 	const filters = "name=ETL&amp;queue=batch&amp;rows=2&amp;since=7d&amp;state=failed&amp;user=Ada"
 	wants(t, page, `href="/apps/app-20261130120000-0000"`, `href="/apps/driver-20261130120000-0000"`,
 		`"7d" selected`, "<option selected>FAILED", `href="/history?`+filters+`">← newest`,
-		`href="/history?before=driver-20261130120000-0000&amp;`+filters+`">older`)
+		`href="/history?`+strings.Replace(filters, "queue", "page_token=next&amp;queue", 1)+`">older`)
 	lacks(t, get(t, handlerOf(newFake()), "/history"), "← newest", "older →")
 	if code := request(handlerOf(s), http.MethodGet, "/history?state=RUNNING").Code; code != http.StatusBadRequest {
 		t.Errorf("a state that is not terminal: status %d, want 400", code)
@@ -44,12 +44,12 @@ func TestHistoryPage_HidesReasonsOfOthers(t *testing.T) {
 func TestHistoryPage_SortsByUse(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.history.More = true
+	s.history.NextPageToken = "next"
 	s.history.Records[1].Footprint = api.FootprintView{CPUMs: 5000, MeasuredCoreMs: 20_000}
 	page := get(t, handlerOf(s), "/history?sort=-cpu&rows=1&state=failed")
 	wants(t, page, "yesterday", `<b>5.0 s</b> <span class="dim">of 20.0 s<`, "page=2", "Only the newest 2 matches are sorted")
 	lacks(t, page, "<strong>done", "older →")
-	if got := s.historyAsked.Limit; got != model.MaxHistoryPage {
-		t.Errorf("sorted %d records, want %d", got, model.MaxHistoryPage)
+	if got := s.historyAsked.PageSize; got != api.MaxPageSize {
+		t.Errorf("sorted %d records, want %d", got, api.MaxPageSize)
 	}
 }

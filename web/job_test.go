@@ -25,7 +25,6 @@ func TestJobsPage_OneRowForEachJob(t *testing.T) {
 	lacks(t, page, `<tr id="`+someApp, "/drivers")
 	wants(t, get(t, h, "/apps?q="+someApp), "1–1 of 1", `<tr id="`+nightly)
 	wants(t, get(t, h, "/apps?user=ada&rows=2"), "1–2 of 3", `name="user" value="ada"`, "page=2&amp;rows=2&amp;user=ada")
-	wants(t, get(t, h, "/v1/apps?user=adam"), `"matches": 1`)
 }
 
 func TestDriversPages_Redirect(t *testing.T) {

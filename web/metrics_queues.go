@@ -138,7 +138,7 @@ func sharingGauges() []gauge {
 
 func emitDemand(s *Snapshot, _ Node, set func(float64, ...string)) {
 	// Different requirements can have the same text, and a duplicate series would fail the scrape.
-	counts := map[[4]string]int{{}: 0}
+	counts := map[[4]string]int{{}: s.Queues.OmittedDemand}
 	for i, d := range s.Queues.Demand { // largest count first
 		var labels [4]string
 		if i < maxLabelValues {

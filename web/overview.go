@@ -129,7 +129,7 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 		User: who.Principal, Limit: account.Limit, ConnectURL: h.connectURL(), Shares: sharesOf(s, who.Principal),
 		ActiveURL: "/apps?" + filter, EndedURL: "/history?" + filter,
 	}
-	schedules := h.cfg.Source.Schedules(who, api.SchedulesRequest{User: who.Principal}).Schedules
+	schedules := h.cfg.Source.AllSchedules(who, who.Principal)
 	own.Schedules = attention.FailingSchedules(withBlocked(troubledSchedules(s, &who), schedules))
 	var waiting, running, notebook []api.AppView
 	details := h.details(who)
@@ -200,7 +200,7 @@ func (h *Handler) attention(s *Snapshot) []attention.Item {
 	s.findings.once.Do(func() {
 		operator := api.Reader{Role: model.RoleOperator}
 		details := h.details(operator)
-		schedules := h.cfg.Source.Schedules(operator, api.SchedulesRequest{}).Schedules
+		schedules := h.cfg.Source.AllSchedules(operator, "")
 		failing := withBlocked(troubledSchedules(s, nil), schedules)
 		s.findings.items = attention.List(&s.Cluster, failing, s.Taken, details)
 	})

@@ -24,7 +24,7 @@ type waitingJob struct {
 
 // queue lists waiting jobs with their reasons.
 func (h *Handler) queue(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	list := h.cfg.Source.Waiting(readerOf(r)).Waiting
+	list := h.cfg.Source.AllWaiting(readerOf(r))
 	jobs := make(map[model.AppID]*api.AppView, len(s.Cluster.Apps))
 	for i := range s.Cluster.Apps {
 		jobs[s.Cluster.Apps[i].ID] = &s.Cluster.Apps[i]
@@ -46,7 +46,9 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request, s *Snapshot) err
 }
 
 func (h *Handler) v1Queue(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
-	return writeJSON(w, h.cfg.Source.Waiting(readerOf(r)))
+	return servePage(w, r, func(page api.Page) (api.WaitingView, error) {
+		return h.cfg.Source.Waiting(readerOf(r), page)
+	})
 }
 
 func (h *Handler) v1Why(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {

@@ -67,9 +67,8 @@ type schedulesBody struct {
 // schedules lists the schedules, those that need attention first.
 func (h *Handler) schedules(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	q := readQuery(r, "user")
-	list := h.cfg.Source.Schedules(readerOf(r), api.SchedulesRequest{User: q.User()})
 	var troubled, others []scheduleRow
-	for _, v := range list.Schedules {
+	for _, v := range h.cfg.Source.AllSchedules(readerOf(r), q.User()) {
 		if row := scheduleRowOf(v); row.Troubled() {
 			troubled = append(troubled, row)
 		} else {

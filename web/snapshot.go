@@ -90,6 +90,20 @@ func (s *Snapshot) visibleTo(who api.Reader) *Snapshot {
 	return &c
 }
 
+// status returns the view of the RPC Status. s may have jobs that who may not see.
+func (s *Snapshot) status(who api.Reader) api.ClusterView {
+	status := s.Cluster
+	status.Apps = []api.AppView{}
+	var shortlist attention.Shortlist
+	for i := range s.Cluster.Apps {
+		if shortlist.Add(&s.Cluster.Apps[i]) {
+			status.Apps = append(status.Apps, s.jobFor(who, s.Cluster.Apps[i]))
+		}
+	}
+	status.ActiveApps, status.CrashingApps = shortlist.Active, shortlist.Crashing
+	return status
+}
+
 // jobFor returns a job of the snapshot without what who may not see. In cluster mode, its links lead to the Spark UI
 // of an application, which can be in another queue.
 func (s *Snapshot) jobFor(who api.Reader, job api.AppView) api.AppView {

@@ -32,14 +32,19 @@ type Source interface {
 	// Explainer returns a function like Why for full IDs that shares its work between calls. It
 	// returns the zero value for an unknown ID and is not safe for concurrent use.
 	Explainer(who api.Reader) func(model.AppID) api.Why
-	// Waiting lists waiting jobs in scheduling order.
-	Waiting(who api.Reader) api.WaitingView
+	// Apps, Drivers and Waiting list one page, like the RPCs.
+	Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse, error)
+	Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error)
+	Waiting(who api.Reader, page api.Page) (api.WaitingView, error)
+	// AllWaiting and AllSchedules return whole lists, which the web UI searches and sorts. user may be empty.
+	AllWaiting(who api.Reader) []api.Why
+	AllSchedules(who api.Reader, user string) []api.ScheduleView
 	// UsageReport sums what past and current processes were allocated and what they used.
 	UsageReport(ctx context.Context, req api.UsageRequest) (api.UsageView, error)
 	// History lists one page of terminated applications and drivers.
 	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
-	// Schedules lists schedules, each with its latest api.MaxListedRuns runs.
-	Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView
+	// Schedules lists one page of schedules, each with its latest api.MaxListedRuns runs.
+	Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error)
 	// Schedule describes one schedule with all of its recorded runs. The error wraps model.ErrNotFound.
 	Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error)
 	// ScheduleOwner returns the user of the schedule that a job has if api.AppView.Scheduled is set. Without
@@ -76,7 +81,7 @@ type Account struct {
 
 // Snapshot is a consistent, immutable view of the replicated state.
 type Snapshot struct {
-	Cluster api.ClusterView // its Apps are the active jobs
+	Cluster api.ClusterView // its Apps are all active jobs; see status
 	// Ended holds the retained terminated jobs, newest first.
 	Ended []api.AppView
 	// AppRecords and EndedAppRecords hold the applications without their drivers, in the same orders. With

@@ -6,10 +6,8 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -36,6 +34,8 @@ type sparkMaster struct {
 	ActiveDrivers    []sparkDriver              `json:"activedrivers"`
 	CompletedDrivers []sparkDriver              `json:"completeddrivers"`
 	Status           string                     `json:"status"`
+	// Omitted counts, by field, the applications and drivers beyond api.MaxPageBytes. Spark's clients read no pages.
+	Omitted map[string]int `json:"omitted"`
 }
 
 type sparkResource struct {
@@ -101,6 +101,7 @@ func (h *Handler) sparkJSON(w http.ResponseWriter, r *http.Request, s *Snapshot)
 		return writeJSON(w, utilization(s))
 	}
 	view := sparkView(s, h.cfg.Secure)
+	view.addWork(s, readerOf(r))
 	if h.cfg.SparkAddr != "" {
 		view.URL = "spark://" + h.cfg.SparkAddr
 	}
@@ -115,19 +116,22 @@ func (h *Handler) sparkJSON(w http.ResponseWriter, r *http.Request, s *Snapshot)
 	if err := json.Unmarshal(data, &whole); err != nil {
 		return fmt.Errorf("select field %q: %w", trim(field, maxQuery), err)
 	}
-	if part, ok := whole[field]; ok {
-		return writeJSON(w, map[string]json.RawMessage{field: part})
+	part, ok := whole[field]
+	switch {
+	case !ok:
+		return writeJSON(w, map[string]string{field: ""})
+	case view.Omitted[field] > 0:
+		return writeJSON(w, map[string]any{field: part, "omitted": map[string]int{field: view.Omitted[field]}})
 	}
-	return writeJSON(w, map[string]string{field: ""})
+	return writeJSON(w, map[string]json.RawMessage{field: part})
 }
 
+// sparkView leaves the applications and drivers to addWork.
 func sparkView(s *Snapshot, secure bool) sparkMaster {
 	c := s.Cluster
 	v := sparkMaster{
-		ClusterView: c, URL: "hearth://" + localAddr(c), Status: "STANDBY",
+		URL: "hearth://" + localAddr(c), Status: "STANDBY",
 		Workers: []sparkWorker{}, Resources: []map[string]sparkResource{}, ResourcesUsed: []map[string]sparkResource{},
-		ActiveApps: sparkApps(s.AppRecords, s), CompletedApps: sparkApps(s.EndedAppRecords, s),
-		ActiveDrivers: sparkDrivers(s.Drivers), CompletedDrivers: sparkDrivers(s.EndedDrivers),
 	}
 	if c.Staleness.Leader == c.Staleness.Master {
 		v.Status = "ALIVE"
@@ -144,6 +148,44 @@ func sparkView(s *Snapshot, secure bool) sparkMaster {
 		v.Resources, v.ResourcesUsed = append(v.Resources, w.Resources), append(v.ResourcesUsed, w.ResourcesUsed)
 	}
 	return v
+}
+
+// addWork adds the status, the applications and the drivers, without what who may not see.
+func (v *sparkMaster) addWork(s *Snapshot, who api.Reader) {
+	v.ClusterView, v.Omitted = s.status(who), map[string]int{}
+	app := func(a *api.AppView) sparkApp { return sparkAppOf(a, s) }
+	appWaits := func(a *api.AppView) bool { return a.State == model.AppWaiting }
+	driver := func(d *api.DriverView) sparkDriver { return sparkDriverOf(who.Driver(*d)) }
+	driverWaits := func(d *api.DriverView) bool { return d.State.Queued() }
+	v.ActiveApps, v.Omitted["activeapps"] = sparkList(s.AppRecords, appWaits, app)
+	v.CompletedApps, v.Omitted["completedapps"] = sparkList(s.EndedAppRecords, appWaits, app)
+	v.ActiveDrivers, v.Omitted["activedrivers"] = sparkList(s.Drivers, driverWaits, driver)
+	v.CompletedDrivers, v.Omitted["completeddrivers"] = sparkList(s.EndedDrivers, driverWaits, driver)
+	maps.DeleteFunc(v.Omitted, func(_ string, n int) bool { return n == 0 })
+}
+
+// sparkList converts as much of list as fits into api.MaxPageBytes, and keeps its order. Work that waits is omitted
+// first, so that a long queue cannot hide what runs.
+func sparkList[T, U any](list []T, waits func(*T) bool, convert func(*T) U) (out []U, omitted int) {
+	rows := map[int]U{}
+	var budget api.PageBudget
+	for _, waiting := range []bool{false, true} {
+		for i := range list {
+			if waits(&list[i]) != waiting {
+				continue
+			}
+			row := convert(&list[i])
+			if !budget.Admit(row) {
+				break
+			}
+			rows[i] = row
+		}
+	}
+	out = make([]U, 0, len(rows))
+	for _, i := range slices.Sorted(maps.Keys(rows)) {
+		out = append(out, rows[i])
+	}
+	return out, len(list) - len(out)
 }
 
 // localAddr returns the gRPC address of this master.
@@ -201,47 +243,37 @@ func sparkResources(r, without map[string][]string) map[string]sparkResource {
 	return out
 }
 
-func sparkApps(apps []api.AppView, s *Snapshot) []sparkApp {
-	out := []sparkApp{}
-	for _, a := range apps {
-		begun, end := milli(a.SubmittedAt), milli(a.EndedAt)
-		if end == 0 {
-			end = s.Taken.UnixMilli()
-		}
-		resources := sparkRequirements(s.ExecutorResources[a.ID])
-		x := sparkApp{
-			ID: a.ID, StartTime: begun, Name: a.Name, Cores: a.Cores, User: a.User,
-			MemoryPerExecutor: a.MemoryMiB, MemoryPerSlave: a.MemoryMiB,
-			ResourcesPerExecutor: resources, ResourcesPerSlave: resources,
-			State: string(a.State), Duration: max(0, end-begun),
-		}
-		x.SubmitDate = sparkDate(begun)
-		out = append(out, x)
+func sparkAppOf(a *api.AppView, s *Snapshot) sparkApp {
+	begun, end := milli(a.SubmittedAt), milli(a.EndedAt)
+	if end == 0 {
+		end = s.Taken.UnixMilli()
 	}
-	return out
+	resources := sparkRequirements(s.ExecutorResources[a.ID])
+	return sparkApp{
+		ID: a.ID, StartTime: begun, Name: a.Name, Cores: a.Cores, User: a.User,
+		MemoryPerExecutor: a.MemoryMiB, MemoryPerSlave: a.MemoryMiB,
+		ResourcesPerExecutor: resources, ResourcesPerSlave: resources,
+		SubmitDate: sparkDate(begun), State: string(a.State), Duration: max(0, end-begun),
+	}
 }
 
-// sparkDrivers converts drivers. Spark has no KILLING state, so it maps to RUNNING. A driver
+// sparkDriverOf converts a driver. Spark has no KILLING state, so it maps to RUNNING. A driver
 // waiting for a relaunch has no worker.
-func sparkDrivers(drivers []api.DriverView) []sparkDriver {
-	out := []sparkDriver{}
-	for _, d := range drivers {
-		begun := milli(d.SubmittedAt)
-		x := sparkDriver{
-			ID: d.ID, StartTime: strconv.FormatInt(begun, 10), State: string(d.State),
-			Cores: d.Cores, Memory: d.MemoryMiB,
-			Resources: sparkRequirements(d.Resources), SubmitDate: sparkDate(begun),
-			Worker: "None", MainClass: mainClass(d.Command),
-		}
-		if d.State == model.DriverKilling {
-			x.State = string(model.DriverRunning)
-		}
-		if d.Worker != "" && !d.State.Queued() {
-			x.Worker = string(d.Worker)
-		}
-		out = append(out, x)
+func sparkDriverOf(d api.DriverView) sparkDriver {
+	begun := milli(d.SubmittedAt)
+	x := sparkDriver{
+		ID: d.ID, StartTime: strconv.FormatInt(begun, 10), State: string(d.State),
+		Cores: d.Cores, Memory: d.MemoryMiB,
+		Resources: sparkRequirements(d.Resources), SubmitDate: sparkDate(begun),
+		Worker: "None", MainClass: d.MainClass,
 	}
-	return out
+	if d.State == model.DriverKilling {
+		x.State = string(model.DriverRunning)
+	}
+	if d.Worker != "" && !d.State.Queued() {
+		x.Worker = string(d.Worker)
+	}
+	return x
 }
 
 func sparkRequirements(amounts map[string]int) []sparkRequirement {
@@ -250,33 +282,6 @@ func sparkRequirements(amounts map[string]int) []sparkRequirement {
 		out = append(out, sparkRequirement{name, amounts[name]})
 	}
 	return out
-}
-
-// mainClass returns the --class of a spark-submit command, or else its script or jar. For other
-// commands it returns the program.
-func mainClass(argv []string) string {
-	if len(argv) == 0 {
-		return ""
-	}
-	if path.Base(argv[0]) != "spark-submit" {
-		return argv[0]
-	}
-	for i := 1; i < len(argv); i++ {
-		option, value, joined := strings.Cut(argv[i], "=")
-		switch {
-		case !strings.HasPrefix(option, "-"):
-			return path.Base(argv[i])
-		case option == "--verbose", option == "-v", option == "--supervise", option == "--load-spark-defaults":
-			continue // these take no value
-		case !joined && i+1 < len(argv):
-			i++
-			value = argv[i]
-		}
-		if option == "--class" {
-			return value
-		}
-	}
-	return argv[0]
 }
 
 // sparkDate formats a time like Java's Date.toString, in UTC. It returns "" for zero.

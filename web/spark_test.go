@@ -94,7 +94,7 @@ func TestSparkJSON_Drivers(t *testing.T) {
 		s.snap.Drivers = append(s.snap.Drivers, fakeDriver(n, "more", state, 1, "", ""))
 	}
 	slices.SortFunc(s.snap.Drivers, func(a, b api.DriverView) int { return cmp.Compare(a.ID, b.ID) })
-	s.snap.Drivers[3].Command, s.snap.Drivers[3].Resources = nil, nil
+	s.snap.Drivers[3].MainClass, s.snap.Drivers[3].Resources = "", nil
 	v := decoded(t, handlerOf(s), "/json")
 	driver := func(n int, state, worker, submitted, date string) map[string]any {
 		return map[string]any{
@@ -153,9 +153,42 @@ func TestSparkJSON_MainClass(t *testing.T) {
 		"spark-submit --conf a=b -v /jobs/etl.py --class b":                     "etl.py",
 		"spark-submit --name": "spark-submit",
 	} {
-		if got := mainClass(strings.Fields(command)); got != want {
+		if got := api.MainClass(strings.Fields(command)); got != want {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}
+	}
+}
+
+func TestSparkJSON_OmitsWaitingWorkFirst(t *testing.T) {
+	const apps = 2000
+	s := newFake()
+	s.snap.Cluster.Apps = nil
+	for i := range apps {
+		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, strings.Repeat("<", model.MaxNameBytes), model.AppWaiting, "", ""))
+	}
+	s.snap.Cluster.Apps[apps-1].State = model.AppRunning
+	for _, path := range []string{"/json/", "/json/activeapps"} {
+		body := get(t, handlerOf(s), path)
+		var got sparkMaster
+		if err := json.Unmarshal([]byte(body), &got); err != nil {
+			t.Fatal(err)
+		}
+		listed, omitted := len(got.ActiveApps), got.Omitted["activeapps"]
+		if len(body) > 2*api.MaxPageBytes || listed+omitted != apps || got.ActiveApps[listed-1].State != "RUNNING" {
+			t.Errorf("%s: got %d bytes with %d applications and %d omitted; want a page that ends with the running one", path, len(body), listed, omitted)
+		}
+	}
+}
+
+func TestSparkJSON_HidesTheWorkOfOthers(t *testing.T) {
+	s := newFake()
+	s.snap.Cluster.Apps[0].User, s.snap.Cluster.Apps[0].Reason = "bob", "hunter2"
+	s.snap.Drivers[0].User, s.snap.Drivers[0].MainClass = "bob", "hunter2"
+	h := handlerOf(s, func(c *Config) { c.Gate = tokenGate{} })
+	for _, path := range []string{"/json/", "/v1/cluster"} {
+		body := request(h, http.MethodGet, path, bearer("right")).Body.String()
+		wants(t, body, api.Hidden)
+		lacks(t, body, "hunter2")
 	}
 }
 

@@ -94,7 +94,7 @@ func List(c *api.ClusterView, schedules []api.ScheduleView, now time.Time, detai
 			return Item{Subject: string(w.ID), Name: cmp.Or(w.Name, w.Hostname), Text: text}, text != ""
 		})...)
 	}
-	out = append(out, crashingJobs(c.Apps, details)...)
+	out = append(out, crashingJobs(c, details)...)
 	out = append(out, FailingSchedules(schedules)...)
 	if !leaderless && noWorkers == "" { // otherwise all jobs wait for the same reason
 		out = append(out, waitingJobs(c.Apps, now, details.Why)...)

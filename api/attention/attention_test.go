@@ -2,6 +2,7 @@ package attention
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -148,5 +149,26 @@ func TestLacks_NamesOnlyWhatIsMissing(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"zone=east"}, OwnLabels(w)); diff != "" {
 		t.Errorf("own labels (-want +got):\n%s", diff)
+	}
+}
+
+func TestShortlist_KeepsWhatListDescribes(t *testing.T) {
+	r := newRig()
+	r.Apps = make([]api.AppView, MaxStatusJobs)
+	for i := range 40 {
+		id := model.AppID(fmt.Sprint("job-", i))
+		r.Apps = append(r.Apps, api.AppView{ID: id, Crashing: i%2 == 0, State: model.AppWaiting})
+	}
+	details := Details{
+		Why: func(model.AppID) api.Why { return api.Why{Never: true} },
+		Job: func(model.AppID) api.AppView { return api.AppView{} },
+	}
+	now := time.Now()
+	want := List(&r.ClusterView, nil, now, details)
+	var shortlist Shortlist
+	r.Apps = slices.DeleteFunc(r.Apps, func(job api.AppView) bool { return !shortlist.Add(&job) })
+	r.CrashingApps = shortlist.Crashing
+	if diff := cmp.Diff(want, List(&r.ClusterView, nil, now, details)); diff != "" || len(r.Apps) != MaxStatusJobs+MaxPerKind+maxExplained {
+		t.Errorf("with %d jobs (-all +shortlisted):\n%s", len(r.Apps), diff)
 	}
 }

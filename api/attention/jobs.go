@@ -10,19 +10,44 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-func crashingJobs(jobs []api.AppView, details Details) []Item {
+// MaxStatusJobs is how many of the oldest active jobs a status lists.
+const MaxStatusJobs = 100
+
+// Shortlist selects the jobs of an api.ClusterView: the oldest MaxStatusJobs, and the few later ones that List
+// describes. The zero value is ready for use.
+type Shortlist struct {
+	Active, Crashing int // the jobs so far
+	waiting          int
+}
+
+// Add counts the next active job in submission order, and reports whether the view must have it. It reads only
+// State, Live, Target and Crashing.
+func (s *Shortlist) Add(job *api.AppView) bool {
+	s.Active++
+	described := false
+	if job.Crashing {
+		s.Crashing++
+		described = s.Crashing <= MaxPerKind
+	} else if Waits(job) {
+		s.waiting++
+		described = s.waiting <= maxExplained
+	}
+	return described || s.Active <= MaxStatusJobs
+}
+
+func crashingJobs(c *api.ClusterView, details Details) []Item {
 	var out []Item
-	omitted := 0
-	for i := range jobs {
-		switch {
-		case !jobs[i].Crashing:
-		case len(out) < MaxPerKind:
-			out = append(out, Crash(&jobs[i], details))
-		default:
-			omitted++
+	listed := 0
+	for i := range c.Apps {
+		if !c.Apps[i].Crashing {
+			continue
+		}
+		listed++
+		if len(out) < MaxPerKind {
+			out = append(out, Crash(&c.Apps[i], details))
 		}
 	}
-	return withOmitted(out, JobCrashing, omitted)
+	return withOmitted(out, JobCrashing, max(listed, c.CrashingApps)-len(out))
 }
 
 // Crash describes a job that keeps crashing. While such a job runs it has no reason, so that of the process that

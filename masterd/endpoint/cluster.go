@@ -142,26 +142,9 @@ func (s *ClusterService) Status(ctx context.Context) (api.ClusterView, error) {
 	return s.Views.Cluster(readerOf(ctx))
 }
 
-// Apps lists jobs or the records of applications from this replica.
+// Apps lists one page of jobs, or of the records of applications, from this replica.
 func (s *ClusterService) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
-	v, who := s.View(), readerOf(ctx)
-	r := api.AppsResponse{Staleness: s.Views.staleness(v)}
-	if req.Merge {
-		r.Apps = s.Views.activeJobs(v, who)
-		if req.Ended {
-			r.Apps = append(r.Apps, s.Views.endedJobViews(v, who)...)
-		}
-		return r, nil
-	}
-	add := func(a *model.App) bool {
-		r.Apps = append(r.Apps, s.Views.appView(v, a, who))
-		return true
-	}
-	v.ActiveApps(add)
-	if req.Ended {
-		v.EndedApps(add)
-	}
-	return r, nil
+	return s.Views.apps(s.View(), readerOf(ctx), req)
 }
 
 // App describes one job or application. A strong read requires the leader to confirm its quorum first.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -52,35 +53,36 @@ func (s *DriversService) StartConnectServer(
 	return api.SubmitDriverResponse{Driver: res.Driver, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
 }
 
-// ConnectServers lists the Spark Connect servers in this replica.
-func (s *DriversService) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
+// ConnectServers lists one page of the Spark Connect servers in this replica.
+func (s *DriversService) ConnectServers(ctx context.Context, page api.Page) (out api.ConnectServersView, err error) {
 	v, caller := s.View(), auth.CallerOf(ctx)
-	out := api.ConnectServersView{Version: api.ViewVersion, Staleness: s.Views.staleness(v)}
-	v.UserServers(func(server *model.UserServer) bool {
-		if server.HistoryOf != "" {
-			return true
-		}
-		own := server.Owner() == caller.QualifiedName()
-		view := api.ConnectServerView{User: server.User, Own: own, Driver: server.Driver}
-		if d, ok := v.Driver(server.Driver); ok {
-			view.State = d.State
-			view.Queue = d.Spec.QueueName()
-			view.SubmittedAt = model.RFC3339(d.SubmittedWall)
-		}
-		if caller.Reader().Owns(api.Owner{User: server.User}) {
-			for _, name := range slices.Sorted(maps.Keys(server.Properties)) {
-				value := server.Properties[name]
-				if name == model.SparkRequirementsProperty {
-					value = fmt.Sprintf("(%d bytes)", len(value))
-				}
-				view.Properties = append(view.Properties, name+"="+value)
+	out.Version, out.Staleness = api.ViewVersion, s.Views.staleness(v)
+	out.Servers, out.NextPageToken, err = list[*model.UserServer, api.ConnectServerView]{
+		name: "Spark Connect servers", from: v.ConnectServersFrom,
+		row: func(server *model.UserServer) api.ConnectServerView { return connectServerView(v, caller, server) },
+	}.page(page)
+	return out, err
+}
+
+func connectServerView(v *fsm.View, caller auth.Caller, server *model.UserServer) api.ConnectServerView {
+	own := server.Owner() == caller.QualifiedName()
+	view := api.ConnectServerView{User: server.User, Own: own, Driver: server.Driver}
+	if d, ok := v.Driver(server.Driver); ok {
+		view.State = d.State
+		view.Queue = d.Spec.QueueName()
+		view.SubmittedAt = model.RFC3339(d.SubmittedWall)
+	}
+	if caller.Reader().Owns(api.Owner{User: server.User}) {
+		for _, name := range slices.Sorted(maps.Keys(server.Properties)) {
+			value := server.Properties[name]
+			if name == model.SparkRequirementsProperty {
+				value = fmt.Sprintf("(%d bytes)", len(value))
 			}
-			view.Properties = model.Redact(view.Properties)
-		} else if len(server.Properties) > 0 {
-			view.Properties = []string{api.Hidden}
+			view.Properties = append(view.Properties, name+"="+value)
 		}
-		out.Servers = append(out.Servers, view)
-		return true
-	})
-	return out, nil
+		view.Properties = model.Redact(view.Properties)
+	} else if len(server.Properties) > 0 {
+		view.Properties = []string{api.Hidden}
+	}
+	return view
 }

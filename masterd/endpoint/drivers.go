@@ -104,13 +104,9 @@ func (s *DriversService) KillDrivers(ctx context.Context, call rpc.CallInfo, rea
 	return err
 }
 
-// Drivers lists drivers from this replica.
+// Drivers lists one page of drivers from this replica.
 func (s *DriversService) Drivers(ctx context.Context, req api.DriversRequest) (api.DriversResponse, error) {
-	v := s.View()
-	return api.DriversResponse{
-		Staleness: s.Views.staleness(v),
-		Drivers:   s.Views.driverViews(v, req.Ended, readerOf(ctx)),
-	}, nil
+	return s.Views.drivers(s.View(), readerOf(ctx), req)
 }
 
 // Driver describes one driver. A strong read requires the leader to confirm its quorum first.

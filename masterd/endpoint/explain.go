@@ -1,7 +1,9 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,9 +29,9 @@ func (s *ExplainService) Why(ctx context.Context, id string) (api.Why, error) {
 	return s.Views.Why(s.View(), readerOf(ctx), id)
 }
 
-// Waiting lists the waiting jobs.
-func (s *ExplainService) Waiting(ctx context.Context) (api.WaitingView, error) {
-	return s.Views.waiting(s.View(), readerOf(ctx)), nil
+// Waiting lists one page of the waiting jobs.
+func (s *ExplainService) Waiting(ctx context.Context, page api.Page) (api.WaitingView, error) {
+	return s.Views.waiting(s.View(), readerOf(ctx), page)
 }
 
 // Why explains to who why a job is waiting or has failed. It resolves id like findJob.
@@ -51,16 +53,25 @@ func explainJob(x *explain.Explainer, j job) api.Why {
 	return x.App(j.app)
 }
 
-func (vs *Views) waiting(v *fsm.View, who api.Reader) api.WaitingView {
-	out := api.WaitingView{
-		Version:   api.ViewVersion,
-		Staleness: vs.staleness(v),
-		Waiting:   vs.explainer(v, who).Waiting(),
+// waiting orders all waiting jobs, but explains only those of one page.
+func (vs *Views) waiting(v *fsm.View, who api.Reader, page api.Page) (out api.WaitingView, err error) {
+	x := vs.explainer(v, who)
+	ids := x.WaitingIDs()
+	indexes := make(map[string]int, len(ids))
+	for i, id := range ids {
+		indexes[string(id)] = i
 	}
-	for i := range out.Waiting {
-		out.Waiting[i].Version = api.ViewVersion
-	}
-	return out
+	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
+	out.Waiting, out.NextPageToken, err = list[int, api.Why]{
+		name: "waiting jobs", from: inKeyOrder(indexes),
+		row: func(i int) api.Why {
+			why := x.WaitingJob(ids[i], i+1)
+			why.Version = api.ViewVersion
+			return why
+		},
+	}.page(page)
+	slices.SortFunc(out.Waiting, func(a, b api.Why) int { return cmp.Compare(a.Position, b.Position) })
+	return out, err
 }
 
 // explainer evaluates v at the current cluster time, which a standby estimates. Only the leader

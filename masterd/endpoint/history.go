@@ -1,7 +1,6 @@
 package endpoint
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,26 +28,24 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 	if rec, ok := v.OldestInHistory(); ok {
 		out.OldestAt = model.RFC3339(rec.EndedWall)
 	}
-	v.History(req.Before, func(rec *model.HistoryRecord) bool {
-		matches := req.Matches(rec)
-		if req.Merge {
-			matches = jobMatches(v, req, rec)
-		}
-		if !matches {
-			return true
-		}
-		if len(out.Records) == cmp.Or(req.Limit, model.MaxHistoryPage) {
-			out.More = true
-			return false
-		}
-		row := s.Views.historyRecordView(v, rec, who)
-		if req.Merge && rec.Kind == model.KindDriver {
-			mergeApps(v, rec, &row)
-		}
-		out.Records = append(out.Records, row)
-		return true
-	})
-	return out, nil
+	var err error
+	out.Records, out.NextPageToken, err = list[*model.HistoryRecord, api.HistoryRecordView]{
+		name: "history", from: v.HistoryFrom,
+		matches: func(rec *model.HistoryRecord) bool {
+			if req.Merge {
+				return jobMatches(v, req, rec)
+			}
+			return req.Matches(rec)
+		},
+		row: func(rec *model.HistoryRecord) api.HistoryRecordView {
+			row := s.Views.historyRecordView(v, rec, who)
+			if req.Merge && rec.Kind == model.KindDriver {
+				mergeApps(v, rec, &row)
+			}
+			return row
+		},
+	}.page(req.Page)
+	return out, err
 }
 
 // jobMatches reports whether rec stands for a job that passes the filters. A driver's record stands for its

@@ -14,80 +14,6 @@ import (
 // ends the applications with their driver's attempt, so a job is active exactly as long as its driver.
 // model.Kind.JobDriver says which applications merge.
 
-// activeJobs lists the active jobs in submission order.
-func (vs *Views) activeJobs(v *fsm.View, who api.Reader) []api.AppView {
-	var apps []*model.App
-	v.ActiveApps(func(a *model.App) bool {
-		if a.Spec.JobDriver() == "" {
-			apps = append(apps, a)
-		}
-		return true
-	})
-	out := make([]api.AppView, 0, len(apps)+v.CountActiveDrivers())
-	queued := 0
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		for len(apps) > 0 && apps[0].SubmittedTick <= d.SubmittedTick {
-			out, apps = append(out, vs.appView(v, apps[0], who)), apps[1:]
-		}
-		driver := vs.driverView(v, d, who)
-		if d.State.Queued() {
-			queued++
-			driver.QueuePosition = queued
-		}
-		out = append(out, vs.mergedView(v, d, driver, who))
-		return true
-	})
-	for _, a := range apps {
-		out = append(out, vs.appView(v, a, who))
-	}
-	return out
-}
-
-// endedJobs returns the terminated jobs that still have a full record, the latest termination first. It leaves
-// out History Servers, as the history does.
-func endedJobs(v *fsm.View) []job {
-	var jobs []job
-	v.EndedDrivers(func(d *model.Driver) bool {
-		if d.HistoryOf == "" {
-			jobs = append(jobs, job{driver: d})
-		}
-		return true
-	})
-	evicted := map[model.AppID]bool{} // drivers that were added from the history
-	v.EndedApps(func(a *model.App) bool {
-		id := jobID(v, a.ID, a.Spec.JobDriver())
-		if id == a.ID {
-			jobs = append(jobs, job{app: a})
-		} else if _, full := v.Driver(a.Spec.Driver); !full && !evicted[id] {
-			rec, _ := v.HistoryRecord(id)
-			jobs, evicted[id] = append(jobs, job{driver: rec.AsDriver()}), true
-		}
-		return true
-	})
-	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(b.endedWall(), a.endedWall()) })
-	return jobs
-}
-
-func (j job) endedWall() int64 {
-	if j.driver != nil {
-		return j.driver.EndedWall
-	}
-	return j.app.EndedWall
-}
-
-// endedJobViews describes endedJobs without their processes.
-func (vs *Views) endedJobViews(v *fsm.View, who api.Reader) []api.AppView {
-	out := []api.AppView{}
-	for _, j := range endedJobs(v) {
-		if j.driver != nil {
-			out = append(out, vs.mergedView(v, j.driver, vs.driverView(v, j.driver, who), who))
-		} else {
-			out = append(out, vs.appView(v, j.app, who))
-		}
-	}
-	return out
-}
-
 // mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
 // terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones.
 func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView, who api.Reader) api.AppView {
@@ -217,7 +143,8 @@ func (vs *Views) crashing(v *fsm.View, finished []*model.Executor) bool {
 	return model.Crashing(finished, v.Tick()) && model.Crashing(finished, vs.tick(v))
 }
 
-// maxJobExecutors is the number of executors beyond which a job's view lists no more terminated applications'.
+// maxJobExecutors is the number of executors beyond which a job's view lists only the unfinished ones of
+// active applications.
 const maxJobExecutors = model.MaxFinishedExecutors
 
 // describeJob resolves id like findJob, and describes the job with its attempts and executors. The executors are
@@ -245,6 +172,11 @@ func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.AppVie
 		if rec, ok := v.HistoryRecord(app); ok && view.Terminal {
 			view.CoreMs += rec.CoreMs
 			view.MemoryMiBMs += rec.MemoryMiBMs
+		}
+		if listed >= maxJobExecutors {
+			unfinished := *a
+			unfinished.Finished = nil
+			a = &unfinished
 		}
 		if listed < maxJobExecutors || !a.State.Terminal() {
 			own := vs.appDetail(v, a, who).Executors // hides what who may not see in the application's queue

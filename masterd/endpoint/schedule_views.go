@@ -48,14 +48,23 @@ func findSchedule(v *fsm.View, who api.Reader, ref api.ScheduleRef) (*model.Name
 	return nil, model.RejectUnknownSchedule.Err(text)
 }
 
-// Schedules lists the schedules in the local replica.
-func (vs *Views) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
+// Schedules lists one page of the schedules in the local replica.
+func (vs *Views) Schedules(who api.Reader, req api.SchedulesRequest) (out api.SchedulesView, err error) {
 	if req.User == api.Caller {
 		req.User = cmp.Or(who.Principal, api.Caller) // a caller without a name must not get all users' schedules
 	}
 	v := vs.View()
-	list := vs.listSchedules(v, who, req.User)
-	return api.SchedulesView{Version: api.ViewVersion, Staleness: vs.staleness(v), Schedules: list}
+	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
+	out.Schedules, out.NextPageToken, err = list[*model.NamedJob, api.ScheduleView]{
+		name: "schedules", from: v.SchedulesFrom,
+		matches: func(j *model.NamedJob) bool { return passes(req.User, j.Key.Owner) },
+		row: func(j *model.NamedJob) api.ScheduleView {
+			view := vs.scheduleView(who, j, api.MaxListedRuns)
+			view.Problems = append(view.Problems, vs.problems(v, who, j, false)...)
+			return view
+		},
+	}.page(req.Page)
+	return out, err
 }
 
 // scheduleCache holds results of describeSchedule. A record is immutable, so a changed schedule has another key.

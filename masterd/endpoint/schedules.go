@@ -199,7 +199,7 @@ func (s *ScheduleService) RunSchedule(
 
 // Schedules implements rpc.ScheduleService.
 func (s *ScheduleService) Schedules(ctx context.Context, req api.SchedulesRequest) (api.SchedulesView, error) {
-	return s.Views.Schedules(readerOf(ctx), req), nil
+	return s.Views.Schedules(readerOf(ctx), req)
 }
 
 // Schedule implements rpc.ScheduleService.

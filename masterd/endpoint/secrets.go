@@ -127,19 +127,22 @@ func (s *SecretService) DeleteSecrets(ctx context.Context, call rpc.CallInfo, re
 	return err
 }
 
-// Secrets lists the caller's secrets, or all for an operator.
-func (s *SecretService) Secrets(ctx context.Context) (out []api.SecretView, _ error) {
+// Secrets lists one page of the caller's secrets, or of all for an operator.
+func (s *SecretService) Secrets(ctx context.Context, page api.Page) (out api.SecretsResponse, err error) {
 	caller := auth.CallerOf(ctx)
-	for secret := range s.View().Secrets {
-		visible := caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName()
-		if visible && !secret.IsWebhook() {
-			out = append(out, api.SecretView{
+	out.Secrets, out.NextPageToken, err = list[*model.StoredSecret, api.SecretView]{
+		name: "secrets", from: s.View().SecretsFrom,
+		matches: func(secret *model.StoredSecret) bool {
+			return caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName()
+		},
+		row: func(secret *model.StoredSecret) api.SecretView {
+			return api.SecretView{
 				User: secret.Owner, Name: secret.Name, KeyID: secret.KeyID,
 				UpdatedAt: model.RFC3339(secret.UpdatedWall),
-			})
-		}
-	}
-	return out, nil
+			}
+		},
+	}.page(page)
+	return out, err
 }
 
 // RekeySecrets commits a new ciphertext for each secret or webhook that is not under the primary key.

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
+	"iter"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -32,7 +33,7 @@ func (vs *Views) usage(ctx context.Context, v *fsm.View, req api.UsageRequest, n
 	if v.Cluster().IsZero() {
 		return api.UsageView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
 	}
-	out := usageQuery{
+	out, err := usageQuery{
 		v: v, req: req, tick: vs.tick(v), wall: now.UnixMilli(),
 		latest: vs.Stats.Sums().Process, done: ctx.Done(),
 	}.run()
@@ -40,7 +41,7 @@ func (vs *Views) usage(ctx context.Context, v *fsm.View, req api.UsageRequest, n
 		return api.UsageView{}, err
 	}
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
-	return out, nil
+	return out, err
 }
 
 // usageQuery evaluates one request on one state.
@@ -71,53 +72,74 @@ func (q usageQuery) sample(e *model.Executor) wire.ProcessStats {
 	return wire.UnmeasuredProcess()
 }
 
-func (q usageQuery) run() api.UsageView {
+func (q usageQuery) run() (out api.UsageView, err error) {
 	today := q.wall / fsm.DayMs
 	firstDay := min(max(q.req.SinceMs/fsm.DayMs, today-model.UsageRetentionDays+1), today+1)
-	out := api.UsageView{Since: startOfDay(firstDay).Format(time.RFC3339)}
+	out.Since = startOfDay(firstDay).Format(time.RFC3339)
 	var total model.UsageSums
 	if q.req.ByJob {
 		out.Rows, total, out.Ranking = q.rankJobs(firstDay * fsm.DayMs)
 	} else {
-		out.Rows, total = q.sumLedger(firstDay)
+		out.Rows, out.NextPageToken, err = list[*usageSum, api.UsageRow]{
+			name: "usage",
+			from: func(key string) iter.Seq2[string, *usageSum] {
+				var groups map[string]*usageSum
+				groups, total = q.sumLedger(firstDay, key)
+				return inKeyOrder(groups)(key)
+			},
+			row: q.row,
+		}.page(q.req.Page)
 	}
 	out.Total.CoreHours, out.Total.GiBHours = api.UsageHoursOf(total)
-	return out
+	return out, err
 }
 
-// sumLedger returns a row for each group, and their sum.
-func (q usageQuery) sumLedger(firstDay int64) (rows []api.UsageRow, total model.UsageSums) {
+// usageSum is the usage of one group.
+type usageSum struct {
+	usageGroup
+	model.UsageSums
+}
+
+// sumLedger returns the sum of the whole period, and by key the groups of the days that a page from the given key
+// can reach.
+func (q usageQuery) sumLedger(firstDay int64, from string) (groups map[string]*usageSum, total model.UsageSums) {
 	soFar := func(e *model.Executor) (cpuMs, usedMemoryMiBMs int64) {
 		sample := q.sample(e)
 		return sample.CPUMs, sample.UsedMemoryMiBMs
 	}
-	sums := make(map[usageGroup]*model.UsageSums)
+	sums, start := make(map[usageGroup]*usageSum), usageGroupOfKey(from)
+	var lastDay int64
 	q.v.Ledger(firstDay, q.tick, q.wall, soFar, func(r model.UsageRecord) {
 		wrongClock := r.Day > q.wall/fsm.DayMs+1
 		if wrongClock || q.excludes(r.User) {
 			return
 		}
+		total.Add(r.UsageSums)
 		group := usageGroupOf(&r, q.req)
-		sum := sums[group]
-		if sum == nil {
-			sum = new(model.UsageSums)
-			sums[group] = sum
+		laterPage := len(sums) > api.MaxPageSize && group.day > lastDay
+		if laterPage || group.before(start) {
+			return
 		}
-		sum.Add(r.UsageSums)
+		lastDay = max(lastDay, group.day)
+		if sums[group] == nil {
+			sums[group] = &usageSum{usageGroup: group}
+		}
+		sums[group].Add(r.UsageSums)
 	})
-	rows = make([]api.UsageRow, 0, len(sums))
-	for _, group := range slices.SortedFunc(maps.Keys(sums), func(a, b usageGroup) int {
-		return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.queue, b.queue), cmp.Compare(a.user, b.user))
-	}) {
-		row := api.UsageRow{Queue: group.queue, User: group.user}
-		row.CoreHours, row.GiBHours = api.UsageHoursOf(*sums[group])
-		if q.req.ByDay {
-			row.Day = startOfDay(group.day).Format(time.DateOnly)
-		}
-		rows = append(rows, row)
-		total.Add(*sums[group])
+	groups = make(map[string]*usageSum, len(sums))
+	for group, sum := range sums {
+		groups[group.key()] = sum
 	}
-	return rows, total
+	return groups, total
+}
+
+func (q usageQuery) row(sum *usageSum) api.UsageRow {
+	row := api.UsageRow{Queue: sum.queue, User: sum.user}
+	row.CoreHours, row.GiBHours = api.UsageHoursOf(sum.UsageSums)
+	if q.req.ByDay {
+		row.Day = startOfDay(sum.day).Format(time.DateOnly)
+	}
+	return row
 }
 
 func (q usageQuery) excludes(user string) bool { return q.req.User != "" && q.req.User != user }
@@ -128,6 +150,21 @@ func startOfDay(day int64) time.Time { return time.UnixMilli(day * fsm.DayMs).UT
 type usageGroup struct {
 	day         int64
 	queue, user string
+}
+
+// key sorts like before.
+func (g usageGroup) key() string { return fmt.Sprintf("%08d\x00%s\x00%s", g.day, g.queue, g.user) }
+
+// usageGroupOfKey is the inverse of usageGroup.key. An empty key precedes all groups.
+func usageGroupOfKey(key string) (g usageGroup) {
+	day, rest, _ := strings.Cut(key, "\x00")
+	g.day, _ = strconv.ParseInt(day, 10, 64)
+	g.queue, g.user, _ = strings.Cut(rest, "\x00")
+	return g
+}
+
+func (g usageGroup) before(o usageGroup) bool {
+	return cmp.Or(cmp.Compare(g.day, o.day), cmp.Compare(g.queue, o.queue), cmp.Compare(g.user, o.user)) < 0
 }
 
 func usageGroupOf(r *model.UsageRecord, req api.UsageRequest) (group usageGroup) {

@@ -83,6 +83,16 @@ func (r *usageRig) query(req api.UsageRequest, after time.Duration) usageQuery {
 	return usageQuery{v: r.View(), req: req, tick: tick, wall: usageEpoch + tick, latest: latest}
 }
 
+// usage runs query.
+func (r *usageRig) usage(req api.UsageRequest, after time.Duration) api.UsageView {
+	r.t.Helper()
+	view, err := r.query(req, after).run()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return view
+}
+
 // describeRows shows allocations in minutes.
 func describeRows(rows ...api.UsageRow) (out []string) {
 	for _, row := range rows {
@@ -140,7 +150,7 @@ func TestUsage_RanksJobsByWaste(t *testing.T) {
 		}
 	}
 
-	got := r.query(api.UsageRequest{ByJob: true}, time.Minute).run()
+	got := r.usage(api.UsageRequest{ByJob: true}, time.Minute)
 	want := []string{
 		"stream RUNNING: 20% of 18-3, 30% of 18-3, wastes cores, peak 491 of 4096",
 		"idle memory FINISHED: 100% of 1-0, 25% of 8-0, wastes memory_mib, peak 2048 of 8192",
@@ -154,7 +164,7 @@ func TestUsage_RanksJobsByWaste(t *testing.T) {
 	if id := got.Rows[0].Job.ID; id != driver.Owner() || got.Ranking.GiBPerCore != 1 || got.Rows[4].Job.WasteCoreHours != nil {
 		t.Errorf("got ID %s and ranking %+v, want the driver's ID, 1 GiB per core, and no waste for the unmeasured job", id, got.Ranking)
 	}
-	if ledger := r.query(api.UsageRequest{ByUser: true}, time.Minute).run(); !cmp.Equal(ledger.Total, got.Total) {
+	if ledger := r.usage(api.UsageRequest{ByUser: true}, time.Minute); !cmp.Equal(ledger.Total, got.Total) {
 		t.Errorf("the jobs sum to %q, but the ledger to %q", describeRows(got.Total), describeRows(ledger.Total))
 	}
 }
@@ -173,7 +183,7 @@ func TestUsage_CutsAtTheStartOfThePeriod(t *testing.T) {
 		t.Errorf("two of three minutes: got %q, want %q", got, want)
 	}
 
-	if got := r.query(api.UsageRequest{ByJob: true}, 0).run().Ranking.HistorySince; got != "" {
+	if got := r.usage(api.UsageRequest{ByJob: true}, 0).Ranking.HistorySince; got != "" {
 		t.Errorf("new cluster: got a history since %s, want none because no record has expired", got)
 	}
 
@@ -183,15 +193,15 @@ func TestUsage_CutsAtTheStartOfThePeriod(t *testing.T) {
 	later := time.Duration(month-now%fsm.DayMs) * time.Millisecond
 	since := now + later.Milliseconds() - 2*fsm.DayMs
 	day := "25% of 1440-0, 50% of 1440-0, "
-	if got := r.query(api.UsageRequest{ByDay: true, SinceMs: since}, later).run(); !cmp.Equal(describeRows(got.Rows...), []string{day, day}) {
+	if got := r.usage(api.UsageRequest{ByDay: true, SinceMs: since}, later); !cmp.Equal(describeRows(got.Rows...), []string{day, day}) {
 		t.Errorf("by day: got %q, want %q twice", describeRows(got.Rows...), day)
 	}
-	got := r.query(api.UsageRequest{ByJob: true, SinceMs: since}, later).run()
+	got := r.usage(api.UsageRequest{ByJob: true, SinceMs: since}, later)
 	want := []string{"stream RUNNING: 25% of 2880-0, 50% of 2880-0, wastes cores, peak 512 of 1024"}
 	if !cmp.Equal(describeRows(got.Rows...), want) || got.Ranking.HistorySince != "" {
 		t.Errorf("by job: got %q and %+v, want %q and a history that covers the period", describeRows(got.Rows...), got.Ranking, want)
 	}
-	if got := r.query(api.UsageRequest{ByJob: true}, later).run().Ranking.HistorySince; got != model.RFC3339(now) {
+	if got := r.usage(api.UsageRequest{ByJob: true}, later).Ranking.HistorySince; got != model.RFC3339(now) {
 		t.Errorf("400 days: got a history since %q, want %s", got, model.RFC3339(now))
 	}
 }
@@ -212,12 +222,12 @@ func TestUsage_FiltersByUserBeforeTheLimit(t *testing.T) {
 	small.User, r.Sender = "bob", "bob"
 	r.exit(r.start(small), 0)
 
-	all := r.query(api.UsageRequest{ByJob: true}, 0).run()
+	all := r.usage(api.UsageRequest{ByJob: true}, 0)
 	if len(all.Rows) != api.MaxUsageJobs || all.Ranking.Jobs != api.MaxUsageJobs+2 || describeRows(all.Total)[0] != "50% of 205-1, 50% of 205-1, " {
 		t.Errorf("got %d rows, %+v and the total %q; want the limit, and all jobs counted", len(all.Rows), all.Ranking, describeRows(all.Total))
 	}
 	for _, req := range []api.UsageRequest{{ByJob: true, User: "bob"}, {ByUser: true, User: "bob"}} {
-		if got := r.query(req, 0).run(); len(got.Rows) != 1 || got.Rows[0].User != "bob" || got.Total.CoreHours != got.Rows[0].CoreHours {
+		if got := r.usage(req, 0); len(got.Rows) != 1 || got.Rows[0].User != "bob" || got.Total.CoreHours != got.Rows[0].CoreHours {
 			t.Errorf("%+v: got %q, want only bob's usage", req, describeRows(got.Rows...))
 		}
 	}
@@ -246,7 +256,7 @@ func TestJobs_RowsNameOnlyTheLatestApplications(t *testing.T) {
 		all = append(all, register(driver))
 	}
 	v, vs, who := r.View(), &Views{}, api.Reader{Role: model.RoleOperator}
-	rows := vs.activeJobs(v, who)
+	rows := vs.jobRows(v, listJobs.active(v, ""), who)
 	if got := rows[0].ClusterDriver.Apps; !cmp.Equal(got, []model.AppID{other}) {
 		t.Errorf("got %v for the other driver, want %s", got, other)
 	}

@@ -100,10 +100,17 @@ func (vs *Views) staleness(v *fsm.View) api.Staleness {
 
 // Cluster returns the view shown by `hearth status`.
 func (vs *Views) Cluster(who api.Reader) (api.ClusterView, error) {
-	return vs.clusterViewAt(vs.View(), who)
+	v := vs.View()
+	status, err := vs.clusterViewAt(v)
+	if err != nil {
+		return api.ClusterView{}, err
+	}
+	vs.addJobs(v, who, &status)
+	return status, nil
 }
 
-func (vs *Views) clusterViewAt(v *fsm.View, who api.Reader) (api.ClusterView, error) {
+// clusterViewAt leaves the jobs to the caller.
+func (vs *Views) clusterViewAt(v *fsm.View) (api.ClusterView, error) {
 	masters, err := vs.masterViews(v)
 	if err != nil {
 		return api.ClusterView{}, err
@@ -117,8 +124,6 @@ func (vs *Views) clusterViewAt(v *fsm.View, who api.Reader) (api.ClusterView, er
 		StateHash: v.HashString(),
 		Masters:   masters,
 		Workers:   vs.workerViews(v),
-		Apps:      vs.activeJobs(v, who),
-		EndedApps: len(endedJobs(v)),
 		Alarms:    vs.Alarms.List(),
 		Access:    api.AccessOf(vs.TLS, vs.TokensRequired),
 
@@ -435,32 +440,7 @@ func drainView(w *model.Worker, tick int64) *api.DrainView {
 	return out
 }
 
-// driverViews lists active drivers in submission order. If ended is set, terminated drivers follow,
-// newest first.
-func (vs *Views) driverViews(v *fsm.View, ended bool, who api.Reader) []api.DriverView {
-	out := []api.DriverView{}
-	place := 0
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		view := vs.driverView(v, d, who)
-		if d.State.Queued() {
-			place++
-			view.QueuePosition = place
-		}
-		out = append(out, view)
-		return true
-	})
-	if ended {
-		v.EndedDrivers(func(d *model.Driver) bool {
-			if d.HistoryOf == "" {
-				out = append(out, vs.driverView(v, d, who))
-			}
-			return true
-		})
-	}
-	return out
-}
-
-// driverView describes a driver for a list: without its attempts, older applications or queue position.
+// driverView describes a driver without its command, attempts or older applications.
 func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 	view := api.DriverView{
 		Version: api.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
@@ -470,9 +450,10 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
 		Overhead: api.OverheadView(d.Spec.Overhead), Resources: d.Spec.Resources,
 		Supervise: d.Spec.Supervise, ProcessView: api.ProcessViewOf(&d.Spec.ProcessSpec), Failures: len(d.Failures),
-		Command:     model.Redact(d.Spec.Command.Argv),
-		SubmittedAt: model.RFC3339(d.SubmittedWall),
-		StartedAt:   model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
+		MainClass:     model.RedactText(model.TrimText(api.MainClass(d.Spec.Command.Argv), model.MaxNameBytes)),
+		QueuePosition: v.QueuePosition(d),
+		SubmittedAt:   model.RFC3339(d.SubmittedWall),
+		StartedAt:     model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
 		Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
 		Apps: v.LatestAppsOfDriver(d.ID, api.MaxListedApps),
 	}
@@ -497,15 +478,10 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 	return who.Driver(view)
 }
 
-// driverDetail describes a driver with its attempts, all applications and its queue position.
+// driverDetail describes a driver with its command, attempts and all applications.
 func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 	view := vs.driverView(v, d, who)
-	if d.State.Queued() {
-		v.QueuedDrivers(func(q *model.Driver) bool {
-			view.QueuePosition++
-			return q.Number != d.Number
-		})
-	}
+	view.Command = model.Redact(d.Spec.Command.Argv)
 	view.Apps, view.Attempts = v.AppsOfDriver(d.ID), []api.ExecutorView{}
 	for _, e := range d.Finished {
 		view.Attempts = append(view.Attempts, executorView(e))

@@ -38,12 +38,15 @@ var _ web.Source = (*WebSource)(nil)
 func (s *WebSource) Snapshot() (web.Snapshot, error) {
 	v, statsVersion := s.View(), s.Views.Stats.Sums().Version
 	who := api.Reader{Role: model.RoleOperator}
-	cluster, err := s.Views.clusterViewAt(v, who)
+	cluster, err := s.Views.clusterViewAt(v)
 	if err != nil {
 		return web.Snapshot{}, err
 	}
+	cluster.Apps = s.Views.jobRows(v, listJobs.active(v, ""), who)
+	ended := s.Views.jobRows(v, listJobs.ended(v, ""), who)
+	cluster.EndedApps = len(ended)
 	snap := web.Snapshot{
-		Cluster: cluster, Ended: s.Views.endedJobViews(v, who), Taken: s.Wall(), StatsVersion: statsVersion,
+		Cluster: cluster, Ended: ended, Taken: s.Wall(), StatsVersion: statsVersion,
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
 		ExecutorResources: make(map[model.AppID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
 		Queues: s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
@@ -62,7 +65,8 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		snap.EndedAppRecords = append(snap.EndedAppRecords, s.Views.appView(v, a, who))
 		return add(a)
 	})
-	for _, d := range s.Views.driverViews(v, true, who) {
+	for _, j := range listDrivers.records(v, true)("") {
+		d := s.Views.driverView(v, j.driver, who).Row()
 		if d.Terminal {
 			snap.EndedDrivers = append(snap.EndedDrivers, d)
 		} else {
@@ -179,9 +183,24 @@ func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 	return s.Views.driverDetail(v, j.driver, who), nil
 }
 
-// Schedules lists the schedules.
-func (s *WebSource) Schedules(who api.Reader, req api.SchedulesRequest) api.SchedulesView {
+// Apps lists one page of jobs.
+func (s *WebSource) Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse, error) {
+	return s.Views.apps(s.View(), who, req)
+}
+
+// Drivers lists one page of drivers.
+func (s *WebSource) Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error) {
+	return s.Views.drivers(s.View(), who, req)
+}
+
+// Schedules lists one page of schedules.
+func (s *WebSource) Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error) {
 	return s.Views.Schedules(who, req)
+}
+
+// AllSchedules lists the schedules of one user, or of all.
+func (s *WebSource) AllSchedules(who api.Reader, user string) []api.ScheduleView {
+	return s.Views.listSchedules(s.View(), who, user)
 }
 
 // Schedule describes one schedule.
@@ -295,9 +314,14 @@ func (s *WebSource) History(who api.Reader, req api.HistoryRequest) (api.History
 	return s.Cluster.historyAs(who, req)
 }
 
-// Waiting lists the waiting jobs.
-func (s *WebSource) Waiting(who api.Reader) api.WaitingView {
-	return s.Views.waiting(s.View(), who)
+// Waiting lists one page of the waiting jobs.
+func (s *WebSource) Waiting(who api.Reader, page api.Page) (api.WaitingView, error) {
+	return s.Views.waiting(s.View(), who, page)
+}
+
+// AllWaiting lists the waiting jobs.
+func (s *WebSource) AllWaiting(who api.Reader) []api.Why {
+	return s.Views.explainer(s.View(), who).Waiting()
 }
 
 // WebGate applies the gRPC access rules to the web UI.

@@ -138,7 +138,7 @@ func TestHTTP_Drivers(t *testing.T) {
 			"/queue":                     {"/apps/" + string(d.waiting)},
 			"/history?state=FAILED":      {"/apps/" + string(d.failed)},
 			"/apps?state=WAITING":        {"needs 64 cores"},
-			"/v1/apps":                   {`"total": 2`},
+			"/v1/apps":                   {`"active": true`},
 			"/history?user=nobody":       {"No records match"},
 			"/queues?by=queue":           {"&#34;name&#34;:&#34;default&#34;,&#34;cores&#34;:[", "2],&#34;memory_mib&#34;"}, // a driver and an executor
 			"/metrics": {
@@ -187,10 +187,15 @@ func TestHistory_ClusterModeJobIsOneRow(t *testing.T) {
 			}
 			return nil
 		})
+		one := api.Page{PageSize: 1}
+		first, err := cl.History(ctx, api.HistoryRequest{Page: one, Merge: true})
+		if err != nil {
+			t.Fatal(err)
+		}
 		for req, want := range map[api.HistoryRequest]string{
-			{Limit: 1}:                  fmt.Sprintf("running [%s] 2;", d.app),
-			{Before: d.running.Owner()}: "failing [] 1;",
-			{Name: "owned"}:             fmt.Sprintf("running [%s] 2;", d.app),
+			{Page: one}: fmt.Sprintf("running [%s] 2;", d.app),
+			{Page: api.Page{PageToken: first.NextPageToken}}: "failing [] 1;",
+			{Name: "owned"}: fmt.Sprintf("running [%s] 2;", d.app),
 		} {
 			req.Merge = true
 			v, err := cl.History(ctx, req)

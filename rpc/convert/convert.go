@@ -32,6 +32,8 @@ type Converters interface {
 	ClusterIdentityFromProto(*pb.ClusterIdentity) model.ClusterIdentity
 	ExecutorRefToProto(model.ExecutorRef) *pb.ExecutorRef
 	ExecutorRefFromProto(*pb.ExecutorRef) model.ExecutorRef
+	PageToProto(api.Page) *pb.PageRequest
+	PageFromProto(*pb.PageRequest) api.Page
 	HeartbeatToProto(wire.Heartbeat) *pb.Heartbeat
 	HeartbeatFromProto(*pb.Heartbeat) wire.Heartbeat
 	LogRequestToProto(api.LogRequest) *pb.LogRequest
@@ -57,7 +59,9 @@ type Converters interface {
 	KillExecutorsRequestFromProto(*pb.KillExecutorsRequest) api.KillExecutorsRequest
 	SetTargetsRequestToProto(api.SetTargetsRequest) *pb.SetTargetsRequest
 	SetTargetsRequestFromProto(*pb.SetTargetsRequest) api.SetTargetsRequest
+	// goverter:autoMap Page
 	AppsRequestToProto(api.AppsRequest) *pb.AppsRequest
+	// goverter:map . Page
 	AppsRequestFromProto(*pb.AppsRequest) api.AppsRequest
 	AppsResponseToProto(api.AppsResponse) *pb.AppsResponse
 	AppsResponseFromProto(*pb.AppsResponse) api.AppsResponse
@@ -65,7 +69,9 @@ type Converters interface {
 	AppRequestFromProto(*pb.AppRequest) api.AppRequest
 	WaitAppRequestToProto(api.WaitAppRequest) *pb.WaitAppRequest
 	WaitAppRequestFromProto(*pb.WaitAppRequest) api.WaitAppRequest
+	// goverter:autoMap Page
 	HistoryRequestToProto(api.HistoryRequest) *pb.HistoryRequest
+	// goverter:map . Page
 	HistoryRequestFromProto(*pb.HistoryRequest) api.HistoryRequest
 	HistoryViewToProto(api.HistoryView) *pb.HistoryView
 	HistoryViewFromProto(*pb.HistoryView) api.HistoryView
@@ -133,6 +139,10 @@ type Converters interface {
 
 	SetScheduleResponseToProto(api.SetScheduleResponse) *pb.SetScheduleResponse
 	SetScheduleResponseFromProto(*pb.SetScheduleResponse) api.SetScheduleResponse
+	// goverter:autoMap Page
+	SchedulesRequestToProto(api.SchedulesRequest) *pb.SchedulesRequest
+	// goverter:map . Page
+	SchedulesRequestFromProto(*pb.SchedulesRequest) api.SchedulesRequest
 	ScheduleRefToProto(api.ScheduleRef) *pb.ScheduleRef
 	ScheduleRefFromProto(*pb.ScheduleRef) api.ScheduleRef
 	SchedulesViewToProto(api.SchedulesView) *pb.SchedulesView
@@ -156,7 +166,9 @@ type Converters interface {
 	StartConnectServerRequestFromProto(*pb.StartConnectServerRequest) api.StartConnectServerRequest
 	ConnectServersViewToProto(api.ConnectServersView) *pb.ConnectServersView
 	ConnectServersViewFromProto(*pb.ConnectServersView) api.ConnectServersView
+	// goverter:autoMap Page
 	DriversRequestToProto(api.DriversRequest) *pb.DriversRequest
+	// goverter:map . Page
 	DriversRequestFromProto(*pb.DriversRequest) api.DriversRequest
 	DriversResponseToProto(api.DriversResponse) *pb.DriversResponse
 	DriversResponseFromProto(*pb.DriversResponse) api.DriversResponse
@@ -185,8 +197,8 @@ type Converters interface {
 	TokenViewToProto(api.TokenView) *pb.TokenView
 	// goverter:map ExpiresInMs ExpiresIn
 	TokenViewFromProto(*pb.TokenView) api.TokenView
-	SecretViewToProto(api.SecretView) *pb.SecretView
-	SecretViewFromProto(*pb.SecretView) api.SecretView
+	SecretsResponseToProto(api.SecretsResponse) *pb.SecretsResponse
+	SecretsResponseFromProto(*pb.SecretsResponse) api.SecretsResponse
 
 	// Explain service.
 
@@ -205,7 +217,9 @@ type Converters interface {
 	QueueViewToProto(api.QueueView) *pb.QueueView
 	// goverter:useEmptyOnNil
 	QueueViewFromProto(*pb.QueueView) api.QueueView
+	// goverter:autoMap Page
 	UsageRequestToProto(api.UsageRequest) *pb.UsageRequest
+	// goverter:map . Page
 	UsageRequestFromProto(*pb.UsageRequest) api.UsageRequest
 	UsageViewToProto(api.UsageView) *pb.UsageView
 	// goverter:useEmptyOnNil

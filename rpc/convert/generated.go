@@ -240,6 +240,9 @@ func AppsRequestFromProto(source *v1.AppsRequest) api.AppsRequest {
 	if source != nil {
 		apiAppsRequest.Ended = (*source).Ended
 		apiAppsRequest.Merge = (*source).Merge
+		apiAppsRequest.User = (*source).User
+		apiAppsRequest.State = model.AppState((*source).State)
+		apiAppsRequest.Page = clusterv1AppsRequestToApiPage((*source))
 	}
 	return apiAppsRequest
 }
@@ -248,6 +251,10 @@ func AppsRequestToProto(source api.AppsRequest) *v1.AppsRequest {
 	var clusterv1AppsRequest v1.AppsRequest
 	clusterv1AppsRequest.Ended = source.Ended
 	clusterv1AppsRequest.Merge = source.Merge
+	clusterv1AppsRequest.User = source.User
+	clusterv1AppsRequest.State = string(source.State)
+	clusterv1AppsRequest.PageSize = encodeInt(source.Page.PageSize)
+	clusterv1AppsRequest.PageToken = source.Page.PageToken
 	return &clusterv1AppsRequest
 }
 
@@ -261,6 +268,7 @@ func AppsResponseFromProto(source *v1.AppsResponse) api.AppsResponse {
 				apiAppsResponse.Apps[i] = AppViewFromProto((*source).Apps[i])
 			}
 		}
+		apiAppsResponse.NextPageToken = (*source).NextPageToken
 	}
 	return apiAppsResponse
 }
@@ -274,6 +282,7 @@ func AppsResponseToProto(source api.AppsResponse) *v1.AppsResponse {
 			clusterv1AppsResponse.Apps[i] = AppViewToProto(source.Apps[i])
 		}
 	}
+	clusterv1AppsResponse.NextPageToken = source.NextPageToken
 	return &clusterv1AppsResponse
 }
 
@@ -453,6 +462,8 @@ func ClusterViewFromProto(source *v1.ClusterView) api.ClusterView {
 				apiClusterView.Apps[k] = AppViewFromProto((*source).Apps[k])
 			}
 		}
+		apiClusterView.ActiveApps = decodeInt((*source).ActiveApps)
+		apiClusterView.CrashingApps = decodeInt((*source).CrashingApps)
 		apiClusterView.EndedApps = decodeInt((*source).EndedApps)
 		if (*source).Alarms != nil {
 			apiClusterView.Alarms = make([]api.AlarmView, len((*source).Alarms))
@@ -502,6 +513,8 @@ func ClusterViewToProto(source api.ClusterView) *v1.ClusterView {
 	clusterv1ClusterView.Access = string(source.Access)
 	clusterv1ClusterView.FeatureLevel = source.FeatureLevel
 	clusterv1ClusterView.MaxFeatureLevel = source.MaxFeatureLevel
+	clusterv1ClusterView.ActiveApps = encodeInt(source.ActiveApps)
+	clusterv1ClusterView.CrashingApps = encodeInt(source.CrashingApps)
 	return &clusterv1ClusterView
 }
 
@@ -516,6 +529,7 @@ func ConnectServersViewFromProto(source *v1.ConnectServersView) api.ConnectServe
 				apiConnectServersView.Servers[i] = pClusterv1ConnectServerViewToApiConnectServerView((*source).Servers[i])
 			}
 		}
+		apiConnectServersView.NextPageToken = (*source).NextPageToken
 	}
 	return apiConnectServersView
 }
@@ -530,6 +544,7 @@ func ConnectServersViewToProto(source api.ConnectServersView) *v1.ConnectServers
 			clusterv1ConnectServersView.Servers[i] = apiConnectServerViewToPClusterv1ConnectServerView(source.Servers[i])
 		}
 	}
+	clusterv1ConnectServersView.NextPageToken = source.NextPageToken
 	return &clusterv1ConnectServersView
 }
 
@@ -831,6 +846,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.BackoffLeftMs = (*source).BackoffLeftMs
 		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
 		apiDriverView.Command = (*source).Command
+		apiDriverView.MainClass = (*source).MainClass
 		apiDriverView.SubmittedAt = (*source).SubmittedAt
 		apiDriverView.StartedAt = (*source).StartedAt
 		apiDriverView.EndedAt = (*source).EndedAt
@@ -904,6 +920,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
 	clusterv1DriverView.HistoryUrl = source.HistoryURL
 	clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
+	clusterv1DriverView.MainClass = source.MainClass
 	return &clusterv1DriverView
 }
 
@@ -929,6 +946,9 @@ func DriversRequestFromProto(source *v1.DriversRequest) api.DriversRequest {
 	var apiDriversRequest api.DriversRequest
 	if source != nil {
 		apiDriversRequest.Ended = (*source).Ended
+		apiDriversRequest.User = (*source).User
+		apiDriversRequest.State = model.DriverState((*source).State)
+		apiDriversRequest.Page = clusterv1DriversRequestToApiPage((*source))
 	}
 	return apiDriversRequest
 }
@@ -936,6 +956,10 @@ func DriversRequestFromProto(source *v1.DriversRequest) api.DriversRequest {
 func DriversRequestToProto(source api.DriversRequest) *v1.DriversRequest {
 	var clusterv1DriversRequest v1.DriversRequest
 	clusterv1DriversRequest.Ended = source.Ended
+	clusterv1DriversRequest.User = source.User
+	clusterv1DriversRequest.State = string(source.State)
+	clusterv1DriversRequest.PageSize = encodeInt(source.Page.PageSize)
+	clusterv1DriversRequest.PageToken = source.Page.PageToken
 	return &clusterv1DriversRequest
 }
 
@@ -949,6 +973,7 @@ func DriversResponseFromProto(source *v1.DriversResponse) api.DriversResponse {
 				apiDriversResponse.Drivers[i] = DriverViewFromProto((*source).Drivers[i])
 			}
 		}
+		apiDriversResponse.NextPageToken = (*source).NextPageToken
 	}
 	return apiDriversResponse
 }
@@ -962,6 +987,7 @@ func DriversResponseToProto(source api.DriversResponse) *v1.DriversResponse {
 			clusterv1DriversResponse.Drivers[i] = DriverViewToProto(source.Drivers[i])
 		}
 	}
+	clusterv1DriversResponse.NextPageToken = source.NextPageToken
 	return &clusterv1DriversResponse
 }
 
@@ -1390,8 +1416,7 @@ func HistoryRequestFromProto(source *v1.HistoryRequest) api.HistoryRequest {
 		apiHistoryRequest.Queue = (*source).Queue
 		apiHistoryRequest.State = (*source).State
 		apiHistoryRequest.SinceMs = (*source).SinceMs
-		apiHistoryRequest.Before = model.AppID((*source).Before)
-		apiHistoryRequest.Limit = decodeInt((*source).Limit)
+		apiHistoryRequest.Page = clusterv1HistoryRequestToApiPage((*source))
 		apiHistoryRequest.Merge = (*source).Merge
 	}
 	return apiHistoryRequest
@@ -1404,8 +1429,8 @@ func HistoryRequestToProto(source api.HistoryRequest) *v1.HistoryRequest {
 	clusterv1HistoryRequest.Queue = source.Queue
 	clusterv1HistoryRequest.State = source.State
 	clusterv1HistoryRequest.SinceMs = source.SinceMs
-	clusterv1HistoryRequest.Before = modelAppIDToString(source.Before)
-	clusterv1HistoryRequest.Limit = encodeInt(source.Limit)
+	clusterv1HistoryRequest.PageToken = source.Page.PageToken
+	clusterv1HistoryRequest.PageSize = encodeInt(source.Page.PageSize)
 	clusterv1HistoryRequest.Merge = source.Merge
 	return &clusterv1HistoryRequest
 }
@@ -1421,7 +1446,7 @@ func HistoryViewFromProto(source *v1.HistoryView) api.HistoryView {
 				apiHistoryView.Records[i] = pClusterv1HistoryRecordViewToApiHistoryRecordView((*source).Records[i])
 			}
 		}
-		apiHistoryView.More = (*source).More
+		apiHistoryView.NextPageToken = (*source).NextPageToken
 		apiHistoryView.Full = (*source).Full
 		apiHistoryView.OldestAt = (*source).OldestAt
 	}
@@ -1438,7 +1463,7 @@ func HistoryViewToProto(source api.HistoryView) *v1.HistoryView {
 			clusterv1HistoryView.Records[i] = apiHistoryRecordViewToPClusterv1HistoryRecordView(source.Records[i])
 		}
 	}
-	clusterv1HistoryView.More = source.More
+	clusterv1HistoryView.NextPageToken = source.NextPageToken
 	clusterv1HistoryView.Full = source.Full
 	clusterv1HistoryView.OldestAt = source.OldestAt
 	return &clusterv1HistoryView
@@ -1686,6 +1711,22 @@ func MasterViewToProto(source api.MasterView) *v1.MasterView {
 	return &clusterv1MasterView
 }
 
+func PageFromProto(source *v1.PageRequest) api.Page {
+	var apiPage api.Page
+	if source != nil {
+		apiPage.PageSize = decodeInt((*source).PageSize)
+		apiPage.PageToken = (*source).PageToken
+	}
+	return apiPage
+}
+
+func PageToProto(source api.Page) *v1.PageRequest {
+	var clusterv1PageRequest v1.PageRequest
+	clusterv1PageRequest.PageSize = encodeInt(source.PageSize)
+	clusterv1PageRequest.PageToken = source.PageToken
+	return &clusterv1PageRequest
+}
+
 func PeerStatsResponseFromProto(source *v1.PeerStatsResponse) wire.PeerStatsResponse {
 	var wirePeerStatsResponse wire.PeerStatsResponse
 	if source != nil {
@@ -1856,6 +1897,7 @@ func QueuesViewFromProto(source *v1.QueuesView) api.QueuesView {
 		for j := 0; j < len((*source).Demand); j++ {
 			apiQueuesView.Demand[j] = pClusterv1DemandViewToApiDemandView((*source).Demand[j])
 		}
+		apiQueuesView.OmittedDemand = decodeInt((*source).OmittedDemand)
 	}
 	return apiQueuesView
 }
@@ -1878,6 +1920,7 @@ func QueuesViewToProto(source api.QueuesView) *v1.QueuesView {
 			clusterv1QueuesView.Demand[j] = apiDemandViewToPClusterv1DemandView(source.Demand[j])
 		}
 	}
+	clusterv1QueuesView.OmittedDemand = encodeInt(source.OmittedDemand)
 	return &clusterv1QueuesView
 }
 
@@ -2041,6 +2084,23 @@ func ScheduleViewToProto(source api.ScheduleView) *v1.ScheduleView {
 	return &clusterv1ScheduleView
 }
 
+func SchedulesRequestFromProto(source *v1.SchedulesRequest) api.SchedulesRequest {
+	var apiSchedulesRequest api.SchedulesRequest
+	if source != nil {
+		apiSchedulesRequest.User = (*source).User
+		apiSchedulesRequest.Page = clusterv1SchedulesRequestToApiPage((*source))
+	}
+	return apiSchedulesRequest
+}
+
+func SchedulesRequestToProto(source api.SchedulesRequest) *v1.SchedulesRequest {
+	var clusterv1SchedulesRequest v1.SchedulesRequest
+	clusterv1SchedulesRequest.User = source.User
+	clusterv1SchedulesRequest.PageSize = encodeInt(source.Page.PageSize)
+	clusterv1SchedulesRequest.PageToken = source.Page.PageToken
+	return &clusterv1SchedulesRequest
+}
+
 func SchedulesViewFromProto(source *v1.SchedulesView) api.SchedulesView {
 	var apiSchedulesView api.SchedulesView
 	if source != nil {
@@ -2052,6 +2112,7 @@ func SchedulesViewFromProto(source *v1.SchedulesView) api.SchedulesView {
 				apiSchedulesView.Schedules[i] = ScheduleViewFromProto((*source).Schedules[i])
 			}
 		}
+		apiSchedulesView.NextPageToken = (*source).NextPageToken
 	}
 	return apiSchedulesView
 }
@@ -2066,27 +2127,34 @@ func SchedulesViewToProto(source api.SchedulesView) *v1.SchedulesView {
 			clusterv1SchedulesView.Schedules[i] = ScheduleViewToProto(source.Schedules[i])
 		}
 	}
+	clusterv1SchedulesView.NextPageToken = source.NextPageToken
 	return &clusterv1SchedulesView
 }
 
-func SecretViewFromProto(source *v1.SecretView) api.SecretView {
-	var apiSecretView api.SecretView
+func SecretsResponseFromProto(source *v1.SecretsResponse) api.SecretsResponse {
+	var apiSecretsResponse api.SecretsResponse
 	if source != nil {
-		apiSecretView.User = (*source).User
-		apiSecretView.Name = (*source).Name
-		apiSecretView.KeyID = (*source).KeyId
-		apiSecretView.UpdatedAt = (*source).UpdatedAt
+		if (*source).Secrets != nil {
+			apiSecretsResponse.Secrets = make([]api.SecretView, len((*source).Secrets))
+			for i := 0; i < len((*source).Secrets); i++ {
+				apiSecretsResponse.Secrets[i] = pClusterv1SecretViewToApiSecretView((*source).Secrets[i])
+			}
+		}
+		apiSecretsResponse.NextPageToken = (*source).NextPageToken
 	}
-	return apiSecretView
+	return apiSecretsResponse
 }
 
-func SecretViewToProto(source api.SecretView) *v1.SecretView {
-	var clusterv1SecretView v1.SecretView
-	clusterv1SecretView.User = source.User
-	clusterv1SecretView.Name = source.Name
-	clusterv1SecretView.KeyId = source.KeyID
-	clusterv1SecretView.UpdatedAt = source.UpdatedAt
-	return &clusterv1SecretView
+func SecretsResponseToProto(source api.SecretsResponse) *v1.SecretsResponse {
+	var clusterv1SecretsResponse v1.SecretsResponse
+	if source.Secrets != nil {
+		clusterv1SecretsResponse.Secrets = make([]*v1.SecretView, len(source.Secrets))
+		for i := 0; i < len(source.Secrets); i++ {
+			clusterv1SecretsResponse.Secrets[i] = apiSecretViewToPClusterv1SecretView(source.Secrets[i])
+		}
+	}
+	clusterv1SecretsResponse.NextPageToken = source.NextPageToken
+	return &clusterv1SecretsResponse
 }
 
 func SetScheduleResponseFromProto(source *v1.SetScheduleResponse) api.SetScheduleResponse {
@@ -2412,6 +2480,7 @@ func UsageRequestFromProto(source *v1.UsageRequest) api.UsageRequest {
 		apiUsageRequest.ByQueue = (*source).ByQueue
 		apiUsageRequest.ByDay = (*source).ByDay
 		apiUsageRequest.ByJob = (*source).ByJob
+		apiUsageRequest.Page = clusterv1UsageRequestToApiPage((*source))
 	}
 	return apiUsageRequest
 }
@@ -2424,6 +2493,8 @@ func UsageRequestToProto(source api.UsageRequest) *v1.UsageRequest {
 	clusterv1UsageRequest.ByDay = source.ByDay
 	clusterv1UsageRequest.ByJob = source.ByJob
 	clusterv1UsageRequest.User = source.User
+	clusterv1UsageRequest.PageSize = encodeInt(source.Page.PageSize)
+	clusterv1UsageRequest.PageToken = source.Page.PageToken
 	return &clusterv1UsageRequest
 }
 
@@ -2437,6 +2508,7 @@ func UsageViewFromProto(source *v1.UsageView) api.UsageView {
 		for i := 0; i < len((*source).Rows); i++ {
 			apiUsageView.Rows[i] = pClusterv1UsageRowToApiUsageRow((*source).Rows[i])
 		}
+		apiUsageView.NextPageToken = (*source).NextPageToken
 		apiUsageView.Total = pClusterv1UsageRowToApiUsageRow((*source).Total)
 		apiUsageView.Ranking = pClusterv1UsageRankingToPApiUsageRanking((*source).Ranking)
 	}
@@ -2456,6 +2528,7 @@ func UsageViewToProto(source api.UsageView) *v1.UsageView {
 	}
 	clusterv1UsageView.Total = apiUsageRowToPClusterv1UsageRow(source.Total)
 	clusterv1UsageView.Ranking = pApiUsageRankingToPClusterv1UsageRanking(source.Ranking)
+	clusterv1UsageView.NextPageToken = source.NextPageToken
 	return &clusterv1UsageView
 }
 
@@ -2500,6 +2573,7 @@ func WaitingViewFromProto(source *v1.WaitingResponse) api.WaitingView {
 		for i := 0; i < len((*source).Waiting); i++ {
 			apiWaitingView.Waiting[i] = WhyFromProto((*source).Waiting[i])
 		}
+		apiWaitingView.NextPageToken = (*source).NextPageToken
 	}
 	return apiWaitingView
 }
@@ -2514,6 +2588,7 @@ func WaitingViewToProto(source api.WaitingView) *v1.WaitingResponse {
 		}
 	}
 	clusterv1WaitingResponse.Version = encodeInt(source.Version)
+	clusterv1WaitingResponse.NextPageToken = source.NextPageToken
 	return &clusterv1WaitingResponse
 }
 
@@ -2566,6 +2641,7 @@ func WhyFromProto(source *v1.WhyView) api.Why {
 		apiWhy.Cores = decodeInt((*source).Cores)
 		apiWhy.SubmittedAt = (*source).SubmittedAt
 		apiWhy.AgeMs = (*source).AgeMs
+		apiWhy.Position = decodeInt((*source).Position)
 	}
 	return apiWhy
 }
@@ -2648,6 +2724,7 @@ func WhyToProto(source api.Why) *v1.WhyView {
 	clusterv1WhyView.SubmittedAt = source.SubmittedAt
 	clusterv1WhyView.AgeMs = source.AgeMs
 	clusterv1WhyView.Version = encodeInt(source.Version)
+	clusterv1WhyView.Position = encodeInt(source.Position)
 	return &clusterv1WhyView
 }
 
@@ -3133,6 +3210,15 @@ func apiRunViewToPClusterv1RunView(source api.RunView) *v1.RunView {
 	return &clusterv1RunView
 }
 
+func apiSecretViewToPClusterv1SecretView(source api.SecretView) *v1.SecretView {
+	var clusterv1SecretView v1.SecretView
+	clusterv1SecretView.User = source.User
+	clusterv1SecretView.Name = source.Name
+	clusterv1SecretView.KeyId = source.KeyID
+	clusterv1SecretView.UpdatedAt = source.UpdatedAt
+	return &clusterv1SecretView
+}
+
 func apiUsageHoursToPClusterv1UsageHours(source api.UsageHours) *v1.UsageHours {
 	var clusterv1UsageHours v1.UsageHours
 	clusterv1UsageHours.Allocated = source.Allocated
@@ -3190,6 +3276,41 @@ func apiWhyHolderToPClusterv1WhyHolder(source api.WhyHolder) *v1.WhyHolder {
 	clusterv1WhyHolder.Amount = source.Amount
 	clusterv1WhyHolder.Percent = encodeInt(source.Percent)
 	return &clusterv1WhyHolder
+}
+
+func clusterv1AppsRequestToApiPage(source v1.AppsRequest) api.Page {
+	var apiPage api.Page
+	apiPage.PageSize = decodeInt(source.PageSize)
+	apiPage.PageToken = source.PageToken
+	return apiPage
+}
+
+func clusterv1DriversRequestToApiPage(source v1.DriversRequest) api.Page {
+	var apiPage api.Page
+	apiPage.PageSize = decodeInt(source.PageSize)
+	apiPage.PageToken = source.PageToken
+	return apiPage
+}
+
+func clusterv1HistoryRequestToApiPage(source v1.HistoryRequest) api.Page {
+	var apiPage api.Page
+	apiPage.PageSize = decodeInt(source.PageSize)
+	apiPage.PageToken = source.PageToken
+	return apiPage
+}
+
+func clusterv1SchedulesRequestToApiPage(source v1.SchedulesRequest) api.Page {
+	var apiPage api.Page
+	apiPage.PageSize = decodeInt(source.PageSize)
+	apiPage.PageToken = source.PageToken
+	return apiPage
+}
+
+func clusterv1UsageRequestToApiPage(source v1.UsageRequest) api.Page {
+	var apiPage api.Page
+	apiPage.PageSize = decodeInt(source.PageSize)
+	apiPage.PageToken = source.PageToken
+	return apiPage
 }
 
 func mapStringPClusterv1AddressesToModelResources(source map[string]*v1.Addresses) model.Resources {
@@ -3452,6 +3573,7 @@ func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView
 		clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint((*source).Footprint)
 		clusterv1DriverView.HistoryUrl = (*source).HistoryURL
 		clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView((*source).Used)
+		clusterv1DriverView.MainClass = (*source).MainClass
 		pClusterv1DriverView = &clusterv1DriverView
 	}
 	return pClusterv1DriverView
@@ -3620,6 +3742,7 @@ func pClusterv1DriverViewToPApiDriverView(source *v1.DriverView) *api.DriverView
 		apiDriverView.BackoffLeftMs = (*source).BackoffLeftMs
 		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
 		apiDriverView.Command = (*source).Command
+		apiDriverView.MainClass = (*source).MainClass
 		apiDriverView.SubmittedAt = (*source).SubmittedAt
 		apiDriverView.StartedAt = (*source).StartedAt
 		apiDriverView.EndedAt = (*source).EndedAt
@@ -4063,6 +4186,17 @@ func pClusterv1RunViewToApiRunView(source *v1.RunView) api.RunView {
 		apiRunView.ElapsedMs = (*source).ElapsedMs
 	}
 	return apiRunView
+}
+
+func pClusterv1SecretViewToApiSecretView(source *v1.SecretView) api.SecretView {
+	var apiSecretView api.SecretView
+	if source != nil {
+		apiSecretView.User = (*source).User
+		apiSecretView.Name = (*source).Name
+		apiSecretView.KeyID = (*source).KeyId
+		apiSecretView.UpdatedAt = (*source).UpdatedAt
+	}
+	return apiSecretView
 }
 
 func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec {

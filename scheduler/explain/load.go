@@ -104,7 +104,25 @@ func (c *census) counts(a *model.App) bool {
 	return !a.State.Terminal() || c.settings.HasQueue(a.Spec.QueueName())
 }
 
+// addWaiting adds a to what l waits for. Submitters can make up any number of resources, so it adds a new name that
+// no worker offers only while there are fewer than model.MaxResourceNames.
+func (c *census) addWaiting(l *load, a model.Amount) {
+	l.waiting.Cores += a.Cores
+	l.waiting.MemoryMiB += a.MemoryMiB
+	for _, name := range slices.Sorted(maps.Keys(a.Resources)) {
+		known := l.waiting.Resources[name] > 0 || c.total.Resources[name] > 0
+		if !known && len(l.waiting.Resources) >= model.MaxResourceNames {
+			continue
+		}
+		if l.waiting.Resources == nil {
+			l.waiting.Resources = map[string]int{}
+		}
+		l.waiting.Resources[name] += a.Resources[name]
+	}
+}
+
 func (c *census) charge(t model.Tenant, a model.Amount) {
+	a.Resources = nil // they have no limits
 	for _, scope := range []model.Scope{model.QueueScope(t.Queue), model.UserScope(t.User)} {
 		c.charged[scope] = c.charged[scope].Plus(1, a)
 	}
@@ -120,7 +138,7 @@ func (c *census) addQueuedDrivers() {
 			return true
 		}
 		l, n := c.load(d.Tenant()), needOfDriver(d)
-		l.waiting = l.waiting.Plus(1, n.size())
+		c.addWaiting(l, n.size())
 		l.idle++
 		if d.BackoffUntil <= c.v.Tick() && slots > 0 {
 			c.addUsable(l, &n, n.size())
@@ -150,7 +168,7 @@ func (c *census) addApp(a *model.App) {
 				count = 0 // no number of workers would be enough
 			}
 		} else {
-			l.waiting = l.waiting.Plus(1, amount)
+			c.addWaiting(l, amount)
 		}
 		if left < math.MaxInt {
 			left -= amount.Cores
@@ -236,10 +254,18 @@ func (c *census) view() api.QueuesView {
 	for i, name := range names {
 		out.Queues = append(out.Queues, c.queueView(c.settings.Queue(name), fairShares[i]))
 	}
-	for _, key := range slices.Sorted(maps.Keys(c.demand)) {
-		out.Demand = append(out.Demand, *c.demand[key])
+	// Among equal counts, the short descriptions come first, so that bulky ones cannot displace them.
+	keys := slices.SortedFunc(maps.Keys(c.demand), func(a, b string) int {
+		return cmp.Or(cmp.Compare(c.demand[b].Count, c.demand[a].Count), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+	})
+	var budget api.PageBudget
+	for _, key := range keys {
+		if d := c.demand[key]; out.OmittedDemand == 0 && budget.Admit(d) {
+			out.Demand = append(out.Demand, *d)
+		} else {
+			out.OmittedDemand += d.Count
+		}
 	}
-	slices.SortStableFunc(out.Demand, func(a, b api.DemandView) int { return cmp.Compare(b.Count, a.Count) })
 	return out
 }
 
@@ -255,7 +281,8 @@ func (c *census) queueView(q model.Queue, fairShare float64) api.QueueView {
 		out.Users = append(out.Users, api.UserView{
 			Name: user, MaxCores: limit.Cores, MaxMemoryMiB: limit.MemoryMiB, Load: l.view(c.total),
 		})
-		sum.used, sum.waiting = sum.used.Plus(1, l.used), sum.waiting.Plus(1, l.waiting)
+		sum.used = sum.used.Plus(1, l.used)
+		c.addWaiting(&sum, l.waiting)
 		sum.running += l.running
 		sum.idle += l.idle
 		sum.wantsAll = sum.wantsAll || l.wantsAll

@@ -123,30 +123,52 @@ func sortByTenant[T any](x *Explainer, list []T, tenant func(T) model.Tenant) {
 	})
 }
 
-// Waiting explains all waiting jobs, in scheduling order. A job with several waiting applications has the
-// place of the first.
-func (x *Explainer) Waiting() []api.Why {
-	out, tenants := []api.Why{}, make(map[string]model.Tenant)
+// WaitingIDs lists the waiting jobs in scheduling order, without the cost of explaining them. A job with several
+// waiting applications has the place of the first.
+func (x *Explainer) WaitingIDs() []model.AppID {
+	var ids []model.AppID
+	tenants := make(map[model.AppID]model.Tenant)
+	add := func(id model.AppID, t model.Tenant) {
+		if _, listed := tenants[id]; !listed {
+			ids, tenants[id] = append(ids, id), t
+		}
+	}
 	x.waitingDrivers()
 	for _, d := range x.drivers {
-		out = append(out, x.Driver(d))
-		tenants[string(d.ID)] = d.Tenant()
+		add(d.ID.Owner(), d.Tenant())
 	}
 	x.waiting()
 	for _, a := range x.apps {
-		d, merged := x.v.Driver(a.Spec.JobDriver())
-		if !merged {
-			out = append(out, x.App(a))
-			tenants[string(a.ID)] = a.Tenant()
-		} else if _, listed := tenants[string(d.ID)]; !listed {
-			out = append(out, x.Driver(d))
-			tenants[string(d.ID)] = a.Tenant()
+		if d, merged := x.v.Driver(a.Spec.JobDriver()); merged {
+			add(d.ID.Owner(), a.Tenant())
+		} else {
+			add(a.ID, a.Tenant())
 		}
 	}
 	if x.fair() {
-		sortByTenant(x, out, func(w api.Why) model.Tenant { return tenants[w.ID] })
+		sortByTenant(x, ids, func(id model.AppID) model.Tenant { return tenants[id] })
+	}
+	return ids
+}
+
+// Waiting explains all jobs of WaitingIDs.
+func (x *Explainer) Waiting() []api.Why {
+	out := []api.Why{}
+	for i, id := range x.WaitingIDs() {
+		out = append(out, x.WaitingJob(id, i+1))
 	}
 	return out
+}
+
+// WaitingJob explains the job with the given 1-based position in WaitingIDs.
+func (x *Explainer) WaitingJob(id model.AppID, position int) (why api.Why) {
+	if d, ok := x.v.Driver(model.DriverID(id)); ok {
+		why = x.Driver(d)
+	} else if a, ok := x.v.App(id); ok {
+		why = x.App(a)
+	}
+	why.Position = position
+	return why
 }
 
 // next explains a request that fits now. A dry run of the scheduler determines whether it would be

@@ -47,6 +47,18 @@ func (c *Cluster) Verify(t *testing.T, e *Monitor, rec *history.Recorder, flappe
 	t.Log(summary(rec.Operations()))
 }
 
+// ReplicaApps reads all pages of a list from one master. Its Staleness is that of the first page.
+func ReplicaApps(ctx context.Context, master rpc.ClusterService, req api.AppsRequest) (api.AppsResponse, error) {
+	all, err := master.Apps(ctx, req)
+	for err == nil && all.NextPageToken != "" {
+		var page api.AppsResponse
+		req.PageToken = all.NextPageToken
+		page, err = master.Apps(ctx, req)
+		all.Apps, all.NextPageToken = append(all.Apps, page.Apps...), page.NextPageToken
+	}
+	return all, err
+}
+
 // ReadReplica lists the applications in one master's replica, records them as reads, and returns
 // any conflicts with acknowledged operations.
 func (c *Cluster) ReadReplica(t *testing.T, e *Monitor, m *Node, rec *history.Recorder, number int, ops []history.Operation) []string {
@@ -54,7 +66,7 @@ func (c *Cluster) ReadReplica(t *testing.T, e *Monitor, m *Node, rec *history.Re
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
 	called := rec.Now()
-	r, err := rpc.ClusterClient(e.To(t, m)).Apps(ctx, api.AppsRequest{Ended: true})
+	r, err := ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.AppsRequest{Ended: true})
 	if err != nil {
 		t.Fatalf("list the applications of %s: %v", m.Name, err)
 	}
@@ -118,7 +130,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 	if err != nil {
 		return err.Error()
 	}
-	apps, err := svc.Apps(ctx, api.AppsRequest{Ended: true})
+	apps, err := ReplicaApps(ctx, svc, api.AppsRequest{Ended: true})
 	if err != nil {
 		return err.Error()
 	}

@@ -76,8 +76,8 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		for filter, want := range map[string]int{
 			"--limit=0": 402, "--limit=7": 7, "--name=irs": 1, "--state=failed": 1, "--user=nobody": 0, "--queue=other": 0, "--since=1h": 100,
 		} {
-			if v := runJSON[api.HistoryView](s, "history", filter); len(v.Records) != want || v.More != (want == 7 || want == 100) {
-				t.Errorf("history %s: got %d records and more=%t, want %d", filter, len(v.Records), v.More, want)
+			if v := runJSON[api.HistoryView](s, "history", filter); len(v.Records) != want || (v.NextPageToken != "") != (want == 7 || want == 100) {
+				t.Errorf("history %s: got %d records and the next page %q, want %d", filter, len(v.Records), v.NextPageToken, want)
 			}
 		}
 		time.Sleep(2 * time.Second)

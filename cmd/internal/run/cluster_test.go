@@ -124,7 +124,7 @@ func (c *cluster) Usage(context.Context, api.UsageRequest) (api.UsageView, error
 	return api.UsageView{}, nil
 }
 
-func (c *cluster) Waiting(context.Context) (api.WaitingView, error) {
+func (c *cluster) Waiting(context.Context, api.Page) (api.WaitingView, error) {
 	return api.WaitingView{}, nil
 }
 

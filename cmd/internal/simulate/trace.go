@@ -169,7 +169,7 @@ func readHistory(data []byte) (*Trace, error) {
 		return nil, fmt.Errorf("%w: no \"records\": want the output of `hearth history -o json`; "+
 			"for a scenario, omit --workers", model.ErrInvalid)
 	}
-	t := &Trace{Truncated: v.More}
+	t := &Trace{Truncated: v.NextPageToken != ""}
 	for n := len(v.Records); n > 0; n-- { // oldest first
 		name := fmt.Sprintf("record %d (%.64s)", n, v.Records[n-1].ID)
 		if err := t.addHistory(name, v.Records[n-1]); err != nil {

@@ -1901,7 +1901,11 @@ func (x *SetScheduleResponse) GetUpdated() bool {
 type ListSchedulesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Default: all users.
-	User          string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// The most schedules to return. A page has at most 1000, which is the default, and at most 1 MiB.
+	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The next_page_token of the previous page.
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1943,10 +1947,26 @@ func (x *ListSchedulesRequest) GetUser() string {
 	return ""
 }
 
+func (x *ListSchedulesRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListSchedulesRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type ListSchedulesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By user and name.
-	Schedules     []*Schedule `protobuf:"bytes,1,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	Schedules []*Schedule `protobuf:"bytes,1,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	// Empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1986,6 +2006,13 @@ func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
 		return x.Schedules
 	}
 	return nil
+}
+
+func (x *ListSchedulesResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type ScheduleRef struct {
@@ -2625,11 +2652,15 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"request_id\x18\x05 \x01(\tR\trequestId\"d\n" +
 	"\x13SetScheduleResponse\x123\n" +
 	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\x12\x18\n" +
-	"\aupdated\x18\x02 \x01(\bR\aupdated\"*\n" +
+	"\aupdated\x18\x02 \x01(\bR\aupdated\"f\n" +
 	"\x14ListSchedulesRequest\x12\x12\n" +
-	"\x04user\x18\x01 \x01(\tR\x04user\"N\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"v\n" +
 	"\x15ListSchedulesResponse\x125\n" +
-	"\tschedules\x18\x01 \x03(\v2\x17.hearth.api.v1.ScheduleR\tschedules\"5\n" +
+	"\tschedules\x18\x01 \x03(\v2\x17.hearth.api.v1.ScheduleR\tschedules\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"5\n" +
 	"\vScheduleRef\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"[\n" +

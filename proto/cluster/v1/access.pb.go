@@ -839,6 +839,7 @@ func (x *DeleteSecretsRequest) GetAll() bool {
 type SecretsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Secrets       []*SecretView          `protobuf:"bytes,1,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -878,6 +879,13 @@ func (x *SecretsResponse) GetSecrets() []*SecretView {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *SecretsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type SecretView struct {
@@ -1157,9 +1165,10 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x14DeleteSecretsRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"J\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\"r\n" +
 	"\x0fSecretsResponse\x127\n" +
-	"\asecrets\x18\x01 \x03(\v2\x1d.hearth.cluster.v1.SecretViewR\asecrets\"j\n" +
+	"\asecrets\x18\x01 \x03(\v2\x1d.hearth.cluster.v1.SecretViewR\asecrets\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"j\n" +
 	"\n" +
 	"SecretView\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
@@ -1178,7 +1187,7 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\v25.hearth.cluster.v1.ProcessSecretsResponse.ValuesEntryR\x06values\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xa6\b\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xac\b\n" +
 	"\x06Access\x12N\n" +
 	"\vCreateToken\x12%.hearth.cluster.v1.CreateTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12N\n" +
 	"\vRevokeToken\x12%.hearth.cluster.v1.RevokeTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12E\n" +
@@ -1190,8 +1199,8 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x05Audit\x12\x1f.hearth.cluster.v1.AuditRequest\x1a .hearth.cluster.v1.AuditResponse\x12N\n" +
 	"\vRecordAudit\x12%.hearth.cluster.v1.RecordAuditRequest\x1a\x18.hearth.cluster.v1.Empty\x12J\n" +
 	"\tSetSecret\x12#.hearth.cluster.v1.SetSecretRequest\x1a\x18.hearth.cluster.v1.Empty\x12R\n" +
-	"\rDeleteSecrets\x12'.hearth.cluster.v1.DeleteSecretsRequest\x1a\x18.hearth.cluster.v1.Empty\x12G\n" +
-	"\aSecrets\x12\x18.hearth.cluster.v1.Empty\x1a\".hearth.cluster.v1.SecretsResponse\x12Q\n" +
+	"\rDeleteSecrets\x12'.hearth.cluster.v1.DeleteSecretsRequest\x1a\x18.hearth.cluster.v1.Empty\x12M\n" +
+	"\aSecrets\x12\x1e.hearth.cluster.v1.PageRequest\x1a\".hearth.cluster.v1.SecretsResponse\x12Q\n" +
 	"\fRekeySecrets\x12\x18.hearth.cluster.v1.Empty\x1a'.hearth.cluster.v1.RekeySecretsResponse\x12e\n" +
 	"\x0eProcessSecrets\x12(.hearth.cluster.v1.ProcessSecretsRequest\x1a).hearth.cluster.v1.ProcessSecretsResponseB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
@@ -1230,6 +1239,7 @@ var file_cluster_v1_access_proto_goTypes = []any{
 	nil,                             // 18: hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
 	(*ExecutorRef)(nil),             // 19: hearth.cluster.v1.ExecutorRef
 	(*Empty)(nil),                   // 20: hearth.cluster.v1.Empty
+	(*PageRequest)(nil),             // 21: hearth.cluster.v1.PageRequest
 }
 var file_cluster_v1_access_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.TokensResponse.tokens:type_name -> hearth.cluster.v1.TokenView
@@ -1248,7 +1258,7 @@ var file_cluster_v1_access_proto_depIdxs = []int32{
 	10, // 13: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
 	11, // 14: hearth.cluster.v1.Access.SetSecret:input_type -> hearth.cluster.v1.SetSecretRequest
 	12, // 15: hearth.cluster.v1.Access.DeleteSecrets:input_type -> hearth.cluster.v1.DeleteSecretsRequest
-	20, // 16: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.Empty
+	21, // 16: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.PageRequest
 	20, // 17: hearth.cluster.v1.Access.RekeySecrets:input_type -> hearth.cluster.v1.Empty
 	16, // 18: hearth.cluster.v1.Access.ProcessSecrets:input_type -> hearth.cluster.v1.ProcessSecretsRequest
 	20, // 19: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty

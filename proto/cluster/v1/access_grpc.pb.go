@@ -56,7 +56,7 @@ type AccessClient interface {
 	SetSecret(ctx context.Context, in *SetSecretRequest, opts ...grpc.CallOption) (*Empty, error)
 	DeleteSecrets(ctx context.Context, in *DeleteSecretsRequest, opts ...grpc.CallOption) (*Empty, error)
 	// Lists the caller's secrets, or all for an operator, without their values.
-	Secrets(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SecretsResponse, error)
+	Secrets(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*SecretsResponse, error)
 	// Encrypts all secrets under the leader's primary key.
 	RekeySecrets(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*RekeySecretsResponse, error)
 	// Gives a worker the secrets of a process that it is launching.
@@ -171,7 +171,7 @@ func (c *accessClient) DeleteSecrets(ctx context.Context, in *DeleteSecretsReque
 	return out, nil
 }
 
-func (c *accessClient) Secrets(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SecretsResponse, error) {
+func (c *accessClient) Secrets(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*SecretsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SecretsResponse)
 	err := c.cc.Invoke(ctx, Access_Secrets_FullMethodName, in, out, cOpts...)
@@ -221,7 +221,7 @@ type AccessServer interface {
 	SetSecret(context.Context, *SetSecretRequest) (*Empty, error)
 	DeleteSecrets(context.Context, *DeleteSecretsRequest) (*Empty, error)
 	// Lists the caller's secrets, or all for an operator, without their values.
-	Secrets(context.Context, *Empty) (*SecretsResponse, error)
+	Secrets(context.Context, *PageRequest) (*SecretsResponse, error)
 	// Encrypts all secrets under the leader's primary key.
 	RekeySecrets(context.Context, *Empty) (*RekeySecretsResponse, error)
 	// Gives a worker the secrets of a process that it is launching.
@@ -266,7 +266,7 @@ func (UnimplementedAccessServer) SetSecret(context.Context, *SetSecretRequest) (
 func (UnimplementedAccessServer) DeleteSecrets(context.Context, *DeleteSecretsRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSecrets not implemented")
 }
-func (UnimplementedAccessServer) Secrets(context.Context, *Empty) (*SecretsResponse, error) {
+func (UnimplementedAccessServer) Secrets(context.Context, *PageRequest) (*SecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Secrets not implemented")
 }
 func (UnimplementedAccessServer) RekeySecrets(context.Context, *Empty) (*RekeySecretsResponse, error) {
@@ -477,7 +477,7 @@ func _Access_DeleteSecrets_Handler(srv interface{}, ctx context.Context, dec fun
 }
 
 func _Access_Secrets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(Empty)
+	in := new(PageRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -489,7 +489,7 @@ func _Access_Secrets_Handler(srv interface{}, ctx context.Context, dec func(inte
 		FullMethod: Access_Secrets_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AccessServer).Secrets(ctx, req.(*Empty))
+		return srv.(AccessServer).Secrets(ctx, req.(*PageRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }

@@ -466,7 +466,13 @@ type AppsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
 	// As in AppRequest.
-	Merge         bool `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
+	Merge bool `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
+	// Empty filters match everything.
+	User  string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	// As in PageRequest.
+	PageSize      int64  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -515,10 +521,39 @@ func (x *AppsRequest) GetMerge() bool {
 	return false
 }
 
+func (x *AppsRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AppsRequest) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *AppsRequest) GetPageSize() int64 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *AppsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type AppsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Staleness     *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
 	Apps          []*AppView             `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -565,6 +600,13 @@ func (x *AppsResponse) GetApps() []*AppView {
 		return x.Apps
 	}
 	return nil
+}
+
+func (x *AppsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type AppRequest struct {
@@ -691,10 +733,9 @@ type HistoryRequest struct {
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// Earliest termination, in ms since 1970.
 	SinceMs int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	// ID of the last record of the previous page.
-	Before string `protobuf:"bytes,6,opt,name=before,proto3" json:"before,omitempty"`
-	// At most 1000, which is the default.
-	Limit int64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	// As in PageRequest.
+	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageSize  int64  `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Lists jobs: a cluster-mode driver and its applications are one record.
 	Merge         bool `protobuf:"varint,8,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -766,16 +807,16 @@ func (x *HistoryRequest) GetSinceMs() int64 {
 	return 0
 }
 
-func (x *HistoryRequest) GetBefore() string {
+func (x *HistoryRequest) GetPageToken() string {
 	if x != nil {
-		return x.Before
+		return x.PageToken
 	}
 	return ""
 }
 
-func (x *HistoryRequest) GetLimit() int64 {
+func (x *HistoryRequest) GetPageSize() int64 {
 	if x != nil {
-		return x.Limit
+		return x.PageSize
 	}
 	return 0
 }
@@ -788,12 +829,11 @@ func (x *HistoryRequest) GetMerge() bool {
 }
 
 type HistoryView struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Version   int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Staleness *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	Records   []*HistoryRecordView   `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
-	// The limit left out older records that match.
-	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Staleness     *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
+	Records       []*HistoryRecordView   `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The history holds history_max_records, so records expire early.
 	Full          bool   `protobuf:"varint,5,opt,name=full,proto3" json:"full,omitempty"`
 	OldestAt      string `protobuf:"bytes,6,opt,name=oldest_at,json=oldestAt,proto3" json:"oldest_at,omitempty"`
@@ -852,11 +892,11 @@ func (x *HistoryView) GetRecords() []*HistoryRecordView {
 	return nil
 }
 
-func (x *HistoryView) GetMore() bool {
+func (x *HistoryView) GetNextPageToken() string {
 	if x != nil {
-		return x.More
+		return x.NextPageToken
 	}
-	return false
+	return ""
 }
 
 func (x *HistoryView) GetFull() bool {
@@ -2446,14 +2486,17 @@ type ClusterView struct {
 	StateHash string                 `protobuf:"bytes,5,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`
 	Masters   []*MasterView          `protobuf:"bytes,6,rep,name=masters,proto3" json:"masters,omitempty"`
 	Workers   []*WorkerView          `protobuf:"bytes,7,rep,name=workers,proto3" json:"workers,omitempty"`
-	Apps      []*AppView             `protobuf:"bytes,8,rep,name=apps,proto3" json:"apps,omitempty"`
-	EndedApps int64                  `protobuf:"varint,9,opt,name=ended_apps,json=endedApps,proto3" json:"ended_apps,omitempty"`
-	Alarms    []*AlarmView           `protobuf:"bytes,10,rep,name=alarms,proto3" json:"alarms,omitempty"`
+	// The oldest 100 active jobs, and a few later ones that wait or keep crashing. Apps lists all.
+	Apps      []*AppView   `protobuf:"bytes,8,rep,name=apps,proto3" json:"apps,omitempty"`
+	EndedApps int64        `protobuf:"varint,9,opt,name=ended_apps,json=endedApps,proto3" json:"ended_apps,omitempty"`
+	Alarms    []*AlarmView `protobuf:"bytes,10,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// Authentication mode of the responding master.
 	Access       string `protobuf:"bytes,11,opt,name=access,proto3" json:"access,omitempty"`
 	FeatureLevel uint32 `protobuf:"varint,12,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	// Highest feature level that the responding master supports.
 	MaxFeatureLevel uint32 `protobuf:"varint,13,opt,name=max_feature_level,json=maxFeatureLevel,proto3" json:"max_feature_level,omitempty"`
+	ActiveApps      int64  `protobuf:"varint,14,opt,name=active_apps,json=activeApps,proto3" json:"active_apps,omitempty"`
+	CrashingApps    int64  `protobuf:"varint,15,opt,name=crashing_apps,json=crashingApps,proto3" json:"crashing_apps,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2575,6 +2618,20 @@ func (x *ClusterView) GetFeatureLevel() uint32 {
 func (x *ClusterView) GetMaxFeatureLevel() uint32 {
 	if x != nil {
 		return x.MaxFeatureLevel
+	}
+	return 0
+}
+
+func (x *ClusterView) GetActiveApps() int64 {
+	if x != nil {
+		return x.ActiveApps
+	}
+	return 0
+}
+
+func (x *ClusterView) GetCrashingApps() int64 {
+	if x != nil {
+		return x.CrashingApps
 	}
 	return 0
 }
@@ -3496,6 +3553,7 @@ type DriverView struct {
 	Footprint     *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	HistoryUrl    string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	Used          *UsedView  `protobuf:"bytes,48,opt,name=used,proto3" json:"used,omitempty"`
+	MainClass     string     `protobuf:"bytes,49,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3773,6 +3831,13 @@ func (x *DriverView) GetUsed() *UsedView {
 		return x.Used
 	}
 	return nil
+}
+
+func (x *DriverView) GetMainClass() string {
+	if x != nil {
+		return x.MainClass
+	}
+	return ""
 }
 
 type AmountView struct {
@@ -4496,13 +4561,19 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x05value:\x028\x01\"3\n" +
 	"\x12AwaitLeaderRequest\x12\x1d\n" +
 	"\n" +
-	"other_than\x18\x01 \x01(\tR\totherThan\"9\n" +
+	"other_than\x18\x01 \x01(\tR\totherThan\"\x9f\x01\n" +
 	"\vAppsRequest\x12\x14\n" +
 	"\x05ended\x18\x01 \x01(\bR\x05ended\x12\x14\n" +
-	"\x05merge\x18\x02 \x01(\bR\x05merge\"~\n" +
+	"\x05merge\x18\x02 \x01(\bR\x05merge\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1b\n" +
+	"\tpage_size\x18\x05 \x01(\x03R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\"\xa6\x01\n" +
 	"\fAppsResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12.\n" +
-	"\x04apps\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.AppViewR\x04apps\"J\n" +
+	"\x04apps\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.AppViewR\x04apps\x12&\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"J\n" +
 	"\n" +
 	"AppRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -4510,21 +4581,22 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05merge\x18\x03 \x01(\bR\x05merge\"8\n" +
 	"\x0eWaitAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\xc3\x01\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\xd1\x01\n" +
 	"\x0eHistoryRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x19\n" +
-	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\tR\x06before\x12\x14\n" +
-	"\x05limit\x18\a \x01(\x03R\x05limit\x12\x14\n" +
-	"\x05merge\x18\b \x01(\bR\x05merge\"\xec\x01\n" +
+	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1b\n" +
+	"\tpage_size\x18\a \x01(\x03R\bpageSize\x12\x14\n" +
+	"\x05merge\x18\b \x01(\bR\x05merge\"\x80\x02\n" +
 	"\vHistoryView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
-	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
+	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12&\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x12\x12\n" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
 	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\x92\x05\n" +
 	"\x11HistoryRecordView\x12\x0e\n" +
@@ -4661,7 +4733,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06lag_ms\x18\x06 \x01(\x03R\x05lagMs\x12*\n" +
 	"\x11leaderless_for_ms\x18\a \x01(\x03R\x0fleaderlessForMs\x12\x1f\n" +
 	"\vcatching_up\x18\b \x01(\bR\n" +
-	"catchingUp\"\x96\x04\n" +
+	"catchingUp\"\xdc\x04\n" +
 	"\vClusterView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -4678,7 +4750,10 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	" \x03(\v2\x1c.hearth.cluster.v1.AlarmViewR\x06alarms\x12\x16\n" +
 	"\x06access\x18\v \x01(\tR\x06access\x12#\n" +
 	"\rfeature_level\x18\f \x01(\rR\ffeatureLevel\x12*\n" +
-	"\x11max_feature_level\x18\r \x01(\rR\x0fmaxFeatureLevel\"c\n" +
+	"\x11max_feature_level\x18\r \x01(\rR\x0fmaxFeatureLevel\x12\x1f\n" +
+	"\vactive_apps\x18\x0e \x01(\x03R\n" +
+	"activeApps\x12#\n" +
+	"\rcrashing_apps\x18\x0f \x01(\x03R\fcrashingApps\"c\n" +
 	"\tAlarmView\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
@@ -4799,7 +4874,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\tscheduled\x18T \x01(\bR\tscheduled\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xda\t\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf9\t\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -4841,7 +4916,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
 	"\vhistory_url\x18/ \x01(\tR\n" +
 	"historyUrl\x12/\n" +
-	"\x04used\x180 \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x1a<\n" +
+	"\x04used\x180 \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12\x1d\n" +
+	"\n" +
+	"main_class\x181 \x01(\tR\tmainClass\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcb\x01\n" +

@@ -1707,6 +1707,61 @@ func (x *DrainTerms) GetIdleOnly() bool {
 	return false
 }
 
+// Selects one page of a list. The response has a next_page_token unless it is the last page.
+type PageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The most rows to return. A page has at most 1000, which is the default, and at most 1 MiB.
+	PageSize int64 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The next_page_token of the previous page. It is valid on every master.
+	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PageRequest) Reset() {
+	*x = PageRequest{}
+	mi := &file_cluster_v1_common_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PageRequest) ProtoMessage() {}
+
+func (x *PageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_common_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PageRequest.ProtoReflect.Descriptor instead.
+func (*PageRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PageRequest) GetPageSize() int64 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *PageRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 var File_cluster_v1_common_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_common_proto_rawDesc = "" +
@@ -1881,7 +1936,11 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\vdeadline_ms\x18\x01 \x01(\x03R\n" +
 	"deadlineMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tidle_only\x18\x03 \x01(\bR\bidleOnly*\xe1\x03\n" +
+	"\tidle_only\x18\x03 \x01(\bR\bidleOnly\"I\n" +
+	"\vPageRequest\x12\x1b\n" +
+	"\tpage_size\x18\x01 \x01(\x03R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken*\xe1\x03\n" +
 	"\tErrorCode\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ERROR_CODE_NOT_LEADER\x10\x01\x12\x18\n" +
@@ -1915,7 +1974,7 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_cluster_v1_common_proto_goTypes = []any{
 	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
 	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
@@ -1938,32 +1997,33 @@ var file_cluster_v1_common_proto_goTypes = []any{
 	(*LogRequest)(nil),      // 18: hearth.cluster.v1.LogRequest
 	(*LogChunk)(nil),        // 19: hearth.cluster.v1.LogChunk
 	(*DrainTerms)(nil),      // 20: hearth.cluster.v1.DrainTerms
-	nil,                     // 21: hearth.cluster.v1.Profile.ResourcesEntry
-	nil,                     // 22: hearth.cluster.v1.ProcessSpec.RequireEntry
-	nil,                     // 23: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
-	nil,                     // 24: hearth.cluster.v1.ProcessSpec.SecretsEntry
-	nil,                     // 25: hearth.cluster.v1.ProcessView.RequireEntry
-	nil,                     // 26: hearth.cluster.v1.AppSpec.PreferEntry
-	nil,                     // 27: hearth.cluster.v1.AppSpecView.PreferEntry
+	(*PageRequest)(nil),     // 21: hearth.cluster.v1.PageRequest
+	nil,                     // 22: hearth.cluster.v1.Profile.ResourcesEntry
+	nil,                     // 23: hearth.cluster.v1.ProcessSpec.RequireEntry
+	nil,                     // 24: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
+	nil,                     // 25: hearth.cluster.v1.ProcessSpec.SecretsEntry
+	nil,                     // 26: hearth.cluster.v1.ProcessView.RequireEntry
+	nil,                     // 27: hearth.cluster.v1.AppSpec.PreferEntry
+	nil,                     // 28: hearth.cluster.v1.AppSpecView.PreferEntry
 }
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
-	21, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
+	22, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
 	8,  // 2: hearth.cluster.v1.Profile.overhead:type_name -> hearth.cluster.v1.Overhead
 	9,  // 3: hearth.cluster.v1.ProcessSpec.command:type_name -> hearth.cluster.v1.Command
 	10, // 4: hearth.cluster.v1.ProcessSpec.files:type_name -> hearth.cluster.v1.File
 	17, // 5: hearth.cluster.v1.ProcessSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
-	22, // 6: hearth.cluster.v1.ProcessSpec.require:type_name -> hearth.cluster.v1.ProcessSpec.RequireEntry
-	23, // 7: hearth.cluster.v1.ProcessSpec.spark_properties:type_name -> hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
+	23, // 6: hearth.cluster.v1.ProcessSpec.require:type_name -> hearth.cluster.v1.ProcessSpec.RequireEntry
+	24, // 7: hearth.cluster.v1.ProcessSpec.spark_properties:type_name -> hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
 	12, // 8: hearth.cluster.v1.ProcessSpec.python:type_name -> hearth.cluster.v1.Python
-	24, // 9: hearth.cluster.v1.ProcessSpec.secrets:type_name -> hearth.cluster.v1.ProcessSpec.SecretsEntry
-	25, // 10: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
+	25, // 9: hearth.cluster.v1.ProcessSpec.secrets:type_name -> hearth.cluster.v1.ProcessSpec.SecretsEntry
+	26, // 10: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
 	7,  // 11: hearth.cluster.v1.AppSpec.profile:type_name -> hearth.cluster.v1.Profile
 	11, // 12: hearth.cluster.v1.AppSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	26, // 13: hearth.cluster.v1.AppSpec.prefer:type_name -> hearth.cluster.v1.AppSpec.PreferEntry
+	27, // 13: hearth.cluster.v1.AppSpec.prefer:type_name -> hearth.cluster.v1.AppSpec.PreferEntry
 	15, // 14: hearth.cluster.v1.AppSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
 	13, // 15: hearth.cluster.v1.AppSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	27, // 16: hearth.cluster.v1.AppSpecView.prefer:type_name -> hearth.cluster.v1.AppSpecView.PreferEntry
+	28, // 16: hearth.cluster.v1.AppSpecView.prefer:type_name -> hearth.cluster.v1.AppSpecView.PreferEntry
 	4,  // 17: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
 	18, // [18:18] is the sub-list for method output_type
 	18, // [18:18] is the sub-list for method input_type
@@ -1983,7 +2043,7 @@ func file_cluster_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_common_proto_rawDesc), len(file_cluster_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

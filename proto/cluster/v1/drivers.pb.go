@@ -376,8 +376,14 @@ func (x *KillDriversRequest) GetReason() string {
 }
 
 type DriversRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ended         bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
+	// Empty filters match everything.
+	User  string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// As in PageRequest.
+	PageSize      int64  `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -419,10 +425,39 @@ func (x *DriversRequest) GetEnded() bool {
 	return false
 }
 
+func (x *DriversRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *DriversRequest) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *DriversRequest) GetPageSize() int64 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *DriversRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type DriversResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Staleness     *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
 	Drivers       []*DriverView          `protobuf:"bytes,2,rep,name=drivers,proto3" json:"drivers,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -469,6 +504,13 @@ func (x *DriversResponse) GetDrivers() []*DriverView {
 		return x.Drivers
 	}
 	return nil
+}
+
+func (x *DriversResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type DriverRequest struct {
@@ -644,6 +686,7 @@ type ConnectServersView struct {
 	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Staleness     *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
 	Servers       []*ConnectServerView   `protobuf:"bytes,3,rep,name=servers,proto3" json:"servers,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -697,6 +740,13 @@ func (x *ConnectServersView) GetServers() []*ConnectServerView {
 		return x.Servers
 	}
 	return nil
+}
+
+func (x *ConnectServersView) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type ConnectServerView struct {
@@ -937,12 +987,18 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\",\n" +
 	"\x12KillDriversRequest\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"&\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\x8c\x01\n" +
 	"\x0eDriversRequest\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\bR\x05ended\"\x8a\x01\n" +
+	"\x05ended\x18\x01 \x01(\bR\x05ended\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x1b\n" +
+	"\tpage_size\x18\x04 \x01(\x03R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"\xb2\x01\n" +
 	"\x0fDriversResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +
-	"\adrivers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.DriverViewR\adrivers\"7\n" +
+	"\adrivers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.DriverViewR\adrivers\x12&\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"7\n" +
 	"\rDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
@@ -957,11 +1013,12 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"properties\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xae\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +
 	"\x12ConnectServersView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
-	"\aservers\x18\x03 \x03(\v2$.hearth.cluster.v1.ConnectServerViewR\aservers\"\xc0\x01\n" +
+	"\aservers\x18\x03 \x03(\v2$.hearth.cluster.v1.ConnectServerViewR\aservers\x12&\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xc0\x01\n" +
 	"\x11ConnectServerView\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
@@ -979,7 +1036,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06server\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x06server\x12\x1e\n" +
 	"\n" +
 	"credential\x18\x02 \x01(\tR\n" +
-	"credential2\xfc\x06\n" +
+	"credential2\x82\a\n" +
 	"\aDrivers\x12_\n" +
 	"\fSubmitDriver\x12&.hearth.cluster.v1.SubmitDriverRequest\x1a'.hearth.cluster.v1.SubmitDriverResponse\x12L\n" +
 	"\n" +
@@ -989,8 +1046,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06Driver\x12 .hearth.cluster.v1.DriverRequest\x1a\x1d.hearth.cluster.v1.DriverView\x12Q\n" +
 	"\n" +
 	"WaitDriver\x12$.hearth.cluster.v1.WaitDriverRequest\x1a\x1d.hearth.cluster.v1.DriverView\x12k\n" +
-	"\x12StartConnectServer\x12,.hearth.cluster.v1.StartConnectServerRequest\x1a'.hearth.cluster.v1.SubmitDriverResponse\x12Q\n" +
-	"\x0eConnectServers\x12\x18.hearth.cluster.v1.Empty\x1a%.hearth.cluster.v1.ConnectServersView\x12k\n" +
+	"\x12StartConnectServer\x12,.hearth.cluster.v1.StartConnectServerRequest\x1a'.hearth.cluster.v1.SubmitDriverResponse\x12W\n" +
+	"\x0eConnectServers\x12\x1e.hearth.cluster.v1.PageRequest\x1a%.hearth.cluster.v1.ConnectServersView\x12k\n" +
 	"\x12StartHistoryServer\x12,.hearth.cluster.v1.StartHistoryServerRequest\x1a'.hearth.cluster.v1.SubmitDriverResponse\x12U\n" +
 	"\fReadEventLog\x12&.hearth.cluster.v1.ReadEventLogRequest\x1a\x1b.hearth.cluster.v1.LogChunk0\x01B6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
@@ -1031,8 +1088,9 @@ var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*StalenessView)(nil),             // 20: hearth.cluster.v1.StalenessView
 	(*DriverView)(nil),                // 21: hearth.cluster.v1.DriverView
 	(*ExecutorRef)(nil),               // 22: hearth.cluster.v1.ExecutorRef
-	(*Empty)(nil),                     // 23: hearth.cluster.v1.Empty
-	(*LogChunk)(nil),                  // 24: hearth.cluster.v1.LogChunk
+	(*PageRequest)(nil),               // 23: hearth.cluster.v1.PageRequest
+	(*Empty)(nil),                     // 24: hearth.cluster.v1.Empty
+	(*LogChunk)(nil),                  // 25: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_drivers_proto_depIdxs = []int32{
 	17, // 0: hearth.cluster.v1.DriverSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
@@ -1054,19 +1112,19 @@ var file_cluster_v1_drivers_proto_depIdxs = []int32{
 	7,  // 16: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
 	8,  // 17: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
 	9,  // 18: hearth.cluster.v1.Drivers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
-	23, // 19: hearth.cluster.v1.Drivers.ConnectServers:input_type -> hearth.cluster.v1.Empty
+	23, // 19: hearth.cluster.v1.Drivers.ConnectServers:input_type -> hearth.cluster.v1.PageRequest
 	12, // 20: hearth.cluster.v1.Drivers.StartHistoryServer:input_type -> hearth.cluster.v1.StartHistoryServerRequest
 	13, // 21: hearth.cluster.v1.Drivers.ReadEventLog:input_type -> hearth.cluster.v1.ReadEventLogRequest
 	2,  // 22: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	23, // 23: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
-	23, // 24: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	24, // 23: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
+	24, // 24: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
 	6,  // 25: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
 	21, // 26: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
 	21, // 27: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
 	2,  // 28: hearth.cluster.v1.Drivers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
 	10, // 29: hearth.cluster.v1.Drivers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
 	2,  // 30: hearth.cluster.v1.Drivers.StartHistoryServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	24, // 31: hearth.cluster.v1.Drivers.ReadEventLog:output_type -> hearth.cluster.v1.LogChunk
+	25, // 31: hearth.cluster.v1.Drivers.ReadEventLog:output_type -> hearth.cluster.v1.LogChunk
 	22, // [22:32] is the sub-list for method output_type
 	12, // [12:22] is the sub-list for method input_type
 	12, // [12:12] is the sub-list for extension type_name

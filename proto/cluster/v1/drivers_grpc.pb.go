@@ -44,7 +44,7 @@ type DriversClient interface {
 	Driver(ctx context.Context, in *DriverRequest, opts ...grpc.CallOption) (*DriverView, error)
 	WaitDriver(ctx context.Context, in *WaitDriverRequest, opts ...grpc.CallOption) (*DriverView, error)
 	StartConnectServer(ctx context.Context, in *StartConnectServerRequest, opts ...grpc.CallOption) (*SubmitDriverResponse, error)
-	ConnectServers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ConnectServersView, error)
+	ConnectServers(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*ConnectServersView, error)
 	StartHistoryServer(ctx context.Context, in *StartHistoryServerRequest, opts ...grpc.CallOption) (*SubmitDriverResponse, error)
 	ReadEventLog(ctx context.Context, in *ReadEventLogRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogChunk], error)
 }
@@ -127,7 +127,7 @@ func (c *driversClient) StartConnectServer(ctx context.Context, in *StartConnect
 	return out, nil
 }
 
-func (c *driversClient) ConnectServers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ConnectServersView, error) {
+func (c *driversClient) ConnectServers(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*ConnectServersView, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConnectServersView)
 	err := c.cc.Invoke(ctx, Drivers_ConnectServers_FullMethodName, in, out, cOpts...)
@@ -177,7 +177,7 @@ type DriversServer interface {
 	Driver(context.Context, *DriverRequest) (*DriverView, error)
 	WaitDriver(context.Context, *WaitDriverRequest) (*DriverView, error)
 	StartConnectServer(context.Context, *StartConnectServerRequest) (*SubmitDriverResponse, error)
-	ConnectServers(context.Context, *Empty) (*ConnectServersView, error)
+	ConnectServers(context.Context, *PageRequest) (*ConnectServersView, error)
 	StartHistoryServer(context.Context, *StartHistoryServerRequest) (*SubmitDriverResponse, error)
 	ReadEventLog(*ReadEventLogRequest, grpc.ServerStreamingServer[LogChunk]) error
 	mustEmbedUnimplementedDriversServer()
@@ -211,7 +211,7 @@ func (UnimplementedDriversServer) WaitDriver(context.Context, *WaitDriverRequest
 func (UnimplementedDriversServer) StartConnectServer(context.Context, *StartConnectServerRequest) (*SubmitDriverResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StartConnectServer not implemented")
 }
-func (UnimplementedDriversServer) ConnectServers(context.Context, *Empty) (*ConnectServersView, error) {
+func (UnimplementedDriversServer) ConnectServers(context.Context, *PageRequest) (*ConnectServersView, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConnectServers not implemented")
 }
 func (UnimplementedDriversServer) StartHistoryServer(context.Context, *StartHistoryServerRequest) (*SubmitDriverResponse, error) {
@@ -368,7 +368,7 @@ func _Drivers_StartConnectServer_Handler(srv interface{}, ctx context.Context, d
 }
 
 func _Drivers_ConnectServers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(Empty)
+	in := new(PageRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -380,7 +380,7 @@ func _Drivers_ConnectServers_Handler(srv interface{}, ctx context.Context, dec f
 		FullMethod: Drivers_ConnectServers_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(DriversServer).ConnectServers(ctx, req.(*Empty))
+		return srv.(DriversServer).ConnectServers(ctx, req.(*PageRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }

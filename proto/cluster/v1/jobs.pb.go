@@ -309,8 +309,11 @@ func (x *ChangeScheduleRequest) GetAction() string {
 }
 
 type SchedulesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"` // empty: all users
+	state protoimpl.MessageState `protogen:"open.v1"`
+	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"` // empty: all users
+	// As in PageRequest.
+	PageSize      int64  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -352,11 +355,26 @@ func (x *SchedulesRequest) GetUser() string {
 	return ""
 }
 
+func (x *SchedulesRequest) GetPageSize() int64 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *SchedulesRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type SchedulesView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Staleness     *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
 	Schedules     []*ScheduleView        `protobuf:"bytes,3,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -410,6 +428,13 @@ func (x *SchedulesView) GetSchedules() []*ScheduleView {
 		return x.Schedules
 	}
 	return nil
+}
+
+func (x *SchedulesView) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type ScheduleView struct {
@@ -1091,13 +1116,17 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"k\n" +
 	"\x15ChangeScheduleRequest\x12:\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ScheduleRefR\bschedule\x12\x16\n" +
-	"\x06action\x18\x02 \x01(\tR\x06action\"&\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\"b\n" +
 	"\x10SchedulesRequest\x12\x12\n" +
-	"\x04user\x18\x01 \x01(\tR\x04user\"\xa8\x01\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x03R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xd0\x01\n" +
 	"\rSchedulesView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12=\n" +
-	"\tschedules\x18\x03 \x03(\v2\x1f.hearth.cluster.v1.ScheduleViewR\tschedules\"\x86\x03\n" +
+	"\tschedules\x18\x03 \x03(\v2\x1f.hearth.cluster.v1.ScheduleViewR\tschedules\x12&\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\x86\x03\n" +
 	"\fScheduleView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +

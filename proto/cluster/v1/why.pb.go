@@ -83,12 +83,14 @@ type WhyView struct {
 	Text    string       `protobuf:"bytes,10,opt,name=text,proto3" json:"text,omitempty"`
 	Reasons []*WhyReason `protobuf:"bytes,11,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// -1 means unlimited.
-	Wanted        int64  `protobuf:"zigzag64,12,opt,name=wanted,proto3" json:"wanted,omitempty"`
-	Live          int64  `protobuf:"varint,13,opt,name=live,proto3" json:"live,omitempty"`
-	Cores         int64  `protobuf:"varint,14,opt,name=cores,proto3" json:"cores,omitempty"`
-	SubmittedAt   string `protobuf:"bytes,15,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
-	AgeMs         int64  `protobuf:"varint,16,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	Version       int64  `protobuf:"varint,17,opt,name=version,proto3" json:"version,omitempty"`
+	Wanted      int64  `protobuf:"zigzag64,12,opt,name=wanted,proto3" json:"wanted,omitempty"`
+	Live        int64  `protobuf:"varint,13,opt,name=live,proto3" json:"live,omitempty"`
+	Cores       int64  `protobuf:"varint,14,opt,name=cores,proto3" json:"cores,omitempty"`
+	SubmittedAt string `protobuf:"bytes,15,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
+	AgeMs       int64  `protobuf:"varint,16,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Version     int64  `protobuf:"varint,17,opt,name=version,proto3" json:"version,omitempty"`
+	// The place among all waiting jobs, from 1. Only Waiting sets it.
+	Position      int64 `protobuf:"varint,18,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +240,13 @@ func (x *WhyView) GetAgeMs() int64 {
 func (x *WhyView) GetVersion() int64 {
 	if x != nil {
 		return x.Version
+	}
+	return 0
+}
+
+func (x *WhyView) GetPosition() int64 {
+	if x != nil {
+		return x.Position
 	}
 	return 0
 }
@@ -461,9 +470,10 @@ func (x *WhyHolder) GetPercent() int64 {
 type WaitingResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Staleness *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	// In scheduling order. The entries omit staleness.
+	// Sorted by position, but pages divide the jobs by ID. The entries omit staleness.
 	Waiting       []*WhyView `protobuf:"bytes,2,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	Version       int64      `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	NextPageToken string     `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -519,6 +529,13 @@ func (x *WaitingResponse) GetVersion() int64 {
 	return 0
 }
 
+func (x *WaitingResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
 // Package api documents the fields of the following messages.
 type QueuesView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -528,6 +545,7 @@ type QueuesView struct {
 	Total         *AmountView            `protobuf:"bytes,4,opt,name=total,proto3" json:"total,omitempty"`
 	Queues        []*QueueView           `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
 	Demand        []*DemandView          `protobuf:"bytes,6,rep,name=demand,proto3" json:"demand,omitempty"`
+	OmittedDemand int64                  `protobuf:"varint,7,opt,name=omitted_demand,json=omittedDemand,proto3" json:"omitted_demand,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -602,6 +620,13 @@ func (x *QueuesView) GetDemand() []*DemandView {
 		return x.Demand
 	}
 	return nil
+}
+
+func (x *QueuesView) GetOmittedDemand() int64 {
+	if x != nil {
+		return x.OmittedDemand
+	}
+	return 0
 }
 
 type QueueView struct {
@@ -949,13 +974,16 @@ func (x *DemandView) GetCount() int64 {
 }
 
 type UsageRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SinceMs       int64                  `protobuf:"varint,1,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	ByUser        bool                   `protobuf:"varint,2,opt,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
-	ByQueue       bool                   `protobuf:"varint,3,opt,name=by_queue,json=byQueue,proto3" json:"by_queue,omitempty"`
-	ByDay         bool                   `protobuf:"varint,4,opt,name=by_day,json=byDay,proto3" json:"by_day,omitempty"`
-	ByJob         bool                   `protobuf:"varint,5,opt,name=by_job,json=byJob,proto3" json:"by_job,omitempty"`
-	User          string                 `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	SinceMs int64                  `protobuf:"varint,1,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	ByUser  bool                   `protobuf:"varint,2,opt,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
+	ByQueue bool                   `protobuf:"varint,3,opt,name=by_queue,json=byQueue,proto3" json:"by_queue,omitempty"`
+	ByDay   bool                   `protobuf:"varint,4,opt,name=by_day,json=byDay,proto3" json:"by_day,omitempty"`
+	ByJob   bool                   `protobuf:"varint,5,opt,name=by_job,json=byJob,proto3" json:"by_job,omitempty"`
+	User    string                 `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	// As in PageRequest.
+	PageSize      int64  `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1032,6 +1060,20 @@ func (x *UsageRequest) GetUser() string {
 	return ""
 }
 
+func (x *UsageRequest) GetPageSize() int64 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *UsageRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type UsageView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -1040,6 +1082,7 @@ type UsageView struct {
 	Rows          []*UsageRow            `protobuf:"bytes,4,rep,name=rows,proto3" json:"rows,omitempty"`
 	Total         *UsageRow              `protobuf:"bytes,5,opt,name=total,proto3" json:"total,omitempty"`
 	Ranking       *UsageRanking          `protobuf:"bytes,6,opt,name=ranking,proto3" json:"ranking,omitempty"` // present if the rows are jobs
+	NextPageToken string                 `protobuf:"bytes,7,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1114,6 +1157,13 @@ func (x *UsageView) GetRanking() *UsageRanking {
 		return x.Ranking
 	}
 	return nil
+}
+
+func (x *UsageView) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type UsageRanking struct {
@@ -1427,7 +1477,7 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x14cluster/v1/why.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x1c\n" +
 	"\n" +
 	"WhyRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xd3\x03\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xef\x03\n" +
 	"\aWhyView\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -1446,7 +1496,8 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x05cores\x18\x0e \x01(\x03R\x05cores\x12!\n" +
 	"\fsubmitted_at\x18\x0f \x01(\tR\vsubmittedAt\x12\x15\n" +
 	"\x06age_ms\x18\x10 \x01(\x03R\x05ageMs\x12\x18\n" +
-	"\aversion\x18\x11 \x01(\x03R\aversion\"\xe1\x02\n" +
+	"\aversion\x18\x11 \x01(\x03R\aversion\x12\x1a\n" +
+	"\bposition\x18\x12 \x01(\x03R\bposition\"\xe1\x02\n" +
 	"\tWhyReason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
@@ -1468,11 +1519,12 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x16\n" +
 	"\x06amount\x18\x04 \x01(\x03R\x06amount\x12\x18\n" +
-	"\apercent\x18\x05 \x01(\x03R\apercent\"\xa1\x01\n" +
+	"\apercent\x18\x05 \x01(\x03R\apercent\"\xc9\x01\n" +
 	"\x0fWaitingResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x124\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.WhyViewR\awaiting\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x03R\aversion\"\xa0\x02\n" +
+	"\aversion\x18\x03 \x01(\x03R\aversion\x12&\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xc7\x02\n" +
 	"\n" +
 	"QueuesView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
@@ -1480,7 +1532,8 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x06policy\x18\x03 \x01(\tR\x06policy\x123\n" +
 	"\x05total\x18\x04 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\x05total\x124\n" +
 	"\x06queues\x18\x05 \x03(\v2\x1c.hearth.cluster.v1.QueueViewR\x06queues\x125\n" +
-	"\x06demand\x18\x06 \x03(\v2\x1d.hearth.cluster.v1.DemandViewR\x06demand\"\xe8\x02\n" +
+	"\x06demand\x18\x06 \x03(\v2\x1d.hearth.cluster.v1.DemandViewR\x06demand\x12%\n" +
+	"\x0eomitted_demand\x18\a \x01(\x03R\romittedDemand\"\xe8\x02\n" +
 	"\tQueueView\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x1a\n" +
@@ -1515,21 +1568,25 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\x03R\x05count\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\x01\n" +
 	"\fUsageRequest\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12\x17\n" +
 	"\aby_user\x18\x02 \x01(\bR\x06byUser\x12\x19\n" +
 	"\bby_queue\x18\x03 \x01(\bR\abyQueue\x12\x15\n" +
 	"\x06by_day\x18\x04 \x01(\bR\x05byDay\x12\x15\n" +
 	"\x06by_job\x18\x05 \x01(\bR\x05byJob\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\tR\x04user\"\x9a\x02\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\x12\x1b\n" +
+	"\tpage_size\x18\a \x01(\x03R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\b \x01(\tR\tpageToken\"\xc2\x02\n" +
 	"\tUsageView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\tR\x05since\x12/\n" +
 	"\x04rows\x18\x04 \x03(\v2\x1b.hearth.cluster.v1.UsageRowR\x04rows\x121\n" +
 	"\x05total\x18\x05 \x01(\v2\x1b.hearth.cluster.v1.UsageRowR\x05total\x129\n" +
-	"\aranking\x18\x06 \x01(\v2\x1f.hearth.cluster.v1.UsageRankingR\aranking\"i\n" +
+	"\aranking\x18\x06 \x01(\v2\x1f.hearth.cluster.v1.UsageRankingR\aranking\x12&\n" +
+	"\x0fnext_page_token\x18\a \x01(\tR\rnextPageToken\"i\n" +
 	"\fUsageRanking\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12 \n" +
 	"\fgib_per_core\x18\x02 \x01(\x01R\n" +
@@ -1563,10 +1620,10 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x12peak_allocated_mib\x18\a \x01(\x03H\x02R\x10peakAllocatedMib\x88\x01\x01B\x13\n" +
 	"\x11_waste_core_hoursB\x12\n" +
 	"\x10_peak_memory_mibB\x15\n" +
-	"\x13_peak_allocated_mib2\x9f\x02\n" +
+	"\x13_peak_allocated_mib2\xa5\x02\n" +
 	"\aExplain\x12@\n" +
-	"\x03Why\x12\x1d.hearth.cluster.v1.WhyRequest\x1a\x1a.hearth.cluster.v1.WhyView\x12G\n" +
-	"\aWaiting\x12\x18.hearth.cluster.v1.Empty\x1a\".hearth.cluster.v1.WaitingResponse\x12A\n" +
+	"\x03Why\x12\x1d.hearth.cluster.v1.WhyRequest\x1a\x1a.hearth.cluster.v1.WhyView\x12M\n" +
+	"\aWaiting\x12\x1e.hearth.cluster.v1.PageRequest\x1a\".hearth.cluster.v1.WaitingResponse\x12A\n" +
 	"\x06Queues\x12\x18.hearth.cluster.v1.Empty\x1a\x1d.hearth.cluster.v1.QueuesView\x12F\n" +
 	"\x05Usage\x12\x1f.hearth.cluster.v1.UsageRequest\x1a\x1c.hearth.cluster.v1.UsageViewB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
@@ -1604,7 +1661,8 @@ var file_cluster_v1_why_proto_goTypes = []any{
 	(*StalenessView)(nil),   // 17: hearth.cluster.v1.StalenessView
 	(*AmountView)(nil),      // 18: hearth.cluster.v1.AmountView
 	(*UsedView)(nil),        // 19: hearth.cluster.v1.UsedView
-	(*Empty)(nil),           // 20: hearth.cluster.v1.Empty
+	(*PageRequest)(nil),     // 20: hearth.cluster.v1.PageRequest
+	(*Empty)(nil),           // 21: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_why_proto_depIdxs = []int32{
 	17, // 0: hearth.cluster.v1.WhyView.staleness:type_name -> hearth.cluster.v1.StalenessView
@@ -1632,8 +1690,8 @@ var file_cluster_v1_why_proto_depIdxs = []int32{
 	14, // 22: hearth.cluster.v1.UsageRow.gib_hours:type_name -> hearth.cluster.v1.UsageHours
 	15, // 23: hearth.cluster.v1.UsageRow.job:type_name -> hearth.cluster.v1.UsageJob
 	0,  // 24: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
-	20, // 25: hearth.cluster.v1.Explain.Waiting:input_type -> hearth.cluster.v1.Empty
-	20, // 26: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
+	20, // 25: hearth.cluster.v1.Explain.Waiting:input_type -> hearth.cluster.v1.PageRequest
+	21, // 26: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
 	10, // 27: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
 	1,  // 28: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
 	4,  // 29: hearth.cluster.v1.Explain.Waiting:output_type -> hearth.cluster.v1.WaitingResponse

@@ -32,7 +32,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type ExplainClient interface {
 	Why(ctx context.Context, in *WhyRequest, opts ...grpc.CallOption) (*WhyView, error)
-	Waiting(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*WaitingResponse, error)
+	Waiting(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*WaitingResponse, error)
 	Queues(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*QueuesView, error)
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageView, error)
 }
@@ -55,7 +55,7 @@ func (c *explainClient) Why(ctx context.Context, in *WhyRequest, opts ...grpc.Ca
 	return out, nil
 }
 
-func (c *explainClient) Waiting(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*WaitingResponse, error) {
+func (c *explainClient) Waiting(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*WaitingResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(WaitingResponse)
 	err := c.cc.Invoke(ctx, Explain_Waiting_FullMethodName, in, out, cOpts...)
@@ -90,7 +90,7 @@ func (c *explainClient) Usage(ctx context.Context, in *UsageRequest, opts ...grp
 // for forward compatibility.
 type ExplainServer interface {
 	Why(context.Context, *WhyRequest) (*WhyView, error)
-	Waiting(context.Context, *Empty) (*WaitingResponse, error)
+	Waiting(context.Context, *PageRequest) (*WaitingResponse, error)
 	Queues(context.Context, *Empty) (*QueuesView, error)
 	Usage(context.Context, *UsageRequest) (*UsageView, error)
 	mustEmbedUnimplementedExplainServer()
@@ -106,7 +106,7 @@ type UnimplementedExplainServer struct{}
 func (UnimplementedExplainServer) Why(context.Context, *WhyRequest) (*WhyView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Why not implemented")
 }
-func (UnimplementedExplainServer) Waiting(context.Context, *Empty) (*WaitingResponse, error) {
+func (UnimplementedExplainServer) Waiting(context.Context, *PageRequest) (*WaitingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Waiting not implemented")
 }
 func (UnimplementedExplainServer) Queues(context.Context, *Empty) (*QueuesView, error) {
@@ -155,7 +155,7 @@ func _Explain_Why_Handler(srv interface{}, ctx context.Context, dec func(interfa
 }
 
 func _Explain_Waiting_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(Empty)
+	in := new(PageRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func _Explain_Waiting_Handler(srv interface{}, ctx context.Context, dec func(int
 		FullMethod: Explain_Waiting_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ExplainServer).Waiting(ctx, req.(*Empty))
+		return srv.(ExplainServer).Waiting(ctx, req.(*PageRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }

@@ -36,6 +36,7 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	var script, want string
 	for _, heading := range []string{
 		"## Run a job", "## Retry safely", "## Kill", "## Run a driver", "## Replace and rerun", "## Schedule a job",
+		"## Read a long list",
 	} {
 		script += strings.Join(e2e.DocBlocks(t, page, heading, "sh"), "")
 		want += strings.Join(e2e.DocBlocks(t, page, heading, "text"), "")

@@ -161,7 +161,7 @@ func awaitReplicated(t *testing.T, c *e2e.Cluster, e *e2e.Monitor, name string) 
 	e2e.Eventually(t, e2e.SettleWithin, name+" is on every master", func() string {
 		for _, m := range c.Masters {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
-			r, err := rpc.ClusterClient(e.To(t, m)).Apps(ctx, api.AppsRequest{})
+			r, err := e2e.ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.AppsRequest{})
 			cancel()
 			if err != nil {
 				return err.Error()

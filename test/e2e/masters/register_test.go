@@ -78,10 +78,15 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(v.Apps) != clients || v.EndedApps != 0 {
-			t.Errorf("%s holds %d live and %d ended applications, want %d and none", m.Name, len(v.Apps), v.EndedApps, clients)
+		if v.ActiveApps != clients || v.EndedApps != 0 {
+			t.Errorf("%s holds %d live and %d ended applications, want %d and none", m.Name, v.ActiveApps, v.EndedApps, clients)
 		}
-		for _, a := range v.Apps {
+		var list api.AppsResponse
+		c.Via(t, m, "apps", "-o", "json").WantCode(t, 0).Decode(t, &list)
+		if len(list.Apps) != clients {
+			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Apps), clients)
+		}
+		for _, a := range list.Apps {
 			if owner[a.ID] != a.Name {
 				t.Errorf("%s: %s belongs to %q but was returned to %q", m.Name, a.ID, a.Name, owner[a.ID])
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -43,12 +42,11 @@ a job in cluster mode, spark for one in client mode, job or service for
 		"include recently terminated jobs, newest first; see also hearth history")
 	user := cmdutil.BindUser(cmd, "only jobs of this user")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		r, err := c.Apps(ctx, api.AppsRequest{Ended: all, Merge: true})
+		r, err := c.Apps(ctx, api.AppsRequest{Ended: all, Merge: true, User: user.String()})
 		if err != nil {
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, r.Staleness)
-		r.Apps = slices.DeleteFunc(r.Apps, func(x api.AppView) bool { return user.Excludes(x.User) })
 		v := AppsView{Version: api.ViewVersion, Staleness: r.Staleness, Apps: r.Apps}
 		return v, func(w io.Writer) error { return cmdutil.AppsTable(w, v.Apps) }, nil
 	}

@@ -21,7 +21,6 @@ import (
 func NewHistory(s cmdutil.Streams) *cobra.Command {
 	var req api.HistoryRequest
 	var since period
-	var limit int
 	cmd := &cobra.Command{
 		Use:   "history",
 		Short: "List terminated jobs",
@@ -39,16 +38,16 @@ history. The commands app, wait, why and logs also work on the jobs in it.`,
 	cmd.Flags().StringVar(&req.Queue, "queue", "", "only jobs in this queue")
 	cmd.Flags().StringVar(&req.State, "state", "", "only jobs in this state: finished, failed, killed or unknown")
 	cmd.Flags().Var(&since, "since", "only jobs that terminated within this duration, such as 12h or 7d")
-	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of records; 0 means all")
+	cmd.Flags().IntVar(&req.PageSize, "limit", 100, "maximum number of records; 0 means all")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		if limit < 0 {
+		if req.PageSize < 0 {
 			return nil, nil, cmdutil.Usagef("--limit must not be negative")
 		}
 		if since > 0 {
 			req.SinceMs = time.Now().Add(-time.Duration(since)).UnixMilli()
 		}
 		req.State, req.Merge = strings.ToUpper(req.State), true
-		v, err := readHistory(ctx, c, req, limit)
+		v, err := c.History(ctx, req)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -93,27 +92,10 @@ func (p *period) Set(text string) error {
 	return nil
 }
 
-// readHistory joins pages until it has limit records, or all of them if limit is 0.
-func readHistory(ctx context.Context, c *cmdutil.Session, req api.HistoryRequest, limit int) (api.HistoryView, error) {
-	var records []api.HistoryRecordView
-	for {
-		if limit > 0 {
-			req.Limit = min(limit-len(records), model.MaxHistoryPage)
-		}
-		v, err := c.History(ctx, req)
-		records = append(records, v.Records...)
-		if err != nil || !v.More || len(records) == limit {
-			v.Records = records
-			return v, err
-		}
-		req.Before = model.AppID(records[len(records)-1].ID)
-	}
-}
-
 // noteTruncation says why older records that match may be missing.
 func noteTruncation(w io.Writer, v api.HistoryView, req api.HistoryRequest) {
 	switch {
-	case v.More:
+	case v.NextPageToken != "":
 		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d records, and more match; use --limit 0 for all\n",
 			len(v.Records))
 	case v.Full && model.RFC3339(req.SinceMs) < v.OldestAt:

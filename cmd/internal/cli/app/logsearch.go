@@ -167,7 +167,7 @@ func (g *logSearch) earlierAppsExpired(ctx context.Context, startedAt string, su
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.options.timeout)
 	defer cancel()
-	history, err := g.c.History(ctx, api.HistoryRequest{Limit: 1})
+	history, err := g.c.History(ctx, api.HistoryRequest{Page: api.Page{PageSize: 1}})
 	if err != nil {
 		return false, err
 	}

@@ -52,7 +52,7 @@ func ownJobsNamed(ctx context.Context, c *cmdutil.Session, name string) (jobs []
 	if !ok {
 		return nil, nil
 	}
-	active, err := c.Apps(ctx, api.AppsRequest{Merge: true})
+	active, err := c.Apps(ctx, api.AppsRequest{Merge: true, User: latest.User})
 	for _, job := range active.Apps {
 		if job.Name == name && job.User == latest.User {
 			jobs = append(jobs, job)

@@ -3,7 +3,6 @@ package cmdutil
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -49,24 +48,19 @@ type Work struct {
 // WorkOf lists a user's active work. Drivers come first, because they can register more applications.
 // Call it within ReadCurrent.
 func (c *Session) WorkOf(ctx context.Context, user string) (list []Work, err error) {
-	drivers, err := c.Drivers(ctx, api.DriversRequest{})
+	drivers, err := c.Drivers(ctx, api.DriversRequest{User: user})
 	if err != nil {
 		return nil, err
 	}
+	ownDrivers := map[model.DriverID]bool{}
 	for _, d := range drivers.Drivers {
-		if d.User == user {
-			list = append(list, Work{string(d.ID), d.Name, d.State == model.DriverKilling})
-		}
+		list = append(list, Work{string(d.ID), d.Name, d.State == model.DriverKilling})
+		ownDrivers[d.ID] = true
 	}
-	ownDrivers := list
-	apps, err := c.Apps(ctx, api.AppsRequest{})
+	apps, err := c.Apps(ctx, api.AppsRequest{User: user})
 	for _, a := range apps.Apps {
-		if a.User != user {
-			continue
-		}
 		// A Spark application ends with its driver, which needs the executors for a graceful stop.
-		isItsDriver := func(d Work) bool { return d.ID == string(a.Driver) }
-		endsWithDriver := a.Kind == model.KindSpark && slices.ContainsFunc(ownDrivers, isItsDriver)
+		endsWithDriver := a.Kind == model.KindSpark && ownDrivers[a.Driver]
 		if !endsWithDriver {
 			list = append(list, Work{ID: string(a.ID), Name: a.Name})
 		}

@@ -34,7 +34,7 @@ func NewStatus(s cmdutil.Streams) *cobra.Command {
 		Long: `Show the cluster as seen by the responding master, including its lag behind the
 leader. If there is no leader, status prints the last known state and exits with
 3. Nothing else changes the exit code, so that one user's job cannot fail a health
-check.
+check. It lists about the oldest 100 active jobs, and hearth apps lists all.
 
 What needs attention is listed last: no live worker, unhealthy masters, only two
 masters, workers that are unreachable, dead, short of disk or unable to measure,
@@ -133,6 +133,9 @@ func statusTable(w io.Writer, v StatusView) error {
 	_, _ = fmt.Fprintln(w)
 	if err := cmdutil.AppsTable(w, v.Apps); err != nil {
 		return err
+	}
+	if v.ActiveApps > len(v.Apps) {
+		_, _ = fmt.Fprintf(w, "and %d more active jobs (hearth apps)\n", v.ActiveApps-len(v.Apps))
 	}
 	_, _ = fmt.Fprintf(w, "\nrecently terminated jobs: %d (hearth apps --all, hearth history)\n", v.EndedApps)
 	printAttention(w, v.Attention)

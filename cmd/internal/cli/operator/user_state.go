@@ -96,7 +96,7 @@ func (u *userState) checkUnused(ctx context.Context, c *cmdutil.Session) error {
 
 // hasRunWork reports whether the cluster remembers terminated work under the name.
 func (u *userState) hasRunWork(ctx context.Context, c *cmdutil.Session) (bool, error) {
-	history, err := c.History(ctx, api.HistoryRequest{User: u.name, Limit: 1})
+	history, err := c.History(ctx, api.HistoryRequest{User: u.name, Page: api.Page{PageSize: 1}})
 	if err != nil || len(history.Records) > 0 {
 		return err == nil, err
 	}

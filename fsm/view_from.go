@@ -1,0 +1,71 @@
+package fsm
+
+import (
+	"iter"
+	"sort"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// This file has the iterators behind the pages of lists. Each yields records with their keys, and starts in
+// O(log n) at the key from, or at the beginning if from is empty. A key is the same on every master, and remains a
+// valid position after its record is gone.
+
+// from iterates over the records that pass keep, in key order.
+func (t table[T]) from(key string, keep func(*T) bool) iter.Seq2[string, *T] {
+	return func(yield func(string, *T) bool) {
+		t.tree.m.Ascend(key, func(key string, e *entry[T]) bool { return !keep(e.rec) || yield(key, e.rec) })
+	}
+}
+
+// NumberKeyBytes is the length of the keys of ActiveAppsFrom and ActiveDriversFrom.
+const NumberKeyBytes = 8
+
+// ActiveAppsFrom is like ActiveApps.
+func (v *View) ActiveAppsFrom(from string) iter.Seq2[string, *model.App] {
+	return v.s.apps.from(from, func(a *model.App) bool { return !a.State.Terminal() })
+}
+
+// ActiveDriversFrom is like ActiveDrivers.
+func (v *View) ActiveDriversFrom(from string) iter.Seq2[string, *model.Driver] {
+	return v.s.drivers.from(from, func(d *model.Driver) bool { return !d.State.Terminal() })
+}
+
+// SchedulesFrom is like Schedules.
+func (v *View) SchedulesFrom(from string) iter.Seq2[string, *model.NamedJob] {
+	return v.s.namedJobs.from(from, func(j *model.NamedJob) bool { return j.Schedule != nil })
+}
+
+// SecretsFrom is like Secrets, without the webhooks.
+func (v *View) SecretsFrom(from string) iter.Seq2[string, *model.StoredSecret] {
+	return v.s.secrets.from(from, func(s *model.StoredSecret) bool { return !s.IsWebhook() })
+}
+
+// ConnectServersFrom is like UserServers, without the History Servers.
+func (v *View) ConnectServersFrom(from string) iter.Seq2[string, *model.UserServer] {
+	return v.s.servers.from(from, func(s *model.UserServer) bool { return s.HistoryOf == "" })
+}
+
+// HistoryFrom is like History.
+func (v *View) HistoryFrom(from string) iter.Seq2[string, *model.HistoryRecord] {
+	return func(yield func(string, *model.HistoryRecord) bool) {
+		if from == "" {
+			v.s.historyOrder.tree.reverse(yield)
+		} else {
+			v.s.historyOrder.tree.m.Descend(from, yield)
+		}
+	}
+}
+
+// QueuePosition returns the 1-based place of a driver in QueuedDrivers, or 0 if it is not queued. It takes
+// O(log² n).
+func (v *View) QueuePosition(d *model.Driver) int {
+	if !d.State.Queued() {
+		return 0
+	}
+	own := string(numKey(d.Number))
+	return sort.Search(v.s.waiting.n, func(i int) bool {
+		key, _, _ := v.s.waiting.tree.m.untyped().GetAt(i)
+		return key > own
+	})
+}
