@@ -82,7 +82,7 @@ because its holder can read the earlier logs and files.`,
 			return nil, nil, cmdutil.Usagef("%s is the protected name of a system account, "+
 				"under which workers run no work: choose another name", name)
 		}
-		u, err := readUser(ctx, c, name)
+		u, err := readUser(ctx, c, name, readTokens, readCluster)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -91,7 +91,7 @@ because its holder can read the earlier logs and files.`,
 				model.ErrRejected, name)
 		}
 		if !*reuse {
-			if err := u.checkUnused(ctx, c); err != nil {
+			if err := checkUnused(ctx, c, name); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -113,7 +113,7 @@ stay valid until they expire or you revoke them, so running work is not affected
 	var f issueFlags
 	f.bind(cmd, "that of the user's tokens")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		u, err := readUser(ctx, c, args[0])
+		u, err := readUser(ctx, c, args[0], readTokens, readCluster)
 		if err != nil {
 			return nil, nil, err
 		}

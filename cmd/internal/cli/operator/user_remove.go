@@ -58,7 +58,7 @@ Their processes get no kill grace. Workers delete their Python environments, the
 
 The command waits, by default without a timeout, until each worker has confirmed
 this or is DEAD. If it is interrupted, run it again. You cannot remove yourself
-or the last operator.`,
+or the last operator. With --yes, the user is removed even if the preview fails.`,
 		Example: "  hearth user remove ann --dry-run\n  hearth user remove ann --yes",
 		Args:    oneUser,
 		RunE:    func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args[0]) },
@@ -72,26 +72,30 @@ or the last operator.`,
 
 func (f *removeFlags) run(cmd *cobra.Command, s cmdutil.Streams, name string) error {
 	call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
-		u, err := readUser(ctx, c, name)
+		u, err := readUser(ctx, c, name, readTokens)
 		if err != nil {
 			return nil, nil, err
 		}
-		if err := u.checkRemovable(c); err != nil {
+		if err := u.checkNotSelf(c); err != nil {
 			return nil, nil, err
 		}
-		hasRun, err := u.hasRunWork(ctx, c)
-		if err != nil {
+		v, previewErr := u.preview(ctx, c)
+		if err := u.checkNotLastOperator(); err != nil {
 			return nil, nil, err
 		}
-		v := RemovalView{Version: api.ViewVersion, User: name, Steps: u.removalSteps(hasRun), Notes: u.notes()}
-		if len(v.Steps) == 0 { // a typo must not pass for a removal
+		switch {
+		case previewErr != nil && f.yes && !f.dryRun:
+			_, _ = fmt.Fprintf(s.Err, "hearth: warning: removing %s without a preview: %v\n", name, previewErr)
+		case previewErr != nil:
+			return nil, nil, fmt.Errorf("%w\nto remove %s without a preview, pass --yes", previewErr, name)
+		case len(v.Steps) == 0: // a typo must not pass for a removal
 			return nil, nil, fmt.Errorf("%w: user %s has nothing to remove: see hearth user list",
 				model.ErrNotFound, name)
-		}
-		if f.dryRun {
+		case f.dryRun:
 			return v, v.print, nil
+		default:
+			_ = v.print(s.Err)
 		}
-		_ = v.print(s.Err)
 		if err := cmdutil.Confirm(s, f.yes, "user remove", "Remove "+name+"?"); err != nil {
 			return nil, nil, err
 		}
@@ -107,6 +111,22 @@ func (f *removeFlags) run(cmd *cobra.Command, s cmdutil.Streams, name string) er
 		return v, table, err
 	}
 	return f.cluster.Call(cmd, s, f.out, call)
+}
+
+// preview completes u, which has only its tokens, and describes the removal.
+func (u *userState) preview(ctx context.Context, c *cmdutil.Session) (RemovalView, error) {
+	v := RemovalView{Version: api.ViewVersion, User: u.name, Steps: []string{}, Notes: []string{}}
+	whole, err := readUser(ctx, c, u.name, readTokens, readCluster, readWork, readSaved)
+	if err != nil {
+		return v, err
+	}
+	*u = *whole
+	hasRun, err := u.hasRunWork(ctx, c)
+	if err != nil {
+		return v, err
+	}
+	v.Steps, v.Notes = u.removalSteps(hasRun), u.notes()
+	return v, nil
 }
 
 func removedText(name string, dead []api.WorkerView) string {
@@ -150,7 +170,7 @@ func (f *removeFlags) remove(
 	if err := c.RemoveUser(ctx, name); err != nil {
 		return nil, err
 	}
-	u, err := readUser(ctx, c, name)
+	u, err := readUser(ctx, c, name, readCluster)
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +222,7 @@ func readLeftovers(ctx context.Context, c *cmdutil.Session, name string) (left l
 	if err != nil {
 		return left, err
 	}
-	cluster, err := c.Status(ctx)
+	cluster, err := c.Workers(ctx)
 	if err != nil {
 		return left, err
 	}
@@ -215,11 +235,9 @@ func readLeftovers(ctx context.Context, c *cmdutil.Session, name string) (left l
 			left.workers = append(left.workers, w)
 		}
 	}
-	work, err := c.WorkOf(ctx, name)
-	for _, w := range work {
-		if w.Stopping {
-			left.drivers = append(left.drivers, w.ID)
-		}
+	stopping, err := c.Drivers(ctx, api.DriversRequest{User: name, State: model.DriverKilling})
+	for _, d := range stopping.Drivers {
+		left.drivers = append(left.drivers, string(d.ID))
 	}
 	return left, err
 }
@@ -240,18 +258,24 @@ func (l leftovers) awaited() string {
 
 func isOperator(t api.TokenView) bool { return t.Active && t.Role == model.RoleOperator }
 
-func (u *userState) checkRemovable(c *cmdutil.Session) error {
+func (u *userState) checkNotSelf(c *cmdutil.Session) error {
 	own, err := config.ReadToken(c.Config.TokenFile)
-	isLastOperator := slices.ContainsFunc(u.tokens, isOperator) && !slices.ContainsFunc(u.otherTokens, isOperator)
-	switch {
-	case slices.ContainsFunc(u.tokens, func(t api.TokenView) bool { return t.ID == model.HashBearer(own).ID() }):
+	if slices.ContainsFunc(u.tokens, func(t api.TokenView) bool { return t.ID == model.HashBearer(own).ID() }) {
 		return fmt.Errorf("%w: you are %s, and could not finish without your token: ask another operator",
-			model.ErrRejected, u.name)
-	case u.tokensRequired() && isLastOperator:
-		return fmt.Errorf("%w: %s is the last operator: first run hearth user add NAME --role operator",
 			model.ErrRejected, u.name)
 	}
 	return err
+}
+
+// checkNotLastOperator assumes that tokens are required if u lacks the cluster's status.
+func (u *userState) checkNotLastOperator() error {
+	isLastOperator := slices.ContainsFunc(u.tokens, isOperator) && !slices.ContainsFunc(u.otherTokens, isOperator)
+	needsOperator := u.tokensRequired() || u.cluster.Access == ""
+	if isLastOperator && needsOperator {
+		return fmt.Errorf("%w: %s is the last operator: first run hearth user add NAME --role operator",
+			model.ErrRejected, u.name)
+	}
+	return nil
 }
 
 func (u *userState) tokensRequired() bool {

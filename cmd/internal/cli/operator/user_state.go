@@ -23,16 +23,25 @@ type userState struct {
 	cluster     api.ClusterView
 }
 
-// readUser returns a state that includes all changes before the call.
-func readUser(ctx context.Context, c *cmdutil.Session, name string) (u *userState, err error) {
+// readUser returns the given parts of a state that includes all changes before the call.
+func readUser(ctx context.Context, c *cmdutil.Session, name string, parts ...userPart) (u *userState, err error) {
 	err = c.ReadCurrent(ctx, func() error {
 		u = &userState{name: name}
-		return u.read(ctx, c)
+		for _, read := range parts {
+			if err := read(ctx, c, u); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 	return u, err
 }
 
-func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
+// userPart fills in some fields of a userState. A command reads only the parts that it needs, so that the work of
+// a user who floods the cluster cannot make it fail.
+type userPart func(context.Context, *cmdutil.Session, *userState) error
+
+func readTokens(ctx context.Context, c *cmdutil.Session, u *userState) error {
 	tokens, err := c.Tokens(ctx)
 	if err != nil {
 		return err
@@ -44,10 +53,36 @@ func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
 			u.otherTokens = append(u.otherTokens, t)
 		}
 	}
-	u.work, err = c.WorkOf(ctx, u.name)
+	return nil
+}
+
+// readCluster reads the settings and the status.
+func readCluster(ctx context.Context, c *cmdutil.Session, u *userState) (err error) {
+	u.settings, err = c.Settings(ctx)
 	if err != nil {
 		return err
 	}
+	u.cluster, err = c.Status(ctx)
+	return err
+}
+
+// readWork reads all active work.
+func readWork(ctx context.Context, c *cmdutil.Session, u *userState) (err error) {
+	u.work, err = c.WorkOf(ctx, u.name)
+	return err
+}
+
+// readAnyWork reads one active job, if there is any.
+func readAnyWork(ctx context.Context, c *cmdutil.Session, u *userState) error {
+	jobs, err := c.Apps(ctx, api.AppsRequest{Merge: true, User: u.name, Page: api.Page{PageSize: 1}})
+	for _, job := range jobs.Apps {
+		u.work = append(u.work, cmdutil.Work{ID: string(job.ID), Name: job.Name})
+	}
+	return err
+}
+
+// readSaved reads the secrets, the schedules and the Spark Connect properties.
+func readSaved(ctx context.Context, c *cmdutil.Session, u *userState) error {
 	secrets, err := c.Secrets(ctx)
 	if err != nil {
 		return err
@@ -71,17 +106,16 @@ func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
 	u.properties = slices.ContainsFunc(connect.Servers, func(s api.ConnectServerView) bool {
 		return s.User == u.name && len(s.Properties) > 0
 	})
-	u.settings, err = c.Settings(ctx)
-	if err != nil {
-		return err
-	}
-	u.cluster, err = c.Status(ctx)
-	return err
+	return nil
 }
 
 // checkUnused returns an error if a new holder of the name would get the data of an earlier one. Groups,
 // queues and limits do not count, because an operator may set them up in advance.
-func (u *userState) checkUnused(ctx context.Context, c *cmdutil.Session) error {
+func checkUnused(ctx context.Context, c *cmdutil.Session, name string) error {
+	u, err := readUser(ctx, c, name, readAnyWork, readSaved)
+	if err != nil {
+		return err
+	}
 	if len(u.work)+len(u.schedules)+len(u.secrets) > 0 || u.properties {
 		return fmt.Errorf("%w: an earlier user %s still has work, schedules, secrets or saved properties: "+
 			"run hearth user remove %[2]s, or pass --reuse-name if this is the same person", model.ErrRejected, u.name)
@@ -100,6 +134,6 @@ func (u *userState) hasRunWork(ctx context.Context, c *cmdutil.Session) (bool, e
 	if err != nil || len(history.Records) > 0 {
 		return err == nil, err
 	}
-	usage, err := c.Usage(ctx, api.UsageRequest{ByUser: true}) // outlives the history
-	return slices.ContainsFunc(usage.Rows, func(r api.UsageRow) bool { return r.User == u.name }), err
+	usage, err := c.Usage(ctx, api.UsageRequest{ByUser: true, User: u.name}) // outlives the history
+	return len(usage.Rows) > 0, err
 }
