@@ -351,28 +351,41 @@ func (s *Store) ownedLocked(added fileID, size int64) (owned int64) {
 }
 
 // victimsLocked selects idle files that free the given bytes of the owner's quota and of the disk. It
-// also returns how much is still lacking of each.
+// also returns how much is still lacking of each. For the disk, it takes from the owner who has the most.
 func (s *Store) victimsLocked(owner string, quota, disk int64) (evict []fileID, quotaLeft, diskLeft int64) {
 	if quota <= 0 && disk <= 0 {
 		return nil, 0, 0
 	}
-	oldestFirst := slices.SortedFunc(maps.Keys(s.files), func(a, b fileID) int {
+	idle := slices.DeleteFunc(slices.Collect(maps.Keys(s.files)), func(id fileID) bool {
+		return s.swept.Sub(s.files[id].used) < minIdle
+	})
+	slices.SortFunc(idle, func(a, b fileID) int {
 		return cmp.Or(s.files[a].used.Compare(s.files[b].used), cmp.Compare(a.digest, b.digest))
 	})
-	for _, id := range oldestFirst {
-		f := s.files[id]
-		own := id.owner == owner
-		idle := s.swept.Sub(f.used) >= minIdle
-		freesQuota := own && quota > 0
-		helps := disk > 0 || freesQuota
-		if !idle || !helps {
-			continue
+	held := map[string]int64{}
+	for id, f := range s.files {
+		held[id.owner] += f.size
+	}
+	var rest []fileID
+	heldAtTurn := map[fileID]int64{} // what a file's owner still has when all their older idle files are gone
+	for _, id := range idle {
+		size := s.files[id].size
+		if id.owner == owner && quota > 0 {
+			evict = append(evict, id)
+			quota, disk = quota-s.charge(size), disk-size
+		} else {
+			rest = append(rest, id)
+			heldAtTurn[id] = held[id.owner]
+		}
+		held[id.owner] -= size
+	}
+	slices.SortStableFunc(rest, func(a, b fileID) int { return cmp.Compare(heldAtTurn[b], heldAtTurn[a]) })
+	for _, id := range rest {
+		if disk <= 0 {
+			break
 		}
 		evict = append(evict, id)
-		disk -= f.size
-		if own {
-			quota -= s.charge(f.size)
-		}
+		disk -= s.files[id].size
 	}
 	return evict, quota, disk
 }

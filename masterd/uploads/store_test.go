@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -162,7 +163,7 @@ func TestStore_EvictsOnlyIdleFiles(t *testing.T) {
 		want(t, "over the quota", put(s, "ann", "a4"), nil)
 		wantGone(keys[2])
 		want(t, "over the disk", put(s, "eve", "eeeeee"), nil)
-		wantGone(keys[0], keys[2])
+		wantGone(keys[2], keys[3]) // ann has more than bob, whose file is older
 	})
 }
 
@@ -228,4 +229,19 @@ func TestStore_RetryOvertakesAStalledUpload(t *testing.T) {
 		want(t, "the stalled upload", <-first, model.ErrInvalid)
 		wantFiles(t, s, 1, 4)
 	})
+}
+
+func TestStore_AFullVolumeEvictsFromTheOwnerWhoHasTheMost(t *testing.T) {
+	t.Parallel()
+	start := time.Unix(0, 0)
+	s := &Store{files: map[fileID]file{}, swept: start.Add(2 * minIdle)}
+	ids := []fileID{{"ann", "1"}, {"bob", "2"}, {"bob", "3"}, {"bob", "4"}}
+	for i, id := range ids {
+		s.files[id] = file{size: 10, used: start.Add(time.Duration(i))}
+	}
+	for bytes, want := range map[int64][]fileID{20: ids[1:3], 30: {ids[1], ids[2], ids[0]}} {
+		if got, _, lacking := s.victimsLocked("cy", 0, bytes); !slices.Equal(got, want) || lacking > 0 {
+			t.Errorf("for %d bytes: got %v and %d bytes too few, want %v", bytes, got, lacking, want)
+		}
+	}
 }
