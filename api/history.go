@@ -51,7 +51,8 @@ type HistoryView struct {
 	NextPageToken string `json:"next_page_token"`
 	// Full is set if the history holds history_max_records, so that records expire early.
 	Full bool `json:"full"`
-	// OldestAt is when the oldest record in the whole history terminated.
+	// OldestAt is when the oldest record in the whole history terminated. If the history is full, it is that of the
+	// user with the most records, who loses them first. Other users may have older ones.
 	OldestAt string `json:"oldest_at"`
 }
 

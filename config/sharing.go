@@ -49,7 +49,7 @@ func sharingKeys(s *model.Settings) []key {
 		},
 		{
 			section: "cluster", name: "user_waiting_size",
-			usage: "maximum total size of a user's waiting jobs, and of their schedules; 0 means unlimited",
+			usage: "maximum memory on a master for a user's active jobs and schedules; 0 means unlimited",
 			value: memoryValue(&s.UserWaitingMiB),
 		},
 	}

@@ -5,14 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 )
 
-// A submission needs access to its queue and room in its user's quota of waiting work. Admitted work
-// is never checked again, so a relaunch cannot be refused.
+// A submission needs access to its queue, and room in its user's two quotas: the number of waiting jobs, and the
+// size of all active work. Only a user's commands are checked, so a relaunch cannot be refused.
 
 // admitApp checks a new application, whose queue is already resolved.
 func (t *tx) admitApp(a *model.App) (Result, bool) {
@@ -29,9 +26,9 @@ func (t *tx) admitApp(a *model.App) (Result, bool) {
 	}
 	// A driver that has started must not fail because its owner has queued more drivers.
 	if ofDriver && !t.hasOpenApp(d) {
-		return Result{}, true
+		return t.checkSize(ownerOfApp(a), appBytes(a), admittedWork)
 	}
-	return t.checkQuota(a.Tenant().User, appBytes(a), t.replacedBy(&a.Spec.ProcessSpec, a.JobKey()))
+	return t.checkQuota(a.Tenant().User, ownerOfApp(a), appBytes(a), &a.Spec.ProcessSpec, a.JobKey())
 }
 
 // hasOpenApp reports whether d has an active application other than a stopped SparkContext.
@@ -50,7 +47,11 @@ func (t *tx) admitDriver(d *model.Driver) (Result, bool) {
 	if res, ok := t.checkQueue(d.Tenant()); !ok && !exempt {
 		return res, false
 	}
-	return t.checkQuota(d.Tenant().User, driverBytes(d), t.replacedBy(&d.Spec.ProcessSpec, d.JobKey()))
+	return t.checkDriverQuota(d)
+}
+
+func (t *tx) checkDriverQuota(d *model.Driver) (Result, bool) {
+	return t.checkQuota(d.Tenant().User, ownerOfDriver(d), driverBytes(d), &d.Spec.ProcessSpec, d.JobKey())
 }
 
 // checkQueue rejects a submission to a queue that does not exist or does not list the user.
@@ -114,110 +115,121 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 // inBacklog reports whether a is active and has no executor. The cluster's capacity bounds the others.
 func inBacklog(a *model.App) bool { return !a.State.Terminal() && a.CoresGranted == 0 }
 
-// backlog sums one user's applications without executors and queued drivers.
-type backlog struct {
-	count int
-	bytes int64 // of their encoded specs
+const quotaFix = "or ask an operator to raise the limit with `hearth settings set`"
+
+// checkQuota rejects a new job of the given size if it would exceed a quota of its user. owner is the user's
+// ownerPrefix.
+func (t *tx) checkQuota(
+	user string, owner []byte, bytes int64, spec *model.ProcessSpec, key model.JobKey,
+) (Result, bool) {
+	replaced := t.replacedBy(spec, key)
+	waiting, _ := t.backlogs.get([]byte(user))
+	waiting -= t.countWaiting(user, replaced)
+	if limit := t.meta.settings.UserWaiting; limit > 0 && waiting >= limit {
+		return reject(model.RejectQuota, "user %q has %d waiting applications and drivers, and the limit is %s=%d: "+
+			"wait for some to start, kill some, %s", user, waiting, model.SettingUserWaiting, limit, quotaFix), false
+	}
+	if len(replaced) > 0 || spec.ScheduledTime != "" {
+		return t.checkSize(owner, bytes, admittedWork)
+	}
+	return t.checkSize(owner, bytes, newWork)
 }
 
-func appBytes(a *model.App) int64 { return int64(proto.Size(codec.SpecToProto(a.Spec))) }
-
-func driverBytes(d *model.Driver) int64 { return int64(proto.Size(codec.DriverSpecToProto(d.Spec))) }
-
-// checkQuota rejects one more waiting spec of the given size if it would exceed the user's quota. The jobs
-// that it replaces do not count.
-func (t *tx) checkQuota(user string, bytes int64, replaced []model.AppID) (Result, bool) {
-	b, _ := t.backlogs.get([]byte(user))
-	discount := func(tenant model.Tenant, size int64) {
-		if tenant.User == user {
-			b.count, b.bytes = b.count-1, b.bytes-size
-		}
-	}
-	apps := map[model.AppID]*model.App{} // a driver's application may have its name, and be listed too
-	for _, id := range replaced {
+// countWaiting counts the jobs, and the applications of those that are drivers, that are in a user's backlog.
+func (t *tx) countWaiting(user string, jobs []model.AppID) (n int) {
+	var apps []*model.App
+	for _, id := range jobs {
 		if a, ok := t.findApp(id); ok {
-			apps[id] = a
+			apps = append(apps, a)
 		} else if d, ok := t.findDriver(model.DriverID(id)); ok {
-			if d.State.Queued() {
-				discount(d.Tenant(), driverBytes(d))
+			if d.State.Queued() && d.Tenant().User == user {
+				n++
 			}
-			for _, a := range t.appsOf(d) {
-				apps[a.ID] = a
-			}
+			apps = append(apps, t.appsOf(d)...)
 		}
 	}
 	for _, a := range apps {
-		if inBacklog(a) {
-			discount(a.Tenant(), appBytes(a))
+		if inBacklog(a) && a.Tenant().User == user {
+			n++
 		}
 	}
-	return b.admit(*t.meta.settings, user, bytes)
+	return n
 }
 
-func (b backlog) admit(s model.Settings, user string, bytes int64) (Result, bool) {
-	const fix = "wait for some to start, kill some, or ask an operator to raise the limit with `hearth settings set`"
-	switch {
-	case s.UserWaiting > 0 && b.count >= s.UserWaiting:
-		return reject(model.RejectQuota, "user %q has %d waiting applications and drivers, and the limit is %s=%d: %s",
-			user, b.count, model.SettingUserWaiting, s.UserWaiting, fix), false
-	case s.UserWaitingMiB > 0 && b.bytes+bytes > s.UserWaitingMiB<<20:
-		return reject(model.RejectQuota,
-			"the waiting applications and drivers of user %q would take %d KiB, and the limit is %s=%s: %s", user,
-			(b.bytes+bytes+1023)>>10, model.SettingUserWaitingSize, model.FormatMemory(s.UserWaitingMiB), fix), false
+// growth says on whose behalf a command grows the state.
+type growth int
+
+const (
+	// newWork may fill three quarters of the limit, so that admittedWork does not fail because its owner has filled
+	// the queue.
+	newWork growth = iota
+	// admittedWork is what a job or a schedule needs in order to go on: a driver's application, a profile, a
+	// replacement or a run.
+	admittedWork
+)
+
+// checkSize is the one check of every command that adds bytes to an owner's active work. owner is an ownerPrefix.
+// A command that adds nothing is always accepted.
+func (t *tx) checkSize(owner []byte, bytes int64, g growth) (Result, bool) {
+	limitMiB := t.meta.settings.UserWaitingMiB
+	limit, rule := limitMiB<<20, "the limit is"
+	if g == newWork {
+		limit, rule = limit-limit/4, "new work may fill three quarters of"
 	}
-	return Result{}, true
+	total := t.active.held(owner).bytes + bytes
+	if bytes <= 0 || limit == 0 || total <= limit {
+		return Result{}, true
+	}
+	return reject(model.RejectQuota, "the active jobs and schedules of user %q would take %d KiB of each master's "+
+		"memory, and %s %s=%s: wait for jobs to end, kill some, delete schedules, %s",
+		owner[:len(owner)-1], (total+1023)>>10, rule, model.SettingUserWaitingSize,
+		model.FormatMemory(limitMiB), quotaFix), false
 }
 
 // countWaitingApp adds a to its user's backlog, or removes it if by is -1. It ignores an application
 // that is not in the backlog, so call it before a leaves it.
 func (t *tx) countWaitingApp(a *model.App, by int) {
 	if inBacklog(a) {
-		t.addBacklog(a.Tenant().User, by, appBytes(a))
+		t.addBacklog(a.Tenant().User, by)
 	}
 }
 
 // enqueue adds a driver to the queue and to its owner's backlog.
 func (t *tx) enqueue(d *model.Driver) {
 	t.waiting.put(numKey(d.Number), struct{}{})
-	t.addBacklog(d.Tenant().User, 1, driverBytes(d))
+	t.addBacklog(d.Tenant().User, 1)
 }
 
 func (t *tx) dequeue(d *model.Driver) {
 	t.waiting.remove(numKey(d.Number))
-	t.addBacklog(d.Tenant().User, -1, driverBytes(d))
+	t.addBacklog(d.Tenant().User, -1)
 }
 
-func (t *tx) addBacklog(user string, by int, bytes int64) {
-	b, _ := t.backlogs.get([]byte(user))
-	b.count, b.bytes = b.count+by, b.bytes+int64(by)*bytes
-	if b == (backlog{}) {
+// addBacklog changes the number of a user's applications without executors and queued drivers.
+func (t *tx) addBacklog(user string, by int) {
+	if n, _ := t.backlogs.get([]byte(user)); n+by == 0 {
 		t.backlogs.remove([]byte(user))
 	} else {
-		t.backlogs.put([]byte(user), b)
+		t.backlogs.put([]byte(user), n+by)
 	}
 }
 
 // checkBacklogs verifies the backlog index against a full scan.
 func (c *checker) checkBacklogs() {
-	want, got := map[string]backlog{}, map[string]backlog{}
-	add := func(user string, bytes int64) { want[user] = backlog{want[user].count + 1, want[user].bytes + bytes} }
+	want := map[string]int{}
 	c.s.apps.walk(nil, func(a *model.App) bool {
 		if inBacklog(a) {
-			add(a.Tenant().User, appBytes(a))
+			want[a.Tenant().User]++
 		}
 		return true
 	})
 	c.s.drivers.walk(nil, func(d *model.Driver) bool {
 		if d.State.Queued() {
-			add(d.Tenant().User, driverBytes(d))
+			want[d.Tenant().User]++
 		}
 		return true
 	})
-	c.s.backlogs.tree.walk(func(user string, b backlog) bool {
-		got[user] = b
-		return true
-	})
-	if !maps.Equal(got, want) {
+	if got := maps.Collect(c.s.backlogs.tree.walk); !maps.Equal(got, want) {
 		c.bad("waiting work by user is %+v, recomputed %+v", got, want)
 	}
 }

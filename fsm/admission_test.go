@@ -147,7 +147,7 @@ func TestQuota_CountsBytes(t *testing.T) {
 	w := newWorld(t)
 	w.must(setting(model.SettingUserWaitingSize, "1m"))
 	app, driver := serviceSpec(1), driverOf(false)
-	app.Files[0].Data = make([]byte, 240<<10)
+	app.Files[0].Data = make([]byte, 180<<10)
 	driver.Files = app.Files
 	for range 2 {
 		w.must(regApp(app))

@@ -235,9 +235,20 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	if err != nil {
 		return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
 	}
-	if p.GetSetExcluded() && !t.setExcluded(a, p.GetExcluded()) {
+	next := *a
+	if p.GetSetExcluded() && !t.setExcluded(&next, p.GetExcluded()) {
 		return reject(model.RejectDoesNotFit,
 			"application %s: cannot exclude these workers, because no other worker can run it", a.ID)
+	}
+	next.Profiles, next.Targets = maps.Clone(a.Profiles), targets
+	maps.Copy(next.Profiles, added)
+	t.dropIdleProfiles(&next)
+	if size := model.SizeOf(&next.Profiles); len(added) > 0 && size > model.MaxProfilesBytes {
+		return reject(model.RejectInvalid, "application %s: its profiles would take %d KiB, and the limit is %d KiB; "+
+			"use fewer profiles, or fewer resource names in each", a.ID, size>>10, model.MaxProfilesBytes>>10)
+	}
+	if res, ok := t.checkSize(ownerOfApp(a), appStatusBytes(&next)-appStatusBytes(a), admittedWork); !ok {
+		return res
 	}
 	app := t.editApp(a.Number)
 	changed := len(added) > 0
@@ -247,9 +258,7 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	if changed && app.Targets[model.ProfileDefault] == 0 {
 		t.watchDowntime(runOfApp(app), true)
 	}
-	app.Profiles, app.Targets = maps.Clone(app.Profiles), targets
-	maps.Copy(app.Profiles, added)
-	t.dropIdleProfiles(app)
+	app.Profiles, app.Targets, app.Excluded = next.Profiles, next.Targets, next.Excluded
 	if changed && !app.Spec.Kind.HasDriver() { // a driver scales its application all the time
 		t.auditLine(c, "set targets", string(app.ID))
 	}
@@ -338,7 +347,7 @@ func profilesInUse(targets map[int]int) int {
 }
 
 // dropIdleProfiles forgets the profiles without a target or executors once there are too many. A
-// Spark application can define a new one for every stage. a's maps must be writable.
+// Spark application can define a new one for every stage.
 func (t *tx) dropIdleProfiles(a *model.App) {
 	if len(a.Profiles) <= model.MaxProfiles {
 		return
@@ -351,12 +360,12 @@ func (t *tx) dropIdleProfiles(a *model.App) {
 		keep[e.Profile] = true
 		return true
 	})
-	for id := range a.Profiles {
-		if !keep[id] && a.Targets[id] == 0 {
-			delete(a.Profiles, id)
-			delete(a.Targets, id)
+	for id, count := range a.Targets {
+		if count != 0 {
+			keep[id] = true
 		}
 	}
+	keepProfiles(a, keep)
 }
 
 func (t *tx) settleApps(p *replogv1.SettleApps) Result {

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"strings"
+
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"google.golang.org/protobuf/proto"
@@ -23,9 +25,19 @@ func requestToProto(r *cachedResult) *replogv1.CachedResult {
 // their own. Request IDs contain no spaces.
 func requestKey(id, principal, credential string) string {
 	if model.IsDriver(model.AppID(credential)) {
-		return id + " " + credential
+		return id + " " + credential + " " + principal
 	}
 	return id + " " + model.QualifiedName(principal, credential != "")
+}
+
+// requestOwner returns the owner whose share of the cached results a requestKey uses. All drivers of a user have one
+// share, or the user could get more by starting drivers.
+func requestOwner(key string) []byte {
+	_, caller, _ := strings.Cut(key, " ")
+	if credential, user, found := strings.Cut(caller, " "); found && model.IsDriver(model.AppID(credential)) {
+		caller = "drivers of " + user
+	}
+	return []byte(caller + "\x00")
 }
 
 func commandRequest(c *replogv1.Command) string {
@@ -57,12 +69,12 @@ func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
 			return Result{Index: d.ChangeIndex, Driver: d.ID, Repeated: true}, true
 		}
 	}
-	switch {
-	case c.GetBase() < t.meta.evictedThrough:
+	switch evictedThrough := t.evictedThrough(requestOwner(string(key))); {
+	case c.GetBase() < evictedThrough:
 		res = reject(model.RejectRequestExpired,
 			"request %s was created at index %d, but results before %d have been evicted; "+
 				"it may already have been applied",
-			id, c.GetBase(), t.meta.evictedThrough)
+			id, c.GetBase(), evictedThrough)
 	case c.GetBase() >= t.index:
 		res = reject(model.RejectRequestExpired,
 			"request %s was created at index %d, which this cluster has not reached",
@@ -74,28 +86,51 @@ func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
 	return res, true
 }
 
-// cacheResult stores the result of an accepted request and evicts the oldest beyond the limit.
+// evictedThrough returns a log index after which none of an owner's results has been evicted. An owner whose share
+// is full may have lost any result before their oldest. A share shrinks only when the whole cache evicts that oldest
+// result, which raises meta.evictedThrough as far.
+func (t *tx) evictedThrough(owner []byte) uint64 {
+	if t.results.held(owner).records < model.MaxUserCachedResults {
+		return t.meta.evictedThrough
+	}
+	_, oldest, _ := t.results.first(owner)
+	return oldest.index
+}
+
+// cacheResult stores the result of an accepted request. It evicts the oldest beyond the caller's share, and then
+// the oldest beyond the limit. So one user's requests displace at most one share of the others' results.
 func (t *tx) cacheResult(c *replogv1.Command, res Result) {
 	if c.GetRequestId() == "" {
 		return
 	}
 	id := commandRequest(c)
-	t.seq++
-	r := &cachedResult{id: id, index: t.index, seq: t.seq, result: encodeResult(res)}
-	t.requests.insert([]byte(id), r)
-	t.reqOrder.append(numKey(r.seq), id)
+	t.addResult(&cachedResult{id: id, index: t.index, result: encodeResult(res)})
+	t.results.limitOwner(requestOwner(id), load{records: model.MaxUserCachedResults}, t.evictResult)
 	for t.requests.n > model.MaxCachedResults {
-		key, oldest, ok := t.reqOrder.first()
-		if !ok {
-			return
-		}
-		if old, found := t.requests.get([]byte(oldest)); found {
-			t.meta.evictedThrough = max(t.meta.evictedThrough, old.index)
-			t.requests.remove([]byte(oldest))
-			t.indexByRequest(old)
-		}
-		t.reqOrder.remove(key)
+		_, key, _ := t.reqOrder.first()
+		oldest, _ := t.requests.get([]byte(key))
+		t.meta.evictedThrough = max(t.meta.evictedThrough, oldest.index)
+		t.evictResult(oldest)
 	}
+}
+
+// addResult adds the newest result, and sets its seq.
+func (t *tx) addResult(r *cachedResult) {
+	t.seq++
+	r.seq = t.seq
+	t.requests.insert([]byte(r.id), r)
+	t.reqOrder.append(numKey(r.seq), r.id)
+	t.chargeResult(r)
+}
+
+// chargeResult counts a result against its owner's share. Results have a small, bounded size.
+func (t *tx) chargeResult(r *cachedResult) { t.results.put(requestOwner(r.id), numKey(r.seq), r, 0) }
+
+func (t *tx) evictResult(r *cachedResult) {
+	t.requests.remove([]byte(r.id))
+	t.reqOrder.remove(numKey(r.seq))
+	t.results.remove(requestOwner(r.id), numKey(r.seq))
+	t.indexByRequest(r)
 }
 
 // indexByRequest indexes the application or driver that r created, so that retries are still

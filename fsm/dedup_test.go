@@ -56,6 +56,8 @@ func TestDedup_Eviction(t *testing.T) {
 		cmds := make([]*replogv1.Command, each)
 		for j := range cmds {
 			cmds[j] = withID(regMaster("m1", fmt.Sprintf("a:%d", i*each+j)), fmt.Sprintf("r%d-%d", i, j), w.index)
+			cmds[j].Principal = fmt.Sprint("user", i%8) // each stays within a share
+			cmds[j].From = "host"                       // and all have one quota of audit lines
 		}
 		w.do(cmds...)
 	}
@@ -73,7 +75,7 @@ func TestDedup_Eviction(t *testing.T) {
 	w.rejected(withID(killApp(app), "kill", 0), model.RejectRequestExpired)
 	w.rejected(withID(killApp(app), "other", 2), model.RejectRequestExpired)
 	w.must(withID(killApp(app), "other", 3))
-	if res := w.must(withID(regMaster("m9", "a:1"), "r0-5", 0)); !res.Repeated {
+	if res := w.must(sentBy("user0", withID(regMaster("m9", "a:1"), "r0-5", 0))); !res.Repeated {
 		t.Error("cached request with an old base was applied again")
 	}
 	if err := w.v().CheckInvariants(); err != nil {
@@ -82,6 +84,43 @@ func TestDedup_Eviction(t *testing.T) {
 	const linesAboutWork = 3
 	if w.v().s.requests.n != model.MaxCachedResults || w.v().s.audit.n != model.MaxAuditChanges+linesAboutWork {
 		t.Errorf("%d requests, %d audit lines; want both at their limits", w.v().s.requests.n, w.v().s.audit.n)
+	}
+}
+
+func TestDedup_AFloodExpiresOnlyItsSendersRequests(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.f.check = false
+	request := func(user, id string, base uint64) *replogv1.Command {
+		return as(withID(settle(), id, base), user, "token")
+	}
+	w.must(request("ann", "first", 0))
+	w.must(request("bob", "first", 0))
+	cmds := make([]*replogv1.Command, model.MaxUserCachedResults)
+	for i := range cmds {
+		cmds[i] = request("bob", fmt.Sprint(i), w.index)
+	}
+	w.do(cmds...)
+	for range 2 {
+		if got, want := w.v().s.requests.n, model.MaxUserCachedResults+1; got != want {
+			t.Errorf("%d results are cached, want %d", got, want)
+		}
+		w.rejected(request("bob", "first", 0), model.RejectRequestExpired)
+		if !w.must(request("ann", "first", 0)).Repeated || !w.must(request("bob", "0", 2)).Repeated {
+			t.Error("a retry was applied again")
+		}
+		w.restore()
+	}
+	w.must(request("ann", "delayed", 0))
+}
+
+func TestDedup_AUsersDriversHaveOneShare(t *testing.T) {
+	t.Parallel()
+	owner := func(user string, driver uint64) string {
+		return string(requestOwner(requestKey("id", user, model.DriverIDFor(startWall, driver).Ref(1).String())))
+	}
+	if owner("ann", 1) != owner("ann", 2) || owner("ann", 1) == owner("bob", 3) {
+		t.Errorf("got the shares %q, %q and %q, want one for each user", owner("ann", 1), owner("ann", 2), owner("bob", 3))
 	}
 }
 

@@ -71,6 +71,7 @@ func (t *tx) editDriver(number uint64) *model.Driver {
 	if first {
 		t.changed(Change{Kind: ChangeDriver, App: d.ID.Owner()})
 	}
+	t.edited.drivers = append(t.edited.drivers, number)
 	d.ChangeIndex = t.index
 	return d
 }
@@ -78,6 +79,7 @@ func (t *tx) editDriver(number uint64) *model.Driver {
 // addDriver inserts and queues a new driver.
 func (t *tx) addDriver(d *model.Driver) {
 	t.drivers.insert(numKey(d.Number), d)
+	t.edited.drivers = append(t.edited.drivers, d.Number)
 	t.enqueue(d)
 	t.trackDriver(d)
 	t.changed(Change{Kind: ChangeDriver, App: d.ID.Owner()})
@@ -125,19 +127,6 @@ func (t *tx) idleEndedDriver(d *model.Driver) {
 	}
 	t.startReplacement(d.JobKey())
 	t.idleDrivers.put(endedDriverKey(d), d.Number)
-	for t.idleDrivers.n > model.MaxEndedDrivers {
-		key, n, ok := t.idleDrivers.first()
-		if !ok {
-			return
-		}
-		t.idleDrivers.remove(key)
-		t.endedDrivers.remove(key)
-		if old, found := t.drivers.get(numKey(n)); found {
-			t.driverReq.remove([]byte(driverRequest(old)))
-			t.drivers.remove(numKey(n))
-			t.changed(Change{Kind: ChangeDriver, App: old.ID.Owner()})
-		}
-	}
 }
 
 // attemptEnded moves e to the history of its writable driver, and terminates or requeues the driver.

@@ -193,7 +193,7 @@ func failsOften(a *model.App, worker model.WorkerID) bool {
 }
 
 // setExcluded replaces the exclusions that the driver requested and keeps those of the failure
-// policy. If that would leave a profile without a worker, it changes nothing and returns false.
+// policy. If that would leave a profile without a worker, it changes nothing and returns false. a must be a copy.
 func (t *tx) setExcluded(a *model.App, workers []string) bool {
 	plan := *a
 	plan.Excluded = nil
@@ -212,7 +212,7 @@ func (t *tx) setExcluded(a *model.App, workers []string) bool {
 			return false
 		}
 	}
-	t.editApp(a.Number).Excluded = plan.Excluded
+	a.Excluded = plan.Excluded
 	return true
 }
 

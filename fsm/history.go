@@ -120,13 +120,15 @@ func (t *tx) recordHistory(finished []*model.Executor, s model.Submission, rerun
 	}
 	t.addHistoryRecord(&rec)
 	t.expireHistory()
-	t.limitSubmissions(ownerPrefix(rec.Principal, rec.Verified))
+	t.limitHistoryOf(ownerOfRecord(&rec))
+	t.limitSubmissions(ownerOfRecord(&rec))
 }
 
 // replaceHistoryRecord requires that both records have the same historyOrderKey.
 func (t *tx) replaceHistoryRecord(old, rec *model.HistoryRecord) {
 	t.history.remove(historyKey(old.ID))
 	t.indexSubmission(old, -1)
+	t.chargeHistoryRecord(old, -1)
 	t.addHistoryRecord(rec)
 }
 
@@ -134,26 +136,68 @@ func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
 	t.history.insert(historyKey(rec.ID), rec)
 	t.historyOrder.put(historyOrderKey(rec), rec)
 	t.indexSubmission(rec, 1)
+	t.chargeHistoryRecord(rec, 1)
 	t.indexDriverApp(rec.JobDriver(), rec.ID)
 }
 
-// expireHistory removes the oldest records while they exceed the retention or the size limit.
+// chargeHistoryRecord charges a record and its submission to their owner if by is 1, and removes those charges if by
+// is -1.
+func (t *tx) chargeHistoryRecord(rec *model.HistoryRecord, by int) {
+	owner, order := ownerOfRecord(rec), historyOrderKey(rec)
+	if by < 0 {
+		t.pastRecords.remove(owner, order)
+		t.pastSubmissions.remove(owner, order)
+		return
+	}
+	t.pastRecords.put(owner, order, rec, historyBytes(rec))
+	if len(rec.Submission) > 0 {
+		t.pastSubmissions.put(owner, order, rec, submissionBaseBytes+model.SizeOf(&rec.Submission))
+	}
+}
+
+// expireHistory removes the records that exceed the retention. While there are too many, it then removes the oldest
+// of the owner who has the most.
 func (t *tx) expireHistory() {
 	for range maxExpiredRecords {
-		key, rec, ok := t.historyOrder.now().Min()
+		_, rec, ok := t.historyOrder.now().Min()
 		if !ok {
 			return
 		}
-		tooMany := t.history.n > t.meta.settings.HistoryMaxRecords
 		tooOld := t.tick-rec.EndedTick > t.meta.settings.HistoryRetentionMs
-		if !tooMany && !tooOld {
+		tooMany := t.history.n > t.meta.settings.HistoryMaxRecords
+		if !tooOld && !tooMany {
 			return
 		}
-		t.historyOrder.remove([]byte(key))
-		t.history.remove(historyKey(rec.ID))
-		t.indexSubmission(rec, -1)
-		t.indexDriverApp(rec.JobDriver(), rec.ID)
+		if !tooOld {
+			rec, _ = t.pastRecords.firstOfLargest()
+		}
+		t.evictHistoryRecord(rec)
 	}
+}
+
+// userHistoryLimit returns what one owner may have in the history.
+func userHistoryLimit(s *model.Settings) load {
+	records := max(s.HistoryMaxRecords, model.DefaultHistoryMaxRecords)
+	return load{bytes: int64(records) * model.UserBytesPerHistoryRecord}
+}
+
+// limitHistoryOf removes an owner's oldest records while they exceed userHistoryLimit.
+func (t *tx) limitHistoryOf(owner []byte) {
+	for range maxExpiredRecords {
+		if !t.pastRecords.held(owner).exceeds(userHistoryLimit(t.meta.settings)) {
+			return
+		}
+		_, rec, _ := t.pastRecords.first(owner)
+		t.evictHistoryRecord(rec)
+	}
+}
+
+func (t *tx) evictHistoryRecord(rec *model.HistoryRecord) {
+	t.historyOrder.remove(historyOrderKey(rec))
+	t.history.remove(historyKey(rec.ID))
+	t.indexSubmission(rec, -1)
+	t.chargeHistoryRecord(rec, -1)
+	t.indexDriverApp(rec.JobDriver(), rec.ID)
 }
 
 // findAppOrEvicted is like findApp, but falls back to the history. The result is read-only.
@@ -200,8 +244,23 @@ func (v *View) History(before model.AppID, visit func(*model.HistoryRecord) bool
 // CountHistory counts the records in the history.
 func (v *View) CountHistory() int { return v.s.history.n }
 
-// OldestInHistory returns the record that expires next.
+// HistoryFull reports whether records expire before the retention is over: the history has history_max_records, or
+// the owner who has the most has about as much as one owner may.
+func (v *View) HistoryFull() bool {
+	const slackBytes = 16 << 10 // more than any record
+	records := v.s.pastRecords.begin()
+	_, largest, _ := records.ranks.first()
+	held := load{bytes: records.held([]byte(largest)).bytes + slackBytes}
+	return v.CountHistory() >= v.s.meta.settings.HistoryMaxRecords || held.exceeds(userHistoryLimit(v.s.meta.settings))
+}
+
+// OldestInHistory returns the record that expires next. In a full history, that is the oldest of the owner who has
+// the most: that owner's earlier jobs are missing, although other owners may have older records.
 func (v *View) OldestInHistory() (*model.HistoryRecord, bool) {
+	if v.HistoryFull() {
+		records := v.s.pastRecords.begin()
+		return records.firstOfLargest()
+	}
 	_, rec, ok := v.s.historyOrder.tree.m.Min()
 	return rec, ok
 }

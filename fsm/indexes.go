@@ -16,8 +16,6 @@ type sums struct {
 	offered     model.Amount // by schedulable workers
 	driverCores int          // cores of the drivers that are placed or have a hold
 	heldDrivers int          // drivers that have a hold
-	// submissionBytes is the size of the submissions in the history.
-	submissionBytes int
 }
 
 // Key prefixes in the deadline index. Runtime limit keys continue with the deadline tick. Most keys

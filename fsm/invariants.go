@@ -45,6 +45,7 @@ func (s *state) checkInvariants() error {
 	c.checkSecrets()
 	c.checkRemovals()
 	c.checkBacklogs()
+	c.checkCharges()
 	c.checkHistory()
 	c.checkLedger()
 	c.checkNamedJobs()

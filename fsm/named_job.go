@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -38,6 +39,7 @@ func (t *tx) removeNamedJob(j *model.NamedJob) {
 	t.unindexNamedJob(j.Key)
 	delete(t.editedJobs, j.Key)
 	t.namedJobs.remove(namedJobKey(j.Key))
+	t.outlines.remove(namedJobKey(j.Key))
 	t.changedOnce(ChangeNamedJob)
 }
 
@@ -93,6 +95,13 @@ func (v *View) NamedJobs(visit func(*model.NamedJob) bool) { v.s.namedJobs.walk(
 func (b *builder) addNamedJob(j *model.NamedJob) error {
 	if _, ok := b.t.namedJobs.get(namedJobKey(j.Key)); ok {
 		return fmt.Errorf("job %q of %q %w", j.Key.Name, j.Key.Owner, errTwice)
+	}
+	if j.Schedule != nil {
+		s, err := codec.DecodeSubmission(j.Schedule.Submission)
+		if err != nil {
+			return fmt.Errorf("schedule %q of %q: %w", j.Key.Name, j.Key.Owner, err)
+		}
+		b.t.outlines.put(namedJobKey(j.Key), outlineOf(s))
 	}
 	b.t.namedJobs.insert(namedJobKey(j.Key), j)
 	b.t.indexNamedJob(j, 1)

@@ -10,19 +10,16 @@ import (
 )
 
 // This file indexes and expires named jobs. A command unindexes a record when it first edits it, and indexes it
-// again when it ends. A job is inactive if it has neither a schedule nor an active run. The index inactiveJobs
-// counts those by ownerPrefix, and all of them under the empty key.
+// again when it ends. A job is inactive if it has neither a schedule nor an active run.
 
 // Key prefixes in namedJobIndex. Every key ends with the namedJobKey.
 const (
 	jobsToSettle  = 's' // by settleTick
 	jobsToDeliver = 'e' // with pending events
-	// Inactive jobs are in the order of eviction: those that owe no event come first, then by ChangeTick.
-	jobsInactive        = 'i'
-	jobsInactiveByOwner = 'o' // the ownerPrefix follows
+	jobsInactive  = 'i' // by inactiveOrderKey
 )
 
-func namedJobIndexKeys(j *model.NamedJob) (keys [][]byte, inactive bool) {
+func namedJobIndexKeys(j *model.NamedJob) (keys [][]byte) {
 	key := namedJobKey(j.Key)
 	if tick := settleTick(j); tick > 0 {
 		keys = append(keys, slices.Concat([]byte{jobsToSettle}, numKey(uint64(tick)), key))
@@ -30,38 +27,50 @@ func namedJobIndexKeys(j *model.NamedJob) (keys [][]byte, inactive bool) {
 	if len(j.Events) > 0 {
 		keys = append(keys, slices.Concat([]byte{jobsToDeliver}, key))
 	}
-	if j.Schedule != nil || j.ActiveRuns() > 0 {
-		return keys, false
+	if isInactive(j) {
+		keys = append(keys, slices.Concat([]byte{jobsInactive}, inactiveOrderKey(j)))
 	}
-	order := slices.Concat([]byte{0}, numKey(uint64(j.ChangeTick)), key)
+	return keys
+}
+
+func isInactive(j *model.NamedJob) bool { return j.Schedule == nil && j.ActiveRuns() == 0 }
+
+// inactiveOrderKey gives the order of eviction: the jobs that owe no event come first, and then the oldest.
+func inactiveOrderKey(j *model.NamedJob) []byte {
+	order := slices.Concat([]byte{0}, numKey(uint64(j.ChangeTick)), namedJobKey(j.Key))
 	if owesEvent(j) {
 		order[0] = 1
 	}
-	byOwner := slices.Concat([]byte{jobsInactiveByOwner}, ownerPrefix(j.Key.Owner, j.Key.Verified), order)
-	return append(keys, slices.Concat([]byte{jobsInactive}, order), byOwner), true
+	return order
 }
 
 func owesEvent(j *model.NamedJob) bool { return len(j.Events) > 0 || withholdsRecovery(j) }
 
 // indexNamedJob adds a record to the indexes if by is 1, and removes it if by is -1.
 func (t *tx) indexNamedJob(j *model.NamedJob, by int) {
-	keys, inactive := namedJobIndexKeys(j)
-	for _, key := range keys {
+	for _, key := range namedJobIndexKeys(j) {
 		if by > 0 {
 			t.namedJobIndex.put(key, j.Key)
 		} else {
 			t.namedJobIndex.remove(key)
 		}
 	}
-	if !inactive {
-		return
-	}
-	for _, scope := range [][]byte{nil, ownerPrefix(j.Key.Owner, j.Key.Verified)} {
-		if n, _ := t.inactiveJobs.get(scope); n+by > 0 {
-			t.inactiveJobs.put(scope, n+by)
-		} else {
-			t.inactiveJobs.remove(scope)
-		}
+	t.chargeNamedJob(j, by)
+}
+
+// chargeNamedJob charges a record to its owner if by is 1, and removes that charge if by is -1.
+func (t *tx) chargeNamedJob(j *model.NamedJob, by int) {
+	owner := ownerPrefix(j.Key.Owner, j.Key.Verified)
+	outline, _ := t.outlines.get(namedJobKey(j.Key))
+	switch {
+	case isInactive(j) && by > 0:
+		t.inactiveJobs.put(owner, inactiveOrderKey(j), j.Key, namedJobBytes(j, outline))
+	case isInactive(j):
+		t.inactiveJobs.remove(owner, inactiveOrderKey(j))
+	case by > 0:
+		t.active.put(owner, activeJobKey(j.Key), activeCharge{}, namedJobBytes(j, outline))
+	default:
+		t.active.remove(owner, activeJobKey(j.Key))
 	}
 }
 
@@ -97,52 +106,30 @@ func (t *tx) indexEditedJobs() []model.JobKey {
 
 // expireNamedJobs ends a command. It removes the inactive jobs that exceed a limit or the history's retention.
 func (t *tx) expireNamedJobs() {
+	limit := load{records: model.MaxInactiveJobsPerUser, bytes: model.MaxUserInactiveJobBytes}
 	for _, key := range t.indexEditedJobs() {
-		owner := ownerPrefix(key.Owner, key.Verified)
-		for n, _ := t.inactiveJobs.get(owner); n > model.MaxInactiveJobsPerUser; n-- {
-			t.evictNamedJob(t.firstNamedJob(slices.Concat([]byte{jobsInactiveByOwner}, owner)))
-		}
+		t.inactiveJobs.limitOwner(ownerPrefix(key.Owner, key.Verified), limit, t.evictNamedJob)
 	}
 	retentionMs := max(t.meta.settings.HistoryRetentionMs, model.QuietMs) // the record suppresses repetitions
 	for range maxExpiredRecords {
-		n, _ := t.inactiveJobs.get(nil)
-		if n == 0 {
+		if t.inactiveJobs.total.records == 0 {
 			return
 		}
-		j := t.firstNamedJob([]byte{jobsInactive})
+		j, _ := t.findNamedJob(firstValues(t.namedJobIndex.now(), []byte{jobsInactive}, 1)[0])
 		switch {
 		case t.tick-j.ChangeTick > retentionMs && !owesEvent(j):
-			t.evictNamedJob(j)
-		case n > model.MaxInactiveJobs:
-			t.evictNamedJob(t.firstNamedJob(slices.Concat([]byte{jobsInactiveByOwner}, t.largestOwner())))
+			t.evictNamedJob(j.Key)
+		case t.inactiveJobs.total.records > model.MaxInactiveJobs:
+			key, _ := t.inactiveJobs.firstOfLargest()
+			t.evictNamedJob(key)
 		default:
 			return
 		}
 	}
 }
 
-// largestOwner returns the ownerPrefix of the user with the most inactive jobs.
-func (t *tx) largestOwner() []byte {
-	largest, most := "", 0
-	t.inactiveJobs.walkPrefix(nil, func(owner string, n int) bool {
-		if owner != "" && n > most {
-			largest, most = owner, n
-		}
-		return true
-	})
-	return []byte(largest)
-}
-
-// firstNamedJob returns the job with the first index key that has a prefix. There must be one.
-func (t *tx) firstNamedJob(prefix []byte) (j *model.NamedJob) {
-	t.namedJobIndex.walkPrefix(prefix, func(_ string, key model.JobKey) bool {
-		j, _ = t.findNamedJob(key)
-		return false
-	})
-	return j
-}
-
-func (t *tx) evictNamedJob(j *model.NamedJob) {
+func (t *tx) evictNamedJob(key model.JobKey) {
+	j, _ := t.findNamedJob(key)
 	t.meta.droppedEvents += uint64(len(j.Events))
 	t.removeNamedJob(j)
 }
@@ -183,33 +170,29 @@ func (v *View) NamedJobsWithEvents(visit func(*model.NamedJob) bool) {
 func (v *View) DroppedEvents() uint64 { return v.s.meta.droppedEvents }
 
 func (c *checker) checkNamedJobs() {
-	indexed, inactiveJobs := 0, map[string]int{}
+	indexed := 0
 	c.s.namedJobs.walk(nil, func(j *model.NamedJob) bool {
 		c.checkNamedJob(j)
-		keys, inactive := namedJobIndexKeys(j)
+		keys := namedJobIndexKeys(j)
 		indexed += len(keys)
 		for _, key := range keys {
 			if got, _ := c.s.namedJobIndex.tree.get(key); got != j.Key {
 				c.bad("named job %v: missing index entry %q", j.Key, key)
 			}
 		}
-		if inactive {
-			inactiveJobs[""]++
-			inactiveJobs[string(ownerPrefix(j.Key.Owner, j.Key.Verified))]++
-		}
 		return true
 	})
 	if indexed != c.s.namedJobIndex.n {
 		c.bad("the index of named jobs has %d entries, want %d", c.s.namedJobIndex.n, indexed)
-	}
-	if got := maps.Collect(c.s.inactiveJobs.tree.walk); !maps.Equal(got, inactiveJobs) {
-		c.bad("inactive named jobs are counted as %v, want %v", got, inactiveJobs)
 	}
 }
 
 func (c *checker) checkNamedJob(j *model.NamedJob) {
 	if len(j.Runs) > model.MaxRuns || len(j.Events) > model.MaxPendingEvents || len(j.Notices) > model.MaxNotices {
 		c.bad("named job %v: %d runs, %d events and %d notices", j.Key, len(j.Runs), len(j.Events), len(j.Notices))
+	}
+	if _, outlined := c.s.outlines.tree.get(namedJobKey(j.Key)); outlined != (j.Schedule != nil) {
+		c.bad("named job %v: has an outline without a schedule, or the reverse", j.Key)
 	}
 	if j.Schedule != nil {
 		c.checkSchedule(j)

@@ -426,6 +426,9 @@ func TestApply_RandomCommands(t *testing.T) {
 			if a.View().Hash() != b.View().Hash() {
 				rt.Fatalf("state hashes differ after entry %d", index)
 			}
+			if got, want := charges(b.View()), charges(a.View()); got != want {
+				rt.Fatalf("after entry %d, the restored replica has charged %v, want %v", index, got, want)
+			}
 			if rapid.IntRange(0, 9).Draw(rt, "snapshot") == 0 {
 				b = restoredCopy(rt, b)
 			}

@@ -39,12 +39,18 @@ func (t *tx) findApp(id model.AppID) (*model.App, bool) {
 
 // editApp returns a writable application record. The application must exist.
 func (t *tx) editApp(number uint64) *model.App {
+	if t.holds.n > 0 {
+		t.unsettled.apps = append(t.unsettled.apps, number)
+	}
+	t.edited.apps = append(t.edited.apps, number)
+	return t.writableApp(number)
+}
+
+// writableApp is editApp for a change that affects no hold. The caller must update the charges.
+func (t *tx) writableApp(number uint64) *model.App {
 	a, first := t.apps.edit(numKey(number))
 	if first {
 		t.changed(Change{Kind: ChangeApp, App: a.ID})
-	}
-	if t.holds.n > 0 {
-		t.unsettled.apps = append(t.unsettled.apps, number)
 	}
 	a.ChangeIndex = t.index
 	return a
@@ -288,6 +294,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 
 func (t *tx) addApp(a *model.App) {
 	t.apps.fix(t.apps.insert(numKey(a.Number), a), t.hasher.spec(a))
+	t.edited.apps = append(t.edited.apps, a.Number)
 	t.linkApp(a)
 	t.trackApp(a)
 	t.indexDriverApp(a.Spec.JobDriver(), a.ID)
@@ -328,7 +335,7 @@ func (t *tx) releaseApp(a *model.App, reason string) {
 }
 
 // idleEnded makes a writable, terminated application eligible for eviction once all its executors have
-// exited, and evicts the oldest beyond the limit.
+// exited.
 func (t *tx) idleEnded(a *model.App) {
 	if a.UnconfirmedUntil < t.tick {
 		a.UnconfirmedUntil = 0
@@ -342,27 +349,25 @@ func (t *tx) idleEnded(a *model.App) {
 		t.idleEndedDriver(t.editDriver(d.Number))
 	}
 	t.idle.put(endedKey(a), a.Number)
-	for t.idle.n > model.MaxEndedApps {
-		key, n, ok := t.idle.first()
-		if !ok {
-			return
-		}
-		t.idle.remove(key)
-		t.ended.remove(key)
-		if old, found := t.apps.get(numKey(n)); found {
-			t.evictApp(old)
-		}
+	// Views need only the profiles of the executors that they show.
+	keep := map[int]bool{model.ProfileDefault: true}
+	for _, e := range a.Finished {
+		keep[e.Profile] = true
 	}
+	keepProfiles(a, keep)
 }
 
-func (t *tx) evictApp(a *model.App) {
-	if a.RequestID != "" {
-		t.byReq.remove([]byte(appRequest(a)))
+// keepProfiles replaces the profiles and targets of a writable application with those that are in keep. It builds
+// new maps, because a map does not shrink.
+func keepProfiles(a *model.App, keep map[int]bool) {
+	profiles, targets := map[int]model.Profile{}, map[int]int{}
+	for id := range keep {
+		if profile, ok := a.Profiles[id]; ok {
+			profiles[id] = profile
+		}
+		if target, ok := a.Targets[id]; ok {
+			targets[id] = target
+		}
 	}
-	for _, e := range a.Finished {
-		t.hash.sub(t.hasher.finished(e))
-	}
-	t.apps.remove(numKey(a.Number))
-	t.indexDriverApp(a.Spec.JobDriver(), a.ID)
-	t.changed(Change{Kind: ChangeApp, App: a.ID})
+	a.Profiles, a.Targets = profiles, targets
 }

@@ -30,7 +30,8 @@ func (t *tx) removeUser(c *replogv1.Command, p *replogv1.RemoveUser) Result {
 	return Result{}
 }
 
-// endGeneration kills a user's work, removes their saved properties, and records the generation that follows.
+// endGeneration kills a user's work, removes their saved properties and their full records, and records the
+// generation that follows. The history keeps its compact records, so that an operator can see what has run.
 func (t *tx) endGeneration(c *replogv1.Command, user string, next int64) {
 	reason := model.RemovedReason(user)
 	for _, d := range t.drivers.collect(nil) {
@@ -46,7 +47,12 @@ func (t *tx) endGeneration(c *replogv1.Command, user string, next int64) {
 	}
 	t.removeConnectProperties(c, user)
 	t.removeNamedJobsOf(user)
-	t.removeSubmissions(user)
+	// makeRoom evicts the jobs that were active, once their processes have exited.
+	for _, owner := range [][]byte{ownerPrefix(user, true), ownerPrefix(user, false)} {
+		t.pastSubmissions.clearOwner(owner, t.dropSubmission)
+		t.pastApps.clearOwner(owner, t.evictApp)
+		t.pastDrivers.clearOwner(owner, t.evictDriver)
+	}
 
 	t.removals.remove([]byte(user))
 	if t.removals.n >= model.MaxRemovals {
@@ -70,6 +76,12 @@ func (t *tx) repeatRemovals(now *View) {
 			t.settleHolds()
 		}
 	}
+}
+
+// removedSince is View.RemovedSince.
+func (t *tx) removedSince(user string, work model.AppID) bool {
+	r, ok := t.removals.get([]byte(user))
+	return ok && r.Covers(work)
 }
 
 // checkNotRemoved rejects a request that a master authenticated before the removal of its user, and that reaches

@@ -221,7 +221,7 @@ func TestSubmissions_EqualOnesAreStoredOnce(t *testing.T) {
 		w.wantSubmission(id, want)
 	}
 	w.after(model.DefaultHistoryRetentionMs + 1).endApps(1)
-	if got := w.v().s.sums.submissionBytes; got != 0 {
+	if got := int(w.v().s.pastSubmissions.total.bytes); got != 0 {
 		t.Errorf("an expired history holds %d bytes of submissions", got)
 	}
 }
@@ -247,7 +247,7 @@ func TestSubmissions_LargeOnesDisplaceOnlyLargeUsers(t *testing.T) {
 	}
 	for i := range model.MaxSubmissionBytes/model.MaxUserSubmissionBytes + 1 {
 		fill(fmt.Sprint("user", i))
-		if got := w.v().s.sums.submissionBytes; got > min((i+1)*model.MaxUserSubmissionBytes, model.MaxSubmissionBytes) {
+		if got := int(w.v().s.pastSubmissions.total.bytes); got > min((i+1)*model.MaxUserSubmissionBytes, model.MaxSubmissionBytes) {
 			t.Errorf("%d users have %d bytes", i+1, got)
 		}
 	}

@@ -278,6 +278,7 @@ func (b *builder) addDriver(d *model.Driver) error {
 		return fmt.Errorf("driver %q %w", d.ID, errTwice)
 	}
 	b.t.drivers.insert(numKey(d.Number), d)
+	b.t.edited.drivers = append(b.t.edited.drivers, d.Number)
 	if d.RequestID != "" {
 		b.t.driverReq.put([]byte(driverRequest(d)), d.Number)
 	}
@@ -335,10 +336,7 @@ func (b *builder) addRequest(p *replogv1.CachedResult) error {
 	if err := proto.Unmarshal(p.GetResult(), &replogv1.Result{}); err != nil {
 		return fmt.Errorf("request %q: result: %w", p.GetRequestId(), err)
 	}
-	b.t.seq++
-	cached := &cachedResult{id: p.GetRequestId(), index: p.GetIndex(), seq: b.t.seq, result: p.GetResult()}
-	b.t.requests.insert([]byte(p.GetRequestId()), cached)
-	b.t.reqOrder.put(numKey(b.t.seq), p.GetRequestId())
+	b.t.addResult(&cachedResult{id: p.GetRequestId(), index: p.GetIndex(), result: p.GetResult()})
 	b.t.byReq.remove([]byte(p.GetRequestId()))
 	b.t.driverReq.remove([]byte(p.GetRequestId()))
 	return nil

@@ -200,6 +200,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 }
 
 func (t *tx) finishRollback() (*Snapshot, error) {
+	t.makeRoom()
 	s := t.commit()
 	if err := s.checkInvariants(); err != nil {
 		// Not wrapped: ErrBroken would stop a master whose own state is intact.

@@ -76,7 +76,7 @@ func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
 	if r.ignored || !wanted {
 		return nil, false
 	}
-	if removal, ok := t.removals.get([]byte(r.key.Owner)); ok && removal.Covers(r.id) {
+	if t.removedSince(r.key.Owner, r.id) {
 		return nil, false
 	}
 	j := t.editNamedJob(r.key)

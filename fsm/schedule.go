@@ -45,8 +45,8 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 		return reject(model.RejectInvalid, "schedule %s was submitted without a credential, and both would run; "+
 			"first delete it with `hearth schedule delete NAME`", key.Name)
 	}
-	encoded := codec.EncodeSubmission(s)
-	if res, ok := t.checkScheduleQuota(key, len(encoded)); !ok {
+	encoded, outline := codec.EncodeSubmission(s), outlineOf(s)
+	if res, ok := t.checkScheduleQuota(key, encoded, outline); !ok {
 		return res
 	}
 	old := &model.Schedule{}
@@ -64,6 +64,7 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	}
 	j.Schedule.Cron, j.Schedule.TimeZone = p.GetCron(), p.GetTimeZone()
 	j.Schedule.Kind, j.Schedule.Submission = s.Kind(), encoded
+	t.outlines.put(namedJobKey(key), outline)
 	j.Schedule.SubmitIndex, j.Schedule.SubmittedWall = t.index, t.wall
 	t.advance(j, p.GetAdvance())
 	t.auditLine(c, "set schedule", scheduleObject(key))
@@ -118,34 +119,28 @@ func (v *View) Refusals(owner model.JobKey, s model.Submission) (reasons []strin
 	return reasons
 }
 
-// checkScheduleQuota applies the limits of a user's waiting work to their schedules. The two are counted apart, or
-// the schedules could leave no room for their own runs. A schedule that does not grow is always admitted.
-func (t *tx) checkScheduleQuota(key model.JobKey, bytes int) (Result, bool) {
-	count, total, exists := 1, int64(bytes), false
-	for _, j := range t.namedJobs.collect(ownerPrefix(key.Owner, key.Verified)) {
-		switch {
-		case j.Schedule == nil:
-		case j.Key != key:
-			count, total = count+1, total+int64(len(j.Schedule.Submission))
-		case bytes <= len(j.Schedule.Submission):
-			return Result{}, true
-		default:
-			exists = true
+// checkScheduleQuota checks the size of a new or changed schedule, and the number of its owner's schedules. They are
+// counted apart from the waiting jobs, or they could leave no room for their own runs.
+func (t *tx) checkScheduleQuota(key model.JobKey, s model.EncodedSubmission, outline model.Submission) (Result, bool) {
+	owner, next := ownerPrefix(key.Owner, key.Verified), &model.NamedJob{Key: key}
+	if j, ok := t.findNamedJob(key); ok {
+		next = j.Clone()
+	}
+	if next.Schedule == nil {
+		count := len(firstValues(t.outlines.now(), owner, noLimit))
+		switch limit := t.meta.settings.UserWaiting; {
+		case count >= maxSchedulesPerUser:
+			return reject(model.RejectQuota, "user %q has %d schedules, which is the most for one user: delete some",
+				key.Owner, count), false
+		case limit > 0 && count >= limit:
+			return reject(model.RejectQuota, "user %q has %d schedules, and the limit is %s=%d: delete some, %s",
+				key.Owner, count, model.SettingUserWaiting, limit, quotaFix), false
 		}
+		next.Schedule = &model.Schedule{}
 	}
-	const fix = "delete some, or ask an operator to raise the limit with `hearth settings set`"
-	switch s := t.meta.settings; {
-	case !exists && count > maxSchedulesPerUser:
-		return reject(model.RejectQuota, "user %q has %d schedules, which is the most for one user: delete some",
-			key.Owner, count-1), false
-	case !exists && s.UserWaiting > 0 && count > s.UserWaiting:
-		return reject(model.RejectQuota, "user %q has %d schedules, and the limit is %s=%d: %s",
-			key.Owner, count-1, model.SettingUserWaiting, s.UserWaiting, fix), false
-	case s.UserWaitingMiB > 0 && total > s.UserWaitingMiB<<20:
-		return reject(model.RejectQuota, "the schedules of user %q would take %d KiB, and the limit is %s=%s: %s",
-			key.Owner, (total+1023)>>10, model.SettingUserWaitingSize, model.FormatMemory(s.UserWaitingMiB), fix), false
-	}
-	return Result{}, true
+	next.Schedule.Submission = s
+	old, _ := t.active.get(owner, activeJobKey(key))
+	return t.checkSize(owner, namedJobBytes(next, outline)-old.bytes, newWork)
 }
 
 // findSchedule looks up a named job that has a schedule.
@@ -197,6 +192,7 @@ func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Res
 		t.advance(j, p.GetAdvance())
 	case model.ScheduleDelete:
 		t.editNamedJob(old.Key).Schedule = nil
+		t.outlines.remove(namedJobKey(old.Key))
 	default:
 		return reject(model.RejectInvalid, "unknown action %.64q on a schedule: use %s, %s or %s",
 			p.GetAction(), model.SchedulePause, model.ScheduleResume, model.ScheduleDelete)

@@ -166,7 +166,7 @@ func TestSchedule_CountsAgainstLimitsAndKeepsItsQueue(t *testing.T) {
 
 	w.must(setting("user_waiting", "0"))
 	other.Driver.Command.Env = []string{"A=" + strings.Repeat("a", 110<<10)}
-	for i := range 9 {
+	for i := range 6 {
 		other.Driver.Name = fmt.Sprint("other", i)
 		w.must(setSchedule(other, 0, dueAt(1)))
 	}
@@ -310,16 +310,15 @@ func TestSchedule_NumberPerUserIsBounded(t *testing.T) {
 	w.refused(setSchedule(nightlyDriver(), 0, dueAt(1)), model.RejectQuota, "1000 schedules")
 }
 
-func TestOutlines_DecodeEachSubmissionOnce(t *testing.T) {
+func TestOutline_FollowsTheScheduleWithoutDecoding(t *testing.T) {
 	w, s := newWorld(t), nightlyDriver()
-	var outlines Outlines
 	for i, file := range []string{"old.jar", "new.jar"} {
 		s.Driver.Artifacts = []model.Artifact{{Name: file, URL: "https://example.org/a", SHA256: strings.Repeat("ab", 32)}}
 		w.must(setSchedule(s, int64(i)*dueAt(1), dueAt(1)))
 		v, j := w.v(), w.nightly()
 		allocs := testing.AllocsPerRun(10, func() {
-			if got, err := outlines.Of(v, j); err != nil || got.Driver.Artifacts[0].Name != file {
-				t.Errorf("got %+v and %v, want the file %s", got.Driver, err, file)
+			if got := v.Outline(j); got.Driver.Artifacts[0].Name != file {
+				t.Errorf("got %+v, want the file %s", got.Driver, file)
 			}
 		})
 		if allocs > 0 {

@@ -64,30 +64,29 @@ type state struct {
 	historyOrder index[*model.HistoryRecord] // by historyOrderKey
 	ledgerDays   index[int]                  // day -> number of ledger records
 	// Driver indexes.
-	driverReq    index[uint64]      // requestKey -> driver number, after the cached result is evicted
-	waiting      index[struct{}]    // the queue, by number
-	endedDrivers index[uint64]      // (ended tick, number) -> number
-	byDriver     index[uint64]      // (driver, application) -> active application
-	driverApps   index[model.AppID] // see driver_apps.go
-	idleDrivers  index[uint64]      // subset of endedDrivers whose processes have all exited
-	lingering    index[uint64]      // (driver, application) -> terminal application that is Unfinished
-	unfinished   index[model.AppID] // see unfinished.go
-	seq          uint64             // last sequence number of a request or audit line
-	// The history records that hold a submission; see submissions.go.
-	submissions     index[*model.HistoryRecord] // by digest
-	submissionOrder index[*model.HistoryRecord] // by submissionOrderKey
-	submissionBytes index[int]                  // by ownerPrefix
+	driverReq    index[uint64]               // requestKey -> driver number, after the cached result is evicted
+	waiting      index[struct{}]             // the queue, by number
+	endedDrivers index[uint64]               // (ended tick, number) -> number
+	byDriver     index[uint64]               // (driver, application) -> active application
+	driverApps   index[model.AppID]          // see driver_apps.go
+	idleDrivers  index[uint64]               // subset of endedDrivers whose processes have all exited
+	lingering    index[uint64]               // (driver, application) -> terminal application that is Unfinished
+	unfinished   index[model.AppID]          // see unfinished.go
+	seq          uint64                      // last sequence number of a request or audit line
+	submissions  index[*model.HistoryRecord] // the history records that hold a submission, by digest
 	// Audit indexes.
 	auditByQuota  index[uint64] // (auditQuotaKey, sequence number) -> sequence number
 	auditCounts   index[int]    // by auditQuotaKey
 	auditExpiring index[int64]  // sequence number -> wall clock, for the lines that expire
 	// See indexes.go.
 	deadlines index[struct{}]
-	backlogs  index[backlog] // by user; see admission.go
+	backlogs  index[int] // by user; see admission.go
 	sums      sums
 	// See named_job_index.go.
 	namedJobIndex index[model.JobKey]
-	inactiveJobs  index[int]
+	outlines      index[model.Submission] // of the schedules, by namedJobKey
+
+	stores // see charges.go
 }
 
 func newState() *state {
@@ -124,11 +123,10 @@ func newState() *state {
 		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](),
 		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](), driverApps: newIndex[model.AppID](),
 		idleDrivers: newIndex[uint64](), lingering: newIndex[uint64](), unfinished: newIndex[model.AppID](),
-		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
+		deadlines: newIndex[struct{}](), backlogs: newIndex[int](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
-		namedJobIndex: newIndex[model.JobKey](), inactiveJobs: newIndex[int](),
-		submissions: newIndex[*model.HistoryRecord](), submissionOrder: newIndex[*model.HistoryRecord](),
-		submissionBytes: newIndex[int](),
+		namedJobIndex: newIndex[model.JobKey](), outlines: newIndex[model.Submission](),
+		submissions: newIndex[*model.HistoryRecord](), stores: newStores(),
 	}
 	s.hash = new(hasher).meta(&s.meta)
 	return s

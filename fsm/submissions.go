@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -45,7 +44,7 @@ func submissionDigest(rec *model.HistoryRecord) []byte {
 
 // attachSubmission adds s to a record that is about to enter the history.
 func (t *tx) attachSubmission(rec *model.HistoryRecord, s model.Submission) {
-	if r, removed := t.removals.get([]byte(rec.Principal)); removed && r.Covers(rec.ID) {
+	if t.removedSince(rec.Principal, rec.ID) {
 		return // a driver exits after the removal that has killed it
 	}
 	rec.ScheduledTime = s.Process().ScheduledTime
@@ -78,61 +77,21 @@ func (t *tx) indexSubmission(rec *model.HistoryRecord, by int) {
 	if len(rec.Submission) == 0 {
 		return
 	}
-	owner := ownerPrefix(rec.Principal, rec.Verified)
-	held, _ := t.submissionBytes.get(owner)
-	held += by * len(rec.Submission)
-	t.sums.submissionBytes += by * len(rec.Submission)
-	if held == 0 {
-		t.submissionBytes.remove(owner)
-	} else {
-		t.submissionBytes.put(owner, held)
-	}
 	if by > 0 {
 		t.submissions.put(rec.SubmissionDigest, rec)
-		t.submissionOrder.put(submissionOrderKey(rec), rec)
 	} else {
 		t.submissions.remove(rec.SubmissionDigest)
-		t.submissionOrder.remove(submissionOrderKey(rec))
 	}
-}
-
-func submissionOrderKey(rec *model.HistoryRecord) []byte {
-	return append(ownerPrefix(rec.Principal, rec.Verified), historyOrderKey(rec)...)
 }
 
 // limitSubmissions enforces the limits after an owner has added a submission. If all owners together have too much,
 // the one who has the most loses their oldest. owner is an ownerPrefix.
 func (t *tx) limitSubmissions(owner []byte) {
-	t.shrinkSubmissions(owner, model.MaxUserSubmissionBytes)
-	for t.sums.submissionBytes > model.MaxSubmissionBytes {
-		largest, most := "", 0
-		t.submissionBytes.walkPrefix(nil, func(owner string, held int) bool {
-			if held > most {
-				largest, most = owner, held
-			}
-			return true
-		})
-		t.shrinkSubmissions([]byte(largest), most-1)
+	t.pastSubmissions.limitOwner(owner, load{bytes: model.MaxUserSubmissionBytes}, t.dropSubmission)
+	for t.pastSubmissions.total.bytes > model.MaxSubmissionBytes {
+		rec, _ := t.pastSubmissions.firstOfLargest()
+		t.dropSubmission(rec)
 	}
-}
-
-// shrinkSubmissions drops an owner's oldest submissions until the rest take at most limit bytes.
-func (t *tx) shrinkSubmissions(owner []byte, limit int) {
-	for held, _ := t.submissionBytes.get(owner); held > limit; {
-		var oldest *model.HistoryRecord
-		t.submissionOrder.walkPrefix(owner, func(_ string, rec *model.HistoryRecord) bool {
-			oldest = rec
-			return false
-		})
-		held -= len(oldest.Submission)
-		t.dropSubmission(oldest)
-	}
-}
-
-// removeSubmissions drops all submissions of a user.
-func (t *tx) removeSubmissions(user string) {
-	t.shrinkSubmissions(ownerPrefix(user, true), 0)
-	t.shrinkSubmissions(ownerPrefix(user, false), 0)
 }
 
 // Submission returns what was submitted for an active or terminated job. The caller may modify it. id is that of a
@@ -151,10 +110,9 @@ func (t *tx) findSubmission(id model.AppID) (model.Submission, Result) {
 	none := func(format string, args ...any) (model.Submission, Result) {
 		return model.Submission{}, reject(model.RejectInvalid, "%s %s", id, fmt.Sprintf(format, args...))
 	}
-	r, removed := t.removals.get([]byte(job.key.Owner))
 	switch {
-	case removed && r.Covers(id):
-		return none("has no submission any more, because %s", model.RemovedReason(r.User))
+	case t.removedSince(job.key.Owner, id):
+		return none("has no submission any more, because %s", model.RemovedReason(job.key.Owner))
 	case job.driver != "":
 		return none("was started by the program of %s, not submitted; use that driver's ID", job.driver)
 	case job.kind == model.KindSpark:
@@ -244,23 +202,19 @@ func (v *View) HasSubmission(id model.AppID) bool {
 
 // checkSubmissions verifies the digests, and the indexes against a full scan.
 func (c *checker) checkSubmissions() {
-	want, holders, total := map[string]int{}, 0, 0
+	holders := 0
 	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool {
 		if len(rec.Submission) == 0 {
 			return true
 		}
-		want[string(ownerPrefix(rec.Principal, rec.Verified))] += len(rec.Submission)
-		holders, total = holders+1, total+len(rec.Submission)
+		holders++
 		byDigest, _ := c.s.submissions.tree.get(rec.SubmissionDigest)
-		byOwner, _ := c.s.submissionOrder.tree.get(submissionOrderKey(rec))
-		if byDigest != rec || byOwner != rec || !bytes.Equal(rec.SubmissionDigest, submissionDigest(rec)) {
+		if byDigest != rec || !bytes.Equal(rec.SubmissionDigest, submissionDigest(rec)) {
 			c.bad("record %q: the digest or an index entry of its submission is not valid", rec.ID)
 		}
 		return true
 	})
-	got := maps.Collect(c.s.submissionBytes.tree.walk)
-	indexed := c.s.submissions.n == holders && c.s.submissionOrder.n == holders
-	if !indexed || !maps.Equal(got, want) || total != c.s.sums.submissionBytes {
-		c.bad("the indexes of submissions differ from the %d in the history", holders)
+	if c.s.submissions.n != holders {
+		c.bad("the index of submissions differs from the %d in the history", holders)
 	}
 }

@@ -62,17 +62,19 @@ type tx struct {
 	driverApps, unfinished            indexTx[model.AppID]
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
-	submissions, submissionOrder      indexTx[*model.HistoryRecord]
-	submissionBytes                   indexTx[int]
+	submissions                       indexTx[*model.HistoryRecord]
 	ledgerDays                        indexTx[int]
 	deadlines                         indexTx[struct{}]
-	backlogs                          indexTx[backlog]
+	backlogs                          indexTx[int]
 	sums                              sums
 	seq                               uint64
 
 	namedJobIndex indexTx[model.JobKey]
-	inactiveJobs  indexTx[int]
-	editedJobs    map[model.JobKey]bool // by the current command; they are in neither index
+	outlines      indexTx[model.Submission]
+	editedJobs    map[model.JobKey]bool // by the current command; they are neither indexed nor charged
+
+	storesTx
+	edited edited
 
 	changes      []Change
 	terminations []Termination
@@ -90,12 +92,11 @@ func begin(s *state, index, batch uint64) *tx {
 		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
 		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
-		submissions: s.submissions.begin(), submissionOrder: s.submissionOrder.begin(),
-		submissionBytes: s.submissionBytes.begin(),
-		auditByQuota:    s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
+		submissions: s.submissions.begin(), storesTx: s.beginStores(),
+		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
 		auditExpiring: s.auditExpiring.begin(), driverApps: s.driverApps.begin(),
 		idleDrivers: s.idleDrivers.begin(), lingering: s.lingering.begin(), unfinished: s.unfinished.begin(),
-		namedJobIndex: s.namedJobIndex.begin(), inactiveJobs: s.inactiveJobs.begin(),
+		namedJobIndex: s.namedJobIndex.begin(), outlines: s.outlines.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -134,8 +135,9 @@ func cloneApp(a *model.App) *model.App {
 
 func (t *tx) commit() *state {
 	t.indexEditedJobs() // after a rollback
+	t.chargeEdited()    // after reading a snapshot
 	next := &state{
-		namedJobIndex: t.namedJobIndex.commit(), inactiveJobs: t.inactiveJobs.commit(),
+		namedJobIndex: t.namedJobIndex.commit(), outlines: t.outlines.commit(),
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
@@ -148,9 +150,8 @@ func (t *tx) commit() *state {
 		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
 		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
-		submissions: t.submissions.commit(), submissionOrder: t.submissionOrder.commit(),
-		submissionBytes: t.submissionBytes.commit(),
-		auditByQuota:    t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
+		submissions: t.submissions.commit(), stores: t.commitStores(),
+		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
 		auditExpiring: t.auditExpiring.commit(), driverApps: t.driverApps.commit(),
 		idleDrivers: t.idleDrivers.commit(), lingering: t.lingering.commit(), unfinished: t.unfinished.commit(),
 	}
@@ -189,6 +190,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 		t.settleGangs()
 		t.settleHolds()
 		t.cacheResult(c, res)
+		t.makeRoom()
 		t.expireHistory()
 		t.expireNamedJobs()
 		t.meta.wallClock = t.meta.wallClock.after(t.wall, t.tick)

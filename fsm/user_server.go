@@ -53,9 +53,9 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 	if !ok || rec.ID != app || rec.EventLog == nil {
 		return reject(model.RejectUnknownApp, "the history has no application %.64q with an event log", app)
 	}
-	if r, removed := t.removals.get([]byte(rec.Principal)); removed && r.Covers(app) {
+	if t.removedSince(rec.Principal, app) {
 		return reject(model.RejectUnknownApp, "application %s has no History Server, because %s",
-			app, model.RemovedReason(r.User))
+			app, model.RemovedReason(rec.Principal))
 	}
 	next := &model.UserServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
 	if old, running := t.serverDriver(next.Key()); running {
@@ -194,8 +194,7 @@ func (v *View) CheckHistoryServer(rec *model.HistoryRecord, spec model.DriverSpe
 	if v.CountHistoryServers(owner) >= model.MaxHistoryServers {
 		return tooManyHistoryServers(rec.Principal).Err()
 	}
-	d := &model.Driver{Principal: rec.Principal, Spec: spec}
-	b, _ := v.s.backlogs.tree.get([]byte(d.Tenant().User))
-	res, _ := b.admit(v.Settings(), d.Tenant().User, driverBytes(d))
+	d := &model.Driver{Principal: rec.Principal, Verified: rec.Verified, Spec: spec}
+	res, _ := v.readOnly().checkDriverQuota(d)
 	return res.Err()
 }

@@ -111,10 +111,10 @@ type App struct {
 	Number    uint64
 	RequestID string // deduplicates retried registrations while the record exists
 	Principal string
-	Token     Secret // authenticates the driver session
-	Spec      AppSpec
+	Token     Secret  // authenticates the driver session
+	Spec      AppSpec `size:"0"` // immutable, so the FSM measures it only once
 	State     AppState
-	Reason    string // human-readable reason for termination or quarantine
+	Reason    string `size:"0"` // human-readable reason for termination or quarantine
 	// Quarantined is set while the leader skips the application because handling it panicked.
 	Quarantined bool
 	// ContextStopped is set for the application of a cluster-mode Spark driver whose SparkContext is
@@ -154,7 +154,7 @@ type App struct {
 
 	// Finished holds the retained terminated executors, oldest first. FinishedCount counts the
 	// evicted ones by cause.
-	Finished      []*Executor
+	Finished      []*Executor `size:"0"` // the FSM charges a fixed size for each
 	FinishedCount map[Cause]int
 	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted executors used; see HistoryRecord.CoreMs.
 	EvictedCoreMs      int64
@@ -222,7 +222,7 @@ type Executor struct {
 	MemoryMiB   int64
 	Resources   Resources
 	State       ExecutorState
-	Reason      string
+	Reason      string `size:"0"` // the FSM charges for the longest, where it keeps one
 	ReasonCode  ReasonCode
 	Cause       Cause // set on exit, or earlier if the executor is killed for failing to start
 	ExitCode    int   // of the process; -1 while unknown

@@ -215,7 +215,7 @@ type Driver struct {
 	Principal string
 	Spec      DriverSpec
 	State     DriverState
-	Reason    string // human-readable reason for State
+	Reason    string `size:"0"` // human-readable reason for State
 	ExitCode  int    // final exit code, returned by submit --wait
 	// Key is the secret part of the SubmissionID. It is empty unless a Spark gateway submitted the
 	// driver.
@@ -233,7 +233,7 @@ type Driver struct {
 	BackoffUntil int64
 	Backoff      int64
 	// Finished holds the most recently terminated attempts, oldest first.
-	Finished []*Executor
+	Finished []*Executor `size:"0"` // the FSM charges a fixed size for each
 	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted attempts used; see HistoryRecord.CoreMs.
 	EvictedCoreMs      int64
 	EvictedMemoryMiBMs int64

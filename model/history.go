@@ -15,6 +15,9 @@ const (
 	MaxHistoryRecords         = 1_000_000
 	// MaxHistoryReasonBytes bounds the reason in a HistoryRecord.
 	MaxHistoryReasonBytes = 256
+	// UserBytesPerHistoryRecord, times history_max_records or its default if that is higher, bounds the size of one
+	// user's records without their submissions; see SizeOf.
+	UserBytesPerHistoryRecord = 1024
 	// MaxUserSubmissionBytes bounds the submissions that the history keeps for one user, and MaxSubmissionBytes those
 	// of all users.
 	MaxUserSubmissionBytes = 16 << 20
@@ -34,7 +37,7 @@ type HistoryRecord struct {
 	Driver    DriverID // the cluster-mode driver that registered the application, if any
 	Key       Secret   // see Driver.Key
 	State     string   // an AppState or a DriverState
-	Reason    string
+	Reason    string   `size:"256"`
 	ExitCode  int
 	// Cores and MemoryMiB are the request of one executor, or of the driver.
 	Cores       int

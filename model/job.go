@@ -38,7 +38,7 @@ type JobProgress struct {
 	Waiting       []JobIndex // oldest first
 	Failed        int        // indexes that have no retry left
 	FailedIndexes []int      // the first MaxFailedIndexes of them, sorted
-	FirstFailure  string     // describes the first of them
+	FirstFailure  string     `size:"0"` // describes the first of them
 	Suspects      []Suspect
 	Gang          *Gang // nil unless Policy.Gang
 }

@@ -27,6 +27,9 @@ const (
 	MaxTotalCores = 1 << 31
 	// MaxProfiles bounds the profiles for which an application wants executors at the same time.
 	MaxProfiles = 256
+	// MaxProfilesBytes bounds the size of all profiles of an application; see SizeOf. Every log entry that changes
+	// the application hashes them.
+	MaxProfilesBytes = 256 << 10
 	// MaxGang bounds the gang size. A gang must fit in one log entry.
 	MaxGang = 1024
 	// MaxDriversLimit bounds the max_drivers setting.
@@ -48,10 +51,21 @@ const (
 	MaxEndedApps = 200
 	// MaxEndedDrivers is the number of terminated drivers retained in full.
 	MaxEndedDrivers = 200
+	// RecentlyEndedMs is how long the full record of a terminated application or driver is safe from the jobs of
+	// users who have more such records.
+	RecentlyEndedMs = 24 * 3600 * 1000
+	// MaxUserEndedAppBytes and MaxUserEndedDriverBytes bound the size of one user's full records of terminated
+	// applications and drivers; see SizeOf.
+	MaxUserEndedAppBytes    = 8 << 20
+	MaxUserEndedDriverBytes = 4 << 20
+	// MaxUserFinishedBytes bounds the size of the terminated executors of all of one user's active applications.
+	MaxUserFinishedBytes = 8 << 20
 	// MaxDriverAttempts is the number of terminated attempts retained per driver.
 	MaxDriverAttempts = 10
 	// MaxCachedResults is the number of results retained to deduplicate retried requests.
 	MaxCachedResults = 65536
+	// MaxUserCachedResults is the part of them that one user may have. The user's drivers together have as many.
+	MaxUserCachedResults = MaxCachedResults / 4
 	// MaxCachedResultBytes bounds one cached result.
 	MaxCachedResultBytes = 256
 	// MaxAuditChanges is the number of audit lines retained for each AuditLine.Owner about changes to the

@@ -22,6 +22,8 @@ const (
 	// MaxInactiveJobs bounds the named jobs that have neither a schedule nor an active run.
 	MaxInactiveJobs        = 10_000
 	MaxInactiveJobsPerUser = 1000
+	// MaxUserInactiveJobBytes bounds the size of one user's inactive named jobs; see SizeOf.
+	MaxUserInactiveJobBytes = 4 << 20
 )
 
 // QuietMs is how long trouble must have been absent, on the cluster clock, before it is reported again. It is
@@ -179,7 +181,7 @@ const (
 type Run struct {
 	ID     AppID // or a DriverID; empty if nothing was started
 	State  RunState
-	Reason string // at most MaxHistoryReasonBytes
+	Reason string `size:"256"` // at most MaxHistoryReasonBytes
 	// Queue is the queue that the run had. It decides who may read Reason.
 	Queue string
 	// Cause classifies the Reason of a skipped due time. Neighbors with the same State and Cause are merged.
@@ -217,8 +219,8 @@ type JobEvent struct {
 	Number  uint64
 	Kind    EventKind
 	Webhook string
-	Run     AppID // or a DriverID; may be empty
-	Reason  string
+	Run     AppID  // or a DriverID; may be empty
+	Reason  string `size:"1024"`
 	Wall    int64
 	// Dropped counts the earlier events that were removed from a full queue.
 	Dropped int

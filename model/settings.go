@@ -45,8 +45,8 @@ type Settings struct {
 	UserCores     int
 	UserMemoryMiB int64
 	Users         []UserLimits
-	// UserWaiting and UserWaitingMiB limit the number and the total size of each user's applications
-	// and drivers that have not started. Zero means no limit.
+	// UserWaiting limits the number of each user's applications and drivers that have not started. UserWaitingMiB
+	// limits the size of the user's waiting and running jobs and schedules; see SizeOf. Zero means no limit.
 	UserWaiting    int
 	UserWaitingMiB int64
 	// Groups is sorted by name.

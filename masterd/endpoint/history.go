@@ -23,7 +23,7 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 	out := api.HistoryView{
 		Version:   api.ViewVersion,
 		Staleness: s.Views.staleness(v),
-		Full:      v.CountHistory() >= v.Settings().HistoryMaxRecords,
+		Full:      v.HistoryFull(),
 	}
 	if rec, ok := v.OldestInHistory(); ok {
 		out.OldestAt = model.RFC3339(rec.EndedWall)

@@ -170,12 +170,13 @@ func completeRuns(view api.ScheduleView, who api.Reader, j *model.NamedJob, now 
 // problems says what would keep a schedule's job from starting. It looks for files on this master only. Checking the
 // size of executors visits every worker, which is too slow for a list.
 func (vs *Views) problems(v *fsm.View, who api.Reader, j *model.NamedJob, checkSize bool) []string {
-	s, err := vs.outlines.Of(v, j)
+	s := v.Outline(j)
 	if checkSize {
-		s, err = codec.DecodeSubmission(j.Schedule.Submission)
-	}
-	if err != nil {
-		return []string{who.Reason(api.Owner{User: j.Key.Owner, Queue: j.Queue}, err.Error())}
+		whole, err := codec.DecodeSubmission(j.Schedule.Submission)
+		if err != nil {
+			return []string{who.Reason(api.Owner{User: j.Key.Owner, Queue: j.Queue}, err.Error())}
+		}
+		s = whole
 	}
 	problems := v.Refusals(j.Key, s)
 	var missing []string

@@ -129,8 +129,7 @@ func (q usageQuery) rankJobs(since int64) (rows []api.UsageRow, total model.Usag
 // mayHaveExpired reports whether the history can have lost a record. The absence of the cluster's first application
 // or driver reveals limits that were lower in the past.
 func (q usageQuery) mayHaveExpired() bool {
-	limits := q.v.Settings()
-	atLimit := q.tick > limits.HistoryRetentionMs || q.v.CountHistory() >= limits.HistoryMaxRecords
+	atLimit := q.tick > q.v.Settings().HistoryRetentionMs || q.v.HistoryFull()
 	return atLimit || q.v.Expired(model.AppIDFor(q.wall, 1)) || q.v.Expired(model.DriverIDFor(q.wall, 1).Owner())
 }
 

@@ -43,7 +43,6 @@ type Views struct {
 	Wall           func() time.Time
 	HasUpload      func(model.Upload) bool // on this master
 
-	outlines        fsm.Outlines
 	listedSchedules atomic.Value // a scheduleCache, which is never modified
 
 	quorumMu sync.Mutex

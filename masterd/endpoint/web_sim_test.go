@@ -319,7 +319,7 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 	})
 }
 
-// evictTerminated terminates so much work that only the history has what had terminated before.
+// evictTerminated terminates so much work of the owners in startDrivers that only the history has their earlier work.
 func evictTerminated(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	cl, filler := c.Client(), testcluster.Sleepers("filler", 1)
@@ -327,7 +327,7 @@ func evictTerminated(t *testing.T, c *testcluster.Cluster) {
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
 		filler.Name = fmt.Sprint("filler ", i)
 		c.Kill(c.Submit(filler))
-		resp, err := cl.SubmitDriver(t.Context(), model.DriverSpec{Name: filler.Name, Cores: 99, MemoryMiB: 64, ProcessSpec: filler.ProcessSpec})
+		resp, err := cl.SubmitDriver(t.Context(), model.DriverSpec{Name: filler.Name, User: "ada", Cores: 99, MemoryMiB: 64, ProcessSpec: filler.ProcessSpec})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -53,8 +53,7 @@ type Deps struct {
 // Service implements rpc.UploadService on a master. It is safe for concurrent use.
 type Service struct {
 	Deps
-	missing  atomic.Int64
-	outlines fsm.Outlines
+	missing atomic.Int64
 
 	ctx     context.Context //nolint:containedctx // copies outlive the call that starts them
 	stop    context.CancelFunc
@@ -384,9 +383,7 @@ func (s *Service) referenced() []model.Upload {
 		return add(keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts))
 	})
 	for j := range v.Schedules {
-		if job, err := s.outlines.Of(v, j); err == nil { // the FSM has validated it
-			add(keysOf(j.Key.QualifiedOwner(), job.Process().Artifacts))
-		}
+		add(keysOf(j.Key.QualifiedOwner(), v.Outline(j).Process().Artifacts))
 	}
 	return slices.Collect(maps.Keys(set))
 }

@@ -37,6 +37,7 @@ func limits() census {
 	return census{
 		"fsm.state.requests":             model.MaxCachedResults,
 		"fsm.state.reqOrder":             model.MaxCachedResults,
+		"fsm.stores.results":             2 * model.MaxCachedResults, // the results and their owners
 		"fsm.cachedResult.result":        model.MaxCachedResults * model.MaxCachedResultBytes,
 		"fsm.state.audit":                auditLines,
 		"fsm.state.auditByQuota":         auditLines,

@@ -68,7 +68,7 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 		s.want("driver wait "+driver, 130)
 		wantLinks()
 		if !testing.Short() { // eviction takes 400 submissions
-			s.evictTerminated()
+			s.evictTerminated("")
 			s.want("app "+logged, 0, "evicted")
 			wantLinks()
 		}

@@ -34,11 +34,18 @@ func (s *simCLI) want(line string, code int, texts ...string) {
 }
 
 // evictTerminated terminates enough applications and drivers to evict all earlier full records.
-func (s *simCLI) evictTerminated() {
+// It submits as user, because an owner's records make room only for that owner's.
+func (s *simCLI) evictTerminated(user string) {
 	s.t.Helper()
+	cl, filler := s.c.Client(), testcluster.Sleepers("filler", 1)
+	filler.User, filler.Profile.Cores = user, 99
+	driver := model.DriverSpec{Name: "filler", User: user, Cores: 99, MemoryMiB: 1, ProcessSpec: filler.ProcessSpec}
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
-		s.submitDriver(false, 99, 1, "sleep", "forever")
-		s.c.Kill(s.submit(fmt.Sprint("filler ", i), model.Profile{Cores: 99, MemoryMiB: 1}, model.KindJob, "sleep", "forever"))
+		if _, err := cl.SubmitDriver(s.t.Context(), driver); err != nil {
+			s.t.Fatal(err)
+		}
+		filler.Name = fmt.Sprint("filler ", i)
+		s.c.Kill(s.c.Submit(filler))
 	}
 	s.run("kill", "--all-drivers", "--yes")
 }
@@ -55,7 +62,7 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "fail", "7"))
 		s.want("wait "+app, 0)
 		s.want("driver wait "+driver, 7)
-		s.evictTerminated()
+		s.evictTerminated("")
 
 		s.want("wait "+app, 0)
 		s.want("app "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "evicted")

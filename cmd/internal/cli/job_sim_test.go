@@ -123,7 +123,7 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 				if jobs := runJSON[app.AppsView](s, "apps", "--all").Apps; len(jobs) != 1 {
 					t.Errorf("got %+v, want one job", jobs)
 				}
-				s.evictTerminated()
+				s.evictTerminated(client.UserName())
 			}
 		}
 		if totals[0] != totals[1] {
@@ -224,7 +224,7 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 			}
 			s.want("history --state failed", 0, cause)
 			if !job.Evicted {
-				s.evictTerminated()
+				s.evictTerminated(client.UserName())
 			}
 		}
 	})

@@ -34,15 +34,18 @@ func (s *simCLI) printedID(line string) string {
 	return strings.TrimSpace(out.String())
 }
 
-// evictApps leaves only the history of the terminated applications.
+// evictApps leaves only the history of ann's terminated applications.
 func (x team) evictApps() {
 	x.t.Helper()
 	cluster, spec := x.master.Services.Cluster, testcluster.Sleepers("filler", 1)
 	spec.Profile.Cores = 99
+	asAnn := func(id string, i int) rpc.CallInfo {
+		return rpc.CallInfo{RequestID: fmt.Sprint(id, i), Principal: "ann", Credential: model.CredentialCertificate}
+	}
 	for i := range model.MaxEndedApps {
-		resp, err := cluster.RegisterApp(x.t.Context(), rpc.CallInfo{RequestID: fmt.Sprint("submit-", i)}, spec)
+		resp, err := cluster.RegisterApp(x.t.Context(), asAnn("submit-", i), spec)
 		if err == nil {
-			err = cluster.KillApp(x.t.Context(), rpc.CallInfo{RequestID: fmt.Sprint("kill-", i)}, resp.App, "")
+			err = cluster.KillApp(x.t.Context(), asAnn("kill-", i), resp.App, "")
 		}
 		if err != nil {
 			x.t.Fatal(err)

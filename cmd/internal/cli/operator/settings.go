@@ -128,7 +128,7 @@ configure queues, use "hearth queues set".
   user.NAME.max_cores      one user's core limit; "default" restores user_cores
   user.NAME.max_memory     one user's memory limit, or "default"
   user_waiting             limit on a user's waiting applications and drivers
-  user_waiting_size        limit on the size of their specifications
+  user_waiting_size        limit on the size of a user's active jobs
   spread_out_drivers       place drivers round-robin (true) or first-fit
   max_drivers              limit on concurrent drivers
   driver_share             fraction of all cores that drivers may use, 0 to 1
