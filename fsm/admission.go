@@ -28,7 +28,10 @@ func (t *tx) admitApp(a *model.App) (Result, bool) {
 	if ofDriver && !t.hasOpenApp(d) {
 		return t.checkSize(ownerOfApp(a), appBytes(a), admittedWork)
 	}
-	return t.checkQuota(a.Tenant().User, ownerOfApp(a), appBytes(a), &a.Spec.ProcessSpec, a.JobKey())
+	// The jobs that a scheduled driver submits inherit its ScheduledTime, but there can be any number of them.
+	isRun := a.Spec.ScheduledTime != "" && !ofDriver
+	replaced := t.replacedBy(&a.Spec.ProcessSpec, a.JobKey())
+	return t.checkQuota(a.Tenant().User, ownerOfApp(a), appBytes(a), replaced, isRun)
 }
 
 // hasOpenApp reports whether d has an active application other than a stopped SparkContext.
@@ -51,7 +54,8 @@ func (t *tx) admitDriver(d *model.Driver) (Result, bool) {
 }
 
 func (t *tx) checkDriverQuota(d *model.Driver) (Result, bool) {
-	return t.checkQuota(d.Tenant().User, ownerOfDriver(d), driverBytes(d), &d.Spec.ProcessSpec, d.JobKey())
+	replaced := t.replacedBy(&d.Spec.ProcessSpec, d.JobKey())
+	return t.checkQuota(d.Tenant().User, ownerOfDriver(d), driverBytes(d), replaced, d.Spec.ScheduledTime != "")
 }
 
 // checkQueue rejects a submission to a queue that does not exist or does not list the user.
@@ -118,18 +122,15 @@ func inBacklog(a *model.App) bool { return !a.State.Terminal() && a.CoresGranted
 const quotaFix = "or ask an operator to raise the limit with `hearth settings set`"
 
 // checkQuota rejects a new job of the given size if it would exceed a quota of its user. owner is the user's
-// ownerPrefix.
-func (t *tx) checkQuota(
-	user string, owner []byte, bytes int64, spec *model.ProcessSpec, key model.JobKey,
-) (Result, bool) {
-	replaced := t.replacedBy(spec, key)
+// ownerPrefix. replaced lists the jobs that the new one replaces, and isRun is set for the run of a schedule.
+func (t *tx) checkQuota(user string, owner []byte, bytes int64, replaced []model.AppID, isRun bool) (Result, bool) {
 	waiting, _ := t.backlogs.get([]byte(user))
 	waiting -= t.countWaiting(user, replaced)
 	if limit := t.meta.settings.UserWaiting; limit > 0 && waiting >= limit {
 		return reject(model.RejectQuota, "user %q has %d waiting applications and drivers, and the limit is %s=%d: "+
 			"wait for some to start, kill some, %s", user, waiting, model.SettingUserWaiting, limit, quotaFix), false
 	}
-	if len(replaced) > 0 || spec.ScheduledTime != "" {
+	if len(replaced) > 0 || isRun {
 		return t.checkSize(owner, bytes, admittedWork)
 	}
 	return t.checkSize(owner, bytes, newWork)
