@@ -49,10 +49,11 @@ type HistoryView struct {
 	Records   []HistoryRecordView `json:"records"` // the latest termination first
 	// NextPageToken is as in Page.
 	NextPageToken string `json:"next_page_token"`
-	// Full is set if the history holds history_max_records, so that records expire early.
+	// Full is set if the history holds history_max_records, so that records expire early. If the request names a
+	// user, it is set only if that user has enough records to have lost some.
 	Full bool `json:"full"`
-	// OldestAt is when the oldest record in the whole history terminated. If the history is full, it is that of the
-	// user with the most records, who loses them first. Other users may have older ones.
+	// OldestAt is when the oldest record terminated: that of the user whom the request names, or else that of the whole
+	// history. In a full history, it is then that of the user with the most records. Other users may have older ones.
 	OldestAt string `json:"oldest_at"`
 }
 

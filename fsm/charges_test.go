@@ -222,6 +222,42 @@ func TestQuota_CountsSchedulesAndLeavesRoomForTheirRuns(t *testing.T) {
 	w.nightlyRunsAre("ACTIVE 1 x1")
 }
 
+func TestQuota_JobsOfAScheduledDriverLeaveTheReserve(t *testing.T) {
+	t.Parallel()
+	w := uncheckedWorld(t).withWorkers(1, 8)
+	w.must(setting(model.SettingUserWaitingSize, "1m"))
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	w.must(w.runNightly(1))
+	scheduled := model.DriverIDFor(startWall+w.tick, 1)
+	w.launch(scheduled, "w1")
+	child := jobSpecOf(1, 1)
+	child.Driver, child.Attempt = scheduled, 1
+	w.fill(shape{"jobs of a driver", func(w *world, _ int) Result {
+		return w.do(asSubmitter("ann", "certificate", regApp(child)))[0]
+	}})
+	w.refused(asSubmitter("ann", "certificate", regApp(child)), model.RejectQuota, "three quarters")
+}
+
+// A worker waits for the leader's lock, so refusing one would stall the launch.
+func TestQuota_StoresAPythonLockAboveTheLimitAndChargesIt(t *testing.T) {
+	t.Parallel()
+	w, spec := uncheckedWorld(t).withWorkers(1, 8), driverOf(false)
+	spec.Python = model.NewPython("lib", "")
+	id := w.must(submitDriver(spec)).Driver
+	w.launch(id, "w1")
+	for range 5 {
+		large := serviceSpec(0)
+		large.Files[0].Data = make([]byte, 240<<10)
+		w.must(regApp(large))
+	}
+	w.must(setting(model.SettingUserWaitingSize, "1m"))
+	before, lock := chargedBytes(w.v()), lockHead+strings.Repeat("lib==1\n", 1000)
+	w.proposesLock(id.Owner(), 1, lock)
+	if grown := chargedBytes(w.v()) - before; w.driver(id).PythonLock != lock || grown < int64(len(lock)) {
+		t.Errorf("%d bytes are stored and %d are charged, want %d", len(w.driver(id).PythonLock), grown, len(lock))
+	}
+}
+
 func TestQuota_AdmitsHonestUse(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
@@ -348,6 +384,16 @@ func TestRemoveUser_FreesTheUsersRecords(t *testing.T) {
 	}
 }
 
+func TestRemoveUser_KeepsTheWholeHistory(t *testing.T) {
+	t.Parallel()
+	w := uncheckedWorld(t)
+	w.submitAndKill("ann", 600)
+	w.must(removeUser("ann"))
+	if got := w.v().CountHistory(); got != 1200 {
+		t.Errorf("got %d records, want 1200", got)
+	}
+}
+
 // submitAndKill ends n applications and n drivers of a user, in one entry.
 func (w *world) submitAndKill(user string, n int) (apps, drivers []model.AppID) {
 	w.t.Helper()
@@ -398,19 +444,33 @@ func TestHistory_ALoopDisplacesOnlyItsOwnersRecords(t *testing.T) {
 	}
 }
 
-func TestHistory_LimitsTheSizeOfOneOwnersRecords(t *testing.T) {
+func TestHistory_OneOwnerMayHaveAllRecordsWhateverTheirSize(t *testing.T) {
 	t.Parallel()
 	tx := begin(newState(), 1, rollbackBatch)
 	name := strings.Repeat("a", 1<<20) // longer than a valid one, so that few records suffice
-	for i := range uint64(60) {
+	for i := range uint64(200) {
 		rec := model.HistoryRecord{ID: model.AppIDFor(startWall, i+1), Principal: "bob", Name: name}
-		if i == 0 {
-			rec.Principal = "ann"
-		}
 		tx.recordHistory(nil, model.Submission{}, false, rec)
 	}
-	if _, kept := tx.history.get(historyKey(model.AppIDFor(startWall, 1))); !kept || tx.history.n != 1+48 {
-		t.Errorf("%d records, ann's among them: %t; want hers and 48 of bob's", tx.history.n, kept)
+	if tx.history.n != 200 {
+		t.Errorf("got %d records, want 200", tx.history.n)
+	}
+}
+
+func TestUserHistory_IsFullOnlyForUsersWhoCanHaveLostRecords(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(setting(model.SettingHistoryMaxRecords, "21"))
+	anns := slices.Concat(w.submitAndKill("ann", 1))
+	w.submitAndKill("bob", 15)
+	w.submitAndKill("cy", 15)
+	if oldest, full := w.v().UserHistory("ann"); full || oldest == nil || !slices.Contains(anns, oldest.ID) {
+		t.Errorf("ann: got %+v and full=%t, want one of %v and false", oldest, full, anns)
+	}
+	for _, user := range []string{"bob", "cy"} {
+		if oldest, full := w.v().UserHistory(user); !full || oldest == nil || oldest.Principal != user {
+			t.Errorf("%s: got %+v and full=%t, want a record of that user and true", user, oldest, full)
+		}
 	}
 }
 
@@ -475,8 +535,8 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 	measure("active work")
 	total := last - start
 	t.Logf("in all: %d MiB, and %d history records", total>>20, w.v().CountHistory())
-	if total > 180<<20 {
-		testtier.Timed(t).Errorf("one user holds %d MiB, want at most 180", total>>20)
+	if total > 200<<20 {
+		testtier.Timed(t).Errorf("one user holds %d MiB, want at most 200", total>>20)
 	}
 	w.must(removeUser("ann"))
 	measure("removal")

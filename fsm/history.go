@@ -120,7 +120,6 @@ func (t *tx) recordHistory(finished []*model.Executor, s model.Submission, rerun
 	}
 	t.addHistoryRecord(&rec)
 	t.expireHistory()
-	t.limitHistoryOf(ownerOfRecord(&rec))
 	t.limitSubmissions(ownerOfRecord(&rec))
 }
 
@@ -171,23 +170,6 @@ func (t *tx) expireHistory() {
 		if !tooOld {
 			rec, _ = t.pastRecords.firstOfLargest()
 		}
-		t.evictHistoryRecord(rec)
-	}
-}
-
-// userHistoryLimit returns what one owner may have in the history.
-func userHistoryLimit(s *model.Settings) load {
-	records := max(s.HistoryMaxRecords, model.DefaultHistoryMaxRecords)
-	return load{bytes: int64(records) * model.UserBytesPerHistoryRecord}
-}
-
-// limitHistoryOf removes an owner's oldest records while they exceed userHistoryLimit.
-func (t *tx) limitHistoryOf(owner []byte) {
-	for range maxExpiredRecords {
-		if !t.pastRecords.held(owner).exceeds(userHistoryLimit(t.meta.settings)) {
-			return
-		}
-		_, rec, _ := t.pastRecords.first(owner)
 		t.evictHistoryRecord(rec)
 	}
 }
@@ -244,14 +226,22 @@ func (v *View) History(before model.AppID, visit func(*model.HistoryRecord) bool
 // CountHistory counts the records in the history.
 func (v *View) CountHistory() int { return v.s.history.n }
 
-// HistoryFull reports whether records expire before the retention is over: the history has history_max_records, or
-// the owner who has the most has about as much as one owner may.
-func (v *View) HistoryFull() bool {
-	const slackBytes = 16 << 10 // more than any record
+// HistoryFull reports whether the history has history_max_records, so that records expire before the retention is over.
+func (v *View) HistoryFull() bool { return v.CountHistory() >= v.s.meta.settings.HistoryMaxRecords }
+
+// UserHistory returns a user's oldest record, or nil. The history has all of the user's later jobs.
+//
+// full reports whether earlier ones may have expired early. That takes a full history, and a user who has at least an
+// equal share of it, because only the owner who has the most loses records.
+func (v *View) UserHistory(user string) (oldest *model.HistoryRecord, full bool) {
 	records := v.s.pastRecords.begin()
-	_, largest, _ := records.ranks.first()
-	held := load{bytes: records.held([]byte(largest)).bytes + slackBytes}
-	return v.CountHistory() >= v.s.meta.settings.HistoryMaxRecords || held.exceeds(userHistoryLimit(v.s.meta.settings))
+	owner := ownerPrefix(user, true)
+	if records.held(owner).records == 0 {
+		owner = ownerPrefix(user, false)
+	}
+	_, oldest, _ = records.first(owner)
+	beforeEviction := records.held(owner).records + 1
+	return oldest, v.HistoryFull() && beforeEviction*v.s.pastRecords.owners.n >= v.CountHistory()
 }
 
 // OldestInHistory returns the record that expires next. In a full history, that is the oldest of the owner who has

@@ -15,9 +15,6 @@ const (
 	MaxHistoryRecords         = 1_000_000
 	// MaxHistoryReasonBytes bounds the reason in a HistoryRecord.
 	MaxHistoryReasonBytes = 256
-	// UserBytesPerHistoryRecord, times history_max_records or its default if that is higher, bounds the size of one
-	// user's records without their submissions; see SizeOf.
-	UserBytesPerHistoryRecord = 1024
 	// MaxUserSubmissionBytes bounds the submissions that the history keeps for one user, and MaxSubmissionBytes those
 	// of all users.
 	MaxUserSubmissionBytes = 16 << 20

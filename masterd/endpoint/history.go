@@ -20,13 +20,14 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 	if v.Cluster().IsZero() {
 		return api.HistoryView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
 	}
-	out := api.HistoryView{
-		Version:   api.ViewVersion,
-		Staleness: s.Views.staleness(v),
-		Full:      v.HistoryFull(),
+	oldest, full := v.UserHistory(req.User)
+	if req.User == "" || oldest == nil {
+		oldest, _ = v.OldestInHistory()
+		full = v.HistoryFull()
 	}
-	if rec, ok := v.OldestInHistory(); ok {
-		out.OldestAt = model.RFC3339(rec.EndedWall)
+	out := api.HistoryView{Version: api.ViewVersion, Staleness: s.Views.staleness(v), Full: full}
+	if oldest != nil {
+		out.OldestAt = model.RFC3339(oldest.EndedWall)
 	}
 	var err error
 	out.Records, out.NextPageToken, err = list[*model.HistoryRecord, api.HistoryRecordView]{

@@ -99,8 +99,8 @@ func noteTruncation(w io.Writer, v api.HistoryView, req api.HistoryRequest) {
 		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d records, and more match; use --limit 0 for all\n",
 			len(v.Records))
 	case v.Full && model.RFC3339(req.SinceMs) < v.OldestAt:
-		_, _ = fmt.Fprintf(w, "hearth: the history is full and begins at %s; "+
-			"to keep more, raise the setting history_max_records\n", v.OldestAt)
+		_, _ = fmt.Fprintf(w, "hearth: the history is full, so the users with the most jobs have lost those "+
+			"before %s; to keep more, raise the setting history_max_records\n", v.OldestAt)
 	}
 }
 

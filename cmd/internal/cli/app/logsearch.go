@@ -127,6 +127,8 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 	parts := make([]progress, 1+len(driver.Apps))
 	parts[0] = driverWorkload().progress(*driver)
 	submitted := make([]string, len(driver.Apps)) // empty for an application that has just left the history
+	// Without TLS, the applications can have another user than their driver.
+	user := driver.User
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(searchReads)
 	for i, id := range driver.Apps {
@@ -139,6 +141,9 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 				return nil
 			}
 			parts[1+i], submitted[i] = appWorkload().progress(app), app.SubmittedAt
+			if i == 0 {
+				user = app.User
+			}
 			return err
 		})
 	}
@@ -150,14 +155,14 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 		return parts, nil
 	}
 	var err error
-	g.appsExpired, err = g.earlierAppsExpired(ctx, driver.StartedAt, submitted)
+	g.appsExpired, err = g.earlierAppsExpired(ctx, user, driver.StartedAt, submitted)
 	return parts, err
 }
 
 // earlierAppsExpired reports whether a driver may have had applications before those that it lists. A driver does
-// not count its applications, so this asks whether the history has dropped records since the driver's start.
-// submitted has the times of the listed applications, oldest first.
-func (g *logSearch) earlierAppsExpired(ctx context.Context, startedAt string, submitted []string) (bool, error) {
+// not count its applications, so this asks whether the history has dropped the user's records since the
+// driver's start. submitted has the times of the listed applications, oldest first.
+func (g *logSearch) earlierAppsExpired(ctx context.Context, user, startedAt string, submitted []string) (bool, error) {
 	started, err := time.Parse(time.RFC3339, startedAt)
 	if err != nil {
 		return false, nil // the driver has never started
@@ -167,7 +172,7 @@ func (g *logSearch) earlierAppsExpired(ctx context.Context, startedAt string, su
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.options.timeout)
 	defer cancel()
-	history, err := g.c.History(ctx, api.HistoryRequest{Page: api.Page{PageSize: 1}})
+	history, err := g.c.History(ctx, api.HistoryRequest{User: user, Page: api.Page{PageSize: 1}})
 	if err != nil {
 		return false, err
 	}

@@ -30,7 +30,10 @@ type fakeJob struct {
 	history  api.HistoryView
 }
 
-func (j *fakeJob) History(context.Context, api.HistoryRequest) (api.HistoryView, error) {
+func (j *fakeJob) History(_ context.Context, req api.HistoryRequest) (api.HistoryView, error) {
+	if req.User == "ann" { // she has few records, whatever others have
+		return api.HistoryView{OldestAt: j.history.OldestAt}, nil
+	}
 	return j.history, nil
 }
 
@@ -335,16 +338,18 @@ func TestSearch_WarnsOfExpiredApplications(t *testing.T) {
 	hoursAgo := func(n int) string { return model.RFC3339(now.Add(-time.Duration(n) * time.Hour).UnixMilli()) }
 	for name, tc := range map[string]struct {
 		driver, app, oldest int // hours ago
+		user                string
 		full, warns         bool
 	}{
-		"older than the retention":      {48, 1, 23, false, true},
-		"older than a full history":     {5, 1, 2, true, true},
-		"first job of a new cluster":    {5, 1, 2, false, false},
-		"younger than a full history":   {2, 1, 5, true, false},
-		"its first application is kept": {48, 48, 23, true, false},
+		"older than the retention":      {48, 1, 23, "bob", false, true},
+		"older than a full history":     {5, 1, 2, "bob", true, true},
+		"another user has filled it":    {5, 1, 2, "ann", true, false},
+		"first job of a new cluster":    {5, 1, 2, "bob", false, false},
+		"younger than a full history":   {2, 1, 5, "bob", true, false},
+		"its first application is kept": {48, 48, 23, "bob", true, false},
 	} {
 		app := endedApp("app-11", 1, 1)
-		app.SubmittedAt = hoursAgo(tc.app)
+		app.SubmittedAt, app.User = hoursAgo(tc.app), tc.user
 		job := &fakeJob{readLogFunc: sayHello, apps: []api.AppView{app}, history: api.HistoryView{Full: tc.full, OldestAt: hoursAgo(tc.oldest)}}
 		job.driver = func() api.DriverView {
 			return api.DriverView{
