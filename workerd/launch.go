@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -146,7 +147,17 @@ func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
 // checkFreeSpace ends the launch if the worker's disks are full or broken. That is not the application's fault, so
 // the executor is reported as LOST.
 func (l *launching) checkFreeSpace(ctx context.Context) error {
+	// On a busy host the check can outlast the leader's launch deadline, which would count against the job.
+	waiting, checked := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for retry.Sleep(waiting, progressInterval) == nil {
+			_ = l.do(waiting, func() { l.table.FetchProgress(l.ref, "waiting for the worker's disk") })
+		}
+	})
 	err := l.checkDisks(checkSpace)
+	checked()
+	reporter.Wait()
 	if errors.Is(err, errUnresponsive) {
 		err = l.awaitDisks(ctx, err)
 	}
@@ -186,6 +197,21 @@ func (l *launching) resolveAccount(ctx context.Context) (err error) {
 	return err
 }
 
+// dialDriver connects as the launch's user. It tries again if the time ran out while the worker waited for a CPU.
+// Each attempt has a deadline, which net.Dialer divides among the addresses of a name.
+func (l *launching) dialDriver(ctx context.Context, addr string) (net.Conn, error) {
+	wait, cancel := hang.WithTimeout(ctx, driverDialTimeout, nil)
+	defer cancel()
+	for {
+		attempt, stop := context.WithTimeout(wait, driverDialTimeout)
+		conn, err := l.dialAs(l.user)(attempt, addr)
+		stop()
+		if !errors.Is(err, context.DeadlineExceeded) || wait.Err() != nil {
+			return conn, err
+		}
+	}
+}
+
 // probeDriver fails if the application has a driver that the user cannot reach from here. The
 // executor itself would take up to minutes to give up, and only its log would say why.
 func (l *launching) probeDriver(ctx context.Context) error {
@@ -193,9 +219,7 @@ func (l *launching) probeDriver(ctx context.Context) error {
 	if spec.DriverAddr == "" {
 		return nil
 	}
-	dialCtx, cancel := hang.WithTimeout(ctx, driverDialTimeout, nil)
-	defer cancel()
-	conn, err := l.dialAs(l.user)(dialCtx, spec.DriverAddr)
+	conn, err := l.dialDriver(ctx, spec.DriverAddr)
 	if err == nil {
 		// A simulated network may have other kinds of address.
 		l.driverAddr, _ = netip.ParseAddrPort(conn.RemoteAddr().String())

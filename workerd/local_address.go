@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/gossip"
-	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/loopback"
 )
 
@@ -64,9 +63,7 @@ func (l *launching) localizeDriver(ctx context.Context) error {
 }
 
 func (l *launching) canDial(ctx context.Context, addr string) bool {
-	ctx, cancel := hang.WithTimeout(ctx, driverDialTimeout, nil)
-	defer cancel()
-	conn, err := l.dialAs(l.user)(ctx, addr)
+	conn, err := l.dialDriver(ctx, addr)
 	return err == nil && conn.Close() == nil
 }
 
