@@ -254,9 +254,9 @@ func (c *census) view() api.QueuesView {
 	for i, name := range names {
 		out.Queues = append(out.Queues, c.queueView(c.settings.Queue(name), fairShares[i]))
 	}
-	// Among equal counts, the short descriptions come first, so that bulky ones cannot displace them.
+	// The short descriptions get their room first, so that one user's bulky ones cannot displace them.
 	keys := slices.SortedFunc(maps.Keys(c.demand), func(a, b string) int {
-		return cmp.Or(cmp.Compare(c.demand[b].Count, c.demand[a].Count), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 	})
 	var budget api.PageBudget
 	for _, key := range keys {
@@ -266,6 +266,7 @@ func (c *census) view() api.QueuesView {
 			out.OmittedDemand += d.Count
 		}
 	}
+	slices.SortStableFunc(out.Demand, func(a, b api.DemandView) int { return cmp.Compare(b.Count, a.Count) })
 	return out
 }
 
