@@ -170,7 +170,7 @@ func (f *removeFlags) remove(
 	if err := c.RemoveUser(ctx, name); err != nil {
 		return nil, err
 	}
-	u, err := readUser(ctx, c, name, readCluster)
+	u, err := readUser(ctx, c, name, readSettings)
 	if err != nil {
 		return nil, err
 	}

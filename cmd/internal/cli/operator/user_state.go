@@ -56,10 +56,14 @@ func readTokens(ctx context.Context, c *cmdutil.Session, u *userState) error {
 	return nil
 }
 
+func readSettings(ctx context.Context, c *cmdutil.Session, u *userState) (err error) {
+	u.settings, err = c.Settings(ctx)
+	return err
+}
+
 // readCluster reads the settings and the status.
 func readCluster(ctx context.Context, c *cmdutil.Session, u *userState) (err error) {
-	u.settings, err = c.Settings(ctx)
-	if err != nil {
+	if err := readSettings(ctx, c, u); err != nil {
 		return err
 	}
 	u.cluster, err = c.Status(ctx)
