@@ -510,7 +510,7 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 		}
 		w.do(cmds...)
 	}
-	for i := range model.DefaultHistoryMaxRecords / model.MaxRuns {
+	for i := range model.DefaultHistoryMaxRecords/model.MaxRuns + 1 {
 		spec := serviceSpec(0)
 		spec.Name = longName(i)
 		end(spec, model.MaxRuns)
@@ -535,8 +535,8 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 	measure("active work")
 	total := last - start
 	t.Logf("in all: %d MiB, and %d history records", total>>20, w.v().CountHistory())
-	if total > 200<<20 {
-		testtier.Timed(t).Errorf("one user holds %d MiB, want at most 200", total>>20)
+	if total > 210<<20 {
+		testtier.Timed(t).Errorf("one user holds %d MiB, want at most 210", total>>20)
 	}
 	w.must(removeUser("ann"))
 	measure("removal")
