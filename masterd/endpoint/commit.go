@@ -20,6 +20,7 @@ import (
 type CommitNode interface {
 	command.Proposer
 	DryRun(cmd *replogv1.Command) fsm.Result
+	Barrier(ctx context.Context) error
 	ConfirmCurrent(ctx context.Context) error
 }
 
@@ -99,10 +100,7 @@ func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command
 	if res.Rejection != model.RejectNone {
 		// A refusal counts only if the state is current. It is not on a leader that has yet to apply the entries of
 		// earlier terms, or was deposed, or has the first attempt of this request in flight.
-		if !caughtUp {
-			return fsm.Result{}, model.ErrNotLeader
-		}
-		if err := c.Node.ConfirmCurrent(ctx); err != nil {
+		if err := c.awaitCurrentState(ctx, caughtUp); err != nil {
 			return fsm.Result{}, err
 		}
 		res = c.Node.DryRun(cmd)
@@ -111,6 +109,18 @@ func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command
 		return res, nil
 	}
 	return c.Node.Propose(ctx, cmd)
+}
+
+// awaitCurrentState blocks until a dry run can be trusted. A new leader waits for a barrier here, because a
+// redirect would make the first request after a failover back off.
+func (c *Committer) awaitCurrentState(ctx context.Context, caughtUp bool) error {
+	if caughtUp {
+		return c.Node.ConfirmCurrent(ctx)
+	}
+	if err := c.Node.Barrier(ctx); err != nil {
+		return model.ErrNotLeader // the command was not proposed, whatever became of the barrier
+	}
+	return nil
 }
 
 // accepting reports whether this master may propose client commands. A newly elected leader need

@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"context"
-	"errors"
 	"testing"
 
 	"github.com/hearthd/hearth/fsm"
@@ -10,7 +9,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// laggingNode gives dry runs the result stale until ConfirmCurrent, and accepts all commands from then on.
+// laggingNode gives dry runs the result stale until it is current, and accepts all commands from then on.
 type laggingNode struct {
 	stale    fsm.Result
 	proposed bool
@@ -22,6 +21,8 @@ func (n *laggingNode) ConfirmCurrent(context.Context) error {
 	n.stale = fsm.Result{}
 	return nil
 }
+
+func (n *laggingNode) Barrier(ctx context.Context) error { return n.ConfirmCurrent(ctx) }
 
 func (n *laggingNode) Propose(context.Context, *replogv1.Command) (fsm.Result, error) {
 	n.proposed = true
@@ -41,17 +42,16 @@ func TestCommit_StaleStateRefusesNothing(t *testing.T) {
 	for name, tc := range map[string]struct {
 		caughtUp bool
 		stale    fsm.Result
-		want     error
 	}{
-		"a new leader proposes without waiting":  {false, fsm.Result{}, nil},
-		"a new leader has a refusal retried":     {false, unknown, model.ErrNotLeader},
-		"an entry in flight overturns a refusal": {true, unknown, nil},
+		"a new leader proposes without waiting":  {false, fsm.Result{}},
+		"an earlier term overturns a refusal":    {false, unknown},
+		"an entry in flight overturns a refusal": {true, unknown},
 	} {
 		node := &laggingNode{stale: tc.stale}
 		c := &Committer{Node: node, Leader: electedLeader{caughtUp: tc.caughtUp}, Pending: NewPendingPool(nil)}
 		_, err := c.commitStamped(t.Context(), &replogv1.Command{})
-		if !errors.Is(err, tc.want) || node.proposed != (tc.want == nil) {
-			t.Errorf("%s: got %v and proposed %t, want %v", name, err, node.proposed, tc.want)
+		if err != nil || !node.proposed {
+			t.Errorf("%s: got %v and proposed %t, want a proposal", name, err, node.proposed)
 		}
 	}
 }
