@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
+	"github.com/hearthd/hearth/spark/submit"
 )
 
 const (
@@ -73,12 +74,13 @@ func (g *Gateway) pace(ctx context.Context, c *conn, cost time.Duration) error {
 	return g.turns.Pace(ctx, c.user.Named(c.host), cost)
 }
 
-// costOf estimates the CPU time for handling a decoded message.
-func costOf(content any) time.Duration {
+// costOf estimates the CPU time for handling a decoded message of the given size in bytes.
+func costOf(content any, size int) time.Duration {
 	switch content.(type) {
 	case message.RegisterApplication, message.RequestSubmitDriver, message.RequestDriverStatus,
 		message.RequestKillDriver:
-		return limit.ConnectionCost // each opens a connection with the sender's credential
+		// Each opens a connection with the sender's credential.
+		return limit.ConnectionCost + time.Duration(size)*submit.ByteCost
 	}
 	return limit.CommitCost
 }

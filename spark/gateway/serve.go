@@ -129,7 +129,7 @@ func (g *Gateway) handle(ctx context.Context, c *conn, body []byte) (reply []byt
 	if err != nil {
 		return nil, err
 	}
-	if err := g.pace(ctx, c, costOf(content)); err != nil {
+	if err := g.pace(ctx, c, costOf(content, len(body))); err != nil {
 		return nil, err
 	}
 	switch m := content.(type) {

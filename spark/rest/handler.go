@@ -78,7 +78,7 @@ func (h Handler) route(r *http.Request) response {
 	if request == "POST submissions/create" {
 		return h.create(r)
 	}
-	if err := h.admit(r, bearer(r), r.ContentLength == 0); err != nil {
+	if err := h.admit(r, bearer(r), r.ContentLength == 0, 0); err != nil {
 		return failure(err)
 	}
 	switch request {
@@ -105,10 +105,10 @@ func (h Handler) route(r *http.Request) response {
 		"Unknown request; under /v1/submissions, use POST create, kill/ID or killall, or GET status/ID or readyz.")
 }
 
-// admit waits for the turn of the token's user. It also protects a complete request from eviction while it
-// waits for the leader. Until then its body counts as anonymous, because spark-submit's credential is in the
-// body. A request without a valid token still goes to the leader, which decides and audits it.
-func (h Handler) admit(r *http.Request, token model.Secret, complete bool) error {
+// admit waits for the turn of the token's user, who pays cost for the body. It also protects a complete request from
+// eviction while it waits for the leader. Until then its body counts as anonymous, because spark-submit's credential
+// is in the body. A request without a valid token still goes to the leader, which decides and audits it.
+func (h Handler) admit(r *http.Request, token model.Secret, complete bool, cost time.Duration) error {
 	host := limit.HostOf(r)
 	queuedAs := limit.Stranger(host)
 	if h.User != nil && token != "" {
@@ -120,7 +120,7 @@ func (h Handler) admit(r *http.Request, token model.Secret, complete bool) error
 			_ = limit.AdmitHTTP(r.Context(), user) // see above
 		}
 	}
-	return h.pace(r, queuedAs, limit.ConnectionCost) // Service opens a connection for each request
+	return h.pace(r, queuedAs, cost+limit.ConnectionCost) // Service opens a connection for each request
 }
 
 func (h Handler) pace(r *http.Request, user limit.User, cost time.Duration) error {
@@ -143,7 +143,8 @@ func (h Handler) create(r *http.Request) response {
 	}
 	req, unknown, invalid := parseCreate(body)
 	token := cmp.Or(bearer(r), req.OwnSecret())
-	if err := cmp.Or(h.admit(r, token, true), invalid); err != nil {
+	cost := time.Duration(len(body)) * submit.ByteCost
+	if err := cmp.Or(h.admit(r, token, true, cost), invalid); err != nil {
 		return failure(err)
 	}
 	id, message, err := h.Service.Submit(r.Context(), token, "", req)

@@ -24,6 +24,9 @@ const (
 	killReason  = "killed through Spark's submission API"
 )
 
+// ByteCost estimates the CPU time for each byte of a submission. Most of it is the search for passwords.
+const ByteCost = 400 * time.Nanosecond
+
 // Cluster is the part of client.Client that a Service uses.
 type Cluster interface {
 	SubmitDriverWithID(ctx context.Context, requestID string, spec model.DriverSpec) (api.SubmitDriverResponse, error)
