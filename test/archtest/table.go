@@ -257,6 +257,7 @@ func layers() map[string]Layer {
 		"test/enumtest":              {top, "lists the constants of a type"},
 		"test/executortest":          {top, "fake executor for tests"},
 		"test/fliptest":              {top, "storage faults for tests"},
+		"test/flood":                 {top, "the largest and most repeated requests of a submitter"},
 		"test/hungfile":              {0, "files whose open and exec block"},
 		"test/leaktest":              {0, "goroutine leak checks"},
 		"test/month":                 {top, "30 simulated days of a team"},

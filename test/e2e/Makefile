@@ -130,6 +130,7 @@ stress: build netns-tools ## check statistical claims and run tests at full scal
 	$(STRESS) -run '^TestStats' $(call packages_with,TestStats)
 	$(STRESS) -run '^TestPreemption_InvariantsAndTermination$$' ./fsm
 	HEARTH_SIM_SEEDS=1 $(STRESS) -run '^TestSim(Scheduling|Accounting|Processes|Workers)_' ./test/testcluster
+	$(STRESS) ./test/flood
 	$(STRESS) ./gossip ./workerd/supervisor ./raftnode/store \
 		-run 'TestPool_|TestGossip_RejoinOnNewPort|TestPdeathsig_SurvivesThreadChurn|TestOpen_ByteFlips'
 	$(E2E_TEST) -v -run 'TestBootstrap_|TestFailover_(LeaderKilled|FrozenLeader|PartitionedLeader|Checker|None)'

@@ -69,6 +69,8 @@ type App struct {
 	Driver message.Address
 	// Env is the executor environment.
 	Env map[string]string
+	// Args and JavaOpts, if set, replace those of the executor command.
+	Args, JavaOpts []string
 	// MaxCores is spark.cores.max, or 0 to leave it unset.
 	MaxCores int
 	// Profile is the default resource profile.
@@ -94,7 +96,14 @@ func RegisterApplication(app App) []byte {
 	desc.Fields["name"] = app.Name
 	desc.Fields["maxCores"] = option(app.MaxCores, app.MaxCores != 0)
 	desc.Fields["initialExecutorLimit"] = option(0, app.Dynamic)
-	child(desc, "command").Fields["environment"] = stringMap(app.Env)
+	command := child(desc, "command")
+	command.Fields["environment"] = stringMap(app.Env)
+	if app.Args != nil {
+		command.Fields["arguments"] = stringSeq(app.Args)
+	}
+	if app.JavaOpts != nil {
+		command.Fields["javaOpts"] = stringSeq(app.JavaOpts)
+	}
 	p := profile(app.Profile)
 	p.Class.UID = child(desc, "defaultProfile").Class.UID
 	cpus := javaser.Member{Field: javaser.Field{Name: "amount", Type: "D"}, Value: float64(max(app.TaskCores, 1))}
