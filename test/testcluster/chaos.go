@@ -26,8 +26,9 @@ const (
 // Chaos injects random, overlapping faults while clients submit and kill applications. Faults
 // include crashes, power loss, partitions, packet loss, pauses, disk errors, leadership transfers
 // and leaders that die right after their election. Meanwhile an operator drains workers and kills
-// executors, a job is replaced repeatedly, and a schedule is due every minute. Faults that are still
-// active after duration are not repaired; pass the result to CheckSurvivors for that.
+// executors, a job is replaced repeatedly, a schedule is due every minute, and one user floods the
+// masters. Faults that are still active after duration are not repaired; pass the result to
+// CheckSurvivors for that.
 func (c *Cluster) Chaos(duration time.Duration) Survivors {
 	c.t.Helper()
 	survivors := c.startSurvivors()
@@ -41,7 +42,7 @@ func (c *Cluster) Chaos(duration time.Duration) Survivors {
 		})
 	}
 	load := c.StartLoad(2)
-	stopOperator, stopDeployer := c.startOperator(survivors), c.startDeployer()
+	stopOperator, stopDeployer, stopFlooder := c.startOperator(survivors), c.startDeployer(), c.startFlooder()
 	end := time.Now().Add(duration)
 	c.t.Logf("the faults last until %s, and the schedule is due at %s", end.UTC().Format(time.RFC3339), survivors.firstDue)
 	var repairs []repair
@@ -63,6 +64,7 @@ func (c *Cluster) Chaos(duration time.Duration) Survivors {
 	}
 	stopOperator()
 	stopDeployer()
+	stopFlooder()
 	load.Stop()
 	return survivors
 }

@@ -26,7 +26,7 @@ import (
 
 const (
 	// roundLength is the time between checks. It keeps a round's applications within the 200
-	// terminated ones that the cluster retains.
+	// terminated ones that the cluster retains. The flooder's must not displace them.
 	roundLength = 3 * time.Minute
 	// conclusiveRun is long enough for every kind of fault to take effect.
 	conclusiveRun = 10 * time.Minute
@@ -243,6 +243,8 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 	counters := c.startCounters(t)
 	stopDeployers := c.startDeployers(t, seed)
 	defer stopDeployers()
+	stopFlood := c.startFlood(t, n)
+	defer stopFlood()
 
 	c.play(t, schedule, requests.More)
 
@@ -250,6 +252,8 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 	if err := os.WriteFile(stopSpark, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	c.removeFlooder(t, n)
+	stopFlood()
 	requests.End(t)
 	batch.End(t)
 	stopDeployers()
@@ -524,6 +528,7 @@ func (c *chaosRun) checkCoverage(t *testing.T, total time.Duration) {
 	_, status := c.monitor.AwaitHealthy(t, c.Cluster)
 	c.seen["elections"] = int(status.Term) - 2 // the first leader has term 2
 	want := []string{"batch jobs", "archived logs", "acknowledged: register", "acknowledged: set target", "acknowledged: read"}
+	want = append(want, "flood: accepted", "flood: refused")
 	if c.greedy != "" {
 		want = append(want, "service executors preempted")
 	}
