@@ -189,6 +189,13 @@ func (s *Server) tryLeader(ctx context.Context, name string, h *heldCall, handle
 		return nil, err
 	}
 	lead := s.cfg.Leader
+	if !lead.Elected() && lead.LeaderAddr() != "" && !h.forwarded {
+		release, err := s.awaitForwarding(ctx) // before the choice below, because the leader may change meanwhile
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
 	switch addr := lead.LeaderAddr(); {
 	case lead.Leading(), h.m.proposal && lead.Elected():
 		return s.serve(ctx, name, h.m, h.req, handler)
@@ -201,6 +208,15 @@ func (s *Server) tryLeader(ctx context.Context, name string, h *heldCall, handle
 	default:
 		return s.forward(ctx, name, h.m, h.req, addr)
 	}
+}
+
+// awaitForwarding ends the caller's turn, and waits until this master may send one more call to the leader.
+func (s *Server) awaitForwarding(ctx context.Context) (release func(), err error) {
+	turn := limit.TurnFrom(ctx)
+	turn.End()
+	ctx, cancel := context.WithDeadline(ctx, holdUntil(ctx, limit.MaxWait))
+	defer cancel()
+	return s.forwarding.Wait(ctx, turn.User(), 1)
 }
 
 // forward sends a unary call to addr without retrying.

@@ -94,6 +94,9 @@ const (
 	// fail immediately with model.ErrNoLeader.
 	MaxHeldCalls = 4096
 	MaxHeldBytes = 64 << 20
+	// maxForwarding limits the unary calls that a standby has at the leader. In a burst, the others wait at the
+	// standby, because the leader would have to read and decode each one as soon as it arrived.
+	maxForwarding = 128
 	// MaxHeldSessions limits the number of held sessions.
 	MaxHeldSessions = 16384
 	// heldSessionPace staggers the release of held sessions to avoid a thundering herd at the new

@@ -93,6 +93,7 @@ type Server struct {
 	held    holdLimiter
 	// requests holds the bytes of users' calls, and forwarded those calls that are at the leader.
 	requests, forwarded *limit.Pool
+	forwarding          *limit.Pool // see maxForwarding
 	// Only masters have queues. See withPlace.
 	callQueue, controlQueue *limit.Queue
 
@@ -112,6 +113,7 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 	s.arriving = limit.NewPool("arriving gRPC requests", maxArriving, cfg.Limited)
 	s.userSessions = limit.NewPool("driver sessions", maxUserSessions, cfg.Limited)
 	s.forwarded = limit.NewPool("forwarded calls", MaxStreamsPerConn, cfg.Limited)
+	s.forwarding = limit.NewPool("calls at the leader", maxForwarding, cfg.Limited)
 	if services.Cluster != nil {
 		s.callQueue = limit.NewQueue("gRPC calls", cfg.Limited)
 		s.controlQueue = limit.NewQueue("probes and drivers' messages", cfg.Limited)

@@ -136,6 +136,53 @@ func TestTurns_LargeRequestOfAUserInDebtIsNotDecoded(t *testing.T) {
 	})
 }
 
+func TestTurns_StandbyKeepsABurstFromTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var arrived, overtook atomic.Int64
+		commit := make(chan struct{})
+		host := simnet.New(rand.New(rand.NewSource(1))).Host("m")
+		start := func(addr string, leader LeaderInfo) {
+			lis, err := host.Listen(addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			serve(t, ServerConfig{Listener: lis, Leader: leader, Dial: host.Dial}, allServices(&fakeServices{
+				killApp: func(ctx context.Context, call CallInfo, _ model.AppID, _ string) error {
+					limit.TurnFrom(ctx).End()
+					arrived.Add(1)
+					if call.Principal == "ann" {
+						overtook.Add(1)
+					}
+					<-commit
+					return nil
+				},
+			}))
+		}
+		start("127.0.0.1:7070", ready())
+		start("127.0.0.1:7080", leaderAt("127.0.0.1:7070"))
+		standby := ClusterClient(dial(t, "127.0.0.1:7080", DialConfig{Dial: host.Dial}))
+		var calls sync.WaitGroup
+		kill := func(user string) {
+			calls.Go(func() {
+				if err := standby.KillApp(t.Context(), CallInfo{RequestID: "r", Principal: user}, "app", ""); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		for range 3 * maxForwarding {
+			kill("bob")
+		}
+		time.Sleep(100 * time.Millisecond)
+		kill("ann")
+		time.Sleep(100 * time.Millisecond)
+		if n := arrived.Load(); n > maxForwarding || overtook.Load() != 1 {
+			t.Errorf("%d calls reached the leader, %d of them Ann's; want at most %d, and hers", n, overtook.Load(), maxForwarding)
+		}
+		close(commit)
+		calls.Wait()
+	})
+}
+
 func TestTurns_DeniedCallsArePaced(t *testing.T) {
 	for _, who := range []string{"viewer", "eve"} { // too low a role, and an unknown token
 		synctest.Test(t, func(t *testing.T) {

@@ -38,7 +38,14 @@ type Committer struct {
 // and those of other users.
 const (
 	maxPendingBytes = 4 << 20
-	minPendingBytes = 4 << 10
+	minPendingBytes = 16 << 10
+)
+
+// A dry run shows what a command costs on this machine. Committing it costs about commitWork times as much, because
+// every master applies it and the leader then schedules. A longer time than maxDryRunCharge is probably a stall.
+const (
+	commitWork      = 6
+	maxDryRunCharge = 20 * time.Millisecond
 )
 
 // NewPendingPool returns the pool that bounds the clients' commands which have been proposed but not yet applied.
@@ -91,7 +98,9 @@ func (c *Committer) awaitRoom(ctx context.Context, cmd *replogv1.Command) (relea
 // proposed, because the state can change in between. See docs/adr/0002-commands-and-request-ids.md.
 func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error) {
 	caughtUp := c.Leader.Leading()
+	began := time.Now()
 	res := c.Node.DryRun(cmd)
+	limit.TurnFrom(ctx).Charge(commitWork * min(time.Since(began), maxDryRunCharge))
 	release, err := c.awaitRoom(ctx, cmd)
 	if err != nil {
 		return fsm.Result{}, err

@@ -49,7 +49,7 @@ type Port struct {
 func Listen(inner net.Listener, p Port) net.Listener {
 	p.Anonymous, p.Bytes = cmp.Or(p.Anonymous, defaultAnonymous), cmp.Or(p.Bytes, defaultBytes)
 	return &listener{
-		Listener: inner, port: p, hosts: map[string]*host{},
+		Listener: inner, port: p, hosts: map[string]*host{}, yielding: make(chan struct{}, 1),
 		admitted: NewPool(p.Name+" connections", cmp.Or(p.UserConns, p.Conns), p.Observe),
 	}
 }
@@ -58,6 +58,7 @@ type listener struct {
 	net.Listener
 	port     Port
 	admitted *Pool
+	yielding chan struct{} // see yield
 
 	mu               sync.Mutex
 	open             int
@@ -79,11 +80,18 @@ func connAt(e *list.Element) *Conn {
 	return c
 }
 
+// yield lets one caller continue for each round of the Go scheduler, and keeps the others asleep. In a burst,
+// thousands of connections would otherwise be runnable together, each with a handshake to compute, and Raft's
+// goroutines would wait behind all of them. An idle process returns immediately.
+func (l *listener) yield() {
+	l.yielding <- struct{}{}
+	runtime.Gosched()
+	<-l.yielding
+}
+
 // Accept returns the next connection. It is already closed if admitted connections fill the port.
 func (l *listener) Accept() (net.Conn, error) {
-	// In a burst, new connections wait in the kernel's backlog while the process has other work. Otherwise
-	// thousands of handshakes would be runnable together, and Raft's goroutines would queue behind them.
-	runtime.Gosched()
+	l.yield()
 	nc, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -174,6 +182,7 @@ type Conn struct {
 	l         *listener
 	host      string
 	anonymous atomic.Bool // written under l.mu; lets admitted connections skip that lock
+	urgent    atomic.Bool // admitted for Operator or Workers
 
 	// Guarded by l.mu.
 	entry   *list.Element // while anonymous
@@ -234,6 +243,7 @@ func (c *Conn) Admit(user User) error {
 	}
 	c.delistLocked()
 	c.release = release
+	c.urgent.Store(user == Operator || user == Workers)
 	return nil
 }
 
@@ -265,10 +275,13 @@ func (c *Conn) CancelOnClose(cancel context.CancelFunc) {
 	}
 }
 
-// Read charges what it reads.
+// Read charges what it reads. Unless c belongs to an operator or a daemon, the process's other work goes first.
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.Charge(n)
+	if n > 0 && !c.urgent.Load() {
+		c.l.yield()
+	}
 	return n, err
 }
 
@@ -309,6 +322,7 @@ func (c *Conn) enlistLocked() {
 	l.arrivals++
 	c.entry, c.arrival = l.hosts[c.host].conns.PushBack(c), l.arrivals
 	c.anonymous.Store(true)
+	c.urgent.Store(false)
 }
 
 // delistLocked undoes enlistLocked or Admit.

@@ -16,7 +16,7 @@ import (
 const (
 	// RequestCost is for receiving a small request and sending its response.
 	RequestCost = 100 * time.Microsecond
-	// CommitCost is for replicating and applying a small command, and for scheduling after it.
+	// CommitCost is for replicating a small command.
 	CommitCost = 200 * time.Microsecond
 	// ConnectionCost is for both ends of a new TLS connection.
 	ConnectionCost = time.Millisecond
@@ -99,6 +99,9 @@ func (q *Queue) Wait(ctx context.Context, user User, cost time.Duration) (*Turn,
 		return nil, q.refuse(user, a)
 	}
 	q.charge(user, cost)
+	// A goroutine that another has woken runs before those that the network has woken, so a chain of turns
+	// would keep Raft from its messages.
+	runtime.Gosched()
 	began := time.Now()
 	end := sync.OnceFunc(func() {
 		q.charge(user, min(time.Since(began), maxTurn))
