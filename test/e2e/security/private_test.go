@@ -261,6 +261,7 @@ func walkRoutes(t *testing.T, c *e2e.Cluster, master *e2e.Node, tokenFile string
 		for _, id := range append(slices.Clone(ids), c.Workers[0].ID) {
 			for _, m := range methods {
 				w.call(conn, m, "", false) // an ID in a filter matches nothing
+				w.call(conn, m, "", true)
 				w.call(conn, m, id, false)
 				w.call(conn, m, id, true)
 			}
