@@ -206,7 +206,8 @@ func (l *launching) dialDriver(ctx context.Context, addr string) (net.Conn, erro
 		attempt, stop := context.WithTimeout(wait, driverDialTimeout)
 		conn, err := l.dialAs(l.user)(attempt, addr)
 		stop()
-		if !errors.Is(err, context.DeadlineExceeded) || wait.Err() != nil {
+		timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+		if !timedOut || wait.Err() != nil {
 			return conn, err
 		}
 	}
