@@ -123,13 +123,10 @@ func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command
 // awaitCurrentState blocks until a dry run can be trusted. A new leader waits for a barrier here, because a
 // redirect would make the first request after a failover back off.
 func (c *Committer) awaitCurrentState(ctx context.Context, caughtUp bool) error {
-	if caughtUp {
-		return c.Node.ConfirmCurrent(ctx)
-	}
-	if err := c.Node.Barrier(ctx); err != nil {
+	if !caughtUp && c.Node.Barrier(ctx) != nil {
 		return model.ErrNotLeader // the command was not proposed, whatever became of the barrier
 	}
-	return nil
+	return c.Node.ConfirmCurrent(ctx) // a barrier overtakes the queued proposals
 }
 
 // accepting reports whether this master may propose client commands. A newly elected leader need
