@@ -61,8 +61,8 @@ func (w *heapWalk) walk(v reflect.Value) {
 		}
 		w.walk(v.Elem())
 	case reflect.Struct:
-		for i := range v.NumField() {
-			w.walk(v.Field(i))
+		for _, field := range v.Fields() {
+			w.walk(field)
 		}
 	case reflect.Slice:
 		element := v.Type().Elem()
