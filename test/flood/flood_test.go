@@ -15,6 +15,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
 )
@@ -114,7 +115,10 @@ func smallLimits() map[string]string {
 	}
 }
 
-func TestFlood_EveryEndpointHasEntry(t *testing.T) {
+// It sends nothing, but test/archtest sees that the entries refer to timers.
+func TestFlood_EveryEndpointHasEntry(t *testing.T) { leaktest.Bubble(t, everyEndpointHasEntry) }
+
+func everyEndpointHasEntry(t *testing.T) {
 	for _, table := range []struct {
 		function string
 		entries  []entry

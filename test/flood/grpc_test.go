@@ -64,6 +64,7 @@ func grpcEntries() []entry {
 			return &pb.SetTargetsRequest{App: app, Token: token, SetExcluded: true, Profiles: map[int64]*pb.Profile{1: profile()}}
 		}},
 		{name: "Cluster.Staleness", kind: reads, request: empty},
+		{name: "Cluster.AwaitLeader", kind: reads, request: func(*user) any { return &pb.AwaitLeaderRequest{} }},
 		{name: "Cluster.Status", kind: lists, request: empty},
 		{name: "Cluster.Apps", kind: lists, request: func(*user) any { return &pb.AppsRequest{Ended: true, Merge: true} }},
 		{name: "Cluster.History", kind: lists, request: func(*user) any { return &pb.HistoryRequest{Merge: true} }},
