@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -16,7 +17,7 @@ func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 4})
 	first := string(c.Run(t, "submit", "--wait", "--name", "first", "--completions", "3",
 		"--", "sh", "-c", "echo out-$HEARTH_JOB_INDEX").WantCode(t, 0).App(t))
-	cl, err := c.Access.Client("ann", strings.Split(c.MasterList, ",")...)
+	cl, err := c.Access.Client(client.UserName(), strings.Split(c.MasterList, ",")...) // only the same owner's jobs evict it
 	if err != nil {
 		t.Fatal(err)
 	}
