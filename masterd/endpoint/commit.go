@@ -101,6 +101,9 @@ func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command
 	began := time.Now()
 	res := c.Node.DryRun(cmd)
 	limit.TurnFrom(ctx).Charge(commitWork * min(time.Since(began), maxDryRunCharge))
+	if res.Remembered { // a write that has succeeded must not get "overloaded" when it is retried
+		return res, nil
+	}
 	release, err := c.awaitRoom(ctx, cmd)
 	if err != nil {
 		return fsm.Result{}, err

@@ -7,6 +7,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // laggingNode gives dry runs the result stale until it is current, and accepts all commands from then on.
@@ -53,5 +54,15 @@ func TestCommit_StaleStateRefusesNothing(t *testing.T) {
 		if err != nil || !node.proposed {
 			t.Errorf("%s: got %v and proposed %t, want a proposal", name, err, node.proposed)
 		}
+	}
+}
+
+func TestCommit_RetryOfACommittedWriteNeedsNoRoom(t *testing.T) {
+	node := &laggingNode{stale: fsm.Result{Remembered: true}}
+	c := &Committer{Node: node, Leader: electedLeader{caughtUp: true}, Pending: limit.NewPool("bytes", 1, nil)}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // a wait for room fails immediately
+	if res, err := c.commitStamped(ctx, &replogv1.Command{}); err != nil || !res.Remembered || node.proposed {
+		t.Errorf("got %+v, error %v and proposed %t, want the remembered result", res, err, node.proposed)
 	}
 }
