@@ -122,7 +122,9 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(), Limited: m.limited,
 		Apps: func() []*model.App { return endpoint.SparkApps(m.fsm.View()) },
 		App:  func(id model.AppID) (*model.App, bool) { return m.fsm.View().App(id) },
-		Site: func(t model.Tenant) (sizing.Site, bool) { return endpoint.SizingSite(m.fsm.View(), t) },
+		Site: func(t model.Tenant) sizing.Site { return endpoint.SizingSite(m.fsm.View(), t) },
+
+		ChoosesSize: func() bool { return endpoint.ChoosesExecutorSize(m.fsm.View()) },
 	}).Run(ctx)
 }
 

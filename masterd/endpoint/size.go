@@ -9,23 +9,18 @@ import (
 
 // sizeExecutors is submit.SizeExecutors for the current cluster.
 func sizeExecutors(v *fsm.View, spec *model.DriverSpec, user string) (summary string, err error) {
-	if !spec.Spark {
+	if !spec.Spark || !ChoosesExecutorSize(v) {
 		return "", nil
 	}
-	site, applies := SizingSite(v, model.Tenant{Queue: spec.QueueName(), User: user})
-	if !applies {
-		return "", nil
-	}
-	return submit.SizeExecutors(spec, site)
+	return submit.SizeExecutors(spec, SizingSite(v, model.Tenant{Queue: spec.QueueName(), User: user}))
 }
 
-// SizingSite returns what a tenant's new executors can use. applies is false unless the policy gives executors a
-// default size. It takes O(workers + placed drivers).
-func SizingSite(v *fsm.View, t model.Tenant) (site sizing.Site, applies bool) {
-	if v.Settings().Policy != model.PolicyFair {
-		return sizing.Site{}, false
-	}
-	site = sizing.NewSite(v.Settings(), t)
+// ChoosesExecutorSize reports whether the policy gives Spark executors a default size.
+func ChoosesExecutorSize(v *fsm.View) bool { return v.Settings().Policy == model.PolicyFair }
+
+// SizingSite returns what a tenant's new executors can use. It takes O(workers + placed drivers).
+func SizingSite(v *fsm.View, t model.Tenant) sizing.Site {
+	site := sizing.NewSite(v.Settings(), t)
 	onWorker := map[model.WorkerID]model.Amount{}
 	v.At(v.Tick()).HoldingDrivers(func(d *model.Driver) bool {
 		held := d.Spec.Profile().Amount(d.Spec.Cores)
@@ -45,5 +40,5 @@ func SizingSite(v *fsm.View, t model.Tenant) (site sizing.Site, applies bool) {
 		}
 		return true
 	})
-	return site, true
+	return site
 }

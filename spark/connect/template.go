@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/jvm"
+	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -62,6 +63,8 @@ func (t Template) defaultProperties(policy model.SchedulingPolicy) map[string]st
 	}
 	if policy != model.PolicyFair { // which chooses the size from the workers
 		props["spark.executor.cores"] = "1" // unset, each executor would take a whole worker
+		// Dynamic allocation is Hearth's choice here too, so the server needs the plugin that adapts it.
+		sizing.Defaults{}.Write(props)
 	}
 	return props
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -95,5 +96,13 @@ func TestTemplate_TakesClusterDefaults(t *testing.T) {
 	spec, err = HistoryTemplate{}.Spec(&model.HistoryRecord{EventLog: &model.EventLog{}}, site)
 	if err != nil || spec.SparkProperties["spark.hadoop.a"] != "site" || spec.Cores != 1 {
 		t.Errorf("History Server: got %v, %v; want only the Hadoop property", spec.SparkProperties, err)
+	}
+}
+
+// The worker adds the plugin that adapts dynamic allocation to the drivers that have this property.
+func TestTemplate_MarksItsDefaultsWithPolicyFIFO(t *testing.T) {
+	spec, err := Template{}.Spec("ann", nil, siteWith("4.0.1"))
+	if err != nil || spec.SparkProperties[sizing.Property] == "" {
+		t.Errorf("got %v, error %v, want %s", spec.SparkProperties, err, sizing.Property)
 	}
 }

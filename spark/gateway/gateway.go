@@ -54,9 +54,10 @@ type Config struct {
 	Apps func() []*model.App
 	// App looks up one application in the same replica.
 	App func(model.AppID) (*model.App, bool)
-	// Site returns what a tenant's executors can use, from the same replica. ok is false if executors get no
-	// default size.
-	Site func(model.Tenant) (site sizing.Site, ok bool)
+	// Site returns what a tenant's executors can use, from the same replica.
+	Site func(model.Tenant) sizing.Site
+	// ChoosesSize reports whether executors get a default size.
+	ChoosesSize func() bool
 	// Drivers handles submissions in cluster mode.
 	Drivers submit.Service
 	REST    REST
@@ -207,6 +208,12 @@ func (g *Gateway) find(id model.AppID) *link {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.links[id]
+}
+
+func (g *Gateway) countLinks() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.links)
 }
 
 // sleep waits for d and reports whether ctx is still active.

@@ -33,7 +33,8 @@ func exchange(t *testing.T, cfg Config, input []byte) (output, log string) {
 		cfg.Drivers = new(fakeDrivers).service()
 	}
 	cfg.Secrets = noSecrets{}
-	cfg.Site = func(model.Tenant) (sizing.Site, bool) { return sizing.Site{}, true }
+	cfg.Site = func(model.Tenant) sizing.Site { return sizing.Site{} }
+	cfg.ChoosesSize = func() bool { return true }
 	g := New(cfg)
 	near, far := net.Pipe()
 	defer far.Close()

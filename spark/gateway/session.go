@@ -101,6 +101,7 @@ func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 	s := l.openSession(ctx)
 	defer s.stop()
 	relay := newRelay(c)
+	parallelism := parallelism{l: l, c: c}
 	state := standby
 	for {
 		select {
@@ -109,6 +110,10 @@ func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 		case <-c.closed:
 			return l.handleClose(ctx, s, state)
 		case <-relay.due:
+		case <-parallelism.due:
+			if state == owner {
+				parallelism.update()
+			}
 		case <-s.ready:
 		}
 		for _, event := range s.take() {
@@ -117,6 +122,9 @@ func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 				return &e
 			case acquired:
 				state = l.announce(ctx, c, e.resumed)
+				if state == owner {
+					parallelism.start()
+				}
 			case released:
 				state = standby
 			case wire.DriverExecutor:

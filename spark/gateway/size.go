@@ -19,10 +19,10 @@ const configTimeout = 10 * time.Second
 func (g *Gateway) withSize(
 	ctx context.Context, c *conn, m message.RegisterApplication, spec model.AppSpec, attempt string,
 ) model.AppSpec {
-	site, applies := g.cfg.Site(model.Tenant{Queue: spec.QueueName(), User: g.tenantUser(ctx, c, spec, attempt)})
-	if !applies {
+	if !g.cfg.ChoosesSize() {
 		return spec
 	}
+	site := g.cfg.Site(model.Tenant{Queue: spec.QueueName(), User: g.tenantUser(ctx, c, spec, attempt)})
 	want := sizing.Request{
 		Size:     sizing.Size{Cores: spec.Profile.Cores, HeapMiB: spec.Profile.HeapMiB()},
 		CoresMax: spec.CoresMax, MinExecutors: spec.MinExecutors, TaskCores: m.TaskCores,
@@ -53,6 +53,9 @@ func (g *Gateway) withSize(
 	spec.Profile, spec.Spark.Sizing = profile, defaults.Describe(size)
 	if defaults.Dynamic && spec.MinExecutors > 1 {
 		spec.Spark.Sizing += "; to start with a whole gang, set " + sizing.DynamicProperty + "=false"
+	}
+	if defaults.Dynamic && !takesParallelism(spec) {
+		spec.Spark.Sizing += missingPluginHint
 	}
 	return spec
 }

@@ -59,14 +59,14 @@ func RedactSecrets(props, secrets map[string]string) {
 // Unconfigure removes the properties of [Configure] and [UseAgent] that are valid only for one secret or
 // on one machine. It keeps a JWSFilter that the user has set up.
 func Unconfigure(props map[string]string) {
-	if !strings.HasPrefix(props[keyProperty], keyPrefix) {
-		return
+	changes := map[string]string{}
+	if agentOption.MatchString(props[optionsProperty]) {
+		changes[optionsProperty] = agentOption.ReplaceAllString(props[optionsProperty], "")
 	}
-	for key, value := range map[string]string{
-		keyProperty:     "",
-		filtersProperty: strings.Join(otherFilters(props), ","),
-		optionsProperty: agentOption.ReplaceAllString(props[optionsProperty], ""),
-	} {
+	if strings.HasPrefix(props[keyProperty], keyPrefix) {
+		changes[keyProperty], changes[filtersProperty] = "", strings.Join(otherFilters(props), ",")
+	}
+	for key, value := range changes {
 		props[key] = value
 		if value == "" {
 			delete(props, key)
@@ -82,8 +82,8 @@ func otherFilters(props map[string]string) []string {
 var agentOption = regexp.MustCompile(` ?"-javaagent:(\\.|[^"\\])*` + regexp.QuoteMeta(jvm.AgentJarName) + `=[a-z,]*"`)
 
 // UseAgent makes a client-mode driver load jvm.AgentJar from path, which must be absolute, end in
-// jvm.AgentJarName and contain no "=". Call it after Configure.
-func UseAgent(props map[string]string, path string) {
-	option := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(jvm.AgentOption(path, jvm.Guard))
+// jvm.AgentJarName and contain no "=". Call it after Configure or Unconfigure.
+func UseAgent(props map[string]string, path string, features ...jvm.Feature) {
+	option := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(jvm.AgentOption(path, features...))
 	props[optionsProperty] = strings.TrimSpace(props[optionsProperty] + ` "` + option + `"`)
 }

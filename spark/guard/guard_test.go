@@ -15,10 +15,10 @@ func TestConfigure_KeepsUsersSettingsAndCanBeRepeated(t *testing.T) {
 	const jar = `/my "dir"/spark.conf` + jvm.AgentJarName
 	props := map[string]string{filtersProperty: "my.A, my.B", optionsProperty: "-Dmine", redactionProperty: "(?i)pin"}
 	Configure(props, "old")
-	UseAgent(props, "/old"+jvm.AgentJarName)
+	UseAgent(props, "/old"+jvm.AgentJarName, jvm.Guard)
 	oldKey := props[keyProperty]
 	Configure(props, "new")
-	UseAgent(props, jar)
+	UseAgent(props, jar, jvm.Guard)
 
 	options, _ := sparkconf.DriverOptions(props)
 	if diff := cmp.Diff([]string{"-Dmine", "-javaagent:" + jar + "=guard"}, options); diff != "" {
@@ -48,5 +48,14 @@ func TestUnconfigure_KeepsUsersOwnJWSFilter(t *testing.T) {
 	got := maps.Clone(want)
 	if Unconfigure(got); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// The path is that of the submitter's machine, so a cluster-mode driver could not start with it.
+func TestUnconfigure_RemovesTheAgentOfAClusterWithoutSecrets(t *testing.T) {
+	props := map[string]string{}
+	UseAgent(props, "/home/ann/spark.conf"+jvm.AgentJarName, jvm.Allocation)
+	if Unconfigure(props); len(props) > 0 {
+		t.Errorf("got %v, want no properties", props)
 	}
 }

@@ -17,6 +17,23 @@ const (
 	Guard Feature = "guard"
 	// Codecs loads the native compression libraries while the disk has room for them.
 	Codecs Feature = "codecs"
+	// Allocation makes a driver load the plugin of [AddAllocationPlugin], unless its properties have their own list
+	// of default plugins.
+	Allocation Feature = "allocation"
+)
+
+// AddAllocationPlugin makes a driver load HearthAllocation.java, which makes dynamic allocation safe as a default.
+// The driver fails unless it has the agent.
+func AddAllocationPlugin(props map[string]string) {
+	const plugins = "spark.plugins.defaultList"
+	props[plugins] = strings.TrimSuffix("HearthAllocation,"+props[plugins], ",")
+}
+
+// ParallelismEndpoint is the driver's RPC endpoint that takes the number of cores which its application may get.
+// The driver has it if its registration has "true" for ParallelismProperty.
+const (
+	ParallelismEndpoint = "HearthParallelism"
+	ParallelismProperty = "spark.network.hearth.parallelism"
 )
 
 // GuardedProperty is "true" in a JVM that Guard has attached to. A driver's registration includes it.

@@ -1,8 +1,9 @@
 // Package jvm holds the Java and Python code that runs inside Spark's processes. CONTRIBUTING.md says how to
 // change it.
 //
-//   - agent: the Java agent of drivers and executors, which guards their ports. It is committed as [AgentJar].
-//   - driver: the main class and the plugins of a cluster-mode driver.
+//   - agent: the Java agent of drivers and executors, which guards their ports, and the plugin that adapts dynamic
+//     allocation. It is committed as [AgentJar].
+//   - driver: the main class of a cluster-mode driver, and the plugin for its event log.
 //   - server: the main classes of Spark Connect servers and History Servers.
 //   - shuffle: the main class of the external shuffle service.
 //   - startup: the programs that make Spark start faster.

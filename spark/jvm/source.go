@@ -22,7 +22,6 @@ type Class string
 const (
 	Driver         Class = "HearthDriver"
 	EventLog       Class = "HearthEventLog"
-	Allocation     Class = "HearthAllocation"
 	ConnectServer  Class = "ConnectServer"
 	HistoryUI      Class = "HistoryUI"
 	ShuffleService Class = "ShuffleService"
@@ -37,8 +36,6 @@ func (c Class) layout() (name string, sources []string) {
 		return ".hearth-driver.java", []string{"driver/HearthDriver.java"}
 	case EventLog:
 		return ".hearth-event-log.java", []string{"driver/HearthEventLog.java"}
-	case Allocation:
-		return ".hearth-allocation.java", []string{"driver/HearthAllocation.java"}
 	case ConnectServer:
 		return ".hearth-connect.java", []string{"server/ConnectServer.java", "server/Relay.java"}
 	case HistoryUI:

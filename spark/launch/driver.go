@@ -42,8 +42,8 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	}
 	files = append(files, jvm.EventLog.Source(in.Version),
 		model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600}) // Spark does not create the directory
-	if props[sizing.Property] != "" { // only policy=fair departs from Standalone
-		files = append(files, jvm.Allocation.Source(in.Version))
+	if props[sizing.Property] != "" { // otherwise Hearth has not departed from Standalone
+		jvm.AddAllocationPlugin(props)
 	}
 	j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
 	j.limitProcessors(props[limitDriverProcessors], o.Cores)

@@ -242,3 +242,14 @@ func TestDriver_IsGuardedIfItHasAnySecret(t *testing.T) {
 		diff(t, name, p.Argv[1], "-javaagent:.hearth-agent.jar="+tc.want)
 	}
 }
+
+func TestDriver_LoadsTheAllocationPluginBeforeTheUsersOwn(t *testing.T) {
+	const plugins = "spark.plugins.defaultList"
+	submitted := props{plugins: "my.Plugin"}
+	_, written := driverOf(t, testInstallation(), driverRequest(submitted), Node{})
+	diff(t, "plugins with policy=fifo", written[plugins], "my.Plugin")
+
+	sizing.Defaults{Dynamic: true}.Write(submitted)
+	_, written = driverOf(t, testInstallation(), driverRequest(submitted), Node{})
+	diff(t, "plugins with Hearth's defaults", written[plugins], "HearthAllocation,my.Plugin")
+}

@@ -11,6 +11,9 @@ func Boolean(b bool) []byte {
 	return javaser.Marshal(javaser.New("java.lang.Boolean", -3665804199014368530, javaser.Bool("value", b)))
 }
 
+// Integer encodes a java.lang.Integer, which is the same in every dialect.
+func Integer(n int) []byte { return javaser.Marshal(integer(n)) }
+
 func (d Dialect) encode(name string, members ...javaser.Member) []byte {
 	return javaser.Marshal(d.object(deployMessages+name, members...))
 }

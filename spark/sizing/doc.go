@@ -1,5 +1,6 @@
 // Package sizing chooses the cores and the heap of Spark executors whose application names none. It is pure
-// computation.
+// computation. It also counts the cores that an application may get, from which its driver takes the default
+// parallelism (Site.AttainableCores).
 //
 // With policy=fair, three places take part:
 //

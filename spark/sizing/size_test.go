@@ -164,3 +164,35 @@ func TestDefaults_YieldToAnInstallation(t *testing.T) {
 		}
 	}
 }
+
+func TestAttainableCores_CountsTheExecutorsThatFit(t *testing.T) {
+	busy, labeled, gpus := worker(8, 32), worker(8, 32), worker(32, 128)
+	busy.Drivers = defaultDriver()
+	labeled.Labels = map[string]string{"zone": "a"}
+	gpus.Offer.Resources = map[string]int{"gpu": 2}
+	userCores, queueMemory, defaultTotal := cluster(gpus), cluster(gpus), cluster(gpus)
+	userCores.UserLimit = Limit{Limit: model.Limit{Cores: 12}, Drivers: defaultDriver()}
+	queueMemory.QueueLimit.MemoryMiB = 25 * gib
+	defaultTotal.CoresMax = 6
+	for name, tc := range map[string]struct {
+		site Site
+		spec model.AppSpec
+		want int
+	}{
+		"no workers":        {cluster(), model.AppSpec{}, 0},
+		"all workers":       {cluster(worker(8, 32), worker(10, 64)), model.AppSpec{}, 16},
+		"beside a driver":   {cluster(busy, labeled), model.AppSpec{}, 12},
+		"little memory":     {cluster(worker(32, 20)), model.AppSpec{}, 8},
+		"labels":            {cluster(labeled, gpus), model.AppSpec{ProcessSpec: model.ProcessSpec{Require: labeled.Labels}}, 8},
+		"GPUs":              {cluster(labeled, gpus), model.AppSpec{Profile: model.Profile{Resources: map[string]int{"gpu": 1}}}, 8},
+		"the user's limit":  {userCores, model.AppSpec{}, 8},
+		"the queue's limit": {queueMemory, model.AppSpec{}, 12},
+		"a default total":   {defaultTotal, model.AppSpec{}, 4},
+		"its own total":     {defaultTotal, model.AppSpec{CoresMax: 20}, 20},
+	} {
+		tc.spec.Profile.Cores, tc.spec.Profile.MemoryMiB = 4, 8*gib
+		if got := tc.site.AttainableCores(tc.spec); got != tc.want {
+			t.Errorf("%s: got %d cores, want %d", name, got, tc.want)
+		}
+	}
+}

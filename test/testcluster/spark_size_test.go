@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
@@ -167,4 +168,45 @@ func TestSimSpark_MemoryLimitKeepsTheHeapFixed(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSimSpark_DriverLearnsTheCoresThatItMayGet(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		first := largeSparkWorker(t, c, map[string]string{model.SettingPolicy: "fair"})
+		app := sparktest.App{
+			Name: "job", Dynamic: true, Profile: message.Profile{Cores: 4, MemoryMiB: 2048},
+			Env: map[string]string{sizing.Variable: sizing.Defaults{Dynamic: true}.String()},
+		}
+		plain := startSparkDriverOn(t, c, "plain", app, c.Masters()...)
+		defer plain.close()
+		app.JavaOpts = []string{"-D" + jvm.ParallelismProperty + "=true"}
+		d := startSparkDriver(t, c, app, c.Masters()...)
+		defer d.close()
+		d.await(time.Second, "Integer", "value", 32)
+
+		second := c.NewFakeWorker("second")
+		second.Hello.Offer.Cores, second.Hello.Offer.MemoryMiB, second.Hello.Offer.Labels = 64, 256<<10, first.Hello.Offer.Labels
+		second.Connect()
+		d.await(3*time.Second, "Integer", "value", 96)
+		time.Sleep(time.Minute)
+		if got := d.matching("Integer"); len(got) != 2 {
+			t.Errorf("got %v, want one message for each change", got)
+		}
+
+		c.KillMaster(d.owner())
+		d.await(30*time.Second, "MasterChanged")
+		set(t, c, map[string]string{model.SettingUserCores: "10"})
+		d.await(3*time.Second, "Integer", "value", 8)
+
+		if got := plain.matching("Integer"); len(got) > 0 {
+			t.Errorf("a driver without the plugin got %v", got)
+		}
+		for driver, want := range map[*sparkDriver]bool{plain: true, d: false} {
+			driver.mu.Lock()
+			if strings.Contains(driver.log, "has not loaded Hearth's plugin") != want {
+				t.Errorf("got the log %q, want a warning: %t", driver.log, want)
+			}
+			driver.mu.Unlock()
+		}
+	})
 }

@@ -4,7 +4,7 @@ import java.util.List;
 
 /**
  * The Java agent of drivers and executors. It runs before any of Spark's code. The JVM also appends
- * its jar to the class path, which gives Spark 3 the JWSFilter.
+ * its jar to the class path, which gives drivers HearthAllocation, and Spark 3 the JWSFilter.
  */
 public class HearthAgent {
   /** The options are a comma-separated list of features: see jvm.Feature. */
@@ -16,10 +16,18 @@ public class HearthAgent {
     if (features.contains("codecs")) {
       HearthCodecs.load();
     }
+    if (features.contains("allocation") && seesSpark()) {
+      // A properties file could name the plugin too, but would then fail a JVM without this jar.
+      System.setProperty("spark.plugins.defaultList", "HearthAllocation");
+    }
+  }
+
+  private static boolean seesSpark() {
+    return ClassLoader.getSystemResource("org/apache/spark/SparkConf.class") != null;
   }
 
   private static void guardPorts(Instrumentation jvm) {
-    if (ClassLoader.getSystemResource("org/apache/spark/SparkConf.class") == null) {
+    if (!seesSpark()) {
       exit(
           "Hearth's agent needs Spark's jars on the JVM's own class path: use spark-submit, or add"
               + " them to -cp");

@@ -23,14 +23,11 @@ import scala.Tuple4;
 /**
  * Runs a cluster-mode driver. It is SparkSubmit in client mode, as on Kubernetes, with three
  * additions: it prepares the working directory, the application reads the deploy mode "cluster",
- * and it adds the plugins of this directory.
+ * and it adds the plugin HearthEventLog.
  */
 public class HearthDriver extends SparkSubmit {
   /** Holds the downloads that must not appear in the working directory. */
   private static final String DOWNLOADS = ".hearth-downloads";
-
-  /** HearthAllocation.java, which only policy=fair adds. */
-  private static final String ALLOCATION = ".hearth-allocation.java";
 
   /**
    * The arguments are "prepare" or "run", the properties file, and the arguments of spark-submit.
@@ -99,15 +96,6 @@ public class HearthDriver extends SparkSubmit {
       addPlugin("HearthEventLog", ".hearth-event-log.java", conf);
     } catch (Exception e) {
       System.err.println("WARNING: Hearth: this driver writes no default event log: " + e);
-    }
-    try {
-      if (new File(ALLOCATION).exists()
-          && conf.getBoolean("spark.dynamicAllocation.enabled", false)) {
-        addPlugin("HearthAllocation", ALLOCATION, conf);
-      }
-    } catch (Throwable e) { // also a LinkageError
-      System.err.println(
-          "WARNING: Hearth: barrier stages need spark.dynamicAllocation.enabled=false: " + e);
     }
     return result;
   }

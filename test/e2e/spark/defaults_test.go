@@ -3,7 +3,6 @@
 package spark
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -69,8 +68,7 @@ func TestSparkDefaults_JobsFinishWithNoSettings(t *testing.T) {
 func TestSparkDefaults_ConnectFinishesWithNoSettings(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := newLargeCluster(t, s)
-		env := []string{fmt.Sprintf("SPARK_REMOTE=sc://%s/;user_id=%s", c.Masters[0].SparkConnect, ann)}
-		finishHeapJobs(t, env, []string{e2e.ConnectPython(t)}, "join", "crowded", "skewed")
+		finishHeapJobs(t, connectEnv(c), []string{e2e.ConnectPython(t)}, "join", "crowded", "skewed")
 		c.KillAll(t) // the server
 		wantNoExecutorLost(t, c)
 	})

@@ -32,25 +32,31 @@ func startJava(t *testing.T, s e2e.SparkInstall, first string, args ...string) *
 	return e2e.StartLogged(t, "java", nil, slices.Concat([]string{"java", e2e.QuickJIT, "-cp", classPath}, args)...)
 }
 
-func guardOption(t *testing.T) string {
+func agentJar(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), jvm.AgentJarName)
 	if err := os.WriteFile(path, jvm.AgentJar(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return jvm.AgentOption(path, jvm.Guard)
+	return path
 }
+
+func guardOption(t *testing.T) string { return jvm.AgentOption(agentJar(t), jvm.Guard) }
 
 func TestSparkJava_IsFormatted(t *testing.T) {
 	e2e.RunTool(t, "", e2e.RepoPath("tools/format-java.sh"), "--check")
 }
 
+// One jar serves all releases, so it must link to each in the same way. The newest one supplies the compiler.
 func TestSparkJava_AgentIsCurrent(t *testing.T) {
 	installs := sparkInstalls(t)
-	built := filepath.Join(t.TempDir(), "agent.jar")
-	e2e.RunTool(t, "", e2e.RepoPath("tools/build-agent.py"), installs[len(installs)-1].Home, built)
-	if e2e.ReadText(t, built) != string(jvm.AgentJar()) {
-		t.Error("spark/jvm/agent/agent.jar does not match its sources: run make java")
-	}
+	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
+		built := filepath.Join(t.TempDir(), "agent.jar")
+		e2e.RunTool(t, "", e2e.RepoPath("tools/build-agent.py"), installs[len(installs)-1].Home, built, s.Home)
+		if e2e.ReadText(t, built) != string(jvm.AgentJar()) {
+			t.Error("spark/jvm/agent/agent.jar does not match its sources: run make java. " +
+				"If that changes nothing, the agent calls a method whose signature differs in this release")
+		}
+	})
 }
 
 func TestSparkJava_Compiles(t *testing.T) {
@@ -76,6 +82,10 @@ func TestSparkJava_Compiles(t *testing.T) {
 		main := []string{jvm.Compiler, e2e.SparkTestdata(t, "Compile.java"), "Compile"}
 		startJava(t, s, "", append(main, files...)...).Succeed(t)
 	})
+}
+
+func TestSparkJava_PacerRequestsExecutorsByTaskTime(t *testing.T) {
+	startJava(t, sparkInstalls(t)[0], agentJar(t), jvm.Compiler, e2e.SparkTestdata(t, "Pacing.java"), "Pacing").Succeed(t)
 }
 
 func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {

@@ -35,8 +35,9 @@ func newSparkProperties(s cmdutil.Streams) *cobra.Command {
 		Long: `Write the properties with which spark-submit uses this cluster as you: the master
 URL, your Spark secret, encryption, and a filter that admits only the masters'
 proxy to your Spark UI. Keep the file private, because the secret lets anyone run
-Spark applications under your name. With a secret, the file needs a small jar
-that guards your driver's ports. It is written beside the file and must stay there.
+Spark applications under your name. The file names a small jar, which guards your
+driver's ports and adapts dynamic allocation. The jar is written beside the file
+and must stay there.
 
 The secret belongs to your token and ends with it. Run this command again when
 you get a new token. It keeps the other properties of an existing file, but not
@@ -140,9 +141,7 @@ func updateProperties(
 	removeCopiedDefaults(props)
 	// What an earlier call has derived is not the user's choice either.
 	props = submit.Request{Properties: props}.WithShuffleService(nil).Properties
-	if changes[sparkconf.Secret] != "" {
-		guard.Unconfigure(props)
-	}
+	guard.Unconfigure(props)
 	maps.Copy(props, changes)
 	copied := copyDefaults(props, site.settings.SparkDefaults)
 	sized, size, err := site.executorDefaults(props, env)
@@ -152,11 +151,16 @@ func updateProperties(
 	copied = append(copied, copyDefaults(props, sized)...)
 	selectPython(props, env)
 	props = submit.Request{Properties: props}.WithShuffleService(cmdutil.WorkersInService(site.cluster)).Properties
+	var features []jvm.Feature
 	if secret := changes[sparkconf.Secret]; secret != "" {
 		guard.Configure(props, model.Secret(secret))
-		if err := writeAgent(path+jvm.AgentJarName, props); err != nil {
-			return "", err
-		}
+		features = append(features, jvm.Guard)
+	}
+	if props[sizing.Property] != "" {
+		features = append(features, jvm.Allocation)
+	}
+	if err := writeAgent(path+jvm.AgentJarName, props, features); err != nil {
+		return "", err
 	}
 	for _, name := range copied {
 		props[copiedDefaults] = strings.TrimSpace(props[copiedDefaults] + " " + fingerprint(props, name))
@@ -238,8 +242,11 @@ func selectPython(props map[string]string, env []string) {
 	props[replaced], props[sparkconf.Python] = props[sparkconf.Python], sparkconf.PythonInPath
 }
 
-// writeAgent writes the jar of the Java agent and adds it to props.
-func writeAgent(path string, props map[string]string) error {
+// writeAgent writes the jar of the Java agent and adds it to props, unless no feature needs it.
+func writeAgent(path string, props map[string]string, features []jvm.Feature) error {
+	if len(features) == 0 {
+		return nil
+	}
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return err
@@ -247,6 +254,6 @@ func writeAgent(path string, props map[string]string) error {
 	if strings.ContainsAny(path, "=:") {
 		return errors.New(`the path must not contain "=" or ":", because Java could not load the jar beside it`)
 	}
-	guard.UseAgent(props, path)
+	guard.UseAgent(props, path, features...)
 	return atomicfile.Write(path, jvm.AgentJar(), 0o600)
 }

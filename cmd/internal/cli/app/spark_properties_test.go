@@ -88,6 +88,10 @@ func TestSparkProperties_ExecutorDefaultsFollowTheCluster(t *testing.T) {
 		if got != step.want || props["spark.executor.memory"] != "" {
 			t.Errorf("%+v: got %v", step, props)
 		}
+		agents := strings.Count(props["spark.driver.defaultJavaOptions"], path+jvm.AgentJarName+"=allocation")
+		if fair := step.policy == model.PolicyFair; fair != (agents == 1) {
+			t.Errorf("%+v: got %d agents with the allocation plugin, want one only with policy=fair", step, agents)
+		}
 	}
 }
 

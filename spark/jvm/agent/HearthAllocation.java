@@ -1,0 +1,108 @@
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Timer;
+import org.apache.spark.ExecutorAllocationManager;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.plugin.*;
+
+/**
+ * The driver's plugin that makes dynamic allocation safe as a default. Each of its parts mends one
+ * way in which a job would otherwise do worse than with Standalone's fixed set of executors.
+ *
+ * <ul>
+ *   <li>HearthParallelism splits work for the cores that the job may get.
+ *   <li>HearthPacer gives a large stage all its executors at once, and a tiny one no second.
+ *   <li>HearthSmallWrites keeps a tiny table in few files.
+ *   <li>HearthBarrierGate lets barrier stages run.
+ *   <li>HearthStateKeeper keeps the executors that hold the state of a stream.
+ * </ul>
+ */
+public class HearthAllocation implements SparkPlugin, DriverPlugin {
+  /** Spark prepends this list to spark.plugins, which a program may replace. */
+  private static final String PLUGINS = "spark.plugins.defaultList";
+
+  private static final String EXTENSIONS = "spark.sql.extensions";
+
+  private SparkContext context;
+  private Timer timer;
+
+  /** It is null unless the application uses dynamic allocation on a cluster. */
+  private HearthParallelism parallelism;
+
+  public DriverPlugin driverPlugin() {
+    return this;
+  }
+
+  public ExecutorPlugin executorPlugin() {
+    return null;
+  }
+
+  /** Spark calls this before it creates its schedulers and registers with a master. */
+  public Map init(SparkContext context, PluginContext unused) {
+    this.context = context;
+    SparkConf conf = context.conf();
+    removeFromPlugins(conf);
+    boolean dynamic = conf.getBoolean("spark.dynamicAllocation.enabled", false);
+    if (!dynamic || !context.master().startsWith("spark://")) {
+      return Collections.emptyMap();
+    }
+    try {
+      parallelism = new HearthParallelism(context);
+      HearthBarrierGate.configure(conf);
+      String others = conf.get(EXTENSIONS, "");
+      conf.set(EXTENSIONS, others.isEmpty() ? "HearthSmallWrites" : others + ",HearthSmallWrites");
+    } catch (Throwable e) {
+      warn(e);
+    }
+    return Collections.emptyMap();
+  }
+
+  /** Executors get the driver's properties, and need not have this class. */
+  private static void removeFromPlugins(SparkConf conf) {
+    List others = new ArrayList(Arrays.asList((Object[]) conf.get(PLUGINS, "").split(",")));
+    others.removeAll(Arrays.asList(new Object[] {"HearthAllocation", ""}));
+    if (others.isEmpty()) {
+      conf.remove(PLUGINS);
+    } else {
+      conf.set(PLUGINS, String.join(",", others));
+    }
+  }
+
+  /** Spark calls this last in the constructor of SparkContext, and so before the first job. */
+  public void registerMetrics(String app, PluginContext unused) {
+    if (parallelism == null) {
+      return;
+    }
+    timer = new Timer("hearth-allocation", true);
+    try {
+      ExecutorAllocationManager manager =
+          (ExecutorAllocationManager) context.executorAllocationManager().get();
+      context.listenerBus().addToManagementQueue(new HearthStateKeeper(manager.executorMonitor()));
+      HearthBarrierGate.install(context, manager, parallelism, timer);
+      // Without the pacer, even a tiny job would ask for many executors for its many partitions.
+      HearthPacer.install(context, manager, parallelism, timer);
+      parallelism.install();
+    } catch (Throwable e) {
+      warn(e);
+    }
+  }
+
+  public void shutdown() {
+    if (timer != null) {
+      timer.cancel();
+    }
+  }
+
+  /** The error is usually a LinkageError, in a release that has changed the classes in use. */
+  static void warn(Throwable e) {
+    System.err.println(
+        "WARNING: Hearth cannot adapt dynamic allocation to this Spark release, so barrier stages"
+            + " may fail and the job may stay on one executor. Upgrade Hearth, or set"
+            + " spark.dynamicAllocation.enabled=false: "
+            + e);
+  }
+}

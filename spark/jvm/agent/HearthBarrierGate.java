@@ -1,0 +1,164 @@
+import java.util.Timer;
+import java.util.TimerTask;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
+import org.apache.spark.ExecutorAllocationManager;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.internal.config.ConfigEntry;
+
+/**
+ * Spark refuses a barrier stage with dynamic allocation, because nothing would request its
+ * executors. This class replaces the context's SparkConf, tells that one check that dynamic
+ * allocation is off, and requests the executors.
+ */
+public class HearthBarrierGate extends SparkConf {
+  private static final String ENABLED = "spark.dynamicAllocation.enabled";
+  private static final String CHECK = "spark.scheduler.barrier.maxConcurrentTasksCheck.";
+  private static final String[] CHECKER = {".checkBarrierStageWithDynamicAllocation"};
+
+  /** Longer than Spark takes to count the slots after its check. */
+  private static final long COUNT_MS = 500L;
+
+  /** Adaptive execution submits a stage that writes a shuffle here. Spark counts its slots once. */
+  private static final String[] COUNTS_ONCE = {".handleMapStageSubmitted"};
+
+  /** Such a stage stops waiting if no executor has arrived for this long. */
+  private static final long ARRIVAL_MS = 30000L;
+
+  private static final long POLL_MS = 100L;
+
+  private final SparkContext context;
+  private final ExecutorAllocationManager manager;
+  private final HearthParallelism parallelism;
+  private final Timer timer;
+  private final SparkConf original;
+
+  private HearthBarrierGate(
+      SparkContext context,
+      ExecutorAllocationManager manager,
+      HearthParallelism parallelism,
+      Timer timer) {
+    super(false);
+    this.context = context;
+    this.manager = manager;
+    this.parallelism = parallelism;
+    this.timer = timer;
+    this.original = context.conf();
+    HearthReflection.shareProperties(this, original);
+  }
+
+  /** Keeps Spark's ten minutes of waiting for slots, in shorter steps than its 15 s. */
+  static void configure(SparkConf conf) {
+    if (!conf.contains(CHECK + "interval") && !conf.contains(CHECK + "maxFailures")) {
+      conf.set(CHECK + "interval", "2s").set(CHECK + "maxFailures", "300");
+    }
+  }
+
+  static void install(
+      SparkContext context,
+      ExecutorAllocationManager manager,
+      HearthParallelism parallelism,
+      Timer timer) {
+    HearthBarrierGate gate = new HearthBarrierGate(context, manager, parallelism, timer);
+    HearthReflection.set(context, SparkContext.class, "_conf", gate);
+  }
+
+  /** The check of newer releases reads the property here. */
+  public Object get(ConfigEntry entry) {
+    if (!entry.key().equals(ENABLED) || !HearthReflection.calledBy(CHECKER)) {
+      return original.get(entry);
+    }
+    requestExecutors();
+    return Boolean.FALSE;
+  }
+
+  /** The check of older releases, such as 3.5, reads it from a copy. */
+  public SparkConf clone() {
+    SparkConf copy = (SparkConf) original.clone();
+    if (!HearthReflection.calledBy(CHECKER)) {
+      return copy;
+    }
+    requestExecutors();
+    return copy.set(ENABLED, "false");
+  }
+
+  private void requestExecutors() {
+    Growth growth = new Growth(context, manager);
+    if (HearthReflection.calledBy(COUNTS_ONCE)) {
+      int all = Math.max(parallelism.cores() / original.getInt("spark.executor.cores", 1), 1);
+      growth.request(all);
+      awaitExecutors(all);
+    }
+    timer.schedule(growth, COUNT_MS);
+  }
+
+  /** Blocks Spark's DAG scheduler, which executors do not need in order to register. */
+  private void awaitExecutors(int wanted) {
+    int most = 0;
+    for (long quietMs = 0; quietMs < ARRIVAL_MS && !context.isStopped(); quietMs += POLL_MS) {
+      int executors = manager.executorMonitor().executorCount();
+      if (executors >= wanted) {
+        return;
+      }
+      if (executors > most) {
+        most = executors;
+        quietMs = 0;
+      }
+      LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(POLL_MS));
+    }
+  }
+
+  /** A task may capture the SparkConf. */
+  Object writeReplace() {
+    return original;
+  }
+
+  /**
+   * Doubles the executors while a barrier stage has too few slots, because Spark reveals its size
+   * only in a log message. They are idle until the last one has started, so dynamic allocation's
+   * minimum rises for that long.
+   */
+  static class Growth extends TimerTask {
+    final SparkContext context;
+    final ExecutorAllocationManager manager;
+
+    Growth(SparkContext context, ExecutorAllocationManager manager) {
+      this.context = context;
+      this.manager = manager;
+    }
+
+    public void run() {
+      try {
+        if (context.dagScheduler().barrierJobIdToNumTasksCheckFailures().isEmpty()) {
+          setMinimum(least());
+        } else {
+          request(Math.max(2 * manager.executorMonitor().executorCount(), 1));
+        }
+      } catch (Throwable e) { // it would end the timer; Spark's next check tries again
+        System.err.println("WARNING: Hearth: cannot request executors for a barrier stage: " + e);
+      }
+    }
+
+    void request(int executors) {
+      int most = context.conf().getInt("spark.dynamicAllocation.maxExecutors", Integer.MAX_VALUE);
+      int total = Math.min(Math.max(executors, least()), most);
+      setMinimum(total);
+      context.requestTotalExecutors(total, 0, scala.collection.immutable.Map$.MODULE$.empty());
+    }
+
+    int least() {
+      return context.conf().getInt("spark.dynamicAllocation.minExecutors", 0);
+    }
+
+    void setMinimum(int executors) {
+      synchronized (manager) {
+        HearthReflection.set(
+            manager,
+            ExecutorAllocationManager.class,
+            "minNumExecutors",
+            Integer.valueOf(executors));
+      }
+    }
+  }
+}

@@ -1,0 +1,55 @@
+import java.lang.reflect.Field;
+import org.apache.spark.SparkConf;
+
+/**
+ * Reaches the parts of Spark that have no API. Each method throws an IllegalStateException in a
+ * release that lacks the member.
+ */
+class HearthReflection {
+  /** Sets a private field, even a final one. */
+  static void set(Object object, Class owner, String name, Object value) {
+    try {
+      field(owner, name).set(object, value);
+    } catch (ReflectiveOperationException e) {
+      throw new IllegalStateException(e);
+    }
+  }
+
+  /** Makes view read and write the properties of original, which Spark goes on using too. */
+  static void shareProperties(SparkConf view, SparkConf original) {
+    try {
+      Field settings = field(SparkConf.class, "settings");
+      settings.set(view, settings.get(original));
+    } catch (ReflectiveOperationException e) {
+      throw new IllegalStateException(e);
+    }
+  }
+
+  /** Calls a method without arguments, such as one whose result type differs between releases. */
+  static Object call(Object object, String method) {
+    try {
+      return object.getClass().getMethod(method, new Class[0]).invoke(object, new Object[0]);
+    } catch (ReflectiveOperationException e) {
+      throw new IllegalStateException(e);
+    }
+  }
+
+  /** Reports whether the "class.method" of a caller on this thread contains one of the texts. */
+  static boolean calledBy(String[] texts) {
+    for (StackTraceElement frame : new Throwable().getStackTrace()) {
+      String caller = frame.getClassName() + "." + frame.getMethodName();
+      for (String text : texts) {
+        if (caller.contains(text)) {
+          return true;
+        }
+      }
+    }
+    return false;
+  }
+
+  private static Field field(Class owner, String name) throws NoSuchFieldException {
+    Field field = owner.getDeclaredField(name);
+    field.setAccessible(true);
+    return field;
+  }
+}
