@@ -82,6 +82,10 @@ history: build install-spark ## the cost of archiving, and a finished job's Spar
 jit: build install-spark ## a five-minute SQL job with Hearth's JIT thresholds and with the JVM's
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestJIT_Benchmark$$'
 
+parallelism: build install-spark ## jobs with no number of partitions, against Standalone (ONLY=rdd, files, shuffle or small)
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
+		$(SPARK_TEST) -run '^TestParallelism_Benchmark$$/$(ONLY)'
+
 python: build rig-tools install-spark ## --requirements, against a packed and a preinstalled environment
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestPython_Benchmark$$'
 
