@@ -38,7 +38,7 @@ func (r HistoryRequest) Validate() error {
 // Matches reports whether rec passes the filters.
 func (r HistoryRequest) Matches(rec *model.HistoryRecord) bool {
 	passes := func(filter, value string) bool { return filter == "" || filter == value }
-	sameFields := passes(r.User, rec.User) && passes(r.Queue, rec.Queue) && passes(r.State, rec.State)
+	sameFields := passes(r.User, rec.User) && passes(r.Queue, rec.Queue) && passes(r.State, rec.Outcome())
 	return sameFields && strings.Contains(rec.Name, r.Name) && rec.EndedWall >= r.SinceMs
 }
 

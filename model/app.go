@@ -36,6 +36,18 @@ const ExitDriverLost = 255
 // seen to exit. A driver stops its SparkContext even if its program has failed.
 const ExitUnknown = -1
 
+// Outcome returns the state that Hearth shows for an application. It differs from State if the SparkContext was
+// stopped and the exit code is unknown. Standalone calls that FINISHED, and so do the records and Spark's endpoints,
+// but the program may have crashed.
+func (a *App) Outcome() AppState { return a.State.outcome(a.ExitCode) }
+
+func (s AppState) outcome(exitCode int) AppState {
+	if s == AppFinished && exitCode == ExitUnknown {
+		return AppUnknown
+	}
+	return s
+}
+
 // FormatExitCode returns an exit code for display.
 func FormatExitCode(code int) string {
 	if code == ExitUnknown {

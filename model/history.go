@@ -71,6 +71,9 @@ type HistoryRecord struct {
 // JobDriver is Kind.JobDriver for the record. It returns "" for that of a driver.
 func (rec *HistoryRecord) JobDriver() DriverID { return rec.Kind.JobDriver(rec.Driver) }
 
+// Outcome is App.Outcome for the record. For that of a driver, it returns State.
+func (rec *HistoryRecord) Outcome() string { return string(AppState(rec.State).outcome(rec.ExitCode)) }
+
 // AsApp returns the fields of the application that rec has kept.
 func (rec *HistoryRecord) AsApp() *App {
 	return &App{

@@ -12,7 +12,7 @@ const (
 	AppFinished AppState = "FINISHED"
 	AppFailed   AppState = "FAILED"
 	AppKilled   AppState = "KILLED"
-	// AppUnknown means that the driver is gone and no master saw whether it had succeeded.
+	// AppUnknown means that the driver is gone and no master saw whether it had succeeded. See also App.Outcome.
 	AppUnknown AppState = "UNKNOWN"
 )
 

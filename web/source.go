@@ -87,6 +87,9 @@ type Snapshot struct {
 	// AppRecords and EndedAppRecords hold the applications without their drivers, in the same orders. With
 	// Drivers and EndedDrivers they are Standalone's records, for Spark's endpoints and the metrics.
 	AppRecords, EndedAppRecords []api.AppView
+	// SparkStates holds the states that Spark's endpoints report instead of those in EndedAppRecords; see
+	// model.App.Outcome.
+	SparkStates map[model.AppID]model.AppState
 	// Drivers holds the active drivers in submission order, and EndedDrivers the retained
 	// terminated ones, newest first.
 	Drivers      []api.DriverView

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -253,7 +254,8 @@ func sparkAppOf(a *api.AppView, s *Snapshot) sparkApp {
 		ID: a.ID, StartTime: begun, Name: a.Name, Cores: a.Cores, User: a.User,
 		MemoryPerExecutor: a.MemoryMiB, MemoryPerSlave: a.MemoryMiB,
 		ResourcesPerExecutor: resources, ResourcesPerSlave: resources,
-		SubmitDate: sparkDate(begun), State: string(a.State), Duration: max(0, end-begun),
+		SubmitDate: sparkDate(begun), Duration: max(0, end-begun),
+		State: string(cmp.Or(s.SparkStates[a.ID], a.State)),
 	}
 }
 

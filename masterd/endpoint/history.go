@@ -106,7 +106,7 @@ func mergeApps(v *fsm.View, driver *model.HistoryRecord, row *api.HistoryRecordV
 func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
 	view := api.HistoryRecordView{
 		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind, Driver: rec.Driver,
-		State: rec.State, Reason: who.Reason(api.RecordOwner(rec), rec.Reason), ExitCode: rec.ExitCode,
+		State: rec.Outcome(), Reason: who.Reason(api.RecordOwner(rec), rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall),
 		StartedAt:   model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
 		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),

@@ -45,7 +45,7 @@ func (vs *Views) apps(v *fsm.View, who api.Reader, req api.AppsRequest) (out api
 			if d := j.driver; d != nil {
 				return passes(req.User, d.Spec.User) && passes(req.State, d.State.JobState())
 			}
-			return passes(req.User, j.app.Spec.User) && passes(req.State, j.app.State)
+			return passes(req.User, j.app.Spec.User) && passes(req.State, j.app.Outcome())
 		},
 		row: func(j job) api.AppView { return vs.jobRow(v, j, who) },
 	}.page(req.Page)

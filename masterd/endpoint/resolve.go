@@ -115,7 +115,7 @@ type jobSummary struct {
 func summarize(v *fsm.View, id model.AppID) jobSummary {
 	if a, ok := v.App(id); ok {
 		return jobSummary{
-			id: id, owner: api.AppOwner(a), state: a.State, submitted: a.SubmittedWall, replace: a.Spec.Replace,
+			id: id, owner: api.AppOwner(a), state: a.Outcome(), submitted: a.SubmittedWall, replace: a.Spec.Replace,
 		}
 	}
 	if d, ok := v.Driver(model.DriverID(id)); ok {
@@ -132,7 +132,7 @@ func recordedJobState(rec *model.HistoryRecord) model.AppState {
 	if rec.Kind == model.KindDriver {
 		return model.DriverState(rec.State).JobState()
 	}
-	return model.AppState(rec.State)
+	return model.AppState(rec.Outcome())
 }
 
 // maxMatches is the number of jobs from which a search of the history looks only for later submissions. A job

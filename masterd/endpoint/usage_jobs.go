@@ -219,15 +219,11 @@ func (t jobTally) jobOf(id model.AppID) *jobUsage {
 // describe returns an entry without usage, and the JobDriver of an application. It returns nil for an unknown ID.
 func (t jobTally) describe(id model.AppID) (*jobUsage, model.DriverID) {
 	if rec, ok := t.v.HistoryRecord(id); ok {
-		state := model.AppState(rec.State)
-		if rec.Kind == model.KindDriver {
-			state = model.DriverState(rec.State).JobState()
-		}
 		tenant := model.Tenant{Queue: rec.Queue, User: cmp.Or(rec.Principal, rec.User)}
-		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: state}, rec.JobDriver()
+		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: recordedJobState(rec)}, rec.JobDriver()
 	}
 	if a, ok := t.v.App(id); ok {
-		return &jobUsage{id: id, name: a.Spec.Name, tenant: a.Tenant(), state: a.State}, a.Spec.JobDriver()
+		return &jobUsage{id: id, name: a.Spec.Name, tenant: a.Tenant(), state: a.Outcome()}, a.Spec.JobDriver()
 	}
 	if d, ok := t.v.Driver(model.DriverID(id)); ok {
 		return &jobUsage{id: id, name: d.Spec.Name, tenant: d.Tenant(), state: d.State.JobState()}, ""

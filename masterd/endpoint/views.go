@@ -302,7 +302,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 	av := api.AppView{
 		Version: api.ViewVersion,
 		ID:      a.ID, Name: a.Spec.Name, User: a.Spec.User, Kind: a.Spec.Kind,
-		State: a.State, Active: !a.State.Terminal(), Terminal: a.State.Terminal(),
+		State: a.Outcome(), Active: !a.State.Terminal(), Terminal: a.State.Terminal(),
 		Reason: a.Reason, ExitCode: a.ExitCode,
 		Cores: a.CoresGranted, CoresMax: a.Spec.CoresMax,
 		MemoryMiB: a.Spec.Profile.MemoryMiB, Overhead: api.OverheadView(a.Spec.Profile.Overhead),

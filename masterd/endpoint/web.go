@@ -61,7 +61,11 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		}
 		return true
 	}
+	snap.SparkStates = make(map[model.AppID]model.AppState)
 	v.EndedApps(func(a *model.App) bool {
+		if a.State != a.Outcome() {
+			snap.SparkStates[a.ID] = a.State
+		}
 		snap.EndedAppRecords = append(snap.EndedAppRecords, s.Views.appView(v, a, who))
 		return add(a)
 	})

@@ -63,7 +63,7 @@ func (x *Explainer) App(a *model.App) api.Why { return withHeapRemedy(x.app(a), 
 
 func (x *Explainer) app(a *model.App) api.Why {
 	out := api.Why{
-		ID: string(a.ID), Kind: api.WhyApp, Name: a.Spec.Name, State: string(a.State),
+		ID: string(a.ID), Kind: api.WhyApp, Name: a.Spec.Name, State: string(a.Outcome()),
 		User: a.Spec.User, Queue: a.Spec.QueueName(),
 		Reasons: []api.WhyReason{}, Cores: a.CoresGranted, SubmittedAt: model.RFC3339(a.SubmittedWall),
 	}
@@ -71,9 +71,11 @@ func (x *Explainer) app(a *model.App) api.Why {
 	stopped.Stopping, stopped.Replacing = 0, false
 	out.Wanted, out.Live = totals(&stopped)
 	if a.State.Terminal() {
-		remarks := slices.Concat(x.strandedOutput(a), x.appFailures(a), x.appBorrowedMemory(a), x.idleCores(a.ID))
+		remarks := slices.Concat(
+			x.strandedOutput(a), x.appPortInUse(a), x.appFailures(a), x.appBorrowedMemory(a), x.idleCores(a.ID))
 		out = finish(out, remarks)
-		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(api.AppOwner(a), a.Reason), "terminated"))
+		reason := x.opt.Reader.Reason(api.AppOwner(a), a.Reason)
+		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
 		return out
 	}
 	if a.ContextStopped {

@@ -68,7 +68,7 @@ func attemptOf(d *model.Driver, attempt int) *model.Executor {
 // appFailures explains the failures in an application, unless it is known to have succeeded.
 func (x *Explainer) appFailures(a *model.App) []api.WhyReason {
 	_, retained := x.v.App(a.ID)
-	succeeded := a.State == model.AppFinished && a.ExitCode == 0
+	succeeded := a.Outcome() == model.AppFinished
 	if !retained || succeeded || !x.opt.Reader.Sees(api.AppOwner(a)) {
 		return nil
 	}

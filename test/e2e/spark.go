@@ -472,11 +472,24 @@ func (d *SparkDriver) Survives(t testing.TB, fault func()) {
 // LostWork matches the log lines in which a driver reports a lost task or executor.
 var LostWork = regexp.MustCompile(`Lost (task|executor) .*`)
 
-// Finish stops the SparkContext and checks that the application ends as FINISHED.
+// Finish stops the SparkContext and checks that this is what ends the application.
 func (d *SparkDriver) Finish(t testing.TB, c *Cluster) {
 	t.Helper()
 	d.Eval(t, "sc.stop()")
-	c.WantEnded(t, d.App, model.AppFinished)
+	c.WantStopped(t, d.App)
+}
+
+// WantStopped waits for an application in client mode to end, and checks IsStopped.
+func (c *Cluster) WantStopped(t testing.TB, app model.AppID) {
+	t.Helper()
+	if v := c.AwaitEnded(t, app, SparkWithin); !IsStopped(v) {
+		t.Fatalf("%s is %s (%s), want UNKNOWN after its SparkContext has stopped", app, v.State, v.Reason)
+	}
+}
+
+// IsStopped reports whether an application has ended because it stopped its SparkContext, with an unknown exit code.
+func IsStopped(v api.AppView) bool {
+	return v.State == model.AppUnknown && strings.HasPrefix(v.Reason, "the SparkContext was stopped")
 }
 
 // WantEnded waits for an application to end and checks its state.

@@ -161,3 +161,55 @@ func TestSimNames_ShownAndAccepted(t *testing.T) {
 		s.want("operator raft leave second", 0, string(renamed.ID()))
 	})
 }
+
+// A program in client mode stops its SparkContext even if it has crashed.
+func TestSimHistory_UnknownOutcomeIsNoSuccess(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		m := c.Settled(20 * time.Second)
+		s := newSimCLI(t, c, m)
+		registered, err := c.Client().RegisterApp(t.Context(), model.AppSpec{
+			Name: "etl", User: "ann", Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64},
+			DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Main", Identity: "etl"},
+		})
+		if err == nil {
+			err = c.Client().FinishApp(t.Context(), api.FinishAppRequest{
+				App: registered.App, Token: registered.Token, State: model.AppFinished, ExitCode: model.ExitUnknown,
+			})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		app := string(registered.App)
+		wantUnknown := func(what, text string) {
+			t.Helper()
+			if !strings.Contains(text, "UNKNOWN") || strings.Contains(text, "FINISHED") {
+				t.Errorf("%s: want UNKNOWN and not FINISHED:\n%s", what, text)
+			}
+		}
+		for _, line := range []string{"apps --all", "apps --all -o json"} {
+			wantUnknown(line, s.run(strings.Fields(line)...))
+		}
+		for path, want := range map[string]string{"/json/completedapps": "FINISHED", "/metrics": `hearth_apps{state="UNKNOWN"} 1`} {
+			if got := s.httpGet(m, path); !strings.Contains(got, want) {
+				t.Errorf("%s lacks %s:\n%s", path, want, got)
+			}
+		}
+		for _, evict := range []bool{false, true} {
+			if evict {
+				s.evictTerminated("ann")
+			}
+			for _, line := range []string{"app " + app, "why " + app, "history --state unknown", "history --name etl -o json"} {
+				wantUnknown(line, s.run(strings.Fields(line)...))
+			}
+			for _, path := range []string{"/apps/" + app, "/v1/apps/" + app, "/v1/why/" + app} {
+				wantUnknown(path, s.httpGet(m, path))
+			}
+			if got := s.run("history", "--state", "finished"); strings.Contains(got, app) {
+				t.Errorf("the finished jobs include %s:\n%s", app, got)
+			}
+			s.want("wait "+app, cmdutil.ExitFault, "UNKNOWN")
+		}
+	})
+}

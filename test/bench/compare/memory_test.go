@@ -85,7 +85,9 @@ func measureBorrowing(t *testing.T, r *bench.Report, c *e2e.Cluster, drivers [2]
 
 // footprint waits until an application has finished and all its executors have reported their usage.
 func footprint(t *testing.T, c *e2e.Cluster, app model.AppID) (used api.FootprintView) {
-	c.WantEnded(t, app, model.AppFinished)
+	if v := c.AwaitEnded(t, app, e2e.SparkWithin); v.State != model.AppFinished && !e2e.IsStopped(v) {
+		t.Fatalf("%s is %s (%s), want a normal end", app, v.State, v.Reason)
+	}
 	e2e.Eventually(t, e2e.SparkWithin, "the executors have exited", func() string {
 		v := c.Describe(t, app)
 		if live := e2e.LiveExecutors(v); len(live) > 0 {

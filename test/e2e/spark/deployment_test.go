@@ -114,8 +114,12 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s e2e.SparkInstall) {
 		}
 		return ""
 	})
-	if v.State != model.AppFinished || v.User != c.owner() {
-		t.Errorf("%s is %s (%s) and belongs to %q, want FINISHED and %q", app, v.State, v.Reason, v.User, c.owner())
+	ended := v.State == model.AppFinished
+	if v.Kind == model.KindSpark && v.Driver == "" {
+		ended = e2e.IsStopped(v)
+	}
+	if !ended || v.User != c.owner() {
+		t.Errorf("%s is %s (%s) and belongs to %q, want a normal end and %q", app, v.State, v.Reason, v.User, c.owner())
 	}
 	got := output(v)
 	for _, want := range c.results() {

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -100,7 +99,7 @@ func duringTakeover(t testing.TB, d *e2e.SparkDriver, fault func()) {
 }
 
 // wantManaged checks an application with one executor after a failover: that executor has survived,
-// it is replaced when killed, the driver is told, and the application ends as FINISHED.
+// it is replaced when killed, the driver is told, and the application ends with its SparkContext.
 func wantManaged(t testing.TB, d *e2e.SparkDriver, describe func() api.AppView) {
 	t.Helper()
 	var v api.AppView
@@ -115,8 +114,8 @@ func wantManaged(t testing.TB, d *e2e.SparkDriver, describe func() api.AppView) 
 	d.Want(t, "shuffle()", e2e.ShuffleResult)
 	d.Want(t, "executors()", fmt.Sprintf("[%d]", e2e.RunningExecutors(describe())[0].ID))
 	d.Eval(t, "sc.stop()")
-	e2e.Eventually(t, e2e.SettleWithin, "the application is FINISHED", func() string {
-		if v = describe(); v.State != model.AppFinished {
+	e2e.Eventually(t, e2e.SettleWithin, "the application has stopped", func() string {
+		if v = describe(); !e2e.IsStopped(v) {
 			return fmt.Sprintf("it is %s: %s", v.State, v.Reason)
 		}
 		return ""

@@ -170,7 +170,7 @@ func TestSparkFailures_SuccessiveContextsOnOnePort(t *testing.T) {
 			if d.App == previous {
 				t.Fatalf("the new SparkContext reuses %s", previous)
 			}
-			c.WantEnded(t, previous, model.AppFinished)
+			c.WantStopped(t, previous)
 		}
 		d.Want(t, "shuffle()", e2e.ShuffleResult)
 		d.Finish(t, c)

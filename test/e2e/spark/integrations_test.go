@@ -178,8 +178,8 @@ def context(name, logged=True):
 			return apps[i]
 		}
 
-		out := start("context('job-FINISHED').stop(); context('unlogged', False).stop()").Succeed(t)
-		if want := "history ui  " + app("job-FINISHED").HistoryURL + "\n"; !strings.Contains(out, want) {
+		out := start("context('job-UNKNOWN').stop(); context('unlogged', False).stop()").Succeed(t)
+		if want := "history ui  " + app("job-UNKNOWN").HistoryURL + "\n"; !strings.Contains(out, want) {
 			t.Errorf("the driver's status lacks %q", want)
 		}
 		if got := app("unlogged").HistoryURL; got != "" {
@@ -197,7 +197,7 @@ def context(name, logged=True):
 		g.operate(t, "kill", string(app("job-KILLED").ID))
 		killed.Wait(t)
 
-		for _, state := range []model.AppState{model.AppFinished, model.AppFailed, model.AppKilled} {
+		for _, state := range []model.AppState{model.AppUnknown, model.AppFailed, model.AppKilled} {
 			a := app("job-" + string(state))
 			if a.State != state {
 				t.Errorf("%s is %s", a.Name, a.State)

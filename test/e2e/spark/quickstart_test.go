@@ -239,6 +239,6 @@ func (r guideRig) finishGuide(t *testing.T) (lost *rigHost) {
 	r.step(t, addUser)
 	r.client.shell(t, "root", "install -m 600 -o ann ~admin/ann.login ~ann")
 	out = e2e.StartLogged(t, "Ann's shell", nil, append(r.client.as(rigSubmitter), "bash", "-euc", r.guide.Blocks(t, addUser)[1])...).Succeed(t)
-	wantMatches(t, out, `Pi is roughly 3\.1`, `(?m)^app-\S+ +PythonPi +ann .*FINISHED`)
+	wantMatches(t, out, `Pi is roughly 3\.1`, `(?m)^app-\S+ +PythonPi +ann .*UNKNOWN`)
 	return lost
 }

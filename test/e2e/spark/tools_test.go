@@ -26,7 +26,7 @@ func TestSparkTools_Shell(t *testing.T) {
 		}
 		app := shell.AwaitLog(t, `(app-\S+) computed 9900`)[1]
 		shell.Succeed(t)
-		c.WantEnded(t, model.AppID(app), model.AppFinished)
+		c.WantStopped(t, model.AppID(app))
 	})
 }
 

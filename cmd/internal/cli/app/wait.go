@@ -22,8 +22,9 @@ func NewWait(s cmdutil.Streams) *cobra.Command {
 		Long: `Wait for a job to terminate. The exit code is 0 on success, or that of its
 cluster-mode driver, or else that of the first failed executor (128+N for signal N).
 It is 124 on timeout, 130 if a user killed the job, 125 if the job is unknown or
-has expired from the history, and 255 on a cluster fault. A supervised driver is
-awaited through all of its attempts.
+has expired from the history, and 255 on a cluster fault or if the outcome is
+unknown, as that of Spark in client mode is. A supervised driver is awaited through
+all of its attempts.
 
 ` + jobArgumentHelp,
 	})
@@ -162,8 +163,6 @@ func appExit(w io.Writer, v api.AppView) error {
 	switch {
 	case v.State == model.AppKilled: // regardless of the driver's exit code
 		return cmdutil.Exit(cmdutil.ExitKilled)
-	case v.State == model.AppFinished && v.ExitCode == model.ExitUnknown:
-		return nil
 	case v.State != model.AppFinished && v.ExitCode <= 0: // the driver reported no exit code
 		return cmdutil.Exit(cmdutil.ExitFault)
 	}

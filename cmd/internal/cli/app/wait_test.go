@@ -128,6 +128,7 @@ func TestAppExit_Codes(t *testing.T) {
 		{"executor failed", api.AppView{State: model.AppFailed, ExitCode: 7}, 7},
 		{"executor killed by signal", api.AppView{State: model.AppFailed, ExitCode: 137}, 137},
 		{"cluster fault", api.AppView{State: model.AppFailed}, 255},
+		{"client mode", api.AppView{State: model.AppUnknown, ExitCode: model.ExitUnknown}, 255},
 		{"killed by user", api.AppView{State: model.AppKilled, ExitCode: 143}, 130},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
