@@ -214,7 +214,7 @@ func (p *preparation) runUV(ctx context.Context, c uv.Command, succeeded func(*b
 	if len(secrets) > 0 || c.HasCredentials(run.request.Env) {
 		message, permanent = uv.FailureWithoutOutput(stderr, p.Request.Spec.Python)
 	}
-	message = "uv: " + safetext.Line(message)
+	message = cmp.Or(c.LockFailure(stderr, p.Request.Spec.Python), "uv: "+safetext.Line(message))
 	if spec := p.Request.Spec.Python; spec != nil {
 		if names := uv.Unset(spec, run.request.Env); len(names) > 0 {
 			const fix = "store it with `hearth secret set`, and give it to the job"

@@ -31,13 +31,23 @@ func (p *preparation) installRequirements(ctx context.Context) error {
 		err = model.CheckPythonLock(p.currentLock(ctx))
 	}
 	if err == nil {
-		err = p.install(ctx, p.builder.Tool.Install(spec.Python, p.sparkRelease(), p.currentLock(ctx)))
+		err = p.install(ctx, p.tool().Install(spec.Python, p.sparkRelease(), p.currentLock(ctx)))
 	}
 	// Requirements that another worker could resolve are not at fault for a failure here.
 	if bad, ok := errors.AsType[reconcile.RequirementsError](err); ok && resolvedElsewhere {
 		err = bad.Err
 	}
 	return err
+}
+
+// tool returns the worker's uv, with the interpreter that the launch would get without requirements.
+func (p *preparation) tool() uv.Tool {
+	tool := p.builder.Tool
+	if p.Request.Spec.UsesSpark() {
+		host, _ := p.hostPython()
+		tool.Python = host.Path
+	}
+	return tool
 }
 
 // omitted returns a warning if the environment lacks packages that PySpark needs, and otherwise "".
@@ -76,7 +86,7 @@ func (p *preparation) resolve(ctx context.Context) error {
 		return nil
 	}
 	spec := &p.Request.Spec
-	resolve := p.builder.Tool.Resolve(spec.Python, p.sparkRelease())
+	resolve := p.tool().Resolve(spec.Python, p.sparkRelease())
 	err := p.runUV(ctx, resolve, func(b *build) error {
 		lock := uv.Lock(spec.Python, b.output("stdout"))
 		if err := model.CheckPythonLock(lock); err != nil {

@@ -1,6 +1,7 @@
 package uv
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +20,9 @@ var (
 	// network, mounts or compilers.
 	badRequirements = regexp.MustCompile(`^(No solution found|Couldn't parse|Unexpected ('|hash)|Not a valid .pylock)` +
 		`|Hash mismatch|401 Unauthorized|404 Not Found`)
+	commitInText = regexp.MustCompile(`[0-9a-f]{40,64}`)
+	pinOrWord    = regexp.MustCompile(`[\w.-]+==[\w.!+]*\w|\w+`)
+	extras       = regexp.MustCompile(`\[.*?\]`)
 	// namedPackage captures the name in a requirement that does not start with a URL or path.
 	namedPackage = regexp.MustCompile(`^(\w[\w.-]*)($|[\s\[<>=!~;@])`)
 )
@@ -55,6 +59,64 @@ func FailureWithoutOutput(stderr string, p *model.Python) (message string, perma
 	return message + "; " + withheld, permanent
 }
 
+// The results of failureKind that a lock can cause.
+const (
+	missingURL     = "a URL was not found (404)"
+	missingPython  = "the worker lacks this version of Python"
+	missingPackage = "a package is not in the index"
+	noSolution     = "no versions satisfy the requirements"
+	gitFailed      = "cannot fetch a Git repository"
+)
+
+// LockFailure explains the stderr of an Install that failed because something in its lock is no longer available. uv
+// would say "you require" of a version that the user never wrote. It returns "" for other commands and failures, and
+// if p names that version itself. It quotes only the lock, so it cannot reveal a password.
+func (c Command) LockFailure(stderr string, p *model.Python) string {
+	lock := c.Files["lock.txt"]
+	if lock == "" || p.IsPylock() { // a pylock.toml is the user's own lock
+		return ""
+	}
+	var lacks, locked string
+	switch failureKind(stderr) {
+	case missingURL, missingPackage, noSolution:
+		lacks, locked = "the index lacks", firstLocked(resolvedVersion, stderr, lock)
+	case gitFailed:
+		lacks, locked = "cannot fetch commit", firstLocked(commitInText, stderr, lock)
+	case missingPython:
+		if m := lockedVersion.FindStringSubmatch(lock); m != nil && p.Version == "" {
+			lacks, locked = "the worker lacks", "Python "+m[1]
+		}
+	}
+	if locked == "" || namesVersion(p, locked) {
+		return ""
+	}
+	remedy := "submit the job or schedule again (a rerun keeps the lock)"
+	if p.Connect {
+		remedy = "run `hearth spark connect restart`"
+	}
+	return fmt.Sprintf("%s %.100s, which Hearth locked at the first start; for a new lock, %s", lacks, locked, remedy)
+}
+
+// firstLocked returns the match of entry in lock that stderr mentions first, or "". uv names a cause before the
+// packages that depend on it.
+func firstLocked(entry *regexp.Regexp, stderr, lock string) string {
+	entries := entry.FindAllString(lock, -1)
+	for _, word := range pinOrWord.FindAllString(stderr, -1) {
+		if slices.Contains(entries, word) {
+			return word
+		}
+	}
+	return ""
+}
+
+// namesVersion reports whether p itself asks for an entry of its lock, such as "six==1.16.0" or a commit.
+func namesVersion(p *model.Python, entry string) bool {
+	normalize := strings.NewReplacer("_", "-", ".", "-", " ", "").Replace
+	written := extras.ReplaceAllString(strings.ToLower(p.Requirements), "")
+	pattern := `(^|[\n@])` + regexp.QuoteMeta(normalize(strings.ToLower(entry))) + `($|[^\w-]|--)`
+	return regexp.MustCompile(pattern).MatchString(normalize(written))
+}
+
 // failureKind returns a fixed description of an error of uv. Causes come before their consequences.
 func failureKind(stderr string) string {
 	text := strings.Join(strings.Fields(stderr), " ") // uv wraps long lines
@@ -65,13 +127,13 @@ func failureKind(stderr string) string {
 		},
 		{`403 Forbidden`, "a server denied access (403)"},
 		{`Hash mismatch`, "a download has the wrong hash"},
-		{`404 Not Found`, "a URL was not found (404)"},
+		{`404 Not Found`, missingURL},
 		{`error sending request|Could not resolve host|Failed to connect`, "cannot connect to a server"},
 		{`No space left|Disk quota`, "the worker's disk is full"},
-		{`No interpreter found`, "the worker lacks this version of Python"},
-		{`was not found in the`, "a package is not in the index"},
-		{`No solution found`, "no versions satisfy the requirements"},
-		{`Git operation failed`, "cannot fetch a Git repository"},
+		{`No interpreter found`, missingPython},
+		{`was not found in the`, missingPackage},
+		{`No solution found`, noSolution},
+		{`Git operation failed`, gitFailed},
 		{`Couldn't parse|Unexpected ('|hash)|Not a valid|[Ii]nvalid (URL|value)`, "a requirement or URL is malformed"},
 		{`Failed to build`, "a source package failed to build"},
 	} {

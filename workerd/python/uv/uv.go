@@ -15,12 +15,20 @@ import (
 // Venv is the virtual environment that a Command creates in its working directory.
 const Venv = "venv"
 
+// anyVersion is the Python version of requirements that name none.
+const anyVersion = "3"
+
 // The scripts get the path of uv as $0, the Python version or interpreter as $1, and then uv's flags.
 const (
 	// By default, uv trusts only the CAs that it was built with. Older releases know the second variable.
 	trustHostCAs = `[ -z "$(ls /etc/ssl/certs 2>/dev/null)" ] || export UV_SYSTEM_CERTS=1 UV_NATIVE_TLS=1
 `
+	// Given only a version, uv prefers the interpreters that it has downloaded, and then takes the first that it finds
+	// under any name in PATH. So the script names Tool.Python instead, if that has the version and uv supports it.
 	createVenv = `uv=$0 version=$1; shift
+own=$(command -v "$(cat python.txt)") &&
+	has=$("$own" -IS -c 'import sys; v = sys.version_info[:2]; assert v >= (3, 8); print("%d.%d" % v)' 2>/dev/null) &&
+	case $version in ` + anyVersion + `|"$has") version=$own; esac
 "$uv" venv -q --no-project --python "$version" venv
 export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 `
@@ -71,6 +79,9 @@ type Tool struct {
 	Path string
 	// Index is the URL of a package index, or an absolute directory of wheels. If it is empty, uv decides.
 	Index string
+	// Python is the interpreter that the work would get without requirements. If it is empty, that is python3 in the
+	// PATH of the work.
+	Python string
 	// OmitSparkPackages is set if the operator does not want the packages that PySpark needs to be added.
 	OmitSparkPackages bool
 }
@@ -127,7 +138,7 @@ func (t Tool) Resolve(p *model.Python, spark string) Command {
 	} else if p.Connect {
 		script = withSpark
 	}
-	return t.command(cmp.Or(p.Version, "3"), pip, printVersion+script, files)
+	return t.command(cmp.Or(p.Version, anyVersion), pip, printVersion+script, files)
 }
 
 // Install returns the command that installs p in the versions of a lock, which must pass model.CheckPythonLock.
@@ -141,7 +152,7 @@ func (t Tool) Install(p *model.Python, spark, lock string) Command {
 		script = installPylock + ` && "$uv" pip freeze >frozen.txt && ` + installLocked + " -c frozen.txt"
 		script += " || exit" // sh -e ignores a failure before &&
 	}
-	version := "3"
+	version := anyVersion
 	if m := lockedVersion.FindStringSubmatch(lock); m != nil {
 		version = m[1]
 	}
@@ -153,6 +164,7 @@ func (t Tool) command(python string, pip pipFile, script string, files map[strin
 		files[name] = useEscapedVariables(text)
 	}
 	files["uv.toml"] = "" // otherwise uv looks for one in the parent directories
+	files["python.txt"] = cmp.Or(t.Python, "python3")
 	argv := []string{"/bin/sh", "-ec", trustHostCAs + createVenv + script, t.Path, python}
 	if path.IsAbs(t.Index) {
 		argv = append(argv, "--no-index", "--find-links", t.Index)
