@@ -51,18 +51,30 @@ var (
 		`(terminated by signal \d+ \(\w+\): )?`)
 )
 
-// Program diagnoses a failed process other than Spark from the last line of its stderr.
-func Program(line string) Finding {
+// Logs holds the tails of a process's output.
+type Logs struct {
+	Stdout, Stderr string
+	// OldStderr is set if the process went on to write to stdout well after its last write to stderr.
+	OldStderr bool
+}
+
+// Program diagnoses a failed process other than Spark from its last line.
+func Program(l Logs) Finding {
+	stdout := lastProgramLine(l.Stdout)
+	if !errorWord.MatchString(stdout) { // it is probably data
+		stdout = ""
+	}
+	line := l.lastLine(stdout, lastProgramLine(l.Stderr))
 	r, _ := classify([]string{line})
 	return Finding{Cause: r.cause, Remedy: cmp.Or(r.program, r.executor), Quote: line}
 }
 
 // Driver diagnoses a failed Spark driver from the tails of its logs. It blames an executor only if a task
 // failed with the error that ended the driver, since a job survives most failed tasks.
-func Driver(stdout, stderr string) Finding {
-	r, quote := classify(fatalError(stdout, stderr))
+func Driver(l Logs) Finding {
+	r, quote := classify(fatalError(l))
 	const maxTasks = 64 // bounds the work for a hostile log
-	for _, log := range []string{stderr, stdout} {
+	for _, log := range []string{l.Stderr, l.Stdout} {
 		tasks := lostTask.FindAllStringSubmatchIndex(log, -1)
 		tasks = tasks[max(0, len(tasks)-maxTasks):]
 		for i, at := range tasks {
@@ -83,12 +95,12 @@ func Driver(stdout, stderr string) Finding {
 
 // DriverWithoutException is Driver for a Python program that is known to have caught all its errors. Many log one and
 // then exit, so the last is still reported.
-func DriverWithoutException(stdout, stderr string) Finding {
-	f, caught := Driver(stdout, stderr), lastTraceback(stdout)
-	if caught == nil || jvmError(stderr) != nil {
+func DriverWithoutException(l Logs) Finding {
+	f, caught := Driver(l), lastTraceback(l.Stdout)
+	if caught == nil || jvmError(l.Stderr) != nil {
 		return f
 	}
-	if last := textAfter(stdout, caught[0]); last != "" {
+	if last := textAfter(l.Stdout, caught[0]); last != "" {
 		earlier := errorPrefix.ReplaceAllString(caught[0], "")
 		return Finding{Quote: last + " (earlier, the program caught " + earlier + ")"}
 	}
@@ -97,9 +109,9 @@ func DriverWithoutException(stdout, stderr string) Finding {
 }
 
 // Executor diagnoses a failed Spark executor from the tails of its logs.
-func Executor(stdout, stderr string) Finding {
-	r, quote := classify(fatalError(stdout, stderr))
-	return Finding{Cause: r.cause, Remedy: r.executor, Quote: quote, InTask: strings.Contains(stderr, failedTask)}
+func Executor(l Logs) Finding {
+	r, quote := classify(fatalError(l))
+	return Finding{Cause: r.cause, Remedy: r.executor, Quote: quote, InTask: strings.Contains(l.Stderr, failedTask)}
 }
 
 // WithExitCode completes the finding of a Spark executor or driver with what its exit code implies. A JVM without

@@ -13,7 +13,7 @@ import (
 // Each file has the expected finding, stdout and stderr. The logs are from Spark 4.3.0, without most stack frames.
 // They come from test/e2e/testdata/spark/failures.py, and those about plugins from Comet 1.2.0 for Spark 4.1.
 func TestDiagnose_RealLogs(t *testing.T) {
-	for prefix, diagnose := range map[string]func(stdout, stderr string) Finding{"driver": Driver, "executor": Executor} {
+	for prefix, diagnose := range map[string]func(Logs) Finding{"driver": Driver, "executor": Executor} {
 		files, _ := filepath.Glob("testdata/" + prefix + "-*.txt")
 		if len(files) == 0 {
 			t.Errorf("no logs of a %s", prefix)
@@ -25,7 +25,7 @@ func TestDiagnose_RealLogs(t *testing.T) {
 			}
 			want, logs, _ := strings.Cut(string(data), "\n-- stdout --\n")
 			stdout, stderr, _ := strings.Cut(logs, "-- stderr --\n")
-			if got := diagnose(stdout, stderr).String(); got != want {
+			if got := diagnose(Logs{Stdout: stdout, Stderr: stderr}).String(); got != want {
 				t.Errorf("%s:\ngot  %s\nwant %s", file, got, want)
 			}
 		}
@@ -70,7 +70,7 @@ func TestDriver_BlamesOnlyTheFatalError(t *testing.T) {
 		},
 		"no output": {},
 	} {
-		if got := Driver(tc.stdout, tc.stderr).String(); got != tc.want {
+		if got := Driver(Logs{Stdout: tc.stdout, Stderr: tc.stderr}).String(); got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}
@@ -100,11 +100,11 @@ func TestExecutor_ExitCodeCompletesLog(t *testing.T) {
 		{1, "0 ERROR Backend: Executor self-exiting due to : Driver a:1 disassociated! Shutting down.\n", `^` + DriverLost},
 		{1, "", `^$`},
 	} {
-		if got := Executor("", tc.stderr).WithExitCode(tc.code, false).String(); !regexp.MustCompile(tc.want).MatchString(got) {
+		if got := Executor(Logs{Stderr: tc.stderr}).WithExitCode(tc.code, false).String(); !regexp.MustCompile(tc.want).MatchString(got) {
 			t.Errorf("code %d after %q: got %q, want %q", tc.code, tc.stderr, got, tc.want)
 		}
 	}
-	if got := Driver("", "no input").WithExitCode(52, true).String(); got != "no input" {
+	if got := Driver(Logs{Stderr: "no input"}).WithExitCode(52, true).String(); got != "no input" {
 		t.Errorf("a driver's own code 52: got %q, want only its last line", got)
 	}
 }
@@ -125,7 +125,7 @@ func TestExecutor_BlamesPluginOnlyWhileItLoads(t *testing.T) {
 		{"java.lang.Exception: earlier\n" + plugin + "\n" + missing, "\tat a.B.main(B.scala:1)", "a class is missing"},
 	} {
 		log := exiting + fmt.Sprintf(tc.err, tc.frame)
-		if got := Executor("", log).Cause; got != tc.want {
+		if got := Executor(Logs{Stderr: log}).Cause; got != tc.want {
 			t.Errorf("%q: got %q, want %q", log, got, tc.want)
 		}
 	}
@@ -153,7 +153,7 @@ func TestProgram_NamesTheSetting(t *testing.T) {
 		"java.lang.OutOfMemoryError: Requested array size exceeds VM limit":                             "skewed key",
 		"java.lang.OutOfMemoryError: some new kind":                                                     "none",
 	} {
-		if got := Program(line); !strings.Contains(cmp.Or(got.Remedy, "none"), want) || got.Quote != line {
+		if got := Program(Logs{Stderr: line}); !strings.Contains(cmp.Or(got.Remedy, "none"), want) || got.Quote != line {
 			t.Errorf("%q: got %q, want the remedy %q", line, got, want)
 		}
 	}
@@ -196,7 +196,7 @@ func TestProgram_NamesWhatWorkersHide(t *testing.T) {
 		"git@example.org: Permission denied (publickey).":                                   "",
 		"cannot parse /tmp/in": "",
 	} {
-		if got := Program(line).Remedy; !strings.Contains(got, want) || want == "" && got != "" {
+		if got := Program(Logs{Stderr: line}).Remedy; !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got the remedy %q, want %q", line, got, want)
 		}
 	}

@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,12 +34,13 @@ var (
 )
 
 // fatalError returns the chain of errors that ended a JVM or its Python program. It has at least one element.
-func fatalError(stdout, stderr string) []string {
+func fatalError(l Logs) []string {
+	stdout, stderr := l.Stdout, l.Stderr
 	if i := strings.LastIndex(stdout, exitOnOutOfMemory); i >= 0 {
 		line, _, _ := strings.Cut(stdout[i:], "\n")
 		return []string{line}
 	}
-	chain := reportedError(stdout, stderr)
+	chain := reportedError(l)
 	// A driver whose scheduler dies, usually of a full heap, reports only that its context is gone.
 	if i := strings.Index(stderr, stoppingContext); i >= 0 && slices.ContainsFunc(chain, contextStopped.MatchString) {
 		return recordError(stderr[i:])
@@ -58,7 +58,8 @@ const (
 var contextStopped = regexp.MustCompile(`SparkContext (was|has been) shut ?down|stopped SparkContext`)
 
 // reportedError is fatalError for a process that has reported the error itself.
-func reportedError(stdout, stderr string) []string {
+func reportedError(l Logs) []string {
+	stdout, stderr := l.Stdout, l.Stderr
 	if chain := jvmError(stderr); chain != nil {
 		return chain
 	}
@@ -68,8 +69,7 @@ func reportedError(stdout, stderr string) []string {
 			return chain
 		}
 	}
-	// The JVM prints its own startup errors to stdout.
-	return []string{cmp.Or(LastLine(stderr), LastLine(stdout))}
+	return []string{l.lastLine(LastLine(stdout), LastLine(stderr))}
 }
 
 // jvmError returns the chain of errors that the JVM reports as uncaught, or nil.
@@ -151,31 +151,4 @@ func lastError(lines []string) (chain []string) {
 		}
 	}
 	return chain
-}
-
-// LastLine returns the line in the tail of a JVM's output that best explains its failure, or "". That
-// is the last line that is not a stack frame, routine logging or the Java launcher's boilerplate:
-// usually the innermost "Caused by".
-func LastLine(tail string) string {
-	for _, line := range slices.Backward(strings.Split(tail[max(0, len(tail)-recentBytes):], "\n")) {
-		if line != "" && line[0] != ' ' && line[0] != '\t' && !routine(line) {
-			return line
-		}
-	}
-	return ""
-}
-
-func routine(line string) bool {
-	const logHeaderBytes = 64 // enough for a timestamp and a level
-	header := line[:min(len(line), logHeaderBytes)]
-	for _, level := range []string{"TRACE", "DEBUG", "INFO", "WARN"} {
-		if strings.Contains(header, " "+level+" ") || strings.Contains(header, `"level":"`+level+`"`) {
-			return true
-		}
-	}
-	return slices.ContainsFunc([]string{
-		"Error: Could not create the Java Virtual Machine", "Error: A fatal exception has occurred",
-		driverTrace, "WARNING: ", "Picked up ", "Using Spark's default log4j",
-		"Setting default log level", "To adjust logging level",
-	}, func(prefix string) bool { return strings.HasPrefix(line, prefix) })
 }

@@ -175,6 +175,13 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		executor: "check the URL, the password, and that workers reach the database",
 	},
 	{
+		pattern:  addressInUse,
+		cause:    PortInUse,
+		executor: "use port 0, or raise spark.executor.cores until a host has one executor",
+		driver:   "choose another port, or port 0 for any free one",
+		program:  "choose another port, or port 0 for any free one",
+	},
+	{
 		pattern:  regexp.MustCompile(`UnsupportedClassVersionError: .*`),
 		cause:    "a class needs a newer Java",
 		executor: "compile for the workers' Java, or set JAVA_HOME",

@@ -100,6 +100,6 @@ func (s *ShuffleService) Prepare() error {
 
 // Cause returns the line of the service's log that best explains its exit, or "".
 func (s *ShuffleService) Cause() string {
-	stdout, stderr := proclog.JVMTails(s.dir, ShuffleName)
-	return jobfile.SanitizeLine(cmp.Or(diagnose.LastLine(stderr), diagnose.LastLine(stdout)))
+	logs := proclog.JVMTails(s.dir, ShuffleName)
+	return jobfile.SanitizeLine(cmp.Or(diagnose.LastLine(logs.Stderr), diagnose.LastLine(logs.Stdout)))
 }

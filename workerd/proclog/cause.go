@@ -4,7 +4,7 @@ package proclog
 
 import (
 	"path/filepath"
-	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
@@ -14,8 +14,11 @@ import (
 )
 
 const (
-	// maxTailBytes is how much of stderr is searched for the line that a failure reason quotes.
+	// maxTailBytes is how much of each stream is searched for the line that a failure reason quotes.
 	maxTailBytes = 4 << 10
+	// oldAfter is how much later than stderr a process must have written stdout for diagnose.Logs.OldStderr. It allows
+	// for the flush at the exit, and for the supervisor, which copies the two streams independently.
+	oldAfter = 500 * time.Millisecond
 )
 
 // withheldTail replaces the stderr tail of a process with secrets, which the masters would store. Masking the
@@ -27,15 +30,14 @@ func withheldTail(ref model.ExecutorRef) string {
 // Diagnoser finds the cause of a failure in the logs of a process. Its methods block if the work volume hangs.
 type Diagnoser struct{ Dir jobfile.Tree }
 
-// StderrTail returns the last line of an executor's stderr with secrets redacted, or "" if there is
+// StderrTail returns the last line of an executor, usually from stderr, with secrets redacted, or "" if there is
 // none. A known error is preceded by its cause and remedy.
 func (d Diagnoser) StderrTail(ref model.ExecutorRef) string {
 	rel, err := workdir.RefPath(ref)
 	if err != nil {
 		return ""
 	}
-	text := strings.TrimSpace(Tail(d.Dir, filepath.Join(rel, "stderr"), maxTailBytes))
-	return Sanitize(d.Dir, ref, diagnose.Program(text[strings.LastIndexAny(text, "\r\n")+1:])).String()
+	return Sanitize(d.Dir, ref, diagnose.Program(tails(d.Dir, rel, maxTailBytes))).String()
 }
 
 // SparkCause is like StderrTail for a JVM, whose last line is rarely the cause.
@@ -66,8 +68,17 @@ func (d Diagnoser) TaskCause(ref model.ExecutorRef) diagnose.Finding {
 const JVMTailBytes = 128 << 10
 
 // JVMTails returns the ends of the logs in dir, which is relative to the work directory.
-func JVMTails(w jobfile.Tree, dir string) (stdout, stderr string) {
-	return Tail(w, filepath.Join(dir, "stdout"), JVMTailBytes), Tail(w, filepath.Join(dir, "stderr"), JVMTailBytes)
+func JVMTails(w jobfile.Tree, dir string) diagnose.Logs { return tails(w, dir, JVMTailBytes) }
+
+func tails(w jobfile.Tree, dir string, n int64) diagnose.Logs {
+	stdout, stderr := filepath.Join(dir, "stdout"), filepath.Join(dir, "stderr")
+	logs := diagnose.Logs{Stdout: Tail(w, stdout, n), Stderr: Tail(w, stderr, n)}
+	stdoutInfo, _ := w.Root().Lstat(stdout) // the process may have deleted it
+	stderrInfo, _ := w.Root().Lstat(stderr)
+	if stdoutInfo != nil && stderrInfo != nil {
+		logs.OldStderr = stdoutInfo.ModTime().Sub(stderrInfo.ModTime()) > oldAfter
+	}
+	return logs
 }
 
 // Sanitize makes f safe for the masters to store. For a process with secrets, it drops all that comes from the

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
@@ -60,6 +61,24 @@ func TestCause_DoesNotBlameCaughtError(t *testing.T) {
 		}
 		if got := (Diagnoser{w}).SparkCause(ref).String(); got != tc.want {
 			t.Errorf("got %q, want %q", got, tc.want)
+		}
+	}
+}
+
+func TestStderrTail_SkipsOldStderr(t *testing.T) {
+	w := testWorkDir(t)
+	dir, err := w.Create(ref(0), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for age, want := range map[time.Duration]string{0: "attached", time.Minute: ""} {
+		stdout, stderr, now := filepath.Join(dir, "stdout"), filepath.Join(dir, "stderr"), time.Now()
+		if err := errors.Join(os.WriteFile(stdout, []byte("rows\n"), 0o600), os.WriteFile(stderr, []byte("attached\n"), 0o600),
+			os.Chtimes(stdout, now, now), os.Chtimes(stderr, now, now.Add(-age))); err != nil {
+			t.Fatal(err)
+		}
+		if got := (Diagnoser{w}).StderrTail(ref(0)); got != want {
+			t.Errorf("stderr is %v older: got %q, want %q", age, got, want)
 		}
 	}
 }

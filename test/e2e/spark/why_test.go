@@ -74,7 +74,7 @@ func TestSparkFailures_WhyNamesCauseAndRemedy(t *testing.T) {
 		for _, tc := range caught {
 			out, _, _ := strings.Cut(stdout, "end of "+tc.name)
 			log, _, _ := strings.Cut(stderr, "end of "+tc.name)
-			if got := diagnose.Driver(out, log).String(); !regexp.MustCompile("^" + tc.want).MatchString(got) {
+			if got := diagnose.Driver(diagnose.Logs{Stdout: out, Stderr: log}).String(); !regexp.MustCompile("^" + tc.want).MatchString(got) {
 				t.Errorf("%s: got %q, want %q", tc.name, got, tc.want)
 			}
 		}
