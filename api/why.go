@@ -153,6 +153,8 @@ const (
 	WhyTaskFailed WhyCode = "TASK_FAILED"
 	// WhyStrandedOutput names a Spark executor that wrote output where its driver cannot see it, and its host.
 	WhyStrandedOutput WhyCode = "STRANDED_OUTPUT"
+	// WhyPortInUse names a fixed port on which processes could not listen, and how to avoid the conflict.
+	WhyPortInUse WhyCode = "PORT_IN_USE"
 	// WhyIdleCores means that finished work used less than half of the CPU time allocated to it.
 	WhyIdleCores WhyCode = "IDLE_CORES"
 	// WhyBorrowedMemory means that a process used idle memory beyond its allocation.

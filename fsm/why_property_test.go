@@ -69,6 +69,7 @@ var whyCodes = map[api.WhyCode]blocking{
 	api.WhyFirstFailure:      blocksNothing,
 	api.WhyCrashing:          blocksNothing,
 	api.WhyTaskFailed:        blocksNothing,
+	api.WhyPortInUse:         blocksNothing,
 	api.WhyStrandedOutput:    blocksNothing,
 	api.WhyIdleCores:         blocksNothing,
 	api.WhyBorrowedMemory:    blocksNothing,

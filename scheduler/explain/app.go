@@ -113,6 +113,7 @@ func (x *Explainer) app(a *model.App) api.Why {
 		reasons = append(reasons, x.sparkRelease(a.Spec.Require)...)
 	}
 	reasons = append(reasons, x.borrowing(a)...)
+	reasons = append(reasons, x.appPortInUse(a)...)
 	if out.Waiting {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
 	} else if a.Spec.Kind == model.KindSpark {
@@ -203,7 +204,7 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 		reasons = slices.DeleteFunc(reasons, func(r api.WhyReason) bool { return r.Code == api.WhyBorrowedMemory })
 	}
 	out.Never = out.Waiting && anyWithNever(reasons, true) && !slices.ContainsFunc(reasons, func(r api.WhyReason) bool {
-		return !r.Never && r.Code != api.WhyBorrowing
+		return !r.Never && r.Code != api.WhyBorrowing && r.Code != api.WhyPortInUse
 	})
 	out.Text = model.TrimReason(join(reasons))
 	return out

@@ -542,7 +542,7 @@ func TestExplain_CoversAllCodes(t *testing.T) {
 	}
 	s, a := sparkState()
 	a.State, a.ExitCode = model.AppFinished, model.ExitUnknown
-	a.Finished = []*model.Executor{{Cause: model.CauseApp}, {ReasonCode: model.ReasonTaskFailed, Reason: diagnose.StrandedOutput}}
+	a.Finished = []*model.Executor{{Cause: model.CauseApp, Reason: diagnose.PortInUse}, {ReasonCode: model.ReasonTaskFailed, Reason: diagnose.StrandedOutput}}
 	a.Footprint.MaxBorrowedMiB = 1 << 20
 	s.history = map[model.AppID]*model.HistoryRecord{a.ID: idleRecord()}
 	for _, r := range New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).App(a).Reasons {

@@ -16,7 +16,8 @@ import (
 // failed, it names that one, because the driver's reason already describes the last.
 func (x *Explainer) terminatedDriver(d *model.Driver) []api.WhyReason {
 	apps := x.appsOfAttempt(d)
-	return slices.Concat(x.strandedOutput(apps...), x.attemptOutcome(d, apps), x.endingExecutors(d, apps))
+	return slices.Concat(x.strandedOutput(apps...), x.driverPortInUse(d), x.appPortInUse(apps...),
+		x.attemptOutcome(d, apps), x.endingExecutors(d, apps))
 }
 
 // attemptOutcome explains a driver's failure, or else its use of resources.

@@ -67,6 +67,7 @@ For work that has run, it names the cause of a failure and the setting to change
   CRASHING            a supervised driver runs again after a recent failure
   TASK_FAILED         a Spark executor in which a task failed, and its host
   STRANDED_OUTPUT     a Spark executor wrote output that its driver cannot see
+  PORT_IN_USE         processes failed because their fixed port was taken
   BORROWED_MEMORY     a process uses or has used memory beyond its allocation
   IDLE_CORES          it finished, but left most of its cores idle
 

@@ -1,0 +1,38 @@
+package explain
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/diagnose"
+	"github.com/hearthd/hearth/model"
+)
+
+func TestPortInUse_NamesPortAndCoresInEveryState(t *testing.T) {
+	const want = "executor 1 on w1 and 1 more failed because port 9405 was in use; executors on a host share its ports, " +
+		"so set spark.executor.cores=8 for one executor per host (5 also does"
+	for app, driver := range map[model.AppState]model.DriverState{
+		model.AppRunning: model.DriverRunning, model.AppFinished: model.DriverFinished, model.AppFailed: model.DriverFailed,
+	} {
+		s := newState()
+		s.worker("w1", 8, 8192, 0)
+		a, d := s.app("app-1", 1, 4, 512), s.driver("driver-1", 1, 512)
+		d.State, d.Attempt = driver, 1
+		a.State, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = app, model.KindSpark, d.ID, 1
+		a.Spec.Spark = &model.SparkSpec{JavaOpts: []string{"-javaagent:/opt/exporter.jar=9405:jmx.yaml"}}
+		for id := range model.ExecutorID(2) {
+			a.Finished = append(a.Finished, &model.Executor{
+				App: a.ID, ID: id + 1, Worker: "w1", Cores: 4, Cause: model.CauseApp, Reason: "exit code 1: " + diagnose.PortInUse,
+			})
+		}
+		for role, sees := range map[model.Role]bool{model.RoleOperator: true, model.RoleSubmitter: false} {
+			x := New(s, Options{Reader: api.Reader{Principal: "stranger", Role: role}})
+			for _, why := range []api.Why{x.App(a), x.Driver(d)} {
+				if got := join(why.Reasons); strings.Contains(got, want) != sees {
+					t.Errorf("%s, %s for the %s: got %q, want %q: %t", why.ID, app, role, got, want, sees)
+				}
+			}
+		}
+	}
+}
