@@ -187,6 +187,41 @@ func (ps *processes) awaitGroup(p *process, out *outputs) {
 	}
 }
 
+// awaitBackground lets the orphans of a leader that has exited by itself do the same. If some outlast
+// proc.BackgroundGrace, it returns the warning for the task's stderr.
+func (ps *processes) awaitBackground(p *process, out *outputs) (warning string) {
+	deadline := time.Now().Add(proc.BackgroundGrace)
+	for ps.owner && !ps.noOrphans() && !p.wasSignalled() {
+		due := !time.Now().Before(deadline)
+		left := ps.liveOrphansOf(p)
+		if len(left) == 0 {
+			break
+		}
+		if due {
+			return proc.BackgroundWarning(left)
+		}
+		out.poll(-1, int(groupPoll.Milliseconds()))
+	}
+	return ""
+}
+
+func (p *process) wasSignalled() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.signalled
+}
+
+func (ps *processes) liveOrphansOf(p *process) (left []proc.Stat) {
+	pids, _ := orphansOf(os.Getpid()) // cleanUp reports errors
+	for _, pid := range pids {
+		st, err := proc.ReadStat(pid)
+		if err == nil && !st.Dead() && belongs(p, st) {
+			left = append(left, st)
+		}
+	}
+	return left
+}
+
 // killGroup kills the rest of an exited leader's group. It reports whether the leader had been
 // signalled.
 func (p *process) killGroup() (signalled bool) {

@@ -82,8 +82,10 @@ func (x *executor) execute(t *heldTask, dir string, res *wire.TaskResult) (outpu
 	out.copyUntilExit(p.fd)
 	x.procs.awaitGroup(p, out)
 	res.RuntimeMicro = time.Since(began).Microseconds()
+	warning := x.procs.awaitBackground(p, out)
 	end := x.procs.cleanUp(p)
 	output = out.finish()
+	_, _ = output[1].Write([]byte(warning)) // never fails
 	res.Outcome = wire.TaskDone
 	if end.signalled {
 		res.Outcome = x.tasks.killed(t)

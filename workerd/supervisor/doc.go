@@ -18,6 +18,9 @@
 //   - An exit is reported only after the entry's whole process tree has exited. It is first written
 //     to a log that survives the supervisor.
 //
+// When a main process exits, the rest of its tree is killed. It first gets a moment to exit by itself, and the entry's
+// stderr says so if it does not.
+//
 // The supervisor knows nothing about masters or applications. An entry is a process tree named by
 // an opaque key. Its environment must have the marker variables HEARTH_WORKER_ID and either
 // HEARTH_APP_ID with HEARTH_EXECUTOR_ID, or HEARTH_DRIVER_ID with HEARTH_DRIVER_ATTEMPT.

@@ -100,8 +100,15 @@ func (s *Server) reapOne(pid int) *entry {
 }
 
 // killGroupOfZombie kills the process group of e unless a grace period is running. That is atomic with
-// respect to forks, and safe only until the leader is reaped. The caller holds mu.
+// respect to forks, and safe only until the leader is reaped. If a program other than Spark has exited by itself,
+// it leaves the kill to supervise; see awaitBackground. The caller holds mu.
 func (s *Server) killGroupOfZombie(e *entry) {
+	if !e.killing && !e.managesChildren && e.state == StateRunning {
+		e.killGroup = deferGroupKill(e.proc.PID)
+		if e.killGroup != nil {
+			return
+		}
+	}
 	if !e.killing || !time.Now().Before(e.killAt) {
 		s.signalGroup(e, unix.SIGKILL)
 	}

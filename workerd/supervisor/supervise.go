@@ -37,6 +37,7 @@ type entry struct {
 	treeGone         bool      // no descendants remained when it was reaped
 	status           unix.WaitStatus
 	reapedAt         time.Time
+	killGroup        func()    // set if its process group was not killed then; see killGroupOfZombie
 	killing          bool      // killAt is valid
 	killWasRequested bool      // a kill was requested before the process exited
 	killAt           time.Time // when SIGTERM turns into SIGKILL
@@ -113,16 +114,27 @@ func (s *Server) signalGroup(e *entry, sig unix.Signal) {
 // supervise waits for e to exit or be killed, cleans up and records the exit.
 func (s *Server) supervise(e *entry) {
 	defer s.active.Done()
+	warning := ""
 	select {
 	case <-e.mainExited:
+		warning = s.awaitBackground(e)
 		s.requestKill(e, time.Now(), killCleanUp) // kill any leftovers
 	case <-e.killAtChanged:
 	}
+	s.mu.Lock()
+	if e.killGroup != nil {
+		e.killGroup()
+	}
+	s.mu.Unlock()
 	s.stopProcesses(e)
 	if !s.nothingLeft(e) {
 		s.reapAll() // scans ignore zombies, whose resource usage is not counted yet
 	}
 	s.collectOutput(e)
+	if warning != "" {
+		stderr := e.streams[1]
+		stderr.Append(warning)
+	}
 	s.recordExit(e)
 }
 

@@ -64,6 +64,16 @@ func (st *Stream) Fd() uintptr { return st.child.Fd() }
 // Print appends text to the file. Call it only before Start.
 func (st *Stream) Print(text string) { st.log.write([]byte(text)) }
 
+// Append adds a line to the file. Call it only after Done is closed.
+func (st *Stream) Append(line string) {
+	st.log.close() // without a pipe, Start has closed the file
+	if !st.log.atLineStart {
+		line = "\n" + line
+	}
+	st.log.write([]byte(line))
+	st.log.close()
+}
+
 // Done is closed when copying has finished.
 func (st *Stream) Done() <-chan struct{} { return st.done }
 
