@@ -164,7 +164,7 @@ func (s *Server) measure(e *entry, members memberLister) error {
 	s.mu.Unlock()
 
 	var cpu time.Duration
-	var memory int64
+	var memory, mapped int64
 	var hasCPU, hasMemory bool
 	if group != nil {
 		memory, hasMemory = group.UsedMemory()
@@ -185,6 +185,9 @@ func (s *Server) measure(e *entry, members memberLister) error {
 		}
 		if !hasMemory {
 			memory, hasMemory = e.sharing.memoryOf(pids, memoryReader{limits.ResidentMemory, limits.ProportionalMemory})
+			for _, pid := range pids {
+				mapped = max(mapped, limits.MappedMemory(pid))
+			}
 		}
 	}
 
@@ -193,7 +196,8 @@ func (s *Server) measure(e *entry, members memberLister) error {
 	if !e.reaped {
 		e.meter.tally = tally
 		e.meter.add(now, cpu, memory, hasMemory)
-		e.maxRSS = max(e.maxRSS, memory) // without hasMemory, it is a lower bound
+		e.maxSample = max(e.maxSample, memory) // without hasMemory, it is a lower bound
+		e.maxMapped = max(e.maxMapped, mapped)
 	}
 	return nil
 }

@@ -115,12 +115,7 @@ func TestSample_CountsWholeTree(t *testing.T) {
 		for i in 1 2 3; do { sleep 60; true; } & done
 		sh -c "$spin"; touch ready; until [ -e go ]; do sleep 0.1; done
 		sh -c "$spin"; touch spun; wait`
-	wrappers := map[string][]string{"as the host allows": nil}
-	hidden := []string{"unshare", "-m", "sh", "-ec", `mount -t tmpfs none /sys/fs/cgroup; exec "$@"`, "sh"}
-	if exec.CommandContext(t.Context(), hidden[0], append(hidden[1:], "true")...).Run() == nil { // it needs root
-		wrappers["without cgroups"] = hidden
-	}
-	for name, wrapper := range wrappers {
+	for name, wrapper := range cgroupWrappers(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const key = "a/0"
@@ -162,4 +157,40 @@ func TestSample_CountsWholeTree(t *testing.T) {
 			t.Logf("%+v\n%+v\n%+v", first, second, x)
 		})
 	}
+}
+
+func TestExit_PeakIsTheJobsOwnMemory(t *testing.T) {
+	testtier.Real(t)
+	const temp = "f=$(mktemp -p /var/tmp); " // /tmp may be a tmpfs
+	const brief = "dd if=/dev/zero of=/dev/null bs=64M count=1; "
+	for name, wrapper := range cgroupWrappers(t) {
+		t.Run(name, func(t *testing.T) {
+			r := newWrappedRig(t, wrapper)
+			for key, c := range map[string]struct {
+				script   string
+				from, to int64
+			}{
+				"shell/0":   {"true", 1, 6},
+				"lookups/0": {`d=/var/tmp/$$; i=0; while [ $i -lt 60000 ]; do [ -e $d-$i ]; i=$((i+1)); done`, 1, 6},
+				"deleted/0": {temp + "head -c 64M /dev/zero >$f; rm $f", 1, 6},
+				"brief/0":   {brief, 60, 72},
+				"both/0":    {brief + temp + "head -c 96M /dev/zero >$f; rm $f", 60, 104},
+			} {
+				r.start(key, c.script)
+				if got := r.exit(key).MaxRSSMiB; got < c.from || got > c.to {
+					t.Errorf("%s: got a peak of %d MiB, want %d to %d", key, got, c.from, c.to)
+				}
+			}
+		})
+	}
+}
+
+// cgroupWrappers returns the wrappers that start a supervisor with and without cgroups.
+func cgroupWrappers(t *testing.T) map[string][]string {
+	wrappers := map[string][]string{"as the host allows": nil}
+	hidden := []string{"unshare", "-m", "sh", "-ec", `mount -t tmpfs none /sys/fs/cgroup; exec "$@"`, "sh"}
+	if exec.CommandContext(t.Context(), hidden[0], append(hidden[1:], "true")...).Run() == nil { // it needs root
+		wrappers["without cgroups"] = hidden
+	}
+	return wrappers
 }

@@ -48,7 +48,10 @@ type entry struct {
 
 	// What the reaped processes used. Guarded by Server.mu.
 	cpu    time.Duration
-	maxRSS int64 // bytes; includes the samples
+	maxRSS int64 // bytes
+	// What limits.Usage.Peak needs besides, in bytes: the size of the shim, and the largest samples of the entry's
+	// memory and of one process's mapped files. Guarded by Server.mu.
+	shimRSS, maxSample, maxMapped int64
 
 	meter   meter
 	sharing sharing
@@ -390,7 +393,8 @@ func (s *Server) recordExit(e *entry) {
 	view.Exit = exitOf(e.status, e.reapedAt, e.killWasRequested)
 	view.Exit.recordLimitHit(used, e.limitSpec)
 	view.Exit.LeaseOver = e.leaseOver
-	view.Exit.MaxRSSMiB = toMiB(max(used.PeakBytes, e.maxRSS))
+	used.MappedBytes = max(used.MappedBytes, e.maxMapped)
+	view.Exit.MaxRSSMiB = toMiB(max(used.Peak(e.maxRSS, e.shimRSS), e.maxSample, 1)) // 0 would mean unknown
 	cpu, memoryMiBMs := e.meter.finish(e.reapedAt, e.cpu, view.Exit.MaxRSSMiB)
 	view.Exit.CPUMs, view.Exit.UsedMemoryMiBMs = max(used.CPU, cpu).Milliseconds(), memoryMiBMs
 	s.mu.Unlock()

@@ -108,8 +108,8 @@ type Exit struct {
 	KillRequested bool `json:"kill_requested"`
 	// LeaseOver means that the process was killed because its Lease expired.
 	LeaseOver bool `json:"lease_over,omitempty"`
-	// CPUMs is the user and system time of the process tree. MaxRSSMiB is its peak memory if it has a
-	// cgroup, and otherwise that of its largest process or its largest Sample.
+	// CPUMs is the user and system time of the process tree. MaxRSSMiB is its peak memory, without the kernel's
+	// caches and the shim; see limits.Usage.Peak.
 	CPUMs     int64 `json:"cpu_ms,omitempty"`
 	MaxRSSMiB int64 `json:"max_rss_mib,omitempty"`
 	// UsedMemoryMiBMs continues that of the last Sample. Without one, it is MaxRSSMiB times the run time. It is 0

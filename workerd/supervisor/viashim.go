@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/workerd/supervisor/limits"
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
@@ -167,6 +168,7 @@ func (s *Server) resumeStoppedShim(e *entry) bool {
 // the shim has been killed and either of them is already reaped.
 func (s *Server) adopt(e *entry, pid int) {
 	stat, err := proc.ReadStat(pid)
+	shimRSS := limits.LauncherMemory(stat.PPID)
 	s.reapMu.Lock()
 	defer s.reapMu.Unlock()
 	s.mu.Lock()
@@ -175,7 +177,7 @@ func (s *Server) adopt(e *entry, pid int) {
 		return
 	}
 	delete(s.byPID, e.proc.PID)
-	e.shim = s.shims[e.proc.PID]
+	e.shim, e.shimRSS = s.shims[e.proc.PID], shimRSS
 	e.proc.PID, e.proc.StartTicks = pid, stat.StartTicks
 	s.byPID[pid] = e
 }

@@ -130,7 +130,7 @@ func (g *Group) UsedMemory() (int64, bool) {
 	if g.removed || !g.Has(Memory) || g.undercounts {
 		return 0, false
 	}
-	used, _ := g.memoryOf(g.dirs[Memory])
+	used := g.memoryStat(g.dirs[Memory]).used
 	if used == 0 { // the controller may have been disabled; see Tree.Resume
 		if _, err := g.dirs[Memory].Read("memory.stat"); err != nil {
 			return 0, false
@@ -152,4 +152,14 @@ func ProportionalMemory(pid int) (int64, bool) {
 	m := readAmounts(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	anonymous, ok := m["Pss_Anon"]
 	return anonymous + m["Pss_Shmem"], ok
+}
+
+// MappedMemory returns the bytes of files that one process has in memory, or 0 if it has exited.
+func MappedMemory(pid int) int64 { return readAmounts(fmt.Sprintf("/proc/%d/status", pid))["RssFile"] }
+
+// LauncherMemory returns the most ru_maxrss that a child may have inherited from the process pid. It allows for the
+// kernel, which updates its counters in batches for each CPU.
+func LauncherMemory(pid int) int64 {
+	const slack = 2 << 20
+	return readAmounts(fmt.Sprintf("/proc/%d/status", pid))["VmHWM"] + slack
 }

@@ -37,10 +37,18 @@ type Spec struct {
 	SurvivesOOM bool
 }
 
-// Usage is what a Group has used, and which limit it ran into. Memory is in bytes, without the page cache.
+// Usage is what a Group has used, and which limit it ran into. Memory is in bytes, without the page cache and the
+// kernel's caches of directory entries and inodes.
 type Usage struct {
-	CPU       time.Duration // 0 if unknown
+	CPU time.Duration // 0 if unknown
+	// PeakBytes is the most that a poll has seen. Peak adds what happened between polls.
 	PeakBytes int64
+	// MappedBytes is the most page cache that a poll has seen mapped into processes.
+	MappedBytes int64
+	// KernelPeak is the kernel's own peak, or 0 if it is unknown. It includes all caches, of which polls have seen at
+	// most MaxCache. Up to maxReusedPeak, it may be that of an earlier Group in the same cgroup.
+	KernelPeak, MaxCache int64
+	PeakTasks            int64 // the most processes and threads, or 0 before Linux 6.1
 	// BytesAtOOMKill is the memory in use when the kernel or Watch killed a process for memory, or 0 if neither did.
 	BytesAtOOMKill int64
 	// HitHardLimit means that the cause of that kill was Spec.HardLimitBytes, and not a shortage.
@@ -49,6 +57,28 @@ type Usage struct {
 	TaskLimitHit int64
 	// KilledByWatch means that Watch has killed the whole Group, because of a limit or a shortage.
 	KilledByWatch bool
+}
+
+// Peak returns the most memory that a process tree has used itself. largest is the ru_maxrss of its largest process.
+// launcher is the resident size of the program that started the tree, below which ru_maxrss says nothing, because exec
+// inherits it. The zero Usage stands for a tree without a cgroup.
+//
+// Two counters cover the time between polls, and each includes something else. ru_maxrss includes mapped files. The
+// cgroup's peak includes caches, and polls miss those of a file that was deleted soon after it was written. So the
+// cgroup's peak counts only if the processes were large enough to explain it.
+func (u Usage) Peak(largest, launcher int64) int64 {
+	process, explained := int64(0), largest
+	if largest > launcher {
+		process, explained = largest-u.MappedBytes, largest*max(1, u.PeakTasks)
+	}
+	if u.KernelPeak == 0 {
+		return max(u.PeakBytes, process)
+	}
+	peak := max(u.PeakBytes, min(process, u.KernelPeak))
+	if all := u.KernelPeak - u.MaxCache; all <= explained {
+		peak = max(peak, all)
+	}
+	return peak
 }
 
 // Group is the cgroup of one process tree. It is safe for concurrent use.
@@ -65,10 +95,8 @@ type Group struct {
 	ceiling        int64 // the memory limit in the kernel, or 0
 	usage          Usage
 	killedAt       time.Time
-	maxCache       int64 // the largest page cache seen
-	kernelPeak     int64 // the peak memory that the kernel reports, less maxCache
-	removed        bool  // its cgroup may now belong to another Group
-	sawPIDShortage bool  // the host was short of process IDs at some time
+	removed        bool // its cgroup may now belong to another Group
+	sawPIDShortage bool // the host was short of process IDs at some time
 	reading        reading
 
 	cpuBefore  time.Duration // the cgroup's CPU counter when the Group started; negative after CountCPU
@@ -237,17 +265,16 @@ func (n node) remove() {
 func (g *Group) observe() (used int64) {
 	u := &g.usage
 	if dir := g.dirs[Memory]; dir != "" {
-		var cache int64
-		used, cache = g.memoryOf(dir)
+		stat := g.memoryStat(dir)
+		used, u.MappedBytes = stat.used, max(u.MappedBytes, stat.mapped)
 		u.PeakBytes = max(u.PeakBytes, used+g.uncharged)
-		// The kernel's peak covers the time between polls, but includes the page cache. v2 has it since Linux 5.19.
-		peak, known := dir.Int(g.peakFile())
-		g.maxCache = max(g.maxCache, cache)
-		g.kernelPeak = peak - g.maxCache
+		peak, known := dir.Int(g.peakFile()) // v2 has it since Linux 5.19
+		u.KernelPeak, u.MaxCache = peak, max(u.MaxCache, stat.cache+g.v1KernelMemory("max_usage_in_bytes"))
 		if u.BytesAtOOMKill == 0 && dir.OOMKills(g.v2) > 0 {
 			if !known && dir.Value("memory.events", "oom") > 0 { // it has reached its own limit
 				peak = g.ceiling
 			}
+			cache := stat.cache + g.v1KernelMemory("usage_in_bytes")
 			u.BytesAtOOMKill = max(u.PeakBytes, min(peak, g.ceiling)-cache, 1) // at least 1, because 0 means no kill
 			u.HitHardLimit = g.spec.HardLimitBytes > 0 && g.ceiling == g.spec.HardLimitBytes
 		}
@@ -261,6 +288,15 @@ func (g *Group) observe() (used int64) {
 		}
 	}
 	return used
+}
+
+// v1KernelMemory reads a counter of the kernel's own memory, most of which is usually cached directory entries and
+// inodes. It returns 0 with v2, where memory.stat has those.
+func (g *Group) v1KernelMemory(counter string) (bytes int64) {
+	if !g.v2 {
+		bytes, _ = g.dirs[Memory].Int("memory.kmem." + counter)
+	}
+	return bytes
 }
 
 // unseen returns the memory that the Group uses besides what observe returns: swap, and pages from before the
@@ -295,7 +331,7 @@ func (g *Group) recount() {
 		}
 		held += own
 	}
-	charged, _ := g.memoryOf(g.dirs[Memory])
+	charged := g.memoryStat(g.dirs[Memory]).used
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.uncharged, g.undercounts = max(0, held-charged), incomplete
@@ -339,10 +375,13 @@ func (g *Group) Remove(succeeded bool) Usage {
 	if !reuse {
 		g.observe()
 	}
+	if !reuse && g.Has(PIDs) {
+		g.usage.PeakTasks, _ = g.dirs[PIDs].Int("pids.peak")
+	}
 	g.removed = true
 	g.usage.CPU, _ = g.cpuTime()
 	u := g.usage
-	u.PeakBytes = max(u.PeakBytes, g.kernelPeak, u.BytesAtOOMKill)
+	u.PeakBytes = max(u.PeakBytes, u.BytesAtOOMKill)
 	accounting := g.accounting
 	g.mu.Unlock()
 	if accounting != "" {
@@ -362,7 +401,7 @@ func (g *Group) Remove(succeeded bool) Usage {
 }
 
 // reusable reports whether a later Group can take over the cgroup. Its peak memory and event counters cannot be
-// reset, so they must be negligible. The caller holds mu.
+// reset, so they must be negligible. It records that peak, which saves a call of observe. The caller holds mu.
 func (g *Group) reusable() bool {
 	if g.usage.KilledByWatch || !g.Has(Memory) || !g.Has(PIDs) {
 		return false
@@ -371,5 +410,6 @@ func (g *Group) reusable() bool {
 	if !known || peak > maxReusedPeak {
 		return false
 	}
+	g.usage.KernelPeak = peak
 	return g.dirs[Memory].OOMKills(g.v2) == 0 && g.dirs[PIDs].Value("pids.events", "max") == 0
 }

@@ -220,8 +220,8 @@ func TestGroup_ReportsUsageWithoutPageCache(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if u := g.Remove(false); u.CPU != 2500*time.Millisecond || u.PeakBytes != 7000 {
-		t.Errorf("got %v and %d bytes, want 2.5s and 7000", u.CPU, u.PeakBytes)
+	if u := g.Remove(false); u.CPU != 2500*time.Millisecond || u.Peak(8000, 8000) != 7000 {
+		t.Errorf("got %v and %d bytes, want 2.5s and 7000", u.CPU, u.Peak(8000, 8000))
 	}
 }
 
@@ -243,7 +243,11 @@ func TestCreate_ReusesOnlyCleanCgroups(t *testing.T) {
 		}
 		diff(t, file+": reused", g.dirs[Memory] == first, file == "clean")
 		diff(t, file+": a late kill applies", old.markKilled(killCause{bytes: 1}), false)
-		diff(t, file+": usage", g.Remove(true), Usage{})
+		var want Usage
+		if file == "clean" {
+			want.KernelPeak = 1
+		}
+		diff(t, file+": usage", g.Remove(true), want)
 		tree.Close()
 	}
 }
@@ -289,5 +293,24 @@ func TestResume_CountsMemoryFromBeforeTheControllerWasDisabled(t *testing.T) {
 	}
 	if bytes, ok := g.UsedMemory(); !ok || bytes == 0 {
 		t.Errorf("got %d bytes and %v after the recount, want a value", bytes, ok)
+	}
+}
+
+func TestPeak_CountsOnlyTheProcessesOwnMemory(t *testing.T) {
+	const launcher = 19
+	for name, c := range map[string]struct {
+		used          Usage
+		largest, want int64
+	}{
+		"a shell":                 {Usage{KernelPeak: 1}, 17, 1},
+		"a shell without cgroups": {Usage{}, 17, 0},
+		"brief, without cgroups":  {Usage{}, 200, 200},
+		"a deleted file":          {Usage{PeakBytes: 3, KernelPeak: 300, PeakTasks: 30}, 17, 3},
+		"Python deletes a file":   {Usage{KernelPeak: 300, PeakTasks: 2}, 40, 40},
+		"a mapped file":           {Usage{PeakBytes: 5, MappedBytes: 300, KernelPeak: 305, MaxCache: 300}, 305, 5},
+		"four brief processes":    {Usage{KernelPeak: 400, PeakTasks: 5}, 100, 400},
+		"brief, then a file":      {Usage{KernelPeak: 300, MaxCache: 300}, 200, 200},
+	} {
+		diff(t, name, c.used.Peak(c.largest, launcher), c.want)
 	}
 }

@@ -68,7 +68,7 @@ func (t *Tree) measure() supply {
 	s.memory, s.swap = hostMemory("/proc")
 	for _, dir := range ancestors(t.dirs[Memory]) {
 		if limit, ok := dir.Int(t.limitFile()); ok && limit < unlimited {
-			used, _ := t.memoryOf(dir)
+			used := t.memoryStat(dir).used
 			s.memory.restrict(limit, used)
 		}
 	}
@@ -100,21 +100,29 @@ func ancestors(dir cgroup.Dir) (dirs []cgroup.Dir) {
 	return dirs
 }
 
-// memoryOf returns the bytes of a cgroup that the kernel cannot drop, and those that it can. Shared memory and
-// tmpfs files are on the lists of anonymous pages.
-func (n node) memoryOf(dir cgroup.Dir) (used, cache int64) {
+// memoryStat divides the bytes of a cgroup.
+type memoryStat struct {
+	used   int64 // what the kernel cannot drop, including shared memory and tmpfs files
+	cache  int64 // what it can drop
+	mapped int64 // the part of cache that processes have mapped
+}
+
+func (n node) memoryStat(dir cgroup.Dir) (m memoryStat) {
 	for key, value := range dir.Values("memory.stat") {
 		if key, ok := strings.CutPrefix(key, n.byVersion("total_", "")); ok {
 			switch key {
 			case "active_anon", "inactive_anon", "unevictable",
 				"pagetables", "kernel_stack", "slab_unreclaimable", "sock":
-				used += value
+				m.used += value
 			case "active_file", "inactive_file", "slab_reclaimable":
-				cache += value
+				m.cache += value
+			case "mapped_file", "file_mapped":
+				m.mapped = value
 			}
 		}
 	}
-	return used, cache
+	m.mapped = min(m.mapped, m.cache) // the counter includes shared memory
+	return m
 }
 
 // swapped returns the bytes that are only in swap, or 0 without swap accounting.
