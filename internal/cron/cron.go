@@ -1,16 +1,14 @@
 package cron
 
 import (
-	"errors"
 	"fmt"
 	"math/bits"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 	_ "time/tzdata" // for hosts without a time zone database
-
-	gocron "github.com/netresearch/go-cron"
 )
 
 const (
@@ -18,21 +16,18 @@ const (
 	maxExprBytes = 512
 	// searchYears covers the rarest date that an expression can name: 29 February on one day of the week.
 	searchYears = 41
-	// allHours and allMinutes are the library's bit sets for a field that matches every value.
-	allHours   = 1<<24 - 1
-	allMinutes = 1<<60 - 1
-	// starBit is the library's mark on a field that starts with *.
-	starBit = 1 << 63
+	// allHours is the bit set of a field that matches every hour.
+	allHours = 1<<24 - 1
 	// maxClockChange exceeds the daylight saving time of any zone.
 	maxClockChange = 3 * time.Hour
-
-	syntax = "give minute, hour, day of month, month and day of week, such as '0 2 * * *', " +
-		"or @hourly, @daily, @weekly, @monthly or @yearly"
+	// ShortestGap compares at most this many due times, within this many years.
+	gapDueTimes = 2000
+	gapYears    = 2
 )
 
 // Schedule is a cron expression in a time zone. It is immutable.
 type Schedule struct {
-	calendar *gocron.SpecSchedule // a bit set for each field
+	calendar *calendar
 	zone     *time.Location
 	fixed    bool // it names times of day, not a rhythm
 }
@@ -47,47 +42,18 @@ func Parse(expr, zone string) (*Schedule, error) {
 	if len(expr) > maxExprBytes {
 		return nil, fmt.Errorf("schedule has %d bytes, and the limit is %d; use ranges", len(expr), maxExprBytes)
 	}
-	fields := strings.Fields(expr)
-	calendar, err := parseFields(fields)
+	c, err := parseFields(strings.Fields(expr))
 	if err != nil {
 		return nil, fmt.Errorf("schedule %q: %w", expr, err)
 	}
-	rhythm := calendar.Hour&allHours == allHours
-	if len(fields) > 1 {
-		rhythm = rhythm || fields[0][0] == '*' || fields[1][0] == '*'
-	}
-	s := &Schedule{calendar: calendar, zone: location, fixed: !rhythm}
+	onceADay := bits.OnesCount64(c.hours)*bits.OnesCount64(c.minutes) == 1
+	rhythm := c.hours == allHours || c.starredTime
+	s := &Schedule{calendar: c, zone: location, fixed: onceADay || !rhythm}
 	// Any start will do, because the calendar repeats. A constant gives all masters the same result.
 	if s.Next(time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		return nil, fmt.Errorf("schedule %q is never due; check the day of month and the month", expr)
 	}
 	return s, nil
-}
-
-func parseFields(fields []string) (*gocron.SpecSchedule, error) {
-	expr := strings.Join(fields, " ")
-	switch {
-	case strings.Contains(expr, "TZ="):
-		return nil, errors.New("the time zone is not part of the expression; give it with --time-zone")
-	case strings.HasPrefix(expr, "@every"):
-		return nil, errors.New("@every names no fixed times; use a step, such as '*/15 * * * *'")
-	case len(fields) > 5:
-		return nil, fmt.Errorf("it has %d fields, and there is none for seconds or years; %s", len(fields), syntax)
-	case len(fields) < 5 && !strings.HasPrefix(expr, "@"):
-		return nil, fmt.Errorf("it needs 5 fields and has %d; %s, in quotes", len(fields), syntax)
-	}
-	// With the last two options, the parser sets starBit as Vixie cron would.
-	const options = gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow | gocron.Descriptor |
-		gocron.DowOrDom | gocron.StepWildcard
-	parsed, err := gocron.MustNewParser(options).Parse(expr)
-	if err != nil {
-		return nil, fmt.Errorf("%w; %s", err, syntax)
-	}
-	calendar, ok := parsed.(*gocron.SpecSchedule)
-	if !ok {
-		return nil, fmt.Errorf("it names no times; %s", syntax)
-	}
-	return calendar, nil
 }
 
 // zones maps the names that have been loaded to their *time.Location.
@@ -113,6 +79,26 @@ func loadZone(name string) (*time.Location, error) {
 
 // Zone returns the schedule's time zone.
 func (s *Schedule) Zone() *time.Location { return s.zone }
+
+// Warnings describes the steps that do not mean what they seem to, such as */90 for the minute.
+func (s *Schedule) Warnings() []string { return slices.Clone(s.calendar.warnings) }
+
+// ShortestGap returns the two consecutive due times after a time that are closest to each other. It looks two years
+// or 2,000 due times ahead, which covers weekends, short months and, for up to five runs a day, the clock changes.
+// Both results are zero unless it finds two due times.
+func (s *Schedule) ShortestGap(after time.Time) (first, second time.Time) {
+	due := s.Next(after)
+	limit := due.AddDate(gapYears, 0, 0)
+	for n := 0; n < gapDueTimes && !due.IsZero() && due.Before(limit); n++ {
+		next := s.Next(due)
+		shorter := first.IsZero() || next.Sub(due) < second.Sub(first)
+		if shorter && !next.IsZero() {
+			first, second = due, next
+		}
+		due = next
+	}
+	return first, second
+}
 
 // Next returns the first due time that is later than after, in the schedule's time zone. It returns the zero time if
 // there is none within 41 years.
@@ -154,7 +140,7 @@ func (s *Schedule) Next(after time.Time) time.Time {
 }
 
 // nextReading returns the first clock reading from start on that matches, or the zero time. Readings are times in
-// UTC. The library's own search takes milliseconds for a rare date, because it handles time zones at each step.
+// UTC, because a search that handles time zones at each step takes milliseconds for a rare date.
 func (s *Schedule) nextReading(start time.Time) time.Time {
 	year, month, day := start.Date()
 	for lastYear := year + searchYears; year <= lastYear; year, month = year+1, time.January {
@@ -173,34 +159,59 @@ func (s *Schedule) nextReading(start time.Time) time.Time {
 // daysIn returns the matching days of a month as a bit set.
 func (s *Schedule) daysIn(year int, month time.Month) uint64 {
 	c := s.calendar
-	if c.Month&(1<<month) == 0 {
+	if c.months&(1<<month) == 0 {
 		return 0
 	}
-	var all, byWeekday uint64
-	weekday := time.Date(year, month, 1, 0, 0, 0, 0, time.UTC).Weekday()
-	for day := range time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day() {
-		bit := uint64(1) << (day + 1)
-		all |= bit
-		if c.Dow&(1<<weekday) != 0 {
-			byWeekday |= bit
+	first := time.Date(year, month, 1, 0, 0, 0, 0, time.UTC).Weekday()
+	last := time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()
+	var byDate, byWeekday uint64
+	for day := 1; day <= last; day++ {
+		weekday := (first + time.Weekday(day-1)) % 7
+		if has(c.days, day) || has(c.daysBeforeLast, last-day) {
+			byDate |= 1 << day
 		}
-		weekday = (weekday + 1) % 7
+		lastWorkday := day == last && has(c.nearestWorkdays, lastOne)
+		if has(c.nearestWorkdays, day) || lastWorkday {
+			byDate |= 1 << nearestWorkday(day, last, weekday)
+		}
+		weeks := c.weeks[weekday]
+		lastOfItsKind := day+7 > last && has(weeks, lastOne)
+		if has(weeks, (day+6)/7) || lastOfItsKind {
+			byWeekday |= 1 << day
+		}
 	}
 	// As in Vixie cron, a day is due if either day field matches, unless one of them starts with *.
-	if (c.Dom|c.Dow)&starBit != 0 {
-		return c.Dom & byWeekday
+	if c.starredDay {
+		return byDate & byWeekday
 	}
-	return c.Dom&all | byWeekday
+	return byDate | byWeekday
+}
+
+func has(set uint64, n int) bool { return set&(1<<n) != 0 }
+
+// nearestWorkday returns the Monday to Friday that is closest to a day, within a month that ends on the day last.
+func nearestWorkday(day, last int, weekday time.Weekday) int {
+	switch {
+	case weekday == time.Saturday && day == 1:
+		return day + 2
+	case weekday == time.Saturday:
+		return day - 1
+	case weekday == time.Sunday && day == last:
+		return day - 2
+	case weekday == time.Sunday:
+		return day + 1
+	}
+	return day
 }
 
 // nextClockTime returns the first matching time of day that is not before earliest, which may be negative.
 func (s *Schedule) nextClockTime(earliest time.Duration) (time.Duration, bool) {
-	for hours := s.calendar.Hour & allHours; hours != 0; hours &= hours - 1 {
+	for hours := s.calendar.hours; hours != 0; hours &= hours - 1 {
 		hour := bits.TrailingZeros64(hours)
 		if clockTime(hour, 59) < earliest {
 			continue
 		}
-		for minutes := s.calendar.Minute & allMinutes; minutes != 0; minutes &= minutes - 1 {
+		for minutes := s.calendar.minutes; minutes != 0; minutes &= minutes - 1 {
 			if clock := clockTime(hour, bits.TrailingZeros64(minutes)); clock >= earliest {
 				return clock, true
 			}
@@ -217,7 +228,7 @@ func offsetAt(t time.Time) time.Duration {
 // Count returns the number of due times in the closed interval from start to end, and the first and the last of
 // them. It takes time in proportion to the days in the interval.
 func (s *Schedule) Count(start, end time.Time) (n int, first, last time.Time) {
-	hours, minutes := s.calendar.Hour&allHours, s.calendar.Minute&allMinutes
+	hours, minutes := s.calendar.hours, s.calendar.minutes
 	earliest := clockTime(bits.TrailingZeros64(hours), bits.TrailingZeros64(minutes))
 	latest := clockTime(bits.Len64(hours)-1, bits.Len64(minutes)-1)
 	for due := s.Next(start.Add(-time.Nanosecond)); !due.IsZero() && !due.After(end); due = s.Next(last) {

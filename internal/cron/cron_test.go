@@ -1,6 +1,7 @@
 package cron
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,20 @@ func TestSchedule_Next(t *testing.T) {
 		{"7 is Sunday", "0 0 * * 6-7", "", "2026-01-01T00:00:00Z", "2026-01-03T00:00:00Z 2026-01-04T00:00:00Z 2026-01-10T00:00:00Z"},
 		{"either day field", "0 0 13 * fri", "", "2026-01-08T00:00:00Z", "2026-01-09T00:00:00Z 2026-01-13T00:00:00Z 2026-01-16T00:00:00Z"},
 		{"both day fields after a star", "0 0 */2 * fri", "", "2026-01-01T00:00:00Z", "2026-01-09T00:00:00Z 2026-01-23T00:00:00Z"},
+		{"step beyond a range", "15 1-23/24 * * *", "", "2026-01-01T00:00:00Z", "2026-01-01T01:15:00Z 2026-01-02T01:15:00Z"},
+		{"step of a day", "0 */24 * * *", "America/Santiago", "2024-09-07T12:00:00Z", "2024-09-08T01:00:00-03:00 2024-09-09T00:00:00-03:00"},
+		{"step beyond an hour", "*/90 * * * *", "", "2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z 2026-01-01T02:00:00Z"},
+		{"last day", "0 0 L * ?", "", "2028-01-01T00:00:00Z", "2028-01-31T00:00:00Z 2028-02-29T00:00:00Z"},
+		{"before the last day", "0 0 1,L-2 * *", "", "2026-02-02T00:00:00Z", "2026-02-26T00:00:00Z 2026-03-01T00:00:00Z"},
+		{"last day or Monday", "0 0 l * monday", "", "2026-01-27T00:00:00Z", "2026-01-31T00:00:00Z 2026-02-02T00:00:00Z"},
+		{"nearest workday", "0 0 15W 1,2,8 *", "", "2026-01-01T00:00:00Z", "2026-01-15T00:00:00Z 2026-02-16T00:00:00Z 2026-08-14T00:00:00Z"},
+		{"first workday", "0 0 1W 8 *", "", "2026-01-01T00:00:00Z", "2026-08-03T00:00:00Z"},
+		{"last workday", "0 0 LW 1,5 *", "", "2026-01-01T00:00:00Z", "2026-01-30T00:00:00Z 2026-05-29T00:00:00Z"},
+		{"last Friday", "0 0 * * 5L", "", "2026-01-01T00:00:00Z", "2026-01-30T00:00:00Z 2026-02-27T00:00:00Z"},
+		{"other spellings of last", "0 0 * * L1,TUE#L,7L", "", "2026-01-01T00:00:00Z", "2026-01-25T00:00:00Z 2026-01-26T00:00:00Z 2026-01-27T00:00:00Z"},
+		{"second Monday", "0 0 ? * 1#2", "", "2026-01-01T00:00:00Z", "2026-01-12T00:00:00Z 2026-02-09T00:00:00Z"},
+		{"fifth Sunday of February", "0 0 * feb sun#5", "", "2026-01-01T00:00:00Z", "2032-02-29T00:00:00Z 2060-02-29T00:00:00Z"},
+		{"quarters", "@Quarterly", "", "2026-01-01T00:00:00Z", "2026-04-01T00:00:00Z 2026-07-01T00:00:00Z"},
 		{"29 February", "0 0 29 2 *", "Europe/Berlin", "2092-03-01T00:00:00Z", "2096-02-29T00:00:00+01:00 2104-02-29T00:00:00+01:00"},
 		{"end of a leap year", "0 12 * * *", "Europe/Berlin", "2040-12-30T12:00:00Z", "2040-12-31T12:00:00+01:00 2041-01-01T12:00:00+01:00"},
 		{"missing time", "30 2 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", "2026-03-29T03:00:00+02:00 2026-03-30T02:30:00+02:00"},
@@ -81,8 +96,13 @@ func TestParse_Errors(t *testing.T) {
 		{"CRON_TZ=Europe/Berlin 0 2 * * *", "", "--time-zone"},
 		{"0 24 * * *", "", "24"},
 		{"*/0 * * * *", "", "step"},
-		{"*/90 * * * *", "", "step"},
-		{"0 0 L * *", "", "day of month"},
+		{"@reboot", "", "--supervise"},
+		{"H/15 * * * *", "", "choose one from 0 to 59"},
+		{"0 L * * *", "", `the hour "L" is not valid; use * or values from 0 to 23`},
+		{"0 0 L-31 * *", "", "day of month"},
+		{"0 0 * * 1#6", "", "day of week"},
+		{"0 0 * * L", "", "5L"},
+		{"0 0 L-30 2 *", "", "never due"},
 		{", * * * *", "", "schedule"},
 		{"0 0 30 2 *", "", "never due"},
 		{"* 2 25-31 3 */7", "Europe/Berlin", "never due"},
@@ -100,13 +120,53 @@ func TestParse_Errors(t *testing.T) {
 	}
 }
 
+func TestSchedule_Warnings(t *testing.T) {
+	for expr, want := range map[string]string{
+		"*/90 * * * *":     "the minute */90 does not mean every 90 minutes: a step starts again in each hour, so it selects only 0;",
+		"*/45 * * * *":     "only 0 and 45",
+		"0 2/48 * * *":     "every 48 hours",
+		"0 0 */30 * *":     "only 1 and 31",
+		"*/60 */24 * * *":  "",
+		"15 1-23/24 * * *": "",
+		"*/30 */5 * */6 *": "",
+	} {
+		s, err := Parse(expr, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(s.Warnings(), "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: got %q, want %q", expr, got, want)
+		}
+	}
+}
+
+// refusal matches all that Parse may say about an expression: each text ends with a fix.
+var refusal = regexp.MustCompile(`^schedule .*; (give minute, hour|give it with --time-zone|use a step|use ranges|use \* or values|` +
+	`choose one from|put a whole number|to keep a job running|check the day of month)`)
+
+func TestParse_EveryRefusalHasAFix(t *testing.T) {
+	parts := []string{"", "*", "?", "0", "7", "99", "-", "/", ",", "#", "L", "W", "H", "mon", "99999999999999999999", "é"}
+	for i := range 5 {
+		for n := range len(parts) * len(parts) * len(parts) {
+			fields := strings.Fields("0 0 * * *")
+			fields[i] = parts[n%len(parts)] + parts[n/len(parts)%len(parts)] + parts[n/len(parts)/len(parts)]
+			if _, err := Parse(strings.Join(fields, " "), ""); err != nil && !refusal.MatchString(err.Error()) {
+				t.Fatalf("%q: got %q", fields, err)
+			}
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
-	for _, expr := range []string{"@daily", "5-55/10,7 22-2 ? jan-mar 7", "1/9223372036854775807 * * * *", "- / , * *", "0 0 * * 7/2"} {
+	for _, expr := range []string{"0 0 L-2,15W * 5L,1#2", "@daily", "5-55/10,7 22-2 ? jan-mar 7", "1/9223372036854775807 * * * *", "- / , * *", "0 0 * * 7/2"} {
 		f.Add(expr)
 	}
 	f.Fuzz(func(t *testing.T, expr string) {
 		s, err := Parse(expr, "Australia/Lord_Howe")
 		if err != nil {
+			if !refusal.MatchString(err.Error()) {
+				t.Errorf("the refusal of %q names no fix: %v", expr, err)
+			}
 			return
 		}
 		after := time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)

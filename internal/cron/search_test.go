@@ -2,15 +2,24 @@ package cron
 
 import (
 	"math/rand"
+	"strings"
 	"testing"
 	"time"
+
+	gocron "github.com/netresearch/go-cron"
 
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// referenceNext is Next with the library's search, which it repeats in every period.
-func referenceNext(s *Schedule, after time.Time) time.Time {
-	calendar := *s.calendar
+// referenceNext is Next with the parser and the search of another library. It repeats the search in every period.
+func referenceNext(expr string, s *Schedule, after time.Time) time.Time {
+	// With the last two options, the day fields combine as in Vixie cron.
+	parsed, err := gocron.MustNewParser(gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow |
+		gocron.DowOrDom | gocron.StepWildcard).Parse(expr)
+	if err != nil {
+		panic(err)
+	}
+	calendar := *parsed.(*gocron.SpecSchedule)
 	calendar.Location, calendar.MaxSearchYears = time.UTC, searchYears
 	period := after.Truncate(time.Second).In(s.zone)
 	from := period.Add(time.Second)
@@ -43,11 +52,11 @@ func TestSchedule_NextAgreesWithTheLibrary(t *testing.T) {
 	pick := func(from ...string) string { return from[rng.Intn(len(from))] }
 	for range testtier.Size(3000, 100_000) {
 		fields := []string{
-			pick("*", "0", "59", "*/7", "15,45", "50-10"),
+			pick("*", "0", "59", "*/7", "15,45", "50-10", "5/20", "50-10/7"),
 			pick("*", "0", "2", "23", "1-3", "*/5", "22-2"),
 			pick("*", "?", "1", "29", "31", "25-31", "*/2", "*/30", "1-31", "30-2"),
 			pick("*", "*", "2", "3", "10", "3,4,9-11", "*/5", "nov-feb"),
-			pick("*", "?", "0", "7", "*/7", "*/2", "mon-fri", "fri-mon", "0-6"),
+			pick("*", "?", "0", "7", "*/7", "*/2", "mon-fri", "fri-mon", "0-6", "0-7", "1/2", "1-7/2", "mon-sun", "7-2", "fri-tue/2"),
 		}
 		calendar, err := parseFields(fields)
 		if err != nil {
@@ -65,7 +74,7 @@ func TestSchedule_NextAgreesWithTheLibrary(t *testing.T) {
 		}
 		after = after.Add(time.Duration(rng.Intn(4*3600*2)-2*3600*2) * time.Second / 2)
 		for range 2 {
-			got, want := s.Next(after), referenceNext(s, after)
+			got, want := s.Next(after), referenceNext(strings.Join(fields, " "), s, after)
 			if !got.Equal(want) {
 				t.Fatalf("%q in %s, fixed %t: Next(%v) = %v, want %v", fields, zone, s.fixed, after, got, want)
 			}
@@ -79,7 +88,8 @@ func TestSchedule_NextAgreesWithTheLibrary(t *testing.T) {
 // The limit is relative to the library's search, so that it holds on a slow or busy host.
 func TestSchedule_RareDateIsFoundQuickly(t *testing.T) {
 	testtier.Real(t)
-	s, err := Parse("59 23 29 2 */7", "Europe/Berlin")
+	const expr = "59 23 29 2 */7"
+	s, err := Parse(expr, "Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +103,7 @@ func TestSchedule_RareDateIsFoundQuickly(t *testing.T) {
 		}
 		return best
 	}
-	got, reference := fastest(100, func() { s.Next(after) }), fastest(2, func() { referenceNext(s, after) })
+	got, reference := fastest(100, func() { s.Next(after) }), fastest(2, func() { referenceNext(expr, s, after) })
 	if got > reference/10 {
 		t.Errorf("the search took %s, want less than a tenth of the library's %s", got, reference)
 	}
