@@ -23,15 +23,10 @@ const (
 	// maxRetryAfter bounds how long a receiver can ask the leader to wait.
 	maxRetryAfter  = 10 * time.Minute
 	maxHeaderBytes = 64 << 10
-	maxBodyBytes   = 64
 )
 
-var (
-	// errorCode matches a response body such as Slack's channel_is_archived. A longer one may repeat the URL.
-	errorCode = regexp.MustCompile(`^[a-z_]{1,40}$`)
-	// quotedResponse matches the part of an error in which net/http quotes a malformed response.
-	quotedResponse = regexp.MustCompile(`(?s):? ".*`)
-)
+// quotedResponse matches the part of an error in which net/http quotes a malformed response.
+var quotedResponse = regexp.MustCompile(`(?s):? ".*`)
 
 // NewTransport returns a transport for Webhooks that trusts the system's CAs. proxy may be nil.
 func NewTransport(
@@ -43,17 +38,20 @@ func NewTransport(
 	}
 }
 
-// statusError is a response other than 2xx.
+// statusError is a response other than 2xx, or a 2xx whose body reports an error.
 type statusError struct {
 	status     int
-	code       string // see errorCode; may be empty
+	said       string // see quoteBody; may be empty
 	retryAfter time.Duration
 }
 
 func (e *statusError) Error() string {
 	text := strings.TrimSpace(fmt.Sprintf("the receiver responded %d %s", e.status, http.StatusText(e.status)))
-	if e.code != "" {
-		text += " (" + e.code + ")"
+	if e.status/100 == 2 {
+		text += " with an error"
+	}
+	if e.said != "" {
+		text += " (" + e.said + ")"
 	}
 	if e.status/100 == 3 {
 		text += "; redirects are not followed, so set the final URL"
@@ -66,11 +64,13 @@ func (e *statusError) Error() string {
 func isRejection(err error) bool {
 	response, ok := errors.AsType[*statusError](err)
 	return ok && slices.Contains([]int{
+		http.StatusOK, // with an error in the body
 		http.StatusBadRequest, http.StatusForbidden, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity,
 	}, response.status)
 }
 
-// post sends one message, and returns nil after a 2xx. An error has no part of the URL but its host and port.
+// post sends one message, and returns nil if the receiver accepts it. An error can quote the receiver, so it is only
+// for operators. It omits the secret parts of the URL.
 func (w *Webhooks) post(ctx context.Context, webhook string, m message, timeout time.Duration) error {
 	target, err := w.URL(webhook)
 	if err != nil {
@@ -102,15 +102,16 @@ func (w *Webhooks) post(ctx context.Context, webhook string, m message, timeout 
 		return errors.New(model.TrimReason(quotedResponse.ReplaceAllString(err.Error(), "")))
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode/100 == 2 {
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes))
+	if resp.StatusCode/100 == 2 && !reportsError(answer) {
 		return nil
 	}
-	failure := &statusError{status: resp.StatusCode, retryAfter: retryAfter(resp.Header, w.Wall())}
-	start, _ := io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes)) // the status is enough
-	if code := string(bytes.TrimSpace(start)); errorCode.MatchString(code) && !strings.Contains(target.String(), code) {
-		failure.code = code
+	if err != nil || len(answer) == maxBodyBytes { // the last word may be the start of a secret
+		answer = bytes.TrimRightFunc(answer, isTokenRune)
 	}
-	return failure
+	return &statusError{
+		status: resp.StatusCode, said: quoteBody(answer, secretsOf(req)), retryAfter: retryAfter(resp.Header, w.Wall()),
+	}
 }
 
 // retryAfter parses the header Retry-After, which has seconds or a date (RFC 9110, section 10.2.3).
