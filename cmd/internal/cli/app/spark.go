@@ -260,6 +260,9 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		name, value, _ := strings.Cut(entry, "=")
 		req.Env[name] = value
 	}
+	for _, warning := range unusedLocalConfig(s.Env, req) {
+		warnf(cmd, "%s", warning)
+	}
 	return req, ps.usageError(func() error {
 		_, err := req.Spec([]string{"localhost:7077"}) // validate before connecting
 		return err

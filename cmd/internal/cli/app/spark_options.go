@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -260,17 +259,6 @@ func sparkConfFile(env []string, name string) string {
 		return ""
 	}
 	return filepath.Join(cmp.Or(dir, filepath.Join(home, "conf")), name)
-}
-
-// warnSparkEnv names the variables in spark-env.sh that spark-submit would have used.
-func warnSparkEnv(cmd *cobra.Command, env []string, props map[string]string) {
-	path := sparkConfFile(env, "spark-env.sh")
-	script, _ := os.ReadFile(path) // it is optional
-	for _, m := range regexp.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)=`).FindAllSubmatch(script, -1) {
-		if key := sparkVariables()[string(m[1])]; key != "" && props[key] == "" {
-			warnf(cmd, "%s in %s has no effect, because the script is not run; set %s", m[1], path, key)
-		}
-	}
 }
 
 // masterHosts returns the default gRPC addresses of the hosts in a spark:// URL, or nil for other URLs.
