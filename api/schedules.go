@@ -94,7 +94,7 @@ type ScheduleView struct {
 	Next          []string `json:"next"`
 	SubmittedAt   string   `json:"submitted_at"`
 	LastSuccessAt string   `json:"last_success_at"`
-	// Problems says what would keep a run from starting now, such as a missing file or secret.
+	// Problems says what would keep a run from starting now, such as a missing secret or too small workers.
 	Problems []string  `json:"problems"`
 	Runs     []RunView `json:"runs"` // the latest first
 }

@@ -25,19 +25,25 @@ type Resubmitter struct {
 // An error that wraps model.ErrNotFound names the missing files. One that wraps model.ErrInvalid or
 // model.ErrTooLarge is permanent too. After any other, a retry may succeed.
 func (r Resubmitter) Prepare(ctx context.Context, owner model.JobKey, s model.Submission) (sizing string, err error) {
-	s.Process().RequireCapabilities()
-	if spec := s.Driver; spec != nil && spec.Spark {
-		v := r.View()
-		submit.Refresh(spec, sparkAddrs(v), SparkWorkers(v))
-		sizing, err = sizeExecutors(v, spec, cmp.Or(owner.Owner, spec.User))
-		if err != nil {
-			return "", err
-		}
+	sizing, err = adapt(r.View(), owner, s)
+	if err != nil {
+		return "", err
 	}
 	if err := s.Validate(); err != nil {
 		return "", err
 	}
 	return sizing, r.CheckFiles(ctx, owner, s)
+}
+
+// adapt is the part of Prepare that changes the submission.
+func adapt(v *fsm.View, owner model.JobKey, s model.Submission) (sizing string, err error) {
+	s.Process().RequireCapabilities()
+	spec := s.Driver
+	if spec == nil || !spec.Spark {
+		return "", nil
+	}
+	submit.Refresh(spec, sparkAddrs(v), SparkWorkers(v))
+	return sizeExecutors(v, spec, cmp.Or(owner.Owner, spec.User))
 }
 
 // maxNamedFiles bounds the missing files that an error lists.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/recurring"
 	"github.com/hearthd/hearth/model"
 )
@@ -54,13 +53,14 @@ func (vs *Views) Schedules(who api.Reader, req api.SchedulesRequest) (out api.Sc
 		req.User = cmp.Or(who.Principal, api.Caller) // a caller without a name must not get all users' schedules
 	}
 	v := vs.View()
+	checker := vs.checker(v)
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
 	out.Schedules, out.NextPageToken, err = list[*model.NamedJob, api.ScheduleView]{
 		name: "schedules", from: v.SchedulesFrom,
 		matches: func(j *model.NamedJob) bool { return passes(req.User, j.Key.Owner) },
 		row: func(j *model.NamedJob) api.ScheduleView {
 			view := vs.scheduleView(who, j, api.MaxListedRuns)
-			view.Problems = append(view.Problems, vs.problems(v, who, j, false)...)
+			view.Problems = append(view.Problems, checker.problemsFor(who, j)...)
 			return view
 		},
 	}.page(req.Page)
@@ -75,7 +75,7 @@ type scheduleCache map[*model.NamedJob]*api.ScheduleView
 func (vs *Views) listSchedules(v *fsm.View, who api.Reader, user string) []api.ScheduleView {
 	list, now := []api.ScheduleView{}, vs.Wall().UnixMilli()
 	previous, _ := vs.listedSchedules.Load().(scheduleCache)
-	cache := make(scheduleCache, len(previous))
+	cache, checker := make(scheduleCache, len(previous)), vs.checker(v)
 	for j := range v.Schedules {
 		described, reusable := previous[j], !dependsOnClock(j.Schedule, now)
 		if user == "" || user == j.Key.Owner {
@@ -83,7 +83,7 @@ func (vs *Views) listSchedules(v *fsm.View, who api.Reader, user string) []api.S
 				described = new(vs.describeSchedule(j, api.MaxListedRuns, now))
 			}
 			view := completeRuns(*described, who, j, now)
-			view.Problems = append(slices.Clip(view.Problems), vs.problems(v, who, j, false)...)
+			view.Problems = append(slices.Clip(view.Problems), checker.problemsFor(who, j)...)
 			list = append(list, view)
 		}
 		if reusable {
@@ -108,7 +108,7 @@ func (vs *Views) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView
 		return api.ScheduleView{}, err
 	}
 	view := vs.scheduleView(who, j, model.MaxRuns)
-	view.Problems = append(view.Problems, vs.problems(v, who, j, true)...)
+	view.Problems = append(view.Problems, vs.checker(v).problemsFor(who, j)...)
 	return view, nil
 }
 
@@ -165,36 +165,4 @@ func completeRuns(view api.ScheduleView, who api.Reader, j *model.NamedJob, now 
 		}
 	}
 	return view
-}
-
-// problems says what would keep a schedule's job from starting. It looks for files on this master only. Checking the
-// size of executors visits every worker, which is too slow for a list.
-func (vs *Views) problems(v *fsm.View, who api.Reader, j *model.NamedJob, checkSize bool) []string {
-	s := v.Outline(j)
-	if checkSize {
-		whole, err := codec.DecodeSubmission(j.Schedule.Submission)
-		if err != nil {
-			return []string{who.Reason(api.Owner{User: j.Key.Owner, Queue: j.Queue}, err.Error())}
-		}
-		s = whole
-	}
-	problems := v.Refusals(j.Key, s)
-	var missing []string
-	for _, a := range s.Process().Artifacts {
-		if a.Uploaded() && !vs.HasUpload(model.Upload{Owner: j.Key.QualifiedOwner(), SHA256: a.SHA256}) {
-			missing = append(missing, strconv.Quote(a.Name))
-		}
-	}
-	if len(missing) > 0 {
-		problems = append(problems, "uploaded files are missing: "+listFiles(missing)+"; submit the schedule again")
-	}
-	if checkSize && s.Driver != nil {
-		if _, err := sizeExecutors(v, s.Driver, cmp.Or(j.Key.Owner, s.Driver.User)); err != nil {
-			problems = append(problems, err.Error())
-		}
-	}
-	if len(problems) > 0 && !who.Sees(api.Owner{User: j.Key.Owner, Queue: j.Queue}) {
-		return []string{api.Hidden}
-	}
-	return problems
 }

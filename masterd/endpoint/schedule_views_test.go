@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/masterd/recurring"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 // scheduleState is a replica with schedules, and a wall clock.
@@ -36,6 +37,8 @@ func newScheduleState(tb testing.TB, n int) *scheduleState {
 	s.Node, s.View = stoppedNode{}, s.fsm.View
 	s.Wall = func() time.Time { return time.UnixMilli(s.now) }
 	s.apply(command.InitCluster(model.ClusterIdentity{ID: "c", Epoch: 1, EpochID: 7}, model.DefaultSettings()))
+	offer := model.Offer{Hostname: "w", GRPCAddr: "w:7073", Cores: 8, MemoryMiB: 8192}
+	s.apply(command.RegisterWorker(wire.WorkerHello{Worker: "w", Incarnation: 1, Offer: offer}))
 	for i := range n {
 		s.set(i, fmt.Sprintf("%d %d * * *", i%60, i%24))
 	}

@@ -84,6 +84,8 @@ func (s *ScheduleService) SetSchedule(
 	v := s.Views.View()
 	if j, ok := v.NamedJob(key); ok && j.Schedule != nil {
 		resp.Schedule = s.Views.scheduleView(readerOf(ctx), j, model.MaxRuns)
+		// The other problems would have failed the submission.
+		resp.Schedule.Problems = append(resp.Schedule.Problems, s.Views.checker(v).obstacles(j)...)
 	}
 	return resp, nil
 }

@@ -44,6 +44,7 @@ type Views struct {
 	HasUpload      func(model.Upload) bool // on this master
 
 	listedSchedules atomic.Value // a scheduleCache, which is never modified
+	obstacles       atomic.Pointer[obstacleCache]
 
 	quorumMu sync.Mutex
 	quorum   api.Quorum

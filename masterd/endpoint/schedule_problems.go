@@ -1,0 +1,124 @@
+package endpoint
+
+import (
+	"reflect"
+	"strconv"
+	"sync"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/explain"
+	"github.com/hearthd/hearth/spark/sizing"
+)
+
+// capacity is the part of the state that decides whether a job can ever be placed.
+type capacity struct {
+	settings model.Settings
+	workers  []workerCapacity
+}
+
+type workerCapacity struct {
+	state      model.WorkerState
+	offer      model.Offer
+	outOfOrder bool
+}
+
+// obstacleCache holds the obstacles of the schedules for one capacity. Finding them decodes a submission and visits
+// every worker, which is too slow to repeat for each row of a page that refreshes every second.
+type obstacleCache struct {
+	capacity capacity
+	found    sync.Map // model.JobKey to knownObstacles
+}
+
+type knownObstacles struct {
+	submitIndex uint64
+	texts       []string
+}
+
+// scheduleChecker says what would keep the runs of schedules from starting. It is not safe for concurrent use.
+type scheduleChecker struct {
+	v         *fsm.View
+	hasUpload func(model.Upload) bool
+	cache     *obstacleCache
+	explainer func() *explain.Explainer
+}
+
+// checker returns a scheduleChecker for v. It takes O(workers + schedules).
+func (vs *Views) checker(v *fsm.View) scheduleChecker {
+	current := capacity{settings: v.Settings()}
+	for w := range v.Workers {
+		current.workers = append(current.workers, workerCapacity{w.State, w.Offer, explain.OutOfOrder(w)})
+	}
+	cache := vs.obstacles.Load()
+	if cache == nil || !reflect.DeepEqual(cache.capacity, current) {
+		cache = &obstacleCache{capacity: current}
+		vs.obstacles.Store(cache)
+	}
+	for key := range cache.found.Range {
+		if job, _ := key.(model.JobKey); !v.Scheduled(job) {
+			cache.found.Delete(key)
+		}
+	}
+	explainer := sync.OnceValue(func() *explain.Explainer { return explain.New(v.At(v.Tick()), explain.Options{}) })
+	return scheduleChecker{v: v, hasUpload: vs.HasUpload, cache: cache, explainer: explainer}
+}
+
+// ScheduleProblems implements recurring.Deps.Problems.
+func (vs *Views) ScheduleProblems(v *fsm.View) func(*model.NamedJob) []string {
+	return vs.checker(v).problems
+}
+
+// problemsFor is like problems, but hides the texts from a reader who may not see the job.
+func (c scheduleChecker) problemsFor(who api.Reader, j *model.NamedJob) []string {
+	problems := c.problems(j)
+	if len(problems) > 0 && !who.Sees(api.Owner{User: j.Key.Owner, Queue: j.Queue}) {
+		return []string{api.Hidden}
+	}
+	return problems
+}
+
+// problems says why a schedule's job would be refused or would wait for ever. It looks for files on this master only.
+func (c scheduleChecker) problems(j *model.NamedJob) []string {
+	s := c.v.Outline(j)
+	problems := c.v.Refusals(j.Key, s)
+	var missing []string
+	for _, a := range s.Process().Artifacts {
+		if a.Uploaded() && !c.hasUpload(model.Upload{Owner: j.Key.QualifiedOwner(), SHA256: a.SHA256}) {
+			missing = append(missing, strconv.Quote(a.Name))
+		}
+	}
+	if len(missing) > 0 {
+		problems = append(problems, "uploaded files are missing: "+listFiles(missing)+"; submit the schedule again")
+	}
+	return append(problems, c.obstacles(j)...)
+}
+
+// obstacles says why a schedule's job would wait even on an idle cluster. The caller must not modify the result.
+func (c scheduleChecker) obstacles(j *model.NamedJob) []string {
+	cached, _ := c.cache.found.Load(j.Key)
+	known, ok := cached.(knownObstacles)
+	if !ok || known.submitIndex != j.Schedule.SubmitIndex {
+		known = knownObstacles{j.Schedule.SubmitIndex, c.findObstacles(j)}
+		c.cache.found.Store(j.Key, known)
+	}
+	return known.texts
+}
+
+func (c scheduleChecker) findObstacles(j *model.NamedJob) []string {
+	s, err := codec.DecodeSubmission(j.Schedule.Submission)
+	if err == nil {
+		_, err = adapt(c.v, j.Key, s)
+	}
+	if err != nil {
+		return []string{err.Error()}
+	}
+	if s.App != nil {
+		return c.explainer().AppObstacles(j.Key.Owner, *s.App)
+	}
+	// A property that is missing or invalid sets no limit.
+	coresMax, _ := strconv.Atoi(s.Driver.SparkProperties[sizing.CoresMaxProperty])
+	minExecutors, _ := strconv.Atoi(s.Driver.SparkProperties[sizing.GangProperty])
+	return c.explainer().DriverObstacles(j.Key.Owner, *s.Driver, coresMax, minExecutors)
+}
