@@ -28,8 +28,8 @@ func recoveryTick(j *model.NamedJob) int64 {
 	return j.StableTick
 }
 
-// settleNamedJob removes delivered events, and runs the checks that are due. It is idempotent, and succeeds if the
-// job is gone.
+// settleNamedJob removes delivered events, queues the leader's warning about a blocked schedule, and runs the checks
+// that are due. Without a warning it is idempotent. It succeeds if the job is gone.
 func (t *tx) settleNamedJob(p *replogv1.SettleNamedJob) Result {
 	key := codec.JobKeyFromProto(p.GetKey())
 	if _, ok := t.findNamedJob(key); !ok {
@@ -39,6 +39,10 @@ func (t *tx) settleNamedJob(p *replogv1.SettleNamedJob) Result {
 	j.Events = slices.DeleteFunc(j.Events, func(e model.JobEvent) bool {
 		return slices.Contains(p.GetDelivered(), e.Number)
 	})
+	if p.GetBlocked() != "" && j.Schedule != nil && j.Notify != "" {
+		reason := model.TrimReason(p.GetBlocked())
+		t.queueEvent(j, model.JobEvent{Kind: model.EventBlocked, Webhook: j.Notify, Reason: reason})
+	}
 	isDue := func(tick int64) bool { return tick > 0 && tick <= t.tick }
 	if isDue(j.DownTick) {
 		t.checkDowntime(j)

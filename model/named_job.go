@@ -210,6 +210,7 @@ const (
 	EventCrashing  EventKind = "crashing" // see Crashing
 	EventDown      EventKind = "down"     // a supervised driver or a service has had no process for DownMs
 	EventSkipped   EventKind = "skipped"  // a due time has no run
+	EventBlocked   EventKind = "blocked"  // the next run of a schedule cannot start; it is never a Trouble
 	EventRecovered EventKind = "recovered"
 )
 

@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
 )
 
 type notification struct{ ID, Event, Name, URL string }
@@ -187,5 +188,32 @@ func TestSimWebhooks_URLIsKeptLikeSecret(t *testing.T) {
 		if err := cl.TestWebhook(t.Context(), "oncall"); !errors.Is(err, model.ErrNotFound) {
 			t.Errorf("test after the deletion: got %v, want ErrNotFound", err)
 		}
+	})
+}
+
+func TestSimWebhooks_OwnerHearsThatScheduleCannotStart(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		c.Settled(20 * time.Second)
+		c.StartWorkers(1)
+		big := c.StartWorkerOn("big", workerd.Config{Cores: 4, MemoryMiB: 65536})
+		c.AwaitWorkers(2, 10*time.Second)
+		url, next, accept := startReceiver(t, c)
+		if err := c.Client().SetWebhook(t.Context(), "oncall", url); err != nil {
+			t.Fatal(err)
+		}
+		spec := failingJob("nightly")
+		spec.Profile.MemoryMiB = 32768
+		resp, err := c.Client().SetSchedule(t.Context(), api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "@yearly"})
+		if err != nil || len(resp.Schedule.Problems) > 0 {
+			t.Fatalf("got the problems %q and the error %v, want none", resp.Schedule.Problems, err)
+		}
+		time.Sleep(2 * time.Minute)
+		c.StopWorker(big)
+		time.Sleep(5*time.Minute + time.Second)
+		if n := next(); n.Event != "blocked" || !strings.Contains(n.URL, "/schedules/") {
+			t.Errorf("got %+v, want the event blocked with a link to the schedule", n)
+		}
+		accept()
 	})
 }

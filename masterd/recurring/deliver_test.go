@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ type deliveryRig struct {
 	hub      *watch.Hub
 	webhooks *Webhooks
 	stop     func()
+	blocked  atomic.Bool // all schedules have a problem
 
 	mu        sync.Mutex
 	state     *teststate.State
@@ -63,7 +65,7 @@ func withDelivery(t *testing.T, test func(t *testing.T, r *deliveryRig)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var loop sync.WaitGroup
 		loop.Go(func() {
-			Run(ctx, Deps{Node: r, View: r.state.View, Hub: r.hub, Wall: time.Now, Log: hclog.NewNullLogger(), Webhooks: r.webhooks})
+			Run(ctx, Deps{Node: r, View: r.state.View, Hub: r.hub, Wall: time.Now, Log: hclog.NewNullLogger(), Webhooks: r.webhooks, Problems: r.problemsOf})
 		})
 		r.stop = func() { cancel(); loop.Wait() }
 		defer r.stop()

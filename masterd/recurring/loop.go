@@ -23,7 +23,7 @@ type Node interface {
 	ProposeAll(ctx context.Context, cmds []*replogv1.Command) ([]fsm.Result, error)
 }
 
-// Deps holds the dependencies of the loop. All are required.
+// Deps holds the dependencies of the loop. All but Problems are required.
 type Deps struct {
 	Node Node
 	View func() *fsm.View
@@ -31,6 +31,8 @@ type Deps struct {
 	Wall func() time.Time
 	// Prepare readies the submission of a schedule for a run.
 	Prepare Preparer
+	// Problems returns a function that says what would keep the next run of a schedule from starting.
+	Problems func(*fsm.View) func(*model.NamedJob) []string
 	// WorkerTimeout is how long a new leader waits for a silent worker, before it declares it dead.
 	WorkerTimeout time.Duration
 	Log           hclog.Logger
@@ -44,6 +46,9 @@ type loop struct {
 	// wake starts a scan. Background work notifies it when it has a result.
 	wake    watch.Notifier
 	starter starter
+	// blocked holds the schedules that have had problems lately, as of the check at blockedAt.
+	blocked   map[model.JobKey]blockage
+	blockedAt time.Time
 	// senders are the goroutines that deliver events.
 	senders sync.WaitGroup
 }
@@ -84,6 +89,7 @@ func Run(ctx context.Context, deps Deps) error {
 func (l *loop) scan(ctx context.Context, s *scan) {
 	l.scanSchedules(ctx, s)
 	l.settleDue(ctx, s) // after the schedules, whose runs are more urgent
+	l.warnOfBlocked(ctx, s)
 	for j := range s.view.NamedJobsWithEvents {
 		l.deliver(ctx, j)
 	}

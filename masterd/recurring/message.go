@@ -57,6 +57,8 @@ func whatHappened(kind model.EventKind) string {
 		return "is down"
 	case model.EventSkipped:
 		return "skipped a run"
+	case model.EventBlocked:
+		return "cannot start its next run"
 	case model.EventFailed, model.EventRecovered:
 	}
 	return string(kind)

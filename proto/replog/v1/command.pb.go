@@ -4145,9 +4145,11 @@ func (x *Rerun) GetToken() string {
 
 // Removes the events that the leader has delivered, and makes the FSM reevaluate the job's trouble.
 type SettleNamedJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Delivered     []uint64               `protobuf:"varint,2,rep,packed,name=delivered,proto3" json:"delivered,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Key       *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Delivered []uint64               `protobuf:"varint,2,rep,packed,name=delivered,proto3" json:"delivered,omitempty"`
+	// If set, the webhook of the job's schedule is told that its next run cannot start, for this reason.
+	Blocked       string `protobuf:"bytes,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4194,6 +4196,13 @@ func (x *SettleNamedJob) GetDelivered() []uint64 {
 		return x.Delivered
 	}
 	return nil
+}
+
+func (x *SettleNamedJob) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
 }
 
 var File_replog_v1_command_proto protoreflect.FileDescriptor
@@ -4521,10 +4530,11 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"submission\x18\x02 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
 	"submission\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\tR\x05token\"Z\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\"t\n" +
 	"\x0eSettleNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x1c\n" +
-	"\tdelivered\x18\x02 \x03(\x04R\tdeliveredB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"\tdelivered\x18\x02 \x03(\x04R\tdelivered\x12\x18\n" +
+	"\ablocked\x18\x03 \x01(\tR\ablockedB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_command_proto_rawDescOnce sync.Once

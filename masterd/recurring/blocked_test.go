@@ -1,0 +1,54 @@
+package recurring
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/teststate"
+)
+
+// problemsOf is the rig's Deps.Problems.
+func (r *deliveryRig) problemsOf(*fsm.View) func(*model.NamedJob) []string {
+	return func(*model.NamedJob) []string {
+		if r.blocked.Load() {
+			return []string{"no worker is large enough"}
+		}
+		return nil
+	}
+}
+
+func TestBlocked_IsReportedOnceAndBeforeTheDueTime(t *testing.T) {
+	withDelivery(t, func(t *testing.T, r *deliveryRig) {
+		r.receiver("chat", accept)
+		schedule := func(name string, dueIn time.Duration) {
+			spec := teststate.DriverSpec()
+			spec.Name, spec.Notify = name, "chat"
+			r.Propose(t.Context(), &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: &replogv1.SetSchedule{
+				Submission: codec.SubmissionToProto(model.Submission{Driver: &spec}), Cron: "@yearly", TimeZone: "UTC",
+				Advance: &replogv1.Advance{NextDueWall: time.Now().Add(dueIn).UnixMilli()},
+			}}})
+		}
+		schedule("far", 100*time.Hour)
+		r.blocked.Store(true)
+		r.wantAfter(4 * time.Minute) // a reboot
+		r.blocked.Store(false)
+		r.wantAfter(10 * time.Minute)
+		r.blocked.Store(true)
+		r.wantAfter(6*time.Minute, "far blocked")
+		r.blocked.Store(false)
+		r.wantAfter(time.Hour)
+		r.blocked.Store(true)
+		r.wantAfter(3 * time.Hour)
+		r.blocked.Store(false)
+		r.wantAfter(2 * time.Hour)
+		r.blocked.Store(true)
+		r.wantAfter(6*time.Minute, "far blocked")
+
+		schedule("soon", 2*time.Minute)
+		r.wantAfter(time.Minute, "soon blocked")
+	})
+}
