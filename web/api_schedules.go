@@ -2,8 +2,10 @@ package web
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
@@ -50,12 +52,20 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s, err := h.cfg.Cache.Snapshot()
+	if err != nil {
+		return err
+	}
 	req := api.SetScheduleRequest{Submission: submission, Cron: in.GetCron(), TimeZone: in.GetTimeZone()}
 	resp, err := h.cfg.Actions.SetSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
 	if err != nil {
 		return err
 	}
-	setWarning(w, warning)
+	warnings := attention.ScheduleWarnings(resp.Schedule, submission, s.KillGraceMs, s.Taken)
+	if warning != "" {
+		warnings = append(warnings, warning)
+	}
+	setWarning(w, strings.Join(warnings, "; "))
 	return writeJSON(w, resp)
 }
 

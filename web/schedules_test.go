@@ -267,3 +267,10 @@ func TestSubmit_NotifyNeedsAName(t *testing.T) {
 		wants(t, fmt.Sprint(err), "notify:", "set name")
 	}
 }
+
+func TestSetSchedule_WarnsLikeTheCLI(t *testing.T) {
+	h := handlerOf(newFake(), func(c *Config) { c.Actions = &fakeActions{} })
+	w := request(h, http.MethodPost, "/v1/schedules", body(`{"cron": "*/90 * * * *",
+		"app": {"name": "n", "command": ["true"], "max_runtime": "90m"}}`))
+	wants(t, w.Header().Get("Hearth-Warning"), "every 90 minutes", "skip the next one")
+}

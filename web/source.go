@@ -110,8 +110,9 @@ type Snapshot struct {
 	NamedJobs []*model.NamedJob
 	// DroppedEvents counts the notifications that the cluster has ever dropped.
 	DroppedEvents uint64
-	// SparkDefaults is model.Settings.SparkDefaults.
+	// SparkDefaults and KillGraceMs are those of model.Settings.
 	SparkDefaults map[string]string
+	KillGraceMs   int64
 	// StatsVersion changes whenever what processes use may have, at most every wire.StatsInterval.
 	StatsVersion uint64
 	// Taken is the wall-clock time that displayed ages are relative to.

@@ -49,7 +49,8 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		Cluster: cluster, Ended: ended, Taken: s.Wall(), StatsVersion: statsVersion,
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
 		ExecutorResources: make(map[model.AppID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
-		Queues: s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
+		KillGraceMs: v.Settings().KillGraceMs,
+		Queues:      s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
 	}
 	snap.NamedJobs, snap.DroppedEvents = slices.Collect(v.NamedJobs), v.DroppedEvents()
 	add := func(a *model.App) bool {

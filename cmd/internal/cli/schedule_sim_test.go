@@ -115,6 +115,25 @@ func TestSimSchedule_FromSubmissionToDeletion(t *testing.T) {
 	}
 }
 
+func TestSimSchedule_WarnsAtSubmission(t *testing.T) {
+	runJobs(t, func(_ *testing.T, s *simCLI) {
+		const submit, blocked = "submit --private-dir --name n --schedule @daily ", "warning: its runs cannot start .*"
+		s.match(submit+"--memory 1t -- true", 0, blocked+"the largest worker offers 4 GiB")
+		s.match("schedule list", 0, "^n .*the largest worker offers 4 GiB")
+		s.match("status", 0, "SCHEDULE_FAILING .*its next run cannot start")
+		s.match("driver submit --name n --schedule @daily --cores 5 -- true", 0, blocked+"5 cores per driver")
+		s.match(submit+"--require zone=b -- true", 0, blocked+"zone=b")
+		s.match(submit+"--executors 3 --min-executors 3 --cores 2 -- true", 0, blocked+"gang needs 3")
+		s.match(submit+"--max-runtime 23h59m55s -- true", 0, "warning: a run that hangs .* kill grace of 10s")
+		s.match(submit+"-- etl "+time.Now().AddDate(0, 0, -1).Format("20060102"), 0, "warning: every run gets the date")
+
+		s.match(submit+"--cores 2 -- true", 0, `\Ahearth: updated`)
+		s.match("schedule list", 0, "^n .* -$")
+		s.match("settings set user_cores=1", 0)
+		s.match("schedule list", 0, "^n .*user_cores for user")
+	})
+}
+
 func TestSimSchedule_OtherUsers(t *testing.T) {
 	runTeam(t, 3, func(_ *testing.T, x team) {
 		ann, bob := x.invite("add ann"), x.invite("add bob")

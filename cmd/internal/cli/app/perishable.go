@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -48,11 +47,6 @@ func perishable(job model.Submission, envFlags []string) (warnings []string) {
 	}
 	if slices.ContainsFunc(texts, signedURL.MatchString) {
 		warn("a URL of the job seems to be signed, and runs fail once the signature expires; send the file instead")
-	}
-	today := time.Now().Format(time.DateOnly)
-	hasToday := func(text string) bool { return strings.Contains(text, today) }
-	if slices.ContainsFunc(slices.Concat(p.Command.Argv, p.Command.Env), hasToday) {
-		warn("every run gets the date %s; for the date of each run, read %s in the job", today, model.EnvScheduledTime)
 	}
 	return warnings
 }

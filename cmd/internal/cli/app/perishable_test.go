@@ -4,7 +4,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -26,7 +25,6 @@ func TestPerishable_NamesWhatWillBreak(t *testing.T) {
 		"directory":   {model.ProcessSpec{Command: model.Command{Dir: "/home/ann"}}, nil, "starts in /home/ann"},
 		"copied":      {model.ProcessSpec{}, []string{"SESSION"}, "today's values"},
 		"token":       {model.ProcessSpec{SparkProperties: map[string]string{"spark.hadoop.fs.s3a.session.token": "abcdef123456"}}, nil, "--secret"},
-		"date":        {model.ProcessSpec{Command: command("etl", time.Now().Format(time.DateOnly))}, nil, model.EnvScheduledTime},
 		"signed URL":  {model.ProcessSpec{Command: command("etl", "https://s3.example.org/a?X-Amz-Signature=1")}, nil, "signature expires"},
 		"artifact":    {model.ProcessSpec{Artifacts: []model.Artifact{{URL: "https://example.org/latest"}}}, nil, "digest is fixed"},
 	} {

@@ -7,10 +7,12 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/cron"
@@ -186,8 +188,9 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 		return err
 	}
 	v := ScheduledView{ScheduleView: resp.Schedule, Updated: resp.Updated}
-	warnings := append(perishable(job, f.env), v.Problems...)
-	for _, warning := range warnings {
+	settings, _ := c.Settings(ctx) // the schedule is set, so a failure only makes one warning less exact
+	warnings := attention.ScheduleWarnings(v.ScheduleView, job, settings.KillGraceMs, time.Now())
+	for _, warning := range append(perishable(job, f.env), warnings...) {
 		warnf(cmd, "%s", safetext.Line(warning))
 	}
 	printScheduled(safetext.NewWriter(s.Err), v)
