@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -33,6 +34,8 @@ type processes struct {
 	stop  chan struct{} // closed to stop the sweeper
 	// orphans is the main thread's children file in /proc, or nil if the kernel lacks it.
 	orphans *os.File
+	// leavesOrphans is set once a task's background process has outlasted its grace.
+	leavesOrphans atomic.Bool
 
 	// mu is read-locked to start or reap a leader and write-locked to scan for orphans, so that a
 	// scan never mistakes a leader for an orphan.
@@ -187,10 +190,17 @@ func (ps *processes) awaitGroup(p *process, out *outputs) {
 	}
 }
 
+// repeatedBackgroundGrace replaces proc.BackgroundGrace once a task has used that up.
+const repeatedBackgroundGrace = 20 * time.Millisecond
+
 // awaitBackground lets the orphans of a leader that has exited by itself do the same. If some outlast
 // proc.BackgroundGrace, it returns the warning for the task's stderr.
 func (ps *processes) awaitBackground(p *process, out *outputs) (warning string) {
-	deadline := time.Now().Add(proc.BackgroundGrace)
+	grace := proc.BackgroundGrace
+	if ps.leavesOrphans.Load() { // thousands of short tasks would each hold their slot for half a second
+		grace = repeatedBackgroundGrace
+	}
+	deadline := time.Now().Add(grace)
 	for ps.owner && !ps.noOrphans() && !p.wasSignalled() {
 		due := !time.Now().Before(deadline)
 		left := ps.liveOrphansOf(p)
@@ -198,6 +208,7 @@ func (ps *processes) awaitBackground(p *process, out *outputs) (warning string) 
 			break
 		}
 		if due {
+			ps.leavesOrphans.Store(true)
 			return proc.BackgroundWarning(left)
 		}
 		out.poll(-1, int(groupPoll.Milliseconds()))
@@ -222,13 +233,11 @@ func (ps *processes) liveOrphansOf(p *process) (left []proc.Stat) {
 	return left
 }
 
-// killGroup kills the rest of an exited leader's group. It reports whether the leader had been
-// signalled.
-func (p *process) killGroup() (signalled bool) {
+// killGroup kills the rest of an exited leader's group.
+func (p *process) killGroup() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_ = syscall.Kill(-p.pid, syscall.SIGKILL) // ESRCH if the group is empty
-	return p.signalled
 }
 
 // reap collects the leader's exit status.
@@ -249,14 +258,13 @@ func (p *process) reap() (status syscall.WaitStatus, err error) {
 
 // exitInfo describes how a task's leader exited.
 type exitInfo struct {
-	status    syscall.WaitStatus
-	err       error // set if status is unknown
-	signalled bool  // the executor signalled it
+	status syscall.WaitStatus
+	err    error // set if status is unknown
 }
 
 // cleanUp kills everything an exited leader left behind, then reaps it. Call it once.
 func (ps *processes) cleanUp(p *process) (b exitInfo) {
-	b.signalled = p.killGroup()
+	p.killGroup()
 	// Any orphan could belong to this task. Usually there are none, and that check needs no lock.
 	orphans := ps.owner && !ps.noOrphans()
 	backoff := retry.New(time.Millisecond, 20*time.Millisecond)

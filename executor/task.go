@@ -82,12 +82,13 @@ func (x *executor) execute(t *heldTask, dir string, res *wire.TaskResult) (outpu
 	out.copyUntilExit(p.fd)
 	x.procs.awaitGroup(p, out)
 	res.RuntimeMicro = time.Since(began).Microseconds()
+	signalled := p.wasSignalled() // a later signal reaches only what the task has left behind
 	warning := x.procs.awaitBackground(p, out)
 	end := x.procs.cleanUp(p)
 	output = out.finish()
 	_, _ = output[1].Write([]byte(warning)) // never fails
 	res.Outcome = wire.TaskDone
-	if end.signalled {
+	if signalled {
 		res.Outcome = x.tasks.killed(t)
 	}
 	exitStatus(&end, res)

@@ -324,12 +324,12 @@ func TestTask_ReportsKilledBackgroundStep(t *testing.T) {
 	h := newFakeDriver(t)
 	startExecutor(t, h, "")
 	s := h.session(nil)
-	s.shell(0, "sleep 60 &")
-	if r := s.result(); r.ExitCode != 0 || strings.Count(string(r.Stderr), "still ran in the background") != 1 {
-		t.Errorf("got the exit code %d and stderr %q, want 0 and one warning", r.ExitCode, r.Stderr)
-	}
-	s.shell(1, "mkfifo f; cat f & exec >f; echo last")
+	s.shell(0, "mkfifo f; cat f & exec >f; echo last")
 	if r := s.result(); string(r.Stdout) != "last\n" || len(r.Stderr) > 0 {
 		t.Errorf("got stdout %q and stderr %q, want the helper's output and no warning", r.Stdout, r.Stderr)
+	}
+	s.shell(1, "sleep 60 &")
+	if r := s.result(); r.ExitCode != 0 || strings.Count(string(r.Stderr), "still ran in the background") != 1 {
+		t.Errorf("got the exit code %d and stderr %q, want 0 and one warning", r.ExitCode, r.Stderr)
 	}
 }
