@@ -14,6 +14,8 @@ import (
 var (
 	errorWord = regexp.MustCompile(`(?i)error\b|exception\b|\b(fail(ed|ure|s)?|fatal|abort(ed|ing)?|cannot|can't|` +
 		`could not|unable to|invalid|denied|refused|not found|no such)\b|already in use`)
+	// declaresError matches a line that calls itself an error, unlike "checked 10 files, 0 failed".
+	declaresError = regexp.MustCompile(`\b(ERROR|FATAL)\b|(?i:error|exception|fatal): `)
 	// harmless matches a line that calls itself a warning or less, in the usual log formats.
 	harmless = regexp.MustCompile(`^.{0,59}[ \[|](TRACE|DEBUG|INFO|WARN|WARNING)[ \]|]|` +
 		`"level":"(?i:trace|debug|info|warn|warning)"|^\W?(?i:debug|info|note|notice|warn|warning)[:\]]|` +
@@ -37,26 +39,28 @@ func (l Logs) lastLine(stdout, stderr string) string {
 	if line := bindError(l.Stderr); line != "" && !l.OldStderr {
 		return line
 	}
-	switch errorInStdout, errorInStderr := errorWord.MatchString(stdout), errorWord.MatchString(stderr); {
-	case errorInStdout && l.OldStderr:
+	stdoutIsError := declaresError.MatchString(stdout)
+	switch {
+	case l.OldStderr && errorWord.MatchString(stdout):
 		return stdout
-	case errorInStderr:
+	case errorWord.MatchString(stderr):
 		return stderr
-	case errorInStdout || l.OldStderr:
+	case stdoutIsError || l.OldStderr:
 		return stdout
 	}
 	return cmp.Or(stderr, stdout)
 }
 
 // bindError returns the line near the end of stderr that says that a port is in use, or "". Java's agents and many
-// servers print a few more lines before they exit. Routine logging after the error shows that the process went on.
+// servers print a few more lines before they exit. Routine logging or another exception after the error shows that the
+// process went on.
 func bindError(stderr string) string {
 	const maxLines = 5
 	seen := 0
 	for _, line := range slices.Backward(recentLines(stderr)) {
 		switch {
 		case indented(line):
-		case seen == maxLines || routine(line):
+		case seen == maxLines || routine(line) || strings.HasPrefix(line, "Traceback ("):
 			return ""
 		case addressInUse.MatchString(line):
 			return line

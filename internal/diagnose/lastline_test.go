@@ -41,6 +41,8 @@ func TestProgram_QuotesItsOwnLastLine(t *testing.T) {
 		"indented":        {Logs{Stderr: "Caused by:\n  no orders\n"}, "no orders"},
 		"data":            {Logs{Stdout: "ann,42\n"}, ""},
 		"error in stdout": {Logs{Stdout: "ERROR: no orders\n", Stderr: "Using CPython 3.11\n"}, "ERROR: no orders"},
+		"a summary":       {Logs{Stdout: "checked 10 files, 0 failed\n", Stderr: "no orders\n"}, "no orders"},
+		"a survived bind": {Logs{Stderr: "bind: Address already in use\nTraceback (most recent call last):\n  File \"a.py\"\nKeyError: 1\n"}, "KeyError: 1"},
 		"old stderr":      {Logs{Stdout: "ann,42\n", Stderr: "Using CPython 3.11\n", OldStderr: true}, ""},
 		"slow cleanup":    {Logs{Stdout: "cleaned up\n", Stderr: "KeyError: 1\n", OldStderr: true}, "KeyError: 1"},
 		"Python warning":  {Logs{Stderr: "a.py:3: FutureWarning: x\n  warnings.warn(x)\n"}, ""},
