@@ -78,7 +78,10 @@ func (x *Explainer) onePerHost(e *model.Executor) string {
 		return "the worker has room for only one executor, so another job or program has the port; " +
 			"choose another, or port 0 for any free one"
 	}
-	cores = max(cores, largest/2+1)
+	if 2*cores <= largest {
+		return fmt.Sprintf("executors on a host share its ports, so use port 0; spark.executor.cores=%d would give "+
+			"one executor per host, but only on workers with that many cores", largest/2+1)
+	}
 	text := fmt.Sprintf("executors on a host share its ports, so set spark.executor.cores=%d for one executor per host",
 		cores)
 	if cores > largest/2+1 {

@@ -36,3 +36,13 @@ func TestPortInUse_NamesPortAndCoresInEveryState(t *testing.T) {
 		}
 	}
 }
+
+func TestPortInUse_SaysThatOneSizeCannotSuitMixedWorkers(t *testing.T) {
+	s := newState()
+	s.worker("small", 8, 8192, 0)
+	s.worker("large", 32, 8192, 0)
+	got := New(s, Options{}).onePerHost(&model.Executor{Worker: "small", Cores: 4})
+	if !strings.Contains(got, "so use port 0; spark.executor.cores=17 would") {
+		t.Errorf("got %q, want port 0 first", got)
+	}
+}
