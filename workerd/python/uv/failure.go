@@ -20,9 +20,10 @@ var (
 	// network, mounts or compilers.
 	badRequirements = regexp.MustCompile(`^(No solution found|Couldn't parse|Unexpected ('|hash)|Not a valid .pylock)` +
 		`|Hash mismatch|401 Unauthorized|404 Not Found`)
-	commitInText = regexp.MustCompile(`[0-9a-f]{40,64}`)
-	pinOrWord    = regexp.MustCompile(`[\w.-]+==[\w.!+]*\w|\w+`)
-	extras       = regexp.MustCompile(`\[.*?\]`)
+	otherPlatform = regexp.MustCompile(`has\s+no\s+wheels\s+with`)
+	commitInText  = regexp.MustCompile(`[0-9a-f]{40,64}`)
+	pinOrWord     = regexp.MustCompile(`[\w.-]+==[\w.!+]*\w|\w+`)
+	extras        = regexp.MustCompile(`\[.*?\]`)
 	// namedPackage captures the name in a requirement that does not start with a URL or path.
 	namedPackage = regexp.MustCompile(`^(\w[\w.-]*)($|[\s\[<>=!~;@])`)
 )
@@ -74,6 +75,9 @@ const (
 func (c Command) LockFailure(stderr string, p *model.Python) string {
 	lock := c.Files["lock.txt"]
 	if lock == "" || p.IsPylock() { // a pylock.toml is the user's own lock
+		return ""
+	}
+	if otherPlatform.MatchString(stderr) { // uv's own message says more
 		return ""
 	}
 	var lacks, locked string

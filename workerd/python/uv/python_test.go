@@ -63,6 +63,7 @@ func TestLockFailure_NamesTheLockAndTheRemedy(t *testing.T) {
 		{model.Python{Requirements: "six"}, "error: Failed to download `six==1.16.0`: 404 Not Found", "the index lacks six==1.16.0" + again},
 		{model.Python{Requirements: "six"}, "error: No interpreter found for Python 3.11", "the worker lacks Python 3.11" + again},
 		{model.Python{Requirements: "six\ngit+https://h/r@main"}, "Git operation failed: `" + commit + "`", "cannot fetch commit " + commit + again},
+		{model.Python{Requirements: "six"}, "error: No solution found\n  cause: Because six==1.16.0 has no\n wheels with a matching platform tag", ""},
 		{model.Python{Requirements: "a\nSix[x] == 1.16.0 # own"}, dropped, ""},
 		{model.Python{Requirements: "six"}, "error: Failed to download `six==1.16.0`: error sending request", ""},
 	} {
