@@ -5,11 +5,12 @@ import "github.com/hearthd/hearth/model"
 // ProcessView holds the ProcessSpec options that any viewer may see. It is an allowlist: the command,
 // environment and files can contain secrets.
 type ProcessView struct {
-	Disconnect   string            `json:"disconnect"`             // keep or singleton
-	Require      map[string]string `json:"require,omitempty"`      // labels of workers; not in a list
-	MaxRuntimeMs int64             `json:"max_runtime_ms"`         // by the cluster's clock; 0 = no limit
-	KillGraceMs  int64             `json:"kill_grace_ms"`          // 0 = the setting kill_grace
-	MaxFailures  int               `json:"max_failures,omitempty"` // 0 = no limit
+	Disconnect   string            `json:"disconnect"`               // keep or singleton
+	Require      map[string]string `json:"require,omitempty"`        // labels of workers; not in a list
+	MaxRuntimeMs int64             `json:"max_runtime_ms"`           // by the cluster's clock; 0 = no limit
+	KillGraceMs  int64             `json:"kill_grace_ms"`            // 0 = the setting kill_grace
+	MaxFailures  int               `json:"max_failures,omitempty"`   // 0 = no limit
+	RetryDelayMs int64             `json:"retry_delay_ms,omitempty"` // 0 = the default
 	Replace      bool              `json:"replace,omitempty"`
 	Notify       string            `json:"notify,omitempty"` // name of a webhook
 	// ScheduledTime is the due time, if a schedule has started the job.

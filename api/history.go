@@ -82,6 +82,8 @@ type HistoryRecordView struct {
 	Apps []model.AppID `json:"apps,omitempty"`
 	// AppName is as in AppView.
 	AppName string `json:"app_name,omitempty"`
+	// ScheduledTime is as in ProcessView.
+	ScheduledTime string `json:"scheduled_time,omitempty"`
 	// DriverCores, DriverMemoryMiB and DriverCoreMs are the driver's part of the peaks and of CoreMs. They are
 	// set with Apps.
 	DriverCores     int   `json:"driver_cores,omitempty"`

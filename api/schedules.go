@@ -20,6 +20,8 @@ type SetScheduleResponse struct {
 	Schedule ScheduleView `json:"schedule"`
 	Updated  bool         `json:"updated"` // it existed before
 	Index    uint64       `json:"-"`
+	// ActiveRuns lists the owner's first few active jobs with the schedule's name.
+	ActiveRuns []model.AppID `json:"active_runs,omitempty"`
 }
 
 // ScheduleRef selects one schedule.
@@ -107,7 +109,10 @@ type RunView struct {
 	ID     model.AppID    `json:"id"` // empty if nothing was started
 	State  model.RunState `json:"state"`
 	Reason string         `json:"reason"`
-	// DueAt is the first of DueCount due times, and LastDueAt the last. They are empty if a user started the run.
+	// Extra is as in model.Run.
+	Extra bool `json:"extra"`
+	// DueAt is the first of DueCount due times, and LastDueAt the last. If a user has started the run, DueCount is 0
+	// and LastDueAt is empty. DueAt is then the run's scheduled time, which a one-off job lacks.
 	DueAt       string `json:"due_at"`
 	LastDueAt   string `json:"last_due_at"`
 	DueCount    int    `json:"due_count"`

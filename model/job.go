@@ -36,6 +36,7 @@ const (
 type JobProgress struct {
 	Next          int        // lowest index that was never placed
 	Waiting       []JobIndex // oldest first
+	Delayed       []JobIndex // retries that join Waiting at their RetryTick
 	Failed        int        // indexes that have no retry left
 	FailedIndexes []int      // the first MaxFailedIndexes of them, sorted
 	FirstFailure  string     `size:"0"` // describes the first of them
@@ -49,7 +50,8 @@ type JobIndex struct {
 	Failures   int        // counted against AppSpec.Retries
 	FailedOn   []WorkerID // workers that the next attempt avoids
 	FailedTick int64
-	Crashes    int // attempts that were lost in a supervisor crash
+	Crashes    int   // attempts that were lost in a supervisor crash
+	RetryTick  int64 // end of its latest retry delay, or 0
 }
 
 // Suspect is a worker on which a job has had failures since its last success there.

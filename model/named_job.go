@@ -81,6 +81,11 @@ type NamedJob struct {
 	LastFailureWall int64
 	// Trouble is what went wrong last, or empty after a recovery. It does not depend on a webhook.
 	Trouble EventKind
+	// LongRunningTrouble is set if the last failure was that of a supervised driver or a service. The success of a
+	// one-off job with the same name is then no recovery.
+	LongRunningTrouble bool
+	// ExtraFailureTick is when a run with Run.Extra last failed, or 0. It suppresses repeated events.
+	ExtraFailureTick int64
 	// StableTick is when the leader checks next whether a supervised driver or a service has recovered, or 0.
 	StableTick int64
 	// DownTick is when the leader checks next whether a supervised driver or a service is down, or 0.
@@ -189,6 +194,11 @@ type Run struct {
 	// Due spans the entry's due times, and DueCount counts them. Both are zero for a run that a user has started.
 	Due      Span
 	DueCount int
+	// ScheduledTime is as in ProcessSpec. Unlike Due, it is also set for a rerun and for `hearth schedule run`.
+	ScheduledTime string
+	// Extra marks a run whose outcome says nothing about the health of the named job. That is a rerun of any due
+	// time but the latest, or a one-off job under the name of a schedule, a supervised driver or a service.
+	Extra bool
 	// SubmittedWall is when the entry was made. The others are as in App.
 	SubmittedWall int64
 	StartedWall   int64
@@ -223,6 +233,8 @@ type JobEvent struct {
 	Run     AppID  // or a DriverID; may be empty
 	Reason  string `size:"1024"`
 	Wall    int64
+	// ScheduledTime is that of the run, if it has one. For EventSkipped it is the first due time, in UTC.
+	ScheduledTime string
 	// Dropped counts the earlier events that were removed from a full queue.
 	Dropped int
 }

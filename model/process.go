@@ -36,6 +36,9 @@ type ProcessSpec struct {
 	// MaxFailures fails a supervised driver after this many failed attempts, and a service after this many
 	// failures without a stable run. Zero means no limit.
 	MaxFailures int
+	// RetryDelayMs is the pause between a failure and the next try of a job's index, a supervised driver or a
+	// service. Zero means the default; see FailurePolicy.RetryDelay.
+	RetryDelayMs int64
 	// Replace kills the owner's other jobs with the same name. The job starts once all their processes have exited.
 	Replace bool
 	// Notify names the webhook that hears of the job's failures and recoveries, if any.
@@ -43,6 +46,9 @@ type ProcessSpec struct {
 	// ScheduledTime is the due time for which a schedule has started the job, in RFC 3339 with the offset of the
 	// schedule's time zone. Processes get it in EnvScheduledTime.
 	ScheduledTime string
+	// TimeZone is the IANA name of that schedule's time zone. Processes get it in TZ, unless the job or the cluster
+	// has chosen a zone.
+	TimeZone string
 }
 
 // RequireCapabilities adds the capabilities that the other fields need to a copy of Require. The leader

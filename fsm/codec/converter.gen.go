@@ -681,6 +681,8 @@ func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
 		modelNamedJob.LastSuccessWall = (*source).LastSuccessWall
 		modelNamedJob.LastFailureWall = (*source).LastFailureWall
 		modelNamedJob.Trouble = model.EventKind((*source).Trouble)
+		modelNamedJob.LongRunningTrouble = (*source).LongRunningTrouble
+		modelNamedJob.ExtraFailureTick = (*source).ExtraFailureTick
 		modelNamedJob.StableTick = (*source).StableTick
 		modelNamedJob.DownTick = (*source).DownTick
 		modelNamedJob.RecoveredTick = (*source).RecoveredTick
@@ -737,6 +739,8 @@ func NamedJobToProto(source *model.NamedJob) *v1.NamedJob {
 			}
 		}
 		replogv1NamedJob.DownTick = (*source).DownTick
+		replogv1NamedJob.LongRunningTrouble = (*source).LongRunningTrouble
+		replogv1NamedJob.ExtraFailureTick = (*source).ExtraFailureTick
 		pReplogv1NamedJob = &replogv1NamedJob
 	}
 	return pReplogv1NamedJob
@@ -902,6 +906,8 @@ func RunFromProto(source *v1.Run) model.Run {
 		modelRun.Cause = model.Rejection((*source).Cause)
 		modelRun.Due = pReplogv1SpanToModelSpan((*source).Due)
 		modelRun.DueCount = decodeInt64((*source).DueCount)
+		modelRun.ScheduledTime = (*source).ScheduledTime
+		modelRun.Extra = (*source).Extra
 		modelRun.SubmittedWall = (*source).SubmittedWall
 		modelRun.StartedWall = (*source).StartedWall
 		modelRun.EndedWall = (*source).EndedWall
@@ -921,6 +927,8 @@ func RunToProto(source model.Run) *v1.Run {
 	replogv1Run.EndedWall = source.EndedWall
 	replogv1Run.Cause = string(source.Cause)
 	replogv1Run.Queue = source.Queue
+	replogv1Run.ScheduledTime = source.ScheduledTime
+	replogv1Run.Extra = source.Extra
 	return &replogv1Run
 }
 
@@ -1404,6 +1412,7 @@ func modelJobEventToPReplogv1JobEvent(source model.JobEvent) *v1.JobEvent {
 	replogv1JobEvent.Reason = source.Reason
 	replogv1JobEvent.Wall = source.Wall
 	replogv1JobEvent.Dropped = encodeInt64(source.Dropped)
+	replogv1JobEvent.ScheduledTime = source.ScheduledTime
 	return &replogv1JobEvent
 }
 
@@ -1419,6 +1428,7 @@ func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
 	}
 	replogv1JobIndex.FailedTick = source.FailedTick
 	replogv1JobIndex.Crashes = encodeInt32(source.Crashes)
+	replogv1JobIndex.RetryTick = source.RetryTick
 	return &replogv1JobIndex
 }
 
@@ -1457,6 +1467,8 @@ func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.Proces
 	replogv1ProcessSpec.Replace = source.Replace
 	replogv1ProcessSpec.Notify = source.Notify
 	replogv1ProcessSpec.ScheduledTime = source.ScheduledTime
+	replogv1ProcessSpec.RetryDelayMs = source.RetryDelayMs
+	replogv1ProcessSpec.TimeZone = source.TimeZone
 	return &replogv1ProcessSpec
 }
 
@@ -1560,6 +1572,7 @@ func pModelJobIndexToPReplogv1JobIndex(source *model.JobIndex) *v1.JobIndex {
 		}
 		replogv1JobIndex.FailedTick = (*source).FailedTick
 		replogv1JobIndex.Crashes = encodeInt32((*source).Crashes)
+		replogv1JobIndex.RetryTick = (*source).RetryTick
 		pReplogv1JobIndex = &replogv1JobIndex
 	}
 	return pReplogv1JobIndex
@@ -1591,6 +1604,12 @@ func pModelJobProgressToPReplogv1JobProgress(source *model.JobProgress) *v1.JobP
 			}
 		}
 		replogv1JobProgress.Gang = pModelGangToPReplogv1Gang((*source).Gang)
+		if (*source).Delayed != nil {
+			replogv1JobProgress.Delayed = make([]*v1.JobIndex, len((*source).Delayed))
+			for l := 0; l < len((*source).Delayed); l++ {
+				replogv1JobProgress.Delayed[l] = modelJobIndexToPReplogv1JobIndex((*source).Delayed[l])
+			}
+		}
 		pReplogv1JobProgress = &replogv1JobProgress
 	}
 	return pReplogv1JobProgress
@@ -1828,6 +1847,7 @@ func pReplogv1JobEventToModelJobEvent(source *v1.JobEvent) model.JobEvent {
 		modelJobEvent.Run = model.AppID((*source).Run)
 		modelJobEvent.Reason = (*source).Reason
 		modelJobEvent.Wall = (*source).Wall
+		modelJobEvent.ScheduledTime = (*source).ScheduledTime
 		modelJobEvent.Dropped = decodeInt64((*source).Dropped)
 	}
 	return modelJobEvent
@@ -1846,6 +1866,7 @@ func pReplogv1JobIndexToModelJobIndex(source *v1.JobIndex) model.JobIndex {
 		}
 		modelJobIndex.FailedTick = (*source).FailedTick
 		modelJobIndex.Crashes = decodeInt32((*source).Crashes)
+		modelJobIndex.RetryTick = (*source).RetryTick
 	}
 	return modelJobIndex
 }
@@ -1864,6 +1885,7 @@ func pReplogv1JobIndexToPModelJobIndex(source *v1.JobIndex) *model.JobIndex {
 		}
 		modelJobIndex.FailedTick = (*source).FailedTick
 		modelJobIndex.Crashes = decodeInt32((*source).Crashes)
+		modelJobIndex.RetryTick = (*source).RetryTick
 		pModelJobIndex = &modelJobIndex
 	}
 	return pModelJobIndex
@@ -1880,18 +1902,24 @@ func pReplogv1JobProgressToPModelJobProgress(source *v1.JobProgress) *model.JobP
 				modelJobProgress.Waiting[i] = pReplogv1JobIndexToModelJobIndex((*source).Waiting[i])
 			}
 		}
+		if (*source).Delayed != nil {
+			modelJobProgress.Delayed = make([]model.JobIndex, len((*source).Delayed))
+			for j := 0; j < len((*source).Delayed); j++ {
+				modelJobProgress.Delayed[j] = pReplogv1JobIndexToModelJobIndex((*source).Delayed[j])
+			}
+		}
 		modelJobProgress.Failed = decodeInt32((*source).Failed)
 		if (*source).FailedIndexes != nil {
 			modelJobProgress.FailedIndexes = make([]int, len((*source).FailedIndexes))
-			for j := 0; j < len((*source).FailedIndexes); j++ {
-				modelJobProgress.FailedIndexes[j] = decodeInt32((*source).FailedIndexes[j])
+			for k := 0; k < len((*source).FailedIndexes); k++ {
+				modelJobProgress.FailedIndexes[k] = decodeInt32((*source).FailedIndexes[k])
 			}
 		}
 		modelJobProgress.FirstFailure = (*source).FirstFailure
 		if (*source).Suspects != nil {
 			modelJobProgress.Suspects = make([]model.Suspect, len((*source).Suspects))
-			for k := 0; k < len((*source).Suspects); k++ {
-				modelJobProgress.Suspects[k] = pReplogv1SuspectToModelSuspect((*source).Suspects[k])
+			for l := 0; l < len((*source).Suspects); l++ {
+				modelJobProgress.Suspects[l] = pReplogv1SuspectToModelSuspect((*source).Suspects[l])
 			}
 		}
 		modelJobProgress.Gang = pReplogv1GangToPModelGang((*source).Gang)
@@ -1945,9 +1973,11 @@ func pReplogv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proces
 		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
 		modelProcessSpec.EnforceMemory = (*source).EnforceMemory
 		modelProcessSpec.MaxFailures = decodeInt32((*source).MaxFailures)
+		modelProcessSpec.RetryDelayMs = (*source).RetryDelayMs
 		modelProcessSpec.Replace = (*source).Replace
 		modelProcessSpec.Notify = (*source).Notify
 		modelProcessSpec.ScheduledTime = (*source).ScheduledTime
+		modelProcessSpec.TimeZone = (*source).TimeZone
 	}
 	return modelProcessSpec
 }

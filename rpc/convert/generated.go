@@ -1773,6 +1773,7 @@ func ProcessViewFromProto(source *v1.ProcessView) api.ProcessView {
 		apiProcessView.MaxRuntimeMs = (*source).MaxRuntimeMs
 		apiProcessView.KillGraceMs = (*source).KillGraceMs
 		apiProcessView.MaxFailures = decodeInt((*source).MaxFailures)
+		apiProcessView.RetryDelayMs = (*source).RetryDelayMs
 		apiProcessView.Replace = (*source).Replace
 		apiProcessView.Notify = (*source).Notify
 		apiProcessView.ScheduledTime = (*source).ScheduledTime
@@ -2163,6 +2164,12 @@ func SetScheduleResponseFromProto(source *v1.SetScheduleResponse) api.SetSchedul
 		apiSetScheduleResponse.Schedule = ScheduleViewFromProto((*source).Schedule)
 		apiSetScheduleResponse.Updated = (*source).Updated
 		apiSetScheduleResponse.Index = (*source).Index
+		if (*source).ActiveRuns != nil {
+			apiSetScheduleResponse.ActiveRuns = make([]model.AppID, len((*source).ActiveRuns))
+			for i := 0; i < len((*source).ActiveRuns); i++ {
+				apiSetScheduleResponse.ActiveRuns[i] = model.AppID((*source).ActiveRuns[i])
+			}
+		}
 	}
 	return apiSetScheduleResponse
 }
@@ -2172,6 +2179,12 @@ func SetScheduleResponseToProto(source api.SetScheduleResponse) *v1.SetScheduleR
 	clusterv1SetScheduleResponse.Schedule = ScheduleViewToProto(source.Schedule)
 	clusterv1SetScheduleResponse.Updated = source.Updated
 	clusterv1SetScheduleResponse.Index = source.Index
+	if source.ActiveRuns != nil {
+		clusterv1SetScheduleResponse.ActiveRuns = make([]string, len(source.ActiveRuns))
+		for i := 0; i < len(source.ActiveRuns); i++ {
+			clusterv1SetScheduleResponse.ActiveRuns[i] = modelAppIDToString(source.ActiveRuns[i])
+		}
+	}
 	return &clusterv1SetScheduleResponse
 }
 
@@ -3158,6 +3171,7 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 	clusterv1HistoryRecordView.DriverMemoryMib = source.DriverMemoryMiB
 	clusterv1HistoryRecordView.DriverCoreMs = source.DriverCoreMs
 	clusterv1HistoryRecordView.AppName = source.AppName
+	clusterv1HistoryRecordView.ScheduledTime = source.ScheduledTime
 	return &clusterv1HistoryRecordView
 }
 
@@ -3192,6 +3206,7 @@ func apiProcessViewToPClusterv1ProcessView(source api.ProcessView) *v1.ProcessVi
 	clusterv1ProcessView.Replace = source.Replace
 	clusterv1ProcessView.Notify = source.Notify
 	clusterv1ProcessView.ScheduledTime = source.ScheduledTime
+	clusterv1ProcessView.RetryDelayMs = source.RetryDelayMs
 	return &clusterv1ProcessView
 }
 
@@ -3207,6 +3222,7 @@ func apiRunViewToPClusterv1RunView(source api.RunView) *v1.RunView {
 	clusterv1RunView.StartedAt = source.StartedAt
 	clusterv1RunView.EndedAt = source.EndedAt
 	clusterv1RunView.ElapsedMs = source.ElapsedMs
+	clusterv1RunView.Extra = source.Extra
 	return &clusterv1RunView
 }
 
@@ -3467,6 +3483,8 @@ func modelProcessSpecToPClusterv1ProcessSpec(source model.ProcessSpec) *v1.Proce
 	clusterv1ProcessSpec.Replace = source.Replace
 	clusterv1ProcessSpec.Notify = source.Notify
 	clusterv1ProcessSpec.ScheduledTime = source.ScheduledTime
+	clusterv1ProcessSpec.RetryDelayMs = source.RetryDelayMs
+	clusterv1ProcessSpec.TimeZone = source.TimeZone
 	return &clusterv1ProcessSpec
 }
 
@@ -3946,6 +3964,7 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 			}
 		}
 		apiHistoryRecordView.AppName = (*source).AppName
+		apiHistoryRecordView.ScheduledTime = (*source).ScheduledTime
 		apiHistoryRecordView.DriverCores = decodeInt((*source).DriverCores)
 		apiHistoryRecordView.DriverMemoryMiB = (*source).DriverMemoryMib
 		apiHistoryRecordView.DriverCoreMs = (*source).DriverCoreMs
@@ -4110,9 +4129,11 @@ func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proce
 		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
 		modelProcessSpec.EnforceMemory = (*source).EnforceMemory
 		modelProcessSpec.MaxFailures = decodeInt((*source).MaxFailures)
+		modelProcessSpec.RetryDelayMs = (*source).RetryDelayMs
 		modelProcessSpec.Replace = (*source).Replace
 		modelProcessSpec.Notify = (*source).Notify
 		modelProcessSpec.ScheduledTime = (*source).ScheduledTime
+		modelProcessSpec.TimeZone = (*source).TimeZone
 	}
 	return modelProcessSpec
 }
@@ -4177,6 +4198,7 @@ func pClusterv1RunViewToApiRunView(source *v1.RunView) api.RunView {
 		apiRunView.ID = model.AppID((*source).Id)
 		apiRunView.State = model.RunState((*source).State)
 		apiRunView.Reason = (*source).Reason
+		apiRunView.Extra = (*source).Extra
 		apiRunView.DueAt = (*source).DueAt
 		apiRunView.LastDueAt = (*source).LastDueAt
 		apiRunView.DueCount = decodeInt((*source).DueCount)

@@ -83,7 +83,10 @@ type SubmitRequest struct {
 	// Kill your other jobs with this name, and start once all their processes have exited. Needs name.
 	Replace bool `protobuf:"varint,28,opt,name=replace,proto3" json:"replace,omitempty"`
 	// The name of a webhook that hears of the job's failures and recoveries.
-	Notify        string `protobuf:"bytes,29,opt,name=notify,proto3" json:"notify,omitempty"`
+	Notify string `protobuf:"bytes,29,opt,name=notify,proto3" json:"notify,omitempty"`
+	// Pause between a failure and the next try, such as 2m. Default: none for a job, but 30s, doubling up
+	// to 5m, if it is scheduled.
+	RetryDelay    string `protobuf:"bytes,30,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,6 +317,13 @@ func (x *SubmitRequest) GetNotify() string {
 	return ""
 }
 
+func (x *SubmitRequest) GetRetryDelay() string {
+	if x != nil {
+		return x.RetryDelay
+	}
+	return ""
+}
+
 // The fields correspond to the flags of `hearth driver submit` and `hearth spark submit`. Either
 // command or spark is required.
 type SubmitDriverRequest struct {
@@ -360,7 +370,10 @@ type SubmitDriverRequest struct {
 	// Kill your other jobs with this name, and start once all their processes have exited. Needs name.
 	Replace bool `protobuf:"varint,22,opt,name=replace,proto3" json:"replace,omitempty"`
 	// The name of a webhook that hears of the job's failures and recoveries.
-	Notify        string `protobuf:"bytes,23,opt,name=notify,proto3" json:"notify,omitempty"`
+	Notify string `protobuf:"bytes,23,opt,name=notify,proto3" json:"notify,omitempty"`
+	// Pause before a supervised driver that has failed is restarted, such as 2m. Default: 1s, doubling up
+	// to 1m; if it is scheduled, 30s, doubling up to 5m.
+	RetryDelay    string `protobuf:"bytes,24,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -545,6 +558,13 @@ func (x *SubmitDriverRequest) GetReplace() bool {
 func (x *SubmitDriverRequest) GetNotify() string {
 	if x != nil {
 		return x.Notify
+	}
+	return ""
+}
+
+func (x *SubmitDriverRequest) GetRetryDelay() string {
+	if x != nil {
+		return x.RetryDelay
 	}
 	return ""
 }
@@ -1849,7 +1869,9 @@ type SetScheduleResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// Set if the schedule existed before.
-	Updated       bool `protobuf:"varint,2,opt,name=updated,proto3" json:"updated,omitempty"`
+	Updated bool `protobuf:"varint,2,opt,name=updated,proto3" json:"updated,omitempty"`
+	// Your active jobs with this name. They keep the old submission, and due times are skipped until they end.
+	ActiveRuns    []string `protobuf:"bytes,3,rep,name=active_runs,json=activeRuns,proto3" json:"active_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1896,6 +1918,13 @@ func (x *SetScheduleResponse) GetUpdated() bool {
 		return x.Updated
 	}
 	return false
+}
+
+func (x *SetScheduleResponse) GetActiveRuns() []string {
+	if x != nil {
+		return x.ActiveRuns
+	}
+	return nil
 }
 
 type ListSchedulesRequest struct {
@@ -2342,11 +2371,15 @@ type Run struct {
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// Only users with read access see it.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The first of due_count due times. Empty if a user has started the run.
-	DueAt         string `protobuf:"bytes,4,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
-	DueCount      int32  `protobuf:"varint,5,opt,name=due_count,json=dueCount,proto3" json:"due_count,omitempty"`
-	StartedAt     string `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	EndedAt       string `protobuf:"bytes,7,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// The first of due_count due times. A rerun keeps its due time, and has a due_count of 0. Empty for a
+	// one-off job with the name of the schedule.
+	DueAt     string `protobuf:"bytes,4,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	DueCount  int32  `protobuf:"varint,5,opt,name=due_count,json=dueCount,proto3" json:"due_count,omitempty"`
+	StartedAt string `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	EndedAt   string `protobuf:"bytes,7,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// Set for a one-off job, or a rerun of any due time but the latest. Its outcome says nothing about the
+	// health of the schedule.
+	Extra         bool `protobuf:"varint,8,opt,name=extra,proto3" json:"extra,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2430,11 +2463,18 @@ func (x *Run) GetEndedAt() string {
 	return ""
 }
 
+func (x *Run) GetExtra() bool {
+	if x != nil {
+		return x.Extra
+	}
+	return false
+}
+
 var File_api_v1_api_proto protoreflect.FileDescriptor
 
 const file_api_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\xe8\v\n" +
+	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\x89\f\n" +
 	"\rSubmitRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x12\x1d\n" +
 	"\n" +
@@ -2469,7 +2509,9 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06python\x18\x19 \x01(\tR\x06python\x12C\n" +
 	"\asecrets\x18\x1b \x03(\v2).hearth.api.v1.SubmitRequest.SecretsEntryR\asecrets\x12\x18\n" +
 	"\areplace\x18\x1c \x01(\bR\areplace\x12\x16\n" +
-	"\x06notify\x18\x1d \x01(\tR\x06notify\x1a<\n" +
+	"\x06notify\x18\x1d \x01(\tR\x06notify\x12\x1f\n" +
+	"\vretry_delay\x18\x1e \x01(\tR\n" +
+	"retryDelay\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
@@ -2497,7 +2539,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06_coresB\f\n" +
 	"\n" +
 	"_max_coresB\x10\n" +
-	"\x0e_min_executors\"\xb5\t\n" +
+	"\x0e_min_executors\"\xd6\t\n" +
 	"\x13SubmitDriverRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x125\n" +
 	"\x05spark\x18\x02 \x01(\v2\x1f.hearth.api.v1.SparkApplicationR\x05spark\x12\x1d\n" +
@@ -2526,7 +2568,9 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06python\x18\x13 \x01(\tR\x06python\x12I\n" +
 	"\asecrets\x18\x15 \x03(\v2/.hearth.api.v1.SubmitDriverRequest.SecretsEntryR\asecrets\x12\x18\n" +
 	"\areplace\x18\x16 \x01(\bR\areplace\x12\x16\n" +
-	"\x06notify\x18\x17 \x01(\tR\x06notify\x1a<\n" +
+	"\x06notify\x18\x17 \x01(\tR\x06notify\x12\x1f\n" +
+	"\vretry_delay\x18\x18 \x01(\tR\n" +
+	"retryDelay\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
@@ -2649,10 +2693,12 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x03app\x18\x03 \x01(\v2\x1c.hearth.api.v1.SubmitRequestR\x03app\x12:\n" +
 	"\x06driver\x18\x04 \x01(\v2\".hearth.api.v1.SubmitDriverRequestR\x06driver\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x05 \x01(\tR\trequestId\"d\n" +
+	"request_id\x18\x05 \x01(\tR\trequestId\"\x85\x01\n" +
 	"\x13SetScheduleResponse\x123\n" +
 	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\x12\x18\n" +
-	"\aupdated\x18\x02 \x01(\bR\aupdated\"f\n" +
+	"\aupdated\x18\x02 \x01(\bR\aupdated\x12\x1f\n" +
+	"\vactive_runs\x18\x03 \x03(\tR\n" +
+	"activeRuns\"f\n" +
 	"\x14ListSchedulesRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -2683,7 +2729,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x0flast_success_at\x18\b \x01(\tR\rlastSuccessAt\x12\x1a\n" +
 	"\bproblems\x18\t \x03(\tR\bproblems\x12&\n" +
 	"\x04runs\x18\n" +
-	" \x03(\v2\x12.hearth.api.v1.RunR\x04runs\"\xb1\x01\n" +
+	" \x03(\v2\x12.hearth.api.v1.RunR\x04runs\"\xc7\x01\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -2692,7 +2738,8 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\tdue_count\x18\x05 \x01(\x05R\bdueCount\x12\x1d\n" +
 	"\n" +
 	"started_at\x18\x06 \x01(\tR\tstartedAt\x12\x19\n" +
-	"\bended_at\x18\a \x01(\tR\aendedAt2\xda\x03\n" +
+	"\bended_at\x18\a \x01(\tR\aendedAt\x12\x14\n" +
+	"\x05extra\x18\b \x01(\bR\x05extra2\xda\x03\n" +
 	"\x04Apps\x12=\n" +
 	"\x06Submit\x12\x1c.hearth.api.v1.SubmitRequest\x1a\x15.hearth.api.v1.AppRef\x12>\n" +
 	"\x06Status\x12\x15.hearth.api.v1.AppRef\x1a\x1d.hearth.api.v1.StatusResponse\x129\n" +

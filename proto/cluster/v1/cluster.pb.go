@@ -941,6 +941,7 @@ type HistoryRecordView struct {
 	DriverCoreMs    int64 `protobuf:"varint,21,opt,name=driver_core_ms,json=driverCoreMs,proto3" json:"driver_core_ms,omitempty"`
 	// The name of the latest one, if it differs from name.
 	AppName       string `protobuf:"bytes,30,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
+	ScheduledTime string `protobuf:"bytes,31,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1125,6 +1126,13 @@ func (x *HistoryRecordView) GetDriverCoreMs() int64 {
 func (x *HistoryRecordView) GetAppName() string {
 	if x != nil {
 		return x.AppName
+	}
+	return ""
+}
+
+func (x *HistoryRecordView) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
 	}
 	return ""
 }
@@ -4598,7 +4606,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12&\n" +
 	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x12\x12\n" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\x92\x05\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xb9\x05\n" +
 	"\x11HistoryRecordView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4625,7 +4633,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fdriver_cores\x18\x13 \x01(\x03R\vdriverCores\x12*\n" +
 	"\x11driver_memory_mib\x18\x14 \x01(\x03R\x0fdriverMemoryMib\x12$\n" +
 	"\x0edriver_core_ms\x18\x15 \x01(\x03R\fdriverCoreMs\x12\x19\n" +
-	"\bapp_name\x18\x1e \x01(\tR\aappName\"\x8a\x01\n" +
+	"\bapp_name\x18\x1e \x01(\tR\aappName\x12%\n" +
+	"\x0escheduled_time\x18\x1f \x01(\tR\rscheduledTime\"\x8a\x01\n" +
 	"\x0fWorkersResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +
 	"\aworkers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\"6\n" +

@@ -701,6 +701,8 @@ type ProcessSpec struct {
 	Replace       bool              `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
 	Notify        string            `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
 	ScheduledTime string            `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	RetryDelayMs  int64             `protobuf:"varint,23,opt,name=retry_delay_ms,json=retryDelayMs,proto3" json:"retry_delay_ms,omitempty"` // 0: the default
+	TimeZone      string            `protobuf:"bytes,24,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -840,6 +842,20 @@ func (x *ProcessSpec) GetScheduledTime() string {
 	return ""
 }
 
+func (x *ProcessSpec) GetRetryDelayMs() int64 {
+	if x != nil {
+		return x.RetryDelayMs
+	}
+	return 0
+}
+
+func (x *ProcessSpec) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
 // A virtual environment. model.Python documents the fields.
 type Python struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -912,6 +928,7 @@ type ProcessView struct {
 	Replace       bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
 	Notify        string                 `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
 	ScheduledTime string                 `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	RetryDelayMs  int64                  `protobuf:"varint,23,opt,name=retry_delay_ms,json=retryDelayMs,proto3" json:"retry_delay_ms,omitempty"` // 0: the default
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1000,6 +1017,13 @@ func (x *ProcessView) GetScheduledTime() string {
 		return x.ScheduledTime
 	}
 	return ""
+}
+
+func (x *ProcessView) GetRetryDelayMs() int64 {
+	if x != nil {
+		return x.RetryDelayMs
+	}
+	return 0
 }
 
 // Describes an application. model.AppSpec documents the fields.
@@ -1808,7 +1832,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x97\a\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xda\a\n" +
 	"\vProcessSpec\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x129\n" +
@@ -1826,7 +1850,9 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\asecrets\x18\x11 \x03(\v2+.hearth.cluster.v1.ProcessSpec.SecretsEntryR\asecrets\x12\x18\n" +
 	"\areplace\x18\x14 \x01(\bR\areplace\x12\x16\n" +
 	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
-	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x1a:\n" +
+	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x12$\n" +
+	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x12\x1b\n" +
+	"\ttime_zone\x18\x18 \x01(\tR\btimeZone\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
@@ -1839,7 +1865,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
-	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xf6\x02\n" +
+	"\aconnect\x18\x03 \x01(\bR\aconnect\"\x9c\x03\n" +
 	"\vProcessView\x12E\n" +
 	"\arequire\x18\x01 \x03(\v2+.hearth.cluster.v1.ProcessView.RequireEntryR\arequire\x12\x1e\n" +
 	"\n" +
@@ -1850,7 +1876,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\fmax_failures\x18\b \x01(\x03R\vmaxFailures\x12\x18\n" +
 	"\areplace\x18\x14 \x01(\bR\areplace\x12\x16\n" +
 	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
-	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x1a:\n" +
+	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x12$\n" +
+	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x05\n" +

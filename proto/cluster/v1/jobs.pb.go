@@ -149,6 +149,7 @@ type SetScheduleResponse struct {
 	Schedule      *ScheduleView          `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	Updated       bool                   `protobuf:"varint,2,opt,name=updated,proto3" json:"updated,omitempty"`
 	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	ActiveRuns    []string               `protobuf:"bytes,10,rep,name=active_runs,json=activeRuns,proto3" json:"active_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +203,13 @@ func (x *SetScheduleResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *SetScheduleResponse) GetActiveRuns() []string {
+	if x != nil {
+		return x.ActiveRuns
+	}
+	return nil
 }
 
 type ScheduleRef struct {
@@ -597,6 +605,7 @@ type RunView struct {
 	StartedAt     string                 `protobuf:"bytes,8,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	EndedAt       string                 `protobuf:"bytes,9,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	ElapsedMs     int64                  `protobuf:"varint,10,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
+	Extra         bool                   `protobuf:"varint,11,opt,name=extra,proto3" json:"extra,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -699,6 +708,13 @@ func (x *RunView) GetElapsedMs() int64 {
 		return x.ElapsedMs
 	}
 	return 0
+}
+
+func (x *RunView) GetExtra() bool {
+	if x != nil {
+		return x.Extra
+	}
+	return false
 }
 
 type RerunRequest struct {
@@ -1106,11 +1122,14 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"submission\x18\x01 \x01(\v2\x1d.hearth.cluster.v1.SubmissionR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
-	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\"\x82\x01\n" +
+	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\"\xa3\x01\n" +
 	"\x13SetScheduleResponse\x12;\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1f.hearth.cluster.v1.ScheduleViewR\bschedule\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\bR\aupdated\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"5\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1f\n" +
+	"\vactive_runs\x18\n" +
+	" \x03(\tR\n" +
+	"activeRuns\"5\n" +
 	"\vScheduleRef\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"k\n" +
@@ -1142,7 +1161,7 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\fsubmitted_at\x18\v \x01(\tR\vsubmittedAt\x12&\n" +
 	"\x0flast_success_at\x18\f \x01(\tR\rlastSuccessAt\x12\x1a\n" +
 	"\bproblems\x18\r \x03(\tR\bproblems\x12.\n" +
-	"\x04runs\x18\x0e \x03(\v2\x1a.hearth.cluster.v1.RunViewR\x04runs\"\x97\x02\n" +
+	"\x04runs\x18\x0e \x03(\v2\x1a.hearth.cluster.v1.RunViewR\x04runs\"\xad\x02\n" +
 	"\aRunView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -1156,7 +1175,8 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\bended_at\x18\t \x01(\tR\aendedAt\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18\n" +
-	" \x01(\x03R\telapsedMs\"\x1e\n" +
+	" \x01(\x03R\telapsedMs\x12\x14\n" +
+	"\x05extra\x18\v \x01(\bR\x05extra\"\x1e\n" +
 	"\fRerunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"K\n" +
 	"\vRunResponse\x12\x0e\n" +

@@ -1635,6 +1635,8 @@ type ProcessSpec struct {
 	Replace         bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
 	Notify          string                 `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
 	ScheduledTime   string                 `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	RetryDelayMs    int64                  `protobuf:"varint,23,opt,name=retry_delay_ms,json=retryDelayMs,proto3" json:"retry_delay_ms,omitempty"` // 0: the default
+	TimeZone        string                 `protobuf:"bytes,24,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1770,6 +1772,20 @@ func (x *ProcessSpec) GetNotify() string {
 func (x *ProcessSpec) GetScheduledTime() string {
 	if x != nil {
 		return x.ScheduledTime
+	}
+	return ""
+}
+
+func (x *ProcessSpec) GetRetryDelayMs() int64 {
+	if x != nil {
+		return x.RetryDelayMs
+	}
+	return 0
+}
+
+func (x *ProcessSpec) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
 	}
 	return ""
 }
@@ -3153,6 +3169,7 @@ type JobProgress struct {
 	FirstFailure  string                 `protobuf:"bytes,5,opt,name=first_failure,json=firstFailure,proto3" json:"first_failure,omitempty"`
 	Suspects      []*Suspect             `protobuf:"bytes,6,rep,name=suspects,proto3" json:"suspects,omitempty"`
 	Gang          *Gang                  `protobuf:"bytes,7,opt,name=gang,proto3" json:"gang,omitempty"` // set only for a gang job
+	Delayed       []*JobIndex            `protobuf:"bytes,8,rep,name=delayed,proto3" json:"delayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3232,6 +3249,13 @@ func (x *JobProgress) GetSuspects() []*Suspect {
 func (x *JobProgress) GetGang() *Gang {
 	if x != nil {
 		return x.Gang
+	}
+	return nil
+}
+
+func (x *JobProgress) GetDelayed() []*JobIndex {
+	if x != nil {
+		return x.Delayed
 	}
 	return nil
 }
@@ -3328,6 +3352,7 @@ type JobIndex struct {
 	FailedOn      []string               `protobuf:"bytes,3,rep,name=failed_on,json=failedOn,proto3" json:"failed_on,omitempty"`
 	FailedTick    int64                  `protobuf:"varint,4,opt,name=failed_tick,json=failedTick,proto3" json:"failed_tick,omitempty"`
 	Crashes       int32                  `protobuf:"varint,5,opt,name=crashes,proto3" json:"crashes,omitempty"`
+	RetryTick     int64                  `protobuf:"varint,6,opt,name=retry_tick,json=retryTick,proto3" json:"retry_tick,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3393,6 +3418,13 @@ func (x *JobIndex) GetFailedTick() int64 {
 func (x *JobIndex) GetCrashes() int32 {
 	if x != nil {
 		return x.Crashes
+	}
+	return 0
+}
+
+func (x *JobIndex) GetRetryTick() int64 {
+	if x != nil {
+		return x.RetryTick
 	}
 	return 0
 }
@@ -5865,24 +5897,26 @@ func (x *JobKey) GetName() string {
 
 // What outlives the single runs of a job. model.NamedJob documents the fields.
 type NamedJob struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	Key             *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Queue           string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Notify          string                 `protobuf:"bytes,3,opt,name=notify,proto3" json:"notify,omitempty"`
-	Schedule        *Schedule              `protobuf:"bytes,4,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	Runs            []*Run                 `protobuf:"bytes,5,rep,name=runs,proto3" json:"runs,omitempty"`
-	LastSuccessWall int64                  `protobuf:"varint,6,opt,name=last_success_wall,json=lastSuccessWall,proto3" json:"last_success_wall,omitempty"`
-	LastFailureWall int64                  `protobuf:"varint,7,opt,name=last_failure_wall,json=lastFailureWall,proto3" json:"last_failure_wall,omitempty"`
-	Trouble         string                 `protobuf:"bytes,8,opt,name=trouble,proto3" json:"trouble,omitempty"`
-	Events          []*JobEvent            `protobuf:"bytes,9,rep,name=events,proto3" json:"events,omitempty"`
-	ChangeTick      int64                  `protobuf:"varint,10,opt,name=change_tick,json=changeTick,proto3" json:"change_tick,omitempty"`
-	ChangeIndex     uint64                 `protobuf:"varint,11,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	StableTick      int64                  `protobuf:"varint,20,opt,name=stable_tick,json=stableTick,proto3" json:"stable_tick,omitempty"`
-	RecoveredTick   int64                  `protobuf:"varint,21,opt,name=recovered_tick,json=recoveredTick,proto3" json:"recovered_tick,omitempty"`
-	Notices         []*Notice              `protobuf:"bytes,22,rep,name=notices,proto3" json:"notices,omitempty"`
-	DownTick        int64                  `protobuf:"varint,23,opt,name=down_tick,json=downTick,proto3" json:"down_tick,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Key                *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Queue              string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Notify             string                 `protobuf:"bytes,3,opt,name=notify,proto3" json:"notify,omitempty"`
+	Schedule           *Schedule              `protobuf:"bytes,4,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Runs               []*Run                 `protobuf:"bytes,5,rep,name=runs,proto3" json:"runs,omitempty"`
+	LastSuccessWall    int64                  `protobuf:"varint,6,opt,name=last_success_wall,json=lastSuccessWall,proto3" json:"last_success_wall,omitempty"`
+	LastFailureWall    int64                  `protobuf:"varint,7,opt,name=last_failure_wall,json=lastFailureWall,proto3" json:"last_failure_wall,omitempty"`
+	Trouble            string                 `protobuf:"bytes,8,opt,name=trouble,proto3" json:"trouble,omitempty"`
+	Events             []*JobEvent            `protobuf:"bytes,9,rep,name=events,proto3" json:"events,omitempty"`
+	ChangeTick         int64                  `protobuf:"varint,10,opt,name=change_tick,json=changeTick,proto3" json:"change_tick,omitempty"`
+	ChangeIndex        uint64                 `protobuf:"varint,11,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	StableTick         int64                  `protobuf:"varint,20,opt,name=stable_tick,json=stableTick,proto3" json:"stable_tick,omitempty"`
+	RecoveredTick      int64                  `protobuf:"varint,21,opt,name=recovered_tick,json=recoveredTick,proto3" json:"recovered_tick,omitempty"`
+	Notices            []*Notice              `protobuf:"bytes,22,rep,name=notices,proto3" json:"notices,omitempty"`
+	DownTick           int64                  `protobuf:"varint,23,opt,name=down_tick,json=downTick,proto3" json:"down_tick,omitempty"`
+	LongRunningTrouble bool                   `protobuf:"varint,24,opt,name=long_running_trouble,json=longRunningTrouble,proto3" json:"long_running_trouble,omitempty"`
+	ExtraFailureTick   int64                  `protobuf:"varint,25,opt,name=extra_failure_tick,json=extraFailureTick,proto3" json:"extra_failure_tick,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *NamedJob) Reset() {
@@ -6016,6 +6050,20 @@ func (x *NamedJob) GetNotices() []*Notice {
 func (x *NamedJob) GetDownTick() int64 {
 	if x != nil {
 		return x.DownTick
+	}
+	return 0
+}
+
+func (x *NamedJob) GetLongRunningTrouble() bool {
+	if x != nil {
+		return x.LongRunningTrouble
+	}
+	return false
+}
+
+func (x *NamedJob) GetExtraFailureTick() int64 {
+	if x != nil {
+		return x.ExtraFailureTick
 	}
 	return 0
 }
@@ -6268,6 +6316,8 @@ type Run struct {
 	EndedWall     int64                  `protobuf:"varint,8,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	Cause         string                 `protobuf:"bytes,9,opt,name=cause,proto3" json:"cause,omitempty"`
 	Queue         string                 `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
+	ScheduledTime string                 `protobuf:"bytes,11,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	Extra         bool                   `protobuf:"varint,12,opt,name=extra,proto3" json:"extra,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6372,6 +6422,20 @@ func (x *Run) GetQueue() string {
 	return ""
 }
 
+func (x *Run) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return ""
+}
+
+func (x *Run) GetExtra() bool {
+	if x != nil {
+		return x.Extra
+	}
+	return false
+}
+
 type JobEvent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -6381,6 +6445,7 @@ type JobEvent struct {
 	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	Wall          int64                  `protobuf:"varint,6,opt,name=wall,proto3" json:"wall,omitempty"`
 	Dropped       int64                  `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	ScheduledTime string                 `protobuf:"bytes,8,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6462,6 +6527,13 @@ func (x *JobEvent) GetDropped() int64 {
 		return x.Dropped
 	}
 	return 0
+}
+
+func (x *JobEvent) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return ""
 }
 
 var File_replog_v1_entities_proto protoreflect.FileDescriptor
@@ -6627,7 +6699,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x9a\x05\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xdd\x05\n" +
 	"\vProcessSpec\x12:\n" +
 	"\acommand\x18\x01 \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
 	"\x05files\x18\x02 \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x128\n" +
@@ -6645,7 +6717,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\asecrets\x18\x11 \x03(\v2\x17.hearth.replog.v1.LabelR\asecrets\x12\x18\n" +
 	"\areplace\x18\x14 \x01(\bR\areplace\x12\x16\n" +
 	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
-	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\"`\n" +
+	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x12$\n" +
+	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x12\x1b\n" +
+	"\ttime_zone\x18\x18 \x01(\tR\btimeZone\"`\n" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -6804,7 +6878,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\x12+\n" +
 	"\x12used_memory_mib_ms\x18\x1e \x01(\x03R\x0fusedMemoryMibMs\x12#\n" +
 	"\rreserved_tick\x18# \x01(\x03R\freservedTick\x12\x18\n" +
-	"\aclaimed\x18$ \x01(\bR\aclaimed\"\x9e\x02\n" +
+	"\aclaimed\x18$ \x01(\bR\aclaimed\"\xd4\x02\n" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
@@ -6812,21 +6886,24 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0efailed_indexes\x18\x04 \x03(\x05R\rfailedIndexes\x12#\n" +
 	"\rfirst_failure\x18\x05 \x01(\tR\ffirstFailure\x125\n" +
 	"\bsuspects\x18\x06 \x03(\v2\x19.hearth.replog.v1.SuspectR\bsuspects\x12*\n" +
-	"\x04gang\x18\a \x01(\v2\x16.hearth.replog.v1.GangR\x04gang\"\x94\x01\n" +
+	"\x04gang\x18\a \x01(\v2\x16.hearth.replog.v1.GangR\x04gang\x124\n" +
+	"\adelayed\x18\b \x03(\v2\x1a.hearth.replog.v1.JobIndexR\adelayed\"\x94\x01\n" +
 	"\x04Gang\x12\x14\n" +
 	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\x05R\x04port\x12\x18\n" +
 	"\aaborted\x18\x03 \x01(\bR\aaborted\x12\x18\n" +
 	"\aculprit\x18\x04 \x01(\x05R\aculprit\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x14\n" +
-	"\x05first\x18\x06 \x01(\x05R\x05first\"\x94\x01\n" +
+	"\x05first\x18\x06 \x01(\x05R\x05first\"\xb3\x01\n" +
 	"\bJobIndex\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1b\n" +
 	"\tfailed_on\x18\x03 \x03(\tR\bfailedOn\x12\x1f\n" +
 	"\vfailed_tick\x18\x04 \x01(\x03R\n" +
 	"failedTick\x12\x18\n" +
-	"\acrashes\x18\x05 \x01(\x05R\acrashes\"\\\n" +
+	"\acrashes\x18\x05 \x01(\x05R\acrashes\x12\x1d\n" +
+	"\n" +
+	"retry_tick\x18\x06 \x01(\x03R\tretryTick\"\\\n" +
 	"\aSuspect\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1d\n" +
@@ -7089,7 +7166,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06JobKey\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"\xca\x04\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xaa\x05\n" +
 	"\bNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -7108,7 +7185,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"stableTick\x12%\n" +
 	"\x0erecovered_tick\x18\x15 \x01(\x03R\rrecoveredTick\x122\n" +
 	"\anotices\x18\x16 \x03(\v2\x18.hearth.replog.v1.NoticeR\anotices\x12\x1b\n" +
-	"\tdown_tick\x18\x17 \x01(\x03R\bdownTick\"J\n" +
+	"\tdown_tick\x18\x17 \x01(\x03R\bdownTick\x120\n" +
+	"\x14long_running_trouble\x18\x18 \x01(\bR\x12longRunningTrouble\x12,\n" +
+	"\x12extra_failure_tick\x18\x19 \x01(\x03R\x10extraFailureTick\"J\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
@@ -7132,7 +7211,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
-	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\x9f\x02\n" +
+	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\xdc\x02\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -7145,7 +7224,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_wall\x18\b \x01(\x03R\tendedWall\x12\x14\n" +
 	"\x05cause\x18\t \x01(\tR\x05cause\x12\x14\n" +
 	"\x05queue\x18\n" +
-	" \x01(\tR\x05queue\"\xa8\x01\n" +
+	" \x01(\tR\x05queue\x12%\n" +
+	"\x0escheduled_time\x18\v \x01(\tR\rscheduledTime\x12\x14\n" +
+	"\x05extra\x18\f \x01(\bR\x05extra\"\xcf\x01\n" +
 	"\bJobEvent\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -7153,7 +7234,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04wall\x18\x06 \x01(\x03R\x04wall\x12\x18\n" +
-	"\adropped\x18\a \x01(\x03R\adroppedB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"\adropped\x18\a \x01(\x03R\adropped\x12%\n" +
+	"\x0escheduled_time\x18\b \x01(\tR\rscheduledTimeB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_entities_proto_rawDescOnce sync.Once
@@ -7270,49 +7352,50 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	30, // 38: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
 	31, // 39: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
 	29, // 40: hearth.replog.v1.JobProgress.gang:type_name -> hearth.replog.v1.Gang
-	14, // 41: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	17, // 42: hearth.replog.v1.DriverSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
-	14, // 43: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
-	7,  // 44: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
-	33, // 45: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	27, // 46: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	46, // 47: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
-	45, // 48: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
-	27, // 49: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	25, // 50: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	45, // 51: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
-	49, // 52: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
-	0,  // 53: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 54: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	13, // 55: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	9,  // 56: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	26, // 57: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	27, // 58: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	34, // 59: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	36, // 60: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	37, // 61: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	38, // 62: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	48, // 63: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
-	39, // 64: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
-	42, // 65: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
-	52, // 66: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
-	35, // 67: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	47, // 68: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	7,  // 69: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
-	19, // 70: hearth.replog.v1.Submission.app:type_name -> hearth.replog.v1.AppSpec
-	33, // 71: hearth.replog.v1.Submission.driver:type_name -> hearth.replog.v1.DriverSpec
-	51, // 72: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
-	54, // 73: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
-	56, // 74: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
-	57, // 75: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
-	53, // 76: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	55, // 77: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
-	55, // 78: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	79, // [79:79] is the sub-list for method output_type
-	79, // [79:79] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	79, // [79:79] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	30, // 41: hearth.replog.v1.JobProgress.delayed:type_name -> hearth.replog.v1.JobIndex
+	14, // 42: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
+	17, // 43: hearth.replog.v1.DriverSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
+	14, // 44: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
+	7,  // 45: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
+	33, // 46: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
+	27, // 47: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
+	46, // 48: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
+	45, // 49: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
+	27, // 50: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	25, // 51: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	45, // 52: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	49, // 53: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
+	0,  // 54: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 55: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	13, // 56: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	9,  // 57: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	26, // 58: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	27, // 59: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	34, // 60: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	36, // 61: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	37, // 62: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	38, // 63: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	48, // 64: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
+	39, // 65: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
+	42, // 66: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
+	52, // 67: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
+	35, // 68: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	47, // 69: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	7,  // 70: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
+	19, // 71: hearth.replog.v1.Submission.app:type_name -> hearth.replog.v1.AppSpec
+	33, // 72: hearth.replog.v1.Submission.driver:type_name -> hearth.replog.v1.DriverSpec
+	51, // 73: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
+	54, // 74: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
+	56, // 75: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	57, // 76: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	53, // 77: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
+	55, // 78: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
+	55, // 79: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
