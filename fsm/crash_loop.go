@@ -103,10 +103,9 @@ func (t *tx) noteCrash(r run, looping bool, ranMs int64, reason string) {
 		return
 	}
 	if entryIndex(j, r.id) < 0 {
-		appendRun(j, r.entry())
+		appendRun(j, newEntry(j, r))
 	}
-	j.LastFailureWall = t.wall
-	t.reportTrouble(j, model.JobEvent{Kind: model.EventCrashing, Webhook: r.spec.Notify, Run: r.id, Reason: reason})
+	t.reportFailure(j, r, model.EventCrashing, reason)
 	// A job that fails every six minutes has not recovered after five.
 	t.awaitStability(j, min(2*ranMs, slowCrashWindowMs))
 }

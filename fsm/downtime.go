@@ -54,9 +54,7 @@ func (t *tx) checkDowntime(j *model.NamedJob) {
 	if down.id == "" || reported {
 		return
 	}
-	j.LastFailureWall = t.wall
-	reason = "no process has stayed up in ten minutes; " + reason
-	t.reportTrouble(j, model.JobEvent{Kind: model.EventDown, Webhook: down.spec.Notify, Run: down.id, Reason: reason})
+	t.reportFailure(j, down, model.EventDown, "no process has stayed up in ten minutes; "+reason)
 }
 
 // inOutage reports whether the trouble of a job is that of a supervised driver or a service that does not stay up.

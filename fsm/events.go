@@ -19,6 +19,28 @@ import (
 //     fails every other minute has three events: failed, recovered, failed.
 //
 // Only a recovery is ever delayed, so a webhook never believes that a failing job is healthy.
+//
+// A run with model.Run.Extra neither starts nor ends trouble. Its failure is an event that no recovery follows.
+
+// reportFailure reports that r, which j lists, has failed, keeps crashing or is down.
+func (t *tx) reportFailure(j *model.NamedJob, r run, kind model.EventKind, reason string) {
+	e := model.JobEvent{
+		Kind: kind, Webhook: r.spec.Notify, Run: r.id, Reason: reason, ScheduledTime: r.spec.ScheduledTime,
+	}
+	if !j.Runs[entryIndex(j, r.id)].Extra {
+		j.LastFailureWall, j.LongRunningTrouble = t.wall, r.longRunning
+		t.reportTrouble(j, e)
+		return
+	}
+	if e.Webhook == "" {
+		return
+	}
+	repeated := j.ExtraFailureTick > 0 && t.tick-j.ExtraFailureTick < model.QuietMs
+	j.ExtraFailureTick = t.tick
+	if !repeated {
+		t.queueEvent(j, e)
+	}
+}
 
 // reportTrouble puts the job in trouble, and queues e unless it is a repetition or has no webhook.
 func (t *tx) reportTrouble(j *model.NamedJob, e model.JobEvent) {
@@ -48,14 +70,14 @@ func (t *tx) putNotice(j *model.NamedJob, e model.JobEvent) (repeated bool) {
 }
 
 // recoverJob ends the trouble of a job, if it has any. It reports the recovery unless the job is flapping.
-func (t *tx) recoverJob(j *model.NamedJob, id model.AppID, reason string) {
+func (t *tx) recoverJob(j *model.NamedJob, by model.Run, reason string) {
 	if j.Trouble == "" {
 		return
 	}
 	flapping := j.RecoveredTick > 0 && t.tick-j.RecoveredTick < model.QuietMs
 	j.Trouble, j.StableTick, j.RecoveredTick = "", 0, t.tick
 	if !flapping {
-		t.reportRecovery(j, id, reason)
+		t.reportRecovery(j, by, reason)
 	}
 }
 
@@ -64,22 +86,23 @@ func withholdsRecovery(j *model.NamedJob) bool { return j.Trouble == "" && len(j
 
 // reportWithheldRecovery reports a recovery that has now lasted for model.QuietMs.
 func (t *tx) reportWithheldRecovery(j *model.NamedJob) {
-	var latest model.AppID
-	for _, entry := range j.Runs {
-		if entry.ID != "" {
-			latest = entry.ID
-		}
+	var latest model.Run
+	if i := j.LatestRunIndex(); i >= 0 {
+		latest = j.Runs[i]
 	}
 	t.reportRecovery(j, latest, fmt.Sprintf("no trouble for %d minutes", model.QuietMs/60_000))
 }
 
 // reportRecovery tells the webhooks that have heard of the trouble, even if the job now names another.
-func (t *tx) reportRecovery(j *model.NamedJob, id model.AppID, reason string) {
+func (t *tx) reportRecovery(j *model.NamedJob, by model.Run, reason string) {
 	var told []string
 	for _, n := range j.Notices {
 		if !slices.Contains(told, n.Webhook) && t.hasWebhook(n.Webhook) {
 			told = append(told, n.Webhook)
-			t.queueEvent(j, model.JobEvent{Kind: model.EventRecovered, Webhook: n.Webhook, Run: id, Reason: reason})
+			t.queueEvent(j, model.JobEvent{
+				Kind: model.EventRecovered, Webhook: n.Webhook, Reason: reason,
+				Run: by.ID, ScheduledTime: by.ScheduledTime,
+			})
 		}
 	}
 	j.Notices = nil

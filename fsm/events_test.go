@@ -282,15 +282,11 @@ func TestEvents_FullQueueCountsWhatItDrops(t *testing.T) {
 func TestEvents_Restore(t *testing.T) {
 	t.Parallel()
 	r := newEventRig(t)
-	spec := driverOf(false)
-	spec.Name = "etl"
-	r.must(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SetSchedule{SetSchedule: &replogv1.SetSchedule{
-		Submission: codec.SubmissionToProto(model.Submission{Driver: &spec}), Cron: "@daily", Advance: &replogv1.Advance{NextDueWall: maxWall},
-	}}})
-	r.runOnce(1)
+	r.schedule()
+	r.end(r.night(1), 1)
 	backup := r.v()
 	first := r.hears("failed")[0]
-	r.runOnce(0)
+	r.end(r.night(2), 0)
 	pending, lost := r.job().Events[0], r.submit(true)
 	r.install(r.v().Restored(backup, Rollback{Wall: startWall + r.tick, Tick: r.tick + rigMinute}))
 	got := r.hears("recovered failed")

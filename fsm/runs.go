@@ -56,6 +56,7 @@ func (s *state) activeRun(id model.AppID) (run, bool) {
 func (r run) entry() model.Run {
 	return model.Run{
 		ID: r.id, State: model.RunActive, Queue: r.queue, SubmittedWall: r.submittedWall, StartedWall: r.startedWall,
+		ScheduledTime: r.spec.ScheduledTime,
 	}
 }
 
@@ -95,11 +96,20 @@ func (t *tx) beginRun(r run) {
 	if j.Schedule == nil {
 		j.Queue, j.Notify = r.queue, r.spec.Notify
 	}
-	appendRun(j, r.entry())
+	appendRun(j, newEntry(j, r))
 	if r.longRunning {
 		t.awaitStability(j, model.CrashingStableMs)
 		t.watchDowntime(r, true)
 	}
+}
+
+// newEntry returns the entry for a run that j does not list. Under the name of a schedule, only a rerun of the latest
+// due time is not extra. startRun corrects that for the runs that the schedule starts itself.
+func newEntry(j *model.NamedJob, r run) model.Run {
+	entry, latest := r.entry(), j.LatestRunIndex()
+	redoesLatest := entry.ScheduledTime != "" && latest >= 0 && j.Runs[latest].ScheduledTime == entry.ScheduledTime
+	entry.Extra = j.Schedule != nil && !redoesLatest
+	return entry
 }
 
 // runStarted records the first placement of a job.
@@ -155,19 +165,43 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 		return
 	}
 	if !listed {
-		appendRun(j, r.entry())
+		appendRun(j, newEntry(j, r))
 	}
-	entry := &j.Runs[entryIndex(j, r.id)]
+	i := entryIndex(j, r.id)
+	entry := &j.Runs[i]
 	entry.State, entry.EndedWall = model.RunState(state), t.wall
 	entry.Reason = model.TrimText(reason, model.MaxHistoryReasonBytes)
-	switch {
-	case isFailure(state):
-		j.LastFailureWall = t.wall
-		t.reportTrouble(j, model.JobEvent{Kind: model.EventFailed, Webhook: r.spec.Notify, Run: r.id, Reason: reason})
-	case state == model.AppFinished:
-		j.LastSuccessWall = t.wall
-		t.recoverJob(j, r.id, "the run succeeded")
+	if !r.longRunning && len(t.longRunningRuns(j)) > 0 {
+		entry.Extra = true
 	}
+	if isFailure(state) {
+		t.reportFailure(j, r, model.EventFailed, reason)
+	}
+	if state != model.AppFinished || entry.Extra {
+		return
+	}
+	j.LastSuccessWall = t.wall
+	if !t.successRecovers(j, r, j.Runs[i+1:]) {
+		return
+	}
+	if r.longRunning {
+		t.recoverJob(j, r.entry(), "it has exited with code 0, and is not restarted")
+	} else {
+		t.recoverJob(j, r.entry(), "the run succeeded")
+	}
+}
+
+// successRecovers reports whether the success of r, which is not extra, ends the trouble of its job. later holds the
+// entries that were made while r was active.
+func (t *tx) successRecovers(j *model.NamedJob, r run, later []model.Run) bool {
+	outdated := slices.ContainsFunc(later, func(entry model.Run) bool {
+		noRun := entry.State == model.RunSkipped || entry.State == model.RunMissed
+		failed := isFailure(model.AppState(entry.State)) && !entry.Extra
+		return noRun || failed
+	})
+	standsIn := j.Schedule == nil && j.LongRunningTrouble && !r.longRunning
+	// A long-running run that is still active recovers by being stable.
+	return !outdated && !standsIn && len(t.longRunningRuns(j)) == 0
 }
 
 // recordNoRun records why due times have no run. entry needs its State, Due, DueCount, Reason and Cause. It is merged
@@ -185,12 +219,13 @@ func (t *tx) recordNoRun(j *model.NamedJob, entry model.Run) {
 	if entry.State == model.RunPaused {
 		return
 	}
-	reason := fmt.Sprintf("no run for %s: %s", model.RFC3339(entry.Due.FirstWall), entry.Reason)
+	reason := entry.Reason
 	if entry.DueCount > 1 {
-		reason = fmt.Sprintf("no run for %d due times from %s to %s: %s",
-			entry.DueCount, model.RFC3339(entry.Due.FirstWall), model.RFC3339(entry.Due.LastWall), entry.Reason)
+		reason = fmt.Sprintf("%d due times in a row had no run: %s", entry.DueCount, reason)
 	}
-	t.reportTrouble(j, model.JobEvent{Kind: model.EventSkipped, Webhook: j.Notify, Reason: reason})
+	t.reportTrouble(j, model.JobEvent{
+		Kind: model.EventSkipped, Webhook: j.Notify, Reason: reason, ScheduledTime: model.RFC3339(entry.Due.FirstWall),
+	})
 }
 
 // continues reports whether next can be merged into last. It does not compare the reasons, because their wording may
@@ -201,10 +236,14 @@ func continues(last, next model.Run) bool {
 }
 
 // appendRun makes room by dropping the oldest entry that is not active. If all are, it drops one that a user has
-// started, which endRun adds again.
+// started, which endRun adds again. An extra run does not displace the entry that tells how the job is doing.
 func appendRun(j *model.NamedJob, entry model.Run) {
 	if len(j.Runs) >= model.MaxRuns {
-		i := slices.IndexFunc(j.Runs, func(old model.Run) bool { return old.State != model.RunActive })
+		ended := func(old model.Run) bool { return old.State != model.RunActive }
+		i := slices.IndexFunc(j.Runs, ended)
+		if entry.Extra && i >= 0 && i == j.LatestRunIndex() {
+			i += 1 + slices.IndexFunc(j.Runs[i+1:], ended) // unchanged if there is no other
+		}
 		if i < 0 {
 			i = max(0, slices.IndexFunc(j.Runs, func(old model.Run) bool { return old.DueCount == 0 }))
 		}

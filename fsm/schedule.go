@@ -191,7 +191,11 @@ func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Res
 		j.Schedule.Paused, j.Schedule.SinceWall = false, max(j.Schedule.SinceWall, t.wall)
 		t.advance(j, p.GetAdvance())
 	case model.ScheduleDelete:
-		t.editNamedJob(old.Key).Schedule = nil
+		j := t.editNamedJob(old.Key)
+		j.Schedule = nil
+		for i := range j.Runs { // a stream that was started under the schedule's name is now the job itself
+			j.Runs[i].Extra = j.Runs[i].Extra && j.Runs[i].State != model.RunActive
+		}
 		t.outlines.remove(namedJobKey(old.Key))
 	default:
 		return reject(model.RejectInvalid, "unknown action %.64q on a schedule: use %s, %s or %s",
@@ -288,7 +292,11 @@ func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
 	if res, ok := t.checkStoredSecrets(key, s); !ok {
 		return res
 	}
-	return t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
+	res := t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
+	if j, _ := t.findNamedJob(key); res.Rejection == model.RejectNone && entryIndex(j, res.Job()) >= 0 {
+		t.editNamedJob(key).Runs[entryIndex(j, res.Job())].Extra = false // it has the latest due time
+	}
+	return res
 }
 
 // scheduleChanged rejects a command that was computed from an earlier state. The proposer computes it again.

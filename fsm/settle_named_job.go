@@ -72,7 +72,7 @@ func (t *tx) awaitStability(j *model.NamedJob, ms int64) {
 func (t *tx) checkStability(j *model.NamedJob) {
 	runs := t.longRunningRuns(j)
 	if inOutage(j) && t.scaledToZero(runs) {
-		t.recoverJob(j, runs[0].id, "it was scaled to zero")
+		t.recoverJob(j, runs[0].entry(), "it was scaled to zero")
 		return
 	}
 	var longestMs int64
@@ -84,7 +84,7 @@ func (t *tx) checkStability(j *model.NamedJob) {
 			return longestMs < model.CrashingStableMs
 		})
 		if longestMs >= model.CrashingStableMs {
-			t.recoverJob(j, r.id, "it has run for five minutes without a failure")
+			t.recoverJob(j, r.entry(), "it has run for five minutes without a failure")
 			return
 		}
 	}

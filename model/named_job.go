@@ -123,6 +123,27 @@ func (j *NamedJob) ActiveRuns() (n int) {
 	return n
 }
 
+// LatestRunIndex returns the position in Runs of the latest entry that tells how the job is doing, or -1. Extra runs
+// and pauses do not.
+func (j *NamedJob) LatestRunIndex() int {
+	for i, r := range slices.Backward(j.Runs) {
+		if !r.Extra && r.State != RunPaused {
+			return i
+		}
+	}
+	return -1
+}
+
+// LatestRuns returns the last n entries of Runs, oldest first. The first gives way to that of LatestRunIndex if
+// necessary, so that a backfill cannot hide a failure. The caller must not modify the result.
+func (j *NamedJob) LatestRuns(n int) []Run {
+	first := max(0, len(j.Runs)-n)
+	if i := j.LatestRunIndex(); n > 0 && i >= 0 && i < first {
+		return slices.Concat(j.Runs[i:i+1], j.Runs[first+1:])
+	}
+	return j.Runs[first:]
+}
+
 // Notice records that a webhook has got an event of some kind, in order to suppress repetitions.
 type Notice struct {
 	Kind    EventKind

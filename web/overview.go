@@ -232,13 +232,12 @@ func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) 
 		if owner != nil && j.Key.Owner != owner.Principal {
 			continue
 		}
-		for _, run := range slices.Backward(j.Runs[max(0, len(j.Runs)-api.MaxListedRuns):]) {
+		for _, run := range slices.Backward(j.LatestRuns(api.MaxListedRuns)) {
 			// The queue is the run's, because it decides who may read the reason.
 			candidate := []api.ScheduleView{{
 				Name: j.Key.Name, User: j.Key.Owner, Queue: run.Queue, Paused: j.Schedule.Paused,
-				LastSuccessAt: model.RFC3339(j.LastSuccessWall),
 				Runs: []api.RunView{{
-					ID: run.ID, State: run.State, Reason: run.Reason, DueCount: run.DueCount,
+					ID: run.ID, State: run.State, Reason: run.Reason, DueCount: run.DueCount, Extra: run.Extra,
 					LastDueAt: model.RFC3339(run.Due.LastWall), EndedAt: model.RFC3339(run.EndedWall),
 				}},
 			}}

@@ -23,7 +23,8 @@ func scheduleRefOf(r *http.Request) api.ScheduleRef {
 // scheduleRow is a schedule with what the pages derive from its runs.
 type scheduleRow struct {
 	api.ScheduleView
-	// Last is the latest entry that is a result: not an active run, and not a pause. It and Active may be zero.
+	// Last is the latest entry that is a result: not an active run, an extra run or a pause.
+	// It and Active may be zero.
 	Last, Active api.RunView
 }
 
@@ -32,7 +33,7 @@ func scheduleRowOf(v api.ScheduleView) scheduleRow {
 	for _, run := range slices.Backward(v.Runs) {
 		if run.State == model.RunActive {
 			row.Active = run
-		} else if run.State != model.RunPaused {
+		} else if run.State != model.RunPaused && !run.Extra {
 			row.Last = run
 		}
 	}

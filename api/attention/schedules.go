@@ -10,16 +10,22 @@ import (
 )
 
 // FailingSchedules returns the schedules that have had a failed run or a due time without a run, and no success
-// since, and those with Problems. It leaves out those that are paused, and returns at most MaxPerKind items and one
-// that counts the rest.
+// since, and those with Problems. Extra runs do not count. It leaves out the schedules that are paused, and returns
+// at most MaxPerKind items and one that counts the rest.
 func FailingSchedules(schedules []api.ScheduleView) []Item {
 	return bounded(schedules, ScheduleFailing, func(s *api.ScheduleView) (Item, bool) {
 		if s.Paused {
 			return Item{}, false
 		}
 		for _, run := range s.Runs {
-			text, at := describeTrouble(run), parseTime(cmp.Or(run.EndedAt, run.LastDueAt))
-			if text != "" && at.After(parseTime(s.LastSuccessAt)) {
+			if run.Extra {
+				continue
+			}
+			if run.State == model.RunState(model.AppFinished) {
+				break
+			}
+			if text := describeTrouble(run); text != "" {
+				at := parseTime(cmp.Or(run.EndedAt, run.LastDueAt))
 				return Item{
 					Subject: string(run.ID), Name: s.Name, User: s.User, Queue: s.Queue,
 					Since: model.RFC3339(at.UnixMilli()), Text: text, Reason: run.Reason,

@@ -16,13 +16,16 @@ func TestList_FailingSchedules(t *testing.T) {
 		schedule api.ScheduleView
 		want     string
 	}{
-		"never ran":      {api.ScheduleView{}, ""},
-		"killed":         {api.ScheduleView{Runs: []api.RunView{{State: "KILLED", EndedAt: failed.EndedAt}}}, ""},
-		"failed":         {api.ScheduleView{Runs: []api.RunView{{State: model.RunActive}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
-		"skipped":        {api.ScheduleView{Runs: []api.RunView{skipped, failed}}, "SCHEDULE_FAILING : 3 due times in a row had no run [busy]"},
-		"cannot start":   {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
-		"paused":         {api.ScheduleView{Paused: true, Runs: []api.RunView{failed}}, ""},
-		"slow run ended": {api.ScheduleView{LastSuccessAt: "2026-03-01T02:30:00.000Z", Runs: []api.RunView{skipped}}, ""},
+		"never ran":       {api.ScheduleView{}, ""},
+		"killed":          {api.ScheduleView{Runs: []api.RunView{{State: "KILLED", EndedAt: failed.EndedAt}}}, ""},
+		"failed":          {api.ScheduleView{Runs: []api.RunView{{State: model.RunActive}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
+		"skipped":         {api.ScheduleView{Runs: []api.RunView{skipped, failed}}, "SCHEDULE_FAILING : 3 due times in a row had no run [busy]"},
+		"cannot start":    {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
+		"paused":          {api.ScheduleView{Paused: true, Runs: []api.RunView{failed}}, ""},
+		"slow run ended":  {api.ScheduleView{Runs: []api.RunView{skipped, {State: "FINISHED"}}}, "SCHEDULE_FAILING : 3 due times in a row had no run [busy]"},
+		"recovered":       {api.ScheduleView{Runs: []api.RunView{{State: "FINISHED"}, failed}}, ""},
+		"backfilled":      {api.ScheduleView{Runs: []api.RunView{{State: "FINISHED", Extra: true}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
+		"backfill failed": {api.ScheduleView{Runs: []api.RunView{{State: "FAILED", Extra: true}, {State: "FINISHED"}}}, ""},
 	} {
 		r := newRig()
 		r.schedules = []api.ScheduleView{tc.schedule}

@@ -110,7 +110,7 @@ func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who ap
 		SubmittedAt: model.RFC3339(rec.SubmittedWall),
 		StartedAt:   model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
 		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),
-		HistoryURL: vs.historyURL(v, rec.EventLogApp),
+		HistoryURL: vs.historyURL(v, rec.EventLogApp), ScheduledTime: rec.ScheduledTime,
 	}
 	if !who.Sees(api.RecordOwner(rec)) || !seesApp(v, who, rec.EventLogApp) {
 		view.HistoryURL = ""

@@ -139,9 +139,9 @@ func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.Sc
 			view.Next = append(view.Next, format(due))
 		}
 	}
-	for _, r := range slices.Backward(j.Runs[max(0, len(j.Runs)-runs):]) {
+	for _, r := range slices.Backward(j.LatestRuns(runs)) {
 		run := api.RunView{
-			ID: r.ID, State: r.State, DueCount: r.DueCount,
+			ID: r.ID, State: r.State, Extra: r.Extra, DueAt: r.ScheduledTime, DueCount: r.DueCount,
 			SubmittedAt: model.RFC3339(r.SubmittedWall), StartedAt: model.RFC3339(r.StartedWall),
 			EndedAt: model.RFC3339(r.EndedWall),
 		}
@@ -156,8 +156,9 @@ func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.Sc
 // completeRuns returns a copy of a result of describeSchedule, with the reason and the duration of each run.
 func completeRuns(view api.ScheduleView, who api.Reader, j *model.NamedJob, now int64) api.ScheduleView {
 	view.Runs = slices.Clone(view.Runs)
+	entries := j.LatestRuns(len(view.Runs))
 	for i := range view.Runs {
-		run, r := &view.Runs[i], &j.Runs[len(j.Runs)-1-i]
+		run, r := &view.Runs[i], &entries[len(entries)-1-i]
 		owner := api.Owner{User: j.Key.Owner, Queue: r.Queue} // the schedule may have moved to other readers since
 		run.Reason = who.Reason(owner, r.Reason)
 		if r.StartedWall != 0 {

@@ -160,6 +160,10 @@ func (s *sender) send(ctx context.Context, job model.JobKey, e model.JobEvent) e
 	if err := retry.Sleep(ctx, time.Until(s.nextPost)); err != nil {
 		return err
 	}
+	if e.Kind == model.EventSkipped {
+		j, _ := s.View().NamedJob(job)
+		e.ScheduledTime = inScheduleZone(j, e.ScheduledTime)
+	}
 	m := messageOf(s.View().Cluster().ID, s.Webhooks.WebURL(), job, e)
 	err := s.Webhooks.post(ctx, s.webhook, m, postTimeout)
 	s.nextPost = time.Now().Add(s.pauseAfter(err))

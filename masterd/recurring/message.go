@@ -3,6 +3,7 @@ package recurring
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/safetext"
@@ -20,6 +21,7 @@ type message struct {
 	User    string `json:"user"`
 	Name    string `json:"name"`
 	Run     string `json:"run"`
+	Due     string `json:"scheduled_time"`
 	Reason  string `json:"reason"`
 	URL     string `json:"url"`
 	Dropped int    `json:"dropped"`
@@ -33,12 +35,15 @@ func messageOf(cluster, webURL string, job model.JobKey, e model.JobEvent) messa
 		ID:    fmt.Sprintf("%d-%d", e.Wall, e.Number),
 		Event: string(e.Kind), Time: model.RFC3339(e.Wall), Cluster: cluster,
 		User: job.Owner, Name: job.Name, Run: string(e.Run), Reason: e.Reason, Dropped: e.Dropped,
-		URL: webURL + "/apps/" + string(e.Run),
+		Due: e.ScheduledTime, URL: webURL + "/apps/" + string(e.Run),
 	}
 	if e.Kind == model.EventSkipped || e.Run == "" {
 		m.URL = webURL + api.ScheduleRef{User: job.Owner, Name: job.Name}.Path()
 	}
 	m.Text = fmt.Sprintf("Job %s of %s %s", literal(job.Name), literal(job.Owner), whatHappened(e.Kind))
+	if m.Due != "" {
+		m.Text += " (due " + m.Due + ")"
+	}
 	if e.Reason != "" {
 		m.Text += ": " + literal(e.Reason)
 	}
@@ -47,6 +52,20 @@ func messageOf(cluster, webURL string, job model.JobKey, e model.JobEvent) messa
 	}
 	m.Text += "\n" + m.URL
 	return m
+}
+
+// inScheduleZone writes a due time in the time zone of j's schedule, which the FSM cannot do for a skipped one. It
+// returns due unchanged if the schedule is gone. j may be nil.
+func inScheduleZone(j *model.NamedJob, due string) string {
+	at, err := time.Parse(time.RFC3339, due)
+	if err != nil || j == nil || j.Schedule == nil {
+		return due
+	}
+	table, err := NewTimetable(j)
+	if err != nil {
+		return due
+	}
+	return table.Format(at.UnixMilli())
 }
 
 func whatHappened(kind model.EventKind) string {

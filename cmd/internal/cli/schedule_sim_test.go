@@ -97,6 +97,7 @@ func TestSimSchedule_FromSubmissionToDeletion(t *testing.T) {
 				s.match("schedule show nightly", 0, finished+` FINISHED .*\n.*`+failed+" FAILED .*7")
 				s.match("why nightly", 0, finished+" nightly FINISHED", "is paused")
 				s.match("app nightly", 0, "^"+finished, `^due \S+\+01:00$`, "hearth schedule show nightly")
+				s.match("history", 0, " DUE REASON$", "^"+failed+` .* \S+\+01:00 .*7`)
 				s.match("schedule resume nightly", 0, `next due \w{3} \S+ 02:00 \+01:00`)
 
 				s.match(command+" --name nightly --schedule *~*~*~*~* -o json -- sleep forever", 0, `"updated": true`, `"time_zone": "UTC"`)
@@ -131,6 +132,20 @@ func TestSimSchedule_WarnsAtSubmission(t *testing.T) {
 		s.match("schedule list", 0, "^n .* -$")
 		s.match("settings set user_cores=1", 0)
 		s.match("schedule list", 0, "^n .*user_cores for user")
+	})
+}
+
+func TestSimSchedule_OneOffJobDoesNotHideAFailure(t *testing.T) {
+	runJobs(t, func(_ *testing.T, s *simCLI) {
+		s.match("submit --private-dir --name nightly --schedule @yearly --time-zone Asia/Tokyo -- fail 7", 0)
+		failed := s.match("schedule run nightly --wait", 7)
+		for range api.MaxListedRuns {
+			s.match("submit --private-dir --name nightly --wait -- sleep 1", 0)
+		}
+		s.match("schedule list", 0, ` FAILED F\.+ `)
+		s.match("status", 0, "SCHEDULE_FAILING .*"+failed)
+		again := s.match("rerun --wait "+failed, 7)
+		s.match("schedule show nightly", 0, `\+09:00 \(by hand\) `+again+" FAILED")
 	})
 }
 

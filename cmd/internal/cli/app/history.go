@@ -105,11 +105,13 @@ func noteTruncation(w io.Writer, v api.HistoryView, req api.HistoryRequest) {
 }
 
 func historyTable(w io.Writer, records []api.HistoryRecordView) error {
-	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED",
-		"CORE SECONDS", "GIB SECONDS", "REASON")
+	scheduled := slices.ContainsFunc(records, func(rec api.HistoryRecordView) bool { return rec.ScheduledTime != "" })
+	t := cmdutil.NewJobTable(w, scheduled, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED",
+		"CORE SECONDS", "GIB SECONDS", "DUE", "REASON")
 	for _, rec := range records {
 		t.Row(rec.ID, cmdutil.JobName(rec.Name, rec.AppName), rec.User, rec.State, model.FormatExitCode(rec.ExitCode),
-			rec.EndedAt, age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), rec.Reason)
+			rec.EndedAt, age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024),
+			rec.ScheduledTime, rec.Reason)
 	}
 	return t.Flush()
 }

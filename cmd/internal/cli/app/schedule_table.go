@@ -18,8 +18,8 @@ func schedulesTable(w io.Writer, list []api.ScheduleView) error {
 	t := cmdutil.NewTable(w, "NAME", "USER", "SCHEDULE", "NEXT", "LAST", "RECENT", "PROBLEMS")
 	for _, v := range list {
 		var last model.RunState
-		if len(v.Runs) > 0 {
-			last = v.Runs[0].State
+		if i := slices.IndexFunc(v.Runs, func(r api.RunView) bool { return !r.Extra }); i >= 0 {
+			last = v.Runs[i].State
 		}
 		t.Row(v.Name, v.User, formatCron(v), formatNext(v, 1), last, outcomes(v.Runs), strings.Join(v.Problems, "; "))
 	}
@@ -94,10 +94,13 @@ func formatDue(rfc3339 string) string {
 	return due.Format("Mon 2006-01-02 15:04 -07:00")
 }
 
-// formatDueTimes returns "" for a run that a user has started.
+// formatDueTimes returns "" for a one-off job.
 func formatDueTimes(r api.RunView) string {
 	if r.DueCount > 1 {
 		return fmt.Sprintf("%s and %d later", formatDue(r.DueAt), r.DueCount-1)
+	}
+	if r.DueCount == 0 && r.DueAt != "" {
+		return formatDue(r.DueAt) + " (by hand)"
 	}
 	return formatDue(r.DueAt)
 }

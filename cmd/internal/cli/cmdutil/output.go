@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -97,7 +98,10 @@ func fillNil(v reflect.Value) {
 }
 
 // Table writes aligned columns.
-type Table struct{ tw *tabwriter.Writer }
+type Table struct {
+	tw     *tabwriter.Writer
+	hidden int // the column that Row leaves out, counted from 1, or 0
+}
 
 // NewTable returns a table with an optional header row.
 func NewTable(w io.Writer, head ...string) *Table {
@@ -105,6 +109,16 @@ func NewTable(w io.Writer, head ...string) *Table {
 	if len(head) > 0 {
 		t.Row(toAny(head)...)
 	}
+	return t
+}
+
+// NewJobTable is like NewTable, but leaves out the column DUE unless some job is scheduled.
+func NewJobTable(w io.Writer, scheduled bool, head ...string) *Table {
+	t := NewTable(w)
+	if !scheduled {
+		t.hidden = slices.Index(head, "DUE") + 1
+	}
+	t.Row(toAny(head)...)
 	return t
 }
 
@@ -124,6 +138,9 @@ func (t *Table) Row(cells ...any) {
 		if text[i] == "" {
 			text[i] = "-"
 		}
+	}
+	if t.hidden > 0 {
+		text = slices.Delete(text, t.hidden-1, t.hidden)
 	}
 	_, _ = fmt.Fprintln(t.tw, strings.Join(text, "\t")) // tabwriter reports on Flush
 }
@@ -146,8 +163,9 @@ func OrDash(s string) string {
 
 // AppsTable prints one row for each job.
 func AppsTable(w io.Writer, jobs []api.AppView) error {
-	t := NewTable(w, "JOB", "NAME", "USER", "STATE", "KIND", "CORES", "USED", "MEMORY", "USED",
-		"RUNNING", "LIVE", "SUBMITTED", "REASON")
+	scheduled := slices.ContainsFunc(jobs, func(j api.AppView) bool { return j.ScheduledTime != "" })
+	t := NewJobTable(w, scheduled, "JOB", "NAME", "USER", "STATE", "KIND", "CORES", "USED", "MEMORY", "USED",
+		"RUNNING", "LIVE", "SUBMITTED", "DUE", "REASON")
 	for _, j := range jobs {
 		reason := j.Reason
 		if j.Crashing {
@@ -155,7 +173,7 @@ func AppsTable(w io.Writer, jobs []api.AppView) error {
 		}
 		t.Row(j.ID, JobName(j.Name, j.AppName), j.User, j.State, j.Kind,
 			j.Allocated.Cores, UsedCores(j.Used.Cores), Size(j.Allocated.MemoryMiB), UsedSize(j.Used.MemoryMiB),
-			j.Running, j.Live, j.SubmittedAt, reason)
+			j.Running, j.Live, j.SubmittedAt, j.ScheduledTime, reason)
 	}
 	return t.Flush()
 }
