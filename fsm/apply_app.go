@@ -40,7 +40,8 @@ func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token stri
 		return driverCannotReplace(spec.Driver)
 	}
 	if d, ok := t.findDriver(spec.Driver); ok {
-		spec.Queue, spec.ScheduledTime = cmp.Or(spec.Queue, d.Spec.Queue), d.Spec.ScheduledTime
+		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
+		spec.ScheduledTime, spec.TimeZone = d.Spec.ScheduledTime, d.Spec.TimeZone
 	}
 	if a, ok := t.sameSparkApp(c, spec); ok {
 		return Result{App: a.ID, Token: a.Token, Repeated: true}

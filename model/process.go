@@ -2,6 +2,7 @@ package model
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -117,8 +118,14 @@ func (s ProcessSpec) validate(spark bool) []error {
 	if s.ScheduledTime != "" && !isRFC3339(s.ScheduledTime) {
 		bad("scheduled_time %.64q: must be like 2026-03-01T02:00:00+01:00; leave it to the schedule", s.ScheduledTime)
 	}
+	if !zoneName.MatchString(s.TimeZone) {
+		bad("time_zone %.64q: must be like Europe/Berlin; leave it to the schedule", s.TimeZone)
+	}
 	return append(errs, s.Python.Validate())
 }
+
+// zoneName matches the form of an IANA name, or nothing. It cannot leave a worker's time zone directory.
+var zoneName = regexp.MustCompile(`^[\w/+-]{0,64}$`)
 
 // isRFC3339 reports whether text is a time in whole seconds.
 func isRFC3339(text string) bool {

@@ -66,7 +66,7 @@ func registerCommand(call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, 
 	if err := model.ValidRequestID(call.RequestID); err != nil {
 		return nil, err
 	}
-	spec.User, spec.ScheduledTime = userOf(call, spec.User), "" // only a schedule sets it
+	spec.User, spec.ScheduledTime, spec.TimeZone = userOf(call, spec.User), "", "" // only a schedule sets them
 	// Masters dial PeerHost, so only a master's Spark gateway may choose it.
 	if spec.Spark != nil && call.CertRole != "" && call.CertRole != tlsconf.RoleMaster {
 		spec.Spark = spec.Spark.Clone()

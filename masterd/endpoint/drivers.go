@@ -41,7 +41,7 @@ var _ rpc.DriversService = (*DriversService)(nil)
 func (s *DriversService) SubmitDriver(
 	ctx context.Context, call rpc.CallInfo, spec model.DriverSpec,
 ) (api.SubmitDriverResponse, error) {
-	spec.User, spec.ScheduledTime = userOf(call, spec.User), "" // only a schedule sets it
+	spec.User, spec.ScheduledTime, spec.TimeZone = userOf(call, spec.User), "", "" // only a schedule sets them
 	spec.RequireCapabilities()
 	sizing, err := sizeExecutors(s.View(), &spec, cmp.Or(call.Principal, spec.User))
 	if err != nil {

@@ -228,7 +228,7 @@ func (t Timetable) PrepareRun(
 	defer cancel()
 	s, err := codec.DecodeSubmission(t.schedule.Submission)
 	if err == nil {
-		s.Process().ScheduledTime = t.Format(wall)
+		s.Process().ScheduledTime, s.Process().TimeZone = t.Format(wall), t.schedule.TimeZone
 		sizing, err = prepare(ctx, t.job.Key, s)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -132,7 +132,7 @@ func TestSimSchedule_KeepsItsUploadsAndSaysWhatARestoreLacks(t *testing.T) {
 				c.Fatalf("run: got %v, want a missing file: %t", err, want)
 			}
 			if !want {
-				if a, ok := c.View().App(run.ID); !ok || a.Spec.ScheduledTime == "" {
+				if a, ok := c.View().App(run.ID); !ok || a.Spec.ScheduledTime == "" || a.Spec.TimeZone != "Asia/Kathmandu" {
 					c.Fatalf("run: got %+v and %v, want a job with a scheduled time", a, err)
 				}
 				noError(c, cl.KillApp(ctx, run.ID, ""))

@@ -36,6 +36,9 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 		props[sparkconf.Python], props[sparkconf.DriverPython] = python, python
 		j.env["PYSPARK_PYTHON"], j.env["PYSPARK_DRIVER_PYTHON"] = python, python // for Spark Connect
 	}
+	if o.Spec.TimeZone != "" {
+		in.applyTimeZone(o.Spec.TimeZone, j.env, props)
+	}
 	// Otherwise the job's choice applies, as on Standalone.
 	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" {
 		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
@@ -55,6 +58,22 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	files = slices.Insert(files, 0, model.File{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)})
 	p.Env, p.Files = j.env, append(files, jvm.Driver.Source(in.Version))
 	return p, nil
+}
+
+// applyTimeZone gives a scheduled driver and its executors the schedule's zone in TZ, which the JVM, Spark SQL and
+// Python all follow. If the job or the cluster has chosen a zone for Spark in another way, TZ stays as it is, because
+// PySpark converts timestamps through Python's zone, and they would no longer agree with those in SQL.
+func (in *Installation) applyTimeZone(zone string, env Env, props map[string]string) {
+	const executorTZ = "spark.executorEnv.TZ"
+	javaOptions := props["spark.driver.defaultJavaOptions"] + " " + props["spark.driver.extraJavaOptions"]
+	chosenForSpark := props["spark.sql.session.timeZone"] != "" || strings.Contains(javaOptions, "-Duser.timezone=")
+	if _, own := env["TZ"]; !own {
+		if chosenForSpark || in.SetsTimeZone {
+			return
+		}
+		env["TZ"] = zone
+	}
+	props[executorTZ] = cmp.Or(props[executorTZ], env["TZ"])
 }
 
 // eventLogLimitVar has the size above which HearthEventLog.java deletes the oldest part of the default event log.

@@ -253,3 +253,29 @@ func TestDriver_LoadsTheAllocationPluginBeforeTheUsersOwn(t *testing.T) {
 	_, written = driverOf(t, testInstallation(), driverRequest(submitted), Node{})
 	diff(t, "plugins with Hearth's defaults", written[plugins], "HearthAllocation,my.Plugin")
 }
+
+func TestDriver_HasTheSchedulesZoneUnlessAnotherIsChosen(t *testing.T) {
+	for name, tc := range map[string]struct {
+		submitted        props
+		env              []string
+		defaults         string
+		sparkEnv         bool
+		driver, executor string
+	}{
+		"nothing chosen":      {driver: "Asia/Tokyo", executor: "Asia/Tokyo"},
+		"TZ of the job":       {env: []string{"TZ=Europe/Rome"}, driver: "Europe/Rome", executor: "Europe/Rome"},
+		"TZ of the executors": {submitted: props{"spark.executorEnv.TZ": "UTC"}, driver: "Asia/Tokyo", executor: "UTC"},
+		"session of the job":  {submitted: props{"spark.sql.session.timeZone": "UTC"}},
+		"Java option":         {submitted: props{"spark.driver.extraJavaOptions": "-Duser.timezone=UTC"}},
+		"spark-defaults.conf": {defaults: "spark.sql.session.timeZone UTC"},
+		"spark-env.sh":        {sparkEnv: true},
+	} {
+		in, o := withDefaults(t, tc.defaults), driverRequest(props{}, tc.env...)
+		maps.Copy(o.Spec.SparkProperties, tc.submitted)
+		in.SetsTimeZone, o.Spec.TimeZone = tc.sparkEnv, "Asia/Tokyo"
+		p, written := driverOf(t, in, o, Node{})
+		if driver, executor := p.Env["TZ"], written["spark.executorEnv.TZ"]; driver != tc.driver || executor != tc.executor {
+			t.Errorf("%s: the driver has %q and executors have %q, want %q and %q", name, driver, executor, tc.driver, tc.executor)
+		}
+	}
+}

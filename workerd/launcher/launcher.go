@@ -137,6 +137,7 @@ func (l *Launcher) Prepare(
 		return supervisor.StartRequest{}, err
 	}
 	c.inherited = append(slices.Clip(user.Environ(c.inherited)), "TMPDIR="+l.Dir.TempPath(lr.Ref.String(), user))
+	c.applyTimeZone(&lr.Spec)
 	if err := writeFiles(dir, lr.Secret, c.files); err != nil {
 		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", lr.Ref, err)
 	}

@@ -106,3 +106,28 @@ func TestSparkTools_NightlyGuide(t *testing.T) {
 		follow("Redo a past day", `2026-12-24: 50 customers`)
 	})
 }
+
+const zoneProbe = `import time
+from pyspark.sql import SparkSession, functions as F
+spark = SparkSession.builder.getOrCreate()
+in_udf = F.udf(lambda: time.strftime("%z"), useArrow=False)
+row = spark.range(1).select(F.date_format(F.current_timestamp(), "Z"), in_udf()).first()
+print("offsets", time.strftime("%z"), *row)
+`
+
+func TestSparkTools_ScheduledRunHasItsTimeZone(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		script := filepath.Join(t.TempDir(), "zone.py")
+		if err := os.WriteFile(script, []byte(zoneProbe), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+		c.Run(t, "spark", "submit", "--name", "zone", "--schedule", "0 2 29 2 *", "--time-zone", "Asia/Tokyo",
+			"-c", "spark.cores.max=1", "-c", "spark.executor.cores=1", "-c", "spark.ui.enabled=false",
+			"-c", "spark.driver.defaultJavaOptions="+e2e.QuickJVM, "-c", "spark.executor.defaultJavaOptions="+e2e.QuickJVM, script).WantCode(t, 0)
+		out := e2e.StartLogged(t, "run", c.Env(c.MasterList), e2e.Binary, "schedule", "run", "zone", "--follow").Succeed(t)
+		if want := "offsets +0900 +0900 +0900"; !strings.Contains(out, want) {
+			t.Errorf("want %q from the driver, Spark SQL and a UDF, got:\n%s", want, e2e.Clip(out))
+		}
+	})
+}

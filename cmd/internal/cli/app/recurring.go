@@ -50,7 +50,8 @@ func (r *recurringFlags) bind(cmd *cobra.Command) {
 	}
 	fs.Func("schedule", "run at the times of this cron `expression`, such as '0 2 * * *' or @hourly, instead of now",
 		nonEmpty(&r.cron))
-	fs.Func("time-zone", "time `zone` of --schedule, such as Europe/Berlin (default: UTC)", nonEmpty(&r.timeZone))
+	fs.Func("time-zone", "time `zone` of --schedule and its runs, such as Europe/Berlin (default: UTC)",
+		nonEmpty(&r.timeZone))
 }
 
 func groupRecurringFlags(cmd *cobra.Command, s cmdutil.Streams) {
