@@ -22,7 +22,7 @@ func ProcessViewOf(s *model.ProcessSpec) ProcessView {
 	return ProcessView{
 		Disconnect: string(s.Disconnect.Effective()), Require: nonNil(s.Require),
 		MaxRuntimeMs: s.MaxRuntimeMs, KillGraceMs: s.KillGraceMs, MaxFailures: s.MaxFailures,
-		Replace: s.Replace, Notify: s.Notify, ScheduledTime: s.ScheduledTime,
+		Replace: s.Replace, Notify: s.Notify, ScheduledTime: s.ScheduledTime, RetryDelayMs: s.RetryDelayMs,
 	}
 }
 

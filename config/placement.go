@@ -116,6 +116,16 @@ func ParseKillGrace(text string) (int64, error) {
 		model.ErrInvalid, clip(text), model.FormatMs(model.MaxKillGraceMs))
 }
 
+// ParseRetryDelay parses the pause between two tries, and returns it in ms. An explicit 0 becomes 1 ms, because 0
+// selects the default. Errors do not name the setting, and wrap model.ErrInvalid.
+func ParseRetryDelay(text string) (int64, error) {
+	d, err := time.ParseDuration(text)
+	if err == nil && d >= 0 && d.Milliseconds() <= model.MaxRetryDelayMs {
+		return max(d.Milliseconds(), 1), nil
+	}
+	return 0, fmt.Errorf("%w: %q: must be a duration from 0 to 24h, such as 30s", model.ErrInvalid, clip(text))
+}
+
 // ParseAmounts parses NAME=AMOUNT resource requests. Errors wrap model.ErrInvalid.
 func ParseAmounts(list []string) (map[string]int, error) {
 	out := make(map[string]int, len(list))

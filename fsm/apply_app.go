@@ -394,7 +394,7 @@ func appDue(a *model.App, tick, stableSince int64) bool {
 	if a.State.Terminal() {
 		return false
 	}
-	if a.Overtime(tick) {
+	if a.Overtime(tick) || retryDue(a, tick) {
 		return true
 	}
 	for _, x := range a.Excluded {
@@ -416,5 +416,9 @@ func (t *tx) settle(a *model.App) {
 		t.endApp(a, model.AppFailed, exitTimedOut, reason)
 		return
 	}
-	t.refresh(t.editApp(a.Number))
+	a = t.editApp(a.Number)
+	t.refresh(a)
+	if retryDue(a, t.tick) {
+		t.releaseRetries(a)
+	}
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -233,7 +234,9 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	if e.LaunchTick > 0 && t.tick-e.LaunchTick > policy.Failure.StableRunMs {
 		d.Backoff = model.BackoffFirstMs
 	}
-	t.relaunch(d, e, t.tick+d.Backoff)
+	// Backoff grows even if a retry delay replaces it, because it also limits preemption by a crash loop.
+	pause := cmp.Or(policy.Failure.RetryDelay(len(d.Failures)), d.Backoff)
+	t.relaunch(d, e, t.tick+max(pause, model.BackoffFirstMs))
 }
 
 // relaunch requeues a driver at its original position. The attempt's applications end now, even if

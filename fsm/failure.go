@@ -134,7 +134,11 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 	t.exclude(a, e)
 	var last int64
 	a.Backoff, last = backoff(a.Failures[policy.Immediate:], policy.BackoffMaxMs)
-	a.BackoffUntil = max(a.BackoffUntil, last+a.Backoff)
+	until, delay := last+a.Backoff, policy.RetryDelay(len(a.Failures))
+	if delay > 0 {
+		until = t.tick + max(delay, model.BackoffFirstMs)
+	}
+	a.BackoffUntil = max(a.BackoffUntil, until)
 
 	if policy.Limit == 0 && neverStarted(a) {
 		policy.Limit = policy.UnstartedLimit

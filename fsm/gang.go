@@ -99,16 +99,20 @@ func (t *tx) failsWhileStuck(a *model.App) (stuck bool) {
 // restartGang queues all indexes again, including those that have succeeded, or fails the job.
 func (t *tx) restartGang(a *model.App) {
 	j, e := a.Job, exitedCulprit(a)
-	// The attempt counts as one index, which either ends up in j.Waiting or fails.
+	// The attempt counts as one index, which either fails or ends up in j.Waiting or j.Delayed.
 	j.Gang.Aborted, a.Completed = false, 0
 	t.retryIndex(a, e)
 	if j.Failed > 0 {
 		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Job.Index, describe(e)))
 		return
 	}
-	j.Waiting = slices.Repeat(j.Waiting, a.Spec.Completions)
-	for rank := range j.Waiting {
-		j.Waiting[rank].Index = rank
+	ranks := &j.Waiting
+	if len(j.Delayed) > 0 {
+		ranks = &j.Delayed
+	}
+	*ranks = slices.Repeat(*ranks, a.Spec.Completions)
+	for rank := range *ranks {
+		(*ranks)[rank].Index = rank
 	}
 	t.steer(a)
 }

@@ -73,6 +73,9 @@ func (t *tx) indexApp(a *model.App, by int) {
 	if len(a.Holds) > 0 {
 		t.indexDeadline(holdKey(dueApp, a.Holds, a.Number), by)
 	}
+	if tick := a.Job.NextRetryTick(); tick > 0 {
+		t.indexDeadline(limitKey(dueApp, tick, a.Number), by)
+	}
 	if len(a.Excluded) > 0 || len(a.Failures) > 0 {
 		t.indexDeadline(failuresKey(a.Number), by)
 	}
@@ -192,6 +195,9 @@ func (c *checker) checkDerived() {
 		}
 		if len(a.Holds) > 0 {
 			due[string(holdKey(dueApp, a.Holds, a.Number))] = true
+		}
+		if tick := a.Job.NextRetryTick(); tick > 0 {
+			due[string(limitKey(dueApp, tick, a.Number))] = true
 		}
 		if len(a.Excluded)+len(a.Failures) > 0 {
 			due[string(failuresKey(a.Number))] = true

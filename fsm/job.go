@@ -8,8 +8,9 @@ import (
 )
 
 // This file implements jobs: applications that run each index until it succeeds or has no retry
-// left. Jobs have no backoff. The scheduler does not know about indexes: it places executors, and
-// the FSM gives each one an index. Every *model.App here must be writable.
+// left. A retry delay holds back only the index that has failed. The scheduler does not know about
+// indexes: it places executors, and the FSM gives each one an index.
+// Every *model.App here must be writable.
 
 // reasonIndexes is the number of failed indexes that an application's reason lists.
 const reasonIndexes = 20
@@ -36,7 +37,7 @@ func (t *tx) takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
 // startsNewIndex reports whether the job may start another index. New ones wait while there are too
 // many retries, which bounds the size of the job's record.
 func startsNewIndex(a *model.App) bool {
-	return a.Job.Next < a.Spec.Completions && len(a.Job.Waiting) < model.MaxWaitingRetries
+	return a.Job.Next < a.Spec.Completions && max(len(a.Job.Waiting), len(a.Job.Delayed)) < model.MaxWaitingRetries
 }
 
 // handleJobExit records the outcome of e's index, and terminates the job after the last one.
@@ -110,8 +111,10 @@ func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 	untried := len(x.FailedOn) < model.MaxWorkersTried &&
 		t.fitsExcept(a, a.Spec.Profile, avoidedBy(j, x, t.tick), noUsage)
 	// A command that never started can try the other workers without using a retry.
+	var delayMs int64
 	if e.Cause == model.CauseApp || !untried {
 		x.Failures++
+		delayMs = a.Spec.Policy().Failure.RetryDelay(x.Failures)
 	}
 	final := x.Failures > a.Spec.Retries
 	noRetryElsewhere := final || !untried
@@ -125,7 +128,32 @@ func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 	if !untried {
 		x.FailedOn = []model.WorkerID{e.Worker}
 	}
-	j.Waiting = append(j.Waiting, x)
+	if delayMs == 0 {
+		j.Waiting = append(j.Waiting, x)
+		return
+	}
+	x.RetryTick = t.tick + delayMs
+	j.Delayed = append(j.Delayed, x)
+}
+
+// retryDue reports whether the delay of one of a's retries is over.
+func retryDue(a *model.App, tick int64) bool {
+	next := a.Job.NextRetryTick()
+	return next > 0 && next <= tick
+}
+
+// releaseRetries queues the retries whose delay is over.
+func (t *tx) releaseRetries(a *model.App) {
+	var delayed []model.JobIndex
+	for _, x := range a.Job.Delayed {
+		if x.RetryTick <= t.tick {
+			a.Job.Waiting = append(a.Job.Waiting, x)
+		} else {
+			delayed = append(delayed, x)
+		}
+	}
+	a.Job.Delayed = delayed
+	t.steer(a)
 }
 
 // failIndex gives up on e's index. The first such index determines the job's exit code.
@@ -245,7 +273,7 @@ func (c *checker) checkJob(a *model.App) {
 		}
 	}
 	open := make([]int, 0, len(j.Waiting))
-	for _, x := range j.Waiting {
+	for _, x := range slices.Concat(j.Waiting, j.Delayed) {
 		open = append(open, x.Index)
 	}
 	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {

@@ -187,6 +187,10 @@ func (s DriverSpec) Validate() error {
 	if s.MaxFailures != 0 && !s.Supervise {
 		bad("max_failures: a driver is restarted only if it is supervised; add supervise")
 	}
+	if s.RetryDelayMs != 0 && !s.Supervise {
+		bad("retry delay: a driver is restarted only if it is supervised; " +
+			"add --supervise, and --max-failures to limit its tries")
+	}
 	validateQueue(bad, s.Queue)
 	validateLabels(bad, "executor_require", s.ExecutorRequire)
 	if s.ExecutorProfile.MemoryMiB != 0 {

@@ -28,10 +28,16 @@ const (
 	MaxCrashes = 5
 	// RetryWaitMs is how long a retry waits for a different worker while the job runs on no other.
 	RetryWaitMs = 10 * 1000
+	// MaxRetryDelayMs bounds ProcessSpec.RetryDelayMs.
+	MaxRetryDelayMs = 24 * 60 * 60 * 1000
+	// The default retry delay of a scheduled run doubles from the first of these to the second. Nobody watches such a
+	// run, so three retries should outlast the restart of a database.
+	ScheduledRetryFirstMs = 30 * 1000
+	ScheduledRetryMaxMs   = 5 * 60 * 1000
 )
 
 // JobProgress is the progress of a job. Each of its indexes is either not
-// started, waiting for a retry, held by one executor, succeeded (App.Completed) or failed. While a
+// started, delayed or waiting for a retry, held by one executor, succeeded (App.Completed) or failed. While a
 // gang is aborted, the indexes of its exited members are none of these.
 type JobProgress struct {
 	Next          int        // lowest index that was never placed
@@ -67,7 +73,7 @@ func (j *JobProgress) Clone() *JobProgress {
 		return nil
 	}
 	c := *j
-	c.Waiting = slices.Clone(j.Waiting)
+	c.Waiting, c.Delayed = slices.Clone(j.Waiting), slices.Clone(j.Delayed)
 	c.FailedIndexes = slices.Clone(j.FailedIndexes)
 	c.Suspects = slices.Clone(j.Suspects)
 	if j.Gang != nil {
@@ -75,6 +81,19 @@ func (j *JobProgress) Clone() *JobProgress {
 		c.Gang = &g
 	}
 	return &c
+}
+
+// NextRetryTick returns when the first of the delayed retries may run, or 0 if there is none or j is nil.
+func (j *JobProgress) NextRetryTick() (tick int64) {
+	if j == nil {
+		return 0
+	}
+	for _, x := range j.Delayed {
+		if tick == 0 || x.RetryTick < tick {
+			tick = x.RetryTick
+		}
+	}
+	return tick
 }
 
 // FormatIndexes formats sorted indexes as "1,4-7". If total is larger than their number, it says how

@@ -97,6 +97,9 @@ func (s *AppSpec) Policy() Policy {
 		p.Replace = ReplaceAfterExit
 	}
 	p.StopsIfIsolated = s.hasSuccessor() && !p.Singleton
+	if p.Session == SessionNone {
+		p.Failure.DelayFirstMs, p.Failure.DelayMaxMs = s.retryDelays()
+	}
 	if s.MaxFailures > 0 {
 		p.Failure.Limit = s.MaxFailures
 	}
@@ -123,6 +126,7 @@ func (s *AppSpec) PolicyUnder(d *Driver) Policy {
 func (s *DriverSpec) Policy() Policy {
 	p := KindDriver.Policy()
 	p.Singleton, p.Failure.Limit = s.Disconnect.Singleton(), s.MaxFailures
+	p.Failure.DelayFirstMs, p.Failure.DelayMaxMs = s.retryDelays()
 	hasSuccessor := s.Supervise || s.hasSuccessor()
 	p.StopsIfIsolated = hasSuccessor && !p.Singleton
 	if !s.Supervise {
@@ -133,6 +137,14 @@ func (s *DriverSpec) Policy() Policy {
 
 // hasSuccessor reports whether a later job with the same name must not overlap with this one.
 func (s *ProcessSpec) hasSuccessor() bool { return s.Replace || s.ScheduledTime != "" }
+
+// retryDelays returns FailurePolicy.DelayFirstMs and DelayMaxMs.
+func (s *ProcessSpec) retryDelays() (firstMs, maxMs int64) {
+	if s.RetryDelayMs == 0 && s.ScheduledTime != "" {
+		return ScheduledRetryFirstMs, ScheduledRetryMaxMs
+	}
+	return s.RetryDelayMs, s.RetryDelayMs
+}
 
 // Policy says how the processes of a workload are treated. A process is an executor or a driver attempt.
 type Policy struct {
@@ -244,6 +256,8 @@ type FailurePolicy struct {
 	BackoffMaxMs int64
 	Limit        int // failures that fail the workload; 0 or less for no limit
 	Immediate    int // failures that are retried without backoff
+	// DelayFirstMs and DelayMaxMs are 0 unless the workload has a retry delay, which replaces the backoff.
+	DelayFirstMs, DelayMaxMs int64
 	// UnstartedLimit applies without a Limit while no process has ever started, as with a mistyped command.
 	UnstartedLimit int
 	// CountsCrashes counts the loss of a process in a supervisor crash, which it may have caused.
@@ -251,4 +265,11 @@ type FailurePolicy struct {
 	// BlamesTasks counts only the failures of executors that have not registered. For the others, the
 	// driver blames a task.
 	BlamesTasks bool
+}
+
+// RetryDelay returns the pause in ms after a number of failures, or 0 if the workload has no retry delay. It doubles
+// with each failure from DelayFirstMs up to DelayMaxMs, which are equal if the user has chosen the delay.
+func (p FailurePolicy) RetryDelay(failures int) int64 {
+	const maxDoublings = 16
+	return min(p.DelayFirstMs<<min(max(failures-1, 0), maxDoublings), p.DelayMaxMs)
 }

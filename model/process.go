@@ -109,6 +109,15 @@ func (s ProcessSpec) validate(spark bool) []error {
 	if s.MaxRuntimeMs < 0 {
 		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)
 	}
+	switch delay := s.RetryDelayMs; {
+	case delay < 0 || delay > MaxRetryDelayMs:
+		bad("retry delay %s: must be between 0 and %s", FormatMs(delay), FormatMs(MaxRetryDelayMs))
+	case delay > 0 && s.MaxFailures == 1:
+		bad("retry delay: has no effect if the first failure is final; raise --max-failures")
+	case s.MaxRuntimeMs > 0 && delay >= s.MaxRuntimeMs:
+		bad("retry delay %s: counts towards --max-runtime %s, so no retry could start; shorten the delay",
+			FormatMs(delay), FormatMs(s.MaxRuntimeMs))
+	}
 	if s.KillGraceMs < 0 || s.KillGraceMs > MaxKillGraceMs {
 		bad("kill grace %s: must be between 1ms and %s", FormatMs(s.KillGraceMs), FormatMs(MaxKillGraceMs))
 	}

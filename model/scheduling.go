@@ -34,7 +34,11 @@ func Wanted(a *App, profile int) int {
 		target = min(target, a.Live[profile]+HoldCount(a, profile))
 	}
 	if j := a.Job; j != nil { // an executor that is being killed holds its index until it exits
-		target = min(target, a.Live[profile]+len(j.Waiting)+a.Spec.Completions-j.Next)
+		startable := len(j.Waiting)
+		if len(j.Delayed) < MaxWaitingRetries {
+			startable += a.Spec.Completions - j.Next
+		}
+		target = min(target, a.Live[profile]+startable)
 	}
 	return max(target, 0)
 }

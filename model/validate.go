@@ -74,6 +74,10 @@ func (s AppSpec) validateJob(bad func(string, ...any)) {
 		bad("retries %d: supported only for jobs", s.Retries)
 	case s.Retries < 0 || s.Retries > MaxRetries:
 		bad("retries %d: must be between 0 and %d", s.Retries, MaxRetries)
+	case job && s.Retries == 0 && s.RetryDelayMs != 0:
+		bad("retry delay: has no effect on a job without retries; add --retries")
+	case s.Kind.HasDriver() && s.RetryDelayMs != 0:
+		bad("retry delay: supported only for jobs, services and supervised drivers")
 	}
 }
 

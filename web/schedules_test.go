@@ -231,6 +231,18 @@ func TestSetSchedule_BothKinds(t *testing.T) {
 	}
 }
 
+func TestSubmit_RetryDelay(t *testing.T) {
+	app, err := specOf(&apiv1.SubmitRequest{Command: []string{"true"}, Retries: new(int32(1)), RetryDelay: "2m"})
+	if err != nil || app.RetryDelayMs != 120_000 {
+		t.Errorf("a job has the delay %d and the error %v, want 2m", app.RetryDelayMs, err)
+	}
+	in := &apiv1.SubmitDriverRequest{Spark: &apiv1.SparkApplication{Resource: "file:/a.py"}, Supervise: true, RetryDelay: "2m"}
+	driver, _, err := driverSpecOf(in, api.ClusterView{Masters: []api.MasterView{{SparkAddr: "m1:7077"}}}, nil)
+	if err != nil || driver.RetryDelayMs != 120_000 {
+		t.Errorf("a Spark driver has the delay %d and the error %v, want 2m", driver.RetryDelayMs, err)
+	}
+}
+
 func TestSubmitDriver_SparkReplacesAndNotifies(t *testing.T) {
 	spec, _, err := driverSpecOf(&apiv1.SubmitDriverRequest{
 		Spark: &apiv1.SparkApplication{Resource: "file:/a.py", Conf: map[string]string{"spark.app.name": "clicks"}}, Replace: true, Notify: "oncall",

@@ -113,6 +113,7 @@ type processFields interface {
 	GetMemory() string
 	GetMaxRuntime() string
 	GetKillGrace() string
+	GetRetryDelay() string
 	GetResources() map[string]int32
 	GetEnv() map[string]string
 	GetSecrets() map[string]string
@@ -147,6 +148,12 @@ func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model
 		p.KillGraceMs, err = config.ParseKillGrace(in.GetKillGrace())
 		if err != nil {
 			errs = append(errs, fmt.Errorf("kill_grace: %w", err))
+		}
+	}
+	if in.GetRetryDelay() != "" {
+		p.RetryDelayMs, err = config.ParseRetryDelay(in.GetRetryDelay())
+		if err != nil {
+			errs = append(errs, fmt.Errorf("retry_delay: %w", err))
 		}
 	}
 	for name, amount := range in.GetResources() {

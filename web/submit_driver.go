@@ -87,7 +87,7 @@ func sparkProperties(in *apiv1.SubmitDriverRequest) map[string]string {
 		submit.MaxRuntimeProperty: in.GetMaxRuntime(), submit.KillGraceProperty: in.GetKillGrace(),
 		submit.DisconnectProperty: in.GetDisconnect(), submit.NotifyProperty: in.GetNotify(),
 		model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
-		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()),
+		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()), submit.RetryDelayProperty: in.GetRetryDelay(),
 	} {
 		if value != "" {
 			props[key] = value

@@ -79,6 +79,7 @@ func (vs *Views) waiting(v *fsm.View, who api.Reader, page api.Page) (out api.Wa
 func (vs *Views) explainer(v *fsm.View, who api.Reader) *explain.Explainer {
 	leader, _ := vs.Node.Leader()
 	opt := explain.Options{NoLeader: leader == "", WorkerBlocked: vs.Leader.BlockedWorkers(), Reader: who}
+	opt.Wall = vs.Wall().UnixMilli()
 	if vs.Yield != nil {
 		opt.Yield = sync.OnceValue(func() *preempt.Yield { return vs.Yield(v) })
 	}

@@ -40,6 +40,7 @@ type listRig struct {
 func newListRig(t testing.TB) listRig {
 	r := newUsageRig(t)
 	views := &Views{ID: "m", Node: soleLeader{}, Leader: unblocked{}, View: r.View, GRPCAddr: func(model.MasterID) string { return "" }}
+	views.Wall = time.Now
 	return listRig{r, views, api.Reader{Role: model.RoleOperator}}
 }
 

@@ -96,6 +96,10 @@ func (x *Explainer) app(a *model.App) api.Why {
 		out.Waiting = true
 		reasons = append(x.stoppingSingletons(a), reasons...)
 	}
+	if a.Job.NextRetryTick() > 0 {
+		out.Waiting = out.Waiting || out.Live == 0
+		reasons = append(reasons, x.delayedRetries(a))
+	}
 	if g := a.Gang(); g != nil && g.Aborted {
 		out.Waiting, out.Wanted = true, a.Spec.Completions
 		reasons = []api.WhyReason{x.abortedGang(a)}
@@ -278,6 +282,26 @@ func (x *Explainer) avoided(a *model.App) []api.WhyReason {
 		return nil
 	}
 	return x.exclusions(c, at, len(f.eligible))
+}
+
+// delayedRetries explains the indexes of a job that wait for the end of their retry delay.
+func (x *Explainer) delayedRetries(a *model.App) api.WhyReason {
+	left := max(0, a.Job.NextRetryTick()-x.v.Tick())
+	text := "waits for its next try"
+	if a.Spec.Completions > 1 && a.Gang() == nil {
+		text = fmt.Sprintf("the retry delay holds back %d of %d indexes, with the next try",
+			len(a.Job.Delayed), a.Spec.Completions)
+	}
+	text += " in " + seconds(left) + x.clockTime(left) + x.lastFailure(a)
+	return api.WhyReason{Code: api.WhyBackoff, LeftMs: left, Text: text}
+}
+
+// clockTime returns a clause with the time at which a delay ends, or "" if the time is not known.
+func (x *Explainer) clockTime(leftMs int64) string {
+	if x.opt.Wall == 0 {
+		return ""
+	}
+	return " (at " + model.RFC3339((x.opt.Wall+leftMs+500)/1000*1000) + ")"
 }
 
 func (x *Explainer) textBackoff(a *model.App, left int64) string {

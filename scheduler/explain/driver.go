@@ -152,9 +152,12 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 	}
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
 		reason := x.opt.Reader.Reason(api.DriverOwner(d), d.Reason)
+		when := "relaunching in " + seconds(left)
+		if d.Spec.Policy().Failure.DelayFirstMs > 0 {
+			when = "waits for its next try in " + seconds(left) + x.clockTime(left)
+		}
 		out = append(out, api.WhyReason{
-			Code: api.WhyBackoff, LeftMs: left,
-			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(reason, "previous attempt exited")),
+			Code: api.WhyBackoff, LeftMs: left, Text: when + ": " + cmp.Or(reason, "previous attempt exited"),
 		})
 	}
 	out = append(out, x.stopping(d.Holds)...)

@@ -41,6 +41,8 @@ type View interface {
 type Options struct {
 	// Reader determines whose failure reasons the explanations quote.
 	Reader api.Reader
+	// Wall is the time in ms since 1970. If it is 0, delays are given only as durations.
+	Wall int64
 	// NoLeader is set if the cluster has no leader.
 	NoLeader bool
 	// WorkerBlocked is scheduler.Options.WorkerBlocked; nil = none.

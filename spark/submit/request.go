@@ -31,6 +31,8 @@ const (
 	MaxRuntimeProperty = "spark.hearth.driver.maxRuntime"
 	// MaxFailuresProperty is the number of failed attempts after which a supervised driver is not restarted.
 	MaxFailuresProperty = "spark.hearth.driver.maxFailures"
+	// RetryDelayProperty is the pause before a supervised driver that has failed is restarted, such as 2m.
+	RetryDelayProperty = "spark.hearth.driver.retryDelay"
 	// ReplaceProperty is true or false, and sets model.ProcessSpec.Replace. It needs spark.app.name.
 	ReplaceProperty = "spark.hearth.driver.replace"
 	// NotifyProperty names the webhook that hears of the job's failures. It needs spark.app.name.
@@ -216,12 +218,12 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 	return errors.Join(errs...)
 }
 
-// readPolicy sets the driver's disconnect policy and kill grace. It also rejects unknown properties of
+// readPolicy sets the driver's disconnect policy, kill grace and retry delay. It also rejects unknown properties of
 // Hearth's, because a misspelled policy would silently allow overlapping attempts.
 func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty,
-		requireProperty, jvm.StreamingShuffleProperty,
+		RetryDelayProperty, requireProperty, jvm.StreamingShuffleProperty,
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		switch {
@@ -238,6 +240,12 @@ func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 		spec.KillGraceMs, err = config.ParseKillGrace(grace)
 		if err != nil {
 			return fmt.Errorf("%s: %w", KillGraceProperty, err)
+		}
+	}
+	if delay := r.property(RetryDelayProperty, ""); delay != "" {
+		spec.RetryDelayMs, err = config.ParseRetryDelay(delay)
+		if err != nil {
+			return fmt.Errorf("%s: %w", RetryDelayProperty, err)
 		}
 	}
 	spec.Disconnect = model.DisconnectPolicy(r.property(DisconnectProperty, ""))

@@ -149,6 +149,50 @@ func TestSimSchedule_OneOffJobDoesNotHideAFailure(t *testing.T) {
 	})
 }
 
+func TestSubmit_RejectsARetryDelayWithoutEffect(t *testing.T) {
+	for line, want := range map[string]string{
+		"submit --retry-delay 1m":                                    "add --retries",
+		"submit --retries 1 --retry-delay soon":                      "--retry-delay: ",
+		"submit --retries 1 --retry-delay 1h --max-runtime 1h":       "no retry could start",
+		"driver submit --retry-delay 1m":                             "add --supervise",
+		"spark submit --retry-delay 1m":                              "add --supervise",
+		"spark submit --supervise --max-failures 1 --retry-delay 1m": "raise --max-failures",
+	} {
+		code, _, stderr := runLine(t, strings.Fields(line+" file:/app.py")...)
+		if code != cmdutil.ExitUsage || !strings.Contains(stderr, want) {
+			t.Errorf("%s: got exit code %d and %q, want %q", line, code, stderr, want)
+		}
+	}
+}
+
+func TestSimSchedule_PausesBetweenTries(t *testing.T) {
+	for _, command := range []string{
+		"submit --private-dir --retries 2",
+		"submit --private-dir --retries 2 --executors 2 --min-executors 2",
+		"driver submit --supervise --max-failures 3",
+	} {
+		t.Run(command, func(t *testing.T) {
+			runJobs(t, func(t *testing.T, s *simCLI) {
+				takes := func(line string, want time.Duration) {
+					t.Helper()
+					began := time.Now()
+					s.match(line, 7)
+					if got := time.Since(began); got < want || got > want+15*time.Second {
+						t.Errorf("%s took %s, want a little over %s", line, got, want)
+					}
+				}
+				s.match(command+" --name nightly --schedule @yearly -- fail 7", 0)
+				takes("schedule run nightly --wait", 90*time.Second)
+				takes(command+" --name once --retry-delay 2m --wait -- fail 7", 4*time.Minute)
+				s.match("rerun --detach once", 0)
+				time.Sleep(time.Minute)
+				s.match("why once", 0, `waits for its next try in \S+ \(at \S+Z\).*7`)
+				s.match("app once", 0, "^retry delay 2m0s$")
+			})
+		})
+	}
+}
+
 func TestSimSchedule_OtherUsers(t *testing.T) {
 	runTeam(t, 3, func(_ *testing.T, x team) {
 		ann, bob := x.invite("add ann"), x.invite("add bob")

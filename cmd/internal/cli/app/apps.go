@@ -197,6 +197,9 @@ func printProcess(w io.Writer, v api.ProcessView) {
 	if v.MaxFailures > 0 {
 		_, _ = fmt.Fprintf(w, "fails after %d failures\n", v.MaxFailures)
 	}
+	if v.RetryDelayMs > 0 {
+		_, _ = fmt.Fprintf(w, "retry delay %s\n", model.FormatMs(v.RetryDelayMs))
+	}
 	if v.KillGraceMs > 0 {
 		_, _ = fmt.Fprintf(w, "kill grace  %s\n", model.FormatMs(v.KillGraceMs))
 	}

@@ -74,7 +74,7 @@ func groupDriverFlags(cmd *cobra.Command, s cmdutil.Streams) {
 		"env", "secret", "file", "artifact", "chdir", "requirements", "python")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
-		"supervise", "max-failures", "max-runtime", "kill-grace", "disconnect")
+		"supervise", "max-failures", "retry-delay", "max-runtime", "kill-grace", "disconnect")
 	groupRecurringFlags(cmd, s)
 }
 

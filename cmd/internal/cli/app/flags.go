@@ -33,6 +33,7 @@ type workFlags struct {
 	disconnect string
 	maxRuntime time.Duration
 	killGrace  string
+	retryDelay string
 	wait       bool
 	detach     bool
 	follow     bool
@@ -78,6 +79,7 @@ func (f *workFlags) bindProcess(cmd *cobra.Command, kind, defaultDir string) {
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), disconnectUsage)
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the "+kind+" this long after submission (default: no limit)")
 	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
+	fs.StringVar(&f.retryDelay, "retry-delay", "", retryDelayUsage)
 	fs.BoolVar(&f.enforceMemory, "enforce-memory", false, enforceMemoryHelp)
 	fs.IntVar(&f.maxFailures, "max-failures", 0,
 		"stop restarting a service or supervised driver after this many failures (default: no limit)")
@@ -108,6 +110,9 @@ func addSecrets(props map[string]string, flags []string) error {
 }
 
 const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
+
+const retryDelayUsage = "`duration` between a failure and the next try " +
+	"(default with --schedule: 30s, doubling up to 5m)"
 
 const disconnectUsage = "policy if a worker loses the leader: " +
 	"keep (continue, except with --supervise, --replace or --schedule on a host that is cut off) " +
@@ -169,6 +174,10 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 	if f.killGrace != "" {
 		w.process.KillGraceMs, err = config.ParseKillGrace(f.killGrace)
 		ps.add(wrapFlag("--kill-grace", err))
+	}
+	if f.retryDelay != "" {
+		w.process.RetryDelayMs, err = config.ParseRetryDelay(f.retryDelay)
+		ps.add(wrapFlag("--retry-delay", err))
 	}
 	if w.name == "" {
 		w.name = model.ProgramName(argv[0], "command")

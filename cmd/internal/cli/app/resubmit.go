@@ -87,6 +87,7 @@ func settingsOf(v api.SubmissionView) settings {
 	addIf(v.KillGraceMs > 0, "--kill-grace ", model.FormatMs(v.KillGraceMs))
 	addIf(v.MaxFailures > 0, "--max-failures ", v.MaxFailures)
 	addIf(v.Retries > 0, "--retries ", v.Retries)
+	addIf(v.RetryDelayMs > 0, "--retry-delay ", model.FormatMs(v.RetryDelayMs))
 	for target, name := range v.Secrets {
 		s["--secret "+target+"="] = name
 	}

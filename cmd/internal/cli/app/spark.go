@@ -152,7 +152,7 @@ func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 		"py-files", "requirements", "python", "jars", "files", "archives", "packages", "exclude-packages",
 		"repositories")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
-		"supervise", "max-failures", "max-runtime", "kill-grace", "disconnect")
+		"supervise", "max-failures", "retry-delay", "max-runtime", "kill-grace", "disconnect")
 	groupRecurringFlags(cmd, s)
 	cmdutil.GroupFlags(cmd, "Properties file flags",
 		"properties-file", "extra-properties-file", "load-spark-defaults")

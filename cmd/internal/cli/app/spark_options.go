@@ -97,6 +97,7 @@ func sparkOptions() []sparkOption {
 			"max-failures", submit.MaxFailuresProperty,
 			"stop restarting a supervised driver after this `number` of failures (default: no limit)", plainOption,
 		},
+		{"retry-delay", submit.RetryDelayProperty, retryDelayUsage, plainOption},
 		{
 			"max-runtime", submit.MaxRuntimeProperty,
 			"fail the driver this `duration` after submission (default: no limit)", plainOption,

@@ -65,6 +65,7 @@ func printSubmission(w io.Writer, v api.SubmissionView) error {
 	l.add("notify", v.Notify)
 	l.add("disconnect", v.Disconnect)
 	l.addIf(v.MaxFailures > 0, "max-failures", v.MaxFailures)
+	l.addIf(v.RetryDelayMs > 0, "retry-delay", model.FormatMs(v.RetryDelayMs))
 	l.addIf(v.MaxRuntimeMs > 0, "max-runtime", model.FormatMs(v.MaxRuntimeMs))
 	l.addIf(v.KillGraceMs > 0, "kill-grace", model.FormatMs(v.KillGraceMs))
 	l.add("due", v.ScheduledTime)

@@ -129,7 +129,7 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 		"env", "secret", "file", "chdir", "private-dir", "requirements", "python")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
-		"retries", "max-failures", "max-runtime", "kill-grace", "disconnect")
+		"retries", "retry-delay", "max-failures", "max-runtime", "kill-grace", "disconnect")
 	groupRecurringFlags(cmd, s)
 	cmdutil.GroupFlags(cmd, "Cluster mode flags", "deploy-mode", "supervise", "artifact")
 	cmdutil.GroupFlags(cmd, cmdutil.CompatibilityFlags, "executor-cores")

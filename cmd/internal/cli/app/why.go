@@ -31,7 +31,7 @@ Use it when Spark logs "Initial job has not accepted any resources".
   NO_LEADER           the cluster has no leader
   QUARANTINE          the leader skips the application after an internal error
   REPLACING           the jobs that it replaces still have processes
-  BACKOFF             relaunch is delayed after an exit
+  BACKOFF             a relaunch or a retry is delayed after an exit
   NO_WORKERS          no workers are registered
   NO_LABEL            no worker has the required labels
   NO_CAPABILITY       no worker has a required capability
