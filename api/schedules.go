@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -22,6 +23,23 @@ type SetScheduleResponse struct {
 	Index    uint64       `json:"-"`
 	// ActiveRuns lists the owner's first few active jobs with the schedule's name.
 	ActiveRuns []model.AppID `json:"active_runs,omitempty"`
+}
+
+// ActiveRunWarning tells the owner what ActiveRuns means for the schedule and how to stop them, or returns "".
+func (r SetScheduleResponse) ActiveRunWarning() string {
+	if len(r.ActiveRuns) == 0 {
+		return ""
+	}
+	var ids []string
+	for _, id := range r.ActiveRuns {
+		ids = append(ids, string(id))
+	}
+	if len(ids) == 1 {
+		return fmt.Sprintf("%s is still active and keeps its old code and settings, and due times are skipped "+
+			"until it ends; to stop it, use `hearth kill %[1]s`", ids[0])
+	}
+	return fmt.Sprintf("%s are still active and keep their old code and settings, and due times are skipped "+
+		"until they end; to stop them, use `hearth kill %s`", strings.Join(ids, ", "), strings.Join(ids, " "))
 }
 
 // ScheduleRef selects one schedule.

@@ -58,7 +58,8 @@ func (k *fakeActions) Rerun(_ *http.Request, token, requestID, job string) (mode
 
 func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error) {
 	k.schedule, k.requestID = req, requestID
-	return api.SetScheduleResponse{Updated: true, Schedule: api.ScheduleView{Cron: req.Cron}}, k.record(token, "set schedule")
+	resp := api.SetScheduleResponse{Updated: true, Schedule: api.ScheduleView{Cron: req.Cron}, ActiveRuns: []model.AppID{someApp}}
+	return resp, k.record(token, "set schedule")
 }
 
 func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, ref api.ScheduleRef) (model.AppID, error) {

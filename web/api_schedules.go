@@ -2,7 +2,6 @@ package web
 
 import (
 	"net/http"
-	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
@@ -62,10 +61,7 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	warnings := attention.ScheduleWarnings(resp.Schedule, submission, s.KillGraceMs, s.Taken)
-	if warning != "" {
-		warnings = append(warnings, warning)
-	}
-	setWarning(w, strings.Join(warnings, "; "))
+	setWarning(w, append(warnings, warning, resp.ActiveRunWarning())...)
 	return writeJSON(w, resp)
 }
 

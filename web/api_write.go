@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -85,9 +87,10 @@ func readOptionalRequest(w http.ResponseWriter, r *http.Request, in submission) 
 	return readRequest(w, r, in, `{"request_id": "retry-42"}`)
 }
 
-func setWarning(w http.ResponseWriter, warning string) {
-	if warning != "" {
-		w.Header().Set("Hearth-Warning", warning)
+func setWarning(w http.ResponseWriter, warnings ...string) {
+	warnings = slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+	if len(warnings) > 0 {
+		w.Header().Set("Hearth-Warning", strings.Join(warnings, "; "))
 	}
 }
 

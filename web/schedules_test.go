@@ -223,6 +223,7 @@ func TestSetSchedule_BothKinds(t *testing.T) {
 		}
 		wants(t, w.Body.String(), `"updated": true`)
 		wants(t, w.Header().Get("Hearth-Warning"), "PGPASSWORD")
+		wants(t, strings.Join(w.Header().Values("Hearth-Warning"), "\n"), "hearth kill "+string(someApp))
 		job := k.schedule.Submission
 		got := []any{k.schedule.Cron, k.schedule.TimeZone, job.Kind(), job.Name(), job.Process().Notify, k.requestID != ""}
 		if diff := cmp.Diff([]any{"0 2 * * *", "Asia/Tokyo", kind, "n", "data", true}, got); diff != "" {

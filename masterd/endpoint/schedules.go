@@ -87,7 +87,22 @@ func (s *ScheduleService) SetSchedule(
 		// The other problems would have failed the submission.
 		resp.Schedule.Problems = append(resp.Schedule.Problems, s.Views.checker(v).obstacles(j)...)
 	}
+	resp.ActiveRuns = activeRuns(v, key)
 	return resp, nil
+}
+
+// activeRuns returns the first few jobs that would make a schedule skip, apart from those that are already stopping.
+func activeRuns(v *fsm.View, key model.JobKey) (active []model.AppID) {
+	unfinished := v.UnfinishedJobs(key) // the active ones come first
+	for _, id := range unfinished[:min(len(unfinished), api.MaxListedRuns)] {
+		if a, ok := v.App(id); ok && !a.State.Terminal() {
+			active = append(active, id)
+		}
+		if d, ok := v.Driver(model.DriverID(id)); ok && !d.State.Terminal() && d.State != model.DriverKilling {
+			active = append(active, id)
+		}
+	}
+	return active
 }
 
 // checkSubmission returns what a schedule stores, after it has prepared a copy as for a run.

@@ -193,6 +193,20 @@ func TestSimSchedule_PausesBetweenTries(t *testing.T) {
 	}
 }
 
+func TestSimSchedule_UpdateNamesTheRunThatKeepsRestarting(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		const submit = "driver submit --name nightly --supervise --schedule @yearly "
+		s.match(submit+"-- fail 7", 0)
+		broken := s.match("schedule run nightly --detach", 0)
+		time.Sleep(time.Minute)
+		s.match(submit+"-- sleep 1", 0, "updated schedule", "warning: "+broken+" is still active.*`hearth kill "+broken+"`")
+		s.match("kill "+broken, 0)
+		if out := s.match(submit+"-o json -- sleep 1", 0); strings.Contains(out, "active_runs") {
+			t.Errorf("got %s after the kill, want no active run", out)
+		}
+	})
+}
+
 func TestSimSchedule_OtherUsers(t *testing.T) {
 	runTeam(t, 3, func(_ *testing.T, x team) {
 		ann, bob := x.invite("add ann"), x.invite("add bob")

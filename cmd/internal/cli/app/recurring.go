@@ -162,6 +162,8 @@ func joinIDs(ids []model.AppID) string {
 type ScheduledView struct {
 	api.ScheduleView
 	Updated bool `json:"updated"` // the schedule existed before
+	// ActiveRuns is as in api.SetScheduleResponse.
+	ActiveRuns []model.AppID `json:"active_runs,omitempty"`
 }
 
 // setSchedule uploads the local files and creates or updates the schedule. Stdout gets its name in place of an ID.
@@ -188,7 +190,7 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	if err != nil {
 		return err
 	}
-	v := ScheduledView{ScheduleView: resp.Schedule, Updated: resp.Updated}
+	v := ScheduledView{ScheduleView: resp.Schedule, Updated: resp.Updated, ActiveRuns: resp.ActiveRuns}
 	settings, _ := c.Settings(ctx) // the schedule is set, so a failure only makes one warning less exact
 	warnings := attention.ScheduleWarnings(v.ScheduleView, job, settings.KillGraceMs, time.Now())
 	for _, warning := range append(perishable(job, f.env), warnings...) {
@@ -197,6 +199,9 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	printScheduled(safetext.NewWriter(s.Err), v)
 	if v.Updated {
 		printChanges(s.Err, before, scheduleSettings(ctx, c, v.Name))
+	}
+	if warning := resp.ActiveRunWarning(); warning != "" {
+		warnf(cmd, "%s", warning)
 	}
 	return f.out.Print(s.Out, v, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, v.Name)
