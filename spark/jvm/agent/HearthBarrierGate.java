@@ -87,8 +87,10 @@ public class HearthBarrierGate extends SparkConf {
     Growth growth = new Growth(context, manager);
     if (HearthReflection.calledBy(COUNTS_ONCE)) {
       int all = Math.max(parallelism.cores() / original.getInt("spark.executor.cores", 1), 1);
-      growth.request(all);
-      awaitExecutors(all);
+      synchronized (Growth.class) { // an earlier stage's Growth must not lower the minimum now
+        growth.request(all);
+        awaitExecutors(all);
+      }
     }
     timer.schedule(growth, COUNT_MS);
   }
@@ -130,13 +132,19 @@ public class HearthBarrierGate extends SparkConf {
 
     public void run() {
       try {
-        if (context.dagScheduler().barrierJobIdToNumTasksCheckFailures().isEmpty()) {
-          setMinimum(least());
-        } else {
-          request(Math.max(2 * manager.executorMonitor().executorCount(), 1));
+        synchronized (Growth.class) {
+          adjust();
         }
       } catch (Throwable e) { // it would end the timer; Spark's next check tries again
         System.err.println("WARNING: Hearth: cannot request executors for a barrier stage: " + e);
+      }
+    }
+
+    void adjust() {
+      if (context.dagScheduler().barrierJobIdToNumTasksCheckFailures().isEmpty()) {
+        setMinimum(least());
+      } else {
+        request(Math.max(2 * manager.executorMonitor().executorCount(), 1));
       }
     }
 
