@@ -25,7 +25,7 @@ type Resubmitter struct {
 // An error that wraps model.ErrNotFound names the missing files. One that wraps model.ErrInvalid or
 // model.ErrTooLarge is permanent too. After any other, a retry may succeed.
 func (r Resubmitter) Prepare(ctx context.Context, owner model.JobKey, s model.Submission) (sizing string, err error) {
-	sizing, err = adapt(r.View(), owner, s)
+	sizing, err = adapt(SizingSite, r.View(), owner, s)
 	if err != nil {
 		return "", err
 	}
@@ -36,14 +36,14 @@ func (r Resubmitter) Prepare(ctx context.Context, owner model.JobKey, s model.Su
 }
 
 // adapt is the part of Prepare that changes the submission.
-func adapt(v *fsm.View, owner model.JobKey, s model.Submission) (sizing string, err error) {
+func adapt(siteOf siteFunc, v *fsm.View, owner model.JobKey, s model.Submission) (sizing string, err error) {
 	s.Process().RequireCapabilities()
 	spec := s.Driver
 	if spec == nil || !spec.Spark {
 		return "", nil
 	}
 	submit.Refresh(spec, sparkAddrs(v), SparkWorkers(v))
-	return sizeExecutors(v, spec, cmp.Or(owner.Owner, spec.User))
+	return sizeExecutorsOn(siteOf, v, spec, cmp.Or(owner.Owner, spec.User))
 }
 
 // maxNamedFiles bounds the missing files that an error lists.

@@ -109,7 +109,7 @@ func (c scheduleChecker) obstacles(j *model.NamedJob) []string {
 func (c scheduleChecker) findObstacles(j *model.NamedJob) []string {
 	s, err := codec.DecodeSubmission(j.Schedule.Submission)
 	if err == nil {
-		_, err = adapt(c.v, j.Key, s)
+		_, err = adapt(idleSite, c.v, j.Key, s)
 	}
 	if err != nil {
 		return []string{err.Error()}

@@ -9,10 +9,17 @@ import (
 
 // sizeExecutors is submit.SizeExecutors for the current cluster.
 func sizeExecutors(v *fsm.View, spec *model.DriverSpec, user string) (summary string, err error) {
+	return sizeExecutorsOn(SizingSite, v, spec, user)
+}
+
+// siteFunc is SizingSite or idleSite.
+type siteFunc func(*fsm.View, model.Tenant) sizing.Site
+
+func sizeExecutorsOn(siteOf siteFunc, v *fsm.View, spec *model.DriverSpec, user string) (summary string, err error) {
 	if !spec.Spark || !ChoosesExecutorSize(v) {
 		return "", nil
 	}
-	return submit.SizeExecutors(spec, SizingSite(v, model.Tenant{Queue: spec.QueueName(), User: user}))
+	return submit.SizeExecutors(spec, siteOf(v, model.Tenant{Queue: spec.QueueName(), User: user}))
 }
 
 // ChoosesExecutorSize reports whether the policy gives Spark executors a default size.
@@ -33,6 +40,16 @@ func SizingSite(v *fsm.View, t model.Tenant) sizing.Site {
 		}
 		return true
 	})
+	return withWorkers(site, v, onWorker)
+}
+
+// idleSite is SizingSite for a time when no driver runs.
+func idleSite(v *fsm.View, t model.Tenant) sizing.Site {
+	return withWorkers(sizing.NewSite(v.Settings(), t), v, nil)
+}
+
+// withWorkers adds the workers in service. onWorker has what drivers hold on each.
+func withWorkers(site sizing.Site, v *fsm.View, onWorker map[model.WorkerID]model.Amount) sizing.Site {
 	v.Workers(func(w *model.Worker) bool {
 		if w.State.InService() {
 			worker := sizing.Worker{Labels: w.Offer.Labels, Offer: w.Offer.Amount(), Drivers: onWorker[w.ID]}

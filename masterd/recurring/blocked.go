@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/masterd/panics"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -14,48 +16,67 @@ import (
 const (
 	// blockedCheckInterval is the least time between two checks of all schedules.
 	blockedCheckInterval = 20 * time.Second
+	// blockedRestFactor stretches that time on a large cluster, where a check can take seconds.
+	blockedRestFactor = 20
 	// blockedGrace is how long a problem must last, unless the next run is due sooner. It covers a worker's reboot.
 	blockedGrace = 5 * time.Minute
+	// blockedHorizon is how soon the next run must be due, so that an outage does not alarm the owner of a yearly job.
+	blockedHorizon = 24 * time.Hour
 )
 
-// blockage is a period in which a schedule has problems. Only the leader remembers it, so a new leader warns again.
+// blockage is what the leader remembers of a schedule's problems. It is not replicated, so a new leader warns again.
 type blockage struct {
 	submitIndex uint64
-	since       time.Time
-	lastSeen    time.Time
-	reported    bool
+	since       time.Time // the start of the present problems, or zero if there are none
+	reportedAt  time.Time // zero if nothing was reported
 }
 
-// warnOfBlocked tells the webhooks of the schedules whose next run cannot start. Like other trouble, that is reported
-// again only after it has been absent for model.QuietMs, or for a new submission.
-func (l *loop) warnOfBlocked(ctx context.Context, s *scan) {
-	now := time.Now()
-	starting := now.Sub(l.starter.began) < missingFileGrace
-	if l.Problems == nil || starting || now.Sub(l.blockedAt) < blockedCheckInterval {
-		return
+// needsWarning reports whether the webhook should hear of problems that the schedule has now. It hears of them once.
+// Problems that come and go are reported at most every model.QuietMs.
+func (b blockage) needsWarning(now time.Time, dueIn time.Duration) bool {
+	reported := !b.reportedAt.Before(b.since)
+	quiet := now.Sub(b.reportedAt).Milliseconds() >= model.QuietMs
+	lasting := now.Sub(b.since) >= blockedGrace || dueIn <= blockedGrace
+	return !reported && quiet && lasting && dueIn <= blockedHorizon
+}
+
+// watchBlocked tells the webhooks of the schedules whose next run cannot start, until ctx is canceled. It has its own
+// goroutine, because a check takes O(schedules × workers) after a worker has changed, and must not delay due runs.
+func (l *loop) watchBlocked(ctx context.Context) {
+	var known map[model.JobKey]blockage
+	for pause := missingFileGrace; retry.Sleep(ctx, pause) == nil; {
+		began := time.Now()
+		_ = panics.Guard(l.Log, "check of schedules", func() error { // it logs the panic
+			known = l.checkBlocked(ctx, known)
+			return nil
+		})
+		pause = max(blockedCheckInterval, blockedRestFactor*time.Since(began))
 	}
-	problemsOf, blocked := l.Problems(s.view), map[model.JobKey]blockage{}
+}
+
+// checkBlocked checks all schedules once, and returns what to remember for the next check.
+func (l *loop) checkBlocked(ctx context.Context, known map[model.JobKey]blockage) map[model.JobKey]blockage {
+	view, now, wall := l.View(), time.Now(), l.Wall()
+	problemsOf, next := l.Problems(view), map[model.JobKey]blockage{}
 	var cmds []*replogv1.Command
 	var keys []model.JobKey
-	for j := range s.view.Schedules {
-		if j.Notify == "" || j.Schedule.Paused {
+	for j := range view.Schedules {
+		if j.Notify == "" || j.Schedule.Paused || ctx.Err() != nil {
 			continue
 		}
-		b := l.blocked[j.Key]
-		if b.submitIndex != j.Schedule.SubmitIndex || now.Sub(b.lastSeen).Milliseconds() >= model.QuietMs {
-			b = blockage{submitIndex: j.Schedule.SubmitIndex, since: now}
+		b := known[j.Key]
+		if b.submitIndex != j.Schedule.SubmitIndex {
+			b = blockage{submitIndex: j.Schedule.SubmitIndex}
 		}
 		problems := problemsOf(j)
 		if len(problems) == 0 {
-			if b.reported {
-				blocked[j.Key] = b
-			}
-			continue
+			b.since = time.Time{}
+		} else if b.since.IsZero() {
+			b.since = now
 		}
-		b.lastSeen = now
-		blocked[j.Key] = b
-		urgent := now.Sub(b.since) >= blockedGrace || time.UnixMilli(j.Schedule.NextDueWall).Sub(s.now) <= blockedGrace
-		if urgent && !b.reported && len(cmds) < maxSettled {
+		next[j.Key] = b
+		dueIn := time.UnixMilli(j.Schedule.NextDueWall).Sub(wall)
+		if len(problems) > 0 && len(cmds) < maxSettled && b.needsWarning(now, dueIn) {
 			settle := &replogv1.SettleNamedJob{
 				Key: codec.JobKeyToProto(j.Key), Blocked: model.TrimReason(strings.Join(problems, "; ")),
 			}
@@ -63,19 +84,19 @@ func (l *loop) warnOfBlocked(ctx context.Context, s *scan) {
 			keys = append(keys, j.Key)
 		}
 	}
-	l.blocked, l.blockedAt = blocked, now
 	if len(cmds) == 0 {
-		return
+		return next
 	}
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	if _, err := l.Node.ProposeAll(ctx, cmds); err != nil {
 		l.Log.Debug("failed to report blocked schedules; retrying", "err", err)
-		return
+		return next
 	}
 	for _, key := range keys {
-		b := blocked[key]
-		b.reported = true
-		blocked[key] = b
+		b := next[key]
+		b.reportedAt = now
+		next[key] = b
 	}
+	return next
 }

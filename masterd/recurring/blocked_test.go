@@ -33,20 +33,19 @@ func TestBlocked_IsReportedOnceAndBeforeTheDueTime(t *testing.T) {
 			}}})
 		}
 		schedule("far", 100*time.Hour)
+		schedule("tonight", 20*time.Hour)
 		r.blocked.Store(true)
 		r.wantAfter(4 * time.Minute) // a reboot
 		r.blocked.Store(false)
 		r.wantAfter(10 * time.Minute)
 		r.blocked.Store(true)
-		r.wantAfter(6*time.Minute, "far blocked")
+		r.wantAfter(6*time.Minute, "tonight blocked")
 		r.blocked.Store(false)
 		r.wantAfter(time.Hour)
 		r.blocked.Store(true)
+		r.wantAfter(20 * time.Minute) // too soon after the first warning
+		r.wantAfter(20*time.Minute, "tonight blocked")
 		r.wantAfter(3 * time.Hour)
-		r.blocked.Store(false)
-		r.wantAfter(2 * time.Hour)
-		r.blocked.Store(true)
-		r.wantAfter(6*time.Minute, "far blocked")
 
 		schedule("soon", 2*time.Minute)
 		r.wantAfter(time.Minute, "soon blocked")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/fsm/codec"
@@ -171,11 +172,20 @@ func (s *sender) send(ctx context.Context, job model.JobKey, e model.JobEvent) e
 	case err == nil:
 		s.Log.Info("delivered a notification", "webhook", s.webhook, "id", m.ID, "event", m.Event,
 			"user", m.User, "name", m.Name, "dropped", m.Dropped)
-	case ctx.Err() == nil && err.Error() != s.Webhooks.LastError(s.webhook):
+	case ctx.Err() == nil:
+		repeated := withoutQuote(err.Error()) == withoutQuote(s.Webhooks.LastError(s.webhook))
 		s.Webhooks.senders.Store(s.webhook, err.Error())
-		s.Log.Warn("cannot deliver a notification; retrying", "webhook", s.webhook, "id", m.ID, "err", err)
+		if !repeated {
+			s.Log.Warn("cannot deliver a notification; retrying", "webhook", s.webhook, "id", m.ID, "err", err)
+		}
 	}
 	return err
+}
+
+// withoutQuote removes the receiver's own words from the text of a statusError. They may differ in each response.
+func withoutQuote(text string) string {
+	text, _, _ = strings.Cut(text, " (")
+	return text
 }
 
 func (s *sender) pauseAfter(err error) time.Duration {

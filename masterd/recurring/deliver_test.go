@@ -351,6 +351,7 @@ func TestWebhooks_ErrorOmitsURL(t *testing.T) {
 func TestWebhooks_ErrorInBodyKeepsEventPending(t *testing.T) {
 	for body, pending := range map[string]int{
 		`{"success":false,"error":"no room"}`: 1, `{"error":{"message":"no room"}}`: 1,
+		`{"code":19002,"msg":"params error"}`: 1, `{"code":200,"msg":"ok"}`: 0,
 		"ok": 0, `{"ok":true}`: 0, `{"errcode":0,"errmsg":"ok"}`: 0, `{"error":null}`: 0,
 	} {
 		withDelivery(t, func(t *testing.T, r *deliveryRig) {

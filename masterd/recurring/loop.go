@@ -46,9 +46,6 @@ type loop struct {
 	// wake starts a scan. Background work notifies it when it has a result.
 	wake    watch.Notifier
 	starter starter
-	// blocked holds the schedules that have had problems lately, as of the check at blockedAt.
-	blocked   map[model.JobKey]blockage
-	blockedAt time.Time
 	// senders are the goroutines that deliver events.
 	senders sync.WaitGroup
 }
@@ -73,6 +70,13 @@ func Run(ctx context.Context, deps Deps) error {
 	l.starter.inherited = unfinishedRuns(l.View())
 	defer l.starter.running.Wait()
 	defer l.senders.Wait()
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // after a panic, the goroutines must end before the leader can restart this loop
+	if l.Problems != nil {
+		watching.Go(func() { l.watchBlocked(ctx) })
+	}
 	for {
 		s := &scan{view: l.View(), now: l.Wall(), wait: watch.Interval(false)}
 		l.scan(ctx, s)
@@ -89,7 +93,6 @@ func Run(ctx context.Context, deps Deps) error {
 func (l *loop) scan(ctx context.Context, s *scan) {
 	l.scanSchedules(ctx, s)
 	l.settleDue(ctx, s) // after the schedules, whose runs are more urgent
-	l.warnOfBlocked(ctx, s)
 	for j := range s.view.NamedJobsWithEvents {
 		l.deliver(ctx, j)
 	}

@@ -38,7 +38,7 @@ func NewTransport(
 	}
 }
 
-// statusError is a response other than 2xx, or a 2xx whose body reports an error.
+// statusError is a response other than 2xx, or a 200 whose body reports an error.
 type statusError struct {
 	status     int
 	said       string // see quoteBody; may be empty
@@ -103,7 +103,8 @@ func (w *Webhooks) post(ctx context.Context, webhook string, m message, timeout 
 	}
 	defer func() { _ = resp.Body.Close() }()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes))
-	if resp.StatusCode/100 == 2 && !reportsError(answer) {
+	refused := resp.StatusCode == http.StatusOK && reportsError(answer)
+	if resp.StatusCode/100 == 2 && !refused {
 		return nil
 	}
 	if err != nil || len(answer) == maxBodyBytes { // the last word may be the start of a secret

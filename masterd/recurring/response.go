@@ -28,7 +28,7 @@ const (
 var markup = regexp.MustCompile(`(?is)<(?:script|style)\b.*?(?:</(?:script|style)>|$)|<[^>]*>?`)
 
 // reportsError reports whether a body is JSON that says that the request has failed. Slack's Web API, Rocket.Chat,
-// DingTalk and WeCom do that with the status 200.
+// DingTalk, WeCom and Lark do that with the status 200.
 func reportsError(body []byte) bool {
 	var fields map[string]any
 	if json.Unmarshal(body, &fields) != nil {
@@ -40,6 +40,9 @@ func reportsError(body []byte) bool {
 		}
 	}
 	code, _ := fields["errcode"].(float64)
+	if lark, _ := fields["code"].(float64); lark >= 400 && fields["msg"] != nil { // others put 200 there
+		code = lark
+	}
 	text, _ := fields["error"].(string)
 	details, _ := fields["error"].(map[string]any)
 	return code != 0 || text != "" || len(details) > 0 || fields["status"] == "error"
