@@ -50,7 +50,18 @@ func ScheduleWarnings(v api.ScheduleView, job model.Submission, defaultGraceMs i
 			first.Format(layout), second.Format(layout)))
 	}
 
+	if word := unexpandedWord(p.Command.Argv); word != "" {
+		warnings = append(warnings, fmt.Sprintf("no shell runs the command, so it gets the literal text %.64q; "+
+			"read %s in your program, or run the command with sh -c '...'", word, model.EnvScheduledTime))
+	}
 	texts := slices.Concat(p.Command.Argv, p.Command.Env, slices.Sorted(maps.Values(p.SparkProperties)))
+	texts = append(texts, p.Command.Dir)
+	for _, file := range p.Files {
+		texts = append(texts, file.Name)
+	}
+	for _, artifact := range p.Artifacts {
+		texts = append(texts, artifact.Name)
+	}
 	age := max(minDateAge, 3*min(gap, maxDateAge/3))
 	if dates := recentDates(strings.Join(texts, " "), now.UTC(), age); len(dates) > 0 {
 		warnings = append(warnings, fmt.Sprintf("every run gets the date %s, even if your shell has computed it; "+
@@ -58,6 +69,21 @@ func ScheduleWarnings(v api.ScheduleView, job model.Submission, defaultGraceMs i
 			model.JoinFirst(dates, maxNamedDates), model.EnvScheduledTime))
 	}
 	return warnings
+}
+
+// runsScript matches a word after which an argument may be a script, as in bash -lc, ssh or python -c.
+var runsScript = regexp.MustCompile(`^(\S*/)?\w*sh$|^-\w*c$`)
+
+// computesDate matches the usual ways to ask a shell for the date of a run.
+var computesDate = regexp.MustCompile(`\$\{?` + model.EnvScheduledTime + "|(\\$\\(|`)date\\b")
+
+// unexpandedWord returns an argument that only a shell could turn into a date, or "" if the command may run one.
+func unexpandedWord(argv []string) string {
+	i := slices.IndexFunc(argv, computesDate.MatchString)
+	if i < 0 || slices.ContainsFunc(argv[:i], runsScript.MatchString) {
+		return ""
+	}
+	return argv[i]
 }
 
 var (

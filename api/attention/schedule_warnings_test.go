@@ -51,12 +51,15 @@ func TestScheduleWarnings_DateFromTheShell(t *testing.T) {
 		"2026-12-29 2026-12-30 2026-12-29": "2026-12-29, 2026-12-30",
 
 		"2020-01-01": "", "2026-12-01": "", "year=2026/month=12/day=01": "", "2026-09": "", "2099-12-31": "", "9920261230": "",
-		"1000000000": "", "2147483647": "", "1.1.27": "", "./etl-20261230.jar": "", "$(date +%F)": "", "2026": "",
+		"1000000000": "", "2147483647": "", "1.1.27": "", "./etl-20261230.jar": "", "sh -c $(date +%F)": "", "2026": "",
 	} {
 		for _, p := range []model.ProcessSpec{
 			{Command: model.Command{Argv: strings.Fields("etl " + text)}},
 			{Command: model.Command{Env: []string{"DAY=" + text}}},
 			{SparkProperties: map[string]string{"spark.etl.day": text}},
+			{Command: model.Command{Dir: text}},
+			{Files: []model.File{{Name: text}}},
+			{Artifacts: []model.Artifact{{Name: text}}},
 		} {
 			got := warningsOf("@daily", "", p)
 			if (got == "") != (want == "") || want != "" && !strings.Contains(got, "the date "+want+", even") {
@@ -66,5 +69,17 @@ func TestScheduleWarnings_DateFromTheShell(t *testing.T) {
 	}
 	if warningsOf("@monthly", "", model.ProcessSpec{Command: model.Command{Argv: []string{"2026-11-01"}}}) == "" {
 		t.Error("got no warning about the start of last month in a monthly job")
+	}
+}
+
+func TestScheduleWarnings_DateThatNoShellComputes(t *testing.T) {
+	for line, want := range map[string]bool{
+		"etl $HEARTH_SCHEDULED_TIME": true, "./etl.sh --day=${HEARTH_SCHEDULED_TIME}": true, "etl $(date)": true, "etl `date`": true,
+		"/bin/bash -lc $HEARTH_SCHEDULED_TIME": false, "env A=1 sh -ec $(date)": false, "etl $PRICE": false,
+	} {
+		got := warningsOf("@daily", "", model.ProcessSpec{Command: model.Command{Argv: strings.Fields(line)}})
+		if strings.Contains(got, "no shell runs the command") != want {
+			t.Errorf("%s: got %q, want a warning: %t", line, got, want)
+		}
 	}
 }

@@ -124,6 +124,7 @@ func TestSchedule_Warnings(t *testing.T) {
 	for expr, want := range map[string]string{
 		"*/90 * * * *":     "the minute */90 does not mean every 90 minutes: a step starts again in each hour, so it selects only 0;",
 		"*/45 * * * *":     "only 0 and 45",
+		"0/45 * * * *":     "only 0 and 45",
 		"0 2/48 * * *":     "every 48 hours",
 		"0 0 */30 * *":     "only 1 and 31",
 		"*/60 */24 * * *":  "",

@@ -148,7 +148,7 @@ func (c *calendar) parseItem(f *field, item string) error {
 		values = append(values, strconv.Itoa(value))
 	}
 	// A step that fills the cycle, such as */24 for the hour, means what it says. Small steps are nearly right.
-	lopsided := span == "*" && step != f.count && 2*step > f.count
+	lopsided := length >= f.count && step != f.count && 2*step > f.count
 	if lopsided || step > f.count {
 		c.warnings = append(c.warnings, fmt.Sprintf("the %s %s does not mean every %d %s: a step starts again "+
 			"in each %s, so it selects only %s; check the due times",

@@ -39,6 +39,9 @@ func unusedLocalConfig(env []string, req submit.Request) (warnings []string) {
 	inScript := map[string]string{}
 	for _, m := range assignment.FindAllStringSubmatch(string(text), -1) {
 		inScript[m[1]] = strings.Trim(m[2], `"'`)
+		if strings.ContainsAny(m[2], "$`") { // only running the script would tell
+			inScript[m[1]] = "VALUE"
+		}
 	}
 	previous := ""
 	for _, name := range []string{
