@@ -102,6 +102,7 @@ func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command
 	res := c.Node.DryRun(cmd)
 	limit.TurnFrom(ctx).Charge(commitWork * min(time.Since(began), maxDryRunCharge))
 	if res.Remembered { // a write that has succeeded must not get "overloaded" when it is retried
+		limit.TurnFrom(ctx).End()
 		return res, nil
 	}
 	release, err := c.awaitRoom(ctx, cmd)
