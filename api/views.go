@@ -245,7 +245,7 @@ type AppView struct {
 	ClusterDriver *DriverView `json:"cluster_driver,omitempty"`
 	// AppName is the name of that driver's latest application, if it differs from Name.
 	AppName string `json:"app_name,omitempty"`
-	// Crashing is set for a supervised driver or a service that keeps failing; see model.Crashing.
+	// Crashing is set for a supervised driver or a service that keeps failing; see model.App.Crashing.
 	Crashing bool `json:"crashing"`
 	// Replaces and Replacing are as in model.App.
 	Replaces  []model.AppID `json:"replaces,omitempty"`

@@ -412,8 +412,7 @@ func appDue(a *model.App, tick, stableSince int64) bool {
 
 func (t *tx) settle(a *model.App) {
 	if a.Overtime(t.tick) {
-		reason := fmt.Sprintf("ran longer than %s", model.FormatMs(a.Spec.MaxRuntimeMs))
-		t.endApp(a, model.AppFailed, exitTimedOut, reason)
+		t.endApp(a, model.AppFailed, exitTimedOut, overtimeReason(a.Spec.MaxRuntimeMs, a.Finished))
 		return
 	}
 	a = t.editApp(a.Number)

@@ -187,8 +187,7 @@ func (t *tx) expireDrivers(c *replogv1.Command, p *replogv1.ExpireDrivers) Resul
 			continue // the proposal is stale
 		}
 		t.auditLine(c, "expire driver", string(d.ID))
-		reason := fmt.Sprintf("ran longer than %s", model.FormatMs(d.Spec.MaxRuntimeMs))
-		t.halt(d, model.DriverFailed, exitTimedOut, reason)
+		t.halt(d, model.DriverFailed, exitTimedOut, overtimeReason(d.Spec.MaxRuntimeMs, d.Finished))
 	}
 	return Result{}
 }

@@ -229,6 +229,7 @@ func samples() map[string]*replogv1.Command {
 	out["start_user_server"].GetStartUserServer().HistoryOf = string(sampleApp)
 	out["rerun"] = rerunWith(sampleApp, model.Submission{App: new(jobSpecOf(1, 1)), Driver: new(fullDriverSpec()), PythonLock: lockHead})
 	out["settle_named_job"] = settleJob("copies", 1, 2)
+	out["settle_named_job"].GetSettleNamedJob().Blocked = "no worker is large enough"
 	out["raise_feature_level"] = raiseLevel(2)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
 	out["set_secret"], out["delete_secrets"] = setSecret("ann", "db", "new", "old"), deleteSecrets("ann", "db", true)

@@ -11,13 +11,13 @@ import (
 // This file detects a supervised driver or a service that keeps failing, and raises model.EventCrashing.
 
 // slowCrashWindowMs is the time in which model.CrashingFailures for each process make a crash loop, even if the
-// processes run for too long to satisfy model.Crashing.
+// processes run for too long to satisfy model.Driver.Crashing.
 const slowCrashWindowMs = 60 * 60 * 1000
 
 // noteServiceExit looks for a crash loop after executor e of a has exited.
 func (t *tx) noteServiceExit(a *model.App, e *model.Executor) {
 	if a.Spec.Kind == model.KindService && !a.State.Terminal() && e.Crashed() {
-		looping := t.crashLoops(a.JobKey(), a.Finished, a.Targets[model.ProfileDefault])
+		looping := a.Crashing(t.tick) || t.crashLoops(a.JobKey(), a.Finished, a.Targets[model.ProfileDefault])
 		t.noteCrash(runOfApp(a), looping, e.StateTick-e.PlacedTick, fmt.Sprintf("executor %d: %s", e.ID, describe(e)))
 	}
 }
@@ -25,7 +25,7 @@ func (t *tx) noteServiceExit(a *model.App, e *model.Executor) {
 // noteAttemptExit looks for a crash loop after attempt e of d has exited.
 func (t *tx) noteAttemptExit(d *model.Driver, e *model.Executor) {
 	if d.State == model.DriverRelaunching && e.Crashed() {
-		looping := t.crashLoops(d.JobKey(), d.Finished, 1)
+		looping := d.Crashing(t.tick) || t.crashLoops(d.JobKey(), d.Finished, 1)
 		t.noteCrash(runOfDriver(d), looping, e.StateTick-e.PlacedTick, JobReason(d, t.latestAppOf(d)))
 	}
 }
@@ -72,7 +72,7 @@ func (t *tx) crashWindowStart(key model.JobKey) int64 {
 	return since
 }
 
-// crashLoops reports whether a job that should have the given number of processes keeps failing.
+// crashLoops reports whether a job that should have the given number of processes has failed often within the window.
 func (t *tx) crashLoops(key model.JobKey, finished []*model.Executor, processes int) bool {
 	recent, since := 0, t.crashWindowStart(key)
 	for _, e := range slices.Backward(finished) {
@@ -83,7 +83,7 @@ func (t *tx) crashLoops(key model.JobKey, finished []*model.Executor, processes 
 			recent++
 		}
 	}
-	return recent >= model.CrashingFailures*max(1, processes) || model.Crashing(finished, t.tick)
+	return recent >= model.CrashingFailures*max(1, processes)
 }
 
 // noteCrash handles the failure of a process or application of r that had run for ranMs. It reports a crash loop if

@@ -563,9 +563,9 @@ func TestDriver_MaxRuntime(t *testing.T) {
 		w := newWorld(t).withWorkers(2, 4)
 		return w, w.must(submitDriver(limited)).Driver
 	}
-	over := func(w *world, id model.DriverID, state model.DriverState, attempt int) {
+	over := func(w *world, id model.DriverID, state model.DriverState, attempt int, more ...string) {
 		t.Helper()
-		if d := w.driverIs(id, state, attempt); d.ExitCode != 124 || d.Reason != "ran longer than 1m0s" {
+		if d := w.driverIs(id, state, attempt); d.ExitCode != 124 || d.Reason != "ran longer than 1m0s"+strings.Join(more, "") {
 			t.Errorf("it is %s with code %d (%q)", d.State, d.ExitCode, d.Reason)
 		}
 		if due := w.v().TimedOutDrivers(w.tick); len(due) != 0 {
@@ -589,7 +589,7 @@ func TestDriver_MaxRuntime(t *testing.T) {
 		w.report1("w1", ended(id.Owner(), 1, model.ExecutorFailed, model.CauseApp, 3, 0))
 		w.driverIs(id, model.DriverRelaunching, 1)
 		w.must(expireDrivers(id))
-		over(w, id, model.DriverFailed, 1)
+		over(w, id, model.DriverFailed, 1, "; its last failure was: exit code 3 on worker w1")
 	})
 	t.Run("running", func(t *testing.T) {
 		t.Parallel()

@@ -28,18 +28,22 @@ func (t *tx) reportFailure(j *model.NamedJob, r run, kind model.EventKind, reaso
 		Kind: kind, Webhook: r.spec.Notify, Run: r.id, Reason: reason, ScheduledTime: r.spec.ScheduledTime,
 	}
 	if !j.Runs[entryIndex(j, r.id)].Extra {
-		j.LastFailureWall, j.LongRunningTrouble = t.wall, r.longRunning
+		streamStillFails := j.Trouble != "" && j.LongRunningTrouble
+		j.LastFailureWall, j.LongRunningTrouble = t.wall, r.longRunning || streamStillFails
 		t.reportTrouble(j, e)
 		return
 	}
 	if e.Webhook == "" {
 		return
 	}
-	repeated := j.ExtraFailureTick > 0 && t.tick-j.ExtraFailureTick < model.QuietMs
-	j.ExtraFailureTick = t.tick
-	if !repeated {
-		t.queueEvent(j, e)
+	if kind != model.EventFailed { // a run fails once, but crashes again and again
+		repeated := j.ExtraCrashTick > 0 && t.tick-j.ExtraCrashTick < model.QuietMs
+		j.ExtraCrashTick = t.tick
+		if repeated {
+			return
+		}
 	}
+	t.queueEvent(j, e)
 }
 
 // reportTrouble puts the job in trouble, and queues e unless it is a repetition or has no webhook.

@@ -134,11 +134,7 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 	t.exclude(a, e)
 	var last int64
 	a.Backoff, last = backoff(a.Failures[policy.Immediate:], policy.BackoffMaxMs)
-	until, delay := last+a.Backoff, policy.RetryDelay(len(a.Failures))
-	if delay > 0 {
-		until = t.tick + max(delay, model.BackoffFirstMs)
-	}
-	a.BackoffUntil = max(a.BackoffUntil, until)
+	a.BackoffUntil = max(a.BackoffUntil, last+a.Backoff)
 
 	if policy.Limit == 0 && neverStarted(a) {
 		policy.Limit = policy.UnstartedLimit
@@ -375,4 +371,16 @@ func describe(e *model.Executor) string {
 		return fmt.Sprintf("%s (on worker %s)", text, e.Worker)
 	}
 	return fmt.Sprintf("%s on worker %s", text, e.Worker)
+}
+
+// overtimeReason is that of a job which has reached its maximum run time. The job may have spent that time on retries,
+// so the reason includes the latest failure. finished holds its terminated processes, oldest first.
+func overtimeReason(maxRuntimeMs int64, finished []*model.Executor) string {
+	reason := "ran longer than " + model.FormatMs(maxRuntimeMs)
+	for _, e := range slices.Backward(finished) {
+		if e.Crashed() {
+			return model.TrimReason(reason + "; its last failure was: " + describe(e))
+		}
+	}
+	return reason
 }

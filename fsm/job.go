@@ -239,7 +239,7 @@ func (t *tx) avoidedUntil(a *model.App, w model.WorkerID) int64 {
 		if !slices.Contains(x.FailedOn, w) {
 			return 0
 		}
-		failed = max(failed, x.FailedTick)
+		failed = max(failed, x.FailedTick, x.RetryTick)
 	}
 	elsewhere := false
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {

@@ -105,7 +105,7 @@ func (t *tx) keepEventsOf(now, backup *View) {
 		}
 		j.Events, j.Notices = slices.Clone(later.Events), slices.Clone(later.Notices)
 		j.Trouble, j.RecoveredTick = later.Trouble, later.RecoveredTick
-		j.LongRunningTrouble, j.ExtraFailureTick = later.LongRunningTrouble, later.ExtraFailureTick
+		j.LongRunningTrouble, j.ExtraCrashTick = later.LongRunningTrouble, later.ExtraCrashTick
 		j.LastSuccessWall = max(j.LastSuccessWall, later.LastSuccessWall)
 		j.LastFailureWall = max(j.LastFailureWall, later.LastFailureWall)
 		t.awaitStability(j, model.CrashingStableMs)

@@ -90,7 +90,7 @@ func TestRecovery_NeedsTheLatestDueTime(t *testing.T) {
 	}
 }
 
-func TestRecovery_FailedBackfillIsReportedOnceButIsNoTrouble(t *testing.T) {
+func TestRecovery_EachFailedBackfillIsReportedButIsNoTrouble(t *testing.T) {
 	t.Parallel()
 	r := newEventRig(t)
 	r.schedule()
@@ -100,7 +100,7 @@ func TestRecovery_FailedBackfillIsReportedOnceButIsNoTrouble(t *testing.T) {
 	r.runOnce(1)
 	r.troubleIs("")
 	r.end(r.night(3), 0)
-	if got := r.hears("failed")[0].ScheduledTime; got != nightOf(1) {
+	if got := r.hears("failed failed")[0].ScheduledTime; got != nightOf(1) {
 		t.Errorf("the event has the due time %q, want %q", got, nightOf(1))
 	}
 }
@@ -147,4 +147,17 @@ func TestRecovery_NeedsTheStreamItself(t *testing.T) {
 	if got := r.hears("crashing recovered")[1].Reason; !strings.Contains(got, "not restarted") {
 		t.Errorf("got the reason %q, want that the stream has ended", got)
 	}
+}
+
+func TestRecovery_BackfillAfterAFailedStreamIsNone(t *testing.T) {
+	t.Parallel()
+	r, spec := newEventRig(t), driverOf(true)
+	spec.Name, spec.Notify, spec.MaxFailures = "etl", "oncall", 1
+	submit := submitDriver(spec)
+	submit.Principal = "ann"
+	r.end(r.must(submit).Driver, 1)
+	r.runOnce(1)
+	r.runOnce(0)
+	r.hears("failed")
+	r.troubleIs(model.EventFailed)
 }

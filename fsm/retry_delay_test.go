@@ -70,15 +70,24 @@ func TestRetryDelay_Driver(t *testing.T) {
 	}
 }
 
-func TestRetryDelay_Service(t *testing.T) {
+func TestRetryDelay_RetryStillAvoidsTheWorkerOfTheFailure(t *testing.T) {
 	t.Parallel()
-	r, spec := newEventRig(t), serviceSpec(1)
-	spec.RetryDelayMs = 90_000
-	id := r.register(spec)
-	r.fails(id, "w1", model.CauseApp)
-	if got := r.app(id).BackoffUntil - r.tick; got != spec.RetryDelayMs {
-		t.Errorf("got a pause of %d ms, want %d", got, spec.RetryDelayMs)
-	}
+	spec := jobSpec(1, 1)
+	spec.ScheduledTime = nightOf(1)
+	j := newJob(t, 2, spec)
+	j.exit(j.start("w1", 0), model.CauseApp)
+	j.after(model.ScheduledRetryFirstMs).must(settle(string(j.id)))
+	j.wantExcluded("w1")
+}
+
+func TestRetryDelay_TimeoutNamesTheLastFailure(t *testing.T) {
+	t.Parallel()
+	spec := jobSpec(1, 1)
+	spec.ScheduledTime, spec.MaxRuntimeMs = nightOf(1), 20_000
+	j := newJob(t, 1, spec)
+	j.exit(j.start("w1", 0), model.CauseApp)
+	j.after(spec.MaxRuntimeMs + 1).must(settle(string(j.id)))
+	j.wantEnd(model.AppFailed, exitTimedOut, "ran longer than 20s; its last failure was: exit code 7")
 }
 
 func TestRetryDelay_HoldsBackOnlyTheFailedIndex(t *testing.T) {

@@ -184,7 +184,7 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 	if !t.successRecovers(j, r, j.Runs[i+1:]) {
 		return
 	}
-	if r.longRunning {
+	if r.longRunning && j.Schedule == nil {
 		t.recoverJob(j, r.entry(), "it has exited with code 0, and is not restarted")
 	} else {
 		t.recoverJob(j, r.entry(), "the run succeeded")

@@ -97,7 +97,7 @@ func (s *AppSpec) Policy() Policy {
 		p.Replace = ReplaceAfterExit
 	}
 	p.StopsIfIsolated = s.hasSuccessor() && !p.Singleton
-	if p.Session == SessionNone {
+	if s.Kind == KindJob {
 		p.Failure.DelayFirstMs, p.Failure.DelayMaxMs = s.retryDelays()
 	}
 	if s.MaxFailures > 0 {

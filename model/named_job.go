@@ -81,11 +81,11 @@ type NamedJob struct {
 	LastFailureWall int64
 	// Trouble is what went wrong last, or empty after a recovery. It does not depend on a webhook.
 	Trouble EventKind
-	// LongRunningTrouble is set if the last failure was that of a supervised driver or a service. The success of a
+	// LongRunningTrouble is set if a supervised driver or a service has a part in Trouble. The success of a
 	// one-off job with the same name is then no recovery.
 	LongRunningTrouble bool
-	// ExtraFailureTick is when a run with Run.Extra last failed, or 0. It suppresses repeated events.
-	ExtraFailureTick int64
+	// ExtraCrashTick is when a run with Run.Extra last crashed or went down, or 0. It suppresses repeated events.
+	ExtraCrashTick int64
 	// StableTick is when the leader checks next whether a supervised driver or a service has recovered, or 0.
 	StableTick int64
 	// DownTick is when the leader checks next whether a supervised driver or a service is down, or 0.

@@ -37,8 +37,8 @@ type ProcessSpec struct {
 	// MaxFailures fails a supervised driver after this many failed attempts, and a service after this many
 	// failures without a stable run. Zero means no limit.
 	MaxFailures int
-	// RetryDelayMs is the pause between a failure and the next try of a job's index, a supervised driver or a
-	// service. Zero means the default; see FailurePolicy.RetryDelay.
+	// RetryDelayMs is the pause between a failure and the next try of a job's index or a supervised driver.
+	// Zero means the default; see FailurePolicy.RetryDelay.
 	RetryDelayMs int64
 	// Replace kills the owner's other jobs with the same name. The job starts once all their processes have exited.
 	Replace bool

@@ -76,8 +76,8 @@ func (s AppSpec) validateJob(bad func(string, ...any)) {
 		bad("retries %d: must be between 0 and %d", s.Retries, MaxRetries)
 	case job && s.Retries == 0 && s.RetryDelayMs != 0:
 		bad("retry delay: has no effect on a job without retries; add --retries")
-	case s.Kind.HasDriver() && s.RetryDelayMs != 0:
-		bad("retry delay: supported only for jobs, services and supervised drivers")
+	case !job && s.RetryDelayMs != 0:
+		bad("retry delay: supported only for jobs and supervised drivers; remove --retry-delay")
 	}
 }
 

@@ -134,7 +134,7 @@ groups:
         annotations:
           summary: This supervised driver or service has not run for ten minutes. Run hearth why with its name.
       - alert: HearthScheduleSkipping
-        # A run that was skipped behind a slow one is forgiven when that succeeds.
+        # It fires until the run of a later due time succeeds.
         expr: |
           max by (job, queue, user, name) (hearth_job_trouble{kind="skipped"}) == 1
           unless max by (job, queue, user, name) (hearth_schedule_paused) == 1

@@ -682,7 +682,7 @@ func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
 		modelNamedJob.LastFailureWall = (*source).LastFailureWall
 		modelNamedJob.Trouble = model.EventKind((*source).Trouble)
 		modelNamedJob.LongRunningTrouble = (*source).LongRunningTrouble
-		modelNamedJob.ExtraFailureTick = (*source).ExtraFailureTick
+		modelNamedJob.ExtraCrashTick = (*source).ExtraCrashTick
 		modelNamedJob.StableTick = (*source).StableTick
 		modelNamedJob.DownTick = (*source).DownTick
 		modelNamedJob.RecoveredTick = (*source).RecoveredTick
@@ -740,7 +740,7 @@ func NamedJobToProto(source *model.NamedJob) *v1.NamedJob {
 		}
 		replogv1NamedJob.DownTick = (*source).DownTick
 		replogv1NamedJob.LongRunningTrouble = (*source).LongRunningTrouble
-		replogv1NamedJob.ExtraFailureTick = (*source).ExtraFailureTick
+		replogv1NamedJob.ExtraCrashTick = (*source).ExtraCrashTick
 		pReplogv1NamedJob = &replogv1NamedJob
 	}
 	return pReplogv1NamedJob

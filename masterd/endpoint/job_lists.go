@@ -187,9 +187,9 @@ func (vs *Views) outline(v *fsm.View, j job) (view api.AppView) {
 	apps := []*model.App{j.app}
 	if d := j.driver; d != nil {
 		apps = activeApps(v, d.ID)
-		view.State, view.Crashing = d.State.JobState(), d.Spec.Supervise && vs.crashing(v, d.Finished)
+		view.State, view.Crashing = d.State.JobState(), d.Spec.Supervise && vs.crashing(v, d.Crashing)
 	} else {
-		view.State, view.Crashing = j.app.State, j.app.Spec.Kind == model.KindService && vs.crashing(v, j.app.Finished)
+		view.State, view.Crashing = j.app.State, vs.crashing(v, j.app.Crashing)
 	}
 	for _, a := range apps {
 		for _, n := range a.Live {

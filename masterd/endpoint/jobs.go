@@ -48,7 +48,7 @@ func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView,
 	if d.Replacing {
 		view.Reason = driver.Reason
 	}
-	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Finished)
+	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Crashing)
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
 	vs.sumActive(v, d, active, &view, who)
 	return who.App(view)
@@ -137,10 +137,10 @@ func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.App, vi
 	view.Allocated, view.Cores = api.AmountView(allocated), allocated.Cores
 }
 
-// crashing is model.Crashing at the current cluster time, which a standby estimates.
-func (vs *Views) crashing(v *fsm.View, finished []*model.Executor) bool {
+// crashing calls the Crashing method of a driver or an application at the current cluster time, which a standby estimates.
+func (vs *Views) crashing(v *fsm.View, crashingAt func(tick int64) bool) bool {
 	// The state's own tick is never later, so the first test spares most calls the second.
-	return model.Crashing(finished, v.Tick()) && model.Crashing(finished, vs.tick(v))
+	return crashingAt(v.Tick()) && crashingAt(vs.tick(v))
 }
 
 // maxJobExecutors is the number of executors beyond which a job's view lists only the unfinished ones of

@@ -343,7 +343,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		av.Target += t
 	}
 	av.Scheduled = a.Spec.Driver == "" && v.Scheduled(a.JobKey())
-	av.Crashing = av.Active && a.Spec.Kind == model.KindService && vs.crashing(v, a.Finished)
+	av.Crashing = av.Active && vs.crashing(v, a.Crashing)
 	av.Allocated = api.AmountView{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB}
 	v.Executors(a.ID, func(e *model.Executor) bool {
 		for name, addresses := range e.Resources {

@@ -112,9 +112,9 @@ func (x *Explainer) crashes(d *model.Driver) []api.WhyReason {
 		return nil
 	}
 	what := "failed"
-	if model.Crashing(d.Finished, x.v.Tick()) {
+	if d.Crashing(x.v.Tick()) {
 		what = "keeps crashing, last"
-	} else if x.v.Tick()-last.StateTick >= model.CrashingStableMs {
+	} else if x.v.Tick()-last.StateTick >= model.CrashingStableMs+d.Spec.Policy().Failure.DelayMaxMs {
 		return nil
 	}
 	reason := x.opt.Reader.Reason(api.DriverOwner(d), last.Failure())

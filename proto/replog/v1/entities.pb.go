@@ -10,11 +10,12 @@
 package replogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -5914,7 +5915,7 @@ type NamedJob struct {
 	Notices            []*Notice              `protobuf:"bytes,22,rep,name=notices,proto3" json:"notices,omitempty"`
 	DownTick           int64                  `protobuf:"varint,23,opt,name=down_tick,json=downTick,proto3" json:"down_tick,omitempty"`
 	LongRunningTrouble bool                   `protobuf:"varint,24,opt,name=long_running_trouble,json=longRunningTrouble,proto3" json:"long_running_trouble,omitempty"`
-	ExtraFailureTick   int64                  `protobuf:"varint,25,opt,name=extra_failure_tick,json=extraFailureTick,proto3" json:"extra_failure_tick,omitempty"`
+	ExtraCrashTick     int64                  `protobuf:"varint,25,opt,name=extra_crash_tick,json=extraCrashTick,proto3" json:"extra_crash_tick,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -6061,9 +6062,9 @@ func (x *NamedJob) GetLongRunningTrouble() bool {
 	return false
 }
 
-func (x *NamedJob) GetExtraFailureTick() int64 {
+func (x *NamedJob) GetExtraCrashTick() int64 {
 	if x != nil {
-		return x.ExtraFailureTick
+		return x.ExtraCrashTick
 	}
 	return 0
 }
@@ -7166,7 +7167,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06JobKey\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"\xaa\x05\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xa6\x05\n" +
 	"\bNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -7186,8 +7187,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0erecovered_tick\x18\x15 \x01(\x03R\rrecoveredTick\x122\n" +
 	"\anotices\x18\x16 \x03(\v2\x18.hearth.replog.v1.NoticeR\anotices\x12\x1b\n" +
 	"\tdown_tick\x18\x17 \x01(\x03R\bdownTick\x120\n" +
-	"\x14long_running_trouble\x18\x18 \x01(\bR\x12longRunningTrouble\x12,\n" +
-	"\x12extra_failure_tick\x18\x19 \x01(\x03R\x10extraFailureTick\"J\n" +
+	"\x14long_running_trouble\x18\x18 \x01(\bR\x12longRunningTrouble\x12(\n" +
+	"\x10extra_crash_tick\x18\x19 \x01(\x03R\x0eextraCrashTick\"J\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
@@ -7249,67 +7250,70 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
-var file_replog_v1_entities_proto_goTypes = []any{
-	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
-	(*Queue)(nil),             // 2: hearth.replog.v1.Queue
-	(*Group)(nil),             // 3: hearth.replog.v1.Group
-	(*Grant)(nil),             // 4: hearth.replog.v1.Grant
-	(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
-	(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
-	(*Label)(nil),             // 7: hearth.replog.v1.Label
-	(*Offer)(nil),             // 8: hearth.replog.v1.Offer
-	(*Worker)(nil),            // 9: hearth.replog.v1.Worker
-	(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
-	(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
-	(*Drain)(nil),             // 12: hearth.replog.v1.Drain
-	(*Master)(nil),            // 13: hearth.replog.v1.Master
-	(*Profile)(nil),           // 14: hearth.replog.v1.Profile
-	(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
-	(*File)(nil),              // 16: hearth.replog.v1.File
-	(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
-	(*Python)(nil),            // 18: hearth.replog.v1.Python
-	(*AppSpec)(nil),           // 19: hearth.replog.v1.AppSpec
-	(*SparkSpec)(nil),         // 20: hearth.replog.v1.SparkSpec
-	(*NumberedProfile)(nil),   // 21: hearth.replog.v1.NumberedProfile
-	(*ProfileCount)(nil),      // 22: hearth.replog.v1.ProfileCount
-	(*Failure)(nil),           // 23: hearth.replog.v1.Failure
-	(*Exclusion)(nil),         // 24: hearth.replog.v1.Exclusion
-	(*CauseCount)(nil),        // 25: hearth.replog.v1.CauseCount
-	(*App)(nil),               // 26: hearth.replog.v1.App
-	(*Executor)(nil),          // 27: hearth.replog.v1.Executor
-	(*JobProgress)(nil),       // 28: hearth.replog.v1.JobProgress
-	(*Gang)(nil),              // 29: hearth.replog.v1.Gang
-	(*JobIndex)(nil),          // 30: hearth.replog.v1.JobIndex
-	(*Suspect)(nil),           // 31: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 32: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 33: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 34: hearth.replog.v1.Driver
-	(*HistoryRecord)(nil),     // 35: hearth.replog.v1.HistoryRecord
-	(*CachedResult)(nil),      // 36: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 37: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 38: hearth.replog.v1.Token
-	(*StoredSecret)(nil),      // 39: hearth.replog.v1.StoredSecret
-	(*SnapshotHeader)(nil),    // 40: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 41: hearth.replog.v1.SnapshotRecord
-	(*Removal)(nil),           // 42: hearth.replog.v1.Removal
-	(*SnapshotTrailer)(nil),   // 43: hearth.replog.v1.SnapshotTrailer
-	(*UserLimits)(nil),        // 44: hearth.replog.v1.UserLimits
-	(*Footprint)(nil),         // 45: hearth.replog.v1.Footprint
-	(*Hold)(nil),              // 46: hearth.replog.v1.Hold
-	(*UsageRecord)(nil),       // 47: hearth.replog.v1.UsageRecord
-	(*UserServer)(nil),        // 48: hearth.replog.v1.UserServer
-	(*EventLog)(nil),          // 49: hearth.replog.v1.EventLog
-	(*Submission)(nil),        // 50: hearth.replog.v1.Submission
-	(*JobKey)(nil),            // 51: hearth.replog.v1.JobKey
-	(*NamedJob)(nil),          // 52: hearth.replog.v1.NamedJob
-	(*Notice)(nil),            // 53: hearth.replog.v1.Notice
-	(*Schedule)(nil),          // 54: hearth.replog.v1.Schedule
-	(*Span)(nil),              // 55: hearth.replog.v1.Span
-	(*Run)(nil),               // 56: hearth.replog.v1.Run
-	(*JobEvent)(nil),          // 57: hearth.replog.v1.JobEvent
-}
+var (
+	file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+	file_replog_v1_entities_proto_goTypes  = []any{
+		(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
+		(*Settings)(nil),          // 1: hearth.replog.v1.Settings
+		(*Queue)(nil),             // 2: hearth.replog.v1.Queue
+		(*Group)(nil),             // 3: hearth.replog.v1.Group
+		(*Grant)(nil),             // 4: hearth.replog.v1.Grant
+		(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
+		(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
+		(*Label)(nil),             // 7: hearth.replog.v1.Label
+		(*Offer)(nil),             // 8: hearth.replog.v1.Offer
+		(*Worker)(nil),            // 9: hearth.replog.v1.Worker
+		(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
+		(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
+		(*Drain)(nil),             // 12: hearth.replog.v1.Drain
+		(*Master)(nil),            // 13: hearth.replog.v1.Master
+		(*Profile)(nil),           // 14: hearth.replog.v1.Profile
+		(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
+		(*File)(nil),              // 16: hearth.replog.v1.File
+		(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
+		(*Python)(nil),            // 18: hearth.replog.v1.Python
+		(*AppSpec)(nil),           // 19: hearth.replog.v1.AppSpec
+		(*SparkSpec)(nil),         // 20: hearth.replog.v1.SparkSpec
+		(*NumberedProfile)(nil),   // 21: hearth.replog.v1.NumberedProfile
+		(*ProfileCount)(nil),      // 22: hearth.replog.v1.ProfileCount
+		(*Failure)(nil),           // 23: hearth.replog.v1.Failure
+		(*Exclusion)(nil),         // 24: hearth.replog.v1.Exclusion
+		(*CauseCount)(nil),        // 25: hearth.replog.v1.CauseCount
+		(*App)(nil),               // 26: hearth.replog.v1.App
+		(*Executor)(nil),          // 27: hearth.replog.v1.Executor
+		(*JobProgress)(nil),       // 28: hearth.replog.v1.JobProgress
+		(*Gang)(nil),              // 29: hearth.replog.v1.Gang
+		(*JobIndex)(nil),          // 30: hearth.replog.v1.JobIndex
+		(*Suspect)(nil),           // 31: hearth.replog.v1.Suspect
+		(*Artifact)(nil),          // 32: hearth.replog.v1.Artifact
+		(*DriverSpec)(nil),        // 33: hearth.replog.v1.DriverSpec
+		(*Driver)(nil),            // 34: hearth.replog.v1.Driver
+		(*HistoryRecord)(nil),     // 35: hearth.replog.v1.HistoryRecord
+		(*CachedResult)(nil),      // 36: hearth.replog.v1.CachedResult
+		(*AuditLine)(nil),         // 37: hearth.replog.v1.AuditLine
+		(*Token)(nil),             // 38: hearth.replog.v1.Token
+		(*StoredSecret)(nil),      // 39: hearth.replog.v1.StoredSecret
+		(*SnapshotHeader)(nil),    // 40: hearth.replog.v1.SnapshotHeader
+		(*SnapshotRecord)(nil),    // 41: hearth.replog.v1.SnapshotRecord
+		(*Removal)(nil),           // 42: hearth.replog.v1.Removal
+		(*SnapshotTrailer)(nil),   // 43: hearth.replog.v1.SnapshotTrailer
+		(*UserLimits)(nil),        // 44: hearth.replog.v1.UserLimits
+		(*Footprint)(nil),         // 45: hearth.replog.v1.Footprint
+		(*Hold)(nil),              // 46: hearth.replog.v1.Hold
+		(*UsageRecord)(nil),       // 47: hearth.replog.v1.UsageRecord
+		(*UserServer)(nil),        // 48: hearth.replog.v1.UserServer
+		(*EventLog)(nil),          // 49: hearth.replog.v1.EventLog
+		(*Submission)(nil),        // 50: hearth.replog.v1.Submission
+		(*JobKey)(nil),            // 51: hearth.replog.v1.JobKey
+		(*NamedJob)(nil),          // 52: hearth.replog.v1.NamedJob
+		(*Notice)(nil),            // 53: hearth.replog.v1.Notice
+		(*Schedule)(nil),          // 54: hearth.replog.v1.Schedule
+		(*Span)(nil),              // 55: hearth.replog.v1.Span
+		(*Run)(nil),               // 56: hearth.replog.v1.Run
+		(*JobEvent)(nil),          // 57: hearth.replog.v1.JobEvent
+	}
+)
+
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
 	44, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
