@@ -56,8 +56,10 @@ func (s scheduleRow) Troubled() bool {
 	return len(attention.FailingSchedules([]api.ScheduleView{s.ScheduleView})) > 0
 }
 
-// OldestFirst returns the runs in the order of a chart.
-func (s scheduleRow) OldestFirst() []api.RunView { return newestFirst(s.Runs) }
+// OldestFirst returns the runs in the order of a chart, without the extra ones.
+func (s scheduleRow) OldestFirst() []api.RunView {
+	return slices.DeleteFunc(newestFirst(s.Runs), func(run api.RunView) bool { return run.Extra })
+}
 
 type schedulesBody struct {
 	Table    table[scheduleRow]

@@ -132,7 +132,15 @@ func masked(s model.Submission) model.Submission {
 }
 
 // findLatestJob is like findJob, but a name that several jobs have selects the one that was submitted last.
+// The name of a schedule passes over backfills, so that it selects the run whose success would be a recovery.
 func findLatestJob(v *fsm.View, who api.Reader, text string) (job, error) {
+	if schedule, err := findSchedule(v, who, api.ScheduleRef{Name: text}); err == nil && !fullID.MatchString(text) {
+		for _, run := range slices.Backward(schedule.Runs) {
+			if run.ID != "" && !run.Extra {
+				return jobOf(v, run.ID)
+			}
+		}
+	}
 	j, err := findJob(v, who, text)
 	if err == nil || fullID.MatchString(text) {
 		return j, err

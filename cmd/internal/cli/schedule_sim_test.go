@@ -142,9 +142,9 @@ func TestSimSchedule_OneOffJobDoesNotHideAFailure(t *testing.T) {
 		for range api.MaxListedRuns {
 			s.match("submit --private-dir --name nightly --wait -- sleep 1", 0)
 		}
-		s.match("schedule list", 0, ` FAILED F\.+ `)
+		s.match("schedule list", 0, ` FAILED F `)
 		s.match("status", 0, "SCHEDULE_FAILING .*"+failed)
-		again := s.match("rerun --wait "+failed, 7)
+		again := s.match("rerun --wait nightly", 7) // not the one-off job
 		s.match("schedule show nightly", 0, `\+09:00 \(by hand\) `+again+" FAILED")
 	})
 }
@@ -154,6 +154,7 @@ func TestSubmit_RejectsARetryDelayWithoutEffect(t *testing.T) {
 		"submit --retry-delay 1m":                                    "add --retries",
 		"submit --retries 1 --retry-delay soon":                      "--retry-delay: ",
 		"submit --retries 1 --retry-delay 1h --max-runtime 1h":       "no retry could start",
+		"submit --service --retry-delay 1m":                          "only for jobs and supervised drivers",
 		"driver submit --retry-delay 1m":                             "add --supervise",
 		"spark submit --retry-delay 1m":                              "add --supervise",
 		"spark submit --supervise --max-failures 1 --retry-delay 1m": "raise --max-failures",

@@ -24,7 +24,8 @@ files, locked libraries and due time, and reads the current secrets. To see what
 will run, use "hearth app JOB --submission".
 
 JOB is the ID of a driver or an application, a unique prefix of one, or the name of
-one of your own jobs, which selects its latest run.
+one of your own jobs, which selects its latest run. The name of a schedule selects the
+run of its latest due time, even if you have rerun an earlier one since.
 
 The new job belongs to the same owner. Only the owner and operators may rerun a job.
 

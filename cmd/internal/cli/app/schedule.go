@@ -47,6 +47,7 @@ says what would keep a run from starting now, such as a deleted secret.
 
 RECENT has one character for each of the last ten entries, with the latest on the
 right. Consecutive due times that did not run for the same reason are one entry.
+One-off jobs and reruns of earlier due times are left out.
 
   .  finished     F  failed     K  killed     A  active
   S  skipped      M  missed in an outage      P  paused`,

@@ -26,13 +26,16 @@ func schedulesTable(w io.Writer, list []api.ScheduleView) error {
 	return t.Flush()
 }
 
-// outcomes returns one character for each run, with the latest on the right.
+// outcomes returns one character for each run, with the latest on the right. It leaves out extra runs, whose success
+// would look like a recovery.
 func outcomes(runs []api.RunView) string {
 	var strip strings.Builder
 	for _, r := range slices.Backward(runs) {
-		if r.State == model.RunState(model.AppFinished) {
+		switch {
+		case r.Extra:
+		case r.State == model.RunState(model.AppFinished):
 			strip.WriteByte('.')
-		} else {
+		default:
 			strip.WriteByte(cmp.Or(r.State, "?")[0])
 		}
 	}
@@ -94,12 +97,14 @@ func formatDue(rfc3339 string) string {
 	return due.Format("Mon 2006-01-02 15:04 -07:00")
 }
 
-// formatDueTimes returns "" for a one-off job.
 func formatDueTimes(r api.RunView) string {
+	if r.DueAt == "" {
+		return "(one-off)"
+	}
 	if r.DueCount > 1 {
 		return fmt.Sprintf("%s and %d later", formatDue(r.DueAt), r.DueCount-1)
 	}
-	if r.DueCount == 0 && r.DueAt != "" {
+	if r.DueCount == 0 {
 		return formatDue(r.DueAt) + " (by hand)"
 	}
 	return formatDue(r.DueAt)
