@@ -28,8 +28,8 @@ def files():
 
 
 def shuffle():
-    """Shuffles 19 MB, because adaptive execution makes no partition smaller than 1 MiB."""
-    text = "base64(aes_encrypt(repeat('x', 9000), '0123456789abcdef'))"  # it does not compress
+    """Makes the rows large, because adaptive execution merges partitions that are smaller than 1 MiB."""
+    text = "base64(aes_encrypt(repeat('x', 9000), '0123456789abcdef'))"
     run_slowly(spark.range(0, ITEMS, 1, 2).selectExpr(f"{text} AS text").hint("rebalance").rdd)
 
 
