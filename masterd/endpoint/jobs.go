@@ -137,7 +137,8 @@ func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.App, vi
 	view.Allocated, view.Cores = api.AmountView(allocated), allocated.Cores
 }
 
-// crashing calls the Crashing method of a driver or an application at the current cluster time, which a standby estimates.
+// crashing calls the Crashing method of a driver or an application at the current cluster time, which a standby
+// estimates.
 func (vs *Views) crashing(v *fsm.View, crashingAt func(tick int64) bool) bool {
 	// The state's own tick is never later, so the first test spares most calls the second.
 	return crashingAt(v.Tick()) && crashingAt(vs.tick(v))

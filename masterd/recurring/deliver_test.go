@@ -310,17 +310,20 @@ func TestWebhooks_ErrorOmitsURL(t *testing.T) {
 		}
 	}
 	responses := map[string]http.HandlerFunc{
-		"the receiver responded 410 Gone (channel_is_archived)":                                  status(410, "channel_is_archived\n"),
-		"the receiver responded 404 Not Found (Cannot POST ***)":                                 status(404, "Cannot POST /hooks/hunter_two"),
-		"the receiver responded 401 Unauthorized (***)":                                          status(401, "hunter_two"),
-		"the receiver responded 302 Found; redirects are not followed, so set the final URL":     status(302, ""),
+		"the receiver responded 410 Gone (channel_is_archived)":                              status(410, "channel_is_archived\n"),
+		"the receiver responded 404 Not Found (Cannot POST ***)":                             status(404, "Cannot POST /hooks/hunter_two"),
+		"the receiver responded 401 Unauthorized (***)":                                      status(401, "hunter_two"),
+		"the receiver responded 302 Found; redirects are not followed, so set the final URL": status(302, ""),
+
 		`the receiver responded 400 Bad Request ({ "message": "Cannot send an empty message" })`: status(400, "{\n  \"message\": \"Cannot send an empty message\"\n}"),
-		`the receiver responded 400 Bad Request ({"path":"\/hooks\/***","auth":"***="})`:         status(400, `{"path":"\/hooks\/hunter_two","auth":"Ym90Omh1bnRlcjI="}`),
-		"the receiver responded 502 Bad Gateway (Down & out)":                                    status(502, "<html><style>p {}</style><p>Down &amp; out</p></html>"),
-		`the receiver responded 403 Forbidden (no\x1b[2J way)`:                                   status(403, "no\x1b[2J\r\nway"),
-		"the receiver responded 409 Conflict (" + strings.Repeat("a ", 198) + "a…)":              status(409, strings.Repeat("a ", 1<<16)),
-		`the receiver responded 200 OK with an error ({"ok":false})`:                             status(200, `{"ok":false}`),
-		`the receiver responded 200 OK with an error ({"errcode":93000})`:                        status(200, `{"errcode":93000}`),
+
+		`the receiver responded 400 Bad Request ({"path":"\/hooks\/***","auth":"***="})`: status(400, `{"path":"\/hooks\/hunter_two","auth":"Ym90Omh1bnRlcjI="}`),
+
+		"the receiver responded 502 Bad Gateway (Down & out)":                       status(502, "<html><style>p {}</style><p>Down &amp; out</p></html>"),
+		`the receiver responded 403 Forbidden (no\x1b[2J way)`:                      status(403, "no\x1b[2J\r\nway"),
+		"the receiver responded 409 Conflict (" + strings.Repeat("a ", 198) + "a…)": status(409, strings.Repeat("a ", 1<<16)),
+		`the receiver responded 200 OK with an error ({"ok":false})`:                status(200, `{"ok":false}`),
+		`the receiver responded 200 OK with an error ({"errcode":93000})`:           status(200, `{"errcode":93000}`),
 		"no response within 4s": func(_ http.ResponseWriter, req *http.Request) {
 			<-req.Context().Done()
 		},

@@ -71,7 +71,8 @@ func unusedLocalConfig(env []string, req submit.Request) (warnings []string) {
 	}
 	if len(files) > 0 && req.Env["SPARK_CONF_DIR"] == "" {
 		warnings = append(warnings, fmt.Sprintf("the driver reads its worker's Spark configuration directory, "+
-			"not yours; unless that has the same files, add --files %s --driver-class-path .", strings.Join(files, ",")))
+			"not yours; unless that has the same files, add --files %s --driver-class-path .",
+			strings.Join(files, ",")))
 	}
 	return warnings
 }
