@@ -6,6 +6,15 @@ import org.apache.spark.SparkConf;
  * release that lacks the member.
  */
 class HearthReflection {
+  /** Reads a private field. */
+  static Object get(Object object, Class owner, String name) {
+    try {
+      return field(owner, name).get(object);
+    } catch (ReflectiveOperationException e) {
+      throw new IllegalStateException(e);
+    }
+  }
+
   /** Sets a private field, even a final one. */
   static void set(Object object, Class owner, String name, Object value) {
     try {
@@ -17,12 +26,7 @@ class HearthReflection {
 
   /** Makes view read and write the properties of original, which Spark goes on using too. */
   static void shareProperties(SparkConf view, SparkConf original) {
-    try {
-      Field settings = field(SparkConf.class, "settings");
-      settings.set(view, settings.get(original));
-    } catch (ReflectiveOperationException e) {
-      throw new IllegalStateException(e);
-    }
+    set(view, SparkConf.class, "settings", get(original, SparkConf.class, "settings"));
   }
 
   /** Calls a method without arguments, such as one whose result type differs between releases. */

@@ -1,4 +1,5 @@
 import org.apache.spark.SparkContext;
+import org.apache.spark.rdd.RDD;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.NonSQLExpression;
@@ -6,6 +7,7 @@ import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
 import org.apache.spark.sql.catalyst.plans.logical.*;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.catalyst.trees.TreeNode;
+import org.apache.spark.sql.execution.LogicalRDD;
 import org.apache.spark.sql.execution.command.DataWritingCommand;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
@@ -68,6 +70,8 @@ public class HearthSmallWrites extends AbstractFunction1 {
             });
       } catch (LinkageError e) { // in another release, the table only has more files
         return plan;
+      } catch (IllegalStateException e) { // the same, from HearthReflection
+        return plan;
       }
     }
 
@@ -88,6 +92,11 @@ public class HearthSmallWrites extends AbstractFunction1 {
     }
 
     private boolean isSmall(LogicalPlan input) {
+      if (input instanceof LogicalRDD) {
+        RDD rows = ((LogicalRDD) input).rdd();
+        return HearthPythonList.sizeOf(rows) <= MAX_BYTES
+            && rows.getNumPartitions() == context.defaultParallelism();
+      }
       return hasDefaultSplitsAndKnownSize(input)
           && input.stats().sizeInBytes().doubleValue() <= MAX_BYTES;
     }
