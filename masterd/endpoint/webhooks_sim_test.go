@@ -204,7 +204,7 @@ func TestSimWebhooks_OwnerHearsThatScheduleCannotStart(t *testing.T) {
 		}
 		spec := failingJob("nightly")
 		spec.Profile.MemoryMiB = 32768
-		resp, err := c.Client().SetSchedule(t.Context(), api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "@yearly"})
+		resp, err := c.Client().SetSchedule(t.Context(), api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "@daily"})
 		if err != nil || len(resp.Schedule.Problems) > 0 {
 			t.Fatalf("got the problems %q and the error %v, want none", resp.Schedule.Problems, err)
 		}
