@@ -315,7 +315,8 @@ func TestWebhooks_ErrorOmitsURL(t *testing.T) {
 		"the receiver responded 401 Unauthorized (***)":                                      status(401, "hunter_two"),
 		"the receiver responded 302 Found; redirects are not followed, so set the final URL": status(302, ""),
 
-		`the receiver responded 400 Bad Request ({ "message": "Cannot send an empty message" })`: status(400, "{\n  \"message\": \"Cannot send an empty message\"\n}"),
+		`the receiver responded 400 Bad Request ({ "message": "Cannot send an empty message" })`: status(400,
+			"{\n  \"message\": \"Cannot send an empty message\"\n}"),
 
 		`the receiver responded 400 Bad Request ({"path":"\/hooks\/***","auth":"***="})`: status(400, `{"path":"\/hooks\/hunter_two","auth":"Ym90Omh1bnRlcjI="}`),
 
