@@ -33,8 +33,8 @@ func nonNil(m map[string]string) map[string]string {
 	return m
 }
 
-// AppSpecView holds the AppSpec options that AppView shows to any viewer.
-type AppSpecView struct {
+// JobSpecView holds the JobSpec options that JobView shows to any viewer.
+type JobSpecView struct {
 	ProcessView
 	Queue string `json:"queue"`
 	// MinExecutors is the gang size, or 0 for none.
@@ -54,8 +54,8 @@ type AppSpecView struct {
 
 // SpecViewOf returns the public options of s with defaults applied. Its maps are never nil and may be
 // shared with s.
-func SpecViewOf(s *model.AppSpec) AppSpecView {
-	v := AppSpecView{
+func SpecViewOf(s *model.JobSpec) JobSpecView {
+	v := JobSpecView{
 		ProcessView: ProcessViewOf(&s.ProcessSpec), Queue: s.QueueName(), MinExecutors: s.MinExecutors,
 		Prefer: nonNil(s.Prefer), Driver: s.Driver, DriverAddr: s.DriverAddr,
 	}
@@ -65,8 +65,8 @@ func SpecViewOf(s *model.AppSpec) AppSpecView {
 	return v
 }
 
-// JobView describes the indexes of a job. AppView counts the successful ones.
-type JobView struct {
+// BatchView describes the indexes of a job. JobView counts the successful ones.
+type BatchView struct {
 	Retries       int   `json:"retries"` // per index, or for the whole gang
 	Gang          bool  `json:"gang"`    // the indexes fail and restart together
 	Failed        int   `json:"failed"`

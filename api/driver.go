@@ -40,9 +40,9 @@ type DriverView struct {
 	StartedAt     string         `json:"started_at"`
 	EndedAt       string         `json:"ended_at"`
 	Attempts      []ExecutorView `json:"attempts,omitempty"`
-	Apps          []model.AppID  `json:"apps"` // of its job, oldest first; in a list, at most MaxListedApps
+	Apps          []model.JobID  `json:"apps"` // of its job, oldest first; in a list, at most MaxListedApps
 	ChangeIndex   uint64         `json:"change_index"`
-	// Evicted, CoreMs and MemoryMiBMs are as in AppView.
+	// Evicted, CoreMs and MemoryMiBMs are as in JobView.
 	Evicted     bool          `json:"evicted"`
 	CoreMs      int64         `json:"core_ms"`
 	MemoryMiBMs int64         `json:"memory_mib_ms"`

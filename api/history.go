@@ -23,14 +23,14 @@ type HistoryRequest struct {
 
 // Validate checks the state. Errors wrap ErrInvalid.
 func (r HistoryRequest) Validate() error {
-	if r.Merge && r.State != "" && !model.AppState(r.State).Terminal() {
-		final := slices.DeleteFunc(model.AppStates(), func(s model.AppState) bool { return !s.Terminal() })
+	if r.Merge && r.State != "" && !model.JobState(r.State).Terminal() {
+		final := slices.DeleteFunc(model.JobStates(), func(s model.JobState) bool { return !s.Terminal() })
 		return fmt.Errorf("%w: state %.64q: must be one of %v", model.ErrInvalid, r.State, final)
 	}
-	if r.State != "" && !model.AppState(r.State).Terminal() && !model.DriverState(r.State).Terminal() {
+	if r.State != "" && !model.JobState(r.State).Terminal() && !model.DriverState(r.State).Terminal() {
 		final := slices.DeleteFunc(model.DriverStates(), func(s model.DriverState) bool { return !s.Terminal() })
 		return fmt.Errorf("%w: state %.64q: must be one of %v",
-			model.ErrInvalid, r.State, append(final, model.DriverState(model.AppUnknown)))
+			model.ErrInvalid, r.State, append(final, model.DriverState(model.JobUnknown)))
 	}
 	return nil
 }
@@ -74,13 +74,13 @@ type HistoryRecordView struct {
 	MemoryMiBMs int64         `json:"memory_mib_ms"`
 	Footprint   FootprintView `json:"footprint"`
 	Kind        model.Kind    `json:"kind"`
-	HistoryURL  string        `json:"history_url"` // as in AppView and DriverView
+	HistoryURL  string        `json:"history_url"` // as in JobView and DriverView
 	// Driver is the cluster-mode driver that submitted an application, if any.
 	Driver model.DriverID `json:"driver,omitempty"`
 	// Apps lists the applications that HistoryRequest.Merge has added to a driver, the latest first. It has at
 	// most MaxListedApps, but the totals count all.
-	Apps []model.AppID `json:"apps,omitempty"`
-	// AppName is as in AppView.
+	Apps []model.JobID `json:"apps,omitempty"`
+	// AppName is as in JobView.
 	AppName string `json:"app_name,omitempty"`
 	// ScheduledTime is as in ProcessView.
 	ScheduledTime string `json:"scheduled_time,omitempty"`

@@ -50,14 +50,14 @@ func (b *PageBudget) Admit(row any) bool {
 const maxListedURL = 1024
 
 // Row returns v without the bulky fields that only the view of a single job has.
-func (v AppView) Row() AppView {
+func (v JobView) Row() JobView {
 	v.Require, v.Prefer, v.Sizing = nil, nil, ""
 	if len(v.UIURL) > maxListedURL {
 		v.UIURL = ""
 	}
-	if v.Job != nil {
-		job := *v.Job
-		job.FailedIndexes, v.Job = nil, &job
+	if v.Batch != nil {
+		job := *v.Batch
+		job.FailedIndexes, v.Batch = nil, &job
 	}
 	if v.ClusterDriver != nil {
 		v.ClusterDriver = new(v.ClusterDriver.Row())
@@ -65,7 +65,7 @@ func (v AppView) Row() AppView {
 	return v
 }
 
-// Row is like AppView.Row.
+// Row is like JobView.Row.
 func (v DriverView) Row() DriverView {
 	v.Require, v.Command = nil, nil
 	return v

@@ -34,57 +34,61 @@ type Groups interface {
 	Granted(user string, access model.Access, work model.Tenant) bool
 }
 
-// Owner says whom an application or driver belongs to.
-type Owner struct {
+// Ownership says whom an application or driver belongs to.
+type Ownership struct {
 	User   string
 	Driver model.DriverID // the driver itself, or the cluster-mode driver of an application, if any
 	Queue  string
 }
 
-// AppOwner returns the owner of an application.
-func AppOwner(a *model.App) Owner { return Owner{a.Spec.User, a.Spec.Driver, a.Spec.QueueName()} }
-
-// DriverOwner returns the owner of a driver.
-func DriverOwner(d *model.Driver) Owner { return Owner{d.Spec.User, d.ID, d.Spec.QueueName()} }
-
-// RecordOwner returns the owner of a record in the history.
-func RecordOwner(rec *model.HistoryRecord) Owner {
-	if model.IsDriver(rec.ID) {
-		return Owner{rec.User, model.DriverID(rec.ID), rec.Queue}
-	}
-	return Owner{rec.User, rec.Driver, rec.Queue}
+// OwnershipOf returns the owner of an application.
+func OwnershipOf(a *model.Job) Ownership {
+	return Ownership{a.Spec.User, a.Spec.Driver, a.Spec.QueueName()}
 }
 
-// Owner returns the application's owner.
-func (v AppView) Owner() Owner { return Owner{v.User, v.Driver, v.Queue} }
+// DriverOwner returns the owner of a driver.
+func DriverOwner(d *model.Driver) Ownership { return Ownership{d.Spec.User, d.ID, d.Spec.QueueName()} }
 
-// Owner returns the driver's owner.
-func (v DriverView) Owner() Owner { return Owner{v.User, v.ID, v.Queue} }
+// RecordOwnership returns the owner of a record in the history.
+func RecordOwnership(rec *model.HistoryRecord) Ownership {
+	if model.IsDriver(rec.ID) {
+		return Ownership{rec.User, model.DriverID(rec.ID), rec.Queue}
+	}
+	return Ownership{rec.User, rec.Driver, rec.Queue}
+}
+
+// Ownership returns the application's owner.
+func (v JobView) Ownership() Ownership { return Ownership{v.User, v.Driver, v.Queue} }
+
+// Ownership returns the driver's owner.
+func (v DriverView) Ownership() Ownership { return Ownership{v.User, v.ID, v.Queue} }
 
 // Sees reports whether r may see the logs, reasons, command line and Spark UI of owner's work.
-func (r Reader) Sees(owner Owner) bool { return r.Owns(owner) || r.granted(model.AccessRead, owner) }
+func (r Reader) Sees(owner Ownership) bool {
+	return r.Owns(owner) || r.granted(model.AccessRead, owner)
+}
 
 // MayKill reports whether to offer r a kill button. The FSM authorizes the kill itself.
-func (r Reader) MayKill(owner Owner) bool {
+func (r Reader) MayKill(owner Ownership) bool {
 	permitted := r.Owns(owner) || r.granted(model.AccessKill, owner)
 	return r.Role.Includes(model.RoleSubmitter) && permitted
 }
 
 // MayStart reports whether to offer r the buttons that rerun a job, or run or change a schedule. No grant includes
 // them. The FSM authorizes the request itself.
-func (r Reader) MayStart(owner Owner) bool {
+func (r Reader) MayStart(owner Ownership) bool {
 	return r.Role.Includes(model.RoleSubmitter) && r.OnlyDriver == "" && r.Owns(owner)
 }
 
 // granted ignores the groups of workers, drivers and unverified names.
-func (r Reader) granted(access model.Access, owner Owner) bool {
+func (r Reader) granted(access model.Access, owner Ownership) bool {
 	verifiedUser := r.Role != model.RoleNone && r.OnlyDriver == "" && !r.Unverified
 	return r.Groups != nil && verifiedUser &&
 		r.Groups.Granted(r.Principal, access, model.Tenant{Queue: owner.Queue, User: owner.User})
 }
 
 // Owns reports whether r is the owner or an operator. Only they may see properties and environments.
-func (r Reader) Owns(owner Owner) bool {
+func (r Reader) Owns(owner Ownership) bool {
 	switch {
 	case r.Role == model.RoleOperator:
 		return true
@@ -98,7 +102,7 @@ func (r Reader) Owns(owner Owner) bool {
 
 // Check returns an error that wraps ErrRejected unless r may see the private data of owner.
 // what names that data.
-func (r Reader) Check(what string, owner Owner) error {
+func (r Reader) Check(what string, owner Ownership) error {
 	if r.Sees(owner) {
 		return nil
 	}
@@ -114,16 +118,16 @@ func (r Reader) Check(what string, owner Owner) error {
 
 // Reason returns a reason that concerns the work of owner, or Hidden. An empty reason stays
 // empty.
-func (r Reader) Reason(owner Owner, reason string) string {
+func (r Reader) Reason(owner Ownership, reason string) string {
 	if reason == "" || r.Sees(owner) {
 		return reason
 	}
 	return Hidden
 }
 
-// App returns v without what r may not see. It does not modify v's executors.
-func (r Reader) App(v AppView) AppView {
-	owner := v.Owner()
+// Job returns v without what r may not see. It does not modify v's executors.
+func (r Reader) Job(v JobView) JobView {
+	owner := v.Ownership()
 	v.Reason, v.Executors = r.Reason(owner, v.Reason), r.executors(owner, v.Executors)
 	if !r.Sees(owner) {
 		v.UIURL, v.HistoryURL = "", ""
@@ -136,7 +140,7 @@ func (r Reader) App(v AppView) AppView {
 
 // Driver returns v without what r may not see. It does not modify v's attempts.
 func (r Reader) Driver(v DriverView) DriverView {
-	owner := v.Owner()
+	owner := v.Ownership()
 	v.Reason, v.Attempts = r.Reason(owner, v.Reason), r.executors(owner, v.Attempts)
 	if !r.Sees(owner) {
 		v.MainClass, v.HistoryURL = Hidden, ""
@@ -148,14 +152,14 @@ func (r Reader) Driver(v DriverView) DriverView {
 }
 
 // Executor returns v without the reason and the links to logs, unless r may see them.
-func (r Reader) Executor(owner Owner, v ExecutorView) ExecutorView {
+func (r Reader) Executor(owner Ownership, v ExecutorView) ExecutorView {
 	if !r.Sees(owner) {
 		v.Reason, v.StdoutPath, v.StderrPath = r.Reason(owner, v.Reason), "", ""
 	}
 	return v
 }
 
-func (r Reader) executors(owner Owner, list []ExecutorView) []ExecutorView {
+func (r Reader) executors(owner Ownership, list []ExecutorView) []ExecutorView {
 	if len(list) == 0 || r.Sees(owner) {
 		return list
 	}

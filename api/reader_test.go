@@ -23,7 +23,7 @@ func TestReader_Sees(t *testing.T) {
 		{"worker with the owner's name", "ann", Reader{Principal: "ann"}, false},
 		{"anonymous viewer, unnamed owner", "", Reader{Role: model.RoleViewer}, false},
 	} {
-		if got := tc.reader.Sees(Owner{tc.owner, "driver-1", "prod"}); got != tc.want {
+		if got := tc.reader.Sees(Ownership{tc.owner, "driver-1", "prod"}); got != tc.want {
 			t.Errorf("%s: got %t, want %t", tc.name, got, tc.want)
 		}
 	}
@@ -48,7 +48,7 @@ func TestReader_Groups(t *testing.T) {
 		"a member's driver": {Reader{Principal: "bob", Role: model.RoleSubmitter, OnlyDriver: "driver-2"}, false, false},
 		"a worker":          {Reader{Principal: "bob"}, false, false},
 	} {
-		r, owner := tc.reader, Owner{User: "etl", Queue: "prod"}
+		r, owner := tc.reader, Ownership{User: "etl", Queue: "prod"}
 		r.Groups = groups
 		if got, want := [...]bool{r.Sees(owner), r.MayKill(owner), r.Owns(owner)}, [...]bool{tc.sees, tc.kills, false}; got != want {
 			t.Errorf("%s: sees, kills and owns: got %v, want %v", name, got, want)

@@ -21,9 +21,9 @@ const (
 	maxListed = 1 << 16
 )
 
-// RegisterAppResponse identifies a newly registered application.
-type RegisterAppResponse struct {
-	App        model.AppID
+// SubmitJobResponse identifies a newly registered application.
+type SubmitJobResponse struct {
+	Job        model.JobID
 	Token      model.Secret // authenticates the driver session
 	Index      uint64
 	LeaderAddr string
@@ -31,16 +31,16 @@ type RegisterAppResponse struct {
 
 // FinishAppRequest is a driver's report of its application's final state.
 type FinishAppRequest struct {
-	App      model.AppID
+	App      model.JobID
 	Token    model.Secret
-	State    model.AppState // FINISHED, FAILED or UNKNOWN
+	State    model.JobState // FINISHED, FAILED or UNKNOWN
 	Reason   string
 	ExitCode int
 }
 
 // KillExecutorsRequest lists executors to kill.
 type KillExecutorsRequest struct {
-	App       model.AppID
+	App       model.JobID
 	Executors []model.ExecutorID
 	Reason    string
 }
@@ -58,7 +58,7 @@ func (r KillExecutorsRequest) Validate() error {
 
 // SetTargetsRequest sets the target executor count per profile. Omitted profiles are unchanged.
 type SetTargetsRequest struct {
-	App      model.AppID
+	App      model.JobID
 	Token    model.Secret
 	Totals   map[int]int
 	Profiles map[int]model.Profile
@@ -104,14 +104,14 @@ type AppsRequest struct {
 	Ended bool           // include terminated applications
 	Merge bool           // as in AppRequest
 	User  string         // only this user's, unless it is empty
-	State model.AppState // only those in this state, unless it is empty
+	State model.JobState // only those in this state, unless it is empty
 	Page
 }
 
 // AppsResponse lists the applications in one master's replica.
 type AppsResponse struct {
 	Staleness     Staleness
-	Apps          []AppView // see AppView.Row
+	Apps          []JobView // see JobView.Row
 	NextPageToken string
 }
 
@@ -125,9 +125,9 @@ type AppRequest struct {
 	Merge bool
 }
 
-// WaitAppRequest is a blocking query for one application.
-type WaitAppRequest struct {
-	App   model.AppID
+// WaitJobRequest is a blocking query for one application.
+type WaitJobRequest struct {
+	Job   model.JobID
 	After uint64 // last ChangeIndex the caller has seen
 }
 
@@ -268,7 +268,7 @@ type SparkSecretResponse struct {
 type AuditRequest struct {
 	SinceMs   int64 // Unix time
 	Principal string
-	App       model.AppID // also matches the application's executors
+	App       model.JobID // also matches the application's executors
 	After     uint64      // Raft index, exclusive
 	// Limit keeps the newest lines, or the oldest if After is set. 0 means MaxAuditResponse.
 	Limit int

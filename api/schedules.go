@@ -22,7 +22,7 @@ type SetScheduleResponse struct {
 	Updated  bool         `json:"updated"` // it existed before
 	Index    uint64       `json:"-"`
 	// ActiveRuns lists the owner's first few active jobs with the schedule's name.
-	ActiveRuns []model.AppID `json:"active_runs,omitempty"`
+	ActiveRuns []model.JobID `json:"active_runs,omitempty"`
 }
 
 // ActiveRunWarning tells the owner what ActiveRuns means for the schedule and how to stop them, or returns "".
@@ -119,12 +119,12 @@ type ScheduleView struct {
 	Runs     []RunView `json:"runs"` // the latest first
 }
 
-// Owner returns the schedule's owner.
-func (v ScheduleView) Owner() Owner { return Owner{User: v.User, Queue: v.Queue} }
+// Ownership returns the schedule's owner.
+func (v ScheduleView) Ownership() Ownership { return Ownership{User: v.User, Queue: v.Queue} }
 
 // RunView is one model.Run.
 type RunView struct {
-	ID     model.AppID    `json:"id"` // empty if nothing was started
+	ID     model.JobID    `json:"id"` // empty if nothing was started
 	State  model.RunState `json:"state"`
 	Reason string         `json:"reason"`
 	// Extra is as in model.Run.
@@ -142,7 +142,7 @@ type RunView struct {
 
 // RunResponse identifies the job that a rerun, or a run of a schedule, has started.
 type RunResponse struct {
-	ID     model.AppID `json:"id"` // or a DriverID
+	ID     model.JobID `json:"id"` // or a DriverID
 	Index  uint64      `json:"-"`
 	Sizing string      `json:"-"` // as in SubmitDriverResponse
 }

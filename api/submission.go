@@ -39,7 +39,7 @@ type SubmissionView struct {
 	Spark     bool `json:"spark"`
 	Supervise bool `json:"supervise"`
 
-	// These apply to a batch job or a service; see model.AppSpec.
+	// These apply to a batch job or a service; see model.JobSpec.
 	Executors    int               `json:"executors"`
 	Completions  int               `json:"completions"`
 	Retries      int               `json:"retries"`

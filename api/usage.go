@@ -114,7 +114,7 @@ func usageHours(allocated, measured, used int64, unit float64) UsageHours {
 
 // UsageJob is an application on its own, or a cluster-mode driver with its applications.
 type UsageJob struct {
-	ID    model.AppID `json:"id"` // or the driver's ID
+	ID    model.JobID `json:"id"` // or the driver's ID
 	Name  string      `json:"name"`
 	State string      `json:"state"`
 	// WasteCoreHours orders the jobs. It is the larger of the idle core-hours and the idle GiB-hours divided by

@@ -31,8 +31,8 @@ type ClusterView struct {
 	Masters   []MasterView `json:"masters"`
 	Workers   []WorkerView `json:"workers"`
 	// Apps has a bounded selection of the active jobs, in submission order; see attention.Shortlist.
-	Apps []AppView `json:"apps"`
-	// ActiveApps counts all active jobs, and CrashingApps those with AppView.Crashing.
+	Apps []JobView `json:"apps"`
+	// ActiveApps counts all active jobs, and CrashingApps those with JobView.Crashing.
 	ActiveApps   int         `json:"active_apps"`
 	CrashingApps int         `json:"crashing_apps"`
 	EndedApps    int         `json:"ended_apps"`
@@ -194,14 +194,14 @@ type DrainView struct {
 	IdleOnly     bool  `json:"idle_only"`
 }
 
-// AppView is one application, or one job; see AppRequest.Merge. Executors is filled by `hearth app ID` only.
-type AppView struct {
+// JobView is one application, or one job; see AppRequest.Merge. Executors is filled by `hearth app ID` only.
+type JobView struct {
 	Version       int            `json:"version"`
-	ID            model.AppID    `json:"id"`
+	ID            model.JobID    `json:"id"`
 	Name          string         `json:"name"`
 	User          string         `json:"user"`
 	Kind          model.Kind     `json:"kind"`
-	State         model.AppState `json:"state"`
+	State         model.JobState `json:"state"`
 	Active        bool           `json:"active"`
 	Terminal      bool           `json:"terminal"`
 	Reason        string         `json:"reason"`
@@ -220,9 +220,9 @@ type AppView struct {
 	SubmittedAt   string         `json:"submitted_at"`
 	StartedAt     string         `json:"started_at"`
 	EndedAt       string         `json:"ended_at"`
-	AppSpecView
-	// Job is absent unless the application is a batch job.
-	Job *JobView `json:"job,omitempty"`
+	JobSpecView
+	// Batch is absent unless the application is a batch job.
+	Batch *BatchView `json:"job,omitempty"`
 	// EndedExecutors counts all terminated executors by cause, including evicted ones. Only `hearth
 	// app ID` fills it.
 	EndedExecutors map[model.Cause]int `json:"ended_executors,omitempty"`
@@ -245,10 +245,10 @@ type AppView struct {
 	ClusterDriver *DriverView `json:"cluster_driver,omitempty"`
 	// AppName is the name of that driver's latest application, if it differs from Name.
 	AppName string `json:"app_name,omitempty"`
-	// Crashing is set for a supervised driver or a service that keeps failing; see model.App.Crashing.
+	// Crashing is set for a supervised driver or a service that keeps failing; see model.Job.Crashing.
 	Crashing bool `json:"crashing"`
-	// Replaces and Replacing are as in model.App.
-	Replaces  []model.AppID `json:"replaces,omitempty"`
+	// Replaces and Replacing are as in model.Job.
+	Replaces  []model.JobID `json:"replaces,omitempty"`
 	Replacing bool          `json:"replacing,omitempty"`
 	// Stopping counts the processes that were told to stop and may still run. A terminal job can have some.
 	Stopping int `json:"stopping"`
@@ -260,7 +260,7 @@ type AppView struct {
 
 // ExecutorView is one executor.
 type ExecutorView struct {
-	App        model.AppID         `json:"app"`
+	App        model.JobID         `json:"app"`
 	ID         model.ExecutorID    `json:"executor"`
 	Profile    int                 `json:"profile"`
 	Worker     model.WorkerID      `json:"worker"`
@@ -282,7 +282,7 @@ type ExecutorView struct {
 	// executor is launched.
 	StdoutPath string `json:"stdout_path"`
 	StderrPath string `json:"stderr_path"`
-	// JobIndex is the executor's HEARTH_JOB_INDEX. It is valid only if AppView.Job is set.
+	// BatchIndex is the executor's HEARTH_JOB_INDEX. It is valid only if JobView.Job is set.
 	JobIndex int `json:"job_index"`
 	// CPUMs and MaxRSSMiB are what the process and its children used, once it has exited.
 	CPUMs     int64 `json:"cpu_ms"`

@@ -13,25 +13,25 @@ import (
 	"github.com/hearthd/hearth/rpc"
 )
 
-// RegisterApp registers an application under a new request ID.
-func (c *Client) RegisterApp(ctx context.Context, spec model.AppSpec) (api.RegisterAppResponse, error) {
-	return c.RegisterAppWithID(ctx, c.NewRequestID(), spec)
+// SubmitJob registers an application under a new request ID.
+func (c *Client) SubmitJob(ctx context.Context, spec model.JobSpec) (api.SubmitJobResponse, error) {
+	return c.SubmitJobWithID(ctx, c.NewRequestID(), spec)
 }
 
-// RegisterAppWithID registers an application. Calls with the same request ID return the same
+// SubmitJobWithID registers an application. Calls with the same request ID return the same
 // application, even from different clients.
-func (c *Client) RegisterAppWithID(
-	ctx context.Context, requestID string, spec model.AppSpec,
-) (api.RegisterAppResponse, error) {
+func (c *Client) SubmitJobWithID(
+	ctx context.Context, requestID string, spec model.JobSpec,
+) (api.SubmitJobResponse, error) {
 	spec = c.owned(spec)
-	var out api.RegisterAppResponse
+	var out api.SubmitJobResponse
 	err := c.mutate(ctx, "register application "+spec.Name, requestID,
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {
-			out, err = m.RegisterApp(ctx, info, spec)
+			out, err = m.SubmitJob(ctx, info, spec)
 			return err
 		})
 	if err != nil {
-		return api.RegisterAppResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	c.sawIndex(out.Index)
 	c.leader.Hint(out.LeaderAddr)
@@ -46,11 +46,11 @@ func (c *Client) FinishApp(ctx context.Context, req api.FinishAppRequest) error 
 		})
 }
 
-// KillApp terminates an application as KILLED.
-func (c *Client) KillApp(ctx context.Context, app model.AppID, reason string) error {
+// KillJob terminates an application as KILLED.
+func (c *Client) KillJob(ctx context.Context, app model.JobID, reason string) error {
 	return c.mutate(ctx, "kill application "+string(app), c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
-			return m.KillApp(ctx, info, app, reason)
+			return m.KillJob(ctx, info, app, reason)
 		})
 }
 
@@ -74,8 +74,8 @@ func (c *Client) SetTargets(ctx context.Context, req api.SetTargetsRequest) erro
 func (c *Client) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
 	out, err := readPages(ctx, c, "list applications", &req.Page,
 		func(ctx context.Context, m rpc.MasterClient) (api.AppsResponse, error) { return m.Apps(ctx, req) },
-		func(v *api.AppsResponse) (*[]api.AppView, string) { return &v.Apps, v.NextPageToken })
-	out.Apps = withoutRepeats(out.Apps, func(a *api.AppView) model.AppID { return a.ID })
+		func(v *api.AppsResponse) (*[]api.JobView, string) { return &v.Apps, v.NextPageToken })
+	out.Apps = withoutRepeats(out.Apps, func(a *api.JobView) model.JobID { return a.ID })
 	return out, err
 }
 
@@ -88,7 +88,7 @@ func (c *Client) History(ctx context.Context, req api.HistoryRequest) (api.Histo
 
 // App returns an application and its executors, or with req.Merge a job. If a replica does not have it, App
 // checks with the leader. So it does for a name, which a replica that lags could take for an earlier job.
-func (c *Client) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
+func (c *Client) App(ctx context.Context, req api.AppRequest) (api.JobView, error) {
 	action, strong := "describe application ", c.strongApp
 	if req.Merge {
 		action, strong = "describe job ", c.strongJob
@@ -96,8 +96,8 @@ func (c *Client) App(ctx context.Context, req api.AppRequest) (api.AppView, erro
 	if req.Strong {
 		return strong(ctx, req.ID)
 	}
-	fromReplica := func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) { return m.App(ctx, req) }
-	if _, err := model.AppID(req.ID).Number(); err == nil || !req.Merge {
+	fromReplica := func(ctx context.Context, m rpc.MasterClient) (api.JobView, error) { return m.App(ctx, req) }
+	if _, err := model.JobID(req.ID).Number(); err == nil || !req.Merge {
 		return getView(ctx, c, action, req.ID, strong, fromReplica)
 	}
 	view, err := read(ctx, c, action+req.ID, fromReplica)
@@ -119,38 +119,38 @@ func definite(err error) bool {
 
 // Job returns a job: an application on its own, or a cluster-mode driver with its applications. id is the ID of
 // either, a unique prefix, or the name of one of the caller's jobs; see api.AppRequest.Merge.
-func (c *Client) Job(ctx context.Context, id string) (api.AppView, error) {
+func (c *Client) Job(ctx context.Context, id string) (api.JobView, error) {
 	return c.App(ctx, api.AppRequest{ID: id, Merge: true})
 }
 
-// WaitApp blocks until the application's ChangeIndex exceeds after or the application terminates.
+// WaitJob blocks until the application's ChangeIndex exceeds after or the application terminates.
 // The index does not follow every change of an executor; poll App for those.
-func (c *Client) WaitApp(ctx context.Context, id model.AppID, after uint64) (api.AppView, error) {
+func (c *Client) WaitJob(ctx context.Context, id model.JobID, after uint64) (api.JobView, error) {
 	return waitView(ctx, c, "wait for application ", string(id), c.strongApp,
-		func(ctx context.Context, m rpc.MasterClient) (api.AppView, bool, error) {
-			v, err := m.WaitApp(ctx, api.WaitAppRequest{App: id, After: after})
+		func(ctx context.Context, m rpc.MasterClient) (api.JobView, bool, error) {
+			v, err := m.WaitJob(ctx, api.WaitJobRequest{Job: id, After: after})
 			return v, v.ChangeIndex > after || v.Terminal, err
 		})
 }
 
-func (c *Client) strongApp(ctx context.Context, id string) (api.AppView, error) {
+func (c *Client) strongApp(ctx context.Context, id string) (api.JobView, error) {
 	what := "describe application " + id
-	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) {
+	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.JobView, error) {
 		return m.App(ctx, api.AppRequest{ID: id, Strong: true})
 	})
 }
 
-func (c *Client) strongJob(ctx context.Context, id string) (api.AppView, error) {
-	return readLeader(ctx, c, "describe job "+id, func(ctx context.Context, m rpc.MasterClient) (api.AppView, error) {
+func (c *Client) strongJob(ctx context.Context, id string) (api.JobView, error) {
+	return readLeader(ctx, c, "describe job "+id, func(ctx context.Context, m rpc.MasterClient) (api.JobView, error) {
 		return m.App(ctx, api.AppRequest{ID: id, Strong: true, Merge: true})
 	})
 }
 
 // WaitEnded blocks until the application terminates.
-func (c *Client) WaitEnded(ctx context.Context, app model.AppID) (api.AppView, error) {
+func (c *Client) WaitEnded(ctx context.Context, app model.JobID) (api.JobView, error) {
 	var after uint64
 	for {
-		view, err := c.WaitApp(ctx, app, after)
+		view, err := c.WaitJob(ctx, app, after)
 		if err != nil || view.Terminal {
 			return view, err
 		}
@@ -160,15 +160,15 @@ func (c *Client) WaitEnded(ctx context.Context, app model.AppID) (api.AppView, e
 
 // WaitStopped blocks until a job has terminated and all its processes have exited, and returns its last view. id is
 // the full ID of a driver or an application. It does not wait for the jobs that this one replaces; see
-// api.AppView.Replaces. A job that has expired from the history yields model.ErrNotFound.
-func (c *Client) WaitStopped(ctx context.Context, id model.AppID) (api.AppView, error) {
-	return c.pollJob(ctx, id, func(job api.AppView) bool { return job.Terminal && job.Stopping == 0 })
+// api.JobView.Replaces. A job that has expired from the history yields model.ErrNotFound.
+func (c *Client) WaitStopped(ctx context.Context, id model.JobID) (api.JobView, error) {
+	return c.pollJob(ctx, id, func(job api.JobView) bool { return job.Terminal && job.Stopping == 0 })
 }
 
 // WaitExited blocks until an executor that has been placed has exited, or is lost.
 func (c *Client) WaitExited(ctx context.Context, ref model.ExecutorRef) error {
-	runs := func(e api.ExecutorView) bool { return e.App == ref.App && e.ID == ref.Executor && !e.Terminal }
-	_, err := c.pollJob(ctx, ref.App, func(job api.AppView) bool { return !slices.ContainsFunc(job.Executors, runs) })
+	runs := func(e api.ExecutorView) bool { return e.App == ref.Job && e.ID == ref.Executor && !e.Terminal }
+	_, err := c.pollJob(ctx, ref.Job, func(job api.JobView) bool { return !slices.ContainsFunc(job.Executors, runs) })
 	return err
 }
 
@@ -180,7 +180,7 @@ const (
 
 // pollJob reads a job until done returns true. It asks the leader, because a replica may not know the job or its
 // executors yet.
-func (c *Client) pollJob(ctx context.Context, id model.AppID, done func(api.AppView) bool) (api.AppView, error) {
+func (c *Client) pollJob(ctx context.Context, id model.JobID, done func(api.JobView) bool) (api.JobView, error) {
 	for delay := pollFirst; ; delay = min(2*delay, pollMax) {
 		job, err := c.strongJob(ctx, string(id))
 		if err != nil || done(job) {

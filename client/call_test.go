@@ -21,8 +21,8 @@ func TestClient_SingleStandbySeed(t *testing.T) {
 	leader, standby := fc.master(t, nil), fc.master(t, nil)
 	fc.setLeader(leader.addr)
 	c := newClient(t, Config{Masters: []string{standby.addr}})
-	got, err := c.RegisterApp(within(t, testTimeout), spec)
-	if err != nil || got.App == "" || got.Token != "token" {
+	got, err := c.SubmitJob(within(t, testTimeout), spec)
+	if err != nil || got.Job == "" || got.Token != "token" {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 }
@@ -65,23 +65,23 @@ func TestClient_LostResponsesApplyOnce(t *testing.T) {
 		calm.Store(true)
 	})
 	var mu sync.Mutex
-	apps := map[model.AppID]string{}
+	apps := map[model.JobID]string{}
 	var wg sync.WaitGroup
 	for i := range clients {
 		wg.Go(func() {
 			c := newClient(t, Config{Masters: []string{addrs[i%3]}})
 			id := fmt.Sprintf("request-%d", i)
-			got, err := c.RegisterAppWithID(ctx, id, spec)
+			got, err := c.SubmitJobWithID(ctx, id, spec)
 			if err != nil {
 				t.Errorf("client %d: %v", i, err)
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if other, taken := apps[got.App]; taken {
+			if other, taken := apps[got.Job]; taken {
 				t.Errorf("%s and %s got the same application", other, id)
 			}
-			apps[got.App] = id
+			apps[got.Job] = id
 		})
 	}
 	wg.Wait()
@@ -129,7 +129,7 @@ func TestClient_DeadlineErrors(t *testing.T) {
 			simulated(t, func(t *testing.T, fc *fakeCluster) {
 				c := newClient(t, Config{Masters: []string{tc.prepare(t, fc)}, Dialer: fc.dialer(), Rand: seeded()})
 				ctx := within(t, 5*time.Second)
-				err := c.KillApp(ctx, "app-1", "")
+				err := c.KillJob(ctx, "app-1", "")
 				if !errors.Is(err, tc.want) || !errors.Is(err, context.DeadlineExceeded) {
 					t.Fatalf("got %v, want %v", err, tc.want)
 				}
@@ -170,10 +170,10 @@ func TestClient_DoesNotRetryRejection(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
-	m := fc.master(t, func(m *fakeMaster) { m.afterCommit = func() error { return model.RejectUnknownApp.Err("nope") } })
+	m := fc.master(t, func(m *fakeMaster) { m.afterCommit = func() error { return model.RejectUnknownJob.Err("nope") } })
 	fc.setLeader(m.addr)
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	err := c.KillApp(within(t, testTimeout), "app-1", "")
+	err := c.KillJob(within(t, testTimeout), "app-1", "")
 	var rej *model.RejectedError
 	if !errors.As(err, &rej) || !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
@@ -195,13 +195,13 @@ func TestClient_RenewsExpiredBase(t *testing.T) {
 	fc.setLeader(m.addr)
 	c := newClient(t, Config{Masters: []string{m.addr}})
 	ctx := within(t, testTimeout)
-	if err := c.KillApp(ctx, "app-1", ""); err != nil {
+	if err := c.KillJob(ctx, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
 	fc.mu.Lock()
 	fc.index, fc.oldest = 200000, 150000
 	fc.mu.Unlock()
-	if err := c.KillApp(ctx, "app-1", ""); err != nil {
+	if err := c.KillJob(ctx, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -221,7 +221,7 @@ func TestClient_ExpiredRetryStaysUnknown(t *testing.T) {
 	})
 	fc.setLeader(m.addr)
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	if err := c.KillApp(within(t, testTimeout), "app-1", ""); !errors.Is(err, model.ErrOutcomeUnknown) {
+	if err := c.KillJob(within(t, testTimeout), "app-1", ""); !errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -284,15 +284,15 @@ func TestWaitEnded_SurvivesConnectionLoss(t *testing.T) {
 	var once sync.Once
 	var a, b *fakeMaster
 	block := func(m *fakeMaster) {
-		m.waitApp = func(ctx context.Context, _ api.WaitAppRequest) (api.AppView, error) {
+		m.waitApp = func(ctx context.Context, _ api.WaitJobRequest) (api.JobView, error) {
 			first := false
 			once.Do(func() { first = true })
 			if !first {
-				return api.AppView{ID: "app-1", Terminal: true, ChangeIndex: 5}, nil
+				return api.JobView{ID: "app-1", Terminal: true, ChangeIndex: 5}, nil
 			}
 			inside <- struct{}{}
 			<-ctx.Done()
-			return api.AppView{}, ctx.Err()
+			return api.JobView{}, ctx.Err()
 		}
 	}
 	a, b = fc.master(t, block), fc.master(t, block)
@@ -320,7 +320,7 @@ func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
 	leader := fc.master(t, nil)
 	standby := fc.master(t, func(m *fakeMaster) { m.lagging = true })
 	fc.setLeader(leader.addr)
-	fc.setApp(api.AppView{ID: "app-1", ChangeIndex: 3})
+	fc.setApp(api.JobView{ID: "app-1", ChangeIndex: 3})
 	c := newClient(t, Config{Masters: []string{standby.addr}})
 	ctx := within(t, testTimeout)
 	if v, err := c.App(ctx, api.AppRequest{ID: "app-1"}); err != nil || v.ChangeIndex != 3 {
@@ -329,7 +329,7 @@ func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
 	if _, err := c.App(ctx, api.AppRequest{ID: "app-2"}); !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
 	}
-	if _, err := c.WaitApp(ctx, "app-2", 0); !errors.Is(err, model.ErrNotFound) {
+	if _, err := c.WaitJob(ctx, "app-2", 0); !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
 	}
 	if v, err := c.Why(ctx, "app-1"); err != nil || v.Staleness.Master != model.MasterID(leader.addr) {
@@ -356,15 +356,15 @@ func TestReadLog_NotFoundFallsBackToLeader(t *testing.T) {
 		}
 	})
 	fc.setLeader(leader.addr)
-	fc.setApp(api.AppView{ID: "app-1", ChangeIndex: 3})
+	fc.setApp(api.JobView{ID: "app-1", ChangeIndex: 3})
 	c := newClient(t, Config{Masters: []string{standby.addr}})
 	var output []byte
 	keep := func(chunk api.LogChunk) error { output = append(output, chunk.Data...); return nil }
-	req := api.LogRequest{Ref: model.ExecutorRef{App: "app-1"}, Stream: api.LogStdout}
+	req := api.LogRequest{Ref: model.ExecutorRef{Job: "app-1"}, Stream: api.LogStdout}
 	if err := c.ReadLog(within(t, testTimeout), req, keep); err != nil || string(output) != "said" {
 		t.Fatalf("got %q, %v", output, err)
 	}
-	req.Ref.App = "app-2"
+	req.Ref.Job = "app-2"
 	if err := c.ReadLog(within(t, testTimeout), req, keep); !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
 	}

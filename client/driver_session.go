@@ -49,7 +49,7 @@ type DriverHandler interface {
 
 // DriverConfig describes one application's driver session.
 type DriverConfig struct {
-	App   model.AppID
+	App   model.JobID
 	Token model.Secret
 	// Addr is where executors reach the driver.
 	Addr    string
@@ -359,7 +359,7 @@ func (d *DriverSession) replace(l wire.DriverExecutors) {
 func (d *DriverSession) change(e wire.DriverExecutor) {
 	old, have := d.known[e.ID]
 	if have && e.Index <= old.Index && e.State == old.State {
-		d.settle(e)
+		d.dropConfirmation(e)
 		return
 	}
 	if e.Ended() {
@@ -367,12 +367,12 @@ func (d *DriverSession) change(e wire.DriverExecutor) {
 	} else {
 		d.known[e.ID] = e
 	}
-	d.settle(e)
+	d.dropConfirmation(e)
 	d.cfg.Handler.ExecutorChanged(e)
 }
 
-// settle drops the pending confirmation once e is confirmed or terminated.
-func (d *DriverSession) settle(e wire.DriverExecutor) {
+// dropConfirmation drops the pending confirmation once e is confirmed or terminated.
+func (d *DriverSession) dropConfirmation(e wire.DriverExecutor) {
 	if !e.Ended() && !e.State.Confirmed() {
 		return
 	}

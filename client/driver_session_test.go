@@ -205,11 +205,11 @@ func TestDriverSession_Failover(t *testing.T) {
 	if got := await(t, a.confirms, "a confirmation"); !cmp.Equal(got, []model.ExecutorID{1}) {
 		t.Fatalf("confirmed %v", got)
 	}
-	a.push <- wire.DriverDown{Ended: &wire.DriverEnded{State: model.AppKilled, Reason: "by ann"}}
+	a.push <- wire.DriverDown{Ended: &wire.DriverEnded{State: model.JobKilled, Reason: "by ann"}}
 	if err := await(t, ended, "termination"); err != nil {
 		t.Fatal(err)
 	}
-	if got := await(t, rec.ended, "termination"); got.State != model.AppKilled || got.Reason != "by ann" {
+	if got := await(t, rec.ended, "termination"); got.State != model.JobKilled || got.Reason != "by ann" {
 		t.Fatalf("ended as %+v", got)
 	}
 	if len(rec.changes) != 0 {
@@ -237,7 +237,7 @@ func TestDriverSession_ProxiesToUnreachableLeader(t *testing.T) {
 		standby.lis.cut()
 	}
 	await(t, a.sessions, "a third session")
-	a.push <- wire.DriverDown{Ended: &wire.DriverEnded{State: model.AppFinished}}
+	a.push <- wire.DriverDown{Ended: &wire.DriverEnded{State: model.JobFinished}}
 	if err := await(t, ended, "termination"); err != nil {
 		t.Fatal(err)
 	}
@@ -268,8 +268,8 @@ func TestDriverSession_StopsOnlyOnRejection(t *testing.T) {
 		want error
 	}{
 		"a wrong token":            {model.RejectBadToken.Err("token"), model.ErrUnauthenticated},
-		"an unknown application":   {model.RejectUnknownApp.Err("app"), model.ErrNotFound},
-		"a terminated application": {model.RejectAppEnded.Err("app"), model.ErrEnded},
+		"an unknown application":   {model.RejectUnknownJob.Err("app"), model.ErrNotFound},
+		"a terminated application": {model.RejectJobEnded.Err("app"), model.ErrEnded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -28,7 +28,7 @@ func DriverFromEnv(env []string) (id model.DriverID, attempt int) {
 }
 
 // owned links spec to this client's cluster-mode driver, if any.
-func (c *Client) owned(spec model.AppSpec) model.AppSpec {
+func (c *Client) owned(spec model.JobSpec) model.JobSpec {
 	if spec.Driver == "" {
 		spec.Driver, spec.Attempt = c.cfg.Driver, c.cfg.Attempt
 	}

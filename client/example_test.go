@@ -21,8 +21,8 @@ func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	job, err := c.RegisterApp(ctx, model.AppSpec{
-		Name: "hello", Kind: model.KindJob,
+	job, err := c.SubmitJob(ctx, model.JobSpec{
+		Name: "hello", Kind: model.KindBatch,
 		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
 		Executors: 1, Completions: 1,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"echo", "hello from a worker"}}},
@@ -30,13 +30,13 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	app, err := c.WaitEnded(ctx, job.App)
+	app, err := c.WaitEnded(ctx, job.Job)
 	if err != nil {
 		panic(err)
 	}
 	fmt.Println(app.State, "with exit code", app.ExitCode)
 
-	log := api.LogRequest{Ref: model.ExecutorRef{App: app.ID, Executor: app.Executors[0].ID}, Stream: api.LogStdout}
+	log := api.LogRequest{Ref: model.ExecutorRef{Job: app.ID, Executor: app.Executors[0].ID}, Stream: api.LogStdout}
 	err = c.ReadLog(ctx, log, func(chunk api.LogChunk) error {
 		_, err := os.Stdout.Write(chunk.Data)
 		return err
@@ -59,8 +59,8 @@ func Example_jobArray() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	job, err := c.RegisterApp(ctx, model.AppSpec{
-		Name: "array", Kind: model.KindJob,
+	job, err := c.SubmitJob(ctx, model.JobSpec{
+		Name: "array", Kind: model.KindBatch,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
 		Completions: 5, // indexes 0 to 4
 		Executors:   2, // at most two at a time
@@ -69,16 +69,16 @@ func Example_jobArray() {
 	if err != nil {
 		panic(err)
 	}
-	app, err := c.WaitEnded(ctx, job.App)
+	app, err := c.WaitEnded(ctx, job.Job)
 	if err != nil {
 		panic(err)
 	}
-	fmt.Printf("%s: %d completed, failed indexes %v\n", app.State, app.Completed, app.Job.FailedIndexes)
+	fmt.Printf("%s: %d completed, failed indexes %v\n", app.State, app.Completed, app.Batch.FailedIndexes)
 	// Output: FAILED: 4 completed, failed indexes [3]
 }
 
 // Start a service, wait until it runs, and stop it.
-func ExampleClient_WaitApp() {
+func ExampleClient_WaitJob() {
 	c, err := client.New(client.Config{Masters: masters()})
 	if err != nil {
 		panic(err)
@@ -87,7 +87,7 @@ func ExampleClient_WaitApp() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	service, err := c.RegisterApp(ctx, model.AppSpec{
+	service, err := c.SubmitJob(ctx, model.JobSpec{
 		Name: "service", Kind: model.KindService,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
 		Executors:   2,
@@ -96,15 +96,15 @@ func ExampleClient_WaitApp() {
 	if err != nil {
 		panic(err)
 	}
-	var app api.AppView
-	for app.State != model.AppRunning && !app.Terminal {
-		if app, err = c.WaitApp(ctx, service.App, app.ChangeIndex); err != nil {
+	var app api.JobView
+	for app.State != model.JobRunning && !app.Terminal {
+		if app, err = c.WaitJob(ctx, service.Job, app.ChangeIndex); err != nil {
 			panic(err)
 		}
 	}
 	fmt.Println(app.State)
 
-	if err := c.KillApp(ctx, app.ID, "no longer needed"); err != nil {
+	if err := c.KillJob(ctx, app.ID, "no longer needed"); err != nil {
 		panic(err)
 	}
 	if app, err = c.WaitEnded(ctx, app.ID); err != nil {
@@ -117,7 +117,7 @@ func ExampleClient_WaitApp() {
 }
 
 // A program that saves the request ID can repeat a submission after a crash without running the job twice.
-func ExampleClient_RegisterAppWithID() {
+func ExampleClient_SubmitJobWithID() {
 	c, err := client.New(client.Config{Masters: masters()})
 	if err != nil {
 		panic(err)
@@ -126,22 +126,22 @@ func ExampleClient_RegisterAppWithID() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	spec := model.AppSpec{
-		Name: "once", Kind: model.KindJob,
+	spec := model.JobSpec{
+		Name: "once", Kind: model.KindBatch,
 		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
 		Executors: 1, Completions: 1,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 	requestID := c.NewRequestID()
-	first, err := c.RegisterAppWithID(ctx, requestID, spec)
+	first, err := c.SubmitJobWithID(ctx, requestID, spec)
 	if err != nil {
 		panic(err)
 	}
-	second, err := c.RegisterAppWithID(ctx, requestID, spec)
+	second, err := c.SubmitJobWithID(ctx, requestID, spec)
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println("same application:", first.App == second.App)
+	fmt.Println("same application:", first.Job == second.Job)
 	// Output: same application: true
 }
 
@@ -155,8 +155,8 @@ func ExampleClient_SetSchedule() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	spec := model.AppSpec{
-		Name: "yearly", Kind: model.KindJob,
+	spec := model.JobSpec{
+		Name: "yearly", Kind: model.KindBatch,
 		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
 		Executors: 1, Completions: 1,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"printenv", model.EnvScheduledTime}}},

@@ -28,7 +28,7 @@ func TestFailover_NoBackoffAfterLeaderCrash(t *testing.T) {
 		old, next := fc.master(t, nil), fc.master(t, nil)
 		fc.setLeader(old.addr)
 		c := newClient(t, Config{Masters: []string{next.addr}, Dialer: fc.dialer(), Rand: seeded()})
-		if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
+		if _, err := c.SubmitJob(within(t, time.Minute), spec); err != nil {
 			t.Fatal(err)
 		}
 		if c.leader.Leader() != old.addr {
@@ -37,7 +37,7 @@ func TestFailover_NoBackoffAfterLeaderCrash(t *testing.T) {
 		old.stop()
 		fc.setLeader(next.addr)
 		began := time.Now()
-		if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
+		if _, err := c.SubmitJob(within(t, time.Minute), spec); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took > noPause {
@@ -53,7 +53,7 @@ func TestFailover_CompletesWithElection(t *testing.T) {
 		const election = 1234567 * time.Microsecond
 		began := time.Now()
 		time.AfterFunc(election, func() { fc.setLeader(b.addr) })
-		if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
+		if _, err := c.SubmitJob(within(t, time.Minute), spec); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < election || took > election+noPause {
@@ -72,7 +72,7 @@ func TestFailover_LeavesPartitionedStandby(t *testing.T) {
 		for range 4 { // cover both seed orders
 			c.leader = NewLeaderFinder([]string{blind.addr, standby.addr}, c.childRand())
 			began := time.Now()
-			if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
+			if _, err := c.SubmitJob(within(t, time.Minute), spec); err != nil {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); took > 2*recheckAfter {

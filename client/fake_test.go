@@ -26,7 +26,7 @@ type fakeCluster struct {
 	calls     map[string]int    // request id -> how often it arrived
 	changed   chan struct{}     // closed and replaced on each change
 	led       chan struct{}     // closed and replaced on each leader change
-	apps      map[model.AppID]api.AppView
+	apps      map[model.JobID]api.JobView
 	transfer  int
 	// sim replaces loopback for tests in virtual time.
 	sim *simnet.Network
@@ -51,7 +51,7 @@ func (c *fakeCluster) dialer() rpc.DialFunc {
 func newFakeCluster() *fakeCluster {
 	return &fakeCluster{
 		index: 10, committed: map[string]string{}, calls: map[string]int{},
-		changed: make(chan struct{}), led: make(chan struct{}), apps: map[model.AppID]api.AppView{},
+		changed: make(chan struct{}), led: make(chan struct{}), apps: map[model.JobID]api.JobView{},
 	}
 }
 
@@ -63,7 +63,7 @@ func (c *fakeCluster) setLeader(addr string) {
 	c.led = make(chan struct{})
 }
 
-func (c *fakeCluster) setApp(v api.AppView) {
+func (c *fakeCluster) setApp(v api.JobView) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.apps[v.ID] = v
@@ -98,7 +98,7 @@ type fakeMaster struct {
 
 	// Optional hooks and faults.
 	afterCommit func() error
-	waitApp     func(context.Context, api.WaitAppRequest) (api.AppView, error)
+	waitApp     func(context.Context, api.WaitJobRequest) (api.JobView, error)
 	readLog     func(context.Context, api.LogRequest, func(api.LogChunk) error) error
 	driver      func(context.Context, rpc.DriverSessionStream) error
 	lagging     bool // knows no application
@@ -185,16 +185,16 @@ func (m *fakeMaster) LeaderAddr() string {
 	return m.c.leader
 }
 
-func (m *fakeMaster) RegisterApp(ctx context.Context, call rpc.CallInfo, _ model.AppSpec) (api.RegisterAppResponse, error) {
+func (m *fakeMaster) SubmitJob(ctx context.Context, call rpc.CallInfo, _ model.JobSpec) (api.SubmitJobResponse, error) {
 	limit.TurnFrom(ctx).End() // as a master does before it waits for Raft
 	app, err := m.c.commit(call)
 	if err == nil && m.afterCommit != nil {
 		err = m.afterCommit()
 	}
-	return api.RegisterAppResponse{App: model.AppID(app), Token: "token", LeaderAddr: m.addr}, err
+	return api.SubmitJobResponse{Job: model.JobID(app), Token: "token", LeaderAddr: m.addr}, err
 }
 
-func (m *fakeMaster) KillApp(_ context.Context, call rpc.CallInfo, _ model.AppID, _ string) error {
+func (m *fakeMaster) KillJob(_ context.Context, call rpc.CallInfo, _ model.JobID, _ string) error {
 	_, err := m.c.commit(call)
 	if err == nil && m.afterCommit != nil {
 		err = m.afterCommit()
@@ -227,12 +227,12 @@ func (m *fakeMaster) Settings(context.Context) (model.Settings, error) {
 	return model.DefaultSettings(), nil
 }
 
-func (m *fakeMaster) App(_ context.Context, req api.AppRequest) (api.AppView, error) {
+func (m *fakeMaster) App(_ context.Context, req api.AppRequest) (api.JobView, error) {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
-	v, ok := m.c.apps[model.AppID(req.ID)]
+	v, ok := m.c.apps[model.JobID(req.ID)]
 	if !ok || m.lagging {
-		return api.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.ID)
+		return api.JobView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.ID)
 	}
 	return v, nil
 }
@@ -252,25 +252,25 @@ func (m *fakeMaster) Waiting(context.Context, api.Page) (api.WaitingView, error)
 	return api.WaitingView{}, nil
 }
 
-func (m *fakeMaster) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
+func (m *fakeMaster) WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error) {
 	if m.waitApp != nil {
 		return m.waitApp(ctx, req)
 	}
 	for {
 		m.c.mu.Lock()
-		v, ok := m.c.apps[req.App]
+		v, ok := m.c.apps[req.Job]
 		changed := m.c.changed
 		m.c.mu.Unlock()
 		switch {
 		case !ok || m.lagging:
-			return api.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.App)
+			return api.JobView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.Job)
 		case v.ChangeIndex > req.After || v.Terminal:
 			return v, nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return api.AppView{}, ctx.Err()
+			return api.JobView{}, ctx.Err()
 		}
 	}
 }
@@ -314,7 +314,7 @@ func deadAddr(t *testing.T) string {
 	return testport.Unused(t).String()
 }
 
-var spec = model.AppSpec{
+var spec = model.JobSpec{
 	Name: "app", Kind: model.KindService, Executors: 1,
 	Profile:     model.Profile{MemoryMiB: 1},
 	ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},

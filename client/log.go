@@ -38,7 +38,7 @@ func (c *Client) ReadLog(ctx context.Context, req api.LogRequest, w func(api.Log
 		case err == nil:
 			from.Reached(addr)
 			return nil
-		case errors.Is(err, model.ErrNotFound) && !asked && c.leaderKnows(ctx, string(req.Ref.App)):
+		case errors.Is(err, model.ErrNotFound) && !asked && c.leaderKnows(ctx, string(req.Ref.Job)):
 			from, asked = c.leader, true // the replica lags
 			continue
 		case classify(err) == permanent:

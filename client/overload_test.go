@@ -42,7 +42,7 @@ func TestOverload_SlowLeaderCostsFewRequests(t *testing.T) {
 				time.Sleep(tc.slow)
 				return nil
 			})
-			if _, err := c.RegisterApp(within(t, 30*time.Second), spec); err != nil {
+			if _, err := c.SubmitJob(within(t, 30*time.Second), spec); err != nil {
 				t.Errorf("the leader needs %s: %v", tc.slow, err)
 			}
 			if int(writes.Load()) > tc.writes || probes() > tc.probes {
@@ -64,7 +64,7 @@ func TestOverload_ClientBacksOffAndReportsTheOverload(t *testing.T) {
 				attempts = append(attempts, time.Now())
 				return &model.OverloadedError{Reason: "busy", RetryAfter: retryAfter}
 			})
-			_, err := c.RegisterApp(within(t, 30*time.Second), spec)
+			_, err := c.SubmitJob(within(t, 30*time.Second), spec)
 			if !errors.Is(err, model.ErrOverloaded) || !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v, want ErrOverloaded and the deadline", err)
 			}

@@ -22,7 +22,7 @@ func TestStall_FrozenLeader(t *testing.T) {
 		time.AfterFunc(election, func() { fc.setLeader(next.addr) })
 		c := newClient(t, Config{Masters: []string{next.addr, other.addr}, Dialer: fc.dialer(), Rand: seeded()})
 		began := time.Now()
-		if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
+		if _, err := c.SubmitJob(within(t, time.Minute), spec); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < election || took > election+noPause {
@@ -44,7 +44,7 @@ func TestStall_SlowCallsShareProbes(t *testing.T) {
 		other := fc.master(t, nil)
 		fc.setLeader(leader.addr)
 		c := newClient(t, Config{Masters: []string{leader.addr, other.addr}, Dialer: fc.dialer(), Rand: seeded()})
-		if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
+		if _, err := c.SubmitJob(within(t, time.Minute), spec); err != nil {
 			t.Fatal(err)
 		}
 		fc.mu.Lock()
@@ -54,7 +54,7 @@ func TestStall_SlowCallsShareProbes(t *testing.T) {
 		var all sync.WaitGroup
 		for range calls {
 			all.Go(func() {
-				if _, err := c.RegisterApp(within(t, time.Minute), spec); err != nil {
+				if _, err := c.SubmitJob(within(t, time.Minute), spec); err != nil {
 					t.Error(err)
 				}
 			})

@@ -22,7 +22,7 @@ import (
 
 // Config configures an executor.
 type Config struct {
-	App        model.AppID
+	App        model.JobID
 	Executor   model.ExecutorID
 	DriverAddr string       // host:port of the driver
 	Secret     model.Secret // authenticates the executor to its driver
@@ -60,7 +60,7 @@ func ConfigFromEnv(env []string) (Config, error) {
 		}
 	}
 	cfg := Config{
-		App:         model.AppID(e.text("HEARTH_APP_ID")),
+		App:         model.JobID(e.text("HEARTH_APP_ID")),
 		Executor:    model.ExecutorID(e.number("HEARTH_EXECUTOR_ID", 0, model.MaxExecutors)),
 		Cores:       int(e.number("HEARTH_CORES", 1, model.MaxCores)),
 		MemoryMiB:   e.number("HEARTH_MEMORY_MIB", 0, model.MaxMemoryMiB),

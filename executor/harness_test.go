@@ -199,7 +199,7 @@ func (s *driverSession) fetch(f wire.OutputFetch) wire.OutputChunk {
 // execProcess is an executor running as a subprocess.
 type execProcess struct {
 	t      *testing.T
-	app    model.AppID
+	app    model.JobID
 	dir    string
 	cmd    *exec.Cmd
 	stderr bytes.Buffer
@@ -255,7 +255,7 @@ func startExecutor(t *testing.T, h *fakeDriver, timings string, env ...string) *
 }
 
 // uniqueApp returns a unique app ID, which a test uses to find its own processes.
-func uniqueApp() model.AppID {
+func uniqueApp() model.JobID {
 	n := time.Now().UnixNano()
 	return model.AppIDFor(n/1e6, uint64(n))
 }

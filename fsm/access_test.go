@@ -118,16 +118,16 @@ func TestToken_FirstOperatorOnlyOnce(t *testing.T) {
 	w.must(first("op-3"))
 }
 
-func TestKillApp_OwnerOnly(t *testing.T) {
+func TestKillJob_OwnerOnly(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App // owned by ann
+	app := w.must(regApp(driverSpec())).Job // owned by ann
 	w.placed(app, "w1", 1)
 	w.rejected(ownOnly(killApp(app), "bob"), model.RejectNotOwner)
 	w.rejected(ownOnly(killExecs(app, 0), "bob"), model.RejectNotOwner)
 	w.must(ownOnly(killExecs(app, 0), "ann"))
 	w.must(ownOnly(killApp(app), "ann"))
-	other := w.must(regApp(driverSpec())).App
+	other := w.must(regApp(driverSpec())).Job
 	c := killApp(other)
 	c.Principal = "operator"
 	w.must(c)
@@ -156,7 +156,7 @@ func TestAudit_DenialsDoNotEvictChanges(t *testing.T) {
 	w.must(createToken("ann", model.RoleViewer, 0))
 	lines := make([]*model.AuditLine, model.MaxAuditLines)
 	for i := range lines {
-		lines[i] = &model.AuditLine{Wall: startWall, Action: "KillApp", Outcome: model.AuditRefused, Count: 1}
+		lines[i] = &model.AuditLine{Wall: startWall, Action: "KillJob", Outcome: model.AuditRefused, Count: 1}
 	}
 	for range 2*model.MaxAuditChanges/len(lines) + 1 {
 		w.f.check = false
@@ -184,7 +184,7 @@ func TestAudit_RecordsCaller(t *testing.T) {
 	w := newWorld(t)
 	c := regApp(driverSpec())
 	c.From, c.Credential = "192.0.2.7", "token-0123456789ab"
-	app := w.must(c).App
+	app := w.must(c).Job
 	want := model.AuditLine{
 		Index: w.index, Wall: startWall + w.tick, Principal: "ann", Credential: "token-0123456789ab", From: "192.0.2.7",
 		Action: "register app", Object: string(app), Outcome: model.AuditOK,
@@ -193,7 +193,7 @@ func TestAudit_RecordsCaller(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	w.must(targets(app, 0, 3)) // by its driver
-	service := w.must(regApp(serviceSpec(1))).App
+	service := w.must(regApp(serviceSpec(1))).Job
 	w.must(targets(service, 0, 3))
 	w.must(targets(service, 0, 3))
 	if got := w.v().Audit(0); len(got) != 3 || got[0].Action != "set targets" || !got[0].About(service) {
@@ -268,7 +268,7 @@ func TestRegisterWorker_CertificateAdmitsOneLiveWorker(t *testing.T) {
 func TestOwnership_NeedsTheVerifiedName(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(as(regApp(driverSpec()), "ann", "token-1")).App
+	app := w.must(as(regApp(driverSpec()), "ann", "token-1")).Job
 	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Driver
 	w.launch(driver, "w1")
 	for _, c := range []*replogv1.Command{regApp(ofDriver(driver, 1)), killExecs(app), killApp(app), killDriver(driver)} {
@@ -276,8 +276,8 @@ func TestOwnership_NeedsTheVerifiedName(t *testing.T) {
 		w.rejected(as(c, "ann", ""), model.RejectNotOwner)
 		w.must(as(c, "ann", "token-3"))
 	}
-	if rec, _ := w.v().HistoryRecord(app); !rec.AsApp().Verified {
+	if rec, _ := w.v().HistoryRecord(app); !rec.AsJob().Verified {
 		t.Error("the history forgot that the owner is verified")
 	}
-	w.must(as(killApp(w.must(as(regApp(driverSpec()), "ann", "")).App), "ann", "token-1"))
+	w.must(as(killApp(w.must(as(regApp(driverSpec()), "ann", "")).Job), "ann", "token-1"))
 }

@@ -12,7 +12,7 @@ import (
 // size of all active work. Only a user's commands are checked, so a relaunch cannot be refused.
 
 // admitApp checks a new application, whose queue is already resolved.
-func (t *tx) admitApp(a *model.App) (Result, bool) {
+func (t *tx) admitApp(a *model.Job) (Result, bool) {
 	tenant := a.Tenant()
 	d, ofDriver := t.findDriver(a.Spec.Driver)
 	if ofDriver {
@@ -100,7 +100,7 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 			}
 			return true
 		})
-		t.apps.walk(nil, func(a *model.App) bool {
+		t.apps.walk(nil, func(a *model.Job) bool {
 			if !a.State.Terminal() && a.Spec.Queue == q.Name {
 				ids = append(ids, string(a.ID))
 			}
@@ -117,13 +117,13 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 }
 
 // inBacklog reports whether a is active and has no executor. The cluster's capacity bounds the others.
-func inBacklog(a *model.App) bool { return !a.State.Terminal() && a.CoresGranted == 0 }
+func inBacklog(a *model.Job) bool { return !a.State.Terminal() && a.CoresGranted == 0 }
 
 const quotaFix = "or ask an operator to raise the limit with `hearth settings set`"
 
 // checkQuota rejects a new job of the given size if it would exceed a quota of its user. owner is the user's
 // ownerPrefix. replaced lists the jobs that the new one replaces, and isRun is set for the run of a schedule.
-func (t *tx) checkQuota(user string, owner []byte, bytes int64, replaced []model.AppID, isRun bool) (Result, bool) {
+func (t *tx) checkQuota(user string, owner []byte, bytes int64, replaced []model.JobID, isRun bool) (Result, bool) {
 	waiting, _ := t.backlogs.get([]byte(user))
 	waiting -= t.countWaiting(user, replaced)
 	if limit := t.meta.settings.UserWaiting; limit > 0 && waiting >= limit {
@@ -137,8 +137,8 @@ func (t *tx) checkQuota(user string, owner []byte, bytes int64, replaced []model
 }
 
 // countWaiting counts the jobs, and the applications of those that are drivers, that are in a user's backlog.
-func (t *tx) countWaiting(user string, jobs []model.AppID) (n int) {
-	var apps []*model.App
+func (t *tx) countWaiting(user string, jobs []model.JobID) (n int) {
+	var apps []*model.Job
 	for _, id := range jobs {
 		if a, ok := t.findApp(id); ok {
 			apps = append(apps, a)
@@ -189,7 +189,7 @@ func (t *tx) checkSize(owner []byte, bytes int64, g growth) (Result, bool) {
 
 // countWaitingApp adds a to its user's backlog, or removes it if by is -1. It ignores an application
 // that is not in the backlog, so call it before a leaves it.
-func (t *tx) countWaitingApp(a *model.App, by int) {
+func (t *tx) countWaitingApp(a *model.Job, by int) {
 	if inBacklog(a) {
 		t.addBacklog(a.Tenant().User, by)
 	}
@@ -218,7 +218,7 @@ func (t *tx) addBacklog(user string, by int) {
 // checkBacklogs verifies the backlog index against a full scan.
 func (c *checker) checkBacklogs() {
 	want := map[string]int{}
-	c.s.apps.walk(nil, func(a *model.App) bool {
+	c.s.apps.walk(nil, func(a *model.Job) bool {
 		if inBacklog(a) {
 			want[a.Tenant().User]++
 		}

@@ -77,7 +77,7 @@ func TestSetSettings_KeepsAQueueWithWork(t *testing.T) {
 	app.Queue, driver.Queue = "etl", "etl"
 	remove := func() *replogv1.Command { return settingPairs("user_cores", "5", "queue.etl.exists", "false") }
 
-	a := w.must(regApp(app)).App
+	a := w.must(regApp(app)).Job
 	w.refused(remove(), model.RejectQueueInUse, string(a), "hearth kill")
 	w.must(killApp(a))
 	d := w.must(submitDriver(driver)).Driver
@@ -112,7 +112,7 @@ func TestQuota_CountsWaitingWork(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
 	w.must(setting(model.SettingUserWaiting, "2"))
-	app, driver := w.must(regApp(serviceSpec(1))).App, w.must(submitDriver(driverOf(true))).Driver
+	app, driver := w.must(regApp(serviceSpec(1))).Job, w.must(submitDriver(driverOf(true))).Driver
 	full := func() {
 		t.Helper()
 		w.refused(regApp(serviceSpec(1)), model.RejectQuota, `"ann"`, "user_waiting=2")
@@ -126,7 +126,7 @@ func TestQuota_CountsWaitingWork(t *testing.T) {
 	w.must(sentBy("bob", regApp(serviceSpec(1))))
 
 	w.running(app, "w1")
-	w.must(killApp(w.must(regApp(serviceSpec(1))).App))
+	w.must(killApp(w.must(regApp(serviceSpec(1))).Job))
 	w.must(killDriver(w.must(submitDriver(driverOf(false))).Driver))
 	w.launch(driver, "w1")
 	w.must(regApp(serviceSpec(1)))
@@ -162,7 +162,7 @@ func TestQuota_CountsAnApplicationThatLostItsExecutors(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
 	w.must(setting(model.SettingUserWaiting, "1"))
-	app := w.must(regApp(serviceSpec(1))).App
+	app := w.must(regApp(serviceSpec(1))).Job
 	w.running(app, "w1")
 	w.report1("w1", ended(app, 0, model.ExecutorExited, model.CauseClean, 0, 0))
 	w.refused(regApp(serviceSpec(1)), model.RejectQuota)

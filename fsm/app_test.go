@@ -10,28 +10,28 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func TestRegisterApp_Basic(t *testing.T) {
+func TestSubmitJob_Basic(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	res := w.must(regApp(jobSpecOf(2, 5)))
-	a := w.app(res.App)
-	if want := model.AppIDFor(startWall+w.tick, 1); res.App != want || res.Token != token {
+	a := w.app(res.Job)
+	if want := model.AppIDFor(startWall+w.tick, 1); res.Job != want || res.Token != token {
 		t.Errorf("result = %+v, want id %s and the token", res, want)
 	}
 	if diff := cmp.Diff(jobSpecOf(2, 5), a.Spec); diff != "" {
 		t.Errorf("specification (-want +got):\n%s", diff)
 	}
-	if a.State != model.AppWaiting || a.Targets[0] != 2 || a.SubmittedTick != w.tick || a.Principal != "ann" {
+	if a.State != model.JobWaiting || a.Targets[0] != 2 || a.SubmittedTick != w.tick || a.Principal != "ann" {
 		t.Errorf("app = %+v, want WAITING with a target of 2", a)
 	}
-	if second := w.must(regApp(driverSpec())).App; second <= res.App {
-		t.Errorf("the second id %s does not follow %s", second, res.App)
+	if second := w.must(regApp(driverSpec())).Job; second <= res.Job {
+		t.Errorf("the second id %s does not follow %s", second, res.Job)
 	}
 	bad := driverSpec()
 	bad.Name = ""
 	w.rejected(regApp(bad), model.RejectInvalid)
 	c := regApp(driverSpec())
-	c.GetRegisterApp().Token = ""
+	c.GetSubmitJob().Token = ""
 	w.rejected(c, model.RejectInvalid)
 	lost := driverSpec()
 	lost.Queue = "none"
@@ -39,34 +39,34 @@ func TestRegisterApp_Basic(t *testing.T) {
 	if text := w.do(regApp(lost))[0].Text; !strings.Contains(text, `unknown queue "none" (available: default); omit it to use default`) {
 		t.Errorf("an unknown queue is rejected with %q", text)
 	}
-	if got := w.v().AppByPrefix("app-"); len(got) != 2 || got[0] != res.App {
+	if got := w.v().AppByPrefix("app-"); len(got) != 2 || got[0] != res.Job {
 		t.Errorf("by prefix: %v, want both in order", got)
 	}
 }
 
 func TestApp_TerminationKillsExecutors(t *testing.T) {
 	t.Parallel()
-	byLeader := func(app model.AppID, state model.AppState) *replogv1.Command {
+	byLeader := func(app model.JobID, state model.JobState) *replogv1.Command {
 		c := finish(app, state, 255)
 		c.Principal, c.GetFinishApp().Token = "master", ""
 		return c
 	}
 	for _, tc := range []struct {
 		name  string
-		end   func(model.AppID) *replogv1.Command
-		state model.AppState
+		end   func(model.JobID) *replogv1.Command
+		state model.JobState
 		code  int
-		other func(model.AppID) *replogv1.Command
+		other func(model.JobID) *replogv1.Command
 	}{
-		{"finished by its driver", func(a model.AppID) *replogv1.Command { return finish(a, model.AppFinished, 0) }, model.AppFinished, 0, killApp},
-		{"failed by its driver", func(a model.AppID) *replogv1.Command { return finish(a, model.AppFailed, 7) }, model.AppFailed, 7, killApp},
-		{"failed by the leader", func(a model.AppID) *replogv1.Command { return byLeader(a, model.AppFailed) }, model.AppFailed, 255, killApp},
-		{"killed by a user", killApp, model.AppKilled, 130, func(a model.AppID) *replogv1.Command { return finish(a, model.AppFinished, 0) }},
+		{"finished by its driver", func(a model.JobID) *replogv1.Command { return finish(a, model.JobFinished, 0) }, model.JobFinished, 0, killApp},
+		{"failed by its driver", func(a model.JobID) *replogv1.Command { return finish(a, model.JobFailed, 7) }, model.JobFailed, 7, killApp},
+		{"failed by the leader", func(a model.JobID) *replogv1.Command { return byLeader(a, model.JobFailed) }, model.JobFailed, 255, killApp},
+		{"killed by a user", killApp, model.JobKilled, 130, func(a model.JobID) *replogv1.Command { return finish(a, model.JobFinished, 0) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(driverSpec())).App
+			app := w.must(regApp(driverSpec())).Job
 			w.placed(app, "w1", 1)
 			w.placed(app, "w1", 1)
 			w.report1("w1", stateReport(app, 0, model.ExecutorLaunching))
@@ -86,8 +86,8 @@ func TestApp_TerminationKillsExecutors(t *testing.T) {
 			if res := w.must(tc.end(app)); !res.Repeated {
 				t.Error("duplicate termination is not marked Repeated")
 			}
-			w.rejected(tc.other(app), model.RejectAppEnded)
-			w.rejected(confirm(app, 0), model.RejectAppEnded)
+			w.rejected(tc.other(app), model.RejectJobEnded)
+			w.rejected(confirm(app, 0), model.RejectJobEnded)
 			w.report1("w1", ended(app, 0, model.ExecutorKilled, model.CauseKill, -1, 15), ended(app, 1, model.ExecutorKilled, model.CauseKill, -1, 0))
 			if got := w.v().Usage("w1"); got.Executors != 0 {
 				t.Errorf("usage = %+v, want none", got)
@@ -102,19 +102,19 @@ func TestApp_TerminationKillsExecutors(t *testing.T) {
 func TestFinishApp_RequiresTokenOrLeader(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	for _, change := range []func(*replogv1.Command){
 		func(c *replogv1.Command) { c.GetFinishApp().Token = "guess" },
 		func(c *replogv1.Command) { c.GetFinishApp().Token = "" },
 		func(c *replogv1.Command) { c.GetFinishApp().Token, c.Principal, c.RequestId = "", "master", "r1" },
 	} {
-		c := finish(app, model.AppFinished, 0)
+		c := finish(app, model.JobFinished, 0)
 		change(c)
 		w.rejected(c, model.RejectBadToken)
 	}
-	w.rejected(finish("app-20261130061500-0042", model.AppFinished, 0), model.RejectUnknownApp)
-	w.rejected(finish(app, model.AppKilled, 0), model.RejectInvalid)
-	w.rejected(killApp("nonsense"), model.RejectUnknownApp)
+	w.rejected(finish("app-20261130061500-0042", model.JobFinished, 0), model.RejectUnknownJob)
+	w.rejected(finish(app, model.JobKilled, 0), model.RejectInvalid)
+	w.rejected(killApp("nonsense"), model.RejectUnknownJob)
 }
 
 // Applications registered in one batch share their maps until one is modified.
@@ -122,11 +122,11 @@ func TestSetTargets_CopyOnWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	res := w.do(regApp(driverSpec()), regApp(driverSpec()))
-	before := w.app(res[1].App).Targets[0]
-	c := targets(res[0].App, 0, int32(before)+5)
+	before := w.app(res[1].Job).Targets[0]
+	c := targets(res[0].Job, 0, int32(before)+5)
 	c.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: 1, Profile: &replogv1.Profile{Cores: 2, MemoryMib: 64}}}
 	w.must(c)
-	if got := w.app(res[1].App); got.Targets[0] != before || len(got.Profiles) != 1 {
+	if got := w.app(res[1].Job); got.Targets[0] != before || len(got.Profiles) != 1 {
 		t.Errorf("other application has targets %v, profiles %v; want target %d and one profile", got.Targets, got.Profiles, before)
 	}
 }
@@ -134,7 +134,7 @@ func TestSetTargets_CopyOnWrite(t *testing.T) {
 func TestSetTargets_Validation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.must(targets(app, 0, 3))
 	if got := w.app(app).Targets[0]; got != 3 {
 		t.Errorf("target = %d, want 3", got)
@@ -155,7 +155,7 @@ func TestSetTargets_Validation(t *testing.T) {
 	bad.GetSetTargets().Token = "guess"
 	w.rejected(bad, model.RejectBadToken)
 	w.must(killApp(app))
-	w.rejected(targets(app, 0, 1), model.RejectAppEnded)
+	w.rejected(targets(app, 0, 1), model.RejectJobEnded)
 }
 
 func TestApp_MaxRuntime(t *testing.T) {
@@ -163,10 +163,10 @@ func TestApp_MaxRuntime(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 8)
 	spec := driverSpec()
 	spec.MaxRuntimeMs = 60_000
-	app := w.must(regApp(spec)).App
+	app := w.must(regApp(spec)).Job
 	w.placed(app, "w1", 1)
 	w.after(60_000).must(settle(string(app)))
-	if got := w.app(app).State; got != model.AppRunning {
+	if got := w.app(app).State; got != model.JobRunning {
 		t.Fatalf("at the limit it is %s, want RUNNING", got)
 	}
 	if !w.v().HasDeadlines() {
@@ -178,7 +178,7 @@ func TestApp_MaxRuntime(t *testing.T) {
 	}
 	w.must(settle(string(app), "nonsense"))
 	a := w.app(app)
-	if a.State != model.AppFailed || a.ExitCode != 124 || !strings.Contains(a.Reason, "longer than 1m0s") {
+	if a.State != model.JobFailed || a.ExitCode != 124 || !strings.Contains(a.Reason, "longer than 1m0s") {
 		t.Errorf("app = %s, code %d, %q; want FAILED, 124 and the limit", a.State, a.ExitCode, a.Reason)
 	}
 	if e := w.executor(app, 0); e.State != model.ExecutorKilling {
@@ -190,12 +190,12 @@ func TestApp_HistoryLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.f.check = false
-	held := w.must(withID(regApp(driverSpec()), "held", 0)).App
+	held := w.must(withID(regApp(driverSpec()), "held", 0)).Job
 	w.placed(held, "w1", 1)
 	w.must(killApp(held))
-	var ids []model.AppID
+	var ids []model.JobID
 	for range model.MaxEndedApps + 3 {
-		id := w.after(1).must(regApp(driverSpec())).App
+		id := w.after(1).must(regApp(driverSpec())).Job
 		w.must(killApp(id))
 		ids = append(ids, id)
 	}
@@ -208,8 +208,8 @@ func TestApp_HistoryLimit(t *testing.T) {
 	if got := w.v().CountEnded(); got != model.MaxEndedApps+1 {
 		t.Errorf("%d are kept, want %d and the one whose executor may still run", got, model.MaxEndedApps+1)
 	}
-	var newest model.AppID
-	w.v().EndedApps(func(a *model.App) bool { newest = a.ID; return false })
+	var newest model.JobID
+	w.v().EndedApps(func(a *model.Job) bool { newest = a.ID; return false })
 	if newest != ids[len(ids)-1] {
 		t.Errorf("the newest is %s, want %s", newest, ids[len(ids)-1])
 	}
@@ -227,7 +227,7 @@ func TestExecutor_HistoryLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.f.check = false
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	const n = model.MaxFinishedExecutors + 10
 	for range n {
 		id := w.placed(app, "w1", 1)
@@ -250,7 +250,7 @@ func TestExecutor_HistoryLimit(t *testing.T) {
 func TestAudit_RecordsMutations(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.placed(app, "w1", 1)
 	w.must(killExecs(app, 0))
 	w.must(killApp(app))
@@ -275,7 +275,7 @@ func TestAudit_RecordsMutations(t *testing.T) {
 func TestNoteApp_SetAndClear(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	reason := func() string {
 		a, ok := w.v().App(app)
 		if !ok {
@@ -296,20 +296,20 @@ func TestNoteApp_SetAndClear(t *testing.T) {
 		t.Errorf("reason = %q after clearing the note", got)
 	}
 	w.must(noteApp(app, "quarantined"))
-	w.must(finish(app, model.AppFinished, 0))
+	w.must(finish(app, model.JobFinished, 0))
 	if got := reason(); got == "quarantined" {
 		t.Error("terminated application still has the note")
 	}
-	if res := w.do(noteApp(app, "late"))[0]; res.Rejection != model.RejectAppEnded {
+	if res := w.do(noteApp(app, "late"))[0]; res.Rejection != model.RejectJobEnded {
 		t.Errorf("a note on an application that has ended: %+v", res)
 	}
-	if res := w.do(noteApp("app-20261201044001-0099", "x"))[0]; res.Rejection != model.RejectUnknownApp {
+	if res := w.do(noteApp("app-20261201044001-0099", "x"))[0]; res.Rejection != model.RejectUnknownJob {
 		t.Errorf("a note on an unknown application: %+v", res)
 	}
 }
 
 // wantProfile defines a profile and sets its target.
-func wantProfile(app model.AppID, id, count int32) *replogv1.Command {
+func wantProfile(app model.JobID, id, count int32) *replogv1.Command {
 	c := targets(app, id, count)
 	c.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: id, Profile: &replogv1.Profile{Cores: 1, MemoryMib: 512}}}
 	return c
@@ -319,7 +319,7 @@ func TestSetTargets_LimitsOnlyProfilesInUse(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.f.check = false
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	for id := range int32(model.MaxProfiles - 1) {
 		w.must(wantProfile(app, id+1, 1))
 	}

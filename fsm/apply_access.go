@@ -145,7 +145,7 @@ func (t *tx) callerName(c *replogv1.Command) string {
 
 // authorizeKill checks that the caller may kill a. A driver attempt may kill only the applications
 // that it registered.
-func (t *tx) authorizeKill(c *replogv1.Command, a *model.App) (Result, bool) {
+func (t *tx) authorizeKill(c *replogv1.Command, a *model.Job) (Result, bool) {
 	if ref, is := callingAttempt(c); is && ref != a.Spec.Driver.Ref(a.Spec.Attempt) {
 		return reject(model.RejectNotOwner,
 			"application %s was not registered by %s; a driver may kill only its own applications", a.ID, ref), false
@@ -180,7 +180,7 @@ func (t *tx) authorizeDriverKill(c *replogv1.Command, d *model.Driver) (Result, 
 // good as the name that submitted the driver.
 func (t *tx) verified(c *replogv1.Command) bool {
 	if ref, is := callingAttempt(c); is {
-		d, ok := t.findDriver(model.DriverID(ref.App))
+		d, ok := t.findDriver(model.DriverID(ref.Job))
 		return ok && d.Verified
 	}
 	return c.GetCredential() != ""

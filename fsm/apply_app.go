@@ -18,12 +18,12 @@ const (
 	exitTimedOut = 124
 )
 
-func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
+func (t *tx) registerApp(c *replogv1.Command, p *replogv1.SubmitJob) Result {
 	return t.registerAppSpec(c, codec.SpecFromProto(p.GetSpec()), p.GetToken())
 }
 
 // registerAppSpec validates, admits and adds an application of the caller. It takes ownership of spec.
-func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token string) Result {
+func (t *tx) registerAppSpec(c *replogv1.Command, spec model.JobSpec, token string) Result {
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
@@ -31,7 +31,7 @@ func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token stri
 		return reject(model.RejectInvalid, "token: %d bytes, want 1 to %d", n, maxTokenBytes)
 	}
 	if ref, is := callingAttempt(c); is && spec.Driver == "" {
-		spec.Driver, spec.Attempt = model.DriverID(ref.App), int(ref.Executor)
+		spec.Driver, spec.Attempt = model.DriverID(ref.Job), int(ref.Executor)
 	}
 	if res, ok := t.driverMayRegister(c, spec); !ok {
 		return res
@@ -44,14 +44,14 @@ func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token stri
 		spec.ScheduledTime, spec.TimeZone = d.Spec.ScheduledTime, d.Spec.TimeZone
 	}
 	if a, ok := t.sameSparkApp(c, spec); ok {
-		return Result{App: a.ID, Token: a.Token, Repeated: true}
+		return Result{Job: a.ID, Token: a.Token, Repeated: true}
 	}
 	t.requireDriversPython(&spec)
 	t.inheritSecretProperties(&spec)
 	if res, ok := t.admitAppSecrets(c, &spec); !ok {
 		return res
 	}
-	if spec.JobDriver() != "" {
+	if spec.MergedInto() != "" {
 		spec.Notify = "" // its driver notifies for the whole job
 	}
 	if spec.Notify != "" && spec.Driver != "" {
@@ -62,10 +62,10 @@ func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token stri
 		return res
 	}
 	spec.Profile = t.meta.settings.Allocation(spec.Profile)
-	a := &model.App{
+	a := &model.Job{
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Token: model.Secret(token),
-		Spec: spec, State: model.AppWaiting, Live: map[int]int{}, FinishedCount: map[model.Cause]int{},
+		Spec: spec, State: model.JobWaiting, Live: map[int]int{}, FinishedCount: map[model.Cause]int{},
 		Profiles:   map[int]model.Profile{model.ProfileDefault: spec.Profile},
 		Targets:    map[int]int{model.ProfileDefault: spec.Executors},
 		Credential: c.GetCredential(), Verified: t.verified(c),
@@ -80,11 +80,11 @@ func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token stri
 	if d, ok := t.findDriver(spec.Driver); ok && a.EventLogApp() != "" {
 		t.editDriver(d.Number).EventLogApp = a.ID
 	}
-	if spec.Kind == model.KindJob {
-		a.Job = &model.JobProgress{}
+	if spec.Kind == model.KindBatch {
+		a.Batch = &model.BatchProgress{}
 	}
 	if spec.Policy().Gang {
-		a.Job.Gang = &model.Gang{}
+		a.Batch.Gang = &model.Gang{}
 	}
 	if spec.Replace {
 		if res, ok := t.admitReplacement(a.JobKey(), a.Tenant(), appDemand(a)); !ok {
@@ -97,12 +97,12 @@ func (t *tx) registerAppSpec(c *replogv1.Command, spec model.AppSpec, token stri
 	t.beginRun(runOfApp(a))
 	t.auditLine(c, "register app", string(a.ID))
 	t.auditSecrets(c, spec.Secrets, string(a.ID))
-	return Result{App: a.ID, Token: a.Token}
+	return Result{Job: a.ID, Token: a.Token}
 }
 
 // sameSparkApp finds the application that another master created for the same registration. It
 // ignores terminated ones, because successive SparkContexts can send identical registrations.
-func (t *tx) sameSparkApp(c *replogv1.Command, spec model.AppSpec) (*model.App, bool) {
+func (t *tx) sameSparkApp(c *replogv1.Command, spec model.JobSpec) (*model.Job, bool) {
 	if spec.Spark == nil {
 		return nil, false
 	}
@@ -114,14 +114,14 @@ func (t *tx) sameSparkApp(c *replogv1.Command, spec model.AppSpec) (*model.App, 
 }
 
 func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
-	state := model.AppState(p.GetState())
-	if !state.Terminal() || state == model.AppKilled {
+	state := model.JobState(p.GetState())
+	if !state.Terminal() || state == model.JobKilled {
 		return reject(model.RejectInvalid, "final application state must be %s, %s or %s, not %q",
-			model.AppFinished, model.AppFailed, model.AppUnknown, p.GetState())
+			model.JobFinished, model.JobFailed, model.JobUnknown, p.GetState())
 	}
-	a, ok := t.findApp(model.AppID(p.GetApp()))
+	a, ok := t.findApp(model.JobID(p.GetApp()))
 	if !ok {
-		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
+		return reject(model.RejectUnknownJob, "application %q not found", p.GetApp())
 	}
 	byLeader := p.GetToken() == "" && c.GetRequestId() == "" && c.GetPrincipal() == principalMaster
 	if !byLeader && !a.Token.Is(model.Secret(p.GetToken())) {
@@ -132,10 +132,10 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 	}
 	switch d, ok := t.sparkDriverOf(&a.Spec); {
 	case a.ContextStopped:
-		return Result{App: a.ID, Repeated: true}
-	case ok && byLeader && state == model.AppFailed:
+		return Result{Job: a.ID, Repeated: true}
+	case ok && byLeader && state == model.JobFailed:
 		t.failApp(a, int(p.GetExitCode()), p.GetReason())
-	case ok && !t.hasLaterContext(d, a) && state == model.AppFinished:
+	case ok && !t.hasLaterContext(d, a) && state == model.JobFinished:
 		t.stopContext(a, "the SparkContext was stopped")
 	case ok && !t.hasLaterContext(d, a):
 		t.stopContext(a, p.GetReason())
@@ -143,18 +143,18 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 		t.endApp(a, state, int(p.GetExitCode()), p.GetReason())
 	}
 	t.auditLine(c, "finish app", string(a.ID))
-	return Result{App: a.ID}
+	return Result{Job: a.ID}
 }
 
-func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
-	a, ok := t.findAppOrEvicted(model.AppID(p.GetApp()))
+func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillJob) Result {
+	a, ok := t.findAppOrEvicted(model.JobID(p.GetJob()))
 	if !ok {
-		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
+		return reject(model.RejectUnknownJob, "application %q not found", p.GetJob())
 	}
 	if res, ok := t.authorizeKill(c, a); !ok {
 		return res
 	}
-	if res, over := alreadyEnded(a, model.AppKilled); over {
+	if res, over := alreadyEnded(a, model.JobKilled); over {
 		return res
 	}
 	reason := cmp.Or(p.GetReason(), "killed")
@@ -171,59 +171,59 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 	}
 	switch {
 	case !hasDriver:
-		t.endApp(a, model.AppKilled, exitKilled, reason)
+		t.endApp(a, model.JobKilled, exitKilled, reason)
 	case d.State == model.DriverKilling && a.ContextStopped:
-		return Result{App: a.ID, Repeated: true}
+		return Result{Job: a.ID, Repeated: true}
 	default:
 		t.killContext(c, d, a, reason)
 	}
 	t.auditLine(c, "kill app", string(a.ID))
-	return Result{App: a.ID}
+	return Result{Job: a.ID}
 }
 
 // noteApp quarantines an active application, or releases it if the reason is empty.
 func (t *tx) noteApp(c *replogv1.Command, p *replogv1.NoteApp) Result {
-	a, ok := t.findApp(model.AppID(p.GetApp()))
+	a, ok := t.findApp(model.JobID(p.GetApp()))
 	switch {
 	case !ok:
-		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
+		return reject(model.RejectUnknownJob, "application %q not found", p.GetApp())
 	case a.State.Terminal():
-		return reject(model.RejectAppEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
+		return reject(model.RejectJobEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
 	}
 	quarantined := p.GetReason() != ""
 	if quarantined == a.Quarantined {
 		own, _ := t.apps.edit(numKey(a.Number))
 		own.Reason = model.TrimReason(p.GetReason())
-		return Result{App: a.ID, Repeated: true}
+		return Result{Job: a.ID, Repeated: true}
 	}
 	own := t.editApp(a.Number)
 	own.Quarantined, own.Reason = quarantined, model.TrimReason(p.GetReason())
 	t.auditLine(c, "note app", string(a.ID))
-	return Result{App: a.ID}
+	return Result{Job: a.ID}
 }
 
 // alreadyEnded handles a request to terminate a terminal application. Repeating its final state
 // succeeds; any other state is rejected.
-func alreadyEnded(a *model.App, state model.AppState) (Result, bool) {
+func alreadyEnded(a *model.Job, state model.JobState) (Result, bool) {
 	switch {
 	case !a.State.Terminal():
 		return Result{}, false
 	case a.State == state:
-		return Result{App: a.ID, Repeated: true}, true
+		return Result{Job: a.ID, Repeated: true}, true
 	}
-	return reject(model.RejectAppEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason), true
+	return reject(model.RejectJobEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason), true
 }
 
 func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
-	a, ok := t.findApp(model.AppID(p.GetApp()))
+	a, ok := t.findApp(model.JobID(p.GetApp()))
 	if !ok {
-		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
+		return reject(model.RejectUnknownJob, "application %q not found", p.GetApp())
 	}
 	if !a.Token.Is(model.Secret(p.GetToken())) {
 		return reject(model.RejectBadToken, "application %s: invalid application token", a.ID)
 	}
 	if a.State.Terminal() {
-		return reject(model.RejectAppEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
+		return reject(model.RejectJobEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
 	}
 	if a.Gang() != nil {
 		return reject(model.RejectInvalid, "application %s: a gang job cannot be resized; submit another", a.ID)
@@ -266,12 +266,12 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	for _, id := range p.GetKill() {
 		t.killProcess(refOf(p.GetApp(), id), "released by the driver")
 	}
-	return Result{App: app.ID}
+	return Result{Job: app.ID}
 }
 
 // newProfiles validates list and returns the new profiles. Profiles are immutable, so an existing
 // ID is accepted only with identical resources.
-func (t *tx) newProfiles(a *model.App, list []*replogv1.NumberedProfile) (map[int]model.Profile, error) {
+func (t *tx) newProfiles(a *model.Job, list []*replogv1.NumberedProfile) (map[int]model.Profile, error) {
 	added := make(map[int]model.Profile, len(list))
 	for _, np := range list {
 		id, prof := int(np.GetId()), codec.ProfileFromProto(np.GetProfile())
@@ -310,7 +310,7 @@ func sameProfile(a, b model.Profile) bool {
 
 // newTargets validates totals and returns the application's targets with them applied. A total of 0
 // for an unknown profile is ignored, because dropIdleProfiles may have removed it.
-func newTargets(a *model.App, added map[int]model.Profile, totals []*replogv1.ProfileCount) (map[int]int, error) {
+func newTargets(a *model.Job, added map[int]model.Profile, totals []*replogv1.ProfileCount) (map[int]int, error) {
 	targets := maps.Clone(a.Targets)
 	for _, n := range totals {
 		id, count := int(n.GetId()), int(n.GetCount())
@@ -349,7 +349,7 @@ func profilesInUse(targets map[int]int) int {
 
 // dropIdleProfiles forgets the profiles without a target or executors once there are too many. A
 // Spark application can define a new one for every stage.
-func (t *tx) dropIdleProfiles(a *model.App) {
+func (t *tx) dropIdleProfiles(a *model.Job) {
 	if len(a.Profiles) <= model.MaxProfiles {
 		return
 	}
@@ -369,13 +369,13 @@ func (t *tx) dropIdleProfiles(a *model.App) {
 	keepProfiles(a, keep)
 }
 
-func (t *tx) settleApps(p *replogv1.SettleApps) Result {
-	for _, id := range p.GetApps() {
-		a, ok := t.findApp(model.AppID(id))
+func (t *tx) expireJobs(p *replogv1.ExpireJobs) Result {
+	for _, id := range p.GetJobs() {
+		a, ok := t.findApp(model.JobID(id))
 		if !ok {
 			continue
 		}
-		t.settlePreemption(a)
+		t.expirePreemption(a)
 		if t.due(a) {
 			t.settle(a)
 		} else if a.State.Terminal() && a.UnconfirmedUntil > 0 {
@@ -386,11 +386,11 @@ func (t *tx) settleApps(p *replogv1.SettleApps) Result {
 }
 
 // due reports whether settling the application would change it.
-func (t *tx) due(a *model.App) bool {
+func (t *tx) due(a *model.Job) bool {
 	return appDue(a, t.tick, t.stableSince(a))
 }
 
-func appDue(a *model.App, tick, stableSince int64) bool {
+func appDue(a *model.Job, tick, stableSince int64) bool {
 	if a.State.Terminal() {
 		return false
 	}
@@ -410,9 +410,9 @@ func appDue(a *model.App, tick, stableSince int64) bool {
 	return false
 }
 
-func (t *tx) settle(a *model.App) {
+func (t *tx) settle(a *model.Job) {
 	if a.Overtime(t.tick) {
-		t.endApp(a, model.AppFailed, exitTimedOut, overtimeReason(a.Spec.MaxRuntimeMs, a.Finished))
+		t.endApp(a, model.JobFailed, exitTimedOut, overtimeReason(a.Spec.MaxRuntimeMs, a.Finished))
 		return
 	}
 	a = t.editApp(a.Number)

@@ -30,7 +30,7 @@ func (t *tx) drainWorkers(c *replogv1.Command, p *replogv1.DrainWorkers) Result 
 		if !drain.IdleOnly {
 			t.decommission(id, drain)
 		}
-		t.settleDrain(id)
+		t.updateDrainState(id)
 		t.auditLine(c, "drain worker", string(id))
 	}
 	return Result{}
@@ -84,8 +84,8 @@ func drainReason(d *model.Drain) string {
 	return "worker drained: " + d.Reason
 }
 
-// settleDrain recomputes whether a responsive worker is ALIVE, DRAINING or DRAINED.
-func (t *tx) settleDrain(id model.WorkerID) {
+// updateDrainState recomputes whether a responsive worker is ALIVE, DRAINING or DRAINED.
+func (t *tx) updateDrainState(id model.WorkerID) {
 	w, ok := t.findWorker(id)
 	if !ok || !w.State.Up() {
 		return
@@ -125,7 +125,7 @@ func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) Res
 		w = t.editWorker(id)
 		w.Drain, w.Exclusions = nil, nil
 		t.recommission(id)
-		t.settleDrain(id)
+		t.updateDrainState(id)
 		t.auditLine(c, "undrain worker", string(id))
 	}
 	return Result{Repeated: repeated}
@@ -136,10 +136,10 @@ func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) Res
 // replacements and have the least state. Under DrainRelease, an executor is restored only if the
 // target and limits allow it; otherwise the driver kills it once it is idle.
 func (t *tx) recommission(id model.WorkerID) {
-	var copies []*model.App
-	back := make(map[model.AppID]int) // cores
+	var copies []*model.Job
+	back := make(map[model.JobID]int) // cores
 	for _, e := range t.unfinishedOn(id) {
-		a, ok := t.findApp(e.App)
+		a, ok := t.findApp(e.Job)
 		if !ok || !isDraining(e) {
 			continue
 		}
@@ -157,7 +157,7 @@ func (t *tx) recommission(id model.WorkerID) {
 	}
 	// Remove all replacements first, since that frees shared queue and user capacity.
 	for _, a := range copies {
-		unneeded := func(now *model.App, e *model.Executor, ended int) bool {
+		unneeded := func(now *model.Job, e *model.Executor, ended int) bool {
 			if now.Live[e.Profile] > model.Wanted(now, e.Profile) {
 				return true
 			}
@@ -166,7 +166,7 @@ func (t *tx) recommission(id model.WorkerID) {
 		back[a.ID] -= t.trimExecutors(a, "drain cancelled; replacement no longer needed", unneeded)
 	}
 	for _, a := range slices.Backward(copies) {
-		overLimit := func(now *model.App, _ *model.Executor, ended int) bool {
+		overLimit := func(now *model.Job, _ *model.Executor, ended int) bool {
 			return ended < back[a.ID] && t.overLimits(now, model.Amount{})
 		}
 		t.trimExecutors(a, "drain cancelled; queue or user limit exceeded", overLimit)
@@ -174,7 +174,7 @@ func (t *tx) recommission(id model.WorkerID) {
 }
 
 // overLimits reports whether more would exceed the application, queue or user limit.
-func (t *tx) overLimits(a *model.App, more model.Amount) bool {
+func (t *tx) overLimits(a *model.Job, more model.Amount) bool {
 	r, _ := t.checkLimits(a.Tenant(), more)
 	return r != model.RejectNone || model.UnheldCores(a, *t.meta.settings) < more.Cores
 }
@@ -182,7 +182,7 @@ func (t *tx) overLimits(a *model.App, more model.Amount) bool {
 // trimExecutors kills the executors that tooMany selects, newest first, and returns their total
 // cores. tooMany receives the cores killed so far.
 func (t *tx) trimExecutors(
-	a *model.App, reason string, tooMany func(now *model.App, e *model.Executor, ended int) bool,
+	a *model.Job, reason string, tooMany func(now *model.Job, e *model.Executor, ended int) bool,
 ) (ended int) {
 	for _, e := range slices.Backward(t.executors.collect(numKey(a.Number))) {
 		if now, ok := t.findApp(a.ID); ok && e.State.Live() && tooMany(now, e, ended) {
@@ -205,7 +205,7 @@ func (t *tx) countDraining(e *model.Executor, n int) {
 	if !isDraining(e) {
 		return
 	}
-	if a, ok := t.findApp(e.App); ok {
+	if a, ok := t.findApp(e.Job); ok {
 		t.editApp(a.Number).Draining += n
 	}
 }
@@ -215,7 +215,7 @@ func (t *tx) leave(e *model.Executor) {
 	if e.Leaving {
 		return
 	}
-	if a, ok := t.findApp(e.App); ok {
+	if a, ok := t.findApp(e.Job); ok {
 		e.Leaving = true
 		t.editApp(a.Number).CoresLeaving += e.Cores
 		t.allocate(a.Tenant(), -1, e.Amount())
@@ -227,7 +227,7 @@ func (t *tx) stay(e *model.Executor) {
 	if !e.Leaving {
 		return
 	}
-	if a, ok := t.findApp(e.App); ok {
+	if a, ok := t.findApp(e.Job); ok {
 		e.Leaving = false
 		t.editApp(a.Number).CoresLeaving -= e.Cores
 		t.allocate(a.Tenant(), 1, e.Amount())
@@ -245,7 +245,7 @@ func (t *tx) stopDrained(c *replogv1.Command, p *replogv1.StopDrained) Result {
 		return reject(model.RejectEvidence, "worker %s: drain %d is no longer active", id, p.GetDrain())
 	}
 	for _, x := range p.GetExecutors() {
-		e, ok := t.findProcess(refOf(x.GetApp(), x.GetExecutor()))
+		e, ok := t.findProcess(refOf(x.GetJob(), x.GetExecutor()))
 		if ok && e.Worker == id && t.killDrained(e.Ref(), fmt.Sprintf("%s; %s", drainReason(w.Drain), p.GetReason())) {
 			t.auditLine(c, "stop drained executor", e.Ref().String())
 		}

@@ -18,7 +18,7 @@ func (t *tx) submitDriverSpec(c *replogv1.Command, d *model.Driver, spec model.D
 		return reject(model.RejectInvalid, "%v", err)
 	}
 	if ref, is := callingAttempt(c); is && spec.Replace {
-		return driverCannotReplace(model.DriverID(ref.App))
+		return driverCannotReplace(model.DriverID(ref.Job))
 	}
 	if res, ok := t.admitSecrets(c, spec.Secrets); !ok {
 		return res
@@ -115,7 +115,7 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 		return rejectPlacement(r, "driver %s: %s", d.ID, why)
 	}
 	placement := model.Placement{
-		App: d.ID.Owner(), Worker: p.Worker, Incarnation: p.Incarnation,
+		Job: d.ID.Owner(), Worker: p.Worker, Incarnation: p.Incarnation,
 		Cores: prof.Cores, MemoryMiB: prof.MemoryMiB, Resources: p.Resources,
 	}
 	if r, why := checkWorker(w, t.usedFor(w, held), prof, placement); r != model.RejectNone {
@@ -133,7 +133,7 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 		t.runStarted(runOfDriver(d))
 	}
 	e := &model.Executor{
-		App: d.ID.Owner(), ID: model.ExecutorID(d.Attempt),
+		Job: d.ID.Owner(), ID: model.ExecutorID(d.Attempt),
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources,
 		Secret: p.Secret, ReservedTick: d.ReservedTick,
 	}

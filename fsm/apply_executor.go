@@ -14,7 +14,7 @@ func (t *tx) killExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Resul
 		return res
 	}
 	for _, id := range p.GetExecutors() {
-		if e, ok := t.killProcess(refOf(p.GetApp(), id), cmp.Or(p.GetReason(), "killed")); ok {
+		if e, ok := t.killProcess(refOf(p.GetJob(), id), cmp.Or(p.GetReason(), "killed")); ok {
 			if p.GetFailedToStart() {
 				e.Cause = model.CauseStart
 			}
@@ -27,7 +27,7 @@ func (t *tx) killExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Resul
 // mayKillExecutors authorizes and validates a kill. Only the leader may kill a driver attempt, if it
 // did not start in time.
 func (t *tx) mayKillExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Result {
-	if owner := model.AppID(p.GetApp()); model.IsDriver(owner) {
+	if owner := model.JobID(p.GetJob()); model.IsDriver(owner) {
 		if _, ok := t.findDriver(model.DriverID(owner)); !ok {
 			return reject(model.RejectUnknownDriver, "driver %q not found", owner)
 		}
@@ -37,9 +37,9 @@ func (t *tx) mayKillExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Re
 		}
 		return Result{}
 	}
-	a, ok := t.findApp(model.AppID(p.GetApp()))
+	a, ok := t.findApp(model.JobID(p.GetJob()))
 	if !ok {
-		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
+		return reject(model.RejectUnknownJob, "application %q not found", p.GetJob())
 	}
 	if !t.mayManage(c, a.Principal, a.Verified) {
 		return reject(model.RejectNotOwner, "application %s belongs to %s; %s may not kill single executors, because "+
@@ -54,7 +54,7 @@ func (t *tx) mayKillExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Re
 			return reject(model.RejectUnknownExecutor, "executor %s/%d never existed", a.ID, id)
 		}
 	}
-	return Result{App: a.ID}
+	return Result{Job: a.ID}
 }
 
 func (t *tx) reportExecutors(p *replogv1.ReportExecutors) Result {
@@ -85,26 +85,26 @@ func (t *tx) reportExecutors(p *replogv1.ReportExecutors) Result {
 }
 
 func (t *tx) confirmExecutors(p *replogv1.ConfirmExecutors) Result {
-	a, ok := t.findApp(model.AppID(p.GetApp()))
+	a, ok := t.findApp(model.JobID(p.GetApp()))
 	if !ok {
-		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
+		return reject(model.RejectUnknownJob, "application %q not found", p.GetApp())
 	}
 	if a.State.Terminal() {
-		return reject(model.RejectAppEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
+		return reject(model.RejectJobEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
 	}
 	for _, id := range p.GetExecutors() {
 		if e, ok := t.findProcess(refOf(p.GetApp(), id)); ok && e.State.CanBecome(model.ExecutorRunning) {
 			t.moveProcess(e, model.ExecutorRunning, "")
 		}
 	}
-	return Result{App: a.ID}
+	return Result{Job: a.ID}
 }
 
 // expireExecutors gives up on launches that their workers did not acknowledge. A singleton may still
 // start, so it is killed instead, and keeps its place until it has exited or its lease has expired.
 func (t *tx) expireExecutors(p *replogv1.ExpireExecutors) Result {
 	for _, x := range p.GetExecutors() {
-		switch e, ok := t.findProcess(refOf(x.GetApp(), x.GetExecutor())); {
+		switch e, ok := t.findProcess(refOf(x.GetJob(), x.GetExecutor())); {
 		case !ok || e.ChangeIndex != x.GetChangeIndex():
 		case !t.policyOf(e).Singleton:
 			t.loseProcess(e, x.GetReason(), mayStillRun)

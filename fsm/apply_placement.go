@@ -37,9 +37,9 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	rejectPlacement := func(r model.Rejection, format string, args ...any) PlacementResult {
 		return PlacementResult{Rejection: r, Text: model.TrimReason(fmt.Sprintf(format, args...))}
 	}
-	a, ok := t.findApp(p.App)
+	a, ok := t.findApp(p.Job)
 	if !ok {
-		return rejectPlacement(model.RejectUnknownApp, "application %q not found", p.App)
+		return rejectPlacement(model.RejectUnknownJob, "application %q not found", p.Job)
 	}
 	w, ok := t.findWorker(p.Worker)
 	if !ok {
@@ -62,7 +62,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 		t.dropHolds(a.ID, func(i int, _ model.Hold) bool { return i == hold })
 	}
 	e := &model.Executor{
-		App: app.ID, ID: app.NextExecutor, Profile: p.Profile,
+		Job: app.ID, ID: app.NextExecutor, Profile: p.Profile,
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources,
 		Secret: p.Secret, ReservedTick: app.ReservedTick, Claimed: claimed,
 	}
@@ -71,12 +71,12 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	}
 	app.NextExecutor++
 	t.countWaitingApp(app, -1)
-	if app.State == model.AppWaiting {
-		app.State, app.StartedWall = model.AppRunning, t.wall
+	if app.State == model.JobWaiting {
+		app.State, app.StartedWall = model.JobRunning, t.wall
 		t.runStarted(runOfApp(app))
 	}
-	if app.Job != nil {
-		e.Job = t.takeIndex(app, w.ID)
+	if app.Batch != nil {
+		e.Batch = t.takeIndex(app, w.ID)
 	}
 	t.placeProcess(e, w)
 	app.Live[e.Profile]++
@@ -88,19 +88,19 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 		t.startGang(app)
 	}
 	// A gang is validated as a whole, so its exclusions must not change between its placements.
-	if app.Job != nil && together == 1 {
+	if app.Batch != nil && together == 1 {
 		t.steer(app)
 	}
 	return PlacementResult{Executor: e.ID}
 }
 
 // checkApp validates a placement against the application's state and limits.
-func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Rejection, string) {
+func (t *tx) checkApp(a *model.Job, p model.Placement, together int) (model.Rejection, string) {
 	prof, known := a.Profiles[p.Profile]
 	held := holdFor(a.Holds, p) >= 0 // the exclusions and limits were checked for the hold
 	switch {
 	case a.State.Terminal():
-		return model.RejectAppEnded, fmt.Sprintf("state is %s", a.State)
+		return model.RejectJobEnded, fmt.Sprintf("state is %s", a.State)
 	case !known:
 		return model.RejectInvalid, fmt.Sprintf("unknown profile %d", p.Profile)
 	case !coresMatch(p.Cores, prof) || p.MemoryMiB != prof.MemoryMiB:
@@ -223,9 +223,9 @@ func (t *tx) placeGang(list []*replogv1.Placement) []PlacementResult {
 
 // checkGang is a dry run: it checks each placement as if the previous ones had been applied.
 func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
-	a, ok := t.findApp(gang[0].App)
+	a, ok := t.findApp(gang[0].Job)
 	if !ok {
-		return model.RejectUnknownApp, fmt.Sprintf("application %q not found", gang[0].App)
+		return model.RejectUnknownJob, fmt.Sprintf("application %q not found", gang[0].Job)
 	}
 	plan := a.Clone() // accumulates the simulated placements
 	var sum model.Amount
@@ -237,8 +237,8 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		switch {
 		case held != (hold >= 0):
 			return model.RejectInvalid, "only some of the placements have a hold"
-		case p.App != a.ID:
-			return model.RejectInvalid, fmt.Sprintf("placements are for different applications, %s and %s", a.ID, p.App)
+		case p.Job != a.ID:
+			return model.RejectInvalid, fmt.Sprintf("placements are for different applications, %s and %s", a.ID, p.Job)
 		case !known:
 			return model.RejectUnknownWorker, fmt.Sprintf("worker %q is not registered", p.Worker)
 		case !model.HasLabels(w, a.Spec.Require):
@@ -266,7 +266,7 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		plan.Live[p.Profile]++
 		plan.CoresGranted += p.Cores
 		plan.NextExecutor++
-		if plan.Job != nil {
+		if plan.Batch != nil {
 			t.takeIndex(plan, w.ID)
 		}
 	}

@@ -61,9 +61,9 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 	t.addHolds(o.id, c.Holds...)
 	for _, v := range stopped {
 		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", o.id, o.tenant.User, o.tenant.Queue))
-		if v.returned > 0 { // settleHolds drops it if the owner no longer wants it
+		if v.returned > 0 { // dropStaleHolds drops it if the owner no longer wants it
 			smaller := model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned}
-			t.addHolds(v.App, smaller)
+			t.addHolds(v.Job, smaller)
 		}
 	}
 	return model.RejectNone, ""
@@ -87,7 +87,7 @@ func (t *tx) reserve(c model.Claim) (model.Rejection, string) {
 	} else if d, ok := t.findDriver(model.DriverID(c.Claimant)); ok && d.State.Queued() && !d.Replacing {
 		tick = &t.editDriver(d.Number).ReservedTick
 	} else {
-		return model.RejectUnknownApp, "not found, or not waiting for capacity"
+		return model.RejectUnknownJob, "not found, or not waiting for capacity"
 	}
 	if c.Release {
 		*tick = 0
@@ -102,7 +102,7 @@ func (t *tx) checkHolds(o *holder, holds []model.Hold) (model.Rejection, string)
 	s, profile, cores := t.meta.settings, holds[0].Profile, 0
 	size, known := o.profiles[profile]
 	if !known {
-		return model.RejectUnknownApp, fmt.Sprintf("not found, or has no profile %d", profile)
+		return model.RejectUnknownJob, fmt.Sprintf("not found, or has no profile %d", profile)
 	}
 	for _, h := range holds {
 		cores += h.Cores
@@ -142,15 +142,15 @@ func (t *tx) checkHolds(o *holder, holds []model.Hold) (model.Rejection, string)
 // findVictims looks up the victims of a claim, and checks that none is exempt. It returns them in units that
 // can only be stopped together: a whole gang, or one process.
 func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejection, why string) {
-	var gangs []*model.App
-	members, seen := make(map[model.AppID][]victim), make(map[model.ExecutorRef]bool)
+	var gangs []*model.Job
+	members, seen := make(map[model.JobID][]victim), make(map[model.ExecutorRef]bool)
 	for _, v := range list {
 		e, ok := t.findProcess(v.Ref)
 		if !ok || seen[v.Ref] {
 			return nil, model.RejectUnknownExecutor, fmt.Sprintf("victim %s has exited or is listed twice", v.Ref)
 		}
 		seen[v.Ref] = true
-		o := t.holder(e.App)
+		o := t.holder(e.Job)
 		if !e.Claimable() || t.meta.settings.Queue(o.tenant.Queue).Protected {
 			return nil, model.RejectDoesNotFit,
 				fmt.Sprintf("victim %s is already leaving, or exempt from preemption", v.Ref)
@@ -162,7 +162,7 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 			return nil, model.RejectInvalid, fmt.Sprintf("victim %s cannot shrink to %d cores", v.Ref, n)
 		}
 		found := victim{e, o.tenant, v.ReturnedCores}
-		a, ok := t.findApp(e.App)
+		a, ok := t.findApp(e.Job)
 		inGang := ok && a.Spec.MinExecutors > 1 && e.Profile == model.ProfileDefault && e.State.Live()
 		if !inGang {
 			units = append(units, []victim{found})
@@ -221,7 +221,7 @@ func (t *tx) checkCapacity(o *holder, holds []model.Hold, units [][]victim) stri
 	}
 	for _, v := range victims {
 		if v.returned > 0 {
-			add(v.tenant, v.Worker, 1, t.holder(v.App).profiles[v.Profile].Amount(v.returned))
+			add(v.tenant, v.Worker, 1, t.holder(v.Job).profiles[v.Profile].Amount(v.returned))
 		}
 	}
 	if slices.ContainsFunc(holds, func(h model.Hold) bool { return !fits(h.Worker) }) {
@@ -242,7 +242,7 @@ func (t *tx) evict(e *model.Executor, reason string) {
 	default:
 		e = t.moveProcess(e, model.ExecutorKilling, reason)
 	}
-	if d, ok := t.findDriver(model.DriverID(e.App)); ok {
+	if d, ok := t.findDriver(model.DriverID(e.Job)); ok {
 		t.allocateAttempt(d, -1, e)
 	}
 	t.leave(e)
@@ -254,7 +254,7 @@ func (t *tx) evict(e *model.Executor, reason string) {
 // preemptedExit overrides how a victim exited, so that its owner is not blamed. Only the success of a
 // job's index stands, and the cause of an earlier kill.
 func preemptedExit(e *model.Executor, how exitStatus) exitStatus {
-	indexSucceeded := e.Job != nil && how.cause == model.CauseClean
+	indexSucceeded := e.Batch != nil && how.cause == model.CauseClean
 	if indexSucceeded || e.Cause != model.CauseNone {
 		return how
 	}
@@ -265,8 +265,8 @@ func preemptedExit(e *model.Executor, how exitStatus) exitStatus {
 	return how
 }
 
-// settlePreemption kills the application's victims whose grace has passed, and ends its expired holds.
-func (t *tx) settlePreemption(a *model.App) {
+// expirePreemption kills the application's victims whose grace has passed, and ends its expired holds.
+func (t *tx) expirePreemption(a *model.Job) {
 	for _, e := range t.executors.collect(numKey(a.Number)) {
 		if inGrace(e) && e.PreemptTick <= t.tick {
 			t.killProcess(e.Ref(), "")

@@ -62,7 +62,7 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 		t.auditLine(c, "register worker", string(id))
 	}
 	t.reconcileInventory(id, p, rebooted)
-	t.settleDrain(id)
+	t.updateDrainState(id)
 	return Result{}
 }
 

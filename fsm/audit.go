@@ -23,7 +23,7 @@ const (
 
 func auditClassOf(l *model.AuditLine) auditClass {
 	workload, _, _ := strings.Cut(l.Object, "/")
-	_, err := model.AppID(workload).Number()
+	_, err := model.JobID(workload).Number()
 	aboutWorkload := err == nil
 	aboutItself := l.Object == l.Principal // a worker registers or leaves
 	switch {

@@ -58,7 +58,7 @@ func (b *stalled) wave() {
 
 // withheldPass is a pass while a reservation has closed workers.
 func (b *stalled) withheldPass() {
-	withhold := func(_ model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool { return barred }
+	withhold := func(_ model.JobID, barred map[model.WorkerID]bool) map[model.WorkerID]bool { return barred }
 	b.index.Pass(b.view(), scheduler.Changes{}, scheduler.Options{WorkerBlocked: b.visit, Withhold: withhold})
 }
 

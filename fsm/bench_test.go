@@ -40,7 +40,7 @@ func (w *world) applied(entry []byte) {
 // BenchmarkApplyPlacements applies entries of 64 placements to a cluster of 1,000 workers.
 func BenchmarkApplyPlacements(b *testing.B) {
 	w := benchWorld(b, 1000, 64)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.index = w.v().Index()
 	var ps []*replogv1.Placement
 	for i := range 64 {
@@ -58,7 +58,7 @@ func BenchmarkApplyPlacements(b *testing.B) {
 			b.StopTimer()
 			w.must(killApp(app))
 			w = benchWorld(b, 1000, 64)
-			app = w.must(regApp(driverSpec())).App
+			app = w.must(regApp(driverSpec())).Job
 			b.StartTimer()
 		}
 	}
@@ -68,7 +68,7 @@ func BenchmarkApplyPlacements(b *testing.B) {
 // BenchmarkApplyReports applies entries with one executor report from each of 64 workers.
 func BenchmarkApplyReports(b *testing.B) {
 	w := benchWorld(b, 64, 64)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	for i := range 64 {
 		w.placed(app, fmt.Sprintf("w%d", i), 1)
 	}
@@ -80,7 +80,7 @@ func BenchmarkApplyReports(b *testing.B) {
 		cmds := make([]*replogv1.Command, 64)
 		for i := range cmds {
 			cmds[i] = report(fmt.Sprintf("w%d", i), 1, seq, &replogv1.ExecutorReport{
-				App: string(app), Executor: int32(i), State: string(model.ExecutorLaunching), Pid: int32(seq),
+				Job: string(app), Executor: int32(i), State: string(model.ExecutorLaunching), Pid: int32(seq),
 			})
 		}
 		entry := encoded(b, cmds...)
@@ -114,7 +114,7 @@ func BenchmarkApplyRegistrations(b *testing.B) {
 // BenchmarkView takes a view and looks up one application and one worker.
 func BenchmarkView(b *testing.B) {
 	w := benchWorld(b, 1000, 64)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	b.ReportAllocs()
 	for b.Loop() {
 		v := w.v()
@@ -163,8 +163,8 @@ func BenchmarkApplyPlaced(b *testing.B) {
 			p := placement(app, fmt.Sprintf("w%d", i%2), 1, 1)
 			p.MemoryMib = spec.Profile.MemoryMiB
 			places = append(places, p)
-			started = append(started, &replogv1.ExecutorReport{App: string(app), State: string(model.ExecutorLaunching), ExitCode: -1, Pid: 1})
-			done = append(done, &replogv1.ExecutorReport{App: string(app), State: string(model.ExecutorExited)})
+			started = append(started, &replogv1.ExecutorReport{Job: string(app), State: string(model.ExecutorLaunching), ExitCode: -1, Pid: 1})
+			done = append(done, &replogv1.ExecutorReport{Job: string(app), State: string(model.ExecutorExited)})
 		}
 		half := func(all []*replogv1.ExecutorReport, i int) (out []*replogv1.ExecutorReport) {
 			for j := i; j < len(all); j += 2 {
@@ -204,7 +204,7 @@ func BenchmarkFailingJob(b *testing.B) {
 			w := benchWorld(b, tc.workers, tc.perRound)
 			w.endApps(tc.history)
 			for b.Loop() {
-				j := jobRig{w, w.must(regApp(jobSpec(tc.indexes, tc.retries))).App}
+				j := jobRig{w, w.must(regApp(jobSpec(tc.indexes, tc.retries))).Job}
 				for n := 0; !w.app(j.id).State.Terminal(); n++ {
 					j.failRound(fmt.Sprintf("w%d", n%tc.workers), tc.perRound)
 				}

@@ -31,11 +31,11 @@ const (
 // activeCharge is what tx.active remembers of an application, so that an edit need not measure all of it again.
 type activeCharge struct {
 	specBytes int64
-	finished  int // len(App.Finished), which is part of its order key in tx.finished
+	finished  int // len(Job.Finished), which is part of its order key in tx.finished
 }
 
 // ownerOfApp returns the ownerPrefix that is charged for an application.
-func ownerOfApp(a *model.App) []byte { return ownerPrefix(model.AppUser(a), a.Verified) }
+func ownerOfApp(a *model.Job) []byte { return ownerPrefix(model.AppUser(a), a.Verified) }
 
 func ownerOfDriver(d *model.Driver) []byte { return ownerPrefix(d.Tenant().User, d.Verified) }
 
@@ -44,25 +44,25 @@ func ownerOfRecord(rec *model.HistoryRecord) []byte {
 }
 
 // The order keys in tx.active.
-func activeAppKey(a *model.App) []byte       { return append([]byte{'a'}, numKey(a.Number)...) }
-func activeDriverKey(d *model.Driver) []byte { return append([]byte{'d'}, numKey(d.Number)...) }
-func activeJobKey(key model.JobKey) []byte   { return append([]byte{'j'}, key.Name...) }
+func activeAppKey(a *model.Job) []byte          { return append([]byte{'a'}, numKey(a.Number)...) }
+func activeDriverKey(d *model.Driver) []byte    { return append([]byte{'d'}, numKey(d.Number)...) }
+func activeNamedJobKey(key model.JobKey) []byte { return append([]byte{'j'}, key.Name...) }
 
 // finishedKey is the order key in tx.finished. The application with the most terminated executors loses one first.
-func finishedKey(a *model.App, finished int) []byte {
+func finishedKey(a *model.Job, finished int) []byte {
 	return append(descendingKey(int64(finished)), numKey(a.Number)...)
 }
 
 // appStatusBytes measures an application without its spec. Of its terminated executors it counts only the latest,
 // which is never evicted.
-func appStatusBytes(a *model.App) int64 {
+func appStatusBytes(a *model.Job) int64 {
 	return appBaseBytes + model.SizeOf(a) + int64(min(len(a.Finished), 1))*processBytes
 }
 
-func appBytes(a *model.App) int64 { return appStatusBytes(a) + model.SizeOf(&a.Spec) }
+func appBytes(a *model.Job) int64 { return appStatusBytes(a) + model.SizeOf(&a.Spec) }
 
 // olderExecutorsBytes measures the terminated executors that appStatusBytes leaves out.
-func olderExecutorsBytes(a *model.App) int64 { return int64(max(len(a.Finished)-1, 0)) * processBytes }
+func olderExecutorsBytes(a *model.Job) int64 { return int64(max(len(a.Finished)-1, 0)) * processBytes }
 
 func driverBytes(d *model.Driver) int64 {
 	return driverBaseBytes + model.SizeOf(d) + int64(len(d.Finished))*processBytes
@@ -79,7 +79,7 @@ func historyBytes(rec *model.HistoryRecord) int64 {
 }
 
 // chargeApp brings the charges for an application up to date.
-func (t *tx) chargeApp(a *model.App) {
+func (t *tx) chargeApp(a *model.Job) {
 	owner, key := ownerOfApp(a), activeAppKey(a)
 	old, known := t.active.get(owner, key)
 	if !a.Unfinished() {
@@ -122,7 +122,7 @@ type edited struct {
 }
 
 // chargeEdited updates the charges for the edited records, and returns those records in order.
-func (t *tx) chargeEdited() (apps []*model.App, drivers []*model.Driver) {
+func (t *tx) chargeEdited() (apps []*model.Job, drivers []*model.Driver) {
 	slices.Sort(t.edited.apps)
 	for _, n := range slices.Compact(t.edited.apps) {
 		if a, ok := t.apps.get(numKey(n)); ok {
@@ -194,8 +194,8 @@ func (t *tx) evictApp(number uint64) {
 	t.ended.remove(endedKey(a))
 	t.pastApps.remove(ownerOfApp(a), endedKey(a))
 	t.apps.remove(numKey(a.Number))
-	t.indexDriverApp(a.Spec.JobDriver(), a.ID)
-	t.changed(Change{Kind: ChangeApp, App: a.ID})
+	t.indexDriverApp(a.Spec.MergedInto(), a.ID)
+	t.changed(Change{Kind: ChangeJob, Job: a.ID})
 }
 
 // evictDriver is like evictApp.
@@ -209,7 +209,7 @@ func (t *tx) evictDriver(number uint64) {
 	t.pastDrivers.remove(ownerOfDriver(d), endedDriverKey(d))
 	t.driverReq.remove([]byte(driverRequest(d)))
 	t.drivers.remove(numKey(number))
-	t.changed(Change{Kind: ChangeDriver, App: d.ID.Owner()})
+	t.changed(Change{Kind: ChangeDriver, Job: d.ID.Owner()})
 }
 
 // evictExecutor removes one terminated executor from an unfinished application that has several.
@@ -223,7 +223,7 @@ func (t *tx) evictExecutor(app uint64) {
 func (c *checker) checkCharges() {
 	want := begin(c.s, c.s.index, 0)
 	want.storesTx = newStores().beginStores()
-	c.s.apps.walk(nil, func(a *model.App) bool { want.chargeApp(a); return true })
+	c.s.apps.walk(nil, func(a *model.Job) bool { want.chargeApp(a); return true })
 	c.s.drivers.walk(nil, func(d *model.Driver) bool { want.chargeDriver(d); return true })
 	c.s.namedJobs.walk(nil, func(j *model.NamedJob) bool { want.chargeNamedJob(j, 1); return true })
 	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool { want.chargeHistoryRecord(rec, 1); return true })
@@ -236,7 +236,7 @@ func (c *checker) checkCharges() {
 		{"terminated executors", sameShares(c.s.finished, &want.finished)},
 		{"terminated applications", sameShares(c.s.pastApps, &want.pastApps)},
 		{"terminated drivers", sameShares(c.s.pastDrivers, &want.pastDrivers)},
-		{"inactive named jobs", sameShares(c.s.inactiveJobs, &want.inactiveJobs)},
+		{"inactive named jobs", sameShares(c.s.inactiveNamedJobs, &want.inactiveNamedJobs)},
 		{"the history", sameShares(c.s.pastRecords, &want.pastRecords)},
 		{"submissions", sameShares(c.s.pastSubmissions, &want.pastSubmissions)},
 		{"cached results", sameShares(c.s.results, &want.results)},
@@ -249,42 +249,42 @@ func (c *checker) checkCharges() {
 
 // stores holds what each owner has in each store.
 type stores struct {
-	active          shares[activeCharge]
-	finished        shares[uint64] // the unfinished applications with olderExecutorsBytes
-	pastApps        shares[uint64] // the applications in state.idle
-	pastDrivers     shares[uint64] // the drivers in state.idleDrivers
-	inactiveJobs    shares[model.JobKey]
-	pastRecords     shares[*model.HistoryRecord] // the history
-	pastSubmissions shares[*model.HistoryRecord] // the history records that hold a submission
-	results         shares[*cachedResult]
+	active            shares[activeCharge]
+	finished          shares[uint64] // the unfinished applications with olderExecutorsBytes
+	pastApps          shares[uint64] // the applications in state.idle
+	pastDrivers       shares[uint64] // the drivers in state.idleDrivers
+	inactiveNamedJobs shares[model.JobKey]
+	pastRecords       shares[*model.HistoryRecord] // the history
+	pastSubmissions   shares[*model.HistoryRecord] // the history records that hold a submission
+	results           shares[*cachedResult]
 }
 
 // storesTx changes stores within one batch.
 type storesTx struct {
 	active                          sharesTx[activeCharge]
 	finished, pastApps, pastDrivers sharesTx[uint64]
-	inactiveJobs                    sharesTx[model.JobKey]
+	inactiveNamedJobs               sharesTx[model.JobKey]
 	pastRecords, pastSubmissions    sharesTx[*model.HistoryRecord]
 	results                         sharesTx[*cachedResult]
 }
 
 func newStores() stores {
 	return stores{
-		active:          newShares[activeCharge](unranked),
-		finished:        newShares[uint64](unranked),
-		pastApps:        newShares[uint64](byRecords),
-		pastDrivers:     newShares[uint64](byRecords),
-		inactiveJobs:    newShares[model.JobKey](byRecords),
-		pastRecords:     newShares[*model.HistoryRecord](byRecords),
-		pastSubmissions: newShares[*model.HistoryRecord](byBytes),
-		results:         newShares[*cachedResult](unranked),
+		active:            newShares[activeCharge](unranked),
+		finished:          newShares[uint64](unranked),
+		pastApps:          newShares[uint64](byRecords),
+		pastDrivers:       newShares[uint64](byRecords),
+		inactiveNamedJobs: newShares[model.JobKey](byRecords),
+		pastRecords:       newShares[*model.HistoryRecord](byRecords),
+		pastSubmissions:   newShares[*model.HistoryRecord](byBytes),
+		results:           newShares[*cachedResult](unranked),
 	}
 }
 
 func (s stores) beginStores() storesTx {
 	return storesTx{
 		active: s.active.begin(), finished: s.finished.begin(),
-		pastApps: s.pastApps.begin(), pastDrivers: s.pastDrivers.begin(), inactiveJobs: s.inactiveJobs.begin(),
+		pastApps: s.pastApps.begin(), pastDrivers: s.pastDrivers.begin(), inactiveNamedJobs: s.inactiveNamedJobs.begin(),
 		pastRecords: s.pastRecords.begin(), pastSubmissions: s.pastSubmissions.begin(), results: s.results.begin(),
 	}
 }
@@ -292,7 +292,7 @@ func (s stores) beginStores() storesTx {
 func (s *storesTx) commitStores() stores {
 	return stores{
 		active: s.active.commit(), finished: s.finished.commit(),
-		pastApps: s.pastApps.commit(), pastDrivers: s.pastDrivers.commit(), inactiveJobs: s.inactiveJobs.commit(),
+		pastApps: s.pastApps.commit(), pastDrivers: s.pastDrivers.commit(), inactiveNamedJobs: s.inactiveNamedJobs.commit(),
 		pastRecords: s.pastRecords.commit(), pastSubmissions: s.pastSubmissions.commit(), results: s.results.commit(),
 	}
 }

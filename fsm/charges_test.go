@@ -19,7 +19,7 @@ func charges(v *View) [7]load {
 	s := v.s
 	return [...]load{
 		s.active.total, s.finished.total, s.pastApps.total, s.pastDrivers.total,
-		s.inactiveJobs.total, s.pastSubmissions.total, s.pastRecords.total,
+		s.inactiveNamedJobs.total, s.pastSubmissions.total, s.pastRecords.total,
 	}
 }
 
@@ -71,7 +71,7 @@ func pairsOf[V any](n int, name func(int) string, value V) map[string]V {
 func shortName(i int) string { return fmt.Sprint(i) }
 
 // addProfiles adds n profiles with the most and the longest resource names.
-func addProfiles(app model.AppID, first, n int) *replogv1.Command {
+func addProfiles(app model.JobID, first, n int) *replogv1.Command {
 	c := targets(app, 0, 0)
 	profile := model.Profile{Cores: 1, MemoryMiB: 1, Resources: pairsOf(model.MaxResourceNames, longName, 1)}
 	for id := first; id < first+n; id++ {
@@ -81,7 +81,7 @@ func addProfiles(app model.AppID, first, n int) *replogv1.Command {
 	return c
 }
 
-func withEmptyArgs(i, n int) model.AppSpec {
+func withEmptyArgs(i, n int) model.JobSpec {
 	s := sparkSpec()
 	s.Spark.Identity, s.Spark.Args = fmt.Sprint(i), make([]string, n)
 	return s
@@ -136,7 +136,7 @@ func shapes() []shape {
 			if res.Err() != nil {
 				return res
 			}
-			return w.do(addProfiles(res.App, 1, 10))[0]
+			return w.do(addProfiles(res.Job, 1, 10))[0]
 		}},
 	}
 }
@@ -185,9 +185,9 @@ func TestQuota_CountsRunningWorkAndKeepsAReserveForIt(t *testing.T) {
 	w.must(setting(model.SettingUserWaitingSize, "1m"))
 	large := serviceSpec(1)
 	large.Files[0].Data = make([]byte, 240<<10)
-	var app model.AppID
+	var app model.JobID
 	for range 3 {
-		app = w.must(regApp(large)).App
+		app = w.must(regApp(large)).Job
 	}
 	w.placed(app, "w1", 1)
 	w.refused(regApp(large), model.RejectQuota, `"ann`, "three quarters of user_waiting_size=1m")
@@ -196,7 +196,7 @@ func TestQuota_CountsRunningWorkAndKeepsAReserveForIt(t *testing.T) {
 	w.must(addProfiles(app, 1, 10))
 	w.refused(addProfiles(app, 11, 10), model.RejectInvalid, "profiles would take")
 	w.refused(addProfiles(w.v().AppsOfDriver(driver)[0], 1, 10), model.RejectQuota, "the limit is user_waiting_size=1m")
-	w.must(finish(w.v().AppsOfDriver(driver)[0], model.AppFinished, 0))
+	w.must(finish(w.v().AppsOfDriver(driver)[0], model.JobFinished, 0))
 	huge := contextOf(driver, "second")
 	huge.Spark.Args = make([]string, 20_000)
 	w.refused(regApp(huge), model.RejectQuota, "user_waiting_size=1m")
@@ -276,12 +276,12 @@ func TestQuota_AdmitsHonestUse(t *testing.T) {
 func TestEndedApps_DropProfilesAndDisplaceTheirOwnersOldest(t *testing.T) {
 	t.Parallel()
 	w := uncheckedWorld(t)
-	anns := w.must(regApp(serviceSpec(0))).App
+	anns := w.must(regApp(serviceSpec(0))).Job
 	w.must(addProfiles(anns, 1, 10))
 	w.must(killApp(anns))
-	var bobs []model.AppID
+	var bobs []model.JobID
 	for i := range 4 {
-		id := w.after(1).must(sentBy("bob", regApp(withEmptyArgs(i, 150_000)))).App
+		id := w.after(1).must(sentBy("bob", regApp(withEmptyArgs(i, 150_000)))).Job
 		w.must(killApp(id))
 		bobs = append(bobs, id)
 	}
@@ -310,7 +310,7 @@ func TestEndedDrivers_DisplaceTheirOwnersOldest(t *testing.T) {
 }
 
 // churn places and loses n executors of an application, in one entry.
-func (w *world) churn(app model.AppID, n int) {
+func (w *world) churn(app model.JobID, n int) {
 	w.t.Helper()
 	first, seq := int(w.app(app).NextExecutor), w.worker("w1").ReportSeq
 	var cmds []*replogv1.Command
@@ -326,13 +326,13 @@ func TestFinishedExecutors_DisplaceThoseOfTheirOwnersLargestApplication(t *testi
 	t.Parallel()
 	const each, fit = 500, model.MaxUserFinishedBytes / processBytes
 	w := uncheckedWorld(t).withWorkers(1, 4)
-	run := func(user string, n int) model.AppID {
-		id := w.must(sentBy(user, regApp(driverSpec()))).App
+	run := func(user string, n int) model.JobID {
+		id := w.must(sentBy(user, regApp(driverSpec()))).Job
 		w.churn(id, n)
 		return id
 	}
 	anns, small := run("ann", each), run("bob", 20)
-	var large []model.AppID
+	var large []model.JobID
 	for range fit/each + 2 {
 		large = append(large, run("bob", each))
 	}
@@ -357,8 +357,8 @@ func TestNamedJobs_DisplaceTheirOwnersOldestBySize(t *testing.T) {
 		tx.editNamedJob(model.JobKey{Owner: "bob", Name: fmt.Sprint(i)}).Runs = make([]model.Run, model.MaxRuns)
 	}
 	tx.expireNamedJobs()
-	if got := tx.inactiveJobs.total; got.bytes > model.MaxUserInactiveJobBytes || got.records != tx.namedJobs.n || got.records < n/2 {
-		t.Errorf("%d named jobs are kept and %+v are charged, want as many as fit in %d bytes", tx.namedJobs.n, got, model.MaxUserInactiveJobBytes)
+	if got := tx.inactiveNamedJobs.total; got.bytes > model.MaxUserInactiveNamedJobBytes || got.records != tx.namedJobs.n || got.records < n/2 {
+		t.Errorf("%d named jobs are kept and %+v are charged, want as many as fit in %d bytes", tx.namedJobs.n, got, model.MaxUserInactiveNamedJobBytes)
 	}
 }
 
@@ -377,7 +377,7 @@ func TestRemoveUser_FreesTheUsersRecords(t *testing.T) {
 	if s := w.v().s; chargedBytes(w.v()) != s.pastRecords.total.bytes || s.apps.n+s.drivers.n+s.outlines.n != 0 {
 		t.Errorf("%v remain, with %d applications, %d drivers and %d outlines", charges(w.v()), s.apps.n, s.drivers.n, s.outlines.n)
 	}
-	for _, id := range []model.AppID{b.app, waiting, past} {
+	for _, id := range []model.JobID{b.app, waiting, past} {
 		if _, ok := w.v().HistoryRecord(id); !ok {
 			t.Errorf("the history lacks %s", id)
 		}
@@ -395,7 +395,7 @@ func TestRemoveUser_KeepsTheWholeHistory(t *testing.T) {
 }
 
 // submitAndKill ends n applications and n drivers of a user, in one entry.
-func (w *world) submitAndKill(user string, n int) (apps, drivers []model.AppID) {
+func (w *world) submitAndKill(user string, n int) (apps, drivers []model.JobID) {
 	w.t.Helper()
 	w.after(1)
 	var cmds []*replogv1.Command
@@ -413,7 +413,7 @@ func (w *world) submitAndKill(user string, n int) (apps, drivers []model.AppID) 
 	return apps, drivers
 }
 
-func (w *world) hasFullRecord(id model.AppID) bool {
+func (w *world) hasFullRecord(id model.JobID) bool {
 	_, isApp := w.v().App(id)
 	_, isDriver := w.v().Driver(model.DriverID(id))
 	return isApp || isDriver
@@ -478,7 +478,7 @@ func TestHistory_OwnersWithEqualSharesLoseTheOldestRecord(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.must(setting(model.SettingHistoryMaxRecords, "2"))
-	var ids []model.AppID
+	var ids []model.JobID
 	for _, user := range []string{"bob", "cy", "ann", "di"} {
 		ids = append(ids, w.after(1).endedJob(user, model.Submission{App: new(jobSpecOf(1, 1))}))
 	}
@@ -500,12 +500,12 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 		requests++
 		return withID(c, fmt.Sprintf("%0*d", model.MaxRequestIDBytes, requests), w.index)
 	}
-	end := func(spec model.AppSpec, n int) {
+	end := func(spec model.JobSpec, n int) {
 		var cmds []*replogv1.Command
 		w.after(1)
 		for i := range uint64(n) {
 			kill := killApp(model.AppIDFor(startWall+w.tick, w.v().s.meta.nextApp+i))
-			kill.GetKillApp().Reason, spec.User = strings.Repeat("x", model.MaxReasonBytes), longName(requests)
+			kill.GetKillJob().Reason, spec.User = strings.Repeat("x", model.MaxReasonBytes), longName(requests)
 			cmds = append(cmds, own(regApp(spec)), own(kill))
 		}
 		w.do(cmds...)
@@ -525,7 +525,7 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 	}
 	measure("terminated applications and drivers")
 	for range 20 {
-		w.churn(w.must(regApp(driverSpec())).App, 500)
+		w.churn(w.must(regApp(driverSpec())).Job, 500)
 	}
 	measure("terminated executors")
 	w.fill(shapes()[len(shapes())-1])

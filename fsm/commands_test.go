@@ -128,14 +128,14 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 	want := map[string]int{
 		"init_cluster": 20, "register_master": 21, "remove_master": 22, "set_settings": 23, "raise_feature_level": 24,
 		"register_worker": 30, "leave_worker": 31, "mark_worker": 32, "exclude_worker": 33,
-		"register_app": 40, "finish_app": 41, "kill_app": 42, "set_targets": 43, "note_app": 44,
+		"submit_job": 40, "finish_app": 41, "kill_job": 42, "set_targets": 43, "note_app": 44,
 		"create_token": 45, "revoke_token": 46, "record_audit": 47, "remove_user": 48,
 		"set_secret": 80, "delete_secrets": 81,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
-		"confirm_executors": 53, "expire_executors": 54, "settle_apps": 55, "preempt": 56,
+		"confirm_executors": 53, "expire_executors": 54, "expire_jobs": 55, "preempt": 56,
 		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64, "start_user_server": 65,
 		"drain_workers": 70, "undrain_workers": 71, "stop_drained": 72,
-		"set_schedule": 90, "change_schedule": 91, "run_schedule": 92, "rerun": 93, "settle_named_job": 94,
+		"set_schedule": 90, "change_schedule": 91, "run_schedule": 92, "rerun": 93, "check_named_job": 94,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("numbers (-want +got):\n%s", diff)
@@ -144,7 +144,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 
 const sampleDriver = model.DriverID("driver-20261201044001-0001")
 
-const sampleApp = model.AppID("app-20261201044001-0001")
+const sampleApp = model.JobID("app-20261201044001-0001")
 
 // samples returns a fully populated command of each kind, by name. They are the source of the
 // golden encodings and the FuzzApply seeds.
@@ -187,10 +187,10 @@ func samples() map[string]*replogv1.Command {
 		"mark_worker":     dead,
 		"drain_workers":   drain(model.Drain{Reason: "new memory", DeadlineTick: 60_000, IdleOnly: true}, "w1", "w2"),
 		"undrain_workers": undrain("w1", "w2"),
-		"stop_drained":    stopDrained("w1", 9, "replaced", model.ExecutorRef{App: sampleApp, Executor: 2}),
-		"register_app":    regApp(spec),
-		"finish_app":      finish(sampleApp, model.AppFailed, 3),
-		"kill_app":        killApp(sampleApp),
+		"stop_drained":    stopDrained("w1", 9, "replaced", model.ExecutorRef{Job: sampleApp, Executor: 2}),
+		"submit_job":      regApp(spec),
+		"finish_app":      finish(sampleApp, model.JobFailed, 3),
+		"kill_job":        killApp(sampleApp),
 		"set_targets":     t,
 		"exclude_worker":  excludeWorker("w1", "ann", true),
 		"note_app":        noteApp(sampleApp, "it is left alone"),
@@ -201,7 +201,7 @@ func samples() map[string]*replogv1.Command {
 		"revoke_token": revokeToken(hashOf("ann")),
 		"record_audit": recordAudit(&model.AuditLine{
 			Wall: startWall, Principal: "eve",
-			Credential: "token-0123456789ab", From: "192.0.2.7", Action: "KillApp",
+			Credential: "token-0123456789ab", From: "192.0.2.7", Action: "KillJob",
 			Object: string(sampleApp), Outcome: model.AuditRefused, Reason: "needs role submitter", Count: 7,
 		}),
 		"place_executors":   place(p, placement(sampleApp, "w2", 1, 1)),
@@ -209,7 +209,7 @@ func samples() map[string]*replogv1.Command {
 		"report_executors":  report("w1", 1, 3, stateReport(sampleApp, 0, model.ExecutorRunning), rep),
 		"confirm_executors": confirm(sampleApp, 0, 1, 2),
 		"expire_executors":  expire(sampleApp, 1, 7),
-		"settle_apps":       settle(string(sampleApp)),
+		"expire_jobs":       settle(string(sampleApp)),
 		"submit_driver":     submit,
 		"place_drivers":     placeDrivers(fullPlacement(sampleDriver, "w1", 1)),
 		"kill_driver":       killDriver(sampleDriver),
@@ -222,14 +222,14 @@ func samples() map[string]*replogv1.Command {
 	out["report_executors"].GetReportExecutors().Purged = startWall
 	out["remove_user"] = removeUser("ann")
 	out["preempt"] = claims(model.Claim{
-		Claimant: sampleApp, Victims: []model.Victim{{Ref: model.ExecutorRef{App: sampleApp, Executor: 2}, ReturnedCores: 1}},
+		Claimant: sampleApp, Victims: []model.Victim{{Ref: model.ExecutorRef{Job: sampleApp, Executor: 2}, ReturnedCores: 1}},
 		Holds: []model.Hold{{Profile: 1, Worker: "w1", Incarnation: 1, Cores: 2, UntilTick: 9}},
 	})
 	out["start_user_server"] = startConnect("ann", true, "1")
 	out["start_user_server"].GetStartUserServer().HistoryOf = string(sampleApp)
 	out["rerun"] = rerunWith(sampleApp, model.Submission{App: new(jobSpecOf(1, 1)), Driver: new(fullDriverSpec()), PythonLock: lockHead})
-	out["settle_named_job"] = settleJob("copies", 1, 2)
-	out["settle_named_job"].GetSettleNamedJob().Blocked = "no worker is large enough"
+	out["check_named_job"] = settleJob("copies", 1, 2)
+	out["check_named_job"].GetCheckNamedJob().Blocked = "no worker is large enough"
 	out["raise_feature_level"] = raiseLevel(2)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
 	out["set_secret"], out["delete_secrets"] = setSecret("ann", "db", "new", "old"), deleteSecrets("ann", "db", true)
@@ -246,7 +246,7 @@ func populatedWorld(t testing.TB) *world {
 	w.must(initCluster("c1"))
 	w.must(regMaster("m1", "a:1"))
 	w.withWorkers(3, 8)
-	app := w.must(withID(regApp(driverSpec()), "register-1", 0)).App
+	app := w.must(withID(regApp(driverSpec()), "register-1", 0)).Job
 	if app != sampleApp {
 		t.Fatalf("the sample application is %s, the samples say %s", app, sampleApp)
 	}
@@ -256,10 +256,10 @@ func populatedWorld(t testing.TB) *world {
 	w.report1("w1", stateReport(app, 0, model.ExecutorLaunching), stateReport(app, 2, model.ExecutorLaunching))
 	w.must(confirm(app, 2))
 	w.report1("w1", ended(app, 4, model.ExecutorFailed, model.CauseStart, 127, 0))
-	copies := w.must(withID(regApp(jobSpecOf(2, 2)), "register-2", 0)).App
+	copies := w.must(withID(regApp(jobSpecOf(2, 2)), "register-2", 0)).Job
 	id := w.placed(copies, "w1", 1)
 	w.report1("w1", ended(copies, id, model.ExecutorExited, model.CauseClean, 0, 0))
-	over := w.must(regApp(driverSpec())).App
+	over := w.must(regApp(driverSpec())).Job
 	w.placed(over, "w2", 1)
 	w.must(killApp(over))
 	w.must(leave("w3", 1))
@@ -272,7 +272,7 @@ func populatedWorld(t testing.TB) *world {
 	w.must(killDriver(w.must(submitDriver(driverOf(false))).Driver))
 	w.must(createToken("ann", model.RoleSubmitter, 0))
 	w.must(createToken("op", model.RoleOperator, 60_000))
-	w.must(recordAudit(&model.AuditLine{Action: "KillApp", Outcome: model.AuditRefused, Count: 3}))
+	w.must(recordAudit(&model.AuditLine{Action: "KillJob", Outcome: model.AuditRefused, Count: 3}))
 	w.must(startConnect("bob", true, "1"))
 	w.must(setSecret("ann", "db", "1", ""))
 	return w

@@ -11,7 +11,7 @@ import (
 )
 
 // sized returns spec with another profile. Each worker of these tests has 16 GiB and two GPUs.
-func sized(spec model.AppSpec, memoryMiB int64, gpus int) model.AppSpec {
+func sized(spec model.JobSpec, memoryMiB int64, gpus int) model.JobSpec {
 	spec.Profile = model.Profile{Cores: 1, MemoryMiB: memoryMiB}
 	if gpus > 0 {
 		spec.Profile.Resources = map[string]int{"gpu": gpus}
@@ -29,7 +29,7 @@ func occupied(t *testing.T, workers int) *sharing {
 }
 
 // whyPreempts reports whether `hearth why` announces a preemption for an application or driver.
-func (s *sharing) whyPreempts(id model.AppID) bool {
+func (s *sharing) whyPreempts(id model.JobID) bool {
 	why := explain.New(s.v().At(s.tick), explain.Options{}).Waiting()
 	at := slices.IndexFunc(why, func(w api.Why) bool { return w.ID == string(id) })
 	return slices.ContainsFunc(why[at].Reasons, func(r api.WhyReason) bool { return r.Code == api.WhyPreempting })
@@ -42,7 +42,7 @@ func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
 	small, bothGPUs, muchMemory := serviceSpec(1), sized(jobSpecOf(1, 1), 512, 2), sized(jobSpecOf(1, 1), 14<<10, 0)
 	type work struct {
 		user, queue string
-		spec        model.AppSpec
+		spec        model.JobSpec
 	}
 	for name, tc := range map[string]struct {
 		workers int
@@ -85,7 +85,7 @@ func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
 			s.seconds(30)
 			victims, held := s.victims, s.v().At(s.tick).Allocated(model.UserScope("ben")).Cores
 			submitted := s.must(fromUser("ben", tc.claim))
-			id := submitted.App
+			id := submitted.Job
 			if id == "" {
 				id = submitted.Driver.Owner()
 			}
@@ -100,12 +100,12 @@ func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
 	}
 }
 
-func inQueue(spec model.AppSpec, queue string) model.AppSpec {
+func inQueue(spec model.JobSpec, queue string) model.JobSpec {
 	spec.Queue = queue
 	return spec
 }
 
-func inZone(spec model.AppSpec, zone string) model.AppSpec {
+func inZone(spec model.JobSpec, zone string) model.JobSpec {
 	spec.Require = map[string]string{"zone": zone}
 	return spec
 }
@@ -119,9 +119,9 @@ func (s *sharing) seconds(n int) {
 func TestPreemption_TwoUsersTakeTurnsOnIdleGPUs(t *testing.T) {
 	t.Parallel()
 	s := occupied(t, 1)
-	var jobs []model.AppID
+	var jobs []model.JobID
 	for _, user := range []string{"ben", "cy"} {
-		id := s.must(fromUser(user, regApp(sized(jobSpecOf(1, 1), 512, 2)))).App
+		id := s.must(fromUser(user, regApp(sized(jobSpecOf(1, 1), 512, 2)))).Job
 		jobs, s.runMs[id] = append(jobs, id), 20_000
 	}
 	s.seconds(90)
@@ -137,7 +137,7 @@ func TestPreemption_PlacementIgnoresWhatAClaimIgnores(t *testing.T) {
 	t.Parallel()
 	s := occupied(t, 3)
 	s.f.check = false // for speed
-	array := s.must(fromUser("ben", regApp(sized(jobSpecOf(6, 60), 512, 1)))).App
+	array := s.must(fromUser("ben", regApp(sized(jobSpecOf(6, 60), 512, 1)))).Job
 	s.runMs[array] = 20_000
 	s.seconds(150)
 	if done := s.app(array).Completed; done < 30 || s.victims != 6 {

@@ -63,7 +63,7 @@ func filled[M proto.Message](m M) M {
 
 func TestConvert_RoundTrip(t *testing.T) {
 	t.Parallel()
-	app := filled(&replogv1.App{})
+	app := filled(&replogv1.Job{})
 	app.Finished = nil // stored as separate snapshot records
 	for _, tc := range []struct {
 		name      string
@@ -75,8 +75,8 @@ func TestConvert_RoundTrip(t *testing.T) {
 		{"master", filled(&replogv1.Master{}), codec.MasterToProto(codec.MasterFromProto(filled(&replogv1.Master{})))},
 		{"worker", filled(&replogv1.Worker{}), workerToProto(codec.WorkerFromProto(filled(&replogv1.Worker{})))},
 		{"profile", filled(&replogv1.Profile{}), codec.ProfileToProto(codec.ProfileFromProto(filled(&replogv1.Profile{})))},
-		{"specification", filled(&replogv1.AppSpec{}), codec.SpecToProto(codec.SpecFromProto(filled(&replogv1.AppSpec{})))},
-		{"application", app, appToProto(codec.AppFromProto(app))},
+		{"specification", filled(&replogv1.JobSpec{}), codec.SpecToProto(codec.SpecFromProto(filled(&replogv1.JobSpec{})))},
+		{"application", app, appToProto(codec.JobFromProto(app))},
 		{"executor", filled(&replogv1.Executor{}), codec.ExecutorToProto(codec.ExecutorFromProto(filled(&replogv1.Executor{})))},
 		{"driver", filled(&replogv1.Driver{}), codec.DriverToProto(codec.DriverFromProto(filled(&replogv1.Driver{})))},
 		{"job", filled(&replogv1.HistoryRecord{}), codec.HistoryRecordToProto(codec.HistoryRecordFromProto(filled(&replogv1.HistoryRecord{})))},

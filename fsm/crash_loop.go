@@ -15,7 +15,7 @@ import (
 const slowCrashWindowMs = 60 * 60 * 1000
 
 // noteServiceExit looks for a crash loop after executor e of a has exited.
-func (t *tx) noteServiceExit(a *model.App, e *model.Executor) {
+func (t *tx) noteServiceExit(a *model.Job, e *model.Executor) {
 	if a.Spec.Kind == model.KindService && !a.State.Terminal() && e.Crashed() {
 		looping := a.Crashing(t.tick) || t.crashLoops(a.JobKey(), a.Finished, a.Targets[model.ProfileDefault])
 		t.noteCrash(runOfApp(a), looping, e.StateTick-e.PlacedTick, fmt.Sprintf("executor %d: %s", e.ID, describe(e)))
@@ -31,8 +31,8 @@ func (t *tx) noteAttemptExit(d *model.Driver, e *model.Executor) {
 }
 
 // noteAppFailure looks for a supervised driver that stays alive while one application after another fails.
-func (t *tx) noteAppFailure(a *model.App) {
-	d, ok := t.findDriver(a.Spec.JobDriver())
+func (t *tx) noteAppFailure(a *model.Job) {
+	d, ok := t.findDriver(a.Spec.MergedInto())
 	if !ok || !d.Spec.Supervise {
 		return
 	}
@@ -46,7 +46,7 @@ func (t *tx) noteAppFailure(a *model.App) {
 // appsKeepFailing reports whether the latest applications of d to terminate have all failed recently.
 func (t *tx) appsKeepFailing(d *model.Driver) bool {
 	failures, since, prefix := 0, t.crashWindowStart(d.JobKey()), string(driverAppsPrefix(d.ID))
-	t.driverApps.now().Descend(afterDriverApps(d.ID), func(key string, id model.AppID) bool {
+	t.driverApps.now().Descend(afterDriverApps(d.ID), func(key string, id model.JobID) bool {
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
@@ -54,7 +54,7 @@ func (t *tx) appsKeepFailing(d *model.Driver) bool {
 		if !ended {
 			return true
 		}
-		if !isFailure(model.AppState(rec.State)) || rec.EndedTick < since {
+		if !isFailure(model.JobState(rec.State)) || rec.EndedTick < since {
 			return false
 		}
 		failures++
@@ -94,7 +94,7 @@ func (t *tx) noteCrash(r run, looping bool, ranMs int64, reason string) {
 	if !looping && !inTrouble {
 		return
 	}
-	j, ok := t.editJobOf(r)
+	j, ok := t.editNamedJobOf(r)
 	if !ok {
 		return
 	}

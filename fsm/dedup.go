@@ -24,7 +24,7 @@ func requestToProto(r *cachedResult) *replogv1.CachedResult {
 // session token. A user's tokens share one scope. A driver attempt and an unverified name each have
 // their own. Request IDs contain no spaces.
 func requestKey(id, principal, credential string) string {
-	if model.IsDriver(model.AppID(credential)) {
+	if model.IsDriver(model.JobID(credential)) {
 		return id + " " + credential + " " + principal
 	}
 	return id + " " + model.QualifiedName(principal, credential != "")
@@ -34,7 +34,7 @@ func requestKey(id, principal, credential string) string {
 // share, or the user could get more by starting drivers.
 func requestOwner(key string) []byte {
 	_, caller, _ := strings.Cut(key, " ")
-	if credential, user, found := strings.Cut(caller, " "); found && model.IsDriver(model.AppID(credential)) {
+	if credential, user, found := strings.Cut(caller, " "); found && model.IsDriver(model.JobID(credential)) {
 		caller = "drivers of " + user
 	}
 	return []byte(caller + "\x00")
@@ -44,7 +44,7 @@ func commandRequest(c *replogv1.Command) string {
 	return requestKey(c.GetRequestId(), c.GetPrincipal(), c.GetCredential())
 }
 
-func appRequest(a *model.App) string { return requestKey(a.RequestID, a.Principal, a.Credential) }
+func appRequest(a *model.Job) string { return requestKey(a.RequestID, a.Principal, a.Credential) }
 
 func driverRequest(d *model.Driver) string { return requestKey(d.RequestID, d.Principal, d.Credential) }
 
@@ -61,7 +61,7 @@ func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
 	}
 	if n, ok := t.byReq.get(key); ok {
 		if a, found := t.apps.get(numKey(n)); found {
-			return Result{Index: a.ChangeIndex, App: a.ID, Token: a.Token, Repeated: true}, true
+			return Result{Index: a.ChangeIndex, Job: a.ID, Token: a.Token, Repeated: true}, true
 		}
 	}
 	if n, ok := t.driverReq.get(key); ok {
@@ -137,8 +137,8 @@ func (t *tx) evictResult(r *cachedResult) {
 // deduplicated after r is evicted.
 func (t *tx) indexByRequest(r *cachedResult) {
 	res := r.decode()
-	if res.App != "" {
-		if a, ok := t.findApp(res.App); ok && appRequest(a) == r.id {
+	if res.Job != "" {
+		if a, ok := t.findApp(res.Job); ok && appRequest(a) == r.id {
 			t.byReq.put([]byte(r.id), a.Number)
 		}
 	}
@@ -152,7 +152,7 @@ func (t *tx) indexByRequest(r *cachedResult) {
 // encodeResult encodes the response to a repeated request, without its messages. It drops the
 // placement results if they exceed MaxCachedResultBytes.
 func encodeResult(res Result) []byte {
-	p := &replogv1.Result{Index: res.Index, App: string(res.App), Token: res.Token.Reveal(), Driver: string(res.Driver)}
+	p := &replogv1.Result{Index: res.Index, Job: string(res.Job), Token: res.Token.Reveal(), Driver: string(res.Driver)}
 	for _, v := range res.Placements {
 		result := &replogv1.PlacementResult{Rejection: string(v.Rejection), Executor: int32(v.Executor)}
 		p.Placements = append(p.Placements, result)
@@ -173,7 +173,7 @@ func (r *cachedResult) decode() Result {
 		return Result{Index: r.index, Repeated: true}
 	}
 	res := Result{
-		Index: p.GetIndex(), App: model.AppID(p.GetApp()), Token: model.Secret(p.GetToken()),
+		Index: p.GetIndex(), Job: model.JobID(p.GetJob()), Token: model.Secret(p.GetToken()),
 		Driver: model.DriverID(p.GetDriver()), Repeated: true,
 	}
 	for _, v := range p.GetPlacements() {

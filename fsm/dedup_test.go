@@ -22,7 +22,7 @@ func TestDedup_ReturnsFirstResult(t *testing.T) {
 	}
 	// Twice in one entry, as after a failover.
 	res := w.do(withID(regApp(driverSpec()), "r2", 1), withID(regApp(driverSpec()), "r2", 1))
-	if res[0].App != res[1].App || res[0].Repeated || !res[1].Repeated {
+	if res[0].Job != res[1].Job || res[0].Repeated || !res[1].Repeated {
 		t.Errorf("twice in one entry: %+v", res)
 	}
 	if got := w.v().CountActive(); got != 2 {
@@ -49,7 +49,7 @@ func TestDedup_Eviction(t *testing.T) {
 	w := newWorld(t)
 	w.f.check = false
 	driver := w.must(withID(submitDriver(driverOf(false)), "driver", 0)).Driver
-	app := w.must(withID(regApp(driverSpec()), "app", 0)).App
+	app := w.must(withID(regApp(driverSpec()), "app", 0)).Job
 	w.must(withID(killApp(app), "kill", 0))
 	const each = 1024
 	for i := range model.MaxCachedResults / each {
@@ -64,7 +64,7 @@ func TestDedup_Eviction(t *testing.T) {
 	if got := w.v().s.meta.evictedThrough; got != 3 {
 		t.Errorf("evictedThrough = %d, want 3", got)
 	}
-	if res := w.must(withID(regApp(driverSpec()), "app", 0)); res.App != app || !res.Repeated {
+	if res := w.must(withID(regApp(driverSpec()), "app", 0)); res.Job != app || !res.Repeated {
 		t.Errorf("retried registration = %+v, want application %s", res, app)
 	}
 	if res := w.must(withID(submitDriver(driverOf(false)), "driver", 0)); res.Driver != driver || !res.Repeated {
@@ -127,7 +127,7 @@ func TestDedup_AUsersDriversHaveOneShare(t *testing.T) {
 func TestDedup_TruncatesLargeResults(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 64)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	var ps []*replogv1.Placement
 	for range 40 {
 		ps = append(ps, placement(app, "w1", 9, 1))
@@ -155,17 +155,17 @@ func TestDedup_ScopedToCaller(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 8)
 	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Driver
 	w.launch(driver, "w1")
-	first := w.must(as(request(), "ann", "token-1")).App
+	first := w.must(as(request(), "ann", "token-1")).Job
 	for _, caller := range [][2]string{{"bob", "token-2"}, {"ann", ""}, {"ann", driver.Ref(1).String()}} {
 		own := w.must(as(request(), caller[0], caller[1]))
-		if again := w.must(as(request(), caller[0], caller[1])); own.Repeated || again.App != own.App {
+		if again := w.must(as(request(), caller[0], caller[1])); own.Repeated || again.Job != own.Job {
 			t.Errorf("from %q: got %+v and then %+v, want one new application", caller, own, again)
 		}
 	}
 	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		t.Fatal(err)
 	}
-	if got := w.must(as(request(), "ann", "token-3")).App; got != first {
+	if got := w.must(as(request(), "ann", "token-3")).Job; got != first {
 		t.Errorf("with the owner's next token: got %s, want %s", got, first)
 	}
 }

@@ -63,7 +63,7 @@ func inOutage(j *model.NamedJob) bool {
 }
 
 // whyDown says what has last happened to an active service or driver, and whether it should have a process.
-func (t *tx) whyDown(id model.AppID) (reason string, wanted bool) {
+func (t *tx) whyDown(id model.JobID) (reason string, wanted bool) {
 	var replacing bool
 	if a, ok := t.findApp(id); ok {
 		reason, replacing, wanted = a.Reason, a.Replacing, a.Targets[model.ProfileDefault] != 0

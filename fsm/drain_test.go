@@ -23,13 +23,13 @@ func undrain(workers ...string) *replogv1.Command {
 func stopDrained(worker string, index uint64, reason string, refs ...model.ExecutorRef) *replogv1.Command {
 	p := &replogv1.StopDrained{Worker: worker, Drain: index, Reason: reason}
 	for _, r := range refs {
-		p.Executors = append(p.Executors, &replogv1.ExecutorName{App: string(r.App), Executor: int32(r.Executor)})
+		p.Executors = append(p.Executors, &replogv1.ExecutorName{Job: string(r.Job), Executor: int32(r.Executor)})
 	}
 	return &replogv1.Command{Kind: &replogv1.Command_StopDrained{StopDrained: p}}
 }
 
 // running places an executor and moves it to RUNNING.
-func (w *world) running(app model.AppID, worker string) int {
+func (w *world) running(app model.JobID, worker string) int {
 	w.t.Helper()
 	id := w.placed(app, worker, 1)
 	if w.app(app).Spec.Kind == model.KindTasks {
@@ -41,7 +41,7 @@ func (w *world) running(app model.AppID, worker string) int {
 	return id
 }
 
-func (w *world) checkState(app model.AppID, id int, want model.ExecutorState) {
+func (w *world) checkState(app model.JobID, id int, want model.ExecutorState) {
 	w.t.Helper()
 	if got := w.executor(app, model.ExecutorID(id)).State; got != want {
 		w.t.Errorf("executor %s/%d is %s, want %s (%s)", app, id, got, want, w.executor(app, model.ExecutorID(id)).Reason)
@@ -60,7 +60,7 @@ func TestDrain_Lifecycle(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(serviceSpec(2))).App
+	app := w.must(regApp(serviceSpec(2))).Job
 	old := w.running(app, "w1")
 
 	w.must(drain(model.Drain{Reason: "new memory", DeadlineTick: 60_000}, "w1"))
@@ -76,7 +76,7 @@ func TestDrain_Lifecycle(t *testing.T) {
 	repl := w.running(app, "w2")
 	w.checkState(app, repl, model.ExecutorRunning)
 	d := w.worker("w1").Drain
-	w.must(stopDrained("w1", d.Index, "replaced", model.ExecutorRef{App: app, Executor: model.ExecutorID(old)}))
+	w.must(stopDrained("w1", d.Index, "replaced", model.ExecutorRef{Job: app, Executor: model.ExecutorID(old)}))
 	w.checkState(app, old, model.ExecutorKilling)
 	w.checkWorkerState("w1", model.WorkerDraining)
 	w.report1("w1", ended(app, old, model.ExecutorKilled, model.CauseKill, -1, 15))
@@ -94,7 +94,7 @@ func TestDrain_SurvivesRestartAndSnapshot(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	id := w.running(app, "w1")
 	w.must(drain(model.Drain{Reason: "why"}, "w1"))
 	seq := w.worker("w1").ReportSeq
@@ -136,13 +136,13 @@ func TestDrain_PendingBatchAndSingletonExecutors(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	server := w.must(regApp(serviceSpec(3))).App
+	server := w.must(regApp(serviceSpec(3))).Job
 	placed := w.placed(server, "w1", 1)
-	batch := w.must(regApp(jobSpecOf(2, 5))).App
+	batch := w.must(regApp(jobSpecOf(2, 5))).Job
 	piece := w.running(batch, "w1")
 	spec := serviceSpec(1)
 	spec.Disconnect = model.DisconnectSingleton
-	one := w.must(regApp(spec)).App
+	one := w.must(regApp(spec)).Job
 	single := w.running(one, "w1")
 
 	w.must(drain(model.Drain{DeadlineTick: 5000}, "w1"))
@@ -170,7 +170,7 @@ func TestDrain_IdleOnly(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(serviceSpec(2))).App
+	app := w.must(regApp(serviceSpec(2))).Job
 	id, placed := w.running(app, "w1"), w.placed(app, "w1", 1)
 	w.must(drain(model.Drain{IdleOnly: true}, "w1", "w2"))
 	w.checkState(app, id, model.ExecutorRunning)
@@ -184,7 +184,7 @@ func TestDrain_IdleOnly(t *testing.T) {
 	first := w.worker("w1").Drain.Index
 	w.must(drain(model.Drain{}, "w1"))
 	w.checkState(app, id, model.ExecutorDecommissioning)
-	w.rejected(stopDrained("w1", first, "replaced", model.ExecutorRef{App: app, Executor: model.ExecutorID(id)}), model.RejectEvidence)
+	w.rejected(stopDrained("w1", first, "replaced", model.ExecutorRef{Job: app, Executor: model.ExecutorID(id)}), model.RejectEvidence)
 }
 
 func TestUndrain_RestoresExecutors(t *testing.T) {
@@ -194,11 +194,11 @@ func TestUndrain_RestoresExecutors(t *testing.T) {
 	w.withWorkers(3, 8)
 	spec := serviceSpec(2)
 	spec.CoresMax = 2
-	copies := w.must(regApp(spec)).App
+	copies := w.must(regApp(spec)).Job
 	a, b := w.running(copies, "w1"), w.running(copies, "w1")
 	jobSpec := driverSpec()
 	jobSpec.Executors = 1
-	job := w.must(regApp(jobSpec)).App
+	job := w.must(regApp(jobSpec)).Job
 	task := w.running(job, "w1")
 
 	w.must(drain(model.Drain{}, "w1"))
@@ -206,14 +206,14 @@ func TestUndrain_RestoresExecutors(t *testing.T) {
 	repl := w.running(copies, "w2")
 	jobRepl := w.running(job, "w2")
 	w.must(undrain("w1"))
-	w.rejected(stopDrained("w1", d, "replaced", model.ExecutorRef{App: copies, Executor: model.ExecutorID(a)}), model.RejectEvidence)
+	w.rejected(stopDrained("w1", d, "replaced", model.ExecutorRef{Job: copies, Executor: model.ExecutorID(a)}), model.RejectEvidence)
 	w.checkState(copies, a, model.ExecutorRunning)
 	w.checkState(copies, b, model.ExecutorRunning)
 	w.checkState(copies, repl, model.ExecutorKilling)
 	// The driver's executor is replaced already and leaves when it is idle.
 	w.checkState(job, task, model.ExecutorDecommissioning)
 	w.checkState(job, jobRepl, model.ExecutorRunning)
-	w.must(&replogv1.Command{Kind: &replogv1.Command_KillExecutors{KillExecutors: &replogv1.KillExecutors{App: string(job), Executors: []int32{int32(task)}}}})
+	w.must(&replogv1.Command{Kind: &replogv1.Command_KillExecutors{KillExecutors: &replogv1.KillExecutors{Job: string(job), Executors: []int32{int32(task)}}}})
 	w.checkState(job, task, model.ExecutorKilling)
 	w.checkWorkerState("w1", model.WorkerAlive)
 	if got := model.CoresCounted(w.app(copies)); got != 2 {
@@ -228,15 +228,15 @@ func TestUndrain_RespectsCaps(t *testing.T) {
 		copies := serviceSpec(2)
 		job := driverSpec()
 		job.User = copies.User
-		for left, spec := range map[model.ExecutorState]model.AppSpec{model.ExecutorKilling: copies, model.ExecutorDecommissioning: job} {
+		for left, spec := range map[model.ExecutorState]model.JobSpec{model.ExecutorKilling: copies, model.ExecutorDecommissioning: job} {
 			w := newWorld(t)
 			w.must(initCluster("c1"))
 			w.withWorkers(2, 8)
 			w.must(setting(name, value))
-			app := w.must(regApp(spec)).App
+			app := w.must(regApp(spec)).Job
 			first, second := w.running(app, "w1"), w.running(app, "w1")
 			w.must(drain(model.Drain{}, "w1"))
-			w.running(w.must(regApp(copies)).App, "w2")
+			w.running(w.must(regApp(copies)).Job, "w2")
 			w.must(undrain("w1"))
 			w.checkState(app, first, model.ExecutorRunning)
 			w.checkState(app, second, left)
@@ -250,7 +250,7 @@ func TestUndrain_AfterLimitLowered(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(serviceSpec(3))).App
+	app := w.must(regApp(serviceSpec(3))).Job
 	for _, worker := range []string{"w1", "w2", "w2"} {
 		w.running(app, worker)
 	}
@@ -273,10 +273,10 @@ func TestDrain_ExitIsNotFailure(t *testing.T) {
 			w := newWorld(t)
 			w.must(initCluster("c1"))
 			w.withWorkers(1, 8)
-			app := w.must(regApp(serviceSpec(1))).App
+			app := w.must(regApp(serviceSpec(1))).Job
 			id := w.running(app, "w1")
 			w.must(drain(model.Drain{}, "w1"))
-			end.App, end.Executor = string(app), int32(id)
+			end.Job, end.Executor = string(app), int32(id)
 			w.report1("w1", end)
 			if a := w.app(app); len(a.Failures) != 0 || a.BackoffUntil != 0 {
 				t.Errorf("failures %v, backoff until %d: want none", a.Failures, a.BackoffUntil)
@@ -338,7 +338,7 @@ func TestRegisterWorker_RemovedAddressBlocksPlacement(t *testing.T) {
 	w.withWorkers(1, 8) // with gpu 0 and 1
 	spec := driverSpec()
 	spec.Profile.Resources = map[string]int{"gpu": 1}
-	app := w.must(regApp(spec)).App
+	app := w.must(regApp(spec)).Job
 	with := func(address string, incarnation uint64) *replogv1.Placement {
 		p := placement(app, "w1", incarnation, 1)
 		p.Resources = []*replogv1.ResourceAddresses{{Name: "gpu", Addresses: []string{address}}}
@@ -370,7 +370,7 @@ func TestUndrain_DoesNotRestoreSparkExecutors(t *testing.T) {
 	w.withWorkers(1, 8)
 	spec := driverSpec()
 	spec.Kind, spec.Spark = model.KindSpark, &model.SparkSpec{MainClass: "Backend", Identity: "one"}
-	app := w.must(regApp(spec)).App
+	app := w.must(regApp(spec)).Job
 	id := w.running(app, "w1")
 	w.must(drain(model.Drain{}, "w1"))
 	w.must(undrain("w1"))
@@ -380,7 +380,7 @@ func TestUndrain_DoesNotRestoreSparkExecutors(t *testing.T) {
 func TestDrain_SparkWithTargetZeroWantsOnePeer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 8)
-	app := w.must(regApp(sparkSpec())).App
+	app := w.must(regApp(sparkSpec())).Job
 	w.must(targets(app, 0, 2))
 	first, second := w.running(app, "w1"), w.running(app, "w1")
 	w.must(targets(app, 0, 0))

@@ -39,7 +39,7 @@ func (s *state) driver(id model.DriverID) (*model.Driver, bool) {
 
 // attempt looks up a current or retained attempt.
 func (s *state) attempt(ref model.ExecutorRef) (*model.Executor, bool) {
-	d, ok := s.driver(model.DriverID(ref.App))
+	d, ok := s.driver(model.DriverID(ref.Job))
 	if !ok || ref.Executor < 1 {
 		return nil, false
 	}
@@ -70,7 +70,7 @@ func (t *tx) findDriver(id model.DriverID) (*model.Driver, bool) {
 func (t *tx) editDriver(number uint64) *model.Driver {
 	d, first := t.drivers.edit(numKey(number))
 	if first {
-		t.changed(Change{Kind: ChangeDriver, App: d.ID.Owner()})
+		t.changed(Change{Kind: ChangeDriver, Job: d.ID.Owner()})
 	}
 	t.edited.drivers = append(t.edited.drivers, number)
 	d.ChangeIndex = t.index
@@ -83,7 +83,7 @@ func (t *tx) addDriver(d *model.Driver) {
 	t.edited.drivers = append(t.edited.drivers, d.Number)
 	t.enqueue(d)
 	t.trackDriver(d)
-	t.changed(Change{Kind: ChangeDriver, App: d.ID.Owner()})
+	t.changed(Change{Kind: ChangeDriver, Job: d.ID.Owner()})
 }
 
 // setDriver moves a driver to another state; d must be editable.
@@ -248,10 +248,10 @@ func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	} else {
 		d.BackoffUntil = at
 	}
-	state, code := model.AppFailed, model.ExitDriverLost
+	state, code := model.JobFailed, model.ExitDriverLost
 	switch {
 	case displaced(e):
-		state, code = model.AppKilled, exitKilled
+		state, code = model.JobKilled, exitKilled
 	case e.ExitCode > 0 || e.Signal > 0:
 		code = exitCodeOf(e)
 	}
@@ -261,12 +261,12 @@ func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 
 // concludeDriver terminates a driver and its active applications.
 func (t *tx) concludeDriver(d *model.Driver, state model.DriverState, exitCode int, reason string) {
-	app := model.AppFailed
+	app := model.JobFailed
 	switch state {
 	case model.DriverFinished:
-		app = model.AppFinished
+		app = model.JobFinished
 	case model.DriverKilled:
-		app = model.AppKilled
+		app = model.JobKilled
 	case model.DriverFailed, model.DriverError,
 		model.DriverSubmitted, model.DriverRunning, model.DriverRelaunching, model.DriverKilling:
 	}
@@ -276,7 +276,7 @@ func (t *tx) concludeDriver(d *model.Driver, state model.DriverState, exitCode i
 }
 
 // linkApp indexes an active application under its driver.
-func (t *tx) linkApp(a *model.App) {
+func (t *tx) linkApp(a *model.Job) {
 	if a.Spec.Driver == "" {
 		return
 	}
@@ -285,7 +285,7 @@ func (t *tx) linkApp(a *model.App) {
 	}
 }
 
-func (t *tx) unlinkApp(a *model.App) {
+func (t *tx) unlinkApp(a *model.Job) {
 	if a.Spec.Driver == "" {
 		return
 	}
@@ -295,7 +295,7 @@ func (t *tx) unlinkApp(a *model.App) {
 }
 
 // appsOf returns a driver's active applications.
-func (t *tx) appsOf(d *model.Driver) (apps []*model.App) {
+func (t *tx) appsOf(d *model.Driver) (apps []*model.Job) {
 	t.byDriver.walkPrefix(numKey(d.Number), func(_ string, n uint64) bool {
 		if a, ok := t.apps.get(numKey(n)); ok {
 			apps = append(apps, a)
@@ -306,7 +306,7 @@ func (t *tx) appsOf(d *model.Driver) (apps []*model.App) {
 }
 
 // endAppsOf terminates a driver's active applications.
-func (t *tx) endAppsOf(d *model.Driver, state model.AppState, exitCode int, reason string) {
+func (t *tx) endAppsOf(d *model.Driver, state model.JobState, exitCode int, reason string) {
 	for _, a := range t.appsOf(d) {
 		t.endApp(a, state, exitCode, reason)
 	}
@@ -314,7 +314,7 @@ func (t *tx) endAppsOf(d *model.Driver, state model.AppState, exitCode int, reas
 
 // callingAttempt returns the driver attempt whose certificate authenticated c, if any.
 func callingAttempt(c *replogv1.Command) (model.ExecutorRef, bool) {
-	if !model.IsDriver(model.AppID(c.GetCredential())) { // fast path: avoid allocating a parse error
+	if !model.IsDriver(model.JobID(c.GetCredential())) { // fast path: avoid allocating a parse error
 		return model.ExecutorRef{}, false
 	}
 	ref, err := model.ParseExecutorRef(c.GetCredential())
@@ -323,7 +323,7 @@ func callingAttempt(c *replogv1.Command) (model.ExecutorRef, bool) {
 
 // driverMayRegister allows only the current attempt of a RUNNING driver to register applications
 // under that driver.
-func (t *tx) driverMayRegister(c *replogv1.Command, spec model.AppSpec) (Result, bool) {
+func (t *tx) driverMayRegister(c *replogv1.Command, spec model.JobSpec) (Result, bool) {
 	if ref, is := callingAttempt(c); is && ref != spec.Driver.Ref(spec.Attempt) {
 		return reject(model.RejectAttempt, "%s cannot register an application for driver %q, attempt %d",
 			ref, spec.Driver, spec.Attempt), false

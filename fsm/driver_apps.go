@@ -18,12 +18,12 @@ func driverAppsPrefix(driver model.DriverID) []byte { return append([]byte(drive
 // afterDriverApps sorts right after all keys of a driver.
 func afterDriverApps(driver model.DriverID) string { return string(driver) + "\x01" }
 
-func driverAppsKey(driver model.DriverID, app model.AppID) []byte {
+func driverAppsKey(driver model.DriverID, app model.JobID) []byte {
 	return append(driverAppsPrefix(driver), historyKey(app)...)
 }
 
 // indexDriverApp must be called after either record of an application was added or removed. driver may be empty.
-func (t *tx) indexDriverApp(driver model.DriverID, app model.AppID) {
+func (t *tx) indexDriverApp(driver model.DriverID, app model.JobID) {
 	if driver == "" {
 		return
 	}
@@ -38,9 +38,9 @@ func (t *tx) indexDriverApp(driver model.DriverID, app model.AppID) {
 
 // AppsOfDriver lists the applications of a driver's job that have a full record or one in the history, oldest
 // first. The result is never nil.
-func (v *View) AppsOfDriver(id model.DriverID) []model.AppID {
-	apps := []model.AppID{}
-	v.s.driverApps.tree.walkPrefix(driverAppsPrefix(id), func(_ string, app model.AppID) bool {
+func (v *View) AppsOfDriver(id model.DriverID) []model.JobID {
+	apps := []model.JobID{}
+	v.s.driverApps.tree.walkPrefix(driverAppsPrefix(id), func(_ string, app model.JobID) bool {
 		apps = append(apps, app)
 		return true
 	})
@@ -48,9 +48,9 @@ func (v *View) AppsOfDriver(id model.DriverID) []model.AppID {
 }
 
 // LatestAppsOfDriver returns the last limit entries of AppsOfDriver, without visiting the others.
-func (v *View) LatestAppsOfDriver(id model.DriverID, limit int) []model.AppID {
-	apps, prefix := []model.AppID{}, string(driverAppsPrefix(id))
-	v.s.driverApps.tree.m.Descend(afterDriverApps(id), func(key string, app model.AppID) bool {
+func (v *View) LatestAppsOfDriver(id model.DriverID, limit int) []model.JobID {
+	apps, prefix := []model.JobID{}, string(driverAppsPrefix(id))
+	v.s.driverApps.tree.m.Descend(afterDriverApps(id), func(key string, app model.JobID) bool {
 		if len(apps) == limit || !strings.HasPrefix(key, prefix) {
 			return false
 		}
@@ -62,8 +62,8 @@ func (v *View) LatestAppsOfDriver(id model.DriverID, limit int) []model.AppID {
 }
 
 // latestAppOf returns the last application of d's job, or nil if there is none with a full record.
-func (t *tx) latestAppOf(d *model.Driver) (latest *model.App) {
-	t.driverApps.now().Descend(afterDriverApps(d.ID), func(_ string, id model.AppID) bool {
+func (t *tx) latestAppOf(d *model.Driver) (latest *model.Job) {
+	t.driverApps.now().Descend(afterDriverApps(d.ID), func(_ string, id model.JobID) bool {
 		if a, ok := t.findApp(id); ok && a.Spec.Driver == d.ID {
 			latest = a
 		}
@@ -78,7 +78,7 @@ const blameWindowMs = 60 * 1000
 // JobReason returns the reason for the state of the job that d leads. A driver whose executors fail often says
 // no more than "exit code 1", so the reason then begins with the first of those failures. a is the driver's
 // latest application, and may be nil.
-func JobReason(d *model.Driver, a *model.App) string {
+func JobReason(d *model.Driver, a *model.Job) string {
 	failed := d.State == model.DriverFailed || d.State == model.DriverRelaunching
 	if !failed || a == nil || len(d.Finished) == 0 {
 		return d.Reason
@@ -108,19 +108,19 @@ func JobReason(d *model.Driver, a *model.App) string {
 
 // checkAllDriverApps checks the driverApps index.
 func (c *checker) checkAllDriverApps() {
-	want := map[string]model.AppID{}
-	add := func(driver model.DriverID, app model.AppID) bool {
+	want := map[string]model.JobID{}
+	add := func(driver model.DriverID, app model.JobID) bool {
 		if driver != "" {
 			want[string(driverAppsKey(driver, app))] = app
 		}
 		return true
 	}
-	c.s.apps.walk(nil, func(a *model.App) bool { return add(a.Spec.JobDriver(), a.ID) })
-	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool { return add(rec.JobDriver(), rec.ID) })
+	c.s.apps.walk(nil, func(a *model.Job) bool { return add(a.Spec.MergedInto(), a.ID) })
+	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool { return add(rec.MergedInto(), rec.ID) })
 	if len(want) != c.s.driverApps.n {
 		c.bad("%d applications of drivers are on record, %d of them indexed", len(want), c.s.driverApps.n)
 	}
-	c.s.driverApps.tree.walk(func(key string, app model.AppID) bool {
+	c.s.driverApps.tree.walk(func(key string, app model.JobID) bool {
 		if want[key] != app {
 			c.bad("application %s: stale entry in the index of its driver", app)
 		}

@@ -65,7 +65,7 @@ func TestDriver_FinalState(t *testing.T) {
 					t.Errorf("a driver that is being killed holds %d cores, want 1 until it is gone", u.Cores)
 				}
 			}
-			tc.report.App = string(id)
+			tc.report.Job = string(id)
 			w.report1("w1", tc.report)
 			if d := w.driverIs(id, tc.want, 1); d.ExitCode != tc.code || d.Reason == "" {
 				t.Errorf("exit code %d (%q), want %d and a reason", d.ExitCode, d.Reason, tc.code)
@@ -87,7 +87,7 @@ func TestDriver_PassesItsQueueOn(t *testing.T) {
 	for chosen, want := range map[string]string{"": "nightly", "adhoc": "adhoc"} {
 		app := ofDriver(id, 1)
 		app.Queue = chosen
-		if got := w.app(w.must(regApp(app)).App).Spec.Queue; got != want {
+		if got := w.app(w.must(regApp(app)).Job).Spec.Queue; got != want {
 			t.Errorf("an application that chose %q is in queue %q, want %q", chosen, got, want)
 		}
 	}
@@ -129,11 +129,11 @@ func TestKillDrivers_IgnoresClientModeApps(t *testing.T) {
 	w, id := withDriver()(t, true)
 	running := w.must(submitDriver(driverOf(true))).Driver
 	w.launch(running, "w1")
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.must(killDrivers())
 	w.driverIs(id, model.DriverKilled, 0)
 	w.driverIs(running, model.DriverKilling, 1)
-	if a := w.app(app); a.State != model.AppWaiting {
+	if a := w.app(app); a.State != model.JobWaiting {
 		t.Errorf("the application is %s", a.State)
 	}
 }
@@ -263,10 +263,10 @@ func TestDriver_LostAttemptReleasesItsExecutors(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, true)
 	w.launch(id, "w1")
-	app := w.must(regApp(ofDriver(id, 1))).App
+	app := w.must(regApp(ofDriver(id, 1))).Job
 	w.placed(app, "w2", 1)
 	w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
-	if a, e := w.app(app), w.executor(app, 0); a.State != model.AppFailed || e.State != model.ExecutorKilling {
+	if a, e := w.app(app), w.executor(app, 0); a.State != model.JobFailed || e.State != model.ExecutorKilling {
 		t.Errorf("the application is %s and its executor %s, want FAILED and KILLING", a.State, e.State)
 	}
 }
@@ -287,19 +287,19 @@ func TestDriver_TerminatesItsApps(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		report *replogv1.ExecutorReport
-		want   model.AppState
+		want   model.JobState
 	}{
-		{"exit code 0", ended("", 1, model.ExecutorExited, model.CauseClean, 0, 0), model.AppFinished},
-		{"exit code 3", ended("", 1, model.ExecutorFailed, model.CauseApp, 3, 0), model.AppFailed},
-		{"lost", ended("", 1, model.ExecutorLost, model.CauseInfra, -1, 0), model.AppFailed},
+		{"exit code 0", ended("", 1, model.ExecutorExited, model.CauseClean, 0, 0), model.JobFinished},
+		{"exit code 3", ended("", 1, model.ExecutorFailed, model.CauseApp, 3, 0), model.JobFailed},
+		{"lost", ended("", 1, model.ExecutorLost, model.CauseInfra, -1, 0), model.JobFailed},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w, id := withDriver()(t, false)
 			w.launch(id, "w1")
-			app := w.must(regApp(ofDriver(id, 1))).App
+			app := w.must(regApp(ofDriver(id, 1))).Job
 			w.placed(app, "w2", 1)
-			tc.report.App = string(id)
+			tc.report.Job = string(id)
 			w.report1("w1", tc.report)
 			if a := w.app(app); a.State != tc.want || !strings.Contains(a.Reason, string(id)) {
 				t.Errorf("the application is %s: %s", a.State, a.Reason)
@@ -316,11 +316,11 @@ func TestDriver_NewAttemptFencesOldApps(t *testing.T) {
 	w, id := withDriver()(t, true)
 	w.rejected(regApp(ofDriver(id, 1)), model.RejectAttempt)
 	w.launch(id, "w1")
-	old := w.must(regApp(ofDriver(id, 1))).App
+	old := w.must(regApp(ofDriver(id, 1))).Job
 	w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
 	w.after(model.DriverUnconfirmedExitMs)
 	w.launch(id, "w2")
-	if a := w.app(old); a.State != model.AppFailed || !strings.Contains(a.Reason, "attempt 1 of driver") {
+	if a := w.app(old); a.State != model.JobFailed || !strings.Contains(a.Reason, "attempt 1 of driver") {
 		t.Errorf("the application of the first attempt is %s: %s", a.State, a.Reason)
 	}
 	w.rejected(regApp(ofDriver(id, 1)), model.RejectAttempt)
@@ -372,7 +372,7 @@ func TestDriver_UnsupervisedNeverRunsTwice(t *testing.T) {
 			w, id := withDriver()(t, false)
 			w.offerDriver(id, "w1")
 			for _, r := range tc.event.GetReportExecutors().GetExecutors() {
-				r.App = string(id)
+				r.Job = string(id)
 			}
 			w.must(tc.event)
 			w.driverIs(id, tc.want, 1)
@@ -428,7 +428,7 @@ func TestPlaceDrivers_MaxDrivers(t *testing.T) {
 func TestPlaceDrivers_Rejections(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver(1)(t, false)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.placed(app, "w1", 1)
 	w.driverRejected(id, "w1", model.RejectDoesNotFit)
 	if v := w.must(placeDrivers(driverPlacement(id, "w2", 9))).Placements[0]; v.Rejection != model.RejectIncarnation {
@@ -519,16 +519,16 @@ func TestDriver_AccessLimitedToOwnApps(t *testing.T) {
 	w.launch(id, "w1")
 	other := w.must(submitDriver(driverOf(false))).Driver
 	w.launch(other, "w2")
-	mine := w.must(by(id, 1, regApp(ofDriver(id, 1)))).App
-	unnamed := w.must(by(id, 1, regApp(driverSpec()))).App
+	mine := w.must(by(id, 1, regApp(ofDriver(id, 1)))).Job
+	unnamed := w.must(by(id, 1, regApp(driverSpec()))).Job
 	if a := w.app(unnamed); a.Spec.Driver != id || a.Spec.Attempt != 1 || a.Principal != "ann" {
 		t.Errorf("application without explicit driver has driver %q, attempt %d, principal %s", a.Spec.Driver, a.Spec.Attempt, a.Principal)
 	}
 	w.rejected(by(id, 1, regApp(ofDriver(other, 1))), model.RejectAttempt)
 	w.rejected(by(id, 2, regApp(ofDriver(id, 1))), model.RejectAttempt)
-	byHand := w.must(ownOnly(regApp(driverSpec()), "ann")).App
-	theirs := w.must(by(other, 1, regApp(ofDriver(other, 1)))).App
-	for _, foreign := range []model.AppID{byHand, theirs} {
+	byHand := w.must(ownOnly(regApp(driverSpec()), "ann")).Job
+	theirs := w.must(by(other, 1, regApp(ofDriver(other, 1)))).Job
+	for _, foreign := range []model.JobID{byHand, theirs} {
 		w.rejected(by(id, 1, killApp(foreign)), model.RejectNotOwner)
 	}
 	w.must(by(id, 1, killApp(mine)))
@@ -595,7 +595,7 @@ func TestDriver_MaxRuntime(t *testing.T) {
 		t.Parallel()
 		w, id := submit(t)
 		w.launch(id, "w1")
-		app := w.must(regApp(ofDriver(id, 1))).App
+		app := w.must(regApp(ofDriver(id, 1))).Job
 		w.after(59_000)
 		w.must(expireDrivers(id)) // premature proposal
 		w.driverIs(id, model.DriverRunning, 1)
@@ -613,7 +613,7 @@ func TestDriver_MaxRuntime(t *testing.T) {
 		}
 		w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
 		over(w, id, model.DriverFailed, 1)
-		if a := w.app(app); a.State != model.AppFailed || a.ExitCode != 124 {
+		if a := w.app(app); a.State != model.JobFailed || a.ExitCode != 124 {
 			t.Errorf("driver's application is %s with code %d", a.State, a.ExitCode)
 		}
 	})
@@ -689,8 +689,8 @@ func TestVerifiedOwner_DriverCannotVerifyADeclaredName(t *testing.T) {
 		}
 		driver := w.must(as(submitDriver(driverOf(false)))).Driver
 		w.launch(driver, "w1")
-		direct, indirect := w.must(as(regApp(driverSpec()))).App, w.must(by(driver, 1, regApp(driverSpec()))).App
-		for _, id := range []model.AppID{driver.Owner(), direct, indirect} {
+		direct, indirect := w.must(as(regApp(driverSpec()))).Job, w.must(by(driver, 1, regApp(driverSpec()))).Job
+		for _, id := range []model.JobID{driver.Owner(), direct, indirect} {
 			if got := w.v().VerifiedOwner(id); got != want {
 				t.Errorf("credential %q: the owner of %s is %q, want %q", credential, id, got, want)
 			}

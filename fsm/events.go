@@ -73,8 +73,8 @@ func (t *tx) putNotice(j *model.NamedJob, e model.JobEvent) (repeated bool) {
 	return repeated
 }
 
-// recoverJob ends the trouble of a job, if it has any. It reports the recovery unless the job is flapping.
-func (t *tx) recoverJob(j *model.NamedJob, by model.Run, reason string) {
+// recoverNamedJob ends the trouble of a job, if it has any. It reports the recovery unless the job is flapping.
+func (t *tx) recoverNamedJob(j *model.NamedJob, by model.Run, reason string) {
 	if j.Trouble == "" {
 		return
 	}

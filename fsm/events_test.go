@@ -15,8 +15,8 @@ const rigHour = 60 * rigMinute
 func annsJob(name string) model.JobKey { return model.JobKey{Owner: "ann", Name: name} }
 
 func settleJob(name string, delivered ...uint64) *replogv1.Command {
-	p := &replogv1.SettleNamedJob{Key: codec.JobKeyToProto(annsJob(name)), Delivered: delivered}
-	return &replogv1.Command{Kind: &replogv1.Command_SettleNamedJob{SettleNamedJob: p}}
+	p := &replogv1.CheckNamedJob{Key: codec.JobKeyToProto(annsJob(name)), Delivered: delivered}
+	return &replogv1.Command{Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: p}}
 }
 
 // eventRig is a cluster with the webhook oncall, in which all of ann's jobs have the name "etl".
@@ -47,9 +47,9 @@ func (r *eventRig) submit(supervise bool) model.DriverID {
 	return r.must(submitDriver(spec)).Driver
 }
 
-func (r *eventRig) register(spec model.AppSpec) model.AppID {
+func (r *eventRig) register(spec model.JobSpec) model.JobID {
 	spec.Name, spec.Notify = "etl", "oncall"
-	return r.must(regApp(spec)).App
+	return r.must(regApp(spec)).Job
 }
 
 func (r *eventRig) exit(id model.DriverID, code int) {
@@ -66,9 +66,9 @@ func (r *eventRig) runOnce(code int) {
 // pass lets time pass, and does what the leader does: it settles the job when that is due, and delivers its events.
 func (r *eventRig) pass(ms int64) {
 	end := r.tick + ms
-	for next, ok := r.v().NextSettleTick(); ok && next <= end; next, ok = r.v().NextSettleTick() {
+	for next, ok := r.v().NextCheckTick(); ok && next <= end; next, ok = r.v().NextCheckTick() {
 		r.tick = max(r.tick, next)
-		r.must(settleJob(r.v().NamedJobsToSettle(r.tick, 1)[0].Name))
+		r.must(settleJob(r.v().NamedJobsToCheck(r.tick, 1)[0].Name))
 	}
 	r.tick = end
 	for j := range r.v().NamedJobsWithEvents {
@@ -149,7 +149,7 @@ func TestEvents_EachWayToEnd(t *testing.T) {
 		}, "FAILED", "failed"},
 		"batch job fails":      {func(r *eventRig) { r.fails(r.register(jobSpecOf(1, 1)), "w1", model.CauseApp) }, "FAILED", "failed"},
 		"user kills a service": {func(r *eventRig) { r.must(killApp(r.register(serviceSpec(1)))) }, "KILLED", ""},
-		"client is lost":       {func(r *eventRig) { r.must(finish(r.register(driverSpec()), model.AppUnknown, 255)) }, "UNKNOWN", "failed"},
+		"client is lost":       {func(r *eventRig) { r.must(finish(r.register(driverSpec()), model.JobUnknown, 255)) }, "UNKNOWN", "failed"},
 		"driver fails with its application": {func(r *eventRig) {
 			id := running(r, false)
 			r.register(ofDriver(id, 1))
@@ -229,7 +229,7 @@ func TestEvents_ServiceRecoversThroughANewVersion(t *testing.T) {
 	r.hears("crashing")
 	spec := serviceSpec(1)
 	spec.Name, spec.Replace = "etl", true // the webhook that has heard of the trouble hears of its end
-	fixed := r.must(regApp(spec)).App
+	fixed := r.must(regApp(spec)).Job
 	r.report1("w1", stateReport(fixed, r.placed(fixed, "w1", 1), model.ExecutorRunning))
 	r.pass(model.CrashingStableMs)
 	if e := r.hears("recovered")[0]; e.Run != fixed || e.Webhook != "oncall" {
@@ -242,16 +242,16 @@ func TestEvents_DriverOutlivesItsFailingApplications(t *testing.T) {
 	r := newEventRig(t)
 	id := r.submit(true)
 	r.launch(id, "w1")
-	end := func(states ...model.AppState) {
+	end := func(states ...model.JobState) {
 		for _, state := range states {
-			r.must(finish(r.must(regApp(ofDriver(id, 1))).App, state, 1))
+			r.must(finish(r.must(regApp(ofDriver(id, 1))).Job, state, 1))
 			r.pass(rigMinute)
 		}
 	}
-	end(model.AppFailed, model.AppFailed, model.AppFinished, model.AppFailed, model.AppFailed)
+	end(model.JobFailed, model.JobFailed, model.JobFinished, model.JobFailed, model.JobFailed)
 	r.hears("")
 	for range 10 {
-		end(model.AppFailed)
+		end(model.JobFailed)
 	}
 	r.hears("crashing")
 }
@@ -259,7 +259,7 @@ func TestEvents_DriverOutlivesItsFailingApplications(t *testing.T) {
 func TestEvents_ReasonHoldsNoCredential(t *testing.T) {
 	t.Parallel()
 	r := newEventRig(t)
-	c := finish(r.register(driverSpec()), model.AppFailed, 1)
+	c := finish(r.register(driverSpec()), model.JobFailed, 1)
 	c.GetFinishApp().Reason = "GET https://ann:hunter2@s3.example.org/in?X-Amz-Id=hunter3&x=hunter4 failed with --password hunter5"
 	r.must(c)
 	if got := r.hears("failed")[0].Reason; strings.Contains(got, "hunter") || !strings.Contains(got, "s3.example.org/in?") {
@@ -317,7 +317,7 @@ func TestRuns_OnlySomeJobsGetARecord(t *testing.T) {
 		t.Errorf("got the record %+v, want none", j)
 	}
 	w.must(regApp(serviceSpec(1)))
-	batch := w.must(regApp(jobSpecOf(1, 1))).App
+	batch := w.must(regApp(jobSpecOf(1, 1))).Job
 	w.placed(batch, "w1", 1)
 	if j, _ := w.v().NamedJob(annsJob("copies")); len(j.Runs) != 2 || j.Runs[1].ID != batch || j.Runs[1].StartedWall == 0 {
 		t.Errorf("got %+v, want the service and the later batch job, which has started", j.Runs)
@@ -337,7 +337,7 @@ func TestRuns_ActiveRunWithoutAnEntryIsStillReported(t *testing.T) {
 	for range model.MaxRuns {
 		r.register(driverSpec())
 	}
-	r.must(finish(first, model.AppFailed, 1))
+	r.must(finish(first, model.JobFailed, 1))
 	r.hears("failed")
 }
 
@@ -373,7 +373,7 @@ func TestNamedJobs_ExpireOnlyWhenNothingIsPending(t *testing.T) {
 	}
 	id := r.register(driverSpec())
 	active := exists()
-	r.must(finish(id, model.AppFailed, 1))
+	r.must(finish(id, model.JobFailed, 1))
 	pending := exists()
 	r.hears("failed")
 	if idle := exists(); !active || !pending || idle {
@@ -391,7 +391,7 @@ func TestNamedJobs_UniqueNamesAreBoundedWithADeadReceiver(t *testing.T) {
 			spec := driverSpec()
 			spec.Name, spec.User, spec.Notify = fmt.Sprint(i), user, "oncall"
 			id := model.AppIDFor(startWall+r.tick, r.v().s.meta.nextApp+uint64(i))
-			cmds = append(cmds, ownOnly(regApp(spec), user), finish(id, model.AppFailed, 1))
+			cmds = append(cmds, ownOnly(regApp(spec), user), finish(id, model.JobFailed, 1))
 		}
 		for _, res := range r.do(cmds...) {
 			if res.Err() != nil {
@@ -401,15 +401,15 @@ func TestNamedJobs_UniqueNamesAreBoundedWithADeadReceiver(t *testing.T) {
 		r.after(1)
 	}
 	fail("bob", 1)
-	fail("ann", model.MaxInactiveJobsPerUser+5)
+	fail("ann", model.MaxUserInactiveNamedJobs+5)
 	if _, ok := r.v().NamedJob(model.JobKey{Owner: "bob", Name: "0"}); !ok || r.v().DroppedEvents() != 5 {
 		t.Errorf("bob's job is kept: %t, and %d events are dropped; want true and 5", ok, r.v().DroppedEvents())
 	}
-	for i := range model.MaxInactiveJobs/model.MaxInactiveJobsPerUser - 1 {
-		fail(fmt.Sprint("user", i), model.MaxInactiveJobsPerUser)
+	for i := range model.MaxInactiveNamedJobs/model.MaxUserInactiveNamedJobs - 1 {
+		fail(fmt.Sprint("user", i), model.MaxUserInactiveNamedJobs)
 	}
-	if got := r.v().s.namedJobs.n; got != model.MaxInactiveJobs || r.v().DroppedEvents() != 6 {
-		t.Errorf("got %d records and %d dropped events, want %d and 6", got, r.v().DroppedEvents(), model.MaxInactiveJobs)
+	if got := r.v().s.namedJobs.n; got != model.MaxInactiveNamedJobs || r.v().DroppedEvents() != 6 {
+		t.Errorf("got %d records and %d dropped events, want %d and 6", got, r.v().DroppedEvents(), model.MaxInactiveNamedJobs)
 	}
 	if _, ok := r.v().NamedJob(model.JobKey{Owner: "bob", Name: "0"}); !ok {
 		t.Error("bob's only job is evicted, want one of a user who has more")
@@ -522,9 +522,9 @@ func TestEvents_Down(t *testing.T) {
 
 func TestEvents_ScalingToZeroEndsAnOutage(t *testing.T) {
 	t.Parallel()
-	for trouble, cause := range map[string]func(*eventRig, model.AppID){
-		"down": func(r *eventRig, _ model.AppID) { r.pass(model.DownMs) },
-		"crashing": func(r *eventRig, id model.AppID) {
+	for trouble, cause := range map[string]func(*eventRig, model.JobID){
+		"down": func(r *eventRig, _ model.JobID) { r.pass(model.DownMs) },
+		"crashing": func(r *eventRig, id model.JobID) {
 			for range 4 {
 				r.fails(id, "w1", model.CauseApp)
 				r.pass(model.BackoffMaxMs)
@@ -551,7 +551,7 @@ func TestEvents_SparkInClientModeIsNoRecovery(t *testing.T) {
 	t.Parallel()
 	r := newEventRig(t)
 	r.runOnce(1)
-	r.must(finish(r.register(sparkSpec()), model.AppFinished, 0))
+	r.must(finish(r.register(sparkSpec()), model.JobFinished, 0))
 	r.pass(2 * model.QuietMs)
 	r.hears("failed")
 	if got := r.job().LastSuccessWall; got != 0 {

@@ -59,7 +59,7 @@ func (v *Scheduling) HasWorkerExclusions() bool {
 
 // Excluded returns the workers that the application must not use for now. Work with the same exclusions
 // gets the same set, which must not be modified.
-func (v *Scheduling) Excluded(a *model.App) map[model.WorkerID]bool {
+func (v *Scheduling) Excluded(a *model.Job) map[model.WorkerID]bool {
 	var own []byte
 	for _, x := range a.Excluded {
 		if v.tick < x.UntilTick {
@@ -91,7 +91,7 @@ type barredKey struct {
 }
 
 // barredSet builds a set once, because thousands of waiting jobs may share it. a is the source of key.own.
-func (v *Scheduling) barredSet(key barredKey, a *model.App) map[model.WorkerID]bool {
+func (v *Scheduling) barredSet(key barredKey, a *model.Job) map[model.WorkerID]bool {
 	set, known := v.barred[key]
 	if known || key == (barredKey{}) {
 		return set
@@ -113,7 +113,7 @@ func (v *Scheduling) barredSet(key barredKey, a *model.App) map[model.WorkerID]b
 }
 
 // appCanSpare reports whether every profile of an application could run without a set of workers.
-func (v *Scheduling) appCanSpare(key barredKey, a *model.App) bool {
+func (v *Scheduling) appCanSpare(key barredKey, a *model.Job) bool {
 	for id, p := range a.Profiles {
 		need := 1
 		if id == model.ProfileDefault {

@@ -17,14 +17,14 @@ func TestPlaceExecutors_IndependentResults(t *testing.T) {
 	w.must(mark("w3", 1, 0, model.WorkerUnreachable))
 	small := driverSpec()
 	small.CoresMax, small.Executors = 3, 2
-	app := w.must(regApp(small)).App
+	app := w.must(regApp(small)).Job
 	gspec := driverSpec()
 	gspec.Profile.Resources = map[string]int{"gpu": 1}
-	gapp := w.must(regApp(gspec)).App
+	gapp := w.must(regApp(gspec)).Job
 	free := driverSpec()
 	free.Profile.Cores = 0
-	fapp := w.must(regApp(free)).App
-	over := w.must(regApp(driverSpec())).App
+	fapp := w.must(regApp(free)).Job
+	over := w.must(regApp(driverSpec())).Job
 	w.must(killApp(over))
 
 	other := func(p *replogv1.Placement, change func(*replogv1.Placement)) *replogv1.Placement {
@@ -36,8 +36,8 @@ func TestPlaceExecutors_IndependentResults(t *testing.T) {
 		p    *replogv1.Placement
 		want model.Rejection
 	}{
-		{"unknown application", placement("app-20261130061500-0042", "w1", 1, 1), model.RejectUnknownApp},
-		{"terminated application", placement(over, "w1", 1, 1), model.RejectAppEnded},
+		{"unknown application", placement("app-20261130061500-0042", "w1", 1, 1), model.RejectUnknownJob},
+		{"terminated application", placement(over, "w1", 1, 1), model.RejectJobEnded},
 		{"unknown worker", placement(app, "w9", 1, 1), model.RejectUnknownWorker},
 		{"unreachable worker", placement(app, "w3", 1, 1), model.RejectWorkerNotAlive},
 		{"wrong incarnation", placement(app, "w1", 2, 1), model.RejectIncarnation},
@@ -67,7 +67,7 @@ func TestPlaceExecutors_IndependentResults(t *testing.T) {
 			t.Errorf("%s: %q (%s), want %q", s.name, got.Rejection, got.Text, s.want)
 		}
 	}
-	if a := w.app(app); a.State != model.AppRunning || a.StartedWall == 0 || a.NextExecutor != 2 || a.Live[0] != 2 {
+	if a := w.app(app); a.State != model.JobRunning || a.StartedWall == 0 || a.NextExecutor != 2 || a.Live[0] != 2 {
 		t.Errorf("app = %+v, want RUNNING with two live executors", a)
 	}
 	if u := w.v().Usage("w1"); u.Cores != 3 || u.MemoryMiB != 3*512 || len(u.Resources["gpu"]) != 1 {
@@ -79,7 +79,7 @@ func TestPlaceExecutors_LimitCountsKilling(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.must(setting(model.SettingDefaultCores, "2"))
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.placed(app, "w1", 1)
 	w.placed(app, "w1", 1)
 	w.must(killExecs(app, 0))
@@ -93,7 +93,7 @@ func TestPlaceExecutors_LimitCountsKilling(t *testing.T) {
 func TestReport_DeduplicatedBySequence(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.placed(app, "w1", 1)
 	w.rejected(report("w9", 1, 1), model.RejectUnknownWorker)
 	w.rejected(report("w1", 2, 1), model.RejectIncarnation)
@@ -116,8 +116,8 @@ func TestReport_DeduplicatedBySequence(t *testing.T) {
 func TestExecutor_RunningRequiresConfirm(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
-	copies := w.must(regApp(serviceSpec(2))).App
+	app := w.must(regApp(driverSpec())).Job
+	copies := w.must(regApp(serviceSpec(2))).Job
 	w.placed(app, "w1", 1)
 	w.placed(app, "w1", 1)
 	w.placed(copies, "w1", 1)
@@ -139,7 +139,7 @@ func TestExecutor_RunningRequiresConfirm(t *testing.T) {
 	if e := w.executor(app, 1); e.State != model.ExecutorRunning || e.PID != 101 {
 		t.Errorf("executor = %+v, want RUNNING with its pid", e)
 	}
-	w.rejected(confirm("app-20261130061500-0042", 0), model.RejectUnknownApp)
+	w.rejected(confirm("app-20261130061500-0042", 0), model.RejectUnknownJob)
 }
 
 func TestKillExecutors_ChargedUntilExit(t *testing.T) {
@@ -147,10 +147,10 @@ func TestKillExecutors_ChargedUntilExit(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 8)
 	spec := driverSpec()
 	spec.Executors = 1
-	app := w.must(regApp(spec)).App
+	app := w.must(regApp(spec)).Job
 	w.placed(app, "w1", 1)
 	w.rejected(killExecs(app, 0, 1), model.RejectUnknownExecutor)
-	w.rejected(killExecs("nonsense", 0), model.RejectUnknownApp)
+	w.rejected(killExecs("nonsense", 0), model.RejectUnknownJob)
 	w.must(killExecs(app, 0))
 	w.must(killExecs(app, 0))
 	if a := w.app(app); a.Live[0] != 0 || a.CoresGranted != 1 {
@@ -171,7 +171,7 @@ func TestKillExecutors_ChargedUntilExit(t *testing.T) {
 func TestKillExecutors_StartTimeoutIsFailure(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.placed(app, "w1", 1)
 	w.must(lateExecs(app, 0))
 	w.report1("w1", ended(app, 0, model.ExecutorKilled, model.CauseKill, -1, 15))
@@ -187,7 +187,7 @@ func TestKillExecutors_StartTimeoutIsFailure(t *testing.T) {
 func TestExpireExecutors_ChecksChangeIndex(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.placed(app, "w1", 1)
 	seen := w.executor(app, 0).ChangeIndex
 	w.report1("w1", stateReport(app, 0, model.ExecutorLaunching))
@@ -208,36 +208,36 @@ func TestReport_ExitCause(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		killing bool
-		rep     func(model.AppID) *replogv1.ExecutorReport
+		rep     func(model.JobID) *replogv1.ExecutorReport
 		state   model.ExecutorState
 		cause   model.Cause
 	}{
-		{"exit 0", false, func(a model.AppID) *replogv1.ExecutorReport {
+		{"exit 0", false, func(a model.JobID) *replogv1.ExecutorReport {
 			return ended(a, 0, model.ExecutorExited, model.CauseClean, 0, 0)
 		}, model.ExecutorExited, model.CauseClean},
-		{"clean cause with non-zero code", false, func(a model.AppID) *replogv1.ExecutorReport {
+		{"clean cause with non-zero code", false, func(a model.JobID) *replogv1.ExecutorReport {
 			return ended(a, 0, model.ExecutorExited, model.CauseClean, 2, 0)
 		}, model.ExecutorFailed, model.CauseApp},
-		{"unknown cause", false, func(a model.AppID) *replogv1.ExecutorReport {
+		{"unknown cause", false, func(a model.JobID) *replogv1.ExecutorReport {
 			return ended(a, 0, model.ExecutorFailed, "NONSENSE", 2, 0)
 		}, model.ExecutorFailed, model.CauseApp},
-		{"could not be started", false, func(a model.AppID) *replogv1.ExecutorReport {
+		{"could not be started", false, func(a model.JobID) *replogv1.ExecutorReport {
 			return ended(a, 0, model.ExecutorFailed, model.CauseStart, -1, 0)
 		}, model.ExecutorFailed, model.CauseStart},
-		{"lost with application cause", false, func(a model.AppID) *replogv1.ExecutorReport {
+		{"lost with application cause", false, func(a model.JobID) *replogv1.ExecutorReport {
 			return ended(a, 0, model.ExecutorLost, model.CauseApp, -1, 0)
 		}, model.ExecutorLost, model.CauseInfra},
-		{"failure while being killed", true, func(a model.AppID) *replogv1.ExecutorReport {
+		{"failure while being killed", true, func(a model.JobID) *replogv1.ExecutorReport {
 			return ended(a, 0, model.ExecutorFailed, model.CauseApp, -1, 15)
 		}, model.ExecutorFailed, model.CauseKill},
-		{"clean exit while being killed", true, func(a model.AppID) *replogv1.ExecutorReport {
+		{"clean exit while being killed", true, func(a model.JobID) *replogv1.ExecutorReport {
 			return ended(a, 0, model.ExecutorExited, model.CauseClean, 0, 0)
 		}, model.ExecutorExited, model.CauseClean},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(driverSpec())).App
+			app := w.must(regApp(driverSpec())).Job
 			w.placed(app, "w1", 1)
 			if tc.killing {
 				w.must(killExecs(app, 0))
@@ -253,16 +253,16 @@ func TestReport_ExitCause(t *testing.T) {
 func TestApply_ChangesAreUnique(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.must(place(placement(app, "w1", 1, 1), placement(app, "w1", 1, 1)))
 	seen := map[Change]int{}
 	for _, c := range w.last.Changes {
 		seen[c]++
 	}
 	for _, want := range []Change{
-		{Kind: ChangeApp, App: app, Index: w.index},
-		{Kind: ChangeExecutor, App: app, Executor: 0, Worker: "w1", Index: w.index},
-		{Kind: ChangeExecutor, App: app, Executor: 1, Worker: "w1", Index: w.index},
+		{Kind: ChangeJob, Job: app, Index: w.index},
+		{Kind: ChangeExecutor, Job: app, Executor: 0, Worker: "w1", Index: w.index},
+		{Kind: ChangeExecutor, Job: app, Executor: 1, Worker: "w1", Index: w.index},
 	} {
 		if seen[want] != 1 {
 			t.Errorf("%+v appears %d times in %+v", want, seen[want], w.last.Changes)
@@ -277,7 +277,7 @@ func TestApply_ChangesAreUnique(t *testing.T) {
 func TestReport_ExitRecordsPID(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.placed(app, "w1", 1)
 	end := ended(app, 0, model.ExecutorFailed, model.CauseApp, 4, 0)
 	end.Pid = 4711
@@ -312,7 +312,7 @@ func TestPlaceExecutors_GangIsAtomic(t *testing.T) {
 	w.must(regWorker("w2", 1, 1))
 	s := driverSpec()
 	s.Executors, s.MinExecutors, s.Profile.Cores = 4, 3, 1
-	app := w.must(regApp(s)).App
+	app := w.must(regApp(s)).Job
 	at := func(worker string) *replogv1.Placement { return placement(app, worker, 1, 1) }
 
 	same := func(what string, got []model.Rejection, want model.Rejection) {
@@ -344,9 +344,9 @@ func TestPlaceExecutors_EnforcesCaps(t *testing.T) {
 	w.must(setting(model.SettingUserCores, "3"))
 	s := driverSpec()
 	s.User, s.Queue, s.Profile.Cores, s.Executors = "ann", "a", 1, model.TargetUnlimited
-	first := w.must(regApp(s)).App
+	first := w.must(regApp(s)).Job
 	s.Queue = ""
-	second := w.must(regApp(s)).App
+	second := w.must(regApp(s)).Job
 	s.Queue = "b"
 	w.rejected(regApp(s), model.RejectInvalid)
 
@@ -368,7 +368,7 @@ func TestPlaceExecutors_EnforcesLabels(t *testing.T) {
 	w.must(regWorker("w1", 1, 4))
 	s := driverSpec()
 	s.Profile.Cores, s.Require = 1, map[string]string{"zone": "elsewhere"}
-	app := w.must(regApp(s)).App
+	app := w.must(regApp(s)).Job
 	if got := w.rejections(placement(app, "w1", 1, 1)); got[0] != model.RejectDoesNotFit {
 		t.Errorf("placed on a worker without the label: %q", got[0])
 	}
@@ -377,7 +377,7 @@ func TestPlaceExecutors_EnforcesLabels(t *testing.T) {
 func TestReport_RunningClearsLaunchProgress(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(serviceSpec(1))).App
+	app := w.must(regApp(serviceSpec(1))).Job
 	slow := stateReport(app, w.placed(app, "w1", 1), model.ExecutorLaunching)
 	slow.Reason = "slow to start"
 	w.report1("w1", slow)

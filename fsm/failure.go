@@ -13,7 +13,7 @@ import (
 
 // handleExit applies the failure policy to an active application after executor e exits. before is
 // e's last non-terminal state.
-func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorState) {
+func (t *tx) handleExit(a *model.Job, e *model.Executor, before model.ExecutorState) {
 	refused := e.ReasonCode == model.ReasonOwnerRefused && t.refusedEverywhere(a)
 	if refused || t.hasBadRequirements(a, e) {
 		t.failApp(a, exitCodeOf(e), describe(e))
@@ -25,7 +25,7 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 	}
 	policy := a.Spec.Policy()
 	if policy.Exit == model.ExitEndsIndex {
-		t.handleJobExit(a, e)
+		t.handleBatchExit(a, e)
 		return
 	}
 	// stableSince visits every executor. Only an exit that may count as a failure needs it, once per
@@ -89,7 +89,7 @@ func countReason(finished []*model.Executor, code model.ReasonCode) (n int) {
 
 // refusedEverywhere reports whether nothing has run, and all suitable workers have refused the owner. One
 // refusal is only a failure to start, because UIDs and min_uid differ between workers.
-func (t *tx) refusedEverywhere(a *model.App) bool {
+func (t *tx) refusedEverywhere(a *model.Job) bool {
 	refused := refusals(a.Finished)
 	return refused != nil && !t.anyRunning(a) && !t.fitsExcept(a, a.Spec.Profile, refused, noUsage)
 }
@@ -109,13 +109,13 @@ func refusals(finished []*model.Executor) map[model.WorkerID]bool {
 // countsAgainstApp reports whether the failure of a task executor counts. After the executor has
 // registered, the driver blames its task instead. Executors that were placed on a worker together
 // count as one.
-func countsAgainstApp(a *model.App, e *model.Executor) bool {
+func countsAgainstApp(a *model.Job, e *model.Executor) bool {
 	return e.RunningTick == 0 && !slices.ContainsFunc(a.Failures, func(f model.Failure) bool {
 		return f.Worker == e.Worker && f.Tick >= e.PlacedTick
 	})
 }
 
-func (t *tx) countFailure(a *model.App, e *model.Executor) {
+func (t *tx) countFailure(a *model.Job, e *model.Executor) {
 	if a.ExitCode == 0 {
 		a.ExitCode = exitCodeOf(e)
 	}
@@ -147,7 +147,7 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 }
 
 // neverStarted reports whether all of the application's terminated executors have failed to start.
-func neverStarted(a *model.App) bool {
+func neverStarted(a *model.Job) bool {
 	for cause := range a.FinishedCount {
 		if cause != model.CauseStart {
 			return false
@@ -159,7 +159,7 @@ func neverStarted(a *model.App) bool {
 // exclude bars the application from a worker where it failed too often. If no other worker could
 // run it, all exclusions are cleared and it retries with backoff until it reaches the failure
 // limit.
-func (t *tx) exclude(a *model.App, e *model.Executor) {
+func (t *tx) exclude(a *model.Job, e *model.Executor) {
 	if !failsOften(a, e.Worker) {
 		return
 	}
@@ -176,7 +176,7 @@ func (t *tx) exclude(a *model.App, e *model.Executor) {
 }
 
 // failsOften reports whether the application's failures on a worker justify excluding it.
-func failsOften(a *model.App, worker model.WorkerID) bool {
+func failsOften(a *model.Job, worker model.WorkerID) bool {
 	quick, start := 0, 0
 	for _, f := range a.Failures {
 		if f.Worker != worker {
@@ -194,7 +194,7 @@ func failsOften(a *model.App, worker model.WorkerID) bool {
 
 // setExcluded replaces the exclusions that the driver requested and keeps those of the failure
 // policy. If that would leave a profile without a worker, it changes nothing and returns false. a must be a copy.
-func (t *tx) setExcluded(a *model.App, workers []string) bool {
+func (t *tx) setExcluded(a *model.Job, workers []string) bool {
 	plan := *a
 	plan.Excluded = nil
 	for _, x := range a.Excluded {
@@ -218,7 +218,7 @@ func (t *tx) setExcluded(a *model.App, workers []string) bool {
 
 // fitsElsewhere reports whether the workers that are not excluded could fit p when idle. For a job or
 // service, they must fit its whole gang.
-func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
+func (t *tx) fitsElsewhere(a *model.Job, p model.Profile) bool {
 	return t.fitsExcept(a, p, a.ExcludedAt(t.tick), noUsage)
 }
 
@@ -226,12 +226,12 @@ func noUsage(model.WorkerID) model.Usage { return model.Usage{} }
 
 // fitsExcept is like fitsElsewhere for the workers that are not in skip, with the given usage.
 func (t *tx) fitsExcept(
-	a *model.App, p model.Profile, skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage,
+	a *model.Job, p model.Profile, skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage,
 ) bool {
 	need := 1
 	switch {
-	case a.Job != nil:
-		need = max(need, min(a.Spec.MinExecutors, a.Spec.Completions-a.Completed-a.Job.Failed))
+	case a.Batch != nil:
+		need = max(need, min(a.Spec.MinExecutors, a.Spec.Completions-a.Completed-a.Batch.Failed))
 	case !a.Spec.Kind.HasDriver():
 		need = max(need, a.Spec.MinExecutors)
 	}
@@ -290,7 +290,7 @@ func backoff(failures []model.Failure, maxMs int64) (pause, since int64) {
 	return pause, since
 }
 
-func (t *tx) anyRunning(a *model.App) bool {
+func (t *tx) anyRunning(a *model.Job) bool {
 	found, registers := false, a.Spec.Policy().Ready == model.ReadyOnRegistration
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		mayStillRegister := registers && e.State.Live()
@@ -301,7 +301,7 @@ func (t *tx) anyRunning(a *model.App) bool {
 }
 
 // stableAt returns the tick at which e's run became stable, or 0 if it has not.
-func stableAt(a *model.App, e *model.Executor, tick int64) int64 {
+func stableAt(a *model.Job, e *model.Executor, tick int64) int64 {
 	stableMs := a.Spec.Policy().Failure.StableRunMs
 	if e.RunningTick == 0 || tick-e.RunningTick < stableMs {
 		return 0
@@ -312,9 +312,9 @@ func stableAt(a *model.App, e *model.Executor, tick int64) int64 {
 // stableSince returns the latest tick at which a running executor became stable. Each stable run
 // resets the failure count only once, so that one long-lived executor cannot mask the failures of
 // all others.
-func (t *tx) stableSince(a *model.App) int64 { return stableSince(a, t.tick, t.executors.walk) }
+func (t *tx) stableSince(a *model.Job) int64 { return stableSince(a, t.tick, t.executors.walk) }
 
-func stableSince(a *model.App, tick int64, executors func(prefix []byte, visit func(*model.Executor) bool)) int64 {
+func stableSince(a *model.Job, tick int64, executors func(prefix []byte, visit func(*model.Executor) bool)) int64 {
 	if len(a.Failures) == 0 {
 		return 0
 	}
@@ -329,15 +329,15 @@ func stableSince(a *model.App, tick int64, executors func(prefix []byte, visit f
 }
 
 // failureExpired reports whether a failure no longer counts.
-func failureExpired(a *model.App, f model.Failure, tick, stableSince int64) bool {
+func failureExpired(a *model.Job, f model.Failure, tick, stableSince int64) bool {
 	outOfWindow := a.Spec.MaxFailures == 0 && tick-f.Tick > model.FailureWindowMs
 	return f.Tick <= stableSince || outOfWindow
 }
 
-func (t *tx) refresh(a *model.App) { t.refreshSince(a, t.stableSince(a)) }
+func (t *tx) refresh(a *model.Job) { t.refreshSince(a, t.stableSince(a)) }
 
 // refreshSince drops expired failures and exclusions. a must be writable.
-func (t *tx) refreshSince(a *model.App, stableSince int64) {
+func (t *tx) refreshSince(a *model.Job, stableSince int64) {
 	expired := func(f model.Failure) bool { return failureExpired(a, f, t.tick, stableSince) }
 	a.Failures = slices.DeleteFunc(a.Failures, expired)
 	if len(a.Failures) == 0 {
@@ -365,7 +365,7 @@ func exitCodeOf(e *model.Executor) int {
 func describe(e *model.Executor) string {
 	text := e.Failure()
 	switch {
-	case e.ReasonCode == model.ReasonTaskFailed && model.IsDriver(e.App):
+	case e.ReasonCode == model.ReasonTaskFailed && model.IsDriver(e.Job):
 		return text // it names the executor, and the driver's worker would mislead
 	case strings.Contains(text, "; "): // the worker must not read as part of a remedy
 		return fmt.Sprintf("%s (on worker %s)", text, e.Worker)

@@ -11,7 +11,7 @@ import (
 func TestFailurePolicy_ExponentialBackoff(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(6, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	for i, want := range []int64{1000, 2000, 4000, 8000, 16000, 30000, 30000} {
 		w.fails(app, []string{"w1", "w2", "w3", "w4", "w5", "w6"}[i%6], model.CauseApp)
 		a := w.app(app)
@@ -50,7 +50,7 @@ func TestFailurePolicy_ExcludesWorker(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(2, 8)
-			app := w.must(regApp(driverSpec())).App
+			app := w.must(regApp(driverSpec())).Job
 			for range tc.needed {
 				id := w.placed(app, "w1", 1)
 				w.report1("w1", stateReport(app, id, model.ExecutorLaunching))
@@ -93,16 +93,16 @@ func TestFailurePolicy_FailureLimit(t *testing.T) {
 		name    string
 		running bool
 		pause   int64
-		want    model.AppState
+		want    model.JobState
 	}{
-		{"with nothing running", false, model.BackoffMaxMs, model.AppFailed},
-		{"with one running", true, 0, model.AppRunning},
-		{"spread over more than the window", false, 70_000, model.AppRunning},
+		{"with nothing running", false, model.BackoffMaxMs, model.JobFailed},
+		{"with one running", true, 0, model.JobRunning},
+		{"spread over more than the window", false, 70_000, model.JobRunning},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(5, 64)
-			app := w.must(regApp(driverSpec())).App
+			app := w.must(regApp(driverSpec())).Job
 			ids := make([]int, model.FailuresLimit)
 			if tc.running {
 				id := w.placed(app, "w1", 1)
@@ -124,7 +124,7 @@ func TestFailurePolicy_FailureLimit(t *testing.T) {
 			if a.State != tc.want {
 				t.Fatalf("state = %s (%s), want %s", a.State, a.Reason, tc.want)
 			}
-			if tc.want == model.AppFailed && (a.ExitCode != 3 || !strings.Contains(a.Reason, "exit code 12 on worker w5")) {
+			if tc.want == model.JobFailed && (a.ExitCode != 3 || !strings.Contains(a.Reason, "exit code 12 on worker w5")) {
 				t.Errorf("code %d, reason %q; want the first code and the last failure", a.ExitCode, a.Reason)
 			}
 		})
@@ -134,7 +134,7 @@ func TestFailurePolicy_FailureLimit(t *testing.T) {
 func TestFailurePolicy_IgnoresLossesAndKills(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	for range 2 * model.FailuresLimit {
 		id := w.placed(app, "w1", 1)
 		w.report1("w1", ended(app, id, model.ExecutorLost, model.CauseInfra, -1, 0))
@@ -142,7 +142,7 @@ func TestFailurePolicy_IgnoresLossesAndKills(t *testing.T) {
 		w.must(killExecs(app, int32(id)))
 		w.report1("w1", ended(app, id, model.ExecutorKilled, model.CauseKill, -1, 9))
 	}
-	if a := w.app(app); a.State != model.AppRunning || len(a.Failures) != 0 || a.BackoffUntil != 0 {
+	if a := w.app(app); a.State != model.JobRunning || len(a.Failures) != 0 || a.BackoffUntil != 0 {
 		t.Errorf("app = %s with failures %v, backoff until %d; want none", a.State, a.Failures, a.BackoffUntil)
 	}
 }
@@ -150,7 +150,7 @@ func TestFailurePolicy_IgnoresLossesAndKills(t *testing.T) {
 func TestFailurePolicy_StableRunResetsOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(3, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	w.fails(app, "w1", model.CauseApp)
 	w.after(1000)
 	w.fails(app, "w2", model.CauseApp)
@@ -186,7 +186,7 @@ func TestFailurePolicy_StableRunResetsOnce(t *testing.T) {
 func TestFailurePolicy_ExitedStableRunResets(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 8)
-	app := w.must(regApp(serviceSpec(1))).App
+	app := w.must(regApp(serviceSpec(1))).Job
 	w.fails(app, "w1", model.CauseApp)
 	w.after(1000)
 	id := w.placed(app, "w2", 1)
@@ -201,11 +201,11 @@ func TestFailurePolicy_ExitedStableRunResets(t *testing.T) {
 func TestFailurePolicy_CleanExitDelay(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(serviceSpec(1))).App
+	app := w.must(regApp(serviceSpec(1))).Job
 	id := w.placed(app, "w1", 1)
 	w.report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
 	a := w.app(app)
-	if a.State != model.AppRunning || len(a.Failures) != 0 || a.BackoffUntil != w.tick+1000 {
+	if a.State != model.JobRunning || len(a.Failures) != 0 || a.BackoffUntil != w.tick+1000 {
 		t.Errorf("app = %s, failures %v, backoff until %d; want RUNNING, none, in a second", a.State, a.Failures, a.BackoffUntil)
 	}
 }
@@ -215,7 +215,7 @@ func TestCompletions_FinishApp(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 8)
 	spec := jobSpec(4, 1)
 	spec.Executors = 3
-	app := w.must(regApp(spec)).App
+	app := w.must(regApp(spec)).Job
 	ids := []int{w.placed(app, "w1", 1), w.placed(app, "w1", 1), w.placed(app, "w1", 1)}
 	exit := func(id int) { w.report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0)) }
 	w.report1("w1", ended(app, ids[2], model.ExecutorFailed, model.CauseApp, 5, 0))
@@ -233,7 +233,7 @@ func TestCompletions_FinishApp(t *testing.T) {
 	exit(ids[2])
 	exit(next)
 	a := w.app(app)
-	if a.State != model.AppFinished || a.ExitCode != 0 || a.Completed != 4 {
+	if a.State != model.JobFinished || a.ExitCode != 0 || a.Completed != 4 {
 		t.Errorf("app = %s, code %d, %d completions; want FINISHED, 0, 4", a.State, a.ExitCode, a.Completed)
 	}
 }
@@ -244,17 +244,17 @@ func TestJob_ExitCode(t *testing.T) {
 		name  string
 		codes []int
 		sig   int
-		want  model.AppState
+		want  model.JobState
 		code  int
 	}{
-		{"all succeed", []int{0, 0}, 0, model.AppFinished, 0},
-		{"non-zero exit", []int{0, 9}, 0, model.AppFailed, 9},
-		{"signal", []int{-1, 0}, 9, model.AppFailed, 137},
+		{"all succeed", []int{0, 0}, 0, model.JobFinished, 0},
+		{"non-zero exit", []int{0, 9}, 0, model.JobFailed, 9},
+		{"signal", []int{-1, 0}, 9, model.JobFailed, 137},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(jobSpec(2, 0))).App
+			app := w.must(regApp(jobSpec(2, 0))).Job
 			w.placed(app, "w1", 1)
 			w.placed(app, "w1", 1)
 			for id, code := range tc.codes {
@@ -275,11 +275,11 @@ func TestJob_ExitCode(t *testing.T) {
 // fails the test.
 type policyRow struct {
 	name  string
-	holds func(t *testing.T, w *world, app model.AppID)
+	holds func(t *testing.T, w *world, app model.JobID)
 }
 
 // runsFor places an executor that fails after ms.
-func (w *world) runsFor(app model.AppID, worker string, ms int64) {
+func (w *world) runsFor(app model.JobID, worker string, ms int64) {
 	w.t.Helper()
 	id := w.placed(app, worker, 1)
 	w.report1(worker, stateReport(app, id, model.ExecutorLaunching))
@@ -288,7 +288,7 @@ func (w *world) runsFor(app model.AppID, worker string, ms int64) {
 }
 
 // failures returns the number of unexpired failures.
-func (w *world) failures(app model.AppID) int {
+func (w *world) failures(app model.JobID) int {
 	w.t.Helper()
 	w.must(settle(string(app)))
 	return len(w.app(app).Failures)
@@ -304,19 +304,19 @@ func wants[T comparable](t *testing.T, what string, got, want T) {
 func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 	t.Parallel()
 	for _, row := range []policyRow{
-		{"failure window", func(t *testing.T, w *world, app model.AppID) {
+		{"failure window", func(t *testing.T, w *world, app model.JobID) {
 			w.fails(app, "w1", model.CauseApp)
 			wants(t, "after ten minutes", w.after(600_000).failures(app), 1)
 			wants(t, "a moment later", w.after(1).failures(app), 0)
 		}},
-		{"stable run", func(t *testing.T, w *world, app model.AppID) {
+		{"stable run", func(t *testing.T, w *world, app model.JobID) {
 			w.fails(app, "w1", model.CauseApp)
 			id := w.after(1000).placed(app, "w2", 1)
 			w.must(confirm(app, int32(id)))
 			wants(t, "after 9,999 ms", w.after(9_999).failures(app), 1)
 			wants(t, "after ten seconds", w.after(1).failures(app), 0)
 		}},
-		{"quick exits exclude worker", func(t *testing.T, w *world, app model.AppID) {
+		{"quick exits exclude worker", func(t *testing.T, w *world, app model.JobID) {
 			for i := range 3 {
 				wants(t, "excluded before", w.v().At(w.tick).Excluded(w.app(app))["w1"], false)
 				w.runsFor(app, "w1", 9_999)
@@ -329,7 +329,7 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 			wants(t, "after 599,999 ms", w.v().At(w.after(599_999).tick).Excluded(w.app(app))["w1"], true)
 			wants(t, "after ten minutes", w.v().At(w.after(1).tick).Excluded(w.app(app))["w1"], false)
 		}},
-		{"slow exits do not exclude worker", func(t *testing.T, w *world, app model.AppID) {
+		{"slow exits do not exclude worker", func(t *testing.T, w *world, app model.JobID) {
 			for range 5 {
 				w.runsFor(app, "w1", 10_000)
 				w.after(30_000)
@@ -337,28 +337,28 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 			wants(t, "excluded", w.v().At(w.tick).Excluded(w.app(app))["w1"], false)
 			wants(t, "failures", w.failures(app), 5)
 		}},
-		{"start failures exclude worker", func(t *testing.T, w *world, app model.AppID) {
+		{"start failures exclude worker", func(t *testing.T, w *world, app model.JobID) {
 			w.fails(app, "w1", model.CauseStart)
 			wants(t, "after one", w.v().At(w.tick).Excluded(w.app(app))["w1"], false)
 			w.after(1000).fails(app, "w1", model.CauseStart)
 			wants(t, "after two", w.v().At(w.tick).Excluded(w.app(app))["w1"], true)
 		}},
-		{"backoff sequence", func(t *testing.T, w *world, app model.AppID) {
+		{"backoff sequence", func(t *testing.T, w *world, app model.JobID) {
 			for i, pause := range []int64{1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000} {
 				w.fails(app, []string{"w1", "w2", "w3", "w4"}[i%4], model.CauseApp)
 				wants(t, "blocked a moment before its end", w.v().At(w.after(pause-1).tick).AppBlocked(app), true)
 				wants(t, "blocked at its end", w.v().At(w.after(1).tick).AppBlocked(app), false)
 			}
 		}},
-		{"failure limit", func(t *testing.T, w *world, app model.AppID) {
+		{"failure limit", func(t *testing.T, w *world, app model.JobID) {
 			for i := range 10 {
 				wants(t, "state before", w.app(app).State.Terminal(), false)
 				w.fails(app, []string{"w1", "w2", "w3", "w4"}[i%4], model.CauseApp)
 				w.after(30_000)
 			}
-			wants(t, "state", w.app(app).State, model.AppFailed)
+			wants(t, "state", w.app(app).State, model.JobFailed)
 		}},
-		{"failure limit with running executor", func(t *testing.T, w *world, app model.AppID) {
+		{"failure limit with running executor", func(t *testing.T, w *world, app model.JobID) {
 			w.must(confirm(app, int32(w.placed(app, "w4", 1))))
 			var ids []int
 			for range 11 {
@@ -367,17 +367,17 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 			for _, id := range ids {
 				w.report1("w1", ended(app, id, model.ExecutorFailed, model.CauseApp, 3, 0))
 			}
-			wants(t, "state", w.app(app).State, model.AppRunning)
+			wants(t, "state", w.app(app).State, model.JobRunning)
 			wants(t, "failures", w.failures(app), 11)
 		}},
-		{"clean exit", func(t *testing.T, w *world, app model.AppID) {
+		{"clean exit", func(t *testing.T, w *world, app model.JobID) {
 			id := w.placed(app, "w1", 1)
 			w.report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
 			wants(t, "failures", w.failures(app), 0)
 			wants(t, "blocked for 999 ms", w.v().At(w.after(999).tick).AppBlocked(app), true)
 			wants(t, "blocked after a second", w.v().At(w.after(1).tick).AppBlocked(app), false)
 		}},
-		{"lost executors", func(t *testing.T, w *world, app model.AppID) {
+		{"lost executors", func(t *testing.T, w *world, app model.JobID) {
 			for range 20 {
 				w.report1("w1", ended(app, w.placed(app, "w1", 1), model.ExecutorLost, model.CauseInfra, -1, 0))
 			}
@@ -392,7 +392,7 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 			if strings.HasPrefix(row.name, "failure limit") {
 				spec.MaxFailures = 10
 			}
-			row.holds(t, w, w.must(regApp(spec)).App)
+			row.holds(t, w, w.must(regApp(spec)).Job)
 		})
 	}
 }
@@ -433,10 +433,10 @@ func TestHistory_DocumentedLimits(t *testing.T) {
 	}
 }
 
-func newTaskWorld(t *testing.T) (*world, model.AppID) {
+func newTaskWorld(t *testing.T) (*world, model.JobID) {
 	t.Helper()
 	w := newWorld(t).withWorkers(2, 64)
-	return w, w.must(regApp(driverSpec())).App
+	return w, w.must(regApp(driverSpec())).Job
 }
 
 func TestFailurePolicy_TaskCrashesDoNotCount(t *testing.T) {
@@ -447,7 +447,7 @@ func TestFailurePolicy_TaskCrashesDoNotCount(t *testing.T) {
 		w.must(confirm(app, int32(id)))
 		w.report1("w1", ended(app, id, model.ExecutorFailed, model.CauseApp, 3, 0))
 	}
-	if a := w.app(app); a.State != model.AppRunning || len(a.Failures) != 0 {
+	if a := w.app(app); a.State != model.JobRunning || len(a.Failures) != 0 {
 		t.Errorf("got %s with failures %v, want RUNNING with none", a.State, a.Failures)
 	}
 }
@@ -463,7 +463,7 @@ func TestFailurePolicy_TaskExecutorsOfOneWorkerCountOnce(t *testing.T) {
 		for _, id := range ids {
 			w.report1("w1", ended(app, id, model.ExecutorFailed, model.CauseStart, -1, 0))
 		}
-		if a := w.app(app); a.State != model.AppRunning || len(a.Failures) != round {
+		if a := w.app(app); a.State != model.JobRunning || len(a.Failures) != round {
 			t.Fatalf("round %d: got %s with failures %v, want RUNNING with one per round", round, a.State, a.Failures)
 		}
 		w.after(model.BackoffMaxMs)
@@ -501,14 +501,14 @@ func TestSetTargets_ExcludesWorkers(t *testing.T) {
 
 func TestFailurePolicy_OwnerRefused(t *testing.T) {
 	t.Parallel()
-	refusal := func(owner model.AppID, id int) *replogv1.ExecutorReport {
+	refusal := func(owner model.JobID, id int) *replogv1.ExecutorReport {
 		r := ended(owner, id, model.ExecutorFailed, model.CauseStart, -1, 0)
 		r.ReasonCode = string(model.ReasonOwnerRefused)
 		return r
 	}
-	for _, spec := range []model.AppSpec{jobSpec(4, 3), serviceSpec(2), sparkSpec()} {
+	for _, spec := range []model.JobSpec{jobSpec(4, 3), serviceSpec(2), sparkSpec()} {
 		w := newWorld(t).withWorkers(2, 4)
-		app := w.must(regApp(spec)).App
+		app := w.must(regApp(spec)).Job
 		for _, worker := range []string{"w1", "w2"} {
 			w.report1(worker, refusal(app, w.after(model.BackoffFirstMs).placed(app, worker, 1)))
 			if got := w.app(app).State; got.Terminal() != (worker == "w2") {
@@ -535,7 +535,7 @@ func TestRestarts_EndOnlyAtMaxFailures(t *testing.T) {
 	for limit, want := range map[int]int{0: 100, 30: 30} {
 		w, driver, service := newWorld(t).withWorkers(1, 8), driverOf(true), serviceSpec(1)
 		driver.MaxFailures, service.MaxFailures = limit, limit
-		id, app := w.must(submitDriver(driver)).Driver, w.must(regApp(service)).App
+		id, app := w.must(submitDriver(driver)).Driver, w.must(regApp(service)).Job
 		for n := 1; n <= want; n++ {
 			w.launch(id, "w1")
 			w.report1("w1", ended(id.Owner(), n, model.ExecutorFailed, model.CauseApp, 3, 0))
@@ -549,18 +549,18 @@ func TestRestarts_EndOnlyAtMaxFailures(t *testing.T) {
 
 func TestFailurePolicy_ThirdFilledVolumeIsFinal(t *testing.T) {
 	t.Parallel()
-	filled := func(owner model.AppID, id int) *replogv1.ExecutorReport {
+	filled := func(owner model.JobID, id int) *replogv1.ExecutorReport {
 		r := ended(owner, id, model.ExecutorFailed, model.CauseApp, -1, 9)
 		r.ReasonCode = string(model.ReasonFilledVolume)
 		return r
 	}
-	for _, spec := range []model.AppSpec{jobSpecOf(1, 100), serviceSpec(2), driverSpec(), sparkSpec()} {
+	for _, spec := range []model.JobSpec{jobSpecOf(1, 100), serviceSpec(2), driverSpec(), sparkSpec()} {
 		w := newWorld(t).withWorkers(1, 8)
-		app, d := w.must(regApp(spec)).App, w.must(submitDriver(driverOf(true))).Driver
+		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Driver
 		for n := 1; n <= 3; n++ {
 			w.after(2 * model.FailureWindowMs).must(placeDrivers(driverPlacement(d, "w1", 1)))
 			w.report1("w1", filled(app, w.placed(app, "w1", 1)), filled(d.Owner(), n))
-			if a, d := w.app(app).State, w.driver(d).State; (a == model.AppFailed) != (n == 3) || (d == model.DriverFailed) != (n == 3) {
+			if a, d := w.app(app).State, w.driver(d).State; (a == model.JobFailed) != (n == 3) || (d == model.DriverFailed) != (n == 3) {
 				t.Errorf("after %d times, a %s is %s and a driver %s, want FAILED only after 3", n, spec.Kind, a, d)
 			}
 		}
@@ -569,18 +569,18 @@ func TestFailurePolicy_ThirdFilledVolumeIsFinal(t *testing.T) {
 
 func TestFailurePolicy_FewHostOOMKillsAreFree(t *testing.T) {
 	t.Parallel()
-	killed := func(owner model.AppID, id int) *replogv1.ExecutorReport {
+	killed := func(owner model.JobID, id int) *replogv1.ExecutorReport {
 		r := ended(owner, id, model.ExecutorLost, model.CauseInfra, -1, 9)
 		r.ReasonCode = string(model.ReasonHostOutOfMemory)
 		return r
 	}
-	for _, spec := range []model.AppSpec{jobSpec(1, 0), serviceSpec(2), sparkSpec()} {
+	for _, spec := range []model.JobSpec{jobSpec(1, 0), serviceSpec(2), sparkSpec()} {
 		w := newWorld(t).withWorkers(1, 8)
-		app, d := w.must(regApp(spec)).App, w.must(submitDriver(driverOf(true))).Driver
+		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Driver
 		for n := 1; n <= model.MaxCrashes; n++ {
 			w.after(2 * model.FailureWindowMs).must(placeDrivers(driverPlacement(d, "w1", 1)))
 			w.report1("w1", killed(app, w.placed(app, "w1", 1)), killed(d.Owner(), n))
-			ofApp, ofDriver := w.app(app).State == model.AppFailed || len(w.app(app).Failures) > 0, len(w.driver(d).Failures) > 0
+			ofApp, ofDriver := w.app(app).State == model.JobFailed || len(w.app(app).Failures) > 0, len(w.driver(d).Failures) > 0
 			if want := n == model.MaxCrashes; ofApp != want || ofDriver != want {
 				t.Errorf("kill %d counts for a %s: %t, and for a driver: %t; want %t", n, spec.Kind, ofApp, ofDriver, want)
 			}
@@ -592,7 +592,7 @@ func TestTaskFailure_OutlivesTheKillAndOmitsTheDriversWorker(t *testing.T) {
 	t.Parallel()
 	const reason = "exit code 1: a task failed in executor 0 on node2"
 	w := newWorld(t).withWorkers(1, 8)
-	app, d := w.must(regApp(sparkSpec())).App, w.must(submitDriver(driverOf(false))).Driver
+	app, d := w.must(regApp(sparkSpec())).Job, w.must(submitDriver(driverOf(false))).Driver
 	w.must(placeDrivers(driverPlacement(d, "w1", 1)))
 	for _, r := range []*replogv1.ExecutorReport{
 		ended(app, w.placed(app, "w1", 1), model.ExecutorKilled, model.CauseKill, 143, 0),

@@ -51,7 +51,7 @@ type Result struct {
 	Rejection  model.Rejection // RejectNone: accepted
 	Text       string          // human-readable explanation
 	Index      uint64          // log index at which the command was applied
-	App        model.AppID
+	Job        model.JobID
 	Token      model.Secret
 	Driver     model.DriverID
 	Placements []PlacementResult
@@ -80,7 +80,7 @@ type ChangeKind int
 // Kinds of change.
 const (
 	ChangeWorker ChangeKind = iota + 1
-	ChangeApp
+	ChangeJob
 	ChangeExecutor
 	ChangeMaster
 	ChangeSettings
@@ -95,7 +95,7 @@ const (
 type Change struct {
 	Kind     ChangeKind
 	Worker   model.WorkerID
-	App      model.AppID
+	Job      model.JobID
 	Executor model.ExecutorID
 	Master   model.MasterID
 	Token    model.TokenID

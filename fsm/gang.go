@@ -11,17 +11,17 @@ import (
 // This file implements gang jobs. An attempt places all indexes atomically. The first member that
 // fails, is lost or is killed aborts it, and the others are killed. No index waits until all have
 // exited, so model.Wanted keeps attempts from overlapping. The retry rules of job.go then apply once,
-// to the culprit, and all indexes share the result. Every *model.App here must be writable.
+// to the culprit, and all indexes share the result. Every *model.Job here must be writable.
 
 // startGang records the addresses of an attempt whose last member has just been placed.
-func (t *tx) startGang(a *model.App) {
+func (t *tx) startGang(a *model.Job) {
 	hosts := make([]string, 0, a.Spec.Completions)
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		w, _ := t.findWorker(e.Worker)
 		hosts = append(hosts, hostOf(w.Offer.GRPCAddr))
 		return true
 	})
-	a.Job.Gang = &model.Gang{
+	a.Batch.Gang = &model.Gang{
 		Attempt: a.Gang().Attempt + 1, First: a.NextExecutor - model.ExecutorID(len(hosts)),
 		Hosts: hosts, Port: t.freeGangPort(a),
 	}
@@ -36,14 +36,14 @@ func hostOf(addr string) string {
 	return strings.Trim(addr, "[]")
 }
 
-func gangPortKey(a *model.App) []byte {
+func gangPortKey(a *model.Job) []byte {
 	return append(numKey(uint64(a.Gang().Port)), numKey(a.Number)...)
 }
 
 // freeGangPort returns a port that no gang with executors has, unless all are taken. It skips a's
 // previous port, which a lost member may still use. The start of the search depends on the time, so
 // that ports are not reused soon.
-func (t *tx) freeGangPort(a *model.App) (port int) {
+func (t *tx) freeGangPort(a *model.Job) (port int) {
 	const stride = 6181 // coprime with GangPorts; spreads out the gangs of one command
 	start := uint64(t.wall) + a.Number*stride
 	for i, taken := uint64(0), true; taken && i < model.GangPorts; i++ {
@@ -54,8 +54,8 @@ func (t *tx) freeGangPort(a *model.App) (port int) {
 	return port
 }
 
-// abortGang notes that e will not complete its attempt. settleGangs acts on it.
-func (t *tx) abortGang(a *model.App, e *model.Executor) {
+// abortGang notes that e will not complete its attempt. restartGangs acts on it.
+func (t *tx) abortGang(a *model.Job, e *model.Executor) {
 	// Members often fail on a broken connection before the leader knows that their peer's worker is lost.
 	if g := a.Gang(); !g.Aborted || e.Cause == model.CauseInfra {
 		g.Aborted, g.Culprit = true, e.ID
@@ -63,9 +63,9 @@ func (t *tx) abortGang(a *model.App, e *model.Executor) {
 	t.abortedGangs = append(t.abortedGangs, a.ID)
 }
 
-// settleGangs advances the aborted attempts that a command has touched. It runs after the command,
+// restartGangs advances the aborted attempts that a command has touched. It runs after the command,
 // whose loops over processes do not expect one exit to change other processes.
-func (t *tx) settleGangs() {
+func (t *tx) restartGangs() {
 	for _, id := range t.abortedGangs {
 		switch a, ok := t.findApp(id); {
 		case !ok || a.State.Terminal() || !a.Gang().Aborted:
@@ -83,7 +83,7 @@ func (t *tx) settleGangs() {
 
 // failsWhileStuck reports whether an aborted attempt has only STUCK members and no retry left. They may
 // never exit, and only a restart has to wait for them.
-func (t *tx) failsWhileStuck(a *model.App) (stuck bool) {
+func (t *tx) failsWhileStuck(a *model.Job) (stuck bool) {
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		stuck = e.State == model.ExecutorStuck
 		return stuck
@@ -93,17 +93,17 @@ func (t *tx) failsWhileStuck(a *model.App) (stuck bool) {
 	}
 	trial := cloneApp(a)
 	t.retryIndex(trial, exitedCulprit(a))
-	return trial.Job.Failed > 0
+	return trial.Batch.Failed > 0
 }
 
 // restartGang queues all indexes again, including those that have succeeded, or fails the job.
-func (t *tx) restartGang(a *model.App) {
-	j, e := a.Job, exitedCulprit(a)
+func (t *tx) restartGang(a *model.Job) {
+	j, e := a.Batch, exitedCulprit(a)
 	// The attempt counts as one index, which either fails or ends up in j.Waiting or j.Delayed.
 	j.Gang.Aborted, a.Completed = false, 0
 	t.retryIndex(a, e)
 	if j.Failed > 0 {
-		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Job.Index, describe(e)))
+		t.endApp(a, model.JobFailed, a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Batch.Index, describe(e)))
 		return
 	}
 	ranks := &j.Waiting
@@ -118,7 +118,7 @@ func (t *tx) restartGang(a *model.App) {
 }
 
 // exitedCulprit returns the culprit's record, which trimFinished retains, or nil if it has not exited.
-func exitedCulprit(a *model.App) *model.Executor {
+func exitedCulprit(a *model.Job) *model.Executor {
 	for _, e := range a.Finished {
 		if e.ID == a.Gang().Culprit {
 			return e
@@ -128,19 +128,19 @@ func exitedCulprit(a *model.App) *model.Executor {
 }
 
 // checkGangJob verifies that an active gang job waits, runs or stops as a whole, one attempt at a time.
-func (c *checker) checkGangJob(a *model.App) {
+func (c *checker) checkGangJob(a *model.Job) {
 	g, size, live := a.Gang(), a.Spec.Completions, a.Live[model.ProfileDefault]
 	hasCulprit := exitedCulprit(a) != nil
 	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		hasCulprit = hasCulprit || e.ID == g.Culprit
-		if len(g.Hosts) != size || e.Job == nil || e.Job.Index != g.Rank(e.ID) {
+		if len(g.Hosts) != size || e.Batch == nil || e.Batch.Index != g.Rank(e.ID) {
 			c.bad("executor %s: is not a rank of its gang's latest attempt", e.Ref())
 		}
 		return true
 	})
 	waits := !g.Aborted && a.Stopping == 0 && live+a.Completed == 0
 	runs := !g.Aborted && a.Stopping == 0 && live+a.Completed == size
-	noneLeft := live == 0 && len(a.Job.Waiting) == 0
+	noneLeft := live == 0 && len(a.Batch.Waiting) == 0
 	stops := g.Aborted && a.Stopping > 0 && noneLeft && hasCulprit
 	if !waits && !runs && !stops {
 		c.bad("application %s: gang of %d has %d live, %d stopping and %d completed members with aborted=%t",

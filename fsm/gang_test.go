@@ -11,7 +11,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func gangSpec(size, retries int) model.AppSpec {
+func gangSpec(size, retries int) model.JobSpec {
 	s := jobSpec(size, retries)
 	s.MinExecutors = size
 	return s
@@ -83,12 +83,12 @@ func TestGang_RestartsTogether(t *testing.T) {
 			g := j.startGang("w1", "w1", "w3", "w3")
 			for rank := range 4 {
 				e := j.executor(j.id, g.First+model.ExecutorID(rank))
-				if g.Attempt != 2 || e.Job.Index != rank || e.Job.Failures != tc.retries {
-					t.Errorf("rank %d of attempt %d is %+v, want attempt 2 with %d failures", rank, g.Attempt, e.Job, tc.retries)
+				if g.Attempt != 2 || e.Batch.Index != rank || e.Batch.Failures != tc.retries {
+					t.Errorf("rank %d of attempt %d is %+v, want attempt 2 with %d failures", rank, g.Attempt, e.Batch, tc.retries)
 				}
 				j.exit(int(e.ID), model.CauseClean)
 			}
-			j.wantEnd(model.AppFinished, 0, "all 4")
+			j.wantEnd(model.JobFinished, 0, "all 4")
 		})
 	}
 }
@@ -101,7 +101,7 @@ func TestGang_SuccessOutranksLateAbort(t *testing.T) {
 	j.must(killExecs(j.id, 1))
 	j.exit(0, model.CauseClean)
 	j.exit(1, model.CauseClean)
-	j.wantEnd(model.AppFinished, 0, "all 2")
+	j.wantEnd(model.JobFinished, 0, "all 2")
 }
 
 // The largest gang has more members than an application retains.
@@ -120,13 +120,13 @@ func TestGang_FailsWithItsFirstFailure(t *testing.T) {
 		rest = append(rest, ended(j.id, id, model.ExecutorFailed, model.CauseApp, 1, 0))
 	}
 	j.report1("w1", rest...)
-	j.wantEnd(model.AppFailed, 7, "the gang failed; rank 5: exit code 7")
+	j.wantEnd(model.JobFailed, 7, "the gang failed; rank 5: exit code 7")
 }
 
 func TestGang_PortsDiffer(t *testing.T) {
 	t.Parallel()
 	j := newJob(t, 1, gangSpec(1, 1))
-	other := jobRig{j.world, j.must(regApp(gangSpec(2, 0))).App}
+	other := jobRig{j.world, j.must(regApp(gangSpec(2, 0))).Job}
 	first, second := j.startGang("w1").Port, other.startGang("w1", "w1").Port
 	j.exit(0, model.CauseApp)
 	if third := j.startGang("w1").Port; first == second || third == first || third == second {
@@ -137,7 +137,7 @@ func TestGang_PortsDiffer(t *testing.T) {
 func TestGang_SkipsAPortInUse(t *testing.T) {
 	t.Parallel()
 	j := newJob(t, 1, gangSpec(1, 0))
-	taken, other := j.startGang("w1").Port, j.app(j.must(regApp(gangSpec(1, 0))).App)
+	taken, other := j.startGang("w1").Port, j.app(j.must(regApp(gangSpec(1, 0))).Job)
 	batch := begin(j.v().s, j.index+1, rollbackBatch)
 	for batch.wall = range model.GangPorts {
 		if batch.freeGangPort(other) == taken {
@@ -150,7 +150,7 @@ func TestGang_PortSearchDoesNotVisitOtherGangs(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 32)
 	var allocations []float64
 	for range 32 {
-		j := jobRig{w, w.must(regApp(gangSpec(1, 0))).App}
+		j := jobRig{w, w.must(regApp(gangSpec(1, 0))).Job}
 		j.startGang("w1")
 		batch := begin(w.v().s, w.index+1, rollbackBatch)
 		a := batch.editApp(j.app(j.id).Number)
@@ -163,7 +163,7 @@ func TestGang_PortSearchDoesNotVisitOtherGangs(t *testing.T) {
 
 func TestGang_StuckMemberDelaysOnlyARestart(t *testing.T) {
 	t.Parallel()
-	for retries, want := range []model.AppState{model.AppFailed, model.AppRunning} {
+	for retries, want := range []model.JobState{model.JobFailed, model.JobRunning} {
 		for _, stuckFirst := range []bool{false, true} {
 			j := newJob(t, 1, gangSpec(3, retries))
 			j.startGang("w1", "w1", "w1")
@@ -173,7 +173,7 @@ func TestGang_StuckMemberDelaysOnlyARestart(t *testing.T) {
 				slices.Reverse(reports)
 			}
 			j.report1("w1", reports[0])
-			j.wantEnd(model.AppRunning, 0, "")
+			j.wantEnd(model.JobRunning, 0, "")
 			j.report1("w1", reports[1])
 			if a := j.app(j.id); a.State != want || model.Wanted(a, model.ProfileDefault) > 0 {
 				t.Errorf("with %d retries, the job is %s and wants %d executors; want %s and 0", retries, a.State, model.Wanted(a, model.ProfileDefault), want)
@@ -205,9 +205,9 @@ func TestGang_RetriesAvoidTheFailingWorker(t *testing.T) {
 			}
 			return behavior{after: 1000}
 		})
-		j := jobRig{r.world, r.must(regApp(spec)).App}
+		j := jobRig{r.world, r.must(regApp(spec)).Job}
 		r.until("the job ends", 5000, func() bool { return r.app(j.id).State.Terminal() })
-		j.wantEnd(model.AppFinished, 0, "succeeded")
+		j.wantEnd(model.JobFinished, 0, "succeeded")
 	}
 }
 
@@ -215,7 +215,7 @@ func TestGang_KeepsAWorkerThatItNeeds(t *testing.T) {
 	t.Parallel()
 	service := serviceSpec(2)
 	service.MinExecutors = 2
-	for _, spec := range []model.AppSpec{gangSpec(2, 5), service} {
+	for _, spec := range []model.JobSpec{gangSpec(2, 5), service} {
 		r := newRig(t, 2, 1, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w2"} })
 		r.must(regApp(spec))
 		r.until("four launches on w2", 9000, func() bool { return r.launches["w2"] >= 4 })
@@ -231,7 +231,7 @@ func TestGang_RandomFaults(t *testing.T) {
 			return behavior{after: int64(g.num("runs", 3, 9) * rigStep), term: int64(g.num("stops", 0, 2) * rigStep)}
 		})
 		spec := gangSpec(g.num("size", 1, 4), g.num("retries", 0, 2))
-		j, crashes := jobRig{r.world, r.must(regApp(spec)).App}, 0
+		j, crashes := jobRig{r.world, r.must(regApp(spec)).Job}, 0
 		for range 10 {
 			r.step()
 			worker := fmt.Sprint("w", g.num("worker", 1, 3))
@@ -251,6 +251,6 @@ func TestGang_RandomFaults(t *testing.T) {
 			}
 		}
 		r.until("the job ends", 5000, func() bool { return r.app(j.id).State.Terminal() })
-		j.wantEnd(model.AppFinished, 0, "succeeded")
+		j.wantEnd(model.JobFinished, 0, "succeeded")
 	})
 }

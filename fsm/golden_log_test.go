@@ -38,7 +38,7 @@ func TestApply_GoldenLog(t *testing.T) { // not parallel: it writes the files th
 	})
 	writeMissing(t, goldenHashes, []byte(strings.Join(got, "\n")+"\n"))
 	wantGoldenHashes(t, got)
-	for _, kind := range []model.Kind{model.KindJob, model.KindService, model.KindTasks, model.KindSpark, model.KindDriver} {
+	for _, kind := range []model.Kind{model.KindBatch, model.KindService, model.KindTasks, model.KindSpark, model.KindDriver} {
 		if !kinds[kind] {
 			t.Errorf("no workload of kind %s runs and terminates in the golden log", kind)
 		}
@@ -176,14 +176,14 @@ func scriptedLog(t *testing.T) (log []byte) {
 // scriptReservation preempts a whole gang, a driver and a stopping executor for a reservation.
 func scriptReservation(w *world) {
 	w.withWorkers(1, 4).must(setting(model.SettingPolicy, "fair"))
-	gang, killed := w.must(regApp(gangOf(jobSpecOf(2, 2)))).App, w.must(regApp(serviceSpec(1))).App
+	gang, killed := w.must(regApp(gangOf(jobSpecOf(2, 2)))).Job, w.must(regApp(serviceSpec(1))).Job
 	member := placement(gang, "w1", 1, 1)
 	member.Gang = 1
 	w.must(place(member, member, placement(killed, "w1", 1, 1)))
 	d := w.must(submitDriver(driverOf(true))).Driver
 	w.claimed(model.Claim{Claimant: d.Owner(), Reserve: true})
 	w.must(placeDrivers(&replogv1.DriverPlacement{Driver: string(d), Worker: "w1", Incarnation: 1, Secret: secret}))
-	bens := w.must(fromUser("ben", regApp(serviceSpec(4)))).App
+	bens := w.must(fromUser("ben", regApp(serviceSpec(4)))).Job
 	for _, reserve := range []bool{true, false, true} {
 		w.claimed(model.Claim{Claimant: bens, Reserve: reserve, Release: !reserve})
 	}
@@ -191,7 +191,7 @@ func scriptReservation(w *world) {
 	for _, c := range []model.Claim{takes(bens, 1, killed, 0), takes(bens, 1, d.Owner(), 1), takes(bens, 1, gang, 0, 1)} {
 		w.claimed(c)
 		for _, v := range c.Victims {
-			w.report1("w1", ended(v.Ref.App, int(v.Ref.Executor), model.ExecutorKilled, model.CauseKill, -1, 15))
+			w.report1("w1", ended(v.Ref.Job, int(v.Ref.Executor), model.ExecutorKilled, model.CauseKill, -1, 15))
 		}
 		w.placed(bens, "w1", 1)
 	}
@@ -199,7 +199,7 @@ func scriptReservation(w *world) {
 
 func scriptPreemption(w *world) {
 	c := w.splitting(2)
-	anns, bens := c.Victims[0].Ref.App, c.Claimant
+	anns, bens := c.Victims[0].Ref.Job, c.Claimant
 	w.must(claims(takes(bens, 3, anns, 0), takes(bens, 1, anns), takes(bens, 1, anns, 9))) // all rejected
 	w.claimed(c)
 	w.report1("w1", ended(anns, 0, model.ExecutorKilled, model.CauseKill, -1, 15))
@@ -216,7 +216,7 @@ func scriptPreemption(w *world) {
 func scriptOperations(w *world) {
 	w.withWorkers(1, 4).must(regMaster("m1", "a:1"))
 	job := w.endedJob("cy", model.Submission{App: new(jobSpecOf(1, 1))})
-	w.killJob(w.must(rerunIn(w.v(), job)).App)
+	w.killJob(w.must(rerunIn(w.v(), job)).Job)
 	w.must(removeMaster("m1"))
 	w.must(createToken("ann", model.RoleSubmitter, 0))
 	w.must(revokeToken(hashOf("ann")))
@@ -225,11 +225,11 @@ func scriptOperations(w *world) {
 	w.must(startConnect("bob", false, ""))
 	w.must(startConnect("bob", false, ""))
 	w.must(killDriver(w.must(startConnect("bob", true, "1")).Driver))
-	app := w.must(withID(regApp(driverSpec()), "request-1", 0)).App
+	app := w.must(withID(regApp(driverSpec()), "request-1", 0)).Job
 	w.must(withID(regApp(driverSpec()), "request-1", 0))
 	w.must(confirm(app, int32(w.placed(app, "w1", 1))))
 	w.must(drain(model.Drain{}, "w1"))
-	w.must(stopDrained("w1", w.index, "replaced", model.ExecutorRef{App: app}))
+	w.must(stopDrained("w1", w.index, "replaced", model.ExecutorRef{Job: app}))
 	w.must(targets(app, 0, 3))
 	w.must(noteApp(app, "quarantined"))
 	w.must(excludeWorker("w1", "", false))
@@ -239,7 +239,7 @@ func scriptOperations(w *world) {
 }
 
 func scriptGang(w *world) {
-	j := jobRig{w, w.withWorkers(2, 4).must(regApp(gangSpec(2, 1))).App}
+	j := jobRig{w, w.withWorkers(2, 4).must(regApp(gangSpec(2, 1))).Job}
 	j.startGang("w1", "w2")
 	j.exit(0, model.CauseApp)
 	j.exit(1, model.CauseKill)

@@ -13,7 +13,7 @@ func TestGroups_KillNeedsGrantAndUsersOwnCredential(t *testing.T) {
 	t.Parallel()
 	for _, grant := range []string{"group.oncall.user.etl", "group.oncall.queue.default"} {
 		w := newWorld(t).withWorkers(1, 4)
-		app := w.must(asSubmitter("etl", "certificate", regApp(serviceSpec(1)))).App
+		app := w.must(asSubmitter("etl", "certificate", regApp(serviceSpec(1)))).Job
 		driver := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Driver
 		own := w.must(asSubmitter("bob", "certificate", submitDriver(driverOf(true)))).Driver
 		w.launch(driver, "w1")
@@ -85,7 +85,7 @@ func TestGroups_KillStaysInGrantedQueue(t *testing.T) {
 	driver.Spark, spec.Queue = true, "adhoc"
 	id := w.must(asSubmitter("etl", "certificate", submitDriver(driver))).Driver
 	w.launch(id, "w1")
-	app := w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec))).App
+	app := w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec))).Job
 	w.rejected(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner)
 	w.must(setting("group.oncall.queue.default", "kill"))
 	w.must(asSubmitter("bob", "certificate", killApp(app)))
@@ -112,7 +112,7 @@ func TestGroups_KillGrantDoesNotKillAnApplicationWithoutItsDriver(t *testing.T) 
 	id := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Driver
 	w.launch(id, "w1")
 	spec.Queue, spec.Driver, spec.Attempt = "dev", id, 1
-	register := func() model.AppID { return w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec))).App }
+	register := func() model.JobID { return w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec))).Job }
 	app := register()
 	w.refused(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner, "hearth kill "+string(id))
 	w.must(setting("group.oncall.queue.default", "kill"))
@@ -141,7 +141,7 @@ func TestGroups_KillGrantStartsNothing(t *testing.T) {
 
 		replacement := serviceSpec(1)
 		replacement.Replace, replacement.User = true, "ann"
-		bobs := w.app(w.must(asSubmitter("bob", "certificate", regApp(replacement))).App)
+		bobs := w.app(w.must(asSubmitter("bob", "certificate", regApp(replacement))).Job)
 		if bobs.Principal != "bob" || len(bobs.Replaces) > 0 {
 			t.Errorf("Bob's job belongs to %s and replaces %v, want his own that replaces nothing", bobs.Principal, bobs.Replaces)
 		}

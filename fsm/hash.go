@@ -106,17 +106,17 @@ func (h *hasher) offer(w *model.Worker) Hash {
 
 // app excludes the spec and the terminated executors, which are large and immutable and are hashed
 // separately.
-func (h *hasher) app(a *model.App) Hash {
-	p := codec.AppStatusToProto(a)
+func (h *hasher) app(a *model.Job) Hash {
+	p := codec.JobStatusToProto(a)
 	p.Reason = ""
-	if p.GetJob() != nil {
-		p.Job.FirstFailure = ""
+	if p.GetBatch() != nil {
+		p.Batch.FirstFailure = ""
 	}
 	return h.sum(tagApp, p)
 }
 
-func (h *hasher) spec(a *model.App) Hash {
-	return h.sum(tagSpec, &replogv1.App{Id: string(a.ID), Spec: codec.SpecToProto(a.Spec)})
+func (h *hasher) spec(a *model.Job) Hash {
+	return h.sum(tagSpec, &replogv1.Job{Id: string(a.ID), Spec: codec.SpecToProto(a.Spec)})
 }
 
 func (h *hasher) executor(e *model.Executor) Hash { return h.process(tagExecutor, e) }

@@ -13,16 +13,16 @@ func TestHasher_GoldenHashes(t *testing.T) {
 	gpus := model.Resources{"gpu": {"0", "1"}, "fpga": {"a"}}
 	profile := model.Profile{Cores: 2, MemoryMiB: 512, Resources: map[string]int{"gpu": 2, "fpga": 1}}
 	worker := &model.Worker{ID: "w1", Incarnation: 3, Offer: model.Offer{Cores: 8, MemoryMiB: 4096, Resources: gpus}}
-	executor := &model.Executor{App: "a1", ID: 2, Worker: "w1", Cores: 2, Resources: gpus, ExitCode: -1, PlacedWall: 1 << 40, Leaving: true}
-	app := &model.App{
+	executor := &model.Executor{Job: "a1", ID: 2, Worker: "w1", Cores: 2, Resources: gpus, ExitCode: -1, PlacedWall: 1 << 40, Leaving: true}
+	app := &model.Job{
 		ID: "a1", Number: 1, Token: "secret", CoresLeaving: 2,
 		Profiles: map[int]model.Profile{0: profile, 1: {}}, Targets: map[int]int{0: 4, 1: 0},
-		Spec: model.AppSpec{
+		Spec: model.JobSpec{
 			Name: "größe", Profile: profile,
 			ProcessSpec: model.ProcessSpec{Require: map[string]string{"zone": "a", "arch": "arm64"}},
 		},
 	}
-	result := encodeResult(Result{Text: "ok", Index: 7, App: "a1", Placements: []PlacementResult{{Executor: 2}, {}}})
+	result := encodeResult(Result{Text: "ok", Index: 7, Job: "a1", Placements: []PlacementResult{{Executor: 2}, {}}})
 
 	var h hasher
 	for _, tc := range []struct {

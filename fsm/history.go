@@ -15,7 +15,7 @@ import (
 const maxExpiredRecords = 1024
 
 // historyKey is the kind and number of an application or driver. It is nil for a malformed ID.
-func historyKey(id model.AppID) []byte {
+func historyKey(id model.JobID) []byte {
 	n, err := id.Number()
 	if err != nil {
 		return nil
@@ -37,7 +37,7 @@ func addAllocated(coreMs, memoryMiBMs *int64, finished []*model.Executor) {
 }
 
 // raisePeaks updates the footprint of a writable application after a placement.
-func raisePeaks(a *model.App) {
+func raisePeaks(a *model.Job) {
 	executors := a.Stopping
 	for _, n := range a.Live {
 		executors += n
@@ -48,7 +48,7 @@ func raisePeaks(a *model.App) {
 }
 
 // recordApp adds a terminated application to the history, or updates it after a late executor exit.
-func (t *tx) recordApp(a *model.App) {
+func (t *tx) recordApp(a *model.Job) {
 	others := maps.Clone(a.FinishedCount)
 	for _, e := range a.Finished[:max(0, len(a.Finished)-1)] {
 		others[e.Cause]++
@@ -67,7 +67,7 @@ func (t *tx) recordApp(a *model.App) {
 }
 
 // eventLogOf returns nil if the application has no event log.
-func eventLogOf(a *model.App) *model.EventLog {
+func eventLogOf(a *model.Job) *model.EventLog {
 	if a.EventLogApp() == "" {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
 	t.historyOrder.put(historyOrderKey(rec), rec)
 	t.indexSubmission(rec, 1)
 	t.chargeHistoryRecord(rec, 1)
-	t.indexDriverApp(rec.JobDriver(), rec.ID)
+	t.indexDriverApp(rec.MergedInto(), rec.ID)
 }
 
 // chargeHistoryRecord charges a record and its submission to their owner if by is 1, and removes those charges if by
@@ -179,16 +179,16 @@ func (t *tx) evictHistoryRecord(rec *model.HistoryRecord) {
 	t.history.remove(historyKey(rec.ID))
 	t.indexSubmission(rec, -1)
 	t.chargeHistoryRecord(rec, -1)
-	t.indexDriverApp(rec.JobDriver(), rec.ID)
+	t.indexDriverApp(rec.MergedInto(), rec.ID)
 }
 
 // findAppOrEvicted is like findApp, but falls back to the history. The result is read-only.
-func (t *tx) findAppOrEvicted(id model.AppID) (*model.App, bool) {
+func (t *tx) findAppOrEvicted(id model.JobID) (*model.Job, bool) {
 	if a, ok := t.findApp(id); ok || model.IsDriver(id) {
 		return a, ok
 	}
 	if rec, ok := t.history.get(historyKey(id)); ok && rec.ID == id {
-		return rec.AsApp(), true
+		return rec.AsJob(), true
 	}
 	return nil, false
 }
@@ -205,7 +205,7 @@ func (t *tx) findDriverOrEvicted(id model.DriverID) (*model.Driver, bool) {
 }
 
 // HistoryRecord looks up a terminated application or driver in the history.
-func (v *View) HistoryRecord(id model.AppID) (*model.HistoryRecord, bool) {
+func (v *View) HistoryRecord(id model.JobID) (*model.HistoryRecord, bool) {
 	if rec, ok := v.s.history.get(historyKey(id)); ok && rec.ID == id {
 		return rec, true
 	}
@@ -214,7 +214,7 @@ func (v *View) HistoryRecord(id model.AppID) (*model.HistoryRecord, bool) {
 
 // History visits the history, the latest termination first, until visit returns false. If before is not
 // empty, it starts after that record, and visits nothing if that record has expired.
-func (v *View) History(before model.AppID, visit func(*model.HistoryRecord) bool) {
+func (v *View) History(before model.JobID, visit func(*model.HistoryRecord) bool) {
 	rest := func(_ string, rec *model.HistoryRecord) bool { return rec.ID == before || visit(rec) }
 	if before == "" {
 		v.s.historyOrder.tree.reverse(rest)
@@ -257,7 +257,7 @@ func (v *View) OldestInHistory() (*model.HistoryRecord, bool) {
 
 // Expired reports whether id has a number that the cluster has assigned and no longer has a record
 // of. Numbers that a restore has skipped count as assigned.
-func (v *View) Expired(id model.AppID) bool {
+func (v *View) Expired(id model.JobID) bool {
 	n, err := id.Number()
 	if _, kept := v.s.history.get(historyKey(id)); kept || err != nil || n == 0 {
 		return false
@@ -285,7 +285,7 @@ func (c *checker) checkHistory() {
 	}
 	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool {
 		driverEnded := rec.Kind == model.KindDriver && model.DriverState(rec.State).Terminal()
-		terminal := model.AppState(rec.State).Terminal() || driverEnded
+		terminal := model.JobState(rec.State).Terminal() || driverEnded
 		indexed, _ := c.s.historyOrder.tree.get(historyOrderKey(rec))
 		if indexed != rec || historyKey(rec.ID) == nil || !terminal || rec.EndedTick < 0 {
 			c.bad("record %q: id, state %q, tick or index entry is not valid", rec.ID, rec.State)

@@ -13,10 +13,10 @@ import (
 )
 
 // endApps registers and kills n applications, 1 ms apart.
-func (w *world) endApps(n int) (ids []model.AppID) {
+func (w *world) endApps(n int) (ids []model.JobID) {
 	w.t.Helper()
 	for range n {
-		id := w.after(1).must(regApp(driverSpec())).App
+		id := w.after(1).must(regApp(driverSpec())).Job
 		w.must(killApp(id))
 		ids = append(ids, id)
 	}
@@ -24,9 +24,9 @@ func (w *world) endApps(n int) (ids []model.AppID) {
 }
 
 // wantHistory checks the history that follows before. want lists the oldest job first.
-func (w *world) wantHistory(before model.AppID, want ...model.AppID) {
+func (w *world) wantHistory(before model.JobID, want ...model.JobID) {
 	w.t.Helper()
-	var got []model.AppID
+	var got []model.JobID
 	w.v().History(before, func(j *model.HistoryRecord) bool { got = append(got, j.ID); return true })
 	if slices.Reverse(got); !slices.Equal(got, want) {
 		w.t.Errorf("history: got %v, want %v", got, want)
@@ -34,7 +34,7 @@ func (w *world) wantHistory(before model.AppID, want ...model.AppID) {
 }
 
 // runExecutors runs n executors one after the other, each for a second.
-func (w *world) runExecutors(app model.AppID, n int) {
+func (w *world) runExecutors(app model.JobID, n int) {
 	w.t.Helper()
 	for range n {
 		id := w.placed(app, "w1", 1)
@@ -46,7 +46,7 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false // the snapshot below checks the invariants
-	app := w.must(regApp(jobSpecOf(1, 1))).App
+	app := w.must(regApp(jobSpecOf(1, 1))).Job
 	w.runExecutors(app, 1)
 	driver := w.must(submitDriver(driverOf(false))).Driver
 	w.launch(driver, "w1")
@@ -59,21 +59,21 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for id, want := range map[model.AppID][]any{
+	for id, want := range map[model.JobID][]any{
 		app:            {"FINISHED", 0, "ann", int64(1000), int64(512_000), model.WorkerID("w1"), model.Secret("")},
 		driver.Owner(): {"FAILED", 7, "ann", int64(3000), int64(1_536_000), model.WorkerID("w1"), model.Secret("")},
 	} {
 		j, ok := w.v().HistoryRecord(id)
-		if _, full := w.v().Executor(model.ExecutorRef{App: id, Executor: j.Last.ID}); full || !ok {
+		if _, full := w.v().Executor(model.ExecutorRef{Job: id, Executor: j.Last.ID}); full || !ok {
 			t.Fatalf("%s: in the history %t, in full %t; want only in the history", id, ok, full)
 		}
 		if diff := cmp.Diff(want, []any{j.State, j.ExitCode, j.User, j.CoreMs, j.MemoryMiBMs, j.Last.Worker, j.Last.Secret}); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", id, diff)
 		}
 	}
-	w.rejected(killApp(app), model.RejectAppEnded)
+	w.rejected(killApp(app), model.RejectJobEnded)
 	w.rejected(killDriver(driver), model.RejectDriverEnded)
-	w.rejected(killApp(driver.Owner()), model.RejectUnknownApp)
+	w.rejected(killApp(driver.Owner()), model.RejectUnknownJob)
 	w.rejected(ownOnly(killApp(killed), "eve"), model.RejectNotOwner)
 	if !w.must(killApp(killed)).Repeated {
 		t.Error("a second kill was not reported as repeated")
@@ -85,11 +85,11 @@ func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false
 	const runs = model.MaxFinishedExecutorsEnded + 5
-	app := w.must(regApp(jobSpecOf(1, runs+1))).App
+	app := w.must(regApp(jobSpecOf(1, runs+1))).Job
 	w.runExecutors(app, runs)
 	last := w.placed(app, "w1", 1)
 	kill := killApp(app)
-	kill.GetKillApp().Reason = strings.Repeat("x", model.MaxReasonBytes)
+	kill.GetKillJob().Reason = strings.Repeat("x", model.MaxReasonBytes)
 	w.must(kill)
 	w.after(500).report1("w1", ended(app, last, model.ExecutorKilled, model.CauseKill, -1, 15))
 	if j, _ := w.v().HistoryRecord(app); j.CoreMs != runs*1000+500 || len(j.Reason) != model.MaxHistoryReasonBytes {
@@ -104,12 +104,12 @@ func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 func TestFootprint_ReachesTheHistory(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
-	exit := func(owner model.AppID, id int, cpuMs, rssMiB int64) {
+	exit := func(owner model.JobID, id int, cpuMs, rssMiB int64) {
 		rep := ended(owner, id, model.ExecutorExited, model.CauseClean, 0, 0)
 		rep.CpuMs, rep.MaxRssMib = cpuMs, rssMiB
 		w.report1("w1", rep)
 	}
-	app := w.must(regApp(jobSpecOf(2, 3))).App
+	app := w.must(regApp(jobSpecOf(2, 3))).Job
 	first, second := w.placed(app, "w1", 1), w.placed(app, "w1", 1)
 	exit(app, first, 700, 300)
 	exit(app, second, -5, -5)
@@ -120,7 +120,7 @@ func TestFootprint_ReachesTheHistory(t *testing.T) {
 	w.launch(driver, "w1")
 	exit(driver.Owner(), 1, 9, 80)
 
-	for id, want := range map[model.AppID]model.Footprint{
+	for id, want := range map[model.JobID]model.Footprint{
 		app:            {PeakExecutors: 2, PeakCores: 2, PeakMemoryMiB: 1024, CPUMs: 750, MaxRSSMiB: 300, MaxRSSAllocatedMiB: 512},
 		driver.Owner(): {PeakCores: 1, PeakMemoryMiB: 512, CPUMs: 9, MaxRSSMiB: 80, MaxRSSAllocatedMiB: 512},
 	} {
@@ -137,7 +137,7 @@ func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
 	w.wantHistory(ids[2], ids[:2]...)
 	w.after(model.DefaultHistoryRetentionMs - 3).must(settle())
 	w.wantHistory("", ids...)
-	w.after(1).rejected(killApp("app-20261201044001-9999"), model.RejectUnknownApp) // changes nothing
+	w.after(1).rejected(killApp("app-20261201044001-9999"), model.RejectUnknownJob) // changes nothing
 	w.must(settle())
 	w.wantHistory("", ids[1:]...)
 	w.wantHistory(ids[0])

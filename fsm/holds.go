@@ -13,7 +13,7 @@ import (
 
 // holder is an application or a driver, as the owner of holds. Its slice is replaced, never modified.
 type holder struct {
-	id       model.AppID
+	id       model.JobID
 	tenant   model.Tenant
 	holds    []model.Hold
 	profiles map[int]model.Profile
@@ -22,7 +22,7 @@ type holder struct {
 
 func (o *holder) amount(h model.Hold) model.Amount { return o.profiles[h.Profile].Amount(h.Cores) }
 
-func (t *tx) holder(id model.AppID) holder {
+func (t *tx) holder(id model.JobID) holder {
 	if a, ok := t.findApp(id); ok {
 		return holder{id, a.Tenant(), a.Holds, a.Profiles, a.Spec.Require}
 	}
@@ -59,14 +59,14 @@ func (t *tx) countVictim(e *model.Executor, n int) {
 // recountHolds rebuilds both indexes from the records.
 func (t *tx) recountHolds() {
 	t.holds, t.victims = newIndex[model.Amount]().begin(), newIndex[model.Amount]().begin()
-	index := func(id model.AppID, holds []model.Hold) bool {
+	index := func(id model.JobID, holds []model.Hold) bool {
 		for _, h := range holds {
 			o := t.holder(id)
 			t.indexHold(&o, h, 1)
 		}
 		return true
 	}
-	t.apps.walk(nil, func(a *model.App) bool { return index(a.ID, a.Holds) })
+	t.apps.walk(nil, func(a *model.Job) bool { return index(a.ID, a.Holds) })
 	t.drivers.walk(nil, func(d *model.Driver) bool { return index(d.ID.Owner(), d.Holds) })
 	t.executors.walk(nil, func(e *model.Executor) bool { t.countVictim(e, 1); return true })
 }
@@ -83,7 +83,7 @@ func (t *tx) chargeHold(o *holder, h model.Hold, n int) {
 	}
 }
 
-func (t *tx) storeHolds(id model.AppID, holds []model.Hold) {
+func (t *tx) storeHolds(id model.JobID, holds []model.Hold) {
 	if a, ok := t.findApp(id); ok {
 		t.editApp(a.Number).Holds = holds
 	} else if d, ok := t.findDriver(model.DriverID(id)); ok {
@@ -92,7 +92,7 @@ func (t *tx) storeHolds(id model.AppID, holds []model.Hold) {
 }
 
 // addHolds gives an application or driver holds that outlast victims which are marked now.
-func (t *tx) addHolds(id model.AppID, holds ...model.Hold) {
+func (t *tx) addHolds(id model.JobID, holds ...model.Hold) {
 	o, s := t.holder(id), t.meta.settings
 	all := slices.Clip(o.holds)
 	for _, h := range holds {
@@ -104,7 +104,7 @@ func (t *tx) addHolds(id model.AppID, holds ...model.Hold) {
 }
 
 // dropHolds ends the holds that drop selects. It is called for each hold, newest first.
-func (t *tx) dropHolds(id model.AppID, drop func(i int, h model.Hold) bool) {
+func (t *tx) dropHolds(id model.JobID, drop func(i int, h model.Hold) bool) {
 	o := t.holder(id)
 	kept := o.holds
 	for i, h := range slices.Backward(o.holds) {
@@ -127,7 +127,7 @@ func (t *tx) dropHolds(id model.AppID, drop func(i int, h model.Hold) bool) {
 
 func everyHold(int, model.Hold) bool { return true }
 
-func (t *tx) expireHolds(id model.AppID) {
+func (t *tx) expireHolds(id model.JobID) {
 	t.dropHolds(id, func(_ int, h model.Hold) bool { return h.UntilTick < t.tick })
 }
 
@@ -142,15 +142,15 @@ func holdable(w *model.Worker, h model.Hold, require map[string]string) bool {
 	return w.Schedulable() && w.Incarnation == h.Incarnation && model.HasLabels(w, require)
 }
 
-// unsettled lists the records that a command has edited while holds existed. It may have duplicates.
-type unsettled struct {
+// holdEdits lists the records that a command has edited while holds existed. It may have duplicates.
+type holdEdits struct {
 	workers []model.WorkerID
 	apps    []uint64
 }
 
-// settleHolds ends the holds that a command has made useless or impossible. It looks only at the records
+// dropStaleHolds ends the holds that a command has made useless or impossible. It looks only at the records
 // that this command has edited: those of the whole batch would make a batch quadratic.
-func (t *tx) settleHolds() {
+func (t *tx) dropStaleHolds() {
 	if t.holds.n == 0 {
 		return
 	}
@@ -159,8 +159,8 @@ func (t *tx) settleHolds() {
 			t.dropHolds(id, everyHold)
 		}
 	}
-	slices.Sort(t.unsettled.workers)
-	for _, worker := range slices.Compact(t.unsettled.workers) {
+	slices.Sort(t.holdEdits.workers)
+	for _, worker := range slices.Compact(t.holdEdits.workers) {
 		w, known := t.findWorker(worker)
 		for _, id := range holdersOn(t.holds.now(), workerPrefix(worker)) {
 			require := t.holder(id).require
@@ -172,17 +172,17 @@ func (t *tx) settleHolds() {
 			})
 		}
 	}
-	slices.Sort(t.unsettled.apps)
-	for _, number := range slices.Compact(t.unsettled.apps) {
+	slices.Sort(t.holdEdits.apps)
+	for _, number := range slices.Compact(t.holdEdits.apps) {
 		if a, ok := t.apps.get(numKey(number)); ok && len(a.Holds) > 0 {
 			t.trimHolds(a)
 		}
 	}
-	t.unsettled = unsettled{}
+	t.holdEdits = holdEdits{}
 }
 
 // trimHolds ends the holds that a writable application no longer wants or may not use.
-func (t *tx) trimHolds(a *model.App) {
+func (t *tx) trimHolds(a *model.Job) {
 	t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return a.Quarantined || excluded(a, h.Worker, t.tick) })
 	unmet := make(map[int]int, len(a.Profiles))
 	for id := range a.Profiles {
@@ -200,10 +200,10 @@ func (t *tx) trimHolds(a *model.App) {
 type amounts = *ordered[model.Amount]
 
 // holdersOn returns the owners of the holds whose keys have a prefix, sorted by ID.
-func holdersOn(holds amounts, prefix []byte) []model.AppID {
-	var ids []model.AppID
+func holdersOn(holds amounts, prefix []byte) []model.JobID {
+	var ids []model.JobID
 	walkPrefix(holds, prefix, func(key string, _ model.Amount) bool {
-		ids = append(ids, model.AppID(key[strings.IndexByte(key, 0)+1:]))
+		ids = append(ids, model.JobID(key[strings.IndexByte(key, 0)+1:]))
 		return true
 	})
 	slices.Sort(ids)
@@ -279,7 +279,7 @@ func holdKey(kind byte, holds []model.Hold, number uint64) []byte {
 
 // graceKey returns the deadline key of a victim, which makes its application due at PreemptTick.
 func graceKey(e *model.Executor) []byte {
-	app, _ := e.App.Number()
+	app, _ := e.Job.Number()
 	return binary.BigEndian.AppendUint64(limitKey(dueApp, e.PreemptTick-1, uint64(e.ID)), app)
 }
 
@@ -290,7 +290,7 @@ func (t *tx) indexExecutor(e *model.Executor, by int) {
 }
 
 // Holders returns the applications and drivers that have holds, sorted by ID.
-func (v *Scheduling) Holders() []model.AppID { return holdersOn(v.s.holds.tree.m, nil) }
+func (v *Scheduling) Holders() []model.JobID { return holdersOn(v.s.holds.tree.m, nil) }
 
 // Room returns the capacity of a worker that is free or being freed by preemption, and is not held.
 func (v *Scheduling) Room(id model.WorkerID) model.Amount {
@@ -330,7 +330,7 @@ func (c *checker) checkHolds() {
 		}
 	}
 	c.s.executors.walk(nil, func(e *model.Executor) bool {
-		leaving := e.Leaving || model.IsDriver(e.App)
+		leaving := e.Leaving || model.IsDriver(e.Job)
 		stopping := leaving && !e.State.Live()
 		if e.PreemptTick != 0 && !stopping {
 			c.bad("process %s: is preempted, but is not leaving", e.Ref())

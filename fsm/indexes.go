@@ -60,7 +60,7 @@ func (t *tx) indexDriver(d *model.Driver, by int) {
 	}
 }
 
-func (t *tx) indexApp(a *model.App, by int) {
+func (t *tx) indexApp(a *model.Job, by int) {
 	if a.State.Terminal() {
 		if a.UnconfirmedUntil > 0 {
 			t.indexDeadline(limitKey(dueApp, a.UnconfirmedUntil, a.Number), by)
@@ -73,7 +73,7 @@ func (t *tx) indexApp(a *model.App, by int) {
 	if len(a.Holds) > 0 {
 		t.indexDeadline(holdKey(dueApp, a.Holds, a.Number), by)
 	}
-	if tick := a.Job.NextRetryTick(); tick > 0 {
+	if tick := a.Batch.NextRetryTick(); tick > 0 {
 		t.indexDeadline(limitKey(dueApp, tick, a.Number), by)
 	}
 	if len(a.Excluded) > 0 || len(a.Failures) > 0 {
@@ -124,9 +124,9 @@ func (s *state) overdue(kind byte, tick int64) []uint64 {
 // without a state change.
 func (v *View) HasDeadlines() bool { return v.s.deadlines.n > 0 }
 
-// Due returns the applications that SettleApps would change at tick, in registration order: those
+// Due returns the applications that ExpireJobs would change at tick, in registration order: those
 // with an expired runtime limit, exclusion, failure, hold, preemption grace or UnconfirmedUntil.
-func (v *View) Due(tick int64) []model.AppID {
+func (v *View) Due(tick int64) []model.JobID {
 	due := v.s.overdue(dueApp, tick)
 	v.s.deadlines.tree.walkPrefix([]byte{dueFailures}, func(key string, _ struct{}) bool {
 		n := numberIn(key)
@@ -136,7 +136,7 @@ func (v *View) Due(tick int64) []model.AppID {
 		return true
 	})
 	slices.Sort(due)
-	var out []model.AppID
+	var out []model.JobID
 	for _, n := range slices.Compact(due) {
 		if a, ok := v.s.apps.get(numKey(n)); ok {
 			out = append(out, a.ID)
@@ -183,7 +183,7 @@ func (c *checker) checkDerived() {
 		}
 		return true
 	})
-	c.s.apps.walk(nil, func(a *model.App) bool {
+	c.s.apps.walk(nil, func(a *model.Job) bool {
 		if a.State.Terminal() {
 			if a.UnconfirmedUntil > 0 {
 				due[string(limitKey(dueApp, a.UnconfirmedUntil, a.Number))] = true
@@ -196,7 +196,7 @@ func (c *checker) checkDerived() {
 		if len(a.Holds) > 0 {
 			due[string(holdKey(dueApp, a.Holds, a.Number))] = true
 		}
-		if tick := a.Job.NextRetryTick(); tick > 0 {
+		if tick := a.Batch.NextRetryTick(); tick > 0 {
 			due[string(limitKey(dueApp, tick, a.Number))] = true
 		}
 		if len(a.Excluded)+len(a.Failures) > 0 {

@@ -54,7 +54,7 @@ func BenchmarkDue(b *testing.B) {
 			"index": func() int { return len(v.Due(w.tick)) },
 			"scan": func() int {
 				found := 0
-				v.ActiveApps(func(a *model.App) bool {
+				v.ActiveApps(func(a *model.Job) bool {
 					if appDue(a, w.tick, 0) {
 						found++
 					}

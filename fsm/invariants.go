@@ -145,19 +145,19 @@ func sameUsage(a, b model.Usage) bool {
 }
 
 func (c *checker) checkApps() {
-	c.s.apps.walk(nil, func(a *model.App) bool {
+	c.s.apps.walk(nil, func(a *model.Job) bool {
 		c.checkApp(a)
 		return true
 	})
 }
 
-func (c *checker) checkApp(a *model.App) {
+func (c *checker) checkApp(a *model.Job) {
 	n, err := a.ID.Number()
 	numberMatches := err == nil && !model.IsDriver(a.ID) && n == a.Number
 	if !numberMatches || a.Number >= c.s.meta.nextApp || a.Number == 0 {
 		c.bad("application %q has number %d; the next is %d", a.ID, a.Number, c.s.meta.nextApp)
 	}
-	if !slices.Contains(model.AppStates(), a.State) {
+	if !slices.Contains(model.JobStates(), a.State) {
 		c.bad("application %s: state %q", a.ID, a.State)
 	}
 	live := map[int]int{}
@@ -196,7 +196,7 @@ func (c *checker) checkApp(a *model.App) {
 		c.bad("application %s: is %s with live executors %v", a.ID, a.State, live)
 	}
 	hadExecutors := cores > 0 || len(a.Finished) > 0
-	if a.State == model.AppWaiting && hadExecutors {
+	if a.State == model.JobWaiting && hadExecutors {
 		c.bad("application %s: is %s but has had executors", a.ID, a.State)
 	}
 	if a.EndedTick < 0 || len(a.Failures) > model.MaxFailuresKept || profilesInUse(a.Targets) > model.MaxProfiles {
@@ -204,10 +204,10 @@ func (c *checker) checkApp(a *model.App) {
 			a.ID, len(a.Failures), len(a.Profiles), a.EndedTick)
 	}
 	c.checkFinished(a)
-	c.checkJob(a)
+	c.checkBatch(a)
 }
 
-func (c *checker) checkFinished(a *model.App) {
+func (c *checker) checkFinished(a *model.Job) {
 	limit := model.MaxFinishedExecutors
 	if a.State.Terminal() {
 		limit = model.MaxFinishedExecutorsEnded
@@ -218,7 +218,7 @@ func (c *checker) checkFinished(a *model.App) {
 	seen := make(map[model.ExecutorID]bool, len(a.Finished))
 	for _, e := range a.Finished {
 		_, alive := c.s.executors.get(executorKey(a.Number, e.ID))
-		badID := seen[e.ID] || e.App != a.ID || e.ID < 0 || e.ID >= a.NextExecutor
+		badID := seen[e.ID] || e.Job != a.ID || e.ID < 0 || e.ID >= a.NextExecutor
 		if alive || badID || !e.State.Terminal() {
 			c.bad("application %s: terminated executor %s in state %s is inconsistent", a.ID, e.Ref(), e.State)
 		}
@@ -229,11 +229,11 @@ func (c *checker) checkFinished(a *model.App) {
 func (c *checker) checkExecutors() {
 	c.s.executors.tree.walk(func(key string, en *entry[model.Executor]) bool {
 		k, e := []byte(key), en.rec
-		if model.IsDriver(e.App) {
+		if model.IsDriver(e.Job) {
 			c.checkAttempt(k, e)
 			return true
 		}
-		a, ok := c.s.app(e.App)
+		a, ok := c.s.app(e.Job)
 		switch {
 		case !ok:
 			c.bad("executor %s: its application does not exist", e.Ref())
@@ -294,7 +294,7 @@ func (c *checker) checkRequests() {
 
 func (c *checker) checkIndexes() {
 	var ended, idle, reqs, gone, spark int
-	c.s.apps.walk(nil, func(a *model.App) bool {
+	c.s.apps.walk(nil, func(a *model.Job) bool {
 		if _, cached := c.s.requests.get([]byte(appRequest(a))); !cached && a.RequestID != "" {
 			reqs++
 			if n, ok := c.s.byReq.tree.get([]byte(appRequest(a))); !ok || n != a.Number {
@@ -352,7 +352,7 @@ func (s *state) recomputeHash() Hash {
 		h.add(hr.offer(w))
 		return true
 	})
-	s.apps.walk(nil, func(a *model.App) bool {
+	s.apps.walk(nil, func(a *model.Job) bool {
 		h.add(hr.app(a))
 		h.add(hr.spec(a))
 		for _, e := range a.Finished {
@@ -443,7 +443,7 @@ func (c *checker) checkDriver(d *model.Driver, e *model.Executor, present bool) 
 	for _, old := range d.Finished {
 		outOfOrder := old.ID <= last || int(old.ID) > d.Attempt
 		stillActive := present && old.ID == e.ID
-		if old.App != d.ID.Owner() || outOfOrder || !old.State.Terminal() || stillActive {
+		if old.Job != d.ID.Owner() || outOfOrder || !old.State.Terminal() || stillActive {
 			c.bad("driver %s: terminated attempt %s in state %s is inconsistent", d.ID, old.Ref(), old.State)
 		}
 		last = old.ID
@@ -458,7 +458,7 @@ func (c *checker) checkDriver(d *model.Driver, e *model.Executor, present bool) 
 
 // checkAttempt checks a driver's record in the executor table.
 func (c *checker) checkAttempt(k []byte, e *model.Executor) {
-	d, ok := c.s.driver(model.DriverID(e.App))
+	d, ok := c.s.driver(model.DriverID(e.Job))
 	switch {
 	case !ok:
 		c.bad("attempt %s: its driver does not exist", e.Ref())
@@ -482,7 +482,7 @@ func (c *checker) checkAttempt(k []byte, e *model.Executor) {
 // checkDriverApps checks the byDriver index.
 func (c *checker) checkDriverApps() {
 	linked := 0
-	c.s.apps.walk(nil, func(a *model.App) bool {
+	c.s.apps.walk(nil, func(a *model.Job) bool {
 		n, err := a.Spec.Driver.Number()
 		if err != nil || a.State.Terminal() {
 			return true

@@ -11,14 +11,14 @@ import (
 // Each case corrupts the state directly and expects the checker to report it.
 func TestInvariants_DetectViolations(t *testing.T) {
 	t.Parallel()
-	app := func(change func(*model.App)) func(*tx) {
+	app := func(change func(*model.Job)) func(*tx) {
 		return func(t *tx) { change(t.editApp(1)) }
 	}
 	worker := func(id model.WorkerID, change func(*model.Worker)) func(*tx) {
 		return func(t *tx) { change(t.editWorker(id)) }
 	}
 	editExecutor := func(t *tx, id model.ExecutorID) *model.Executor {
-		return t.editProcess(&model.Executor{App: sampleApp, ID: id})
+		return t.editProcess(&model.Executor{Job: sampleApp, ID: id})
 	}
 	executor := func(change func(*model.Executor)) func(*tx) {
 		return func(t *tx) {
@@ -36,21 +36,21 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"unknown worker state", worker("w1", func(w *model.Worker) { w.State = "SLEEPY" }), `state "SLEEPY"`},
 		{"usage too high", func(t *tx) { t.editUsage("w1").Cores++ }, "recorded usage is"},
 		{"orphaned usage", func(t *tx) { t.editUsage("w9").Cores++ }, "usage without executors"},
-		{"an application miscounts its live executors", app(func(a *model.App) { a.Live[0]++ }), "counts live"},
-		{"an application miscounts its draining executors", app(func(a *model.App) { a.Draining++ }), "draining executors"},
-		{"an application miscounts its stopping executors", app(func(a *model.App) { a.Stopping++ }), "stopping executors"},
+		{"an application miscounts its live executors", app(func(a *model.Job) { a.Live[0]++ }), "counts live"},
+		{"an application miscounts its draining executors", app(func(a *model.Job) { a.Draining++ }), "draining executors"},
+		{"an application miscounts its stopping executors", app(func(a *model.Job) { a.Stopping++ }), "stopping executors"},
 		{"a singleton is replaced before it stops", func(t *tx) {
 			a, _ := t.findApp(sampleApp)
 			t.editApp(a.Number).Spec.Disconnect = model.DisconnectSingleton
 			t.moveProcess(editExecutor(t, 0), model.ExecutorDecommissioning, "")
 		}, "is a singleton"},
-		{"an application miscounts its memory", app(func(a *model.App) { a.MemoryGrantedMiB-- }), "MiB; recomputed"},
-		{"an application miscounts its cores", app(func(a *model.App) { a.CoresGranted-- }), "counts live"},
-		{"an ended application has live executors", app(func(a *model.App) { a.State = model.AppKilled }), "with live executors"},
-		{"a waiting application has had executors", app(func(a *model.App) { a.State = model.AppWaiting }), "is WAITING but"},
+		{"an application miscounts its memory", app(func(a *model.Job) { a.MemoryGrantedMiB-- }), "MiB; recomputed"},
+		{"an application miscounts its cores", app(func(a *model.Job) { a.CoresGranted-- }), "counts live"},
+		{"an ended application has live executors", app(func(a *model.Job) { a.State = model.JobKilled }), "with live executors"},
+		{"a waiting application has had executors", app(func(a *model.Job) { a.State = model.JobWaiting }), "is WAITING but"},
 		{"application number ahead of counter", func(t *tx) { t.meta.nextApp = 1 }, "the next is 1"},
-		{"an ended executor appears twice", app(func(a *model.App) { a.Finished = append(a.Finished, a.Finished[0]) }), "is inconsistent"},
-		{"an executor that was never placed", app(func(a *model.App) { a.NextExecutor = 0 }), "the next ID is 0"},
+		{"an ended executor appears twice", app(func(a *model.Job) { a.Finished = append(a.Finished, a.Finished[0]) }), "is inconsistent"},
+		{"an executor that was never placed", app(func(a *model.Job) { a.NextExecutor = 0 }), "the next ID is 0"},
 		{"an executor of no application", func(t *tx) { t.apps.remove(numKey(1)) }, "its application does not exist"},
 		{"an executor on no worker", func(t *tx) { t.workers.remove([]byte("w1")) }, "does not exist"},
 		{"terminal executor in active table", executor(func(e *model.Executor) { e.State = model.ExecutorLost }), "in the active table"},

@@ -10,22 +10,22 @@ import (
 // This file implements jobs: applications that run each index until it succeeds or has no retry
 // left. A retry delay holds back only the index that has failed. The scheduler does not know about
 // indexes: it places executors, and the FSM gives each one an index.
-// Every *model.App here must be writable.
+// Every *model.Job here must be writable.
 
 // reasonIndexes is the number of failed indexes that an application's reason lists.
 const reasonIndexes = 20
 
 // takeIndex chooses the index for an executor on w: a retry that has not failed there, then a new
 // index, then any retry. model.Wanted guarantees that there is one.
-func (t *tx) takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
-	j := a.Job
-	i := slices.IndexFunc(j.Waiting, func(x model.JobIndex) bool { return !slices.Contains(x.FailedOn, w) })
+func (t *tx) takeIndex(a *model.Job, w model.WorkerID) *model.BatchIndex {
+	j := a.Batch
+	i := slices.IndexFunc(j.Waiting, func(x model.BatchIndex) bool { return !slices.Contains(x.FailedOn, w) })
 	if i < 0 && startsNewIndex(a) {
 		// If the command starts on no worker, new indexes would only delay the job's failure.
 		hopeless := len(j.Waiting) > 0 && j.Waiting[0].Failures > 0 && t.startedNowhere(a)
 		if !hopeless {
 			j.Next++
-			return &model.JobIndex{Index: j.Next - 1}
+			return &model.BatchIndex{Index: j.Next - 1}
 		}
 	}
 	i = max(i, 0)
@@ -36,16 +36,16 @@ func (t *tx) takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
 
 // startsNewIndex reports whether the job may start another index. New ones wait while there are too
 // many retries, which bounds the size of the job's record.
-func startsNewIndex(a *model.App) bool {
-	return a.Job.Next < a.Spec.Completions && max(len(a.Job.Waiting), len(a.Job.Delayed)) < model.MaxWaitingRetries
+func startsNewIndex(a *model.Job) bool {
+	return a.Batch.Next < a.Spec.Completions && max(len(a.Batch.Waiting), len(a.Batch.Delayed)) < model.MaxWaitingRetries
 }
 
-// handleJobExit records the outcome of e's index, and terminates the job after the last one.
-func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
+// handleBatchExit records the outcome of e's index, and terminates the job after the last one.
+func (t *tx) handleBatchExit(a *model.Job, e *model.Executor) {
 	if e.Cause == model.CauseStart && t.failUnstartable(a, e) {
 		return
 	}
-	j := a.Job
+	j := a.Batch
 	breaksGang := j.Gang != nil && e.Cause != model.CauseClean
 	gangAborted := j.Gang != nil && j.Gang.Aborted
 	if breaksGang || gangAborted {
@@ -63,28 +63,28 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 	switch total := a.Spec.Completions; {
 	case j.Failed >= maxUnstarted && j.Failed < total && e.Cause == model.CauseStart && t.startedNowhere(a):
 		reason := fmt.Sprintf("%d indexes failed and none has started; index %s", j.Failed, j.FirstFailure)
-		t.endApp(a, model.AppFailed, a.ExitCode, reason)
+		t.endApp(a, model.JobFailed, a.ExitCode, reason)
 	case a.Completed+j.Failed < total:
 		t.steer(a)
 	case j.Failed == 0:
-		t.endApp(a, model.AppFinished, 0, fmt.Sprintf("all %d completions succeeded", total))
+		t.endApp(a, model.JobFinished, 0, fmt.Sprintf("all %d completions succeeded", total))
 	case total == 1:
-		t.endApp(a, model.AppFailed, a.ExitCode, j.FirstFailure)
+		t.endApp(a, model.JobFailed, a.ExitCode, j.FirstFailure)
 	default:
 		listed := j.FailedIndexes[:min(len(j.FailedIndexes), reasonIndexes)]
-		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d of %d indexes failed (%s); index %s",
+		t.endApp(a, model.JobFailed, a.ExitCode, fmt.Sprintf("%d of %d indexes failed (%s); index %s",
 			j.Failed, total, model.FormatIndexes(listed, j.Failed), j.FirstFailure))
 	}
 }
 
 // retryIndex queues e's index again, or fails it. Only the command's own failures use a retry. Supervisor
 // crashes and OOM kills are bounded too, because the index may be their cause.
-func (t *tx) retryIndex(a *model.App, e *model.Executor) {
+func (t *tx) retryIndex(a *model.Job, e *model.Executor) {
 	if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
 		t.failAttempt(a, e)
 		return
 	}
-	x := *e.Job
+	x := *e.Batch
 	if e.ReasonCode.Suspect() {
 		x.Crashes++
 	}
@@ -92,12 +92,12 @@ func (t *tx) retryIndex(a *model.App, e *model.Executor) {
 		failIndex(a, e)
 		return
 	}
-	a.Job.Waiting = append(a.Job.Waiting, x)
+	a.Batch.Waiting = append(a.Batch.Waiting, x)
 }
 
 // failAttempt queues e's index for a retry, or fails it.
-func (t *tx) failAttempt(a *model.App, e *model.Executor) {
-	j, x := a.Job, *e.Job
+func (t *tx) failAttempt(a *model.Job, e *model.Executor) {
+	j, x := a.Batch, *e.Batch
 	ranMs := e.StateTick - max(e.LaunchTick, e.PlacedTick)
 	// The failure of a retry says more about its index than about the worker.
 	quickFirstFailure := x.Failures == 0 && ranMs < a.Spec.Policy().Failure.QuickExitMs
@@ -137,43 +137,43 @@ func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 }
 
 // retryDue reports whether the delay of one of a's retries is over.
-func retryDue(a *model.App, tick int64) bool {
-	next := a.Job.NextRetryTick()
+func retryDue(a *model.Job, tick int64) bool {
+	next := a.Batch.NextRetryTick()
 	return next > 0 && next <= tick
 }
 
 // releaseRetries queues the retries whose delay is over.
-func (t *tx) releaseRetries(a *model.App) {
-	var delayed []model.JobIndex
-	for _, x := range a.Job.Delayed {
+func (t *tx) releaseRetries(a *model.Job) {
+	var delayed []model.BatchIndex
+	for _, x := range a.Batch.Delayed {
 		if x.RetryTick <= t.tick {
-			a.Job.Waiting = append(a.Job.Waiting, x)
+			a.Batch.Waiting = append(a.Batch.Waiting, x)
 		} else {
 			delayed = append(delayed, x)
 		}
 	}
-	a.Job.Delayed = delayed
+	a.Batch.Delayed = delayed
 	t.steer(a)
 }
 
 // failIndex gives up on e's index. The first such index determines the job's exit code.
-func failIndex(a *model.App, e *model.Executor) {
-	j := a.Job
+func failIndex(a *model.Job, e *model.Executor) {
+	j := a.Batch
 	j.Failed++
 	if j.Failed == 1 {
 		a.ExitCode, j.FirstFailure = exitCodeOf(e), describe(e)
 		if a.Spec.Completions > 1 {
-			j.FirstFailure = fmt.Sprintf("%d: %s", e.Job.Index, j.FirstFailure)
+			j.FirstFailure = fmt.Sprintf("%d: %s", e.Batch.Index, j.FirstFailure)
 		}
 	}
 	if len(j.FailedIndexes) < model.MaxFailedIndexes {
-		at, _ := slices.BinarySearch(j.FailedIndexes, e.Job.Index)
-		j.FailedIndexes = slices.Insert(j.FailedIndexes, at, e.Job.Index)
+		at, _ := slices.BinarySearch(j.FailedIndexes, e.Batch.Index)
+		j.FailedIndexes = slices.Insert(j.FailedIndexes, at, e.Batch.Index)
 	}
 }
 
 // suspect counts a failure against a worker, and excludes it at QuickFailuresLimit.
-func (t *tx) suspect(j *model.JobProgress, w model.WorkerID) {
+func (t *tx) suspect(j *model.BatchProgress, w model.WorkerID) {
 	i := slices.IndexFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w })
 	if i < 0 {
 		i = len(j.Suspects)
@@ -186,12 +186,12 @@ func (t *tx) suspect(j *model.JobProgress, w model.WorkerID) {
 	}
 }
 
-func acquit(j *model.JobProgress, w model.WorkerID) {
+func acquit(j *model.BatchProgress, w model.WorkerID) {
 	j.Suspects = slices.DeleteFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w })
 }
 
 // avoidedBy returns the workers on which x has failed and those that the job excludes.
-func avoidedBy(j *model.JobProgress, x model.JobIndex, tick int64) map[model.WorkerID]bool {
+func avoidedBy(j *model.BatchProgress, x model.BatchIndex, tick int64) map[model.WorkerID]bool {
 	avoided := make(map[model.WorkerID]bool, len(x.FailedOn)+len(j.Suspects))
 	for _, w := range x.FailedOn {
 		avoided[w] = true
@@ -206,22 +206,22 @@ func avoidedBy(j *model.JobProgress, x model.JobIndex, tick int64) map[model.Wor
 
 // steer derives a.Excluded, which the scheduler reads, from the job's suspects and retries. It
 // always leaves enough workers to run the job.
-func (t *tx) steer(a *model.App) {
+func (t *tx) steer(a *model.Job) {
 	a.Excluded = nil
-	for _, s := range a.Job.Suspects {
+	for _, s := range a.Batch.Suspects {
 		if s.UntilTick > t.tick {
 			a.Excluded = append(a.Excluded, model.Exclusion{Worker: s.Worker, UntilTick: s.UntilTick})
 		}
 	}
 	if len(a.Excluded) > 0 && !t.fitsElsewhere(a, a.Spec.Profile) {
-		a.Excluded, a.Job.Suspects = nil, nil
+		a.Excluded, a.Batch.Suspects = nil, nil
 	}
 	t.shortenExclusions(a)
-	if len(a.Job.Waiting) == 0 || startsNewIndex(a) {
+	if len(a.Batch.Waiting) == 0 || startsNewIndex(a) {
 		return
 	}
 	suspects := a.Excluded
-	for _, w := range a.Job.Waiting[0].FailedOn {
+	for _, w := range a.Batch.Waiting[0].FailedOn {
 		if until := t.avoidedUntil(a, w); until > t.tick && !excluded(a, w, t.tick) {
 			a.Excluded = append(a.Excluded, model.Exclusion{Worker: w, UntilTick: until})
 		}
@@ -233,9 +233,9 @@ func (t *tx) steer(a *model.App) {
 
 // avoidedUntil returns the tick until which no waiting retry wants to run on w, or 0 if one does.
 // Retries wait longer if the job runs on another worker, because it will free capacity there.
-func (t *tx) avoidedUntil(a *model.App, w model.WorkerID) int64 {
+func (t *tx) avoidedUntil(a *model.Job, w model.WorkerID) int64 {
 	var failed int64
-	for _, x := range a.Job.Waiting {
+	for _, x := range a.Batch.Waiting {
 		if !slices.Contains(x.FailedOn, w) {
 			return 0
 		}
@@ -252,10 +252,10 @@ func (t *tx) avoidedUntil(a *model.App, w model.WorkerID) int64 {
 	return failed + model.RetryWaitMs
 }
 
-// checkJob verifies that each started index is in exactly one place.
-func (c *checker) checkJob(a *model.App) {
-	j := a.Job
-	if (j != nil) != (a.Spec.Kind == model.KindJob) || (a.Gang() != nil) != a.Spec.Policy().Gang {
+// checkBatch verifies that each started index is in exactly one place.
+func (c *checker) checkBatch(a *model.Job) {
+	j := a.Batch
+	if (j != nil) != (a.Spec.Kind == model.KindBatch) || (a.Gang() != nil) != a.Spec.Policy().Gang {
 		c.bad("application %s: kind %q does not match its job record", a.ID, a.Spec.Kind)
 	}
 	if a.Gang() != nil {
@@ -277,10 +277,10 @@ func (c *checker) checkJob(a *model.App) {
 		open = append(open, x.Index)
 	}
 	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
-		if e.Job == nil {
+		if e.Batch == nil {
 			c.bad("executor %s: has no index", e.Ref())
 		} else {
-			open = append(open, e.Job.Index)
+			open = append(open, e.Batch.Index)
 		}
 		return true
 	})

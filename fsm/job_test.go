@@ -11,7 +11,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func jobSpec(indexes, retries int) model.AppSpec {
+func jobSpec(indexes, retries int) model.JobSpec {
 	s := jobSpecOf(indexes, indexes)
 	s.Retries = retries
 	return s
@@ -20,20 +20,20 @@ func jobSpec(indexes, retries int) model.AppSpec {
 // jobRig drives one job.
 type jobRig struct {
 	*world
-	id model.AppID
+	id model.JobID
 }
 
-func newJob(t *testing.T, workers int, spec model.AppSpec) jobRig {
+func newJob(t *testing.T, workers int, spec model.JobSpec) jobRig {
 	t.Helper()
 	w := newWorld(t).withWorkers(workers, 8)
-	return jobRig{w, w.must(regApp(spec)).App}
+	return jobRig{w, w.must(regApp(spec)).Job}
 }
 
 // start places an executor and checks its index.
 func (j jobRig) start(worker string, index int) int {
 	j.t.Helper()
 	id := j.placed(j.id, worker, 1)
-	if got := j.executor(j.id, model.ExecutorID(id)).Job.Index; got != index {
+	if got := j.executor(j.id, model.ExecutorID(id)).Batch.Index; got != index {
 		j.t.Fatalf("executor %d on %s has index %d, want %d", id, worker, got, index)
 	}
 	return id
@@ -61,7 +61,7 @@ func (j jobRig) wantExcluded(want ...model.WorkerID) {
 	}
 }
 
-func (j jobRig) wantEnd(state model.AppState, code int, reason string) {
+func (j jobRig) wantEnd(state model.JobState, code int, reason string) {
 	j.t.Helper()
 	if a := j.app(j.id); a.State != state || a.ExitCode != code || !strings.Contains(a.Reason, reason) {
 		j.t.Errorf("job is %s with code %d (%s), want %s with %d (%s)", a.State, a.ExitCode, a.Reason, state, code, reason)
@@ -82,7 +82,7 @@ func TestJob_RetryInheritsIndexOnAnotherWorker(t *testing.T) {
 	j.f = restored
 	j.exit(j.start("w2", 1), model.CauseClean)
 	j.exit(last, model.CauseClean)
-	j.wantEnd(model.AppFinished, 0, "all 3")
+	j.wantEnd(model.JobFinished, 0, "all 3")
 }
 
 func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
@@ -92,13 +92,13 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 	j.exit(j.start("w1", 1), model.CauseClean)
 	j.wantExcluded()
 	j.exit(j.start("w1", 0), model.CauseApp)
-	j.wantEnd(model.AppFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
+	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
 
 	// Without retries, the index has failed for good before the next one starts.
 	j = newJob(t, 1, jobSpec(2, 0))
 	j.exit(j.start("w1", 0), model.CauseApp)
 	j.exit(j.start("w1", 1), model.CauseClean)
-	j.wantEnd(model.AppFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
+	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
 }
 
 func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {
@@ -110,7 +110,7 @@ func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {
 		j.exit(j.start("w1", i), model.CauseClean)
 	}
 	kept, want := j.app(j.id).Finished, []int{0, 6}
-	got := []int{kept[0].Job.Index, kept[1].Job.Index}
+	got := []int{kept[0].Batch.Index, kept[1].Batch.Index}
 	if len(kept) != model.MaxFinishedExecutorsEnded || !slices.Equal(got, want) {
 		t.Errorf("kept %d records that begin with indexes %v, want %v", len(kept), got, want)
 	}
@@ -128,7 +128,7 @@ func TestJob_LossAndKillUseNoRetry(t *testing.T) {
 	}
 	j.exit(id, model.CauseKill)
 	j.exit(j.start("w2", 0), model.CauseClean)
-	j.wantEnd(model.AppFinished, 0, "")
+	j.wantEnd(model.JobFinished, 0, "")
 }
 
 func TestJob_StartFailureTriesEveryWorker(t *testing.T) {
@@ -138,7 +138,7 @@ func TestJob_StartFailureTriesEveryWorker(t *testing.T) {
 	j.exit(j.start("w2", 0), model.CauseStart)
 	j.wantExcluded("w1", "w2")
 	j.exit(j.start("w3", 0), model.CauseStart)
-	j.wantEnd(model.AppFailed, 7, "could not be started")
+	j.wantEnd(model.JobFailed, 7, "could not be started")
 }
 
 func TestJob_RetryWaitIsBounded(t *testing.T) {
@@ -172,7 +172,7 @@ func TestJob_ExcludesRepeatOffender(t *testing.T) {
 func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
 	t.Parallel()
 	j := newJob(t, 1, jobSpec(1, 0))
-	crash := func(app model.AppID, id int) {
+	crash := func(app model.JobID, id int) {
 		r := ended(app, id, model.ExecutorLost, model.CauseInfra, -1, 0)
 		r.ReasonCode, r.Reason = string(model.ReasonSupervisorCrashed), "the supervisor crashed"
 		j.report1("w1", r)
@@ -180,9 +180,9 @@ func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
 	for range model.MaxCrashes {
 		crash(j.id, j.start("w1", 0))
 	}
-	j.wantEnd(model.AppFailed, 1, "the supervisor crashed")
+	j.wantEnd(model.JobFailed, 1, "the supervisor crashed")
 
-	service := j.must(regApp(serviceSpec(1))).App
+	service := j.must(regApp(serviceSpec(1))).Job
 	crash(service, j.placed(service, "w1", 1))
 	if got := len(j.app(service).Failures); got != 1 {
 		t.Errorf("the service has %d failures, want 1", got)
@@ -196,7 +196,7 @@ func (j jobRig) failRound(worker string, n int) (indexes []int) {
 	var reports []*replogv1.ExecutorReport
 	for _, p := range j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.id, worker, 1, 1)}, n)...)).Placements {
 		if p.Err() == nil {
-			indexes = append(indexes, j.executor(j.id, p.Executor).Job.Index)
+			indexes = append(indexes, j.executor(j.id, p.Executor).Batch.Index)
 			reports = append(reports, ended(j.id, int(p.Executor), model.ExecutorFailed, model.CauseApp, 1, 0))
 		}
 	}
@@ -210,7 +210,7 @@ func TestJob_FullRetryListAvoidsTheFailingWorker(t *testing.T) {
 	const perRound = 32
 	w := newWorld(t).withWorkers(2, perRound)
 	w.f.check = false
-	j := jobRig{w, w.must(regApp(jobSpec(3*model.MaxWaitingRetries, 1))).App}
+	j := jobRig{w, w.must(regApp(jobSpec(3*model.MaxWaitingRetries, 1))).Job}
 	j.start("w2", 0)
 	for range model.MaxWaitingRetries/perRound + 4 {
 		var reports []*replogv1.ExecutorReport
@@ -221,7 +221,7 @@ func TestJob_FullRetryListAvoidsTheFailingWorker(t *testing.T) {
 		}
 		j.after(model.QuickExitMs).report1("w1", reports...)
 	}
-	if got := j.app(j.id).Job; got.Failed != 0 || len(got.Waiting) < model.MaxWaitingRetries {
+	if got := j.app(j.id).Batch; got.Failed != 0 || len(got.Waiting) < model.MaxWaitingRetries {
 		t.Errorf("%d indexes failed and %d wait, want all of them to wait for the other worker", got.Failed, len(got.Waiting))
 	}
 	j.wantExcluded("w1")
@@ -232,20 +232,20 @@ func TestJob_WaitingRetriesAreBounded(t *testing.T) {
 	const total, perRound = model.MaxWaitingRetries + 200, 32
 	w := newWorld(t).withWorkers(1, perRound)
 	w.f.check = false // the snapshot below checks the invariants
-	j := jobRig{w, w.must(regApp(jobSpec(total, 1))).App}
+	j := jobRig{w, w.must(regApp(jobSpec(total, 1))).Job}
 	attempts := make([]int, total)
 	for range 2*total/perRound + 2 {
 		for _, index := range j.failRound("w1", perRound) {
 			attempts[index]++
 		}
-		if n := len(j.app(j.id).Job.Waiting); n > model.MaxWaitingRetries+perRound {
+		if n := len(j.app(j.id).Batch.Waiting); n > model.MaxWaitingRetries+perRound {
 			t.Fatalf("%d retries are waiting, want at most %d", n, model.MaxWaitingRetries+perRound)
 		}
 	}
 	if least, most := slices.Min(attempts), slices.Max(attempts); least != 2 || most != 2 {
 		t.Errorf("indexes ran %d to %d times, want 2", least, most)
 	}
-	j.wantEnd(model.AppFailed, 1, "1200 of 1200 indexes failed")
+	j.wantEnd(model.JobFailed, 1, "1200 of 1200 indexes failed")
 	if _, err := ReadSnapshot(bytes.NewReader(j.snapshot())); err != nil {
 		t.Error(err)
 	}
@@ -254,14 +254,14 @@ func TestJob_WaitingRetriesAreBounded(t *testing.T) {
 // newRigWithBusyWorker has the given number of workers. A job fills the last one for a minute.
 func newRigWithBusyWorker(t *testing.T, workers, cores int, job func(*model.Executor) behavior) *rig {
 	t.Helper()
-	var hog model.AppID
+	var hog model.JobID
 	r := newRig(t, workers, cores, func(e *model.Executor) behavior {
-		if e.App == hog {
+		if e.Job == hog {
 			return behavior{after: rigMinute}
 		}
 		return job(e)
 	})
-	hog = r.must(regApp(jobSpec(cores, 0))).App
+	hog = r.must(regApp(jobSpec(cores, 0))).Job
 	for range cores {
 		r.placed(hog, "w"+strconv.Itoa(workers), 1)
 	}
@@ -272,13 +272,13 @@ func TestJob_UnstartableCommandDoesNotWaitForBusyWorkers(t *testing.T) {
 	t.Parallel()
 	serial := jobSpec(50, 3)
 	serial.Executors = 1
-	for name, spec := range map[string]model.AppSpec{"single": jobSpec(1, 0), "gang": gangSpec(2, 3), "array": jobSpec(50, 3), "serial": serial} {
+	for name, spec := range map[string]model.JobSpec{"single": jobSpec(1, 0), "gang": gangSpec(2, 3), "array": jobSpec(50, 3), "serial": serial} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRigWithBusyWorker(t, 3, 2, func(*model.Executor) behavior { return behavior{missing: true} })
-			j := jobRig{r.world, r.must(regApp(spec)).App}
+			j := jobRig{r.world, r.must(regApp(spec)).Job}
 			r.until("the job ends", 2*model.RetryWaitMs, func() bool { return r.app(j.id).State.Terminal() })
-			j.wantEnd(model.AppFailed, 1, "failed to start on 2 workers")
+			j.wantEnd(model.JobFailed, 1, "failed to start on 2 workers")
 		})
 	}
 }
@@ -286,9 +286,9 @@ func TestJob_UnstartableCommandDoesNotWaitForBusyWorkers(t *testing.T) {
 func TestJob_OutwaitsOneBrokenWorker(t *testing.T) {
 	t.Parallel()
 	r := newRigWithBusyWorker(t, 2, 1, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w1", after: 1000} })
-	j := jobRig{r.world, r.must(regApp(jobSpec(3, 0))).App}
+	j := jobRig{r.world, r.must(regApp(jobSpec(3, 0))).Job}
 	r.until("the job ends", 2*rigMinute, func() bool { return r.app(j.id).State.Terminal() })
-	j.wantEnd(model.AppFinished, 0, "all 3")
+	j.wantEnd(model.JobFinished, 0, "all 3")
 }
 
 func TestJob_KeepsWaitingIfAnotherIndexHasStarted(t *testing.T) {
@@ -300,7 +300,7 @@ func TestJob_KeepsWaitingIfAnotherIndexHasStarted(t *testing.T) {
 	} {
 		j := newJob(t, 3, jobSpec(2, 0))
 		onW3(j, j.start("w3", 0))
-		j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.must(regApp(jobSpec(8, 0))).App, "w3", 1, 1)}, 8)...)) // fills w3
+		j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.must(regApp(jobSpec(8, 0))).Job, "w3", 1, 1)}, 8)...)) // fills w3
 		j.exit(j.start("w1", 1), model.CauseStart)
 		j.exit(j.start("w2", 1), model.CauseStart)
 		j.after(model.ExclusionMs)
@@ -321,16 +321,16 @@ func TestJob_TriesAFreeWorkerBeforeGivingUp(t *testing.T) {
 	j.exit(j.start("w1", 0), model.CauseStart)
 	j.wantExcluded("w1", "w2")
 	j.exit(j.start("w3", 0), model.CauseClean)
-	j.wantEnd(model.AppFinished, 0, "")
+	j.wantEnd(model.JobFinished, 0, "")
 }
 
 func TestJob_UnstartableArrayFailsEarly(t *testing.T) {
 	t.Parallel()
 	for _, workers := range []int{1, 3} {
 		r := newRig(t, workers, 4, func(*model.Executor) behavior { return behavior{missing: true} })
-		j := jobRig{r.world, r.must(regApp(jobSpec(500, 3))).App}
+		j := jobRig{r.world, r.must(regApp(jobSpec(500, 3))).Job}
 		r.until("the job ends", 3000, func() bool { return r.app(j.id).State.Terminal() })
-		j.wantEnd(model.AppFailed, 1, "none has started")
+		j.wantEnd(model.JobFailed, 1, "none has started")
 	}
 }
 
@@ -338,8 +338,8 @@ func TestJob_ArrayThatHasStartedTriesEveryIndex(t *testing.T) {
 	t.Parallel()
 	for _, runsMs := range []int64{100, 3000} {
 		r := newRig(t, 1, 2, func(e *model.Executor) behavior { return behavior{missing: e.ID > 0, after: runsMs, code: 1} })
-		j := jobRig{r.world, r.must(regApp(jobSpec(20, 0))).App}
+		j := jobRig{r.world, r.must(regApp(jobSpec(20, 0))).Job}
 		r.until("the job ends", 5000, func() bool { return r.app(j.id).State.Terminal() })
-		j.wantEnd(model.AppFailed, 1, "20 of 20 indexes failed")
+		j.wantEnd(model.JobFailed, 1, "20 of 20 indexes failed")
 	}
 }

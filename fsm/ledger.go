@@ -98,9 +98,9 @@ func (v *View) Ledger(firstDay, tick, wall int64, soFar SumsSoFar, visit func(mo
 	})
 	v.AllExecutors(func(e *model.Executor) bool {
 		var who model.Tenant
-		if a, ok := v.App(e.App); ok {
+		if a, ok := v.App(e.Job); ok {
 			who = a.Tenant()
-		} else if d, ok := v.Driver(model.DriverID(e.App)); ok {
+		} else if d, ok := v.Driver(model.DriverID(e.Job)); ok {
 			who = d.Tenant()
 		}
 		cpuMs, usedMemoryMiBMs := soFar(e)

@@ -32,7 +32,7 @@ func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.after(DayMs - (startWall+w.tick)%DayMs - 300)
-	app := w.must(regApp(jobSpecOf(1, 1))).App
+	app := w.must(regApp(jobSpecOf(1, 1))).Job
 	id := w.placed(app, "w1", 1)
 	w.after(300 + DayMs + 40)
 	want := []model.UsageRecord{usedBy("ann", startDay, 300), usedBy("ann", startDay+1, DayMs), usedBy("ann", startDay+2, 40)}
@@ -64,7 +64,7 @@ func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {
 func TestLedger_KeepsTheLatestDays(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
-	app := w.must(regApp(jobSpecOf(1, 2))).App
+	app := w.must(regApp(jobSpecOf(1, 2))).Job
 	for _, days := range []int64{1_000_000, 3} {
 		id := w.placed(app, "w1", 1)
 		w.after(days*DayMs).report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
@@ -78,7 +78,7 @@ func TestLedger_KeepsTheLatestDays(t *testing.T) {
 func TestLedger_SurvivesWrongClocks(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
-	app := w.must(regApp(jobSpecOf(1, 9))).App
+	app := w.must(regApp(jobSpecOf(1, 9))).Job
 	const right, future = startWall, startWall + 9000*DayMs
 	for _, walls := range [][2]int64{{right, right + 1000}, {future, right}, {right, future}, {future, future}, {1, 1}} {
 		inc := w.worker("w1").Incarnation
@@ -122,7 +122,7 @@ func TestLedger_SpreadsUseOverDays(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.after(DayMs - (startWall+w.tick)%DayMs - 100)
-	app := w.must(regApp(jobSpecOf(1, 1))).App
+	app := w.must(regApp(jobSpecOf(1, 1))).Job
 	id := w.placed(app, "w1", 1)
 	w.after(300)
 	want := []model.UsageRecord{usedBy("ann", startDay, 100), usedBy("ann", startDay+1, 200)}
@@ -161,41 +161,41 @@ func TestLedger_CountsEveryKindOfExit(t *testing.T) {
 	onlyCPU := model.UsageSums{CoreMs: ms, MemoryMiBMs: 512 * ms, MeasuredCoreMs: ms}
 	type exit = *replogv1.ExecutorReport
 	for name, tc := range map[string]struct {
-		end  func(w *world, app model.AppID, killed exit)
+		end  func(w *world, app model.JobID, killed exit)
 		want model.UsageSums
 	}{
-		"killed": {func(w *world, app model.AppID, killed exit) {
+		"killed": {func(w *world, app model.JobID, killed exit) {
 			w.must(killExecs(app, 0))
 			w.report1("w1", killed)
 		}, whole},
-		"after its application": {func(w *world, app model.AppID, killed exit) {
+		"after its application": {func(w *world, app model.JobID, killed exit) {
 			w.must(killApp(app))
 			w.report1("w1", killed)
 		}, whole},
-		"out of memory": {func(w *world, app model.AppID, _ exit) {
+		"out of memory": {func(w *world, app model.JobID, _ exit) {
 			w.report1("w1", measured(ended(app, 0, model.ExecutorFailed, model.CauseApp, -1, 9), cpuMs, usedMiBMs))
 		}, whole},
-		"stopped by its worker": {func(w *world, app model.AppID, _ exit) {
+		"stopped by its worker": {func(w *world, app model.JobID, _ exit) {
 			w.report1("w1", measured(ended(app, 0, model.ExecutorLost, model.CauseInfra, -1, 15), cpuMs, usedMiBMs))
 		}, whole},
-		"in an inventory, and repeated": {func(w *world, _ model.AppID, killed exit) {
+		"in an inventory, and repeated": {func(w *world, _ model.JobID, killed exit) {
 			w.must(regWorker("w1", 1, 8, killed))
 			w.report1("w1", killed)
 		}, whole},
-		"in the inventory of a restarted worker": {func(w *world, _ model.AppID, killed exit) { w.must(regWorker("w1", 2, 8, killed)) }, whole},
-		"missing from an inventory":              {func(w *world, _ model.AppID, _ exit) { w.must(regWorker("w1", 2, 8)) }, unknown},
-		"reported after it was lost": {func(w *world, _ model.AppID, killed exit) {
+		"in the inventory of a restarted worker": {func(w *world, _ model.JobID, killed exit) { w.must(regWorker("w1", 2, 8, killed)) }, whole},
+		"missing from an inventory":              {func(w *world, _ model.JobID, _ exit) { w.must(regWorker("w1", 2, 8)) }, unknown},
+		"reported after it was lost": {func(w *world, _ model.JobID, killed exit) {
 			w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
 			w.must(regWorker("w1", 2, 8, killed))
 		}, unknown},
-		"not measured": {func(w *world, app model.AppID, _ exit) {
+		"not measured": {func(w *world, app model.JobID, _ exit) {
 			w.report1("w1", ended(app, 0, model.ExecutorExited, model.CauseClean, 0, 0))
 		}, unknown},
-		"idle, and without samples": {func(w *world, _ model.AppID, killed exit) { w.report1("w1", measured(killed, 0, 0)) }, onlyCPU},
-		"negative":                  {func(w *world, _ model.AppID, killed exit) { w.report1("w1", measured(killed, -7, math.MinInt64)) }, onlyCPU},
+		"idle, and without samples": {func(w *world, _ model.JobID, killed exit) { w.report1("w1", measured(killed, 0, 0)) }, onlyCPU},
+		"negative":                  {func(w *world, _ model.JobID, killed exit) { w.report1("w1", measured(killed, -7, math.MinInt64)) }, onlyCPU},
 	} {
 		w := newCluster(t, "prod").withWorkers(1, 8)
-		app := w.must(regApp(jobSpecOf(1, 1))).App
+		app := w.must(regApp(jobSpecOf(1, 1))).Job
 		id := w.placed(app, "w1", 1)
 		tc.end(w.after(ms), app, measured(ended(app, id, model.ExecutorKilled, model.CauseKill, -1, 15), cpuMs, usedMiBMs))
 		if got := w.ledger(0); len(got) != 1 || got[0].UsageSums != tc.want {
@@ -224,7 +224,7 @@ func TestLedger_ImpossibleReportsAreNotMeasured(t *testing.T) {
 		"the largest memory":          {10, 5, math.MaxInt64, false},
 	} {
 		w := newCluster(t, "prod").withWorkers(1, 8)
-		app := w.must(regApp(jobSpecOf(1, 1))).App
+		app := w.must(regApp(jobSpecOf(1, 1))).Job
 		rep := measured(ended(app, w.placed(app, "w1", 1), model.ExecutorExited, model.CauseClean, 0, 0), tc.cpuMs, tc.usedMiBMs)
 		rep.MaxRssMib = math.MaxInt64
 		w.after(tc.ms).report1("w1", rep)

@@ -37,7 +37,7 @@ func (t *tx) editNamedJob(key model.JobKey) *model.NamedJob {
 // removeNamedJob deletes a record, with its schedule and its pending events.
 func (t *tx) removeNamedJob(j *model.NamedJob) {
 	t.unindexNamedJob(j.Key)
-	delete(t.editedJobs, j.Key)
+	delete(t.editedNamedJobs, j.Key)
 	t.namedJobs.remove(namedJobKey(j.Key))
 	t.outlines.remove(namedJobKey(j.Key))
 	t.changedOnce(ChangeNamedJob)
@@ -69,19 +69,19 @@ func (t *tx) submitAs(owner model.JobKey, via string, s model.Submission, token 
 		return res
 	}
 	res := t.registerAppSpec(c, *s.App, token)
-	if a, ok := t.findApp(res.App); ok {
+	if a, ok := t.findApp(res.Job); ok {
 		t.editApp(a.Number).PythonLock = s.PythonLock
 	}
 	res.Token = "" // the caller may not be the owner
 	return res
 }
 
-// Job returns the ID of the application or driver that the command has created.
-func (r Result) Job() model.AppID {
+// Created returns the ID of the application or driver that the command has created.
+func (r Result) Created() model.JobID {
 	if r.Driver != "" {
 		return r.Driver.Owner()
 	}
-	return r.App
+	return r.Job
 }
 
 // NamedJob looks up a named job.

@@ -21,7 +21,7 @@ const (
 
 func namedJobIndexKeys(j *model.NamedJob) (keys [][]byte) {
 	key := namedJobKey(j.Key)
-	if tick := settleTick(j); tick > 0 {
+	if tick := nextCheckTick(j); tick > 0 {
 		keys = append(keys, slices.Concat([]byte{jobsToSettle}, numKey(uint64(tick)), key))
 	}
 	if len(j.Events) > 0 {
@@ -64,38 +64,38 @@ func (t *tx) chargeNamedJob(j *model.NamedJob, by int) {
 	outline, _ := t.outlines.get(namedJobKey(j.Key))
 	switch {
 	case isInactive(j) && by > 0:
-		t.inactiveJobs.put(owner, inactiveOrderKey(j), j.Key, namedJobBytes(j, outline))
+		t.inactiveNamedJobs.put(owner, inactiveOrderKey(j), j.Key, namedJobBytes(j, outline))
 	case isInactive(j):
-		t.inactiveJobs.remove(owner, inactiveOrderKey(j))
+		t.inactiveNamedJobs.remove(owner, inactiveOrderKey(j))
 	case by > 0:
-		t.active.put(owner, activeJobKey(j.Key), activeCharge{}, namedJobBytes(j, outline))
+		t.active.put(owner, activeNamedJobKey(j.Key), activeCharge{}, namedJobBytes(j, outline))
 	default:
-		t.active.remove(owner, activeJobKey(j.Key))
+		t.active.remove(owner, activeNamedJobKey(j.Key))
 	}
 }
 
 // unindexNamedJob must precede every change to a record, and its creation.
 func (t *tx) unindexNamedJob(key model.JobKey) {
-	if t.editedJobs[key] {
+	if t.editedNamedJobs[key] {
 		return
 	}
-	if t.editedJobs == nil {
-		t.editedJobs = map[model.JobKey]bool{}
+	if t.editedNamedJobs == nil {
+		t.editedNamedJobs = map[model.JobKey]bool{}
 	}
-	t.editedJobs[key] = true
+	t.editedNamedJobs[key] = true
 	if j, ok := t.findNamedJob(key); ok {
 		t.indexNamedJob(j, -1)
 	}
 }
 
-// indexEditedJobs indexes the records that were edited, and returns their keys in order.
-func (t *tx) indexEditedJobs() []model.JobKey {
-	if len(t.editedJobs) == 0 {
+// indexEditedNamedJobs indexes the records that were edited, and returns their keys in order.
+func (t *tx) indexEditedNamedJobs() []model.JobKey {
+	if len(t.editedNamedJobs) == 0 {
 		return nil
 	}
 	byKey := func(a, b model.JobKey) int { return bytes.Compare(namedJobKey(a), namedJobKey(b)) }
-	edited := slices.SortedFunc(maps.Keys(t.editedJobs), byKey)
-	t.editedJobs = nil
+	edited := slices.SortedFunc(maps.Keys(t.editedNamedJobs), byKey)
+	t.editedNamedJobs = nil
 	for _, key := range edited {
 		if j, ok := t.findNamedJob(key); ok {
 			t.indexNamedJob(j, 1)
@@ -106,21 +106,21 @@ func (t *tx) indexEditedJobs() []model.JobKey {
 
 // expireNamedJobs ends a command. It removes the inactive jobs that exceed a limit or the history's retention.
 func (t *tx) expireNamedJobs() {
-	limit := load{records: model.MaxInactiveJobsPerUser, bytes: model.MaxUserInactiveJobBytes}
-	for _, key := range t.indexEditedJobs() {
-		t.inactiveJobs.limitOwner(ownerPrefix(key.Owner, key.Verified), limit, t.evictNamedJob)
+	limit := load{records: model.MaxUserInactiveNamedJobs, bytes: model.MaxUserInactiveNamedJobBytes}
+	for _, key := range t.indexEditedNamedJobs() {
+		t.inactiveNamedJobs.limitOwner(ownerPrefix(key.Owner, key.Verified), limit, t.evictNamedJob)
 	}
 	retentionMs := max(t.meta.settings.HistoryRetentionMs, model.QuietMs) // the record suppresses repetitions
 	for range maxExpiredRecords {
-		if t.inactiveJobs.total.records == 0 {
+		if t.inactiveNamedJobs.total.records == 0 {
 			return
 		}
 		j, _ := t.findNamedJob(firstValues(t.namedJobIndex.now(), []byte{jobsInactive}, 1)[0])
 		switch {
 		case t.tick-j.ChangeTick > retentionMs && !owesEvent(j):
 			t.evictNamedJob(j.Key)
-		case t.inactiveJobs.total.records > model.MaxInactiveJobs:
-			key, _ := t.inactiveJobs.firstOfLargest()
+		case t.inactiveNamedJobs.total.records > model.MaxInactiveNamedJobs:
+			key, _ := t.inactiveNamedJobs.firstOfLargest()
 			t.evictNamedJob(key)
 		default:
 			return
@@ -134,11 +134,11 @@ func (t *tx) evictNamedJob(key model.JobKey) {
 	t.removeNamedJob(j)
 }
 
-// NamedJobsToSettle returns up to limit jobs that SettleNamedJob would change at tick, the most overdue first.
-func (v *View) NamedJobsToSettle(tick int64, limit int) []model.JobKey {
+// NamedJobsToCheck returns up to limit jobs that CheckNamedJob would change at tick, the most overdue first.
+func (v *View) NamedJobsToCheck(tick int64, limit int) []model.JobKey {
 	var due []model.JobKey
 	v.s.namedJobIndex.tree.walkPrefix([]byte{jobsToSettle}, func(key string, job model.JobKey) bool {
-		if len(due) == limit || settleTickIn(key) > tick {
+		if len(due) == limit || checkTickIn(key) > tick {
 			return false
 		}
 		due = append(due, job)
@@ -147,16 +147,16 @@ func (v *View) NamedJobsToSettle(tick int64, limit int) []model.JobKey {
 	return due
 }
 
-// NextSettleTick returns the earliest tick at which NamedJobsToSettle has a result, if there is one.
-func (v *View) NextSettleTick() (tick int64, ok bool) {
+// NextCheckTick returns the earliest tick at which NamedJobsToSettle has a result, if there is one.
+func (v *View) NextCheckTick() (tick int64, ok bool) {
 	v.s.namedJobIndex.tree.walkPrefix([]byte{jobsToSettle}, func(key string, _ model.JobKey) bool {
-		tick, ok = settleTickIn(key), true
+		tick, ok = checkTickIn(key), true
 		return false
 	})
 	return tick, ok
 }
 
-func settleTickIn(key string) int64 { return int64(binary.BigEndian.Uint64([]byte(key[1:9]))) }
+func checkTickIn(key string) int64 { return int64(binary.BigEndian.Uint64([]byte(key[1:9]))) }
 
 // NamedJobsWithEvents is like NamedJobs, but visits only those with pending events.
 func (v *View) NamedJobsWithEvents(visit func(*model.NamedJob) bool) {

@@ -14,7 +14,7 @@ import (
 func (t *tx) rollBackSchedules(old, now *View) {
 	sameCluster := now != nil && old.Cluster().ID == now.Cluster().ID
 	for was := range old.Schedules {
-		var ended []model.AppID
+		var ended []model.JobID
 		if sameCluster {
 			ended = t.endPastRuns(was, now)
 		}
@@ -39,13 +39,13 @@ func (t *tx) rollBackSchedules(old, now *View) {
 			s.RestoredWall = t.wall
 		}
 	}
-	t.settleGangs()
-	t.settleHolds()
+	t.restartGangs()
+	t.dropStaleHolds()
 }
 
 // endPastRuns kills and returns the runs of a restored schedule that have ended since the backup, so that they do not
 // run again. Their entries get the outcomes that now has.
-func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.AppID) {
+func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.JobID) {
 	const reason = "the run had already ended when an operator restored a backup"
 	later, known := now.NamedJob(was.Key)
 	for _, entry := range was.Runs {
@@ -58,7 +58,7 @@ func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.AppID) {
 		d, isDriver := t.findDriver(model.DriverID(entry.ID))
 		switch {
 		case isApp && !a.State.Terminal() && a.Spec.ScheduledTime != "":
-			t.endApp(a, model.AppKilled, exitKilled, reason)
+			t.endApp(a, model.JobKilled, exitKilled, reason)
 		case isDriver && !d.State.Terminal() && d.Spec.ScheduledTime != "":
 			t.halt(d, model.DriverKilled, exitKilled, reason)
 		default:
@@ -74,14 +74,14 @@ func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.AppID) {
 
 // runsAfterRestore adapts the current entries to the jobs in a backup, apart from those that have ended.
 // reportLostRuns later fails the runs that the backup lacks, unless a user was killing them anyway.
-func (t *tx) runsAfterRestore(backup *View, current []model.Run, ended []model.AppID) []model.Run {
+func (t *tx) runsAfterRestore(backup *View, current []model.Run, ended []model.JobID) []model.Run {
 	runs := slices.Clone(current)
 	for i := range runs {
 		entry := &runs[i]
 		if r, active := backup.s.activeRun(entry.ID); active && !slices.Contains(ended, entry.ID) {
 			entry.State, entry.Reason, entry.StartedWall, entry.EndedWall = model.RunActive, "", r.startedWall, 0
 		} else if entry.State == model.RunActive {
-			entry.State, entry.Reason = model.RunState(model.AppKilled), "killed"
+			entry.State, entry.Reason = model.RunState(model.JobKilled), "killed"
 			entry.EndedWall = t.wall
 		}
 	}
@@ -118,13 +118,13 @@ func (t *tx) reportLostRuns(now, backup *View) {
 		for _, entry := range later.Runs {
 			r, active := now.s.activeRun(entry.ID)
 			if _, kept := backup.s.activeRun(entry.ID); active && !kept && !now.isBeingKilled(entry.ID) {
-				t.endRun(r, model.AppUnknown, "lost: an operator restored a backup that does not have the job")
+				t.endRun(r, model.JobUnknown, "lost: an operator restored a backup that does not have the job")
 			}
 		}
 	}
 }
 
-func (v *View) isBeingKilled(id model.AppID) bool {
+func (v *View) isBeingKilled(id model.JobID) bool {
 	d, ok := v.Driver(model.DriverID(id))
 	return ok && d.State == model.DriverKilling
 }

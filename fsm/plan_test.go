@@ -44,10 +44,10 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 			}
 			plan := pass.Executors
 			ps := make([]*replogv1.Placement, 0, len(plan))
-			steered := make(map[model.AppID]int) // position of the first placement
+			steered := make(map[model.JobID]int) // position of the first placement
 			for i, p := range slices.Backward(plan) {
-				if j := w.app(p.App).Job; j != nil && len(j.Waiting)+len(j.Suspects) > 0 {
-					steered[p.App] = i
+				if j := w.app(p.Job).Batch; j != nil && len(j.Waiting)+len(j.Suspects) > 0 {
+					steered[p.Job] = i
 				}
 			}
 			for _, p := range plan {
@@ -55,7 +55,7 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 				ps = append(ps, codec.PlacementToProto(p))
 			}
 			for i, v := range w.must(place(ps...)).Placements {
-				if first, ok := steered[plan[i].App]; ok && i > first && v.Rejection == model.RejectBlocked {
+				if first, ok := steered[plan[i].Job]; ok && i > first && v.Rejection == model.RejectBlocked {
 					continue
 				}
 				if v.Rejection != model.RejectNone {
@@ -84,8 +84,8 @@ type passes struct {
 func (p *passes) apply(cmds ...*replogv1.Command) []Result {
 	out := p.do(cmds...)
 	for _, c := range p.last.Changes {
-		if c.App != "" {
-			p.changed.Apps = append(p.changed.Apps, c.App)
+		if c.Job != "" {
+			p.changed.Apps = append(p.changed.Apps, c.Job)
 		}
 		if c.Worker != "" {
 			p.changed.Workers = append(p.changed.Workers, c.Worker)
@@ -111,7 +111,7 @@ func (p *passes) plan() (cmds []*replogv1.Command, names []string) {
 	var ps []*replogv1.Placement
 	for _, x := range plan.Executors {
 		names = append(names, fmt.Sprintf("%d cores of profile %d of %s on %s in incarnation %d with %v",
-			x.Cores, x.Profile, x.App, x.Worker, x.Incarnation, x.Resources))
+			x.Cores, x.Profile, x.Job, x.Worker, x.Incarnation, x.Resources))
 		x.Secret = secret
 		ps = append(ps, codec.PlacementToProto(x))
 	}

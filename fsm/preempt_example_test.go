@@ -11,7 +11,7 @@ import (
 func TestPreemption_ExampleOfTheDesignNotes(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
-	array := s.must(fromUser("ann", regApp(jobSpecOf(8, 100)))).App
+	array := s.must(fromUser("ann", regApp(jobSpecOf(8, 100)))).Job
 	s.expect(2, "ann", 8)
 
 	service := serviceSpec(3)

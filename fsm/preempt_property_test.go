@@ -25,8 +25,8 @@ type sharing struct {
 	planner preempt.Planner
 	wakeAt  int64 // of the next full pass, or 0
 	victims int
-	apps    []model.AppID
-	runMs   map[model.AppID]int64 // after which the processes of a job or driver succeed
+	apps    []model.JobID
+	runMs   map[model.JobID]int64 // after which the processes of a job or driver succeed
 }
 
 func pickOf[T any](s *sharing, list ...T) T { return list[s.rnd.IntN(len(list))] }
@@ -77,10 +77,10 @@ func (s *sharing) arrive() {
 		spec.Disconnect = model.DisconnectSingleton
 	} else if k == 1 {
 		spec.MinExecutors = min(n, 3)
-	} else if k == 2 && spec.Kind == model.KindJob {
+	} else if k == 2 && spec.Kind == model.KindBatch {
 		spec.MinExecutors, spec.Completions = min(n, 3), min(n, 3)
 	}
-	s.apps = append(s.apps, s.must(fromUser(user, regApp(spec))).App)
+	s.apps = append(s.apps, s.must(fromUser(user, regApp(spec))).Job)
 }
 
 // disturb changes the demand, a worker or the leader.
@@ -105,7 +105,7 @@ func (s *sharing) disturb() {
 func (s *sharing) second() (active bool) {
 	s.tick += 1000
 	s.v().AllExecutors(func(e *model.Executor) bool {
-		app, id := e.App, int(e.ID)
+		app, id := e.Job, int(e.ID)
 		switch {
 		case e.State == model.ExecutorPlaced:
 			s.report1(string(e.Worker), stateReport(app, id, model.ExecutorRunning))
@@ -175,7 +175,7 @@ func (s *sharing) pass() scheduler.Outcome {
 	return out
 }
 
-func (s *sharing) holdsOf(id model.AppID) (model.Tenant, []model.Hold) {
+func (s *sharing) holdsOf(id model.JobID) (model.Tenant, []model.Hold) {
 	if a, ok := s.v().App(id); ok {
 		return a.Tenant(), a.Holds
 	}
@@ -207,9 +207,9 @@ func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 	for _, taken := range c.Victims {
 		ref := taken.Ref
 		e, _ := (&View{s: before.s}).Executor(ref)
-		victim, _ := s.holdsOf(ref.App)
+		victim, _ := s.holdsOf(ref.Job)
 		from, to := set.Queue(victim.Queue), set.Queue(claimant.Queue)
-		a, isApp := v.App(ref.App)
+		a, isApp := v.App(ref.Job)
 		whole := isApp && a.Spec.MinExecutors > 1 && len(a.Live) == 0
 		limited := to.Limit() != model.Limit{} || set.UserCores > 0
 		capped := from.Name == to.Name && to.Limit() != model.Limit{} || victim == claimant && limited
@@ -279,8 +279,8 @@ func idleFor(c model.Claim, before, after *Scheduling) scheduler.Ignored {
 func (s *sharing) checkSettled() {
 	v := s.v().At(s.tick)
 	trial := fairshare.NewTrial(v)
-	v.ActiveApps(func(a *model.App) bool {
-		if len(a.Failures)+len(a.Excluded) > 0 || a.BackoffUntil > 0 || a.Job != nil && a.Job.Failed+len(a.Job.Suspects) > 0 {
+	v.ActiveApps(func(a *model.Job) bool {
+		if len(a.Failures)+len(a.Excluded) > 0 || a.BackoffUntil > 0 || a.Batch != nil && a.Batch.Failed+len(a.Batch.Suspects) > 0 {
 			s.t.Fatalf("%s was penalized: %+v", a.ID, a)
 		}
 		d := fairshare.AppDemand(a, model.ProfileDefault, v.Settings())

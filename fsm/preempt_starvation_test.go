@@ -15,7 +15,7 @@ import (
 func fairCluster(t *testing.T, workers, cores int) *sharing {
 	t.Helper()
 	s := &sharing{rig: newRig(t, 0, 0, nil), rnd: rand.New(rand.NewPCG(1, 1))}
-	s.changes, s.runMs = &scheduler.Changes{}, make(map[model.AppID]int64)
+	s.changes, s.runMs = &scheduler.Changes{}, make(map[model.JobID]int64)
 	s.withWorkers(workers, cores).must(setting(model.SettingPolicy, "fair"))
 	return s
 }
@@ -28,7 +28,7 @@ func (s *sharing) expect(seconds int, user string, want int) {
 	}
 	got := 0
 	s.v().AllExecutors(func(e *model.Executor) bool {
-		if tenant, _ := s.holdsOf(e.App); tenant.User == user && e.State == model.ExecutorRunning {
+		if tenant, _ := s.holdsOf(e.Job); tenant.User == user && e.State == model.ExecutorRunning {
 			got += e.Cores
 		}
 		return true
@@ -47,7 +47,7 @@ func TestPreemption_FailuresOnlyDelayAClaim(t *testing.T) {
 			s.must(fromUser("ben", submit))
 			crash := func() {
 				s.v().AllExecutors(func(e *model.Executor) bool {
-					s.report1("w1", ended(e.App, int(e.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
+					s.report1("w1", ended(e.Job, int(e.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
 					return false
 				})
 			}
@@ -111,7 +111,7 @@ func TestPreemption_CappedQueueTakesVictimsOnAnyWorker(t *testing.T) {
 	s.expect(30, "ann", 2)
 }
 
-func gangOf(spec model.AppSpec) model.AppSpec {
+func gangOf(spec model.JobSpec) model.JobSpec {
 	spec.MinExecutors = spec.Executors
 	return spec
 }
@@ -178,7 +178,7 @@ func TestPreemption_UsesCapacityThatIsBeingFreed(t *testing.T) {
 	t.Parallel()
 	for _, workers := range []int{1, 2, 8} {
 		s := fairCluster(t, workers, 8/workers)
-		service := s.must(regApp(serviceSpec(4))).App
+		service := s.must(regApp(serviceSpec(4))).Job
 		s.must(regApp(jobSpecOf(4, 4)))
 		s.expect(2, "ann", 8)
 		s.must(fromUser("ben", regApp(serviceSpec(4))))
@@ -207,7 +207,7 @@ func TestPreemption_TakesAStoppingProcessRegardlessOfShares(t *testing.T) {
 	s.expect(5, "ben", 0)
 	s.must(killApp(cys))
 	wave, _ := s.planner.Plan(s.after(1000).v().At(s.tick), preempt.Options{})
-	if len(wave) != 1 || len(wave[0].Victims) != 1 || wave[0].Victims[0].Ref.App != cys {
+	if len(wave) != 1 || len(wave[0].Victims) != 1 || wave[0].Victims[0].Ref.Job != cys {
 		t.Errorf("claims = %+v, want one that takes only the process of %s", wave, cys)
 	}
 }

@@ -13,11 +13,11 @@ import (
 
 // contended returns a fair cluster whose only worker runs four executors of ann, and ben's waiting
 // service of two.
-func contended(t *testing.T, spec model.AppSpec) (w *world, anns, bens model.AppID) {
+func contended(t *testing.T, spec model.JobSpec) (w *world, anns, bens model.JobID) {
 	t.Helper()
 	w = newWorld(t).withWorkers(1, 4)
 	w.must(setting(model.SettingPolicy, "fair"))
-	anns = w.must(regApp(spec)).App
+	anns = w.must(regApp(spec)).Job
 	var four []*replogv1.Placement
 	for range 4 {
 		p := placement(anns, "w1", 1, 1)
@@ -28,7 +28,7 @@ func contended(t *testing.T, spec model.AppSpec) (w *world, anns, bens model.App
 	for id := range 4 {
 		w.report1("w1", stateReport(anns, id, model.ExecutorRunning))
 	}
-	return w, anns, w.must(fromUser("ben", regApp(serviceSpec(2)))).App
+	return w, anns, w.must(fromUser("ben", regApp(serviceSpec(2)))).Job
 }
 
 func fromUser(user string, c *replogv1.Command) *replogv1.Command {
@@ -37,10 +37,10 @@ func fromUser(user string, c *replogv1.Command) *replogv1.Command {
 }
 
 // takes returns a claim for n cores on w1.
-func takes(claimant model.AppID, n int, owner model.AppID, victims ...model.ExecutorID) model.Claim {
+func takes(claimant model.JobID, n int, owner model.JobID, victims ...model.ExecutorID) model.Claim {
 	c := model.Claim{Claimant: claimant, Holds: slices.Repeat([]model.Hold{{Worker: "w1", Incarnation: 1, Cores: 1}}, n)}
 	for _, id := range victims {
-		c.Victims = append(c.Victims, model.Victim{Ref: model.ExecutorRef{App: owner, Executor: id}})
+		c.Victims = append(c.Victims, model.Victim{Ref: model.ExecutorRef{Job: owner, Executor: id}})
 	}
 	return c
 }
@@ -58,7 +58,7 @@ func TestPreempt_Rejections(t *testing.T) {
 	gang.MinExecutors = 4
 	for _, tc := range []struct {
 		name    string
-		spec    model.AppSpec
+		spec    model.JobSpec
 		set     []string
 		holds   int
 		victims []model.ExecutorID
@@ -102,9 +102,9 @@ func (w *world) splitting(returned int) model.Claim {
 	w.withWorkers(1, 4).must(setting(model.SettingPolicy, "fair"))
 	wide := serviceSpec(1)
 	wide.Profile.Cores = 0
-	anns := w.must(regApp(wide)).App
+	anns := w.must(regApp(wide)).Job
 	w.must(place(placement(anns, "w1", 1, 4)))
-	c := takes(w.must(fromUser("ben", regApp(serviceSpec(2)))).App, 2, anns, 0)
+	c := takes(w.must(fromUser("ben", regApp(serviceSpec(2)))).Job, 2, anns, 0)
 	c.Victims[0].ReturnedCores = returned
 	return c
 }
@@ -117,7 +117,7 @@ func TestPreempt_ReturnsTheCoresThatTheLeaderChose(t *testing.T) {
 		w := newWorld(t)
 		c := w.splitting(cores)
 		got := w.must(claims(c)).Placements[0].Rejection
-		holds := w.app(c.Victims[0].Ref.App).Holds
+		holds := w.app(c.Victims[0].Ref.Job).Holds
 		if held := len(holds) == 1 && holds[0].Cores == cores; got != want || held != (want == model.RejectNone) {
 			t.Errorf("returning %d cores: got %q and holds %+v, want %q", cores, got, holds, want)
 		}
@@ -128,7 +128,7 @@ func TestPreempt_DropsAnUnwantedReturn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	c := w.splitting(2)
-	anns := c.Victims[0].Ref.App
+	anns := c.Victims[0].Ref.Job
 	w.must(noteApp(anns, "quarantined"))
 	if w.claimed(c); len(w.app(anns).Holds) > 0 {
 		t.Errorf("holds = %+v, want none", w.app(anns).Holds)
@@ -145,7 +145,7 @@ func TestPreempt_VictimHasGraceAndCapacityIsHeld(t *testing.T) {
 	if due := w.v().Due(w.tick + 9999); len(due) > 0 || w.executor(anns, 3).State != model.ExecutorDecommissioning {
 		t.Fatalf("the victim is %s and %v are due, want it DECOMMISSIONING for 10 s", w.executor(anns, 3).State, due)
 	}
-	if diff := cmp.Diff([]model.AppID{anns}, w.after(10_000).v().Due(w.tick)); diff != "" {
+	if diff := cmp.Diff([]model.JobID{anns}, w.after(10_000).v().Due(w.tick)); diff != "" {
 		t.Fatalf("due after the grace (-want +got):\n%s", diff)
 	}
 	w.must(settle(string(anns)))
@@ -183,20 +183,20 @@ func TestPreempt_JobKeepsItsRetriesAndSuccesses(t *testing.T) {
 	w.claimed(takes(bens, 2, anns, 2, 3))
 	w.report1("w1", ended(anns, 2, model.ExecutorExited, model.CauseClean, 0, 0), ended(anns, 3, model.ExecutorFailed, model.CauseApp, 1, 0))
 	a := w.app(anns)
-	if diff := cmp.Diff([]model.JobIndex{{Index: 3}}, a.Job.Waiting); diff != "" || a.Completed != 1 {
+	if diff := cmp.Diff([]model.BatchIndex{{Index: 3}}, a.Batch.Waiting); diff != "" || a.Completed != 1 {
 		t.Errorf("%d completed, want 1; waiting indexes (-want +got):\n%s", a.Completed, diff)
 	}
 }
 
 func TestPreempt_HoldEnds(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(w *world, anns, bens model.AppID){
-		"target lowered":  func(w *world, _, bens model.AppID) { w.must(targets(bens, 0, 0)) },
-		"claimant killed": func(w *world, _, bens model.AppID) { w.must(killApp(bens)) },
-		"worker drained":  func(w *world, _, _ model.AppID) { w.must(drain(model.Drain{}, "w1")) },
-		"policy changed":  func(w *world, _, _ model.AppID) { w.must(setting(model.SettingPolicy, "fifo")) },
-		"victim is stuck": func(w *world, anns, _ model.AppID) { w.report1("w1", stateReport(anns, 3, model.ExecutorStuck)) },
-		"expired": func(w *world, _, bens model.AppID) {
+	for name, end := range map[string]func(w *world, anns, bens model.JobID){
+		"target lowered":  func(w *world, _, bens model.JobID) { w.must(targets(bens, 0, 0)) },
+		"claimant killed": func(w *world, _, bens model.JobID) { w.must(killApp(bens)) },
+		"worker drained":  func(w *world, _, _ model.JobID) { w.must(drain(model.Drain{}, "w1")) },
+		"policy changed":  func(w *world, _, _ model.JobID) { w.must(setting(model.SettingPolicy, "fifo")) },
+		"victim is stuck": func(w *world, anns, _ model.JobID) { w.report1("w1", stateReport(anns, 3, model.ExecutorStuck)) },
+		"expired": func(w *world, _, bens model.JobID) {
 			w.tick = w.app(bens).Holds[0].UntilTick + 1
 			w.must(settle(string(w.v().Due(w.tick)[0])))
 		},
@@ -220,7 +220,7 @@ func TestPreempt_CommandSettlesOnlyItsOwnRecords(t *testing.T) {
 	if err := batch.apply(report("w1", 1, 1000)).Err(); err != nil {
 		t.Fatal(err)
 	}
-	if n := testing.AllocsPerRun(10, batch.settleHolds); n > 0 {
+	if n := testing.AllocsPerRun(10, batch.dropStaleHolds); n > 0 {
 		t.Errorf("settling a later command that edits nothing made %v allocations, want 0", n)
 	}
 }

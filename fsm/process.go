@@ -12,8 +12,8 @@ const attemptBit = 1 << 63
 // processKey returns the key of a process in the executor table. No record has the key of a
 // malformed ID, because numbers start at 1.
 func processKey(ref model.ExecutorRef) []byte {
-	owner, _ := ref.App.Number()
-	if model.IsDriver(ref.App) {
+	owner, _ := ref.Job.Number()
+	if model.IsDriver(ref.Job) {
 		owner |= attemptBit
 	}
 	return executorKey(owner, ref.Executor)
@@ -21,7 +21,7 @@ func processKey(ref model.ExecutorRef) []byte {
 
 // refOf builds a reference from the fields of a command.
 func refOf(owner string, id int32) model.ExecutorRef {
-	return model.ExecutorRef{App: model.AppID(owner), Executor: model.ExecutorID(id)}
+	return model.ExecutorRef{Job: model.JobID(owner), Executor: model.ExecutorID(id)}
 }
 
 // findProcess finds an unfinished process.
@@ -32,13 +32,13 @@ func (t *tx) findProcess(ref model.ExecutorRef) (*model.Executor, bool) {
 
 // policyOf returns the policy of e's owner.
 func (t *tx) policyOf(e *model.Executor) model.Policy {
-	if a, ok := t.findApp(e.App); ok {
+	if a, ok := t.findApp(e.Job); ok {
 		if d, ok := t.findDriver(a.Spec.Driver); ok {
 			return a.Spec.PolicyUnder(d)
 		}
 		return a.Spec.Policy()
 	}
-	d, _ := t.findDriver(model.DriverID(e.App)) // an owner outlives its unfinished processes
+	d, _ := t.findDriver(model.DriverID(e.Job)) // an owner outlives its unfinished processes
 	return d.Spec.Policy()
 }
 
@@ -46,7 +46,7 @@ func (t *tx) policyOf(e *model.Executor) model.Policy {
 func (t *tx) editProcess(e *model.Executor) *model.Executor {
 	e, first := t.executors.edit(processKey(e.Ref()))
 	if first {
-		t.changed(Change{Kind: ChangeExecutor, App: e.App, Executor: e.ID, Worker: e.Worker})
+		t.changed(Change{Kind: ChangeExecutor, Job: e.Job, Executor: e.ID, Worker: e.Worker})
 	}
 	e.ChangeIndex = t.index
 	return e
@@ -65,7 +65,7 @@ func (t *tx) placeProcess(e *model.Executor, w *model.Worker) {
 	e.Worker, e.Incarnation, e.State, e.ExitCode = w.ID, w.Incarnation, model.ExecutorPlaced, -1
 	e.PlacedTick, e.StateTick, e.PlacedWall, e.ChangeIndex = t.tick, t.tick, t.wall, t.index
 	t.insertProcess(e)
-	t.changed(Change{Kind: ChangeExecutor, App: e.App, Executor: e.ID, Worker: e.Worker})
+	t.changed(Change{Kind: ChangeExecutor, Job: e.Job, Executor: e.ID, Worker: e.Worker})
 }
 
 // moveProcess moves a process between non-terminal states and returns its writable record.
@@ -87,7 +87,7 @@ func (t *tx) moveProcess(e *model.Executor, state model.ExecutorState, reason st
 	if state == model.ExecutorRunning && e.RunningTick == 0 {
 		e.RunningTick = t.tick
 	}
-	if a, ok := t.findApp(e.App); ok {
+	if a, ok := t.findApp(e.Job); ok {
 		t.executorMoved(a, e, before)
 	}
 	return e
@@ -155,13 +155,13 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 		e.Reason = model.TrimReason(how.reason)
 	}
 	if how.known == mayStillRun && t.policyOf(e).StopsIfIsolated {
-		t.markUnconfirmed(e.App, t.tick+model.DriverUnconfirmedExitMs)
+		t.markUnconfirmed(e.Job, t.tick+model.DriverUnconfirmedExitMs)
 	}
-	if a, ok := t.findApp(e.App); ok {
+	if a, ok := t.findApp(e.Job); ok {
 		t.recordUsage(a.Tenant(), e)
 		t.watchDowntime(runOfApp(a), t.stayedUp(e))
 		t.executorEnded(t.editApp(a.Number), e, before)
-	} else if d, ok := t.findDriver(model.DriverID(e.App)); ok {
+	} else if d, ok := t.findDriver(model.DriverID(e.Job)); ok {
 		t.recordUsage(d.Tenant(), e)
 		t.watchDowntime(runOfDriver(d), t.stayedUp(e))
 		t.attemptEnded(t.editDriver(d.Number), e, before, how.known)

@@ -24,9 +24,9 @@ func (g gen) pick(name string, from ...string) string {
 func (g gen) num(name string, lo, hi int) int { return rapid.IntRange(lo, hi).Draw(g.rt, name) }
 
 // app draws an application that is active, mostly.
-func (g gen) app() model.AppID {
-	var ids []model.AppID
-	g.v.ActiveApps(func(a *model.App) bool { ids = append(ids, a.ID); return true })
+func (g gen) app() model.JobID {
+	var ids []model.JobID
+	g.v.ActiveApps(func(a *model.Job) bool { ids = append(ids, a.ID); return true })
 	if len(ids) == 0 || g.num("any application", 0, 9) == 0 {
 		ids = append(g.v.AppByPrefix(""), "app-20261201044001-9999")
 	}
@@ -80,8 +80,8 @@ func (g gen) driverCommand() *replogv1.Command {
 
 // contextCommand starts, stops or kills the SparkContext of a cluster-mode driver.
 func (g gen) contextCommand() *replogv1.Command {
-	var apps []model.AppID
-	g.v.ActiveApps(func(a *model.App) bool {
+	var apps []model.JobID
+	g.v.ActiveApps(func(a *model.Job) bool {
 		if a.Spec.Spark != nil && a.Spec.Driver != "" {
 			apps = append(apps, a.ID)
 		}
@@ -98,7 +98,7 @@ func (g gen) contextCommand() *replogv1.Command {
 	if action == 2 {
 		return killApp(app)
 	}
-	return finish(app, model.AppFinished, model.ExitUnknown)
+	return finish(app, model.JobFinished, model.ExitUnknown)
 }
 
 func (g gen) worker() (string, uint64) {
@@ -114,14 +114,14 @@ func (g gen) worker() (string, uint64) {
 }
 
 // executor draws an executor that exists, mostly.
-func (g gen) executor() (model.AppID, int) {
+func (g gen) executor() (model.JobID, int) {
 	var refs []model.ExecutorRef
 	g.v.AllExecutors(func(e *model.Executor) bool { refs = append(refs, e.Ref()); return true })
 	if len(refs) == 0 || g.num("any", 0, 9) == 0 {
 		return g.app(), g.num("id", 0, 5)
 	}
 	r := rapid.SampledFrom(refs).Draw(g.rt, "executor")
-	return r.App, int(r.Executor)
+	return r.Job, int(r.Executor)
 }
 
 // reportsOn draws reports, mostly of executors on the worker.
@@ -133,7 +133,7 @@ func (g gen) reportsOn(worker string) []*replogv1.ExecutorReport {
 		app, id := g.executor()
 		if len(here) > 0 && g.num("here", 0, 4) > 0 {
 			r := rapid.SampledFrom(here).Draw(g.rt, "executor here")
-			app, id = r.App, int(r.Executor)
+			app, id = r.Job, int(r.Executor)
 		}
 		out = append(out, g.reportOf(app, id))
 	}
@@ -141,7 +141,7 @@ func (g gen) reportsOn(worker string) []*replogv1.ExecutorReport {
 }
 
 // reportOf draws an executor report, usually a valid one.
-func (g gen) reportOf(app model.AppID, id int) *replogv1.ExecutorReport {
+func (g gen) reportOf(app model.JobID, id int) *replogv1.ExecutorReport {
 	switch g.num("report", 0, 9) {
 	case 0, 1:
 		return ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0)
@@ -162,7 +162,7 @@ func (g gen) reportOf(app model.AppID, id int) *replogv1.ExecutorReport {
 	return ended(app, id, state, cause, g.num("code", -2, 3), g.num("signal", -1, 15))
 }
 
-func (g gen) spec() model.AppSpec {
+func (g gen) spec() model.JobSpec {
 	if rapid.Bool().Draw(g.rt, "driver") {
 		s := driverSpec()
 		s.CoresMax, s.Executors = g.num("max", 0, 6), g.num("target", -1, 4)
@@ -187,7 +187,7 @@ func (g gen) spec() model.AppSpec {
 	s.Notify = g.notify()
 	if rapid.Bool().Draw(g.rt, "job") {
 		s.Completions = g.num("completions", 0, 4)
-		s.Kind, s.Retries, s.MinExecutors = model.KindJob, g.num("retries", 0, 2), g.num("gang", 0, 2)
+		s.Kind, s.Retries, s.MinExecutors = model.KindBatch, g.num("retries", 0, 2), g.num("gang", 0, 2)
 	}
 	s.Disconnect, s.KillGraceMs = g.disconnect(), int64(g.num("grace", 0, 1)*30_000)
 	return s
@@ -226,7 +226,7 @@ func (g gen) stopDrained(worker string) *replogv1.Command {
 	var refs []model.ExecutorRef
 	for range g.num("stopped", 0, 3) {
 		app, id := g.executor()
-		refs = append(refs, model.ExecutorRef{App: app, Executor: model.ExecutorID(id)})
+		refs = append(refs, model.ExecutorRef{Job: app, Executor: model.ExecutorID(id)})
 	}
 	return stopDrained(worker, index, "it is replaced", refs...)
 }
@@ -286,7 +286,7 @@ func (g gen) command() *replogv1.Command {
 	case 8:
 		app, id := g.executor()
 		at := uint64(g.num("change", 0, 30))
-		if e, ok := g.v.Executor(model.ExecutorRef{App: app, Executor: model.ExecutorID(id)}); ok {
+		if e, ok := g.v.Executor(model.ExecutorRef{Job: app, Executor: model.ExecutorID(id)}); ok {
 			at = e.ChangeIndex
 		}
 		return expire(app, int32(id), at)
@@ -344,7 +344,7 @@ func (g gen) rare() *replogv1.Command {
 		return revokeToken(hashOf(g.pick("holder", "ann", "bob", "op", "root")))
 	case 10:
 		return recordAudit(&model.AuditLine{
-			Action:  g.pick("action", "KillApp", ""),
+			Action:  g.pick("action", "KillJob", ""),
 			Outcome: g.pick("outcome", model.AuditOK, model.AuditRefused), Count: int64(g.num("count", -1, 3)),
 		})
 	case 11:
@@ -355,7 +355,7 @@ func (g gen) rare() *replogv1.Command {
 		}
 		return killApp(g.app())
 	case 1:
-		return finish(g.app(), rapid.SampledFrom(model.AppStates()).Draw(g.rt, "end"), g.num("code", 0, 2))
+		return finish(g.app(), rapid.SampledFrom(model.JobStates()).Draw(g.rt, "end"), g.num("code", 0, 2))
 	case 2:
 		return targets(g.app(), int32(g.num("profile", 0, 1)), int32(g.num("target", -1, 3)))
 	case 3:

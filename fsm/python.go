@@ -16,12 +16,12 @@ func (t *tx) lockPython(e *model.Executor, lock string) {
 		return
 	}
 	t.editProcess(e) // wakes the worker's session, which responds with the lock that counts
-	if a, ok := t.findApp(e.App); ok && a.Spec.Python != nil {
+	if a, ok := t.findApp(e.Job); ok && a.Spec.Python != nil {
 		if a.PythonLock == "" && a.Spec.Driver == "" {
 			t.keepPythonLock(a.JobKey(), &a.Spec.ProcessSpec, lock)
 		}
 		t.editApp(a.Number).PythonLock = cmp.Or(a.PythonLock, lock)
-	} else if d, ok := t.findDriver(model.DriverID(e.App)); ok && d.Spec.Python != nil {
+	} else if d, ok := t.findDriver(model.DriverID(e.Job)); ok && d.Spec.Python != nil {
 		if d.PythonLock == "" {
 			t.keepPythonLock(d.JobKey(), &d.Spec.ProcessSpec, lock)
 		}
@@ -30,7 +30,7 @@ func (t *tx) lockPython(e *model.Executor, lock string) {
 }
 
 // requireDriversPython keeps the executors that inherit an environment on workers that can build it.
-func (t *tx) requireDriversPython(spec *model.AppSpec) {
+func (t *tx) requireDriversPython(spec *model.JobSpec) {
 	if d, ok := t.sparkDriverOf(spec); ok && d.Spec.Python != nil {
 		spec.Require = model.WithCapability(spec.Require, model.CapabilityPython)
 	}
@@ -38,7 +38,7 @@ func (t *tx) requireDriversPython(spec *model.AppSpec) {
 
 // hasBadRequirements reports whether the exit of e must fail its application. If another executor has started,
 // the requirements work, and e's worker is at fault.
-func (t *tx) hasBadRequirements(a *model.App, e *model.Executor) bool {
+func (t *tx) hasBadRequirements(a *model.Job, e *model.Executor) bool {
 	if e.ReasonCode != model.ReasonBadRequirements {
 		return false
 	}
@@ -52,7 +52,7 @@ func (t *tx) hasBadRequirements(a *model.App, e *model.Executor) bool {
 
 // Python returns the environment of an application or driver, if it has one, and its lock once that is known.
 // A Spark application without its own has that of its cluster-mode driver.
-func (v *View) Python(owner model.AppID) (spec *model.Python, lock string) {
+func (v *View) Python(owner model.JobID) (spec *model.Python, lock string) {
 	driver := model.DriverID(owner)
 	if a, ok := v.App(owner); ok {
 		if a.Spec.Python != nil || a.Spec.Spark == nil {

@@ -8,7 +8,7 @@ import (
 
 const lockHead = "# python 3.11\n"
 
-func (w *world) proposesLock(owner model.AppID, id int, lock string) {
+func (w *world) proposesLock(owner model.JobID, id int, lock string) {
 	w.t.Helper()
 	r := stateReport(owner, id, model.ExecutorLaunching)
 	r.PythonLock = lock
@@ -27,8 +27,8 @@ func TestPython_RelaunchAndExecutorsGetDriversFirstLock(t *testing.T) {
 	w.proposesLock(id.Owner(), 2, lockHead+"lib==2\n")
 	spec := sparkSpec()
 	spec.Driver, spec.Attempt = id, 2
-	app := w.must(regApp(spec)).App
-	for _, owner := range []model.AppID{id.Owner(), app} {
+	app := w.must(regApp(spec)).Job
+	for _, owner := range []model.JobID{id.Owner(), app} {
 		if python, lock := w.v().Python(owner); python == nil || lock != lockHead+"lib==1\n" {
 			t.Errorf("%s: got %+v and the lock %q, want lib==1", owner, python, lock)
 		}
@@ -42,7 +42,7 @@ func TestPython_BadRequirementsSpareApplicationThatHasStarted(t *testing.T) {
 	t.Parallel()
 	for pid, want := range map[int32]bool{0: true, 42: false} {
 		w := newWorld(t).withWorkers(1, 8)
-		app := w.must(regApp(sparkSpec())).App
+		app := w.must(regApp(sparkSpec())).Job
 		other := stateReport(app, w.placed(app, "w1", 1), model.ExecutorLaunching)
 		failed := ended(app, w.placed(app, "w1", 1), model.ExecutorFailed, model.CauseStart, -1, 0)
 		other.Pid, failed.Pid, failed.ReasonCode = pid, 0, string(model.ReasonBadRequirements)

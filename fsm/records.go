@@ -25,7 +25,7 @@ func (t *tx) changedOnce(kind ChangeKind) {
 	}
 }
 
-func (t *tx) findApp(id model.AppID) (*model.App, bool) {
+func (t *tx) findApp(id model.JobID) (*model.Job, bool) {
 	n, err := id.Number()
 	if err != nil {
 		return nil, false
@@ -38,19 +38,19 @@ func (t *tx) findApp(id model.AppID) (*model.App, bool) {
 }
 
 // editApp returns a writable application record. The application must exist.
-func (t *tx) editApp(number uint64) *model.App {
+func (t *tx) editApp(number uint64) *model.Job {
 	if t.holds.n > 0 {
-		t.unsettled.apps = append(t.unsettled.apps, number)
+		t.holdEdits.apps = append(t.holdEdits.apps, number)
 	}
 	t.edited.apps = append(t.edited.apps, number)
 	return t.writableApp(number)
 }
 
 // writableApp is editApp for a change that affects no hold. The caller must update the charges.
-func (t *tx) writableApp(number uint64) *model.App {
+func (t *tx) writableApp(number uint64) *model.Job {
 	a, first := t.apps.edit(numKey(number))
 	if first {
-		t.changed(Change{Kind: ChangeApp, App: a.ID})
+		t.changed(Change{Kind: ChangeJob, Job: a.ID})
 	}
 	a.ChangeIndex = t.index
 	return a
@@ -78,7 +78,7 @@ func (t *tx) editWorker(id model.WorkerID) *model.Worker {
 		t.changed(Change{Kind: ChangeWorker, Worker: id})
 	}
 	if t.holds.n > 0 {
-		t.unsettled.workers = append(t.unsettled.workers, id)
+		t.holdEdits.workers = append(t.holdEdits.workers, id)
 	}
 	w.ChangeIndex = t.index
 	return w
@@ -165,7 +165,7 @@ func (t *tx) release(e *model.Executor) {
 	if u.Executors == 0 {
 		delete(t.ownUsage, e.Worker)
 		t.usage.remove([]byte(e.Worker))
-		t.settleDrain(e.Worker)
+		t.updateDrainState(e.Worker)
 	}
 }
 
@@ -189,7 +189,7 @@ func holds(o model.Offer, u model.Usage) bool {
 }
 
 // executorMoved updates a's counts after its writable executor e has left the state before.
-func (t *tx) executorMoved(a *model.App, e *model.Executor, before model.ExecutorState) {
+func (t *tx) executorMoved(a *model.Job, e *model.Executor, before model.ExecutorState) {
 	if live := e.State.Live(); live != before.Live() {
 		by := -1
 		if live {
@@ -212,7 +212,7 @@ func (t *tx) executorMoved(a *model.App, e *model.Executor, before model.Executo
 	}
 }
 
-func (t *tx) countLive(a *model.App, profile, by int) {
+func (t *tx) countLive(a *model.Job, profile, by int) {
 	a.Live[profile] += by
 	if a.Live[profile] == 0 {
 		delete(a.Live, profile)
@@ -221,7 +221,7 @@ func (t *tx) countLive(a *model.App, profile, by int) {
 
 // executorEnded moves e to the history of its writable application and applies the failure policy.
 // before is e's last non-terminal state.
-func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.ExecutorState) {
+func (t *tx) executorEnded(app *model.Job, e *model.Executor, before model.ExecutorState) {
 	if before.Live() {
 		t.countLive(app, e.Profile, -1)
 	} else {
@@ -258,16 +258,16 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 
 // trimFinished evicts the oldest terminated executors beyond limit and counts them by cause. Those of
 // a job's failed indexes go last, because users look for their logs. So does a gang's culprit.
-func (t *tx) trimFinished(a *model.App, limit int) {
+func (t *tx) trimFinished(a *model.Job, limit int) {
 	drop := len(a.Finished) - limit
 	if drop <= 0 {
 		return
 	}
 	failed := func(e *model.Executor) bool {
-		if e.Job == nil {
+		if e.Batch == nil {
 			return false
 		}
-		_, found := slices.BinarySearch(a.Job.FailedIndexes, e.Job.Index)
+		_, found := slices.BinarySearch(a.Batch.FailedIndexes, e.Batch.Index)
 		g := a.Gang()
 		abortedGang := g != nil && g.Aborted && g.Culprit == e.ID
 		return found || abortedGang
@@ -292,21 +292,21 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 	addAllocated(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
 }
 
-func (t *tx) addApp(a *model.App) {
+func (t *tx) addApp(a *model.Job) {
 	t.apps.fix(t.apps.insert(numKey(a.Number), a), t.hasher.spec(a))
 	t.edited.apps = append(t.edited.apps, a.Number)
 	t.linkApp(a)
 	t.trackApp(a)
-	t.indexDriverApp(a.Spec.JobDriver(), a.ID)
+	t.indexDriverApp(a.Spec.MergedInto(), a.ID)
 	t.countWaitingApp(a, 1)
 	if inSparkIndex(a) {
 		t.spark.put(sparkKey(a.Principal, a.Credential, a.Spec.Spark), a.Number)
 	}
-	t.changed(Change{Kind: ChangeApp, App: a.ID})
+	t.changed(Change{Kind: ChangeJob, Job: a.ID})
 }
 
 // endApp terminates an active application and moves its executors to KILLING.
-func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason string) {
+func (t *tx) endApp(a *model.Job, state model.JobState, exitCode int, reason string) {
 	app := t.editApp(a.Number)
 	t.releaseApp(app, "application terminated")
 	t.countWaitingApp(app, -1)
@@ -323,7 +323,7 @@ func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason str
 }
 
 // releaseApp kills the executors of a writable application that will get no others.
-func (t *tx) releaseApp(a *model.App, reason string) {
+func (t *tx) releaseApp(a *model.Job, reason string) {
 	if inSparkIndex(a) {
 		t.spark.remove(sparkKey(a.Principal, a.Credential, a.Spec.Spark))
 	}
@@ -336,7 +336,7 @@ func (t *tx) releaseApp(a *model.App, reason string) {
 
 // idleEnded makes a writable, terminated application eligible for eviction once all its executors have
 // exited.
-func (t *tx) idleEnded(a *model.App) {
+func (t *tx) idleEnded(a *model.Job) {
 	if a.UnconfirmedUntil < t.tick {
 		a.UnconfirmedUntil = 0
 	}
@@ -359,7 +359,7 @@ func (t *tx) idleEnded(a *model.App) {
 
 // keepProfiles replaces the profiles and targets of a writable application with those that are in keep. It builds
 // new maps, because a map does not shrink.
-func keepProfiles(a *model.App, keep map[int]bool) {
+func keepProfiles(a *model.Job, keep map[int]bool) {
 	profiles, targets := map[int]model.Profile{}, map[int]int{}
 	for id := range keep {
 		if profile, ok := a.Profiles[id]; ok {

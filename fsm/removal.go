@@ -41,7 +41,7 @@ func (t *tx) endGeneration(c *replogv1.Command, user string, next int64) {
 	}
 	for _, a := range t.apps.collect(nil) {
 		if a.Principal == user && !a.State.Terminal() {
-			t.endApp(a, model.AppKilled, exitKilled, reason)
+			t.endApp(a, model.JobKilled, exitKilled, reason)
 			t.auditLine(c, "kill app", string(a.ID))
 		}
 	}
@@ -72,14 +72,14 @@ func (t *tx) repeatRemovals(now *View) {
 	for r := range now.Removals {
 		if old, ok := t.removals.get([]byte(r.User)); !ok || old.Generation < r.Generation {
 			t.endGeneration(c, r.User, r.Generation)
-			t.settleGangs()
-			t.settleHolds()
+			t.restartGangs()
+			t.dropStaleHolds()
 		}
 	}
 }
 
 // removedSince is View.RemovedSince.
-func (t *tx) removedSince(user string, work model.AppID) bool {
+func (t *tx) removedSince(user string, work model.JobID) bool {
 	r, ok := t.removals.get([]byte(user))
 	return ok && r.Covers(work)
 }
@@ -94,7 +94,7 @@ func (t *tx) checkNotRemoved(c *replogv1.Command) Result {
 	_, tokenExists := t.tokens.get([]byte(c.GetCredential()))
 	revoked := model.IsTokenID(c.GetCredential()) && !tokenExists
 	attempt, isDriver := callingAttempt(c)
-	removedDriver := isDriver && r.Covers(attempt.App)
+	removedDriver := isDriver && r.Covers(attempt.Job)
 	if revoked || removedDriver {
 		return reject(model.RejectNotOwner, "%s is no longer valid: %s", c.GetCredential(), model.RemovedReason(r.User))
 	}
@@ -133,7 +133,7 @@ func (v *View) Generation(user string) int64 {
 func (v *View) LastGeneration() int64 { return v.s.meta.lastGeneration }
 
 // RemovedSince reports whether user was removed after they submitted an application or driver.
-func (v *View) RemovedSince(user string, work model.AppID) bool {
+func (v *View) RemovedSince(user string, work model.JobID) bool {
 	r, ok := v.s.removals.get([]byte(user))
 	return ok && r.Covers(work)
 }

@@ -14,7 +14,7 @@ func removeUser(name string) *replogv1.Command {
 
 // belongings is a user's running service and supervised driver.
 type belongings struct {
-	app    model.AppID
+	app    model.JobID
 	driver model.DriverID
 }
 
@@ -25,7 +25,7 @@ func (w *world) equip(user string) (b belongings) {
 	w.must(createToken(user, model.RoleSubmitter, 0))
 	as(setSecret(user, "db", "1", ""))
 	as(startConnect(user, true, "1"))
-	b.app, b.driver = as(regApp(serviceSpec(1))).App, as(submitDriver(driverOf(true))).Driver
+	b.app, b.driver = as(regApp(serviceSpec(1))).Job, as(submitDriver(driverOf(true))).Driver
 	w.placed(b.app, "w1", 1)
 	w.launch(b.driver, "w1")
 	return b
@@ -38,7 +38,7 @@ func (w *world) wantRemoved(user string, b belongings, want bool) {
 	_, hasServer := w.v().UserServer(user)
 	for what, got := range map[string]bool{
 		"token": !hasToken, "secret": !hasSecret, "Spark Connect server": !hasServer,
-		"application":      w.app(b.app).State == model.AppKilled && w.v().RemovedSince(user, b.app),
+		"application":      w.app(b.app).State == model.JobKilled && w.v().RemovedSince(user, b.app),
 		"driver":           w.driver(b.driver).State == model.DriverKilling && w.v().RemovedSince(user, b.driver.Owner()),
 		"first generation": w.v().Generation(user) != 0,
 	} {
@@ -100,7 +100,7 @@ func TestRemoveUser_OutlastsRestoreOfOlderSnapshot(t *testing.T) {
 func TestRemoveUser_StartsNoHistoryServerForEarlierWork(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	app := w.must(asSubmitter("ann", "certificate", regApp(serviceSpec(1)))).App
+	app := w.must(asSubmitter("ann", "certificate", regApp(serviceSpec(1)))).Job
 	w.must(removeUser("ann"))
 	tx := begin(w.v().s, w.index+1, rollbackBatch)
 	rec, _ := w.v().HistoryRecord(app)

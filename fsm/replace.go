@@ -16,7 +16,7 @@ func driverCannotReplace(d model.DriverID) Result {
 }
 
 // replacedBy lists the jobs that a new one would replace.
-func (t *tx) replacedBy(spec *model.ProcessSpec, key model.JobKey) []model.AppID {
+func (t *tx) replacedBy(spec *model.ProcessSpec, key model.JobKey) []model.JobID {
 	if !spec.Replace {
 		return nil
 	}
@@ -25,7 +25,7 @@ func (t *tx) replacedBy(spec *model.ProcessSpec, key model.JobKey) []model.AppID
 
 // replaceJobs kills the jobs with a key in favor of one that is admitted but not yet added. It returns that job's
 // Replaces and Replacing.
-func (t *tx) replaceJobs(c *replogv1.Command, key model.JobKey, by model.AppID) (replaced []model.AppID, wait bool) {
+func (t *tx) replaceJobs(c *replogv1.Command, key model.JobKey, by model.JobID) (replaced []model.JobID, wait bool) {
 	reason := "replaced by " + string(by)
 	for _, id := range t.unfinishedJobs(key) {
 		if len(replaced) < model.MaxListedReplaced {
@@ -36,7 +36,7 @@ func (t *tx) replaceJobs(c *replogv1.Command, key model.JobKey, by model.AppID) 
 		switch {
 		case isApp && !a.State.Terminal():
 			t.auditLine(c, "replace app", string(id))
-			t.endApp(a, model.AppKilled, exitKilled, reason)
+			t.endApp(a, model.JobKilled, exitKilled, reason)
 		case isDriver && !d.State.Terminal() && d.State != model.DriverKilling:
 			t.auditLine(c, "replace driver", string(id))
 			t.halt(d, model.DriverKilled, exitKilled, reason)
@@ -68,17 +68,17 @@ func (t *tx) startReplacement(key model.JobKey) {
 }
 
 // StoppingJobs lists the first MaxListedReplaced of the jobs that a replacement with this key waits for.
-func (v *View) StoppingJobs(key model.JobKey) []model.AppID {
+func (v *View) StoppingJobs(key model.JobKey) []model.JobID {
 	return firstValues(v.s.unfinished.tree.m, stagePrefix(key, stageStopping), model.MaxListedReplaced)
 }
 
 // StoppingJobs is View.StoppingJobs.
-func (v *Scheduling) StoppingJobs(key model.JobKey) []model.AppID {
+func (v *Scheduling) StoppingJobs(key model.JobKey) []model.JobID {
 	return (&View{s: v.s}).StoppingJobs(key)
 }
 
 // checkReplacing checks a job that is Replacing.
-func (c *checker) checkReplacing(id model.AppID, key model.JobKey, holdsNothing bool) {
+func (c *checker) checkReplacing(id model.JobID, key model.JobKey, holdsNothing bool) {
 	if !holdsNothing {
 		c.bad("%s: %s, but has started, or has a hold or a reservation", id, textReplacing)
 	}

@@ -17,7 +17,7 @@ type demand struct {
 	require map[string]string
 }
 
-func appDemand(a *model.App) demand {
+func appDemand(a *model.Job) demand {
 	d := demand{"its process", 1, a.Spec.Profile, a.Spec.Require}
 	if gang := min(a.Spec.MinExecutors, model.Wanted(a, model.ProfileDefault)); gang > 1 {
 		d.what, d.count = fmt.Sprintf("its gang of %d processes", gang), gang

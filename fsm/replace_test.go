@@ -20,7 +20,7 @@ func streamDriver(replace bool) model.DriverSpec {
 	return s
 }
 
-func streamApp(s model.AppSpec, replace bool) *replogv1.Command {
+func streamApp(s model.JobSpec, replace bool) *replogv1.Command {
 	s.Name, s.Replace = streamKey.Name, replace
 	return regApp(s)
 }
@@ -40,7 +40,7 @@ func streamKinds() map[string]func(replace bool) *replogv1.Command {
 }
 
 // tryPlace offers a job a process on a worker.
-func (w *world) tryPlace(id model.AppID, worker string) PlacementResult {
+func (w *world) tryPlace(id model.JobID, worker string) PlacementResult {
 	w.t.Helper()
 	if model.IsDriver(id) {
 		return w.must(placeDrivers(driverPlacement(model.DriverID(id), worker, 1))).Placements[0]
@@ -49,7 +49,7 @@ func (w *world) tryPlace(id model.AppID, worker string) PlacementResult {
 }
 
 // startJob runs a process of a job, and returns a function that reports its exit after a kill.
-func (w *world) startJob(id model.AppID, worker string) (exit func()) {
+func (w *world) startJob(id model.JobID, worker string) (exit func()) {
 	w.t.Helper()
 	p := w.tryPlace(id, worker)
 	if err := p.Err(); err != nil {
@@ -60,7 +60,7 @@ func (w *world) startJob(id model.AppID, worker string) (exit func()) {
 }
 
 // waitsFor asserts that a replacement cannot be placed because of these jobs.
-func (w *world) waitsFor(id model.AppID, old ...model.AppID) {
+func (w *world) waitsFor(id model.JobID, old ...model.JobID) {
 	w.t.Helper()
 	if got := w.tryPlace(id, "w2"); got.Rejection != model.RejectBlocked {
 		w.t.Fatalf("placement of %s: got %q (%s), want %s", id, got.Rejection, got.Text, model.RejectBlocked)
@@ -79,10 +79,10 @@ func (w *world) expireDeadlines() {
 	w.must(expireDrivers(w.v().TimedOutDrivers(w.tick)...))
 }
 
-func (w *world) wasReplaced(old, by model.AppID) {
+func (w *world) wasReplaced(old, by model.JobID) {
 	w.t.Helper()
 	rec, ok := w.v().HistoryRecord(old)
-	if !ok || rec.State != string(model.AppKilled) || rec.Reason != "replaced by "+string(by) {
+	if !ok || rec.State != string(model.JobKilled) || rec.Reason != "replaced by "+string(by) {
 		w.t.Errorf("%s ended as %+v, want KILLED and replaced by %s", old, rec, by)
 	}
 }
@@ -97,10 +97,10 @@ func TestReplace_WaitsForTheExitAcrossKinds(t *testing.T) {
 			t.Run(newKind+" replaces "+oldKind, func(t *testing.T) {
 				t.Parallel()
 				r := newRig(t, 2, 4, forever)
-				old := r.must(submitOld(false)).Job()
+				old := r.must(submitOld(false)).Created()
 				exit := r.startJob(old, "w1")
-				next := r.must(withID(submitNew(true), "deploy", 0)).Job()
-				if again := r.must(withID(submitNew(true), "deploy", 0)).Job(); again != next {
+				next := r.must(withID(submitNew(true), "deploy", 0)).Created()
+				if again := r.must(withID(submitNew(true), "deploy", 0)).Created(); again != next {
 					t.Errorf("the retry created %s, want %s", again, next)
 				}
 				r.failover()
@@ -108,14 +108,14 @@ func TestReplace_WaitsForTheExitAcrossKinds(t *testing.T) {
 				r.plan() // fails if the scheduler tries
 				exit()
 				r.wasReplaced(old, next)
-				if !slices.ContainsFunc(r.last.Changes, func(c Change) bool { return c.App == next }) {
+				if !slices.ContainsFunc(r.last.Changes, func(c Change) bool { return c.Job == next }) {
 					t.Error("the scheduler is not told that the replacement may start")
 				}
 				if since := r.waitingSince(next); since != r.tick {
 					t.Errorf("it has waited for capacity since %d, want %d", since, r.tick)
 				}
 				r.startJob(next, "w2")
-				if diff := cmp.Diff([]model.AppID{next}, r.v().UnfinishedJobs(streamKey)); diff != "" {
+				if diff := cmp.Diff([]model.JobID{next}, r.v().UnfinishedJobs(streamKey)); diff != "" {
 					t.Errorf("unfinished jobs (-want +got):\n%s", diff)
 				}
 			})
@@ -123,7 +123,7 @@ func TestReplace_WaitsForTheExitAcrossKinds(t *testing.T) {
 	}
 }
 
-func (w *world) waitingSince(id model.AppID) int64 {
+func (w *world) waitingSince(id model.JobID) int64 {
 	if model.IsDriver(id) {
 		return w.driver(model.DriverID(id)).WaitingSince()
 	}
@@ -133,10 +133,10 @@ func (w *world) waitingSince(id model.AppID) int64 {
 func TestReplace_LeavesOneVersionOfConcurrentDeployments(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
-	v1 := w.must(submitDriver(streamDriver(true))).Job()
+	v1 := w.must(submitDriver(streamDriver(true))).Created()
 	exit := w.startJob(v1, "w1")
 	res := w.do(streamApp(serviceSpec(1), true), submitDriver(streamDriver(true)))
-	v2, v3 := res[0].Job(), res[1].Job()
+	v2, v3 := res[0].Created(), res[1].created()
 	w.wasReplaced(v2, v3)
 	w.waitsFor(v3, v1)
 	var actions []string
@@ -150,9 +150,9 @@ func TestReplace_LeavesOneVersionOfConcurrentDeployments(t *testing.T) {
 	}
 
 	w.must(killDriver(model.DriverID(v3)))
-	v4 := w.must(streamApp(serviceSpec(1), true)).Job()
+	v4 := w.must(streamApp(serviceSpec(1), true)).Created()
 	w.waitsFor(v4, v1)
-	plain := w.must(streamApp(serviceSpec(1), false)).Job() // a later job is not waited for
+	plain := w.must(streamApp(serviceSpec(1), false)).Created() // a later job is not waited for
 	w.startJob(plain, "w1")
 	exit()
 	w.wasReplaced(v1, v2)
@@ -167,8 +167,8 @@ func TestReplace_WaitsForTheExecutorsOfAnEndedDriver(t *testing.T) {
 	child := serviceSpec(1)
 	child.Driver, child.Attempt = old, 1
 	exits := []func(){
-		r.startJob(r.must(regApp(ofDriver(old, 1))).App, "w1"),
-		r.startJob(r.must(regApp(child)).App, "w1"),
+		r.startJob(r.must(regApp(ofDriver(old, 1))).Job, "w1"),
+		r.startJob(r.must(regApp(child)).Job, "w1"),
 	}
 	r.must(killDriver(old))
 	driverExit()
@@ -177,7 +177,7 @@ func TestReplace_WaitsForTheExecutorsOfAnEndedDriver(t *testing.T) {
 		r.must(killDriver(r.must(submitDriver(driverOf(false))).Driver))
 	}
 	r.failover()
-	next := r.must(submitDriver(streamDriver(true))).Job()
+	next := r.must(submitDriver(streamDriver(true))).Created()
 	for i, exit := range exits {
 		r.waitsFor(next, old.Owner())
 		if got, want := r.v().StoppingProcesses(old.Owner()), len(exits)-i; got != want {
@@ -278,15 +278,15 @@ func TestReplace_GetsNoReservationOrHold(t *testing.T) {
 	for kind, submit := range streamKinds() {
 		w := newWorld(t).withWorkers(2, 4)
 		w.must(setting(model.SettingPolicy, string(model.PolicyFair)))
-		w.startJob(w.must(submitDriver(streamDriver(false))).Job(), "w1")
-		next := w.must(submit(true)).Job()
+		w.startJob(w.must(submitDriver(streamDriver(false))).Created(), "w1")
+		next := w.must(submit(true)).Created()
 		hold := model.Hold{Worker: "w2", Incarnation: 1, Cores: 1}
 		c := claims(model.Claim{Claimant: next, Reserve: true}, model.Claim{Claimant: next, Holds: []model.Hold{hold}})
 		if got := w.must(c).Placements; got[0].Err() == nil || got[1].Err() == nil {
 			t.Errorf("%s: got %+v, want both claims rejected", kind, got)
 		}
-		w.startJob(w.must(submitDriver(driverOf(false))).Job(), "w2")
-		other := w.must(submitDriver(driverOf(false))).Job()
+		w.startJob(w.must(submitDriver(driverOf(false))).Created(), "w2")
+		other := w.must(submitDriver(driverOf(false))).Created()
 		if err := w.must(claims(model.Claim{Claimant: other, Reserve: true})).Placements[0].Err(); err != nil {
 			t.Fatalf("other work cannot reserve either: %v", err)
 		}
@@ -301,15 +301,15 @@ func TestReplace_WaitsForAnUnconfirmedExit(t *testing.T) {
 			t.Run(fmt.Sprint(kind, order), func(t *testing.T) {
 				t.Parallel()
 				r := newRig(t, 2, 4, forever)
-				old := r.must(streamKinds()[kind](kind != "driver")).Job() // a supervised driver needs no Replace
+				old := r.must(streamKinds()[kind](kind != "driver")).Created() // a supervised driver needs no Replace
 				r.startJob(old, "w1")
-				var next model.AppID
+				var next model.JobID
 				for _, step := range order {
 					switch {
 					case step == "lose":
 						r.powerOff("w1")
 					case step == "replace":
-						next = r.must(streamApp(serviceSpec(1), true)).Job()
+						next = r.must(streamApp(serviceSpec(1), true)).Created()
 					case kind == "driver":
 						r.must(killDriver(model.DriverID(old)))
 					default:
@@ -347,12 +347,12 @@ func TestReplace_StopsAndWaitsForAnIsolatedExecutor(t *testing.T) {
 			change(&spec)
 			old := r.must(submitDriver(spec)).Driver
 			driverExit := r.startJob(old.Owner(), "w2")
-			app := r.must(regApp(ofDriver(old, 1))).App
+			app := r.must(regApp(ofDriver(old, 1))).Job
 			r.startJob(app, "w1")
 			if !r.v().Policy(app).StopsIfIsolated {
 				t.Error("the executor's worker is not told to kill it if the host is cut off")
 			}
-			next := r.must(submitDriver(streamDriver(true))).Job()
+			next := r.must(submitDriver(streamDriver(true))).Created()
 			driverExit()
 			r.powerOff("w1")
 			r.after(model.DriverUnconfirmedExitMs).expireDeadlines()
@@ -368,9 +368,9 @@ func TestReplace_WaitsForASingletonsLeaseAndAStuckProcess(t *testing.T) {
 	w := newWorld(t).withWorkers(2, 4)
 	spec := serviceSpec(1)
 	spec.Disconnect = model.DisconnectSingleton
-	old := w.must(streamApp(spec, false)).App
+	old := w.must(streamApp(spec, false)).Job
 	w.startJob(old, "w1")
-	next := w.must(submitDriver(streamDriver(true))).Job()
+	next := w.must(submitDriver(streamDriver(true))).Created()
 	w.report1("w1", stateReport(old, 0, model.ExecutorStuck))
 	dead := func(leaseExpired bool) {
 		c := mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead)
@@ -391,11 +391,11 @@ func TestReplace_WaitsForASingletonAfterARestore(t *testing.T) {
 	w := newCluster(t, "prod").withWorkers(2, 4)
 	spec := streamDriver(false)
 	spec.Disconnect = model.DisconnectSingleton
-	old := w.must(submitDriver(spec)).Job()
+	old := w.must(submitDriver(spec)).Created()
 	backup := w.v()
 	w.startJob(old, "w1")
 	w.install(w.v().Restored(backup, Rollback{Wall: startWall, SingletonLeaseMs: leaseMs}))
-	next := w.must(streamApp(serviceSpec(1), true)).Job()
+	next := w.must(streamApp(serviceSpec(1), true)).Created()
 	w.after(leaseMs + model.DefaultKillGraceMs).expireDeadlines()
 	w.waitsFor(next, old)
 	w.after(1).expireDeadlines()
@@ -403,26 +403,26 @@ func TestReplace_WaitsForASingletonAfterARestore(t *testing.T) {
 }
 
 // submissionOrder numbers the jobs of a random test in the order of their submission.
-type submissionOrder map[model.AppID]int
+type submissionOrder map[model.JobID]int
 
 // check verifies that no replacement has a process while an older job with its key has one. It uses no index.
 func (order submissionOrder) check(v *View, results []Result) error {
 	for _, res := range results {
-		if _, known := order[res.Job()]; !known && res.Err() == nil {
-			order[res.Job()] = len(order)
+		if _, known := order[res.Created()]; !known && res.Err() == nil {
+			order[res.Created()] = len(order)
 		}
 	}
 	type job struct {
-		id      model.AppID
+		id      model.JobID
 		key     model.JobKey
 		replace bool
 	}
 	var running []job
 	v.AllExecutors(func(e *model.Executor) bool {
-		driver := model.DriverID(e.App)
-		if a, ok := v.App(e.App); ok {
+		driver := model.DriverID(e.Job)
+		if a, ok := v.App(e.Job); ok {
 			driver = a.Spec.Driver
-			if a.Spec.JobDriver() == "" {
+			if a.Spec.MergedInto() == "" {
 				running = append(running, job{a.ID, a.JobKey(), a.Spec.Replace})
 			}
 		}

@@ -10,7 +10,7 @@ import (
 
 // rerun starts a terminated job again, as its owner.
 func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
-	id := model.AppID(p.GetId())
+	id := model.JobID(p.GetId())
 	owner, stored, res := t.admitRerun(c, id)
 	if res.Rejection != model.RejectNone {
 		return res
@@ -25,7 +25,7 @@ func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
 	s.PythonLock, s.Process().ScheduledTime = stored.PythonLock, stored.Process().ScheduledTime
 	res = t.submitAs(owner, model.CredentialRerun, s, p.GetToken())
 	if res.Rejection == model.RejectNone {
-		t.auditLine(c, "rerun "+string(id), string(res.Job()))
+		t.auditLine(c, "rerun "+string(id), string(res.Created()))
 	}
 	return res
 }
@@ -36,7 +36,7 @@ func sameWork(a, b model.Submission) bool {
 }
 
 // admitRerun checks that the caller may rerun a job now, and returns its owner and submission. It changes nothing.
-func (t *tx) admitRerun(c *replogv1.Command, id model.AppID) (owner model.JobKey, s model.Submission, res Result) {
+func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (owner model.JobKey, s model.Submission, res Result) {
 	job, found := t.findJobRecord(id)
 	_, isDriver := callingAttempt(c)
 	switch {
@@ -89,7 +89,7 @@ func (v *View) Applied(c *replogv1.Command) bool {
 
 // CheckRerun returns the owner and the submission of a job, or the *model.RejectedError with which the FSM would
 // refuse to rerun it for c's caller. The caller may modify the submission.
-func (v *View) CheckRerun(c *replogv1.Command, id model.AppID) (model.JobKey, model.Submission, error) {
+func (v *View) CheckRerun(c *replogv1.Command, id model.JobID) (model.JobKey, model.Submission, error) {
 	owner, s, res := v.readOnly().admitRerun(c, id)
 	return owner, s, res.Err()
 }

@@ -14,30 +14,30 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func rerunWith(id model.AppID, s model.Submission) *replogv1.Command {
+func rerunWith(id model.JobID, s model.Submission) *replogv1.Command {
 	p := &replogv1.Rerun{Id: string(id), Submission: codec.SubmissionToProto(s), Token: token}
 	return &replogv1.Command{Principal: "root", Credential: "certificate", Kind: &replogv1.Command_Rerun{Rerun: p}}
 }
 
 // rerunIn returns an operator's command with the submission that v has, if any.
-func rerunIn(v *View, id model.AppID) *replogv1.Command {
+func rerunIn(v *View, id model.JobID) *replogv1.Command {
 	s, _ := v.Submission(id)
 	return rerunWith(id, s)
 }
 
-func (w *world) rerunBy(user string, id model.AppID) *replogv1.Command {
+func (w *world) rerunBy(user string, id model.JobID) *replogv1.Command {
 	return asSubmitter(user, "certificate", rerunIn(w.v(), id))
 }
 
-func (w *world) submitJob(user string, s model.Submission) model.AppID {
+func (w *world) submitJob(user string, s model.Submission) model.JobID {
 	w.t.Helper()
 	if s.Driver != nil {
-		return w.after(1).must(asSubmitter(user, "certificate", submitDriver(*s.Driver))).Job()
+		return w.after(1).must(asSubmitter(user, "certificate", submitDriver(*s.Driver))).Created()
 	}
-	return w.after(1).must(asSubmitter(user, "certificate", regApp(*s.App))).Job()
+	return w.after(1).must(asSubmitter(user, "certificate", regApp(*s.App))).Created()
 }
 
-func (w *world) killJob(id model.AppID) model.AppID {
+func (w *world) killJob(id model.JobID) model.JobID {
 	w.t.Helper()
 	if model.IsDriver(id) {
 		w.must(killDriver(model.DriverID(id)))
@@ -47,7 +47,7 @@ func (w *world) killJob(id model.AppID) model.AppID {
 	return id
 }
 
-func (w *world) endedJob(user string, s model.Submission) model.AppID {
+func (w *world) endedJob(user string, s model.Submission) model.JobID {
 	w.t.Helper()
 	return w.killJob(w.submitJob(user, s))
 }
@@ -65,7 +65,7 @@ func (w *world) evictFullRecords() {
 	}
 }
 
-func (w *world) wantSubmission(id model.AppID, want model.Submission) {
+func (w *world) wantSubmission(id model.JobID, want model.Submission) {
 	w.t.Helper()
 	got, err := w.v().Submission(id)
 	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); err != nil || diff != "" || !w.v().HasSubmission(id) {
@@ -73,7 +73,7 @@ func (w *world) wantSubmission(id model.AppID, want model.Submission) {
 	}
 }
 
-func (w *world) wantNoSubmission(id model.AppID, why string) {
+func (w *world) wantNoSubmission(id model.JobID, why string) {
 	w.t.Helper()
 	if _, err := w.v().Submission(id); err == nil || !strings.Contains(err.Error(), why) || w.v().HasSubmission(id) {
 		w.t.Errorf("the submission of %s: got the error %v, want one with %q", id, err, why)
@@ -89,7 +89,7 @@ func TestRerun_EveryKindKeepsItsSubmission(t *testing.T) {
 	gang.MinExecutors, gang.ScheduledTime = 2, "2026-12-01T02:00:00+01:00"
 	spark.Name, spark.Spark, spark.Python = "spark", true, model.NewPython("lib", "")
 	spark.MemoryMiB, spark.Overhead.BaseMiB = 896, 384
-	jobs := map[model.AppID]model.Submission{}
+	jobs := map[model.JobID]model.Submission{}
 	for _, s := range []model.Submission{{App: new(jobSpecOf(1, 3))}, {App: &gang}, {App: new(serviceSpec(2))}, {Driver: new(fullDriverSpec())}} {
 		jobs[w.endedJob("ann", s)] = s
 	}
@@ -105,12 +105,12 @@ func TestRerun_EveryKindKeepsItsSubmission(t *testing.T) {
 		t.Helper()
 		for id, want := range jobs {
 			res := w.must(rerunIn(w.v(), id))
-			w.wantSubmission(res.Job(), want)
+			w.wantSubmission(res.Created(), want)
 			line, _ := w.v().LastEvent()
-			if res.Token != "" || line.Principal != "root" || line.Action != "rerun "+string(id) || w.v().VerifiedOwner(res.Job()) != "ann" {
+			if res.Token != "" || line.Principal != "root" || line.Action != "rerun "+string(id) || w.v().VerifiedOwner(res.Created()) != "ann" {
 				t.Errorf("got %+v and the audit line %+v, want a job of ann that root has started, and no token", res, line)
 			}
-			w.killJob(res.Job())
+			w.killJob(res.Created())
 		}
 	}
 	rerunAll()
@@ -123,13 +123,13 @@ func TestRerun_SaysWhyAJobHasNoSubmission(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 8)
 	parent := w.submitJob("ann", model.Submission{Driver: new(driverOf(false))})
 	w.launch(model.DriverID(parent), "w1")
-	child := w.must(asSubmitter("ann", model.DriverID(parent).Ref(1).String(), regApp(jobSpecOf(1, 1)))).App
-	reasons := map[model.AppID]string{
+	child := w.must(asSubmitter("ann", model.DriverID(parent).Ref(1).String(), regApp(jobSpecOf(1, 1)))).Job
+	reasons := map[model.JobID]string{
 		w.killJob(child): string(parent),
-		w.killJob(w.must(regApp(sparkSpec())).App):              "client mode",
-		w.killJob(w.must(regApp(driverSpec())).App):             "hearth run",
-		w.killJob(w.must(startConnect("ann", false, "")).Job()): "Spark Connect",
-		"app-20200101000000-9999":                               "not found",
+		w.killJob(w.must(regApp(sparkSpec())).Job):                  "client mode",
+		w.killJob(w.must(regApp(driverSpec())).Job):                 "hearth run",
+		w.killJob(w.must(startConnect("ann", false, "")).Created()): "Spark Connect",
+		"app-20200101000000-9999":                                   "not found",
 	}
 	for range 2 {
 		for id, why := range reasons {
@@ -155,8 +155,8 @@ func TestRerun_NeedsTheOwnersOwnCredential(t *testing.T) {
 	base := w.index
 	first := w.must(withID(w.rerunBy("ann", id), "r1", base))
 	retry := withID(asSubmitter("ann", "certificate", rerunWith("", model.Submission{})), "r1", base)
-	if again := w.must(retry); again.App != first.App || again.Token != "" || !w.v().Applied(retry) {
-		t.Errorf("the retry got %+v, want %s and no token", again, first.App)
+	if again := w.must(retry); again.Job != first.Job || again.Token != "" || !w.v().Applied(retry) {
+		t.Errorf("the retry got %+v, want %s and no token", again, first.Job)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestRerun_ReplacesButNeverDoubles(t *testing.T) {
 	w := newWorld(t)
 	for _, s := range []model.Submission{{App: new(serviceSpec(1))}, {Driver: new(driverOf(true))}} {
 		id := w.endedJob("ann", s)
-		active := w.must(w.rerunBy("ann", id)).Job()
+		active := w.must(w.rerunBy("ann", id)).Created()
 		w.rejectedWithText(w.rerunBy("ann", id), string(active))
 		w.killJob(active)
 	}
@@ -198,15 +198,15 @@ func TestRerun_ReplacesButNeverDoubles(t *testing.T) {
 	old, next := serviceSpec(1), serviceSpec(2)
 	old.Replace, next.Replace = true, true
 	oldID, nextID := w.submitJob("ann", model.Submission{App: &old}), w.submitJob("ann", model.Submission{App: &next})
-	back := w.app(w.must(w.rerunBy("ann", oldID)).App)
-	if w.app(nextID).State != model.AppKilled || !cmp.Equal(back.Replaces, []model.AppID{nextID}) {
+	back := w.app(w.must(w.rerunBy("ann", oldID)).Job)
+	if w.app(nextID).State != model.JobKilled || !cmp.Equal(back.Replaces, []model.JobID{nextID}) {
 		t.Errorf("the rollback replaces %v, want it to kill %s", back.Replaces, nextID)
 	}
 }
 
 func TestSubmissions_EqualOnesAreStoredOnce(t *testing.T) {
 	t.Parallel()
-	w, runs := newWorld(t), map[model.AppID]model.Submission{}
+	w, runs := newWorld(t), map[model.JobID]model.Submission{}
 	for minute := range 5 {
 		spec := jobSpecOf(1, 1)
 		spec.ScheduledTime = fmt.Sprintf("2026-12-01T02:%02d:00Z", minute)
@@ -233,7 +233,7 @@ func TestSubmissions_LargeOnesDisplaceOnlyLargeUsers(t *testing.T) {
 	w.f.check = false
 	small := model.Submission{App: new(jobSpecOf(1, 1))}
 	anns, data := w.endedJob("ann", small), make([]byte, size)
-	var first, last []model.AppID
+	var first, last []model.JobID
 	fill := func(user string) {
 		for i := range model.MaxUserSubmissionBytes/size + 1 {
 			spec := jobSpecOf(1, i+1)

@@ -16,15 +16,15 @@ import (
 )
 
 // submit submits a job of one process, which succeeds after some seconds unless they are 0.
-func (s *sharing) submit(user string, cores int, seconds int64) model.AppID {
+func (s *sharing) submit(user string, cores int, seconds int64) model.JobID {
 	spec := jobSpecOf(1, 1)
 	spec.Profile.Cores = cores
-	id := s.must(fromUser(user, regApp(spec))).App
+	id := s.must(fromUser(user, regApp(spec))).Job
 	s.runMs[id] = seconds * 1000
 	return id
 }
 
-func (s *sharing) finished(id model.AppID) bool {
+func (s *sharing) finished(id model.JobID) bool {
 	if d, ok := s.v().Driver(model.DriverID(id)); ok {
 		return d.State.Terminal()
 	}
@@ -33,7 +33,7 @@ func (s *sharing) finished(id model.AppID) bool {
 }
 
 // submitAny submits a driver, job, singleton or gang that fits on the idle cluster and runs for 3 to 12 s.
-func (s *sharing) submitAny(t model.Tenant, workers int, cores ...int) (id model.AppID) {
+func (s *sharing) submitAny(t model.Tenant, workers int, cores ...int) (id model.JobID) {
 	spec := jobSpecOf(1, 1)
 	spec.Queue, spec.Profile = t.Queue, model.Profile{Cores: pickOf(s, cores...), MemoryMiB: pickOf[int64](s, 512, 512, 4096)}
 	spec.Profile.MemoryMiB *= int64(spec.Profile.Cores)
@@ -55,7 +55,7 @@ func (s *sharing) submitAny(t model.Tenant, workers int, cores ...int) (id model
 		spec.Disconnect = model.DisconnectSingleton
 	}
 	if id == "" {
-		id = s.must(fromUser(t.User, regApp(spec))).App
+		id = s.must(fromUser(t.User, regApp(spec))).Job
 	}
 	s.runMs[id] = 3000 + s.rnd.Int64N(9000)
 	return id
@@ -77,7 +77,7 @@ func TestReservation_EveryWaitEnds(t *testing.T) {
 			s.must(setting("queue.y.preemptible", pickOf(s, "true", "false")))
 			s.must(setting("queue.y.priority", pickOf(s, "0", "-1")))
 			users := []model.Tenant{{Queue: "default", User: "ann"}, {Queue: pickOf(s, "default", "x"), User: "ben"}, {Queue: "y", User: "cy"}}
-			small, large := make([]model.AppID, 6*workers), []model.AppID{}
+			small, large := make([]model.JobID, 6*workers), []model.JobID{}
 			for now := 0; now <= 10 || len(large) > 0; now++ {
 				for i, id := range small {
 					if s.finished(id) {
@@ -101,10 +101,10 @@ func TestReservation_EveryWaitEnds(t *testing.T) {
 }
 
 // lent returns a worker of 8 cores on which ann runs old on one core, and ben has reserved all.
-func lent(t *testing.T, old model.AppSpec) (s *sharing, anns, bens model.AppID) {
+func lent(t *testing.T, old model.JobSpec) (s *sharing, anns, bens model.JobID) {
 	t.Helper()
 	s = fairCluster(t, 1, 8)
-	anns = s.must(regApp(old)).App
+	anns = s.must(regApp(old)).Job
 	s.expect(2, "ann", 1)
 	bens = s.submit("ben", 8, 0)
 	if s.expect(7, "ben", 0); s.app(bens).ReservedTick == 0 {
@@ -115,7 +115,7 @@ func lent(t *testing.T, old model.AppSpec) (s *sharing, anns, bens model.AppID) 
 
 func TestReservation_OneThatIsStuckDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
-	for delayMs, old := range map[int64]model.AppSpec{0: serviceSpec(1), 1800_000: jobSpecOf(1, 1)} {
+	for delayMs, old := range map[int64]model.JobSpec{0: serviceSpec(1), 1800_000: jobSpecOf(1, 1)} {
 		s, _, _ := lent(t, old)
 		s.submit("cy", 1, 0)
 		dees := s.submit("dee", 7, 0)
@@ -147,7 +147,7 @@ func TestReservation_ServicesDoNotCreepAboveAShare(t *testing.T) {
 	s := fairCluster(t, 4, 4)
 	s.f.check = false
 	for range 4 {
-		s.runMs[s.must(regApp(jobSpecOf(4, 10_000))).App] = 4000
+		s.runMs[s.must(regApp(jobSpecOf(4, 10_000))).Job] = 4000
 		s.second()
 	}
 	wide := serviceSpec(1)
@@ -194,7 +194,7 @@ func TestReservation_SharesDoNotUndoItsClaim(t *testing.T) {
 	s.must(killApp(anns))
 	s.expect(15, "ben", 10)
 
-	cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).App
+	cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).Job
 	s.expect(30, "ben", 10)
 	why := explain.New(s.v().At(s.tick), explain.Options{}).App(s.app(cys))
 	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has preempted another queue for its reservation") {
@@ -224,19 +224,19 @@ func TestReservation_WhichClaimsShieldAnExecutor(t *testing.T) {
 			s.must(elsewhere)
 			s.must(settingPairs("queue.x.weight", "1", "queue.low.priority", "-1"))
 			s.must(fromUser("ben", regApp(inZone(withCores(jobSpecOf(1, 1), 2), "b")))) // older work
-			dees := s.must(fromUser("dee", regApp(inQueue(inZone(withCores(jobSpecOf(1, 1), tc.workerCores), "a"), tc.deesQueue)))).App
+			dees := s.must(fromUser("dee", regApp(inQueue(inZone(withCores(jobSpecOf(1, 1), tc.workerCores), "a"), tc.deesQueue)))).Job
 			s.expect(2, "dee", tc.workerCores)
 
-			bens := s.must(fromUser("ben", regApp(inZone(withCores(serviceSpec(1), tc.profileCores), "a")))).App
+			bens := s.must(fromUser("ben", regApp(inZone(withCores(serviceSpec(1), tc.profileCores), "a")))).Job
 			s.claimed(model.Claim{Claimant: bens, Reserve: true})
 			s.claimed(model.Claim{
-				Claimant: bens, Victims: []model.Victim{{Ref: model.ExecutorRef{App: dees}}},
+				Claimant: bens, Victims: []model.Victim{{Ref: model.ExecutorRef{Job: dees}}},
 				Holds: []model.Hold{{Worker: "w1", Incarnation: 1, Cores: tc.workerCores}},
 			})
 			s.must(killApp(dees))
 			s.expect(15, "ben", 2+tc.workerCores)
 
-			cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).App
+			cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).Job
 			if !tc.shielded {
 				s.expect(30, "cy", 1)
 				return
@@ -254,7 +254,7 @@ func TestReservation_WhichClaimsShieldAnExecutor(t *testing.T) {
 func TestReservation_PreemptingOwnBorrowersStillYieldsAShare(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
-	var first []model.AppID
+	var first []model.JobID
 	for range 8 {
 		first = append(first, s.submit("ann", 1, 0))
 	}
@@ -286,8 +286,8 @@ func TestReservation_WorkStartsAgainAfterAHigherPriorityPreemptsIt(t *testing.T)
 	s.must(small)
 	s.must(setting("queue.x.weight", "1"))
 	s.must(setting("queue.urgent.priority", "10"))
-	submit := func(user, queue, zone string, cores int, spec model.AppSpec) model.AppID {
-		return s.must(fromUser(user, regApp(inQueue(inZone(withCores(spec, cores), zone), queue)))).App
+	submit := func(user, queue, zone string, cores int, spec model.JobSpec) model.JobID {
+		return s.must(fromUser(user, regApp(inQueue(inZone(withCores(spec, cores), zone), queue)))).Job
 	}
 	submit("ann", "default", "b", 1, serviceSpec(1))
 	submit("ben", "default", "b", 1, serviceSpec(1))
@@ -311,7 +311,7 @@ func TestReservation_WorkStartsAgainAfterAHigherPriorityPreemptsIt(t *testing.T)
 func TestReservation_ABacklogOfSmallJobsStillYieldsAShare(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
-	var first []model.AppID
+	var first []model.JobID
 	for range 8 {
 		first = append(first, s.submit("ann", 1, 0))
 	}
@@ -355,7 +355,7 @@ func TestReservation_WithholdsFromDriversForALimitedTime(t *testing.T) {
 
 func TestPreemption_SharesStopOnlyGangsThatNeverEnd(t *testing.T) {
 	t.Parallel()
-	for want, spec := range []model.AppSpec{jobSpecOf(2, 2), serviceSpec(2)} {
+	for want, spec := range []model.JobSpec{jobSpecOf(2, 2), serviceSpec(2)} {
 		s := fairCluster(t, 1, 4)
 		for range 2 {
 			s.must(regApp(gangOf(spec)))
@@ -386,7 +386,7 @@ func TestReservation_OldArraysEarnNoExtraTurns(t *testing.T) {
 	array := jobSpecOf(1, 1000)
 	array.Profile.Cores = 4
 	for _, user := range []string{"ann", "ben", "cy"} {
-		s.runMs[s.must(fromUser(user, regApp(array))).App] = 10_000
+		s.runMs[s.must(fromUser(user, regApp(array))).Job] = 10_000
 	}
 	s.second()
 	dees := s.submit("dee", 4, 10)
@@ -432,7 +432,7 @@ func TestYield_IdleDriverGoesBeforeABusyOne(t *testing.T) {
 	s.expect(2, "ben", 2)
 	job := jobSpecOf(1, 1)
 	job.Queue, job.Profile.Cores = "urgent", 2
-	urgent := s.must(fromUser("cy", regApp(job))).App
+	urgent := s.must(fromUser("cy", regApp(job))).Job
 	without := func(gone []model.ExecutorRef) preempt.View { return s.v().At(s.tick).Without(gone) }
 	if id, chosen := preempt.NewYield([]preempt.Idle{{Process: idle.Ref(1), Driver: idle}}, without, preempt.Options{}).Next(); id != urgent {
 		t.Errorf("%v yield to %q, want the idle driver to yield to %s", chosen, id, urgent)

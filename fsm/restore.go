@@ -223,8 +223,8 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 		if w.State.Gone() {
 			t.gone.put(goneKey(w), string(w.ID))
 		}
-	case *replogv1.SnapshotRecord_App:
-		return b.addApp(codec.AppFromProto(k.App))
+	case *replogv1.SnapshotRecord_Job:
+		return b.addApp(codec.JobFromProto(k.Job))
 	case *replogv1.SnapshotRecord_Executor:
 		return b.addExecutor(codec.ExecutorFromProto(k.Executor))
 	case *replogv1.SnapshotRecord_Request:
@@ -253,7 +253,7 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 	return nil
 }
 
-func (b *builder) addApp(a *model.App) error {
+func (b *builder) addApp(a *model.Job) error {
 	if _, ok := b.t.apps.get(numKey(a.Number)); ok {
 		return fmt.Errorf("application %q %w", a.ID, errTwice)
 	}
@@ -293,8 +293,8 @@ func (b *builder) addDriver(d *model.Driver) error {
 
 // addExecutor adds an executor or an unfinished attempt. Its owner must precede it in the snapshot.
 func (b *builder) addExecutor(e *model.Executor) error {
-	a, ofApp := b.t.findApp(e.App)
-	_, ofDriver := b.t.findDriver(model.DriverID(e.App))
+	a, ofApp := b.t.findApp(e.Job)
+	_, ofDriver := b.t.findDriver(model.DriverID(e.Job))
 	switch {
 	case !ofApp && !ofDriver, e.ID < 0:
 		return fmt.Errorf("executor %s: not preceded by its application or driver", e.Ref())

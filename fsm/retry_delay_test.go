@@ -48,7 +48,7 @@ func TestRetryDelay_Job(t *testing.T) {
 			j.pausesFor(seconds * 1000)
 		}
 		j.exit(j.start("w1", 0), model.CauseApp)
-		j.wantEnd(model.AppFailed, 7, "exit code 7")
+		j.wantEnd(model.JobFailed, 7, "exit code 7")
 	}
 }
 
@@ -87,7 +87,7 @@ func TestRetryDelay_TimeoutNamesTheLastFailure(t *testing.T) {
 	j := newJob(t, 1, spec)
 	j.exit(j.start("w1", 0), model.CauseApp)
 	j.after(spec.MaxRuntimeMs + 1).must(settle(string(j.id)))
-	j.wantEnd(model.AppFailed, exitTimedOut, "ran longer than 20s; its last failure was: exit code 7")
+	j.wantEnd(model.JobFailed, exitTimedOut, "ran longer than 20s; its last failure was: exit code 7")
 }
 
 func TestRetryDelay_HoldsBackOnlyTheFailedIndex(t *testing.T) {
@@ -104,14 +104,14 @@ func TestRetryDelay_HoldsBackOnlyTheFailedIndex(t *testing.T) {
 	}
 	j.pausesFor(spec.RetryDelayMs)
 	j.exit(j.start("w1", 0), model.CauseClean)
-	j.wantEnd(model.AppFinished, 0, "all 2")
+	j.wantEnd(model.JobFinished, 0, "all 2")
 }
 
 func TestRetryDelay_BoundsTheDelayedIndexes(t *testing.T) {
 	t.Parallel()
-	a := &model.App{
+	a := &model.Job{
 		Spec: jobSpec(5000, 1), Targets: map[int]int{model.ProfileDefault: 5000},
-		Job: &model.JobProgress{Next: model.MaxWaitingRetries, Delayed: make([]model.JobIndex, model.MaxWaitingRetries)},
+		Batch: &model.BatchProgress{Next: model.MaxWaitingRetries, Delayed: make([]model.BatchIndex, model.MaxWaitingRetries)},
 	}
 	if got := model.Wanted(a, model.ProfileDefault); got != 0 || startsNewIndex(a) {
 		t.Errorf("the job wants %d executors, want none and no new index", got)

@@ -168,7 +168,7 @@ func (r *rig) work() {
 
 // advance steps one process and returns its report, or nil.
 func (r *rig) advance(e *model.Executor) *replogv1.ExecutorReport {
-	app, id := e.App, int(e.ID)
+	app, id := e.Job, int(e.ID)
 	p := r.procs[e.Ref()]
 	if p == nil {
 		if e.State == model.ExecutorKilling && e.LaunchTick == 0 {
@@ -206,11 +206,11 @@ func (r *rig) advance(e *model.Executor) *replogv1.ExecutorReport {
 }
 
 // crash simulates SIGKILL for the application's n newest processes.
-func (r *rig) crash(app model.AppID, n int) {
+func (r *rig) crash(app model.JobID, n int) {
 	r.t.Helper()
 	var refs []model.ExecutorRef
 	for ref := range r.procs {
-		if ref.App == app {
+		if ref.Job == app {
 			refs = append(refs, ref)
 		}
 	}
@@ -247,7 +247,7 @@ func (r *rig) powerOn(id model.WorkerID, cores int) {
 }
 
 // states counts an application's unfinished executors by state.
-func (r *rig) states(app model.AppID) map[model.ExecutorState]int {
+func (r *rig) states(app model.JobID) map[model.ExecutorState]int {
 	out := make(map[model.ExecutorState]int)
 	r.v().Executors(app, func(e *model.Executor) bool {
 		out[e.State]++
@@ -257,4 +257,4 @@ func (r *rig) states(app model.AppID) map[model.ExecutorState]int {
 }
 
 // runs reports whether exactly n executors are RUNNING.
-func (r *rig) runs(app model.AppID, n int) bool { return r.states(app)[model.ExecutorRunning] == n }
+func (r *rig) runs(app model.JobID, n int) bool { return r.states(app)[model.ExecutorRunning] == n }

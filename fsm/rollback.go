@@ -170,7 +170,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 	t.meta.lastDriver = max(t.meta.lastDriver, now.s.meta.lastDriver) + gap
 	t.meta.droppedEvents = now.s.meta.droppedEvents
 	t.meta.lastEvent = max(t.meta.lastEvent, now.s.meta.lastEvent) + gap
-	old.ActiveApps(func(a *model.App) bool {
+	old.ActiveApps(func(a *model.Job) bool {
 		later, ok := now.App(a.ID)
 		if !ok {
 			later = a

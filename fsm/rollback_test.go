@@ -34,7 +34,7 @@ func newCluster(t *testing.T, id string) *world {
 func TestRestored_DoesNotReuseIDs(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(2, 8)
-	app := w.must(regApp(serviceSpec(4))).App
+	app := w.must(regApp(serviceSpec(4))).Job
 	driver := w.must(submitDriver(driverOf(true))).Driver
 	backup := w.v()
 	var lastExecutor, lastAttempt int
@@ -44,7 +44,7 @@ func TestRestored_DoesNotReuseIDs(t *testing.T) {
 		executor := w.placed(app, "w1", 1)
 		w.launch(driver, "w2")
 		attempt := w.driver(driver).Attempt
-		newApp := w.app(w.must(regApp(driverSpec())).App).Number
+		newApp := w.app(w.must(regApp(driverSpec())).Job).Number
 		newDriver := w.driver(w.must(submitDriver(driverOf(false))).Driver).Number
 		if round > 0 && (executor <= lastExecutor || attempt <= lastAttempt || newApp <= lastApp || newDriver <= lastDriver || w.v().Index() <= lastIndex) {
 			t.Fatalf("round %d: got executor %d, attempt %d, application %d, driver %d; the previous were %d, %d, %d, %d",
@@ -61,7 +61,7 @@ func TestRestored_DoesNotReuseIDs(t *testing.T) {
 func TestRestored_NewClustersGetDifferentIDs(t *testing.T) {
 	t.Parallel()
 	old := newCluster(t, "old").withWorkers(1, 4)
-	app := old.must(regApp(serviceSpec(1))).App
+	app := old.must(regApp(serviceSpec(1))).Job
 	first, second := newCluster(t, "first"), newCluster(t, "second")
 	first.install(first.v().Restored(old.v(), Rollback{Wall: startWall + 60_000}))
 	second.install(second.v().Restored(old.v(), Rollback{Wall: startWall + 120_000}))
@@ -77,7 +77,7 @@ func TestRestored_DelaysSingletons(t *testing.T) {
 	w := newCluster(t, "prod").withWorkers(1, 4)
 	spec, driverSpec := serviceSpec(1), driverOf(true)
 	spec.Disconnect, driverSpec.Disconnect = model.DisconnectSingleton, model.DisconnectSingleton
-	app, driver := w.must(regApp(spec)).App, w.must(submitDriver(driverSpec)).Driver
+	app, driver := w.must(regApp(spec)).Job, w.must(submitDriver(driverSpec)).Driver
 	w.launch(driver, "w1")
 	w.install(w.v().Restored(w.v(), Rollback{Wall: startWall, Tick: w.tick + 60_000, SingletonLeaseMs: lease}))
 	w.must(regWorker("w1", 1, 4)) // without the driver's process

@@ -11,7 +11,7 @@ import (
 
 // run is what a named job needs to know of an application or a driver.
 type run struct {
-	id    model.AppID
+	id    model.JobID
 	key   model.JobKey
 	queue string
 	spec  *model.ProcessSpec
@@ -26,7 +26,7 @@ type run struct {
 	submittedWall, startedWall int64
 }
 
-func runOfApp(a *model.App) run {
+func runOfApp(a *model.Job) run {
 	return run{
 		id: a.ID, key: a.JobKey(), queue: a.Spec.QueueName(), spec: &a.Spec.ProcessSpec,
 		ignored: a.Spec.Driver != "" || a.Spec.Kind == model.KindSpark, longRunning: a.Spec.Kind == model.KindService,
@@ -43,7 +43,7 @@ func runOfDriver(d *model.Driver) run {
 }
 
 // activeRun looks up an application or driver that has not terminated.
-func (s *state) activeRun(id model.AppID) (run, bool) {
+func (s *state) activeRun(id model.JobID) (run, bool) {
 	if a, ok := s.app(id); ok {
 		return runOfApp(a), !a.State.Terminal()
 	}
@@ -61,17 +61,17 @@ func (r run) entry() model.Run {
 }
 
 // processPrefix is the prefix of the keys of r's processes.
-func (r run) processPrefix() []byte { return processKey(model.ExecutorRef{App: r.id})[:8] }
+func (r run) processPrefix() []byte { return processKey(model.ExecutorRef{Job: r.id})[:8] }
 
 // entryIndex returns the position of a job in j.Runs, or -1.
-func entryIndex(j *model.NamedJob, id model.AppID) int {
+func entryIndex(j *model.NamedJob, id model.JobID) int {
 	return slices.IndexFunc(j.Runs, func(entry model.Run) bool { return entry.ID == id })
 }
 
-// editJobOf returns the writable record that r belongs to. There is none if r is ignored or its owner was removed.
+// editNamedJobOf returns the writable record that r belongs to. There is none if r is ignored or its owner was removed.
 // A missing record is created if r is long-running or notifies a webhook. That can also happen after the submission:
 // with more than MaxRuns active runs, some have no entry that would keep the record from expiring.
-func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
+func (t *tx) editNamedJobOf(r run) (*model.NamedJob, bool) {
 	_, exists := t.findNamedJob(r.key)
 	wanted := exists || r.longRunning || r.spec.Notify != ""
 	if r.ignored || !wanted {
@@ -87,9 +87,9 @@ func (t *tx) editJobOf(r run) (*model.NamedJob, bool) {
 	return j, true
 }
 
-// beginRun appends the entry of a new job to Runs. It does nothing if editJobOf finds no record for r.
+// beginRun appends the entry of a new job to Runs. It does nothing if editNamedJobOf finds no record for r.
 func (t *tx) beginRun(r run) {
-	j, ok := t.editJobOf(r)
+	j, ok := t.editNamedJobOf(r)
 	if !ok {
 		return
 	}
@@ -120,14 +120,14 @@ func (t *tx) runStarted(r run) {
 }
 
 // endAppRun records the outcome of an application that has just terminated.
-func (t *tx) endAppRun(a *model.App) {
+func (t *tx) endAppRun(a *model.Job) {
 	t.endRun(runOfApp(a), a.State, a.Reason)
 	if isFailure(a.State) {
 		t.noteAppFailure(a)
 	}
 }
 
-func isFailure(s model.AppState) bool { return s == model.AppFailed || s == model.AppUnknown }
+func isFailure(s model.JobState) bool { return s == model.JobFailed || s == model.JobUnknown }
 
 // endDriverRun is like endAppRun. was is the driver's previous state.
 func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
@@ -137,7 +137,7 @@ func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
 	state := d.State.JobState()
 	// A user's kill passes through KILLING. Any other, such as that at the deadline of a drain, fails the run.
 	if d.State == model.DriverKilled && was == model.DriverRunning {
-		state = model.AppFailed
+		state = model.JobFailed
 	}
 	t.endRun(runOfDriver(d), state, JobReason(d, t.latestAppOf(d)))
 }
@@ -148,19 +148,19 @@ func (t *tx) hasOutcome(r run) bool {
 	return ok && isFinalIn(j, r.id)
 }
 
-func isFinalIn(j *model.NamedJob, id model.AppID) bool {
+func isFinalIn(j *model.NamedJob, id model.JobID) bool {
 	i := entryIndex(j, id)
 	return i >= 0 && j.Runs[i].State != model.RunActive
 }
 
-func (t *tx) endRun(r run, state model.AppState, reason string) {
+func (t *tx) endRun(r run, state model.JobState, reason string) {
 	old, exists := t.findNamedJob(r.key)
 	listed := exists && entryIndex(old, r.id) >= 0
-	succeeded := exists && state == model.AppFinished
+	succeeded := exists && state == model.JobFinished
 	if !listed && !succeeded && !isFailure(state) {
 		return // there is no entry to complete, and nothing to report
 	}
-	j, ok := t.editJobOf(r)
+	j, ok := t.editNamedJobOf(r)
 	if !ok {
 		return
 	}
@@ -177,7 +177,7 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 	if isFailure(state) {
 		t.reportFailure(j, r, model.EventFailed, reason)
 	}
-	if state != model.AppFinished || entry.Extra {
+	if state != model.JobFinished || entry.Extra {
 		return
 	}
 	j.LastSuccessWall = t.wall
@@ -185,9 +185,9 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 		return
 	}
 	if r.longRunning && j.Schedule == nil {
-		t.recoverJob(j, r.entry(), "it has exited with code 0, and is not restarted")
+		t.recoverNamedJob(j, r.entry(), "it has exited with code 0, and is not restarted")
 	} else {
-		t.recoverJob(j, r.entry(), "the run succeeded")
+		t.recoverNamedJob(j, r.entry(), "the run succeeded")
 	}
 }
 
@@ -196,7 +196,7 @@ func (t *tx) endRun(r run, state model.AppState, reason string) {
 func (t *tx) successRecovers(j *model.NamedJob, r run, later []model.Run) bool {
 	outdated := slices.ContainsFunc(later, func(entry model.Run) bool {
 		noRun := entry.State == model.RunSkipped || entry.State == model.RunMissed
-		failed := isFailure(model.AppState(entry.State)) && !entry.Extra
+		failed := isFailure(model.JobState(entry.State)) && !entry.Extra
 		return noRun || failed
 	})
 	standsIn := j.Schedule == nil && j.LongRunningTrouble && !r.longRunning

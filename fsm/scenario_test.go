@@ -16,7 +16,7 @@ const rigMinute = 60_000
 func TestFailurePolicy_AllWorkersLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 3, 4, forever)
-	app := r.must(regApp(serviceSpec(12))).App
+	app := r.must(regApp(serviceSpec(12))).Job
 	r.until("all run", 5000, func() bool { return r.runs(app, 12) })
 	for _, w := range []model.WorkerID{"w1", "w2", "w3"} {
 		r.powerOff(w)
@@ -37,7 +37,7 @@ func TestFailurePolicy_MissingCommand(t *testing.T) {
 	t.Parallel()
 	for _, workers := range []int{1, 2, 8} {
 		r := newRig(t, workers, 4, func(*model.Executor) behavior { return behavior{missing: true} })
-		app := r.must(regApp(serviceSpec(1))).App
+		app := r.must(regApp(serviceSpec(1))).Job
 		r.run(5000, nil)
 		r.failover()
 		took := r.until("the application has ended", 3*60*rigMinute, func() bool { return r.app(app).State.Terminal() })
@@ -46,7 +46,7 @@ func TestFailurePolicy_MissingCommand(t *testing.T) {
 			tries += n
 		}
 		a := r.app(app)
-		if a.State != model.AppFailed || tries > model.FailuresLimit || took < 30_000 || !strings.Contains(a.Reason, "process could not be started") {
+		if a.State != model.JobFailed || tries > model.FailuresLimit || took < 30_000 || !strings.Contains(a.Reason, "process could not be started") {
 			t.Errorf("%d workers: %s after %d launches in %d ms with the reason %q; want FAILED after at most ten in at least 30 s",
 				workers, a.State, tries, took, a.Reason)
 		}
@@ -63,7 +63,7 @@ func TestFailurePolicy_OneBadWorker(t *testing.T) {
 		}
 		return behavior{}
 	})
-	app := r.must(regApp(serviceSpec(8))).App
+	app := r.must(regApp(serviceSpec(8))).Job
 	excluded := int64(0)
 	r.run(10*rigMinute, func() {
 		a := r.app(app)
@@ -88,7 +88,7 @@ func TestFailurePolicy_ExclusionExpires(t *testing.T) {
 	for _, name := range model.SelectionPolicies() {
 		r := newRig(t, 2, 2, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w1"} })
 		r.must(setting("worker_selection_policy", string(name)))
-		app := r.must(regApp(serviceSpec(1))).App
+		app := r.must(regApp(serviceSpec(1))).Job
 		r.until("it runs on W2", 20_000, func() bool { return r.runs(app, 1) })
 		if n := r.launches["w1"]; n > model.StartFailuresLimit || r.launches["w2"] != 1 {
 			t.Errorf("%s: %d attempts on W1 and %d on W2, want at most %d and 1", name, n, r.launches["w2"], model.StartFailuresLimit)
@@ -96,7 +96,7 @@ func TestFailurePolicy_ExclusionExpires(t *testing.T) {
 	}
 
 	r := newRig(t, 2, 2, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w1"} })
-	app := r.must(regApp(serviceSpec(3))).App // one more than W2 has room for
+	app := r.must(regApp(serviceSpec(3))).Job // one more than W2 has room for
 	r.run(20_000, nil)
 	tries, excludedAt := r.launches["w1"], r.tick
 	if tries != model.StartFailuresLimit || !r.runs(app, 2) {
@@ -117,9 +117,9 @@ func TestFailurePolicy_ReplacesCrashedExecutors(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, 2, 8, forever)
 			spec := serviceSpec(4)
-			app := r.must(regApp(spec)).App
+			app := r.must(regApp(spec)).Job
 			target := func() {
-				if a := r.app(app); a.Targets[model.ProfileDefault] != 4 || a.State != model.AppRunning {
+				if a := r.app(app); a.Targets[model.ProfileDefault] != 4 || a.State != model.JobRunning {
 					t.Fatalf("%s with the target %v, want RUNNING and 4", a.State, a.Targets)
 				}
 			}
@@ -143,7 +143,7 @@ func TestFailurePolicy_NoReplacementAtShutdown(t *testing.T) {
 	t.Parallel()
 	for run := range 100 {
 		r := newRig(t, 2, 8, forever)
-		app := r.must(regApp(driverSpec())).App
+		app := r.must(regApp(driverSpec())).Job
 		r.must(targets(app, model.ProfileDefault, 8))
 		r.plan()
 		r.run(2000, nil)
@@ -152,7 +152,7 @@ func TestFailurePolicy_NoReplacementAtShutdown(t *testing.T) {
 		}
 		exit := func() {
 			for id := range 8 {
-				ref := model.ExecutorRef{App: app, Executor: model.ExecutorID(id)}
+				ref := model.ExecutorRef{Job: app, Executor: model.ExecutorID(id)}
 				p := r.procs[ref]
 				delete(r.procs, ref)
 				r.report1(string(p.worker), ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
@@ -161,7 +161,7 @@ func TestFailurePolicy_NoReplacementAtShutdown(t *testing.T) {
 				}
 			}
 		}
-		end := func() { r.must(finish(app, model.AppFinished, 0)) }
+		end := func() { r.must(finish(app, model.JobFinished, 0)) }
 		if run%2 == 0 {
 			exit()
 			r.run(int64(run%9)*rigStep, nil) // less than a second
@@ -171,7 +171,7 @@ func TestFailurePolicy_NoReplacementAtShutdown(t *testing.T) {
 			exit()
 		}
 		r.run(5000, nil)
-		if sum := r.launches["w1"] + r.launches["w2"]; sum != 8 || r.app(app).State != model.AppFinished {
+		if sum := r.launches["w1"] + r.launches["w2"]; sum != 8 || r.app(app).State != model.JobFinished {
 			t.Fatalf("run %d: %d launches and the application is %s, want 8 and FINISHED", run, sum, r.app(app).State)
 		}
 	}
@@ -200,7 +200,7 @@ func TestFailover_UsageReturnsToZero(t *testing.T) {
 	for _, order := range []string{"driver first", "application first", "together"} {
 		r := newRig(t, 2, 4, forever)
 		driver := r.must(submitDriver(driverOf(false))).Driver
-		app := r.must(regApp(serviceSpec(2))).App
+		app := r.must(regApp(serviceSpec(2))).Job
 		r.until("all run", 5000, func() bool { return r.runs(app, 2) && r.driver(driver).State == model.DriverRunning })
 		r.failover()
 		r.balanced()
@@ -231,7 +231,7 @@ func TestFailover_KeepsDriverUsage(t *testing.T) {
 	driver := r.must(submitDriver(driverOf(false))).Driver
 	r.until("the driver runs", 5000, func() bool { return r.driver(driver).State == model.DriverRunning })
 	r.failover()
-	app := r.must(regApp(serviceSpec(4))).App
+	app := r.must(regApp(serviceSpec(4))).Job
 	r.run(10_000, r.balanced)
 	if a := r.app(app); !r.runs(app, 3) || a.CoresGranted != 3 || r.v().Usage("w1").Cores != 4 {
 		t.Errorf("it has %d cores in %v, and %d of the worker are in use; want 3 and 4", a.CoresGranted, r.states(app), r.v().Usage("w1").Cores)
@@ -257,9 +257,9 @@ func TestDriverHeadroom_ThreeJobsOnTwoCoresFinish(t *testing.T) {
 func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most int, setup ...*replogv1.Command) {
 	t.Helper()
 	const works = 5000
-	ends := make(map[model.AppID]bool) // drivers whose work is done
+	ends := make(map[model.JobID]bool) // drivers whose work is done
 	r := newRig(t, 1, cores, func(e *model.Executor) behavior {
-		if model.IsDriver(e.App) {
+		if model.IsDriver(e.Job) {
 			return behavior{}
 		}
 		return behavior{after: works}
@@ -267,7 +267,7 @@ func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most i
 	for _, c := range setup {
 		r.must(c)
 	}
-	drivers := make(map[model.DriverID]model.AppID)
+	drivers := make(map[model.DriverID]model.JobID)
 	for range programs {
 		drivers[r.must(submitDriver(program)).Driver] = ""
 	}
@@ -276,7 +276,7 @@ func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most i
 		held, executors := 0, 0
 		r.balanced()
 		r.v().AllExecutors(func(e *model.Executor) bool {
-			if model.IsDriver(e.App) {
+			if model.IsDriver(e.Job) {
 				held += e.Cores
 			} else {
 				executors++
@@ -300,9 +300,9 @@ func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most i
 			case app == "":
 				spec := driverSpec()
 				spec.Executors = 1
-				drivers[d] = r.must(regApp(spec)).App
+				drivers[d] = r.must(regApp(spec)).Job
 			case r.app(app).FinishedCount[model.CauseClean]+len(r.app(app).Finished) > 0:
-				r.must(finish(app, model.AppFinished, 0))
+				r.must(finish(app, model.JobFinished, 0))
 				p.behavior.after, ends[d.Owner()] = 1, true // the program exits
 			}
 		}
@@ -318,7 +318,7 @@ func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most i
 		each()
 	}
 	for d, app := range drivers {
-		if s := r.driver(d).State; s != model.DriverFinished || r.app(app).State != model.AppFinished {
+		if s := r.driver(d).State; s != model.DriverFinished || r.app(app).State != model.JobFinished {
 			t.Errorf("%s is %s and %s is %s, want both FINISHED", d, s, app, r.app(app).State)
 		}
 	}

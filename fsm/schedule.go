@@ -104,7 +104,7 @@ func (t *tx) refusals(owner model.JobKey, s model.Submission) (refusals []Result
 	if s.Driver != nil {
 		add(t.checkQueue((&model.Driver{Principal: owner.Owner, Spec: *s.Driver}).Tenant()))
 	} else {
-		add(t.checkQueue((&model.App{Principal: owner.Owner, Verified: owner.Verified, Spec: *s.App}).Tenant()))
+		add(t.checkQueue((&model.Job{Principal: owner.Owner, Verified: owner.Verified, Spec: *s.App}).Tenant()))
 	}
 	add(t.checkStoredSecrets(owner, s))
 	add(t.admitNotify(s.Process().Notify))
@@ -139,7 +139,7 @@ func (t *tx) checkScheduleQuota(key model.JobKey, s model.EncodedSubmission, out
 		next.Schedule = &model.Schedule{}
 	}
 	next.Schedule.Submission = s
-	old, _ := t.active.get(owner, activeJobKey(key))
+	old, _ := t.active.get(owner, activeNamedJobKey(key))
 	return t.checkSize(owner, namedJobBytes(next, outline)-old.bytes, newWork)
 }
 
@@ -225,7 +225,7 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	}
 	res = t.startRun(j.Key, p)
 	if res.Rejection == model.RejectNone {
-		t.auditLine(c, "run schedule", string(res.Job()))
+		t.auditLine(c, "run schedule", string(res.Created()))
 	}
 	return res
 }
@@ -271,7 +271,7 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		t.recordNoRun(j, entry)
 		return Result{}
 	}
-	if i := entryIndex(j, res.Job()); i >= 0 {
+	if i := entryIndex(j, res.Created()); i >= 0 {
 		j.Runs[i].Due, j.Runs[i].DueCount = entry.Due, 1
 	}
 	return res
@@ -293,8 +293,8 @@ func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
 		return res
 	}
 	res := t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
-	if j, _ := t.findNamedJob(key); res.Rejection == model.RejectNone && entryIndex(j, res.Job()) >= 0 {
-		t.editNamedJob(key).Runs[entryIndex(j, res.Job())].Extra = false // it has the latest due time
+	if j, _ := t.findNamedJob(key); res.Rejection == model.RejectNone && entryIndex(j, res.Created()) >= 0 {
+		t.editNamedJob(key).Runs[entryIndex(j, res.Created())].Extra = false // it has the latest due time
 	}
 	return res
 }

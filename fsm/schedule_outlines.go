@@ -11,7 +11,7 @@ func outlineOf(s model.Submission) model.Submission {
 	if d := s.Driver; d != nil {
 		return model.Submission{Driver: &model.DriverSpec{ProcessSpec: process, User: d.User, Queue: d.Queue}}
 	}
-	return model.Submission{App: &model.AppSpec{ProcessSpec: process, User: s.App.User, Queue: s.App.Queue}}
+	return model.Submission{App: &model.JobSpec{ProcessSpec: process, User: s.App.User, Queue: s.App.Queue}}
 }
 
 // Outline returns a part of the submission of a job that has a schedule: its user, queue, artifacts, secrets and

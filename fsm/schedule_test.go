@@ -199,7 +199,7 @@ func TestSchedule_ApplicationsHaveTheirDriversTime(t *testing.T) {
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
 	id := w.must(w.runNightly(1)).Driver
 	w.launch(id, "w1")
-	app := w.must(asSubmitter("ann", id.Ref(1).String(), regApp(ofDriver(id, 1)))).App
+	app := w.must(asSubmitter("ann", id.Ref(1).String(), regApp(ofDriver(id, 1)))).Job
 	if got, want := w.app(app).Spec.ScheduledTime, w.driver(id).Spec.ScheduledTime; got != want || want == "" {
 		t.Errorf("the application has the time %q, want its driver's, %q", got, want)
 	}
@@ -255,7 +255,7 @@ func TestSchedule_RestoreDoesNotReviveARunThatHasEnded(t *testing.T) {
 		for _, deleted := range []bool{false, true} {
 			w := newCluster(t, "prod").withWorkers(1, 4)
 			w.must(setSchedule(s, 0, dueAt(1)))
-			id := w.must(w.runNightly(1)).Job()
+			id := w.must(w.runNightly(1)).Created()
 			process := int(w.tryPlace(id, "w1").Executor)
 			w.report1("w1", stateReport(id, process, model.ExecutorRunning))
 			backup := w.v()
@@ -282,7 +282,7 @@ func TestSchedule_NextRunWaitsForAnUnconfirmedExit(t *testing.T) {
 	for _, s := range nightlyKinds() {
 		r := newRig(t, 2, 4, forever)
 		r.must(setSchedule(s, 0, dueAt(1)))
-		id := r.must(r.runNightly(1)).Job()
+		id := r.must(r.runNightly(1)).Created()
 		r.startJob(id, "w1")
 		r.powerOff("w1")
 		if s.App != nil {

@@ -34,16 +34,16 @@ func (v *Scheduling) SchedulableWorker(id model.WorkerID) (w *model.Worker, used
 }
 
 // ActiveApps visits the active applications in registration order until visit returns false.
-func (v *Scheduling) ActiveApps(visit func(a *model.App) bool) { (&View{s: v.s}).ActiveApps(visit) }
+func (v *Scheduling) ActiveApps(visit func(a *model.Job) bool) { (&View{s: v.s}).ActiveApps(visit) }
 
 // ActiveApp looks up an active application.
-func (v *Scheduling) ActiveApp(id model.AppID) (*model.App, bool) {
+func (v *Scheduling) ActiveApp(id model.JobID) (*model.Job, bool) {
 	a, ok := v.s.app(id)
 	return a, ok && !a.State.Terminal()
 }
 
 // AppBlocked reports whether the application is in backoff.
-func (v *Scheduling) AppBlocked(app model.AppID) bool {
+func (v *Scheduling) AppBlocked(app model.JobID) bool {
 	a, ok := v.s.app(app)
 	return ok && blocked(a, v.tick)
 }
@@ -73,7 +73,7 @@ func (v *Scheduling) DriverCores() (cores, most int) {
 // is none.
 func (v *Scheduling) NextWake() int64 {
 	next := v.nextDriverWake()
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		next = sooner(next, v.nextWake(a))
 		return true
 	})
@@ -81,7 +81,7 @@ func (v *Scheduling) NextWake() int64 {
 }
 
 // NextWakeOf is like NextWake for one application or driver.
-func (v *Scheduling) NextWakeOf(id model.AppID) int64 {
+func (v *Scheduling) NextWakeOf(id model.JobID) int64 {
 	if d, ok := v.s.driver(model.DriverID(id)); ok && d.State.Queued() && d.BackoffUntil > v.tick {
 		return d.BackoffUntil
 	}
@@ -92,7 +92,7 @@ func (v *Scheduling) NextWakeOf(id model.AppID) int64 {
 	return v.nextWake(a)
 }
 
-func (v *Scheduling) nextWake(a *model.App) int64 {
+func (v *Scheduling) nextWake(a *model.Job) int64 {
 	var next int64
 	if a.BackoffUntil > v.tick {
 		next = a.BackoffUntil
@@ -116,9 +116,9 @@ func sooner(a, b int64) int64 {
 	return a
 }
 
-func blocked(a *model.App, tick int64) bool { return tick < a.BackoffUntil }
+func blocked(a *model.Job, tick int64) bool { return tick < a.BackoffUntil }
 
-func excluded(a *model.App, w model.WorkerID, tick int64) bool {
+func excluded(a *model.Job, w model.WorkerID, tick int64) bool {
 	for _, x := range a.Excluded {
 		if x.Worker == w && tick < x.UntilTick {
 			return true
@@ -147,7 +147,7 @@ func (v *Scheduling) PlacedDrivers() int { return v.s.placedDrivers() + v.s.sums
 func (v *Scheduling) HoldingDrivers(visit func(*model.Driver) bool) {
 	more := true
 	v.s.executors.walk(numKey(attemptBit)[:1], func(e *model.Executor) bool {
-		d, ok := v.s.driver(model.DriverID(e.App))
+		d, ok := v.s.driver(model.DriverID(e.Job))
 		more = !ok || visit(d)
 		return more
 	})
@@ -194,12 +194,12 @@ func (v *Scheduling) HoldingExecutors(visit func(*model.Executor) bool) {
 
 // ExecutorsOf visits the unfinished executors of one application, by id, until
 // visit returns false.
-func (v *Scheduling) ExecutorsOf(app model.AppID, visit func(*model.Executor) bool) {
+func (v *Scheduling) ExecutorsOf(app model.JobID, visit func(*model.Executor) bool) {
 	(&View{s: v.s}).Executors(app, visit)
 }
 
 // App looks up an application, including retained terminated ones.
-func (v *Scheduling) App(id model.AppID) (*model.App, bool) { return v.s.app(id) }
+func (v *Scheduling) App(id model.JobID) (*model.Job, bool) { return v.s.app(id) }
 
 // Driver looks up a driver, including retained terminated ones.
 func (v *Scheduling) Driver(id model.DriverID) (*model.Driver, bool) { return v.s.driver(id) }
@@ -208,15 +208,15 @@ func (v *Scheduling) Driver(id model.DriverID) (*model.Driver, bool) { return v.
 func (v *Scheduling) Worker(id model.WorkerID) (*model.Worker, bool) { return v.s.worker(id) }
 
 // EndedApps is View.EndedApps.
-func (v *Scheduling) EndedApps(visit func(*model.App) bool) { (&View{s: v.s}).EndedApps(visit) }
+func (v *Scheduling) EndedApps(visit func(*model.Job) bool) { (&View{s: v.s}).EndedApps(visit) }
 
 // HistoryRecord is View.HistoryRecord.
-func (v *Scheduling) HistoryRecord(id model.AppID) (*model.HistoryRecord, bool) {
+func (v *Scheduling) HistoryRecord(id model.JobID) (*model.HistoryRecord, bool) {
 	return (&View{s: v.s}).HistoryRecord(id)
 }
 
 // DriverApps is View.DriverApps.
-func (v *Scheduling) DriverApps(id model.DriverID, visit func(*model.App) bool) {
+func (v *Scheduling) DriverApps(id model.DriverID, visit func(*model.Job) bool) {
 	(&View{s: v.s}).DriverApps(id, visit)
 }
 

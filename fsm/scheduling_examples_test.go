@@ -30,7 +30,7 @@ type event func(*exampleRun)
 type exampleRun struct {
 	*sharing
 	names []string // in submission order
-	ids   map[string]model.AppID
+	ids   map[string]model.JobID
 }
 
 func atMinute(minute int, want string, events ...event) moment { return moment{minute, events, want} }
@@ -38,13 +38,13 @@ func atMinute(minute int, want string, events ...event) moment { return moment{m
 func (r *exampleRun) add(name string, submit *replogv1.Command) {
 	res := r.must(fromUser(strings.TrimRight(name, "0123456789"), submit))
 	r.names = append(r.names, name)
-	r.ids[name] = res.App
-	if res.App == "" {
+	r.ids[name] = res.Job
+	if res.Job == "" {
 		r.ids[name] = res.Driver.Owner()
 	}
 }
 
-func submits(name string, spec model.AppSpec) event {
+func submits(name string, spec model.JobSpec) event {
 	return func(r *exampleRun) { r.add(name, regApp(spec)) }
 }
 
@@ -53,7 +53,7 @@ func submitsDriver(name string, spec model.DriverSpec) event {
 }
 
 // registers submits an application of a running driver.
-func registers(name, driver string, spec model.AppSpec) event {
+func registers(name, driver string, spec model.JobSpec) event {
 	return func(r *exampleRun) {
 		spec.Driver, spec.Attempt = model.DriverID(r.ids[driver]), 1
 		r.add(name, regApp(spec))
@@ -64,12 +64,12 @@ func succeeds(name string) event {
 	return func(r *exampleRun) { r.runMs[r.ids[name]] = 1 }
 }
 
-func withCores(spec model.AppSpec, cores int) model.AppSpec {
+func withCores(spec model.JobSpec, cores int) model.JobSpec {
 	spec.Profile.Cores = cores
 	return spec
 }
 
-func jobWith(cores int) model.AppSpec { return withCores(jobSpecOf(1, 1), cores) }
+func jobWith(cores int) model.JobSpec { return withCores(jobSpecOf(1, 1), cores) }
 
 func driverWith(cores int) model.DriverSpec {
 	d := driverOf(false)
@@ -86,10 +86,10 @@ func sparkDriverWith(cores, executorCores int) model.DriverSpec {
 
 // state returns the text for moment.want.
 func (r *exampleRun) state() string {
-	running := make(map[model.AppID]int)
+	running := make(map[model.JobID]int)
 	r.v().AllExecutors(func(e *model.Executor) bool {
 		if e.State == model.ExecutorRunning {
-			running[e.App] += e.Cores
+			running[e.Job] += e.Cores
 		}
 		return true
 	})
@@ -111,7 +111,7 @@ func (r *exampleRun) state() string {
 
 func (ex example) run(t *testing.T) {
 	t.Parallel()
-	r := &exampleRun{sharing: fairCluster(t, ex.workers, ex.cores), ids: make(map[string]model.AppID)}
+	r := &exampleRun{sharing: fairCluster(t, ex.workers, ex.cores), ids: make(map[string]model.JobID)}
 	r.f.check = false // for speed
 	for pair := range strings.FieldsSeq(ex.settings) {
 		name, value, _ := strings.Cut(pair, "=")

@@ -72,14 +72,14 @@ func (t *tx) recountAllocated() {
 		return
 	}
 	t.executors.walk(nil, func(e *model.Executor) bool {
-		if a, ok := t.findApp(e.App); ok && !e.Leaving {
+		if a, ok := t.findApp(e.Job); ok && !e.Leaving {
 			t.allocate(a.Tenant(), 1, e.Amount())
-		} else if d, ok := t.findDriver(model.DriverID(e.App)); ok {
+		} else if d, ok := t.findDriver(model.DriverID(e.Job)); ok {
 			t.allocateAttempt(d, 1, e)
 		}
 		return true
 	})
-	t.apps.walk(nil, func(a *model.App) bool {
+	t.apps.walk(nil, func(a *model.Job) bool {
 		for _, h := range a.Holds {
 			t.allocate(a.Tenant(), 1, a.Profiles[h.Profile].Amount(h.Cores))
 		}

@@ -24,7 +24,7 @@ func TestLimits_CountDriversAndExecutors(t *testing.T) {
 
 		spec := driverSpec()
 		spec.User, spec.Profile.Cores, spec.Executors = "ann", 1, model.TargetUnlimited
-		app := w.must(regApp(spec)).App
+		app := w.must(regApp(spec)).Job
 		got := w.rejections(placement(app, "w1", 1, 1), placement(app, "w1", 1, 1))
 		if got[0] != model.RejectNone || got[1] != model.RejectOverCores {
 			t.Errorf("%s: rejections are %q, want only the second", name, got)

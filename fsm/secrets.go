@@ -126,7 +126,7 @@ func (t *tx) checkStoredSecrets(owner model.JobKey, s model.Submission) (Result,
 
 // inheritSecretProperties protects the executors of a program that has cleared its list of secrets. They still get
 // the driver's properties, so they need separate accounts, and their output must not be quoted.
-func (t *tx) inheritSecretProperties(spec *model.AppSpec) {
+func (t *tx) inheritSecretProperties(spec *model.JobSpec) {
 	d, ok := t.sparkDriverOf(spec)
 	if !ok || len(spec.Secrets) > 0 {
 		return
@@ -140,7 +140,7 @@ func (t *tx) inheritSecretProperties(spec *model.AppSpec) {
 
 // admitAppSecrets also keeps a cluster-mode driver from reaching more of its owner's secrets through an
 // application.
-func (t *tx) admitAppSecrets(c *replogv1.Command, spec *model.AppSpec) (Result, bool) {
+func (t *tx) admitAppSecrets(c *replogv1.Command, spec *model.JobSpec) (Result, bool) {
 	if len(spec.Secrets) == 0 {
 		return Result{}, true
 	}

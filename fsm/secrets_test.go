@@ -103,7 +103,7 @@ func TestSecrets_ExecutorsInheritDriversProperties(t *testing.T) {
 	driver.Spark, driver.Secrets = true, map[string]string{"A": "db", "spark.db": "db"}
 	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Driver
 	w.launch(id, "w1")
-	got := w.app(w.must(asSubmitter("ann", id.Ref(1).String(), regApp(sparkSpec()))).App).Spec
+	got := w.app(w.must(asSubmitter("ann", id.Ref(1).String(), regApp(sparkSpec()))).Job).Spec
 	if model.FormatSecrets(got.Secrets) != "spark.db=db" || got.Require[model.CapabilitySecrets] == "" {
 		t.Errorf("got the secrets %v and the labels %v, want the property and its capability", got.Secrets, got.Require)
 	}

@@ -9,10 +9,10 @@ import (
 )
 
 // This file implements the timers of a named job. The FSM cannot wait, so a record has the ticks of its next checks,
-// and the leader proposes SettleNamedJob when the earliest of them has come.
+// and the leader proposes CheckNamedJob when the earliest of them has come.
 
-// settleTick returns the tick of a job's next check, or 0 if it needs none.
-func settleTick(j *model.NamedJob) int64 {
+// nextCheckTick returns the tick of a job's next check, or 0 if it needs none.
+func nextCheckTick(j *model.NamedJob) int64 {
 	recovery := recoveryTick(j)
 	if recovery == 0 || j.DownTick == 0 {
 		return max(recovery, j.DownTick)
@@ -28,9 +28,9 @@ func recoveryTick(j *model.NamedJob) int64 {
 	return j.StableTick
 }
 
-// settleNamedJob removes delivered events, queues the leader's warning about a blocked schedule, and runs the checks
+// checkNamedJob removes delivered events, queues the leader's warning about a blocked schedule, and runs the checks
 // that are due. Without a warning it is idempotent. It succeeds if the job is gone.
-func (t *tx) settleNamedJob(p *replogv1.SettleNamedJob) Result {
+func (t *tx) checkNamedJob(p *replogv1.CheckNamedJob) Result {
 	key := codec.JobKeyFromProto(p.GetKey())
 	if _, ok := t.findNamedJob(key); !ok {
 		return Result{Repeated: true}
@@ -72,7 +72,7 @@ func (t *tx) awaitStability(j *model.NamedJob, ms int64) {
 func (t *tx) checkStability(j *model.NamedJob) {
 	runs := t.longRunningRuns(j)
 	if inOutage(j) && t.scaledToZero(runs) {
-		t.recoverJob(j, runs[0].entry(), "it was scaled to zero")
+		t.recoverNamedJob(j, runs[0].entry(), "it was scaled to zero")
 		return
 	}
 	var longestMs int64
@@ -84,7 +84,7 @@ func (t *tx) checkStability(j *model.NamedJob) {
 			return longestMs < model.CrashingStableMs
 		})
 		if longestMs >= model.CrashingStableMs {
-			t.recoverJob(j, r.entry(), "it has run for five minutes without a failure")
+			t.recoverNamedJob(j, r.entry(), "it has run for five minutes without a failure")
 			return
 		}
 	}

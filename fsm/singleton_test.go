@@ -15,11 +15,11 @@ func checkSingletons(before, after *View, cmds []*replogv1.Command) (err error) 
 	if slices.ContainsFunc(cmds, func(c *replogv1.Command) bool { return c.GetSetTargets() != nil }) {
 		return nil
 	}
-	processes := func(v *View, app model.AppID) (n int) {
+	processes := func(v *View, app model.JobID) (n int) {
 		v.Executors(app, func(*model.Executor) bool { n++; return true })
 		return n
 	}
-	after.ActiveApps(func(a *model.App) bool {
+	after.ActiveApps(func(a *model.Job) bool {
 		n, target := processes(after, a.ID), a.Targets[model.ProfileDefault]
 		if a.Spec.Disconnect.Singleton() && len(a.Targets) == 1 && target >= 0 && n > max(target, processes(before, a.ID)) {
 			err = fmt.Errorf("singleton %s has %d processes; its target is %d", a.ID, n, target)
@@ -33,17 +33,17 @@ func checkSingletons(before, after *View, cmds []*replogv1.Command) (err error) 
 // expired.
 func TestSingleton_ReplacedOnlyAfterExit(t *testing.T) {
 	t.Parallel()
-	stops := map[string]func(w *world, app model.AppID){
-		"kill":            func(w *world, app model.AppID) { w.must(killExecs(app, 0)) },
-		"drain":           func(w *world, _ model.AppID) { w.must(drain(model.Drain{}, "w1")) },
-		"launch deadline": func(w *world, app model.AppID) { w.must(lateExecs(app, 0)) },
-		"stuck":           func(w *world, app model.AppID) { w.report1("w1", stateReport(app, 0, model.ExecutorStuck)) },
-		"unacknowledged":  func(w *world, app model.AppID) { w.must(expire(app, 0, w.executor(app, 0).ChangeIndex)) },
-		"drain and undrain": func(w *world, _ model.AppID) {
+	stops := map[string]func(w *world, app model.JobID){
+		"kill":            func(w *world, app model.JobID) { w.must(killExecs(app, 0)) },
+		"drain":           func(w *world, _ model.JobID) { w.must(drain(model.Drain{}, "w1")) },
+		"launch deadline": func(w *world, app model.JobID) { w.must(lateExecs(app, 0)) },
+		"stuck":           func(w *world, app model.JobID) { w.report1("w1", stateReport(app, 0, model.ExecutorStuck)) },
+		"unacknowledged":  func(w *world, app model.JobID) { w.must(expire(app, 0, w.executor(app, 0).ChangeIndex)) },
+		"drain and undrain": func(w *world, _ model.JobID) {
 			w.must(drain(model.Drain{}, "w1"))
 			w.must(undrain("w1"))
 		},
-		"scale down and up": func(w *world, app model.AppID) {
+		"scale down and up": func(w *world, app model.JobID) {
 			down := targets(app, 0, 0)
 			down.GetSetTargets().Kill = []int32{0}
 			w.must(down)
@@ -60,7 +60,7 @@ func TestSingleton_ReplacedOnlyAfterExit(t *testing.T) {
 			w := newWorld(t).withWorkers(2, 8)
 			spec := serviceSpec(1)
 			spec.Disconnect = model.DisconnectSingleton
-			app := w.must(regApp(spec)).App
+			app := w.must(regApp(spec)).Job
 			w.placed(app, "w1", 1)
 			replace := func(when string, want model.Rejection) {
 				t.Helper()

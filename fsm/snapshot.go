@@ -92,8 +92,8 @@ func workerToProto(w *model.Worker) *replogv1.Worker {
 }
 
 // appToProto omits terminated executors, which are written as separate records.
-func appToProto(a *model.App) *replogv1.App {
-	p := codec.AppStatusToProto(a)
+func appToProto(a *model.Job) *replogv1.Job {
+	p := codec.JobStatusToProto(a)
 	p.Spec = codec.SpecToProto(a.Spec)
 	return p
 }
@@ -153,8 +153,8 @@ func (f *frameWriter) records(s *state) {
 	s.workers.walk(nil, func(w *model.Worker) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Worker{Worker: workerToProto(w)}})
 	})
-	s.apps.walk(nil, func(a *model.App) bool {
-		f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_App{App: appToProto(a)}})
+	s.apps.walk(nil, func(a *model.Job) bool {
+		f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Job{Job: appToProto(a)}})
 		for _, e := range a.Finished {
 			f.executor(e)
 		}

@@ -30,9 +30,9 @@ func dump(v *View) map[string]any {
 		usage[w.ID] = v.Usage(w.ID)
 		return true
 	})
-	var apps []*model.App
-	v.ActiveApps(func(a *model.App) bool { apps = append(apps, a); return true })
-	v.EndedApps(func(a *model.App) bool { apps = append(apps, a); return true })
+	var apps []*model.Job
+	v.ActiveApps(func(a *model.Job) bool { apps = append(apps, a); return true })
+	v.EndedApps(func(a *model.Job) bool { apps = append(apps, a); return true })
 	var executors []*model.Executor
 	v.AllExecutors(func(e *model.Executor) bool { executors = append(executors, e); return true })
 	var requests []*replogv1.CachedResult

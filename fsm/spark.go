@@ -13,7 +13,7 @@ import (
 // until the driver's exit ends it in endAppsOf.
 
 // sparkDriverOf returns the cluster-mode Spark driver of a Spark application, if it has one.
-func (t *tx) sparkDriverOf(spec *model.AppSpec) (*model.Driver, bool) {
+func (t *tx) sparkDriverOf(spec *model.JobSpec) (*model.Driver, bool) {
 	if spec.Spark == nil || spec.Driver == "" {
 		return nil, false
 	}
@@ -22,10 +22,10 @@ func (t *tx) sparkDriverOf(spec *model.AppSpec) (*model.Driver, bool) {
 }
 
 // inSparkIndex reports whether gateways serve the application.
-func inSparkIndex(a *model.App) bool { return a.Spec.Spark != nil && a.NeedsSession() }
+func inSparkIndex(a *model.Job) bool { return a.Spec.Spark != nil && a.NeedsSession() }
 
 // stopContext releases everything that an active application holds, but leaves its outcome open.
-func (t *tx) stopContext(a *model.App, reason string) {
+func (t *tx) stopContext(a *model.Job, reason string) {
 	app := t.editApp(a.Number)
 	t.releaseApp(app, reason)
 	app.ContextStopped = true
@@ -34,10 +34,10 @@ func (t *tx) stopContext(a *model.App, reason string) {
 
 // failApp fails an application for a reason that the cluster has found. If a Spark driver decides its
 // outcome, that driver's attempt fails instead: a program could ignore the error and exit with 0.
-func (t *tx) failApp(a *model.App, exitCode int, reason string) {
+func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
 	d, ok := t.sparkDriverOf(&a.Spec)
 	if !ok || t.hasLaterContext(d, a) {
-		t.endApp(a, model.AppFailed, exitCode, reason)
+		t.endApp(a, model.JobFailed, exitCode, reason)
 		return
 	}
 	t.stopContext(a, reason)
@@ -47,7 +47,7 @@ func (t *tx) failApp(a *model.App, exitCode int, reason string) {
 }
 
 // killContext kills a Spark application together with its driver d.
-func (t *tx) killContext(c *replogv1.Command, d *model.Driver, a *model.App, reason string) {
+func (t *tx) killContext(c *replogv1.Command, d *model.Driver, a *model.Job, reason string) {
 	t.stopContext(a, reason)
 	if d.State != model.DriverKilling {
 		t.stopDriver(c, d, reason)
@@ -61,31 +61,31 @@ func (t *tx) killContext(c *replogv1.Command, d *model.Driver, a *model.App, rea
 // program hears of that from Spark, and may exit with 0 before the signal arrives.
 func lostItsContext(e *model.Executor) bool {
 	failedOrKilled := e.Cause == model.CauseApp || e.Cause == model.CauseKill
-	return model.IsDriver(e.App) && failedOrKilled
+	return model.IsDriver(e.Job) && failedOrKilled
 }
 
 // endStoppedContexts ends the applications that wait for d's exit, because d starts another one.
 func (t *tx) endStoppedContexts(d *model.Driver) {
 	for _, a := range t.appsOf(d) {
 		if a.ContextStopped {
-			t.endApp(a, model.AppFinished, model.ExitUnknown,
+			t.endApp(a, model.JobFinished, model.ExitUnknown,
 				"the SparkContext was stopped, and the driver started another")
 		}
 	}
 }
 
 // hasLaterContext reports whether d has registered a Spark application after a. That one gets d's outcome.
-func (t *tx) hasLaterContext(d *model.Driver, a *model.App) bool {
-	later := func(b *model.App) bool { return b.Spec.Spark != nil && b.Number > a.Number }
+func (t *tx) hasLaterContext(d *model.Driver, a *model.Job) bool {
+	later := func(b *model.Job) bool { return b.Spec.Spark != nil && b.Number > a.Number }
 	return slices.ContainsFunc(t.appsOf(d), later)
 }
 
 // OverheadMiB returns the part of an active process's memory that is model.Overhead.
 func (v *View) OverheadMiB(e *model.Executor) int64 {
-	if d, ok := v.Driver(model.DriverID(e.App)); ok {
+	if d, ok := v.Driver(model.DriverID(e.Job)); ok {
 		return d.Spec.Overhead.MiB()
 	}
-	if a, ok := v.App(e.App); ok {
+	if a, ok := v.App(e.Job); ok {
 		return a.Profiles[e.Profile].Overhead.MiB()
 	}
 	return 0

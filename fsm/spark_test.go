@@ -10,31 +10,31 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func sparkSpec() model.AppSpec {
+func sparkSpec() model.JobSpec {
 	spec := driverSpec()
 	spec.Kind, spec.Spark = model.KindSpark, &model.SparkSpec{MainClass: "Executor", Identity: "digest"}
 	return spec
 }
 
-func TestRegisterApp_SparkIdentityMatchesOwnActiveApp(t *testing.T) {
+func TestSubmitJob_SparkIdentityMatchesOwnActiveApp(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	first := w.must(regApp(sparkSpec()))
-	if again := w.must(regApp(sparkSpec())); again.App != first.App || again.Token != first.Token {
-		t.Errorf("repeated registration: got %s, want %s and its token", again.App, first.App)
+	if again := w.must(regApp(sparkSpec())); again.Job != first.Job || again.Token != first.Token {
+		t.Errorf("repeated registration: got %s, want %s and its token", again.Job, first.Job)
 	}
 	foreign := regApp(sparkSpec())
 	foreign.Principal = "mallory"
-	if got := w.must(foreign).App; got == first.App {
+	if got := w.must(foreign).Job; got == first.Job {
 		t.Errorf("another principal got %s", got)
 	}
 	namesake := regApp(sparkSpec())
 	namesake.Credential = "token-other"
-	if got := w.must(namesake).App; got == first.App {
+	if got := w.must(namesake).Job; got == first.Job {
 		t.Errorf("another credential with the same name got %s", got)
 	}
-	w.must(killApp(first.App))
-	if got := w.must(regApp(sparkSpec())).App; got == first.App {
+	w.must(killApp(first.Job))
+	if got := w.must(regApp(sparkSpec())).Job; got == first.Job {
 		t.Errorf("registration after the end: got the terminated %s", got)
 	}
 }
@@ -44,7 +44,7 @@ func TestFailurePolicy_SparkBackoffAndRetries(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 8)
 	spec := sparkSpec()
 	spec.Spark.MaxRetries = 7
-	app := w.must(regApp(spec)).App
+	app := w.must(regApp(spec)).Job
 	for i, want := range []int64{0, 1000, 2000, 4000, 8000, 8000} {
 		w.fails(app, "w1", model.CauseApp)
 		if got := max(w.app(app).BackoffUntil-w.tick, 0); got != want {
@@ -57,30 +57,30 @@ func TestFailurePolicy_SparkBackoffAndRetries(t *testing.T) {
 	w.report1("w1", stateReport(app, id, model.ExecutorRunning))
 	w.after(30 * 1000)
 	w.report1("w1", ended(app, id, model.ExecutorFailed, model.CauseApp, 1, 0))
-	if got := w.app(app).State; got != model.AppFailed {
+	if got := w.app(app).State; got != model.JobFailed {
 		t.Errorf("after 7 failures: got %s, want FAILED", got)
 	}
 }
 
 // withSparkDriver returns a running Spark driver, and its application with executor 0.
-func withSparkDriver(t *testing.T, supervise bool) (*world, model.DriverID, model.AppID) {
+func withSparkDriver(t *testing.T, supervise bool) (*world, model.DriverID, model.JobID) {
 	t.Helper()
 	w, spec := newWorld(t).withWorkers(1, 8), driverOf(supervise)
 	spec.Spark = true
 	id := w.must(submitDriver(spec)).Driver
 	w.launch(id, "w1")
-	app := w.must(regApp(contextOf(id, "first"))).App
+	app := w.must(regApp(contextOf(id, "first"))).Job
 	w.placed(app, "w1", 1)
 	return w, id, app
 }
 
-func contextOf(id model.DriverID, identity string) model.AppSpec {
+func contextOf(id model.DriverID, identity string) model.JobSpec {
 	spec := sparkSpec()
 	spec.Driver, spec.Attempt, spec.Spark.Identity = id, 1, identity
 	return spec
 }
 
-func (w *world) wantOutcome(id model.AppID, state model.AppState, code int) {
+func (w *world) wantOutcome(id model.JobID, state model.JobState, code int) {
 	w.t.Helper()
 	if a := w.app(id); a.State != state || a.ExitCode != code {
 		w.t.Errorf("%s is %s with exit code %d (%s), want %s with %d", id, a.State, a.ExitCode, a.Reason, state, code)
@@ -90,18 +90,18 @@ func (w *world) wantOutcome(id model.AppID, state model.AppState, code int) {
 func TestFinishApp_SparkDriverDecidesOutcome(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
-		reported, want model.AppState
+		reported, want model.JobState
 		code           int
 		supervise      bool
 	}{
-		{model.AppFinished, model.AppFailed, 3, false},
-		{model.AppFinished, model.AppFailed, 3, true},
-		{model.AppFailed, model.AppFinished, 0, false},
-		{model.AppUnknown, model.AppFinished, 0, true},
+		{model.JobFinished, model.JobFailed, 3, false},
+		{model.JobFinished, model.JobFailed, 3, true},
+		{model.JobFailed, model.JobFinished, 0, false},
+		{model.JobUnknown, model.JobFinished, 0, true},
 	} {
 		w, id, app := withSparkDriver(t, tc.supervise)
 		w.must(finish(app, tc.reported, model.ExitUnknown))
-		w.must(finish(app, model.AppUnknown, model.ExitUnknown)) // another gateway
+		w.must(finish(app, model.JobUnknown, model.ExitUnknown)) // another gateway
 		if a := w.app(app); a.State.Terminal() || a.NeedsSession() || w.executor(app, 0).State != model.ExecutorKilling {
 			t.Fatalf("%+v: got %+v, want it active without a session or executors", tc, a)
 		}
@@ -115,13 +115,13 @@ func TestFinishApp_SparkDriverDecidesOutcome(t *testing.T) {
 
 func TestFailApp_FailsSparkDriver(t *testing.T) {
 	t.Parallel()
-	for want, fail := range map[string]func(*world, model.AppID){
-		"no master could reach": func(w *world, app model.AppID) {
-			c := finish(app, model.AppFailed, model.ExitDriverLost)
+	for want, fail := range map[string]func(*world, model.JobID){
+		"no master could reach": func(w *world, app model.JobID) {
+			c := finish(app, model.JobFailed, model.ExitDriverLost)
 			c.Principal, c.GetFinishApp().Token, c.GetFinishApp().Reason = "master", "", "no master could reach the driver"
 			w.must(c)
 		},
-		"10 executors failed": func(w *world, app model.AppID) {
+		"10 executors failed": func(w *world, app model.JobID) {
 			w.report1("w1", ended(app, 0, model.ExecutorFailed, model.CauseApp, 1, 0))
 			for range model.FailuresLimit - 1 {
 				w.after(model.SparkBackoffMaxMs)
@@ -135,7 +135,7 @@ func TestFailApp_FailsSparkDriver(t *testing.T) {
 			t.Fatalf("%s: the driver's attempt is %s, want KILLING", want, e.State)
 		}
 		w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, 143, 0))
-		w.wantOutcome(app, model.AppFailed, 143)
+		w.wantOutcome(app, model.JobFailed, 143)
 		if d, _ := w.v().Driver(id); d.State != model.DriverFailed || d.ExitCode != 143 || !strings.Contains(d.Reason, want) {
 			t.Errorf("the driver is %s with exit code %d (%s), want FAILED with 143 and %q", d.State, d.ExitCode, d.Reason, want)
 		}
@@ -145,16 +145,16 @@ func TestFailApp_FailsSparkDriver(t *testing.T) {
 func TestFinishApp_OnlyLastSparkContextWaits(t *testing.T) {
 	t.Parallel()
 	w, id, first := withSparkDriver(t, false)
-	w.must(finish(first, model.AppFinished, model.ExitUnknown))
-	second := w.must(regApp(contextOf(id, "first"))).App
-	w.wantOutcome(first, model.AppFinished, model.ExitUnknown)
+	w.must(finish(first, model.JobFinished, model.ExitUnknown))
+	second := w.must(regApp(contextOf(id, "first"))).Job
+	w.wantOutcome(first, model.JobFinished, model.ExitUnknown)
 
 	w.must(regApp(contextOf(id, "third"))) // overtakes the end of the second
-	w.must(finish(second, model.AppFinished, model.ExitUnknown))
-	w.wantOutcome(second, model.AppFinished, model.ExitUnknown)
+	w.must(finish(second, model.JobFinished, model.ExitUnknown))
+	w.wantOutcome(second, model.JobFinished, model.ExitUnknown)
 }
 
-func TestKillApp_KillsSparkDriver(t *testing.T) {
+func TestKillJob_KillsSparkDriver(t *testing.T) {
 	t.Parallel()
 	w, id, app := withSparkDriver(t, true)
 	w.must(killApp(app))
@@ -164,7 +164,7 @@ func TestKillApp_KillsSparkDriver(t *testing.T) {
 	}
 	w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, 143, 0))
 	w.driverIs(id, model.DriverKilled, 1)
-	w.wantOutcome(app, model.AppKilled, exitKilled)
+	w.wantOutcome(app, model.JobKilled, exitKilled)
 }
 
 func TestSparkOverhead_SettingAppliesAtSubmission(t *testing.T) {
@@ -176,7 +176,7 @@ func TestSparkOverhead_SettingAppliesAtSubmission(t *testing.T) {
 		w.must(setting(model.SettingSparkOverhead, settings[1]))
 		spec, driver := sparkSpec(), driverOf(false)
 		spec.Profile, driver.ExecutorProfile, driver.MemoryMiB, driver.Overhead = p, p, p.MemoryMiB, p.Overhead
-		app, d := w.must(regApp(spec)).App, w.driver(w.must(submitDriver(driver)).Driver)
+		app, d := w.must(regApp(spec)).Job, w.driver(w.must(submitDriver(driver)).Driver)
 		for _, next := range []string{"on", "off", "auto"} { // Spark repeats its profiles
 			c := targets(app, 1, 1)
 			c.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: 1, Profile: codec.ProfileToProto(p)}}
@@ -188,8 +188,8 @@ func TestSparkOverhead_SettingAppliesAtSubmission(t *testing.T) {
 				t.Errorf("%s: got %+v, want %d MiB with a heap of 500", settings, got, want)
 			}
 		}
-		for _, owner := range []model.AppID{app, d.ID.Owner()} {
-			if got := w.v().OverheadMiB(&model.Executor{App: owner}); got != want-500 {
+		for _, owner := range []model.JobID{app, d.ID.Owner()} {
+			if got := w.v().OverheadMiB(&model.Executor{Job: owner}); got != want-500 {
 				t.Errorf("%s: %s has an overhead of %d MiB, want %d", settings, owner, got, want-500)
 			}
 		}

@@ -36,7 +36,7 @@ type state struct {
 
 	masters   table[model.Master]        // by id
 	workers   table[model.Worker]        // by id
-	apps      table[model.App]           // by number
+	apps      table[model.Job]           // by number
 	executors table[model.Executor]      // unfinished ones, by (app number, id)
 	requests  table[cachedResult]        // by requestKey
 	audit     table[model.AuditLine]     // by sequence number
@@ -68,10 +68,10 @@ type state struct {
 	waiting      index[struct{}]             // the queue, by number
 	endedDrivers index[uint64]               // (ended tick, number) -> number
 	byDriver     index[uint64]               // (driver, application) -> active application
-	driverApps   index[model.AppID]          // see driver_apps.go
+	driverApps   index[model.JobID]          // see driver_apps.go
 	idleDrivers  index[uint64]               // subset of endedDrivers whose processes have all exited
 	lingering    index[uint64]               // (driver, application) -> terminal application that is Unfinished
-	unfinished   index[model.AppID]          // see unfinished.go
+	unfinished   index[model.JobID]          // see unfinished.go
 	seq          uint64                      // last sequence number of a request or audit line
 	submissions  index[*model.HistoryRecord] // the history records that hold a submission, by digest
 	// Audit indexes.
@@ -95,7 +95,7 @@ func newState() *state {
 		meta:         meta{settings: &settings, featureLevel: BaseFeatureLevel, nextApp: 1},
 		masters:      newTable[model.Master](),
 		workers:      newTable[model.Worker](),
-		apps:         newTable[model.App](),
+		apps:         newTable[model.Job](),
 		executors:    newTable[model.Executor](),
 		requests:     newTable[cachedResult](),
 		audit:        newTable[model.AuditLine](),
@@ -121,8 +121,8 @@ func newState() *state {
 		gone:         newIndex[string](),
 		reqOrder:     newIndex[string](),
 		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](),
-		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](), driverApps: newIndex[model.AppID](),
-		idleDrivers: newIndex[uint64](), lingering: newIndex[uint64](), unfinished: newIndex[model.AppID](),
+		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](), driverApps: newIndex[model.JobID](),
+		idleDrivers: newIndex[uint64](), lingering: newIndex[uint64](), unfinished: newIndex[model.JobID](),
 		deadlines: newIndex[struct{}](), backlogs: newIndex[int](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
 		namedJobIndex: newIndex[model.JobKey](), outlines: newIndex[model.Submission](),
@@ -153,7 +153,7 @@ func byWorkerKey(w model.WorkerID, executor []byte) []byte {
 	return append(workerPrefix(w), executor...)
 }
 
-func endedKey(a *model.App) []byte {
+func endedKey(a *model.Job) []byte {
 	k := make([]byte, 0, 16)
 	k = binary.BigEndian.AppendUint64(k, uint64(a.EndedTick))
 	return binary.BigEndian.AppendUint64(k, a.Number)
@@ -163,7 +163,7 @@ func goneKey(w *model.Worker) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, uint64(w.StateTick)), w.ID...)
 }
 
-func (s *state) app(id model.AppID) (*model.App, bool) {
+func (s *state) app(id model.JobID) (*model.Job, bool) {
 	n, err := id.Number()
 	if err != nil {
 		return nil, false

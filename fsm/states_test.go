@@ -17,7 +17,7 @@ type statePath struct {
 
 const theWorker = "w1"
 
-func theApp(w *world) model.AppID       { return w.v().AppByPrefix("")[0] }
+func theApp(w *world) model.JobID       { return w.v().AppByPrefix("")[0] }
 func theDriver(w *world) model.DriverID { return w.v().DriverByPrefix("")[0] }
 func steps(list ...func(*world)) func(*world) {
 	return func(w *world) {
@@ -71,23 +71,23 @@ func marks(state model.WorkerState) func(*world) {
 
 func TestStates_App(t *testing.T) {
 	t.Parallel()
-	paths := map[model.AppState]statePath{
-		model.AppWaiting:  {registered, placedOne},
-		model.AppRunning:  {steps(registered, placedOne), finished},
-		model.AppFinished: {steps(registered, placedOne, finished), nil},
-		model.AppFailed: {func(w *world) {
+	paths := map[model.JobState]statePath{
+		model.JobWaiting:  {registered, placedOne},
+		model.JobRunning:  {steps(registered, placedOne), finished},
+		model.JobFinished: {steps(registered, placedOne, finished), nil},
+		model.JobFailed: {func(w *world) {
 			w.must(regApp(jobSpec(1, 0)))
 			placedOne(w)
 			exits(3, model.ExecutorFailed, model.CauseApp)(w)
 		}, nil},
-		model.AppKilled:  {steps(registered, isKilled), nil},
-		model.AppUnknown: {steps(registered, func(w *world) { w.must(finish(theApp(w), model.AppUnknown, 255)) }), nil},
+		model.JobKilled:  {steps(registered, isKilled), nil},
+		model.JobUnknown: {steps(registered, func(w *world) { w.must(finish(theApp(w), model.JobUnknown, 255)) }), nil},
 	}
-	eachState(t, model.AppStates(), paths, model.AppState.Terminal,
-		func(w *world) model.AppState { return w.app(theApp(w)).State },
+	eachState(t, model.JobStates(), paths, model.JobState.Terminal,
+		func(w *world) model.JobState { return w.app(theApp(w)).State },
 		func(w *world) int {
 			n := 0
-			count := func(*model.App) bool { n++; return true }
+			count := func(*model.Job) bool { n++; return true }
 			w.v().ActiveApps(count)
 			w.v().EndedApps(count)
 			return n

@@ -10,7 +10,7 @@ import (
 
 // stoppedReports returns what a worker reports for a process that it has signalled: each way that a
 // program can respond, in the given state.
-func stoppedReports(owner model.AppID, id int, state model.ExecutorState, cause model.Cause) []*replogv1.ExecutorReport {
+func stoppedReports(owner model.JobID, id int, state model.ExecutorState, cause model.Cause) []*replogv1.ExecutorReport {
 	return []*replogv1.ExecutorReport{
 		ended(owner, id, state, cause, 0, 0), ended(owner, id, state, cause, 3, 0), ended(owner, id, state, cause, 143, 0),
 		ended(owner, id, state, cause, -1, 15), ended(owner, id, state, cause, -1, 9),
@@ -19,46 +19,46 @@ func stoppedReports(owner model.AppID, id int, state model.ExecutorState, cause 
 
 type driverOutcome struct {
 	Driver   model.DriverState
-	App      model.AppState
+	App      model.JobState
 	ExitCode int // of the application
 }
 
 func TestStop_DriverOutcomeIgnoresTheExitCode(t *testing.T) {
 	t.Parallel()
-	killed := driverOutcome{model.DriverKilled, model.AppKilled, 130}
-	moved := driverOutcome{model.DriverRelaunching, model.AppKilled, 130}
-	timedOut := driverOutcome{model.DriverFailed, model.AppFailed, 124}
-	lost := driverOutcome{model.DriverError, model.AppFailed, 255}
+	killed := driverOutcome{model.DriverKilled, model.JobKilled, 130}
+	moved := driverOutcome{model.DriverRelaunching, model.JobKilled, 130}
+	timedOut := driverOutcome{model.DriverFailed, model.JobFailed, 124}
+	lost := driverOutcome{model.DriverError, model.JobFailed, 255}
 	for name, tc := range map[string]struct {
-		stop                     func(w *world, id model.DriverID, app model.AppID)
+		stop                     func(w *world, id model.DriverID, app model.JobID)
 		byWorker                 bool
 		unsupervised, supervised driverOutcome
 	}{
 		"kill": {
-			stop:         func(w *world, id model.DriverID, _ model.AppID) { w.must(killDriver(id)) },
+			stop:         func(w *world, id model.DriverID, _ model.JobID) { w.must(killDriver(id)) },
 			unsupervised: killed, supervised: killed,
 		},
 		"kill of its application": {
-			stop:         func(w *world, _ model.DriverID, app model.AppID) { w.must(killApp(app)) },
+			stop:         func(w *world, _ model.DriverID, app model.JobID) { w.must(killApp(app)) },
 			unsupervised: killed, supervised: killed,
 		},
 		"kill of all drivers": {
-			stop:         func(w *world, _ model.DriverID, _ model.AppID) { w.must(killDrivers()) },
+			stop:         func(w *world, _ model.DriverID, _ model.JobID) { w.must(killDrivers()) },
 			unsupervised: killed, supervised: killed,
 		},
 		"max runtime": {
-			stop:         func(w *world, id model.DriverID, _ model.AppID) { w.after(61_000).must(expireDrivers(id)) },
+			stop:         func(w *world, id model.DriverID, _ model.JobID) { w.after(61_000).must(expireDrivers(id)) },
 			unsupervised: timedOut, supervised: timedOut,
 		},
 		"drain": {
-			stop: func(w *world, id model.DriverID, _ model.AppID) {
+			stop: func(w *world, id model.DriverID, _ model.JobID) {
 				index := w.must(drain(model.Drain{DeadlineTick: 1000}, "w1")).Index
 				w.after(1000).must(stopDrained("w1", index, "deadline", id.Ref(1)))
 			},
 			unsupervised: killed, supervised: moved,
 		},
 		"worker shutdown": {
-			stop: func(*world, model.DriverID, model.AppID) {}, byWorker: true,
+			stop: func(*world, model.DriverID, model.JobID) {}, byWorker: true,
 			unsupervised: lost, supervised: moved,
 		},
 	} {
@@ -74,9 +74,9 @@ func TestStop_DriverOutcomeIgnoresTheExitCode(t *testing.T) {
 				w.launch(id, "w1")
 				context := sparkSpec()
 				context.Driver, context.Attempt = id, 1
-				app := w.must(regApp(context)).App
+				app := w.must(regApp(context)).Job
 				tc.stop(w, id, app)
-				report.App = string(id)
+				report.Job = string(id)
 				w.report1("w1", report)
 				what := fmt.Sprintf("%s, supervise=%t, code %d, signal %d", name, supervise, report.GetExitCode(), report.GetSignal())
 				wants(t, what, driverOutcome{w.driver(id).State, w.app(app).State, w.app(app).ExitCode}, want)
@@ -95,7 +95,7 @@ func TestStop_DriverThatExitsAfterLosingItsContextHasNotFinished(t *testing.T) {
 	wants(t, "killed", w.driver(id).State, model.DriverKilled)
 
 	w, id, app = withSparkDriver(t, false)
-	timeout := finish(app, model.AppFailed, 255)
+	timeout := finish(app, model.JobFailed, 255)
 	timeout.Principal, timeout.GetFinishApp().Token = principalMaster, ""
 	w.must(timeout)
 	w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
@@ -104,27 +104,27 @@ func TestStop_DriverThatExitsAfterLosingItsContextHasNotFinished(t *testing.T) {
 
 func TestStop_JobIndexIsNotCompleted(t *testing.T) {
 	t.Parallel()
-	for name, stop := range map[string]func(w *world, app model.AppID) []*replogv1.ExecutorReport{
-		"kill of the executor": func(w *world, app model.AppID) []*replogv1.ExecutorReport {
+	for name, stop := range map[string]func(w *world, app model.JobID) []*replogv1.ExecutorReport{
+		"kill of the executor": func(w *world, app model.JobID) []*replogv1.ExecutorReport {
 			w.must(killExecs(app, 0))
 			return stoppedReports(app, 0, model.ExecutorKilled, model.CauseKill)
 		},
-		"drain": func(w *world, app model.AppID) []*replogv1.ExecutorReport {
+		"drain": func(w *world, app model.JobID) []*replogv1.ExecutorReport {
 			index := w.must(drain(model.Drain{DeadlineTick: 1000}, "w1")).Index
-			w.after(1000).must(stopDrained("w1", index, "deadline", model.ExecutorRef{App: app}))
+			w.after(1000).must(stopDrained("w1", index, "deadline", model.ExecutorRef{Job: app}))
 			return stoppedReports(app, 0, model.ExecutorKilled, model.CauseKill)
 		},
-		"worker shutdown": func(_ *world, app model.AppID) []*replogv1.ExecutorReport {
+		"worker shutdown": func(_ *world, app model.JobID) []*replogv1.ExecutorReport {
 			return stoppedReports(app, 0, model.ExecutorLost, model.CauseInfra)
 		},
 	} {
 		for i := range stoppedReports("", 0, "", "") {
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(jobSpecOf(1, 1))).App
+			app := w.must(regApp(jobSpecOf(1, 1))).Job
 			w.running(app, "w1")
 			report := stop(w, app)[i]
 			w.report1("w1", report)
-			if a := w.app(app); a.State.Terminal() || a.Completed != 0 || len(a.Job.Waiting) != 1 {
+			if a := w.app(app); a.State.Terminal() || a.Completed != 0 || len(a.Batch.Waiting) != 1 {
 				t.Errorf("%s, code %d: the job is %s with %d completions, want its index to run again",
 					name, report.GetExitCode(), a.State, a.Completed)
 			}

@@ -14,7 +14,7 @@ import (
 // the space of one submission.
 
 // appSubmission returns the submission of a batch job or a service that a user has started. It shares a's spec.
-func appSubmission(a *model.App) (model.Submission, bool) {
+func appSubmission(a *model.Job) (model.Submission, bool) {
 	return model.Submission{App: &a.Spec, PythonLock: a.PythonLock}, !a.Spec.Kind.HasDriver() && a.Spec.Driver == ""
 }
 
@@ -96,13 +96,13 @@ func (t *tx) limitSubmissions(owner []byte) {
 
 // Submission returns what was submitted for an active or terminated job. The caller may modify it. id is that of a
 // driver, or of an application on its own. The error is a *model.RejectedError that says why there is none.
-func (v *View) Submission(id model.AppID) (model.Submission, error) {
+func (v *View) Submission(id model.JobID) (model.Submission, error) {
 	s, res := v.readOnly().findSubmission(id)
 	return s, res.Err()
 }
 
 // findSubmission is View.Submission.
-func (t *tx) findSubmission(id model.AppID) (model.Submission, Result) {
+func (t *tx) findSubmission(id model.JobID) (model.Submission, Result) {
 	job, ok := t.findJobRecord(id)
 	if !ok {
 		return model.Submission{}, unknownJob(id)
@@ -141,8 +141,8 @@ func (t *tx) findSubmission(id model.AppID) (model.Submission, Result) {
 	return s, Result{}
 }
 
-func unknownJob(id model.AppID) Result {
-	return reject(model.RejectUnknownApp, "job %.64q not found; `hearth history` lists the jobs on record", id)
+func unknownJob(id model.JobID) Result {
+	return reject(model.RejectUnknownJob, "job %.64q not found; `hearth history` lists the jobs on record", id)
 }
 
 // jobRecord is an application or a driver, from its full record or else from the history.
@@ -157,7 +157,7 @@ type jobRecord struct {
 	record *model.HistoryRecord
 }
 
-func (t *tx) findJobRecord(id model.AppID) (jobRecord, bool) {
+func (t *tx) findJobRecord(id model.JobID) (jobRecord, bool) {
 	if a, ok := t.findApp(id); ok {
 		s, _ := appSubmission(a)
 		return jobRecord{
@@ -183,7 +183,7 @@ func (t *tx) findJobRecord(id model.AppID) (jobRecord, bool) {
 }
 
 // HasSubmission reports whether Submission would succeed. It decodes nothing, so a list can call it for each job.
-func (v *View) HasSubmission(id model.AppID) bool {
+func (v *View) HasSubmission(id model.JobID) bool {
 	if a, ok := v.App(id); ok {
 		_, byUser := appSubmission(a)
 		return byUser && !v.RemovedSince(a.Principal, id)

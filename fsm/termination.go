@@ -17,7 +17,7 @@ const (
 // can evict the record. Fields that do not apply to Kind are zero.
 type Termination struct {
 	Kind     TerminationKind
-	App      model.AppID
+	App      model.JobID
 	Driver   model.DriverID   // also set for the applications and executors of a cluster-mode driver
 	Executor model.ExecutorID // or the attempt number
 	Worker   model.WorkerID
@@ -33,7 +33,7 @@ type Termination struct {
 }
 
 // processTerminated reports an executor or a driver attempt. app is empty for an attempt.
-func (t *tx) processTerminated(kind TerminationKind, app model.AppID, driver model.DriverID, e *model.Executor) {
+func (t *tx) processTerminated(kind TerminationKind, app model.JobID, driver model.DriverID, e *model.Executor) {
 	t.terminations = append(t.terminations, Termination{
 		Kind: kind, App: app, Driver: driver, Executor: e.ID, Worker: e.Worker,
 		State: string(e.State), Cause: e.Cause, ExitCode: e.ExitCode, Signal: e.Signal, Reason: e.Reason,
@@ -41,7 +41,7 @@ func (t *tx) processTerminated(kind TerminationKind, app model.AppID, driver mod
 	})
 }
 
-func (t *tx) appTerminated(a *model.App) {
+func (t *tx) appTerminated(a *model.Job) {
 	t.terminations = append(t.terminations, Termination{
 		Kind: TerminatedApp, App: a.ID, Driver: a.Spec.Driver,
 		State: string(a.State), ExitCode: a.ExitCode, Reason: a.Reason,

@@ -12,17 +12,17 @@ import (
 )
 
 func TestTerminations_EveryExecutorCause(t *testing.T) {
-	exits := func(state model.ExecutorState, cause model.Cause, code, signal int) func(*world, model.AppID) {
-		return func(w *world, app model.AppID) { w.report1("w1", ended(app, 0, state, cause, code, signal)) }
+	exits := func(state model.ExecutorState, cause model.Cause, code, signal int) func(*world, model.JobID) {
+		return func(w *world, app model.JobID) { w.report1("w1", ended(app, 0, state, cause, code, signal)) }
 	}
-	after := func(kill func(model.AppID) *replogv1.Command) func(*world, model.AppID) {
-		return func(w *world, app model.AppID) {
+	after := func(kill func(model.JobID) *replogv1.Command) func(*world, model.JobID) {
+		return func(w *world, app model.JobID) {
 			w.must(kill(app))
 			exits(model.ExecutorKilled, model.CauseKill, -1, 15)(w, app)
 		}
 	}
 	for name, tc := range map[string]struct {
-		end   func(*world, model.AppID)
+		end   func(*world, model.JobID)
 		state string
 		cause model.Cause
 	}{
@@ -31,16 +31,16 @@ func TestTerminations_EveryExecutorCause(t *testing.T) {
 		"signal":             {exits(model.ExecutorFailed, model.CauseApp, -1, 9), "FAILED", model.CauseApp},
 		"cannot start":       {exits(model.ExecutorFailed, model.CauseStart, -1, 0), "FAILED", model.CauseStart},
 		"worker fault":       {exits(model.ExecutorLost, model.CauseInfra, -1, 0), "LOST", model.CauseInfra},
-		"executor killed":    {after(func(app model.AppID) *replogv1.Command { return killExecs(app, 0) }), "KILLED", model.CauseKill},
+		"executor killed":    {after(func(app model.JobID) *replogv1.Command { return killExecs(app, 0) }), "KILLED", model.CauseKill},
 		"application killed": {after(killApp), "KILLED", model.CauseKill},
-		"worker dead":        {func(w *world, _ model.AppID) { w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead)) }, "LOST", model.CauseInfra},
-		"worker left":        {func(w *world, _ model.AppID) { w.must(leave("w1", 1)) }, "LOST", model.CauseInfra},
-		"worker restarted":   {func(w *world, _ model.AppID) { w.must(regWorker("w1", 2, 4)) }, "LOST", model.CauseInfra},
-		"launch timed out":   {func(w *world, app model.AppID) { w.must(expire(app, 0, w.executor(app, 0).ChangeIndex)) }, "LOST", model.CauseInfra},
+		"worker dead":        {func(w *world, _ model.JobID) { w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead)) }, "LOST", model.CauseInfra},
+		"worker left":        {func(w *world, _ model.JobID) { w.must(leave("w1", 1)) }, "LOST", model.CauseInfra},
+		"worker restarted":   {func(w *world, _ model.JobID) { w.must(regWorker("w1", 2, 4)) }, "LOST", model.CauseInfra},
+		"launch timed out":   {func(w *world, app model.JobID) { w.must(expire(app, 0, w.executor(app, 0).ChangeIndex)) }, "LOST", model.CauseInfra},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t).withWorkers(1, 4)
-			app := w.must(regApp(driverSpec())).App
+			app := w.must(regApp(driverSpec())).Job
 			w.placed(app, "w1", 1)
 			tc.end(w, app)
 			want := []Termination{{Kind: TerminatedExecutor, App: app, Worker: "w1", State: tc.state, Cause: tc.cause}}
@@ -55,7 +55,7 @@ func TestTerminations_EveryExecutorCause(t *testing.T) {
 func checkTerminations(before, after *View, reported []Termination) error {
 	active := func(v *View) map[string]bool {
 		ids := make(map[string]bool)
-		v.ActiveApps(func(a *model.App) bool { ids[string(a.ID)] = true; return true })
+		v.ActiveApps(func(a *model.Job) bool { ids[string(a.ID)] = true; return true })
 		v.ActiveDrivers(func(d *model.Driver) bool { ids[string(d.ID)] = true; return true })
 		v.AllExecutors(func(e *model.Executor) bool { ids[e.Ref().String()] = true; return true })
 		return ids
@@ -64,7 +64,7 @@ func checkTerminations(before, after *View, reported []Termination) error {
 	for _, t := range reported {
 		id := map[TerminationKind]string{
 			TerminatedApp: string(t.App), TerminatedDriver: string(t.Driver),
-			TerminatedExecutor: model.ExecutorRef{App: t.App, Executor: t.Executor}.String(),
+			TerminatedExecutor: model.ExecutorRef{Job: t.App, Executor: t.Executor}.String(),
 			TerminatedAttempt:  t.Driver.Ref(int(t.Executor)).String(),
 		}[t.Kind]
 		if seen[id] || still[id] {

@@ -32,7 +32,7 @@ type tx struct {
 
 	masters   tableTx[model.Master]
 	workers   tableTx[model.Worker]
-	apps      tableTx[model.App]
+	apps      tableTx[model.Job]
 	executors tableTx[model.Executor]
 	requests  tableTx[cachedResult]
 	audit     tableTx[model.AuditLine]
@@ -59,7 +59,7 @@ type tx struct {
 	auditExpiring                     indexTx[int64]
 	driverReq, endedDrivers, byDriver indexTx[uint64]
 	idleDrivers, lingering            indexTx[uint64]
-	driverApps, unfinished            indexTx[model.AppID]
+	driverApps, unfinished            indexTx[model.JobID]
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
 	submissions                       indexTx[*model.HistoryRecord]
@@ -69,9 +69,9 @@ type tx struct {
 	sums                              sums
 	seq                               uint64
 
-	namedJobIndex indexTx[model.JobKey]
-	outlines      indexTx[model.Submission]
-	editedJobs    map[model.JobKey]bool // by the current command; they are neither indexed nor charged
+	namedJobIndex   indexTx[model.JobKey]
+	outlines        indexTx[model.Submission]
+	editedNamedJobs map[model.JobKey]bool // by the current command; they are neither indexed nor charged
 
 	storesTx
 	edited edited
@@ -79,8 +79,8 @@ type tx struct {
 	changes      []Change
 	terminations []Termination
 	audited      []model.AuditLine
-	unsettled    unsettled
-	abortedGangs []model.AppID // by the current command; may have duplicates
+	holdEdits    holdEdits
+	abortedGangs []model.JobID // by the current command; may have duplicates
 }
 
 func begin(s *state, index, batch uint64) *tx {
@@ -125,17 +125,17 @@ func cloneWorker(w *model.Worker) *model.Worker {
 
 // cloneApp copies only the fields that change often. Callers must clone Profiles, Targets and
 // FinishedCount before modifying them. Finished is clipped so that an append reallocates it.
-func cloneApp(a *model.App) *model.App {
+func cloneApp(a *model.Job) *model.Job {
 	c := *a
 	c.Live = maps.Clone(a.Live)
 	c.Failures, c.Excluded = slices.Clone(a.Failures), slices.Clone(a.Excluded)
-	c.Finished, c.Job = slices.Clip(a.Finished), a.Job.Clone()
+	c.Finished, c.Batch = slices.Clip(a.Finished), a.Batch.Clone()
 	return &c
 }
 
 func (t *tx) commit() *state {
-	t.indexEditedJobs() // after a rollback
-	t.chargeEdited()    // after reading a snapshot
+	t.indexEditedNamedJobs() // after a rollback
+	t.chargeEdited()         // after reading a snapshot
 	next := &state{
 		namedJobIndex: t.namedJobIndex.commit(), outlines: t.outlines.commit(),
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
@@ -187,8 +187,8 @@ func (t *tx) apply(c *replogv1.Command) Result {
 	}
 	res.Index = t.index
 	if res.Rejection == model.RejectNone {
-		t.settleGangs()
-		t.settleHolds()
+		t.restartGangs()
+		t.dropStaleHolds()
 		t.cacheResult(c, res)
 		t.makeRoom()
 		t.expireHistory()
@@ -244,12 +244,12 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.undrainWorkers(c, k.UndrainWorkers)
 	case *replogv1.Command_StopDrained:
 		return t.stopDrained(c, k.StopDrained)
-	case *replogv1.Command_RegisterApp:
-		return t.registerApp(c, k.RegisterApp)
+	case *replogv1.Command_SubmitJob:
+		return t.registerApp(c, k.SubmitJob)
 	case *replogv1.Command_FinishApp:
 		return t.finishApp(c, k.FinishApp)
-	case *replogv1.Command_KillApp:
-		return t.killApp(c, k.KillApp)
+	case *replogv1.Command_KillJob:
+		return t.killApp(c, k.KillJob)
 	case *replogv1.Command_SetTargets:
 		return t.setTargets(c, k.SetTargets)
 	case *replogv1.Command_NoteApp:
@@ -276,8 +276,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.confirmExecutors(k.ConfirmExecutors)
 	case *replogv1.Command_ExpireExecutors:
 		return t.expireExecutors(k.ExpireExecutors)
-	case *replogv1.Command_SettleApps:
-		return t.settleApps(k.SettleApps)
+	case *replogv1.Command_ExpireJobs:
+		return t.expireJobs(k.ExpireJobs)
 	case *replogv1.Command_Preempt:
 		return t.preempt(k.Preempt)
 	case *replogv1.Command_PlaceDrivers:
@@ -300,8 +300,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.changeSchedule(c, k.ChangeSchedule)
 	case *replogv1.Command_RunSchedule:
 		return t.runSchedule(c, k.RunSchedule)
-	case *replogv1.Command_SettleNamedJob:
-		return t.settleNamedJob(k.SettleNamedJob)
+	case *replogv1.Command_CheckNamedJob:
+		return t.checkNamedJob(k.CheckNamedJob)
 	}
 	// Unreachable: TestCommands_Complete checks that every command has a handler.
 	return reject(model.RejectInvalid, "the command has no handler")

@@ -24,7 +24,7 @@ func unfinishedPrefix(key model.JobKey) []byte { return append(namedJobKey(key),
 
 func stagePrefix(key model.JobKey, s stage) []byte { return append(unfinishedPrefix(key), byte(s)) }
 
-func appStage(a *model.App) stage {
+func appStage(a *model.Job) stage {
 	switch {
 	case !a.Unfinished():
 		return stageFinished
@@ -51,7 +51,7 @@ func (t *tx) driverStage(d *model.Driver) stage {
 }
 
 // trackApp must be called after an application was added, or its stage may have changed.
-func (t *tx) trackApp(a *model.App) {
+func (t *tx) trackApp(a *model.Job) {
 	now := appStage(a)
 	if a.Spec.Driver == "" {
 		t.setStage(a.JobKey(), a.ID, now)
@@ -88,7 +88,7 @@ func (t *tx) trackDrivers() {
 	})
 }
 
-func (t *tx) setStage(key model.JobKey, id model.AppID, now stage) {
+func (t *tx) setStage(key model.JobKey, id model.JobID, now stage) {
 	entry := stagePrefix(key, now)
 	at := len(entry) - 1
 	entry = append(entry, historyKey(id)...)
@@ -105,7 +105,7 @@ func (t *tx) setStage(key model.JobKey, id model.AppID, now stage) {
 
 // markUnconfirmed keeps an application or driver unfinished until a tick, because a process without an active
 // record may run until then.
-func (t *tx) markUnconfirmed(id model.AppID, until int64) {
+func (t *tx) markUnconfirmed(id model.JobID, until int64) {
 	if a, ok := t.findApp(id); ok {
 		t.editApp(a.Number).UnconfirmedUntil = max(a.UnconfirmedUntil, until)
 	} else if d, ok := t.findDriver(model.DriverID(id)); ok {
@@ -126,21 +126,21 @@ func firstValues[V any](m *ordered[V], prefix []byte, limit int) (values []V) {
 }
 
 // unfinishedJobs is like View.UnfinishedJobs.
-func (t *tx) unfinishedJobs(key model.JobKey) []model.AppID {
+func (t *tx) unfinishedJobs(key model.JobKey) []model.JobID {
 	return firstValues(t.unfinished.now(), unfinishedPrefix(key), noLimit)
 }
 
 // UnfinishedJobs lists the jobs with a key that are active or may still have a process, the active ones first. The
 // executors of a driver's applications count as its processes. Those applications are left out, even batch jobs, and
 // so are Spark Connect and History Servers.
-func (v *View) UnfinishedJobs(key model.JobKey) []model.AppID {
+func (v *View) UnfinishedJobs(key model.JobKey) []model.JobID {
 	return firstValues(v.s.unfinished.tree.m, unfinishedPrefix(key), noLimit)
 }
 
 // StoppingProcesses counts the processes of an application or driver that were told to stop and may still run. For
 // a driver, it includes the executors of its applications. Processes whose exit is unconfirmed count as one. A
 // terminal job has none exactly if it is no longer unfinished.
-func (v *View) StoppingProcesses(id model.AppID) (n int) {
+func (v *View) StoppingProcesses(id model.JobID) (n int) {
 	if a, ok := v.s.app(id); ok {
 		return stoppingExecutors(a)
 	}
@@ -165,7 +165,7 @@ func (v *View) StoppingProcesses(id model.AppID) (n int) {
 	return n
 }
 
-func stoppingExecutors(a *model.App) int {
+func stoppingExecutors(a *model.Job) int {
 	if a.State.Terminal() && a.UnconfirmedUntil > 0 {
 		return a.Stopping + 1
 	}
@@ -175,12 +175,12 @@ func stoppingExecutors(a *model.App) int {
 // checkUnfinished verifies the index of unfinished jobs and those that it rests on, and the jobs that wait for it.
 func (c *checker) checkUnfinished() {
 	want := begin(c.s, c.s.index, 0)
-	want.unfinished = newIndex[model.AppID]().begin()
+	want.unfinished = newIndex[model.JobID]().begin()
 	want.lingering, want.idleDrivers = newIndex[uint64]().begin(), newIndex[uint64]().begin()
-	c.s.apps.walk(nil, func(a *model.App) bool {
+	c.s.apps.walk(nil, func(a *model.Job) bool {
 		want.trackApp(a)
 		if a.Replacing {
-			c.checkReplacing(a.ID, a.JobKey(), a.State == model.AppWaiting && len(a.Holds) == 0 && a.ReservedTick == 0)
+			c.checkReplacing(a.ID, a.JobKey(), a.State == model.JobWaiting && len(a.Holds) == 0 && a.ReservedTick == 0)
 		}
 		return true
 	})

@@ -16,7 +16,7 @@ const maxUnstarted = 10
 // unstartable returns the workers on which a job has failed to start and the tick of its latest failure. It
 // returns nil if the job has started, or is trying another worker. Only the failures of executors that were
 // placed up to the given tick count. The scan of a.Finished ends at the first executor that has started.
-func (t *tx) unstartable(a *model.App, placedUpTo int64) (failedOn map[model.WorkerID]bool, latest int64) {
+func (t *tx) unstartable(a *model.Job, placedUpTo int64) (failedOn map[model.WorkerID]bool, latest int64) {
 	if a.Completed > 0 || a.FinishedCount[model.CauseApp] > 0 {
 		return nil, 0
 	}
@@ -40,13 +40,13 @@ func (t *tx) unstartable(a *model.App, placedUpTo int64) (failedOn map[model.Wor
 	return failedOn, latest
 }
 
-func (t *tx) startedNowhere(a *model.App) bool {
+func (t *tx) startedNowhere(a *model.Job) bool {
 	failedOn, _ := t.unstartable(a, t.tick)
 	return failedOn != nil
 }
 
 // shortenExclusions lets an unstartable job return to its workers after the wait. a must be writable.
-func (t *tx) shortenExclusions(a *model.App) {
+func (t *tx) shortenExclusions(a *model.Job) {
 	if len(a.Excluded) == 0 {
 		return
 	}
@@ -59,13 +59,13 @@ func (t *tx) shortenExclusions(a *model.App) {
 
 // failUnstartable fails the job and returns true if e, which failed to start, was its try after the wait
 // and the other workers still have no room.
-func (t *tx) failUnstartable(a *model.App, e *model.Executor) bool {
+func (t *tx) failUnstartable(a *model.Job, e *model.Executor) bool {
 	failedOn, latest := t.unstartable(a, e.PlacedTick-1)
 	failedAgain := len(failedOn) >= 2 && failedOn[e.Worker] && e.PlacedTick >= latest+model.RetryWaitMs
 	if !failedAgain || t.fitsExcept(a, a.Spec.Profile, failedOn, t.usedOn) {
 		return false
 	}
-	t.endApp(a, model.AppFailed, exitCodeOf(e),
+	t.endApp(a, model.JobFailed, exitCodeOf(e),
 		fmt.Sprintf("the command failed to start on %d workers and has started on none; last failure: %s",
 			len(failedOn), describe(e)))
 	return true

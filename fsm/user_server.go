@@ -48,13 +48,13 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 // startHistoryServer returns the History Server of an application, which it submits for the application's
 // owner if necessary. The command's principal is the viewer.
 func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer) Result {
-	app := model.AppID(p.GetHistoryOf())
+	app := model.JobID(p.GetHistoryOf())
 	rec, ok := t.history.get(historyKey(app))
 	if !ok || rec.ID != app || rec.EventLog == nil {
-		return reject(model.RejectUnknownApp, "the history has no application %.64q with an event log", app)
+		return reject(model.RejectUnknownJob, "the history has no application %.64q with an event log", app)
 	}
 	if t.removedSince(rec.Principal, app) {
-		return reject(model.RejectUnknownApp, "application %s has no History Server, because %s",
+		return reject(model.RejectUnknownJob, "application %s has no History Server, because %s",
 			app, model.RemovedReason(rec.Principal))
 	}
 	next := &model.UserServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}

@@ -64,15 +64,15 @@ func (v *View) CountWorkers() int { return v.s.workers.n }
 func (v *View) Usage(id model.WorkerID) model.Usage { return v.s.used(id) }
 
 // App looks up an application, including retained terminated ones.
-func (v *View) App(id model.AppID) (*model.App, bool) { return v.s.app(id) }
+func (v *View) App(id model.JobID) (*model.Job, bool) { return v.s.app(id) }
 
 // ActiveApps visits the active applications in registration order until visit returns false.
-func (v *View) ActiveApps(visit func(*model.App) bool) {
-	v.s.apps.walk(nil, func(a *model.App) bool { return a.State.Terminal() || visit(a) })
+func (v *View) ActiveApps(visit func(*model.Job) bool) {
+	v.s.apps.walk(nil, func(a *model.Job) bool { return a.State.Terminal() || visit(a) })
 }
 
 // SparkApps visits the Spark applications that have a SparkContext until visit returns false.
-func (v *View) SparkApps(visit func(*model.App) bool) {
+func (v *View) SparkApps(visit func(*model.Job) bool) {
 	v.s.spark.tree.walk(func(_ string, number uint64) bool {
 		a, ok := v.s.apps.get(numKey(number))
 		return !ok || visit(a)
@@ -83,7 +83,7 @@ func (v *View) SparkApps(visit func(*model.App) bool) {
 func (v *View) CountActive() int { return v.s.apps.n - v.s.ended.n }
 
 // EndedApps visits the retained terminated applications, newest first, until visit returns false.
-func (v *View) EndedApps(visit func(*model.App) bool) {
+func (v *View) EndedApps(visit func(*model.Job) bool) {
 	v.s.ended.tree.reverse(func(_ string, n uint64) bool {
 		a, found := v.s.apps.get(numKey(n))
 		return !found || visit(a)
@@ -95,9 +95,9 @@ func (v *View) CountEnded() int { return v.s.ended.n }
 
 // AppByPrefix lists the applications whose ids begin with prefix, in order of
 // registration.
-func (v *View) AppByPrefix(prefix string) []model.AppID {
-	var out []model.AppID
-	v.s.apps.walk(nil, func(a *model.App) bool {
+func (v *View) AppByPrefix(prefix string) []model.JobID {
+	var out []model.JobID
+	v.s.apps.walk(nil, func(a *model.Job) bool {
 		if strings.HasPrefix(string(a.ID), prefix) {
 			out = append(out, a.ID)
 		}
@@ -108,10 +108,10 @@ func (v *View) AppByPrefix(prefix string) []model.AppID {
 
 // Executor looks up an executor or driver attempt, including retained terminated ones.
 func (v *View) Executor(ref model.ExecutorRef) (*model.Executor, bool) {
-	if model.IsDriver(ref.App) {
+	if model.IsDriver(ref.Job) {
 		return v.s.attempt(ref)
 	}
-	a, ok := v.s.app(ref.App)
+	a, ok := v.s.app(ref.Job)
 	if !ok || ref.Executor < 0 {
 		return nil, false
 	}
@@ -128,7 +128,7 @@ func (v *View) Executor(ref model.ExecutorRef) (*model.Executor, bool) {
 
 // Policy returns the policy of an application or cluster-mode driver, or the zero Policy if it is
 // unknown.
-func (v *View) Policy(owner model.AppID) model.Policy {
+func (v *View) Policy(owner model.JobID) model.Policy {
 	if a, ok := v.s.app(owner); ok {
 		if d, ok := v.s.driver(a.Spec.Driver); ok {
 			return a.Spec.PolicyUnder(d)
@@ -143,7 +143,7 @@ func (v *View) Policy(owner model.AppID) model.Policy {
 
 // VerifiedOwner returns the authenticated user who submitted an application or cluster-mode driver. It
 // returns "" if the name is unverified or the workload is unknown.
-func (v *View) VerifiedOwner(id model.AppID) string {
+func (v *View) VerifiedOwner(id model.JobID) string {
 	if a, ok := v.s.app(id); ok && a.Verified {
 		return a.Principal
 	}
@@ -155,7 +155,7 @@ func (v *View) VerifiedOwner(id model.AppID) string {
 
 // Executors visits an application's unfinished executors by id until visit
 // returns false.
-func (v *View) Executors(app model.AppID, visit func(*model.Executor) bool) {
+func (v *View) Executors(app model.JobID, visit func(*model.Executor) bool) {
 	if a, ok := v.s.app(app); ok {
 		v.s.executors.walk(numKey(a.Number), visit)
 	}
@@ -278,7 +278,7 @@ func (v *View) DriverByPrefix(prefix string) []model.DriverID {
 }
 
 // DriverApps visits a driver's active applications in registration order until visit returns false.
-func (v *View) DriverApps(id model.DriverID, visit func(*model.App) bool) {
+func (v *View) DriverApps(id model.DriverID, visit func(*model.Job) bool) {
 	d, ok := v.s.driver(id)
 	if !ok {
 		return

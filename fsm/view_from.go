@@ -22,8 +22,8 @@ func (t table[T]) from(key string, keep func(*T) bool) iter.Seq2[string, *T] {
 const NumberKeyBytes = 8
 
 // ActiveAppsFrom is like ActiveApps.
-func (v *View) ActiveAppsFrom(from string) iter.Seq2[string, *model.App] {
-	return v.s.apps.from(from, func(a *model.App) bool { return !a.State.Terminal() })
+func (v *View) ActiveAppsFrom(from string) iter.Seq2[string, *model.Job] {
+	return v.s.apps.from(from, func(a *model.Job) bool { return !a.State.Terminal() })
 }
 
 // ActiveDriversFrom is like ActiveDrivers.

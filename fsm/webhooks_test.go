@@ -42,7 +42,7 @@ func TestWebhooks_ApplicationLeavesNotifyingToItsDriver(t *testing.T) {
 	w.must(setWebhook("oncall"))
 	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Driver
 	w.launch(id, "w1")
-	if got := w.app(w.must(asSubmitter("ann", id.Ref(1).String(), regApp(app))).App).Spec.Notify; got != "" {
+	if got := w.app(w.must(asSubmitter("ann", id.Ref(1).String(), regApp(app))).Job).Spec.Notify; got != "" {
 		t.Errorf("the application notifies %q, want only its driver to notify", got)
 	}
 }
@@ -52,7 +52,7 @@ func TestWebhooks_DeletionIsRefusedWhileJobsNotify(t *testing.T) {
 	w, driver, app := newWorld(t), driverOf(true), driverSpec()
 	driver.Notify, app.Notify = "a", "b"
 	w.do(setWebhook("a"), setWebhook("b"), setWebhook("c"))
-	driverID, appID := w.must(submitDriver(driver)).Driver, w.must(regApp(app)).App
+	driverID, appID := w.must(submitDriver(driver)).Driver, w.must(regApp(app)).Job
 	w.rejectedWithText(deleteSecrets(model.WebhookOwner, "a", false), string(driverID))
 	w.rejectedWithText(deleteSecrets(model.WebhookOwner, "b", false), string(appID))
 	w.rejected(asSubmitter("ann", "certificate", deleteSecrets(model.WebhookOwner, "c", false)), model.RejectNotOwner)

@@ -126,7 +126,7 @@ func (c *whyCheck) check() scheduler.Outcome {
 		c.checkDriver(x.Driver(c.driver(p.Driver)), p)
 	}
 	for _, p := range pass.Executors {
-		a := c.app(p.App)
+		a := c.app(p.Job)
 		c.countExecutor(a, p)
 		c.checkExecutor(x.App(a), a, p)
 	}
@@ -143,7 +143,7 @@ func (c *whyCheck) checkDriver(why api.Why, p model.DriverPlacement) {
 	}
 }
 
-func (c *whyCheck) checkExecutor(why api.Why, a *model.App, p model.Placement) {
+func (c *whyCheck) checkExecutor(why api.Why, a *model.Job, p model.Placement) {
 	// An application that wants 4 executors and has a hold for 1 gets that one. Reasons of the profile
 	// are about the other 3, except that a gang which starts is not short of capacity.
 	wantsMoreThanHeld := fillsHold(a, p) && model.Unmet(a, p.Profile) > 0
@@ -156,7 +156,7 @@ func (c *whyCheck) checkExecutor(why api.Why, a *model.App, p model.Placement) {
 	}
 }
 
-func (c *whyCheck) countExecutor(a *model.App, p model.Placement) {
+func (c *whyCheck) countExecutor(a *model.Job, p model.Placement) {
 	for kind, is := range map[string]bool{
 		"executor":                 true,
 		"gang":                     p.Gang > 0,
@@ -173,7 +173,7 @@ func (c *whyCheck) countExecutor(a *model.App, p model.Placement) {
 	c.reached["policy "+string(c.v().Settings().Policy)]++
 }
 
-func fillsHold(a *model.App, p model.Placement) bool {
+func fillsHold(a *model.Job, p model.Placement) bool {
 	return slices.ContainsFunc(a.Holds, func(h model.Hold) bool {
 		return h.Worker == p.Worker && h.Profile == p.Profile
 	})
@@ -201,7 +201,7 @@ type whyGen struct {
 	workers   []string
 	leader    preempt.Planner
 	submitted int
-	work      []model.AppID // applications and drivers, oldest first
+	work      []model.JobID // applications and drivers, oldest first
 }
 
 func oneOf[T any](g *whyGen, name string, from ...T) T {
@@ -272,7 +272,7 @@ func (g *whyGen) labels() map[string]string {
 // submit sends a command as a random user.
 func (g *whyGen) submit(c *replogv1.Command) {
 	if res := g.do(fromUser(oneOf(g, "user", "ann", "ben", "cy"), c))[0]; res.Err() == nil {
-		g.work = append(g.work, cmp.Or(res.App, res.Driver.Owner()))
+		g.work = append(g.work, cmp.Or(res.Job, res.Driver.Owner()))
 	}
 }
 
@@ -315,8 +315,8 @@ func (g *whyGen) submitDriver() {
 }
 
 func (g *whyGen) changeApp() {
-	var apps []model.AppID
-	g.v().ActiveApps(func(a *model.App) bool {
+	var apps []model.JobID
+	g.v().ActiveApps(func(a *model.Job) bool {
 		apps = append(apps, a.ID)
 		return true
 	})
@@ -367,9 +367,9 @@ func (g *whyGen) endProcess() {
 		return
 	}
 	e := all[rapid.IntRange(0, len(all)-1).Draw(g.rt, "process")]
-	exit := ended(e.App, int(e.ID), model.ExecutorExited, model.CauseClean, 0, 0)
+	exit := ended(e.Job, int(e.ID), model.ExecutorExited, model.CauseClean, 0, 0)
 	if rapid.Bool().Draw(g.rt, "fails") {
-		exit = ended(e.App, int(e.ID), model.ExecutorFailed, model.CauseApp, 1, 0)
+		exit = ended(e.Job, int(e.ID), model.ExecutorFailed, model.CauseApp, 1, 0)
 	}
 	g.report1(string(e.Worker), exit)
 }
@@ -383,9 +383,9 @@ func (g *whyGen) passTime() {
 		g.v().WorkerExecutors(model.WorkerID(id), func(e *model.Executor) bool {
 			switch {
 			case e.State == model.ExecutorPlaced:
-				reports = append(reports, stateReport(e.App, int(e.ID), model.ExecutorRunning))
+				reports = append(reports, stateReport(e.Job, int(e.ID), model.ExecutorRunning))
 			case exit && !e.State.Live():
-				reports = append(reports, ended(e.App, int(e.ID), model.ExecutorKilled, model.CauseKill, -1, 15))
+				reports = append(reports, ended(e.Job, int(e.ID), model.ExecutorKilled, model.CauseKill, -1, 15))
 			}
 			return true
 		})
@@ -501,7 +501,7 @@ func TestWhy_GangOnHoldsLacksNoCapacity(t *testing.T) {
 	w, anns, _ := contended(t, serviceSpec(4))
 	spec := serviceSpec(4)
 	spec.MinExecutors = 2
-	gang := w.must(fromUser("ben", regApp(spec))).App
+	gang := w.must(fromUser("ben", regApp(spec))).Job
 	w.claimed(takes(gang, 2, anns, 2, 3))
 	for _, victim := range []int{2, 3} {
 		w.report1("w1", ended(anns, victim, model.ExecutorKilled, model.CauseKill, -1, 15))

@@ -11,11 +11,11 @@ func TestWithout_ChangesOnlyTheNewView(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, false)
 	w.launch(id, "w2")
-	app := w.must(regApp(ofDriver(id, 1))).App
+	app := w.must(regApp(ofDriver(id, 1))).Job
 	first := w.placed(app, "w1", 1)
 	w.placed(app, "w1", 1)
 	before, all := w.snapshot(), w.v().At(w.tick)
-	fewer := all.Without([]model.ExecutorRef{{App: app, Executor: model.ExecutorID(first)}})
+	fewer := all.Without([]model.ExecutorRef{{Job: app, Executor: model.ExecutorID(first)}})
 	none := fewer.Without([]model.ExecutorRef{id.Ref(1)})
 	for want, v := range map[int]*Scheduling{3: all, 2: fewer, 0: none} {
 		if got, err := v.s.executors.n, v.s.checkInvariants(); got != want || err != nil {

@@ -61,7 +61,7 @@ func TestWorker_GoneLosesExecutors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(2, 8)
-			app := w.must(regApp(driverSpec())).App
+			app := w.must(regApp(driverSpec())).Job
 			w.placed(app, "w1", 1)
 			w.placed(app, "w1", 1)
 			w.placed(app, "w2", 1)
@@ -87,9 +87,9 @@ func TestWorker_GoneLosesExecutors(t *testing.T) {
 func TestRegisterWorker_ReconcilesInventory(t *testing.T) {
 	t.Parallel()
 	// Executor 0 is PLACED, 1 LAUNCHING, 2 RUNNING, 3 KILLING.
-	set := func(t *testing.T) (*world, model.AppID) {
+	set := func(t *testing.T) (*world, model.JobID) {
 		w := newWorld(t).withWorkers(1, 8)
-		app := w.must(regApp(driverSpec())).App
+		app := w.must(regApp(driverSpec())).Job
 		for range 4 {
 			w.placed(app, "w1", 1)
 		}
@@ -101,21 +101,21 @@ func TestRegisterWorker_ReconcilesInventory(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		inc  uint64
-		inv  func(app model.AppID) []*replogv1.ExecutorReport
+		inv  func(app model.JobID) []*replogv1.ExecutorReport
 		want [4]model.ExecutorState
 	}{
-		{"same incarnation, full inventory", 1, func(app model.AppID) []*replogv1.ExecutorReport {
+		{"same incarnation, full inventory", 1, func(app model.JobID) []*replogv1.ExecutorReport {
 			return []*replogv1.ExecutorReport{
 				stateReport(app, 1, model.ExecutorLaunching), stateReport(app, 2, model.ExecutorRunning), stateReport(app, 3, model.ExecutorRunning),
 			}
 		}, [4]model.ExecutorState{model.ExecutorPlaced, model.ExecutorLaunching, model.ExecutorRunning, model.ExecutorKilling}},
-		{"same incarnation, empty inventory", 1, func(model.AppID) []*replogv1.ExecutorReport {
+		{"same incarnation, empty inventory", 1, func(model.JobID) []*replogv1.ExecutorReport {
 			return nil
 		}, [4]model.ExecutorState{model.ExecutorPlaced, model.ExecutorLost, model.ExecutorLost, model.ExecutorLost}},
-		{"new incarnation, empty inventory", 2, func(model.AppID) []*replogv1.ExecutorReport {
+		{"new incarnation, empty inventory", 2, func(model.JobID) []*replogv1.ExecutorReport {
 			return nil
 		}, [4]model.ExecutorState{model.ExecutorLost, model.ExecutorLost, model.ExecutorLost, model.ExecutorLost}},
-		{"new incarnation, partial inventory", 2, func(app model.AppID) []*replogv1.ExecutorReport {
+		{"new incarnation, partial inventory", 2, func(app model.JobID) []*replogv1.ExecutorReport {
 			return []*replogv1.ExecutorReport{stateReport(app, 2, model.ExecutorRunning), ended(app, 3, model.ExecutorKilled, model.CauseKill, -1, 15)}
 		}, [4]model.ExecutorState{model.ExecutorLost, model.ExecutorLost, model.ExecutorRunning, model.ExecutorKilled}},
 	} {
@@ -148,7 +148,7 @@ func TestRegisterWorker_IgnoresUnknownExecutor(t *testing.T) {
 func TestRegisterWorker_ReducedOffer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	for range 3 {
 		w.placed(app, "w1", 1)
 	}
@@ -177,7 +177,7 @@ func TestRegisterWorker_ChangedAddresses(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 4)
 	spec := driverSpec()
 	spec.Profile.Resources = map[string]int{"gpu": 1}
-	app := w.must(regApp(spec)).App
+	app := w.must(regApp(spec)).Job
 	p := placement(app, "w1", 1, 1)
 	p.Resources = []*replogv1.ResourceAddresses{{Name: "gpu", Addresses: []string{"1"}}}
 	w.must(place(p))
@@ -232,7 +232,7 @@ func restart(id string, inc, seq uint64, window int64) *replogv1.Command {
 func TestMarkWorker_RestartGracePeriod(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	id := w.placed(app, "w1", 1)
 	w.rejected(restart("w1", 1, 0, 0), model.RejectInvalid)
 	w.rejected(restart("w1", 1, 0, model.MaxRestartMs+1), model.RejectInvalid)
@@ -263,7 +263,7 @@ func TestMarkWorker_RestartGracePeriod(t *testing.T) {
 func TestRegisterWorker_AfterRestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(serviceSpec(2))).App
+	app := w.must(regApp(serviceSpec(2))).Job
 	kept, gone := w.placed(app, "w1", 1), w.placed(app, "w1", 1)
 	w.report1("w1", stateReport(app, kept, model.ExecutorRunning), stateReport(app, gone, model.ExecutorRunning))
 	w.must(restart("w1", 1, 1, 60_000))
@@ -285,7 +285,7 @@ func TestMarkWorker_ProcessGoneKeepsSingletons(t *testing.T) {
 	w := newWorld(t).withWorkers(2, 8)
 	single := serviceSpec(1)
 	single.Disconnect = model.DisconnectSingleton
-	one, many := w.must(regApp(single)).App, w.must(regApp(driverSpec())).App
+	one, many := w.must(regApp(single)).Job, w.must(regApp(driverSpec())).Job
 	w.placed(one, "w1", 1)
 	w.placed(many, "w1", 1)
 	w.placed(many, "w2", 1)
@@ -335,7 +335,7 @@ func TestMarkWorker_SingletonsFollowTheLease(t *testing.T) {
 			w := newWorld(t).withWorkers(1, 8)
 			spec := serviceSpec(1)
 			spec.Disconnect = model.DisconnectSingleton
-			singleton, ordinary := w.must(regApp(spec)).App, w.must(regApp(driverSpec())).App
+			singleton, ordinary := w.must(regApp(spec)).Job, w.must(regApp(driverSpec())).Job
 			w.placed(singleton, "w1", 1)
 			w.placed(ordinary, "w1", 1)
 			w.must(mark("w1", 1, 0, from))
@@ -359,7 +359,7 @@ func TestMarkWorker_SingletonsFollowTheLease(t *testing.T) {
 func TestRegisterWorker_LostLaunchIsNotResent(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(driverSpec())).Job
 	ordered := model.ExecutorID(w.placed(app, "w1", 1))
 	running := model.ExecutorID(w.placed(app, "w1", 1))
 	w.report1("w1", stateReport(app, int(running), model.ExecutorRunning))

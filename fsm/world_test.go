@@ -71,13 +71,13 @@ func (w *world) do(cmds ...*replogv1.Command) []Result {
 	if err != nil {
 		w.t.Fatalf("apply %v: %v", cmds, err)
 	}
-	if got := out.Results[0]; got.Rejection != predicted.Rejection || got.Job() != predicted.Job() {
+	if got := out.Results[0]; got.Rejection != predicted.Rejection || got.Created() != predicted.created() {
 		w.t.Fatalf("apply %v: got %+v, but its dry run gave %+v", cmds[0], got, predicted)
 	}
 	w.last = out
 	for _, c := range out.Changes {
 		if w.changes != nil {
-			w.changes.Apps, w.changes.Workers = append(w.changes.Apps, c.App), append(w.changes.Workers, c.Worker)
+			w.changes.Apps, w.changes.Workers = append(w.changes.Apps, c.Job), append(w.changes.Workers, c.Worker)
 		}
 	}
 	return out.Results
@@ -109,7 +109,7 @@ func (w *world) rejected(c *replogv1.Command, want model.Rejection) {
 	}
 }
 
-func (w *world) app(id model.AppID) *model.App {
+func (w *world) app(id model.JobID) *model.Job {
 	w.t.Helper()
 	a, ok := w.v().App(id)
 	if !ok {
@@ -118,9 +118,9 @@ func (w *world) app(id model.AppID) *model.App {
 	return a
 }
 
-func (w *world) executor(app model.AppID, id model.ExecutorID) *model.Executor {
+func (w *world) executor(app model.JobID, id model.ExecutorID) *model.Executor {
 	w.t.Helper()
-	e, ok := w.v().Executor(model.ExecutorRef{App: app, Executor: id})
+	e, ok := w.v().Executor(model.ExecutorRef{Job: app, Executor: id})
 	if !ok {
 		w.t.Fatalf("executor %s/%d not found", app, id)
 	}
@@ -173,21 +173,21 @@ func leave(id string, inc uint64) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_LeaveWorker{LeaveWorker: &replogv1.LeaveWorker{Id: id, Incarnation: inc}}}
 }
 
-func driverSpec() model.AppSpec {
-	return model.AppSpec{
+func driverSpec() model.JobSpec {
+	return model.JobSpec{
 		Name: "job", User: "ann", Kind: model.KindTasks, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
 		Executors: model.TargetUnlimited, DriverAddr: "127.0.0.1:4000",
 	}
 }
 
-func jobSpecOf(executors, completions int) model.AppSpec {
+func jobSpecOf(executors, completions int) model.JobSpec {
 	s := serviceSpec(executors)
-	s.Kind, s.Completions = model.KindJob, completions
+	s.Kind, s.Completions = model.KindBatch, completions
 	return s
 }
 
-func serviceSpec(copies int) model.AppSpec {
-	return model.AppSpec{
+func serviceSpec(copies int) model.JobSpec {
+	return model.JobSpec{
 		Name: "copies", User: "ann", Kind: model.KindService, Profile: model.Profile{Cores: 1, MemoryMiB: 512}, Executors: copies,
 		ProcessSpec: model.ProcessSpec{
 			Command: model.Command{Argv: []string{"/bin/true"}, Env: []string{"A=b"}},
@@ -196,29 +196,29 @@ func serviceSpec(copies int) model.AppSpec {
 	}
 }
 
-func regApp(spec model.AppSpec) *replogv1.Command {
-	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+func regApp(spec model.JobSpec) *replogv1.Command {
+	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 		Spec: codec.SpecToProto(spec), Token: token,
 	}}}
 }
 
-func finish(app model.AppID, state model.AppState, code int) *replogv1.Command {
+func finish(app model.JobID, state model.JobState, code int) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_FinishApp{FinishApp: &replogv1.FinishApp{
 		App: string(app), Token: token, State: string(state), Reason: "done", ExitCode: int32(code),
 	}}}
 }
 
-func noteApp(app model.AppID, reason string) *replogv1.Command {
+func noteApp(app model.JobID, reason string) *replogv1.Command {
 	return &replogv1.Command{Principal: principalMaster, Kind: &replogv1.Command_NoteApp{NoteApp: &replogv1.NoteApp{App: string(app), Reason: reason}}}
 }
 
-func killApp(app model.AppID) *replogv1.Command {
-	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_KillApp{KillApp: &replogv1.KillApp{App: string(app), Reason: "by ann"}}}
+func killApp(app model.JobID) *replogv1.Command {
+	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(app), Reason: "by ann"}}}
 }
 
-func placement(app model.AppID, worker string, inc uint64, cores int) *replogv1.Placement {
+func placement(app model.JobID, worker string, inc uint64, cores int) *replogv1.Placement {
 	return codec.PlacementToProto(model.Placement{
-		App: app, Worker: model.WorkerID(worker), Incarnation: inc, Cores: cores, MemoryMiB: 512, Secret: secret,
+		Job: app, Worker: model.WorkerID(worker), Incarnation: inc, Cores: cores, MemoryMiB: 512, Secret: secret,
 	})
 }
 
@@ -227,21 +227,21 @@ func place(ps ...*replogv1.Placement) *replogv1.Command {
 }
 
 // lateExecs builds a KillExecutors command for a start timeout.
-func lateExecs(app model.AppID, ids ...int32) *replogv1.Command {
+func lateExecs(app model.JobID, ids ...int32) *replogv1.Command {
 	c := killExecs(app, ids...)
 	c.GetKillExecutors().FailedToStart = true
 	return c
 }
 
-func killExecs(app model.AppID, ids ...int32) *replogv1.Command {
-	return &replogv1.Command{Kind: &replogv1.Command_KillExecutors{KillExecutors: &replogv1.KillExecutors{App: string(app), Executors: ids, Reason: "by ann"}}}
+func killExecs(app model.JobID, ids ...int32) *replogv1.Command {
+	return &replogv1.Command{Kind: &replogv1.Command_KillExecutors{KillExecutors: &replogv1.KillExecutors{Job: string(app), Executors: ids, Reason: "by ann"}}}
 }
 
-func stateReport(app model.AppID, id int, state model.ExecutorState) *replogv1.ExecutorReport {
-	return &replogv1.ExecutorReport{App: string(app), Executor: int32(id), State: string(state), Pid: int32(100 + id)}
+func stateReport(app model.JobID, id int, state model.ExecutorState) *replogv1.ExecutorReport {
+	return &replogv1.ExecutorReport{Job: string(app), Executor: int32(id), State: string(state), Pid: int32(100 + id)}
 }
 
-func ended(app model.AppID, id int, state model.ExecutorState, cause model.Cause, code, signal int) *replogv1.ExecutorReport {
+func ended(app model.JobID, id int, state model.ExecutorState, cause model.Cause, code, signal int) *replogv1.ExecutorReport {
 	r := stateReport(app, id, state)
 	r.Cause, r.ExitCode, r.Signal, r.Pid = string(cause), int32(code), int32(signal), 0
 	return r
@@ -253,18 +253,18 @@ func report(worker string, inc, seq uint64, rs ...*replogv1.ExecutorReport) *rep
 	}}}
 }
 
-func confirm(app model.AppID, ids ...int32) *replogv1.Command {
+func confirm(app model.JobID, ids ...int32) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_ConfirmExecutors{ConfirmExecutors: &replogv1.ConfirmExecutors{App: string(app), Executors: ids}}}
 }
 
-func expire(app model.AppID, id int32, at uint64) *replogv1.Command {
+func expire(app model.JobID, id int32, at uint64) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_ExpireExecutors{ExpireExecutors: &replogv1.ExpireExecutors{
-		Executors: []*replogv1.Expiry{{App: string(app), Executor: id, ChangeIndex: at, Reason: "never acknowledged"}},
+		Executors: []*replogv1.Expiry{{Job: string(app), Executor: id, ChangeIndex: at, Reason: "never acknowledged"}},
 	}}}
 }
 
 func settle(apps ...string) *replogv1.Command {
-	return &replogv1.Command{Kind: &replogv1.Command_SettleApps{SettleApps: &replogv1.SettleApps{Apps: apps}}}
+	return &replogv1.Command{Kind: &replogv1.Command_ExpireJobs{ExpireJobs: &replogv1.ExpireJobs{Jobs: apps}}}
 }
 
 func claims(list ...model.Claim) *replogv1.Command {
@@ -275,7 +275,7 @@ func claims(list ...model.Claim) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_Preempt{Preempt: p}}
 }
 
-func targets(app model.AppID, profile, count int32) *replogv1.Command {
+func targets(app model.JobID, profile, count int32) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_SetTargets{SetTargets: &replogv1.SetTargets{
 		App: string(app), Token: token, Totals: []*replogv1.ProfileCount{{Id: profile, Count: count}},
 	}}}
@@ -355,7 +355,7 @@ func (w *world) withWorkers(n, cores int) *world {
 }
 
 // placed places one executor of the application and returns its id.
-func (w *world) placed(app model.AppID, worker string, inc uint64) int {
+func (w *world) placed(app model.JobID, worker string, inc uint64) int {
 	w.t.Helper()
 	v := w.must(place(placement(app, worker, inc, 1))).Placements[0]
 	if err := v.Err(); err != nil {
@@ -372,7 +372,7 @@ func (w *world) report1(worker string, rs ...*replogv1.ExecutorReport) Result {
 }
 
 // fails places an executor on the worker and fails it immediately.
-func (w *world) fails(app model.AppID, worker string, cause model.Cause) {
+func (w *world) fails(app model.JobID, worker string, cause model.Cause) {
 	w.t.Helper()
 	id := w.placed(app, worker, 1)
 	w.report1(worker, stateReport(app, id, model.ExecutorLaunching))
@@ -498,7 +498,7 @@ func (w *world) mayPlace(want ...model.DriverID) {
 }
 
 // ofDriver returns the spec of an application owned by a driver attempt.
-func ofDriver(id model.DriverID, attempt int) model.AppSpec {
+func ofDriver(id model.DriverID, attempt int) model.JobSpec {
 	s := driverSpec()
 	s.Driver, s.Attempt = id, attempt
 	return s

@@ -103,7 +103,7 @@ func TestCluster_MutualTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.RegisterApp(ctx, testcluster.Sleepers("secure", 1)); err != nil {
+		if _, err := c.SubmitJob(ctx, testcluster.Sleepers("secure", 1)); err != nil {
 			t.Errorf("register through %s: %v", m.ID(), err)
 		}
 		_ = c.Close()

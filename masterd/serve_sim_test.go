@@ -38,22 +38,22 @@ func TestCluster_SurvivesLeaderShutdown(t *testing.T) {
 		leader := c.AwaitLeader(0)
 		standbys := c.Masters(leader)
 		cl := c.Client(standbys...)
-		first, err := cl.RegisterApp(ctx, testcluster.Sleepers("before", 1))
+		first, err := cl.SubmitJob(ctx, testcluster.Sleepers("before", 1))
 		if err != nil {
 			t.Fatalf("register through a standby: %v", err)
 		}
 		c.StopMaster(leader)
-		second, err := cl.RegisterApp(ctx, testcluster.Sleepers("after", 1))
+		second, err := cl.SubmitJob(ctx, testcluster.Sleepers("after", 1))
 		if err != nil {
 			t.Fatalf("register after leader shutdown: %v", err)
 		}
-		if first.App == second.App {
-			t.Fatalf("both registrations got %s", first.App)
+		if first.Job == second.Job {
+			t.Fatalf("both registrations got %s", first.Job)
 		}
 		for _, m := range standbys {
 			c.Until("standby has both applications", testTimeout, func() error {
 				v := m.View()
-				for _, id := range []model.AppID{first.App, second.App} {
+				for _, id := range []model.JobID{first.Job, second.Job} {
 					if _, ok := v.App(id); !ok {
 						return fmt.Errorf("%s lacks %s", m.ID(), id)
 					}
@@ -102,7 +102,7 @@ func TestSimServe_RestartsAfterStuckTransfer(t *testing.T) {
 		// hashicorp/raft backs off from an unreachable follower. A transfer to that follower waits
 		// out the backoff, regardless of its timeout.
 		c.Net.Partition(first.Host, target.Host)
-		if _, err := cl.RegisterApp(ctx, testcluster.Sleepers("what the target lacks", 1)); err != nil {
+		if _, err := cl.SubmitJob(ctx, testcluster.Sleepers("what the target lacks", 1)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -112,7 +112,7 @@ func TestSimServe_RestartsAfterStuckTransfer(t *testing.T) {
 			err := first.Node.TransferLeadership(short, target.ID())
 			stop()
 			name := fmt.Sprintf("app %d", n)
-			if _, err := cl.RegisterApp(ctx, testcluster.Sleepers(name, 1)); err != nil {
+			if _, err := cl.SubmitJob(ctx, testcluster.Sleepers(name, 1)); err != nil {
 				t.Fatalf("register %s: %v", name, err)
 			}
 			acked = append(acked, name)

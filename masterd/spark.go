@@ -120,8 +120,8 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		Secrets: m.access, TLS: m.cfg.Spark.TLS, ClusterTLS: m.deps.ServerTLS != nil,
 		Dial: m.deps.dial, Connect: m.localClient, Log: m.log.Named("spark"),
 		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(), Limited: m.limited,
-		Apps: func() []*model.App { return endpoint.SparkApps(m.fsm.View()) },
-		App:  func(id model.AppID) (*model.App, bool) { return m.fsm.View().App(id) },
+		Apps: func() []*model.Job { return endpoint.SparkApps(m.fsm.View()) },
+		App:  func(id model.JobID) (*model.Job, bool) { return m.fsm.View().App(id) },
 		Site: func(t model.Tenant) sizing.Site { return endpoint.SizingSite(m.fsm.View(), t) },
 
 		ChoosesSize: func() bool { return endpoint.ChoosesExecutorSize(m.fsm.View()) },

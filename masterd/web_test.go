@@ -99,23 +99,23 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app, err := s.client.RegisterApp(ctx, model.AppSpec{
+	app, err := s.client.SubmitJob(ctx, model.JobSpec{
 		Name: "a", Kind: model.KindSpark, Executors: 1, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: ui.Listener.Addr().String(),
 		Spark: &model.SparkSpec{MainClass: "Main", Identity: "a", UIURL: ui.URL, PeerHost: "0.0.0.0"}, // the leader corrects PeerHost
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	standbyHas := func(state model.AppState) {
+	standbyHas := func(state model.JobState) {
 		eventually(t, "the standby applies the change", func() error {
-			if a, ok := s.standby.Parts.FSM.View().App(app.App); !ok || a.State != state {
+			if a, ok := s.standby.Parts.FSM.View().App(app.Job); !ok || a.State != state {
 				return fmt.Errorf("the application is not %s", state)
 			}
 			return nil
 		})
 	}
-	standbyHas(model.AppWaiting)
-	proxy := "/proxy/" + string(app.App) + "/"
+	standbyHas(model.JobWaiting)
+	proxy := "/proxy/" + string(app.Job) + "/"
 	for _, user := range []string{"anonymous", "vic", "bob"} {
 		if code, _ := s.browse(ctx, t, user, http.MethodGet, proxy); code != http.StatusForbidden {
 			t.Errorf("proxy as %s: status %d, want 403", user, code)
@@ -127,7 +127,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	if code, _ := s.browse(ctx, t, "alice", http.MethodGet, proxy); code != http.StatusTeapot {
 		t.Errorf("proxy as the owner: status %d, want the driver's 418", code)
 	}
-	killApp, killDriver := "/app/kill/?terminate=true&id="+string(app.App), "/driver/kill/?terminate=true&id="+string(driver.Driver)
+	killApp, killDriver := "/app/kill/?terminate=true&id="+string(app.Job), "/driver/kill/?terminate=true&id="+string(driver.Driver)
 	for _, step := range []struct {
 		user, path string
 		code       int
@@ -145,7 +145,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 			t.Errorf("POST %s as %s: status %d, want %d", step.path, step.user, code, step.code)
 		}
 	}
-	standbyHas(model.AppKilled)
+	standbyHas(model.JobKilled)
 	if code, _ := s.browse(ctx, t, "vic", http.MethodGet, proxy); code != http.StatusNotFound {
 		t.Errorf("proxy after the kill: status %d, want 404", code)
 	}

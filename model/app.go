@@ -39,11 +39,11 @@ const ExitUnknown = -1
 // Outcome returns the state that Hearth shows for an application. It differs from State if the SparkContext was
 // stopped and the exit code is unknown. Standalone calls that FINISHED, and so do the records and Spark's endpoints,
 // but the program may have crashed.
-func (a *App) Outcome() AppState { return a.State.outcome(a.ExitCode) }
+func (a *Job) Outcome() JobState { return a.State.outcome(a.ExitCode) }
 
-func (s AppState) outcome(exitCode int) AppState {
-	if s == AppFinished && exitCode == ExitUnknown {
-		return AppUnknown
+func (s JobState) outcome(exitCode int) JobState {
+	if s == JobFinished && exitCode == ExitUnknown {
+		return JobUnknown
 	}
 	return s
 }
@@ -56,8 +56,8 @@ func FormatExitCode(code int) string {
 	return strconv.Itoa(code)
 }
 
-// AppSpec describes an application. It is immutable after registration.
-type AppSpec struct {
+// JobSpec describes an application. It is immutable after registration.
+type JobSpec struct {
 	ProcessSpec
 	Name string
 	User string
@@ -95,7 +95,7 @@ type AppSpec struct {
 }
 
 // Clone returns a deep copy.
-func (s AppSpec) Clone() AppSpec {
+func (s JobSpec) Clone() JobSpec {
 	s.Profile = s.Profile.Clone()
 	s.ProcessSpec = s.clone()
 	s.Prefer = maps.Clone(s.Prefer)
@@ -117,15 +117,15 @@ type Failure struct {
 	Quick  bool  // exited within QuickExitMs of launch
 }
 
-// App is the replicated record of an application.
-type App struct {
-	ID        AppID
+// Job is the replicated record of an application.
+type Job struct {
+	ID        JobID
 	Number    uint64
 	RequestID string // deduplicates retried registrations while the record exists
 	Principal string
 	Token     Secret  // authenticates the driver session
-	Spec      AppSpec `size:"0"` // immutable, so the FSM measures it only once
-	State     AppState
+	Spec      JobSpec `size:"0"` // immutable, so the FSM measures it only once
+	State     JobState
 	Reason    string `size:"0"` // human-readable reason for termination or quarantine
 	// Quarantined is set while the leader skips the application because handling it panicked.
 	Quarantined bool
@@ -138,8 +138,8 @@ type App struct {
 	Targets  map[int]int
 
 	NextExecutor ExecutorID
-	Completed    int          // indexes that have succeeded
-	Job          *JobProgress // nil unless the application is a job
+	Completed    int            // indexes that have succeeded
+	Batch        *BatchProgress // nil unless the application is a job
 	// CoresGranted is the sum over executors that still hold cores.
 	CoresGranted int
 	// MemoryGrantedMiB is the memory of the same executors.
@@ -189,7 +189,7 @@ type App struct {
 	PythonLock string
 	// Replaces lists the jobs that Spec.Replace has stopped or waited for, at most MaxListedReplaced. Replacing is
 	// set while they still have processes, and nothing is placed until then. ReplacedTick is when that wait ended.
-	Replaces     []AppID
+	Replaces     []JobID
 	Replacing    bool
 	ReplacedTick int64
 	// UnconfirmedUntil is the tick until which a process may still run although it has no active record, or 0. By
@@ -198,13 +198,13 @@ type App struct {
 }
 
 // Unfinished reports whether the application is active, or may still have a process.
-func (a *App) Unfinished() bool {
+func (a *Job) Unfinished() bool {
 	return !a.State.Terminal() || a.CoresGranted > 0 || a.UnconfirmedUntil > 0
 }
 
 // Clone returns a copy whose maps and slices may be changed. Finished
 // executors are shared: they never change again.
-func (a *App) Clone() *App {
+func (a *Job) Clone() *Job {
 	c := *a
 	c.Profiles = maps.Clone(a.Profiles)
 	c.Targets = maps.Clone(a.Targets)
@@ -212,20 +212,20 @@ func (a *App) Clone() *App {
 	c.Failures = slices.Clone(a.Failures)
 	c.Excluded = slices.Clone(a.Excluded)
 	c.Holds = slices.Clone(a.Holds)
-	c.Job = a.Job.Clone()
+	c.Batch = a.Batch.Clone()
 	c.Finished = slices.Clone(a.Finished)
 	c.FinishedCount = maps.Clone(a.FinishedCount)
 	return &c
 }
 
 // NeedsSession reports whether a driver must hold a session for the application.
-func (a *App) NeedsSession() bool {
+func (a *Job) NeedsSession() bool {
 	return a.Spec.Kind.HasDriver() && !a.State.Terminal() && !a.ContextStopped
 }
 
 // Executor is the replicated record of an executor.
 type Executor struct {
-	App         AppID
+	Job         JobID
 	ID          ExecutorID
 	Profile     int
 	Worker      WorkerID
@@ -257,8 +257,8 @@ type Executor struct {
 	CPUMs           int64
 	MaxRSSMiB       int64
 	UsedMemoryMiBMs int64
-	// Job is the index that the executor runs, or nil if its application is not a job.
-	Job *JobIndex
+	// Batch is the index that the executor runs, or nil if its application is not a job.
+	Batch *BatchIndex
 
 	PlacedTick  int64
 	LaunchTick  int64 // process started; 0 = not yet
@@ -270,7 +270,7 @@ type Executor struct {
 }
 
 // Ref returns the executor's cluster-wide ID.
-func (e *Executor) Ref() ExecutorRef { return ExecutorRef{App: e.App, Executor: e.ID} }
+func (e *Executor) Ref() ExecutorRef { return ExecutorRef{Job: e.Job, Executor: e.ID} }
 
 // Failure returns a human-readable description of how the executor failed.
 func (e *Executor) Failure() string {
@@ -323,7 +323,7 @@ func SelectionPolicies() []SelectionPolicy {
 // Placement is a scheduling decision to start one executor on a worker. The FSM assigns the
 // executor ID.
 type Placement struct {
-	App         AppID
+	Job         JobID
 	Profile     int
 	Worker      WorkerID
 	Incarnation uint64
@@ -337,6 +337,6 @@ type Placement struct {
 
 // Overtime reports whether the application has exceeded its maximum runtime at the given cluster
 // time. Runtime is measured from registration.
-func (a *App) Overtime(tick int64) bool {
+func (a *Job) Overtime(tick int64) bool {
 	return a.Spec.MaxRuntimeMs > 0 && tick-a.SubmittedTick > a.Spec.MaxRuntimeMs
 }

@@ -42,7 +42,7 @@ func (l *AuditLine) Owner() string {
 	switch {
 	case IsTokenID(l.Credential), l.Credential == CredentialCertificate:
 		return "user " + l.Principal
-	case IsDriver(AppID(l.Credential)):
+	case IsDriver(JobID(l.Credential)):
 		return "drivers of " + l.Principal
 	case l.Credential == CredentialRerun, l.Credential == CredentialSchedule:
 		return "runs of " + l.Principal
@@ -54,6 +54,6 @@ func (l *AuditLine) Owner() string {
 
 // About reports whether the line is about the application or one of its
 // executors.
-func (l *AuditLine) About(app AppID) bool {
+func (l *AuditLine) About(app JobID) bool {
 	return l.Object == string(app) || strings.HasPrefix(l.Object, string(app)+"/")
 }

@@ -39,7 +39,7 @@ func (d *Driver) Crashing(tick int64) bool {
 }
 
 // Crashing reports whether a is a service that keeps failing; see crashing.
-func (a *App) Crashing(tick int64) bool {
+func (a *Job) Crashing(tick int64) bool {
 	return a.Spec.Kind == KindService && crashing(a.Finished, tick, 0)
 }
 

@@ -27,10 +27,10 @@ func DriverIDFor(wallMs int64, number uint64) DriverID {
 
 // Number returns the counter part of the id.
 func (d DriverID) Number() (uint64, error) {
-	if !IsDriver(AppID(d)) {
+	if !IsDriver(JobID(d)) {
 		return 0, noDriverError(d)
 	}
-	return AppID(d).Number()
+	return JobID(d).Number()
 }
 
 // noDriverError reports a malformed driver ID. It is formatted lazily because hot paths call Number
@@ -41,17 +41,17 @@ func (e noDriverError) Error() string {
 	return fmt.Sprintf("driver id %q: want driver-YYYYMMDDhhmmss-N", string(e))
 }
 
-// Owner returns the value of ExecutorRef.App for the driver's attempts.
-func (d DriverID) Owner() AppID { return AppID(d) }
+// Owner returns the value of ExecutorRef.Job for the driver's attempts.
+func (d DriverID) Owner() JobID { return JobID(d) }
 
 // Ref returns the ID of an attempt's process.
 func (d DriverID) Ref(attempt int) ExecutorRef {
-	return ExecutorRef{App: d.Owner(), Executor: ExecutorID(attempt)}
+	return ExecutorRef{Job: d.Owner(), Executor: ExecutorID(attempt)}
 }
 
 // DriverRefName returns the certificate name of an attempt, such as "driver-20261130061500-0003.2".
 func DriverRefName(ref ExecutorRef) string {
-	return string(ref.App) + "." + strconv.Itoa(int(ref.Executor))
+	return string(ref.Job) + "." + strconv.Itoa(int(ref.Executor))
 }
 
 // ParseDriverRefName is the inverse of DriverRefName; errors wrap ErrInvalid.
@@ -67,7 +67,7 @@ func ParseDriverRefName(name string) (ExecutorRef, error) {
 
 // IsDriver reports whether an ID names a cluster-mode driver, and thereby the table that has its
 // record. What differs in behavior belongs in Policy.
-func IsDriver(owner AppID) bool { return strings.HasPrefix(string(owner), driverPrefix+"-") }
+func IsDriver(owner JobID) bool { return strings.HasPrefix(string(owner), driverPrefix+"-") }
 
 // DriverState is the state of a driver in cluster mode.
 type DriverState string
@@ -118,20 +118,20 @@ func (s DriverState) Terminal() bool {
 }
 
 // JobState returns the state of the job that the driver leads. Jobs of all kinds have an application's states.
-func (s DriverState) JobState() AppState {
+func (s DriverState) JobState() JobState {
 	switch s {
 	case DriverSubmitted, DriverRelaunching:
-		return AppWaiting
+		return JobWaiting
 	case DriverRunning, DriverKilling:
-		return AppRunning
+		return JobRunning
 	case DriverFinished:
-		return AppFinished
+		return JobFinished
 	case DriverKilled:
-		return AppKilled
+		return JobKilled
 	case DriverFailed, DriverError:
-		return AppFailed
+		return JobFailed
 	}
-	return AppUnknown
+	return JobUnknown
 }
 
 // Queued reports whether the driver waits to be placed.
@@ -247,10 +247,10 @@ type Driver struct {
 	// ReservedTick is as in App.
 	ReservedTick int64
 	// EventLogApp is the latest of the driver's applications with SparkSpec.EventLog, if any.
-	EventLogApp AppID
+	EventLogApp JobID
 	// HistoryOf is set if the driver is the History Server of that application. It then has no right to call
 	// the masters, and gets no HistoryRecord.
-	HistoryOf AppID
+	HistoryOf JobID
 	// Connect is set if the driver is its owner's Spark Connect server, or has been.
 	Connect bool
 
@@ -267,7 +267,7 @@ type Driver struct {
 	// PythonLock pins the versions of Spec.Python. It is empty until a worker has resolved them.
 	PythonLock string
 	// Replaces, Replacing, ReplacedTick and UnconfirmedUntil are as in App.
-	Replaces         []AppID
+	Replaces         []JobID
 	Replacing        bool
 	ReplacedTick     int64
 	UnconfirmedUntil int64

@@ -56,8 +56,8 @@ const (
 	RejectNone            Rejection = ""
 	RejectInvalid         Rejection = "INVALID"
 	RejectRequestExpired  Rejection = "REQUEST_EXPIRED"
-	RejectUnknownApp      Rejection = "UNKNOWN_APP"
-	RejectAppEnded        Rejection = "APP_ENDED"
+	RejectUnknownJob      Rejection = "UNKNOWN_APP"
+	RejectJobEnded        Rejection = "APP_ENDED"
 	RejectBadToken        Rejection = "BAD_TOKEN"
 	RejectUnknownWorker   Rejection = "UNKNOWN_WORKER"
 	RejectWorkerNotAlive  Rejection = "WORKER_NOT_ALIVE"
@@ -120,10 +120,10 @@ func (e *RejectedError) Unwrap() error {
 		return ErrInvalid
 	case RejectRequestExpired:
 		return ErrRequestExpired
-	case RejectUnknownApp, RejectUnknownWorker, RejectUnknownExecutor, RejectUnknownMaster,
+	case RejectUnknownJob, RejectUnknownWorker, RejectUnknownExecutor, RejectUnknownMaster,
 		RejectUnknownToken, RejectUnknownDriver, RejectUnknownSecret, RejectUnknownSchedule:
 		return ErrNotFound
-	case RejectAppEnded, RejectDriverEnded:
+	case RejectJobEnded, RejectDriverEnded:
 		return ErrEnded
 	case RejectBadToken:
 		return ErrUnauthenticated

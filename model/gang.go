@@ -20,11 +20,11 @@ type Gang struct {
 }
 
 // Gang returns the latest attempt of a gang job, or nil for any other application.
-func (a *App) Gang() *Gang {
-	if a.Job == nil {
+func (a *Job) Gang() *Gang {
+	if a.Batch == nil {
 		return nil
 	}
-	return a.Job.Gang
+	return a.Batch.Gang
 }
 
 // Rank returns the rank of a member.

@@ -24,16 +24,16 @@ const (
 // HistoryRecord is the compact record of a terminated application or cluster-mode driver. It outlives the App
 // or Driver record.
 type HistoryRecord struct {
-	ID        AppID // or a DriverID
+	ID        JobID // or a DriverID
 	Name      string
 	User      string
 	Principal string
-	Verified  bool // see App.Verified
+	Verified  bool // see Job.Verified
 	Kind      Kind
 	Queue     string
 	Driver    DriverID // the cluster-mode driver that registered the application, if any
 	Key       Secret   // see Driver.Key
-	State     string   // an AppState or a DriverState
+	State     string   // an JobState or a DriverState
 	Reason    string   `size:"256"`
 	ExitCode  int
 	// Cores and MemoryMiB are the request of one executor, or of the driver.
@@ -50,8 +50,8 @@ type HistoryRecord struct {
 	Last          *Executor
 	FinishedCount map[Cause]int
 	NextExecutor  ExecutorID
-	// EventLogApp is App.EventLogApp or Driver.EventLogApp.
-	EventLogApp AppID
+	// EventLogApp is Job.EventLogApp or Driver.EventLogApp.
+	EventLogApp JobID
 	// EventLog is set for an application that wrote one.
 	EventLog *EventLog
 	// SubmissionDigest identifies the owner and the submission, without its ScheduledTime. It is nil if the job cannot
@@ -68,18 +68,18 @@ type HistoryRecord struct {
 	ChangeIndex   uint64
 }
 
-// JobDriver is Kind.JobDriver for the record. It returns "" for that of a driver.
-func (rec *HistoryRecord) JobDriver() DriverID { return rec.Kind.JobDriver(rec.Driver) }
+// MergedInto is Kind.MergedInto for the record. It returns "" for that of a driver.
+func (rec *HistoryRecord) MergedInto() DriverID { return rec.Kind.MergedInto(rec.Driver) }
 
-// Outcome is App.Outcome for the record. For that of a driver, it returns State.
-func (rec *HistoryRecord) Outcome() string { return string(AppState(rec.State).outcome(rec.ExitCode)) }
+// Outcome is Job.Outcome for the record. For that of a driver, it returns State.
+func (rec *HistoryRecord) Outcome() string { return string(JobState(rec.State).outcome(rec.ExitCode)) }
 
-// AsApp returns the fields of the application that rec has kept.
-func (rec *HistoryRecord) AsApp() *App {
-	return &App{
+// AsJob returns the fields of the application that rec has kept.
+func (rec *HistoryRecord) AsJob() *Job {
+	return &Job{
 		ID: rec.ID, Principal: rec.Principal, Verified: rec.Verified,
-		State: AppState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
-		Spec: AppSpec{
+		State: JobState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
+		Spec: JobSpec{
 			Name: rec.Name, User: rec.User, Kind: rec.Kind, Queue: rec.Queue, Driver: rec.Driver,
 			Profile: Profile{Cores: rec.Cores, MemoryMiB: rec.MemoryMiB}, Completions: rec.Completions,
 			ProcessSpec: ProcessSpec{ScheduledTime: rec.ScheduledTime},
@@ -116,7 +116,7 @@ func (rec *HistoryRecord) finished() []*Executor {
 }
 
 // EventLogApp returns the application's ID if it writes a Spark event log, and otherwise "".
-func (a *App) EventLogApp() AppID {
+func (a *Job) EventLogApp() JobID {
 	if a.Spec.Spark != nil && a.Spec.Spark.EventLogDir != "" {
 		return a.ID
 	}
@@ -143,7 +143,7 @@ type EventLog struct {
 func (l *EventLog) Archived() bool { return l != nil && l.Dir == "" }
 
 // HistoryURL returns the page of app on Spark's History Server, or "" if app or HistoryServerURL is empty.
-func (s Settings) HistoryURL(app AppID) string {
+func (s Settings) HistoryURL(app JobID) string {
 	if s.HistoryServerURL == "" || app == "" {
 		return ""
 	}

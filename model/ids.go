@@ -15,9 +15,9 @@ type MasterID string
 // WorkerID names a worker; generated once and kept in its data directory.
 type WorkerID string
 
-// AppID names an application: "app-20261130061500-0003". The last part is a
+// JobID names an application: "app-20261130061500-0003". The last part is a
 // counter held in the replicated state and never reused.
-type AppID string
+type JobID string
 
 // ExecutorID numbers the executors of an application from 0. IDs are never reused.
 type ExecutorID int
@@ -25,20 +25,20 @@ type ExecutorID int
 // ExecutorRef identifies an executor or a driver attempt. For an attempt, App is the driver ID and
 // Executor is the attempt number.
 type ExecutorRef struct {
-	App      AppID
+	Job      JobID
 	Executor ExecutorID
 }
 
 // String renders the reference as "app-…/3".
 func (r ExecutorRef) String() string {
-	return string(r.App) + "/" + strconv.Itoa(int(r.Executor))
+	return string(r.Job) + "/" + strconv.Itoa(int(r.Executor))
 }
 
 // Compare orders references by application number, then executor id.
 func (r ExecutorRef) Compare(o ExecutorRef) int {
-	an, _ := r.App.Number()
-	bn, _ := o.App.Number()
-	return cmp.Or(cmp.Compare(an, bn), cmp.Compare(r.App, o.App), cmp.Compare(r.Executor, o.Executor))
+	an, _ := r.Job.Number()
+	bn, _ := o.Job.Number()
+	return cmp.Or(cmp.Compare(an, bn), cmp.Compare(r.Job, o.Job), cmp.Compare(r.Executor, o.Executor))
 }
 
 // ParseExecutorRef reads "app-…/N" or "driver-…/N".
@@ -47,20 +47,20 @@ func ParseExecutorRef(s string) (ExecutorRef, error) {
 	if !ok {
 		return ExecutorRef{}, fmt.Errorf("executor id %q: want app-…/N", s)
 	}
-	if _, err := AppID(app).Number(); err != nil {
+	if _, err := JobID(app).Number(); err != nil {
 		return ExecutorRef{}, fmt.Errorf("executor id %q: %w", s, err)
 	}
 	n, err := strconv.Atoi(num)
 	if err != nil || n < 0 {
 		return ExecutorRef{}, fmt.Errorf("executor id %q: the part after / must be a number from 0", s)
 	}
-	return ExecutorRef{App: AppID(app), Executor: ExecutorID(n)}, nil
+	return ExecutorRef{Job: JobID(app), Executor: ExecutorID(n)}, nil
 }
 
 // AppIDFor builds the id of the application with this number. wallMs is
 // the proposer's wall clock in ms since 1970; it is shown in UTC.
-func AppIDFor(wallMs int64, number uint64) AppID {
-	return AppID(stampedID("app", wallMs, number))
+func AppIDFor(wallMs int64, number uint64) JobID {
+	return JobID(stampedID("app", wallMs, number))
 }
 
 // stampedID is "kind-YYYYMMDDhhmmss-N" with at least four digits of N.
@@ -75,7 +75,7 @@ func stampedID(kind string, wallMs int64, number uint64) string {
 }
 
 // Number returns the counter part of the id, which may be that of a driver.
-func (a AppID) Number() (uint64, error) {
+func (a JobID) Number() (uint64, error) {
 	kind, rest, _ := strings.Cut(string(a), "-") // hot path: avoid allocating
 	stamp, number, ok := strings.Cut(rest, "-")
 	knownKind := kind == "app" || kind == driverPrefix

@@ -15,7 +15,7 @@ const (
 
 // Limits of a job.
 const (
-	// MaxRetries bounds AppSpec.Retries.
+	// MaxRetries bounds JobSpec.Retries.
 	MaxRetries = 100
 	// MaxFailedIndexes is the number of failed indexes that a job lists. It counts the rest.
 	MaxFailedIndexes = 1000
@@ -36,24 +36,24 @@ const (
 	ScheduledRetryMaxMs   = 5 * 60 * 1000
 )
 
-// JobProgress is the progress of a job. Each of its indexes is either not
-// started, delayed or waiting for a retry, held by one executor, succeeded (App.Completed) or failed. While a
+// BatchProgress is the progress of a job. Each of its indexes is either not
+// started, delayed or waiting for a retry, held by one executor, succeeded (Job.Completed) or failed. While a
 // gang is aborted, the indexes of its exited members are none of these.
-type JobProgress struct {
-	Next          int        // lowest index that was never placed
-	Waiting       []JobIndex // oldest first
-	Delayed       []JobIndex // retries that join Waiting at their RetryTick
-	Failed        int        // indexes that have no retry left
-	FailedIndexes []int      // the first MaxFailedIndexes of them, sorted
-	FirstFailure  string     `size:"0"` // describes the first of them
+type BatchProgress struct {
+	Next          int          // lowest index that was never placed
+	Waiting       []BatchIndex // oldest first
+	Delayed       []BatchIndex // retries that join Waiting at their RetryTick
+	Failed        int          // indexes that have no retry left
+	FailedIndexes []int        // the first MaxFailedIndexes of them, sorted
+	FirstFailure  string       `size:"0"` // describes the first of them
 	Suspects      []Suspect
 	Gang          *Gang // nil unless Policy.Gang
 }
 
-// JobIndex is an unfinished index of a job. It is immutable.
-type JobIndex struct {
+// BatchIndex is an unfinished index of a job. It is immutable.
+type BatchIndex struct {
 	Index      int
-	Failures   int        // counted against AppSpec.Retries
+	Failures   int        // counted against JobSpec.Retries
 	FailedOn   []WorkerID // workers that the next attempt avoids
 	FailedTick int64
 	Crashes    int   // attempts that were lost in a supervisor crash
@@ -68,7 +68,7 @@ type Suspect struct {
 }
 
 // Clone returns a copy whose slices may be changed, or nil if j is nil.
-func (j *JobProgress) Clone() *JobProgress {
+func (j *BatchProgress) Clone() *BatchProgress {
 	if j == nil {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (j *JobProgress) Clone() *JobProgress {
 }
 
 // NextRetryTick returns when the first of the delayed retries may run, or 0 if there is none or j is nil.
-func (j *JobProgress) NextRetryTick() (tick int64) {
+func (j *BatchProgress) NextRetryTick() (tick int64) {
 	if j == nil {
 		return 0
 	}

@@ -6,8 +6,8 @@ type Kind string
 
 // Kinds of workload. A driver has a Driver record, and the others have an App record.
 const (
-	// KindJob runs a command once per index, until each has succeeded or has no retry left.
-	KindJob Kind = "job"
+	// KindBatch runs a command once per index, until each has succeeded or has no retry left.
+	KindBatch Kind = "job"
 	// KindService keeps a number of copies of a command running.
 	KindService Kind = "service"
 	// KindTasks is a task application, as started by `hearth run`. Its executors register with its
@@ -17,18 +17,18 @@ const (
 	KindSpark Kind = "spark"
 	// KindDriver is a cluster-mode driver: a process on a worker that registers applications.
 	KindDriver Kind = "driver"
-	// kindGangJob is a job whose gang covers all of its indexes. Its spec and views say KindJob.
-	kindGangJob Kind = "gang job"
+	// kindGangBatch is a job whose gang covers all of its indexes. Its spec and views say KindBatch.
+	kindGangBatch Kind = "gang job"
 )
 
 // policies is explained in docs/architecture.md.
 var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
-	KindJob: {
+	KindBatch: {
 		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsIndex,
 		Replace: ReplaceWithOtherIndex, Drain: DrainFinish, Stop: StopSignal,
 		Failure: FailurePolicy{QuickExitMs: QuickExitMs},
 	},
-	kindGangJob: {
+	kindGangBatch: {
 		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsIndex,
 		Replace: ReplaceWithOtherIndex, Drain: DrainFinish, Stop: StopAnnounce, Gang: true,
 		Failure: FailurePolicy{QuickExitMs: QuickExitMs},
@@ -73,31 +73,31 @@ func (k Kind) Policy() Policy { return policies[k] }
 // HasDriver reports whether workloads of this kind have a driver session.
 func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
 
-// JobDriver returns the cluster-mode driver whose job includes an application of this kind, or "" if the
-// application is a job of its own. registeredBy is its AppSpec.Driver.
-func (k Kind) JobDriver(registeredBy DriverID) DriverID {
+// MergedInto returns the cluster-mode driver whose job includes an application of this kind, or "" if the
+// application is a job of its own. registeredBy is its JobSpec.Driver.
+func (k Kind) MergedInto(registeredBy DriverID) DriverID {
 	if registeredBy == "" || !k.Policy().MergesWithDriver {
 		return ""
 	}
 	return registeredBy
 }
 
-// JobDriver is Kind.JobDriver for the application.
-func (s *AppSpec) JobDriver() DriverID { return s.Kind.JobDriver(s.Driver) }
+// MergedInto is Kind.MergedInto for the application.
+func (s *JobSpec) MergedInto() DriverID { return s.Kind.MergedInto(s.Driver) }
 
 // Policy returns the policy of the application.
-func (s *AppSpec) Policy() Policy {
+func (s *JobSpec) Policy() Policy {
 	p := s.Kind.Policy()
 	allAtOnce := s.Executors >= s.Completions || s.Executors == TargetUnlimited
-	if s.Kind == KindJob && s.MinExecutors >= s.Completions && allAtOnce {
-		p = kindGangJob.Policy()
+	if s.Kind == KindBatch && s.MinExecutors >= s.Completions && allAtOnce {
+		p = kindGangBatch.Policy()
 	}
 	p.Singleton = s.Disconnect.Singleton()
 	if p.Singleton {
 		p.Replace = ReplaceAfterExit
 	}
 	p.StopsIfIsolated = s.hasSuccessor() && !p.Singleton
-	if s.Kind == KindJob {
+	if s.Kind == KindBatch {
 		p.Failure.DelayFirstMs, p.Failure.DelayMaxMs = s.retryDelays()
 	}
 	if s.MaxFailures > 0 {
@@ -112,7 +112,7 @@ func (s *AppSpec) Policy() Policy {
 // PolicyUnder returns the policy of an application that the cluster-mode driver d has registered. If a worker that
 // is cut off would kill d, it also kills the application's processes. A Spark executor that is cut off from its
 // driver would otherwise go on with its tasks, and write beside the next version.
-func (s *AppSpec) PolicyUnder(d *Driver) Policy {
+func (s *JobSpec) PolicyUnder(d *Driver) Policy {
 	p, driver := s.Policy(), d.Spec.Policy()
 	driverIsFenced := driver.StopsIfIsolated || driver.Singleton
 	if driverIsFenced && !d.IsUserServer() {

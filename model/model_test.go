@@ -68,7 +68,7 @@ func TestIDs_RoundTrip(t *testing.T) {
 		t.Errorf("number of %s: got %d, %v", id, n, err)
 	}
 	ref, err := model.ParseExecutorRef(string(id) + "/7")
-	if want := (model.ExecutorRef{App: id, Executor: 7}); err != nil || ref != want {
+	if want := (model.ExecutorRef{Job: id, Executor: 7}); err != nil || ref != want {
 		t.Errorf("got %+v, %v, want %+v", ref, err, want)
 	}
 	for _, bad := range []string{"", "app-1/2", string(id), string(id) + "/", string(id) + "/-1", string(id) + "/x", "worker-20261130061500-0001/0"} {
@@ -101,7 +101,7 @@ func TestClusterIdentity_Accepts(t *testing.T) {
 
 func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 	t.Parallel()
-	err := model.AppSpec{
+	err := model.JobSpec{
 		Kind: model.KindService, CoresMax: -1, Executors: 1, Retries: 2,
 		Profile: model.Profile{Cores: -2},
 		ProcessSpec: model.ProcessSpec{
@@ -120,7 +120,7 @@ func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 			t.Errorf("the error does not mention %s:\n%v", field, err)
 		}
 	}
-	big := model.AppSpec{
+	big := model.JobSpec{
 		Name: "big", Kind: model.KindService, Executors: 1,
 		Profile: model.Profile{Cores: 1, MemoryMiB: 1},
 		ProcessSpec: model.ProcessSpec{

@@ -14,16 +14,16 @@ const (
 	MaxRuns = 30
 	// MaxHandledSpans bounds Schedule.Handled. Each outage or pause starts a new span.
 	MaxHandledSpans = 32
-	// MaxListedReplaced is the number of jobs that App.Replaces and Driver.Replaces list.
+	// MaxListedReplaced is the number of jobs that Job.Replaces and Driver.Replaces list.
 	MaxListedReplaced = 10
 	// MaxPendingEvents bounds NamedJob.Events, and MaxNotices bounds NamedJob.Notices.
 	MaxPendingEvents = 10
 	MaxNotices       = 9
-	// MaxInactiveJobs bounds the named jobs that have neither a schedule nor an active run.
-	MaxInactiveJobs        = 10_000
-	MaxInactiveJobsPerUser = 1000
-	// MaxUserInactiveJobBytes bounds the size of one user's inactive named jobs; see SizeOf.
-	MaxUserInactiveJobBytes = 4 << 20
+	// MaxInactiveNamedJobs bounds the named jobs that have neither a schedule nor an active run.
+	MaxInactiveNamedJobs     = 10_000
+	MaxUserInactiveNamedJobs = 1000
+	// MaxUserInactiveNamedJobBytes bounds the size of one user's inactive named jobs; see SizeOf.
+	MaxUserInactiveNamedJobBytes = 4 << 20
 )
 
 // QuietMs is how long trouble must have been absent, on the cluster clock, before it is reported again. It is
@@ -49,7 +49,7 @@ type JobKey struct {
 func (k JobKey) QualifiedOwner() string { return QualifiedName(k.Owner, k.Verified) }
 
 // JobKey returns the application's owner and name.
-func (a *App) JobKey() JobKey { return JobKey{a.Principal, a.Verified, a.Spec.Name} }
+func (a *Job) JobKey() JobKey { return JobKey{a.Principal, a.Verified, a.Spec.Name} }
 
 // JobKey returns the driver's owner and name.
 func (d *Driver) JobKey() JobKey { return JobKey{d.Principal, d.Verified, d.Spec.Name} }
@@ -58,7 +58,7 @@ func (d *Driver) JobKey() JobKey { return JobKey{d.Principal, d.Verified, d.Spec
 func (rec *HistoryRecord) JobKey() JobKey { return JobKey{rec.Principal, rec.Verified, rec.Name} }
 
 // ReplacingReason says what a job that is Replacing waits for. stopping must not be empty.
-func ReplacingReason(stopping []AppID) string {
+func ReplacingReason(stopping []JobID) string {
 	if len(stopping) > 1 {
 		return fmt.Sprintf("waits for %s and other jobs to exit, which it replaces", stopping[0])
 	}
@@ -189,7 +189,7 @@ func (s *Schedule) HandledAt(wall int64) (Span, bool) {
 // Span is a closed interval, in ms since 1970.
 type Span struct{ FirstWall, LastWall int64 }
 
-// RunState is the outcome of a run: RunActive, a final AppState, or the reason why a due time has no run.
+// RunState is the outcome of a run: RunActive, a final JobState, or the reason why a due time has no run.
 type RunState string
 
 // States of a run, apart from the final states of an application.
@@ -205,7 +205,7 @@ const (
 
 // Run is one run of a named job, or consecutive due times that have no run for the same reason.
 type Run struct {
-	ID     AppID // or a DriverID; empty if nothing was started
+	ID     JobID // or a DriverID; empty if nothing was started
 	State  RunState
 	Reason string `size:"256"` // at most MaxHistoryReasonBytes
 	// Queue is the queue that the run had. It decides who may read Reason.
@@ -251,7 +251,7 @@ type JobEvent struct {
 	Number  uint64
 	Kind    EventKind
 	Webhook string
-	Run     AppID  // or a DriverID; may be empty
+	Run     JobID  // or a DriverID; may be empty
 	Reason  string `size:"1024"`
 	Wall    int64
 	// ScheduledTime is that of the run, if it has one. For EventSkipped it is the first due time, in UTC.

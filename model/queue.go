@@ -112,7 +112,7 @@ func ValidQueueName(name string) error {
 }
 
 // QueueName returns the application's queue, or QueueDefault.
-func (s AppSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
+func (s JobSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
 
 // QueueName returns the driver's queue, or QueueDefault.
 func (s DriverSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }

@@ -15,7 +15,7 @@ type Removal struct {
 }
 
 // Covers reports whether an application or driver of the user was submitted before the removal.
-func (r *Removal) Covers(work AppID) bool {
+func (r *Removal) Covers(work JobID) bool {
 	last := r.LastApp
 	if IsDriver(work) {
 		last = r.LastDriver

@@ -8,7 +8,7 @@ import (
 // Wanted returns the desired number of live executors for a profile: its target, capped at the
 // remaining completions, less the singletons that are still stopping. A drain can raise Spark's 0 to 1.
 // The result is never negative, and MaxExecutors means unlimited. The FSM rejects placements beyond it.
-func Wanted(a *App, profile int) int {
+func Wanted(a *Job, profile int) int {
 	target, ok := a.Targets[profile]
 	if !ok || a.State.Terminal() || a.ContextStopped || a.Replacing {
 		return 0
@@ -33,7 +33,7 @@ func Wanted(a *App, profile int) int {
 	if a.CoresLeaving > 0 && a.Spec.Policy().Singleton { // no limit holds back the replacement of a victim
 		target = min(target, a.Live[profile]+HoldCount(a, profile))
 	}
-	if j := a.Job; j != nil { // an executor that is being killed holds its index until it exits
+	if j := a.Batch; j != nil { // an executor that is being killed holds its index until it exits
 		startable := len(j.Waiting)
 		if len(j.Delayed) < MaxWaitingRetries {
 			startable += a.Spec.Completions - j.Next
@@ -45,7 +45,7 @@ func Wanted(a *App, profile int) int {
 
 // CoresLimit returns the limit on the application's total cores, including those of KILLING
 // executors, or 0 for no limit.
-func CoresLimit(a *App, s Settings) int {
+func CoresLimit(a *Job, s Settings) int {
 	if a.Spec.CoresMax > 0 {
 		return a.Spec.CoresMax
 	}
@@ -54,11 +54,11 @@ func CoresLimit(a *App, s Settings) int {
 
 // CoresCounted returns the cores that count against the application's limits. As in Spark,
 // decommissioned executors do not count.
-func CoresCounted(a *App) int { return a.CoresGranted - a.CoresLeaving }
+func CoresCounted(a *Job) int { return a.CoresGranted - a.CoresLeaving }
 
 // CoresLeft returns the cores remaining under CoresLimit, or math.MaxInt if there is no limit. It
 // is negative if the limit was lowered below the current usage.
-func CoresLeft(a *App, s Settings) int {
+func CoresLeft(a *Job, s Settings) int {
 	limit := CoresLimit(a, s)
 	if limit == 0 {
 		return math.MaxInt
@@ -68,11 +68,11 @@ func CoresLeft(a *App, s Settings) int {
 
 // AppUser returns the user for per-user limits: the submitting principal if known, otherwise the
 // user in the spec.
-func AppUser(a *App) string { return cmp.Or(a.Principal, a.Spec.User) }
+func AppUser(a *Job) string { return cmp.Or(a.Principal, a.Spec.User) }
 
 // GangNeeds returns the number of default-profile executors that must be placed atomically to
 // complete the gang, or 0 if there is no such constraint.
-func GangNeeds(a *App) int {
+func GangNeeds(a *Job) int {
 	if a.Spec.MinExecutors <= 1 {
 		return 0
 	}
@@ -81,13 +81,13 @@ func GangNeeds(a *App) int {
 
 // StartsOnHolds reports whether a profile is a gang for which capacity is held. The gang needs no other
 // capacity, and the scheduler seeks none for further executors until the gang has started.
-func StartsOnHolds(a *App, profile int) bool {
+func StartsOnHolds(a *Job, profile int) bool {
 	return profile == ProfileDefault && HoldCount(a, profile) > 0 && GangNeeds(a) > 0
 }
 
 // WaitingSince returns the latest of these ticks: the application's submission, the exit of the jobs
 // that it has replaced, and its latest executor exit.
-func WaitingSince(a *App) int64 {
+func WaitingSince(a *Job) int64 {
 	if n := len(a.Finished); n > 0 {
 		return max(a.SubmittedTick, a.Finished[n-1].StateTick)
 	}
@@ -96,7 +96,7 @@ func WaitingSince(a *App) int64 {
 
 // ExcludedAt returns the workers that the application must not use at a tick, or nil if it has no
 // exclusions. It is a set because a failing job can exclude all workers but one.
-func (a *App) ExcludedAt(tick int64) map[WorkerID]bool {
+func (a *Job) ExcludedAt(tick int64) map[WorkerID]bool {
 	if len(a.Excluded) == 0 {
 		return nil
 	}
@@ -205,7 +205,7 @@ func TakeAddresses(f Free, need map[string]int) (Resources, bool) {
 type Placing struct {
 	// Queue is the queue to wait in; "" = QueueDefault.
 	Queue string
-	// MinExecutors is the gang size; see AppSpec.MinExecutors.
+	// MinExecutors is the gang size; see JobSpec.MinExecutors.
 	MinExecutors int
 	// Require lists mandatory worker labels. Prefer lists labels that break ties between workers.
 	Require map[string]string
@@ -213,12 +213,12 @@ type Placing struct {
 }
 
 // Apply copies the constraints into s.
-func (p Placing) Apply(s *AppSpec) {
+func (p Placing) Apply(s *JobSpec) {
 	s.Queue, s.MinExecutors, s.Require, s.Prefer = p.Queue, p.MinExecutors, p.Require, p.Prefer
 }
 
 // HoldCount returns the number of an application's holds for a profile.
-func HoldCount(a *App, profile int) (n int) {
+func HoldCount(a *Job, profile int) (n int) {
 	for _, h := range a.Holds {
 		if h.Profile == profile {
 			n++
@@ -228,7 +228,7 @@ func HoldCount(a *App, profile int) (n int) {
 }
 
 // UnheldCores is like CoresLeft, but also counts the application's holds.
-func UnheldCores(a *App, s Settings) int {
+func UnheldCores(a *Job, s Settings) int {
 	left := CoresLeft(a, s)
 	if CoresLimit(a, s) > 0 {
 		for _, h := range a.Holds {
@@ -239,7 +239,7 @@ func UnheldCores(a *App, s Settings) int {
 }
 
 // Unmet returns how many executors of a profile the application wants beyond its live ones and holds.
-func Unmet(a *App, profile int) int {
+func Unmet(a *Job, profile int) int {
 	return Wanted(a, profile) - a.Live[profile] - HoldCount(a, profile)
 }
 
@@ -251,7 +251,7 @@ func (e *Executor) Claimable() bool {
 }
 
 // BreaksGang reports whether taking executors of a profile would leave the application below its minimum.
-func BreaksGang(a *App, profile, taken int) bool {
+func BreaksGang(a *Job, profile, taken int) bool {
 	return profile == ProfileDefault && a.Spec.MinExecutors > 1 &&
 		a.Live[profile]-taken < min(a.Spec.MinExecutors, Wanted(a, profile))
 }

@@ -4,23 +4,23 @@ import "testing"
 
 func TestWanted_TargetsAndCompletions(t *testing.T) {
 	t.Parallel()
-	app := func(target, completions, completed int) *App {
-		return &App{
-			State: AppWaiting, Completed: completed,
-			Spec:    AppSpec{Kind: KindJob, Completions: completions},
+	app := func(target, completions, completed int) *Job {
+		return &Job{
+			State: JobWaiting, Completed: completed,
+			Spec:    JobSpec{Kind: KindBatch, Completions: completions},
 			Targets: map[int]int{ProfileDefault: target},
 		}
 	}
 	ended := app(5, 0, 0)
-	ended.State = AppKilled
-	stopping := func(policy DisconnectPolicy, target, gang, live, n int) *App {
+	ended.State = JobKilled
+	stopping := func(policy DisconnectPolicy, target, gang, live, n int) *Job {
 		a := app(target, 0, 0)
 		a.Spec.Disconnect, a.Spec.MinExecutors, a.Live, a.Stopping = policy, gang, map[int]int{0: live}, n
 		return a
 	}
 	for _, tc := range []struct {
 		name    string
-		app     *App
+		app     *Job
 		profile int
 		want    int
 	}{

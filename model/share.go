@@ -134,7 +134,7 @@ func (t Tenant) Scopes() [3]Scope {
 }
 
 // Tenant returns the application's queue and AppUser.
-func (a *App) Tenant() Tenant { return Tenant{a.Spec.QueueName(), AppUser(a)} }
+func (a *Job) Tenant() Tenant { return Tenant{a.Spec.QueueName(), AppUser(a)} }
 
 // Tenant returns the driver's queue and owner.
 func (d *Driver) Tenant() Tenant { return Tenant{d.Spec.QueueName(), cmp.Or(d.Principal, d.Spec.User)} }
@@ -182,7 +182,7 @@ const HoldSlackMs = 30_000
 // Claim is a scheduling decision to preempt executors for one executor, one gang or one driver. The
 // FSM applies it atomically and sets UntilTick and CrossQueue.
 type Claim struct {
-	Claimant AppID // or DriverID.Owner
+	Claimant JobID // or DriverID.Owner
 	Holds    []Hold
 	Victims  []Victim
 	// With Reserve or Release, the claim only starts or ends the reservation of the claimant.

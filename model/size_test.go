@@ -10,15 +10,15 @@ import (
 func TestSizeOf_HasFixedCosts(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		spec AppSpec
+		spec JobSpec
 		want int64
 	}{
-		"nothing":            {AppSpec{Executors: 5}, 0},
-		"empty, but not nil": {AppSpec{Prefer: map[string]string{}, ProcessSpec: ProcessSpec{Files: make([]File, 0, 9)}}, 0},
-		"a string":           {AppSpec{Name: strings.Repeat("a", 17)}, 32},
-		"empty strings":      {AppSpec{Spark: &SparkSpec{Args: make([]string, 1000)}}, 256 + 16_000},
-		"a file":             {AppSpec{ProcessSpec: ProcessSpec{Files: []File{{Name: "a", Data: make([]byte, 160)}}}}, 96 + 16 + 160},
-		"a label":            {AppSpec{Prefer: map[string]string{"a": ""}}, 64 + 8*32 + 16},
+		"nothing":            {JobSpec{Executors: 5}, 0},
+		"empty, but not nil": {JobSpec{Prefer: map[string]string{}, ProcessSpec: ProcessSpec{Files: make([]File, 0, 9)}}, 0},
+		"a string":           {JobSpec{Name: strings.Repeat("a", 17)}, 32},
+		"empty strings":      {JobSpec{Spark: &SparkSpec{Args: make([]string, 1000)}}, 256 + 16_000},
+		"a file":             {JobSpec{ProcessSpec: ProcessSpec{Files: []File{{Name: "a", Data: make([]byte, 160)}}}}, 96 + 16 + 160},
+		"a label":            {JobSpec{Prefer: map[string]string{"a": ""}}, 64 + 8*32 + 16},
 	} {
 		if got := SizeOf(&tc.spec); got != tc.want {
 			t.Errorf("%s: got %d bytes, want %d", name, got, tc.want)
@@ -50,7 +50,7 @@ func TestSizeOf_KnowsEveryFieldOfTheRecords(t *testing.T) {
 			t.Errorf("%s: SizeOf does not measure the kind %s", path, kind)
 		}
 	}
-	for _, record := range []any{App{}, AppSpec{}, Driver{}, NamedJob{}, Submission{}, HistoryRecord{}} {
+	for _, record := range []any{Job{}, JobSpec{}, Driver{}, NamedJob{}, Submission{}, HistoryRecord{}} {
 		visit(reflect.TypeOf(record).Name(), reflect.TypeOf(record))
 	}
 }

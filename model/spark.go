@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// SparkSpec holds the parts of a Spark ApplicationDescription that AppSpec has no field for. The
-// executor environment is in AppSpec.Command.Env, and the driver's host:port in AppSpec.DriverAddr.
+// SparkSpec holds the parts of a Spark ApplicationDescription that JobSpec has no field for. The
+// executor environment is in JobSpec.Command.Env, and the driver's host:port in JobSpec.DriverAddr.
 type SparkSpec struct {
 	// MainClass, Args, JavaOpts, ClassPath and LibraryPath are Spark's deploy.Command. Args and
 	// JavaOpts contain placeholders such as {{EXECUTOR_ID}}, which the worker replaces.
@@ -77,7 +77,7 @@ func (s *SparkSpec) bytes() int {
 	return n
 }
 
-func (s AppSpec) validateSparkKind(bad func(string, ...any)) {
+func (s JobSpec) validateSparkKind(bad func(string, ...any)) {
 	sp := s.Spark
 	if sp == nil {
 		bad("spark: required for kind %q", KindSpark)

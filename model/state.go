@@ -2,28 +2,28 @@ package model
 
 import "slices"
 
-// AppState is the state of an application.
-type AppState string
+// JobState is the state of an application.
+type JobState string
 
 // Application states. WAITING and RUNNING are active, the rest are final.
 const (
-	AppWaiting  AppState = "WAITING"
-	AppRunning  AppState = "RUNNING"
-	AppFinished AppState = "FINISHED"
-	AppFailed   AppState = "FAILED"
-	AppKilled   AppState = "KILLED"
-	// AppUnknown means that the driver is gone and no master saw whether it had succeeded. See also App.Outcome.
-	AppUnknown AppState = "UNKNOWN"
+	JobWaiting  JobState = "WAITING"
+	JobRunning  JobState = "RUNNING"
+	JobFinished JobState = "FINISHED"
+	JobFailed   JobState = "FAILED"
+	JobKilled   JobState = "KILLED"
+	// JobUnknown means that the driver is gone and no master saw whether it had succeeded. See also Job.Outcome.
+	JobUnknown JobState = "UNKNOWN"
 )
 
-// AppStates lists all application states in lifecycle order.
-func AppStates() []AppState {
-	return []AppState{AppWaiting, AppRunning, AppFinished, AppFailed, AppKilled, AppUnknown}
+// JobStates lists all application states in lifecycle order.
+func JobStates() []JobState {
+	return []JobState{JobWaiting, JobRunning, JobFinished, JobFailed, JobKilled, JobUnknown}
 }
 
 // Terminal reports whether s is a final state.
-func (s AppState) Terminal() bool {
-	return s == AppFinished || s == AppFailed || s == AppKilled || s == AppUnknown
+func (s JobState) Terminal() bool {
+	return s == JobFinished || s == JobFailed || s == JobKilled || s == JobUnknown
 }
 
 // ExecutorState is the state of an executor.

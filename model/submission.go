@@ -5,7 +5,7 @@ import "fmt"
 // Submission is a job as its owner submitted it, and is enough to run it again. Exactly one of App and Driver is
 // set. App is a batch job or a service: the driver of any other application does not run in the cluster.
 type Submission struct {
-	App    *AppSpec
+	App    *JobSpec
 	Driver *DriverSpec
 	// PythonLock pins the libraries that an earlier run has resolved. It may be empty.
 	PythonLock string
@@ -49,7 +49,7 @@ func (s Submission) Name() string {
 	return s.App.Name
 }
 
-// Kind returns KindJob, KindService or KindDriver.
+// Kind returns KindBatch, KindService or KindDriver.
 func (s Submission) Kind() Kind {
 	if s.Driver != nil {
 		return KindDriver

@@ -24,7 +24,7 @@ type UserServer struct {
 	// Properties are the user's own Spark properties. They also apply to the next driver.
 	Properties map[string]string
 	// HistoryOf is that of the driver.
-	HistoryOf AppID
+	HistoryOf JobID
 }
 
 // Owner returns the user's QualifiedName.
@@ -34,7 +34,7 @@ func (s *UserServer) Owner() string { return QualifiedName(s.User, s.Verified) }
 const MaxHistoryServers = 5
 
 // ServerKey returns the key of a UserServer. For a Spark Connect server, historyOf is empty and the key is owner.
-func ServerKey(owner string, historyOf AppID) string {
+func ServerKey(owner string, historyOf JobID) string {
 	if historyOf == "" {
 		return owner
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // Validate returns all validation errors, joined. Each wraps ErrInvalid or ErrTooLarge.
-func (s AppSpec) Validate() error {
+func (s JobSpec) Validate() error {
 	var errs []error
 	bad := appendInvalid(&errs)
 	checkName(bad, "name", s.Name, true)
@@ -32,7 +32,7 @@ func (s AppSpec) Validate() error {
 		bad("driver %q, attempt %d: must identify a cluster-mode driver attempt or be unset", s.Driver, s.Attempt)
 	}
 	s.validatePlace(bad)
-	s.validateJob(bad)
+	s.validateBatch(bad)
 	errs = append(errs, s.Profile.validate()...)
 	errs = append(errs, s.validate(s.Kind == KindSpark)...)
 	switch s.Kind {
@@ -45,12 +45,12 @@ func (s AppSpec) Validate() error {
 				errs = append(errs, fmt.Errorf("driver_cert: %w", err))
 			}
 		}
-	case KindJob, KindService:
+	case KindBatch, KindService:
 		s.validateCommandKind(bad)
 	case KindSpark:
 		s.validateSparkKind(bad)
 	default:
-		bad("kind %q: must be %q, %q, %q or %q", s.Kind, KindJob, KindService, KindTasks, KindSpark)
+		bad("kind %q: must be %q, %q, %q or %q", s.Kind, KindBatch, KindService, KindTasks, KindSpark)
 	}
 	if s.Spark != nil && s.Kind != KindSpark {
 		bad("spark: supported only for kind %q", KindSpark)
@@ -63,8 +63,8 @@ func (s AppSpec) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (s AppSpec) validateJob(bad func(string, ...any)) {
-	job := s.Kind == KindJob
+func (s JobSpec) validateBatch(bad func(string, ...any)) {
+	job := s.Kind == KindBatch
 	switch {
 	case job && s.Completions < 1:
 		bad("completions %d: a job needs at least one", s.Completions)
@@ -82,7 +82,7 @@ func (s AppSpec) validateJob(bad func(string, ...any)) {
 }
 
 // validatePlace validates the queue, gang size and preferred labels.
-func (s AppSpec) validatePlace(bad func(string, ...any)) {
+func (s JobSpec) validatePlace(bad func(string, ...any)) {
 	if s.MaxFailures != 0 && s.Kind != KindService {
 		bad("max_failures: applies to services and supervised drivers; for a job, set retries")
 	}
@@ -121,7 +121,7 @@ func validateLabels(bad func(string, ...any), field string, labels map[string]st
 }
 
 // validAttempt reports whether Driver and Attempt are both valid or both unset.
-func (s AppSpec) validAttempt() bool {
+func (s JobSpec) validAttempt() bool {
 	if s.Driver == "" {
 		return s.Attempt == 0
 	}
@@ -129,7 +129,7 @@ func (s AppSpec) validAttempt() bool {
 	return err == nil && s.Attempt >= 1
 }
 
-func (s AppSpec) validateCommandKind(bad func(string, ...any)) {
+func (s JobSpec) validateCommandKind(bad func(string, ...any)) {
 	if len(s.Command.Argv) == 0 {
 		bad("command: must not be empty")
 	}

@@ -51,14 +51,14 @@ func withhold(t *testing.T, c *Conn, method string) (wait func() error) {
 func TestAdmit_AuthenticatesBeforeReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, as := guarded(t, &fakeServices{})
-		if err := withhold(t, as("eve"), pb.Cluster_RegisterApp_FullMethodName)(); !errors.Is(err, model.ErrUnauthenticated) {
+		if err := withhold(t, as("eve"), pb.Cluster_SubmitJob_FullMethodName)(); !errors.Is(err, model.ErrUnauthenticated) {
 			t.Errorf("got %v, want ErrUnauthenticated", err)
 		}
 	})
 }
 
 func TestAdmit_UnfinishedRequestsBlockOnlyTheirUser(t *testing.T) {
-	for _, method := range []string{pb.Cluster_RegisterApp_FullMethodName, pb.Cluster_ReadLog_FullMethodName} {
+	for _, method := range []string{pb.Cluster_SubmitJob_FullMethodName, pb.Cluster_ReadLog_FullMethodName} {
 		synctest.Test(t, func(t *testing.T) {
 			_, as := guarded(t, &fakeServices{})
 			bob := as("submitter")
@@ -112,10 +112,10 @@ func TestAdmit_CountsDecodedRequestAndUnreadResponse(t *testing.T) {
 		var s *Server
 		var during int
 		caller := make(chan limit.User, 1)
-		s, as := guarded(t, &fakeServices{app: func(ctx context.Context, _ api.AppRequest) (api.AppView, error) {
+		s, as := guarded(t, &fakeServices{app: func(ctx context.Context, _ api.AppRequest) (api.JobView, error) {
 			during = s.requests.Held(limit.UserFrom(ctx))
 			caller <- limit.UserFrom(ctx)
-			return api.AppView{Name: strings.Repeat("x", 8*streamWindow)}, nil
+			return api.JobView{Name: strings.Repeat("x", 8*streamWindow)}, nil
 		}})
 		conn := as("viewer")
 		stream, err := conn.cc.NewStream(t.Context(), &grpc.StreamDesc{}, pb.Cluster_App_FullMethodName)

@@ -76,7 +76,7 @@ Cluster/Status               m w   v s o C  d
 Cluster/Apps                 m     v s o C  d
 Cluster/History              m     v s o C  d
 Cluster/App                  m     v s o C  d
-Cluster/WaitApp              m     v s o C  d
+Cluster/WaitJob              m     v s o C  d
 Cluster/Workers              m     v s o C  d
 Cluster/Settings             m     v s o C  d
 Cluster/RaftServers          m     v s o C
@@ -84,8 +84,8 @@ Cluster/GossipMembers        m     v s o C
 Cluster/GossipKeys           m     v s o C
 Cluster/ChangeGossipKeys     m         o C
 Cluster/ReadLog              m     v s o C  d
-Cluster/RegisterApp          m       s o C  d
-Cluster/KillApp              m       s o C  d
+Cluster/SubmitJob          m       s o C  d
+Cluster/KillJob              m       s o C  d
 Cluster/KillExecutors        m       s o C  d
 Cluster/FinishApp            m   c v s o C  d
 Cluster/SetTargets           m   c v s o C  d
@@ -281,9 +281,9 @@ func TestServer_FailsOnMethodWithoutRule(t *testing.T) {
 	}
 	s := NewServer(ServerConfig{Listener: lis}, allServices(&fakeServices{}))
 	s.methods = maps.Clone(s.methods)
-	delete(s.methods, pb.Cluster_KillApp_FullMethodName)
+	delete(s.methods, pb.Cluster_KillJob_FullMethodName)
 	err = s.Run(t.Context())
-	if err == nil || !strings.Contains(err.Error(), pb.Cluster_KillApp_FullMethodName) {
+	if err == nil || !strings.Contains(err.Error(), pb.Cluster_KillJob_FullMethodName) {
 		t.Fatalf("got %v, want an error naming the method", err)
 	}
 	if _, err := net.DialTimeout("tcp", lis.Addr().String(), time.Second); err == nil {
@@ -305,7 +305,7 @@ func TestMethodTable_NoStaleRules(t *testing.T) {
 func recordCallInfo() (*fakeServices, func() CallInfo) {
 	var mu sync.Mutex
 	var got CallInfo
-	f := &fakeServices{killApp: func(_ context.Context, c CallInfo, _ model.AppID, _ string) error {
+	f := &fakeServices{killApp: func(_ context.Context, c CallInfo, _ model.JobID, _ string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		got = c
@@ -330,7 +330,7 @@ func TestForward_PreservesCallerAndToken(t *testing.T) {
 	}, allServices(&fakeServices{}))
 	client := p.issue(tlsconf.RoleClient, "laptop")
 	c := ClusterClient(dial(t, via.Addr().String(), DialConfig{TLS: client.Client(), Token: bearerFor(t, "submitter"), Principal: "root"}))
-	if err := c.KillApp(testContext(t), CallInfo{RequestID: "r-1"}, "app-1", ""); err != nil {
+	if err := c.KillJob(testContext(t), CallInfo{RequestID: "r-1"}, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
 	h := model.HashBearer(bearerFor(t, "submitter"))
@@ -354,7 +354,7 @@ func TestForward_LeaderRechecksToken(t *testing.T) {
 		TLS: standby.Server(), ForwardTLS: standby.Client(), Leader: leaderAt(leader.Addr().String()), Access: newFakePolicy(t, true),
 	}, allServices(&fakeServices{}))
 	conn := dial(t, via.Addr().String(), DialConfig{TLS: p.issue(tlsconf.RoleClient, "laptop").Client(), Token: bearerFor(t, "operator")})
-	if err := ClusterClient(conn).KillApp(testContext(t), CallInfo{RequestID: "r-1"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
+	if err := ClusterClient(conn).KillJob(testContext(t), CallInfo{RequestID: "r-1"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -378,7 +378,7 @@ func TestAuthorize_OnlyMastersAssertIdentity(t *testing.T) {
 		c := ClusterClient(dial(t, s.Addr().String(), DialConfig{TLS: p.issue(role, "eve").Client()}))
 		for _, claim := range claims {
 			ctx := metadata.AppendToOutgoingContext(testContext(t), claim...)
-			if err := c.KillApp(ctx, CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrRejected) {
+			if err := c.KillJob(ctx, CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrRejected) {
 				t.Errorf("a %s that claims %q: %v", role, claim, err)
 			}
 		}
@@ -395,7 +395,7 @@ func TestAuthorize_OnlyMastersAssertIdentity(t *testing.T) {
 		}
 	}
 	master := ClusterClient(dial(t, s.Addr().String(), DialConfig{TLS: p.issue(tlsconf.RoleMaster, "m2").Client()}))
-	if err := master.KillApp(metadata.AppendToOutgoingContext(testContext(t), claims[0]...), CallInfo{RequestID: "r"}, "app-1", ""); err != nil {
+	if err := master.KillJob(metadata.AppendToOutgoingContext(testContext(t), claims[0]...), CallInfo{RequestID: "r"}, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
 	if got := last(); got.Principal != "root" || got.From != "192.0.2.1" {
@@ -403,10 +403,10 @@ func TestAuthorize_OnlyMastersAssertIdentity(t *testing.T) {
 	}
 	// Forwarding does not raise a worker's privileges.
 	ctx := metadata.AppendToOutgoingContext(testContext(t), auth.HeaderForwarded, "1", auth.HeaderCallerRole, "worker", auth.HeaderCallerName, "w1")
-	if err := master.KillApp(ctx, CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrRejected) {
+	if err := master.KillJob(ctx, CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrRejected) {
 		t.Errorf("call forwarded for a worker: %v", err)
 	}
-	if err := master.KillApp(metadata.AppendToOutgoingContext(testContext(t), auth.HeaderForwarded, "1"),
+	if err := master.KillJob(metadata.AppendToOutgoingContext(testContext(t), auth.HeaderForwarded, "1"),
 		CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Errorf("call forwarded without an identity: %v", err)
 	}
@@ -417,7 +417,7 @@ func TestAuthorize_Plaintext(t *testing.T) {
 	t.Parallel()
 	f, last := recordCallInfo()
 	open, _ := serve(t, ServerConfig{Access: newFakePolicy(t, false)}, allServices(f))
-	if err := ClusterClient(dial(t, open.Addr().String(), DialConfig{Principal: "ann"})).KillApp(testContext(t),
+	if err := ClusterClient(dial(t, open.Addr().String(), DialConfig{Principal: "ann"})).KillJob(testContext(t),
 		CallInfo{RequestID: "r"}, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
@@ -430,13 +430,13 @@ func TestAuthorize_Plaintext(t *testing.T) {
 		bearerFor(t, "viewer"): model.ErrRejected, bearerFor(t, "submitter"): nil, bearerFor(t, "operator"): nil,
 	} {
 		c := ClusterClient(dial(t, strict.Addr().String(), DialConfig{Principal: "ann", Token: token}))
-		if err := c.KillApp(testContext(t), CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, want) {
+		if err := c.KillJob(testContext(t), CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, want) {
 			t.Errorf("with %s: %v, want %v", token, err, want)
 		}
 	}
 	// Forwarding headers do not bypass the token check.
 	ctx := metadata.AppendToOutgoingContext(testContext(t), auth.HeaderForwarded, "1", auth.HeaderCallerRole, "master", auth.HeaderCallerName, "m1")
-	if err := ClusterClient(dial(t, strict.Addr().String(), DialConfig{})).KillApp(ctx,
+	if err := ClusterClient(dial(t, strict.Addr().String(), DialConfig{})).KillJob(ctx,
 		CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Errorf("a claim without a certificate: %v", err)
 	}
@@ -477,11 +477,11 @@ func TestAudit_RecordsServiceDenials(t *testing.T) {
 		"app-2": model.ErrUnavailable,
 		"app-3": nil,
 	}
-	f := &fakeServices{killApp: func(_ context.Context, _ CallInfo, a model.AppID, _ string) error { return results[string(a)] }}
+	f := &fakeServices{killApp: func(_ context.Context, _ CallInfo, a model.JobID, _ string) error { return results[string(a)] }}
 	s, _ := serve(t, ServerConfig{Access: access}, allServices(f))
 	c := ClusterClient(dial(t, s.Addr().String(), DialConfig{Principal: "ann"}))
-	for _, app := range []model.AppID{"app-1", "app-2", "app-3"} {
-		_ = c.KillApp(testContext(t), CallInfo{RequestID: "r"}, app, "") // checked through the audit lines
+	for _, app := range []model.JobID{"app-1", "app-2", "app-3"} {
+		_ = c.KillJob(testContext(t), CallInfo{RequestID: "r"}, app, "") // checked through the audit lines
 	}
 	if err := c.TransferLeadership(testContext(t), "m2"); err != nil {
 		t.Fatal(err)
@@ -541,7 +541,7 @@ func TestAuthorize_RevocationStopsStream(t *testing.T) {
 	s, _ := serve(t, ServerConfig{Access: policy}, allServices(f))
 	conn := dial(t, s.Addr().String(), DialConfig{Token: bearerFor(t, "viewer")})
 	got := ""
-	req := api.LogRequest{Ref: model.ExecutorRef{App: "app-20261130061500-0003"}, Stream: "stdout", Follow: true}
+	req := api.LogRequest{Ref: model.ExecutorRef{Job: "app-20261130061500-0003"}, Stream: "stdout", Follow: true}
 	err := ClusterClient(conn).ReadLog(testContext(t), req, func(c api.LogChunk) error {
 		got += string(c.Data)
 		return nil
@@ -615,7 +615,7 @@ func TestAuthorize_DriverActsAsSubmitter(t *testing.T) {
 	self := p.driver(name, name)
 	for _, s := range []*Server{leader, via} {
 		conn := dial(t, s.Addr().String(), DialConfig{TLS: self.Client(), Token: bearerFor(t, "operator"), Principal: "root"})
-		if err := ClusterClient(conn).KillApp(testContext(t), CallInfo{RequestID: "r-1"}, "app-1", ""); err != nil {
+		if err := ClusterClient(conn).KillJob(testContext(t), CallInfo{RequestID: "r-1"}, "app-1", ""); err != nil {
 			t.Fatal(err)
 		}
 		want := CallInfo{
@@ -634,7 +634,7 @@ func TestAuthorize_DriverActsAsSubmitter(t *testing.T) {
 	replaced.drivers = nil
 	replaced.mu.Unlock()
 	conn := dial(t, via.Addr().String(), DialConfig{TLS: self.Client()})
-	if err := ClusterClient(conn).KillApp(testContext(t), CallInfo{RequestID: "r-3"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
+	if err := ClusterClient(conn).KillJob(testContext(t), CallInfo{RequestID: "r-3"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Errorf("superseded attempt: got %v, want ErrUnauthenticated", err)
 	}
 	lines := replaced.auditLines()

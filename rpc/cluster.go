@@ -16,12 +16,12 @@ import (
 // marked "leader only" and serves the rest from its local replica. Methods that take a CallInfo are
 // idempotent by request ID.
 type ClusterService interface {
-	// RegisterApp registers an application. Leader only.
-	RegisterApp(ctx context.Context, call CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error)
+	// SubmitJob registers an application. Leader only.
+	SubmitJob(ctx context.Context, call CallInfo, spec model.JobSpec) (api.SubmitJobResponse, error)
 	// FinishApp records the final state reported by an application's driver. Leader only.
 	FinishApp(ctx context.Context, call CallInfo, req api.FinishAppRequest) error
-	// KillApp terminates an application as KILLED. Leader only.
-	KillApp(ctx context.Context, call CallInfo, app model.AppID, reason string) error
+	// KillJob terminates an application as KILLED. Leader only.
+	KillJob(ctx context.Context, call CallInfo, app model.JobID, reason string) error
 	// KillExecutors kills executors. They are replaced unless the target is lowered. Leader only.
 	KillExecutors(ctx context.Context, call CallInfo, req api.KillExecutorsRequest) error
 	// SetTargets sets the target executor count per profile. Leader only.
@@ -37,12 +37,12 @@ type ClusterService interface {
 	// History lists one page of terminated applications and drivers, the latest termination first.
 	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
 	// App returns one application and its executors. It falls back to the history.
-	App(ctx context.Context, req api.AppRequest) (api.AppView, error)
+	App(ctx context.Context, req api.AppRequest) (api.JobView, error)
 	// Workers lists workers.
 	Workers(ctx context.Context) (api.WorkersResponse, error)
-	// WaitApp blocks until the application's ChangeIndex exceeds req.After, the application
+	// WaitJob blocks until the application's ChangeIndex exceeds req.After, the application
 	// terminates or ctx is done.
-	WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error)
+	WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error)
 
 	// Settings returns the cluster settings. SetSettings updates the given keys and is leader only.
 	Settings(ctx context.Context) (model.Settings, error)
@@ -85,24 +85,24 @@ type clusterServer struct {
 	server *Server
 }
 
-func (s *clusterServer) RegisterApp(ctx context.Context, in *pb.RegisterAppRequest) (*pb.RegisterAppResponse, error) {
-	spec := convert.AppSpecFromProto(in.GetSpec())
+func (s *clusterServer) SubmitJob(ctx context.Context, in *pb.SubmitJobRequest) (*pb.SubmitJobResponse, error) {
+	spec := convert.JobSpecFromProto(in.GetSpec())
 	if err := spec.Validate(); err != nil {
 		return nil, fmt.Errorf("register application %s: %w", spec.Name, err)
 	}
-	out, err := s.svc.RegisterApp(ctx, callInfo(ctx), spec)
+	out, err := s.svc.SubmitJob(ctx, callInfo(ctx), spec)
 	if err != nil {
 		return nil, err
 	}
-	return convert.RegisterAppResponseToProto(out), nil
+	return convert.SubmitJobResponseToProto(out), nil
 }
 
 func (s *clusterServer) FinishApp(ctx context.Context, in *pb.FinishAppRequest) (*pb.Empty, error) {
 	return &pb.Empty{}, s.svc.FinishApp(ctx, callInfo(ctx), convert.FinishAppRequestFromProto(in))
 }
 
-func (s *clusterServer) KillApp(ctx context.Context, in *pb.KillAppRequest) (*pb.Empty, error) {
-	return &pb.Empty{}, s.svc.KillApp(ctx, callInfo(ctx), model.AppID(in.GetApp()), in.GetReason())
+func (s *clusterServer) KillJob(ctx context.Context, in *pb.KillJobRequest) (*pb.Empty, error) {
+	return &pb.Empty{}, s.svc.KillJob(ctx, callInfo(ctx), model.JobID(in.GetJob()), in.GetReason())
 }
 
 func (s *clusterServer) KillExecutors(ctx context.Context, in *pb.KillExecutorsRequest) (*pb.Empty, error) {
@@ -145,9 +145,9 @@ func (s *clusterServer) History(ctx context.Context, in *pb.HistoryRequest) (*pb
 	return convert.HistoryViewToProto(out), err
 }
 
-func (s *clusterServer) App(ctx context.Context, in *pb.AppRequest) (*pb.AppView, error) {
+func (s *clusterServer) App(ctx context.Context, in *pb.AppRequest) (*pb.JobView, error) {
 	out, err := s.svc.App(ctx, convert.AppRequestFromProto(in))
-	return convert.AppViewToProto(out), err
+	return convert.JobViewToProto(out), err
 }
 
 func (s *clusterServer) Workers(ctx context.Context, _ *pb.Empty) (*pb.WorkersResponse, error) {
@@ -155,9 +155,9 @@ func (s *clusterServer) Workers(ctx context.Context, _ *pb.Empty) (*pb.WorkersRe
 	return convert.WorkersResponseToProto(out), err
 }
 
-func (s *clusterServer) WaitApp(ctx context.Context, in *pb.WaitAppRequest) (*pb.AppView, error) {
-	out, err := s.svc.WaitApp(ctx, convert.WaitAppRequestFromProto(in))
-	return convert.AppViewToProto(out), err
+func (s *clusterServer) WaitJob(ctx context.Context, in *pb.WaitJobRequest) (*pb.JobView, error) {
+	out, err := s.svc.WaitJob(ctx, convert.WaitJobRequestFromProto(in))
+	return convert.JobViewToProto(out), err
 }
 
 func (s *clusterServer) Settings(ctx context.Context, _ *pb.Empty) (*pb.SettingsView, error) {
@@ -243,12 +243,12 @@ func ClusterClient(c *Conn) ClusterService {
 	return &clusterClient{pb: pb.NewClusterClient(c.cc)}
 }
 
-func (c *clusterClient) RegisterApp(
-	ctx context.Context, call CallInfo, spec model.AppSpec,
-) (api.RegisterAppResponse, error) {
-	in := &pb.RegisterAppRequest{Spec: convert.AppSpecToProto(spec)}
-	out, err := callWrite(withCall(ctx, call), c.pb.RegisterApp, in)
-	return convert.RegisterAppResponseFromProto(out), err
+func (c *clusterClient) SubmitJob(
+	ctx context.Context, call CallInfo, spec model.JobSpec,
+) (api.SubmitJobResponse, error) {
+	in := &pb.SubmitJobRequest{Spec: convert.JobSpecToProto(spec)}
+	out, err := callWrite(withCall(ctx, call), c.pb.SubmitJob, in)
+	return convert.SubmitJobResponseFromProto(out), err
 }
 
 func (c *clusterClient) FinishApp(ctx context.Context, call CallInfo, req api.FinishAppRequest) error {
@@ -256,8 +256,8 @@ func (c *clusterClient) FinishApp(ctx context.Context, call CallInfo, req api.Fi
 	return err
 }
 
-func (c *clusterClient) KillApp(ctx context.Context, call CallInfo, app model.AppID, reason string) error {
-	_, err := callWrite(withCall(ctx, call), c.pb.KillApp, &pb.KillAppRequest{App: string(app), Reason: reason})
+func (c *clusterClient) KillJob(ctx context.Context, call CallInfo, app model.JobID, reason string) error {
+	_, err := callWrite(withCall(ctx, call), c.pb.KillJob, &pb.KillJobRequest{Job: string(app), Reason: reason})
 	return err
 }
 
@@ -291,9 +291,9 @@ func (c *clusterClient) History(ctx context.Context, req api.HistoryRequest) (ap
 	return convert.HistoryViewFromProto(out), err
 }
 
-func (c *clusterClient) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
+func (c *clusterClient) App(ctx context.Context, req api.AppRequest) (api.JobView, error) {
 	out, err := callRead(ctx, c.pb.App, convert.AppRequestToProto(req))
-	return convert.AppViewFromProto(out), err
+	return convert.JobViewFromProto(out), err
 }
 
 func (c *clusterClient) Workers(ctx context.Context) (api.WorkersResponse, error) {
@@ -301,9 +301,9 @@ func (c *clusterClient) Workers(ctx context.Context) (api.WorkersResponse, error
 	return convert.WorkersResponseFromProto(out), err
 }
 
-func (c *clusterClient) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
-	out, err := callRead(ctx, c.pb.WaitApp, convert.WaitAppRequestToProto(req))
-	return convert.AppViewFromProto(out), err
+func (c *clusterClient) WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error) {
+	out, err := callRead(ctx, c.pb.WaitJob, convert.WaitJobRequestToProto(req))
+	return convert.JobViewFromProto(out), err
 }
 
 func (c *clusterClient) Settings(ctx context.Context) (model.Settings, error) {

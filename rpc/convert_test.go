@@ -129,7 +129,7 @@ func roundTripOneof[M any, W proto.Message](toWire func(M) W, fromWire func(W) (
 func TestConvert_RoundTrip(t *testing.T) {
 	t.Parallel()
 	for name, run := range map[string]func(*testing.T){
-		"application spec":       roundTrip(convert.AppSpecToProto, convert.AppSpecFromProto),
+		"application spec":       roundTrip(convert.JobSpecToProto, convert.JobSpecFromProto),
 		"driver spec":            roundTrip(convert.DriverSpecToProto, convert.DriverSpecFromProto),
 		"start Connect server":   roundTrip(convert.StartConnectServerRequestToProto, convert.StartConnectServerRequestFromProto),
 		"Connect servers":        roundTrip(convert.ConnectServersViewToProto, convert.ConnectServersViewFromProto),
@@ -140,7 +140,7 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"log chunk":              roundTrip(convert.LogChunkToProto, convert.LogChunkFromProto),
 		"log batch":              roundTrip(convert.LogBatchToProto, convert.LogBatchFromProto),
 		"archive limits":         roundTrip(convert.ArchiveLimitsToProto, convert.ArchiveLimitsFromProto),
-		"register response":      roundTrip(convert.RegisterAppResponseToProto, convert.RegisterAppResponseFromProto),
+		"register response":      roundTrip(convert.SubmitJobResponseToProto, convert.SubmitJobResponseFromProto),
 		"finish request":         roundTrip(convert.FinishAppRequestToProto, convert.FinishAppRequestFromProto),
 		"kill executors request": roundTrip(convert.KillExecutorsRequestToProto, convert.KillExecutorsRequestFromProto),
 		"set targets request":    roundTrip(convert.SetTargetsRequestToProto, convert.SetTargetsRequestFromProto),
@@ -149,7 +149,7 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"apps response":          roundTrip(convert.AppsResponseToProto, convert.AppsResponseFromProto),
 		"workers response":       roundTrip(convert.WorkersResponseToProto, convert.WorkersResponseFromProto),
 		"app request":            roundTrip(convert.AppRequestToProto, convert.AppRequestFromProto),
-		"wait request":           roundTrip(convert.WaitAppRequestToProto, convert.WaitAppRequestFromProto),
+		"wait request":           roundTrip(convert.WaitJobRequestToProto, convert.WaitJobRequestFromProto),
 		"drain request":          roundTrip(convert.DrainRequestToProto, convert.DrainRequestFromProto),
 		"drain response":         roundTrip(convert.DrainResponseToProto, convert.DrainResponseFromProto),
 		"drain terms":            roundTrip(convert.DrainTermsToProto, convert.DrainTermsFromProto),
@@ -217,14 +217,14 @@ func TestCodec_RepairsInvalidUTF8(t *testing.T) {
 			BootID:    "a\xffb",
 			Offer:     model.Offer{Labels: map[string]string{"k\xfe": "v\xfd"}, Resources: model.Resources{"gpu": {"\xff"}}},
 			Inventory: []model.ExecutorReport{{Reason: "died: \xc3("}},
-			Apps:      []model.AppID{"\xff"},
+			Apps:      []model.JobID{"\xff"},
 		}}
 		got, _ := convert.WorkerUpFromProto(overWire(t, convert.WorkerUpToProto(sent)))
 		want := wire.WorkerUp{Hello: &wire.WorkerHello{
 			BootID:    "a\uFFFDb",
 			Offer:     model.Offer{Labels: map[string]string{"k\uFFFD": "v\uFFFD"}, Resources: model.Resources{"gpu": {"\uFFFD"}}},
 			Inventory: []model.ExecutorReport{{Reason: "died: \uFFFD("}},
-			Apps:      []model.AppID{"\uFFFD"},
+			Apps:      []model.JobID{"\uFFFD"},
 		}}
 		if !cmp.Equal(want, got) {
 			t.Fatalf("unexpected repair:\n%s", cmp.Diff(want, got))
@@ -263,7 +263,7 @@ func TestBatchLen_BoundsSizeAndKeepsOrder(t *testing.T) {
 func TestConvert_ViewCollectionsAreNotNil(t *testing.T) {
 	t.Parallel()
 	worker := convert.WorkerViewFromProto(convert.WorkerViewToProto(api.WorkerView{}))
-	app := convert.AppViewFromProto(convert.AppViewToProto(api.AppView{Executors: []api.ExecutorView{{}}}))
+	app := convert.JobViewFromProto(convert.JobViewToProto(api.JobView{Executors: []api.ExecutorView{{}}}))
 	reason := convert.WhyReasonFromProto(convert.WhyReasonToProto(api.WhyReason{}))
 	for i, v := range []any{
 		worker.Labels, worker.Resources, worker.ResourcesAllocated,

@@ -128,7 +128,7 @@ func TestReadLog_SlowStream(t *testing.T) {
 		}
 		for _, follow := range []bool{false, true} {
 			got := 0
-			req := api.LogRequest{Ref: model.ExecutorRef{App: "app-20261130061500-0001"}, Stream: api.LogStdout, Follow: follow}
+			req := api.LogRequest{Ref: model.ExecutorRef{Job: "app-20261130061500-0001"}, Stream: api.LogStdout, Follow: follow}
 			err := ClusterClient(conn).ReadLog(context.Background(), req, func(api.LogChunk) error { got++; return nil })
 			if err != nil || got != pieces {
 				t.Errorf("followed %v: %d of %d pieces, %v", follow, got, pieces, err)

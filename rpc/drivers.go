@@ -35,7 +35,7 @@ type DriversService interface {
 	ConnectServers(ctx context.Context, page api.Page) (api.ConnectServersView, error)
 	// StartHistoryServer returns the driver of an application's History Server, which it queues if necessary. The
 	// calling master has authorized the viewer. Leader only.
-	StartHistoryServer(ctx context.Context, app model.AppID, viewer string) (model.DriverID, error)
+	StartHistoryServer(ctx context.Context, app model.JobID, viewer string) (model.DriverID, error)
 	// ReadEventLog streams the archived event log for a History Server that the calling worker is launching.
 	// credential is the launch request's Secret.
 	ReadEventLog(

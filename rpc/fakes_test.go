@@ -19,10 +19,10 @@ import (
 // heartbeats.
 type fakeServices struct {
 	ClusterService
-	registerApp   func(context.Context, CallInfo, model.AppSpec) (api.RegisterAppResponse, error)
-	killApp       func(context.Context, CallInfo, model.AppID, string) error
-	waitApp       func(context.Context, api.WaitAppRequest) (api.AppView, error)
-	app           func(context.Context, api.AppRequest) (api.AppView, error)
+	registerApp   func(context.Context, CallInfo, model.JobSpec) (api.SubmitJobResponse, error)
+	killApp       func(context.Context, CallInfo, model.JobID, string) error
+	waitApp       func(context.Context, api.WaitJobRequest) (api.JobView, error)
+	app           func(context.Context, api.AppRequest) (api.JobView, error)
 	status        func(context.Context) (api.ClusterView, error)
 	readLog       func(context.Context, api.LogRequest, func(api.LogChunk) error) error
 	workerSession func(context.Context, WorkerSessionStream) error
@@ -31,30 +31,30 @@ type fakeServices struct {
 	executors     func(context.Context, ExecutorSessionStream) error
 }
 
-func (f *fakeServices) RegisterApp(ctx context.Context, c CallInfo, s model.AppSpec) (api.RegisterAppResponse, error) {
+func (f *fakeServices) SubmitJob(ctx context.Context, c CallInfo, s model.JobSpec) (api.SubmitJobResponse, error) {
 	if f.registerApp == nil {
-		return api.RegisterAppResponse{}, nil
+		return api.SubmitJobResponse{}, nil
 	}
 	return f.registerApp(ctx, c, s)
 }
 
-func (f *fakeServices) KillApp(ctx context.Context, c CallInfo, a model.AppID, r string) error {
+func (f *fakeServices) KillJob(ctx context.Context, c CallInfo, a model.JobID, r string) error {
 	if f.killApp == nil {
 		return nil
 	}
 	return f.killApp(ctx, c, a, r)
 }
 
-func (f *fakeServices) WaitApp(ctx context.Context, r api.WaitAppRequest) (api.AppView, error) {
+func (f *fakeServices) WaitJob(ctx context.Context, r api.WaitJobRequest) (api.JobView, error) {
 	if f.waitApp == nil {
-		return api.AppView{}, nil
+		return api.JobView{}, nil
 	}
 	return f.waitApp(ctx, r)
 }
 
-func (f *fakeServices) App(ctx context.Context, r api.AppRequest) (api.AppView, error) {
+func (f *fakeServices) App(ctx context.Context, r api.AppRequest) (api.JobView, error) {
 	if f.app == nil {
-		return api.AppView{}, nil
+		return api.JobView{}, nil
 	}
 	return f.app(ctx, r)
 }
@@ -336,7 +336,7 @@ func (fakeSchedules) Schedule(context.Context, CallInfo, api.ScheduleRef) (api.S
 
 type fakeSubmissions struct{}
 
-func (fakeSubmissions) Rerun(context.Context, CallInfo, model.AppID) (api.RunResponse, error) {
+func (fakeSubmissions) Rerun(context.Context, CallInfo, model.JobID) (api.RunResponse, error) {
 	return api.RunResponse{}, nil
 }
 
@@ -520,7 +520,7 @@ func (f *fakeServices) StartConnectServer(context.Context, CallInfo, api.StartCo
 	return api.SubmitDriverResponse{}, nil
 }
 
-func (f *fakeServices) StartHistoryServer(context.Context, model.AppID, string) (model.DriverID, error) {
+func (f *fakeServices) StartHistoryServer(context.Context, model.JobID, string) (model.DriverID, error) {
 	return "", nil
 }
 

@@ -22,9 +22,9 @@ func pair(t *testing.T, f *fakeServices) (leader *Server, cut func(), standby *S
 	t.Helper()
 	leader, lis := serve(t, ServerConfig{Leader: ready()}, allServices(f))
 	standby, _ = serve(t, ServerConfig{Leader: leaderAt(leader.Addr().String())}, allServices(&fakeServices{
-		registerApp: func(context.Context, CallInfo, model.AppSpec) (api.RegisterAppResponse, error) {
+		registerApp: func(context.Context, CallInfo, model.JobSpec) (api.SubmitJobResponse, error) {
 			t.Error("standby served a leader-only call")
-			return api.RegisterAppResponse{}, nil
+			return api.SubmitJobResponse{}, nil
 		},
 	}))
 	return leader, lis.cut, standby
@@ -56,7 +56,7 @@ func shortContext(t *testing.T) context.Context {
 	return ctx
 }
 
-var commandSpec = model.AppSpec{
+var commandSpec = model.JobSpec{
 	Name: "app", Kind: model.KindService, Executors: 1,
 	Profile:     model.Profile{MemoryMiB: 1},
 	ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
@@ -66,17 +66,17 @@ func TestForward_PreservesRequestAndMetadata(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()
 	var info CallInfo
-	var spec model.AppSpec
-	_, _, standby := pair(t, &fakeServices{registerApp: func(_ context.Context, c CallInfo, s model.AppSpec) (api.RegisterAppResponse, error) {
+	var spec model.JobSpec
+	_, _, standby := pair(t, &fakeServices{registerApp: func(_ context.Context, c CallInfo, s model.JobSpec) (api.SubmitJobResponse, error) {
 		info, spec = c, s
-		return api.RegisterAppResponse{App: "app-7", Token: "t", Index: 9}, nil
+		return api.SubmitJobResponse{Job: "app-7", Token: "t", Index: 9}, nil
 	}})
 	c := ClusterClient(dial(t, standby.Addr().String(), DialConfig{Principal: "ann"}))
-	got, err := c.RegisterApp(testContext(t), CallInfo{RequestID: "r-7", Base: 3}, commandSpec)
+	got, err := c.SubmitJob(testContext(t), CallInfo{RequestID: "r-7", Base: 3}, commandSpec)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := (api.RegisterAppResponse{App: "app-7", Token: "t", Index: 9}); got != want {
+	if want := (api.SubmitJobResponse{Job: "app-7", Token: "t", Index: 9}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if want := (CallInfo{RequestID: "r-7", Base: 3, Principal: "ann", From: "127.0.0.1"}); info != want {
@@ -90,12 +90,12 @@ func TestForward_PreservesRequestAndMetadata(t *testing.T) {
 func TestForward_ReturnsLeaderError(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()
-	_, _, standby := pair(t, &fakeServices{killApp: func(context.Context, CallInfo, model.AppID, string) error {
-		return model.RejectUnknownApp.Err("no such application")
+	_, _, standby := pair(t, &fakeServices{killApp: func(context.Context, CallInfo, model.JobID, string) error {
+		return model.RejectUnknownJob.Err("no such application")
 	}})
-	err := ClusterClient(dial(t, standby.Addr().String(), DialConfig{})).KillApp(testContext(t), CallInfo{RequestID: "r"}, "a", "")
+	err := ClusterClient(dial(t, standby.Addr().String(), DialConfig{})).KillJob(testContext(t), CallInfo{RequestID: "r"}, "a", "")
 	var rej *model.RejectedError
-	if !errors.As(err, &rej) || rej.Reason != model.RejectUnknownApp || !errors.Is(err, model.ErrNotFound) {
+	if !errors.As(err, &rej) || rej.Reason != model.RejectUnknownJob || !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -106,7 +106,7 @@ func TestForward_SingleHop(t *testing.T) {
 	second, _ := serve(t, ServerConfig{Leader: leaderAt("third:1")}, allServices(&fakeServices{}))
 	first, _ := serve(t, ServerConfig{Leader: leaderAt(second.Addr().String())}, allServices(&fakeServices{}))
 	// The first standby holds the call for CallHold, which is within the test's deadline.
-	err := ClusterClient(dial(t, first.Addr().String(), DialConfig{})).KillApp(testContext(t), CallInfo{RequestID: "r"}, "a", "")
+	err := ClusterClient(dial(t, first.Addr().String(), DialConfig{})).KillJob(testContext(t), CallInfo{RequestID: "r"}, "a", "")
 	if hint, _ := LeaderHint(err); !errors.Is(err, model.ErrNotLeader) || hint != "third:1" {
 		t.Fatalf("got %v", err)
 	}
@@ -116,7 +116,7 @@ func TestForward_NoLeaderServesOnlyStaleReads(t *testing.T) {
 	t.Parallel()
 	withSimStandby(t, "", func(t *testing.T, conn *Conn) {
 		c, ctx := ClusterClient(conn), testContext(t)
-		if err := c.KillApp(shortContext(t), CallInfo{RequestID: "r"}, "a", ""); !errors.Is(err, model.ErrNoLeader) {
+		if err := c.KillJob(shortContext(t), CallInfo{RequestID: "r"}, "a", ""); !errors.Is(err, model.ErrNoLeader) {
 			t.Errorf("a write: %v", err)
 		}
 		if _, err := c.App(shortContext(t), api.AppRequest{ID: "a", Strong: true}); !errors.Is(err, model.ErrNoLeader) {
@@ -131,7 +131,7 @@ func TestForward_NoLeaderServesOnlyStaleReads(t *testing.T) {
 func TestForward_RefusedConnectionIsUnambiguous(t *testing.T) {
 	t.Parallel()
 	withSimStandby(t, "down:7070", func(t *testing.T, conn *Conn) {
-		err := ClusterClient(conn).KillApp(shortContext(t), CallInfo{RequestID: "r"}, "a", "")
+		err := ClusterClient(conn).KillJob(shortContext(t), CallInfo{RequestID: "r"}, "a", "")
 		if !errors.Is(err, model.ErrNoLeader) || errors.Is(err, model.ErrOutcomeUnknown) {
 			t.Fatalf("got %v", err)
 		}
@@ -142,7 +142,7 @@ func TestForward_LostResponseIsOutcomeUnknown(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()
 	var cutLeader func()
-	f := &fakeServices{killApp: func(ctx context.Context, _ CallInfo, _ model.AppID, _ string) error {
+	f := &fakeServices{killApp: func(ctx context.Context, _ CallInfo, _ model.JobID, _ string) error {
 		cutLeader()
 		<-ctx.Done()
 		return ctx.Err()
@@ -151,7 +151,7 @@ func TestForward_LostResponseIsOutcomeUnknown(t *testing.T) {
 	cutLeader = cut
 	for name, addr := range map[string]string{"directly": leader.Addr().String(), "through a standby": standby.Addr().String()} {
 		ctx := testContext(t)
-		err := ClusterClient(dial(t, addr, DialConfig{})).KillApp(ctx, CallInfo{RequestID: "r"}, "a", "")
+		err := ClusterClient(dial(t, addr, DialConfig{})).KillJob(ctx, CallInfo{RequestID: "r"}, "a", "")
 		if !errors.Is(err, model.ErrOutcomeUnknown) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -165,7 +165,7 @@ func TestForward_FollowsLeaderChange(t *testing.T) {
 	addrs := make([]string, 2)
 	for i := range addrs {
 		s, _ := serve(t, ServerConfig{Leader: ready()}, allServices(&fakeServices{
-			killApp: func(context.Context, CallInfo, model.AppID, string) error { served[i]++; return nil },
+			killApp: func(context.Context, CallInfo, model.JobID, string) error { served[i]++; return nil },
 		}))
 		addrs[i] = s.Addr().String()
 	}
@@ -174,7 +174,7 @@ func TestForward_FollowsLeaderChange(t *testing.T) {
 	c := ClusterClient(dial(t, s.Addr().String(), DialConfig{}))
 	for i := range addrs {
 		info.follow(addrs[i])
-		if err := c.KillApp(testContext(t), CallInfo{RequestID: "r"}, "a", ""); err != nil {
+		if err := c.KillJob(testContext(t), CallInfo{RequestID: "r"}, "a", ""); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -286,7 +286,7 @@ func TestForward_LeaderChangeAbortsCall(t *testing.T) {
 	t.Parallel()
 	arrived := make(chan struct{})
 	old, _ := serve(t, ServerConfig{Leader: ready()}, allServices(&fakeServices{
-		killApp: func(ctx context.Context, _ CallInfo, _ model.AppID, _ string) error {
+		killApp: func(ctx context.Context, _ CallInfo, _ model.JobID, _ string) error {
 			close(arrived)
 			<-ctx.Done()
 			return ctx.Err()
@@ -299,7 +299,7 @@ func TestForward_LeaderChangeAbortsCall(t *testing.T) {
 		known.follow("127.0.0.1:1")
 	}()
 	conn := dial(t, standby.Addr().String(), DialConfig{})
-	err := ClusterClient(conn).KillApp(testContext(t), CallInfo{RequestID: "r"}, "a", "")
+	err := ClusterClient(conn).KillJob(testContext(t), CallInfo{RequestID: "r"}, "a", "")
 	if !errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Fatalf("got %v, want outcome unknown", err)
 	}

@@ -189,7 +189,7 @@ func fuzzListener(f *testing.F, service string, seeds ...proto.Message) {
 func FuzzClusterListener(f *testing.F) {
 	testtier.Real(f)
 	fuzzListener(f, "Cluster",
-		&pb.RegisterAppRequest{Spec: convert.AppSpecToProto(commandSpec)},
+		&pb.SubmitJobRequest{Spec: convert.JobSpecToProto(commandSpec)},
 		convert.SetTargetsRequestToProto(api.SetTargetsRequest{App: "a", Totals: map[int]int{0: -1}, Profiles: map[int]model.Profile{1: {Cores: -5}}}),
 		convert.LogRequestToProto(api.LogRequest{Stream: api.LogStdout, Offset: -1 << 63}))
 }

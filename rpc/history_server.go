@@ -14,7 +14,7 @@ import (
 func (s *driversServer) StartHistoryServer(
 	ctx context.Context, in *pb.StartHistoryServerRequest,
 ) (*pb.SubmitDriverResponse, error) {
-	id, err := s.svc.StartHistoryServer(ctx, model.AppID(in.GetApp()), model.PrintableName(in.GetViewer()))
+	id, err := s.svc.StartHistoryServer(ctx, model.JobID(in.GetApp()), model.PrintableName(in.GetViewer()))
 	return &pb.SubmitDriverResponse{Driver: string(id)}, err
 }
 
@@ -27,7 +27,7 @@ func (s *driversServer) ReadEventLog(in *pb.ReadEventLogRequest, ss grpc.ServerS
 }
 
 func (c *driversClient) StartHistoryServer(
-	ctx context.Context, app model.AppID, viewer string,
+	ctx context.Context, app model.JobID, viewer string,
 ) (model.DriverID, error) {
 	out, err := callRead(ctx, c.pb.StartHistoryServer, &pb.StartHistoryServerRequest{App: string(app), Viewer: viewer})
 	return model.DriverID(out.GetDriver()), err

@@ -42,7 +42,7 @@ func kill(t *testing.T, addr string) <-chan error {
 	t.Helper()
 	c, ctx := ClusterClient(dial(t, addr, DialConfig{})), testContext(t)
 	done := make(chan error, 1)
-	go func() { done <- c.KillApp(ctx, CallInfo{RequestID: "r-1", Base: 4}, "a", "") }()
+	go func() { done <- c.KillJob(ctx, CallInfo{RequestID: "r-1", Base: 4}, "a", "") }()
 	return done
 }
 
@@ -60,7 +60,7 @@ func readStrongly(t *testing.T, addr string) <-chan error {
 
 // counted returns services that count the requests sent by kill.
 func counted(n *atomic.Int32) *fakeServices {
-	return &fakeServices{killApp: func(_ context.Context, c CallInfo, _ model.AppID, _ string) error {
+	return &fakeServices{killApp: func(_ context.Context, c CallInfo, _ model.JobID, _ string) error {
 		if c.RequestID == "r-1" && c.Base == 4 {
 			n.Add(1)
 		}
@@ -165,7 +165,7 @@ func TestHold_RetriesUnknownOutcomeAtNewLeader(t *testing.T) {
 	known := leaderAt("")
 	var repeats atomic.Int32
 	old, lis := serve(t, ServerConfig{Leader: ready()}, allServices(&fakeServices{
-		killApp: func(ctx context.Context, _ CallInfo, _ model.AppID, _ string) error {
+		killApp: func(ctx context.Context, _ CallInfo, _ model.JobID, _ string) error {
 			if repeats.Add(1) == 1 {
 				cutLeader()
 			}
@@ -216,7 +216,7 @@ func TestHold_RespondsBeforeDeadline(t *testing.T) {
 	withSimStandby(t, "", func(t *testing.T, conn *Conn) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		err := ClusterClient(conn).KillApp(ctx, CallInfo{RequestID: "r"}, "a", "")
+		err := ClusterClient(conn).KillJob(ctx, CallInfo{RequestID: "r"}, "a", "")
 		if !errors.Is(err, model.ErrNoLeader) || errors.Is(err, model.ErrOutcomeUnknown) || !FromService(err) {
 			t.Fatalf("got %v", err)
 		}
@@ -227,12 +227,12 @@ func TestHold_Limits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := NewServer(ServerConfig{Leader: leaderAt("")}, Services{})
-		m := methodTable()["/hearth.cluster.v1.Cluster/KillApp"]
+		m := methodTable()["/hearth.cluster.v1.Cluster/KillJob"]
 		if !m.needsRequestID {
 			t.Fatal("the table has no such method")
 		}
 		began := time.Now()
-		_, err := s.atLeader(t.Context(), "KillApp", m, nil, nil)
+		_, err := s.atLeader(t.Context(), "KillJob", m, nil, nil)
 		if took := time.Since(began); !errors.Is(err, model.ErrNoLeader) || took != CallHold {
 			t.Errorf("got %v after %s, want no leader after %s", err, took, CallHold)
 		}
@@ -242,7 +242,7 @@ func TestHold_Limits(t *testing.T) {
 			}
 		}
 		began = time.Now()
-		_, err = s.atLeader(t.Context(), "KillApp", m, nil, nil)
+		_, err = s.atLeader(t.Context(), "KillJob", m, nil, nil)
 		if took := time.Since(began); !errors.Is(err, model.ErrNoLeader) || took != 0 {
 			t.Errorf("got %v after %s with %d calls held, want ErrNoLeader immediately", err, took, MaxHeldCalls)
 		}

@@ -30,7 +30,7 @@ func TestDial_BlackHoleTimesOut(t *testing.T) {
 		if d := time.Since(began); d > 5*time.Second || !errors.Is(err, model.ErrUnavailable) {
 			t.Fatalf("after %s: %v", d, err)
 		}
-		err = ClusterClient(conn).KillApp(context.Background(), CallInfo{RequestID: "r"}, "a", "")
+		err = ClusterClient(conn).KillJob(context.Background(), CallInfo{RequestID: "r"}, "a", "")
 		if errors.Is(err, model.ErrOutcomeUnknown) {
 			t.Fatalf("nothing was sent, but: %v", err)
 		}

@@ -89,8 +89,8 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		viewerOrMember = auth.Rule{Certs: members, MinRole: model.RoleViewer, Drivers: true}
 	)
 	return map[string]method{
-		pb.Cluster_RegisterApp_FullMethodName:        {route: proposal, rule: submitterOrDriver},
-		pb.Cluster_KillApp_FullMethodName:            {route: proposal, rule: submitterOrDriver},
+		pb.Cluster_SubmitJob_FullMethodName:          {route: proposal, rule: submitterOrDriver},
+		pb.Cluster_KillJob_FullMethodName:            {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_KillExecutors_FullMethodName:      {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_FinishApp_FullMethodName:          {route: proposal, rule: sessionToken},
 		pb.Cluster_SetTargets_FullMethodName:         {route: proposal, rule: sessionToken},
@@ -107,7 +107,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_Apps_FullMethodName:               {route: local, rule: viewerOrDriver},
 		pb.Cluster_History_FullMethodName:            {route: local, rule: viewerOrDriver},
 		pb.Cluster_App_FullMethodName:                {route: optionallyStrong, rule: viewerOrDriver},
-		pb.Cluster_WaitApp_FullMethodName:            {route: blocking, rule: viewerOrDriver},
+		pb.Cluster_WaitJob_FullMethodName:            {route: blocking, rule: viewerOrDriver},
 		pb.Cluster_Workers_FullMethodName:            {route: local, rule: viewerOrDriver},
 		pb.Cluster_Settings_FullMethodName:           {route: local, rule: viewerOrDriver},
 		pb.Cluster_ReadLog_FullMethodName:            {route: blocking, rule: viewerOrDriver},

@@ -49,12 +49,12 @@ func TestSimRenewal_NoFailedCalls(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		fake := &fakeServices{waitApp: func(ctx context.Context, _ api.WaitAppRequest) (api.AppView, error) {
+		fake := &fakeServices{waitApp: func(ctx context.Context, _ api.WaitJobRequest) (api.JobView, error) {
 			select {
 			case <-time.After(7 * time.Second):
-				return api.AppView{}, nil
+				return api.JobView{}, nil
 			case <-ctx.Done():
-				return api.AppView{}, ctx.Err()
+				return api.JobView{}, ctx.Err()
 			}
 		}}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -80,7 +80,7 @@ func TestSimRenewal_NoFailedCalls(t *testing.T) {
 		began, calls := time.Now(), 0
 		long := make(chan error, 1)
 		wait := func() {
-			_, err := client.WaitApp(ctx, api.WaitAppRequest{App: "app-1"})
+			_, err := client.WaitJob(ctx, api.WaitJobRequest{Job: "app-1"})
 			long <- err
 		}
 		go wait()

@@ -26,13 +26,13 @@ func TestServer_ReceivesCallInfo(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()
 	var got CallInfo
-	f := &fakeServices{killApp: func(_ context.Context, c CallInfo, _ model.AppID, _ string) error {
+	f := &fakeServices{killApp: func(_ context.Context, c CallInfo, _ model.JobID, _ string) error {
 		got = c
 		return nil
 	}}
 	s, _ := serve(t, ServerConfig{}, allServices(f))
 	c := ClusterClient(dial(t, s.Addr().String(), DialConfig{Principal: "ann\nx"}))
-	if err := c.KillApp(testContext(t), CallInfo{RequestID: "r-1", Base: 1<<63 + 5}, "app-1", ""); err != nil {
+	if err := c.KillJob(testContext(t), CallInfo{RequestID: "r-1", Base: 1<<63 + 5}, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
 	if want := (CallInfo{RequestID: "r-1", Base: 1<<63 + 5, Principal: "ann?x", From: "127.0.0.1"}); got != want {
@@ -46,7 +46,7 @@ func TestServer_RequiresRequestID(t *testing.T) {
 	s, _ := serve(t, ServerConfig{}, allServices(&fakeServices{}))
 	c := ClusterClient(dial(t, s.Addr().String(), DialConfig{}))
 	for _, id := range []string{"", strings.Repeat("x", model.MaxRequestIDBytes+1)} {
-		if err := c.KillApp(testContext(t), CallInfo{RequestID: id}, "app-1", ""); !errors.Is(err, model.ErrInvalid) {
+		if err := c.KillJob(testContext(t), CallInfo{RequestID: id}, "app-1", ""); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("request id of %d bytes: %v", len(id), err)
 		}
 	}
@@ -57,7 +57,7 @@ func TestServer_RecoversFromPanic(t *testing.T) {
 	t.Parallel()
 	f := &fakeServices{
 		status:        func(context.Context) (api.ClusterView, error) { panic("boom") },
-		killApp:       func(context.Context, CallInfo, model.AppID, string) error { panic("boom") },
+		killApp:       func(context.Context, CallInfo, model.JobID, string) error { panic("boom") },
 		workerSession: func(context.Context, WorkerSessionStream) error { panic("boom") },
 	}
 	s, _ := serve(t, ServerConfig{}, allServices(f))
@@ -66,7 +66,7 @@ func TestServer_RecoversFromPanic(t *testing.T) {
 	if _, err := c.Status(ctx); err == nil || !strings.Contains(err.Error(), "internal error") {
 		t.Errorf("a panicking read: %v", err)
 	}
-	if err := c.KillApp(ctx, CallInfo{RequestID: "r"}, "a", ""); !errors.Is(err, model.ErrOutcomeUnknown) {
+	if err := c.KillJob(ctx, CallInfo{RequestID: "r"}, "a", ""); !errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Errorf("a panicking change: %v", err)
 	}
 	ws, err := OpenWorkerSession(ctx, conn)
@@ -163,15 +163,15 @@ func TestServer_RejectsOversizedRequest(t *testing.T) {
 	t.Parallel()
 	s, _ := serve(t, ServerConfig{}, allServices(&fakeServices{}))
 	c := ClusterClient(dial(t, s.Addr().String(), DialConfig{}))
-	err := c.KillApp(testContext(t), CallInfo{RequestID: "r"}, "a", strings.Repeat("x", MaxMessageBytes+1))
+	err := c.KillJob(testContext(t), CallInfo{RequestID: "r"}, "a", strings.Repeat("x", MaxMessageBytes+1))
 	if !errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Fatalf("got %v", err)
 	}
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: "big", Kind: model.KindService,
 		ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: "f", Data: make([]byte, model.MaxSpecBytes+1)}}},
 	}
-	if _, err := c.RegisterApp(testContext(t), CallInfo{RequestID: "r"}, spec); !errors.Is(err, model.ErrTooLarge) || !errors.Is(err, model.ErrInvalid) {
+	if _, err := c.SubmitJob(testContext(t), CallInfo{RequestID: "r"}, spec); !errors.Is(err, model.ErrTooLarge) || !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -185,10 +185,10 @@ func TestServer_StopCancelsBlockingCalls(t *testing.T) {
 func testStopCancelsBlockingCalls(t *testing.T) {
 	inside := make(chan struct{}, 2)
 	f := &fakeServices{}
-	f.waitApp = func(ctx context.Context, _ api.WaitAppRequest) (api.AppView, error) {
+	f.waitApp = func(ctx context.Context, _ api.WaitJobRequest) (api.JobView, error) {
 		inside <- struct{}{}
 		<-ctx.Done()
-		return api.AppView{}, ctx.Err()
+		return api.JobView{}, ctx.Err()
 	}
 	f.driverSession = func(ctx context.Context, _ DriverSessionStream) error {
 		inside <- struct{}{}
@@ -212,7 +212,7 @@ func testStopCancelsBlockingCalls(t *testing.T) {
 	defer ds.Close()
 	waited := make(chan error, 1)
 	go func() {
-		_, err := ClusterClient(conn).WaitApp(testContext(t), api.WaitAppRequest{})
+		_, err := ClusterClient(conn).WaitJob(testContext(t), api.WaitJobRequest{})
 		waited <- err
 	}()
 	<-inside

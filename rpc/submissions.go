@@ -12,7 +12,7 @@ import (
 // SubmissionService gives access to what users have submitted.
 type SubmissionService interface {
 	// Rerun starts a terminated job again, as its owner. Leader only.
-	Rerun(ctx context.Context, call CallInfo, id model.AppID) (api.RunResponse, error)
+	Rerun(ctx context.Context, call CallInfo, id model.JobID) (api.RunResponse, error)
 	// ReadSubmission returns what was submitted for a job or a schedule. Leader only.
 	ReadSubmission(ctx context.Context, call CallInfo, req api.SubmissionRequest) (model.Submission, error)
 }
@@ -20,7 +20,7 @@ type SubmissionService interface {
 func submissionToProto(s model.Submission) *pb.Submission {
 	out := &pb.Submission{PythonLock: s.PythonLock}
 	if s.App != nil {
-		out.App = convert.AppSpecToProto(*s.App)
+		out.App = convert.JobSpecToProto(*s.App)
 	}
 	if s.Driver != nil {
 		out.Driver = convert.DriverSpecToProto(*s.Driver)
@@ -31,7 +31,7 @@ func submissionToProto(s model.Submission) *pb.Submission {
 func submissionFromProto(in *pb.Submission) model.Submission {
 	s := model.Submission{PythonLock: in.GetPythonLock()}
 	if in.GetApp() != nil {
-		s.App = new(convert.AppSpecFromProto(in.GetApp()))
+		s.App = new(convert.JobSpecFromProto(in.GetApp()))
 	}
 	if in.GetDriver() != nil {
 		s.Driver = new(convert.DriverSpecFromProto(in.GetDriver()))
@@ -45,7 +45,7 @@ type submissionsServer struct {
 }
 
 func (s *submissionsServer) Rerun(ctx context.Context, in *pb.RerunRequest) (*pb.RunResponse, error) {
-	out, err := s.svc.Rerun(ctx, callInfo(ctx), model.AppID(in.GetId()))
+	out, err := s.svc.Rerun(ctx, callInfo(ctx), model.JobID(in.GetId()))
 	return convert.RunResponseToProto(out), err
 }
 
@@ -63,7 +63,7 @@ func SubmissionClient(c *Conn) SubmissionService {
 	return &submissionsClient{pb: pb.NewSubmissionsClient(c.cc)}
 }
 
-func (c *submissionsClient) Rerun(ctx context.Context, call CallInfo, id model.AppID) (api.RunResponse, error) {
+func (c *submissionsClient) Rerun(ctx context.Context, call CallInfo, id model.JobID) (api.RunResponse, error) {
 	out, err := callWrite(withCall(ctx, call), c.pb.Rerun, &pb.RerunRequest{Id: string(id)})
 	return convert.RunResponseFromProto(out), err
 }

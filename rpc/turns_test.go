@@ -33,10 +33,10 @@ func unguarded(t *testing.T, f *fakeServices) (*Server, DialFunc) {
 
 // slowApp returns services in which App computes for 300 ms, and counts those calls.
 func slowApp(served *atomic.Int64) *fakeServices {
-	return &fakeServices{app: func(context.Context, api.AppRequest) (api.AppView, error) {
+	return &fakeServices{app: func(context.Context, api.AppRequest) (api.JobView, error) {
 		served.Add(1)
 		time.Sleep(300 * time.Millisecond)
-		return api.AppView{}, nil
+		return api.JobView{}, nil
 	}}
 }
 
@@ -127,7 +127,7 @@ func TestTurns_LargeRequestOfAUserInDebtIsNotDecoded(t *testing.T) {
 		s, as := guarded(t, &fakeServices{})
 		garbage := &rawFrame{data: bytes.Repeat([]byte{0xff}, 2*maxUnpacedBytes)}
 		for _, want := range []error{model.ErrInvalid, model.ErrOverloaded} {
-			err := as("submitter").cc.Invoke(t.Context(), pb.Cluster_RegisterApp_FullMethodName, garbage, &rawFrame{})
+			err := as("submitter").cc.Invoke(t.Context(), pb.Cluster_SubmitJob_FullMethodName, garbage, &rawFrame{})
 			if !errors.Is(fromStatus(err), want) {
 				t.Errorf("got %v, want %v", err, want)
 			}
@@ -147,7 +147,7 @@ func TestTurns_StandbyKeepsABurstFromTheLeader(t *testing.T) {
 				t.Fatal(err)
 			}
 			serve(t, ServerConfig{Listener: lis, Leader: leader, Dial: host.Dial}, allServices(&fakeServices{
-				killApp: func(ctx context.Context, call CallInfo, _ model.AppID, _ string) error {
+				killApp: func(ctx context.Context, call CallInfo, _ model.JobID, _ string) error {
 					limit.TurnFrom(ctx).End()
 					arrived.Add(1)
 					if call.Principal == "ann" {
@@ -164,7 +164,7 @@ func TestTurns_StandbyKeepsABurstFromTheLeader(t *testing.T) {
 		var calls sync.WaitGroup
 		kill := func(user string) {
 			calls.Go(func() {
-				if err := standby.KillApp(t.Context(), CallInfo{RequestID: "r", Principal: user}, "app", ""); err != nil {
+				if err := standby.KillJob(t.Context(), CallInfo{RequestID: "r", Principal: user}, "app", ""); err != nil {
 					t.Error(err)
 				}
 			})
@@ -193,7 +193,7 @@ func TestTurns_DeniedCallsArePaced(t *testing.T) {
 			}
 			_ = s.callQueue.Pace(t.Context(), user, time.Minute)
 			began := time.Now()
-			err := ClusterClient(as(who)).KillApp(t.Context(), CallInfo{RequestID: "r"}, "app", "")
+			err := ClusterClient(as(who)).KillJob(t.Context(), CallInfo{RequestID: "r"}, "app", "")
 			if err == nil || errors.Is(err, model.ErrOverloaded) || time.Since(began) < limit.MaxWait {
 				t.Errorf("%s got %v after %s, want a denial after %s", who, err, time.Since(began), limit.MaxWait)
 			}

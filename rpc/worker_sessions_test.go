@@ -43,7 +43,7 @@ func pop[M any](list *[]*M) (*M, error) {
 // drawLaunches generates requests for a few applications, each with a fixed spec.
 func drawLaunches(t *rapid.T) []wire.WorkerDown {
 	rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
-	specs := make(map[model.AppID]wire.LaunchSpec)
+	specs := make(map[model.JobID]wire.LaunchSpec)
 	list := make([]wire.WorkerDown, rapid.IntRange(1, 20).Draw(t, "requests"))
 	for i := range list {
 		if rapid.IntRange(0, 9).Draw(t, "kind") == 0 {
@@ -52,11 +52,11 @@ func drawLaunches(t *rapid.T) []wire.WorkerDown {
 		}
 		l := &wire.LaunchRequest{}
 		fill(rnd, reflect.ValueOf(l).Elem())
-		l.Ref.App = rapid.SampledFrom([]model.AppID{"app-20261130061500-0001", "app-20261130061500-0002", "driver-20261130061500-0001"}).Draw(t, "app")
-		if spec, known := specs[l.Ref.App]; known && !model.IsDriver(l.Ref.App) {
+		l.Ref.Job = rapid.SampledFrom([]model.JobID{"app-20261130061500-0001", "app-20261130061500-0002", "driver-20261130061500-0001"}).Draw(t, "app")
+		if spec, known := specs[l.Ref.Job]; known && !model.IsDriver(l.Ref.Job) {
 			l.Spec = spec
 		}
-		specs[l.Ref.App] = l.Spec
+		specs[l.Ref.Job] = l.Spec
 		l.Fence = wire.Fence{Term: 3, ViewIndex: uint64(rapid.IntRange(7, 8).Draw(t, "view"))}
 		l.MasterAddr = []string{"10.0.0.1:7070"}
 		list[i].Launch = l
@@ -98,8 +98,8 @@ func TestLaunchBatch_SendsSpecOnce(t *testing.T) {
 	var list []wire.WorkerDown
 	for n := range 64 {
 		list = append(list, wire.WorkerDown{Launch: &wire.LaunchRequest{
-			Ref:  model.ExecutorRef{App: "app-20261130061500-0001", Executor: model.ExecutorID(n)},
-			Spec: wire.LaunchSpec{Kind: model.KindJob, Gang: &wire.Gang{Hosts: []string{"a"}}}, Index: n,
+			Ref:  model.ExecutorRef{Job: "app-20261130061500-0001", Executor: model.ExecutorID(n)},
+			Spec: wire.LaunchSpec{Kind: model.KindBatch, Gang: &wire.Gang{Hosts: []string{"a"}}}, Index: n,
 		}})
 	}
 	if err := leader.SendAll(list); err != nil {

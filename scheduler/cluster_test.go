@@ -13,9 +13,9 @@ type cluster struct {
 	settings model.Settings
 	workers  []*model.Worker
 	used     map[model.WorkerID]model.Usage
-	apps     []*model.App
-	running  map[model.AppID][]model.Placement // in order of executor id
-	blocked  map[model.AppID]bool
+	apps     []*model.Job
+	running  map[model.JobID][]model.Placement // in order of executor id
+	blocked  map[model.JobID]bool
 
 	waiting        []*model.Driver
 	holding        []*model.Driver
@@ -24,16 +24,16 @@ type cluster struct {
 	driverCores    int
 	maxDriverCores int
 
-	excluded map[model.AppID]map[model.WorkerID]bool
+	excluded map[model.JobID]map[model.WorkerID]bool
 }
 
 func newCluster(change ...func(*model.Settings)) *cluster {
 	c := &cluster{
 		settings: model.DefaultSettings(),
 		used:     make(map[model.WorkerID]model.Usage),
-		running:  make(map[model.AppID][]model.Placement),
-		blocked:  make(map[model.AppID]bool),
-		excluded: make(map[model.AppID]map[model.WorkerID]bool),
+		running:  make(map[model.JobID][]model.Placement),
+		blocked:  make(map[model.JobID]bool),
+		excluded: make(map[model.JobID]map[model.WorkerID]bool),
 	}
 	for _, f := range change {
 		f(&c.settings)
@@ -66,7 +66,7 @@ func (c *cluster) SchedulableWorkers(f func(*model.Worker, model.Usage) bool) {
 	}
 }
 
-func (c *cluster) ActiveApps(f func(*model.App) bool) {
+func (c *cluster) ActiveApps(f func(*model.Job) bool) {
 	for _, a := range c.apps {
 		if !a.State.Terminal() && !f(a) {
 			return
@@ -83,7 +83,7 @@ func (c *cluster) SchedulableWorker(id model.WorkerID) (*model.Worker, model.Usa
 	return nil, model.Usage{}, false
 }
 
-func (c *cluster) ActiveApp(id model.AppID) (*model.App, bool) {
+func (c *cluster) ActiveApp(id model.JobID) (*model.Job, bool) {
 	for _, a := range c.apps {
 		if a.ID == id {
 			return a, !a.State.Terminal()
@@ -153,13 +153,13 @@ func (c *cluster) DriverCursor() model.WorkerID { return c.cursor }
 
 func (c *cluster) DriverCores() (cores, most int) { return c.driverCores, c.maxDriverCores }
 
-func (c *cluster) AppBlocked(app model.AppID) bool { return c.blocked[app] }
+func (c *cluster) AppBlocked(app model.JobID) bool { return c.blocked[app] }
 
 func (c *cluster) DriverExcluded(*model.Driver) map[model.WorkerID]bool { return nil }
 
 func (c *cluster) HasWorkerExclusions() bool { return false }
 
-func (c *cluster) Excluded(a *model.App) map[model.WorkerID]bool { return c.excluded[a.ID] }
+func (c *cluster) Excluded(a *model.Job) map[model.WorkerID]bool { return c.excluded[a.ID] }
 
 // worker adds an ALIVE worker with GPU addresses 0 to gpus-1.
 func (c *cluster) worker(id string, cores int, memoryMiB int64, gpus int) {
@@ -186,10 +186,10 @@ func (c *cluster) equalWorkers(n, cores int, memoryMiB int64) {
 }
 
 // app registers an application with an unlimited target.
-func (c *cluster) app(id string, coresMax int, prof model.Profile) *model.App {
-	a := &model.App{
-		ID: model.AppID(id), Number: uint64(len(c.apps)) + 1, State: model.AppWaiting,
-		Spec:     model.AppSpec{CoresMax: coresMax, Profile: prof},
+func (c *cluster) app(id string, coresMax int, prof model.Profile) *model.Job {
+	a := &model.Job{
+		ID: model.JobID(id), Number: uint64(len(c.apps)) + 1, State: model.JobWaiting,
+		Spec:     model.JobSpec{CoresMax: coresMax, Profile: prof},
 		Profiles: map[int]model.Profile{0: prof},
 		Targets:  map[int]int{0: model.TargetUnlimited},
 		Live:     map[int]int{},
@@ -198,7 +198,7 @@ func (c *cluster) app(id string, coresMax int, prof model.Profile) *model.App {
 	return a
 }
 
-func (c *cluster) exclude(app model.AppID, w model.WorkerID) {
+func (c *cluster) exclude(app model.JobID, w model.WorkerID) {
 	if c.excluded[app] == nil {
 		c.excluded[app] = make(map[model.WorkerID]bool)
 	}
@@ -207,7 +207,7 @@ func (c *cluster) exclude(app model.AppID, w model.WorkerID) {
 	a.Excluded = append(a.Excluded, model.Exclusion{Worker: w})
 }
 
-func (c *cluster) find(app model.AppID) *model.App {
+func (c *cluster) find(app model.JobID) *model.Job {
 	for _, a := range c.apps {
 		if a.ID == app {
 			return a
@@ -219,7 +219,7 @@ func (c *cluster) find(app model.AppID) *model.App {
 // apply charges a plan as the replicated state does.
 func (c *cluster) apply(plan []model.Placement) {
 	for _, p := range plan {
-		a := c.find(p.App)
+		a := c.find(p.Job)
 		a.Live[p.Profile]++
 		a.CoresGranted += p.Cores
 		u := c.used[p.Worker].Clone()
@@ -233,7 +233,7 @@ func (c *cluster) apply(plan []model.Placement) {
 			u.Resources[name] = append(u.Resources[name], addrs...)
 		}
 		c.used[p.Worker] = u
-		c.running[p.App] = append(c.running[p.App], p)
+		c.running[p.Job] = append(c.running[p.Job], p)
 	}
 }
 
@@ -246,7 +246,7 @@ func (c *cluster) pass() []model.Placement {
 
 // end frees the n oldest executors of an application (-1 = all).
 func (c *cluster) end(app string, n int) {
-	a := c.find(model.AppID(app))
+	a := c.find(model.JobID(app))
 	all := c.running[a.ID]
 	if n < 0 {
 		n = len(all)
@@ -271,7 +271,7 @@ func (c *cluster) end(app string, n int) {
 func show(plan []model.Placement) string {
 	var out []string
 	for _, p := range plan {
-		s := string(p.App)
+		s := string(p.Job)
 		if p.Profile != 0 {
 			s += fmt.Sprintf("/%d", p.Profile)
 		}

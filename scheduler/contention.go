@@ -89,7 +89,7 @@ func requestsOf(v View) (requests []request) {
 		}
 		requests[at].count += count
 	}
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		for _, id := range slices.Sorted(maps.Keys(a.Profiles)) {
 			add(a.Tenant(), a.Profiles[id], processesOf(a, id))
 		}
@@ -106,7 +106,7 @@ func requestsOf(v View) (requests []request) {
 
 // processesOf returns how many executors of a profile run or are wanted. Unlike model.Wanted, it does not
 // drop while a victim stops.
-func processesOf(a *model.App, profile int) int {
+func processesOf(a *model.Job, profile int) int {
 	target := a.Targets[profile]
 	switch {
 	case a.ContextStopped:
@@ -114,8 +114,8 @@ func processesOf(a *model.App, profile int) int {
 	case target == model.TargetUnlimited:
 		target = model.MaxExecutors
 	}
-	if a.Job != nil {
-		target = min(target, a.Spec.Completions-a.Completed-a.Job.Failed)
+	if a.Batch != nil {
+		target = min(target, a.Spec.Completions-a.Completed-a.Batch.Failed)
 	}
 	return max(target, a.Live[profile], model.Wanted(a, profile))
 }

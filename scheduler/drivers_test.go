@@ -115,7 +115,7 @@ func TestDrivers_LimitCountsPlaced(t *testing.T) {
 	}
 	c.settle(placed)
 	c.waiting = []*model.Driver{driver("d4", 1, 1, nil), driver("d5", 1, 1, nil), driver("d6", 1, 1, nil)}
-	placed = ix.Pass(c, Changes{Apps: []model.AppID{"d4", "d5", "d6"}}, Options{}).Drivers
+	placed = ix.Pass(c, Changes{Apps: []model.JobID{"d4", "d5", "d6"}}, Options{}).Drivers
 	if diff := cmp.Diff("d4 w1", showDrivers(placed)); diff != "" {
 		t.Errorf("placed (-want +got):\n%s", diff)
 	}

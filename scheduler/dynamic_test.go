@@ -81,7 +81,7 @@ func TestPlan_DynamicAllocation(t *testing.T) {
 	}
 }
 
-func (c *cluster) request(t *testing.T, a *model.App, do string) {
+func (c *cluster) request(t *testing.T, a *model.Job, do string) {
 	t.Helper()
 	n := 0
 	switch {
@@ -103,7 +103,7 @@ func (c *cluster) request(t *testing.T, a *model.App, do string) {
 	}
 }
 
-func (c *cluster) allocation(a *model.App) string {
+func (c *cluster) allocation(a *model.Job) string {
 	var cores []string
 	for _, p := range c.running[a.ID] {
 		cores = append(cores, fmt.Sprint(p.Cores))

@@ -23,7 +23,7 @@ type Index struct {
 
 	read    bool // the first full read is done
 	workers []model.WorkerID
-	apps    []model.AppID
+	apps    []model.JobID
 	placed  []model.DriverID
 }
 
@@ -86,7 +86,7 @@ func (ix *Index) readAll(v View, settings model.Settings) {
 	}
 	ix.drivers.readAll(v)
 	ix.queue.mark++
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		ix.readApp(v, a)
 		return true
 	})
@@ -112,7 +112,7 @@ func (ix *Index) readChanges(v View, changed Changes) {
 			}
 		}
 	}
-	for _, ids := range [][]model.AppID{changed.Apps, ix.apps} {
+	for _, ids := range [][]model.JobID{changed.Apps, ix.apps} {
 		for _, id := range ids {
 			if a, ok := v.ActiveApp(id); ok {
 				ix.readApp(v, a)
@@ -127,7 +127,7 @@ func (ix *Index) readChanges(v View, changed Changes) {
 	}
 }
 
-func (ix *Index) readApp(v View, a *model.App) {
+func (ix *Index) readApp(v View, a *model.Job) {
 	left := model.UnheldCores(a, ix.settings)
 	ix.queue.set(a, left, func() bool { return v.AppBlocked(a.ID) })
 }

@@ -18,11 +18,11 @@ type history struct {
 	*cluster
 	changed Changes
 	blocked map[model.WorkerID]bool // backs Options.WorkerBlocked; not part of Changes
-	held    map[model.AppID]bool    // backs Options.SkipApp; not part of Changes
+	held    map[model.JobID]bool    // backs Options.SkipApp; not part of Changes
 }
 
 func newHistory(c *cluster) *history {
-	return &history{cluster: c, blocked: map[model.WorkerID]bool{}, held: map[model.AppID]bool{}}
+	return &history{cluster: c, blocked: map[model.WorkerID]bool{}, held: map[model.JobID]bool{}}
 }
 
 // editWorker replaces a worker with a copy, because view records are immutable.
@@ -33,7 +33,7 @@ func (h *history) editWorker(i int) *model.Worker {
 	return w
 }
 
-func (h *history) editApp(i int) *model.App {
+func (h *history) editApp(i int) *model.Job {
 	a := h.apps[i].Clone()
 	h.apps[i] = a
 	h.changed.Apps = append(h.changed.Apps, a.ID)
@@ -80,7 +80,7 @@ func (h *history) toApp(t *rapid.T, what string, i int) {
 			h.changed.Workers = append(h.changed.Workers, p.Worker)
 		}
 		h.end(string(a.ID), -1)
-		a.State = model.AppFinished
+		a.State = model.JobFinished
 	case "target":
 		a.Targets[rapid.IntRange(0, len(a.Profiles)-1).Draw(t, "profile")] = rapid.IntRange(-1, 6).Draw(t, "target")
 	case "grown": // add a profile
@@ -121,7 +121,7 @@ func (h *history) toWorker(t *rapid.T, what string, i, app int) {
 func (h *history) options() Options {
 	return Options{
 		WorkerBlocked: func(id model.WorkerID) bool { return h.blocked[id] },
-		SkipApp:       func(id model.AppID) bool { return h.held[id] },
+		SkipApp:       func(id model.JobID) bool { return h.held[id] },
 	}
 }
 
@@ -196,7 +196,7 @@ func TestIndex_WorkerWithRemovedAddress(t *testing.T) {
 	h.worker("w5", 4, 1024, 1) // gpu 1 is in use and gone
 	h.app("b", 1, model.Profile{MemoryMiB: 128, Resources: map[string]int{"gpu": 1}})
 	h.app("c", 1, model.Profile{MemoryMiB: 128})
-	h.changed = Changes{Apps: []model.AppID{"b", "c"}, Workers: []model.WorkerID{"w5"}}
+	h.changed = Changes{Apps: []model.JobID{"b", "c"}, Workers: []model.WorkerID{"w5"}}
 	pass("")
 
 	endOne()
@@ -208,7 +208,7 @@ func TestIndex_WorkerWithRemovedAddress(t *testing.T) {
 func (h *history) applyToCopies(plan []model.Placement) {
 	for _, p := range plan {
 		for i, a := range h.apps {
-			if a.ID == p.App {
+			if a.ID == p.Job {
 				h.apps[i] = a.Clone()
 			}
 		}
@@ -232,7 +232,7 @@ func TestPlan_BoundedPassesMatchSinglePass(t *testing.T) {
 		count := func(plan []model.Placement) map[string]int {
 			m := map[string]int{}
 			for _, p := range plan {
-				m[fmt.Sprint(p.App, p.Profile, p.Worker)]++
+				m[fmt.Sprint(p.Job, p.Profile, p.Worker)]++
 			}
 			return m
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // appOf registers an application that is named after its user.
-func (c *cluster) appOf(user, queue string, cores int, memoryMiB int64) *model.App {
+func (c *cluster) appOf(user, queue string, cores int, memoryMiB int64) *model.Job {
 	a := c.app(user, 0, model.Profile{Cores: cores, MemoryMiB: memoryMiB})
 	a.Spec.User, a.Spec.Queue = user, queue
 	return a
@@ -85,9 +85,9 @@ func TestPass_SharesAndLimits(t *testing.T) {
 		c.settings.Policy = tc.policy
 		c.worker("w1", 9, 18, 0)
 		tc.build(c)
-		out, cores := NewIndex().Pass(c, Changes{}, Options{}), map[model.AppID][]int{}
+		out, cores := NewIndex().Pass(c, Changes{}, Options{}), map[model.JobID][]int{}
 		for _, p := range out.Executors {
-			cores[p.App] = append(cores[p.App], p.Cores)
+			cores[p.Job] = append(cores[p.Job], p.Cores)
 		}
 		if got := fmt.Sprintf("%s; %v", showDrivers(out.Drivers), cores); got != tc.want {
 			t.Errorf("%s: placed %q, want %q", tc.name, got, tc.want)

@@ -277,7 +277,7 @@ func (ps *pass) place(w waiter, d *Demand, share *Share, gang uint32) bool {
 		return false
 	}
 	p := model.Placement{
-		App: w.claim.app.ID, Profile: w.profile, Worker: share.Worker.ID, Incarnation: share.Worker.Incarnation,
+		Job: w.claim.app.ID, Profile: w.profile, Worker: share.Worker.ID, Incarnation: share.Worker.Incarnation,
 		Cores: share.Cores, MemoryMiB: d.Profile.MemoryMiB, Resources: addrs, Gang: gang,
 	}
 	ps.placed = append(ps.placed, p)

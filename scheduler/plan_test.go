@@ -263,7 +263,7 @@ func TestPlan_PlacementFields(t *testing.T) {
 	c.workers[0].Incarnation = 7
 	c.app("a", 0, model.Profile{Cores: 4, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}})
 	want := []model.Placement{{
-		App: "a", Worker: "w1", Incarnation: 7, Cores: 4, MemoryMiB: 1024,
+		Job: "a", Worker: "w1", Incarnation: 7, Cores: 4, MemoryMiB: 1024,
 		Resources: model.Resources{"gpu": {"0"}},
 	}}
 	if diff := cmp.Diff(want, Plan(c, Options{})); diff != "" {
@@ -323,7 +323,7 @@ func TestPlan_ReusesFreedCapacity(t *testing.T) {
 		t.Errorf("a second pass placed %s, want nothing", show(plan))
 	}
 	c.end("one", -1)
-	c.find("one").State = model.AppFinished
+	c.find("one").State = model.JobFinished
 	if diff := cmp.Diff("two w4=6", show(c.pass())); diff != "" {
 		t.Errorf("after the first application ended (-want +got):\n%s", diff)
 	}
@@ -453,7 +453,7 @@ func TestPlan_ReplacesLostExecutors(t *testing.T) {
 	ix := NewIndex()
 	ix.Plan(c, Changes{}, Options{})
 	for _, lost := range []int{1, 3} {
-		names := Changes{Apps: []model.AppID{"a"}}
+		names := Changes{Apps: []model.JobID{"a"}}
 		for _, p := range c.running["a"][:lost] {
 			names.Workers = append(names.Workers, p.Worker)
 		}
@@ -478,7 +478,7 @@ func TestIndex_SkipsUnplaceableBucket(t *testing.T) {
 		c.app(fmt.Sprintf("a%d", i), 0, model.Profile{Cores: 9, MemoryMiB: 1024})
 	}
 	asked := 0
-	opt := Options{SkipApp: func(model.AppID) bool { asked++; return false }}
+	opt := Options{SkipApp: func(model.JobID) bool { asked++; return false }}
 	ix := NewIndex()
 	ix.Plan(c, Changes{}, opt)
 	if asked != 1 {

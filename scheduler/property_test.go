@@ -192,7 +192,7 @@ func (c *cluster) withinLimits(t model.Tenant, more model.Amount) bool {
 
 // checkPlacement validates a placement as the FSM would.
 func checkPlacement(t *rapid.T, c *cluster, opt Options, w *model.Worker, p model.Placement) {
-	a := c.find(p.App)
+	a := c.find(p.Job)
 	prof := a.Profiles[p.Profile]
 	free := model.FreeOf(w.Offer, c.used[w.ID])
 	switch {

@@ -14,7 +14,7 @@ import (
 // queue buckets unmet executor demand by resource request. If the first waiter in a bucket does not
 // fit, a pass skips the whole bucket.
 type queue struct {
-	claims map[model.AppID]*claim
+	claims map[model.JobID]*claim
 	sizes  map[sizeKey]*bucket
 	// groups holds the groups that have demand. byQueue and byUser select the fields of their keys.
 	groups          map[model.Tenant]*group
@@ -28,7 +28,7 @@ type queue struct {
 
 // claim is an application with unmet demand.
 type claim struct {
-	app       *model.App
+	app       *model.Job
 	wants     []want // by ascending profile
 	left      int    // cores that it may still get; math.MaxInt = no limit
 	inBackoff bool   // in backoff, and therefore in no bucket
@@ -98,11 +98,11 @@ func newQueue(s model.Settings) *queue {
 	fair := s.Policy == model.PolicyFair
 	return &queue{
 		byQueue: fair || len(s.Queues) > 0, byUser: fair, byTenant: needsScopes(&s),
-		claims: make(map[model.AppID]*claim), sizes: make(map[sizeKey]*bucket), groups: make(map[model.Tenant]*group),
+		claims: make(map[model.JobID]*claim), sizes: make(map[sizeKey]*bucket), groups: make(map[model.Tenant]*group),
 	}
 }
 
-func (q *queue) sizeOf(a *model.App, profile int, p *model.Profile) sizeKey {
+func (q *queue) sizeOf(a *model.Job, profile int, p *model.Profile) sizeKey {
 	k := sizeKey{
 		cores: p.Cores, memoryMiB: p.MemoryMiB,
 		resources: joined(p.Resources), require: joined(a.Spec.Require),
@@ -130,7 +130,7 @@ func joined[V any](m map[string]V) string {
 
 // wanting returns the profiles that are below target and fit in left cores, sorted by ID. The
 // result is valid until the next call.
-func (q *queue) wanting(a *model.App, left int) []want {
+func (q *queue) wanting(a *model.Job, left int) []want {
 	out := q.now[:0]
 	for id, p := range a.Profiles {
 		if left < max(p.Cores, 1) || model.StartsOnHolds(a, id) {
@@ -147,7 +147,7 @@ func (q *queue) wanting(a *model.App, left int) []want {
 	return out
 }
 
-func (q *queue) bucket(a *model.App, profile int, p *model.Profile) *bucket {
+func (q *queue) bucket(a *model.Job, profile int, p *model.Profile) *bucket {
 	key := q.sizeOf(a, profile, p)
 	l := q.sizes[key]
 	if l == nil {
@@ -160,7 +160,7 @@ func (q *queue) bucket(a *model.App, profile int, p *model.Profile) *bucket {
 
 // set updates an application's demand. A blocked application is kept out of the buckets. blocked is
 // called only if there is demand.
-func (q *queue) set(a *model.App, left int, blocked func() bool) {
+func (q *queue) set(a *model.Job, left int, blocked func() bool) {
 	wants := q.wanting(a, left)
 	inBackoff := len(wants) > 0 && blocked()
 	c := q.claims[a.ID]
@@ -196,7 +196,7 @@ func (q *queue) enter(c *claim) {
 }
 
 // remove deletes an application if it is queued.
-func (q *queue) remove(id model.AppID) {
+func (q *queue) remove(id model.JobID) {
 	c := q.claims[id]
 	if c == nil {
 		return

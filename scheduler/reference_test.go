@@ -46,7 +46,7 @@ type naive struct {
 // naiveTurn is one profile of one application, or a driver.
 type naiveTurn struct {
 	driver  *model.Driver
-	app     *model.App
+	app     *model.Job
 	profile int
 }
 
@@ -70,7 +70,7 @@ func (n *naive) groupOf(t model.Tenant) model.Tenant {
 func (n *naive) held(scope model.Scope) (all, drivers model.Amount) {
 	all, drivers = n.c.Allocated(scope), n.c.AllocatedToDrivers(scope)
 	for _, p := range n.plan {
-		if a := n.c.find(p.App); charged(a.Tenant(), scope) {
+		if a := n.c.find(p.Job); charged(a.Tenant(), scope) {
 			all = all.Plus(1, a.Profiles[p.Profile].Amount(p.Cores))
 		}
 	}
@@ -158,7 +158,7 @@ func (n *naive) serve(group model.Tenant, t naiveTurn) bool {
 	}
 	live := t.app.Live[t.profile]
 	for _, p := range n.plan {
-		if p.App == t.app.ID && p.Profile == t.profile {
+		if p.Job == t.app.ID && p.Profile == t.profile {
 			live++
 		}
 	}
@@ -255,7 +255,7 @@ func (n *naive) left(t model.Tenant, driversAlone bool) (cores int, memory int64
 }
 
 // allows reports whether a request is within the application, queue and user limits.
-func (n *naive) allows(a *model.App, cores int, memory int64) bool {
+func (n *naive) allows(a *model.Job, cores int, memory int64) bool {
 	coresLeft, memoryLeft := n.left(a.Tenant(), false)
 	return cores <= min(coresLeft, naiveCoresLeft(n.c, a, n.plan)) && memory <= memoryLeft
 }
@@ -289,7 +289,7 @@ func naiveFree(c *cluster, w *model.Worker, plan []model.Placement) (cores int, 
 	return cores, memory, addrs
 }
 
-func naiveCoresLeft(c *cluster, a *model.App, plan []model.Placement) int {
+func naiveCoresLeft(c *cluster, a *model.Job, plan []model.Placement) int {
 	left := math.MaxInt32
 	if c.settings.DefaultCores > 0 {
 		left = c.settings.DefaultCores
@@ -299,7 +299,7 @@ func naiveCoresLeft(c *cluster, a *model.App, plan []model.Placement) int {
 	}
 	left -= a.CoresGranted
 	for _, p := range plan {
-		if p.App == a.ID {
+		if p.Job == a.ID {
 			left -= p.Cores
 		}
 	}
@@ -389,7 +389,7 @@ func (n *naive) profile(t naiveTurn, live, target int, spread bool) []model.Plac
 	for _, w := range workers {
 		for n := execs[w.ID]; n > 0; n-- {
 			p := model.Placement{
-				App: a.ID, Profile: id, Worker: w.ID, Incarnation: w.Incarnation,
+				Job: a.ID, Profile: id, Worker: w.ID, Incarnation: w.Incarnation,
 				Cores: cores[w.ID] / execs[w.ID], MemoryMiB: prof.MemoryMiB,
 			}
 			out = append(out, p)

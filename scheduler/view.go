@@ -12,16 +12,16 @@ type View interface {
 	SchedulableWorkers(f func(w *model.Worker, used model.Usage) bool)
 	// SchedulableWorker looks up a schedulable worker.
 	SchedulableWorker(id model.WorkerID) (w *model.Worker, used model.Usage, ok bool)
-	// ActiveApps visits the active applications by ascending model.App.Number until f returns
+	// ActiveApps visits the active applications by ascending model.Job.Number until f returns
 	// false. f may call the other methods.
-	ActiveApps(f func(a *model.App) bool)
+	ActiveApps(f func(a *model.Job) bool)
 	// ActiveApp looks up an active application.
-	ActiveApp(id model.AppID) (*model.App, bool)
+	ActiveApp(id model.JobID) (*model.Job, bool)
 	// AppBlocked reports whether the application is in backoff.
-	AppBlocked(app model.AppID) bool
+	AppBlocked(app model.JobID) bool
 	// Excluded returns the workers that the application must not use for now. The set may be nil.
 	// Work with the same exclusions should get the same set; see SetID.
-	Excluded(a *model.App) map[model.WorkerID]bool
+	Excluded(a *model.Job) map[model.WorkerID]bool
 	// DriverExcluded is like Excluded for a driver.
 	DriverExcluded(d *model.Driver) map[model.WorkerID]bool
 	// HasWorkerExclusions reports whether those two may return workers that exclude a whole user.
@@ -63,15 +63,15 @@ type Options struct {
 	WorkerBlocked func(model.WorkerID) bool
 	// SkipApp, if set, is called before a pass processes an application and reports whether to skip
 	// it.
-	SkipApp func(model.AppID) bool
+	SkipApp func(model.JobID) bool
 	// Withhold, if set, returns barred plus the workers that reservations withhold from an application or
 	// driver. It must not modify barred.
-	Withhold func(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool
+	Withhold func(id model.JobID, barred map[model.WorkerID]bool) map[model.WorkerID]bool
 	// Uncontested lists the resources that the shares of model.PolicyFair leave out.
 	Uncontested Uncontested
 }
 
-func (o *Options) barred(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
+func (o *Options) barred(id model.JobID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
 	if o.Withhold == nil {
 		return barred
 	}
@@ -86,5 +86,5 @@ type Changes struct {
 	Workers []model.WorkerID
 	// Apps lists applications whose record, executors or AppBlocked result changed. It also lists
 	// changed drivers, as DriverID.Owner.
-	Apps []model.AppID
+	Apps []model.JobID
 }

@@ -17,18 +17,18 @@ import (
 type Actions interface {
 	// Submit registers an application. Calls with the same requestID, unless it is empty, return the
 	// same application.
-	Submit(r *http.Request, token, requestID string, spec model.AppSpec) (model.AppID, error)
+	Submit(r *http.Request, token, requestID string, spec model.JobSpec) (model.JobID, error)
 	// SubmitDriver is like Submit for a cluster-mode driver.
 	SubmitDriver(r *http.Request, token, requestID string, spec model.DriverSpec) (model.DriverID, error)
-	KillApp(r *http.Request, token string, id model.AppID) error
+	KillJob(r *http.Request, token string, id model.JobID) error
 	KillDriver(r *http.Request, token string, id model.DriverID) error
 	// Rerun starts a terminated job again, and returns the new job. The leader resolves job, where a name selects
 	// the latest run. requestID is as for Submit.
-	Rerun(r *http.Request, token, requestID, job string) (model.AppID, error)
+	Rerun(r *http.Request, token, requestID, job string) (model.JobID, error)
 	// SetSchedule creates or updates a schedule of the sender.
 	SetSchedule(r *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error)
 	// RunSchedule is like Rerun for the job of a schedule.
-	RunSchedule(r *http.Request, token, requestID string, ref api.ScheduleRef) (model.AppID, error)
+	RunSchedule(r *http.Request, token, requestID string, ref api.ScheduleRef) (model.JobID, error)
 	ChangeSchedule(r *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error
 	// Webhooks changes nothing, but only the leader knows the state of deliveries.
 	Webhooks(r *http.Request, token string) (api.WebhooksView, error)
@@ -84,7 +84,7 @@ func (h *Handler) killTarget(r *http.Request) (string, error) {
 	}
 	notFull := fmt.Errorf("%w: no application or driver has the ID %.64q: %s takes no prefix or name",
 		model.ErrNotFound, id, r.URL.Path)
-	if _, err := model.AppID(id).Number(); err != nil {
+	if _, err := model.JobID(id).Number(); err != nil {
 		return "", notFull
 	}
 	record, err := findCaughtUp(h, r, id, h.cfg.Source.Resolve)
@@ -103,11 +103,11 @@ func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	record := model.AppID(id)
+	record := model.JobID(id)
 	if model.IsDriver(record) {
 		return h.killJob(w, r)
 	}
-	if err := h.cfg.Actions.KillApp(r, h.tokenOf(r), record); err != nil {
+	if err := h.cfg.Actions.KillJob(r, h.tokenOf(r), record); err != nil {
 		return err
 	}
 	http.Redirect(w, r, jobPath(id), http.StatusSeeOther)
@@ -128,7 +128,7 @@ func (h *Handler) killJob(w http.ResponseWriter, r *http.Request) error {
 }
 
 // kill kills the whole job that id stands for, and returns the job's ID.
-func (h *Handler) kill(r *http.Request, id string) (model.AppID, error) {
+func (h *Handler) kill(r *http.Request, id string) (model.JobID, error) {
 	job, err := h.findJob(r, id)
 	if err != nil {
 		return "", err
@@ -136,7 +136,7 @@ func (h *Handler) kill(r *http.Request, id string) (model.AppID, error) {
 	if job.ClusterDriver != nil {
 		return job.ID, h.cfg.Actions.KillDriver(r, h.tokenOf(r), job.ClusterDriver.ID)
 	}
-	return job.ID, h.cfg.Actions.KillApp(r, h.tokenOf(r), job.ID)
+	return job.ID, h.cfg.Actions.KillJob(r, h.tokenOf(r), job.ID)
 }
 
 // refusedError gives the error page of a form a heading, and a link back to the form's page.

@@ -21,7 +21,7 @@ const (
 type fakeActions struct {
 	calls  []string
 	err    error
-	spec   model.AppSpec // of the last submission
+	spec   model.JobSpec // of the last submission
 	driver model.DriverSpec
 
 	schedule  api.SetScheduleRequest
@@ -33,7 +33,7 @@ func (k *fakeActions) record(token string, what any) error {
 	return k.err
 }
 
-func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.AppSpec) (model.AppID, error) {
+func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.JobSpec) (model.JobID, error) {
 	k.spec = spec
 	return someApp, k.record(token, "submit")
 }
@@ -43,7 +43,7 @@ func (k *fakeActions) SubmitDriver(_ *http.Request, token, _ string, spec model.
 	return "driver-1", k.record(token, "submit driver")
 }
 
-func (k *fakeActions) KillApp(_ *http.Request, token string, id model.AppID) error {
+func (k *fakeActions) KillJob(_ *http.Request, token string, id model.JobID) error {
 	return k.record(token, "app "+id)
 }
 
@@ -51,18 +51,18 @@ func (k *fakeActions) KillDriver(_ *http.Request, token string, id model.DriverI
 	return k.record(token, "driver "+id)
 }
 
-func (k *fakeActions) Rerun(_ *http.Request, token, requestID, job string) (model.AppID, error) {
+func (k *fakeActions) Rerun(_ *http.Request, token, requestID, job string) (model.JobID, error) {
 	k.requestID = requestID
 	return someApp, k.record(token, "rerun "+job)
 }
 
 func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error) {
 	k.schedule, k.requestID = req, requestID
-	resp := api.SetScheduleResponse{Updated: true, Schedule: api.ScheduleView{Cron: req.Cron}, ActiveRuns: []model.AppID{someApp}}
+	resp := api.SetScheduleResponse{Updated: true, Schedule: api.ScheduleView{Cron: req.Cron}, ActiveRuns: []model.JobID{someApp}}
 	return resp, k.record(token, "set schedule")
 }
 
-func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, ref api.ScheduleRef) (model.AppID, error) {
+func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, ref api.ScheduleRef) (model.JobID, error) {
 	k.requestID = requestID
 	return someApp, k.record(token, fmt.Sprint("run ", ref))
 }

@@ -45,7 +45,7 @@ type WorkerDetail struct {
 type AppsView struct {
 	Version       int           `json:"version"`
 	Staleness     api.Staleness `json:"staleness"`
-	Apps          []api.AppView `json:"apps"`
+	Apps          []api.JobView `json:"apps"`
 	NextPageToken string        `json:"next_page_token"`
 }
 
@@ -53,7 +53,7 @@ type AppsView struct {
 type AppDetail struct {
 	Version   int           `json:"version"`
 	Staleness api.Staleness `json:"staleness"`
-	App       api.AppView   `json:"app"`
+	App       api.JobView   `json:"app"`
 }
 
 // AlarmsView is the response of /v1/alarms. Alarms are local to the responding master.
@@ -148,7 +148,7 @@ func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, _ *Snapshot) er
 		q := r.URL.Query()
 		list, err := h.cfg.Source.Apps(readerOf(r), api.AppsRequest{
 			Merge: true, Ended: q.Get("ended") == "1", User: q.Get("user"),
-			State: model.AppState(strings.ToUpper(q.Get("state"))), Page: page,
+			State: model.JobState(strings.ToUpper(q.Get("state"))), Page: page,
 		})
 		return AppsView{
 			Version: api.ViewVersion, Staleness: list.Staleness, Apps: list.Apps, NextPageToken: list.NextPageToken,
@@ -157,7 +157,7 @@ func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, _ *Snapshot) er
 }
 
 // findJob is like Source.App, but finds a job that was just submitted to another master.
-func (h *Handler) findJob(r *http.Request, id string) (api.AppView, error) {
+func (h *Handler) findJob(r *http.Request, id string) (api.JobView, error) {
 	return findCaughtUp(h, r, id, h.cfg.Source.App)
 }
 

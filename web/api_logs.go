@@ -108,8 +108,8 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 	wake, stop := h.cfg.Source.Watch()
 	defer stop()
 	for {
-		owner, err := findCaughtUp(h, r, string(ref.App), h.record)
-		if err != nil || owner.Terminal || !readerOf(r).Sees(owner.Owner()) { // ReadLog denies other users
+		owner, err := findCaughtUp(h, r, string(ref.Job), h.record)
+		if err != nil || owner.Terminal || !readerOf(r).Sees(owner.Ownership()) { // ReadLog denies other users
 			return err
 		}
 		if slices.ContainsFunc(owner.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {
@@ -122,12 +122,12 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 }
 
 // record is like Source.AppRecord, but also presents a driver as an application whose executors are its attempts.
-func (h *Handler) record(who api.Reader, id string) (api.AppView, error) {
-	if !model.IsDriver(model.AppID(id)) {
-		return h.cfg.Source.AppRecord(who, model.AppID(id))
+func (h *Handler) record(who api.Reader, id string) (api.JobView, error) {
+	if !model.IsDriver(model.JobID(id)) {
+		return h.cfg.Source.AppRecord(who, model.JobID(id))
 	}
 	d, err := h.cfg.Source.Driver(who, id)
-	return api.AppView{
-		User: d.User, AppSpecView: api.AppSpecView{Queue: d.Queue}, Terminal: d.Terminal, Executors: d.Attempts,
+	return api.JobView{
+		User: d.User, JobSpecView: api.JobSpecView{Queue: d.Queue}, Terminal: d.Terminal, Executors: d.Attempts,
 	}, err
 }

@@ -28,8 +28,8 @@ func TestSubmit_AllFields(t *testing.T) {
 		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m",
 		"kill_grace": "30s", "disconnect": "singleton", "enforce_memory": true, "replace": true, "notify": "oncall"}`))
 	wants(t, w.Body.String(), `"id": "`+someApp)
-	want := model.AppSpec{
-		Name: "n", User: "http", Kind: model.KindJob, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
+	want := model.JobSpec{
+		Name: "n", User: "http", Kind: model.KindBatch, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
 		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Queue:   "q", Prefer: map[string]string{"c": "d"},
 		ProcessSpec: model.ProcessSpec{
@@ -155,7 +155,7 @@ func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
 	} {
 		s := newFake()
 		s.behindDrivers = []api.DriverView{fakeDriver(9, "fresh", model.DriverSubmitted, 0, "", "")}
-		s.behind = []api.AppView{fakeApp(9, "fresh", model.AppWaiting, "", "")}
+		s.behind = []api.JobView{fakeApp(9, "fresh", model.JobWaiting, "", "")}
 		method, path, _ := strings.Cut(target, " ")
 		if w := request(handlerOf(s), method, path); w.Code != http.StatusOK {
 			t.Errorf("%s: status %d, want 200", target, w.Code)

@@ -18,7 +18,7 @@ func large() *fakeSource {
 			fakeWorker(model.WorkerID(fmt.Sprintf("worker-%06d", i)), fmt.Sprint("node-", i), model.WorkerAlive, ""))
 	}
 	for i := range 10_000 {
-		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, fmt.Sprint("app ", i), model.AppRunning, "", ""))
+		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, fmt.Sprint("app ", i), model.JobRunning, "", ""))
 	}
 	return s
 }

@@ -29,13 +29,13 @@ type endedKey struct {
 
 type endedEntry struct {
 	records []api.HistoryRecordView
-	latest  model.AppID // the user's last terminated job in the snapshot, if any
+	latest  model.JobID // the user's last terminated job in the snapshot, if any
 	taken   time.Time
 }
 
 // of returns the last terminated jobs of who. It looks them up again as soon as s shows that another has terminated.
 func (c *endedCache) of(source Source, who api.Reader, s *Snapshot) ([]api.HistoryRecordView, error) {
-	var latest model.AppID
+	var latest model.JobID
 	for i := range s.Ended {
 		if s.Ended[i].User == who.Principal {
 			latest = s.Ended[i].ID

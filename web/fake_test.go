@@ -20,7 +20,7 @@ import (
 
 // fakeSource is an in-memory Source.
 type fakeSource struct {
-	jobSeries     map[model.AppID][]api.Point
+	jobSeries     map[model.JobID][]api.Point
 	clusterSeries []api.Point
 
 	mergeLists    bool // Snapshot lists drivers as jobs
@@ -31,7 +31,7 @@ type fakeSource struct {
 	history       api.HistoryView
 	historyAsked  api.HistoryRequest
 	onWorker      []api.ExecutorView // overrides the result of OnWorker
-	behind        []api.AppView      // applications that CatchUp adds
+	behind        []api.JobView      // applications that CatchUp adds
 	behindDrivers []api.DriverView
 	mu            sync.Mutex
 	snap          Snapshot
@@ -69,9 +69,9 @@ func newFake() *fakeSource {
 				fakeWorker("worker-2222222222", "beta", model.WorkerUnreachable, at(2*time.Hour)),
 				fakeWorker("worker-3333333333", "gamma", model.WorkerDead, at(3*time.Hour)),
 			},
-			Apps: []api.AppView{
-				fakeApp(1, "sorting", model.AppRunning, at(90*time.Second), ""),
-				fakeApp(2, "waiting for memory", model.AppWaiting, at(10*time.Second), ""),
+			Apps: []api.JobView{
+				fakeApp(1, "sorting", model.JobRunning, at(90*time.Second), ""),
+				fakeApp(2, "waiting for memory", model.JobWaiting, at(10*time.Second), ""),
 			},
 			Alarms: []api.AlarmView{{Kind: api.AlarmMasterStuck, Subject: "master-cccccccccccc", Since: at(time.Minute), Text: "its log does not advance"}},
 		},
@@ -80,7 +80,7 @@ func newFake() *fakeSource {
 			fakeDriver(2, "patient", model.DriverSubmitted, 0, at(75*time.Second), ""),
 		},
 		EndedDrivers: []api.DriverView{fakeDriver(0, "yesterday", model.DriverError, 1, at(2*time.Hour), at(time.Hour))},
-		Ended:        []api.AppView{fakeApp(0, "done", model.AppFailed, at(time.Hour), at(59*time.Minute))},
+		Ended:        []api.JobView{fakeApp(0, "done", model.JobFailed, at(time.Hour), at(59*time.Minute))},
 		Executors:    map[model.ExecutorState]int{model.ExecutorRunning: 2, model.ExecutorLaunching: 1, model.ExecutorKilling: 1},
 		Causes:       map[model.Cause]int{model.CauseApp: 3, model.CauseClean: 2},
 		Queues:       api.QueuesView{Queues: []api.QueueView{{Name: model.QueueDefault}}},
@@ -117,12 +117,12 @@ func fakeWorker(id model.WorkerID, host string, state model.WorkerState, registe
 	return w
 }
 
-func fakeApp(n int, name string, state model.AppState, submitted, ended string) api.AppView {
-	return api.AppView{
-		Version: api.ViewVersion, ID: model.AppID(fmt.Sprintf("app-20261130120000-%04d", n)), Name: name, User: "ada", Kind: model.KindService,
+func fakeApp(n int, name string, state model.JobState, submitted, ended string) api.JobView {
+	return api.JobView{
+		Version: api.ViewVersion, ID: model.JobID(fmt.Sprintf("app-20261130120000-%04d", n)), Name: name, User: "ada", Kind: model.KindService,
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Cores: 6, CoresMax: 12, MemoryMiB: 2048, ExecutorCores: 2,
 		Live: 3, Running: 2, Target: 4, Completed: 1, Completions: 9, Failures: 2, SubmittedAt: submitted, EndedAt: ended,
-		AppSpecView: api.AppSpecView{Queue: "batch", ProcessView: api.ProcessView{Disconnect: "keep"}},
+		JobSpecView: api.JobSpecView{Queue: "batch", ProcessView: api.ProcessView{Disconnect: "keep"}},
 	}
 }
 
@@ -131,7 +131,7 @@ func fakeDriver(n int, name string, state model.DriverState, attempt int, submit
 		Version: api.ViewVersion, ID: model.DriverID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada", Queue: "batch",
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Attempt: attempt, Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1},
 		Supervise: n != 2, Command: []string{"/opt/nightly", "--day", "7"}, MainClass: "/opt/nightly",
-		SubmittedAt: submitted, EndedAt: ended, Apps: []model.AppID{},
+		SubmittedAt: submitted, EndedAt: ended, Apps: []model.JobID{},
 		ProcessView: api.ProcessView{Disconnect: "keep"},
 	}
 	if attempt > 0 {
@@ -152,17 +152,17 @@ func (s *fakeSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 }
 
 // merged returns the job of a driver, with its attempts and the executors of the applications that name it.
-func (s *fakeSource) merged(d api.DriverView) api.AppView {
-	job := api.AppView{
+func (s *fakeSource) merged(d api.DriverView) api.JobView {
+	job := api.JobView{
 		ID: d.ID.Owner(), Name: d.Name, User: d.User, Kind: model.KindDriver, State: d.State.JobState(), Active: d.Active, Terminal: d.Terminal,
 		Reason: d.Reason, SubmittedAt: d.SubmittedAt, StartedAt: d.StartedAt, EndedAt: d.EndedAt, HistoryURL: d.HistoryURL,
-		Footprint: d.Footprint, CoreMs: d.CoreMs, Used: d.Used, ClusterDriver: &d, AppSpecView: api.AppSpecView{Queue: d.Queue, Driver: d.ID},
+		Footprint: d.Footprint, CoreMs: d.CoreMs, Used: d.Used, ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: d.Queue, Driver: d.ID},
 	}
 	if d.Attempts == nil && d.Attempt > 0 {
 		d.Attempts = s.executors(d.ID.Owner())[:d.Attempt]
 		job.Allocated = api.AmountView{Cores: d.Cores, MemoryMiB: d.MemoryMiB}
 	}
-	d.Apps = []model.AppID{}
+	d.Apps = []model.JobID{}
 	for _, a := range slices.Concat(s.snap.Ended, s.snap.Cluster.Apps) {
 		if a.Driver == d.ID && a.ClusterDriver == nil {
 			d.Apps, job.AppName, job.UIURL = append(d.Apps, a.ID), a.Name, a.UIURL
@@ -172,8 +172,8 @@ func (s *fakeSource) merged(d api.DriverView) api.AppView {
 	return job
 }
 
-func (s *fakeSource) Resolve(who api.Reader, id string) (model.AppID, error) {
-	if a, err := s.AppRecord(who, model.AppID(id)); err == nil {
+func (s *fakeSource) Resolve(who api.Reader, id string) (model.JobID, error) {
+	if a, err := s.AppRecord(who, model.JobID(id)); err == nil {
 		return a.ID, nil
 	}
 	job, err := s.App(who, id)
@@ -185,8 +185,8 @@ func (s *fakeSource) Snapshot() (Snapshot, error) {
 	defer s.mu.Unlock()
 	s.takes++
 	snap := s.snap
-	records := func(jobs []api.AppView) []api.AppView {
-		return slices.DeleteFunc(slices.Clone(jobs), func(a api.AppView) bool { return a.ClusterDriver != nil })
+	records := func(jobs []api.JobView) []api.JobView {
+		return slices.DeleteFunc(slices.Clone(jobs), func(a api.JobView) bool { return a.ClusterDriver != nil })
 	}
 	snap.AppRecords, snap.EndedAppRecords = records(snap.Cluster.Apps), records(snap.Ended)
 	if s.mergeLists {
@@ -195,8 +195,8 @@ func (s *fakeSource) Snapshot() (Snapshot, error) {
 	return snap, s.err
 }
 
-func (s *fakeSource) jobs(apps []api.AppView, drivers []api.DriverView) []api.AppView {
-	jobs := slices.DeleteFunc(slices.Clone(apps), func(a api.AppView) bool { return a.Driver != "" })
+func (s *fakeSource) jobs(apps []api.JobView, drivers []api.DriverView) []api.JobView {
+	jobs := slices.DeleteFunc(slices.Clone(apps), func(a api.JobView) bool { return a.Driver != "" })
 	for _, d := range drivers {
 		jobs = append(jobs, s.merged(d))
 	}
@@ -215,34 +215,34 @@ func (s *fakeSource) change(f func(*Snapshot)) {
 	}
 }
 
-func (s *fakeSource) App(who api.Reader, id string) (api.AppView, error) {
-	a, err := s.AppRecord(who, model.AppID(id))
+func (s *fakeSource) App(who api.Reader, id string) (api.JobView, error) {
+	a, err := s.AppRecord(who, model.JobID(id))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range slices.Concat(s.snap.Drivers, s.snap.EndedDrivers) {
 		byDriverID, byAppID := string(d.ID) == id && err != nil, d.ID == a.Driver && a.ClusterDriver == nil
 		if byDriverID || byAppID {
-			return who.App(s.merged(d)), nil
+			return who.Job(s.merged(d)), nil
 		}
 	}
 	return a, err
 }
 
-func (s *fakeSource) AppRecord(who api.Reader, id model.AppID) (api.AppView, error) {
+func (s *fakeSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, a := range append(append([]api.AppView{}, s.snap.Cluster.Apps...), s.snap.Ended...) {
+	for _, a := range append(append([]api.JobView{}, s.snap.Cluster.Apps...), s.snap.Ended...) {
 		if a.ID == id {
 			if a.Executors == nil {
 				a.Executors = s.executors(a.ID)
 			}
-			return who.App(a), nil
+			return who.Job(a), nil
 		}
 	}
-	return api.AppView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
+	return api.JobView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
 }
 
-func (s *fakeSource) executors(app model.AppID) []api.ExecutorView {
+func (s *fakeSource) executors(app model.JobID) []api.ExecutorView {
 	return []api.ExecutorView{
 		{
 			App: app, ID: 0, Worker: "worker-1111111111", State: model.ExecutorFailed, Terminal: true, Cause: model.CauseApp,
@@ -264,7 +264,7 @@ func (s *fakeSource) OnWorker(api.Reader, model.WorkerID) []api.ExecutorView {
 	return s.executors("app-20261130120000-0001")[1:]
 }
 
-func (s *fakeSource) JobSeries(id model.AppID) []api.Point { return s.jobSeries[id] }
+func (s *fakeSource) JobSeries(id model.JobID) []api.Point { return s.jobSeries[id] }
 
 func (s *fakeSource) ClusterSeries(time.Duration) []api.Point { return s.clusterSeries }
 
@@ -289,7 +289,7 @@ func (s *fakeSource) ReadLog(_ context.Context, _ api.Reader, req api.LogRequest
 func (s *fakeSource) History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error) {
 	v := s.history
 	v.Records = mapped(v.Records, func(rec api.HistoryRecordView) api.HistoryRecordView {
-		rec.Reason = who.Reason(api.Owner{User: rec.User}, rec.Reason)
+		rec.Reason = who.Reason(api.Ownership{User: rec.User}, rec.Reason)
 		return rec
 	})
 	s.historyAsked = req
@@ -319,7 +319,7 @@ func (s *fakeSource) Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse
 	if req.Ended {
 		list = slices.Concat(list, snap.Ended)
 	}
-	return api.AppsResponse{Staleness: snap.Cluster.Staleness, Apps: mapped(list, who.App)}, err
+	return api.AppsResponse{Staleness: snap.Cluster.Staleness, Apps: mapped(list, who.Job)}, err
 }
 
 func (s *fakeSource) Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error) {
@@ -340,15 +340,15 @@ func (s *fakeSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.Schedule
 }
 
 func visibleSchedule(who api.Reader, v api.ScheduleView) api.ScheduleView {
-	v.Problems = mapped(v.Problems, func(text string) string { return who.Reason(v.Owner(), text) })
+	v.Problems = mapped(v.Problems, func(text string) string { return who.Reason(v.Ownership(), text) })
 	v.Runs = mapped(v.Runs, func(run api.RunView) api.RunView {
-		run.Reason = who.Reason(v.Owner(), run.Reason)
+		run.Reason = who.Reason(v.Ownership(), run.Reason)
 		return run
 	})
 	return v
 }
 
-func (s *fakeSource) ScheduleOwner(model.AppID) string { return s.schedules[0].User }
+func (s *fakeSource) ScheduleOwner(model.JobID) string { return s.schedules[0].User }
 
 // Submission checks no access, so that tests see whether a page asks for more than it may show.
 func (s *fakeSource) Submission(api.Reader, api.SubmissionRequest) (api.SubmissionView, error) {
@@ -418,7 +418,7 @@ func lacks(t *testing.T, page string, texts ...string) {
 
 func fakeWhy(id, name string, never bool) api.Why {
 	return api.Why{
-		Version: api.ViewVersion, ID: id, Kind: api.WhyApp, Name: name, User: "ada", Queue: "batch", State: string(model.AppWaiting), Waiting: true, Never: never,
+		Version: api.ViewVersion, ID: id, Kind: api.WhyApp, Name: name, User: "ada", Queue: "batch", State: string(model.JobWaiting), Waiting: true, Never: never,
 		Text: "needs 16 GiB per executor; the largest worker offers 8 GiB", Wanted: 4, AgeMs: 75_000,
 		Reasons: []api.WhyReason{{
 			Code: api.WhyNeverFits, Text: "needs 16 GiB per executor; the largest worker offers 8 GiB", Never: never, Resource: api.ResourceMemory,
@@ -446,8 +446,8 @@ func (s *fakeSource) UsageReport(context.Context, api.UsageRequest) (api.UsageVi
 	return api.UsageView{Version: api.ViewVersion, Rows: []api.UsageRow{}, Ranking: &api.UsageRanking{}}, nil
 }
 
-func (s *fakeSource) Explainer(who api.Reader) func(model.AppID) api.Why {
-	return func(id model.AppID) api.Why {
+func (s *fakeSource) Explainer(who api.Reader) func(model.JobID) api.Why {
+	return func(id model.JobID) api.Why {
 		why, _ := s.Why(who, string(id))
 		return why
 	}

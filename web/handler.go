@@ -34,7 +34,7 @@ type Config struct {
 	// History, if set, returns the History Server of a finished application, which it starts if necessary. It
 	// returns a WaitingError until that is ready, model.ErrRejected unless who may read the application, and
 	// model.ErrNotFound if it can have none.
-	History func(ctx context.Context, who api.Reader, id model.AppID) (http.RoundTripper, error)
+	History func(ctx context.Context, who api.Reader, id model.JobID) (http.RoundTripper, error)
 	// Audit, if set, queues an audit event.
 	Audit func(model.AuditLine)
 	// Profiles is nil if pprof is disabled.

@@ -45,7 +45,7 @@ func TestList_FilterSortPaginate(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Apps = nil
 	for i := range 10_000 {
-		a := fakeApp(i, fmt.Sprintf("app %05d", i), model.AppRunning, "", "")
+		a := fakeApp(i, fmt.Sprintf("app %05d", i), model.JobRunning, "", "")
 		a.Used.Cores = new(float64(i))
 		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, a)
 	}
@@ -109,12 +109,12 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 	rec.Name, rec.User, rec.Queue, rec.Reason = hostile, hostile, hostile, hostile
 	held := []api.Holding{{Name: hostile, Cores: 1}}
 	s.clusterSeries = []api.Point{{Queues: held, Users: held}}
-	s.jobSeries = map[model.AppID][]api.Point{s.snap.Cluster.Apps[0].ID: {{}}}
+	s.jobSeries = map[model.JobID][]api.Point{s.snap.Cluster.Apps[0].ID: {{}}}
 	s.schedules = []api.ScheduleView{{
 		Name: hostile, User: hostile, Queue: hostile, Cron: hostile, TimeZone: hostile, Notify: hostile, Problems: []string{hostile},
 		Runs: []api.RunView{{State: model.RunSkipped, Reason: hostile}},
 	}}
-	s.submission = &model.Submission{App: &model.AppSpec{Name: hostile, ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{hostile}}}}}
+	s.submission = &model.Submission{App: &model.JobSpec{Name: hostile, ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{hostile}}}}}
 	h := handlerOf(s)
 	param := url.QueryEscape(hostile)
 	for _, target := range []string{

@@ -40,8 +40,8 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 			Page: api.Page{PageSize: q.Rows, PageToken: r.URL.Query().Get("page_token")}, Merge: true,
 		},
 		Filtered: len(q.values) > 0, Query: q,
-		States: texts([]model.AppState{
-			model.AppFinished, model.AppFailed, model.AppKilled, model.AppUnknown,
+		States: texts([]model.JobState{
+			model.JobFinished, model.JobFailed, model.JobKilled, model.JobUnknown,
 		}),
 		Periods: []historyPeriod{
 			{"1h", "hour", time.Hour}, {"24h", "day", day}, {"7d", "week", 7 * day}, {"30d", "30 days", 30 * day},

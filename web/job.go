@@ -15,8 +15,8 @@ import (
 
 // jobs lists the active jobs, newest first, followed by terminated ones.
 func (h *Handler) jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	body := listBody[api.AppView]{
-		Totals: s.totals(), States: texts(model.AppStates()),
+	body := listBody[api.JobView]{
+		Totals: s.totals(), States: texts(model.JobStates()),
 		Table: h.withReasons(r, appPage(s.newest, readQuery(r, "user"))),
 	}
 	h.render(w, r, http.StatusOK, "apps", frame{Title: "Jobs", Nav: "apps", Snap: s, Body: body})
@@ -39,7 +39,7 @@ func jobPath(id string) string { return "/apps/" + url.PathEscape(id) }
 
 // jobBody is a job's page.
 type jobBody struct {
-	App      api.AppView
+	App      api.JobView
 	Why      api.Why
 	Killable bool
 	// RerunQuestion asks to confirm a rerun. It is empty unless the viewer may start one.
@@ -48,25 +48,25 @@ type jobBody struct {
 	Replaced      []replacedJob
 	Submission    *api.SubmissionView // nil unless the viewer may read it
 	// UI is the application whose Spark UI the page links to. SparkPath is set on /app/?appId=.
-	UI        api.AppView
+	UI        api.JobView
 	SparkPath bool
 	Chart     jobChart
 	Timeline  timeline
 	Tail      *logTail // nil if there is no log that the viewer may read
 	// Attempts and Apps are the newest of a cluster-mode driver. OlderApps counts the applications left out.
 	Attempts  table[api.ExecutorView]
-	Apps      []api.AppView
+	Apps      []api.JobView
 	OlderApps int
 	Executors table[api.ExecutorView]
 	// Origins says which attempt each application belongs to. It is nil unless the job has had several of either.
-	Origins map[model.AppID]string
+	Origins map[model.JobID]string
 	States  []string
 	Fields  []Field
 }
 
-// replacedJob is an entry of api.AppView.Replaces.
+// replacedJob is an entry of api.JobView.Replaces.
 type replacedJob struct {
-	ID       model.AppID
+	ID       model.JobID
 	Recorded bool // it still has a page
 }
 
@@ -93,11 +93,11 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		return jobBody{}, err
 	}
 	b := jobBody{
-		App: job, Why: why, Killable: !job.Terminal && readerOf(r).MayKill(job.Owner()), UI: job,
+		App: job, Why: why, Killable: !job.Terminal && readerOf(r).MayKill(job.Ownership()), UI: job,
 		Chart: h.jobChart(job, s), Timeline: timelineOf(job, s), States: shownStates(), Fields: fieldsOf(job),
 	}
-	b.Submission = h.shownSubmission(r, job.Owner(), api.SubmissionRequest{Job: string(job.ID)})
-	if job.Rerunnable && readerOf(r).MayStart(job.Owner()) {
+	b.Submission = h.shownSubmission(r, job.Ownership(), api.SubmissionRequest{Job: string(job.ID)})
+	if job.Rerunnable && readerOf(r).MayStart(job.Ownership()) {
 		b.RerunQuestion = b.rerunQuestion(s)
 	}
 	if job.Scheduled {
@@ -129,7 +129,7 @@ func (b jobBody) rerunQuestion(s *Snapshot) string {
 		replaces = b.Submission.Replace // the view of an evicted job lacks it
 	}
 	question := fmt.Sprintf("Run %s again, as %s?", job.Name, job.User)
-	i := slices.IndexFunc(s.Cluster.Apps, func(a api.AppView) bool { return a.User == job.User && a.Name == job.Name })
+	i := slices.IndexFunc(s.Cluster.Apps, func(a api.JobView) bool { return a.User == job.User && a.Name == job.Name })
 	switch {
 	case job.Evicted && b.Submission == nil:
 		return question + " If it was submitted with --replace, this replaces any running version."
@@ -154,9 +154,9 @@ func (b *jobBody) addDriver(s *Snapshot, allAttempts bool) {
 		rows = MaxPageRows
 	}
 	b.Attempts = executorPage(attempts, query{Page: 1, Rows: rows})
-	for _, records := range [][]api.AppView{newestFirst(s.AppRecords), s.EndedAppRecords} {
+	for _, records := range [][]api.JobView{newestFirst(s.AppRecords), s.EndedAppRecords} {
 		for i := 0; i < len(records) && len(b.Apps) < jobPageRows; i++ {
-			if a := records[i]; a.Kind.JobDriver(a.Driver) == d.ID {
+			if a := records[i]; a.Kind.MergedInto(a.Driver) == d.ID {
 				a.Reason = unlessRepeated(a.Reason, b.App.Reason)
 				b.Apps = append(b.Apps, a)
 			}
@@ -177,8 +177,8 @@ func (b *jobBody) addDriver(s *Snapshot, allAttempts bool) {
 
 // originsOf labels the applications that have executors. An application ends with the attempt that registered it,
 // so that attempt is the last one placed before any of its executors.
-func originsOf(job api.AppView) map[model.AppID]string {
-	origins := make(map[model.AppID]string)
+func originsOf(job api.JobView) map[model.JobID]string {
+	origins := make(map[model.JobID]string)
 	for _, e := range job.Executors {
 		if _, known := origins[e.App]; known {
 			continue
@@ -195,7 +195,7 @@ func originsOf(job api.AppView) map[model.AppID]string {
 // Kind says what kind of job this is.
 func (b jobBody) Kind() string {
 	return map[model.Kind]string{
-		model.KindJob: "Batch job", model.KindService: "Service", model.KindTasks: "Task application",
+		model.KindBatch: "Batch job", model.KindService: "Service", model.KindTasks: "Task application",
 		model.KindSpark: "Spark application in client mode", model.KindDriver: "Job in cluster mode",
 	}[b.App.Kind]
 }
@@ -210,7 +210,7 @@ func (b jobBody) Reason() string {
 }
 
 // IsArray reports whether executors have different indexes.
-func (b jobBody) IsArray() bool { return b.App.Job != nil && b.App.Completions > 1 }
+func (b jobBody) IsArray() bool { return b.App.Batch != nil && b.App.Completions > 1 }
 
 // HasExecutors is false for a cluster-mode driver that has registered no application.
 func (b jobBody) HasExecutors() bool {
@@ -224,7 +224,7 @@ func (b jobBody) Filterable() bool {
 }
 
 // Failing reports whether the log is more useful than the charts.
-func (b jobBody) Failing() bool { return b.App.State == model.AppFailed || b.App.Crashing }
+func (b jobBody) Failing() bool { return b.App.State == model.JobFailed || b.App.Crashing }
 
 // Unmeasured says why the tiles lack a value, or what they leave out. A tooltip would not work on a phone.
 func (b jobBody) Unmeasured() string {
@@ -242,7 +242,7 @@ func (b jobBody) Unmeasured() string {
 }
 
 // latestApp returns the ID of the application whose Spark UI stands for a job, or "" if it has had none.
-func latestApp(job api.AppView) model.AppID {
+func latestApp(job api.JobView) model.JobID {
 	if job.ClusterDriver == nil {
 		return job.ID
 	}

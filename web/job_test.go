@@ -155,17 +155,17 @@ func TestLogTail_ChoosesProcess(t *testing.T) {
 	ended := []api.ExecutorView{process(0, model.CauseApp), process(1, model.CauseApp), process(2, model.CauseKill)}
 	running := []api.ExecutorView{process(0, model.CauseApp), process(1, model.CauseNone), process(2, model.CauseNone), {ID: 3}}
 	for name, tc := range map[string]struct {
-		job  api.AppView
+		job  api.JobView
 		want string
 	}{
-		"running service":  {api.AppView{Executors: running}, "executor 1"},
-		"job array":        {api.AppView{Executors: running, Job: &api.JobView{}, Completions: 20}, "executor 1 (index 11)"},
-		"failed":           {api.AppView{Executors: ended, State: model.AppFailed, Terminal: true}, "executor 1"},
-		"between restarts": {api.AppView{Executors: ended}, "executor 1"},
-		"recovered":        {api.AppView{Executors: ended, State: model.AppFinished, Terminal: true}, "executor 2"},
-		"not launched":     {api.AppView{Executors: running[3:]}, ""},
-		"driver":           {api.AppView{Executors: running, ClusterDriver: &api.DriverView{Attempt: 1, Attempts: running[1:2]}}, "the driver"},
-		"relaunching":      {api.AppView{ClusterDriver: &api.DriverView{Attempt: 3, Attempts: running}}, "the driver's attempt 2"},
+		"running service":  {api.JobView{Executors: running}, "executor 1"},
+		"job array":        {api.JobView{Executors: running, Batch: &api.BatchView{}, Completions: 20}, "executor 1 (index 11)"},
+		"failed":           {api.JobView{Executors: ended, State: model.JobFailed, Terminal: true}, "executor 1"},
+		"between restarts": {api.JobView{Executors: ended}, "executor 1"},
+		"recovered":        {api.JobView{Executors: ended, State: model.JobFinished, Terminal: true}, "executor 2"},
+		"not launched":     {api.JobView{Executors: running[3:]}, ""},
+		"driver":           {api.JobView{Executors: running, ClusterDriver: &api.DriverView{Attempt: 1, Attempts: running[1:2]}}, "the driver"},
+		"relaunching":      {api.JobView{ClusterDriver: &api.DriverView{Attempt: 3, Attempts: running}}, "the driver's attempt 2"},
 	} {
 		tail, ok := logTailOf(tc.job)
 		if !ok {

@@ -45,7 +45,7 @@ func (c jobChart) Has(kind string) bool {
 }
 
 // jobChart charts what a job has used over its whole life. job is a result of Source.App.
-func (h *Handler) jobChart(job api.AppView, s *Snapshot) jobChart {
+func (h *Handler) jobChart(job api.JobView, s *Snapshot) jobChart {
 	points := h.cfg.Source.JobSeries(job.ID)
 	end := timeOr(job.EndedAt, s.Taken)
 	if !anyMeasured(points) {
@@ -66,7 +66,7 @@ func (h *Handler) jobChart(job api.AppView, s *Snapshot) jobChart {
 }
 
 // whyNoChart explains why a job has no measurements.
-func whyNoChart(job api.AppView, end time.Time) string {
+func whyNoChart(job api.JobView, end time.Time) string {
 	started := job.StartedAt != "" || len(processesOf(job)) > 0
 	ran := end.Sub(timeOr(cmp.Or(job.StartedAt, job.SubmittedAt), end))
 	interval := span(wire.StatsInterval)
@@ -99,7 +99,7 @@ func markKind(cause model.Cause) string {
 }
 
 // marksOf returns at most maxMarks marks of each kind, oldest first.
-func marksOf(job api.AppView, end time.Time) []mark {
+func marksOf(job api.JobView, end time.Time) []mark {
 	type event struct {
 		at      time.Time
 		process *api.ExecutorView
@@ -153,7 +153,7 @@ func markText(name string, e api.ExecutorView) string {
 	return text + ": " + why
 }
 
-func unmarked(job api.AppView) int {
+func unmarked(job api.JobView) int {
 	n := 0
 	for cause, count := range job.EndedExecutors {
 		if markKind(cause) != "" {

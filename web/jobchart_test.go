@@ -12,7 +12,7 @@ import (
 )
 
 // exitedAt returns a process that ran from the start of 1970 until a second.
-func exitedAt(app model.AppID, id int, second int64, cause model.Cause, reason string) api.ExecutorView {
+func exitedAt(app model.JobID, id int, second int64, cause model.Cause, reason string) api.ExecutorView {
 	return api.ExecutorView{
 		App: app, ID: model.ExecutorID(id), Worker: "worker-1111111111", WorkerName: "alpha", Terminal: true, State: model.ExecutorFailed,
 		Cause: cause, Reason: reason, ExitCode: 3, PlacedAt: model.RFC3339(1), EndedAt: model.RFC3339(second * 1000),
@@ -28,7 +28,7 @@ func TestJobChart_OnThePage(t *testing.T) {
 		pointAt(s, time.Minute, api.Gauge{Allocated: 6, Used: model.Unmeasured, Peak: model.Unmeasured}),
 		pointAt(s, 30*time.Second, api.Gauge{Allocated: 6, Used: 1.5, Peak: 2}),
 	}
-	s.jobSeries = map[model.AppID][]api.Point{job.ID: points}
+	s.jobSeries = map[model.JobID][]api.Point{job.ID: points}
 	page := get(t, handlerOf(s), "/apps/"+string(job.ID))
 	wants(t, page, `class="key failure"`, "Not marked: 2 older executors that failed or were preempted.")
 	lacks(t, page, `class="key preemption"`, `class="key borrowing"`)
@@ -52,8 +52,8 @@ func TestJobChart_CoversTheWholeLifeWithGaps(t *testing.T) {
 	s := newFake()
 	s.snap.Taken = time.Unix(1000, 0)
 	busy := api.Gauge{Allocated: 2, Used: 1, Peak: 1}
-	s.jobSeries = map[model.AppID][]api.Point{"driver-1": {{StartMs: 100_000, Cores: busy}, {StartMs: 110_000, Cores: busy}}}
-	job := api.AppView{ID: "driver-1", StartedAt: model.RFC3339(1000), EndedAt: model.RFC3339(500_000)}
+	s.jobSeries = map[model.JobID][]api.Point{"driver-1": {{StartMs: 100_000, Cores: busy}, {StartMs: 110_000, Cores: busy}}}
+	job := api.JobView{ID: "driver-1", StartedAt: model.RFC3339(1000), EndedAt: model.RFC3339(500_000)}
 	c := handlerOf(s).jobChart(job, &s.snap)
 	got := [][]float64{c.Seconds, c.Cores.Used}
 	if diff := cmp.Diff([][]float64{{1, 100, 110, 120, 500}, {model.Unmeasured, 1, 1, model.Unmeasured}}, got); diff != "" {
@@ -64,11 +64,11 @@ func TestJobChart_CoversTheWholeLifeWithGaps(t *testing.T) {
 func TestJobChart_SaysWhyThereIsNone(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.jobSeries = map[model.AppID][]api.Point{
+	s.jobSeries = map[model.JobID][]api.Point{
 		"": {pointAt(s, time.Minute, api.Gauge{Allocated: 6, Used: model.Unmeasured, Peak: model.Unmeasured})},
 	}
 	start := model.RFC3339(1000)
-	for want, job := range map[string]api.AppView{
+	for want, job := range map[string]api.JobView{
 		"has not started a process yet":     {},
 		"ended before it started a process": {Terminal: true},
 		"running processes every 5 s":       {StartedAt: start, Used: api.UsedView{Note: api.NoteNotYet}},
@@ -84,7 +84,7 @@ func TestJobChart_SaysWhyThereIsNone(t *testing.T) {
 
 func TestJobChart_MarksFailuresAndPreemptions(t *testing.T) {
 	t.Parallel()
-	job := api.AppView{
+	job := api.JobView{
 		StartedAt: model.RFC3339(1),
 		Executors: []api.ExecutorView{
 			exitedAt("app-1", 0, 100, model.CauseApp, "killed by the kernel at its memory limit\nstderr"),
@@ -111,7 +111,7 @@ func TestJobChart_MarksFailuresAndPreemptions(t *testing.T) {
 
 func TestJobChart_MarksAreBounded(t *testing.T) {
 	t.Parallel()
-	var job api.AppView
+	var job api.JobView
 	for i := range 5000 {
 		job.Executors = append(job.Executors, exitedAt("app-1", i, int64(i+1), model.CauseApp, ""))
 	}

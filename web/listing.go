@@ -182,8 +182,8 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 }
 
 // appPage also takes the parameter user, which must match exactly.
-func appPage(list []api.AppView, q query) table[api.AppView] {
-	type A = api.AppView
+func appPage(list []api.JobView, q query) table[api.JobView] {
+	type A = api.JobView
 	if user := q.User(); user != "" {
 		list = slices.DeleteFunc(slices.Clone(list), func(a A) bool { return a.User != user })
 	}

@@ -16,7 +16,7 @@ import (
 var errLimitReached = errors.New("log limit reached")
 
 // LogPath returns the URL path of an executor's log page.
-func LogPath(app model.AppID, executor model.ExecutorID, stream string) string {
+func LogPath(app model.JobID, executor model.ExecutorID, stream string) string {
 	return fmt.Sprintf("/logs/%s/%d/%s", app, executor, stream)
 }
 
@@ -35,8 +35,8 @@ type logPart struct {
 func (h *Handler) logRequestOf(r *http.Request) (api.LogRequest, error) {
 	given := r.PathValue("app")
 	owner, err := h.cfg.Source.Resolve(readerOf(r), given)
-	if _, malformed := model.AppID(given).Number(); malformed == nil && errors.Is(err, model.ErrNotFound) {
-		owner, err = model.AppID(given), nil // the archive may have outlived the history
+	if _, malformed := model.JobID(given).Number(); malformed == nil && errors.Is(err, model.ErrNotFound) {
+		owner, err = model.JobID(given), nil // the archive may have outlived the history
 	}
 	if err != nil {
 		return api.LogRequest{}, err
@@ -124,10 +124,10 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if part.Stream == api.LogStderr {
 		other = api.LogStdout
 	}
-	link := LogPath(part.Ref.App, part.Ref.Executor, string(part.Stream))
+	link := LogPath(part.Ref.Job, part.Ref.Executor, string(part.Stream))
 	b := logBody{
 		logPart: part, Text: string(part.Text), Tail: !given, Link: link, Raw: "/v1" + link,
-		Other: LogPath(part.Ref.App, part.Ref.Executor, string(other)),
+		Other: LogPath(part.Ref.Job, part.Ref.Executor, string(other)),
 	}
 	if part.From > 0 && !part.Truncated {
 		b.Older = fmt.Sprintf("%s?offset=%d", link, max(0, part.From-logPage))

@@ -19,7 +19,7 @@ type logTail struct {
 
 // logTailOf chooses the latest attempt of a cluster-mode driver, or else one executor. It returns false if
 // no process has been launched, or if the viewer may not read logs: api.Reader has then removed their paths.
-func logTailOf(job api.AppView) (logTail, bool) {
+func logTailOf(job api.JobView) (logTail, bool) {
 	if d := job.ClusterDriver; d != nil {
 		attempt, ok := lastWhere(d.Attempts, hasLog)
 		whose := "the driver"
@@ -30,7 +30,7 @@ func logTailOf(job api.AppView) (logTail, bool) {
 	}
 	e, ok := tailedExecutor(job)
 	whose := fmt.Sprintf("executor %d", e.ID)
-	if job.Job != nil && job.Completions > 1 {
+	if job.Batch != nil && job.Completions > 1 {
 		whose += fmt.Sprintf(" (index %d)", e.JobIndex)
 	}
 	hasDriver := job.Kind == model.KindSpark || job.Kind == model.KindTasks
@@ -39,13 +39,13 @@ func logTailOf(job api.AppView) (logTail, bool) {
 
 // tailedExecutor prefers the oldest running executor, so that the choice is stable. Without one it prefers the
 // latest failure, unless the job has recovered from it.
-func tailedExecutor(job api.AppView) (api.ExecutorView, bool) {
+func tailedExecutor(job api.JobView) (api.ExecutorView, bool) {
 	running := func(e api.ExecutorView) bool { return hasLog(e) && !e.Terminal }
 	if i := slices.IndexFunc(job.Executors, running); i >= 0 && !job.Terminal {
 		return job.Executors[i], true
 	}
 	failed := func(e api.ExecutorView) bool { return hasLog(e) && e.Cause == model.CauseApp }
-	if e, ok := lastWhere(job.Executors, failed); ok && job.State != model.AppFinished {
+	if e, ok := lastWhere(job.Executors, failed); ok && job.State != model.JobFinished {
 		return e, true
 	}
 	return lastWhere(job.Executors, hasLog)

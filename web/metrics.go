@@ -172,7 +172,7 @@ func clusterGauges() []gauge {
 				each(set, model.WorkerStates(), s.totals().Workers)
 			}),
 		family("hearth_apps", "Applications by state, including retained terminated ones.", []string{"state"},
-			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, model.AppStates(), s.totals().Apps) }),
+			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, model.JobStates(), s.totals().Apps) }),
 		family("hearth_drivers", "Cluster-mode drivers by state, including retained terminated ones.",
 			[]string{"state"},
 			func(s *Snapshot, _ Node, set func(float64, ...string)) {

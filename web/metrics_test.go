@@ -98,7 +98,7 @@ func TestMetrics_BoundedCardinality(t *testing.T) {
 	runtime.GC()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	methods := []string{"Cluster/RegisterApp", "Cluster/KillApp", "Cluster/Status", "Cluster/App", "Cluster/WaitApp", "WorkerSessions/Session"}
+	methods := []string{"Cluster/SubmitJob", "Cluster/KillJob", "Cluster/Status", "Cluster/App", "Cluster/WaitJob", "WorkerSessions/Session"}
 	for i := range 100_000 { // applications over a day
 		for _, method := range methods {
 			calls.Observe(rpc.Served{Method: method, Code: "OK", Took: time.Duration(i) * time.Microsecond, Stream: strings.HasSuffix(method, "Session")})
@@ -115,7 +115,7 @@ func TestMetrics_BoundedCardinality(t *testing.T) {
 	few := gather(t, reg)
 	s.snap.Cluster.Apps = nil
 	for i := range 100_000 {
-		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, fmt.Sprint("app ", i), model.AppRunning, "", ""))
+		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, fmt.Sprint("app ", i), model.JobRunning, "", ""))
 	}
 	reg2, _, _ := masterRegistry(s, leader)
 	for range 3 {
@@ -165,7 +165,7 @@ func TestMetrics_StableAcrossRoles(t *testing.T) {
 	}
 	for i := range testtier.Size(30, 1000) {
 		role = []Node{follower(), leader()}[i%2]
-		calls.Observe(rpc.Served{Method: "Cluster/KillApp", Code: []string{"OK", "NotFound"}[i%2], Took: time.Millisecond})
+		calls.Observe(rpc.Served{Method: "Cluster/KillJob", Code: []string{"OK", "NotFound"}[i%2], Took: time.Millisecond})
 		activity.Committed(i, time.Millisecond, []error{nil, errors.New("lost")}[i%2])
 		activity.Snapshot(100, time.Second, nil)
 		s.change(func(snap *Snapshot) { snap.Cluster.Workers[i%3].State = model.WorkerStates()[i%5] })

@@ -24,7 +24,7 @@ type clusterParts struct {
 	Calm      bool             // nothing needs attention
 	Quorum    string           // the warning of hearth status, or empty
 	Usage     clusterChart
-	Jobs      []api.AppView // of other users, newest first
+	Jobs      []api.JobView // of other users, newest first
 	MoreJobs  bool          // some of theirs have no row
 	Workers   []api.WorkerView
 }
@@ -34,7 +34,7 @@ type ownWork struct {
 	User      string
 	Crashing  []attention.Item
 	Schedules []attention.Item // those that are failing
-	Jobs      []api.AppView    // the newest waiting ones, then the newest running ones
+	Jobs      []api.JobView    // the newest waiting ones, then the newest running ones
 	Active    int              // also counts those without a row
 	Ended     []api.HistoryRecordView
 	// ActiveURL and EndedURL list all of them.
@@ -43,7 +43,7 @@ type ownWork struct {
 	Shares []ownShare
 	Limit  model.Limit
 	// Notebook is the user's Spark Connect server, if there is one. ConnectURL is empty if Spark Connect is off.
-	Notebook   *api.AppView
+	Notebook   *api.JobView
 	ConnectURL string
 }
 
@@ -102,19 +102,19 @@ func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clus
 			parts.MoreJobs = true
 		}
 	}
-	parts.Jobs = h.withReasons(r, table[api.AppView]{Rows: parts.Jobs}).Rows
+	parts.Jobs = h.withReasons(r, table[api.JobView]{Rows: parts.Jobs}).Rows
 	return parts
 }
 
 // reasonFor returns the reason of a shared item as who may see it. details must be those of who. Access to a driver
 // is not enough for the operator's reason, which may quote an application in another queue.
 func reasonFor(who api.Reader, item attention.Item, details attention.Details) string {
-	owner := api.Owner{User: item.User, Queue: item.Queue}
+	owner := api.Ownership{User: item.User, Queue: item.Queue}
 	quotesOneQueue := item.Kind == attention.ScheduleFailing
 	if item.Reason == "" || quotesOneQueue || who.Owns(owner) || !who.Sees(owner) {
 		return who.Reason(owner, item.Reason)
 	}
-	id := model.AppID(item.Subject)
+	id := model.JobID(item.Subject)
 	if item.Kind == attention.JobCrashing {
 		return attention.Crash(new(details.Job(id)), details).Reason
 	}
@@ -131,7 +131,7 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 	}
 	schedules := h.cfg.Source.AllSchedules(who, who.Principal)
 	own.Schedules = attention.FailingSchedules(withBlocked(troubledSchedules(s, &who), schedules))
-	var waiting, running, notebook []api.AppView
+	var waiting, running, notebook []api.JobView
 	details := h.details(who)
 	for i := len(s.Cluster.Apps) - 1; i >= 0; i-- {
 		job := &s.Cluster.Apps[i]
@@ -153,7 +153,7 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 			running = append(running, s.jobFor(who, *job))
 		}
 	}
-	own.Jobs = h.withReasons(r, table[api.AppView]{Rows: slices.Concat(notebook, waiting, running)}).Rows
+	own.Jobs = h.withReasons(r, table[api.JobView]{Rows: slices.Concat(notebook, waiting, running)}).Rows
 	if len(notebook) > 0 {
 		own.Notebook, own.Jobs = &own.Jobs[0], own.Jobs[1:]
 	}
@@ -253,7 +253,7 @@ func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) 
 func (h *Handler) details(who api.Reader) attention.Details {
 	return attention.Details{
 		Why: h.cfg.Source.Explainer(who),
-		Job: func(id model.AppID) api.AppView {
+		Job: func(id model.JobID) api.JobView {
 			job, _ := h.cfg.Source.App(who, string(id)) // it may have been pruned since the snapshot
 			return job
 		},

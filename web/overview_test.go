@@ -45,7 +45,7 @@ func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 	t.Parallel()
 	s := healthy()
 	apps := &s.snap.Cluster.Apps
-	other, server := fakeApp(7, "bob's job", model.AppRunning, "", ""), fakeApp(8, "connect", model.AppRunning, "", "")
+	other, server := fakeApp(7, "bob's job", model.JobRunning, "", ""), fakeApp(8, "connect", model.JobRunning, "", "")
 	other.User, server.ID, server.UIURL = "bob", "driver-20261130120000-0008", "http://driver:4040"
 	*apps = append(*apps, other, server)
 	s.account = Account{Limit: model.Limit{Cores: 40}, ConnectServer: model.DriverID(server.ID)}
@@ -109,7 +109,7 @@ func TestOverview_IsBounded(t *testing.T) {
 	s := large()
 	for i := range 3000 {
 		s.snap.Cluster.Workers[i].State = model.WorkerDead
-		s.snap.Cluster.Apps[2*i].Crashing, s.snap.Cluster.Apps[2*i+1].State = true, model.AppWaiting
+		s.snap.Cluster.Apps[2*i].Crashing, s.snap.Cluster.Apps[2*i+1].State = true, model.JobWaiting
 		s.snap.Cluster.Alarms = append(s.snap.Cluster.Alarms, api.AlarmView{Kind: api.AlarmNameUnresolved, Subject: fmt.Sprint(i)})
 	}
 	for _, role := range []model.Role{model.RoleSubmitter, model.RoleOperator} {
@@ -198,9 +198,9 @@ func TestOverview_GrantOnTheDriversQueueHidesItsApplication(t *testing.T) {
 	t.Parallel()
 	vera := api.Reader{Principal: "vera", Role: model.RoleViewer, Groups: queueGrant("a")}
 	details := attention.Details{
-		Why: func(model.AppID) api.Why { return api.Why{Text: api.Hidden} },
-		Job: func(id model.AppID) api.AppView {
-			return api.AppView{ID: id, Executors: []api.ExecutorView{{Cause: model.CauseApp, Reason: api.Hidden}}}
+		Why: func(model.JobID) api.Why { return api.Why{Text: api.Hidden} },
+		Job: func(id model.JobID) api.JobView {
+			return api.JobView{ID: id, Executors: []api.ExecutorView{{Cause: model.CauseApp, Reason: api.Hidden}}}
 		},
 	}
 	for _, kind := range []attention.Kind{attention.JobCrashing, attention.JobBlocked, attention.JobWaiting} {
@@ -211,9 +211,9 @@ func TestOverview_GrantOnTheDriversQueueHidesItsApplication(t *testing.T) {
 	}
 
 	d := api.DriverView{ID: someDriver, User: "ada", Queue: "a", HistoryURL: "link"}
-	job := api.AppView{User: "ada", HistoryURL: "link", ClusterDriver: &d, AppSpecView: api.AppSpecView{Queue: "a", UIURL: "link"}}
+	job := api.JobView{User: "ada", HistoryURL: "link", ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: "a", UIURL: "link"}}
 	for want, queues := range map[string][]string{"linklinklinklink": nil, "": {"b"}} {
-		s := &Snapshot{Ended: []api.AppView{job}, EndedDrivers: []api.DriverView{d}, OtherQueues: map[model.DriverID][]string{d.ID: queues}}
+		s := &Snapshot{Ended: []api.JobView{job}, EndedDrivers: []api.DriverView{d}, OtherQueues: map[model.DriverID][]string{d.ID: queues}}
 		s = s.visibleTo(vera)
 		row := s.Ended[0]
 		if got := row.UIURL + row.HistoryURL + row.ClusterDriver.HistoryURL + s.EndedDrivers[0].HistoryURL; got != want {
@@ -237,7 +237,7 @@ func TestOverview_ScansTheHistoryOnlyAfterAChange(t *testing.T) {
 	want("ada", true)
 	want("ada", false)
 	want("bob", true)
-	snap.Ended = []api.AppView{{ID: model.AppID(source.history.Records[0].ID), User: "ada"}}
+	snap.Ended = []api.JobView{{ID: model.JobID(source.history.Records[0].ID), User: "ada"}}
 	want("ada", true)
 	want("ada", false)
 	want("bob", false)

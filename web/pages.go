@@ -10,7 +10,7 @@ import (
 )
 
 // withReasons replaces the note of each waiting application with the reason why it waits.
-func (h *Handler) withReasons(r *http.Request, t table[api.AppView]) table[api.AppView] {
+func (h *Handler) withReasons(r *http.Request, t table[api.JobView]) table[api.JobView] {
 	t.Rows = slices.Clone(t.Rows)
 	why := h.cfg.Source.Explainer(readerOf(r))
 	for i := range t.Rows {

@@ -27,7 +27,7 @@ import (
 type ProxyConfig struct {
 	// Driver returns the spec of the active Spark application with exactly this ID, and its own Spark
 	// secret if it has one. It returns model.ErrRejected unless who has read access.
-	Driver func(who api.Reader, id model.AppID) (model.AppSpec, model.Secret, error)
+	Driver func(who api.Reader, id model.JobID) (model.JobSpec, model.Secret, error)
 	// Port is the port on which [Handler.IsolatedProxy] is served. It must be set if the cluster
 	// authenticates users.
 	//
@@ -56,7 +56,7 @@ func driverUI(address string) *url.URL {
 }
 
 // sparkUILink returns the link to the Spark UI of an active job or application, or "" if it has none.
-func sparkUILink(a api.AppView, proxied bool) string {
+func sparkUILink(a api.JobView, proxied bool) string {
 	ui := driverUI(a.UIURL)
 	switch {
 	case ui == nil || a.Terminal:
@@ -68,7 +68,7 @@ func sparkUILink(a api.AppView, proxied bool) string {
 }
 
 // ProxyPath returns the path below which the proxy serves an application's UI, without a final slash.
-func ProxyPath(id model.AppID) string { return "/proxy/" + string(id) }
+func ProxyPath(id model.JobID) string { return "/proxy/" + string(id) }
 
 // proxyOnMainPort serves /proxy/ on the web UI's own origin.
 func (h *Handler) proxyOnMainPort(w http.ResponseWriter, r *http.Request) {
@@ -118,7 +118,7 @@ func (h *Handler) IsolatedProxy() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /proxy/{id}/{path...}", func(w http.ResponseWriter, r *http.Request) {
 		if acceptsHTML(r) {
-			h.serveProxy(w, r, confinedHeaders(model.AppID(r.PathValue("id"))))
+			h.serveProxy(w, r, confinedHeaders(model.JobID(r.PathValue("id"))))
 		} else {
 			h.serveProxy(w, r, inertHeaders())
 		}
@@ -225,10 +225,10 @@ func (h *Handler) redirectToApplication(w http.ResponseWriter, r *http.Request) 
 }
 
 // proxiedApp returns the application that id stands for. It returns an unknown id unchanged.
-func (h *Handler) proxiedApp(who api.Reader, id string) (model.AppID, error) {
+func (h *Handler) proxiedApp(who api.Reader, id string) (model.JobID, error) {
 	record, err := h.cfg.Source.Resolve(who, id)
 	if errors.Is(err, model.ErrNotFound) {
-		return model.AppID(id), nil
+		return model.JobID(id), nil
 	}
 	if err != nil || !model.IsDriver(record) {
 		return record, err
@@ -256,7 +256,7 @@ func (w finalOnly) WriteHeader(code int) {
 // redirectToHistory sends a request for the UI of a terminated application to the same page on Spark's
 // History Server. It reports false, and writes nothing, if the application has no page there.
 func (h *Handler) redirectToHistory(w http.ResponseWriter, r *http.Request) bool {
-	app, err := h.cfg.Source.AppRecord(readerOf(r), model.AppID(r.PathValue("id")))
+	app, err := h.cfg.Source.AppRecord(readerOf(r), model.JobID(r.PathValue("id")))
 	history := app.HistoryURL
 	if err != nil || history == "" || historyLink(history) != history {
 		return false
@@ -281,7 +281,7 @@ type proxyTarget struct {
 
 // proxyTarget authorizes r and finds its driver.
 func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
-	id, path := model.AppID(r.PathValue("id")), "/"+r.PathValue("path")
+	id, path := model.JobID(r.PathValue("id")), "/"+r.PathValue("path")
 	if h.cfg.Proxy != nil && h.cfg.Proxy.Port != "" && !readsOnly(r.Method, path) {
 		return proxyTarget{},
 			fmt.Errorf("%w: the reverse proxy is read-only on a cluster with TLS or tokens: "+

@@ -55,7 +55,7 @@ func redirectToHistoryPage(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	to := url.URL{
-		Path:     ProxyPath(model.AppID(id)) + "/history/" + id + "/" + cmp.Or(path, "jobs/"),
+		Path:     ProxyPath(model.JobID(id)) + "/history/" + id + "/" + cmp.Or(path, "jobs/"),
 		RawQuery: r.URL.RawQuery,
 	}
 	http.Redirect(w, r, to.String(), http.StatusFound)

@@ -30,7 +30,7 @@ func TestProxy_HistoryPagesSayWhatTheLogLacks(t *testing.T) {
 		{"", "/history/a/jobs/", `<body class="x">jobs`},
 	} {
 		h, _ := proxyTo(t, "")
-		h.cfg.History = func(context.Context, api.Reader, model.AppID) (http.RoundTripper, error) {
+		h.cfg.History = func(context.Context, api.Reader, model.JobID) (http.RoundTripper, error) {
 			return noticeServer(tc.notice), nil
 		}
 		w := request(h, http.MethodGet, "/proxy/a"+tc.path, bearer("right"))

@@ -28,7 +28,7 @@ const policyHeader = "Content-Security-Policy"
 //
 // Browsers ignore the path after a redirect, so the proxy must never redirect to another application
 // on this origin.
-func confinedHeaders(id model.AppID) http.Header {
+func confinedHeaders(id model.JobID) http.Header {
 	const inline = " 'unsafe-inline' 'unsafe-eval' data:"
 	policy := "default-src *:*" + ProxyPath(id) + "/" + inline + ", default-src 'self'" + inline +
 		"; child-src 'none'; object-src 'none'; form-action 'self'; " + framePolicy +

@@ -40,7 +40,7 @@ func (h *Handler) checkSharedPage(r *http.Request) error {
 	}
 	app, err := findCaughtUp(h, r, r.PathValue("id"), h.record)
 	who := readerOf(r)
-	if err != nil || who.Owns(app.Owner()) {
+	if err != nil || who.Owns(app.Ownership()) {
 		return err
 	}
 	err = fmt.Errorf("%w: only the owner (%q) and operators may open this page, because it can show secrets: "+

@@ -41,7 +41,7 @@ func TestProxy_DeniedPageIsAuditedAndStartsNoServer(t *testing.T) {
 	h.cfg.Gate = readerGate{who: api.Reader{Principal: "gina", Role: model.RoleSubmitter}}
 	var got model.AuditLine
 	h.cfg.Audit = func(line model.AuditLine) { got = line }
-	h.cfg.History = func(context.Context, api.Reader, model.AppID) (http.RoundTripper, error) {
+	h.cfg.History = func(context.Context, api.Reader, model.JobID) (http.RoundTripper, error) {
 		return nil, WaitingError("started")
 	}
 	w := request(h, http.MethodGet, "/proxy/a/environment/", bearer("right"))

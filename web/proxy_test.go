@@ -17,7 +17,7 @@ import (
 
 // proxyTo returns a handler that requires a token, and the spec of its application "a". The driver's
 // UI echoes each request. It advertises a host name that does not resolve.
-func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.AppSpec) {
+func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.JobSpec) {
 	t.Helper()
 	driver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, name := range []string{"Set-Cookie", "Clear-Site-Data", "Service-Worker-Allowed"} {
@@ -32,16 +32,16 @@ func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.AppSpec) {
 		_, _ = fmt.Fprint(w, r.Method, " ", r.RequestURI, " ", r.Header.Get("X-Forwarded-Context"), " ", slices.Sorted(maps.Keys(r.Header)))
 	}))
 	t.Cleanup(driver.Close)
-	spec := &model.AppSpec{DriverAddr: "127.0.0.1:1", Spark: &model.SparkSpec{
+	spec := &model.JobSpec{DriverAddr: "127.0.0.1:1", Spark: &model.SparkSpec{
 		UIURL: strings.Replace(driver.URL, "127.0.0.1", "public.invalid", 1), PeerHost: "127.0.0.1",
 	}}
 	s := newFake()
 	s.snap.Cluster.Apps[0].ID = "a"
 	return handlerOf(s, func(c *Config) {
 		c.Gate = tokenGate{}
-		c.Proxy = &ProxyConfig{Port: isolatedPort, Driver: func(_ api.Reader, id model.AppID) (model.AppSpec, model.Secret, error) {
+		c.Proxy = &ProxyConfig{Port: isolatedPort, Driver: func(_ api.Reader, id model.JobID) (model.JobSpec, model.Secret, error) {
 			if id != "a" {
-				return model.AppSpec{}, "", model.ErrNotFound
+				return model.JobSpec{}, "", model.ErrNotFound
 			}
 			return *spec, "", nil
 		}}
@@ -76,13 +76,13 @@ func TestProxy_RewritesRedirects(t *testing.T) {
 
 func TestProxy_OnlyToTheDriver(t *testing.T) {
 	for name, tc := range map[string]struct {
-		change func(*model.AppSpec)
+		change func(*model.JobSpec)
 		code   int
 	}{
-		"no UI":                   {func(s *model.AppSpec) { s.Spark.UIURL = "" }, 404},
-		"other scheme":            {func(s *model.AppSpec) { s.Spark.UIURL = "file://localhost:1/etc" }, 404},
-		"the master's loopback":   {func(s *model.AppSpec) { s.Spark.PeerHost = "" }, 502},
-		"metadata, then the peer": {func(s *model.AppSpec) { s.DriverAddr = "169.254.169.254:1" }, 200},
+		"no UI":                   {func(s *model.JobSpec) { s.Spark.UIURL = "" }, 404},
+		"other scheme":            {func(s *model.JobSpec) { s.Spark.UIURL = "file://localhost:1/etc" }, 404},
+		"the master's loopback":   {func(s *model.JobSpec) { s.Spark.PeerHost = "" }, 502},
+		"metadata, then the peer": {func(s *model.JobSpec) { s.DriverAddr = "169.254.169.254:1" }, 200},
 	} {
 		h, spec := proxyTo(t, "")
 		tc.change(spec)
@@ -129,7 +129,7 @@ func TestProxy_RelaysOnlyPortWithTheDriversKey(t *testing.T) {
 		server := httptest.NewServer(tc.port)
 		h, spec := proxyTo(t, "8090")
 		spec.Spark.UIURL = server.URL
-		h.cfg.Proxy.Driver = func(api.Reader, model.AppID) (model.AppSpec, model.Secret, error) { return *spec, "bob", nil }
+		h.cfg.Proxy.Driver = func(api.Reader, model.JobID) (model.JobSpec, model.Secret, error) { return *spec, "bob", nil }
 		if got := request(h, http.MethodGet, "/proxy/a/connect/", bearer("right")).Body.String(); !strings.Contains(got, tc.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
@@ -216,8 +216,8 @@ func TestProxy_RedirectsTerminatedAppToHistoryServer(t *testing.T) {
 		s.snap.Ended[0].HistoryURL = link
 		h := handlerOf(s, func(c *Config) {
 			c.Gate = tokenGate{}
-			c.Proxy = &ProxyConfig{Port: "8090", Driver: func(api.Reader, model.AppID) (model.AppSpec, model.Secret, error) {
-				return model.AppSpec{}, "", model.ErrNotFound
+			c.Proxy = &ProxyConfig{Port: "8090", Driver: func(api.Reader, model.JobID) (model.JobSpec, model.Secret, error) {
+				return model.JobSpec{}, "", model.ErrNotFound
 			}}
 		})
 		path := ProxyPath(s.snap.Ended[0].ID) + "/jobs/job/?id=1"

@@ -25,14 +25,14 @@ type waitingJob struct {
 // queue lists waiting jobs with their reasons.
 func (h *Handler) queue(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	list := h.cfg.Source.AllWaiting(readerOf(r))
-	jobs := make(map[model.AppID]*api.AppView, len(s.Cluster.Apps))
+	jobs := make(map[model.JobID]*api.JobView, len(s.Cluster.Apps))
 	for i := range s.Cluster.Apps {
 		jobs[s.Cluster.Apps[i].ID] = &s.Cluster.Apps[i]
 	}
 	rows, never := make([]waitingJob, len(list)), 0
 	for i := range list {
 		rows[i].Why = list[i]
-		if job := jobs[model.AppID(list[i].ID)]; job != nil { // the snapshot may be older than the job
+		if job := jobs[model.JobID(list[i].ID)]; job != nil { // the snapshot may be older than the job
 			rows[i].Used, rows[i].Allocated = job.Used, job.Allocated
 		}
 		if list[i].Never {

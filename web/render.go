@@ -101,7 +101,7 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"uiurl":      func(addr string) template.URL { return uiURL(addr, secure) },
 		"label":      labelText,
 		"historyui":  historyLink,
-		"sparkui":    func(a api.AppView) string { return sparkUILink(a, proxied) },
+		"sparkui":    func(a api.JobView) string { return sparkUILink(a, proxied) },
 		"short":      func(id any) string { return short(fmt.Sprint(id)) },
 		"share":      sharePercent,
 		"limit":      quotaText,
@@ -242,19 +242,19 @@ func number(v any) string {
 // tone returns the CSS class for a state.
 func tone(state string) string {
 	switch state {
-	case string(model.WorkerAlive), string(model.AppRunning), string(model.MasterLeader), "ready":
+	case string(model.WorkerAlive), string(model.JobRunning), string(model.MasterLeader), "ready":
 		return "good"
-	case string(model.AppWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
+	case string(model.JobWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
 		string(model.WorkerRestarting),
 		string(model.DriverSubmitted), string(model.DriverRelaunching), string(model.RunActive):
 		return "busy"
 	case string(model.WorkerUnreachable), string(model.DriverKilling), stateStopping, string(model.ExecutorStuck),
 		string(model.WorkerDraining), string(model.WorkerDrained), string(model.ExecutorDecommissioning),
-		string(model.AppUnknown), string(model.RunSkipped), string(model.RunMissed):
+		string(model.JobUnknown), string(model.RunSkipped), string(model.RunMissed):
 		return "warn"
-	case string(model.WorkerDead), string(model.AppFailed), string(model.ExecutorLost), string(model.DriverError):
+	case string(model.WorkerDead), string(model.JobFailed), string(model.ExecutorLost), string(model.DriverError):
 		return "bad"
-	case string(model.AppFinished), string(model.ExecutorExited):
+	case string(model.JobFinished), string(model.ExecutorExited):
 		return "done"
 	}
 	return "calm"

@@ -79,7 +79,7 @@ func (h *Handler) schedules(w http.ResponseWriter, r *http.Request, s *Snapshot)
 		}
 	}
 	body := schedulesBody{Table: schedulePage(slices.Concat(troubled, others), q), Troubled: len(troubled)}
-	body.States = append(texts([]model.AppState{model.AppFinished, model.AppFailed, model.AppKilled, model.AppUnknown}),
+	body.States = append(texts([]model.JobState{model.JobFinished, model.JobFailed, model.JobKilled, model.JobUnknown}),
 		string(model.RunSkipped), string(model.RunMissed))
 	h.render(w, r, http.StatusOK, "schedules", frame{Title: "Schedules", Nav: "schedules", Snap: s, Body: body})
 	return nil
@@ -134,8 +134,8 @@ func (h *Handler) schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	if err != nil {
 		return err
 	}
-	b := scheduleBody{scheduleRow: scheduleRowOf(v), MayChange: readerOf(r).MayStart(v.Owner())}
-	b.Submission = h.shownSubmission(r, v.Owner(), api.SubmissionRequest{
+	b := scheduleBody{scheduleRow: scheduleRowOf(v), MayChange: readerOf(r).MayStart(v.Ownership())}
+	b.Submission = h.shownSubmission(r, v.Ownership(), api.SubmissionRequest{
 		Schedule: api.ScheduleRef{User: v.User, Name: v.Name},
 	})
 	var successes []int64
@@ -144,7 +144,7 @@ func (h *Handler) schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 		if run.ID != "" && run.State != model.RunActive {
 			b.Ended++
 		}
-		if run.State == model.RunState(model.AppFinished) {
+		if run.State == model.RunState(model.JobFinished) {
 			successes = append(successes, run.ElapsedMs)
 		}
 	}
@@ -176,7 +176,7 @@ func (b scheduleBody) Legend() []model.RunState {
 }
 
 // isRecorded reports whether the job with this full ID has not left the history.
-func (h *Handler) isRecorded(r *http.Request, id model.AppID) bool {
+func (h *Handler) isRecorded(r *http.Request, id model.JobID) bool {
 	_, err := h.cfg.Source.Resolve(readerOf(r), string(id))
 	return err == nil
 }
@@ -184,8 +184,8 @@ func (h *Handler) isRecorded(r *http.Request, id model.AppID) bool {
 // runMark returns the symbol that tells an outcome apart without its color.
 func runMark(state model.RunState) string {
 	return cmp.Or(map[model.RunState]string{
-		model.RunState(model.AppFinished): "✓", model.RunState(model.AppFailed): "✕",
-		model.RunState(model.AppKilled): "■", model.RunActive: "…",
+		model.RunState(model.JobFinished): "✓", model.RunState(model.JobFailed): "✕",
+		model.RunState(model.JobKilled): "■", model.RunActive: "…",
 		model.RunSkipped: "»", model.RunMissed: "!", model.RunPaused: "‖",
 	}[state], "?")
 }

@@ -26,7 +26,7 @@ func scheduleFake() *fakeSource {
 	s := newFake()
 	const started = "2026-11-28T01:00:01.000Z"
 	s.schedules = []api.ScheduleView{
-		{Name: "calm", User: "ada", Kind: model.KindJob, Cron: "@daily", TimeZone: "UTC", Next: []string{"2026-12-01T00:00:00Z"}},
+		{Name: "calm", User: "ada", Kind: model.KindBatch, Cron: "@daily", TimeZone: "UTC", Next: []string{"2026-12-01T00:00:00Z"}},
 		{
 			Name: "etl/nightly", User: "ada", Queue: "batch", Kind: model.KindDriver, Cron: "0 2 * * *", TimeZone: "Europe/Berlin", Notify: "data",
 			Next:     []string{"2026-12-01T02:00:00+01:00", "2026-12-02T02:00:00+01:00", "2026-12-03T02:00:00+01:00"},
@@ -37,10 +37,10 @@ func scheduleFake() *fakeSource {
 				{ID: expiredApp, State: "FINISHED", DueAt: "2026-11-25T02:00:00+01:00", DueCount: 1, StartedAt: started, ElapsedMs: 600_000},
 			},
 		},
-		{Name: "idle", User: "bob", Kind: model.KindJob, Cron: "@hourly", Paused: true, Runs: []api.RunView{{State: model.RunSkipped}}},
+		{Name: "idle", User: "bob", Kind: model.KindBatch, Cron: "@hourly", Paused: true, Runs: []api.RunView{{State: model.RunSkipped}}},
 	}
-	s.submission = &model.Submission{App: &model.AppSpec{
-		Name: "done", Kind: model.KindJob, ProcessSpec: model.ProcessSpec{
+	s.submission = &model.Submission{App: &model.JobSpec{
+		Name: "done", Kind: model.KindBatch, ProcessSpec: model.ProcessSpec{
 			Command: model.Command{Argv: []string{"load", "--private-flag"}, Env: []string{"DAY=7", "PGPASSWORD=hunter2"}},
 			Secrets: map[string]string{"B": "db", "A": "key"}, Files: []model.File{{Name: "etl.py", Data: []byte("content")}},
 		},
@@ -204,7 +204,7 @@ func TestJobPage_ScheduleWebhookAndReplacedJobs(t *testing.T) {
 	job, page := &s.snap.Cluster.Apps[0], func() string { return get(t, handlerOf(s), "/apps/"+someApp) }
 	lacks(t, page(), "/schedules/", "webhook", "It replaces")
 	job.Name, job.Scheduled, job.ScheduledTime, job.Notify = "etl/nightly", true, "2026-11-30T02:00:00Z", "oncall"
-	job.Replaces, job.Replacing = []model.AppID{doneApp, expiredApp}, true
+	job.Replaces, job.Replacing = []model.JobID{doneApp, expiredApp}, true
 	wants(t, page(), `href="`+nightlyPath+`"`, "Mon 2026-11-30 02:00 UTC", "webhook <strong>oncall", `href="/apps/`+doneApp,
 		expiredApp, "starts when every old process has exited")
 	lacks(t, page(), "/apps/"+expiredApp)
@@ -215,7 +215,7 @@ func TestJobPage_ScheduleWebhookAndReplacedJobs(t *testing.T) {
 func TestSetSchedule_BothKinds(t *testing.T) {
 	k := &fakeActions{}
 	h := handlerOf(newFake(), func(c *Config) { c.Actions = k })
-	for field, kind := range map[string]model.Kind{"app": model.KindJob, "driver": model.KindDriver} {
+	for field, kind := range map[string]model.Kind{"app": model.KindBatch, "driver": model.KindDriver} {
 		w := request(h, http.MethodPost, "/v1/schedules", body(`{"cron": "0 2 * * *", "time_zone": "Asia/Tokyo", "request_id": "r",
 			"`+field+`": {"name": "n", "command": ["true"], "notify": "data", "env": {"PGPASSWORD": "x"}}}`))
 		if w.Code != http.StatusOK {

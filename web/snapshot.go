@@ -81,10 +81,10 @@ func (s *Snapshot) visibleTo(who api.Reader) *Snapshot {
 		return s
 	}
 	c := *s
-	job := func(v api.AppView) api.AppView { return s.jobFor(who, v) }
+	job := func(v api.JobView) api.JobView { return s.jobFor(who, v) }
 	driver := func(v api.DriverView) api.DriverView { return s.driverFor(who, v) }
 	c.Cluster.Apps, c.Ended = mapped(s.Cluster.Apps, job), mapped(s.Ended, job)
-	c.AppRecords, c.EndedAppRecords = mapped(s.AppRecords, who.App), mapped(s.EndedAppRecords, who.App)
+	c.AppRecords, c.EndedAppRecords = mapped(s.AppRecords, who.Job), mapped(s.EndedAppRecords, who.Job)
 	c.Drivers, c.EndedDrivers = mapped(s.Drivers, driver), mapped(s.EndedDrivers, driver)
 	c.sortWork()
 	return &c
@@ -93,7 +93,7 @@ func (s *Snapshot) visibleTo(who api.Reader) *Snapshot {
 // status returns the view of the RPC Status. s may have jobs that who may not see.
 func (s *Snapshot) status(who api.Reader) api.ClusterView {
 	status := s.Cluster
-	status.Apps = []api.AppView{}
+	status.Apps = []api.JobView{}
 	var shortlist attention.Shortlist
 	for i := range s.Cluster.Apps {
 		if shortlist.Add(&s.Cluster.Apps[i]) {
@@ -106,11 +106,11 @@ func (s *Snapshot) status(who api.Reader) api.ClusterView {
 
 // jobFor returns a job of the snapshot without what who may not see. In cluster mode, its links lead to the Spark UI
 // of an application, which can be in another queue.
-func (s *Snapshot) jobFor(who api.Reader, job api.AppView) api.AppView {
+func (s *Snapshot) jobFor(who api.Reader, job api.JobView) api.JobView {
 	if d := job.ClusterDriver; d != nil && !s.seesApps(who, d) {
 		job.UIURL, job.HistoryURL, job.ClusterDriver = "", "", new(s.driverFor(who, *d))
 	}
-	return who.App(job)
+	return who.Job(job)
 }
 
 // driverFor is like jobFor for a driver.
@@ -124,7 +124,7 @@ func (s *Snapshot) driverFor(who api.Reader, d api.DriverView) api.DriverView {
 // seesApps reports whether who may read those applications of a driver that are in other queues.
 func (s *Snapshot) seesApps(who api.Reader, d *api.DriverView) bool {
 	return !slices.ContainsFunc(s.OtherQueues[d.ID], func(queue string) bool {
-		return !who.Sees(api.Owner{User: d.User, Driver: d.ID, Queue: queue})
+		return !who.Sees(api.Ownership{User: d.User, Driver: d.ID, Queue: queue})
 	})
 }
 
@@ -175,7 +175,7 @@ func (s *Snapshot) worker(id string) (api.WorkerView, error) {
 // Totals are the aggregates of a snapshot.
 type Totals struct {
 	Workers         map[model.WorkerState]int
-	Apps            map[model.AppState]int    // includes retained terminated applications
+	Apps            map[model.JobState]int    // includes retained terminated applications
 	Drivers         map[model.DriverState]int // includes retained terminated drivers
 	Waiting         int                       // queued drivers
 	Cores           int                       // core and memory totals exclude DEAD and LEFT workers
@@ -213,7 +213,7 @@ func (s *Snapshot) totals() Totals { return s.sums }
 func (s *Snapshot) sumUp() Totals {
 	t := Totals{
 		Workers: make(map[model.WorkerState]int),
-		Apps:    make(map[model.AppState]int),
+		Apps:    make(map[model.JobState]int),
 		Drivers: make(map[model.DriverState]int),
 	}
 	for _, w := range s.Cluster.Workers {
@@ -224,7 +224,7 @@ func (s *Snapshot) sumUp() Totals {
 		t.Cores, t.CoresAllocated = t.Cores+w.Cores, t.CoresAllocated+w.CoresAllocated
 		t.Memory, t.MemoryAllocated = t.Memory+w.MemoryMiB, t.MemoryAllocated+w.MemoryAllocatedMiB
 	}
-	for _, list := range [][]api.AppView{s.AppRecords, s.EndedAppRecords} {
+	for _, list := range [][]api.JobView{s.AppRecords, s.EndedAppRecords} {
 		for _, a := range list {
 			t.Apps[a.State]++
 		}

@@ -19,19 +19,19 @@ type Source interface {
 	Snapshot() (Snapshot, error)
 	// App describes one job with its attempts and executors; see api.AppRequest.Merge. id is an ID, a unique prefix
 	// or the name of one of who's jobs. The error wraps model.ErrNotFound or model.ErrInvalid.
-	App(who api.Reader, id string) (api.AppView, error)
+	App(who api.Reader, id string) (api.JobView, error)
 	// Driver is like App for a cluster-mode driver and its attempts.
 	Driver(who api.Reader, id string) (api.DriverView, error)
 	// Resolve returns the full ID of the application or driver that id stands for. It is like App, but cheap, and
 	// an application's ID or a prefix of it never becomes its driver's. A name stands for the job's own ID.
-	Resolve(who api.Reader, id string) (model.AppID, error)
+	Resolve(who api.Reader, id string) (model.JobID, error)
 	// AppRecord describes the application with exactly this ID and its executors, without its driver.
-	AppRecord(who api.Reader, id model.AppID) (api.AppView, error)
+	AppRecord(who api.Reader, id model.JobID) (api.JobView, error)
 	// Why explains why a job is waiting or has failed. It resolves id like App.
 	Why(who api.Reader, id string) (api.Why, error)
 	// Explainer returns a function like Why for full IDs that shares its work between calls. It
 	// returns the zero value for an unknown ID and is not safe for concurrent use.
-	Explainer(who api.Reader) func(model.AppID) api.Why
+	Explainer(who api.Reader) func(model.JobID) api.Why
 	// Apps, Drivers and Waiting list one page, like the RPCs.
 	Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse, error)
 	Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error)
@@ -47,9 +47,9 @@ type Source interface {
 	Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error)
 	// Schedule describes one schedule with all of its recorded runs. The error wraps model.ErrNotFound.
 	Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error)
-	// ScheduleOwner returns the user of the schedule that a job has if api.AppView.Scheduled is set. Without
+	// ScheduleOwner returns the user of the schedule that a job has if api.JobView.Scheduled is set. Without
 	// authentication, that can differ from the job's user. id is a full ID.
-	ScheduleOwner(id model.AppID) string
+	ScheduleOwner(id model.JobID) string
 	// Submission returns what was submitted for a job or a schedule. It returns model.ErrRejected unless who owns it.
 	Submission(who api.Reader, req api.SubmissionRequest) (api.SubmissionView, error)
 	// Account returns what the cluster has on record for an authenticated user.
@@ -58,7 +58,7 @@ type Source interface {
 	OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView
 	// JobSeries returns a job's life in at most 240 points, oldest first, or nil if it has had no sample. id is the
 	// full ID of the cluster-mode driver, if there is one. See api.Point.Gap.
-	JobSeries(id model.AppID) []api.Point
+	JobSeries(id model.JobID) []api.Point
 	// ClusterSeries is like JobSeries for the cluster's last window, of at most 24 hours, in under 300 points.
 	ClusterSeries(window time.Duration) []api.Point
 	// ReadLog streams the output of an executor from its worker. It returns model.ErrRejected unless
@@ -83,13 +83,13 @@ type Account struct {
 type Snapshot struct {
 	Cluster api.ClusterView // its Apps are all active jobs; see status
 	// Ended holds the retained terminated jobs, newest first.
-	Ended []api.AppView
+	Ended []api.JobView
 	// AppRecords and EndedAppRecords hold the applications without their drivers, in the same orders. With
 	// Drivers and EndedDrivers they are Standalone's records, for Spark's endpoints and the metrics.
-	AppRecords, EndedAppRecords []api.AppView
+	AppRecords, EndedAppRecords []api.JobView
 	// SparkStates holds the states that Spark's endpoints report instead of those in EndedAppRecords; see
-	// model.App.Outcome.
-	SparkStates map[model.AppID]model.AppState
+	// model.Job.Outcome.
+	SparkStates map[model.JobID]model.JobState
 	// Drivers holds the active drivers in submission order, and EndedDrivers the retained
 	// terminated ones, newest first.
 	Drivers      []api.DriverView
@@ -102,7 +102,7 @@ type Snapshot struct {
 	Executors map[model.ExecutorState]int
 	Causes    map[model.Cause]int
 	// ExecutorResources holds the custom resources per executor of the applications that need any.
-	ExecutorResources map[model.AppID]map[string]int
+	ExecutorResources map[model.JobID]map[string]int
 	// Queues holds the shares and the demand. Removable says by host name whether its workers can stop.
 	Queues    api.QueuesView
 	Removable map[string]bool
@@ -120,7 +120,7 @@ type Snapshot struct {
 
 	// Totals and sorted lists, computed once by SnapshotCache.
 	sums          Totals
-	newest        []api.AppView
+	newest        []api.JobView
 	sortedWorkers []api.WorkerView
 	names         func() map[string]string // by ID; built on first use
 	noWorkers     string                   // see attention.WhyNoWorkers

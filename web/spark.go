@@ -68,7 +68,7 @@ type sparkWorker struct {
 }
 
 type sparkApp struct {
-	ID                   model.AppID        `json:"id"`
+	ID                   model.JobID        `json:"id"`
 	StartTime            int64              `json:"starttime"`
 	Name                 string             `json:"name"`
 	Cores                int                `json:"cores"`
@@ -154,8 +154,8 @@ func sparkView(s *Snapshot, secure bool) sparkMaster {
 // addWork adds the status, the applications and the drivers, without what who may not see.
 func (v *sparkMaster) addWork(s *Snapshot, who api.Reader) {
 	v.ClusterView, v.Omitted = s.status(who), map[string]int{}
-	app := func(a *api.AppView) sparkApp { return sparkAppOf(a, s) }
-	appWaits := func(a *api.AppView) bool { return a.State == model.AppWaiting }
+	app := func(a *api.JobView) sparkApp { return sparkAppOf(a, s) }
+	appWaits := func(a *api.JobView) bool { return a.State == model.JobWaiting }
 	driver := func(d *api.DriverView) sparkDriver { return sparkDriverOf(who.Driver(*d)) }
 	driverWaits := func(d *api.DriverView) bool { return d.State.Queued() }
 	v.ActiveApps, v.Omitted["activeapps"] = sparkList(s.AppRecords, appWaits, app)
@@ -244,7 +244,7 @@ func sparkResources(r, without map[string][]string) map[string]sparkResource {
 	return out
 }
 
-func sparkAppOf(a *api.AppView, s *Snapshot) sparkApp {
+func sparkAppOf(a *api.JobView, s *Snapshot) sparkApp {
 	begun, end := milli(a.SubmittedAt), milli(a.EndedAt)
 	if end == 0 {
 		end = s.Taken.UnixMilli()
@@ -338,8 +338,8 @@ func (h *Handler) sparkAppPage(w http.ResponseWriter, r *http.Request, s *Snapsh
 		return err
 	}
 	b.SparkPath = true
-	for _, records := range [][]api.AppView{s.AppRecords, s.EndedAppRecords} {
-		if i := slices.IndexFunc(records, func(a api.AppView) bool { return string(a.ID) == id }); i >= 0 {
+	for _, records := range [][]api.JobView{s.AppRecords, s.EndedAppRecords} {
+		if i := slices.IndexFunc(records, func(a api.JobView) bool { return string(a.ID) == id }); i >= 0 {
 			b.UI = records[i]
 		}
 	}
@@ -359,7 +359,7 @@ func (h *Handler) sparkMetrics(w http.ResponseWriter, _ *http.Request, s *Snapsh
 			"master.workers":      {len(s.Cluster.Workers)},
 			"master.aliveWorkers": {t.Workers[model.WorkerAlive]},
 			"master.apps":         {len(s.AppRecords)},
-			"master.waitingApps":  {t.Apps[model.AppWaiting]},
+			"master.waitingApps":  {t.Apps[model.JobWaiting]},
 		},
 		"counters": none, "histograms": none, "meters": none, "timers": none,
 	})

@@ -140,7 +140,7 @@ func TestSparkJSON_WorkerStates(t *testing.T) {
 
 func TestSparkJSON_URLAndResources(t *testing.T) {
 	s := newFake()
-	s.snap.ExecutorResources = map[model.AppID]map[string]int{someApp: {"gpu": 2}}
+	s.snap.ExecutorResources = map[model.JobID]map[string]int{someApp: {"gpu": 2}}
 	s.snap.Cluster.Workers[0].GRPCAddr = "[fd00::1]:7073"
 	got := fmt.Sprint(decoded(t, handlerOf(s, func(c *Config) { c.SparkAddr = "m1:7077" }), "/json/"))
 	wants(t, got, "url:spark://m1:7077", "resourcesperexecutor:[map[amount:2 name:gpu]]", "host:[fd00::1]")
@@ -164,9 +164,9 @@ func TestSparkJSON_OmitsWaitingWorkFirst(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Apps = nil
 	for i := range apps {
-		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, strings.Repeat("<", model.MaxNameBytes), model.AppWaiting, "", ""))
+		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, strings.Repeat("<", model.MaxNameBytes), model.JobWaiting, "", ""))
 	}
-	s.snap.Cluster.Apps[apps-1].State = model.AppRunning
+	s.snap.Cluster.Apps[apps-1].State = model.JobRunning
 	for _, path := range []string{"/json/", "/json/activeapps"} {
 		body := get(t, handlerOf(s), path)
 		var got sparkMaster

@@ -35,16 +35,16 @@ func checkName(name string, replace bool, notify string) error {
 
 // specOf converts a request to a valid spec, with the defaults of `hearth submit`. The error lists
 // all invalid fields.
-func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
+func specOf(in *apiv1.SubmitRequest) (model.JobSpec, error) {
 	if len(in.GetCommand()) == 0 {
-		return model.AppSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
+		return model.JobSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
 	}
 	if err := checkName(in.GetName(), in.GetReplace(), in.GetNotify()); err != nil {
-		return model.AppSpec{}, err
+		return model.JobSpec{}, err
 	}
 	process, profile, err := processOf(in, config.DefaultSubmitMemory)
 	process.Command.Dir = in.GetChdir()
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Kind: model.KindService, User: anonymousUser,
 		Name:        cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
 		ProcessSpec: process, Profile: profile, Queue: in.GetQueue(), Prefer: in.GetPrefer(),
@@ -79,11 +79,11 @@ func checkCounts(counts map[string]*int32) error {
 }
 
 // setTarget sets the number of executors, and makes spec a job unless it is a service.
-func setTarget(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
+func setTarget(spec *model.JobSpec, in *apiv1.SubmitRequest) error {
 	spec.Executors = int(cmp.Or(in.GetExecutors(), in.GetCompletions(), 1))
 	switch {
 	case !in.GetService():
-		spec.Kind, spec.Completions = model.KindJob, int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
+		spec.Kind, spec.Completions = model.KindBatch, int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
 		spec.Retries = int(in.GetRetries())
 		if in.Retries == nil && spec.Completions > 1 {
 			spec.Retries = config.DefaultArrayRetries

@@ -33,7 +33,7 @@ type timelineBar struct {
 	Text string  `json:"text"`
 }
 
-func attemptsOf(job api.AppView) []api.ExecutorView {
+func attemptsOf(job api.JobView) []api.ExecutorView {
 	if job.ClusterDriver == nil {
 		return nil
 	}
@@ -41,13 +41,13 @@ func attemptsOf(job api.AppView) []api.ExecutorView {
 }
 
 // processesOf returns the driver's attempts and the executors.
-func processesOf(job api.AppView) []api.ExecutorView {
+func processesOf(job api.JobView) []api.ExecutorView {
 	return slices.Concat(attemptsOf(job), job.Executors)
 }
 
 // processNamer returns a function that names the processes of a job. Each application numbers its own
 // executors, so the names include the application if the job has several.
-func processNamer(job api.AppView) func(api.ExecutorView) string {
+func processNamer(job api.JobView) func(api.ExecutorView) string {
 	several := slices.ContainsFunc(job.Executors, func(e api.ExecutorView) bool {
 		return e.App != job.Executors[0].App
 	})
@@ -63,7 +63,7 @@ func processNamer(job api.AppView) func(api.ExecutorView) string {
 }
 
 // timelineOf lays out the newest executors and driver attempts of a job.
-func timelineOf(job api.AppView, s *Snapshot) timeline {
+func timelineOf(job api.JobView, s *Snapshot) timeline {
 	newest := func(list []api.ExecutorView) []api.ExecutorView { return list[max(0, len(list)-maxTimelineBars):] }
 	executors, attempts := newest(job.Executors), newest(attemptsOf(job))
 	t := timeline{Rows: []timelineRow{}, Omitted: max(0, executorsEver(job)-len(executors))}
@@ -97,7 +97,7 @@ func timelineOf(job api.AppView, s *Snapshot) timeline {
 }
 
 // executorsEver counts a job's executors, including those whose records were evicted.
-func executorsEver(job api.AppView) int {
+func executorsEver(job api.JobView) int {
 	total := 0
 	for _, n := range job.EndedExecutors {
 		total += n

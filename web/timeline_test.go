@@ -19,7 +19,7 @@ func TestTimeline_ReusesLanesOfAWorker(t *testing.T) {
 			ExitCode: 3, PlacedAt: model.RFC3339(from * 1000), EndedAt: model.RFC3339(to * 1000),
 		}
 	}
-	got := timelineOf(api.AppView{EndedExecutors: map[model.Cause]int{model.CauseApp: 6}, Executors: []api.ExecutorView{
+	got := timelineOf(api.JobView{EndedExecutors: map[model.Cause]int{model.CauseApp: 6}, Executors: []api.ExecutorView{
 		executor(5, "worker-1111111111", model.ExecutorFailed, 1, 3), executor(6, "worker-1111111111", model.ExecutorRunning, 2, 0),
 		executor(7, "worker-1111111111", model.ExecutorRunning, 3, 0), executor(8, "forgotten", model.ExecutorPlaced, 10, 0),
 	}}, &s)
@@ -37,7 +37,7 @@ func TestTimeline_ReusesLanesOfAWorker(t *testing.T) {
 
 func TestTimeline_HasDriverAttemptsAndAllApplications(t *testing.T) {
 	s := newFake().snap
-	got := timelineOf(api.AppView{
+	got := timelineOf(api.JobView{
 		Executors:     []api.ExecutorView{exitedAt("app-1", 0, 2, model.CauseApp, ""), exitedAt("app-2", 0, 4, model.CauseApp, "")},
 		ClusterDriver: &api.DriverView{Attempt: 7, Attempts: []api.ExecutorView{exitedAt("driver-1", 7, 5, model.CauseApp, "")}},
 	}, &s)

@@ -13,7 +13,7 @@ func TestAppPage_StoppedExecutorsAreNotFailures(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	a := &s.snap.Ended[0]
-	a.State = model.AppFinished
+	a.State = model.JobFinished
 	a.EndedExecutors = map[model.Cause]int{model.CauseKill: 2, model.CausePreempted: 1, model.CauseClean: 11}
 	a.Executors = []api.ExecutorView{
 		{ID: 0, Terminal: true, State: model.ExecutorKilled, Cause: model.CauseKill, Signal: 15, Reason: "released"},
@@ -30,7 +30,7 @@ func TestAppPage_StoppedExecutorsAreNotFailures(t *testing.T) {
 func TestAppPage_IndexColumn(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.snap.Ended[0].Job = &api.JobView{Failed: 1, FailedIndexes: []int{7}}
+	s.snap.Ended[0].Batch = &api.BatchView{Failed: 1, FailedIndexes: []int{7}}
 	s.snap.Ended[0].EndedExecutors = map[model.Cause]int{model.CauseApp: 2}
 	s.snap.Ended[0].Executors = []api.ExecutorView{{ID: 12, JobIndex: 7}}
 	h := handlerOf(s)

@@ -47,7 +47,7 @@ type ArchiveLimits struct {
 }
 
 // Tail returns the limit for a stream (an api.LogStream) of the processes of an application or driver.
-func (l ArchiveLimits) Tail(id model.AppID, stream string) int64 {
+func (l ArchiveLimits) Tail(id model.JobID, stream string) int64 {
 	if stream == "events" {
 		return MaxEventLogBytes
 	}

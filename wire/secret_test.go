@@ -18,7 +18,7 @@ func TestSecret_RedactedInAllFormats(t *testing.T) {
 		struct{ Hidden model.Secret }{text},
 		[]model.Secret{text},
 		map[string]model.Secret{"key": text},
-		model.App{ID: "app-1", Token: text},
+		model.Job{ID: "app-1", Token: text},
 		&model.Executor{Secret: text},
 		model.Placement{Secret: text},
 		model.DriverPlacement{Secret: text},
@@ -50,7 +50,7 @@ func TestSecret_RedactedInAllFormats(t *testing.T) {
 
 func TestSecret_UsedForSensitiveFields(t *testing.T) {
 	for _, e := range []any{
-		model.App{},
+		model.Job{},
 		model.Executor{},
 		model.Placement{},
 		model.DriverPlacement{},

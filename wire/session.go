@@ -18,7 +18,7 @@ type WorkerHello struct {
 	ReportSeq uint64 // last sequence this incarnation has used
 	// Apps lists the applications with scratch directories on the worker. The leader responds with
 	// AppEnded for those that have terminated.
-	Apps []model.AppID
+	Apps []model.JobID
 	// Archiving is as in model.Worker.
 	Archiving bool
 }
@@ -144,7 +144,7 @@ func (r *LaunchRequest) HeapMiB() int64 { return r.MemoryMiB - r.OverheadMiB }
 type LaunchSpec struct {
 	model.ProcessSpec
 	Kind model.Kind
-	// Completions, DriverAddr and DriverCert are as in model.AppSpec.
+	// Completions, DriverAddr and DriverCert are as in model.JobSpec.
 	Completions int
 	DriverAddr  string
 	DriverCert  string
@@ -193,7 +193,7 @@ type PurgeRequest struct {
 // executors have exited. It does not kill them.
 type AppEndedNotice struct {
 	Fence Fence
-	App   model.AppID
+	App   model.JobID
 }
 
 // Reregister instructs a worker that was declared dead to register again.
@@ -215,7 +215,7 @@ type RestartAck struct{}
 
 // DriverHello opens a driver's session.
 type DriverHello struct {
-	App   model.AppID
+	App   model.JobID
 	Token model.Secret
 	// Addr is where executors reach the driver; it may be new after a
 	// restart of the driver's listener.
@@ -288,7 +288,7 @@ func (e DriverExecutor) Ended() bool { return e.Terminal || e.State.Terminal() }
 
 // DriverEnded carries the application's final state.
 type DriverEnded struct {
-	State  model.AppState
+	State  model.JobState
 	Reason string
 }
 

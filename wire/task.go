@@ -75,7 +75,7 @@ type TaskResult struct {
 
 // ExecutorHello registers an executor with its driver.
 type ExecutorHello struct {
-	App      model.AppID
+	App      model.JobID
 	Executor model.ExecutorID
 	Secret   model.Secret
 	Cores    int

@@ -59,7 +59,7 @@ type agent struct {
 	launcher *launcher.Launcher
 	masters  *state.MasterList
 	leases   *session.LeaseTracker
-	cleanup  chan<- model.AppID // tells the cleaner that an application's scratch directory can be removed
+	cleanup  chan<- model.JobID // tells the cleaner that an application's scratch directory can be removed
 	reclaim  func()             // makes the cleaner free the work volume now
 	// publishIdentity publishes the cluster and incarnation in the gossip tags. It never blocks.
 	publishIdentity func(cluster model.ClusterIdentity, incarnation uint64)
@@ -355,7 +355,7 @@ func (a *agent) compactJournal() {
 func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 	// The leader responds with those of these applications that have terminated, so that the worker can remove their
 	// scratch directories. If the work volume hangs, the list is empty, and the clean-up waits for a later session.
-	apps, _ := hang.Call(a.dirGuard, func() []model.AppID {
+	apps, _ := hang.Call(a.dirGuard, func() []model.JobID {
 		apps, err := a.dir.ScratchApps()
 		if err != nil {
 			a.log.Warn("failed to list scratch directories", "err", err)
@@ -469,7 +469,7 @@ func (a *agent) handleRequest(d wire.WorkerDown) {
 			a.handleKill(d.Kill)
 		}
 	case d.AppEnded != nil:
-		if a.admit("end of "+string(d.AppEnded.App), d.AppEnded.Fence, model.ExecutorRef{App: d.AppEnded.App}) {
+		if a.admit("end of "+string(d.AppEnded.App), d.AppEnded.Fence, model.ExecutorRef{Job: d.AppEnded.App}) {
 			a.perform(a.table.AppEnded(d.AppEnded.App))
 		}
 	case d.Purge != nil:
@@ -548,7 +548,7 @@ func (a *agent) alive(ctx context.Context, ref model.ExecutorRef) bool {
 }
 
 // InUse implements diskspace.Apps. It returns true if the agent is unavailable.
-func (a *agent) InUse(ctx context.Context, app model.AppID) bool {
+func (a *agent) InUse(ctx context.Context, app model.JobID) bool {
 	used := true
 	_ = a.do(ctx, func() { used = a.table.Uses(app) })
 	return used
@@ -562,7 +562,7 @@ func (a *agent) Running(ctx context.Context, ref model.ExecutorRef) bool {
 }
 
 // Cleaned implements diskspace.Apps.
-func (a *agent) Cleaned(ctx context.Context, app model.AppID) {
+func (a *agent) Cleaned(ctx context.Context, app model.JobID) {
 	_ = a.do(ctx, func() { a.table.Cleaned(app) })
 }
 

@@ -76,7 +76,7 @@ var fencedMessages = map[string]func(*testing.T, *agent, wire.Fence) bool{
 		return hasEffect(a, wire.WorkerDown{Kill: &wire.KillRequest{Fence: f, Ref: ref(0)}})
 	},
 	"AppEnded": func(_ *testing.T, a *agent, f wire.Fence) bool {
-		return hasEffect(a, wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: f, App: ref(0).App}})
+		return hasEffect(a, wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: f, App: ref(0).Job}})
 	},
 	"Purge": func(t *testing.T, a *agent, f wire.Fence) bool {
 		a.backgroundCtx = t.Context()

@@ -48,7 +48,7 @@ func batchAgent(t *testing.T) (*agent, string) {
 
 func launchesFrom(n int) (requests []wire.WorkerDown) {
 	for i := range n {
-		o := launchOf(model.ExecutorRef{App: "app-20261130061500-0001", Executor: model.ExecutorID(i)})
+		o := launchOf(model.ExecutorRef{Job: "app-20261130061500-0001", Executor: model.ExecutorID(i)})
 		o.Fence = wire.Fence{Cluster: model.ClusterIdentity{ID: "c", EpochID: 1}, Term: 1, Incarnation: 1, ViewIndex: 1}
 		requests = append(requests, wire.WorkerDown{Launch: o})
 	}

@@ -69,7 +69,7 @@ func (a *agent) kill(ctx context.Context, e reconcile.Effect) {
 		return // already exited
 	}
 	if err != nil && !errors.Is(err, supervisor.ErrDisconnected) {
-		a.log.Error("failed to kill executor", "app", e.Ref.App, "executor", e.Ref.Executor, "err", err)
+		a.log.Error("failed to kill executor", "app", e.Ref.Job, "executor", e.Ref.Executor, "err", err)
 	}
 }
 
@@ -86,13 +86,13 @@ func (a *agent) forget(ctx context.Context, e reconcile.Effect) {
 	}
 	if err != nil && supervisor.ReasonOf(err) != supervisor.ReasonUnknownKey {
 		a.log.Warn("failed to release exit record in supervisor",
-			"app", e.Ref.App, "executor", e.Ref.Executor, "err", err)
+			"app", e.Ref.Job, "executor", e.Ref.Executor, "err", err)
 	}
 }
 
 // clean queues an application for the cleaner. If the queue is full, the cleaner's periodic pass
 // picks it up.
-func (a *agent) clean(app model.AppID) {
+func (a *agent) clean(app model.JobID) {
 	select {
 	case a.cleanup <- app:
 	default:

@@ -86,8 +86,8 @@ type launching struct {
 	start        supervisor.StartRequest // set by prepareDirectory
 }
 
-// errLaunchSettled ends a launch whose outcome is reported elsewhere, so runLaunch must not report a failure.
-var errLaunchSettled = errors.New("the launch needs no report")
+// errReportedElsewhere ends a launch whose outcome is reported elsewhere, so runLaunch must not report a failure.
+var errReportedElsewhere = errors.New("the launch needs no report")
 
 // Values for the outage parameter of reconcile.Table.StartFailed.
 const (
@@ -102,7 +102,7 @@ func (a *agent) runLaunch(ctx context.Context, request *wire.LaunchRequest) {
 	defer cancel()
 	l := &launching{agent: a, ref: request.Ref, request: request}
 	for _, step := range launchSteps() {
-		if err := step.run(l, ctx); errors.Is(err, errLaunchSettled) {
+		if err := step.run(l, ctx); errors.Is(err, errReportedElsewhere) {
 			return
 		} else if err != nil {
 			a.startFailed(context.WithoutCancel(ctx), l.ref, err)
@@ -161,14 +161,14 @@ func (l *launching) checkFreeSpace(ctx context.Context) error {
 	if errors.Is(err, errUnresponsive) {
 		err = l.awaitDisks(ctx, err)
 	}
-	if err == nil || errors.Is(err, errLaunchSettled) {
+	if err == nil || errors.Is(err, errReportedElsewhere) {
 		return err
 	}
 	_ = l.do(context.WithoutCancel(ctx), func() {
 		l.setDiskFault(err)
 		l.perform(l.table.StartFailed(l.ref, diskFaultError(err.Error()), workerAtFault))
 	})
-	return errLaunchSettled
+	return errReportedElsewhere
 }
 
 // awaitDisks repeats a check that has failed with errUnresponsive, for up to diskRecoveryWait, and returns the last
@@ -283,7 +283,7 @@ func (l *launching) endFetch(ctx context.Context) error {
 	proceed := false
 	_ = l.do(context.WithoutCancel(ctx), func() { proceed = l.table.Proceed(l.ref) })
 	if !proceed {
-		return errLaunchSettled
+		return errReportedElsewhere
 	}
 	return nil
 }
@@ -401,7 +401,7 @@ func (l *launching) startProcess(ctx context.Context) error {
 	started, err := l.runner.Start(ctx, l.start)
 	l.stopWatching()
 	if errors.Is(err, supervisor.ErrDisconnected) {
-		return errLaunchSettled // replaceSupervisor reports it, once it has killed whatever was started
+		return errReportedElsewhere // replaceSupervisor reports it, once it has killed whatever was started
 	}
 	if err != nil {
 		if ctx.Err() != nil { // the process may have started anyway
@@ -438,7 +438,7 @@ func (l *launching) endIfKilled(ctx context.Context) (err error) {
 	_ = l.do(context.WithoutCancel(ctx), func() {
 		if l.table.Killed(l.ref) {
 			l.perform(l.table.StartFailed(l.ref, context.Canceled, workerNotAtFault))
-			err = errLaunchSettled
+			err = errReportedElsewhere
 		}
 	})
 	return err

@@ -128,10 +128,10 @@ func (w testWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-const app1 = model.AppID("app-20261130061500-0001")
+const app1 = model.JobID("app-20261130061500-0001")
 
 func ref(n int) model.ExecutorRef {
-	return model.ExecutorRef{App: app1, Executor: model.ExecutorID(n)}
+	return model.ExecutorRef{Job: app1, Executor: model.ExecutorID(n)}
 }
 
 func discardLogger() hclog.Logger { return hclog.NewNullLogger() }

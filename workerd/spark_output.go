@@ -27,7 +27,7 @@ func (l *launching) locateDriver(context.Context) error {
 	if local && localoutput.ShareDriversTemps(&l.start, l.driverAddr) {
 		return nil
 	}
-	return l.localOutput.RecordRemoteDriver(l.ref.App, l.user)
+	return l.localOutput.RecordRemoteDriver(l.ref.Job, l.user)
 }
 
 // exitOfSparkExecutor reports the exit of a Spark executor. It first searches for output that the executor wrote to

@@ -54,7 +54,7 @@ func TestWorker_SendsAndExportsStats(t *testing.T) {
 	exported := func() bool {
 		rec := httptest.NewRecorder()
 		r.worker.agent.metrics.handler().ServeHTTP(rec, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
-		series := fmt.Sprintf(`hearth_worker_process_used_memory_bytes{app=%q,executor="0",user=""}`, ref(0).App)
+		series := fmt.Sprintf(`hearth_worker_process_used_memory_bytes{app=%q,executor="0",user=""}`, ref(0).Job)
 		return strings.Contains(rec.Body.String(), series)
 	}
 	if !exported() {

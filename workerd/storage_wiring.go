@@ -15,7 +15,7 @@ import (
 
 // connectStorage creates the components that share the work directory, and gives them to the agent. cleanup
 // delivers the applications that have finished.
-func (w *Worker) connectStorage(p *parts, a *agent, cleanup <-chan model.AppID) {
+func (w *Worker) connectStorage(p *parts, a *agent, cleanup <-chan model.JobID) {
 	temps := usertmp.New(p.dir)
 	p.pythonCache = python.NewCache(w.log, p.dir, w.cfg.Python.CacheMiB<<20, a.InUse)
 	a.purger = purge.New(p.dir, p.accounts, temps, p.pythonCache)

@@ -58,7 +58,7 @@ func (g *agentGauges) collectUsed(ch chan<- prometheus.Metric, f agentStats) {
 	}
 	for _, p := range f.sample.Processes {
 		if owner, running := f.owners[p.Ref]; running {
-			g.process.collect(ch, p.Used, string(p.Ref.App), strconv.Itoa(int(p.Ref.Executor)), owner)
+			g.process.collect(ch, p.Used, string(p.Ref.Job), strconv.Itoa(int(p.Ref.Executor)), owner)
 		}
 	}
 }

@@ -428,7 +428,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		}
 	}
 	p.supervisor = newSupervisorConn(w.log, open, string(p.id.ID))
-	cleanup := make(chan model.AppID, maxQueuedRequests)
+	cleanup := make(chan model.JobID, maxQueuedRequests)
 	reports := reconcile.NewReports(p.id.Incarnation)
 	drivers, err := launcher.NewDriverTLS(w.deps.ClientTLS, w.deps.CABundle)
 	if err != nil {

@@ -64,9 +64,9 @@ type Item struct {
 
 // Details looks up what a list of jobs does not have. Both functions return the zero value if they fail.
 type Details struct {
-	Why func(model.AppID) api.Why
+	Why func(model.JobID) api.Why
 	// Job returns the merged view of a job, with its attempts and executors.
-	Job func(model.AppID) api.AppView
+	Job func(model.JobID) api.JobView
 }
 
 // List returns what needs attention in c and among the schedules, the most urgent kind first. It makes at most 20

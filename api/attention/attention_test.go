@@ -18,7 +18,7 @@ type rig struct {
 	api.ClusterView
 	schedules []api.ScheduleView
 	why       api.Why
-	detail    api.AppView
+	detail    api.JobView
 	lookups   int
 }
 
@@ -30,15 +30,15 @@ func newRig() *rig {
 			{ID: "w", State: model.WorkerAlive, GRPCAddr: "h1:7073"},
 			{ID: "other", State: model.WorkerAlive, GRPCAddr: "h2:7073"},
 		},
-		Apps: []api.AppView{{ID: "j", State: model.AppRunning, Live: 1, Target: 1}},
+		Apps: []api.JobView{{ID: "j", State: model.JobRunning, Live: 1, Target: 1}},
 	}}
 }
 
 // lines formats the result of List.
 func (r *rig) lines() (out []string) {
 	details := Details{
-		Why: func(model.AppID) api.Why { r.lookups++; return r.why },
-		Job: func(model.AppID) api.AppView { r.lookups++; return r.detail },
+		Why: func(model.JobID) api.Why { r.lookups++; return r.why },
+		Job: func(model.JobID) api.JobView { r.lookups++; return r.detail },
 	}
 	for _, item := range List(&r.ClusterView, r.schedules, time.Unix(1e9, 0), details) {
 		out = append(out, fmt.Sprintf("%s %s: %s [%s]", item.Kind, item.Subject, item.Text, item.Reason))
@@ -52,59 +52,59 @@ func TestList_EachKind(t *testing.T) {
 		return api.ExecutorView{Cause: model.CauseApp, EndedAt: at, Reason: reason}
 	}
 	for name, tc := range map[string]struct {
-		change func(r *rig, w *api.WorkerView, job *api.AppView)
+		change func(r *rig, w *api.WorkerView, job *api.JobView)
 		want   string // a part of the only line; empty for none
 	}{
-		"healthy":        {func(*rig, *api.WorkerView, *api.AppView) {}, ""},
-		"no leader":      {func(r *rig, _ *api.WorkerView, _ *api.AppView) { r.Staleness.Leader = "" }, "NO_LEADER : 1 of 1 voters"},
-		"no worker":      {func(r *rig, _ *api.WorkerView, j *api.AppView) { r.Workers, j.Live, r.why.Never = nil, 0, true }, "no worker is registered"},
-		"lagging master": {func(r *rig, _ *api.WorkerView, _ *api.AppView) { r.Masters[0].Healthy = false }, "MASTER_UNHEALTHY m: it lags"},
-		"two masters": {func(r *rig, _ *api.WorkerView, _ *api.AppView) {
+		"healthy":        {func(*rig, *api.WorkerView, *api.JobView) {}, ""},
+		"no leader":      {func(r *rig, _ *api.WorkerView, _ *api.JobView) { r.Staleness.Leader = "" }, "NO_LEADER : 1 of 1 voters"},
+		"no worker":      {func(r *rig, _ *api.WorkerView, j *api.JobView) { r.Workers, j.Live, r.why.Never = nil, 0, true }, "no worker is registered"},
+		"lagging master": {func(r *rig, _ *api.WorkerView, _ *api.JobView) { r.Masters[0].Healthy = false }, "MASTER_UNHEALTHY m: it lags"},
+		"two masters": {func(r *rig, _ *api.WorkerView, _ *api.JobView) {
 			r.Masters = append(r.Masters, r.Masters[0])
 		}, "TWO_MASTERS : the failure of either master costs the quorum"},
-		"all drained": {func(r *rig, w *api.WorkerView, _ *api.AppView) {
+		"all drained": {func(r *rig, w *api.WorkerView, _ *api.JobView) {
 			w.State, r.Workers[1].State = model.WorkerDrained, model.WorkerLeft
 		}, "1 DRAINED, 1 LEFT); return one to service"},
-		"unreachable":  {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State = model.WorkerUnreachable }, "WORKER_UNREACHABLE w"},
-		"dead":         {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State = model.WorkerDead }, "WORKER_DEAD w"},
-		"dead by plan": {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.State, w.Drain = model.WorkerDead, &api.DrainView{} }, ""},
-		"dead, on a rebuilt host": {func(r *rig, w *api.WorkerView, _ *api.AppView) {
+		"unreachable":  {func(_ *rig, w *api.WorkerView, _ *api.JobView) { w.State = model.WorkerUnreachable }, "WORKER_UNREACHABLE w"},
+		"dead":         {func(_ *rig, w *api.WorkerView, _ *api.JobView) { w.State = model.WorkerDead }, "WORKER_DEAD w"},
+		"dead by plan": {func(_ *rig, w *api.WorkerView, _ *api.JobView) { w.State, w.Drain = model.WorkerDead, &api.DrainView{} }, ""},
+		"dead, on a rebuilt host": {func(r *rig, w *api.WorkerView, _ *api.JobView) {
 			w.State, w.GRPCAddr = model.WorkerDead, r.Workers[1].GRPCAddr
 		}, ""},
-		"overdue drain": {func(_ *rig, w *api.WorkerView, _ *api.AppView) {
+		"overdue drain": {func(_ *rig, w *api.WorkerView, _ *api.JobView) {
 			w.State, w.Drain = model.WorkerDraining, &api.DrainView{}
 		}, "DRAIN_OVERDUE w"},
-		"drain without deadline": {func(_ *rig, w *api.WorkerView, _ *api.AppView) {
+		"drain without deadline": {func(_ *rig, w *api.WorkerView, _ *api.JobView) {
 			w.State, w.Drain = model.WorkerDraining, &api.DrainView{DeadlineLeft: -1}
 		}, ""},
-		"full disk": {func(_ *rig, w *api.WorkerView, _ *api.AppView) {
+		"full disk": {func(_ *rig, w *api.WorkerView, _ *api.JobView) {
 			w.HostUsed.DiskMiB, w.DiskTotalMiB = new(int64(90)), 100
 		}, "is 90% full"},
-		"roomy disk": {func(_ *rig, w *api.WorkerView, _ *api.AppView) {
+		"roomy disk": {func(_ *rig, w *api.WorkerView, _ *api.JobView) {
 			w.HostUsed.DiskMiB, w.DiskTotalMiB = new(int64(89)), 100
 		}, ""},
-		"cannot measure": {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.Used.Note = "no procfs" }, "NOT_MEASURED w: cannot measure: no procfs"},
-		"no sample yet":  {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.Used.Note = api.NoteNotYet }, ""},
-		"just elected":   {func(_ *rig, w *api.WorkerView, _ *api.AppView) { w.Used.Note = NoteNoLeader }, ""},
-		"master without samples": {func(r *rig, w *api.WorkerView, _ *api.AppView) {
+		"cannot measure": {func(_ *rig, w *api.WorkerView, _ *api.JobView) { w.Used.Note = "no procfs" }, "NOT_MEASURED w: cannot measure: no procfs"},
+		"no sample yet":  {func(_ *rig, w *api.WorkerView, _ *api.JobView) { w.Used.Note = api.NoteNotYet }, ""},
+		"just elected":   {func(_ *rig, w *api.WorkerView, _ *api.JobView) { w.Used.Note = NoteNoLeader }, ""},
+		"master without samples": {func(r *rig, w *api.WorkerView, _ *api.JobView) {
 			r.Staleness.Master, w.Used.Note, r.Workers[1].Used.Note = "m", NoteCutOff, NoteCutOff
 		}, "MASTER_UNHEALTHY m: it cannot get samples"},
-		"no leader to lag behind": {func(r *rig, _ *api.WorkerView, _ *api.AppView) { r.Staleness.Leader, r.Masters[0].Healthy = "", false }, "NO_LEADER"},
-		"never fits": {func(r *rig, _ *api.WorkerView, j *api.AppView) {
+		"no leader to lag behind": {func(r *rig, _ *api.WorkerView, _ *api.JobView) { r.Staleness.Leader, r.Masters[0].Healthy = "", false }, "NO_LEADER"},
+		"never fits": {func(r *rig, _ *api.WorkerView, j *api.JobView) {
 			j.Live, r.why = 0, api.Why{Never: true, Text: "too big"}
 		}, "[too big]"},
-		"long wait":  {func(r *rig, _ *api.WorkerView, j *api.AppView) { j.Live, r.why.AgeMs = 0, longWait.Milliseconds() }, "JOB_WAITING j"},
-		"short wait": {func(r *rig, _ *api.WorkerView, j *api.AppView) { j.Live, r.why.AgeMs = 0, 1000 }, ""},
-		"idle job":   {func(r *rig, _ *api.WorkerView, j *api.AppView) { j.Live, j.Target, r.why.Never = 0, 0, true }, ""},
-		"driver in backoff": {func(r *rig, _ *api.WorkerView, j *api.AppView) {
-			j.Crashing, j.State, j.Failures, j.ClusterDriver = true, model.AppWaiting, 6, &api.DriverView{BackoffLeftMs: 11_200}
+		"long wait":  {func(r *rig, _ *api.WorkerView, j *api.JobView) { j.Live, r.why.AgeMs = 0, longWait.Milliseconds() }, "JOB_WAITING j"},
+		"short wait": {func(r *rig, _ *api.WorkerView, j *api.JobView) { j.Live, r.why.AgeMs = 0, 1000 }, ""},
+		"idle job":   {func(r *rig, _ *api.WorkerView, j *api.JobView) { j.Live, j.Target, r.why.Never = 0, 0, true }, ""},
+		"driver in backoff": {func(r *rig, _ *api.WorkerView, j *api.JobView) {
+			j.Crashing, j.State, j.Failures, j.ClusterDriver = true, model.JobWaiting, 6, &api.DriverView{BackoffLeftMs: 11_200}
 			r.why.Never, r.detail.ClusterDriver = true, &api.DriverView{Attempts: []api.ExecutorView{failed("1", "old"), failed("2", "exit 3"), {}}}
 		}, "JOB_CRASHING j: it keeps crashing: 6 failures, next restart in 12s [exit 3]"},
-		"service in backoff": {func(r *rig, _ *api.WorkerView, j *api.AppView) {
+		"service in backoff": {func(r *rig, _ *api.WorkerView, j *api.JobView) {
 			j.Crashing, r.why.Reasons = true, []api.WhyReason{{Code: api.WhyBackoff, LeftMs: 2000}}
 			r.detail.Executors = []api.ExecutorView{failed("3", "exit 4"), failed("1", "old"), failed("2", "old")}
 		}, "3 failures, next restart in 2s [exit 4]"},
-		"between crashes": {func(_ *rig, _ *api.WorkerView, j *api.AppView) { j.Crashing = true }, "running again now"},
+		"between crashes": {func(_ *rig, _ *api.WorkerView, j *api.JobView) { j.Crashing = true }, "running again now"},
 	} {
 		r := newRig()
 		tc.change(r, &r.Workers[0], &r.Apps[0])
@@ -121,7 +121,7 @@ func TestList_IsBounded(t *testing.T) {
 	r.why.Never = true
 	for range 1000 {
 		r.Workers = append(r.Workers, api.WorkerView{State: model.WorkerDead})
-		r.Apps = append(r.Apps, api.AppView{Crashing: true}, api.AppView{State: model.AppWaiting})
+		r.Apps = append(r.Apps, api.JobView{Crashing: true}, api.JobView{State: model.JobWaiting})
 		r.Alarms = append(r.Alarms, api.AlarmView{Kind: api.AlarmNameUnresolved})
 	}
 	r.Alarms = append(r.Alarms, api.AlarmView{Kind: api.AlarmDiskFull})
@@ -154,19 +154,19 @@ func TestLacks_NamesOnlyWhatIsMissing(t *testing.T) {
 
 func TestShortlist_KeepsWhatListDescribes(t *testing.T) {
 	r := newRig()
-	r.Apps = make([]api.AppView, MaxStatusJobs)
+	r.Apps = make([]api.JobView, MaxStatusJobs)
 	for i := range 40 {
-		id := model.AppID(fmt.Sprint("job-", i))
-		r.Apps = append(r.Apps, api.AppView{ID: id, Crashing: i%2 == 0, State: model.AppWaiting})
+		id := model.JobID(fmt.Sprint("job-", i))
+		r.Apps = append(r.Apps, api.JobView{ID: id, Crashing: i%2 == 0, State: model.JobWaiting})
 	}
 	details := Details{
-		Why: func(model.AppID) api.Why { return api.Why{Never: true} },
-		Job: func(model.AppID) api.AppView { return api.AppView{} },
+		Why: func(model.JobID) api.Why { return api.Why{Never: true} },
+		Job: func(model.JobID) api.JobView { return api.JobView{} },
 	}
 	now := time.Now()
 	want := List(&r.ClusterView, nil, now, details)
 	var shortlist Shortlist
-	r.Apps = slices.DeleteFunc(r.Apps, func(job api.AppView) bool { return !shortlist.Add(&job) })
+	r.Apps = slices.DeleteFunc(r.Apps, func(job api.JobView) bool { return !shortlist.Add(&job) })
 	r.CrashingApps = shortlist.Crashing
 	if diff := cmp.Diff(want, List(&r.ClusterView, nil, now, details)); diff != "" || len(r.Apps) != MaxStatusJobs+MaxPerKind+maxExplained {
 		t.Errorf("with %d jobs (-all +shortlisted):\n%s", len(r.Apps), diff)

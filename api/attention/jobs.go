@@ -22,7 +22,7 @@ type Shortlist struct {
 
 // Add counts the next active job in submission order, and reports whether the view must have it. It reads only
 // State, Live, Target and Crashing.
-func (s *Shortlist) Add(job *api.AppView) bool {
+func (s *Shortlist) Add(job *api.JobView) bool {
 	s.Active++
 	described := false
 	if job.Crashing {
@@ -52,7 +52,7 @@ func crashingJobs(c *api.ClusterView, details Details) []Item {
 
 // Crash describes a job that keeps crashing. While such a job runs it has no reason, so that of the process that
 // failed last is used.
-func Crash(job *api.AppView, details Details) Item {
+func Crash(job *api.JobView, details Details) Item {
 	item := jobItem(job)
 	item.Kind, item.Reason = JobCrashing, job.Reason
 	detail := details.Job(job.ID)
@@ -86,7 +86,7 @@ func Crash(job *api.AppView, details Details) Item {
 }
 
 // restartIn returns the rest of a job's backoff in ms.
-func restartIn(job *api.AppView, details Details) int64 {
+func restartIn(job *api.JobView, details Details) int64 {
 	if d := job.ClusterDriver; d != nil && d.BackoffLeftMs > 0 {
 		return d.BackoffLeftMs
 	}
@@ -98,20 +98,20 @@ func restartIn(job *api.AppView, details Details) int64 {
 	return 0
 }
 
-func jobItem(job *api.AppView) Item {
+func jobItem(job *api.JobView) Item {
 	return Item{Subject: string(job.ID), Name: job.Name, User: job.User, Queue: job.Queue}
 }
 
 // Waits reports whether an active job has not started, or has none of the executors that it asks for.
-func Waits(job *api.AppView) bool {
-	if job.State == model.AppWaiting {
+func Waits(job *api.JobView) bool {
+	if job.State == model.JobWaiting {
 		return true
 	}
 	return job.Live == 0 && job.Target != 0
 }
 
 // waitingJobs examines the oldest waiting jobs. jobs must be in submission order.
-func waitingJobs(jobs []api.AppView, now time.Time, why func(model.AppID) api.Why) []Item {
+func waitingJobs(jobs []api.JobView, now time.Time, why func(model.JobID) api.Why) []Item {
 	var items []Item
 	explained := 0
 	for i := 0; i < len(jobs) && explained < maxExplained; i++ {

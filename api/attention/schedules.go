@@ -21,7 +21,7 @@ func FailingSchedules(schedules []api.ScheduleView) []Item {
 			if run.Extra {
 				continue
 			}
-			if run.State == model.RunState(model.AppFinished) {
+			if run.State == model.RunState(model.JobFinished) {
 				break
 			}
 			if text := describeTrouble(run); text != "" {
@@ -44,8 +44,8 @@ func FailingSchedules(schedules []api.ScheduleView) []Item {
 // describeTrouble returns "" if nothing went wrong.
 func describeTrouble(run api.RunView) string {
 	hasNoRun := run.State == model.RunSkipped || run.State == model.RunMissed
-	switch state := model.AppState(run.State); {
-	case state == model.AppFailed || state == model.AppUnknown:
+	switch state := model.JobState(run.State); {
+	case state == model.JobFailed || state == model.JobUnknown:
 		return "its last run failed"
 	case hasNoRun && run.DueCount > 1:
 		return fmt.Sprintf("%d due times in a row had no run", run.DueCount)

@@ -35,7 +35,7 @@ type Config struct {
 	// Client is the connection to the masters. The driver does not close it.
 	Client *client.Client
 	// Spec is the application to register. The driver sets Kind, DriverAddr and DriverCert.
-	Spec model.AppSpec
+	Spec model.JobSpec
 	// Listen is the host:port on which to accept executors. The default is 127.0.0.1:0.
 	Listen string
 	// Advertise is the host that executors dial. It defaults to the host of Listen and is required

@@ -41,7 +41,7 @@ type Driver struct {
 	pin string
 
 	started atomic.Bool
-	app     atomic.Pointer[api.RegisterAppResponse] // nil until registered
+	app     atomic.Pointer[api.SubmitJobResponse] // nil until registered
 
 	sched *tasksched.Scheduler
 }
@@ -94,7 +94,7 @@ func (d *Driver) run(ctx context.Context) error {
 	}
 	app, updates := d.app.Load(), d.sched.Updates()
 	session, err := d.cfg.Client.OpenDriver(client.DriverConfig{
-		App: app.App, Token: app.Token, Addr: addr, Handler: updates, Linked: updates.SetConnected,
+		App: app.Job, Token: app.Token, Addr: addr, Handler: updates, Linked: updates.SetConnected,
 	})
 	if err != nil {
 		return errors.Join(err, listener.Close())
@@ -130,7 +130,7 @@ func (d *Driver) fail(ctx context.Context, cause error) error {
 	defer cancel()
 	app := d.app.Load()
 	return d.cfg.Client.FinishApp(ctx, api.FinishAppRequest{
-		App: app.App, Token: app.Token, State: model.AppFailed, Reason: clipReason(cause.Error()), ExitCode: codeFault,
+		App: app.Job, Token: app.Token, State: model.JobFailed, Reason: clipReason(cause.Error()), ExitCode: codeFault,
 	})
 }
 
@@ -153,20 +153,20 @@ func (d *Driver) register(ctx context.Context, listener net.Listener) (addr stri
 	spec.DriverAddr, spec.DriverCert = net.JoinHostPort(d.cfg.Advertise, port), d.pin
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	reply, err := d.cfg.Client.RegisterAppWithID(ctx, d.cfg.Client.NewRequestID(), spec)
+	reply, err := d.cfg.Client.SubmitJobWithID(ctx, d.cfg.Client.NewRequestID(), spec)
 	if err != nil {
 		return "", err
 	}
 	d.app.Store(&reply)
-	d.log.Info("application registered", "app", string(reply.App), "driver", spec.DriverAddr)
-	d.cfg.Observer(tasksched.Event{At: time.Now(), Kind: tasksched.EventRegistered, App: reply.App})
+	d.log.Info("application registered", "app", string(reply.Job), "driver", spec.DriverAddr)
+	d.cfg.Observer(tasksched.Event{At: time.Now(), Kind: tasksched.EventRegistered, App: reply.Job})
 	return spec.DriverAddr, nil
 }
 
 // App returns the application ID, or "" before registration.
-func (d *Driver) App() model.AppID {
+func (d *Driver) App() model.JobID {
 	if r := d.app.Load(); r != nil {
-		return r.App
+		return r.Job
 	}
 	return ""
 }
@@ -205,13 +205,13 @@ func (d *Driver) Load(ctx context.Context) (tasksched.Load, error) { return d.sc
 // its executors and blocks until Run returns. Unfinished tasks are dropped without a result, so
 // cancel or await them first. If the leader is unreachable until ctx is done, Finish stops the
 // driver anyway and returns the error; the cluster then times the application out.
-func (d *Driver) Finish(ctx context.Context, state model.AppState, reason string, exit int) error {
+func (d *Driver) Finish(ctx context.Context, state model.JobState, reason string, exit int) error {
 	if err := d.sched.BeginShutdown(ctx); err != nil {
 		return fmt.Errorf("finish application: %w", err)
 	}
 	app := d.app.Load()
 	err := d.cfg.Client.FinishApp(ctx, api.FinishAppRequest{
-		App: app.App, Token: app.Token, State: state, Reason: clipReason(reason), ExitCode: exit,
+		App: app.Job, Token: app.Token, State: state, Reason: clipReason(reason), ExitCode: exit,
 	})
 	d.sched.Stop(ctx) // even if the leader could not be reached
 	return err
@@ -227,7 +227,7 @@ func (d *Driver) Results() <-chan tasksched.Result {
 // committed. Call it only after registration.
 func (d *Driver) SetTargets(ctx context.Context, req api.SetTargetsRequest) error {
 	app := d.app.Load()
-	req.App, req.Token = app.App, app.Token
+	req.App, req.Token = app.Job, app.Token
 	return d.cfg.Client.SetTargets(ctx, req)
 }
 

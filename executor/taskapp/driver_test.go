@@ -35,7 +35,7 @@ func TestDriver_RetriesRegistrationWithSameID(t *testing.T) {
 	if n := locked(cl, func() int { return len(cl.requests) }); n != 1 {
 		t.Errorf("%d request ids, want 1", n)
 	}
-	if err := r.Finish(t.Context(), model.AppFinished, "done", 3); err != nil {
+	if err := r.Finish(t.Context(), model.JobFinished, "done", 3); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.end(); err != nil {
@@ -44,7 +44,7 @@ func TestDriver_RetriesRegistrationWithSameID(t *testing.T) {
 	got := locked(cl, func() rpcFinish {
 		return rpcFinish{cl.finish.State, cl.finish.Reason, cl.finish.ExitCode, cl.finish.Token.Reveal()}
 	})
-	if diff := cmp.Diff(rpcFinish{model.AppFinished, "done", 3, testToken}, got); diff != "" {
+	if diff := cmp.Diff(rpcFinish{model.JobFinished, "done", 3, testToken}, got); diff != "" {
 		t.Errorf("finish (-want +got):\n%s", diff)
 	}
 	if _, err := r.Submit(t.Context(), tasksched.Task{Argv: []string{"x"}}); !errors.Is(err, tasksched.ErrStopped) {
@@ -53,7 +53,7 @@ func TestDriver_RetriesRegistrationWithSameID(t *testing.T) {
 }
 
 type rpcFinish struct {
-	State  model.AppState
+	State  model.JobState
 	Reason string
 	Exit   int
 	Token  string
@@ -102,19 +102,19 @@ func TestDriver_StopsWhenAppIsKilled(t *testing.T) {
 	t.Parallel()
 	r := start(t, nil)
 	r.event(tasksched.EventRegistered)
-	r.cluster.end(wire.DriverEnded{State: model.AppKilled, Reason: "by ann"})
+	r.cluster.end(wire.DriverEnded{State: model.JobKilled, Reason: "by ann"})
 	err := r.end()
 	var ended *tasksched.AppEndedError
 	if !errors.As(err, &ended) || !errors.Is(err, model.ErrEnded) {
 		t.Fatalf("Run returned %v, want an *AppEndedError", err)
 	}
-	if diff := cmp.Diff(tasksched.AppEndedError{App: executortest.App, State: model.AppKilled, Reason: "by ann"}, *ended); diff != "" {
+	if diff := cmp.Diff(tasksched.AppEndedError{App: executortest.App, State: model.JobKilled, Reason: "by ann"}, *ended); diff != "" {
 		t.Errorf("error (-want +got):\n%s", diff)
 	}
 	if _, open := <-r.Results(); open {
 		t.Error("the results are not closed")
 	}
-	if err := r.Finish(t.Context(), model.AppFinished, "", 0); !errors.As(err, &ended) {
+	if err := r.Finish(t.Context(), model.JobFinished, "", 0); !errors.As(err, &ended) {
 		t.Errorf("Finish after termination: %v", err)
 	}
 }
@@ -316,7 +316,7 @@ func TestDriver_RunsProcessesOnRealExecutors(t *testing.T) {
 			t.Errorf("task %d: %s %q %s, want %q", res.ID, res.Outcome, res.Stdout, res.Error, want)
 		}
 	}
-	if err := r.Finish(ctx, model.AppFinished, "", 0); err != nil {
+	if err := r.Finish(ctx, model.JobFinished, "", 0); err != nil {
 		t.Error(err)
 	}
 	if err := <-ended; err != nil {

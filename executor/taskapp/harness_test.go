@@ -27,7 +27,7 @@ type cluster struct {
 
 	mu        sync.Mutex
 	index     uint64
-	specs     []model.AppSpec
+	specs     []model.JobSpec
 	requests  map[string]int
 	executors map[model.ExecutorID]wire.DriverExecutor
 	ended     *wire.DriverEnded
@@ -72,11 +72,11 @@ func (c *cluster) Staleness(context.Context) (api.Staleness, error) {
 	return api.Staleness{AppliedIndex: c.index, LeaderAddr: c.addr}, nil
 }
 
-func (c *cluster) RegisterApp(_ context.Context, call rpc.CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error) {
+func (c *cluster) SubmitJob(_ context.Context, call rpc.CallInfo, spec model.JobSpec) (api.SubmitJobResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := spec.Validate(); err != nil {
-		return api.RegisterAppResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	c.requests[call.RequestID]++
 	if c.requests[call.RequestID] == 1 {
@@ -84,9 +84,9 @@ func (c *cluster) RegisterApp(_ context.Context, call rpc.CallInfo, spec model.A
 	}
 	if c.cut > 0 {
 		c.cut--
-		return api.RegisterAppResponse{}, fmt.Errorf("%w: response lost", model.ErrOutcomeUnknown)
+		return api.SubmitJobResponse{}, fmt.Errorf("%w: response lost", model.ErrOutcomeUnknown)
 	}
-	return api.RegisterAppResponse{App: executortest.App, Token: testToken, Index: c.index, LeaderAddr: c.addr}, nil
+	return api.SubmitJobResponse{Job: executortest.App, Token: testToken, Index: c.index, LeaderAddr: c.addr}, nil
 }
 
 func (c *cluster) FinishApp(_ context.Context, _ rpc.CallInfo, req api.FinishAppRequest) error {
@@ -287,7 +287,7 @@ func startOn(t *testing.T, cl *cluster, change func(*Config)) *rig {
 	r := &rig{t: t, cluster: cl, events: make(chan tasksched.Event, 1<<16), ended: make(chan error, 1)}
 	cfg := Config{
 		plain:  true,
-		Client: c, Spec: model.AppSpec{Name: "test", Profile: model.Profile{MemoryMiB: 512}, Executors: model.TargetUnlimited},
+		Client: c, Spec: model.JobSpec{Name: "test", Profile: model.Profile{MemoryMiB: 512}, Executors: model.TargetUnlimited},
 		Observer: func(e tasksched.Event) { r.events <- e },
 	}
 	if change != nil {

@@ -8,153 +8,6 @@ import (
 	v1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func AppFromProto(source *v1.App) *model.App {
-	var pModelApp *model.App
-	if source != nil {
-		var modelApp model.App
-		modelApp.ID = model.AppID((*source).Id)
-		modelApp.Number = (*source).Number
-		modelApp.RequestID = (*source).RequestId
-		modelApp.Principal = (*source).Principal
-		modelApp.Token = model.Secret((*source).Token)
-		modelApp.Spec = SpecFromProto((*source).Spec)
-		modelApp.State = model.AppState((*source).State)
-		modelApp.Reason = (*source).Reason
-		modelApp.Quarantined = (*source).Quarantined
-		modelApp.ContextStopped = (*source).ContextStopped
-		modelApp.ExitCode = decodeInt32((*source).ExitCode)
-		modelApp.Profiles = decodeProfiles((*source).Profiles)
-		modelApp.Targets = decodeProfileCounts((*source).Targets)
-		modelApp.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
-		modelApp.Completed = decodeInt32((*source).Completed)
-		modelApp.Job = pReplogv1JobProgressToPModelJobProgress((*source).Job)
-		modelApp.CoresGranted = decodeInt32((*source).CoresGranted)
-		modelApp.MemoryGrantedMiB = (*source).MemoryGrantedMib
-		modelApp.CoresLeaving = decodeInt32((*source).CoresLeaving)
-		modelApp.Live = decodeProfileCounts((*source).Live)
-		modelApp.Stopping = decodeInt32((*source).Stopping)
-		modelApp.Draining = decodeInt32((*source).Draining)
-		if (*source).Holds != nil {
-			modelApp.Holds = make([]model.Hold, len((*source).Holds))
-			for i := 0; i < len((*source).Holds); i++ {
-				modelApp.Holds[i] = pReplogv1HoldToModelHold((*source).Holds[i])
-			}
-		}
-		modelApp.ReservedTick = (*source).ReservedTick
-		if (*source).Failures != nil {
-			modelApp.Failures = make([]model.Failure, len((*source).Failures))
-			for j := 0; j < len((*source).Failures); j++ {
-				modelApp.Failures[j] = pReplogv1FailureToModelFailure((*source).Failures[j])
-			}
-		}
-		if (*source).Excluded != nil {
-			modelApp.Excluded = make([]model.Exclusion, len((*source).Excluded))
-			for k := 0; k < len((*source).Excluded); k++ {
-				modelApp.Excluded[k] = pReplogv1ExclusionToModelExclusion((*source).Excluded[k])
-			}
-		}
-		modelApp.BackoffUntil = (*source).BackoffUntil
-		modelApp.Backoff = (*source).Backoff
-		modelApp.FinishedCount = decodeCauseCounts((*source).FinishedCount)
-		modelApp.EvictedCoreMs = (*source).EvictedCoreMs
-		modelApp.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
-		modelApp.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
-		modelApp.SubmittedWall = (*source).SubmittedWall
-		modelApp.SubmittedTick = (*source).SubmittedTick
-		modelApp.StartedWall = (*source).StartedWall
-		modelApp.EndedWall = (*source).EndedWall
-		modelApp.EndedTick = (*source).EndedTick
-		modelApp.ChangeIndex = (*source).ChangeIndex
-		modelApp.Credential = (*source).Credential
-		modelApp.Verified = (*source).Verified
-		modelApp.PythonLock = (*source).PythonLock
-		if (*source).Replaces != nil {
-			modelApp.Replaces = make([]model.AppID, len((*source).Replaces))
-			for l := 0; l < len((*source).Replaces); l++ {
-				modelApp.Replaces[l] = model.AppID((*source).Replaces[l])
-			}
-		}
-		modelApp.Replacing = (*source).Replacing
-		modelApp.ReplacedTick = (*source).ReplacedTick
-		modelApp.UnconfirmedUntil = (*source).UnconfirmedUntil
-		pModelApp = &modelApp
-	}
-	return pModelApp
-}
-
-func AppStatusToProto(source *model.App) *v1.App {
-	var pReplogv1App *v1.App
-	if source != nil {
-		var replogv1App v1.App
-		replogv1App.Id = modelAppIDToString((*source).ID)
-		replogv1App.Number = (*source).Number
-		replogv1App.RequestId = (*source).RequestID
-		replogv1App.Principal = (*source).Principal
-		replogv1App.Token = string((*source).Token)
-		replogv1App.State = string((*source).State)
-		replogv1App.Reason = (*source).Reason
-		replogv1App.ExitCode = encodeInt32((*source).ExitCode)
-		replogv1App.Profiles = encodeProfiles((*source).Profiles)
-		replogv1App.Targets = encodeProfileCounts((*source).Targets)
-		replogv1App.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
-		replogv1App.Completed = encodeInt32((*source).Completed)
-		replogv1App.CoresGranted = encodeInt32((*source).CoresGranted)
-		replogv1App.Live = encodeProfileCounts((*source).Live)
-		if (*source).Failures != nil {
-			replogv1App.Failures = make([]*v1.Failure, len((*source).Failures))
-			for i := 0; i < len((*source).Failures); i++ {
-				replogv1App.Failures[i] = modelFailureToPReplogv1Failure((*source).Failures[i])
-			}
-		}
-		if (*source).Excluded != nil {
-			replogv1App.Excluded = make([]*v1.Exclusion, len((*source).Excluded))
-			for j := 0; j < len((*source).Excluded); j++ {
-				replogv1App.Excluded[j] = modelExclusionToPReplogv1Exclusion((*source).Excluded[j])
-			}
-		}
-		replogv1App.BackoffUntil = (*source).BackoffUntil
-		replogv1App.Backoff = (*source).Backoff
-		replogv1App.FinishedCount = encodeCauseCounts((*source).FinishedCount)
-		replogv1App.SubmittedWall = (*source).SubmittedWall
-		replogv1App.SubmittedTick = (*source).SubmittedTick
-		replogv1App.StartedWall = (*source).StartedWall
-		replogv1App.EndedWall = (*source).EndedWall
-		replogv1App.EndedTick = (*source).EndedTick
-		replogv1App.ChangeIndex = (*source).ChangeIndex
-		replogv1App.Job = pModelJobProgressToPReplogv1JobProgress((*source).Job)
-		replogv1App.Quarantined = (*source).Quarantined
-		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
-		replogv1App.Stopping = encodeInt32((*source).Stopping)
-		replogv1App.Draining = encodeInt32((*source).Draining)
-		replogv1App.ContextStopped = (*source).ContextStopped
-		replogv1App.EvictedCoreMs = (*source).EvictedCoreMs
-		replogv1App.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
-		replogv1App.MemoryGrantedMib = (*source).MemoryGrantedMiB
-		if (*source).Holds != nil {
-			replogv1App.Holds = make([]*v1.Hold, len((*source).Holds))
-			for k := 0; k < len((*source).Holds); k++ {
-				replogv1App.Holds[k] = modelHoldToPReplogv1Hold((*source).Holds[k])
-			}
-		}
-		replogv1App.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
-		replogv1App.ReservedTick = (*source).ReservedTick
-		replogv1App.Credential = (*source).Credential
-		replogv1App.Verified = (*source).Verified
-		replogv1App.PythonLock = (*source).PythonLock
-		if (*source).Replaces != nil {
-			replogv1App.Replaces = make([]string, len((*source).Replaces))
-			for l := 0; l < len((*source).Replaces); l++ {
-				replogv1App.Replaces[l] = modelAppIDToString((*source).Replaces[l])
-			}
-		}
-		replogv1App.Replacing = (*source).Replacing
-		replogv1App.ReplacedTick = (*source).ReplacedTick
-		replogv1App.UnconfirmedUntil = (*source).UnconfirmedUntil
-		pReplogv1App = &replogv1App
-	}
-	return pReplogv1App
-}
-
 func AuditFromProto(source *v1.AuditLine) *model.AuditLine {
 	var pModelAuditLine *model.AuditLine
 	if source != nil {
@@ -196,7 +49,7 @@ func AuditToProto(source *model.AuditLine) *v1.AuditLine {
 func ClaimFromProto(source *v1.Claim) model.Claim {
 	var modelClaim model.Claim
 	if source != nil {
-		modelClaim.Claimant = model.AppID((*source).Claimant)
+		modelClaim.Claimant = model.JobID((*source).Claimant)
 		if (*source).Holds != nil {
 			modelClaim.Holds = make([]model.Hold, len((*source).Holds))
 			for i := 0; i < len((*source).Holds); i++ {
@@ -217,7 +70,7 @@ func ClaimFromProto(source *v1.Claim) model.Claim {
 
 func ClaimToProto(source model.Claim) *v1.Claim {
 	var replogv1Claim v1.Claim
-	replogv1Claim.Claimant = modelAppIDToString(source.Claimant)
+	replogv1Claim.Claimant = string(source.Claimant)
 	if source.Holds != nil {
 		replogv1Claim.Holds = make([]*v1.Hold, len(source.Holds))
 		for i := 0; i < len(source.Holds); i++ {
@@ -288,8 +141,8 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 			}
 		}
 		modelDriver.ReservedTick = (*source).ReservedTick
-		modelDriver.EventLogApp = model.AppID((*source).EventLogApp)
-		modelDriver.HistoryOf = model.AppID((*source).HistoryOf)
+		modelDriver.EventLogApp = model.JobID((*source).EventLogApp)
+		modelDriver.HistoryOf = model.JobID((*source).HistoryOf)
 		modelDriver.Connect = (*source).Connect
 		modelDriver.SubmittedWall = (*source).SubmittedWall
 		modelDriver.SubmittedTick = (*source).SubmittedTick
@@ -301,9 +154,9 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 		modelDriver.Verified = (*source).Verified
 		modelDriver.PythonLock = (*source).PythonLock
 		if (*source).Replaces != nil {
-			modelDriver.Replaces = make([]model.AppID, len((*source).Replaces))
+			modelDriver.Replaces = make([]model.JobID, len((*source).Replaces))
 			for k := 0; k < len((*source).Replaces); k++ {
-				modelDriver.Replaces[k] = model.AppID((*source).Replaces[k])
+				modelDriver.Replaces[k] = model.JobID((*source).Replaces[k])
 			}
 		}
 		modelDriver.Replacing = (*source).Replacing
@@ -423,14 +276,14 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 		replogv1Driver.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		replogv1Driver.Credential = (*source).Credential
 		replogv1Driver.Verified = (*source).Verified
-		replogv1Driver.EventLogApp = modelAppIDToString((*source).EventLogApp)
+		replogv1Driver.EventLogApp = modelJobIDToString((*source).EventLogApp)
 		replogv1Driver.ReservedTick = (*source).ReservedTick
 		replogv1Driver.PythonLock = (*source).PythonLock
-		replogv1Driver.HistoryOf = modelAppIDToString((*source).HistoryOf)
+		replogv1Driver.HistoryOf = modelJobIDToString((*source).HistoryOf)
 		if (*source).Replaces != nil {
 			replogv1Driver.Replaces = make([]string, len((*source).Replaces))
 			for k := 0; k < len((*source).Replaces); k++ {
-				replogv1Driver.Replaces[k] = modelAppIDToString((*source).Replaces[k])
+				replogv1Driver.Replaces[k] = modelJobIDToString((*source).Replaces[k])
 			}
 		}
 		replogv1Driver.Replacing = (*source).Replacing
@@ -446,7 +299,7 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 	var pModelExecutor *model.Executor
 	if source != nil {
 		var modelExecutor model.Executor
-		modelExecutor.App = model.AppID((*source).App)
+		modelExecutor.Job = model.JobID((*source).Job)
 		modelExecutor.ID = model.ExecutorID(decodeInt32((*source).Id))
 		modelExecutor.Profile = decodeInt32((*source).Profile)
 		modelExecutor.Worker = model.WorkerID((*source).Worker)
@@ -470,7 +323,7 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.CPUMs = (*source).CpuMs
 		modelExecutor.MaxRSSMiB = (*source).MaxRssMib
 		modelExecutor.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
-		modelExecutor.Job = pReplogv1JobIndexToPModelJobIndex((*source).Job)
+		modelExecutor.Batch = pReplogv1BatchIndexToPModelBatchIndex((*source).Batch)
 		modelExecutor.PlacedTick = (*source).PlacedTick
 		modelExecutor.LaunchTick = (*source).LaunchTick
 		modelExecutor.RunningTick = (*source).RunningTick
@@ -487,8 +340,8 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	var pReplogv1Executor *v1.Executor
 	if source != nil {
 		var replogv1Executor v1.Executor
-		replogv1Executor.App = modelAppIDToString((*source).App)
-		replogv1Executor.Id = modelExecutorIDToInt32((*source).ID)
+		replogv1Executor.Job = modelJobIDToString((*source).Job)
+		replogv1Executor.Id = encodeInt32(int((*source).ID))
 		replogv1Executor.Profile = encodeInt32((*source).Profile)
 		replogv1Executor.Worker = string((*source).Worker)
 		replogv1Executor.Incarnation = (*source).Incarnation
@@ -510,7 +363,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.EndedWall = (*source).EndedWall
 		replogv1Executor.ChangeIndex = (*source).ChangeIndex
 		replogv1Executor.Leaving = (*source).Leaving
-		replogv1Executor.Job = pModelJobIndexToPReplogv1JobIndex((*source).Job)
+		replogv1Executor.Batch = pModelBatchIndexToPReplogv1BatchIndex((*source).Batch)
 		replogv1Executor.ReasonCode = string((*source).ReasonCode)
 		replogv1Executor.Progress = (*source).Progress
 		replogv1Executor.PreemptTick = (*source).PreemptTick
@@ -528,7 +381,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 	var pModelHistoryRecord *model.HistoryRecord
 	if source != nil {
 		var modelHistoryRecord model.HistoryRecord
-		modelHistoryRecord.ID = model.AppID((*source).Id)
+		modelHistoryRecord.ID = model.JobID((*source).Id)
 		modelHistoryRecord.Name = (*source).Name
 		modelHistoryRecord.User = (*source).User
 		modelHistoryRecord.Principal = (*source).Principal
@@ -550,7 +403,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
 		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
 		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
-		modelHistoryRecord.EventLogApp = model.AppID((*source).EventLogApp)
+		modelHistoryRecord.EventLogApp = model.JobID((*source).EventLogApp)
 		modelHistoryRecord.EventLog = pReplogv1EventLogToPModelEventLog((*source).EventLog)
 		modelHistoryRecord.SubmissionDigest = (*source).SubmissionDigest
 		modelHistoryRecord.Submission = decodeStoredSubmission((*source).Submission)
@@ -569,7 +422,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 	var pReplogv1HistoryRecord *v1.HistoryRecord
 	if source != nil {
 		var replogv1HistoryRecord v1.HistoryRecord
-		replogv1HistoryRecord.Id = modelAppIDToString((*source).ID)
+		replogv1HistoryRecord.Id = modelJobIDToString((*source).ID)
 		replogv1HistoryRecord.Name = (*source).Name
 		replogv1HistoryRecord.User = (*source).User
 		replogv1HistoryRecord.Principal = (*source).Principal
@@ -592,11 +445,11 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.EndedTick = (*source).EndedTick
 		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
 		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
-		replogv1HistoryRecord.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
+		replogv1HistoryRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
 		replogv1HistoryRecord.Key = string((*source).Key)
 		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		replogv1HistoryRecord.Verified = (*source).Verified
-		replogv1HistoryRecord.EventLogApp = modelAppIDToString((*source).EventLogApp)
+		replogv1HistoryRecord.EventLogApp = modelJobIDToString((*source).EventLogApp)
 		replogv1HistoryRecord.EventLog = pModelEventLogToPReplogv1EventLog((*source).EventLog)
 		replogv1HistoryRecord.Submission = encodeStoredSubmission((*source).Submission)
 		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
@@ -604,6 +457,80 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
 	return pReplogv1HistoryRecord
+}
+
+func JobFromProto(source *v1.Job) *model.Job {
+	var pModelJob *model.Job
+	if source != nil {
+		var modelJob model.Job
+		modelJob.ID = model.JobID((*source).Id)
+		modelJob.Number = (*source).Number
+		modelJob.RequestID = (*source).RequestId
+		modelJob.Principal = (*source).Principal
+		modelJob.Token = model.Secret((*source).Token)
+		modelJob.Spec = SpecFromProto((*source).Spec)
+		modelJob.State = model.JobState((*source).State)
+		modelJob.Reason = (*source).Reason
+		modelJob.Quarantined = (*source).Quarantined
+		modelJob.ContextStopped = (*source).ContextStopped
+		modelJob.ExitCode = decodeInt32((*source).ExitCode)
+		modelJob.Profiles = decodeProfiles((*source).Profiles)
+		modelJob.Targets = decodeProfileCounts((*source).Targets)
+		modelJob.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
+		modelJob.Completed = decodeInt32((*source).Completed)
+		modelJob.Batch = pReplogv1BatchProgressToPModelBatchProgress((*source).Batch)
+		modelJob.CoresGranted = decodeInt32((*source).CoresGranted)
+		modelJob.MemoryGrantedMiB = (*source).MemoryGrantedMib
+		modelJob.CoresLeaving = decodeInt32((*source).CoresLeaving)
+		modelJob.Live = decodeProfileCounts((*source).Live)
+		modelJob.Stopping = decodeInt32((*source).Stopping)
+		modelJob.Draining = decodeInt32((*source).Draining)
+		if (*source).Holds != nil {
+			modelJob.Holds = make([]model.Hold, len((*source).Holds))
+			for i := 0; i < len((*source).Holds); i++ {
+				modelJob.Holds[i] = pReplogv1HoldToModelHold((*source).Holds[i])
+			}
+		}
+		modelJob.ReservedTick = (*source).ReservedTick
+		if (*source).Failures != nil {
+			modelJob.Failures = make([]model.Failure, len((*source).Failures))
+			for j := 0; j < len((*source).Failures); j++ {
+				modelJob.Failures[j] = pReplogv1FailureToModelFailure((*source).Failures[j])
+			}
+		}
+		if (*source).Excluded != nil {
+			modelJob.Excluded = make([]model.Exclusion, len((*source).Excluded))
+			for k := 0; k < len((*source).Excluded); k++ {
+				modelJob.Excluded[k] = pReplogv1ExclusionToModelExclusion((*source).Excluded[k])
+			}
+		}
+		modelJob.BackoffUntil = (*source).BackoffUntil
+		modelJob.Backoff = (*source).Backoff
+		modelJob.FinishedCount = decodeCauseCounts((*source).FinishedCount)
+		modelJob.EvictedCoreMs = (*source).EvictedCoreMs
+		modelJob.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
+		modelJob.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
+		modelJob.SubmittedWall = (*source).SubmittedWall
+		modelJob.SubmittedTick = (*source).SubmittedTick
+		modelJob.StartedWall = (*source).StartedWall
+		modelJob.EndedWall = (*source).EndedWall
+		modelJob.EndedTick = (*source).EndedTick
+		modelJob.ChangeIndex = (*source).ChangeIndex
+		modelJob.Credential = (*source).Credential
+		modelJob.Verified = (*source).Verified
+		modelJob.PythonLock = (*source).PythonLock
+		if (*source).Replaces != nil {
+			modelJob.Replaces = make([]model.JobID, len((*source).Replaces))
+			for l := 0; l < len((*source).Replaces); l++ {
+				modelJob.Replaces[l] = model.JobID((*source).Replaces[l])
+			}
+		}
+		modelJob.Replacing = (*source).Replacing
+		modelJob.ReplacedTick = (*source).ReplacedTick
+		modelJob.UnconfirmedUntil = (*source).UnconfirmedUntil
+		pModelJob = &modelJob
+	}
+	return pModelJob
 }
 
 func JobKeyFromProto(source *v1.JobKey) model.JobKey {
@@ -622,6 +549,79 @@ func JobKeyToProto(source model.JobKey) *v1.JobKey {
 	replogv1JobKey.Verified = source.Verified
 	replogv1JobKey.Name = source.Name
 	return &replogv1JobKey
+}
+
+func JobStatusToProto(source *model.Job) *v1.Job {
+	var pReplogv1Job *v1.Job
+	if source != nil {
+		var replogv1Job v1.Job
+		replogv1Job.Id = modelJobIDToString((*source).ID)
+		replogv1Job.Number = (*source).Number
+		replogv1Job.RequestId = (*source).RequestID
+		replogv1Job.Principal = (*source).Principal
+		replogv1Job.Token = string((*source).Token)
+		replogv1Job.State = string((*source).State)
+		replogv1Job.Reason = (*source).Reason
+		replogv1Job.ExitCode = encodeInt32((*source).ExitCode)
+		replogv1Job.Profiles = encodeProfiles((*source).Profiles)
+		replogv1Job.Targets = encodeProfileCounts((*source).Targets)
+		replogv1Job.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		replogv1Job.Completed = encodeInt32((*source).Completed)
+		replogv1Job.CoresGranted = encodeInt32((*source).CoresGranted)
+		replogv1Job.Live = encodeProfileCounts((*source).Live)
+		if (*source).Failures != nil {
+			replogv1Job.Failures = make([]*v1.Failure, len((*source).Failures))
+			for i := 0; i < len((*source).Failures); i++ {
+				replogv1Job.Failures[i] = modelFailureToPReplogv1Failure((*source).Failures[i])
+			}
+		}
+		if (*source).Excluded != nil {
+			replogv1Job.Excluded = make([]*v1.Exclusion, len((*source).Excluded))
+			for j := 0; j < len((*source).Excluded); j++ {
+				replogv1Job.Excluded[j] = modelExclusionToPReplogv1Exclusion((*source).Excluded[j])
+			}
+		}
+		replogv1Job.BackoffUntil = (*source).BackoffUntil
+		replogv1Job.Backoff = (*source).Backoff
+		replogv1Job.FinishedCount = encodeCauseCounts((*source).FinishedCount)
+		replogv1Job.SubmittedWall = (*source).SubmittedWall
+		replogv1Job.SubmittedTick = (*source).SubmittedTick
+		replogv1Job.StartedWall = (*source).StartedWall
+		replogv1Job.EndedWall = (*source).EndedWall
+		replogv1Job.EndedTick = (*source).EndedTick
+		replogv1Job.ChangeIndex = (*source).ChangeIndex
+		replogv1Job.Batch = pModelBatchProgressToPReplogv1BatchProgress((*source).Batch)
+		replogv1Job.Quarantined = (*source).Quarantined
+		replogv1Job.CoresLeaving = encodeInt32((*source).CoresLeaving)
+		replogv1Job.Stopping = encodeInt32((*source).Stopping)
+		replogv1Job.Draining = encodeInt32((*source).Draining)
+		replogv1Job.ContextStopped = (*source).ContextStopped
+		replogv1Job.EvictedCoreMs = (*source).EvictedCoreMs
+		replogv1Job.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
+		replogv1Job.MemoryGrantedMib = (*source).MemoryGrantedMiB
+		if (*source).Holds != nil {
+			replogv1Job.Holds = make([]*v1.Hold, len((*source).Holds))
+			for k := 0; k < len((*source).Holds); k++ {
+				replogv1Job.Holds[k] = modelHoldToPReplogv1Hold((*source).Holds[k])
+			}
+		}
+		replogv1Job.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
+		replogv1Job.ReservedTick = (*source).ReservedTick
+		replogv1Job.Credential = (*source).Credential
+		replogv1Job.Verified = (*source).Verified
+		replogv1Job.PythonLock = (*source).PythonLock
+		if (*source).Replaces != nil {
+			replogv1Job.Replaces = make([]string, len((*source).Replaces))
+			for l := 0; l < len((*source).Replaces); l++ {
+				replogv1Job.Replaces[l] = modelJobIDToString((*source).Replaces[l])
+			}
+		}
+		replogv1Job.Replacing = (*source).Replacing
+		replogv1Job.ReplacedTick = (*source).ReplacedTick
+		replogv1Job.UnconfirmedUntil = (*source).UnconfirmedUntil
+		pReplogv1Job = &replogv1Job
+	}
+	return pReplogv1Job
 }
 
 func MasterFromProto(source *v1.Master) *model.Master {
@@ -791,7 +791,7 @@ func OfferToProto(source model.Offer) *v1.Offer {
 func PlacementFromProto(source *v1.Placement) model.Placement {
 	var modelPlacement model.Placement
 	if source != nil {
-		modelPlacement.App = model.AppID((*source).App)
+		modelPlacement.Job = model.JobID((*source).Job)
 		modelPlacement.Profile = decodeInt32((*source).Profile)
 		modelPlacement.Worker = model.WorkerID((*source).Worker)
 		modelPlacement.Incarnation = (*source).Incarnation
@@ -806,7 +806,7 @@ func PlacementFromProto(source *v1.Placement) model.Placement {
 
 func PlacementToProto(source model.Placement) *v1.Placement {
 	var replogv1Placement v1.Placement
-	replogv1Placement.App = modelAppIDToString(source.App)
+	replogv1Placement.Job = modelJobIDToString(source.Job)
 	replogv1Placement.Profile = encodeInt32(source.Profile)
 	replogv1Placement.Worker = string(source.Worker)
 	replogv1Placement.Incarnation = source.Incarnation
@@ -867,7 +867,7 @@ func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 
 func ReportToProto(source model.ExecutorReport) *v1.ExecutorReport {
 	var replogv1ExecutorReport v1.ExecutorReport
-	replogv1ExecutorReport.App = modelAppIDToString(source.Ref.App)
+	replogv1ExecutorReport.Job = modelJobIDToString(source.Ref.Job)
 	replogv1ExecutorReport.Executor = modelExecutorIDToInt32(source.Ref.Executor)
 	replogv1ExecutorReport.State = string(source.State)
 	replogv1ExecutorReport.Cause = string(source.Cause)
@@ -899,7 +899,7 @@ func ReportsToProto(source []model.ExecutorReport) []*v1.ExecutorReport {
 func RunFromProto(source *v1.Run) model.Run {
 	var modelRun model.Run
 	if source != nil {
-		modelRun.ID = model.AppID((*source).Id)
+		modelRun.ID = model.JobID((*source).Id)
 		modelRun.State = model.RunState((*source).State)
 		modelRun.Reason = (*source).Reason
 		modelRun.Queue = (*source).Queue
@@ -917,7 +917,7 @@ func RunFromProto(source *v1.Run) model.Run {
 
 func RunToProto(source model.Run) *v1.Run {
 	var replogv1Run v1.Run
-	replogv1Run.Id = modelAppIDToString(source.ID)
+	replogv1Run.Id = modelJobIDToString(source.ID)
 	replogv1Run.State = string(source.State)
 	replogv1Run.Reason = source.Reason
 	replogv1Run.Due = modelSpanToPReplogv1Span(source.Due)
@@ -1020,50 +1020,50 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 	return &replogv1Settings
 }
 
-func SpecFromProto(source *v1.AppSpec) model.AppSpec {
-	var modelAppSpec model.AppSpec
+func SpecFromProto(source *v1.JobSpec) model.JobSpec {
+	var modelJobSpec model.JobSpec
 	if source != nil {
-		modelAppSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
-		modelAppSpec.Name = (*source).Name
-		modelAppSpec.User = (*source).User
-		modelAppSpec.Kind = model.Kind((*source).Kind)
-		modelAppSpec.CoresMax = decodeInt32((*source).CoresMax)
-		modelAppSpec.Profile = ProfileFromProto((*source).Profile)
-		modelAppSpec.Executors = decodeInt32((*source).Executors)
-		modelAppSpec.Completions = decodeInt32((*source).Completions)
-		modelAppSpec.Retries = decodeInt32((*source).Retries)
-		modelAppSpec.DriverAddr = (*source).DriverAddr
-		modelAppSpec.DriverCert = (*source).DriverCert
-		modelAppSpec.Queue = (*source).Queue
-		modelAppSpec.MinExecutors = decodeInt32((*source).MinExecutors)
-		modelAppSpec.Prefer = decodeLabels((*source).Prefer)
-		modelAppSpec.Driver = model.DriverID((*source).Driver)
-		modelAppSpec.Attempt = decodeInt32((*source).DriverAttempt)
-		modelAppSpec.Spark = pReplogv1SparkSpecToPModelSparkSpec((*source).Spark)
+		modelJobSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
+		modelJobSpec.Name = (*source).Name
+		modelJobSpec.User = (*source).User
+		modelJobSpec.Kind = model.Kind((*source).Kind)
+		modelJobSpec.CoresMax = decodeInt32((*source).CoresMax)
+		modelJobSpec.Profile = ProfileFromProto((*source).Profile)
+		modelJobSpec.Executors = decodeInt32((*source).Executors)
+		modelJobSpec.Completions = decodeInt32((*source).Completions)
+		modelJobSpec.Retries = decodeInt32((*source).Retries)
+		modelJobSpec.DriverAddr = (*source).DriverAddr
+		modelJobSpec.DriverCert = (*source).DriverCert
+		modelJobSpec.Queue = (*source).Queue
+		modelJobSpec.MinExecutors = decodeInt32((*source).MinExecutors)
+		modelJobSpec.Prefer = decodeLabels((*source).Prefer)
+		modelJobSpec.Driver = model.DriverID((*source).Driver)
+		modelJobSpec.Attempt = decodeInt32((*source).DriverAttempt)
+		modelJobSpec.Spark = pReplogv1SparkSpecToPModelSparkSpec((*source).Spark)
 	}
-	return modelAppSpec
+	return modelJobSpec
 }
 
-func SpecToProto(source model.AppSpec) *v1.AppSpec {
-	var replogv1AppSpec v1.AppSpec
-	replogv1AppSpec.Name = source.Name
-	replogv1AppSpec.User = source.User
-	replogv1AppSpec.Kind = string(source.Kind)
-	replogv1AppSpec.CoresMax = encodeInt32(source.CoresMax)
-	replogv1AppSpec.Profile = ProfileToProto(source.Profile)
-	replogv1AppSpec.Executors = encodeInt32(source.Executors)
-	replogv1AppSpec.ProcessSpec = modelProcessSpecToPReplogv1ProcessSpec(source.ProcessSpec)
-	replogv1AppSpec.Completions = encodeInt32(source.Completions)
-	replogv1AppSpec.DriverAddr = source.DriverAddr
-	replogv1AppSpec.DriverCert = source.DriverCert
-	replogv1AppSpec.Queue = source.Queue
-	replogv1AppSpec.MinExecutors = encodeInt32(source.MinExecutors)
-	replogv1AppSpec.Prefer = encodeLabels(source.Prefer)
-	replogv1AppSpec.Retries = encodeInt32(source.Retries)
-	replogv1AppSpec.Driver = string(source.Driver)
-	replogv1AppSpec.DriverAttempt = encodeInt32(source.Attempt)
-	replogv1AppSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
-	return &replogv1AppSpec
+func SpecToProto(source model.JobSpec) *v1.JobSpec {
+	var replogv1JobSpec v1.JobSpec
+	replogv1JobSpec.Name = source.Name
+	replogv1JobSpec.User = source.User
+	replogv1JobSpec.Kind = string(source.Kind)
+	replogv1JobSpec.CoresMax = encodeInt32(source.CoresMax)
+	replogv1JobSpec.Profile = ProfileToProto(source.Profile)
+	replogv1JobSpec.Executors = encodeInt32(source.Executors)
+	replogv1JobSpec.ProcessSpec = modelProcessSpecToPReplogv1ProcessSpec(source.ProcessSpec)
+	replogv1JobSpec.Completions = encodeInt32(source.Completions)
+	replogv1JobSpec.DriverAddr = source.DriverAddr
+	replogv1JobSpec.DriverCert = source.DriverCert
+	replogv1JobSpec.Queue = source.Queue
+	replogv1JobSpec.MinExecutors = encodeInt32(source.MinExecutors)
+	replogv1JobSpec.Prefer = encodeLabels(source.Prefer)
+	replogv1JobSpec.Retries = encodeInt32(source.Retries)
+	replogv1JobSpec.Driver = string(source.Driver)
+	replogv1JobSpec.DriverAttempt = encodeInt32(source.Attempt)
+	replogv1JobSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
+	return &replogv1JobSpec
 }
 
 func StoredSecretFromProto(source *v1.StoredSecret) *model.StoredSecret {
@@ -1173,7 +1173,7 @@ func UserServerFromProto(source *v1.UserServer) *model.UserServer {
 		modelUserServer.Verified = (*source).Verified
 		modelUserServer.Driver = model.DriverID((*source).Driver)
 		modelUserServer.Properties = decodeLabels((*source).Properties)
-		modelUserServer.HistoryOf = model.AppID((*source).HistoryOf)
+		modelUserServer.HistoryOf = model.JobID((*source).HistoryOf)
 		pModelUserServer = &modelUserServer
 	}
 	return pModelUserServer
@@ -1187,7 +1187,7 @@ func UserServerToProto(source *model.UserServer) *v1.UserServer {
 		replogv1UserServer.Verified = (*source).Verified
 		replogv1UserServer.Driver = string((*source).Driver)
 		replogv1UserServer.Properties = encodeLabels((*source).Properties)
-		replogv1UserServer.HistoryOf = modelAppIDToString((*source).HistoryOf)
+		replogv1UserServer.HistoryOf = modelJobIDToString((*source).HistoryOf)
 		pReplogv1UserServer = &replogv1UserServer
 	}
 	return pReplogv1UserServer
@@ -1202,7 +1202,7 @@ func WorkerExclusionFromProto(source *v1.WorkerExclusion) model.WorkerExclusion 
 		modelWorkerExclusion.Trials = decodeInt32((*source).Trials)
 		modelWorkerExclusion.Failures = decodeInt32((*source).Failures)
 		modelWorkerExclusion.Users = decodeInt32((*source).Users)
-		modelWorkerExclusion.Latest = model.AppID((*source).Latest)
+		modelWorkerExclusion.Latest = model.JobID((*source).Latest)
 		modelWorkerExclusion.SinceTick = (*source).SinceTick
 		modelWorkerExclusion.UntilTick = (*source).UntilTick
 	}
@@ -1217,7 +1217,7 @@ func WorkerExclusionToProto(source model.WorkerExclusion) *v1.WorkerExclusion {
 	replogv1WorkerExclusion.Trials = encodeInt32(source.Trials)
 	replogv1WorkerExclusion.Failures = encodeInt32(source.Failures)
 	replogv1WorkerExclusion.Users = encodeInt32(source.Users)
-	replogv1WorkerExclusion.Latest = modelAppIDToString(source.Latest)
+	replogv1WorkerExclusion.Latest = modelJobIDToString(source.Latest)
 	replogv1WorkerExclusion.SinceTick = source.SinceTick
 	replogv1WorkerExclusion.UntilTick = source.UntilTick
 	return &replogv1WorkerExclusion
@@ -1288,10 +1288,6 @@ func WorkerStatusToProto(source *model.Worker) *v1.Worker {
 	return pReplogv1Worker
 }
 
-func modelAppIDToString(source model.AppID) string {
-	return string(source)
-}
-
 func modelArtifactToPReplogv1Artifact(source model.Artifact) *v1.Artifact {
 	var replogv1Artifact v1.Artifact
 	replogv1Artifact.Url = source.URL
@@ -1299,6 +1295,22 @@ func modelArtifactToPReplogv1Artifact(source model.Artifact) *v1.Artifact {
 	replogv1Artifact.Name = source.Name
 	replogv1Artifact.Executable = source.Executable
 	return &replogv1Artifact
+}
+
+func modelBatchIndexToPReplogv1BatchIndex(source model.BatchIndex) *v1.BatchIndex {
+	var replogv1BatchIndex v1.BatchIndex
+	replogv1BatchIndex.Index = encodeInt32(source.Index)
+	replogv1BatchIndex.Failures = encodeInt32(source.Failures)
+	if source.FailedOn != nil {
+		replogv1BatchIndex.FailedOn = make([]string, len(source.FailedOn))
+		for i := 0; i < len(source.FailedOn); i++ {
+			replogv1BatchIndex.FailedOn[i] = string(source.FailedOn[i])
+		}
+	}
+	replogv1BatchIndex.FailedTick = source.FailedTick
+	replogv1BatchIndex.Crashes = encodeInt32(source.Crashes)
+	replogv1BatchIndex.RetryTick = source.RetryTick
+	return &replogv1BatchIndex
 }
 
 func modelCommandToPReplogv1ProcessCommand(source model.Command) *v1.ProcessCommand {
@@ -1329,8 +1341,8 @@ func modelExecutorIDToInt32(source model.ExecutorID) int32 {
 
 func modelExecutorRefToPReplogv1ExecutorName(source model.ExecutorRef) *v1.ExecutorName {
 	var replogv1ExecutorName v1.ExecutorName
-	replogv1ExecutorName.App = modelAppIDToString(source.App)
-	replogv1ExecutorName.Executor = modelExecutorIDToInt32(source.Executor)
+	replogv1ExecutorName.Job = string(source.Job)
+	replogv1ExecutorName.Executor = encodeInt32(int(source.Executor))
 	return &replogv1ExecutorName
 }
 
@@ -1408,7 +1420,7 @@ func modelJobEventToPReplogv1JobEvent(source model.JobEvent) *v1.JobEvent {
 	replogv1JobEvent.Number = source.Number
 	replogv1JobEvent.Kind = string(source.Kind)
 	replogv1JobEvent.Webhook = source.Webhook
-	replogv1JobEvent.Run = modelAppIDToString(source.Run)
+	replogv1JobEvent.Run = modelJobIDToString(source.Run)
 	replogv1JobEvent.Reason = source.Reason
 	replogv1JobEvent.Wall = source.Wall
 	replogv1JobEvent.Dropped = encodeInt64(source.Dropped)
@@ -1416,20 +1428,8 @@ func modelJobEventToPReplogv1JobEvent(source model.JobEvent) *v1.JobEvent {
 	return &replogv1JobEvent
 }
 
-func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
-	var replogv1JobIndex v1.JobIndex
-	replogv1JobIndex.Index = encodeInt32(source.Index)
-	replogv1JobIndex.Failures = encodeInt32(source.Failures)
-	if source.FailedOn != nil {
-		replogv1JobIndex.FailedOn = make([]string, len(source.FailedOn))
-		for i := 0; i < len(source.FailedOn); i++ {
-			replogv1JobIndex.FailedOn[i] = string(source.FailedOn[i])
-		}
-	}
-	replogv1JobIndex.FailedTick = source.FailedTick
-	replogv1JobIndex.Crashes = encodeInt32(source.Crashes)
-	replogv1JobIndex.RetryTick = source.RetryTick
-	return &replogv1JobIndex
+func modelJobIDToString(source model.JobID) string {
+	return string(source)
 }
 
 func modelNoticeToPReplogv1Notice(source model.Notice) *v1.Notice {
@@ -1515,6 +1515,63 @@ func modelVictimToPReplogv1Victim(source model.Victim) *v1.Victim {
 	return &replogv1Victim
 }
 
+func pModelBatchIndexToPReplogv1BatchIndex(source *model.BatchIndex) *v1.BatchIndex {
+	var pReplogv1BatchIndex *v1.BatchIndex
+	if source != nil {
+		var replogv1BatchIndex v1.BatchIndex
+		replogv1BatchIndex.Index = encodeInt32((*source).Index)
+		replogv1BatchIndex.Failures = encodeInt32((*source).Failures)
+		if (*source).FailedOn != nil {
+			replogv1BatchIndex.FailedOn = make([]string, len((*source).FailedOn))
+			for i := 0; i < len((*source).FailedOn); i++ {
+				replogv1BatchIndex.FailedOn[i] = string((*source).FailedOn[i])
+			}
+		}
+		replogv1BatchIndex.FailedTick = (*source).FailedTick
+		replogv1BatchIndex.Crashes = encodeInt32((*source).Crashes)
+		replogv1BatchIndex.RetryTick = (*source).RetryTick
+		pReplogv1BatchIndex = &replogv1BatchIndex
+	}
+	return pReplogv1BatchIndex
+}
+
+func pModelBatchProgressToPReplogv1BatchProgress(source *model.BatchProgress) *v1.BatchProgress {
+	var pReplogv1BatchProgress *v1.BatchProgress
+	if source != nil {
+		var replogv1BatchProgress v1.BatchProgress
+		replogv1BatchProgress.Next = encodeInt32((*source).Next)
+		if (*source).Waiting != nil {
+			replogv1BatchProgress.Waiting = make([]*v1.BatchIndex, len((*source).Waiting))
+			for i := 0; i < len((*source).Waiting); i++ {
+				replogv1BatchProgress.Waiting[i] = modelBatchIndexToPReplogv1BatchIndex((*source).Waiting[i])
+			}
+		}
+		replogv1BatchProgress.Failed = encodeInt32((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			replogv1BatchProgress.FailedIndexes = make([]int32, len((*source).FailedIndexes))
+			for j := 0; j < len((*source).FailedIndexes); j++ {
+				replogv1BatchProgress.FailedIndexes[j] = encodeInt32((*source).FailedIndexes[j])
+			}
+		}
+		replogv1BatchProgress.FirstFailure = (*source).FirstFailure
+		if (*source).Suspects != nil {
+			replogv1BatchProgress.Suspects = make([]*v1.Suspect, len((*source).Suspects))
+			for k := 0; k < len((*source).Suspects); k++ {
+				replogv1BatchProgress.Suspects[k] = modelSuspectToPReplogv1Suspect((*source).Suspects[k])
+			}
+		}
+		replogv1BatchProgress.Gang = pModelGangToPReplogv1Gang((*source).Gang)
+		if (*source).Delayed != nil {
+			replogv1BatchProgress.Delayed = make([]*v1.BatchIndex, len((*source).Delayed))
+			for l := 0; l < len((*source).Delayed); l++ {
+				replogv1BatchProgress.Delayed[l] = modelBatchIndexToPReplogv1BatchIndex((*source).Delayed[l])
+			}
+		}
+		pReplogv1BatchProgress = &replogv1BatchProgress
+	}
+	return pReplogv1BatchProgress
+}
+
 func pModelDrainToPReplogv1Drain(source *model.Drain) *v1.Drain {
 	var pReplogv1Drain *v1.Drain
 	if source != nil {
@@ -1556,63 +1613,6 @@ func pModelGangToPReplogv1Gang(source *model.Gang) *v1.Gang {
 		pReplogv1Gang = &replogv1Gang
 	}
 	return pReplogv1Gang
-}
-
-func pModelJobIndexToPReplogv1JobIndex(source *model.JobIndex) *v1.JobIndex {
-	var pReplogv1JobIndex *v1.JobIndex
-	if source != nil {
-		var replogv1JobIndex v1.JobIndex
-		replogv1JobIndex.Index = encodeInt32((*source).Index)
-		replogv1JobIndex.Failures = encodeInt32((*source).Failures)
-		if (*source).FailedOn != nil {
-			replogv1JobIndex.FailedOn = make([]string, len((*source).FailedOn))
-			for i := 0; i < len((*source).FailedOn); i++ {
-				replogv1JobIndex.FailedOn[i] = string((*source).FailedOn[i])
-			}
-		}
-		replogv1JobIndex.FailedTick = (*source).FailedTick
-		replogv1JobIndex.Crashes = encodeInt32((*source).Crashes)
-		replogv1JobIndex.RetryTick = (*source).RetryTick
-		pReplogv1JobIndex = &replogv1JobIndex
-	}
-	return pReplogv1JobIndex
-}
-
-func pModelJobProgressToPReplogv1JobProgress(source *model.JobProgress) *v1.JobProgress {
-	var pReplogv1JobProgress *v1.JobProgress
-	if source != nil {
-		var replogv1JobProgress v1.JobProgress
-		replogv1JobProgress.Next = encodeInt32((*source).Next)
-		if (*source).Waiting != nil {
-			replogv1JobProgress.Waiting = make([]*v1.JobIndex, len((*source).Waiting))
-			for i := 0; i < len((*source).Waiting); i++ {
-				replogv1JobProgress.Waiting[i] = modelJobIndexToPReplogv1JobIndex((*source).Waiting[i])
-			}
-		}
-		replogv1JobProgress.Failed = encodeInt32((*source).Failed)
-		if (*source).FailedIndexes != nil {
-			replogv1JobProgress.FailedIndexes = make([]int32, len((*source).FailedIndexes))
-			for j := 0; j < len((*source).FailedIndexes); j++ {
-				replogv1JobProgress.FailedIndexes[j] = encodeInt32((*source).FailedIndexes[j])
-			}
-		}
-		replogv1JobProgress.FirstFailure = (*source).FirstFailure
-		if (*source).Suspects != nil {
-			replogv1JobProgress.Suspects = make([]*v1.Suspect, len((*source).Suspects))
-			for k := 0; k < len((*source).Suspects); k++ {
-				replogv1JobProgress.Suspects[k] = modelSuspectToPReplogv1Suspect((*source).Suspects[k])
-			}
-		}
-		replogv1JobProgress.Gang = pModelGangToPReplogv1Gang((*source).Gang)
-		if (*source).Delayed != nil {
-			replogv1JobProgress.Delayed = make([]*v1.JobIndex, len((*source).Delayed))
-			for l := 0; l < len((*source).Delayed); l++ {
-				replogv1JobProgress.Delayed[l] = modelJobIndexToPReplogv1JobIndex((*source).Delayed[l])
-			}
-		}
-		pReplogv1JobProgress = &replogv1JobProgress
-	}
-	return pReplogv1JobProgress
 }
 
 func pModelPythonToPReplogv1Python(source *model.Python) *v1.Python {
@@ -1687,6 +1687,81 @@ func pReplogv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
 	return modelArtifact
 }
 
+func pReplogv1BatchIndexToModelBatchIndex(source *v1.BatchIndex) model.BatchIndex {
+	var modelBatchIndex model.BatchIndex
+	if source != nil {
+		modelBatchIndex.Index = decodeInt32((*source).Index)
+		modelBatchIndex.Failures = decodeInt32((*source).Failures)
+		if (*source).FailedOn != nil {
+			modelBatchIndex.FailedOn = make([]model.WorkerID, len((*source).FailedOn))
+			for i := 0; i < len((*source).FailedOn); i++ {
+				modelBatchIndex.FailedOn[i] = model.WorkerID((*source).FailedOn[i])
+			}
+		}
+		modelBatchIndex.FailedTick = (*source).FailedTick
+		modelBatchIndex.Crashes = decodeInt32((*source).Crashes)
+		modelBatchIndex.RetryTick = (*source).RetryTick
+	}
+	return modelBatchIndex
+}
+
+func pReplogv1BatchIndexToPModelBatchIndex(source *v1.BatchIndex) *model.BatchIndex {
+	var pModelBatchIndex *model.BatchIndex
+	if source != nil {
+		var modelBatchIndex model.BatchIndex
+		modelBatchIndex.Index = decodeInt32((*source).Index)
+		modelBatchIndex.Failures = decodeInt32((*source).Failures)
+		if (*source).FailedOn != nil {
+			modelBatchIndex.FailedOn = make([]model.WorkerID, len((*source).FailedOn))
+			for i := 0; i < len((*source).FailedOn); i++ {
+				modelBatchIndex.FailedOn[i] = model.WorkerID((*source).FailedOn[i])
+			}
+		}
+		modelBatchIndex.FailedTick = (*source).FailedTick
+		modelBatchIndex.Crashes = decodeInt32((*source).Crashes)
+		modelBatchIndex.RetryTick = (*source).RetryTick
+		pModelBatchIndex = &modelBatchIndex
+	}
+	return pModelBatchIndex
+}
+
+func pReplogv1BatchProgressToPModelBatchProgress(source *v1.BatchProgress) *model.BatchProgress {
+	var pModelBatchProgress *model.BatchProgress
+	if source != nil {
+		var modelBatchProgress model.BatchProgress
+		modelBatchProgress.Next = decodeInt32((*source).Next)
+		if (*source).Waiting != nil {
+			modelBatchProgress.Waiting = make([]model.BatchIndex, len((*source).Waiting))
+			for i := 0; i < len((*source).Waiting); i++ {
+				modelBatchProgress.Waiting[i] = pReplogv1BatchIndexToModelBatchIndex((*source).Waiting[i])
+			}
+		}
+		if (*source).Delayed != nil {
+			modelBatchProgress.Delayed = make([]model.BatchIndex, len((*source).Delayed))
+			for j := 0; j < len((*source).Delayed); j++ {
+				modelBatchProgress.Delayed[j] = pReplogv1BatchIndexToModelBatchIndex((*source).Delayed[j])
+			}
+		}
+		modelBatchProgress.Failed = decodeInt32((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			modelBatchProgress.FailedIndexes = make([]int, len((*source).FailedIndexes))
+			for k := 0; k < len((*source).FailedIndexes); k++ {
+				modelBatchProgress.FailedIndexes[k] = decodeInt32((*source).FailedIndexes[k])
+			}
+		}
+		modelBatchProgress.FirstFailure = (*source).FirstFailure
+		if (*source).Suspects != nil {
+			modelBatchProgress.Suspects = make([]model.Suspect, len((*source).Suspects))
+			for l := 0; l < len((*source).Suspects); l++ {
+				modelBatchProgress.Suspects[l] = pReplogv1SuspectToModelSuspect((*source).Suspects[l])
+			}
+		}
+		modelBatchProgress.Gang = pReplogv1GangToPModelGang((*source).Gang)
+		pModelBatchProgress = &modelBatchProgress
+	}
+	return pModelBatchProgress
+}
+
 func pReplogv1DrainToPModelDrain(source *v1.Drain) *model.Drain {
 	var pModelDrain *model.Drain
 	if source != nil {
@@ -1736,7 +1811,7 @@ func pReplogv1ExclusionToModelExclusion(source *v1.Exclusion) model.Exclusion {
 func pReplogv1ExecutorNameToModelExecutorRef(source *v1.ExecutorName) model.ExecutorRef {
 	var modelExecutorRef model.ExecutorRef
 	if source != nil {
-		modelExecutorRef.App = model.AppID((*source).App)
+		modelExecutorRef.Job = model.JobID((*source).Job)
 		modelExecutorRef.Executor = model.ExecutorID(decodeInt32((*source).Executor))
 	}
 	return modelExecutorRef
@@ -1844,88 +1919,13 @@ func pReplogv1JobEventToModelJobEvent(source *v1.JobEvent) model.JobEvent {
 		modelJobEvent.Number = (*source).Number
 		modelJobEvent.Kind = model.EventKind((*source).Kind)
 		modelJobEvent.Webhook = (*source).Webhook
-		modelJobEvent.Run = model.AppID((*source).Run)
+		modelJobEvent.Run = model.JobID((*source).Run)
 		modelJobEvent.Reason = (*source).Reason
 		modelJobEvent.Wall = (*source).Wall
 		modelJobEvent.ScheduledTime = (*source).ScheduledTime
 		modelJobEvent.Dropped = decodeInt64((*source).Dropped)
 	}
 	return modelJobEvent
-}
-
-func pReplogv1JobIndexToModelJobIndex(source *v1.JobIndex) model.JobIndex {
-	var modelJobIndex model.JobIndex
-	if source != nil {
-		modelJobIndex.Index = decodeInt32((*source).Index)
-		modelJobIndex.Failures = decodeInt32((*source).Failures)
-		if (*source).FailedOn != nil {
-			modelJobIndex.FailedOn = make([]model.WorkerID, len((*source).FailedOn))
-			for i := 0; i < len((*source).FailedOn); i++ {
-				modelJobIndex.FailedOn[i] = model.WorkerID((*source).FailedOn[i])
-			}
-		}
-		modelJobIndex.FailedTick = (*source).FailedTick
-		modelJobIndex.Crashes = decodeInt32((*source).Crashes)
-		modelJobIndex.RetryTick = (*source).RetryTick
-	}
-	return modelJobIndex
-}
-
-func pReplogv1JobIndexToPModelJobIndex(source *v1.JobIndex) *model.JobIndex {
-	var pModelJobIndex *model.JobIndex
-	if source != nil {
-		var modelJobIndex model.JobIndex
-		modelJobIndex.Index = decodeInt32((*source).Index)
-		modelJobIndex.Failures = decodeInt32((*source).Failures)
-		if (*source).FailedOn != nil {
-			modelJobIndex.FailedOn = make([]model.WorkerID, len((*source).FailedOn))
-			for i := 0; i < len((*source).FailedOn); i++ {
-				modelJobIndex.FailedOn[i] = model.WorkerID((*source).FailedOn[i])
-			}
-		}
-		modelJobIndex.FailedTick = (*source).FailedTick
-		modelJobIndex.Crashes = decodeInt32((*source).Crashes)
-		modelJobIndex.RetryTick = (*source).RetryTick
-		pModelJobIndex = &modelJobIndex
-	}
-	return pModelJobIndex
-}
-
-func pReplogv1JobProgressToPModelJobProgress(source *v1.JobProgress) *model.JobProgress {
-	var pModelJobProgress *model.JobProgress
-	if source != nil {
-		var modelJobProgress model.JobProgress
-		modelJobProgress.Next = decodeInt32((*source).Next)
-		if (*source).Waiting != nil {
-			modelJobProgress.Waiting = make([]model.JobIndex, len((*source).Waiting))
-			for i := 0; i < len((*source).Waiting); i++ {
-				modelJobProgress.Waiting[i] = pReplogv1JobIndexToModelJobIndex((*source).Waiting[i])
-			}
-		}
-		if (*source).Delayed != nil {
-			modelJobProgress.Delayed = make([]model.JobIndex, len((*source).Delayed))
-			for j := 0; j < len((*source).Delayed); j++ {
-				modelJobProgress.Delayed[j] = pReplogv1JobIndexToModelJobIndex((*source).Delayed[j])
-			}
-		}
-		modelJobProgress.Failed = decodeInt32((*source).Failed)
-		if (*source).FailedIndexes != nil {
-			modelJobProgress.FailedIndexes = make([]int, len((*source).FailedIndexes))
-			for k := 0; k < len((*source).FailedIndexes); k++ {
-				modelJobProgress.FailedIndexes[k] = decodeInt32((*source).FailedIndexes[k])
-			}
-		}
-		modelJobProgress.FirstFailure = (*source).FirstFailure
-		if (*source).Suspects != nil {
-			modelJobProgress.Suspects = make([]model.Suspect, len((*source).Suspects))
-			for l := 0; l < len((*source).Suspects); l++ {
-				modelJobProgress.Suspects[l] = pReplogv1SuspectToModelSuspect((*source).Suspects[l])
-			}
-		}
-		modelJobProgress.Gang = pReplogv1GangToPModelGang((*source).Gang)
-		pModelJobProgress = &modelJobProgress
-	}
-	return pModelJobProgress
 }
 
 func pReplogv1NoticeToModelNotice(source *v1.Notice) model.Notice {

@@ -43,15 +43,15 @@ type Converter interface {
 	WorkerExclusionFromProto(*replogv1.WorkerExclusion) model.WorkerExclusion
 
 	// goverter:map Attempt DriverAttempt
-	SpecToProto(model.AppSpec) *replogv1.AppSpec
+	SpecToProto(model.JobSpec) *replogv1.JobSpec
 	// goverter:map DriverAttempt Attempt
-	SpecFromProto(*replogv1.AppSpec) model.AppSpec
+	SpecFromProto(*replogv1.JobSpec) model.JobSpec
 
-	// AppStatusToProto omits the spec and terminated executors, which are hashed separately.
+	// JobStatusToProto omits the spec and terminated executors, which are hashed separately.
 	// goverter:ignore Spec Finished
-	AppStatusToProto(*model.App) *replogv1.App
+	JobStatusToProto(*model.Job) *replogv1.Job
 	// goverter:ignore Finished
-	AppFromProto(*replogv1.App) *model.App
+	JobFromProto(*replogv1.Job) *model.Job
 
 	ExecutorToProto(*model.Executor) *replogv1.Executor
 	ExecutorFromProto(*replogv1.Executor) *model.Executor

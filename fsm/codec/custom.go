@@ -39,7 +39,7 @@ func decodeTokenHash(b []byte) (h model.TokenHash) {
 }
 
 func reportRef(p *replogv1.ExecutorReport) model.ExecutorRef {
-	return model.ExecutorRef{App: model.AppID(p.GetApp()), Executor: model.ExecutorID(p.GetExecutor())}
+	return model.ExecutorRef{Job: model.JobID(p.GetJob()), Executor: model.ExecutorID(p.GetExecutor())}
 }
 
 // ProfileToProto converts an executor profile.

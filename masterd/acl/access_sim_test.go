@@ -83,7 +83,7 @@ func TestSimAudit_DenialReplicatesPromptly(t *testing.T) {
 		cl := c.Client(standbys[0])
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := cl.KillApp(ctx, "app-20261130061500-0001", ""); !errors.Is(err, model.ErrUnauthenticated) {
+		if err := cl.KillJob(ctx, "app-20261130061500-0001", ""); !errors.Is(err, model.ErrUnauthenticated) {
 			t.Fatalf("a call without a token: %v", err)
 		}
 		c.Until("denial replicated to all masters", 2*time.Second, func() error {

@@ -159,19 +159,19 @@ func (a *Policy) Driver(_ context.Context, name string) (owner string, verified 
 	}
 	v := a.View()
 	owner, err = attemptOwner(v, ref)
-	return owner, v.VerifiedOwner(ref.App) != "", err
+	return owner, v.VerifiedOwner(ref.Job) != "", err
 }
 
 // attemptOwner returns the driver's submitter if the attempt is the latest and has not terminated.
 func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
-	d, ok := v.Driver(model.DriverID(ref.App))
+	d, ok := v.Driver(model.DriverID(ref.Job))
 	switch {
 	case !ok:
-		return "", fmt.Errorf("%w: driver %s is not known to this master", model.ErrUnauthenticated, ref.App)
+		return "", fmt.Errorf("%w: driver %s is not known to this master", model.ErrUnauthenticated, ref.Job)
 	case d.HistoryOf != "": // it reads an untrusted file
 		return "", fmt.Errorf("%w: driver %s is a History Server, which cannot act for its owner",
 			model.ErrUnauthenticated, d.ID)
-	case v.RemovedSince(d.Principal, ref.App):
+	case v.RemovedSince(d.Principal, ref.Job):
 		return "", fmt.Errorf("%w: driver %s was killed: %s",
 			model.ErrUnauthenticated, d.ID, model.RemovedReason(d.Principal))
 	case d.State.Terminal():

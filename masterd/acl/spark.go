@@ -27,7 +27,7 @@ func (a *Policy) ownSparkSecret(v *fsm.View, credential string) model.Secret {
 		return model.NewSparkSecret(a.SparkKey, credential, t.Hash[:])
 	}
 	if ref, err := model.ParseExecutorRef(credential); err == nil {
-		removed := v.RemovedSince(v.VerifiedOwner(ref.App), ref.App)
+		removed := v.RemovedSince(v.VerifiedOwner(ref.Job), ref.Job)
 		if e, ok := v.AttemptAt(ref); ok && e.Secret != "" && !removed {
 			return model.NewSparkSecret(a.SparkKey, credential, []byte(e.Secret))
 		}
@@ -41,7 +41,7 @@ func (a *Policy) SparkSecret(credential string) model.Secret {
 	switch {
 	case !a.SparkAuthenticates():
 		return ""
-	case a.Required || model.IsTokenID(credential) || model.IsDriver(model.AppID(credential)):
+	case a.Required || model.IsTokenID(credential) || model.IsDriver(model.JobID(credential)):
 		return a.ownSparkSecret(a.View(), credential)
 	}
 	return a.SparkKey
@@ -51,7 +51,7 @@ func (a *Policy) SparkSecret(credential string) model.Secret {
 // never the shared secret.
 func (a *Policy) LaunchSparkSecret(ref model.ExecutorRef) model.Secret {
 	credential := ref.String()
-	if app, ok := a.View().App(ref.App); ok {
+	if app, ok := a.View().App(ref.Job); ok {
 		credential = app.Credential
 	}
 	switch secret := a.SparkSecret(credential); {

@@ -86,7 +86,7 @@ func (r *rig) await(state model.WorkerState) {
 }
 
 func (r *rig) drain(deadline time.Duration) {
-	r.Kill(r.ref.App)
+	r.Kill(r.ref.Job)
 	if err := r.w.Decommission(r.t.Context(), model.DrainTerms{DeadlineMs: deadline.Milliseconds()}); err != nil {
 		r.t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestSimArchive_IgnoresOtherWorkersAndExpires(t *testing.T) {
 		other, m := r.StartWorkerOn("w2", workerd.Config{Cores: 1, MemoryMiB: 1024}), r.Master(0)
 		r.AwaitWorkers(2, time.Minute)
 		forged := wire.LogBatch{Worker: other.ID()}
-		for _, ref := range []model.ExecutorRef{r.ref, {App: r.ref.App, Executor: 1}, {App: "../x"}} {
+		for _, ref := range []model.ExecutorRef{r.ref, {Job: r.ref.Job, Executor: 1}, {Job: "../x"}} {
 			forged.Pieces = append(forged.Pieces, wire.LogPiece{Ref: ref, Stream: "stdout", Data: []byte("forged")})
 		}
 		if _, err := m.Services.Archive.ArchiveLogs(t.Context(), forged); err != nil || len(objectsOf(m)) > 0 {
@@ -232,18 +232,18 @@ func TestSimArchive_AbsentStoreHoldsOnlyTheDrain(t *testing.T) {
 func TestSimArchive_OnlyItsWorkerWritesForEvictedExecutor(t *testing.T) {
 	store := filepath.Join(t.TempDir(), "unmounted")
 	simulate(t, 1, store, func(t *testing.T, r *rig) {
-		r.Kill(r.ref.App)
+		r.Kill(r.ref.Job)
 		refs := r.Running(r.Submit(testcluster.Sleepers("pair", 2)), 2, time.Minute)
 		for _, r.ref = range refs {
 			r.output = ""
 			r.print(5)
 		}
-		r.Kill(r.ref.App)
+		r.Kill(r.ref.Job)
 		r.StopWorker(r.w)
-		for kept := true; kept; _, kept = r.View().App(r.ref.App) {
+		for kept := true; kept; _, kept = r.View().App(r.ref.Job) {
 			r.Kill(r.Submit(testcluster.Sleepers(fmt.Sprint("later-", r.View().Index()), 1)))
 		}
-		if rec, _ := r.View().HistoryRecord(r.ref.App); rec.Last.ID == r.ref.Executor {
+		if rec, _ := r.View().HistoryRecord(r.ref.Job); rec.Last.ID == r.ref.Executor {
 			r.ref = refs[0]
 		}
 

@@ -42,7 +42,7 @@ func applyPolicy(p policy, capacity int64, objects []object) (kept map[object]bo
 
 func TestPolicy_Keep(t *testing.T) {
 	const driver = "driver-20260101000000-0001"
-	chunk := func(app model.AppID, owner string, from, to, writtenMs int64) object {
+	chunk := func(app model.JobID, owner string, from, to, writtenMs int64) object {
 		return object{app: app, ownerHash: owner, from: from * mib, to: to * mib, size: (to - from) * mib, writtenMs: writtenMs, stream: "stdout"}
 	}
 	of := func(stream string, o object) object { o.stream = stream; return o }
@@ -125,9 +125,9 @@ func TestEncoder_PacksSmallLogs(t *testing.T) {
 func TestRead_PackPinsTheWriter(t *testing.T) {
 	s := &Service{store: newDirStore(t.TempDir(), false), index: newIndex()}
 	s.Config.Store = "shared"
-	ref := model.ExecutorRef{App: "driver-20260101000000-0001"}
+	ref := model.ExecutorRef{Job: "driver-20260101000000-0001"}
 	for i, stream := range []string{"stdout", "events"} {
-		from := object{app: ref.App, ownerHash: nameHash("ann"), workerHash: nameHash(stream), writtenMs: int64(i)}
+		from := object{app: ref.Job, ownerHash: nameHash("ann"), workerHash: nameHash(stream), writtenMs: int64(i)}
 		if err := s.PutObjects(t.Context(), s.encoder.encode(from, []wire.LogPiece{{Ref: ref, Stream: stream, Final: true}})); err != nil {
 			t.Fatal(err)
 		}

@@ -158,13 +158,13 @@ func (c *cluster) wantMissing(s *Service, want int64, when string) {
 
 func processOf(app, executor int) model.ExecutorRef {
 	id := fmt.Sprintf("app-20260101000000-%04d", app)
-	return model.ExecutorRef{App: model.AppID(id), Executor: model.ExecutorID(executor)}
+	return model.ExecutorRef{Job: model.JobID(id), Executor: model.ExecutorID(executor)}
 }
 
 // output returns the nth MiB of a stream, which was written age ago.
 func output(ref model.ExecutorRef, stream api.LogStream, n int, age time.Duration) object {
 	return object{
-		app: ref.App, firstID: ref.Executor, lastID: ref.Executor, stream: string(stream),
+		app: ref.Job, firstID: ref.Executor, lastID: ref.Executor, stream: string(stream),
 		from: int64(n) << 20, to: int64(n+1) << 20, size: 1 << 20, writtenMs: time.Now().Add(-age).UnixMilli(),
 		ownerHash: nameHash("ann"), workerHash: nameHash("worker"),
 	}

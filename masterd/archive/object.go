@@ -26,7 +26,7 @@ const (
 // object describes a chunk or a pack. All of its fields are in the object's name, so a listing is enough to
 // decide what to read, copy or delete.
 type object struct {
-	app model.AppID
+	app model.JobID
 	// firstID and lastID are the lowest and the highest process in a pack. In a chunk they are equal.
 	firstID, lastID model.ExecutorID
 	// from and to are the byte range of a chunk. A pack has no range. Its to is a checksum of the content
@@ -46,7 +46,7 @@ func (o object) shard() string { return shardOf(o.app, o.firstID) }
 
 // process returns the process whose output is in a chunk.
 func (o object) process() model.ExecutorRef {
-	return model.ExecutorRef{App: o.app, Executor: o.firstID}
+	return model.ExecutorRef{Job: o.app, Executor: o.firstID}
 }
 
 // mayContain reports whether the object can have output of a process. For a pack, only the content tells for
@@ -60,7 +60,7 @@ const shardPattern = `((?:app|driver)-\d{14}-\d+)(?:\.\d{1,7})?`
 var shardName = regexp.MustCompile(`^` + shardPattern + `$`)
 
 // shardOf returns the shard of a process: APP for the first processesPerShard, then APP.1, and so on.
-func shardOf(app model.AppID, id model.ExecutorID) string {
+func shardOf(app model.JobID, id model.ExecutorID) string {
 	if id < processesPerShard {
 		return string(app)
 	}
@@ -104,7 +104,7 @@ func parseName(name string) (o object, ok bool) {
 		return n
 	}
 	o = object{
-		app:        model.AppID(groups[1]),
+		app:        model.JobID(groups[1]),
 		firstID:    model.ExecutorID(number(2)),
 		lastID:     model.ExecutorID(number(3)),
 		from:       number(4),

@@ -50,7 +50,7 @@ func (s *Service) listReplicas(ctx context.Context, ref model.ExecutorRef) listi
 				responses <- response{err: err}
 				return
 			}
-			names, err := replica.ListObjects(ctx, shardOf(ref.App, ref.Executor))
+			names, err := replica.ListObjects(ctx, shardOf(ref.Job, ref.Executor))
 			responses <- response{store: replica, names: names, err: err}
 		}()
 	}
@@ -130,7 +130,7 @@ func (l listing) streamsInPack(ctx context.Context, pack object, id model.Execut
 func (s *Service) Read(
 	ctx context.Context, req api.LogRequest, worker model.WorkerID, send func(api.LogChunk) error,
 ) error {
-	if req.Ref.App == "" {
+	if req.Ref.Job == "" {
 		return invalidName("")
 	}
 	listCtx, cancel := context.WithTimeout(ctx, storeTimeout)

@@ -154,7 +154,7 @@ func (p policy) lastActiveByProcess(objects []object) map[model.ExecutorRef]int6
 
 // streamKey is equal for the chunks of one stream, and for the copies of a pack that was sent twice.
 type streamKey struct {
-	app             model.AppID
+	app             model.JobID
 	firstID, lastID model.ExecutorID
 	stream          string
 	workerHash      string

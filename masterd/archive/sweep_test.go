@@ -166,7 +166,7 @@ func TestArchiveLogs_PacksEachShardByItself(t *testing.T) {
 		s, app := c.masters[0], c.state.Submit(teststate.DriverSpec()).Owner()
 		batch := wire.LogBatch{Worker: teststate.Worker}
 		for _, id := range []model.ExecutorID{processesPerShard - 1, processesPerShard} {
-			ref := model.ExecutorRef{App: app, Executor: id}
+			ref := model.ExecutorRef{Job: app, Executor: id}
 			batch.Pieces = append(batch.Pieces, wire.LogPiece{
 				Ref: ref, Stream: string(api.LogStdout), Data: []byte(ref.String()), Final: true,
 				Ticket: wire.LogTicket(c.state.View().TicketKey(), teststate.Worker, ref),

@@ -88,7 +88,7 @@ func authenticateWorker(ctx context.Context, view *fsm.View, id model.WorkerID) 
 // authorizePiece reports whether a worker may archive a piece of output, which it may only for a process that
 // was placed on it. It also returns the object.ownerHash for that output.
 func authorizePiece(view *fsm.View, worker model.WorkerID, piece wire.LogPiece) (ownerHash string, ok bool) {
-	owner, known := ownerOf(view, piece.Ref.App)
+	owner, known := ownerOf(view, piece.Ref.Job)
 	if !known {
 		return "", false
 	}
@@ -101,7 +101,7 @@ func authorizePiece(view *fsm.View, worker model.WorkerID, piece wire.LogPiece) 
 }
 
 // ownerOf returns the user who submitted an application or a driver, whether it is live or in the history.
-func ownerOf(view *fsm.View, id model.AppID) (owner string, known bool) {
+func ownerOf(view *fsm.View, id model.JobID) (owner string, known bool) {
 	if app, ok := view.App(id); ok {
 		return model.QualifiedName(app.Principal, app.Verified), true
 	}
@@ -128,7 +128,7 @@ func (s *Service) encodeBatch(view *fsm.View, batch wire.LogBatch) (objects []wi
 			continue
 		}
 		template := object{
-			app:        piece.Ref.App,
+			app:        piece.Ref.Job,
 			firstID:    piece.Ref.Executor - piece.Ref.Executor%processesPerShard, // the first in the shard
 			ownerHash:  ownerHash,
 			workerHash: workerHash,

@@ -90,21 +90,21 @@ func PlaceExecutors(plan []model.Placement) *replogv1.Command {
 }
 
 // KillExecutors requests the termination of an application's executors.
-func KillExecutors(app model.AppID, ids []model.ExecutorID, reason string) *replogv1.Command {
+func KillExecutors(app model.JobID, ids []model.ExecutorID, reason string) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_KillExecutors{KillExecutors: &replogv1.KillExecutors{
-		App: string(app), Executors: executorNumbers(ids), Reason: model.TrimReason(reason),
+		Job: string(app), Executors: executorNumbers(ids), Reason: model.TrimReason(reason),
 	}}}
 }
 
 // FailLaunch kills an executor that did not start in time and counts it as a start failure.
 func FailLaunch(ref model.ExecutorRef, reason string) *replogv1.Command {
-	cmd := KillExecutors(ref.App, []model.ExecutorID{ref.Executor}, reason)
+	cmd := KillExecutors(ref.Job, []model.ExecutorID{ref.Executor}, reason)
 	cmd.GetKillExecutors().FailedToStart = true
 	return cmd
 }
 
 // ConfirmExecutors records that executors have registered with their driver.
-func ConfirmExecutors(app model.AppID, ids []model.ExecutorID) *replogv1.Command {
+func ConfirmExecutors(app model.JobID, ids []model.ExecutorID) *replogv1.Command {
 	return &replogv1.Command{
 		Principal: string(app),
 		Kind: &replogv1.Command_ConfirmExecutors{ConfirmExecutors: &replogv1.ConfirmExecutors{
@@ -114,7 +114,7 @@ func ConfirmExecutors(app model.AppID, ids []model.ExecutorID) *replogv1.Command
 }
 
 // NoteApp records why an application is quarantined. An empty reason clears the note.
-func NoteApp(app model.AppID, reason string) *replogv1.Command {
+func NoteApp(app model.JobID, reason string) *replogv1.Command {
 	return &replogv1.Command{
 		Principal: "master",
 		Kind:      &replogv1.Command_NoteApp{NoteApp: &replogv1.NoteApp{App: string(app), Reason: reason}},
@@ -130,17 +130,17 @@ func Preempt(claims []model.Claim) *replogv1.Command {
 	return &replogv1.Command{Principal: "master", Kind: &replogv1.Command_Preempt{Preempt: p}}
 }
 
-// SettleApps makes the FSM reevaluate applications whose deadlines have passed.
-func SettleApps(apps []model.AppID) *replogv1.Command {
+// ExpireJobs makes the FSM reevaluate applications whose deadlines have passed.
+func ExpireJobs(apps []model.JobID) *replogv1.Command {
 	names := make([]string, 0, len(apps))
 	for _, id := range apps {
 		names = append(names, string(id))
 	}
-	return &replogv1.Command{Kind: &replogv1.Command_SettleApps{SettleApps: &replogv1.SettleApps{Apps: names}}}
+	return &replogv1.Command{Kind: &replogv1.Command_ExpireJobs{ExpireJobs: &replogv1.ExpireJobs{Jobs: names}}}
 }
 
 // FinishApp terminates an application on behalf of the leader, without a session token.
-func FinishApp(app model.AppID, state model.AppState, reason string, exitCode int) *replogv1.Command {
+func FinishApp(app model.JobID, state model.JobState, reason string, exitCode int) *replogv1.Command {
 	return &replogv1.Command{
 		Principal: "master",
 		Kind: &replogv1.Command_FinishApp{FinishApp: &replogv1.FinishApp{

@@ -41,28 +41,28 @@ type ClusterService struct {
 
 var _ rpc.ClusterService = (*ClusterService)(nil)
 
-// RegisterApp commits an application.
-func (s *ClusterService) RegisterApp(
-	ctx context.Context, call rpc.CallInfo, spec model.AppSpec,
-) (api.RegisterAppResponse, error) {
+// SubmitJob commits an application.
+func (s *ClusterService) SubmitJob(
+	ctx context.Context, call rpc.CallInfo, spec model.JobSpec,
+) (api.SubmitJobResponse, error) {
 	if err := spec.Validate(); err != nil {
-		return api.RegisterAppResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	cmd, err := registerCommand(call, spec)
 	if err != nil {
-		return api.RegisterAppResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	if err := checkUploads(ctx, s.Uploads, spec.Artifacts); err != nil {
-		return api.RegisterAppResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	res, err := s.Committer.commit(ctx, call, cmd)
 	if err != nil {
-		return api.RegisterAppResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
-	return api.RegisterAppResponse{App: res.App, Token: res.Token, Index: res.Index, LeaderAddr: s.Addr}, nil
+	return api.SubmitJobResponse{Job: res.Job, Token: res.Token, Index: res.Index, LeaderAddr: s.Addr}, nil
 }
 
-func registerCommand(call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, error) {
+func registerCommand(call rpc.CallInfo, spec model.JobSpec) (*replogv1.Command, error) {
 	if err := model.ValidRequestID(call.RequestID); err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func registerCommand(call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, 
 		return nil, fmt.Errorf("register application %q: %w", spec.Name, err)
 	}
 	return &replogv1.Command{
-		Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+		Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 			Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
 		}},
 	}, nil
@@ -85,9 +85,9 @@ func registerCommand(call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, 
 
 // FinishApp terminates an application at its driver's request.
 func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req api.FinishAppRequest) error {
-	if !req.State.Terminal() || req.State == model.AppKilled {
+	if !req.State.Terminal() || req.State == model.JobKilled {
 		return fmt.Errorf("%w: final state %q must be %s, %s or %s",
-			model.ErrInvalid, req.State, model.AppFinished, model.AppFailed, model.AppUnknown)
+			model.ErrInvalid, req.State, model.JobFinished, model.JobFailed, model.JobUnknown)
 	}
 	if req.Token == "" {
 		return fmt.Errorf("%w: finishing application %s needs its session token", model.ErrUnauthenticated, req.App)
@@ -99,10 +99,10 @@ func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req a
 	return err
 }
 
-// KillApp terminates an application as KILLED.
-func (s *ClusterService) KillApp(ctx context.Context, call rpc.CallInfo, app model.AppID, reason string) error {
-	kill := &replogv1.KillApp{App: string(app), Reason: killReason(call, reason)}
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillApp{KillApp: kill}})
+// KillJob terminates an application as KILLED.
+func (s *ClusterService) KillJob(ctx context.Context, call rpc.CallInfo, app model.JobID, reason string) error {
+	kill := &replogv1.KillJob{Job: string(app), Reason: killReason(call, reason)}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: kill}})
 	return err
 }
 
@@ -148,14 +148,14 @@ func (s *ClusterService) Apps(ctx context.Context, req api.AppsRequest) (api.App
 }
 
 // App describes one job or application. A strong read requires the leader to confirm its quorum first.
-func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
+func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.JobView, error) {
 	if req.Strong {
 		if !s.Leader.Leading() {
-			return api.AppView{}, s.Leader.NotLeader()
+			return api.JobView{}, s.Leader.NotLeader()
 		}
 		limit.TurnFrom(ctx).End() // the check waits for a quorum
 		if err := s.Node.VerifyLeader(ctx); err != nil {
-			return api.AppView{}, fmt.Errorf("verify leadership: %w", err)
+			return api.JobView{}, fmt.Errorf("verify leadership: %w", err)
 		}
 	}
 	v := s.View()
@@ -164,14 +164,14 @@ func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppVi
 	}
 	a, err := findApp(v, req.ID)
 	if err != nil {
-		return api.AppView{}, err
+		return api.JobView{}, err
 	}
 	return s.Views.appDetail(v, a, readerOf(ctx)), nil
 }
 
 // findApp resolves a full ID or a unique prefix. Only a full ID matches in the history.
-func findApp(v *fsm.View, id string) (*model.App, error) {
-	a, err := appOrEvicted(v, model.AppID(id))
+func findApp(v *fsm.View, id string) (*model.Job, error) {
+	a, err := appOrEvicted(v, model.JobID(id))
 	if err == nil || id == "" {
 		return a, err
 	}
@@ -192,16 +192,16 @@ func (s *ClusterService) Workers(context.Context) (api.WorkersResponse, error) {
 	return api.WorkersResponse{Staleness: s.Views.staleness(v), Workers: s.Views.workerViews(v)}, nil
 }
 
-// WaitApp blocks until the application changes or terminates.
-func (s *ClusterService) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
-	return awaitChange(ctx, s.Hub, req.App, func() (api.AppView, bool, error) {
+// WaitJob blocks until the application changes or terminates.
+func (s *ClusterService) WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error) {
+	return awaitChange(ctx, s.Hub, req.Job, func() (api.JobView, bool, error) {
 		v := s.View()
-		a, err := appOrEvicted(v, req.App)
+		a, err := appOrEvicted(v, req.Job)
 		if err != nil {
-			return api.AppView{}, false, err
+			return api.JobView{}, false, err
 		}
 		if !a.State.Terminal() && a.ChangeIndex <= req.After {
-			return api.AppView{}, false, nil
+			return api.JobView{}, false, nil
 		}
 		return s.Views.appDetail(v, a, readerOf(ctx)), true, nil
 	})
@@ -210,7 +210,7 @@ func (s *ClusterService) WaitApp(ctx context.Context, req api.WaitAppRequest) (a
 // awaitChange calls check now and after each change of an application or driver, until it is done or
 // fails.
 func awaitChange[T any](
-	ctx context.Context, hub *watch.Hub, id model.AppID, check func() (result T, done bool, err error),
+	ctx context.Context, hub *watch.Hub, id model.JobID, check func() (result T, done bool, err error),
 ) (T, error) {
 	wake, unwatch := hub.WatchApp(id)
 	defer unwatch()

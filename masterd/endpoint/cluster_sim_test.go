@@ -35,7 +35,7 @@ func TestErrors_NameOperationOnce(t *testing.T) {
 		cl := c.Client()
 		lost := testcluster.Sleepers("lost", 1)
 		lost.Queue = "none"
-		_, register := cl.RegisterApp(ctx, lost)
+		_, register := cl.SubmitJob(ctx, lost)
 		_, drain := cl.DrainWorkers(ctx, api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{"worker-none"}}})
 		_, undrain := cl.UndrainWorkers(ctx, api.WorkerChoice{IDs: []string{"worker-none"}})
 		_, keys := cl.ChangeGossipKeys(ctx, api.GossipKeyChange{Action: api.GossipKeyInstall, Key: "short"})
@@ -45,10 +45,10 @@ func TestErrors_NameOperationOnce(t *testing.T) {
 			"undrain workers":      undrain,
 			"a gossip key":         keys,
 			"set settings":         cl.SetSettings(ctx, map[string]string{"none": "1"}),
-			"kill application":     cl.KillApp(ctx, "app-20261130061500-0009", "test"),
+			"kill application":     cl.KillJob(ctx, "app-20261130061500-0009", "test"),
 			"kill executors":       cl.KillExecutors(ctx, api.KillExecutorsRequest{App: "app-20261130061500-0009", Executors: []model.ExecutorID{0}}),
 			"targets of":           cl.SetTargets(ctx, api.SetTargetsRequest{App: "app-20261130061500-0009", Token: "t", Totals: map[int]int{0: 1}}),
-			"finish application":   cl.FinishApp(ctx, api.FinishAppRequest{App: "app-20261130061500-0009", Token: "t", State: model.AppFinished}),
+			"finish application":   cl.FinishApp(ctx, api.FinishAppRequest{App: "app-20261130061500-0009", Token: "t", State: model.JobFinished}),
 			"kill driver":          cl.KillDriver(ctx, "driver-20261130061500-0009", "test"),
 			"revoke":               cl.RevokeToken(ctx, "none"),
 			"remove master":        cl.RemoveMaster(ctx, "master-2f0c51a9be47"),
@@ -60,20 +60,20 @@ func TestErrors_NameOperationOnce(t *testing.T) {
 	})
 }
 
-func TestRegisterApp_ChecksTheRequestID(t *testing.T) {
+func TestSubmitJob_ChecksTheRequestID(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, ctx := startOne(t, c)
 		base := m.View().Index()
-		register := func(id string, base uint64, spec model.AppSpec) (api.RegisterAppResponse, error) {
-			return m.Services.Cluster.RegisterApp(ctx, rpc.CallInfo{Principal: "ann", RequestID: id, Base: base}, spec)
+		register := func(id string, base uint64, spec model.JobSpec) (api.SubmitJobResponse, error) {
+			return m.Services.Cluster.SubmitJob(ctx, rpc.CallInfo{Principal: "ann", RequestID: id, Base: base}, spec)
 		}
-		var apps []model.AppID
+		var apps []model.JobID
 		for _, id := range []string{"r-1", "r-1", "r-2"} {
 			got, err := register(id, base, testcluster.Sleepers(id, 1))
-			if err != nil || got.App == "" || got.Token == "" || got.LeaderAddr != m.GRPCAddr() {
+			if err != nil || got.Job == "" || got.Token == "" || got.LeaderAddr != m.GRPCAddr() {
 				t.Fatalf("request %s: got %+v, %v", id, got, err)
 			}
-			apps = append(apps, got.App)
+			apps = append(apps, got.Job)
 		}
 		if apps[0] != apps[1] || apps[0] == apps[2] {
 			t.Errorf("a repeated request id got %s after %s; another one got %s", apps[1], apps[0], apps[2])

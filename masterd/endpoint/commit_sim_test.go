@@ -19,9 +19,9 @@ func callOf(user, request string) rpc.CallInfo {
 	return rpc.CallInfo{RequestID: request, Principal: user, Credential: model.CredentialCertificate, OwnOnly: true}
 }
 
-func batch(name string) model.AppSpec {
+func batch(name string) model.JobSpec {
 	spec := testcluster.Sleepers(name, 1)
-	spec.Kind, spec.Completions = model.KindJob, 1
+	spec.Kind, spec.Completions = model.KindBatch, 1
 	return spec
 }
 
@@ -38,7 +38,7 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 		set := api.SetScheduleRequest{Cron: "@yearly", Submission: model.Submission{App: new(batch("etl"))}}
 		_, setErr := schedules.SetSchedule(ctx, callOf("ann", "set"), set)
 		run, runErr := schedules.RunSchedule(ctx, callOf("ann", "run"), etl)
-		own, ownErr := cluster.RegisterApp(ctx, callOf("bob", "own"), batch("own"))
+		own, ownErr := cluster.SubmitJob(ctx, callOf("bob", "own"), batch("own"))
 		if err := errors.Join(setErr, runErr, ownErr); err != nil {
 			t.Fatal(err)
 		}
@@ -53,9 +53,9 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 			"run her schedule":       second(schedules.RunSchedule(ctx, bob, etl)),
 			"run an active schedule": second(schedules.RunSchedule(ctx, callOf("ann", "again"), etl)),
 			"pause her schedule":     schedules.ChangeSchedule(ctx, bob, etl, model.SchedulePause),
-			"kill her job":           cluster.KillApp(ctx, bob, run.ID, ""),
+			"kill her job":           cluster.KillJob(ctx, bob, run.ID, ""),
 			"resize her job":         cluster.SetTargets(ctx, bob, api.SetTargetsRequest{App: run.ID, Token: "wrong"}),
-			"use an unknown queue":   second(cluster.RegisterApp(ctx, bob, lost)),
+			"use an unknown queue":   second(cluster.SubmitJob(ctx, bob, lost)),
 		} {
 			if _, refused := errors.AsType[*model.RejectedError](err); !refused {
 				t.Errorf("%s: got %v, want a refusal", what, err)
@@ -64,7 +64,7 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 		if got, err := schedules.RunSchedule(ctx, callOf("ann", "run"), etl); err != nil || got.ID != run.ID {
 			t.Errorf("retry of a run: got %s, %v, want %s", got.ID, err, run.ID)
 		}
-		if got, err := cluster.RegisterApp(ctx, callOf("bob", "own"), batch("own")); err != nil || got != own {
+		if got, err := cluster.SubmitJob(ctx, callOf("bob", "own"), batch("own")); err != nil || got != own {
 			t.Errorf("retry of a submission: got %+v, %v, want %+v", got, err, own)
 		}
 		// The FSM takes this for a retry, before it authorizes anything.
@@ -81,7 +81,7 @@ func TestSimCommit_FloodOfRefusalsIsAuditedInFewEntries(t *testing.T) {
 		cl, before := c.Client(), m.Node.LastIndex()
 		const calls = 200
 		for range calls {
-			if err := cl.KillApp(ctx, "app-20261130061500-0009", ""); !errors.Is(err, model.ErrNotFound) {
+			if err := cl.KillJob(ctx, "app-20261130061500-0009", ""); !errors.Is(err, model.ErrNotFound) {
 				t.Fatalf("got %v, want ErrNotFound", err)
 			}
 		}
@@ -108,7 +108,7 @@ func TestSimCommit_LeaderWithoutQuorumDoesNotRefuse(t *testing.T) {
 		c.Net.Isolate(m.Host)
 		defer c.Net.Heal()
 		time.Sleep(50 * time.Millisecond) // the last responses arrive
-		err := m.Services.Cluster.KillApp(t.Context(), callOf("ann", "kill"), "app-20261130061500-0001", "")
+		err := m.Services.Cluster.KillJob(t.Context(), callOf("ann", "kill"), "app-20261130061500-0001", "")
 		if !errors.Is(err, model.ErrNotLeader) {
 			t.Errorf("got %v, want ErrNotLeader: another leader may know the application", err)
 		}

@@ -39,7 +39,7 @@ func (l electedLeader) Leading() bool  { return l.caughtUp }
 func (electedLeader) NotLeader() error { return model.ErrNotLeader }
 
 func TestCommit_StaleStateRefusesNothing(t *testing.T) {
-	unknown := fsm.Result{Rejection: model.RejectUnknownApp}
+	unknown := fsm.Result{Rejection: model.RejectUnknownJob}
 	for name, tc := range map[string]struct {
 		caughtUp bool
 		stale    fsm.Result

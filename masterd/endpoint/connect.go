@@ -72,7 +72,7 @@ func connectServerView(v *fsm.View, caller auth.Caller, server *model.UserServer
 		view.Queue = d.Spec.QueueName()
 		view.SubmittedAt = model.RFC3339(d.SubmittedWall)
 	}
-	if caller.Reader().Owns(api.Owner{User: server.User}) {
+	if caller.Reader().Owns(api.Ownership{User: server.User}) {
 		for _, name := range slices.Sorted(maps.Keys(server.Properties)) {
 			value := server.Properties[name]
 			if name == model.SparkRequirementsProperty {

@@ -53,7 +53,7 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 // applications too.
 func jobMatches(v *fsm.View, req api.HistoryRequest, rec *model.HistoryRecord) bool {
 	if rec.Kind != model.KindDriver {
-		return req.Matches(rec) && jobID(v, rec.ID, rec.JobDriver()) == rec.ID
+		return req.Matches(rec) && jobID(v, rec.ID, rec.MergedInto()) == rec.ID
 	}
 	asJob := *rec
 	asJob.State = string(recordedJobState(rec))
@@ -63,14 +63,14 @@ func jobMatches(v *fsm.View, req api.HistoryRequest, rec *model.HistoryRecord) b
 	if req.Name == "" {
 		return false
 	}
-	return slices.ContainsFunc(v.AppsOfDriver(model.DriverID(rec.ID)), func(id model.AppID) bool {
+	return slices.ContainsFunc(v.AppsOfDriver(model.DriverID(rec.ID)), func(id model.JobID) bool {
 		asJob.Name = appName(v, id)
 		return req.Matches(&asJob)
 	})
 }
 
 // appName returns the name of an application, or "" if it has no record.
-func appName(v *fsm.View, id model.AppID) string {
+func appName(v *fsm.View, id model.JobID) string {
 	if rec, ok := v.HistoryRecord(id); ok {
 		return rec.Name
 	}
@@ -106,13 +106,13 @@ func mergeApps(v *fsm.View, driver *model.HistoryRecord, row *api.HistoryRecordV
 func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
 	view := api.HistoryRecordView{
 		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind, Driver: rec.Driver,
-		State: rec.Outcome(), Reason: who.Reason(api.RecordOwner(rec), rec.Reason), ExitCode: rec.ExitCode,
+		State: rec.Outcome(), Reason: who.Reason(api.RecordOwnership(rec), rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall),
 		StartedAt:   model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
 		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),
 		HistoryURL: vs.historyURL(v, rec.EventLogApp), ScheduledTime: rec.ScheduledTime,
 	}
-	if !who.Sees(api.RecordOwner(rec)) || !seesApp(v, who, rec.EventLogApp) {
+	if !who.Sees(api.RecordOwnership(rec)) || !seesApp(v, who, rec.EventLogApp) {
 		view.HistoryURL = ""
 	}
 	if rec.StartedWall > 0 {
@@ -123,7 +123,7 @@ func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who ap
 
 // appHistoryURL returns the page of a terminated application on Spark's History Server, or "". Either
 // its full record or the one in the history can expire first.
-func (vs *Views) appHistoryURL(v *fsm.View, a *model.App) string {
+func (vs *Views) appHistoryURL(v *fsm.View, a *model.Job) string {
 	if rec, ok := v.HistoryRecord(a.ID); ok {
 		return vs.historyURL(v, rec.EventLogApp)
 	}
@@ -131,15 +131,15 @@ func (vs *Views) appHistoryURL(v *fsm.View, a *model.App) string {
 }
 
 // appOrEvicted looks up an application by its full ID, and falls back to the history.
-func appOrEvicted(v *fsm.View, id model.AppID) (*model.App, error) {
+func appOrEvicted(v *fsm.View, id model.JobID) (*model.Job, error) {
 	if a, ok := v.App(id); ok {
 		return a, nil
 	}
 	if rec, ok := v.HistoryRecord(id); ok && !model.IsDriver(id) {
-		return rec.AsApp(), nil
+		return rec.AsJob(), nil
 	}
 	why := whyUnknown(v, id, !model.IsDriver(id))
-	return nil, model.RejectUnknownApp.Err(fmt.Sprintf("application %.64q not found: %s", id, why))
+	return nil, model.RejectUnknownJob.Err(fmt.Sprintf("application %.64q not found: %s", id, why))
 }
 
 // driverOrEvicted is like appOrEvicted for a driver.
@@ -156,7 +156,7 @@ func driverOrEvicted(v *fsm.View, id model.DriverID) (*model.Driver, error) {
 }
 
 // whyUnknown explains a failed lookup. rightKind is false if id is of the other kind of workload.
-func whyUnknown(v *fsm.View, id model.AppID, rightKind bool) string {
+func whyUnknown(v *fsm.View, id model.JobID, rightKind bool) string {
 	switch _, err := id.Number(); {
 	case err != nil || !rightKind:
 		return "no active or recent one has this ID or prefix; older ones need the full ID from `hearth history`"
@@ -173,7 +173,7 @@ func executorOrLast(v *fsm.View, ref model.ExecutorRef) (*model.Executor, bool) 
 	if e, ok := v.Executor(ref); ok {
 		return e, true
 	}
-	if rec, ok := v.HistoryRecord(ref.App); ok && rec.Last != nil && rec.Last.ID == ref.Executor {
+	if rec, ok := v.HistoryRecord(ref.Job); ok && rec.Last != nil && rec.Last.ID == ref.Executor {
 		return rec.Last, true
 	}
 	return nil, false

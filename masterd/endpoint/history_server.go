@@ -13,7 +13,7 @@ import (
 )
 
 // historyURL returns the Spark UI of a terminated application with an event log, or "". app may be empty.
-func (vs *Views) historyURL(v *fsm.View, app model.AppID) string {
+func (vs *Views) historyURL(v *fsm.View, app model.JobID) string {
 	if app == "" {
 		return ""
 	}
@@ -28,9 +28,9 @@ func (vs *Views) historyURL(v *fsm.View, app model.AppID) string {
 
 // seesApp reports whether a driver's reader may also read its application, which can be in another queue.
 // An external History Server can still show an application that has no record.
-func seesApp(v *fsm.View, who api.Reader, app model.AppID) bool {
+func seesApp(v *fsm.View, who api.Reader, app model.JobID) bool {
 	rec, ok := v.HistoryRecord(app)
-	return !ok || who.Sees(api.RecordOwner(rec))
+	return !ok || who.Sees(api.RecordOwnership(rec))
 }
 
 var errNoHistoryUI = fmt.Errorf("%w: no finished application with this ID has an event log that this master can show",
@@ -39,7 +39,7 @@ var errNoHistoryUI = fmt.Errorf("%w: no finished application with this ID has an
 // shownOnDemand returns an application's record, if any, and an error unless Hearth starts its History Server.
 // If the cluster has an external History Server, Hearth only starts one for an event log in the log archive,
 // which the external server cannot read.
-func (vs *Views) shownOnDemand(v *fsm.View, app model.AppID) (*model.HistoryRecord, error) {
+func (vs *Views) shownOnDemand(v *fsm.View, app model.JobID) (*model.HistoryRecord, error) {
 	rec, ok := v.HistoryRecord(app)
 	if !ok || rec.EventLog == nil || vs.HistoryProxyURL == "" {
 		return rec, errNoHistoryUI
@@ -57,7 +57,7 @@ func (vs *Views) shownOnDemand(v *fsm.View, app model.AppID) (*model.HistoryReco
 }
 
 // SparkHistory returns the record of an application whose History Server who may start and use.
-func (s *WebSource) SparkHistory(who api.Reader, app model.AppID) (*model.HistoryRecord, error) {
+func (s *WebSource) SparkHistory(who api.Reader, app model.JobID) (*model.HistoryRecord, error) {
 	v := s.View()
 	rec, err := s.Views.shownOnDemand(v, app)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *WebSource) SparkHistory(who api.Reader, app model.AppID) (*model.Histor
 
 // StartHistoryServer submits an application's History Server unless it has one.
 func (s *DriversService) StartHistoryServer(
-	ctx context.Context, app model.AppID, viewer string,
+	ctx context.Context, app model.JobID, viewer string,
 ) (model.DriverID, error) {
 	if !s.Leader.Leading() {
 		return "", s.Leader.NotLeader()
@@ -101,7 +101,7 @@ func (s *DriversService) ReadEventLog(
 		}
 	}
 	v := s.View()
-	d, isDriver := v.Driver(model.DriverID(server.App))
+	d, isDriver := v.Driver(model.DriverID(server.Job))
 	if _, ok := launchingWorker(ctx, v, server, credential); !ok || !isDriver {
 		return fmt.Errorf("%w: only the worker that is launching %s may read its event log",
 			model.ErrUnauthenticated, server)

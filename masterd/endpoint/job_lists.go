@@ -39,7 +39,7 @@ func (vs *Views) apps(v *fsm.View, who api.Reader, req api.AppsRequest) (out api
 		kind = listJobs
 	}
 	out.Staleness = vs.staleness(v)
-	out.Apps, out.NextPageToken, err = list[job, api.AppView]{
+	out.Apps, out.NextPageToken, err = list[job, api.JobView]{
 		name: string(kind), from: kind.records(v, req.Ended),
 		matches: func(j job) bool {
 			if d := j.driver; d != nil {
@@ -47,7 +47,7 @@ func (vs *Views) apps(v *fsm.View, who api.Reader, req api.AppsRequest) (out api
 			}
 			return passes(req.User, j.app.Spec.User) && passes(req.State, j.app.Outcome())
 		},
-		row: func(j job) api.AppView { return vs.jobRow(v, j, who) },
+		row: func(j job) api.JobView { return vs.jobRow(v, j, who) },
 	}.page(req.Page)
 	return out, err
 }
@@ -64,7 +64,7 @@ func (vs *Views) drivers(v *fsm.View, who api.Reader, req api.DriversRequest) (o
 }
 
 // jobRow describes a job or an application for a list.
-func (vs *Views) jobRow(v *fsm.View, j job, who api.Reader) api.AppView {
+func (vs *Views) jobRow(v *fsm.View, j job, who api.Reader) api.JobView {
 	if j.driver == nil {
 		return vs.appView(v, j.app, who).Row()
 	}
@@ -106,7 +106,7 @@ func (l listing) active(v *fsm.View, from string) iter.Seq2[string, job] {
 		defer stop()
 		driverKey, d, hasDriver := nextDriver()
 		for appKey, a := range v.ActiveAppsFrom(fromApp) {
-			if l == listJobs && a.Spec.JobDriver() != "" {
+			if l == listJobs && a.Spec.MergedInto() != "" {
 				continue
 			}
 			for ; hasDriver && d.SubmittedTick < a.SubmittedTick; driverKey, d, hasDriver = nextDriver() {
@@ -131,7 +131,7 @@ func (l listing) active(v *fsm.View, from string) iter.Seq2[string, job] {
 // It leaves out History Servers, as the history does.
 func (l listing) ended(v *fsm.View, from string) iter.Seq2[string, job] {
 	jobs := map[string]job{}
-	add := func(id model.AppID, endedTick int64, j job) {
+	add := func(id model.JobID, endedTick int64, j job) {
 		number, _ := id.Number() // the FSM has assigned it
 		key := binary.BigEndian.AppendUint64([]byte(endedPrefix), ^uint64(endedTick))
 		key = binary.BigEndian.AppendUint64(append(key, ^id[0]), ^number)
@@ -143,7 +143,7 @@ func (l listing) ended(v *fsm.View, from string) iter.Seq2[string, job] {
 		}
 	}
 	for a := range v.EndedApps {
-		id := jobID(v, a.ID, a.Spec.JobDriver())
+		id := jobID(v, a.ID, a.Spec.MergedInto())
 		_, fullDriver := v.Driver(a.Spec.Driver)
 		switch {
 		case l == listDrivers:
@@ -158,8 +158,8 @@ func (l listing) ended(v *fsm.View, from string) iter.Seq2[string, job] {
 }
 
 // jobRows describes all of jobs.
-func (vs *Views) jobRows(v *fsm.View, jobs iter.Seq2[string, job], who api.Reader) []api.AppView {
-	rows := []api.AppView{}
+func (vs *Views) jobRows(v *fsm.View, jobs iter.Seq2[string, job], who api.Reader) []api.JobView {
+	rows := []api.JobView{}
 	for _, j := range jobs {
 		rows = append(rows, vs.jobRow(v, j, who))
 	}
@@ -169,7 +169,7 @@ func (vs *Views) jobRows(v *fsm.View, jobs iter.Seq2[string, job], who api.Reade
 // addJobs fills in the jobs of a status. It counts all jobs, but describes only those of an attention.Shortlist.
 func (vs *Views) addJobs(v *fsm.View, who api.Reader, status *api.ClusterView) {
 	var shortlist attention.Shortlist
-	status.Apps = []api.AppView{}
+	status.Apps = []api.JobView{}
 	for _, j := range listJobs.active(v, "") {
 		outline := vs.outline(v, j)
 		if shortlist.Add(&outline) {
@@ -183,8 +183,8 @@ func (vs *Views) addJobs(v *fsm.View, who api.Reader, status *api.ClusterView) {
 }
 
 // outline has the fields of an active job that attention.Shortlist reads. Its Target is only zero or not.
-func (vs *Views) outline(v *fsm.View, j job) (view api.AppView) {
-	apps := []*model.App{j.app}
+func (vs *Views) outline(v *fsm.View, j job) (view api.JobView) {
+	apps := []*model.Job{j.app}
 	if d := j.driver; d != nil {
 		apps = activeApps(v, d.ID)
 		view.State, view.Crashing = d.State.JobState(), d.Spec.Supervise && vs.crashing(v, d.Crashing)

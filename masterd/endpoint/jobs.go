@@ -12,13 +12,13 @@ import (
 
 // This file merges the records of a cluster-mode driver and its applications into the view of one job. The FSM
 // ends the applications with their driver's attempt, so a job is active exactly as long as its driver.
-// model.Kind.JobDriver says which applications merge.
+// model.Kind.MergedInto says which applications merge.
 
 // mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
 // terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones.
-func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView, who api.Reader) api.AppView {
+func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView, who api.Reader) api.JobView {
 	// The latest application supplies what a driver lacks, such as the size of executors and the Spark UI.
-	view := api.AppView{AppSpecView: api.SpecViewOf(&model.AppSpec{})}
+	view := api.JobView{JobSpecView: api.SpecViewOf(&model.JobSpec{})}
 	active := activeApps(v, d.ID)
 	latest := latestApp(v, active, driver.Apps)
 	if latest != nil {
@@ -51,13 +51,13 @@ func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView,
 	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Crashing)
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
 	vs.sumActive(v, d, active, &view, who)
-	return who.App(view)
+	return who.Job(view)
 }
 
 // activeApps returns the active applications of a driver's job, oldest first.
-func activeApps(v *fsm.View, driver model.DriverID) (apps []*model.App) {
-	v.DriverApps(driver, func(a *model.App) bool {
-		if a.Spec.JobDriver() == driver {
+func activeApps(v *fsm.View, driver model.DriverID) (apps []*model.Job) {
+	v.DriverApps(driver, func(a *model.Job) bool {
+		if a.Spec.MergedInto() == driver {
 			apps = append(apps, a)
 		}
 		return true
@@ -66,7 +66,7 @@ func activeApps(v *fsm.View, driver model.DriverID) (apps []*model.App) {
 }
 
 // latestApp returns the last of active, or else the last of onRecord, or nil.
-func latestApp(v *fsm.View, active []*model.App, onRecord []model.AppID) (latest *model.App) {
+func latestApp(v *fsm.View, active []*model.Job, onRecord []model.JobID) (latest *model.Job) {
 	if len(active) > 0 {
 		return active[len(active)-1]
 	}
@@ -77,7 +77,7 @@ func latestApp(v *fsm.View, active []*model.App, onRecord []model.AppID) (latest
 }
 
 // jobReason is fsm.JobReason. Once either record is evicted, only the history has that reason, shortened.
-func jobReason(v *fsm.View, d *model.Driver, latest *model.App) string {
+func jobReason(v *fsm.View, d *model.Driver, latest *model.Job) string {
 	if latest == nil {
 		return d.Reason
 	}
@@ -93,7 +93,7 @@ func jobReason(v *fsm.View, d *model.Driver, latest *model.App) string {
 }
 
 // jobFootprint adds the footprints of apps to that of their driver.
-func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.AppID) model.Footprint {
+func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.JobID) model.Footprint {
 	parts := make([]model.Footprint, 0, len(apps))
 	for _, id := range apps {
 		if a, ok := v.App(id); ok {
@@ -107,13 +107,13 @@ func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.AppID) model
 
 // sumActive sets the fields of a merged view that count the processes that are active now. That includes the
 // executors of a terminated application, until they have exited.
-func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.App, view *api.AppView, who api.Reader) {
+func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.Job, view *api.JobView, who api.Reader) {
 	var allocated model.Amount
 	if _, placed := v.Attempt(d); placed {
 		allocated = d.Spec.Profile().Amount(d.Spec.Cores)
 	}
 	view.Used, view.Live, view.Running, view.Target = view.ClusterDriver.Used, 0, 0, 0
-	var stopping []*model.App
+	var stopping []*model.Job
 	for _, id := range view.ClusterDriver.Apps {
 		if a, ok := v.App(id); ok && a.State.Terminal() && a.CoresGranted > 0 {
 			stopping = append(stopping, a)
@@ -150,10 +150,10 @@ const maxJobExecutors = model.MaxFinishedExecutors
 
 // describeJob resolves id like findJob, and describes the job with its attempts and executors. The executors are
 // sorted by application and ID.
-func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.AppView, error) {
+func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.JobView, error) {
 	j, err := findJob(v, who, id)
 	if err != nil {
-		return api.AppView{}, err
+		return api.JobView{}, err
 	}
 	if j.app != nil {
 		return vs.appDetail(v, j.app, who), nil
@@ -167,7 +167,7 @@ func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.AppVie
 	for _, app := range slices.Backward(driver.Apps) {
 		a, err := appOrEvicted(v, app)
 		if err != nil {
-			return api.AppView{}, err
+			return api.JobView{}, err
 		}
 		countExits(view.EndedExecutors, a)
 		if rec, ok := v.HistoryRecord(app); ok && view.Terminal {
@@ -190,7 +190,7 @@ func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.AppVie
 }
 
 // countExits adds all terminated executors of a to counts.
-func countExits(counts map[model.Cause]int, a *model.App) {
+func countExits(counts map[model.Cause]int, a *model.Job) {
 	for cause, n := range a.FinishedCount {
 		counts[cause] += n
 	}

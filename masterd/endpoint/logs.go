@@ -26,12 +26,12 @@ func (s *ClusterService) readLogAs(ctx context.Context, who api.Reader, req api.
 	if req.Stream != api.LogStdout && req.Stream != api.LogStderr {
 		who.Groups = nil // Spark's event log contains the environment
 	}
-	wake, unwatch := s.Hub.WatchApp(req.Ref.App)
+	wake, unwatch := s.Hub.WatchApp(req.Ref.Job)
 	defer unwatch()
 	for {
 		v := s.View()
 		err := s.readLog(ctx, v, who, req, func(c api.LogChunk) error {
-			if err := s.Views.authorizeRead(v, who, "logs", req.Ref.App); err != nil {
+			if err := s.Views.authorizeRead(v, who, "logs", req.Ref.Job); err != nil {
 				return err
 			}
 			return send(c)
@@ -66,7 +66,7 @@ func (s *ClusterService) readLog(
 	if !wasPlaced(v, req.Ref) && who.Role != model.RoleOperator {
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)
 	}
-	if err := s.Views.authorizeRead(v, who, "logs", req.Ref.App); err != nil {
+	if err := s.Views.authorizeRead(v, who, "logs", req.Ref.Job); err != nil {
 		return err
 	}
 	return s.fetchLog(ctx, req, send)
@@ -79,9 +79,9 @@ func wasPlaced(v *fsm.View, ref model.ExecutorRef) bool {
 	}
 	// Its own record is gone, but IDs are assigned in order.
 	var next model.ExecutorID
-	if a, err := appOrEvicted(v, ref.App); err == nil {
+	if a, err := appOrEvicted(v, ref.Job); err == nil {
 		next = a.NextExecutor
-	} else if d, err := driverOrEvicted(v, model.DriverID(ref.App)); err == nil {
+	} else if d, err := driverOrEvicted(v, model.DriverID(ref.Job)); err == nil {
 		next = d.Ref().Executor
 	}
 	return ref.Executor >= 0 && ref.Executor < next
@@ -197,7 +197,7 @@ const maxLogSearch = 256
 
 // finishedProcesses returns the retained records of an application's terminated executors, or of a driver's
 // terminated attempts.
-func finishedProcesses(v *fsm.View, id model.AppID) []*model.Executor {
+func finishedProcesses(v *fsm.View, id model.JobID) []*model.Executor {
 	if a, err := appOrEvicted(v, id); err == nil {
 		return a.Finished
 	}
@@ -220,7 +220,7 @@ func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, req api.Log
 		}
 		return len(workers) < maxLogSearch
 	}
-	for _, e := range finishedProcesses(v, req.Ref.App) {
+	for _, e := range finishedProcesses(v, req.Ref.Job) {
 		if w, ok := v.Worker(e.Worker); ok {
 			add(w)
 		}

@@ -44,21 +44,21 @@ func newListRig(t testing.TB) listRig {
 	return listRig{r, views, api.Reader{Role: model.RoleOperator}}
 }
 
-func (r listRig) register(spec model.AppSpec) model.AppID {
-	register := &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}
-	return r.Commit(&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: register}}).App
+func (r listRig) register(spec model.JobSpec) model.JobID {
+	register := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}
+	return r.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: register}}).Job
 }
 
-func (r listRig) kill(id model.AppID) {
+func (r listRig) kill(id model.JobID) {
 	if model.IsDriver(id) {
 		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{Driver: string(id)}}})
 	} else {
-		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillApp{KillApp: &replogv1.KillApp{App: string(id)}}})
+		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
 	}
 }
 
 // submitMixed submits n jobs that wait, of which two in five are drivers.
-func (r listRig) submitMixed(n int) (ids []model.AppID) {
+func (r listRig) submitMixed(n int) (ids []model.JobID) {
 	for i := range n {
 		if i%5 < 2 {
 			ids = append(ids, r.Submit(teststate.DriverSpec()).Owner())
@@ -70,7 +70,7 @@ func (r listRig) submitMixed(n int) (ids []model.AppID) {
 }
 
 // jobPage returns the IDs on one page of all jobs.
-func (r listRig) jobPage(page api.Page) (ids []model.AppID, next string) {
+func (r listRig) jobPage(page api.Page) (ids []model.JobID, next string) {
 	r.t.Helper()
 	got, err := r.views.apps(r.View(), r.who, api.AppsRequest{Merge: true, Ended: true, Page: page})
 	if err != nil {
@@ -110,7 +110,7 @@ func TestPages_JoinToTheWholeListAtEverySize(t *testing.T) {
 	for size := 1; size <= len(ids)+1; size++ {
 		got, token := r.jobPage(api.Page{PageSize: size})
 		for token != "" {
-			var more []model.AppID
+			var more []model.JobID
 			more, token = r.jobPage(api.Page{PageSize: size, PageToken: token})
 			got = append(got, more...)
 		}
@@ -128,7 +128,7 @@ func TestPages_MissNoJobWhileJobsComeAndGo(t *testing.T) {
 	r.kill(ids[3]) // the token points to it
 	later := r.Submit(teststate.DriverSpec()).Owner()
 	got, _ := r.jobPage(api.Page{PageToken: token})
-	if diff := cmp.Diff(slices.Concat(ids[4:], []model.AppID{later, ids[3], ids[0]}), got); diff != "" {
+	if diff := cmp.Diff(slices.Concat(ids[4:], []model.JobID{later, ids[3], ids[0]}), got); diff != "" {
 		t.Errorf("the second page (-want +got):\n%s", diff)
 	}
 }
@@ -143,11 +143,11 @@ func TestPages_HistoryContinuesAfterARecordHasExpired(t *testing.T) {
 	for key := range r.View().HistoryFrom("") {
 		keys = append(keys, key)
 	}
-	var got []model.AppID
+	var got []model.JobID
 	for _, rec := range r.View().HistoryFrom(keys[1] + "gone") { // between the two latest
 		got = append(got, rec.ID)
 	}
-	if want := []model.AppID{ids[1], ids[0]}; !cmp.Equal(got, want) {
+	if want := []model.JobID{ids[1], ids[0]}; !cmp.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -204,14 +204,14 @@ func TestPages_WaitingJobsKeepTheirPositions(t *testing.T) {
 	r := newListRig(t)
 	r.submitMixed(7)
 	want := r.views.explainer(r.View(), r.who).WaitingIDs()
-	got := make([]model.AppID, len(want))
+	got := make([]model.JobID, len(want))
 	for page, more := (api.Page{PageSize: 3}), true; more; more = page.PageToken != "" {
 		view, err := r.views.waiting(r.View(), r.who, page)
 		if err != nil || len(view.Waiting) > 3 {
 			t.Fatalf("got %d jobs and %v, want at most 3", len(view.Waiting), err)
 		}
 		for _, why := range view.Waiting {
-			got[why.Position-1] = model.AppID(why.ID)
+			got[why.Position-1] = model.JobID(why.ID)
 		}
 		page.PageToken = view.NextPageToken
 	}

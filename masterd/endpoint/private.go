@@ -14,22 +14,22 @@ import (
 func readerOf(ctx context.Context) api.Reader { return auth.CallerOf(ctx).Reader() }
 
 // ownerOf returns the owner of an application or driver, or the zero value if it is unknown.
-func ownerOf(v *fsm.View, id model.AppID) api.Owner {
+func ownerOf(v *fsm.View, id model.JobID) api.Ownership {
 	if a, ok := v.App(id); ok {
-		return api.AppOwner(a)
+		return api.OwnershipOf(a)
 	}
 	if d, ok := v.Driver(model.DriverID(id)); ok {
 		return api.DriverOwner(d)
 	}
 	if j, ok := v.HistoryRecord(id); ok {
-		return api.RecordOwner(j)
+		return api.RecordOwnership(j)
 	}
-	return api.Owner{}
+	return api.Ownership{}
 }
 
 // authorizeRead admits only those with read access to an application or driver, and audits a
 // denial. what is "logs" or "Spark UI".
-func (vs *Views) authorizeRead(v *fsm.View, who api.Reader, what string, id model.AppID) error {
+func (vs *Views) authorizeRead(v *fsm.View, who api.Reader, what string, id model.JobID) error {
 	err := who.Check("the "+what+" of "+string(id), ownerOf(v, id))
 	if err != nil {
 		vs.auditDenial(who, "read "+what, string(id), err)

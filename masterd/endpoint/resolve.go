@@ -16,12 +16,12 @@ import (
 // Exactly one field is set. The record may be rebuilt from the history.
 type job struct {
 	driver *model.Driver
-	app    *model.App
+	app    *model.Job
 }
 
-// jobID returns the ID of the job that an application belongs to. driver is its JobDriver, and may be empty.
+// jobID returns the ID of the job that an application belongs to. driver is its MergedInto, and may be empty.
 // An application that has outlived all records of its driver is a job on its own.
-func jobID(v *fsm.View, app model.AppID, driver model.DriverID) model.AppID {
+func jobID(v *fsm.View, app model.JobID, driver model.DriverID) model.JobID {
 	if driver == "" {
 		return app
 	}
@@ -35,13 +35,13 @@ func jobID(v *fsm.View, app model.AppID, driver model.DriverID) model.AppID {
 }
 
 // jobOf looks up the job that a driver or an application belongs to, by its full ID.
-func jobOf(v *fsm.View, id model.AppID) (job, error) {
+func jobOf(v *fsm.View, id model.JobID) (job, error) {
 	if !model.IsDriver(id) {
 		a, err := appOrEvicted(v, id)
 		if err != nil {
 			return job{}, err
 		}
-		id = jobID(v, a.ID, a.Spec.JobDriver())
+		id = jobID(v, a.ID, a.Spec.MergedInto())
 		if id == a.ID {
 			return job{app: a}, nil
 		}
@@ -69,7 +69,7 @@ var (
 // Errors wrap model.ErrNotFound, or model.ErrInvalid if several jobs match or the prefix is too short. The history
 // is scanned only for a prefix that no recent job has, or a name that no active job has.
 func findJob(v *fsm.View, who api.Reader, text string) (job, error) {
-	id := model.AppID(model.WithoutSubmissionKeys(text))
+	id := model.JobID(model.WithoutSubmissionKeys(text))
 	j, notFound := jobOf(v, id)
 	if notFound == nil || id == "" || fullID.MatchString(string(id)) {
 		return j, notFound
@@ -83,7 +83,7 @@ func findJob(v *fsm.View, who api.Reader, text string) (job, error) {
 	_, noSchedule := findSchedule(v, who, api.ScheduleRef{Name: text})
 	switch scheduled := noSchedule == nil; {
 	case scheduled && len(named) == 0:
-		return job{}, model.RejectUnknownApp.Err(fmt.Sprintf("schedule %.64q has no run on record: "+
+		return job{}, model.RejectUnknownJob.Err(fmt.Sprintf("schedule %.64q has no run on record: "+
 			"`hearth schedule show` says when it is due, and `hearth schedule run` starts it now", text))
 	case scheduled && named[0].state.Terminal(): // then all are
 		return jobOf(v, slices.MinFunc(named, latestFirst).id)
@@ -97,25 +97,25 @@ func findJob(v *fsm.View, who api.Reader, text string) (job, error) {
 	if _, err := id.Number(); err == nil {
 		return job{}, notFound
 	}
-	return job{}, model.RejectUnknownApp.Err(fmt.Sprintf("job %.64q not found: no job has this ID or prefix, "+
+	return job{}, model.RejectUnknownJob.Err(fmt.Sprintf("job %.64q not found: no job has this ID or prefix, "+
 		"and none of yours has this name; `hearth apps --all --user USER` lists the IDs of a user's jobs", id))
 }
 
 // jobSummary is what it takes to choose between jobs.
 type jobSummary struct {
-	id        model.AppID
-	owner     api.Owner
-	state     model.AppState
+	id        model.JobID
+	owner     api.Ownership
+	state     model.JobState
 	submitted int64
 	replace   bool // it was submitted with ProcessSpec.Replace; only a full record tells
 	killing   bool // it is a driver that is KILLING
 }
 
 // summarize describes a job that is known to exist.
-func summarize(v *fsm.View, id model.AppID) jobSummary {
+func summarize(v *fsm.View, id model.JobID) jobSummary {
 	if a, ok := v.App(id); ok {
 		return jobSummary{
-			id: id, owner: api.AppOwner(a), state: a.Outcome(), submitted: a.SubmittedWall, replace: a.Spec.Replace,
+			id: id, owner: api.OwnershipOf(a), state: a.Outcome(), submitted: a.SubmittedWall, replace: a.Spec.Replace,
 		}
 	}
 	if d, ok := v.Driver(model.DriverID(id)); ok {
@@ -125,14 +125,14 @@ func summarize(v *fsm.View, id model.AppID) jobSummary {
 		}
 	}
 	rec, _ := v.HistoryRecord(id)
-	return jobSummary{id: id, owner: api.RecordOwner(rec), state: recordedJobState(rec), submitted: rec.SubmittedWall}
+	return jobSummary{id: id, owner: api.RecordOwnership(rec), state: recordedJobState(rec), submitted: rec.SubmittedWall}
 }
 
-func recordedJobState(rec *model.HistoryRecord) model.AppState {
+func recordedJobState(rec *model.HistoryRecord) model.JobState {
 	if rec.Kind == model.KindDriver {
 		return model.DriverState(rec.State).JobState()
 	}
-	return model.AppState(rec.Outcome())
+	return model.JobState(rec.Outcome())
 }
 
 // maxMatches is the number of jobs from which a search of the history looks only for later submissions. A job
@@ -142,22 +142,22 @@ const maxMatches = 1000
 // jobSearch collects the jobs with a driver or an application that matches.
 type jobSearch struct {
 	v       *fsm.View
-	matches func(id model.AppID, name string) bool
+	matches func(id model.JobID, name string) bool
 	ofUser  func(user string) bool
-	found   map[model.AppID]jobSummary
+	found   map[model.JobID]jobSummary
 	latest  int64 // the latest submission in found
 }
 
 // searchRecent starts a search with the full records.
-func searchRecent(v *fsm.View, ofUser func(string) bool, matches func(id model.AppID, name string) bool) *jobSearch {
-	s := &jobSearch{v: v, matches: matches, ofUser: ofUser, found: map[model.AppID]jobSummary{}}
-	visit := func(id model.AppID, name string, driver model.DriverID) bool {
+func searchRecent(v *fsm.View, ofUser func(string) bool, matches func(id model.JobID, name string) bool) *jobSearch {
+	s := &jobSearch{v: v, matches: matches, ofUser: ofUser, found: map[model.JobID]jobSummary{}}
+	visit := func(id model.JobID, name string, driver model.DriverID) bool {
 		if matches(id, name) {
 			s.add(id, driver)
 		}
 		return true
 	}
-	visitApp := func(a *model.App) bool { return visit(a.ID, a.Spec.Name, a.Spec.JobDriver()) }
+	visitApp := func(a *model.Job) bool { return visit(a.ID, a.Spec.Name, a.Spec.MergedInto()) }
 	visitDriver := func(d *model.Driver) bool { return visit(d.ID.Owner(), d.Spec.Name, "") }
 	v.ActiveApps(visitApp)
 	v.EndedApps(visitApp)
@@ -173,16 +173,16 @@ func (s *jobSearch) addHistory() {
 			return true
 		}
 		// Without a credential, an application can declare another user than its driver.
-		mayDiffer := !rec.Verified && rec.JobDriver() != ""
+		mayDiffer := !rec.Verified && rec.MergedInto() != ""
 		if mayDiffer || s.ofUser(rec.User) {
-			s.add(rec.ID, rec.JobDriver())
+			s.add(rec.ID, rec.MergedInto())
 		}
 		return true
 	})
 }
 
 // add adds the job of a driver or an application, if it is of the right user.
-func (s *jobSearch) add(id model.AppID, driver model.DriverID) {
+func (s *jobSearch) add(id model.JobID, driver model.DriverID) {
 	if _, known := s.found[driver.Owner()]; known {
 		return
 	}
@@ -195,7 +195,7 @@ func (s *jobSearch) add(id model.AppID, driver model.DriverID) {
 // jobsWithPrefix turns to the history only if no active or recent job matches.
 func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
 	anyUser := func(string) bool { return true }
-	s := searchRecent(v, anyUser, func(id model.AppID, _ string) bool { return strings.HasPrefix(string(id), prefix) })
+	s := searchRecent(v, anyUser, func(id model.JobID, _ string) bool { return strings.HasPrefix(string(id), prefix) })
 	if len(s.found) == 0 {
 		s.addHistory()
 	}
@@ -214,7 +214,7 @@ func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
 func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
 	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
 	own := func(user string) bool { return ownsAll || user == who.Principal }
-	s := searchRecent(v, own, func(_ model.AppID, other string) bool { return other == name })
+	s := searchRecent(v, own, func(_ model.JobID, other string) bool { return other == name })
 	running, killing, ended := s.byState()
 	if len(running) > 0 {
 		return running

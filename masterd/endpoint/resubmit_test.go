@@ -31,7 +31,7 @@ func TestResubmitter_NamesEachMissingFileOfTheOwner(t *testing.T) {
 	for _, name := range []string{"a.jar", "b.jar", "c.jar"} {
 		p.Artifacts = append(p.Artifacts, model.Artifact{Name: name})
 	}
-	s, owner := model.Submission{App: &model.AppSpec{ProcessSpec: p}}, model.JobKey{Owner: "ann", Verified: true}
+	s, owner := model.Submission{App: &model.JobSpec{ProcessSpec: p}}, model.JobKey{Owner: "ann", Verified: true}
 	uploads := uploadErrors{"ann/a.jar": model.ErrNotFound, "bob/b.jar": model.ErrNotFound, "ann/c.jar": model.ErrNotFound}
 	err := Resubmitter{Uploads: uploads}.CheckFiles(t.Context(), owner, s)
 	if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), `"a.jar", "c.jar";`) {

@@ -73,7 +73,7 @@ func (vs *Views) ScheduleProblems(v *fsm.View) func(*model.NamedJob) []string {
 // problemsFor is like problems, but hides the texts from a reader who may not see the job.
 func (c scheduleChecker) problemsFor(who api.Reader, j *model.NamedJob) []string {
 	problems := c.problems(j)
-	if len(problems) > 0 && !who.Sees(api.Owner{User: j.Key.Owner, Queue: j.Queue}) {
+	if len(problems) > 0 && !who.Sees(api.Ownership{User: j.Key.Owner, Queue: j.Queue}) {
 		return []string{api.Hidden}
 	}
 	return problems

@@ -159,7 +159,7 @@ func completeRuns(view api.ScheduleView, who api.Reader, j *model.NamedJob, now 
 	entries := j.LatestRuns(len(view.Runs))
 	for i := range view.Runs {
 		run, r := &view.Runs[i], &entries[len(entries)-1-i]
-		owner := api.Owner{User: j.Key.Owner, Queue: r.Queue} // the schedule may have moved to other readers since
+		owner := api.Ownership{User: j.Key.Owner, Queue: r.Queue} // the schedule may have moved to other readers since
 		run.Reason = who.Reason(owner, r.Reason)
 		if r.StartedWall != 0 {
 			run.ElapsedMs = max(0, cmp.Or(r.EndedWall, now)-r.StartedWall)

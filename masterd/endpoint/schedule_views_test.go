@@ -75,8 +75,8 @@ func (s *scheduleState) set(i int, expr string) {
 	if err != nil {
 		s.tb.Fatal(err)
 	}
-	spec := model.AppSpec{
-		Name: key.Name, Kind: model.KindJob, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+	spec := model.JobSpec{
+		Name: key.Name, Kind: model.KindBatch, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 	set := &replogv1.SetSchedule{Submission: codec.SubmissionToProto(model.Submission{App: &spec}), Cron: expr, TimeZone: zone, Advance: advance}

@@ -92,7 +92,7 @@ func (s *ScheduleService) SetSchedule(
 }
 
 // activeRuns returns the first few jobs that would make a schedule skip, apart from those that are already stopping.
-func activeRuns(v *fsm.View, key model.JobKey) (active []model.AppID) {
+func activeRuns(v *fsm.View, key model.JobKey) (active []model.JobID) {
 	unfinished := v.UnfinishedJobs(key) // the active ones come first
 	for _, id := range unfinished[:min(len(unfinished), api.MaxListedRuns)] {
 		if a, ok := v.App(id); ok && !a.State.Terminal() {
@@ -211,7 +211,7 @@ func (s *ScheduleService) RunSchedule(
 	if err != nil {
 		return api.RunResponse{}, err
 	}
-	return api.RunResponse{ID: res.Job(), Index: res.Index, Sizing: sizing}, nil
+	return api.RunResponse{ID: res.Created(), Index: res.Index, Sizing: sizing}, nil
 }
 
 // Schedules implements rpc.ScheduleService.

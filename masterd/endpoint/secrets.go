@@ -186,14 +186,14 @@ func (s *SecretService) ProcessSecrets(
 		return nil, fmt.Errorf("%w: only the worker that is launching %s may read its secrets",
 			model.ErrUnauthenticated, ref)
 	}
-	if s.Secured && v.VerifiedOwner(ref.App) == "" {
+	if s.Secured && v.VerifiedOwner(ref.Job) == "" {
 		return nil, errUnverifiedOwner
 	}
 	keys, err := s.loadKeys()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 	}
-	owner, targets := secretsOf(v, ref.App)
+	owner, targets := secretsOf(v, ref.Job)
 	values := map[string]model.Secret{}
 	for _, name := range targets {
 		secret, ok := v.Secret(owner, name)
@@ -220,7 +220,7 @@ func launchingWorker(
 	if !ok || e.State.Terminal() || e.RunningTick != 0 || !e.Secret.Is(credential) {
 		return "", false
 	}
-	if v.RemovedSince(v.VerifiedOwner(ref.App), ref.App) { // the worker may not know yet
+	if v.RemovedSince(v.VerifiedOwner(ref.Job), ref.Job) { // the worker may not know yet
 		return "", false
 	}
 	w, ok := v.Worker(e.Worker)
@@ -231,7 +231,7 @@ func launchingWorker(
 	return e.Worker, name == "" || w.Certificate == name
 }
 
-func secretsOf(v *fsm.View, id model.AppID) (owner string, targets map[string]string) {
+func secretsOf(v *fsm.View, id model.JobID) (owner string, targets map[string]string) {
 	if a, ok := v.App(id); ok {
 		return model.QualifiedName(a.Principal, a.Verified), a.Spec.Secrets
 	}

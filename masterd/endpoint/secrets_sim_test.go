@@ -36,7 +36,7 @@ func TestSimSecrets_WorkWaitsForAnyMasterWithTheKey(t *testing.T) {
 			t.Errorf("set with the wrong key: got %v, want ErrRejected", err)
 		}
 		spec := testcluster.Sleepers("job", 1)
-		spec.Kind, spec.Completions, spec.Secrets = model.KindJob, 1, map[string]string{"DB": "db"}
+		spec.Kind, spec.Completions, spec.Secrets = model.KindBatch, 1, map[string]string{"DB": "db"}
 		app := c.Submit(spec)
 		time.Sleep(time.Minute)
 		if n := c.View().CountExecutors(); n != 0 {
@@ -48,7 +48,7 @@ func TestSimSecrets_WorkWaitsForAnyMasterWithTheKey(t *testing.T) {
 			}
 		}
 
-		w, ref := c.StartWorkerOn("w2", workerd.Config{Cores: 4, MemoryMiB: 4096, SharedSecrets: true}), model.ExecutorRef{App: app}
+		w, ref := c.StartWorkerOn("w2", workerd.Config{Cores: 4, MemoryMiB: 4096, SharedSecrets: true}), model.ExecutorRef{Job: app}
 		waiting := func() error {
 			if e, ok := c.View().Executor(ref); !ok || e.State != model.ExecutorLaunching || !strings.Contains(e.Reason, "secrets.key_file") {
 				return fmt.Errorf("got %+v", e)

@@ -39,8 +39,8 @@ func sparkAddrs(v *fsm.View) []string {
 }
 
 // SparkApps lists the active Spark applications.
-func SparkApps(v *fsm.View) (apps []*model.App) {
-	v.SparkApps(func(a *model.App) bool {
+func SparkApps(v *fsm.View) (apps []*model.Job) {
+	v.SparkApps(func(a *model.Job) bool {
 		apps = append(apps, a)
 		return true
 	})

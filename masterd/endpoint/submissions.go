@@ -25,7 +25,7 @@ type SubmissionService struct {
 var _ rpc.SubmissionService = (*SubmissionService)(nil)
 
 // Rerun starts a terminated job again. It resolves id like findLatestJob.
-func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id model.AppID) (api.RunResponse, error) {
+func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id model.JobID) (api.RunResponse, error) {
 	if !s.Committer.Leader.Leading() { // a new leader may not have applied the job's end yet
 		return api.RunResponse{}, s.Committer.Leader.NotLeader()
 	}
@@ -53,7 +53,7 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 	if err != nil {
 		return api.RunResponse{}, err
 	}
-	return api.RunResponse{ID: res.Job(), Index: res.Index, Sizing: sizing}, nil
+	return api.RunResponse{ID: res.Created(), Index: res.Index, Sizing: sizing}, nil
 }
 
 // ReadSubmission is Views.Submission for the caller.
@@ -88,13 +88,13 @@ func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.Schedul
 		return model.Submission{}, err
 	}
 	read := func() (model.Submission, error) { return codec.DecodeSubmission(j.Schedule.Submission) }
-	return vs.readSubmission(who, api.Owner{User: j.Key.Owner}, "schedule "+j.Key.Owner+"/"+ref.Name, read)
+	return vs.readSubmission(who, api.Ownership{User: j.Key.Owner}, "schedule "+j.Key.Owner+"/"+ref.Name, read)
 }
 
 // readSubmission admits only the owner and operators, and audits everyone but the owner. A group's read access is not
 // enough, because environments and properties may hold passwords that masking misses.
 func (vs *Views) readSubmission(
-	who api.Reader, owner api.Owner, object string, read func() (model.Submission, error),
+	who api.Reader, owner api.Ownership, object string, read func() (model.Submission, error),
 ) (model.Submission, error) {
 	if !who.Owns(owner) {
 		err := fmt.Errorf("%w: only the owner (%q) and operators may read the submission of %s: ask one of them",
@@ -156,7 +156,7 @@ func latestFirst(a, b jobSummary) int {
 	return cmp.Or(cmp.Compare(b.submitted, a.submitted), cmp.Compare(b.id, a.id))
 }
 
-func (j job) id() model.AppID {
+func (j job) id() model.JobID {
 	if j.driver != nil {
 		return j.driver.ID.Owner()
 	}

@@ -15,10 +15,10 @@ const defaultGiBPerCore = 4
 
 // jobUsage sums the processes of one job.
 type jobUsage struct {
-	id                model.AppID
+	id                model.JobID
 	name              string
 	tenant            model.Tenant // as in the ledger
-	state             model.AppState
+	state             model.JobState
 	driver, executors usagePart
 
 	// waste is in core-ms, or model.Unmeasured. wastes is the resource that it stems from.
@@ -32,7 +32,7 @@ type usagePart struct {
 	peakMiB, peakAllocatedMiB int64
 }
 
-func (j *jobUsage) add(owner model.AppID, u model.UsageSums, peakMiB, allocatedMiB int64) {
+func (j *jobUsage) add(owner model.JobID, u model.UsageSums, peakMiB, allocatedMiB int64) {
 	part := &j.executors
 	if model.IsDriver(owner) {
 		part = &j.driver
@@ -98,7 +98,7 @@ func (q usageQuery) rankJobs(since int64) (rows []api.UsageRow, total model.Usag
 		ranking.HistorySince = model.RFC3339(historySince)
 	}
 
-	tally := jobTally{usageQuery: q, since: since, byID: map[model.AppID]*jobUsage{}}
+	tally := jobTally{usageQuery: q, since: since, byID: map[model.JobID]*jobUsage{}}
 	tally.addTerminated()
 	tally.addUnfinished()
 	if q.cancelled() {
@@ -137,13 +137,13 @@ func (q usageQuery) mayHaveExpired() bool {
 type jobTally struct {
 	usageQuery
 	since int64
-	byID  map[model.AppID]*jobUsage
+	byID  map[model.JobID]*jobUsage
 }
 
 // addTerminated adds the processes that have terminated. Only their owner's sums remain, so those are spread evenly
 // from the owner's first placement to its latest exit.
 func (t jobTally) addTerminated() {
-	add := func(owner model.AppID, f *model.Footprint, coreMs, memoryMiBMs, from, to int64) {
+	add := func(owner model.JobID, f *model.Footprint, coreMs, memoryMiBMs, from, to int64) {
 		if to > t.since {
 			u := t.cut(f.Sums(coreMs, memoryMiBMs), from, to)
 			t.jobOf(owner).add(owner, u, f.MaxRSSMiB, f.MaxRSSAllocatedMiB)
@@ -155,7 +155,7 @@ func (t jobTally) addTerminated() {
 		}
 		return !t.cancelled()
 	})
-	addActive := func(id model.AppID, f *model.Footprint, u model.UsageSums, from int64, finished []*model.Executor) {
+	addActive := func(id model.JobID, f *model.Footprint, u model.UsageSums, from int64, finished []*model.Executor) {
 		for _, e := range finished {
 			u.Add(e.FinalUsage())
 		}
@@ -163,7 +163,7 @@ func (t jobTally) addTerminated() {
 			add(id, f, u.CoreMs, u.MemoryMiBMs, from, finished[n-1].EndedWall)
 		}
 	}
-	t.v.ActiveApps(func(a *model.App) bool {
+	t.v.ActiveApps(func(a *model.Job) bool {
 		evicted := model.UsageSums{CoreMs: a.EvictedCoreMs, MemoryMiBMs: a.EvictedMemoryMiBMs}
 		addActive(a.ID, &a.Footprint, evicted, a.StartedWall, a.Finished)
 		return true
@@ -181,7 +181,7 @@ func (t jobTally) addUnfinished() {
 		sample := t.sample(e)
 		u := e.UsageUntil(t.tick, sample.CPUMs, sample.UsedMemoryMiBMs)
 		u = t.cut(u, t.wall-(t.tick-e.PlacedTick), t.wall)
-		t.jobOf(e.App).add(e.App, u, sample.Used.MemoryMiB, e.MemoryMiB)
+		t.jobOf(e.Job).add(e.Job, u, sample.Used.MemoryMiB, e.MemoryMiB)
 		return !t.cancelled()
 	})
 }
@@ -199,7 +199,7 @@ func (t jobTally) cut(u model.UsageSums, from, to int64) model.UsageSums {
 
 // jobOf returns the entry of the job that an application or driver belongs to, and creates it if there is none.
 // An application whose driver's record has expired is a job of its own.
-func (t jobTally) jobOf(id model.AppID) *jobUsage {
+func (t jobTally) jobOf(id model.JobID) *jobUsage {
 	if j := t.byID[id]; j != nil {
 		return j
 	}
@@ -216,14 +216,14 @@ func (t jobTally) jobOf(id model.AppID) *jobUsage {
 	return j
 }
 
-// describe returns an entry without usage, and the JobDriver of an application. It returns nil for an unknown ID.
-func (t jobTally) describe(id model.AppID) (*jobUsage, model.DriverID) {
+// describe returns an entry without usage, and the MergedInto of an application. It returns nil for an unknown ID.
+func (t jobTally) describe(id model.JobID) (*jobUsage, model.DriverID) {
 	if rec, ok := t.v.HistoryRecord(id); ok {
 		tenant := model.Tenant{Queue: rec.Queue, User: cmp.Or(rec.Principal, rec.User)}
-		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: recordedJobState(rec)}, rec.JobDriver()
+		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: recordedJobState(rec)}, rec.MergedInto()
 	}
 	if a, ok := t.v.App(id); ok {
-		return &jobUsage{id: id, name: a.Spec.Name, tenant: a.Tenant(), state: a.Outcome()}, a.Spec.JobDriver()
+		return &jobUsage{id: id, name: a.Spec.Name, tenant: a.Tenant(), state: a.Outcome()}, a.Spec.MergedInto()
 	}
 	if d, ok := t.v.Driver(model.DriverID(id)); ok {
 		return &jobUsage{id: id, name: d.Spec.Name, tenant: d.Tenant(), state: d.State.JobState()}, ""

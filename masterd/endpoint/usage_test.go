@@ -32,27 +32,27 @@ func newUsageRig(t testing.TB) *usageRig {
 	return &usageRig{State: teststate.New(t), t: t, percent: map[model.ExecutorRef][2]int64{}}
 }
 
-func batchJob(name string, cores int, memoryMiB int64) model.AppSpec {
-	return model.AppSpec{
-		Name: name, User: teststate.Owner, Kind: model.KindJob, Executors: 1, Completions: 1,
+func batchJob(name string, cores int, memoryMiB int64) model.JobSpec {
+	return model.JobSpec{
+		Name: name, User: teststate.Owner, Kind: model.KindBatch, Executors: 1, Completions: 1,
 		Profile:     model.Profile{Cores: cores, MemoryMiB: memoryMiB},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 }
 
 // start registers an application and places its executor.
-func (r *usageRig) start(spec model.AppSpec) model.ExecutorRef {
+func (r *usageRig) start(spec model.JobSpec) model.ExecutorRef {
 	r.t.Helper()
-	register := &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}
-	app := r.Commit(&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: register}}).App
+	register := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}
+	app := r.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: register}}).Job
 	placed := r.Commit(command.PlaceExecutors([]model.Placement{{
-		App: app, Worker: teststate.Worker, Incarnation: 1, Secret: teststate.ProcessSecret,
+		Job: app, Worker: teststate.Worker, Incarnation: 1, Secret: teststate.ProcessSecret,
 		Cores: spec.Profile.Cores, MemoryMiB: spec.Profile.MemoryMiB,
 	}})).Placements[0]
 	if err := placed.Err(); err != nil {
 		r.t.Fatal(err)
 	}
-	return model.ExecutorRef{App: app, Executor: placed.Executor}
+	return model.ExecutorRef{Job: app, Executor: placed.Executor}
 }
 
 func (r *usageRig) sampleAt(e *model.Executor, tick int64) (wire.ProcessStats, bool) {
@@ -136,7 +136,7 @@ func TestUsage_RanksJobsByWaste(t *testing.T) {
 	driver := r.Submit(spec)
 	for attempt := 1; attempt <= 2; attempt++ {
 		process := r.Place(driver)
-		app := model.AppSpec{
+		app := model.JobSpec{
 			Name: "inner", User: teststate.Owner, Kind: model.KindSpark, Executors: 1, Profile: model.Profile{Cores: 4, MemoryMiB: 4096},
 			Driver: driver, Attempt: attempt, DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: fmt.Sprint(attempt)},
 		}
@@ -239,25 +239,25 @@ func TestUsage_FiltersByUserBeforeTheLimit(t *testing.T) {
 func TestJobs_RowsNameOnlyTheLatestApplications(t *testing.T) {
 	r := newUsageRig(t)
 	spec := teststate.DriverSpec()
-	register := func(driver model.DriverID) model.AppID {
-		app := model.AppSpec{
+	register := func(driver model.DriverID) model.JobID {
+		app := model.JobSpec{
 			Name: "inner", User: teststate.Owner, Kind: model.KindTasks, DriverAddr: "driver:1", Executors: 1,
 			Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Driver: driver, Attempt: 1,
 		}
-		c := &replogv1.RegisterApp{Spec: codec.SpecToProto(app), Token: command.NewSecret()}
-		return r.Commit(&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: c}}).App
+		c := &replogv1.SubmitJob{Spec: codec.SpecToProto(app), Token: command.NewSecret()}
+		return r.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: c}}).Job
 	}
 	before, driver := r.Submit(spec), r.Submit(spec)
 	r.Place(before)
 	r.Place(driver)
 	other := register(before)
-	var all []model.AppID
+	var all []model.JobID
 	for range api.MaxListedApps + 2 {
 		all = append(all, register(driver))
 	}
 	v, vs, who := r.View(), &Views{}, api.Reader{Role: model.RoleOperator}
 	rows := vs.jobRows(v, listJobs.active(v, ""), who)
-	if got := rows[0].ClusterDriver.Apps; !cmp.Equal(got, []model.AppID{other}) {
+	if got := rows[0].ClusterDriver.Apps; !cmp.Equal(got, []model.JobID{other}) {
 		t.Errorf("got %v for the other driver, want %s", got, other)
 	}
 	if row := rows[1]; !cmp.Equal(row.ClusterDriver.Apps, all[2:]) || row.Target != len(all) {

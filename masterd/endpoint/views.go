@@ -235,7 +235,7 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 		return w.StateReason
 	}
 	var apps []string
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		if needsShuffleService(a, w.Offer.Hostname, v.Worker) {
 			apps = append(apps, string(a.ID))
 		}
@@ -250,7 +250,7 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 
 // needsShuffleService reports whether an application may have shuffle output on a host. All workers of
 // a host share its service.
-func needsShuffleService(a *model.App, host string, worker func(model.WorkerID) (*model.Worker, bool)) bool {
+func needsShuffleService(a *model.Job, host string, worker func(model.WorkerID) (*model.Worker, bool)) bool {
 	if a.Spec.Kind != model.KindSpark || a.ContextStopped {
 		return false
 	}
@@ -299,8 +299,8 @@ func labels(m map[string]string) map[string]string {
 }
 
 // appView describes an application without its executors.
-func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
-	av := api.AppView{
+func (vs *Views) appView(v *fsm.View, a *model.Job, who api.Reader) api.JobView {
+	av := api.JobView{
 		Version: api.ViewVersion,
 		ID:      a.ID, Name: a.Spec.Name, User: a.Spec.User, Kind: a.Spec.Kind,
 		State: a.Outcome(), Active: !a.State.Terminal(), Terminal: a.State.Terminal(),
@@ -311,7 +311,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		Completed:     a.Completed, Completions: a.Spec.Completions, Failures: len(a.Failures),
 		SubmittedAt: model.RFC3339(a.SubmittedWall),
 		StartedAt:   model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
-		AppSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
+		JobSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
 		ChangeIndex: a.ChangeIndex, Used: vs.Stats.Sums().App(a),
 	}
 	switch {
@@ -327,8 +327,8 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 	if av.Terminal {
 		av.HistoryURL, av.Rerunnable = vs.appHistoryURL(v, a), v.HasSubmission(a.ID)
 	}
-	if j := a.Job; j != nil {
-		av.Job = &api.JobView{
+	if j := a.Batch; j != nil {
+		av.Batch = &api.BatchView{
 			Retries: a.Spec.Retries, Gang: j.Gang != nil, Failed: j.Failed, FailedIndexes: j.FailedIndexes,
 		}
 	}
@@ -357,11 +357,11 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		}
 		return true
 	})
-	return who.App(av)
+	return who.Job(av)
 }
 
 // appDetail describes an application with its executors, sorted by ID.
-func (vs *Views) appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppView {
+func (vs *Views) appDetail(v *fsm.View, a *model.Job, who api.Reader) api.JobView {
 	av := vs.appView(v, a, who)
 	av.Executors = []api.ExecutorView{}
 	av.EndedExecutors = make(map[model.Cause]int)
@@ -381,7 +381,7 @@ func (vs *Views) appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppVie
 	if _, full := v.App(a.ID); !full {
 		av.Evicted, av.Disconnect = true, ""
 	}
-	return who.App(av)
+	return who.Job(av)
 }
 
 // workerName returns a worker's display name, or "" if it is no longer known.
@@ -407,20 +407,20 @@ func (vs *Views) activeExecutorView(e *model.Executor) api.ExecutorView {
 
 func executorView(e *model.Executor) api.ExecutorView {
 	view := api.ExecutorView{
-		App: e.App, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
+		App: e.Job, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
 		Active: !e.State.Terminal(), Terminal: e.State.Terminal(),
 		Cause: e.Cause, Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: emptyIfNil(e.Resources),
 		PlacedAt: model.RFC3339(e.PlacedWall), EndedAt: model.RFC3339(e.EndedWall),
 		CPUMs: e.CPUMs, MaxRSSMiB: e.MaxRSSMiB,
 	}
-	if e.Job != nil {
-		view.JobIndex = e.Job.Index
+	if e.Batch != nil {
+		view.JobIndex = e.Batch.Index
 	}
 	// Only launched executors have output. The exit of a short one can be its first report.
 	if e.LaunchTick > 0 || e.PID > 0 || e.State == model.ExecutorExited || e.State == model.ExecutorFailed {
-		view.StdoutPath = web.LogPath(e.App, e.ID, "stdout")
-		view.StderrPath = web.LogPath(e.App, e.ID, "stderr")
+		view.StdoutPath = web.LogPath(e.Job, e.ID, "stdout")
+		view.StderrPath = web.LogPath(e.Job, e.ID, "stderr")
 	}
 	return view
 }

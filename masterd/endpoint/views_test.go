@@ -20,7 +20,7 @@ func TestNeedsShuffleService_CoversAllWorkersOfTheHost(t *testing.T) {
 		return &model.Worker{ID: id, Offer: model.Offer{Hostname: host}}, ok
 	}
 	for ranOn, want := range map[model.WorkerID]bool{"first": true, "second": true, "other": false, "unknown": false} {
-		a := &model.App{Spec: model.AppSpec{Kind: model.KindSpark}, Finished: []*model.Executor{{Worker: ranOn}}}
+		a := &model.Job{Spec: model.JobSpec{Kind: model.KindSpark}, Finished: []*model.Executor{{Worker: ranOn}}}
 		if got := needsShuffleService(a, "node7", worker); got != want {
 			t.Errorf("after an executor on worker %s: got %v, want %v", ranOn, got, want)
 		}
@@ -68,13 +68,13 @@ func largeState(tb testing.TB) *fsm.FSM {
 	for n := 0; n < 10_000; n += batch {
 		var cmds []*replogv1.Command
 		for i := range batch {
-			spec := model.AppSpec{
+			spec := model.JobSpec{
 				Name: fmt.Sprintf("app %d", n+i), Kind: model.KindService,
 				Executors: 2, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 				ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 			}
 			cmds = append(cmds,
-				&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+				&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 					Spec:  codec.SpecToProto(spec),
 					Token: command.NewSecret(),
 				}}})
@@ -87,7 +87,7 @@ func largeState(tb testing.TB) *fsm.FSM {
 			if i%2 == 0 {
 				for range 2 {
 					plan = append(plan, model.Placement{
-						App:    r.App,
+						Job:    r.Job,
 						Worker: model.WorkerID(fmt.Sprintf("worker-%06d", (n+i)%5000)),
 						Cores:  1, MemoryMiB: 64, Secret: model.Secret(command.NewSecret()),
 					})
@@ -111,7 +111,7 @@ func BenchmarkViews_LargeCluster(b *testing.B) {
 			b.Fatalf("%d workers", n)
 		}
 		apps := 0
-		v.ActiveApps(func(a *model.App) bool {
+		v.ActiveApps(func(a *model.Job) bool {
 			_ = new(Views).appView(v, a, api.Reader{})
 			apps++
 			return true

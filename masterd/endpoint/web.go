@@ -48,12 +48,12 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 	snap := web.Snapshot{
 		Cluster: cluster, Ended: ended, Taken: s.Wall(), StatsVersion: statsVersion,
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
-		ExecutorResources: make(map[model.AppID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
+		ExecutorResources: make(map[model.JobID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
 		KillGraceMs: v.Settings().KillGraceMs,
 		Queues:      s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
 	}
 	snap.NamedJobs, snap.DroppedEvents = slices.Collect(v.NamedJobs), v.DroppedEvents()
-	add := func(a *model.App) bool {
+	add := func(a *model.Job) bool {
 		for _, e := range a.Finished {
 			snap.Causes[e.Cause]++
 		}
@@ -62,8 +62,8 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		}
 		return true
 	}
-	snap.SparkStates = make(map[model.AppID]model.AppState)
-	v.EndedApps(func(a *model.App) bool {
+	snap.SparkStates = make(map[model.JobID]model.JobState)
+	v.EndedApps(func(a *model.Job) bool {
 		if a.State != a.Outcome() {
 			snap.SparkStates[a.ID] = a.State
 		}
@@ -79,12 +79,12 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		}
 	}
 	snap.OtherQueues = otherQueues(v, &snap)
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		snap.AppRecords = append(snap.AppRecords, s.Views.appView(v, a, who))
 		return add(a)
 	})
 	v.AllExecutors(func(e *model.Executor) bool {
-		if !model.IsDriver(e.App) {
+		if !model.IsDriver(e.Job) {
 			snap.Executors[e.State]++
 		}
 		return true
@@ -120,12 +120,12 @@ func otherQueues(v *fsm.View, snap *web.Snapshot) map[model.DriverID][]string {
 }
 
 // App describes one job with its attempts and executors.
-func (s *WebSource) App(who api.Reader, id string) (api.AppView, error) {
+func (s *WebSource) App(who api.Reader, id string) (api.JobView, error) {
 	return s.Views.describeJob(s.View(), who, id)
 }
 
 // Resolve implements web.Source.
-func (s *WebSource) Resolve(who api.Reader, id string) (model.AppID, error) {
+func (s *WebSource) Resolve(who api.Reader, id string) (model.JobID, error) {
 	v := s.View()
 	j, err := findJob(v, who, id)
 	if err != nil {
@@ -135,10 +135,10 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.AppID, error) {
 		return j.app.ID, nil
 	}
 	prefix := model.WithoutSubmissionKeys(id)
-	if _, err := appOrEvicted(v, model.AppID(prefix)); err == nil {
-		return model.AppID(prefix), nil
+	if _, err := appOrEvicted(v, model.JobID(prefix)); err == nil {
+		return model.JobID(prefix), nil
 	}
-	apps := slices.DeleteFunc(v.AppsOfDriver(j.driver.ID), func(app model.AppID) bool {
+	apps := slices.DeleteFunc(v.AppsOfDriver(j.driver.ID), func(app model.JobID) bool {
 		return !strings.HasPrefix(string(app), prefix)
 	})
 	switch {
@@ -152,26 +152,26 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.AppID, error) {
 }
 
 // AppRecord describes one application without its driver.
-func (s *WebSource) AppRecord(who api.Reader, id model.AppID) (api.AppView, error) {
+func (s *WebSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, error) {
 	v := s.View()
 	a, err := appOrEvicted(v, id)
 	if err != nil {
-		return api.AppView{}, err
+		return api.JobView{}, err
 	}
 	return s.Views.appDetail(v, a, who), nil
 }
 
 // SparkDriver implements web.ProxyConfig.Driver. The caller must not modify the spec.
-func (s *WebSource) SparkDriver(who api.Reader, id model.AppID) (model.AppSpec, model.Secret, error) {
+func (s *WebSource) SparkDriver(who api.Reader, id model.JobID) (model.JobSpec, model.Secret, error) {
 	v := s.View()
 	a, ok := v.App(id)
 	if !ok || a.State.Terminal() || a.Spec.Kind != model.KindSpark {
-		return model.AppSpec{}, "", fmt.Errorf("%w: no active Spark application %.64q", model.ErrNotFound, id)
+		return model.JobSpec{}, "", fmt.Errorf("%w: no active Spark application %.64q", model.ErrNotFound, id)
 	}
 	if err := s.Views.authorizeRead(v, who, "Spark UI", id); err != nil {
-		return model.AppSpec{}, "", err
+		return model.JobSpec{}, "", err
 	}
-	return a.Spec, s.Policy.LaunchSparkSecret(model.ExecutorRef{App: id}), nil
+	return a.Spec, s.Policy.LaunchSparkSecret(model.ExecutorRef{Job: id}), nil
 }
 
 // Driver describes a cluster-mode driver with its attempts.
@@ -220,7 +220,7 @@ func withWebUser(who api.Reader, ref api.ScheduleRef) api.ScheduleRef {
 }
 
 // ScheduleOwner implements web.Source.
-func (s *WebSource) ScheduleOwner(id model.AppID) string {
+func (s *WebSource) ScheduleOwner(id model.JobID) string {
 	j, err := jobOf(s.View(), id)
 	switch {
 	case err != nil:
@@ -256,7 +256,7 @@ func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorVi
 	v := s.View()
 	out := []api.ExecutorView{}
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
-		out = append(out, who.Executor(ownerOf(v, e.App), s.Views.activeExecutorView(e)))
+		out = append(out, who.Executor(ownerOf(v, e.Job), s.Views.activeExecutorView(e)))
 		return true
 	})
 	slices.Reverse(out)
@@ -294,10 +294,10 @@ func (s *WebSource) Why(who api.Reader, id string) (api.Why, error) {
 }
 
 // Explainer explains jobs at one index.
-func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
+func (s *WebSource) Explainer(who api.Reader) func(model.JobID) api.Why {
 	v := s.View()
 	x := s.Views.explainer(v, who)
-	return func(id model.AppID) api.Why {
+	return func(id model.JobID) api.Why {
 		j, err := jobOf(v, id)
 		if err != nil {
 			return api.Why{}
@@ -307,7 +307,7 @@ func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 }
 
 // JobSeries returns what a job was allocated and used over its life.
-func (s *WebSource) JobSeries(id model.AppID) []api.Point { return s.Views.Stats.JobSeries(id) }
+func (s *WebSource) JobSeries(id model.JobID) []api.Point { return s.Views.Stats.JobSeries(id) }
 
 // ClusterSeries returns what the cluster offered, allocated and used in the last window.
 func (s *WebSource) ClusterSeries(window time.Duration) []api.Point {

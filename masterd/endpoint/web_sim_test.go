@@ -70,7 +70,7 @@ func decodeFrom(t *testing.T, c *testcluster.Cluster, url string, v any) {
 // testDrivers has a failed driver, a running one with an application, and an unschedulable one.
 type testDrivers struct {
 	failed, running, waiting model.DriverID
-	app                      model.AppID
+	app                      model.JobID
 }
 
 func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcluster.FakeWorker) testDrivers {
@@ -92,14 +92,14 @@ func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcl
 	w.Report(model.ExecutorReport{Ref: ref, State: model.ExecutorFailed, Cause: model.CauseApp, ExitCode: 3})
 	d.running = submit("running", 1, true)
 	w.Report(testcluster.RunningReport(w.Next("launch of the second driver", testcluster.IsLaunch).Launch.Ref))
-	app, err := c.RegisterApp(ctx, model.AppSpec{
+	app, err := c.SubmitJob(ctx, model.JobSpec{
 		Name: "owned", Kind: model.KindSpark, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		Driver: d.running, Attempt: 1, DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "owned"},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.app = app.App
+	d.app = app.Job
 	w.Report(testcluster.RunningReport(w.Next("launch of the executor", testcluster.IsLaunch).Launch.Ref))
 	d.waiting = submit("waiting", 64, true)
 	return d
@@ -302,14 +302,14 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 		w.Report(model.ExecutorReport{Ref: d.running.Ref(1), State: model.ExecutorKilled, Cause: model.CauseKill})
 		c.Until("the whole job is killed", testTimeout, func() error {
 			var got web.AppDetail
-			if decodeFrom(t, c, base+"/v1/apps/"+app, &got); got.App.State != model.AppKilled {
+			if decodeFrom(t, c, base+"/v1/apps/"+app, &got); got.App.State != model.JobKilled {
 				return fmt.Errorf("it is %s", got.App.State)
 			}
 			return nil
 		})
 		wantJob(app[:8])
 
-		w.Report(model.ExecutorReport{Ref: model.ExecutorRef{App: d.app}, State: model.ExecutorKilled, Cause: model.CauseKill})
+		w.Report(model.ExecutorReport{Ref: model.ExecutorRef{Job: d.app}, State: model.ExecutorKilled, Cause: model.CauseKill})
 		evictTerminated(t, c)
 		wantText("/v1/apps/"+app, `"evicted": true`)
 		if _, full := c.View().App(d.app); full {

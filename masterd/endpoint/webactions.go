@@ -28,11 +28,11 @@ type WebActions struct {
 var _ web.Actions = WebActions{}
 
 // Submit registers an application.
-func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.AppSpec) (id model.AppID, err error) {
+func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.JobSpec) (id model.JobID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
-		resp, err := master.RegisterApp(ctx, call, spec)
-		id = resp.App
+		resp, err := master.SubmitJob(ctx, call, spec)
+		id = resp.Job
 		return err
 	})
 	return id, err
@@ -51,10 +51,10 @@ func (k WebActions) SubmitDriver(
 	return id, err
 }
 
-// KillApp kills an application.
-func (k WebActions) KillApp(r *http.Request, token string, id model.AppID) error {
+// KillJob kills an application.
+func (k WebActions) KillJob(r *http.Request, token string, id model.JobID) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
-		return master.KillApp(ctx, call, id, "")
+		return master.KillJob(ctx, call, id, "")
 	})
 }
 
@@ -66,10 +66,10 @@ func (k WebActions) KillDriver(r *http.Request, token string, id model.DriverID)
 }
 
 // Rerun starts a terminated job again.
-func (k WebActions) Rerun(r *http.Request, token, requestID, job string) (id model.AppID, err error) {
+func (k WebActions) Rerun(r *http.Request, token, requestID, job string) (id model.JobID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
-		resp, err := master.Rerun(ctx, call, model.AppID(job))
+		resp, err := master.Rerun(ctx, call, model.JobID(job))
 		id = resp.ID
 		return err
 	})
@@ -91,7 +91,7 @@ func (k WebActions) SetSchedule(
 // RunSchedule starts the job of a schedule now.
 func (k WebActions) RunSchedule(
 	r *http.Request, token, requestID string, ref api.ScheduleRef,
-) (id model.AppID, err error) {
+) (id model.JobID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
 		resp, err := master.RunSchedule(ctx, call, ref)

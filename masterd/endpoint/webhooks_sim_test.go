@@ -58,9 +58,9 @@ func startReceiver(t *testing.T, c *testcluster.Cluster) (url model.Secret, next
 	return model.Secret("http://" + c.Addr("chat") + "/hooks/hunter2"), next, func() { accepted <- struct{}{} }
 }
 
-func failingJob(name string) model.AppSpec {
+func failingJob(name string) model.JobSpec {
 	spec := testcluster.Sleepers(name, 1)
-	spec.Kind, spec.Completions, spec.Command.Argv, spec.Notify = model.KindJob, 1, []string{"fail", "3"}, "oncall"
+	spec.Kind, spec.Completions, spec.Command.Argv, spec.Notify = model.KindBatch, 1, []string{"fail", "3"}, "oncall"
 	return spec
 }
 

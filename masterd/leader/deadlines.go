@@ -88,7 +88,7 @@ func (d *deadlines) suspended(v *fsm.View, e *model.Executor) bool {
 		return true
 	case unreachable && e.State == model.ExecutorLaunching:
 		return true
-	case v.Policy(e.App).Singleton:
+	case v.Policy(e.Job).Singleton:
 		return unreachable || d.workers.Disconnected(e.Worker)
 	}
 	return false
@@ -114,7 +114,7 @@ func (d *deadlines) check(ctx context.Context, v *fsm.View) error {
 		if now <= until {
 			continue
 		}
-		d.quarantine.shield(ref.App, "deadline check", func() {
+		d.quarantine.shield(ref.Job, "deadline check", func() {
 			e, ok := v.Executor(ref)
 			if !ok || !hasDeadline(e) {
 				delete(d.pending, ref)
@@ -138,7 +138,7 @@ func (d *deadlines) check(ctx context.Context, v *fsm.View) error {
 		cmds = append(cmds, expireExecutorsCommand(part))
 	}
 	for part := range slices.Chunk(v.Due(now), command.MaxBatch) {
-		cmds = append(cmds, command.SettleApps(part))
+		cmds = append(cmds, command.ExpireJobs(part))
 	}
 	for part := range slices.Chunk(v.TimedOutDrivers(now), command.MaxBatch) {
 		cmds = append(cmds, command.ExpireDrivers(part))
@@ -163,7 +163,7 @@ func expireExecutorsCommand(list []expiry) *replogv1.Command {
 	cmd := &replogv1.ExpireExecutors{}
 	for _, e := range list {
 		cmd.Executors = append(cmd.Executors, &replogv1.Expiry{
-			App: string(e.ref.App), Executor: int32(e.ref.Executor),
+			Job: string(e.ref.Job), Executor: int32(e.ref.Executor),
 			ChangeIndex: e.change, Reason: model.TrimReason(e.reason),
 		})
 	}

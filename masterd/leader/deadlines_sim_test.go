@@ -78,7 +78,7 @@ func TestSimDeadlines_UnacknowledgedLaunch(t *testing.T) {
 		began := time.Now()
 		app := c.SubmitWithin(5*time.Second, testcluster.Sleepers("mute", 1))
 		for n := range 4 {
-			ref := model.ExecutorRef{App: app, Executor: model.ExecutorID(n)}
+			ref := model.ExecutorRef{Job: app, Executor: model.ExecutorID(n)}
 			becomes(t, c, ref, model.ExecutorPlaced, 0, began)
 			began = time.Now()
 			if n%2 == 1 { // a failover restarts the timeout
@@ -105,7 +105,7 @@ func TestSimDeadlines_StuckLaunch(t *testing.T) {
 		w := c.StartFakeWorker("w1")
 		for n, failover := range []bool{false, true} {
 			app := c.SubmitWithin(5*time.Second, testcluster.Sleepers(fmt.Sprint("slow ", n), 1))
-			ref := model.ExecutorRef{App: app}
+			ref := model.ExecutorRef{Job: app}
 			becomes(t, c, ref, model.ExecutorPlaced, 0, time.Now())
 			launching := model.ExecutorReport{Ref: ref, State: model.ExecutorLaunching, ExitCode: -1}
 			w.Report(launching)

@@ -66,7 +66,7 @@ func (d *drainer) commands(v *fsm.View, tick int64) []*replogv1.Command {
 		due := w.Drain.Due(tick)
 		var stop []model.ExecutorRef
 		v.WorkerExecutors(w.ID, func(e *model.Executor) bool {
-			d.quarantine.shield(e.App, "drain check", func() {
+			d.quarantine.shield(e.Job, "drain check", func() {
 				if !e.State.CanBecome(model.ExecutorKilling) {
 					return
 				}
@@ -91,7 +91,7 @@ func (d *drainer) commands(v *fsm.View, tick int64) []*replogv1.Command {
 
 // profileKey identifies one resource profile of an application.
 type profileKey struct {
-	app     model.AppID
+	app     model.JobID
 	profile int
 }
 
@@ -107,11 +107,11 @@ func (r replacements) replaced(e *model.Executor) bool {
 	if e.State != model.ExecutorDecommissioning {
 		return false
 	}
-	a, ok := r.v.App(e.App)
+	a, ok := r.v.App(e.Job)
 	if !ok || a.Spec.Policy().Drain != model.DrainReplace {
 		return false
 	}
-	key := profileKey{e.App, e.Profile}
+	key := profileKey{e.Job, e.Profile}
 	spare, known := r.spare[key]
 	if !known {
 		spare = r.count(a, e.Profile)
@@ -121,7 +121,7 @@ func (r replacements) replaced(e *model.Executor) bool {
 }
 
 // count returns the number of running and decommissioning executors above the target.
-func (r replacements) count(a *model.App, profile int) int {
+func (r replacements) count(a *model.Job, profile int) int {
 	want := model.Wanted(a, profile)
 	if limit, size := model.CoresLimit(a, r.v.Settings()), a.Profiles[profile].Cores; limit > 0 && size > 0 {
 		want = min(want, limit/size)
@@ -140,7 +140,7 @@ func (r replacements) count(a *model.App, profile int) int {
 func stopDrainedCommand(w *model.Worker, refs []model.ExecutorRef, reason string) *replogv1.Command {
 	p := &replogv1.StopDrained{Worker: string(w.ID), Drain: w.Drain.Index, Reason: reason}
 	for _, r := range refs {
-		p.Executors = append(p.Executors, &replogv1.ExecutorName{App: string(r.App), Executor: int32(r.Executor)})
+		p.Executors = append(p.Executors, &replogv1.ExecutorName{Job: string(r.Job), Executor: int32(r.Executor)})
 	}
 	return &replogv1.Command{Principal: "master", Kind: &replogv1.Command_StopDrained{StopDrained: p}}
 }

@@ -52,7 +52,7 @@ func (p *planner) preempt(ctx context.Context) (time.Duration, error) {
 			}
 			for _, victim := range wave[i].Victims {
 				if e, _ := state.Executor(victim.Ref); e.State.Live() {
-					p.metrics.Preempted(fairshare.OwnerOf(view, e.App).Tenant.Queue)
+					p.metrics.Preempted(fairshare.OwnerOf(view, e.Job).Tenant.Queue)
 				}
 			}
 		}

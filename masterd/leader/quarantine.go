@@ -35,7 +35,7 @@ type quarantine struct {
 	changed watch.Notifier
 
 	mu   sync.Mutex
-	apps map[model.AppID]*quarantined
+	apps map[model.JobID]*quarantined
 }
 
 type quarantined struct {
@@ -49,12 +49,12 @@ func newQuarantine(env loopEnv, hooks Hooks) *quarantine {
 		loopEnv: env,
 		hooks:   hooks,
 		changed: watch.NewNotifier(),
-		apps:    make(map[model.AppID]*quarantined),
+		apps:    make(map[model.JobID]*quarantined),
 	}
 }
 
 // add quarantines an application. It returns false if the quarantine is full.
-func (q *quarantine) add(id model.AppID, reason string, now time.Time) bool {
+func (q *quarantine) add(id model.JobID, reason string, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	e := q.apps[id]
@@ -74,7 +74,7 @@ func (q *quarantine) add(id model.AppID, reason string, now time.Time) bool {
 }
 
 // holds reports whether an application is quarantined.
-func (q *quarantine) holds(id model.AppID, now time.Time) bool {
+func (q *quarantine) holds(id model.JobID, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	e := q.apps[id]
@@ -89,10 +89,10 @@ func (q *quarantine) any() bool {
 }
 
 // notes returns the reason for each application and drops those that were retried successfully.
-func (q *quarantine) notes(now time.Time) map[model.AppID]string {
+func (q *quarantine) notes(now time.Time) map[model.JobID]string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	out := make(map[model.AppID]string, len(q.apps))
+	out := make(map[model.JobID]string, len(q.apps))
 	for id, e := range q.apps {
 		if now.Sub(e.until) > 2*watch.Tick {
 			delete(q.apps, id)
@@ -104,7 +104,7 @@ func (q *quarantine) notes(now time.Time) map[model.AppID]string {
 }
 
 // shield calls fn and quarantines the application if fn panics.
-func (q *quarantine) shield(id model.AppID, what string, fn func()) {
+func (q *quarantine) shield(id model.JobID, what string, fn func()) {
 	log := q.log
 	if q.holds(id, time.Now()) {
 		log = hclog.NewNullLogger() // already logged
@@ -120,7 +120,7 @@ func (q *quarantine) shield(id model.AppID, what string, fn func()) {
 }
 
 // isolate quarantines an application after a panic. It returns false if the quarantine is full.
-func (q *quarantine) isolate(id model.AppID, err error) bool {
+func (q *quarantine) isolate(id model.JobID, err error) bool {
 	reason := model.TrimReason(fmt.Sprintf("quarantined by the leader, which will retry periodically: %v", err))
 	if !q.add(id, reason, time.Now()) {
 		q.log.Error("too many quarantined applications", "app", string(id), "limit", maxQuarantined)
@@ -153,7 +153,7 @@ func (q *quarantine) run(ctx context.Context) error {
 func (q *quarantine) commitNotes(ctx context.Context) (wrote bool, err error) {
 	notes := q.notes(time.Now())
 	var cmds []*replogv1.Command
-	q.view().ActiveApps(func(a *model.App) bool {
+	q.view().ActiveApps(func(a *model.Job) bool {
 		if a.Reason != notes[a.ID] {
 			cmds = append(cmds, command.NoteApp(a.ID, notes[a.ID]))
 		}

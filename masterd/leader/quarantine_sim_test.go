@@ -20,9 +20,9 @@ const quarantineFirst = time.Minute
 // Every master panics on the same application when it leads.
 func TestSimQuarantine_IsolatesPanickingApp(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		var bad atomic.Pointer[model.AppID]
+		var bad atomic.Pointer[model.JobID]
 		c.Tune = func(_ string, _ *masterd.Config, d *masterd.Deps) {
-			d.Hooks.App = func(id model.AppID) {
+			d.Hooks.App = func(id model.JobID) {
 				if b := bad.Load(); b != nil && *b == id {
 					panic("application " + string(id) + " triggered a test panic")
 				}
@@ -66,20 +66,20 @@ func TestSimQuarantine_IsolatesPanickingApp(t *testing.T) {
 }
 
 // waiting registers n applications that fit on no worker.
-func waiting(t *testing.T, c *testcluster.Cluster, n int) []model.AppID {
+func waiting(t *testing.T, c *testcluster.Cluster, n int) []model.JobID {
 	t.Helper()
 	cl := c.Client()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	var apps []model.AppID
+	var apps []model.JobID
 	for i := range n {
 		spec := testcluster.Sleepers(fmt.Sprintf("app %d", i), 1)
 		spec.Profile.MemoryMiB = 1 << 20
-		resp, err := cl.RegisterApp(ctx, spec)
+		resp, err := cl.SubmitJob(ctx, spec)
 		if err != nil {
 			t.Fatal(err)
 		}
-		apps = append(apps, resp.App)
+		apps = append(apps, resp.Job)
 	}
 	return apps
 }
@@ -115,7 +115,7 @@ func recovering(c *testcluster.Cluster, every time.Duration) (stop func() time.D
 }
 
 // listed checks on every master whether id, and no other application, is shown as quarantined.
-func listed(c *testcluster.Cluster, id model.AppID, want bool) error {
+func listed(c *testcluster.Cluster, id model.JobID, want bool) error {
 	for _, m := range c.Masters() {
 		v, err := m.Views.Cluster(api.Reader{Role: model.RoleOperator})
 		if err != nil {
@@ -134,7 +134,7 @@ func listed(c *testcluster.Cluster, id model.AppID, want bool) error {
 	return nil
 }
 
-func placed(c *testcluster.Cluster, app model.AppID) error {
+func placed(c *testcluster.Cluster, app model.JobID) error {
 	leader, err := c.Leader()
 	if err != nil {
 		return err

@@ -194,7 +194,7 @@ func TestSimLeader_ReplacedWhenDiskHangs(t *testing.T) {
 		// The first write hangs on the disk. The second is still queued when Raft shuts down.
 		first, second := make(chan error, 1), make(chan error, 1)
 		register := func(name string, result chan<- error) {
-			_, err := old.Services.Cluster.RegisterApp(context.Background(), rpc.CallInfo{RequestID: name}, testcluster.Sleepers(name, 1))
+			_, err := old.Services.Cluster.SubmitJob(context.Background(), rpc.CallInfo{RequestID: name}, testcluster.Sleepers(name, 1))
 			result <- err
 		}
 		go register("hung", first)
@@ -322,7 +322,7 @@ func TestSimLeader_PartitionedSendsNoRequests(t *testing.T) {
 		defer cancel()
 		cl := c.Client(old)
 		spec := testcluster.Sleepers("placed", 4)
-		app, err := cl.RegisterApp(ctx, spec)
+		app, err := cl.SubmitJob(ctx, spec)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -354,9 +354,9 @@ func TestSimLeader_PartitionedSendsNoRequests(t *testing.T) {
 				defer stop()
 				var err error
 				if n%2 == 0 {
-					_, err = direct.RegisterApp(call, rpc.CallInfo{RequestID: id}, testcluster.Sleepers(id, 1))
+					_, err = direct.SubmitJob(call, rpc.CallInfo{RequestID: id}, testcluster.Sleepers(id, 1))
 				} else {
-					err = direct.KillApp(call, rpc.CallInfo{RequestID: id}, app.App, "cut off")
+					err = direct.KillJob(call, rpc.CallInfo{RequestID: id}, app.Job, "cut off")
 				}
 				if !errors.Is(err, model.ErrNotLeader) && !errors.Is(err, model.ErrNoLeader) {
 					t.Errorf("write %d: got %v, want ErrNotLeader or ErrNoLeader", n, err)

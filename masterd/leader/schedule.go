@@ -276,12 +276,12 @@ func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan sc
 type shieldedView struct {
 	*fsm.Scheduling
 	q  *quarantine
-	at model.AppID // being scheduled, or ""
+	at model.JobID // being scheduled, or ""
 }
 
 // ActiveApps skips quarantined applications.
-func (v *shieldedView) ActiveApps(f func(*model.App) bool) {
-	v.Scheduling.ActiveApps(func(a *model.App) bool {
+func (v *shieldedView) ActiveApps(f func(*model.Job) bool) {
+	v.Scheduling.ActiveApps(func(a *model.Job) bool {
 		if v.skipped(a.ID) {
 			return true
 		}
@@ -292,7 +292,7 @@ func (v *shieldedView) ActiveApps(f func(*model.App) bool) {
 }
 
 // ActiveApp treats a quarantined application as missing.
-func (v *shieldedView) ActiveApp(id model.AppID) (*model.App, bool) {
+func (v *shieldedView) ActiveApp(id model.JobID) (*model.Job, bool) {
 	if v.skipped(id) {
 		return nil, false
 	}
@@ -300,7 +300,7 @@ func (v *shieldedView) ActiveApp(id model.AppID) (*model.App, bool) {
 }
 
 // skipped reports whether an application is quarantined. If not, it becomes the current one.
-func (v *shieldedView) skipped(id model.AppID) bool {
+func (v *shieldedView) skipped(id model.JobID) bool {
 	if v.q.holds(id, time.Now()) {
 		return true
 	}

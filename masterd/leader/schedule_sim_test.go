@@ -28,7 +28,7 @@ func TestSimScheduler_ConcurrentRegistrations(t *testing.T) {
 		for i := range 20 {
 			wait.Go(func() {
 				time.Sleep(time.Duration(i) * 2 * time.Millisecond)
-				_, err := leader.Services.Cluster.RegisterApp(context.Background(),
+				_, err := leader.Services.Cluster.SubmitJob(context.Background(),
 					rpc.CallInfo{RequestID: fmt.Sprint("m-", i), Base: leader.View().Index()}, testcluster.Sleepers(fmt.Sprint("app ", i), 1))
 				if err != nil {
 					t.Error(err)
@@ -38,7 +38,7 @@ func TestSimScheduler_ConcurrentRegistrations(t *testing.T) {
 		wait.Wait()
 		time.Sleep(2 * time.Second)
 		placed, last := 0, true
-		leader.View().ActiveApps(func(a *model.App) bool {
+		leader.View().ActiveApps(func(a *model.Job) bool {
 			n := 0
 			leader.View().Executors(a.ID, func(*model.Executor) bool { n++; return true })
 			if n > 1 {

@@ -17,7 +17,7 @@ func TestPlacements_FitInLogEntries(t *testing.T) {
 		addrs = append(addrs, fmt.Sprintf("0000:%02x:%02x.0", n>>8, n&0xff))
 	}
 	for n := range 200 {
-		p := model.Placement{App: "app-20261130061500-0001", Worker: model.WorkerID(fmt.Sprintf("worker-%d", n)), Incarnation: 1, Cores: 1, MemoryMiB: 64}
+		p := model.Placement{Job: "app-20261130061500-0001", Worker: model.WorkerID(fmt.Sprintf("worker-%d", n)), Incarnation: 1, Cores: 1, MemoryMiB: 64}
 		small = append(small, p)
 		p.Resources = model.Resources{"gpu": addrs}
 		large = append(large, p)
@@ -48,7 +48,7 @@ func TestPlacements_KeepsGangsTogether(t *testing.T) {
 	gang := func(n int, number uint32) []model.Placement {
 		out := make([]model.Placement, n)
 		for i := range out {
-			out[i] = model.Placement{App: "app-20261130061500-0001", Worker: "w1", Incarnation: 1, Cores: 1, MemoryMiB: 64, Gang: number}
+			out[i] = model.Placement{Job: "app-20261130061500-0001", Worker: "w1", Incarnation: 1, Cores: 1, MemoryMiB: 64, Gang: number}
 		}
 		return out
 	}

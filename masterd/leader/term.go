@@ -69,7 +69,7 @@ func (r *Runner) lead(ctx context.Context, term uint64) (err error) {
 	r.setLeading(&Term{Number: term, Sessions: sessions, schedule: schedule})
 	r.OnLeading()
 	log.Info("leading", "workers", workers, "index", r.View().Index(),
-		"settled_in", since(began, established), "ready_in", since(began, time.Now()))
+		"established_in", since(began, established), "ready_in", since(began, time.Now()))
 
 	<-gctx.Done()
 	r.setLeading(nil)
@@ -131,7 +131,7 @@ type Hooks struct {
 	// SetUp runs before the barrier of each term.
 	SetUp func(ctx context.Context, term uint64) error
 	// App runs before the leader processes an application.
-	App func(model.AppID)
+	App func(model.JobID)
 }
 
 func (s Hooks) setUpTerm(ctx context.Context, term uint64) error {
@@ -141,7 +141,7 @@ func (s Hooks) setUpTerm(ctx context.Context, term uint64) error {
 	return s.SetUp(ctx, term)
 }
 
-func (s Hooks) beforeApp(id model.AppID) {
+func (s Hooks) beforeApp(id model.JobID) {
 	if s.App != nil {
 		s.App(id)
 	}

@@ -118,7 +118,7 @@ func TestSimFeatureLevel_RequestWaitsForNewCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m := startInitializing(t, c)
 		cl := c.Client(m)
-		if _, err := cl.RegisterApp(t.Context(), testcluster.Sleepers("first", 1)); err != nil {
+		if _, err := cl.SubmitJob(t.Context(), testcluster.Sleepers("first", 1)); err != nil {
 			t.Fatal(err)
 		}
 		if level := m.View().FeatureLevel(); level != fsm.MaxFeatureLevel {

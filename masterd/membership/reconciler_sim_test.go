@@ -25,7 +25,7 @@ func TestCluster_MasterRejoinsAtNewAddress(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		cl := c.Client()
-		resp, err := cl.RegisterApp(ctx, testcluster.Sleepers("kept", 1))
+		resp, err := cl.SubmitJob(ctx, testcluster.Sleepers("kept", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,12 +37,12 @@ func TestCluster_MasterRejoinsAtNewAddress(t *testing.T) {
 			t.Fatalf("returned as %s, want %s", back.ID(), old)
 		}
 		c.Until("the returned master has the state", testTimeout, func() error {
-			if _, ok := back.View().App(resp.App); !ok {
+			if _, ok := back.View().App(resp.Job); !ok {
 				return errors.New("application is missing")
 			}
 			return nil
 		})
-		if _, err := cl.RegisterApp(ctx, testcluster.Sleepers("more", 1)); err != nil {
+		if _, err := cl.SubmitJob(ctx, testcluster.Sleepers("more", 1)); err != nil {
 			t.Fatal(err)
 		}
 		c.Until("raft knows the new address", testTimeout, func() error {

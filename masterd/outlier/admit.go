@@ -25,19 +25,19 @@ func (d *Detector) Admit(v *fsm.View, plan *scheduler.Outcome) {
 	if len(d.streaks) == 0 {
 		return
 	}
-	a := admission{Detector: d, view: v, admitted: make(map[*streak][]model.AppID)}
+	a := admission{Detector: d, view: v, admitted: make(map[*streak][]model.JobID)}
 	plan.Drivers = slices.DeleteFunc(plan.Drivers, func(p model.DriverPlacement) bool {
 		return !a.admit(p.Driver.Owner(), p.Worker)
 	})
 	plan.Executors = slices.DeleteFunc(plan.Executors, func(p model.Placement) bool {
-		return !a.admit(p.App, p.Worker) && !neededByGang(v, p)
+		return !a.admit(p.Job, p.Worker) && !neededByGang(v, p)
 	})
 }
 
 // neededByGang reports whether p is one of several executors that must start together. It must then stay in
 // the plan, or the FSM would reject the others too.
 func neededByGang(v *fsm.View, p model.Placement) bool {
-	app, ok := v.App(p.App)
+	app, ok := v.App(p.Job)
 	return ok && p.Gang != 0 && model.GangNeeds(app) > 1
 }
 
@@ -47,12 +47,12 @@ type admission struct {
 	view *fsm.View
 	// admitted has, for each streak, the work that this plan has already put on the streak's worker. The view
 	// does not show those placements yet.
-	admitted map[*streak][]model.AppID
+	admitted map[*streak][]model.JobID
 }
 
 // admit reports whether the plan may place one process of an application or driver on a worker. If a trial is
 // due there, this process becomes the trial.
-func (a admission) admit(app model.AppID, id model.WorkerID) bool {
+func (a admission) admit(app model.JobID, id model.WorkerID) bool {
 	if len(a.streaks[id]) == 0 {
 		return true // nothing has failed there lately
 	}
@@ -91,7 +91,7 @@ func (a admission) planHasTrial(s *streak) bool {
 
 // admitWithinLimit reports whether a worker on which a user has an incomplete streak may get a process of one
 // of that user's applications. It may unless the applications in flight could complete the streak already.
-func (a admission) admitWithinLimit(s *streak, app model.AppID, id model.WorkerID) bool {
+func (a admission) admitWithinLimit(s *streak, app model.JobID, id model.WorkerID) bool {
 	admitted := a.admitted[s]
 	if slices.Contains(admitted, app) {
 		return true // an application counts once, however many executors it has
@@ -121,7 +121,7 @@ func (a admission) beginAllUsersTrial(allUsersStreak *streak, toPlace work, id m
 // beginTrial makes a process of app the trial of a streak. It renews the exclusion right away, with a longer
 // wait, as if the trial had failed. Only a success then needs to be noticed, and a trial that is killed, or
 // whose leader fails, leaves nothing to clean up.
-func (a admission) beginTrial(s *streak, app model.AppID) {
+func (a admission) beginTrial(s *streak, app model.JobID) {
 	s.Trials++
 	s.OnTrial = false
 	s.UntilTick = a.now + waitAfterTrials(s.Trials)

@@ -20,7 +20,7 @@ type tally struct {
 	users          int
 	confirmedUsers int // those of users whose streaks are confirmed and long enough
 	failures       int
-	latest         model.AppID // the greatest ID that has failed, for operators to look at
+	latest         model.JobID // the greatest ID that has failed, for operators to look at
 }
 
 // tallyFailures sums up the users' streaks on a worker. It omits a user who is in a retest, because that user

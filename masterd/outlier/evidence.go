@@ -56,7 +56,7 @@ func (d *Detector) observeSurvivors(v *fsm.View) (someTooYoung bool) {
 		if e.State != model.ExecutorRunning || countedEarlier {
 			continue
 		}
-		w, _ := findWork(v, e.App) // work is not evicted while it has a running process
+		w, _ := findWork(v, e.Job) // work is not evicted while it has a running process
 		succeedsAt := e.RunningTick + w.quickExitMs
 		switch {
 		case succeedsAt > d.now:

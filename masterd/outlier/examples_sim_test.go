@@ -26,12 +26,12 @@ var (
 	succeedsElsewhere = outcome{Succeeded: true}
 )
 
-func goodJob() model.AppSpec { return job("sleep", "1") }
+func goodJob() model.JobSpec { return job("sleep", "1") }
 
-func mistypedJob() model.AppSpec { return job("fail", "127") }
+func mistypedJob() model.JobSpec { return job("fail", "127") }
 
 // wantJobs runs one job for each outcome, one after the other, and checks how and where it ends.
-func (r *rig) wantJobs(user string, spec model.AppSpec, outcomes ...outcome) {
+func (r *rig) wantJobs(user string, spec model.JobSpec, outcomes ...outcome) {
 	r.t.Helper()
 	for _, want := range outcomes {
 		id := r.submit(user, spec)

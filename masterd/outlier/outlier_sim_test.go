@@ -43,9 +43,9 @@ func run(t *testing.T, masters, cores int, scenario func(*testing.T, *rig)) {
 	})
 }
 
-func job(argv ...string) model.AppSpec {
+func job(argv ...string) model.JobSpec {
 	spec := testcluster.Sleepers("", 1)
-	spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, 1, argv
+	spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, 1, argv
 	return spec
 }
 
@@ -56,14 +56,14 @@ func (r *rig) as(user string) *client.Client {
 	return r.clients[user]
 }
 
-func (r *rig) submit(user string, spec model.AppSpec) model.AppID {
+func (r *rig) submit(user string, spec model.JobSpec) model.JobID {
 	r.jobs++
 	spec.Name = fmt.Sprint("job-", r.jobs)
-	reply, err := r.as(user).RegisterApp(r.t.Context(), spec)
+	reply, err := r.as(user).SubmitJob(r.t.Context(), spec)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return reply.App
+	return reply.Job
 }
 
 func (r *rig) awaitIdle() {
@@ -76,8 +76,8 @@ func (r *rig) awaitIdle() {
 }
 
 // failures runs n jobs of alternating users, and returns how many have failed.
-func (r *rig) failures(n, users int, burst bool, spec model.AppSpec) (failed int) {
-	var apps []model.AppID
+func (r *rig) failures(n, users int, burst bool, spec model.JobSpec) (failed int) {
+	var apps []model.JobID
 	for i := range n {
 		if apps = append(apps, r.submit(fmt.Sprint("user", i%users), spec)); !burst {
 			r.awaitIdle()
@@ -85,7 +85,7 @@ func (r *rig) failures(n, users int, burst bool, spec model.AppSpec) (failed int
 	}
 	r.awaitIdle()
 	for _, id := range apps {
-		if rec, _ := r.View().HistoryRecord(id); rec.State != string(model.AppFinished) {
+		if rec, _ := r.View().HistoryRecord(id); rec.State != string(model.JobFinished) {
 			failed++
 		}
 	}
@@ -146,7 +146,7 @@ func TestSimSickWorker_CountsEveryKindOfWork(t *testing.T) {
 				if x, _ := r.record().Exclusion(model.ExclusionScope{User: "ann"}); x.Failures != 3 {
 					t.Errorf("%d drivers failed, want 3", x.Failures)
 				}
-				for _, spec := range []model.AppSpec{array, testcluster.Sleepers("", 3), job("sleep", "1")} {
+				for _, spec := range []model.JobSpec{array, testcluster.Sleepers("", 3), job("sleep", "1")} {
 					r.submit("bob", spec)
 					time.Sleep(3 * time.Second)
 				}
@@ -240,7 +240,7 @@ func TestSimFaultOnAllWorkers_SetsNoneAside(t *testing.T) {
 }
 
 // variant returns a job that takes a second, and has a different command line for each n.
-func variant(n int) model.AppSpec { return job("sleep", strings.Repeat("0", n)+"1") }
+func variant(n int) model.JobSpec { return job("sleep", strings.Repeat("0", n)+"1") }
 
 func TestSimUsersMistakes_ExcludeNoWorker(t *testing.T) {
 	late := job("sleep", "60")

@@ -12,7 +12,7 @@ import (
 
 // work is an application or a cluster-mode driver, in the one form that the Detector needs for both.
 type work struct {
-	id      model.AppID // a driver's ID is converted to this type
+	id      model.JobID // a driver's ID is converted to this type
 	user    string
 	profile model.Profile // the size of one process
 	spec    *model.ProcessSpec
@@ -23,7 +23,7 @@ type work struct {
 
 // findWork looks up the application or the cluster-mode driver that owns a process. A process's record names
 // either by an AppID. ok is false if the record has been evicted.
-func findWork(v *fsm.View, id model.AppID) (w work, ok bool) {
+func findWork(v *fsm.View, id model.JobID) (w work, ok bool) {
 	if app, ok := v.App(id); ok {
 		return work{
 			id:          id,
@@ -62,7 +62,7 @@ func (w work) userScope() model.ExclusionScope { return model.ExclusionScope{Use
 
 // process is what a streak remembers of a failure or a success, to compare it with others.
 type process struct {
-	app         model.AppID
+	app         model.JobID
 	commandHash uint64 // equal for processes with the same command line, files and Python environment
 	placedTick  int64
 }
@@ -90,14 +90,14 @@ func onlyWorkerDiffers(failure, success process) bool {
 
 // workPlacedSince returns those of a user's applications and drivers that have a live process on a worker
 // which was placed at or after tick.
-func workPlacedSince(v *fsm.View, id model.WorkerID, user string, tick int64) map[model.AppID]bool {
-	placed := make(map[model.AppID]bool)
+func workPlacedSince(v *fsm.View, id model.WorkerID, user string, tick int64) map[model.JobID]bool {
+	placed := make(map[model.JobID]bool)
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
 		if e.PlacedTick < tick {
 			return true
 		}
-		if w, _ := findWork(v, e.App); w.user == user {
-			placed[e.App] = true
+		if w, _ := findWork(v, e.Job); w.user == user {
+			placed[e.Job] = true
 		}
 		return true
 	})

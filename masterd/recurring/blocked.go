@@ -76,11 +76,11 @@ func (l *loop) checkBlocked(ctx context.Context, known map[model.JobKey]blockage
 		}
 		next[j.Key] = b
 		dueIn := time.UnixMilli(j.Schedule.NextDueWall).Sub(wall)
-		if len(problems) > 0 && len(cmds) < maxSettled && b.needsWarning(now, dueIn) {
-			settle := &replogv1.SettleNamedJob{
+		if len(problems) > 0 && len(cmds) < maxChecks && b.needsWarning(now, dueIn) {
+			check := &replogv1.CheckNamedJob{
 				Key: codec.JobKeyToProto(j.Key), Blocked: model.TrimReason(strings.Join(problems, "; ")),
 			}
-			cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_SettleNamedJob{SettleNamedJob: settle}})
+			cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: check}})
 			keys = append(keys, j.Key)
 		}
 	}

@@ -135,10 +135,10 @@ func (s *sender) eventsOf(j *model.NamedJob) (events []model.JobEvent) {
 // takes its place, and reports it as dropped. Sending it later would put a failure after its recovery.
 // The result is true if the receiver has rejected every event.
 func (s *sender) takeTurn(ctx context.Context, job model.JobKey, events []model.JobEvent) (rejected bool) {
-	var settled []uint64
+	var done []uint64
 	dropped := 0
 	for _, e := range events {
-		settled = append(settled, e.Number)
+		done = append(done, e.Number)
 		e.Dropped += dropped
 		err := s.send(ctx, job, e)
 		if isRejection(err) && e.Reason != "" {
@@ -146,7 +146,7 @@ func (s *sender) takeTurn(ctx context.Context, job model.JobKey, events []model.
 			err = s.send(ctx, job, e)
 		}
 		if err == nil {
-			s.settle(ctx, job, settled)
+			s.acknowledge(ctx, job, done)
 		}
 		if !isRejection(err) {
 			return false
@@ -201,12 +201,12 @@ func (s *sender) pauseAfter(err error) time.Duration {
 	return pause
 }
 
-// settle removes events from the replicated state. It retries until the term ends, so that a leader that cannot
+// acknowledge removes events from the replicated state. It retries until the term ends, so that a leader that cannot
 // commit does not post the same event again and again.
-func (s *sender) settle(ctx context.Context, job model.JobKey, numbers []uint64) {
+func (s *sender) acknowledge(ctx context.Context, job model.JobKey, numbers []uint64) {
 	for backoff := retry.New(postInterval, maxBackoff); ; {
-		settle := &replogv1.SettleNamedJob{Key: codec.JobKeyToProto(job), Delivered: numbers}
-		cmd := &replogv1.Command{Kind: &replogv1.Command_SettleNamedJob{SettleNamedJob: settle}}
+		check := &replogv1.CheckNamedJob{Key: codec.JobKeyToProto(job), Delivered: numbers}
+		cmd := &replogv1.Command{Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: check}}
 		err := command.Commit(ctx, s.Node, cmd)
 		if err == nil || backoff.Wait(ctx) != nil {
 			return

@@ -92,7 +92,7 @@ func Run(ctx context.Context, deps Deps) error {
 // scan does all the work that is due. It may wait only for Raft, so runs and deliveries get goroutines.
 func (l *loop) scan(ctx context.Context, s *scan) {
 	l.scanSchedules(ctx, s)
-	l.settleDue(ctx, s) // after the schedules, whose runs are more urgent
+	l.checkDue(ctx, s) // after the schedules, whose runs are more urgent
 	for j := range s.view.NamedJobsWithEvents {
 		l.deliver(ctx, j)
 	}

@@ -42,11 +42,11 @@ type starter struct {
 	progress map[model.JobKey]*progress
 	running  sync.WaitGroup
 	// inherited holds the runs that were unfinished when the term began. They may have exited without a leader.
-	inherited map[model.AppID]bool
+	inherited map[model.JobID]bool
 }
 
-func unfinishedRuns(v *fsm.View) map[model.AppID]bool {
-	runs := map[model.AppID]bool{}
+func unfinishedRuns(v *fsm.View) map[model.JobID]bool {
+	runs := map[model.JobID]bool{}
 	for j := range v.Schedules {
 		for _, id := range v.UnfinishedJobs(j.Key) {
 			runs[id] = true
@@ -206,9 +206,9 @@ func (l *loop) propose(ctx context.Context, run *replogv1.RunSchedule) error {
 
 // mayHaveExited reports whether a run is from before the term, and its workers may have neither reported nor been
 // declared dead yet.
-func (l *loop) mayHaveExited(runs []model.AppID) bool {
+func (l *loop) mayHaveExited(runs []model.JobID) bool {
 	young := time.Since(l.starter.began) < l.WorkerTimeout+unconfirmedExitGrace
-	return young && slices.ContainsFunc(runs, func(id model.AppID) bool { return l.starter.inherited[id] })
+	return young && slices.ContainsFunc(runs, func(id model.JobID) bool { return l.starter.inherited[id] })
 }
 
 // isTransient reports whether a Preparer's error is transient.

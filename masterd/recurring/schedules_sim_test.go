@@ -22,7 +22,7 @@ import (
 
 func everyMinute(name string) api.SetScheduleRequest {
 	spec := testcluster.Sleepers(name, 1)
-	spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, 1, []string{"sleep", "2"}
+	spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, 1, []string{"sleep", "2"}
 	return api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "* * * * *", TimeZone: "Asia/Kathmandu"}
 }
 
@@ -68,7 +68,7 @@ func TestSimSchedule_EachMinuteHasOneOutcomeAcrossFailoversAndLostQuorum(t *test
 		sleepUntilDue(-20 * time.Second)
 
 		jobs := map[string]int{}
-		count := func(a *model.App) bool {
+		count := func(a *model.Job) bool {
 			jobs[a.Spec.ScheduledTime]++
 			return true
 		}
@@ -92,7 +92,7 @@ func TestSimSchedule_EachMinuteHasOneOutcomeAcrossFailoversAndLostQuorum(t *test
 			due = due.Add(time.Duration(run.DueCount) * time.Minute)
 		}
 		maps.DeleteFunc(jobs, func(_ string, n int) bool { return n == 0 })
-		if !due.After(time.Now()) || len(jobs) > 0 || missed != rounds || view.Runs[0].State != model.RunState(model.AppFinished) {
+		if !due.After(time.Now()) || len(jobs) > 0 || missed != rounds || view.Runs[0].State != model.RunState(model.JobFinished) {
 			c.Fatalf("got %+v and the extra jobs %v, want one job or reason for each minute, and %d outages", view.Runs, jobs, rounds)
 		}
 	})
@@ -135,7 +135,7 @@ func TestSimSchedule_KeepsItsUploadsAndSaysWhatARestoreLacks(t *testing.T) {
 				if a, ok := c.View().App(run.ID); !ok || a.Spec.ScheduledTime == "" || a.Spec.TimeZone != "Asia/Kathmandu" {
 					c.Fatalf("run: got %+v and %v, want a job with a scheduled time", a, err)
 				}
-				noError(c, cl.KillApp(ctx, run.ID, ""))
+				noError(c, cl.KillJob(ctx, run.ID, ""))
 			}
 		}
 		submit(false)

@@ -135,8 +135,8 @@ func (r *scheduleRig) submit(name, expr, zone string) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	spec := model.AppSpec{
-		Name: name, Kind: model.KindJob, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+	spec := model.JobSpec{
+		Name: name, Kind: model.KindBatch, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 	set := &replogv1.SetSchedule{Submission: codec.SubmissionToProto(model.Submission{App: &spec}), Cron: expr, TimeZone: zone, Advance: advance}
@@ -156,7 +156,7 @@ func (r *scheduleRig) change(name string, action model.ScheduleAction) {
 // endRun kills the active run, if any.
 func (r *scheduleRig) endRun(name string) {
 	for _, id := range r.fsm.View().UnfinishedJobs(annsJob(name)) {
-		r.must(&replogv1.Command{Kind: &replogv1.Command_KillApp{KillApp: &replogv1.KillApp{App: string(id)}}})
+		r.must(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
 	}
 }
 

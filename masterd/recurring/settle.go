@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// maxSettled bounds the jobs that one scan settles.
-	maxSettled       = 256
-	settleRetryDelay = time.Second
+	// maxChecks bounds the jobs that one scan checks.
+	maxChecks       = 256
+	checkRetryDelay = time.Second
 )
 
-// settleDue proposes SettleNamedJob for the jobs that are due to be checked for downtime or a recovery.
-func (l *loop) settleDue(ctx context.Context, s *scan) {
-	next, ok := s.view.NextSettleTick()
+// checkDue proposes CheckNamedJob for the jobs that are due to be checked for downtime or a recovery.
+func (l *loop) checkDue(ctx context.Context, s *scan) {
+	next, ok := s.view.NextCheckTick()
 	if !ok {
 		return
 	}
@@ -27,14 +27,14 @@ func (l *loop) settleDue(ctx context.Context, s *scan) {
 		return
 	}
 	var cmds []*replogv1.Command
-	for _, key := range s.view.NamedJobsToSettle(tick, maxSettled) {
-		settle := &replogv1.SettleNamedJob{Key: codec.JobKeyToProto(key)}
-		cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_SettleNamedJob{SettleNamedJob: settle}})
+	for _, key := range s.view.NamedJobsToCheck(tick, maxChecks) {
+		check := &replogv1.CheckNamedJob{Key: codec.JobKeyToProto(key)}
+		cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: check}})
 	}
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	if _, err := l.Node.ProposeAll(ctx, cmds); err != nil {
-		l.Log.Debug("failed to settle named jobs; retrying", "err", err)
-		s.wakeIn(settleRetryDelay)
+		l.Log.Debug("failed to check named jobs; retrying", "err", err)
+		s.wakeIn(checkRetryDelay)
 	}
 }

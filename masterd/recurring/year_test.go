@@ -97,7 +97,7 @@ func (s *yearSchedule) book(span model.Span, count int, state model.RunState) er
 }
 
 // follow books what a command has changed. Runs come from the job that it has created, and reasons from the entries.
-func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.App) error {
+func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.Job) error {
 	if after.Schedule.NextDueWall < before.Schedule.NextDueWall {
 		return s.followRewind(before, after)
 	}
@@ -189,9 +189,9 @@ func (y *year) observeCommand(before, after *fsm.View, cmd *replogv1.Command, re
 		if old == j || old == nil {
 			continue
 		}
-		var started *model.App
+		var started *model.Job
 		if codec.JobKeyFromProto(cmd.GetRunSchedule().GetKey()) == j.Key {
-			started, _ = after.App(res.App)
+			started, _ = after.App(res.Job)
 		}
 		if err := s.follow(old, j, started); err != nil && !y.t.Failed() {
 			y.t.Errorf("%q in %s at %s: %v", s.expr, s.zone, model.RFC3339(y.now()), err)

@@ -18,12 +18,12 @@ func TestSimEnforceMemory_WaitsForCapableWorker(t *testing.T) {
 		spec := testcluster.Sleepers("limited", 1)
 		spec.EnforceMemory = true
 		driver := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, ProcessSpec: spec.ProcessSpec}
-		app, appErr := c.Client().RegisterApp(t.Context(), spec)
+		app, appErr := c.Client().SubmitJob(t.Context(), spec)
 		submitted, err := c.Client().SubmitDriver(t.Context(), driver)
 		if err := errors.Join(appErr, err); err != nil {
 			t.Fatal(err)
 		}
-		for _, id := range []string{string(app.App), string(submitted.Driver)} {
+		for _, id := range []string{string(app.Job), string(submitted.Driver)} {
 			why, err := c.Client().Why(t.Context(), id)
 			if err != nil || len(why.Reasons) != 1 || why.Reasons[0].Code != api.WhyNoCapability {
 				t.Errorf("%s: got reasons %+v (%v), want %s", id, why.Reasons, err, api.WhyNoCapability)

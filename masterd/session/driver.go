@@ -156,7 +156,7 @@ func (s *driverSession) confirmLoop(ctx context.Context) error {
 				}
 			}
 			err := s.confirm(ctx, ids)
-			gone := command.IsRejected(err, model.RejectAppEnded, model.RejectUnknownExecutor, model.RejectUnknownApp)
+			gone := command.IsRejected(err, model.RejectJobEnded, model.RejectUnknownExecutor, model.RejectUnknownJob)
 			if err != nil && !gone {
 				return fmt.Errorf("confirm executors of %s: %w", s.hello.App, err)
 			}
@@ -171,7 +171,7 @@ func (s *driverSession) confirm(ctx context.Context, ids []model.ExecutorID) err
 	v := s.m.View()
 	slices.Sort(ids)
 	ids = slices.DeleteFunc(slices.Compact(ids), func(id model.ExecutorID) bool {
-		e, ok := v.Executor(model.ExecutorRef{App: s.hello.App, Executor: id})
+		e, ok := v.Executor(model.ExecutorRef{Job: s.hello.App, Executor: id})
 		return !ok || !e.State.CanBecome(model.ExecutorRunning)
 	})
 	if len(ids) == 0 {
@@ -282,7 +282,7 @@ func (s *driverSession) appendEnded(
 	v *fsm.View, id model.ExecutorID, changes []wire.DriverExecutor,
 ) []wire.DriverExecutor {
 	delete(s.sent, id)
-	return append(changes, s.describeEnded(v, model.ExecutorRef{App: s.hello.App, Executor: id}))
+	return append(changes, s.describeEnded(v, model.ExecutorRef{Job: s.hello.App, Executor: id}))
 }
 
 // sync sends pending changes. done is true once it has sent the application's final state.
@@ -313,7 +313,7 @@ func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
 	if ok && a.NeedsSession() {
 		return false, nil
 	}
-	final := &wire.DriverEnded{State: model.AppFailed, Reason: "application is no longer known to the cluster"}
+	final := &wire.DriverEnded{State: model.JobFailed, Reason: "application is no longer known to the cluster"}
 	if ok {
 		final = endOf(a)
 	}
@@ -322,9 +322,9 @@ func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
 
 // endOf returns the last message of a's sessions. A stopped SparkContext counts as FINISHED, so that
 // gateways do not stop a driver whose exit decides the outcome.
-func endOf(a *model.App) *wire.DriverEnded {
+func endOf(a *model.Job) *wire.DriverEnded {
 	if a.ContextStopped {
-		return &wire.DriverEnded{State: model.AppFinished, Reason: a.Reason}
+		return &wire.DriverEnded{State: model.JobFinished, Reason: a.Reason}
 	}
 	return &wire.DriverEnded{State: a.State, Reason: a.Reason}
 }

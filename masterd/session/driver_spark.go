@@ -73,17 +73,17 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 // worker has already signalled them; see model.StopAnnounce.
 func (s *workerSession) announceStop(ctx context.Context) error {
 	v := s.m.View()
-	byApp := map[model.AppID][]model.ExecutorID{}
+	byApp := map[model.JobID][]model.ExecutorID{}
 	v.WorkerExecutors(s.hello.Worker, func(e *model.Executor) bool {
-		if v.Policy(e.App).Stop == model.StopAnnounce && e.State.CanBecome(model.ExecutorKilling) {
-			byApp[e.App] = append(byApp[e.App], e.ID)
+		if v.Policy(e.Job).Stop == model.StopAnnounce && e.State.CanBecome(model.ExecutorKilling) {
+			byApp[e.Job] = append(byApp[e.Job], e.ID)
 		}
 		return true
 	})
 	for app, ids := range byApp {
 		cmd := command.KillExecutors(app, ids, "the worker is stopping")
 		cmd.Principal = string(s.hello.Worker)
-		if err := command.Commit(ctx, s.m.Node, cmd); err != nil && !command.IsRejected(err, model.RejectUnknownApp) {
+		if err := command.Commit(ctx, s.m.Node, cmd); err != nil && !command.IsRejected(err, model.RejectUnknownJob) {
 			return fmt.Errorf("kill the executors of %s on stopping worker %s: %w", app, s.hello.Worker, err)
 		}
 	}

@@ -20,22 +20,22 @@ import (
 func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 	m := newTestManager(t)
 	hello(t, m, 1)
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: "two", Kind: model.KindService, Executors: 2,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
-	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 		Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
 	}}})
-	p := model.Placement{App: app.App, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 64, Secret: "secret"}
+	p := model.Placement{Job: app.Job, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 64, Secret: "secret"}
 	commit(t, m, command.PlaceExecutors([]model.Placement{p, p}))
-	refs := []model.ExecutorRef{{App: app.App, Executor: 0}, {App: app.App, Executor: 1}}
-	changes, unwatch := m.Hub.WatchExecutors(app.App)
+	refs := []model.ExecutorRef{{Job: app.Job, Executor: 0}, {Job: app.Job, Executor: 1}}
+	changes, unwatch := m.Hub.WatchExecutors(app.Job)
 	defer unwatch()
 	changes.Drain(nil)
 	newSession := func() *driverSession {
-		return &driverSession{m: m, hello: wire.DriverHello{App: app.App}, sent: map[model.ExecutorID]uint64{}}
+		return &driverSession{m: m, hello: wire.DriverHello{App: app.Job}, sent: map[model.ExecutorID]uint64{}}
 	}
 	incremental, full := newSession(), newSession()
 	first := incremental.diffAll(m.View())
@@ -84,15 +84,15 @@ func (n *confirmRecorder) ProposeDeferred(_ context.Context, cmds []*replogv1.Co
 func TestDriverSession_ProposesOnlyConfirmationsWithAnEffect(t *testing.T) {
 	m := newTestManager(t)
 	hello(t, m, 1)
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: "two", Kind: model.KindService, Executors: 2,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
-	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 		Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
-	}}}).App
-	p := model.Placement{App: app, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 64, Secret: "secret"}
+	}}}).Job
+	p := model.Placement{Job: app, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 64, Secret: "secret"}
 	commit(t, m, command.PlaceExecutors([]model.Placement{p, p}))
 	commit(t, m, command.ConfirmExecutors(app, []model.ExecutorID{0}))
 	node := &confirmRecorder{Node: m.Node}

@@ -68,7 +68,7 @@ func inState(t *testing.T, c *testcluster.Cluster, id model.WorkerID, want model
 }
 
 // launched registers an application and reports its one executor as running.
-func launched(t *testing.T, c *testcluster.Cluster, w *testcluster.FakeWorker, spec model.AppSpec) model.ExecutorRef {
+func launched(t *testing.T, c *testcluster.Cluster, w *testcluster.FakeWorker, spec model.JobSpec) model.ExecutorRef {
 	t.Helper()
 	c.SubmitWithin(testTimeout, spec)
 	ref := w.Next("launch", testcluster.IsLaunch).Launch.Ref

@@ -27,7 +27,7 @@ const (
 	livenessIdle          = 250 * time.Millisecond // check interval otherwise
 	checksPerHeartbeat    = 4                      // checks per heartbeat, if that is more often than livenessIdle
 	stallNoticed          = 500 * time.Millisecond // a longer gap between checks is a process stall
-	stallSettles          = 20 * time.Millisecond  // to read queued heartbeats after a stall
+	stallReadDelay        = 20 * time.Millisecond  // to read queued heartbeats after a stall
 	confirmChecks         = 2                      // consecutive checks required before executors are LOST
 	overdueFifths         = 2                      // fifths of its interval by which an overdue heartbeat is late
 	maxProbeFailures      = 3                      // consecutive failed dial-backs that outweigh a successful one
@@ -106,7 +106,7 @@ func (m *Manager) RunLiveness(ctx context.Context) error {
 			m.Log.Warn("process stall detected; extending heartbeat deadlines",
 				"for", stalled.Round(time.Millisecond).String())
 		}
-		if stalled > 0 && watch.Sleep(ctx, stallSettles) != nil {
+		if stalled > 0 && watch.Sleep(ctx, stallReadDelay) != nil {
 			return nil
 		}
 		all := time.Since(lastFull) > watch.Tick-livenessTick/2 // tickers are not exact
@@ -490,7 +490,7 @@ func (d decision) changes(v *fsm.View) bool {
 // disconnect policy.
 func countExecutors(v *fsm.View, id model.WorkerID) (singletons, others int) {
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
-		if v.Policy(e.App).Singleton {
+		if v.Policy(e.Job).Singleton {
 			singletons++
 		} else {
 			others++

@@ -16,7 +16,7 @@ const driverSecondDial = time.Second
 
 // lostDriver identifies an application that must fail because its driver is lost.
 type lostDriver struct {
-	app    model.AppID
+	app    model.JobID
 	reason string
 }
 
@@ -114,14 +114,14 @@ func (m *Manager) driverRefuses(ctx context.Context, s *driverState, addr string
 func (m *Manager) massDriverFailure() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	known := func(app model.AppID) bool { return m.drivers[app] != nil }
+	known := func(app model.JobID) bool { return m.drivers[app] != nil }
 	return m.lostDrivers.mass(known, len(m.drivers), massFloorDrivers, time.Now())
 }
 
 // failDriver fails the application of a lost driver.
 func (m *Manager) failDriver(ctx context.Context, d lostDriver) error {
-	err := command.Commit(ctx, m.Node, command.FinishApp(d.app, model.AppFailed, d.reason, model.ExitDriverLost))
-	if command.IsRejected(err, model.RejectAppEnded, model.RejectUnknownApp) {
+	err := command.Commit(ctx, m.Node, command.FinishApp(d.app, model.JobFailed, d.reason, model.ExitDriverLost))
+	if command.IsRejected(err, model.RejectJobEnded, model.RejectUnknownJob) {
 		return nil
 	}
 	return err

@@ -65,7 +65,7 @@ func TestProbe_RefusedPortsReplaceExecutors(t *testing.T) {
 		cl := c.Client()
 		a, b := c.NewFakeWorker("worker-a"), c.NewFakeWorker("worker-b")
 		a.Connect()
-		app, err := cl.RegisterApp(ctx, testcluster.Sleepers("one", 1))
+		app, err := cl.SubmitJob(ctx, testcluster.Sleepers("one", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestProbe_RefusedPortsReplaceExecutors(t *testing.T) {
 		began := time.Now()
 		a.Die()
 		launch := b.Next("launch of the replacement", testcluster.IsLaunch).Launch
-		if want := (model.ExecutorRef{App: app.App, Executor: 1}); launch.Ref != want {
+		if want := (model.ExecutorRef{Job: app.Job, Executor: 1}); launch.Ref != want {
 			t.Errorf("got launch of %s, want %s", launch.Ref, want)
 		}
 		t.Logf("replacement requested %s after the crash", time.Since(began).Round(time.Millisecond))
@@ -100,7 +100,7 @@ func TestProbe_SingletonWaitsForLease(t *testing.T) {
 
 		w.Die()
 		cut := time.Now()
-		if got := other.Next("launch", testcluster.IsLaunch).Launch.Ref; got.App != many.App {
+		if got := other.Next("launch", testcluster.IsLaunch).Launch.Ref; got.Job != many.Job {
 			t.Fatalf("%s was launched first, want the replacement of %s", got, many)
 		}
 		if took := time.Since(cut); took > timeout/2 {
@@ -112,7 +112,7 @@ func TestProbe_SingletonWaitsForLease(t *testing.T) {
 		if got := workerOf(t, m, w.ID); got.State != model.WorkerUnreachable {
 			t.Errorf("the worker is %s (%s), want it UNREACHABLE", got.State, got.StateReason)
 		}
-		if got := other.Next("launch of the singleton", testcluster.IsLaunch).Launch.Ref; got.App != one.App {
+		if got := other.Next("launch of the singleton", testcluster.IsLaunch).Launch.Ref; got.Job != one.Job {
 			t.Fatalf("%s was launched, want the replacement of %s", got, one)
 		}
 		if took := w.Silence(); took < timeout {
@@ -157,7 +157,7 @@ func TestScheduler_SkipsOverdueWorker(t *testing.T) {
 		if state := workerOf(t, m, w.ID).State; state != model.WorkerAlive {
 			t.Errorf("worker is %s, want ALIVE", state)
 		}
-		if _, err := c.Client().RegisterApp(ctx, testcluster.Sleepers("one", 1)); err != nil {
+		if _, err := c.Client().SubmitJob(ctx, testcluster.Sleepers("one", 1)); err != nil {
 			t.Fatal(err)
 		}
 		for range 20 { // each wakes the scheduler
@@ -185,7 +185,7 @@ func TestScheduler_SkipsStoppingWorker(t *testing.T) {
 		if !m.Runner.Current().Sessions.WorkerBlocked(w.ID) {
 			t.Error("worker is not blocked")
 		}
-		if _, err := c.Client().RegisterApp(ctx, testcluster.Sleepers("one", 1)); err != nil {
+		if _, err := c.Client().SubmitJob(ctx, testcluster.Sleepers("one", 1)); err != nil {
 			t.Fatal(err)
 		}
 		other := c.NewFakeWorker("worker-b")
@@ -215,7 +215,7 @@ func TestScheduler_ExcludesWorkerAfterLostLaunch(t *testing.T) {
 		_, ctx := startOne(t, c)
 		cl := c.Client()
 		w := c.StartFakeWorker("worker-a")
-		if _, err := cl.RegisterApp(ctx, testcluster.Sleepers("one", 1)); err != nil {
+		if _, err := cl.SubmitJob(ctx, testcluster.Sleepers("one", 1)); err != nil {
 			t.Fatal(err)
 		}
 		ref := w.Next("launch", testcluster.IsLaunch).Launch.Ref

@@ -77,7 +77,7 @@ type Leader struct {
 	// Schedule is notified when a worker's eligibility for placements changes.
 	Schedule watch.Notifier
 	// Shield calls fn and quarantines the application if fn panics.
-	Shield func(app model.AppID, what string, fn func())
+	Shield func(app model.JobID, what string, fn func())
 	// NotLeader returns the error that redirects a peer after the term has ended.
 	NotLeader func() error
 }
@@ -97,9 +97,9 @@ type Manager struct {
 
 	mu            sync.Mutex
 	workers       map[model.WorkerID]*workerState
-	drivers       map[model.AppID]*driverState
+	drivers       map[model.JobID]*driverState
 	lostWorkers   departures[model.WorkerID]
-	lostDrivers   departures[model.AppID]
+	lostDrivers   departures[model.JobID]
 	trackedAt     uint64        // state index of the last scan for untracked workers and drivers
 	massUntil     time.Duration // when the mass-failure guard lifts, on clock
 	overloadUntil time.Duration // when the overload guard lifts, on clock
@@ -116,9 +116,9 @@ func NewManager(ctx context.Context, cfg Config, deps Deps, leader Leader) *Mana
 		dials:       make(chan struct{}, maxDialBacks),
 		merges:      make(chan struct{}, maxMerges),
 		workers:     make(map[model.WorkerID]*workerState),
-		drivers:     make(map[model.AppID]*driverState),
+		drivers:     make(map[model.JobID]*driverState),
 		lostWorkers: make(departures[model.WorkerID]),
-		lostDrivers: make(departures[model.AppID]),
+		lostDrivers: make(departures[model.JobID]),
 	}
 	m.rebuild(m.View()) //nolint:contextcheck // probes use m.ctx
 	return m

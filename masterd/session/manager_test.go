@@ -54,7 +54,7 @@ func newTestManager(t *testing.T) *Manager {
 		WorkerUnreachableTimeout: time.Minute, SingletonLease: 10 * time.Second,
 	}, Deps{Node: node, View: node.fsm.View, Hub: node.hub}, Leader{
 		Term: 1, Log: hclog.NewNullLogger(), Schedule: watch.NewNotifier(),
-		Shield: func(_ model.AppID, _ string, fn func()) { fn() },
+		Shield: func(_ model.JobID, _ string, fn func()) { fn() },
 	})
 	m.closing = true
 	commit(t, m, command.InitCluster(model.ClusterIdentity{ID: "test", Epoch: 1, EpochID: 7}, model.DefaultSettings()))

@@ -46,7 +46,7 @@ type workerState struct {
 
 // driverState is the equivalent of workerState for an application's driver.
 type driverState struct {
-	app           model.AppID
+	app           model.JobID
 	session       context.CancelFunc
 	gen           uint64
 	lastHeartbeat time.Duration
@@ -81,7 +81,7 @@ func (m *Manager) trackNewWorkersLocked(v *fsm.View) {
 
 // trackNewDriversLocked starts timeouts for drivers that have not opened a session yet.
 func (m *Manager) trackNewDriversLocked(v *fsm.View) {
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		m.Shield(a.ID, "driver tracking", func() {
 			if a.NeedsSession() {
 				m.driverStateLocked(a.ID)
@@ -103,7 +103,7 @@ func (m *Manager) workerStateLocked(id model.WorkerID) *workerState {
 }
 
 // driverStateLocked returns the driver's state, creating it if needed.
-func (m *Manager) driverStateLocked(app model.AppID) *driverState {
+func (m *Manager) driverStateLocked(app model.JobID) *driverState {
 	s := m.drivers[app]
 	if s == nil {
 		s = &driverState{app: app, lastHeartbeat: m.clock.now(), detached: watch.NewSignal()}
@@ -231,7 +231,7 @@ func (m *Manager) recordWorkerHeartbeat(id model.WorkerID, heartbeat uint64) {
 	}
 }
 
-func (m *Manager) recordDriverHeartbeat(app model.AppID) {
+func (m *Manager) recordDriverHeartbeat(app model.JobID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.driverStateLocked(app).lastHeartbeat = m.clock.now()

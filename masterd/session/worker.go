@@ -33,7 +33,7 @@ func (m *Manager) WorkerSession(ctx context.Context, stream rpc.WorkerSessionStr
 			m: m, stream: stream, hello: *hello.Hello, cancel: cancel, reported: hello.Hello.ReportSeq,
 			out:     make(chan []wire.WorkerDown, sessionOutbound),
 			reports: make(chan wire.WorkerReport, sessionReports),
-			apps:    make(map[model.AppID]int),
+			apps:    make(map[model.JobID]int),
 			open:    make(map[model.ExecutorRef]sentRequests),
 		}
 		return ws.serve(ctx)
@@ -42,7 +42,7 @@ func (m *Manager) WorkerSession(ctx context.Context, stream rpc.WorkerSessionStr
 
 // workerSession is the leader's side of a worker session. Launch and kill requests are
 // level-triggered: the session compares the replicated state with what it has sent. syncLoop owns
-// apps, open, scan, purging and unsettled.
+// apps, open, scan, purging and mustPoll.
 type workerSession struct {
 	m       *Manager
 	stream  rpc.WorkerSessionStream
@@ -61,13 +61,13 @@ type workerSession struct {
 	// open holds the worker's unfinished executors as of the last sync.
 	open map[model.ExecutorRef]sentRequests
 	// apps holds the applications that still need an AppEnded notice, with their counts in open.
-	apps map[model.AppID]int
+	apps map[model.JobID]int
 	scan uint64 // number of the last full scan
 	// purging is the generation of the latest removal of a user that this session has told the worker to purge.
 	purging int64
-	// unsettled means that the session must poll: a request may need resending, or an application
+	// mustPoll is set while a request may need resending, or an application
 	// with no executors here may terminate.
-	unsettled bool
+	mustPoll bool
 }
 
 // sentRequests records when requests for an executor were last sent.
@@ -168,7 +168,7 @@ func (s *workerSession) register(ctx context.Context) (reregister string, err er
 		return "", fmt.Errorf("register worker %s: %w", s.hello.Worker, err)
 	}
 	for _, r := range s.hello.Inventory {
-		s.apps[r.Ref.App] = 0
+		s.apps[r.Ref.Job] = 0
 	}
 	for _, a := range s.hello.Apps {
 		s.apps[a] = 0
@@ -313,15 +313,15 @@ func (s *workerSession) killOrphans(ctx context.Context, reports []model.Executo
 			continue
 		}
 		reason := "unknown to the cluster"
-		if a, ok := v.App(r.Ref.App); ok && a.State.Terminal() {
+		if a, ok := v.App(r.Ref.Job); ok && a.State.Terminal() {
 			reason = "application terminated"
-		} else if ok || model.IsDriver(r.Ref.App) {
+		} else if ok || model.IsDriver(r.Ref.Job) {
 			reason = "abandoned by the cluster"
 		}
 		req := killRequest(v, s.fence(v), r.Ref, reason)
 		// Its replacement may be running, and the delay of singletons after a restore relies on this bound.
 		req.GraceMs = min(req.GraceMs, model.DefaultKillGraceMs)
-		if v.Policy(r.Ref.App).Stop == model.StopFence {
+		if v.Policy(r.Ref.Job).Stop == model.StopFence {
 			req.GraceMs = min(req.GraceMs, model.DriverFenceGraceMs)
 		}
 		if err := s.push(ctx, wire.WorkerDown{Kill: req}); err != nil {
@@ -346,9 +346,9 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 			return err
 		}
 		now := time.Now()
-		needsEarlierScan := s.unsettled && at.Sub(now) > watch.Tick
+		needsEarlierScan := s.mustPoll && at.Sub(now) > watch.Tick
 		if due || at.IsZero() || needsEarlierScan {
-			at = now.Add(watch.Interval(s.unsettled))
+			at = now.Add(watch.Interval(s.mustPoll))
 		}
 		why := watch.Await(ctx, time.Until(at), changes.Notifier, nil)
 		if why == watch.ByCancel {
@@ -415,7 +415,7 @@ func (o *syncPass) purge() {
 // diffAll checks all the worker's unfinished executors and tracked applications.
 func (o *syncPass) diffAll() {
 	s := o.s
-	s.unsettled = false
+	s.mustPoll = false
 	s.scan++
 	for id := range s.apps {
 		s.apps[id] = 0
@@ -445,10 +445,10 @@ func (o *syncPass) diff(refs []model.ExecutorRef) {
 		}
 		if _, was := s.open[ref]; was {
 			delete(s.open, ref)
-			s.apps[ref.App]--
+			s.apps[ref.Job]--
 		}
-		if _, known := s.apps[ref.App]; known {
-			o.notifyIfEnded(ref.App)
+		if _, known := s.apps[ref.Job]; known {
+			o.notifyIfEnded(ref.Job)
 		}
 	}
 }
@@ -458,16 +458,16 @@ func (o *syncPass) request(e *model.Executor) {
 	s, ref := o.s, e.Ref()
 	had, known := s.open[ref]
 	if !known || had.scan != s.scan {
-		s.apps[ref.App]++
+		s.apps[ref.Job]++
 		had.scan = s.scan
 	}
 	if e.State == model.ExecutorPlaced || e.State == model.ExecutorKilling {
-		s.unsettled = true
+		s.mustPoll = true
 	}
-	s.m.Shield(ref.App, "executor sync", func() {
+	s.m.Shield(ref.Job, "executor sync", func() {
 		switch {
 		case o.worker.State != model.WorkerRestarting && o.launchDue(e, had):
-			if spec, ok := launchSpec(o.v, e.App); ok {
+			if spec, ok := launchSpec(o.v, e.Job); ok {
 				had.launched = o.now
 				had.locked = spec.PythonLock != ""
 				launch := s.launch(o.fence, spec, e)
@@ -487,7 +487,7 @@ func (o *syncPass) request(e *model.Executor) {
 // launchDue reports whether the worker may lack e's launch request, or the Python lock that completes it.
 func (o *syncPass) launchDue(e *model.Executor, had sentRequests) bool {
 	if e.State == model.ExecutorLaunching && e.PID == 0 && !had.locked {
-		_, lock := o.v.Python(e.App)
+		_, lock := o.v.Python(e.Job)
 		return lock != ""
 	}
 	return e.State == model.ExecutorPlaced && o.now.Sub(had.launched) >= resendInterval
@@ -501,14 +501,14 @@ const sparkDecommissionGrace = 90 * time.Second
 // off. It gets no more tasks, so it would otherwise idle until the drain's deadline, or for ever after
 // an undrain. A preempted executor has its own grace.
 func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
-	if o.v.Policy(e.App).Drain != model.DrainDecommission || e.PreemptTick > 0 {
+	if o.v.Policy(e.Job).Drain != model.DrainDecommission || e.PreemptTick > 0 {
 		return
 	}
 	if had.decommissioning.IsZero() {
 		had.decommissioning = o.now
 	}
 	if o.now.Sub(had.decommissioning) < sparkDecommissionGrace {
-		o.s.unsettled = true
+		o.s.mustPoll = true
 		return
 	}
 	had.decommissioned = true
@@ -520,14 +520,14 @@ func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
 
 // notifyIfEnded adds an AppEnded notice, once per session, when an application has terminated and
 // has no executors left on the worker.
-func (o *syncPass) notifyIfEnded(id model.AppID) {
+func (o *syncPass) notifyIfEnded(id model.JobID) {
 	if o.s.apps[id] > 0 {
 		return
 	}
 	a, ok := o.v.App(id)
 	appActive := ok && !a.State.Terminal()
 	if appActive || driverActive(o.v, id) {
-		o.s.unsettled = true // the worker watch does not fire when the application terminates
+		o.s.mustPoll = true // the worker watch does not fire when the application terminates
 		return
 	}
 	delete(o.s.apps, id)
@@ -536,10 +536,10 @@ func (o *syncPass) notifyIfEnded(id model.AppID) {
 
 func (s *workerSession) launch(fence wire.Fence, spec wire.LaunchSpec, e *model.Executor) *wire.LaunchRequest {
 	index := 0
-	if e.Job != nil {
-		index = e.Job.Index
+	if e.Batch != nil {
+		index = e.Batch.Index
 	}
-	policy := s.m.View().Policy(e.App)
+	policy := s.m.View().Policy(e.Job)
 	var sparkSecret model.Secret
 	if spec.UsesSpark() {
 		sparkSecret = s.m.SparkSecret(e.Ref())
@@ -547,7 +547,7 @@ func (s *workerSession) launch(fence wire.Fence, spec wire.LaunchSpec, e *model.
 	return &wire.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Index: index, Profile: e.Profile, SparkSecret: sparkSecret,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, OverheadMiB: s.m.View().OverheadMiB(e), Resources: e.Resources,
-		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()), Owner: s.m.View().VerifiedOwner(e.App),
+		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()), Owner: s.m.View().VerifiedOwner(e.Job),
 		StopIfIsolated: policy.StopsIfIsolated,
 		LogTicket:      wire.LogTicket(s.m.View().TicketKey(), e.Worker, e.Ref()),
 		HeapLimitMiB:   heapLimitMiB(s.m.View(), &spec, e),
@@ -621,7 +621,7 @@ func (s *workerSession) drain(ctx context.Context, t model.DrainTerms) error {
 }
 
 func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason string) *wire.KillRequest {
-	spec, _ := launchSpec(v, ref.App)
+	spec, _ := launchSpec(v, ref.Job)
 	if e, ok := v.Executor(ref); ok && e.PreemptTick > 0 { // its owner must not keep the claimant waiting
 		spec.KillGraceMs = min(spec.KillGraceMs, v.Settings().KillGraceMs)
 	}
@@ -634,7 +634,7 @@ func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason st
 // its maximum runtime. The worker then retains its output as that of a failure. Other kills do not
 // qualify: their output would displace that of the executor that actually failed.
 func overtime(v *fsm.View, ref model.ExecutorRef) bool {
-	if d, ok := v.Driver(model.DriverID(ref.App)); ok {
+	if d, ok := v.Driver(model.DriverID(ref.Job)); ok {
 		if d.Ref() != ref {
 			return false // an earlier attempt
 		}
@@ -642,13 +642,13 @@ func overtime(v *fsm.View, ref model.ExecutorRef) bool {
 		wasKilled := d.State == model.DriverFailed && d.Overtime(d.EndedTick)
 		return beingKilled || wasKilled
 	}
-	a, ok := v.App(ref.App)
-	return ok && a.State == model.AppFailed && a.Overtime(a.EndedTick)
+	a, ok := v.App(ref.Job)
+	return ok && a.State == model.JobFailed && a.Overtime(a.EndedTick)
 }
 
 // launchSpec returns the spec for the processes of an application or a cluster-mode driver. Its kill
 // grace is set even if owner is unknown.
-func launchSpec(v *fsm.View, owner model.AppID) (spec wire.LaunchSpec, found bool) {
+func launchSpec(v *fsm.View, owner model.JobID) (spec wire.LaunchSpec, found bool) {
 	if d, ok := v.Driver(model.DriverID(owner)); ok {
 		spec = wire.LaunchSpec{ProcessSpec: d.Spec.ProcessSpec, Kind: model.KindDriver}
 		found = true
@@ -674,7 +674,7 @@ func launchSpec(v *fsm.View, owner model.AppID) (spec wire.LaunchSpec, found boo
 }
 
 // driverActive reports whether owner is a cluster-mode driver that has not terminated.
-func driverActive(v *fsm.View, owner model.AppID) bool {
+func driverActive(v *fsm.View, owner model.JobID) bool {
 	d, ok := v.Driver(model.DriverID(owner))
 	return ok && !d.State.Terminal()
 }

@@ -26,17 +26,17 @@ func TestWorkerSession_LaunchAndKill(t *testing.T) {
 		if welcome.Fence.Term == 0 || welcome.Fence.Cluster.IsZero() || welcome.Fence.Incarnation != 1 {
 			t.Errorf("got fence %+v, want term, cluster and incarnation 1", welcome.Fence)
 		}
-		app, err := cl.RegisterApp(ctx, testcluster.Sleepers("one", 1))
+		app, err := cl.SubmitJob(ctx, testcluster.Sleepers("one", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
 		launch := w.Next("launch", testcluster.IsLaunch).Launch
-		want := model.ExecutorRef{App: app.App, Executor: 0}
+		want := model.ExecutorRef{Job: app.Job, Executor: 0}
 		if launch.Ref != want || launch.Secret == "" || launch.Cores != 1 {
 			t.Fatalf("got launch %+v, want %s with a secret and one core", launch, want)
 		}
 		w.Report(testcluster.RunningReport(launch.Ref))
-		if err := cl.KillApp(ctx, app.App, "enough"); err != nil {
+		if err := cl.KillJob(ctx, app.Job, "enough"); err != nil {
 			t.Fatal(err)
 		}
 		kill := w.Next("kill", testcluster.IsKill).Kill
@@ -59,7 +59,7 @@ func TestWorkerSession_ReconnectKeepsExecutors(t *testing.T) {
 		m, ctx := startOne(t, c)
 		cl := c.Client()
 		w := c.StartFakeWorker("worker-a")
-		if _, err := cl.RegisterApp(ctx, testcluster.Sleepers("one", 1)); err != nil {
+		if _, err := cl.SubmitJob(ctx, testcluster.Sleepers("one", 1)); err != nil {
 			t.Fatal(err)
 		}
 		ref := w.Next("launch", testcluster.IsLaunch).Launch.Ref
@@ -84,7 +84,7 @@ func TestWorkerSession_RejectsStaleHello(t *testing.T) {
 		m, ctx := startOne(t, c)
 		cl := c.Client()
 		w := c.StartFakeWorker("worker-a")
-		if _, err := cl.RegisterApp(ctx, testcluster.Sleepers("one", 1)); err != nil {
+		if _, err := cl.SubmitJob(ctx, testcluster.Sleepers("one", 1)); err != nil {
 			t.Fatal(err)
 		}
 		ref := w.Next("launch", testcluster.IsLaunch).Launch.Ref
@@ -129,7 +129,7 @@ func TestWorkerSession_ReportGapIsNotAcked(t *testing.T) {
 		_, ctx := startOne(t, c)
 		cl := c.Client()
 		w := c.StartFakeWorker("worker-a")
-		if _, err := cl.RegisterApp(ctx, testcluster.Sleepers("one", 1)); err != nil {
+		if _, err := cl.SubmitJob(ctx, testcluster.Sleepers("one", 1)); err != nil {
 			t.Fatal(err)
 		}
 		ref := w.Next("launch", testcluster.IsLaunch).Launch.Ref
@@ -152,7 +152,7 @@ func TestWorkerSession_KillsOrphan(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		startOne(t, c)
 		w := c.NewFakeWorker("worker-a")
-		orphan := model.ExecutorRef{App: "app-20261130061500-0099", Executor: 3}
+		orphan := model.ExecutorRef{Job: "app-20261130061500-0099", Executor: 3}
 		w.Connect(testcluster.RunningReport(orphan))
 		if kill := w.Next("kill", testcluster.IsKill).Kill; kill.Ref != orphan {
 			t.Fatalf("got kill of %s, want %s", kill.Ref, orphan)
@@ -168,7 +168,7 @@ func TestWorkerSession_OrphanGetsNoLongGrace(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := c.NewFakeWorker("worker-a")
-		w.Connect(testcluster.RunningReport(model.ExecutorRef{App: "app-20261130061500-0099", Executor: 3}))
+		w.Connect(testcluster.RunningReport(model.ExecutorRef{Job: "app-20261130061500-0099", Executor: 3}))
 		if got := w.Next("kill", testcluster.IsKill).Kill.GraceMs; got != model.DefaultKillGraceMs {
 			t.Errorf("got a grace of %d ms, want %d", got, model.DefaultKillGraceMs)
 		}
@@ -229,7 +229,7 @@ func TestWorkerSession_RejectsForeignCluster(t *testing.T) {
 		stream := newBlockedStream[wire.WorkerDown](t, wire.WorkerUp{Hello: &wire.WorkerHello{
 			Worker: "worker-a", Incarnation: 3, BootID: "boot", Cluster: before, HighestTerm: 900,
 			Offer:     model.Offer{Hostname: "127.0.0.1", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:1", Cores: 1, MemoryMiB: 512},
-			Inventory: []model.ExecutorReport{testcluster.RunningReport(model.ExecutorRef{App: "app-20261130061500-0099"})},
+			Inventory: []model.ExecutorReport{testcluster.RunningReport(model.ExecutorRef{Job: "app-20261130061500-0099"})},
 		}}, 0)
 		err := m.Runner.WorkerSession(ctx, stream)
 		if !errors.Is(err, model.ErrForeignCluster) {
@@ -283,7 +283,7 @@ func TestSimWorkerSession_ResendsWhileIdle(t *testing.T) {
 		time.Sleep(5 * time.Second) // let all loops go idle
 		submitted := time.Now()
 		app := c.SubmitWithin(5*time.Second, testcluster.Sleepers("lost", 1))
-		launch := func(d wire.WorkerDown) bool { return d.Launch != nil && d.Launch.Ref.App == app }
+		launch := func(d wire.WorkerDown) bool { return d.Launch != nil && d.Launch.Ref.Job == app }
 		c.Until("three launch requests", 4*resendInterval, func() error {
 			if n := len(full.Arrivals(launch)); n < 3 {
 				return fmt.Errorf("got %d", n)
@@ -298,12 +298,12 @@ func TestSimWorkerSession_ResendsWhileIdle(t *testing.T) {
 			last = at
 		}
 
-		empty.Hello.Apps = []model.AppID{app}
+		empty.Hello.Apps = []model.JobID{app}
 		empty.Connect()
 		time.Sleep(5 * time.Second)
 		cl := c.Client()
 		killed := time.Now()
-		if err := cl.KillApp(context.Background(), app, "the test ends it"); err != nil {
+		if err := cl.KillJob(context.Background(), app, "the test ends it"); err != nil {
 			t.Fatal(err)
 		}
 		over := func(d wire.WorkerDown) bool { return d.AppEnded != nil && d.AppEnded.App == app }
@@ -381,16 +381,16 @@ func TestSession_CancelWithBlockedPeer(t *testing.T) {
 		m, ctx := startOne(t, c)
 		spec := testcluster.Sleepers("driver", 1)
 		spec.Kind, spec.Command, spec.DriverAddr = model.KindTasks, model.Command{}, "127.0.0.1:1"
-		app, err := c.Client().RegisterApp(ctx, spec)
+		app, err := c.Client().SubmitJob(ctx, spec)
 		if err != nil {
 			t.Fatal(err)
 		}
 		worker := newBlockedStream[wire.WorkerDown](t, wire.WorkerUp{Hello: &wire.WorkerHello{
 			Worker: "worker-a", Incarnation: 1, BootID: "boot",
 			Offer:     model.Offer{Hostname: "127.0.0.1", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:1", Cores: 1, MemoryMiB: 512},
-			Inventory: []model.ExecutorReport{testcluster.RunningReport(model.ExecutorRef{App: "app-20261130061500-0099"})},
+			Inventory: []model.ExecutorReport{testcluster.RunningReport(model.ExecutorRef{Job: "app-20261130061500-0099"})},
 		}}, 1)
-		driver := newBlockedStream[wire.DriverDown](t, wire.DriverUp{Hello: &wire.DriverHello{App: app.App, Token: app.Token}}, 0)
+		driver := newBlockedStream[wire.DriverDown](t, wire.DriverUp{Hello: &wire.DriverHello{App: app.Job, Token: app.Token}}, 0)
 		for _, tc := range []struct {
 			name    string
 			serve   func(context.Context) error

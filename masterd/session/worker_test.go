@@ -46,11 +46,11 @@ func TestWorkerSession_RequestsFollowViewOrder(t *testing.T) {
 	s := &workerSession{
 		m: m, hello: wire.WorkerHello{Worker: workerID, Incarnation: 1},
 		out:  make(chan []wire.WorkerDown),
-		apps: make(map[model.AppID]int),
+		apps: make(map[model.JobID]int),
 		open: make(map[model.ExecutorRef]sentRequests),
 	}
 	for n := range ended {
-		s.apps[model.AppID(fmt.Sprintf("app-20261130061500-%04d", 100+n))] = 0
+		s.apps[model.JobID(fmt.Sprintf("app-20261130061500-%04d", 100+n))] = 0
 	}
 	done := make(chan error, 2)
 	go func() { done <- s.sync(ctx, nil, true) }()
@@ -59,7 +59,7 @@ func TestWorkerSession_RequestsFollowViewOrder(t *testing.T) {
 	if err := command.Commit(ctx, m.Node, markCommand(decision{worker: workerOf(t, m), state: model.WorkerUnreachable, reason: "moves the index"})); err != nil {
 		t.Fatal(err)
 	}
-	orphan := running(model.ExecutorRef{App: "app-20261130061500-0099", Executor: 3})
+	orphan := running(model.ExecutorRef{Job: "app-20261130061500-0099", Executor: 3})
 	go func() { done <- s.killOrphans(ctx, []model.ExecutorReport{orphan}) }()
 	highest := first.ViewIndex
 	for left := ended + 1 - len(requests); left > 0; left -= len(requests) { // +1 for the kill
@@ -91,18 +91,18 @@ func runSparkExecutor(t *testing.T) (*Manager, *workerSession) {
 	t.Helper()
 	m := newTestManager(t)
 	hello(t, m, 1)
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: "job", Kind: model.KindSpark, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
 		DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "one"},
 	}
-	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 		Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
-	}}}).App
-	commit(t, m, command.PlaceExecutors([]model.Placement{{App: app, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 512, Secret: "secret"}}))
+	}}}).Job
+	commit(t, m, command.PlaceExecutors([]model.Placement{{Job: app, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 512, Secret: "secret"}}))
 	commit(t, m, command.ReportExecutors(workerID, wire.WorkerReport{
-		Incarnation: 1, Seq: 1, Executors: []model.ExecutorReport{running(model.ExecutorRef{App: app})},
+		Incarnation: 1, Seq: 1, Executors: []model.ExecutorReport{running(model.ExecutorRef{Job: app})},
 	}))
-	return m, &workerSession{m: m, hello: wire.WorkerHello{Worker: workerID}, apps: map[model.AppID]int{}, open: map[model.ExecutorRef]sentRequests{}}
+	return m, &workerSession{m: m, hello: wire.WorkerHello{Worker: workerID}, apps: map[model.JobID]int{}, open: map[model.ExecutorRef]sentRequests{}}
 }
 
 // The setting preempt_grace may be longer than the grace of a drain.

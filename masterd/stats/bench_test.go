@@ -100,7 +100,7 @@ func BenchmarkSave_FullHistory(b *testing.B) {
 		for i := range int64(points) {
 			j.add(i*finestStepMs, record(1234), points)
 		}
-		s.jobs[model.AppID(id)] = j
+		s.jobs[model.JobID(id)] = j
 	}
 	held := heapMiB() - before
 	b.ReportAllocs()

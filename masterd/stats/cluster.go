@@ -68,7 +68,7 @@ func allocationAt(v *fsm.View) allocation {
 		queues.add(t.Queue, cores, memoryMiB)
 		users.add(cmp.Or(t.User, "unknown"), cores, memoryMiB)
 	}
-	v.ActiveApps(func(app *model.App) bool {
+	v.ActiveApps(func(app *model.Job) bool {
 		if app.CoresGranted > 0 {
 			hold(app.Tenant(), app.CoresGranted, app.MemoryGrantedMiB)
 		}

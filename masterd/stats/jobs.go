@@ -102,7 +102,7 @@ func (j *jobSeries) weight() (total int64) {
 }
 
 // recordJobs extends the series of the active jobs. One that has no process now is allocated and uses nothing.
-func (s *Store) recordJobs(v *fsm.View, sums map[model.AppID]*jobSum, now time.Time, wallMs int64) {
+func (s *Store) recordJobs(v *fsm.View, sums map[model.JobID]*jobSum, now time.Time, wallMs int64) {
 	type update struct {
 		series *jobSeries
 		total  *jobSum
@@ -113,7 +113,7 @@ func (s *Store) recordJobs(v *fsm.View, sums map[model.AppID]*jobSum, now time.T
 	s.seriesMu.Lock()
 	defer s.seriesMu.Unlock()
 	idle := &jobSum{}
-	activeJobs(v, func(id model.AppID, submittedMs int64) {
+	activeJobs(v, func(id model.JobID, submittedMs int64) {
 		total, j := sums[id], s.jobs[id]
 		if total == nil {
 			total = idle
@@ -141,13 +141,13 @@ func (s *Store) recordJobs(v *fsm.View, sums map[model.AppID]*jobSum, now time.T
 }
 
 // activeJobs visits the active cluster-mode drivers, and the active applications that are jobs of their own.
-func activeJobs(v *fsm.View, visit func(id model.AppID, submittedMs int64)) {
+func activeJobs(v *fsm.View, visit func(id model.JobID, submittedMs int64)) {
 	v.ActiveDrivers(func(d *model.Driver) bool {
 		visit(d.ID.Owner(), d.SubmittedWall)
 		return true
 	})
-	v.ActiveApps(func(a *model.App) bool {
-		if a.Spec.JobDriver() == "" {
+	v.ActiveApps(func(a *model.Job) bool {
+		if a.Spec.MergedInto() == "" {
 			visit(a.ID, a.SubmittedWall)
 		}
 		return true
@@ -163,8 +163,8 @@ func (s *Store) sweep() {
 	s.seriesMu.Lock()
 	defer s.seriesMu.Unlock()
 	v := s.deps.View() // under the lock, so that no series is newer
-	kept := make(map[model.AppID]*jobSeries, len(s.jobs))
-	activeJobs(v, func(id model.AppID, submittedMs int64) {
+	kept := make(map[model.JobID]*jobSeries, len(s.jobs))
+	activeJobs(v, func(id model.JobID, submittedMs int64) {
 		if j := s.jobs[id]; j != nil && j.SubmittedMs == submittedMs {
 			kept[id] = j
 		}
@@ -190,7 +190,7 @@ func (s *Store) sweep() {
 
 // JobSeries returns the life of a job in at most 240 points, oldest first. id is that of the cluster-mode driver,
 // if there is one. It returns nil if the job has had no sample.
-func (s *Store) JobSeries(id model.AppID) []api.Point {
+func (s *Store) JobSeries(id model.JobID) []api.Point {
 	submittedMs := submittedAt(s.deps.View(), id)
 	s.seriesMu.Lock()
 	defer s.seriesMu.Unlock()
@@ -206,7 +206,7 @@ func (s *Store) JobSeries(id model.AppID) []api.Point {
 }
 
 // submittedAt returns when a job was submitted, or -1 if it is unknown.
-func submittedAt(v *fsm.View, id model.AppID) int64 {
+func submittedAt(v *fsm.View, id model.JobID) int64 {
 	if a, ok := v.App(id); ok {
 		return a.SubmittedWall
 	}

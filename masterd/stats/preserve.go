@@ -40,7 +40,7 @@ var errCorrupt = errors.New("the series are corrupt")
 type page struct {
 	Cluster string
 	Rings   [][]slot
-	Jobs    map[model.AppID]*jobSeries
+	Jobs    map[model.JobID]*jobSeries
 }
 
 // Preserve keeps the series across restarts until ctx is canceled, and then returns nil. It loads the file, copies
@@ -93,7 +93,7 @@ func (s *Store) Series(_ context.Context, after string) (wire.SeriesPage, error)
 }
 
 // jobsAfter lists the jobs with a series whose IDs are greater than after, in order.
-func (s *Store) jobsAfter(after string) []model.AppID {
+func (s *Store) jobsAfter(after string) []model.JobID {
 	s.seriesMu.Lock()
 	jobs := maps.Clone(s.jobs) // sorting takes much longer
 	s.seriesMu.Unlock()
@@ -113,8 +113,8 @@ func keysAfter[K ~string, V any](m map[K]V, after string) []K {
 }
 
 // pageOf copies the series of as many of the first ids as fit on a page.
-func (s *Store) pageOf(ids []model.AppID, withRings bool) (p page, taken int) {
-	p = page{Cluster: s.deps.View().Cluster().ID, Jobs: make(map[model.AppID]*jobSeries)}
+func (s *Store) pageOf(ids []model.JobID, withRings bool) (p page, taken int) {
+	p = page{Cluster: s.deps.View().Cluster().ID, Jobs: make(map[model.JobID]*jobSeries)}
 	s.seriesMu.Lock()
 	defer s.seriesMu.Unlock()
 	if withRings {

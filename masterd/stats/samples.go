@@ -57,7 +57,7 @@ type sample struct {
 }
 
 func byRef(p wire.ProcessStats, ref model.ExecutorRef) int {
-	return cmp.Or(cmp.Compare(p.Ref.App, ref.App), cmp.Compare(p.Ref.Executor, ref.Executor))
+	return cmp.Or(cmp.Compare(p.Ref.Job, ref.Job), cmp.Compare(p.Ref.Executor, ref.Executor))
 }
 
 // process looks up a process. A nil sample has none.
@@ -133,7 +133,7 @@ func placedRef(
 	if !ok || e.Worker != worker || e.State.Terminal() {
 		return model.ExecutorRef{}, false
 	}
-	return model.ExecutorRef{App: e.App, Executor: e.ID}, true
+	return model.ExecutorRef{Job: e.Job, Executor: e.ID}, true
 }
 
 // fitHost scales down a worker's processes if their sum is implausible. Otherwise one bad sample would set the

@@ -58,7 +58,7 @@ func TestJobSeries_ShareABudget(t *testing.T) {
 		for i := range int64(maxPoints) {
 			long.add(long.StartMs+i*finestStepMs, record(1), maxPoints)
 		}
-		var ids []model.AppID
+		var ids []model.JobID
 		fill := func() {
 			for _, id := range ids {
 				j := long
@@ -115,16 +115,16 @@ func TestSweep_DeletesExpiredJobsAndRemovedUsers(t *testing.T) {
 		w.kill(ended)
 		w.kill(removed)
 		s.sweep()
-		equal(t, "jobs", keysAfter(s.jobs, ""), []model.AppID{active, ended, removed})
+		equal(t, "jobs", keysAfter(s.jobs, ""), []model.JobID{active, ended, removed})
 
 		w.apply(&replogv1.Command{Principal: "root", Kind: &replogv1.Command_RemoveUser{RemoveUser: &replogv1.RemoveUser{Name: "eve"}}})
 		s.sweep()
-		equal(t, "jobs after a user was removed", keysAfter(s.jobs, ""), []model.AppID{active, ended})
+		equal(t, "jobs after a user was removed", keysAfter(s.jobs, ""), []model.JobID{active, ended})
 
 		time.Sleep(time.Duration(model.DefaultSettings().HistoryRetentionMs)*time.Millisecond + time.Hour)
 		w.kill(w.app("ann", ""))
 		s.sweep()
-		equal(t, "jobs after the retention", keysAfter(s.jobs, ""), []model.AppID{active})
+		equal(t, "jobs after the retention", keysAfter(s.jobs, ""), []model.JobID{active})
 	})
 }
 
@@ -187,7 +187,7 @@ func TestHoldings_MergeTheSmallest(t *testing.T) {
 }
 
 // saved runs a job for a minute on a master that then stops.
-func saved(t *testing.T, w *world) (s *Store, app model.AppID) {
+func saved(t *testing.T, w *world) (s *Store, app model.JobID) {
 	s = w.store("m1", t.TempDir())
 	app = w.app("ann", "", "w1")
 	stop := run(s)

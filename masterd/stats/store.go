@@ -68,7 +68,7 @@ type Store struct {
 	samples   map[model.WorkerID]*sample
 
 	seriesMu sync.Mutex
-	jobs     map[model.AppID]*jobSeries
+	jobs     map[model.JobID]*jobSeries
 	cluster  clusterSeries
 }
 
@@ -76,7 +76,7 @@ type Store struct {
 func NewStore(deps Deps) *Store {
 	s := &Store{
 		deps: deps, timePerProcess: timePerProcess, pollDue: time.Now(), leaderSince: time.Now(),
-		samples: make(map[model.WorkerID]*sample), jobs: make(map[model.AppID]*jobSeries), cluster: newClusterSeries(),
+		samples: make(map[model.WorkerID]*sample), jobs: make(map[model.JobID]*jobSeries), cluster: newClusterSeries(),
 	}
 	s.sums.Store(&Sums{interval: wire.StatsInterval})
 	return s

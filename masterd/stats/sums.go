@@ -38,7 +38,7 @@ type Sums struct {
 	silence  string        // why a worker has no fresh sample
 	samples  map[model.WorkerID]*sample
 	overdue  map[model.WorkerID]bool // workers that have had the time to send a sample, and have none
-	owners   map[model.AppID]*sum    // applications and drivers
+	owners   map[model.JobID]*sum    // applications and drivers
 	workers  map[model.WorkerID]*sum
 	tenants  map[model.Tenant]*sum
 	queues   map[string]*sum
@@ -104,13 +104,13 @@ func (s *Sums) Process(e *model.Executor) (wire.ProcessStats, bool) {
 	if e.State.Terminal() {
 		return wire.ProcessStats{}, false
 	}
-	return s.samples[e.Worker].process(model.ExecutorRef{App: e.App, Executor: e.ID})
+	return s.samples[e.Worker].process(model.ExecutorRef{Job: e.Job, Executor: e.ID})
 }
 
 // measure returns the sum of one active process.
 func (s *Sums) measure(e *model.Executor) sum {
 	x := s.samples[e.Worker]
-	p, sampled := x.process(model.ExecutorRef{App: e.App, Executor: e.ID})
+	p, sampled := x.process(model.ExecutorRef{Job: e.Job, Executor: e.ID})
 	unknown := model.UnmeasuredUse()
 	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
 	young := starting || s.tick-e.StateTick < maxAge(s.interval).Milliseconds()
@@ -137,7 +137,7 @@ func (s *Sums) Executor(e *model.Executor) api.UsedView {
 }
 
 // App returns what an application's executors use. The view is empty if it has none.
-func (s *Sums) App(a *model.App) api.UsedView {
+func (s *Sums) App(a *model.Job) api.UsedView {
 	if a.CoresGranted == 0 {
 		return api.UsedView{}
 	}
@@ -198,22 +198,22 @@ type jobSum struct {
 // sumUp matches the active processes of v with their samples. It also returns the sums by job.
 func sumUp(
 	v *fsm.View, tick int64, interval time.Duration, samples map[model.WorkerID]*sample, silence string,
-) (*Sums, map[model.AppID]*jobSum) {
+) (*Sums, map[model.JobID]*jobSum) {
 	s := &Sums{
 		tick: tick, interval: interval, silence: silence, samples: samples,
-		owners: make(map[model.AppID]*sum), workers: make(map[model.WorkerID]*sum, len(samples)),
+		owners: make(map[model.JobID]*sum), workers: make(map[model.WorkerID]*sum, len(samples)),
 		tenants: make(map[model.Tenant]*sum), queues: make(map[string]*sum),
 	}
-	jobs := make(map[model.AppID]*jobSum)
+	jobs := make(map[model.JobID]*jobSum)
 	var (
-		id            model.AppID
+		id            model.JobID
 		owner, tenant *sum
 		job           *jobSum
 	)
 	v.AllExecutors(func(e *model.Executor) bool {
-		if e.App != id { // the processes of one owner are adjacent
-			jobID, t := placeOf(v, e.App)
-			id, owner, tenant, job = e.App, entry(s.owners, e.App), entry(s.tenants, t), entry(jobs, jobID)
+		if e.Job != id { // the processes of one owner are adjacent
+			jobID, t := placeOf(v, e.Job)
+			id, owner, tenant, job = e.Job, entry(s.owners, e.Job), entry(s.tenants, t), entry(jobs, jobID)
 		}
 		one := s.measure(e)
 		for _, total := range []*sum{owner, tenant, &job.sum, entry(s.workers, e.Worker)} {
@@ -243,13 +243,13 @@ func (s *Sums) overdueWorkers(v *fsm.View) map[model.WorkerID]bool {
 }
 
 // placeOf returns the job that an application or driver belongs to, and its queue and user.
-func placeOf(v *fsm.View, owner model.AppID) (job model.AppID, t model.Tenant) {
+func placeOf(v *fsm.View, owner model.JobID) (job model.JobID, t model.Tenant) {
 	if model.IsDriver(owner) {
 		if d, ok := v.Driver(model.DriverID(owner)); ok {
 			return owner, d.Tenant()
 		}
 	} else if a, ok := v.App(owner); ok {
-		return cmp.Or(a.Spec.JobDriver().Owner(), owner), a.Tenant()
+		return cmp.Or(a.Spec.MergedInto().Owner(), owner), a.Tenant()
 	}
 	return owner, model.Tenant{}
 }

@@ -59,13 +59,13 @@ func TestSeries_ServiceOfADriverHasItsOwn(t *testing.T) {
 		w := newWorld(t, "c", "w1")
 		s := w.store("m1", "")
 		driver := w.driver("ann", "w1")
-		service := w.register("ann", model.AppSpec{
+		service := w.register("ann", model.JobSpec{
 			Name: "web", Kind: model.KindService, Executors: 1, Driver: driver, Attempt: 1,
 			Profile: model.Profile{Cores: 1, MemoryMiB: 1000}, ProcessSpec: sleeper(),
 		}, "w1")
 		s.Report("w1", w.sample("w1", used(500, 100, 1)))
 		s.update(t.Context())
-		for _, job := range []model.AppID{driver.Owner(), service} {
+		for _, job := range []model.JobID{driver.Owner(), service} {
 			equal(t, string(job), s.JobSeries(job)[0].Cores, api.Gauge{Allocated: 1, Used: .5, Peak: .5})
 		}
 	})
@@ -165,14 +165,14 @@ func TestReport_DistrustsTheWorker(t *testing.T) {
 		own, foreign := w.app("ann", "", "liar"), w.app("bob", "", "other")
 		absurd := used(math.MaxInt64, -7, math.MaxInt64)
 		lie := wire.WorkerStats{Host: absurd, DiskTotalMiB: -1, Fault: strings.Repeat("\x1b[2J", 1000)}
-		for _, app := range []model.AppID{foreign, own, own, "nonsense"} {
-			lie.Processes = append(lie.Processes, wire.ProcessStats{Ref: model.ExecutorRef{App: app}, Used: absurd, CPUMs: math.MaxInt64})
+		for _, app := range []model.JobID{foreign, own, own, "nonsense"} {
+			lie.Processes = append(lie.Processes, wire.ProcessStats{Ref: model.ExecutorRef{Job: app}, Used: absurd, CPUMs: math.MaxInt64})
 		}
 		s.Report("liar", lie)
 		s.Report("liar", wire.WorkerStats{}) // too soon
 		got := s.samples["liar"]
 		plausible, capped := used(maxMilliCores, none, maxDiskMiB), used(2*64_000, none, maxDiskMiB)
-		equal(t, "processes", got.Processes, []wire.ProcessStats{{Ref: model.ExecutorRef{App: own}, Used: capped, CPUMs: maxCPUMs}})
+		equal(t, "processes", got.Processes, []wire.ProcessStats{{Ref: model.ExecutorRef{Job: own}, Used: capped, CPUMs: maxCPUMs}})
 		equal(t, "host", got.Host, plausible)
 		equal(t, "disk", got.DiskTotalMiB, 0)
 		if len(got.Fault) > maxFaultBytes || strings.Contains(got.Fault, "\x1b") {
@@ -193,7 +193,7 @@ func TestStandby_CopiesEveryPageWithItsAge(t *testing.T) {
 		workers := workerIDs(pageEntries / 50)
 		w := newWorld(t, "c", workers...)
 		leader, standby := w.store("m1", ""), w.store("m2", "")
-		var app model.AppID
+		var app model.JobID
 		for range 60 {
 			app = w.app("ann", "", workers...)
 		}

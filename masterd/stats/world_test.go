@@ -117,9 +117,9 @@ func sleeper() model.ProcessSpec {
 }
 
 // app registers a service and places one executor of 1 core and 1,000 MiB on each of the workers.
-func (w *world) app(user string, driver model.DriverID, workers ...model.WorkerID) model.AppID {
+func (w *world) app(user string, driver model.DriverID, workers ...model.WorkerID) model.JobID {
 	w.t.Helper()
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: "app", Kind: model.KindService, Executors: max(1, len(workers)),
 		Profile: model.Profile{Cores: 1, MemoryMiB: 1000}, ProcessSpec: sleeper(),
 	}
@@ -130,15 +130,15 @@ func (w *world) app(user string, driver model.DriverID, workers ...model.WorkerI
 }
 
 // register places an executor of spec on each of the workers.
-func (w *world) register(user string, spec model.AppSpec, workers ...model.WorkerID) model.AppID {
+func (w *world) register(user string, spec model.JobSpec, workers ...model.WorkerID) model.JobID {
 	w.t.Helper()
-	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_RegisterApp{
-		RegisterApp: &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: command.NewSecret()},
-	}}).App
+	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_SubmitJob{
+		SubmitJob: &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: command.NewSecret()},
+	}}).Job
 	var plan []model.Placement
 	for _, worker := range workers {
 		plan = append(plan, model.Placement{
-			App: id, Worker: worker, Incarnation: 1, Cores: 1, MemoryMiB: 1000, Secret: model.Secret(command.NewSecret()),
+			Job: id, Worker: worker, Incarnation: 1, Cores: 1, MemoryMiB: 1000, Secret: model.Secret(command.NewSecret()),
 		})
 	}
 	for part := range slices.Chunk(plan, 64) {
@@ -165,22 +165,22 @@ func (w *world) driver(user string, worker model.WorkerID) model.DriverID {
 }
 
 // setState reports a state for all processes of an application or driver.
-func (w *world) setState(owner model.AppID, state model.ExecutorState) {
+func (w *world) setState(owner model.JobID, state model.ExecutorState) {
 	w.t.Helper()
 	for e := range w.fsm.View().AllExecutors {
-		if e.App == owner {
+		if e.Job == owner {
 			w.reports[e.Worker]++
 			w.apply(command.ReportExecutors(e.Worker, wire.WorkerReport{
 				Incarnation: 1, Seq: w.reports[e.Worker],
-				Executors: []model.ExecutorReport{{Ref: model.ExecutorRef{App: e.App, Executor: e.ID}, State: state, PID: 42, ExitCode: -1}},
+				Executors: []model.ExecutorReport{{Ref: model.ExecutorRef{Job: e.Job, Executor: e.ID}, State: state, PID: 42, ExitCode: -1}},
 			}))
 		}
 	}
 }
 
-func (w *world) kill(app model.AppID) {
+func (w *world) kill(app model.JobID) {
 	w.t.Helper()
-	w.apply(&replogv1.Command{Kind: &replogv1.Command_KillApp{KillApp: &replogv1.KillApp{App: string(app), Reason: "test"}}})
+	w.apply(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(app), Reason: "test"}}})
 	w.setState(app, model.ExecutorKilled)
 }
 
@@ -188,13 +188,13 @@ func (w *world) kill(app model.AppID) {
 func (w *world) sample(worker model.WorkerID, each model.Used) wire.WorkerStats {
 	stats := wire.WorkerStats{Host: used(8000, 9000, 50), DiskTotalMiB: 100}
 	w.fsm.View().WorkerExecutors(worker, func(e *model.Executor) bool {
-		stats.Processes = append(stats.Processes, wire.ProcessStats{Ref: model.ExecutorRef{App: e.App, Executor: e.ID}, Used: each})
+		stats.Processes = append(stats.Processes, wire.ProcessStats{Ref: model.ExecutorRef{Job: e.Job, Executor: e.ID}, Used: each})
 		return true
 	})
 	return stats
 }
 
-func (w *world) appUsed(s *Store, id model.AppID) api.UsedView {
+func (w *world) appUsed(s *Store, id model.JobID) api.UsedView {
 	a, _ := w.fsm.View().App(id)
 	return s.Sums().App(a)
 }

@@ -106,10 +106,10 @@ func (s *Service) Download(
 	v := s.View()
 	var keys []model.Upload
 	if e, ok := v.Executor(ref); ok && !e.State.Terminal() && e.Secret.Is(secret) && calledBy(ctx, v, e.Worker) {
-		if a, ok := v.App(ref.App); ok {
+		if a, ok := v.App(ref.Job); ok {
 			keys = keysOf(model.QualifiedName(a.Principal, a.Verified), a.Spec.Artifacts)
 		}
-		if d, ok := v.Driver(model.DriverID(ref.App)); ok {
+		if d, ok := v.Driver(model.DriverID(ref.Job)); ok {
 			keys = keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts)
 		}
 	}
@@ -376,7 +376,7 @@ func (s *Service) referenced() []model.Upload {
 		}
 		return true
 	}
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		return add(keysOf(model.QualifiedName(a.Principal, a.Verified), a.Spec.Artifacts))
 	})
 	v.ActiveDrivers(func(d *model.Driver) bool {

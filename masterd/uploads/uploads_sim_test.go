@@ -84,13 +84,13 @@ func (r rig) sendTo(m *testcluster.Master, owner string) {
 	r.want("upload", rpc.UploadClient(r.Dial("client", m)).Upload(r.t.Context(), key, fileBytes, data), nil)
 }
 
-func (r rig) service() model.AppSpec {
+func (r rig) service() model.JobSpec {
 	spec := testcluster.Sleepers("service", 1)
 	spec.Artifacts = []model.Artifact{r.file.Artifact("lib/app.jar")}
 	return spec
 }
 
-func (r rig) submit(spec model.AppSpec) model.AppID {
+func (r rig) submit(spec model.JobSpec) model.JobID {
 	r.t.Helper()
 	app, err := r.TrySubmit(r.Client(), spec, time.Minute)
 	r.want("submit", err, nil)
@@ -107,7 +107,7 @@ func (r rig) startWorker() (placed func() []string) {
 	}
 }
 
-func (r rig) running(app model.AppID) *model.Executor {
+func (r rig) running(app model.JobID) *model.Executor {
 	r.t.Helper()
 	ref := r.Running(app, 1, 20*time.Second)[0]
 	e, _ := r.View().Executor(ref)
@@ -115,10 +115,10 @@ func (r rig) running(app model.AppID) *model.Executor {
 }
 
 // awaitFailure waits for the first executor to fail, and then kills the application.
-func (r rig) awaitFailure(app model.AppID, reason string) {
+func (r rig) awaitFailure(app model.JobID, reason string) {
 	r.t.Helper()
 	r.Until("the first executor fails with "+reason, time.Minute, func() error {
-		e, ok := r.View().Executor(model.ExecutorRef{App: app})
+		e, ok := r.View().Executor(model.ExecutorRef{Job: app})
 		if !ok {
 			return errors.New("it is not placed")
 		}
@@ -220,7 +220,7 @@ func TestSimUpload_OnlyTheOwnersWorkGetsAFile(t *testing.T) {
 	simulate(t, 1, nil, func(r rig) {
 		ctx, m := r.t.Context(), r.Master(0)
 		r.sendTo(m, "ann")
-		_, err := r.Client().RegisterApp(ctx, r.service())
+		_, err := r.Client().SubmitJob(ctx, r.service())
 		r.want("another user's application", err, model.ErrNotFound)
 		_, err = r.Client().SubmitDriver(ctx, model.DriverSpec{
 			Name: "driver", Cores: 1, MemoryMiB: 64,

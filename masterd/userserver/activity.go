@@ -74,7 +74,7 @@ func (a *activityTracker) ask(p preempt.Idle, reason string, minIdle time.Durati
 	}
 	a.asked[p.Process] = cmp.Or(a.asked[p.Process], time.Now())
 	request := connect.Yield{Reason: reason, After: minIdle}
-	if !model.IsDriver(p.Process.App) {
+	if !model.IsDriver(p.Process.Job) {
 		request.Executors = slices.Concat(a.requests[p.Driver].Executors, []model.ExecutorID{p.Process.Executor})
 	}
 	a.requests[p.Driver] = request

@@ -133,8 +133,8 @@ func (c connectCluster) Report(id model.DriverID, activity connect.Activity) {
 }
 
 // connectApp returns the application that a Spark Connect server has registered, or nil.
-func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
-	v.DriverApps(id, func(a *model.App) bool {
+func connectApp(v *fsm.View, id model.DriverID) (app *model.Job) {
+	v.DriverApps(id, func(a *model.Job) bool {
 		if a.Spec.Spark != nil && a.Spec.Spark.ConnectPort != 0 {
 			app = a
 		}
@@ -145,6 +145,6 @@ func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
 
 // readyForCalls reports whether a Spark Connect server has registered its application, and no longer waits
 // for its first executor. app is the result of connectApp.
-func readyForCalls(d *model.Driver, app *model.App) bool {
+func readyForCalls(d *model.Driver, app *model.Job) bool {
 	return app != nil && !connect.AwaitsFirstExecutor(d, app)
 }

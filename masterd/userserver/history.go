@@ -30,7 +30,7 @@ const (
 type historyServers struct {
 	// clients maps the model.ExecutorRef of a running server to its *connect.HistoryClient.
 	clients sync.Map
-	// awaited maps a model.AppID to the model.DriverID that the last request for its UI found or started.
+	// awaited maps a model.JobID to the model.DriverID that the last request for its UI found or started.
 	awaited sync.Map
 }
 
@@ -46,7 +46,7 @@ func (m *Manager) HistorySpec(rec *model.HistoryRecord) (model.DriverSpec, error
 
 // HistoryUI returns a transport to the History Server of app, which it starts if necessary. Until the server
 // is ready it returns a web.WaitingError, and the viewer's page retries. It implements web.Config.History.
-func (m *Manager) HistoryUI(ctx context.Context, who api.Reader, app model.AppID) (http.RoundTripper, error) {
+func (m *Manager) HistoryUI(ctx context.Context, who api.Reader, app model.JobID) (http.RoundTripper, error) {
 	rec, err := m.deps.Source.SparkHistory(who, app)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (m *Manager) HistoryUI(ctx context.Context, who api.Reader, app model.AppID
 
 // startHistoryServer returns a web.WaitingError unless the server cannot start. It reports the failure of the
 // previous server once, so that a waiting page does not restart it forever.
-func (m *Manager) startHistoryServer(ctx context.Context, v *fsm.View, who api.Reader, app model.AppID) error {
+func (m *Manager) startHistoryServer(ctx context.Context, v *fsm.View, who api.Reader, app model.JobID) error {
 	if id, ok := m.history.awaited.LoadAndDelete(app); ok {
 		if d, ok := v.Driver(id.(model.DriverID)); ok && failedOrKilled(d) {
 			return fmt.Errorf(

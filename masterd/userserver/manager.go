@@ -61,7 +61,7 @@ type Access interface {
 // Source reads records and logs on behalf of a user. *endpoint.WebSource implements it.
 type Source interface {
 	// SparkHistory returns the record of an application whose History Server who may start and use.
-	SparkHistory(who api.Reader, app model.AppID) (*model.HistoryRecord, error)
+	SparkHistory(who api.Reader, app model.JobID) (*model.HistoryRecord, error)
 	ReadLog(ctx context.Context, who api.Reader, req api.LogRequest, send func(api.LogChunk) error) error
 }
 

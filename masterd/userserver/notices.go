@@ -34,7 +34,7 @@ func (c connectCluster) Notices() map[model.DriverID]connect.Notice {
 
 // noExecutorReason returns why a Spark Connect server would get no executor even if all other work ended,
 // or "". It returns "" until the server has waited for the start timeout, so that a worker can come back.
-func (m *Manager) noExecutorReason(v *fsm.View, d *model.Driver, app *model.App) string {
+func (m *Manager) noExecutorReason(v *fsm.View, d *model.Driver, app *model.Job) string {
 	wanted := 0
 	for profile := range app.Profiles {
 		wanted += model.Wanted(app, profile)
@@ -64,7 +64,7 @@ func overLimitWithServer(d *model.Driver, why api.Why) bool {
 }
 
 // executorFits reports whether an executor would fit on a worker in service if only the server were running.
-func executorFits(v *fsm.View, d *model.Driver, app *model.App) bool {
+func executorFits(v *fsm.View, d *model.Driver, app *model.Job) bool {
 	return anyWorker(v, func(w *model.Worker) bool {
 		cores := max(app.Spec.Profile.Cores, 1)
 		memory := app.Spec.Profile.MemoryMiB

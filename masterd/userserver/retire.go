@@ -130,7 +130,7 @@ func (m *Manager) replacementNeedsOtherWorkers(v *fsm.View, d *model.Driver) boo
 }
 
 // leaveReason returns why a placed server should make way for a new one, or "". app may be nil.
-func leaveReason(v *fsm.View, d *model.Driver, app *model.App) string {
+func leaveReason(v *fsm.View, d *model.Driver, app *model.Job) string {
 	w, ok := v.Worker(d.Worker)
 	if !ok {
 		return ""

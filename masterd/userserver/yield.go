@@ -27,7 +27,7 @@ const (
 
 // yieldAfter returns how long a server with sessions must be idle before one of its processes yields.
 func (m *Manager) yieldAfter(process model.ExecutorRef) time.Duration {
-	if model.IsDriver(process.App) {
+	if model.IsDriver(process.Job) {
 		return m.cfg.Connect.YieldAfter
 	}
 	return min(m.cfg.Connect.YieldAfter, executorYieldAfter)

@@ -18,8 +18,8 @@ const maxWatchedRefs = 1 << 16
 type Hub struct {
 	mu      sync.Mutex
 	workers map[model.WorkerID]map[*ExecutorWatch]struct{}
-	drivers map[model.AppID]map[*ExecutorWatch]struct{}
-	apps    map[model.AppID]map[Notifier]struct{}
+	drivers map[model.JobID]map[*ExecutorWatch]struct{}
+	apps    map[model.JobID]map[Notifier]struct{}
 	any     map[Notifier]struct{}
 	masters map[Notifier]struct{}
 	named   map[Notifier]struct{}
@@ -39,7 +39,7 @@ type ExecutorWatch struct {
 type RecordWatch struct {
 	Notifier
 	mu      sync.Mutex
-	apps    map[model.AppID]struct{}
+	apps    map[model.JobID]struct{}
 	workers map[model.WorkerID]struct{}
 	all     bool // a full scan is needed
 }
@@ -55,8 +55,8 @@ type ExecutorSet struct {
 func NewHub() *Hub {
 	return &Hub{
 		workers: make(map[model.WorkerID]map[*ExecutorWatch]struct{}),
-		drivers: make(map[model.AppID]map[*ExecutorWatch]struct{}),
-		apps:    make(map[model.AppID]map[Notifier]struct{}),
+		drivers: make(map[model.JobID]map[*ExecutorWatch]struct{}),
+		apps:    make(map[model.JobID]map[Notifier]struct{}),
 		any:     make(map[Notifier]struct{}),
 		masters: make(map[Notifier]struct{}),
 		named:   make(map[Notifier]struct{}),
@@ -100,10 +100,10 @@ func (h *Hub) Publish(_ uint64, changes []fsm.Change) {
 		for w := range h.workers[c.Worker] {
 			w.add(c)
 		}
-		for w := range h.drivers[c.App] {
+		for w := range h.drivers[c.Job] {
 			w.add(c)
 		}
-		for p := range h.apps[c.App] {
+		for p := range h.apps[c.Job] {
 			p.Notify()
 		}
 	}
@@ -137,7 +137,7 @@ func (w *ExecutorWatch) add(c fsm.Change) {
 	if c.Kind == fsm.ChangeExecutor {
 		w.mu.Lock()
 		if len(w.refs) < maxWatchedRefs {
-			w.refs = append(w.refs, model.ExecutorRef{App: c.App, Executor: c.Executor})
+			w.refs = append(w.refs, model.ExecutorRef{Job: c.Job, Executor: c.Executor})
 		} else {
 			w.all = true // the consumer is too slow
 		}
@@ -168,8 +168,8 @@ func (r *RecordWatch) add(changes []fsm.Change) {
 	defer r.mu.Unlock()
 	r.all = r.all || changes == nil
 	for _, c := range changes {
-		if c.App != "" {
-			r.apps[c.App] = struct{}{}
+		if c.Job != "" {
+			r.apps[c.Job] = struct{}{}
 		}
 		if c.Worker != "" {
 			r.workers[c.Worker] = struct{}{}
@@ -200,7 +200,7 @@ func (t *ExecutorSet) add(changes []fsm.Change) {
 	}
 	for _, c := range changes {
 		if c.Kind == fsm.ChangeExecutor {
-			t.refs[model.ExecutorRef{App: c.App, Executor: c.Executor}] = struct{}{}
+			t.refs[model.ExecutorRef{Job: c.Job, Executor: c.Executor}] = struct{}{}
 		}
 	}
 }
@@ -240,13 +240,13 @@ func (h *Hub) WatchWorker(id model.WorkerID) (*ExecutorWatch, func()) {
 }
 
 // WatchExecutors watches an application and its executors. The first Drain requests a full scan.
-func (h *Hub) WatchExecutors(id model.AppID) (*ExecutorWatch, func()) {
+func (h *Hub) WatchExecutors(id model.JobID) (*ExecutorWatch, func()) {
 	w := &ExecutorWatch{Notifier: NewNotifier(), all: true}
 	return w, subscribe(h, h.drivers, id, w)
 }
 
 // WatchApp notifies when the application or one of its executors changes.
-func (h *Hub) WatchApp(id model.AppID) (Notifier, func()) {
+func (h *Hub) WatchApp(id model.JobID) (Notifier, func()) {
 	p := NewNotifier()
 	return p, subscribe(h, h.apps, id, p)
 }
@@ -255,7 +255,7 @@ func (h *Hub) WatchApp(id model.AppID) (Notifier, func()) {
 func (h *Hub) WatchRecords() (*RecordWatch, func()) {
 	r := &RecordWatch{
 		Notifier: NewNotifier(), all: true,
-		apps: make(map[model.AppID]struct{}), workers: make(map[model.WorkerID]struct{}),
+		apps: make(map[model.JobID]struct{}), workers: make(map[model.WorkerID]struct{}),
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -14,10 +14,10 @@ func TestHub_WatchWorker(t *testing.T) {
 	if _, all := w.Drain(nil); !all {
 		t.Error("new watch did not request a full scan")
 	}
-	ref := model.ExecutorRef{App: "app-20261130061500-0001", Executor: 3}
+	ref := model.ExecutorRef{Job: "app-20261130061500-0001", Executor: 3}
 	h.Publish(7, []fsm.Change{
-		{Kind: fsm.ChangeExecutor, App: ref.App, Executor: ref.Executor, Worker: "worker-a"},
-		{Kind: fsm.ChangeExecutor, App: ref.App, Executor: 4, Worker: "worker-b"},
+		{Kind: fsm.ChangeExecutor, Job: ref.Job, Executor: ref.Executor, Worker: "worker-a"},
+		{Kind: fsm.ChangeExecutor, Job: ref.Job, Executor: 4, Worker: "worker-b"},
 	})
 	<-w.Notifier
 	if refs, all := w.Drain(nil); all || len(refs) != 1 || refs[0] != ref {
@@ -30,7 +30,7 @@ func TestHub_WatchWorker(t *testing.T) {
 	}
 	many := make([]fsm.Change, maxWatchedRefs+1)
 	for i := range many {
-		many[i] = fsm.Change{Kind: fsm.ChangeExecutor, App: ref.App, Executor: model.ExecutorID(i), Worker: "worker-a"}
+		many[i] = fsm.Change{Kind: fsm.ChangeExecutor, Job: ref.Job, Executor: model.ExecutorID(i), Worker: "worker-a"}
 	}
 	h.Publish(9, many)
 	if refs, all := w.Drain(nil); !all || len(refs) > maxWatchedRefs {
@@ -53,7 +53,7 @@ func TestHub_WatchMasters(t *testing.T) {
 			return false
 		}
 	}
-	for _, kind := range []fsm.ChangeKind{fsm.ChangeWorker, fsm.ChangeApp, fsm.ChangeExecutor, fsm.ChangeMaster, fsm.ChangeCluster} {
+	for _, kind := range []fsm.ChangeKind{fsm.ChangeWorker, fsm.ChangeJob, fsm.ChangeExecutor, fsm.ChangeMaster, fsm.ChangeCluster} {
 		h.Publish(7, []fsm.Change{{Kind: kind}})
 		if got, want := woken(), kind == fsm.ChangeMaster || kind == fsm.ChangeCluster; got != want {
 			t.Errorf("a change of kind %d: woken is %v, want %v", kind, got, want)
@@ -78,9 +78,9 @@ func TestHub_WatchRecords(t *testing.T) {
 		t.Error("new watch did not request a full scan")
 	}
 	h.Publish(7, []fsm.Change{
-		{Kind: fsm.ChangeExecutor, App: "app-2", Worker: "worker-b"},
-		{Kind: fsm.ChangeApp, App: "app-1"},
-		{Kind: fsm.ChangeExecutor, App: "app-2", Executor: 1, Worker: "worker-a"},
+		{Kind: fsm.ChangeExecutor, Job: "app-2", Worker: "worker-b"},
+		{Kind: fsm.ChangeJob, Job: "app-1"},
+		{Kind: fsm.ChangeExecutor, Job: "app-2", Executor: 1, Worker: "worker-a"},
 	})
 	<-r.Notifier
 	got := r.Drain()
@@ -94,21 +94,21 @@ func TestHub_WatchRecords(t *testing.T) {
 
 func TestHub_WatchExecutors(t *testing.T) {
 	h := NewHub()
-	const app = model.AppID("app-20261130061500-0001")
+	const app = model.JobID("app-20261130061500-0001")
 	w, unwatch := h.WatchExecutors(app)
 	defer unwatch()
 	if _, all := w.Drain(nil); !all {
 		t.Error("new watch did not request a full scan")
 	}
 	h.Publish(7, []fsm.Change{
-		{Kind: fsm.ChangeExecutor, App: app, Executor: 3, Worker: "worker-a"},
-		{Kind: fsm.ChangeExecutor, App: "app-20261130061500-0002", Executor: 4, Worker: "worker-a"},
+		{Kind: fsm.ChangeExecutor, Job: app, Executor: 3, Worker: "worker-a"},
+		{Kind: fsm.ChangeExecutor, Job: "app-20261130061500-0002", Executor: 4, Worker: "worker-a"},
 	})
 	<-w.Notifier
-	if refs, all := w.Drain(nil); all || len(refs) != 1 || refs[0] != (model.ExecutorRef{App: app, Executor: 3}) {
+	if refs, all := w.Drain(nil); all || len(refs) != 1 || refs[0] != (model.ExecutorRef{Job: app, Executor: 3}) {
 		t.Errorf("got %v, all %v", refs, all)
 	}
-	h.Publish(8, []fsm.Change{{Kind: fsm.ChangeApp, App: app}})
+	h.Publish(8, []fsm.Change{{Kind: fsm.ChangeJob, Job: app}})
 	<-w.Notifier
 	if refs, all := w.Drain(nil); all || len(refs) != 0 {
 		t.Errorf("application change: got %v, all %v", refs, all)

@@ -82,11 +82,11 @@ func (e LogEnd) newer(than LogEnd) bool {
 
 // timings are the failover timeouts. They scale up with election timeouts above one second.
 type timings struct {
-	ask    time.Duration // one request or dial, allowing for an overloaded machine
-	step   time.Duration // delay between successive candidates
-	grace  time.Duration // wait for more responses after a majority has agreed
-	retry  time.Duration // delay between rounds
-	settle time.Duration // wait for an election in progress, which takes four disk writes
+	ask      time.Duration // one request or dial, allowing for an overloaded machine
+	step     time.Duration // delay between successive candidates
+	grace    time.Duration // wait for more responses after a majority has agreed
+	retry    time.Duration // delay between rounds
+	election time.Duration // wait for an election in progress, which takes four disk writes
 }
 
 func timingsFor(timeout time.Duration) timings {
@@ -94,11 +94,11 @@ func timingsFor(timeout time.Duration) timings {
 		return max(d, time.Duration(int64(d)*int64(timeout)/int64(time.Second)))
 	}
 	return timings{
-		ask:    scaled(100 * time.Millisecond),
-		step:   scaled(15 * time.Millisecond),
-		grace:  scaled(5 * time.Millisecond),
-		retry:  scaled(40 * time.Millisecond),
-		settle: scaled(200 * time.Millisecond),
+		ask:      scaled(100 * time.Millisecond),
+		step:     scaled(15 * time.Millisecond),
+		grace:    scaled(5 * time.Millisecond),
+		retry:    scaled(40 * time.Millisecond),
+		election: scaled(200 * time.Millisecond),
 	}
 }
 

@@ -62,7 +62,7 @@ func (f *Monitor) handleDisconnect(ctx context.Context, target suspect) {
 	}
 	l := &attempt{target: target, began: time.Now()}
 	for range MaxRounds {
-		if f.replica.raft.CurrentTerm() > target.term && f.awaitChange(ctx, target, f.times.settle) {
+		if f.replica.raft.CurrentTerm() > target.term && f.awaitChange(ctx, target, f.times.election) {
 			return
 		}
 		at := f.replica.Position()
@@ -176,7 +176,7 @@ func (f *Monitor) replace(ctx context.Context, l *attempt, at Position) (over bo
 		}
 		if !l.waited && f.anyBegun(ctx, l, agreed[:place]) {
 			l.waited = true
-			return f.awaitChange(ctx, target, f.times.settle)
+			return f.awaitChange(ctx, target, f.times.election)
 		}
 	}
 	if now := f.replica.Position(); now != at {

@@ -27,7 +27,7 @@ func (a Authorizer) Audit(c Caller, name string, req any, err error) {
 func IsDenial(err error) bool {
 	var rejected *model.RejectedError
 	if errors.As(err, &rejected) {
-		return rejected.Reason != model.RejectRequestExpired && rejected.Reason != model.RejectAppEnded
+		return rejected.Reason != model.RejectRequestExpired && rejected.Reason != model.RejectJobEnded
 	}
 	return errors.Is(err, model.ErrRejected) || errors.Is(err, model.ErrUnauthenticated)
 }

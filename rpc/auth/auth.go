@@ -321,7 +321,7 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 		return c, err
 	}
 	c.Principal, c.Role = owner, model.RoleSubmitter
-	c.driver, c.unverifiedOwner = model.DriverID(ref.App), !verified
+	c.driver, c.unverifiedOwner = model.DriverID(ref.Job), !verified
 	if !r.Drivers {
 		return c, fmt.Errorf("%w: %s is not allowed for drivers in cluster mode (%s, submitted by %s): "+
 			"use a client certificate and token (--env HEARTH_TLS_DIR=DIR)",

@@ -25,9 +25,9 @@ type Converters interface {
 	ExecutorIDsToProto([]model.ExecutorID) []int64
 	ExecutorIDsFromProto([]int64) []model.ExecutorID
 	// goverter:map Attempt DriverAttempt
-	AppSpecToProto(model.AppSpec) *pb.AppSpec
+	JobSpecToProto(model.JobSpec) *pb.JobSpec
 	// goverter:map DriverAttempt Attempt
-	AppSpecFromProto(*pb.AppSpec) model.AppSpec
+	JobSpecFromProto(*pb.JobSpec) model.JobSpec
 	ClusterIdentityToProto(model.ClusterIdentity) *pb.ClusterIdentity
 	ClusterIdentityFromProto(*pb.ClusterIdentity) model.ClusterIdentity
 	ExecutorRefToProto(model.ExecutorRef) *pb.ExecutorRef
@@ -51,8 +51,8 @@ type Converters interface {
 
 	// Cluster service.
 
-	RegisterAppResponseToProto(api.RegisterAppResponse) *pb.RegisterAppResponse
-	RegisterAppResponseFromProto(*pb.RegisterAppResponse) api.RegisterAppResponse
+	SubmitJobResponseToProto(api.SubmitJobResponse) *pb.SubmitJobResponse
+	SubmitJobResponseFromProto(*pb.SubmitJobResponse) api.SubmitJobResponse
 	FinishAppRequestToProto(api.FinishAppRequest) *pb.FinishAppRequest
 	FinishAppRequestFromProto(*pb.FinishAppRequest) api.FinishAppRequest
 	KillExecutorsRequestToProto(api.KillExecutorsRequest) *pb.KillExecutorsRequest
@@ -67,8 +67,8 @@ type Converters interface {
 	AppsResponseFromProto(*pb.AppsResponse) api.AppsResponse
 	AppRequestToProto(api.AppRequest) *pb.AppRequest
 	AppRequestFromProto(*pb.AppRequest) api.AppRequest
-	WaitAppRequestToProto(api.WaitAppRequest) *pb.WaitAppRequest
-	WaitAppRequestFromProto(*pb.WaitAppRequest) api.WaitAppRequest
+	WaitJobRequestToProto(api.WaitJobRequest) *pb.WaitJobRequest
+	WaitJobRequestFromProto(*pb.WaitJobRequest) api.WaitJobRequest
 	// goverter:autoMap Page
 	HistoryRequestToProto(api.HistoryRequest) *pb.HistoryRequest
 	// goverter:map . Page
@@ -118,18 +118,18 @@ type Converters interface {
 	// goverter:map Live LiveExecutors
 	// goverter:map Running RunningExecutors
 	// goverter:map Target TargetExecutors
-	// goverter:map AppSpecView Spec
-	AppViewToProto(api.AppView) *pb.AppView
+	// goverter:map JobSpecView Spec
+	JobViewToProto(api.JobView) *pb.JobView
 	// goverter:map ExecutorMemoryMib MemoryMiB
 	// goverter:map LiveExecutors Live
 	// goverter:map RunningExecutors Running
 	// goverter:map TargetExecutors Target
-	// goverter:map Spec AppSpecView
-	AppViewFromProto(*pb.AppView) api.AppView
+	// goverter:map Spec JobSpecView
+	JobViewFromProto(*pb.JobView) api.JobView
 	// goverter:map Require | viewLabels
 	ProcessViewFromProto(*pb.ProcessView) api.ProcessView
 	// goverter:map Prefer | viewLabels
-	AppSpecViewFromProto(*pb.AppSpecView) api.AppSpecView
+	JobSpecViewFromProto(*pb.JobSpecView) api.JobSpecView
 	// goverter:map ID Executor
 	ExecutorViewToProto(api.ExecutorView) *pb.ExecutorView
 	// goverter:map Executor ID

@@ -14,7 +14,7 @@ func AppEndedNoticeFromProto(source *v1.AppEndedNotice) wire.AppEndedNotice {
 	var wireAppEndedNotice wire.AppEndedNotice
 	if source != nil {
 		wireAppEndedNotice.Fence = FenceFromProto((*source).Fence)
-		wireAppEndedNotice.App = model.AppID((*source).App)
+		wireAppEndedNotice.App = model.JobID((*source).App)
 	}
 	return wireAppEndedNotice
 }
@@ -44,204 +44,13 @@ func AppRequestToProto(source api.AppRequest) *v1.AppRequest {
 	return &clusterv1AppRequest
 }
 
-func AppSpecFromProto(source *v1.AppSpec) model.AppSpec {
-	var modelAppSpec model.AppSpec
-	if source != nil {
-		modelAppSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
-		modelAppSpec.Name = (*source).Name
-		modelAppSpec.User = (*source).User
-		modelAppSpec.Kind = model.Kind((*source).Kind)
-		modelAppSpec.CoresMax = decodeInt((*source).CoresMax)
-		modelAppSpec.Profile = pClusterv1ProfileToModelProfile((*source).Profile)
-		modelAppSpec.Executors = decodeInt((*source).Executors)
-		modelAppSpec.Completions = decodeInt((*source).Completions)
-		modelAppSpec.Retries = decodeInt((*source).Retries)
-		modelAppSpec.DriverAddr = (*source).DriverAddr
-		modelAppSpec.DriverCert = (*source).DriverCert
-		modelAppSpec.Queue = (*source).Queue
-		modelAppSpec.MinExecutors = decodeInt((*source).MinExecutors)
-		modelAppSpec.Prefer = (*source).Prefer
-		modelAppSpec.Driver = model.DriverID((*source).Driver)
-		modelAppSpec.Attempt = decodeInt((*source).DriverAttempt)
-		modelAppSpec.Spark = pClusterv1SparkSpecToPModelSparkSpec((*source).Spark)
-	}
-	return modelAppSpec
-}
-
-func AppSpecToProto(source model.AppSpec) *v1.AppSpec {
-	var clusterv1AppSpec v1.AppSpec
-	clusterv1AppSpec.Name = source.Name
-	clusterv1AppSpec.User = source.User
-	clusterv1AppSpec.Kind = string(source.Kind)
-	clusterv1AppSpec.CoresMax = encodeInt(source.CoresMax)
-	clusterv1AppSpec.Profile = modelProfileToPClusterv1Profile(source.Profile)
-	clusterv1AppSpec.Executors = encodeInt(source.Executors)
-	clusterv1AppSpec.ProcessSpec = modelProcessSpecToPClusterv1ProcessSpec(source.ProcessSpec)
-	clusterv1AppSpec.Completions = encodeInt(source.Completions)
-	clusterv1AppSpec.DriverAddr = source.DriverAddr
-	clusterv1AppSpec.DriverCert = source.DriverCert
-	clusterv1AppSpec.Queue = source.Queue
-	clusterv1AppSpec.MinExecutors = encodeInt(source.MinExecutors)
-	clusterv1AppSpec.Prefer = source.Prefer
-	clusterv1AppSpec.Driver = string(source.Driver)
-	clusterv1AppSpec.DriverAttempt = encodeInt(source.Attempt)
-	clusterv1AppSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
-	clusterv1AppSpec.Retries = encodeInt(source.Retries)
-	return &clusterv1AppSpec
-}
-
-func AppSpecViewFromProto(source *v1.AppSpecView) api.AppSpecView {
-	var apiAppSpecView api.AppSpecView
-	if source != nil {
-		apiAppSpecView.ProcessView = ProcessViewFromProto((*source).ProcessView)
-		apiAppSpecView.Queue = (*source).Queue
-		apiAppSpecView.MinExecutors = decodeInt((*source).MinExecutors)
-		apiAppSpecView.Prefer = viewLabels((*source).Prefer)
-		apiAppSpecView.Driver = model.DriverID((*source).Driver)
-		apiAppSpecView.DriverAddr = (*source).DriverAddr
-		apiAppSpecView.UIURL = (*source).UiUrl
-		apiAppSpecView.Sizing = (*source).Sizing
-	}
-	return apiAppSpecView
-}
-
-func AppViewFromProto(source *v1.AppView) api.AppView {
-	var apiAppView api.AppView
-	if source != nil {
-		apiAppView.Version = decodeInt((*source).Version)
-		apiAppView.ID = model.AppID((*source).Id)
-		apiAppView.Name = (*source).Name
-		apiAppView.User = (*source).User
-		apiAppView.Kind = model.Kind((*source).Kind)
-		apiAppView.State = model.AppState((*source).State)
-		apiAppView.Active = (*source).Active
-		apiAppView.Terminal = (*source).Terminal
-		apiAppView.Reason = (*source).Reason
-		apiAppView.ExitCode = decodeInt((*source).ExitCode)
-		apiAppView.Cores = decodeInt((*source).Cores)
-		apiAppView.CoresMax = decodeInt((*source).CoresMax)
-		apiAppView.MemoryMiB = (*source).ExecutorMemoryMib
-		apiAppView.Overhead = pClusterv1OverheadToApiOverheadView((*source).Overhead)
-		apiAppView.ExecutorCores = decodeInt((*source).ExecutorCores)
-		apiAppView.Live = decodeInt((*source).LiveExecutors)
-		apiAppView.Running = decodeInt((*source).RunningExecutors)
-		apiAppView.Target = decodeInt((*source).TargetExecutors)
-		apiAppView.Completed = decodeInt((*source).Completed)
-		apiAppView.Completions = decodeInt((*source).Completions)
-		apiAppView.Failures = decodeInt((*source).Failures)
-		apiAppView.SubmittedAt = (*source).SubmittedAt
-		apiAppView.StartedAt = (*source).StartedAt
-		apiAppView.EndedAt = (*source).EndedAt
-		apiAppView.AppSpecView = AppSpecViewFromProto((*source).Spec)
-		apiAppView.Job = pClusterv1JobViewToPApiJobView((*source).Job)
-		if (*source).EndedExecutors != nil {
-			apiAppView.EndedExecutors = make(map[model.Cause]int, len((*source).EndedExecutors))
-			for key, value := range (*source).EndedExecutors {
-				apiAppView.EndedExecutors[model.Cause(key)] = decodeInt(value)
-			}
-		}
-		if (*source).Executors != nil {
-			apiAppView.Executors = make([]api.ExecutorView, len((*source).Executors))
-			for i := 0; i < len((*source).Executors); i++ {
-				apiAppView.Executors[i] = ExecutorViewFromProto((*source).Executors[i])
-			}
-		}
-		apiAppView.ChangeIndex = (*source).ChangeIndex
-		apiAppView.Evicted = (*source).Evicted
-		apiAppView.CoreMs = (*source).CoreMs
-		apiAppView.MemoryMiBMs = (*source).MemoryMibMs
-		apiAppView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
-		apiAppView.HistoryURL = (*source).HistoryUrl
-		apiAppView.Allocated = pClusterv1AmountViewToApiAmountView((*source).Allocated)
-		apiAppView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
-		apiAppView.ClusterDriver = pClusterv1DriverViewToPApiDriverView((*source).ClusterDriver)
-		apiAppView.AppName = (*source).AppName
-		apiAppView.Crashing = (*source).Crashing
-		if (*source).Replaces != nil {
-			apiAppView.Replaces = make([]model.AppID, len((*source).Replaces))
-			for j := 0; j < len((*source).Replaces); j++ {
-				apiAppView.Replaces[j] = model.AppID((*source).Replaces[j])
-			}
-		}
-		apiAppView.Replacing = (*source).Replacing
-		apiAppView.Stopping = decodeInt((*source).Stopping)
-		apiAppView.Rerunnable = (*source).Rerunnable
-		apiAppView.Scheduled = (*source).Scheduled
-	}
-	return apiAppView
-}
-
-func AppViewToProto(source api.AppView) *v1.AppView {
-	var clusterv1AppView v1.AppView
-	clusterv1AppView.Version = encodeInt(source.Version)
-	clusterv1AppView.Id = modelAppIDToString(source.ID)
-	clusterv1AppView.Name = source.Name
-	clusterv1AppView.User = source.User
-	clusterv1AppView.Kind = string(source.Kind)
-	clusterv1AppView.State = string(source.State)
-	clusterv1AppView.Active = source.Active
-	clusterv1AppView.Terminal = source.Terminal
-	clusterv1AppView.Reason = source.Reason
-	clusterv1AppView.ExitCode = encodeInt(source.ExitCode)
-	clusterv1AppView.Cores = encodeInt(source.Cores)
-	clusterv1AppView.CoresMax = encodeInt(source.CoresMax)
-	clusterv1AppView.ExecutorMemoryMib = source.MemoryMiB
-	clusterv1AppView.ExecutorCores = encodeInt(source.ExecutorCores)
-	clusterv1AppView.LiveExecutors = encodeInt(source.Live)
-	clusterv1AppView.RunningExecutors = encodeInt(source.Running)
-	clusterv1AppView.TargetExecutors = encodeInt(source.Target)
-	clusterv1AppView.Completed = encodeInt(source.Completed)
-	clusterv1AppView.Completions = encodeInt(source.Completions)
-	clusterv1AppView.Failures = encodeInt(source.Failures)
-	clusterv1AppView.SubmittedAt = source.SubmittedAt
-	clusterv1AppView.StartedAt = source.StartedAt
-	clusterv1AppView.EndedAt = source.EndedAt
-	if source.Executors != nil {
-		clusterv1AppView.Executors = make([]*v1.ExecutorView, len(source.Executors))
-		for i := 0; i < len(source.Executors); i++ {
-			clusterv1AppView.Executors[i] = ExecutorViewToProto(source.Executors[i])
-		}
-	}
-	clusterv1AppView.ChangeIndex = source.ChangeIndex
-	clusterv1AppView.Spec = apiAppSpecViewToPClusterv1AppSpecView(source.AppSpecView)
-	if source.EndedExecutors != nil {
-		clusterv1AppView.EndedExecutors = make(map[string]int64, len(source.EndedExecutors))
-		for key, value := range source.EndedExecutors {
-			clusterv1AppView.EndedExecutors[string(key)] = encodeInt(value)
-		}
-	}
-	clusterv1AppView.Job = pApiJobViewToPClusterv1JobView(source.Job)
-	clusterv1AppView.Evicted = source.Evicted
-	clusterv1AppView.CoreMs = source.CoreMs
-	clusterv1AppView.MemoryMibMs = source.MemoryMiBMs
-	clusterv1AppView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
-	clusterv1AppView.HistoryUrl = source.HistoryURL
-	clusterv1AppView.Overhead = apiOverheadViewToPClusterv1Overhead(source.Overhead)
-	clusterv1AppView.Allocated = apiAmountViewToPClusterv1AmountView(source.Allocated)
-	clusterv1AppView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
-	clusterv1AppView.ClusterDriver = pApiDriverViewToPClusterv1DriverView(source.ClusterDriver)
-	clusterv1AppView.AppName = source.AppName
-	clusterv1AppView.Crashing = source.Crashing
-	if source.Replaces != nil {
-		clusterv1AppView.Replaces = make([]string, len(source.Replaces))
-		for j := 0; j < len(source.Replaces); j++ {
-			clusterv1AppView.Replaces[j] = modelAppIDToString(source.Replaces[j])
-		}
-	}
-	clusterv1AppView.Replacing = source.Replacing
-	clusterv1AppView.Stopping = encodeInt(source.Stopping)
-	clusterv1AppView.Rerunnable = source.Rerunnable
-	clusterv1AppView.Scheduled = source.Scheduled
-	return &clusterv1AppView
-}
-
 func AppsRequestFromProto(source *v1.AppsRequest) api.AppsRequest {
 	var apiAppsRequest api.AppsRequest
 	if source != nil {
 		apiAppsRequest.Ended = (*source).Ended
 		apiAppsRequest.Merge = (*source).Merge
 		apiAppsRequest.User = (*source).User
-		apiAppsRequest.State = model.AppState((*source).State)
+		apiAppsRequest.State = model.JobState((*source).State)
 		apiAppsRequest.Page = clusterv1AppsRequestToApiPage((*source))
 	}
 	return apiAppsRequest
@@ -263,9 +72,9 @@ func AppsResponseFromProto(source *v1.AppsResponse) api.AppsResponse {
 	if source != nil {
 		apiAppsResponse.Staleness = StalenessFromProto((*source).Staleness)
 		if (*source).Apps != nil {
-			apiAppsResponse.Apps = make([]api.AppView, len((*source).Apps))
+			apiAppsResponse.Apps = make([]api.JobView, len((*source).Apps))
 			for i := 0; i < len((*source).Apps); i++ {
-				apiAppsResponse.Apps[i] = AppViewFromProto((*source).Apps[i])
+				apiAppsResponse.Apps[i] = JobViewFromProto((*source).Apps[i])
 			}
 		}
 		apiAppsResponse.NextPageToken = (*source).NextPageToken
@@ -277,9 +86,9 @@ func AppsResponseToProto(source api.AppsResponse) *v1.AppsResponse {
 	var clusterv1AppsResponse v1.AppsResponse
 	clusterv1AppsResponse.Staleness = StalenessToProto(source.Staleness)
 	if source.Apps != nil {
-		clusterv1AppsResponse.Apps = make([]*v1.AppView, len(source.Apps))
+		clusterv1AppsResponse.Apps = make([]*v1.JobView, len(source.Apps))
 		for i := 0; i < len(source.Apps); i++ {
-			clusterv1AppsResponse.Apps[i] = AppViewToProto(source.Apps[i])
+			clusterv1AppsResponse.Apps[i] = JobViewToProto(source.Apps[i])
 		}
 	}
 	clusterv1AppsResponse.NextPageToken = source.NextPageToken
@@ -361,7 +170,7 @@ func AuditRequestFromProto(source *v1.AuditRequest) api.AuditRequest {
 	if source != nil {
 		apiAuditRequest.SinceMs = (*source).SinceUnixMs
 		apiAuditRequest.Principal = (*source).Principal
-		apiAuditRequest.App = model.AppID((*source).App)
+		apiAuditRequest.App = model.JobID((*source).App)
 		apiAuditRequest.After = (*source).After
 		apiAuditRequest.Limit = decodeInt((*source).Limit)
 	}
@@ -372,7 +181,7 @@ func AuditRequestToProto(source api.AuditRequest) *v1.AuditRequest {
 	var clusterv1AuditRequest v1.AuditRequest
 	clusterv1AuditRequest.SinceUnixMs = source.SinceMs
 	clusterv1AuditRequest.Principal = source.Principal
-	clusterv1AuditRequest.App = modelAppIDToString(source.App)
+	clusterv1AuditRequest.App = string(source.App)
 	clusterv1AuditRequest.After = source.After
 	clusterv1AuditRequest.Limit = encodeInt(source.Limit)
 	return &clusterv1AuditRequest
@@ -457,9 +266,9 @@ func ClusterViewFromProto(source *v1.ClusterView) api.ClusterView {
 			}
 		}
 		if (*source).Apps != nil {
-			apiClusterView.Apps = make([]api.AppView, len((*source).Apps))
+			apiClusterView.Apps = make([]api.JobView, len((*source).Apps))
 			for k := 0; k < len((*source).Apps); k++ {
-				apiClusterView.Apps[k] = AppViewFromProto((*source).Apps[k])
+				apiClusterView.Apps[k] = JobViewFromProto((*source).Apps[k])
 			}
 		}
 		apiClusterView.ActiveApps = decodeInt((*source).ActiveApps)
@@ -498,9 +307,9 @@ func ClusterViewToProto(source api.ClusterView) *v1.ClusterView {
 		}
 	}
 	if source.Apps != nil {
-		clusterv1ClusterView.Apps = make([]*v1.AppView, len(source.Apps))
+		clusterv1ClusterView.Apps = make([]*v1.JobView, len(source.Apps))
 		for k := 0; k < len(source.Apps); k++ {
-			clusterv1ClusterView.Apps[k] = AppViewToProto(source.Apps[k])
+			clusterv1ClusterView.Apps[k] = JobViewToProto(source.Apps[k])
 		}
 	}
 	clusterv1ClusterView.EndedApps = encodeInt(source.EndedApps)
@@ -653,7 +462,7 @@ func DrainViewToProto(source *api.DrainView) *v1.DrainView {
 func DriverEndedFromProto(source *v1.DriverEnded) wire.DriverEnded {
 	var wireDriverEnded wire.DriverEnded
 	if source != nil {
-		wireDriverEnded.State = model.AppState((*source).State)
+		wireDriverEnded.State = model.JobState((*source).State)
 		wireDriverEnded.Reason = (*source).Reason
 	}
 	return wireDriverEnded
@@ -743,7 +552,7 @@ func DriverExecutorsToProto(source wire.DriverExecutors) *v1.DriverExecutors {
 func DriverHelloFromProto(source *v1.DriverHello) wire.DriverHello {
 	var wireDriverHello wire.DriverHello
 	if source != nil {
-		wireDriverHello.App = model.AppID((*source).App)
+		wireDriverHello.App = model.JobID((*source).App)
 		wireDriverHello.Token = model.Secret((*source).Token)
 		wireDriverHello.Addr = (*source).Addr
 	}
@@ -752,7 +561,7 @@ func DriverHelloFromProto(source *v1.DriverHello) wire.DriverHello {
 
 func DriverHelloToProto(source wire.DriverHello) *v1.DriverHello {
 	var clusterv1DriverHello v1.DriverHello
-	clusterv1DriverHello.App = modelAppIDToString(source.App)
+	clusterv1DriverHello.App = string(source.App)
 	clusterv1DriverHello.Token = encodeSecret(source.Token)
 	clusterv1DriverHello.Addr = source.Addr
 	return &clusterv1DriverHello
@@ -857,9 +666,9 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 			}
 		}
 		if (*source).Apps != nil {
-			apiDriverView.Apps = make([]model.AppID, len((*source).Apps))
+			apiDriverView.Apps = make([]model.JobID, len((*source).Apps))
 			for j := 0; j < len((*source).Apps); j++ {
-				apiDriverView.Apps[j] = model.AppID((*source).Apps[j])
+				apiDriverView.Apps[j] = model.JobID((*source).Apps[j])
 			}
 		}
 		apiDriverView.ChangeIndex = (*source).ChangeIndex
@@ -908,7 +717,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	if source.Apps != nil {
 		clusterv1DriverView.Apps = make([]string, len(source.Apps))
 		for j := 0; j < len(source.Apps); j++ {
-			clusterv1DriverView.Apps[j] = modelAppIDToString(source.Apps[j])
+			clusterv1DriverView.Apps[j] = string(source.Apps[j])
 		}
 	}
 	clusterv1DriverView.ChangeIndex = source.ChangeIndex
@@ -1152,7 +961,7 @@ func ExecutorIDsToProto(source []model.ExecutorID) []int64 {
 func ExecutorRefFromProto(source *v1.ExecutorRef) model.ExecutorRef {
 	var modelExecutorRef model.ExecutorRef
 	if source != nil {
-		modelExecutorRef.App = model.AppID((*source).App)
+		modelExecutorRef.Job = model.JobID((*source).Job)
 		modelExecutorRef.Executor = decodeExecutorID((*source).Executor)
 	}
 	return modelExecutorRef
@@ -1160,7 +969,7 @@ func ExecutorRefFromProto(source *v1.ExecutorRef) model.ExecutorRef {
 
 func ExecutorRefToProto(source model.ExecutorRef) *v1.ExecutorRef {
 	var clusterv1ExecutorRef v1.ExecutorRef
-	clusterv1ExecutorRef.App = modelAppIDToString(source.App)
+	clusterv1ExecutorRef.Job = string(source.Job)
 	clusterv1ExecutorRef.Executor = encodeExecutorID(source.Executor)
 	return &clusterv1ExecutorRef
 }
@@ -1198,7 +1007,7 @@ func ExecutorUpToProto(source wire.ExecutorUp) *v1.ExecutorUp {
 func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 	var apiExecutorView api.ExecutorView
 	if source != nil {
-		apiExecutorView.App = model.AppID((*source).App)
+		apiExecutorView.App = model.JobID((*source).App)
 		apiExecutorView.ID = decodeExecutorID((*source).Executor)
 		apiExecutorView.Profile = decodeInt((*source).Profile)
 		apiExecutorView.Worker = model.WorkerID((*source).Worker)
@@ -1228,7 +1037,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 
 func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	var clusterv1ExecutorView v1.ExecutorView
-	clusterv1ExecutorView.App = modelAppIDToString(source.App)
+	clusterv1ExecutorView.App = string(source.App)
 	clusterv1ExecutorView.Executor = encodeExecutorID(source.ID)
 	clusterv1ExecutorView.Profile = encodeInt(source.Profile)
 	clusterv1ExecutorView.Worker = string(source.Worker)
@@ -1285,9 +1094,9 @@ func FenceToProto(source wire.Fence) *v1.Fence {
 func FinishAppRequestFromProto(source *v1.FinishAppRequest) api.FinishAppRequest {
 	var apiFinishAppRequest api.FinishAppRequest
 	if source != nil {
-		apiFinishAppRequest.App = model.AppID((*source).App)
+		apiFinishAppRequest.App = model.JobID((*source).App)
 		apiFinishAppRequest.Token = model.Secret((*source).Token)
-		apiFinishAppRequest.State = model.AppState((*source).State)
+		apiFinishAppRequest.State = model.JobState((*source).State)
 		apiFinishAppRequest.Reason = (*source).Reason
 		apiFinishAppRequest.ExitCode = decodeInt((*source).ExitCode)
 	}
@@ -1296,7 +1105,7 @@ func FinishAppRequestFromProto(source *v1.FinishAppRequest) api.FinishAppRequest
 
 func FinishAppRequestToProto(source api.FinishAppRequest) *v1.FinishAppRequest {
 	var clusterv1FinishAppRequest v1.FinishAppRequest
-	clusterv1FinishAppRequest.App = modelAppIDToString(source.App)
+	clusterv1FinishAppRequest.App = string(source.App)
 	clusterv1FinishAppRequest.Token = encodeSecret(source.Token)
 	clusterv1FinishAppRequest.State = string(source.State)
 	clusterv1FinishAppRequest.Reason = source.Reason
@@ -1469,10 +1278,201 @@ func HistoryViewToProto(source api.HistoryView) *v1.HistoryView {
 	return &clusterv1HistoryView
 }
 
+func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
+	var modelJobSpec model.JobSpec
+	if source != nil {
+		modelJobSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
+		modelJobSpec.Name = (*source).Name
+		modelJobSpec.User = (*source).User
+		modelJobSpec.Kind = model.Kind((*source).Kind)
+		modelJobSpec.CoresMax = decodeInt((*source).CoresMax)
+		modelJobSpec.Profile = pClusterv1ProfileToModelProfile((*source).Profile)
+		modelJobSpec.Executors = decodeInt((*source).Executors)
+		modelJobSpec.Completions = decodeInt((*source).Completions)
+		modelJobSpec.Retries = decodeInt((*source).Retries)
+		modelJobSpec.DriverAddr = (*source).DriverAddr
+		modelJobSpec.DriverCert = (*source).DriverCert
+		modelJobSpec.Queue = (*source).Queue
+		modelJobSpec.MinExecutors = decodeInt((*source).MinExecutors)
+		modelJobSpec.Prefer = (*source).Prefer
+		modelJobSpec.Driver = model.DriverID((*source).Driver)
+		modelJobSpec.Attempt = decodeInt((*source).DriverAttempt)
+		modelJobSpec.Spark = pClusterv1SparkSpecToPModelSparkSpec((*source).Spark)
+	}
+	return modelJobSpec
+}
+
+func JobSpecToProto(source model.JobSpec) *v1.JobSpec {
+	var clusterv1JobSpec v1.JobSpec
+	clusterv1JobSpec.Name = source.Name
+	clusterv1JobSpec.User = source.User
+	clusterv1JobSpec.Kind = string(source.Kind)
+	clusterv1JobSpec.CoresMax = encodeInt(source.CoresMax)
+	clusterv1JobSpec.Profile = modelProfileToPClusterv1Profile(source.Profile)
+	clusterv1JobSpec.Executors = encodeInt(source.Executors)
+	clusterv1JobSpec.ProcessSpec = modelProcessSpecToPClusterv1ProcessSpec(source.ProcessSpec)
+	clusterv1JobSpec.Completions = encodeInt(source.Completions)
+	clusterv1JobSpec.DriverAddr = source.DriverAddr
+	clusterv1JobSpec.DriverCert = source.DriverCert
+	clusterv1JobSpec.Queue = source.Queue
+	clusterv1JobSpec.MinExecutors = encodeInt(source.MinExecutors)
+	clusterv1JobSpec.Prefer = source.Prefer
+	clusterv1JobSpec.Driver = string(source.Driver)
+	clusterv1JobSpec.DriverAttempt = encodeInt(source.Attempt)
+	clusterv1JobSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
+	clusterv1JobSpec.Retries = encodeInt(source.Retries)
+	return &clusterv1JobSpec
+}
+
+func JobSpecViewFromProto(source *v1.JobSpecView) api.JobSpecView {
+	var apiJobSpecView api.JobSpecView
+	if source != nil {
+		apiJobSpecView.ProcessView = ProcessViewFromProto((*source).ProcessView)
+		apiJobSpecView.Queue = (*source).Queue
+		apiJobSpecView.MinExecutors = decodeInt((*source).MinExecutors)
+		apiJobSpecView.Prefer = viewLabels((*source).Prefer)
+		apiJobSpecView.Driver = model.DriverID((*source).Driver)
+		apiJobSpecView.DriverAddr = (*source).DriverAddr
+		apiJobSpecView.UIURL = (*source).UiUrl
+		apiJobSpecView.Sizing = (*source).Sizing
+	}
+	return apiJobSpecView
+}
+
+func JobViewFromProto(source *v1.JobView) api.JobView {
+	var apiJobView api.JobView
+	if source != nil {
+		apiJobView.Version = decodeInt((*source).Version)
+		apiJobView.ID = model.JobID((*source).Id)
+		apiJobView.Name = (*source).Name
+		apiJobView.User = (*source).User
+		apiJobView.Kind = model.Kind((*source).Kind)
+		apiJobView.State = model.JobState((*source).State)
+		apiJobView.Active = (*source).Active
+		apiJobView.Terminal = (*source).Terminal
+		apiJobView.Reason = (*source).Reason
+		apiJobView.ExitCode = decodeInt((*source).ExitCode)
+		apiJobView.Cores = decodeInt((*source).Cores)
+		apiJobView.CoresMax = decodeInt((*source).CoresMax)
+		apiJobView.MemoryMiB = (*source).ExecutorMemoryMib
+		apiJobView.Overhead = pClusterv1OverheadToApiOverheadView((*source).Overhead)
+		apiJobView.ExecutorCores = decodeInt((*source).ExecutorCores)
+		apiJobView.Live = decodeInt((*source).LiveExecutors)
+		apiJobView.Running = decodeInt((*source).RunningExecutors)
+		apiJobView.Target = decodeInt((*source).TargetExecutors)
+		apiJobView.Completed = decodeInt((*source).Completed)
+		apiJobView.Completions = decodeInt((*source).Completions)
+		apiJobView.Failures = decodeInt((*source).Failures)
+		apiJobView.SubmittedAt = (*source).SubmittedAt
+		apiJobView.StartedAt = (*source).StartedAt
+		apiJobView.EndedAt = (*source).EndedAt
+		apiJobView.JobSpecView = JobSpecViewFromProto((*source).Spec)
+		apiJobView.Batch = pClusterv1BatchViewToPApiBatchView((*source).Batch)
+		if (*source).EndedExecutors != nil {
+			apiJobView.EndedExecutors = make(map[model.Cause]int, len((*source).EndedExecutors))
+			for key, value := range (*source).EndedExecutors {
+				apiJobView.EndedExecutors[model.Cause(key)] = decodeInt(value)
+			}
+		}
+		if (*source).Executors != nil {
+			apiJobView.Executors = make([]api.ExecutorView, len((*source).Executors))
+			for i := 0; i < len((*source).Executors); i++ {
+				apiJobView.Executors[i] = ExecutorViewFromProto((*source).Executors[i])
+			}
+		}
+		apiJobView.ChangeIndex = (*source).ChangeIndex
+		apiJobView.Evicted = (*source).Evicted
+		apiJobView.CoreMs = (*source).CoreMs
+		apiJobView.MemoryMiBMs = (*source).MemoryMibMs
+		apiJobView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
+		apiJobView.HistoryURL = (*source).HistoryUrl
+		apiJobView.Allocated = pClusterv1AmountViewToApiAmountView((*source).Allocated)
+		apiJobView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
+		apiJobView.ClusterDriver = pClusterv1DriverViewToPApiDriverView((*source).ClusterDriver)
+		apiJobView.AppName = (*source).AppName
+		apiJobView.Crashing = (*source).Crashing
+		if (*source).Replaces != nil {
+			apiJobView.Replaces = make([]model.JobID, len((*source).Replaces))
+			for j := 0; j < len((*source).Replaces); j++ {
+				apiJobView.Replaces[j] = model.JobID((*source).Replaces[j])
+			}
+		}
+		apiJobView.Replacing = (*source).Replacing
+		apiJobView.Stopping = decodeInt((*source).Stopping)
+		apiJobView.Rerunnable = (*source).Rerunnable
+		apiJobView.Scheduled = (*source).Scheduled
+	}
+	return apiJobView
+}
+
+func JobViewToProto(source api.JobView) *v1.JobView {
+	var clusterv1JobView v1.JobView
+	clusterv1JobView.Version = encodeInt(source.Version)
+	clusterv1JobView.Id = modelJobIDToString(source.ID)
+	clusterv1JobView.Name = source.Name
+	clusterv1JobView.User = source.User
+	clusterv1JobView.Kind = string(source.Kind)
+	clusterv1JobView.State = string(source.State)
+	clusterv1JobView.Active = source.Active
+	clusterv1JobView.Terminal = source.Terminal
+	clusterv1JobView.Reason = source.Reason
+	clusterv1JobView.ExitCode = encodeInt(source.ExitCode)
+	clusterv1JobView.Cores = encodeInt(source.Cores)
+	clusterv1JobView.CoresMax = encodeInt(source.CoresMax)
+	clusterv1JobView.ExecutorMemoryMib = source.MemoryMiB
+	clusterv1JobView.ExecutorCores = encodeInt(source.ExecutorCores)
+	clusterv1JobView.LiveExecutors = encodeInt(source.Live)
+	clusterv1JobView.RunningExecutors = encodeInt(source.Running)
+	clusterv1JobView.TargetExecutors = encodeInt(source.Target)
+	clusterv1JobView.Completed = encodeInt(source.Completed)
+	clusterv1JobView.Completions = encodeInt(source.Completions)
+	clusterv1JobView.Failures = encodeInt(source.Failures)
+	clusterv1JobView.SubmittedAt = source.SubmittedAt
+	clusterv1JobView.StartedAt = source.StartedAt
+	clusterv1JobView.EndedAt = source.EndedAt
+	if source.Executors != nil {
+		clusterv1JobView.Executors = make([]*v1.ExecutorView, len(source.Executors))
+		for i := 0; i < len(source.Executors); i++ {
+			clusterv1JobView.Executors[i] = ExecutorViewToProto(source.Executors[i])
+		}
+	}
+	clusterv1JobView.ChangeIndex = source.ChangeIndex
+	clusterv1JobView.Spec = apiJobSpecViewToPClusterv1JobSpecView(source.JobSpecView)
+	if source.EndedExecutors != nil {
+		clusterv1JobView.EndedExecutors = make(map[string]int64, len(source.EndedExecutors))
+		for key, value := range source.EndedExecutors {
+			clusterv1JobView.EndedExecutors[string(key)] = encodeInt(value)
+		}
+	}
+	clusterv1JobView.Batch = pApiBatchViewToPClusterv1BatchView(source.Batch)
+	clusterv1JobView.Evicted = source.Evicted
+	clusterv1JobView.CoreMs = source.CoreMs
+	clusterv1JobView.MemoryMibMs = source.MemoryMiBMs
+	clusterv1JobView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
+	clusterv1JobView.HistoryUrl = source.HistoryURL
+	clusterv1JobView.Overhead = apiOverheadViewToPClusterv1Overhead(source.Overhead)
+	clusterv1JobView.Allocated = apiAmountViewToPClusterv1AmountView(source.Allocated)
+	clusterv1JobView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
+	clusterv1JobView.ClusterDriver = pApiDriverViewToPClusterv1DriverView(source.ClusterDriver)
+	clusterv1JobView.AppName = source.AppName
+	clusterv1JobView.Crashing = source.Crashing
+	if source.Replaces != nil {
+		clusterv1JobView.Replaces = make([]string, len(source.Replaces))
+		for j := 0; j < len(source.Replaces); j++ {
+			clusterv1JobView.Replaces[j] = modelJobIDToString(source.Replaces[j])
+		}
+	}
+	clusterv1JobView.Replacing = source.Replacing
+	clusterv1JobView.Stopping = encodeInt(source.Stopping)
+	clusterv1JobView.Rerunnable = source.Rerunnable
+	clusterv1JobView.Scheduled = source.Scheduled
+	return &clusterv1JobView
+}
+
 func KillExecutorsRequestFromProto(source *v1.KillExecutorsRequest) api.KillExecutorsRequest {
 	var apiKillExecutorsRequest api.KillExecutorsRequest
 	if source != nil {
-		apiKillExecutorsRequest.App = model.AppID((*source).App)
+		apiKillExecutorsRequest.App = model.JobID((*source).App)
 		apiKillExecutorsRequest.Executors = ExecutorIDsFromProto((*source).Executors)
 		apiKillExecutorsRequest.Reason = (*source).Reason
 	}
@@ -1481,7 +1481,7 @@ func KillExecutorsRequestFromProto(source *v1.KillExecutorsRequest) api.KillExec
 
 func KillExecutorsRequestToProto(source api.KillExecutorsRequest) *v1.KillExecutorsRequest {
 	var clusterv1KillExecutorsRequest v1.KillExecutorsRequest
-	clusterv1KillExecutorsRequest.App = modelAppIDToString(source.App)
+	clusterv1KillExecutorsRequest.App = modelJobIDToString(source.App)
 	clusterv1KillExecutorsRequest.Executors = ExecutorIDsToProto(source.Executors)
 	clusterv1KillExecutorsRequest.Reason = source.Reason
 	return &clusterv1KillExecutorsRequest
@@ -1951,26 +1951,6 @@ func RecordAuditRequestToProto(source wire.RecordAuditRequest) *v1.RecordAuditRe
 	return &clusterv1RecordAuditRequest
 }
 
-func RegisterAppResponseFromProto(source *v1.RegisterAppResponse) api.RegisterAppResponse {
-	var apiRegisterAppResponse api.RegisterAppResponse
-	if source != nil {
-		apiRegisterAppResponse.App = model.AppID((*source).App)
-		apiRegisterAppResponse.Token = model.Secret((*source).Token)
-		apiRegisterAppResponse.Index = (*source).Index
-		apiRegisterAppResponse.LeaderAddr = (*source).LeaderAddr
-	}
-	return apiRegisterAppResponse
-}
-
-func RegisterAppResponseToProto(source api.RegisterAppResponse) *v1.RegisterAppResponse {
-	var clusterv1RegisterAppResponse v1.RegisterAppResponse
-	clusterv1RegisterAppResponse.App = modelAppIDToString(source.App)
-	clusterv1RegisterAppResponse.Token = encodeSecret(source.Token)
-	clusterv1RegisterAppResponse.Index = source.Index
-	clusterv1RegisterAppResponse.LeaderAddr = source.LeaderAddr
-	return &clusterv1RegisterAppResponse
-}
-
 func ReportAckFromProto(source *v1.ReportAck) wire.ReportAck {
 	var wireReportAck wire.ReportAck
 	if source != nil {
@@ -2004,7 +1984,7 @@ func ReregisterToProto(source wire.Reregister) *v1.Reregister {
 func RunResponseFromProto(source *v1.RunResponse) api.RunResponse {
 	var apiRunResponse api.RunResponse
 	if source != nil {
-		apiRunResponse.ID = model.AppID((*source).Id)
+		apiRunResponse.ID = model.JobID((*source).Id)
 		apiRunResponse.Index = (*source).Index
 		apiRunResponse.Sizing = (*source).Sizing
 	}
@@ -2013,7 +1993,7 @@ func RunResponseFromProto(source *v1.RunResponse) api.RunResponse {
 
 func RunResponseToProto(source api.RunResponse) *v1.RunResponse {
 	var clusterv1RunResponse v1.RunResponse
-	clusterv1RunResponse.Id = modelAppIDToString(source.ID)
+	clusterv1RunResponse.Id = modelJobIDToString(source.ID)
 	clusterv1RunResponse.Index = source.Index
 	clusterv1RunResponse.Sizing = source.Sizing
 	return &clusterv1RunResponse
@@ -2165,9 +2145,9 @@ func SetScheduleResponseFromProto(source *v1.SetScheduleResponse) api.SetSchedul
 		apiSetScheduleResponse.Updated = (*source).Updated
 		apiSetScheduleResponse.Index = (*source).Index
 		if (*source).ActiveRuns != nil {
-			apiSetScheduleResponse.ActiveRuns = make([]model.AppID, len((*source).ActiveRuns))
+			apiSetScheduleResponse.ActiveRuns = make([]model.JobID, len((*source).ActiveRuns))
 			for i := 0; i < len((*source).ActiveRuns); i++ {
-				apiSetScheduleResponse.ActiveRuns[i] = model.AppID((*source).ActiveRuns[i])
+				apiSetScheduleResponse.ActiveRuns[i] = model.JobID((*source).ActiveRuns[i])
 			}
 		}
 	}
@@ -2182,7 +2162,7 @@ func SetScheduleResponseToProto(source api.SetScheduleResponse) *v1.SetScheduleR
 	if source.ActiveRuns != nil {
 		clusterv1SetScheduleResponse.ActiveRuns = make([]string, len(source.ActiveRuns))
 		for i := 0; i < len(source.ActiveRuns); i++ {
-			clusterv1SetScheduleResponse.ActiveRuns[i] = modelAppIDToString(source.ActiveRuns[i])
+			clusterv1SetScheduleResponse.ActiveRuns[i] = modelJobIDToString(source.ActiveRuns[i])
 		}
 	}
 	return &clusterv1SetScheduleResponse
@@ -2191,7 +2171,7 @@ func SetScheduleResponseToProto(source api.SetScheduleResponse) *v1.SetScheduleR
 func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequest {
 	var apiSetTargetsRequest api.SetTargetsRequest
 	if source != nil {
-		apiSetTargetsRequest.App = model.AppID((*source).App)
+		apiSetTargetsRequest.App = model.JobID((*source).App)
 		apiSetTargetsRequest.Token = model.Secret((*source).Token)
 		if (*source).Totals != nil {
 			apiSetTargetsRequest.Totals = make(map[int]int, len((*source).Totals))
@@ -2219,7 +2199,7 @@ func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequ
 
 func SetTargetsRequestToProto(source api.SetTargetsRequest) *v1.SetTargetsRequest {
 	var clusterv1SetTargetsRequest v1.SetTargetsRequest
-	clusterv1SetTargetsRequest.App = modelAppIDToString(source.App)
+	clusterv1SetTargetsRequest.App = modelJobIDToString(source.App)
 	clusterv1SetTargetsRequest.Token = encodeSecret(source.Token)
 	if source.Totals != nil {
 		clusterv1SetTargetsRequest.Totals = make(map[int64]int64, len(source.Totals))
@@ -2416,6 +2396,26 @@ func SubmitDriverResponseToProto(source api.SubmitDriverResponse) *v1.SubmitDriv
 	return &clusterv1SubmitDriverResponse
 }
 
+func SubmitJobResponseFromProto(source *v1.SubmitJobResponse) api.SubmitJobResponse {
+	var apiSubmitJobResponse api.SubmitJobResponse
+	if source != nil {
+		apiSubmitJobResponse.Job = model.JobID((*source).Job)
+		apiSubmitJobResponse.Token = model.Secret((*source).Token)
+		apiSubmitJobResponse.Index = (*source).Index
+		apiSubmitJobResponse.LeaderAddr = (*source).LeaderAddr
+	}
+	return apiSubmitJobResponse
+}
+
+func SubmitJobResponseToProto(source api.SubmitJobResponse) *v1.SubmitJobResponse {
+	var clusterv1SubmitJobResponse v1.SubmitJobResponse
+	clusterv1SubmitJobResponse.Job = modelJobIDToString(source.Job)
+	clusterv1SubmitJobResponse.Token = encodeSecret(source.Token)
+	clusterv1SubmitJobResponse.Index = source.Index
+	clusterv1SubmitJobResponse.LeaderAddr = source.LeaderAddr
+	return &clusterv1SubmitJobResponse
+}
+
 func TaskResultFromProto(source *v1.TaskResult) wire.TaskResult {
 	var wireTaskResult wire.TaskResult
 	if source != nil {
@@ -2545,22 +2545,6 @@ func UsageViewToProto(source api.UsageView) *v1.UsageView {
 	return &clusterv1UsageView
 }
 
-func WaitAppRequestFromProto(source *v1.WaitAppRequest) api.WaitAppRequest {
-	var apiWaitAppRequest api.WaitAppRequest
-	if source != nil {
-		apiWaitAppRequest.App = model.AppID((*source).App)
-		apiWaitAppRequest.After = (*source).After
-	}
-	return apiWaitAppRequest
-}
-
-func WaitAppRequestToProto(source api.WaitAppRequest) *v1.WaitAppRequest {
-	var clusterv1WaitAppRequest v1.WaitAppRequest
-	clusterv1WaitAppRequest.App = modelAppIDToString(source.App)
-	clusterv1WaitAppRequest.After = source.After
-	return &clusterv1WaitAppRequest
-}
-
 func WaitDriverRequestFromProto(source *v1.WaitDriverRequest) api.WaitDriverRequest {
 	var apiWaitDriverRequest api.WaitDriverRequest
 	if source != nil {
@@ -2575,6 +2559,22 @@ func WaitDriverRequestToProto(source api.WaitDriverRequest) *v1.WaitDriverReques
 	clusterv1WaitDriverRequest.Id = string(source.ID)
 	clusterv1WaitDriverRequest.After = source.After
 	return &clusterv1WaitDriverRequest
+}
+
+func WaitJobRequestFromProto(source *v1.WaitJobRequest) api.WaitJobRequest {
+	var apiWaitJobRequest api.WaitJobRequest
+	if source != nil {
+		apiWaitJobRequest.Job = model.JobID((*source).Job)
+		apiWaitJobRequest.After = (*source).After
+	}
+	return apiWaitJobRequest
+}
+
+func WaitJobRequestToProto(source api.WaitJobRequest) *v1.WaitJobRequest {
+	var clusterv1WaitJobRequest v1.WaitJobRequest
+	clusterv1WaitJobRequest.Job = modelJobIDToString(source.Job)
+	clusterv1WaitJobRequest.After = source.After
+	return &clusterv1WaitJobRequest
 }
 
 func WaitingViewFromProto(source *v1.WaitingResponse) api.WaitingView {
@@ -2775,9 +2775,9 @@ func WorkerHelloFromProto(source *v1.WorkerHello) wire.WorkerHello {
 		}
 		wireWorkerHello.ReportSeq = (*source).ReportSeq
 		if (*source).Apps != nil {
-			wireWorkerHello.Apps = make([]model.AppID, len((*source).Apps))
+			wireWorkerHello.Apps = make([]model.JobID, len((*source).Apps))
 			for j := 0; j < len((*source).Apps); j++ {
-				wireWorkerHello.Apps[j] = model.AppID((*source).Apps[j])
+				wireWorkerHello.Apps[j] = model.JobID((*source).Apps[j])
 			}
 		}
 		wireWorkerHello.Archiving = (*source).Archiving
@@ -2803,7 +2803,7 @@ func WorkerHelloToProto(source wire.WorkerHello) *v1.WorkerHello {
 	if source.Apps != nil {
 		clusterv1WorkerHello.Apps = make([]string, len(source.Apps))
 		for j := 0; j < len(source.Apps); j++ {
-			clusterv1WorkerHello.Apps[j] = modelAppIDToString(source.Apps[j])
+			clusterv1WorkerHello.Apps[j] = modelJobIDToString(source.Apps[j])
 		}
 	}
 	clusterv1WorkerHello.NewJournal = source.NewJournal
@@ -3075,19 +3075,6 @@ func apiAmountViewToPClusterv1AmountView(source api.AmountView) *v1.AmountView {
 	return &clusterv1AmountView
 }
 
-func apiAppSpecViewToPClusterv1AppSpecView(source api.AppSpecView) *v1.AppSpecView {
-	var clusterv1AppSpecView v1.AppSpecView
-	clusterv1AppSpecView.ProcessView = apiProcessViewToPClusterv1ProcessView(source.ProcessView)
-	clusterv1AppSpecView.Queue = source.Queue
-	clusterv1AppSpecView.MinExecutors = encodeInt(source.MinExecutors)
-	clusterv1AppSpecView.Prefer = source.Prefer
-	clusterv1AppSpecView.Driver = string(source.Driver)
-	clusterv1AppSpecView.DriverAddr = source.DriverAddr
-	clusterv1AppSpecView.UiUrl = source.UIURL
-	clusterv1AppSpecView.Sizing = source.Sizing
-	return &clusterv1AppSpecView
-}
-
 func apiConnectServerViewToPClusterv1ConnectServerView(source api.ConnectServerView) *v1.ConnectServerView {
 	var clusterv1ConnectServerView v1.ConnectServerView
 	clusterv1ConnectServerView.User = source.User
@@ -3163,7 +3150,7 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 	if source.Apps != nil {
 		clusterv1HistoryRecordView.Apps = make([]string, len(source.Apps))
 		for i := 0; i < len(source.Apps); i++ {
-			clusterv1HistoryRecordView.Apps[i] = modelAppIDToString(source.Apps[i])
+			clusterv1HistoryRecordView.Apps[i] = string(source.Apps[i])
 		}
 	}
 	clusterv1HistoryRecordView.Driver = string(source.Driver)
@@ -3173,6 +3160,19 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 	clusterv1HistoryRecordView.AppName = source.AppName
 	clusterv1HistoryRecordView.ScheduledTime = source.ScheduledTime
 	return &clusterv1HistoryRecordView
+}
+
+func apiJobSpecViewToPClusterv1JobSpecView(source api.JobSpecView) *v1.JobSpecView {
+	var clusterv1JobSpecView v1.JobSpecView
+	clusterv1JobSpecView.ProcessView = apiProcessViewToPClusterv1ProcessView(source.ProcessView)
+	clusterv1JobSpecView.Queue = source.Queue
+	clusterv1JobSpecView.MinExecutors = encodeInt(source.MinExecutors)
+	clusterv1JobSpecView.Prefer = source.Prefer
+	clusterv1JobSpecView.Driver = string(source.Driver)
+	clusterv1JobSpecView.DriverAddr = source.DriverAddr
+	clusterv1JobSpecView.UiUrl = source.UIURL
+	clusterv1JobSpecView.Sizing = source.Sizing
+	return &clusterv1JobSpecView
 }
 
 func apiLoadViewToPClusterv1LoadView(source api.LoadView) *v1.LoadView {
@@ -3212,7 +3212,7 @@ func apiProcessViewToPClusterv1ProcessView(source api.ProcessView) *v1.ProcessVi
 
 func apiRunViewToPClusterv1RunView(source api.RunView) *v1.RunView {
 	var clusterv1RunView v1.RunView
-	clusterv1RunView.Id = modelAppIDToString(source.ID)
+	clusterv1RunView.Id = modelJobIDToString(source.ID)
 	clusterv1RunView.State = string(source.State)
 	clusterv1RunView.Reason = source.Reason
 	clusterv1RunView.DueAt = source.DueAt
@@ -3340,10 +3340,6 @@ func mapStringPClusterv1AddressesToModelResources(source map[string]*v1.Addresse
 	return modelResources
 }
 
-func modelAppIDToString(source model.AppID) string {
-	return string(source)
-}
-
 func modelArtifactToPClusterv1Artifact(source model.Artifact) *v1.Artifact {
 	var clusterv1Artifact v1.Artifact
 	clusterv1Artifact.Url = source.URL
@@ -3422,6 +3418,10 @@ func modelGroupToPClusterv1Group(source model.Group) *v1.Group {
 		}
 	}
 	return &clusterv1Group
+}
+
+func modelJobIDToString(source model.JobID) string {
+	return string(source)
 }
 
 func modelMasterIDToString(source model.MasterID) string {
@@ -3542,6 +3542,24 @@ func modelUserLimitsToPClusterv1UserLimits(source model.UserLimits) *v1.UserLimi
 	return &clusterv1UserLimits
 }
 
+func pApiBatchViewToPClusterv1BatchView(source *api.BatchView) *v1.BatchView {
+	var pClusterv1BatchView *v1.BatchView
+	if source != nil {
+		var clusterv1BatchView v1.BatchView
+		clusterv1BatchView.Retries = encodeInt((*source).Retries)
+		clusterv1BatchView.Failed = encodeInt((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			clusterv1BatchView.FailedIndexes = make([]int64, len((*source).FailedIndexes))
+			for i := 0; i < len((*source).FailedIndexes); i++ {
+				clusterv1BatchView.FailedIndexes[i] = encodeInt((*source).FailedIndexes[i])
+			}
+		}
+		clusterv1BatchView.Gang = (*source).Gang
+		pClusterv1BatchView = &clusterv1BatchView
+	}
+	return pClusterv1BatchView
+}
+
 func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView {
 	var pClusterv1DriverView *v1.DriverView
 	if source != nil {
@@ -3597,29 +3615,11 @@ func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView
 	return pClusterv1DriverView
 }
 
-func pApiJobViewToPClusterv1JobView(source *api.JobView) *v1.JobView {
-	var pClusterv1JobView *v1.JobView
-	if source != nil {
-		var clusterv1JobView v1.JobView
-		clusterv1JobView.Retries = encodeInt((*source).Retries)
-		clusterv1JobView.Failed = encodeInt((*source).Failed)
-		if (*source).FailedIndexes != nil {
-			clusterv1JobView.FailedIndexes = make([]int64, len((*source).FailedIndexes))
-			for i := 0; i < len((*source).FailedIndexes); i++ {
-				clusterv1JobView.FailedIndexes[i] = encodeInt((*source).FailedIndexes[i])
-			}
-		}
-		clusterv1JobView.Gang = (*source).Gang
-		pClusterv1JobView = &clusterv1JobView
-	}
-	return pClusterv1JobView
-}
-
 func pApiUsageJobToPClusterv1UsageJob(source *api.UsageJob) *v1.UsageJob {
 	var pClusterv1UsageJob *v1.UsageJob
 	if source != nil {
 		var clusterv1UsageJob v1.UsageJob
-		clusterv1UsageJob.Id = modelAppIDToString((*source).ID)
+		clusterv1UsageJob.Id = modelJobIDToString((*source).ID)
 		clusterv1UsageJob.Name = (*source).Name
 		clusterv1UsageJob.State = (*source).State
 		clusterv1UsageJob.WasteCoreHours = (*source).WasteCoreHours
@@ -3687,6 +3687,24 @@ func pClusterv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
 		modelArtifact.Executable = (*source).Executable
 	}
 	return modelArtifact
+}
+
+func pClusterv1BatchViewToPApiBatchView(source *v1.BatchView) *api.BatchView {
+	var pApiBatchView *api.BatchView
+	if source != nil {
+		var apiBatchView api.BatchView
+		apiBatchView.Retries = decodeInt((*source).Retries)
+		apiBatchView.Gang = (*source).Gang
+		apiBatchView.Failed = decodeInt((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			apiBatchView.FailedIndexes = make([]int, len((*source).FailedIndexes))
+			for i := 0; i < len((*source).FailedIndexes); i++ {
+				apiBatchView.FailedIndexes[i] = decodeInt((*source).FailedIndexes[i])
+			}
+		}
+		pApiBatchView = &apiBatchView
+	}
+	return pApiBatchView
 }
 
 func pClusterv1CommandToModelCommand(source *v1.Command) model.Command {
@@ -3771,9 +3789,9 @@ func pClusterv1DriverViewToPApiDriverView(source *v1.DriverView) *api.DriverView
 			}
 		}
 		if (*source).Apps != nil {
-			apiDriverView.Apps = make([]model.AppID, len((*source).Apps))
+			apiDriverView.Apps = make([]model.JobID, len((*source).Apps))
 			for j := 0; j < len((*source).Apps); j++ {
-				apiDriverView.Apps[j] = model.AppID((*source).Apps[j])
+				apiDriverView.Apps[j] = model.JobID((*source).Apps[j])
 			}
 		}
 		apiDriverView.ChangeIndex = (*source).ChangeIndex
@@ -3792,7 +3810,7 @@ func pClusterv1ExecutorHelloToPWireExecutorHello(source *v1.ExecutorHello) *wire
 	var pWireExecutorHello *wire.ExecutorHello
 	if source != nil {
 		var wireExecutorHello wire.ExecutorHello
-		wireExecutorHello.App = model.AppID((*source).App)
+		wireExecutorHello.App = model.JobID((*source).App)
 		wireExecutorHello.Executor = decodeExecutorID((*source).Executor)
 		wireExecutorHello.Secret = model.Secret((*source).Secret)
 		wireExecutorHello.Cores = decodeInt((*source).Cores)
@@ -3958,9 +3976,9 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 		apiHistoryRecordView.HistoryURL = (*source).HistoryUrl
 		apiHistoryRecordView.Driver = model.DriverID((*source).Driver)
 		if (*source).Apps != nil {
-			apiHistoryRecordView.Apps = make([]model.AppID, len((*source).Apps))
+			apiHistoryRecordView.Apps = make([]model.JobID, len((*source).Apps))
 			for i := 0; i < len((*source).Apps); i++ {
-				apiHistoryRecordView.Apps[i] = model.AppID((*source).Apps[i])
+				apiHistoryRecordView.Apps[i] = model.JobID((*source).Apps[i])
 			}
 		}
 		apiHistoryRecordView.AppName = (*source).AppName
@@ -3970,24 +3988,6 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 		apiHistoryRecordView.DriverCoreMs = (*source).DriverCoreMs
 	}
 	return apiHistoryRecordView
-}
-
-func pClusterv1JobViewToPApiJobView(source *v1.JobView) *api.JobView {
-	var pApiJobView *api.JobView
-	if source != nil {
-		var apiJobView api.JobView
-		apiJobView.Retries = decodeInt((*source).Retries)
-		apiJobView.Gang = (*source).Gang
-		apiJobView.Failed = decodeInt((*source).Failed)
-		if (*source).FailedIndexes != nil {
-			apiJobView.FailedIndexes = make([]int, len((*source).FailedIndexes))
-			for i := 0; i < len((*source).FailedIndexes); i++ {
-				apiJobView.FailedIndexes[i] = decodeInt((*source).FailedIndexes[i])
-			}
-		}
-		pApiJobView = &apiJobView
-	}
-	return pApiJobView
 }
 
 func pClusterv1LaunchSpecToWireLaunchSpec(source *v1.LaunchSpec) wire.LaunchSpec {
@@ -4195,7 +4195,7 @@ func pClusterv1QueueToModelQueue(source *v1.Queue) model.Queue {
 func pClusterv1RunViewToApiRunView(source *v1.RunView) api.RunView {
 	var apiRunView api.RunView
 	if source != nil {
-		apiRunView.ID = model.AppID((*source).Id)
+		apiRunView.ID = model.JobID((*source).Id)
 		apiRunView.State = model.RunState((*source).State)
 		apiRunView.Reason = (*source).Reason
 		apiRunView.Extra = (*source).Extra
@@ -4260,7 +4260,7 @@ func pClusterv1UsageJobToPApiUsageJob(source *v1.UsageJob) *api.UsageJob {
 	var pApiUsageJob *api.UsageJob
 	if source != nil {
 		var apiUsageJob api.UsageJob
-		apiUsageJob.ID = model.AppID((*source).Id)
+		apiUsageJob.ID = model.JobID((*source).Id)
 		apiUsageJob.Name = (*source).Name
 		apiUsageJob.State = (*source).State
 		apiUsageJob.WasteCoreHours = (*source).WasteCoreHours
@@ -4404,7 +4404,7 @@ func pWireExecutorHelloToPClusterv1ExecutorHello(source *wire.ExecutorHello) *v1
 	var pClusterv1ExecutorHello *v1.ExecutorHello
 	if source != nil {
 		var clusterv1ExecutorHello v1.ExecutorHello
-		clusterv1ExecutorHello.App = modelAppIDToString((*source).App)
+		clusterv1ExecutorHello.App = string((*source).App)
 		clusterv1ExecutorHello.Executor = encodeExecutorID((*source).Executor)
 		clusterv1ExecutorHello.Secret = encodeSecret((*source).Secret)
 		clusterv1ExecutorHello.Cores = encodeInt((*source).Cores)

@@ -46,7 +46,7 @@ func EncodeSamplesPage(page wire.SamplesPage) (*pb.SamplesPage, error) {
 }
 
 func setProcessStats(out *pb.ProcessStats, p wire.ProcessStats) {
-	out.Ref.App, out.Ref.Executor = string(p.Ref.App), encodeExecutorID(p.Ref.Executor)
+	out.Ref.Job, out.Ref.Executor = string(p.Ref.Job), encodeExecutorID(p.Ref.Executor)
 	out.Used.MilliCores, out.Used.MemoryMib, out.Used.DiskMib = p.Used.MilliCores, p.Used.MemoryMiB, p.Used.DiskMiB
 	out.CpuMs, out.UsedMemoryMibMs = p.CPUMs, p.UsedMemoryMiBMs
 }

@@ -21,7 +21,7 @@ func TestEncodeSamplesPage_MatchesTheGeneratedConverter(t *testing.T) {
 		for i := range processes {
 			x := 100*int64(n) + 10*i
 			stats.Processes = append(stats.Processes, wire.ProcessStats{
-				Ref:  model.ExecutorRef{App: "app", Executor: model.ExecutorID(x)},
+				Ref:  model.ExecutorRef{Job: "app", Executor: model.ExecutorID(x)},
 				Used: model.Used{MilliCores: x - 1, MemoryMiB: x + 1, DiskMiB: x + 2}, CPUMs: x + 3, UsedMemoryMiBMs: x + 4,
 			})
 		}

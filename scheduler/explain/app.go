@@ -20,7 +20,7 @@ type want struct {
 }
 
 // wants returns the application's unmet demand, sorted by profile.
-func wants(a *model.App) []want {
+func wants(a *model.Job) []want {
 	var out []want
 	for id, p := range a.Profiles {
 		if live, wanted := a.Live[id], model.Wanted(a, id); live < wanted {
@@ -40,7 +40,7 @@ func anyWithNever(reasons []api.WhyReason, never bool) bool {
 
 // waits reports whether an application has unmet demand. With an unlimited target it waits until it
 // reaches its core limit or, without a limit, until it has one executor.
-func (x *Explainer) waits(a *model.App) bool {
+func (x *Explainer) waits(a *model.Job) bool {
 	left, live := model.CoresLeft(a, x.settings), 0
 	for _, n := range a.Live {
 		live += n
@@ -59,9 +59,9 @@ func (x *Explainer) waits(a *model.App) bool {
 
 // App explains one application. The fields Version and Staleness are left to
 // the caller.
-func (x *Explainer) App(a *model.App) api.Why { return withHeapRemedy(x.app(a), a) }
+func (x *Explainer) App(a *model.Job) api.Why { return withHeapRemedy(x.app(a), a) }
 
-func (x *Explainer) app(a *model.App) api.Why {
+func (x *Explainer) app(a *model.Job) api.Why {
 	out := api.Why{
 		ID: string(a.ID), Kind: api.WhyApp, Name: a.Spec.Name, State: string(a.Outcome()),
 		User: a.Spec.User, Queue: a.Spec.QueueName(),
@@ -74,7 +74,7 @@ func (x *Explainer) app(a *model.App) api.Why {
 		remarks := slices.Concat(
 			x.strandedOutput(a), x.appPortInUse(a), x.appFailures(a), x.appBorrowedMemory(a), x.idleCores(a.ID))
 		out = finish(out, remarks)
-		reason := x.opt.Reader.Reason(api.AppOwner(a), a.Reason)
+		reason := x.opt.Reader.Reason(api.OwnershipOf(a), a.Reason)
 		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
 		return out
 	}
@@ -96,7 +96,7 @@ func (x *Explainer) app(a *model.App) api.Why {
 		out.Waiting = true
 		reasons = append(x.stoppingSingletons(a), reasons...)
 	}
-	if a.Job.NextRetryTick() > 0 {
+	if a.Batch.NextRetryTick() > 0 {
 		out.Waiting = out.Waiting || out.Live == 0
 		reasons = append(reasons, x.delayedRetries(a))
 	}
@@ -145,7 +145,7 @@ func (x *Explainer) replacing(out api.Why, key model.JobKey, since int64) api.Wh
 }
 
 // stoppingSingletons explains why a singleton's replacements have to wait.
-func (x *Explainer) stoppingSingletons(a *model.App) []api.WhyReason {
+func (x *Explainer) stoppingSingletons(a *model.Job) []api.WhyReason {
 	reasons := x.ending(a)
 	for i := range reasons {
 		reasons[i].Text = "a singleton is replaced only after it has exited; " + reasons[i].Text
@@ -154,7 +154,7 @@ func (x *Explainer) stoppingSingletons(a *model.App) []api.WhyReason {
 }
 
 // abortedGang names the members that keep a gang job from restarting or failing.
-func (x *Explainer) abortedGang(a *model.App) api.WhyReason {
+func (x *Explainer) abortedGang(a *model.Job) api.WhyReason {
 	r := api.WhyReason{Code: api.WhyEnding}
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
 		if !slices.Contains(r.WorkerIDs, e.Worker) {
@@ -171,7 +171,7 @@ func (x *Explainer) abortedGang(a *model.App) api.WhyReason {
 }
 
 // blockers explains a waiting application.
-func (x *Explainer) blockers(a *model.App) []api.WhyReason {
+func (x *Explainer) blockers(a *model.Job) []api.WhyReason {
 	reasons := x.overall(a)
 	if len(reasons) > 0 {
 		return reasons
@@ -216,7 +216,7 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 
 // totals sums targets and live executors over all profiles. wanted is -1 if any target is
 // unlimited.
-func totals(a *model.App) (wanted, live int) {
+func totals(a *model.Job) (wanted, live int) {
 	for id := range a.Profiles {
 		n := model.Wanted(a, id)
 		if n >= model.MaxExecutors {
@@ -232,7 +232,7 @@ func totals(a *model.App) (wanted, live int) {
 
 // waitingSince returns the tick of the submission or the latest tick at which an executor stopped
 // being live.
-func (x *Explainer) waitingSince(a *model.App) int64 {
+func (x *Explainer) waitingSince(a *model.Job) int64 {
 	since := model.WaitingSince(a)
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
 		if !e.State.Live() {
@@ -245,7 +245,7 @@ func (x *Explainer) waitingSince(a *model.App) int64 {
 
 // overall returns the reasons that block the whole application. They take precedence over
 // per-profile reasons.
-func (x *Explainer) overall(a *model.App) []api.WhyReason {
+func (x *Explainer) overall(a *model.Job) []api.WhyReason {
 	var out []api.WhyReason
 	if len(wants(a)) == 0 {
 		return nil
@@ -254,7 +254,7 @@ func (x *Explainer) overall(a *model.App) []api.WhyReason {
 		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if a.Quarantined {
-		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: x.opt.Reader.Reason(api.AppOwner(a), a.Reason)})
+		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: x.opt.Reader.Reason(api.OwnershipOf(a), a.Reason)})
 	}
 	if x.v.AppBlocked(a.ID) {
 		left := max(0, a.BackoffUntil-x.v.Tick())
@@ -265,7 +265,7 @@ func (x *Explainer) overall(a *model.App) []api.WhyReason {
 }
 
 // avoided explains the application's worker exclusions.
-func (x *Explainer) avoided(a *model.App) []api.WhyReason {
+func (x *Explainer) avoided(a *model.Job) []api.WhyReason {
 	c := x.appRequester(a)
 	if len(c.barred) == 0 {
 		return nil
@@ -285,12 +285,12 @@ func (x *Explainer) avoided(a *model.App) []api.WhyReason {
 }
 
 // delayedRetries explains the indexes of a job that wait for the end of their retry delay.
-func (x *Explainer) delayedRetries(a *model.App) api.WhyReason {
-	left := max(0, a.Job.NextRetryTick()-x.v.Tick())
+func (x *Explainer) delayedRetries(a *model.Job) api.WhyReason {
+	left := max(0, a.Batch.NextRetryTick()-x.v.Tick())
 	text := "waits for its next try"
 	if a.Spec.Completions > 1 && a.Gang() == nil {
 		text = fmt.Sprintf("the retry delay holds back %d of %d indexes, with the next try",
-			len(a.Job.Delayed), a.Spec.Completions)
+			len(a.Batch.Delayed), a.Spec.Completions)
 	}
 	text += " in " + seconds(left) + x.clockTime(left) + x.lastFailure(a)
 	return api.WhyReason{Code: api.WhyBackoff, LeftMs: left, Text: text}
@@ -304,7 +304,7 @@ func (x *Explainer) clockTime(leftMs int64) string {
 	return " (at " + model.RFC3339((x.opt.Wall+leftMs+500)/1000*1000) + ")"
 }
 
-func (x *Explainer) textBackoff(a *model.App, left int64) string {
+func (x *Explainer) textBackoff(a *model.Job, left int64) string {
 	if n := len(a.Failures); n > 0 {
 		text := fmt.Sprintf("backing off for %s after %s within %s",
 			seconds(left), count(int64(n), "failure"), model.FormatMs(model.FailureWindowMs))
@@ -314,20 +314,20 @@ func (x *Explainer) textBackoff(a *model.App, left int64) string {
 }
 
 // lastFailure returns a clause that describes the application's latest failure, or "".
-func (x *Explainer) lastFailure(a *model.App) string {
+func (x *Explainer) lastFailure(a *model.Job) string {
 	for _, e := range slices.Backward(a.Finished) {
 		if driverUnreachable(e) {
 			break // has its own reason
 		}
 		if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
-			return "; last failure: " + x.opt.Reader.Reason(api.AppOwner(a), x.textEnd(e))
+			return "; last failure: " + x.opt.Reader.Reason(api.OwnershipOf(a), x.textEnd(e))
 		}
 	}
 	return ""
 }
 
 // full explains which limit a non-waiting application has reached.
-func (x *Explainer) full(a *model.App) []api.WhyReason {
+func (x *Explainer) full(a *model.Job) []api.WhyReason {
 	for _, w := range wants(a) {
 		if w.capped(model.CoresLeft(a, x.settings)) {
 			n := needOf(a, &w)
@@ -342,7 +342,7 @@ func (x *Explainer) full(a *model.App) []api.WhyReason {
 }
 
 // profile explains why a profile cannot get another executor.
-func (x *Explainer) profile(a *model.App, w *want) []api.WhyReason {
+func (x *Explainer) profile(a *model.Job, w *want) []api.WhyReason {
 	n := needOf(a, w)
 	out := x.limits(a, &n)
 	if len(out) == 0 {
@@ -367,7 +367,7 @@ func (x *Explainer) profile(a *model.App, w *want) []api.WhyReason {
 }
 
 // starting reports the executors that are placed but not yet running.
-func (x *Explainer) starting(a *model.App) []api.WhyReason {
+func (x *Explainer) starting(a *model.Job) []api.WhyReason {
 	r := api.WhyReason{Code: api.WhyStarting}
 	doing := "starting"
 	n := 0

@@ -13,12 +13,12 @@ import (
 
 // requester is the application or driver that needs a worker.
 type requester struct {
-	app    *model.App // nil for a driver
+	app    *model.Job // nil for a driver
 	user   string
 	barred map[model.WorkerID]bool
 }
 
-func (x *Explainer) appRequester(a *model.App) requester {
+func (x *Explainer) appRequester(a *model.Job) requester {
 	return requester{a, model.AppUser(a), x.v.Excluded(a)}
 }
 
@@ -226,7 +226,7 @@ func (x *Explainer) exclusions(c requester, at []int, of int) (out []api.WhyReas
 	return out
 }
 
-func (x *Explainer) excluded(a *model.App, at []int, of int) api.WhyReason {
+func (x *Explainer) excluded(a *model.Job, at []int, of int) api.WhyReason {
 	r := api.WhyReason{Code: api.WhyExcluded, Workers: len(at), WorkerIDs: x.named(at)}
 	for _, e := range a.Excluded {
 		relevant := slices.ContainsFunc(at, func(i int) bool { return x.workers[i].rec.ID == e.Worker })
@@ -240,7 +240,7 @@ func (x *Explainer) excluded(a *model.App, at []int, of int) api.WhyReason {
 	}
 	r.Text = fmt.Sprintf("excluded from %s after failures (%s); next exclusion expires in %s",
 		capable(len(at), of), x.joinWorkers(r.WorkerIDs), seconds(r.LeftMs))
-	if a.Job != nil { // other applications name the failure with their backoff
+	if a.Batch != nil { // other applications name the failure with their backoff
 		r.Text += x.lastFailure(a)
 	}
 	return r

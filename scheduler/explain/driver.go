@@ -71,8 +71,8 @@ func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
 	out.Wanted, out.Cores = 0, d.Spec.Cores
 	var waiting, others []api.WhyReason
 	hasApps := false
-	x.v.DriverApps(d.ID, func(a *model.App) bool {
-		if a.Spec.JobDriver() == "" {
+	x.v.DriverApps(d.ID, func(a *model.Job) bool {
+		if a.Spec.MergedInto() == "" {
 			return true
 		}
 		app := x.App(a)

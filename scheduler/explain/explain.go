@@ -23,18 +23,18 @@ type View interface {
 	PresentWorkers(f func(w *model.Worker, used model.Usage) bool)
 
 	// DriverApps visits the active applications of a driver.
-	DriverApps(id model.DriverID, f func(*model.App) bool)
+	DriverApps(id model.DriverID, f func(*model.Job) bool)
 	// QueuedDrivers visits the queued drivers in order, including those in backoff.
 	QueuedDrivers(f func(*model.Driver) bool)
 	// StoppingJobs lists the jobs that a replacement with this key waits for.
-	StoppingJobs(key model.JobKey) []model.AppID
+	StoppingJobs(key model.JobKey) []model.JobID
 
 	// Worker looks up a worker in any state.
 	Worker(id model.WorkerID) (*model.Worker, bool)
 	// EndedApps visits the terminated applications that are retained in full.
-	EndedApps(f func(*model.App) bool)
+	EndedApps(f func(*model.Job) bool)
 	// HistoryRecord looks up a terminated application or driver.
-	HistoryRecord(id model.AppID) (*model.HistoryRecord, bool)
+	HistoryRecord(id model.JobID) (*model.HistoryRecord, bool)
 }
 
 // Options holds what is not in the replicated state.
@@ -63,7 +63,7 @@ type Explainer struct {
 	sizes     map[string]*fitting
 	allocated map[model.WorkerID][]holding // built lazily
 	queue     *waitQueue                   // application queue; built lazily
-	apps      []*model.App                 // waiting applications
+	apps      []*model.Job                 // waiting applications
 	shares    map[string][]api.WhyHolder   // top holders by name of the limit
 	releases  map[string]string            // text of WhySparkRelease, by required labels
 	planned   map[string]bool              // IDs that a pass would place now; built lazily

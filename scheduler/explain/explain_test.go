@@ -14,7 +14,7 @@ import (
 const busyBehindB = "BUSY waiting behind b (100 % of cores): needs 2 cores on one worker, none is free on the only eligible worker"
 
 // contended fills a worker with two executors of ben's application b, for which ann's a waits.
-func (s *state) contended(policy model.SchedulingPolicy) (a, b *model.App) {
+func (s *state) contended(policy model.SchedulingPolicy) (a, b *model.Job) {
 	s.settings.Policy = policy
 	s.worker("w1", 4, 8192, 0)
 	b = s.app("b", 2, 2, 1024)
@@ -41,7 +41,7 @@ var cases = []struct {
 		d.State, d.Worker = model.DriverRunning, "w1"
 		for attempt := range model.ExecutorID(3) {
 			d.Finished = append(d.Finished, &model.Executor{
-				App: "driver-1", ID: attempt + 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, PlacedTick: s.tick - 1000, StateTick: s.tick,
+				Job: "driver-1", ID: attempt + 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, PlacedTick: s.tick - 1000, StateTick: s.tick,
 			})
 		}
 		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
@@ -50,7 +50,7 @@ var cases = []struct {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
 		d.State, d.Worker = model.DriverRunning, "w1"
-		d.Finished = []*model.Executor{{App: "driver-1", ID: 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, StateTick: s.tick}}
+		d.Finished = []*model.Executor{{Job: "driver-1", ID: 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, StateTick: s.tick}}
 		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
 	}, false, []string{"CRASHING the driver on w1 failed in attempt 1: exit code 3; see `hearth logs driver-1/1`"}},
 	{"quarantined", func(s *state) (string, Options) {
@@ -62,7 +62,7 @@ var cases = []struct {
 	{"replacing", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.app("a", 1, 1, 1024).Replacing = true
-		s.stopping = []model.AppID{"driver-1", "driver-2"}
+		s.stopping = []model.JobID{"driver-1", "driver-2"}
 		return "a", Options{}
 	}, false, []string{"REPLACING waits for driver-1 and other jobs to exit, which it replaces"}},
 	{"backoff", func(s *state) (string, Options) {
@@ -260,8 +260,8 @@ var cases = []struct {
 	{"job avoids the worker where it failed", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)
-		a.Spec.Kind, a.Spec.Completions = model.KindJob, 1
-		a.Job, a.Excluded = &model.JobProgress{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
+		a.Spec.Kind, a.Spec.Completions = model.KindBatch, 1
+		a.Batch, a.Excluded = &model.BatchProgress{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
 		a.Finished = []*model.Executor{{Worker: "w1", Cause: model.CauseStart, Reason: "could not be started: no such program"}}
 		return "a", Options{Reader: api.Reader{Role: model.RoleOperator}}
 	}, false, []string{"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 9s; " +
@@ -298,8 +298,8 @@ var cases = []struct {
 	{"aborted gang", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 2, 4, 1024)
-		a.Spec.Kind, a.Spec.Completions, a.Spec.MinExecutors = model.KindJob, 2, 2
-		a.Job = &model.JobProgress{Next: 2, Gang: &model.Gang{Aborted: true, Culprit: 1}}
+		a.Spec.Kind, a.Spec.Completions, a.Spec.MinExecutors = model.KindBatch, 2, 2
+		a.Batch = &model.BatchProgress{Next: 2, Gang: &model.Gang{Aborted: true, Culprit: 1}}
 		s.run(a, "w1", 4, model.ExecutorKilling)
 		return "a", Options{}
 	}, false, []string{
@@ -449,7 +449,7 @@ var cases = []struct {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
 		d.State = model.DriverKilling
-		s.executors = append(s.executors, &model.Executor{App: d.ID.Owner(), ID: 1, Worker: "w1", Cores: 1, State: model.ExecutorStuck})
+		s.executors = append(s.executors, &model.Executor{Job: d.ID.Owner(), ID: 1, Worker: "w1", Cores: 1, State: model.ExecutorStuck})
 		return "driver-1", Options{}
 	}, false, []string{"ENDING driver is terminating on w1 (STUCK)"}},
 }
@@ -460,14 +460,14 @@ const noHeadroom = "DRIVER_HEADROOM starting the driver on w1 would leave no roo
 func explain(t *testing.T, s *state, id string, opt Options) api.Why {
 	t.Helper()
 	opt.Reader.Role = model.RoleOperator
-	if model.IsDriver(model.AppID(id)) {
+	if model.IsDriver(model.JobID(id)) {
 		d, ok := s.Driver(model.DriverID(id))
 		if !ok {
 			t.Fatalf("no driver %s", id)
 		}
 		return New(s, opt).Driver(d)
 	}
-	a, ok := s.App(model.AppID(id))
+	a, ok := s.App(model.JobID(id))
 	if !ok {
 		t.Fatalf("no application %s", id)
 	}
@@ -541,10 +541,10 @@ func TestExplain_CoversAllCodes(t *testing.T) {
 		}
 	}
 	s, a := sparkState()
-	a.State, a.ExitCode = model.AppFinished, model.ExitUnknown
+	a.State, a.ExitCode = model.JobFinished, model.ExitUnknown
 	a.Finished = []*model.Executor{{Cause: model.CauseApp, Reason: diagnose.PortInUse}, {ReasonCode: model.ReasonTaskFailed, Reason: diagnose.StrandedOutput}}
 	a.Footprint.MaxBorrowedMiB = 1 << 20
-	s.history = map[model.AppID]*model.HistoryRecord{a.ID: idleRecord()}
+	s.history = map[model.JobID]*model.HistoryRecord{a.ID: idleRecord()}
 	for _, r := range New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).App(a).Reasons {
 		delete(missing, r.Code)
 	}
@@ -611,7 +611,7 @@ func TestWaiting_SchedulingOrder(t *testing.T) {
 	s.app("b1", 1, 1, 1024).Spec.Queue = "batch"
 	s.app("p1", 1, 1, 1024).Spec.Queue = "prod"
 	s.app("b2", 1, 1, 1024).Spec.Queue = "batch"
-	s.app("over", 1, 1, 1024).State = model.AppFailed
+	s.app("over", 1, 1, 1024).State = model.JobFailed
 	s.driver("driver-1", 1, 512)
 	var got []string
 	for _, v := range New(s, Options{}).Waiting() {

@@ -17,11 +17,11 @@ type state struct {
 	settings  model.Settings
 	tick      int64
 	workers   []*model.Worker
-	apps      []*model.App
+	apps      []*model.Job
 	executors []*model.Executor
 	drivers   []*model.Driver
-	stopping  []model.AppID // the jobs that any replacement waits for
-	history   map[model.AppID]*model.HistoryRecord
+	stopping  []model.JobID // the jobs that any replacement waits for
+	history   map[model.JobID]*model.HistoryRecord
 }
 
 var _ View = (*state)(nil)
@@ -73,7 +73,7 @@ func (s *state) SchedulableWorker(id model.WorkerID) (*model.Worker, model.Usage
 	return nil, model.Usage{}, false
 }
 
-func (s *state) App(id model.AppID) (*model.App, bool) {
+func (s *state) App(id model.JobID) (*model.Job, bool) {
 	for _, a := range s.apps {
 		if a.ID == id {
 			return a, true
@@ -82,7 +82,7 @@ func (s *state) App(id model.AppID) (*model.App, bool) {
 	return nil, false
 }
 
-func (s *state) ActiveApps(f func(*model.App) bool) {
+func (s *state) ActiveApps(f func(*model.Job) bool) {
 	for _, a := range s.apps {
 		if !a.State.Terminal() && !f(a) {
 			return
@@ -90,12 +90,12 @@ func (s *state) ActiveApps(f func(*model.App) bool) {
 	}
 }
 
-func (s *state) ActiveApp(id model.AppID) (*model.App, bool) {
+func (s *state) ActiveApp(id model.JobID) (*model.Job, bool) {
 	a, ok := s.App(id)
 	return a, ok && !a.State.Terminal()
 }
 
-func (s *state) AppBlocked(id model.AppID) bool {
+func (s *state) AppBlocked(id model.JobID) bool {
 	a, _ := s.App(id)
 	return a.BackoffUntil > s.tick
 }
@@ -104,14 +104,14 @@ func (s *state) DriverExcluded(*model.Driver) map[model.WorkerID]bool { return n
 
 func (s *state) HasWorkerExclusions() bool { return false }
 
-func (s *state) Excluded(a *model.App) map[model.WorkerID]bool {
+func (s *state) Excluded(a *model.Job) map[model.WorkerID]bool {
 	return a.ExcludedAt(s.tick)
 }
 
 func (s *state) Allocated(scope model.Scope) model.Amount {
 	sum := s.AllocatedToDrivers(scope)
 	for _, e := range s.executors {
-		if a, ok := s.App(e.App); ok && !e.Leaving && charged(a.Tenant(), scope) {
+		if a, ok := s.App(e.Job); ok && !e.Leaving && charged(a.Tenant(), scope) {
 			sum = sum.Plus(1, e.Amount())
 		}
 	}
@@ -120,7 +120,7 @@ func (s *state) Allocated(scope model.Scope) model.Amount {
 
 func (s *state) AllocatedToDrivers(scope model.Scope) (sum model.Amount) {
 	for _, e := range s.executors {
-		if d, ok := s.Driver(model.DriverID(e.App)); ok && charged(d.Tenant(), scope) {
+		if d, ok := s.Driver(model.DriverID(e.Job)); ok && charged(d.Tenant(), scope) {
 			sum = sum.Plus(1, e.Amount())
 		}
 	}
@@ -148,15 +148,15 @@ func (s *state) HoldingExecutors(f func(*model.Executor) bool) {
 	}
 }
 
-func (s *state) ExecutorsOf(id model.AppID, f func(*model.Executor) bool) {
-	s.HoldingExecutors(func(e *model.Executor) bool { return e.App != id || f(e) })
+func (s *state) ExecutorsOf(id model.JobID, f func(*model.Executor) bool) {
+	s.HoldingExecutors(func(e *model.Executor) bool { return e.Job != id || f(e) })
 }
 
 func (s *state) WorkerExecutors(id model.WorkerID, f func(*model.Executor) bool) {
 	s.HoldingExecutors(func(e *model.Executor) bool { return e.Worker != id || f(e) })
 }
 
-func (s *state) Holders() []model.AppID { return nil }
+func (s *state) Holders() []model.JobID { return nil }
 
 func (s *state) Usage(id model.WorkerID) model.Usage { return s.used(id) }
 
@@ -179,13 +179,13 @@ func (s *state) Driver(id model.DriverID) (*model.Driver, bool) {
 	return nil, false
 }
 
-func (s *state) DriverApps(id model.DriverID, f func(*model.App) bool) {
-	s.ActiveApps(func(a *model.App) bool { return a.Spec.Driver != id || f(a) })
+func (s *state) DriverApps(id model.DriverID, f func(*model.Job) bool) {
+	s.ActiveApps(func(a *model.Job) bool { return a.Spec.Driver != id || f(a) })
 }
 
 func (s *state) Attempt(d *model.Driver) (*model.Executor, bool) {
 	for _, e := range s.executors {
-		if e.App == d.ID.Owner() {
+		if e.Job == d.ID.Owner() {
 			return e, true
 		}
 	}
@@ -200,7 +200,7 @@ func (s *state) QueuedDrivers(f func(*model.Driver) bool) {
 	}
 }
 
-func (s *state) StoppingJobs(model.JobKey) []model.AppID { return s.stopping }
+func (s *state) StoppingJobs(model.JobKey) []model.JobID { return s.stopping }
 
 func (s *state) WaitingDrivers(f func(*model.Driver) bool) {
 	s.QueuedDrivers(func(d *model.Driver) bool { return d.BackoffUntil > s.tick || f(d) })
@@ -258,7 +258,7 @@ func (s *state) Worker(id model.WorkerID) (*model.Worker, bool) {
 	return nil, false
 }
 
-func (s *state) EndedApps(f func(*model.App) bool) {
+func (s *state) EndedApps(f func(*model.Job) bool) {
 	for _, a := range s.apps {
 		if a.State.Terminal() && !f(a) {
 			return
@@ -266,7 +266,7 @@ func (s *state) EndedApps(f func(*model.App) bool) {
 	}
 }
 
-func (s *state) HistoryRecord(id model.AppID) (*model.HistoryRecord, bool) {
+func (s *state) HistoryRecord(id model.JobID) (*model.HistoryRecord, bool) {
 	return s.history[id], s.history[id] != nil
 }
 
@@ -284,11 +284,11 @@ func (s *state) worker(id string, cores int, memoryMiB int64, gpus int) *model.W
 }
 
 // app adds a waiting application.
-func (s *state) app(id string, executors, cores int, memoryMiB int64) *model.App {
+func (s *state) app(id string, executors, cores int, memoryMiB int64) *model.Job {
 	p := model.Profile{Cores: cores, MemoryMiB: memoryMiB}
-	a := &model.App{
-		ID: model.AppID(id), Number: uint64(len(s.apps)) + 1, State: model.AppWaiting, SubmittedTick: s.tick - 7000,
-		Spec:     model.AppSpec{Name: "name of " + id, User: "ann", Kind: model.KindTasks, Executors: executors, Profile: p},
+	a := &model.Job{
+		ID: model.JobID(id), Number: uint64(len(s.apps)) + 1, State: model.JobWaiting, SubmittedTick: s.tick - 7000,
+		Spec:     model.JobSpec{Name: "name of " + id, User: "ann", Kind: model.KindTasks, Executors: executors, Profile: p},
 		Profiles: map[int]model.Profile{0: p}, Targets: map[int]int{0: executors}, Live: map[int]int{},
 	}
 	s.apps = append(s.apps, a)
@@ -296,14 +296,14 @@ func (s *state) app(id string, executors, cores int, memoryMiB int64) *model.App
 }
 
 // run puts an executor of an application on a worker.
-func (s *state) run(a *model.App, worker string, cores int, st model.ExecutorState) *model.Executor {
+func (s *state) run(a *model.Job, worker string, cores int, st model.ExecutorState) *model.Executor {
 	e := &model.Executor{
-		App: a.ID, ID: a.NextExecutor, Worker: model.WorkerID(worker), Cores: cores, MemoryMiB: a.Spec.Profile.MemoryMiB, State: st,
+		Job: a.ID, ID: a.NextExecutor, Worker: model.WorkerID(worker), Cores: cores, MemoryMiB: a.Spec.Profile.MemoryMiB, State: st,
 	}
 	a.NextExecutor++
 	a.CoresGranted += cores
 	a.MemoryGrantedMiB += e.MemoryMiB
-	a.State = model.AppRunning
+	a.State = model.JobRunning
 	if st.Live() {
 		a.Live[0]++
 	} else {
@@ -330,6 +330,6 @@ func (s *state) sparkDriver(id string, worker model.WorkerID) {
 	d.Spec.Spark, d.Spec.ExecutorProfile = true, d.Spec.Profile()
 	if worker != "" {
 		d.State, d.Worker = model.DriverRunning, worker
-		s.executors = append(s.executors, &model.Executor{App: d.ID.Owner(), Worker: worker, Cores: 1, MemoryMiB: 512})
+		s.executors = append(s.executors, &model.Executor{Job: d.ID.Owner(), Worker: worker, Cores: 1, MemoryMiB: 512})
 	}
 }

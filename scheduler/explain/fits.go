@@ -24,7 +24,7 @@ type need struct {
 	profile   int
 }
 
-func needOf(a *model.App, w *want) need {
+func needOf(a *model.Job, w *want) need {
 	n := need{
 		cores: max(w.size.Cores, 1), memoryMiB: w.size.MemoryMiB,
 		overhead: w.size.Overhead, resources: w.size.Resources,

@@ -23,7 +23,7 @@ func (x *Explainer) holdings() map[model.WorkerID][]holding {
 	x.allocated = make(map[model.WorkerID][]holding)
 	x.v.HoldingExecutors(func(e *model.Executor) bool {
 		x.allocated[e.Worker] = append(x.allocated[e.Worker], holding{
-			id: string(e.App), free: model.Free{Cores: e.Cores, MemoryMiB: e.MemoryMiB, Offered: e.Resources},
+			id: string(e.Job), free: model.Free{Cores: e.Cores, MemoryMiB: e.MemoryMiB, Offered: e.Resources},
 		})
 		return true
 	})
@@ -57,7 +57,7 @@ func (x *Explainer) holders(resource string, at []int) (list []api.WhyHolder, mo
 		list, more = list[:maxNamed], len(list)-maxNamed
 	}
 	for i := range list {
-		if a, ok := x.v.App(model.AppID(list[i].ID)); ok {
+		if a, ok := x.v.App(model.JobID(list[i].ID)); ok {
 			list[i].Name, list[i].User = a.Spec.Name, a.Spec.User
 		} else if d, ok := x.v.Driver(model.DriverID(list[i].ID)); ok {
 			list[i].Name, list[i].User = d.Spec.Name, d.Spec.User

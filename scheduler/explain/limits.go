@@ -22,7 +22,7 @@ type limit struct {
 }
 
 // limits explains the limits that block an application: its own, then its user's and its queue's.
-func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
+func (x *Explainer) limits(a *model.Job, n *need) []api.WhyReason {
 	own := limit{
 		code: api.WhyCoresMax, resource: api.ResourceCores, name: "the application's core limit",
 		most: int64(model.CoresLimit(a, x.settings)), holds: int64(model.CoresCounted(a)),
@@ -138,7 +138,7 @@ func (x *Explainer) holdersWithin(l *limit) []api.WhyHolder {
 		}
 		return true
 	}
-	x.v.ActiveApps(func(a *model.App) bool {
+	x.v.ActiveApps(func(a *model.Job) bool {
 		h := api.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
 		return add(a.Tenant(), h, model.CoresCounted(a), a.MemoryGrantedMiB)
 	})
@@ -155,7 +155,7 @@ func (x *Explainer) holdersWithin(l *limit) []api.WhyHolder {
 }
 
 // ending reports terminating executors that still count against the application's limit.
-func (x *Explainer) ending(a *model.App) []api.WhyReason {
+func (x *Explainer) ending(a *model.Job) []api.WhyReason {
 	r := api.WhyReason{Code: api.WhyEnding, Resource: api.ResourceCores}
 	n, stuck := 0, 0
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {

@@ -49,7 +49,7 @@ func Queues(v View) api.QueuesView {
 	})
 	c.addUse()
 	c.addQueuedDrivers() // before the applications, as in a scheduler pass
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		c.addApp(a)
 		return true
 	})
@@ -74,14 +74,14 @@ func (c *census) addUse() {
 		l.running++
 		return true
 	})
-	var owner model.AppID
+	var owner model.JobID
 	var l *load
 	c.v.HoldingExecutors(func(e *model.Executor) bool {
-		if e.Leaving || model.IsDriver(e.App) {
+		if e.Leaving || model.IsDriver(e.Job) {
 			return true
 		}
-		if e.App != owner {
-			owner, l = e.App, nil
+		if e.Job != owner {
+			owner, l = e.Job, nil
 			if a, ok := c.v.App(owner); ok && c.counts(a) {
 				l = c.load(a.Tenant())
 			}
@@ -100,7 +100,7 @@ func (c *census) addUse() {
 
 // counts reports whether an application's executors count as use. The last executors of a terminated
 // application do not bring back a deleted queue.
-func (c *census) counts(a *model.App) bool {
+func (c *census) counts(a *model.Job) bool {
 	return !a.State.Terminal() || c.settings.HasQueue(a.Spec.QueueName())
 }
 
@@ -148,7 +148,7 @@ func (c *census) addQueuedDrivers() {
 	})
 }
 
-func (c *census) addApp(a *model.App) {
+func (c *census) addApp(a *model.Job) {
 	l, unmet := c.load(a.Tenant()), wants(a)
 	if a.CoresGranted > 0 {
 		l.running++

@@ -16,7 +16,7 @@ import (
 const unlimited = model.TargetUnlimited
 
 // appOf adds an application of a user in a queue.
-func (s *state) appOf(queue, user string, executors, cores int, memoryMiB int64) *model.App {
+func (s *state) appOf(queue, user string, executors, cores int, memoryMiB int64) *model.Job {
 	a := s.app(fmt.Sprint("app", len(s.apps)), executors, cores, memoryMiB)
 	a.Spec.Queue, a.Spec.User = queue, user
 	return a
@@ -36,7 +36,7 @@ func TestQueues_Load(t *testing.T) {
 	s.sparkDriver("driver-2", "")
 	ended := s.appOf("deleted", "cy", 1, 1, 1024)
 	s.run(ended, "w1", 1, model.ExecutorKilling)
-	ended.State = model.AppKilled
+	ended.State = model.JobKilled
 
 	driver := api.AmountView{Cores: 1, MemoryMiB: 512}
 	ben := api.LoadView{Share: .125, FairShare: .25, Allocated: driver, Waiting: driver, RunningWorkloads: 1, WaitingWorkloads: 1}
@@ -206,7 +206,7 @@ func TestQueues_Demand(t *testing.T) {
 }
 
 func TestRemovable(t *testing.T) {
-	ranOn := func(s *state, worker model.WorkerID) *model.App {
+	ranOn := func(s *state, worker model.WorkerID) *model.Job {
 		a := s.app("a", 0, 1, 64)
 		a.Spec.Kind, a.Finished = model.KindSpark, []*model.Executor{{Worker: worker}}
 		return a
@@ -224,7 +224,7 @@ func TestRemovable(t *testing.T) {
 		"shuffle output":          {func(s *state) { ranOn(s, "shuffle") }, []string{"shuffle"}},
 		"output of a gone worker": {func(s *state) { ranOn(s, "left") }, []string{"shuffle"}},
 		"no shuffle service":      {func(s *state) { ranOn(s, "plain") }, nil},
-		"application ended":       {func(s *state) { ranOn(s, "shuffle").State = model.AppKilled }, nil},
+		"application ended":       {func(s *state) { ranOn(s, "shuffle").State = model.JobKilled }, nil},
 		"not Spark":               {func(s *state) { ranOn(s, "shuffle").Spec.Kind = model.KindTasks }, nil},
 		"evicted executors": {func(s *state) {
 			ranOn(s, "plain").FinishedCount = map[model.Cause]int{model.CauseKill: 1}

@@ -11,7 +11,7 @@ import (
 const minBorrowedMiB = 128
 
 // appBorrowedMemory reports the executor that uses, or has used, the most memory beyond its allocation.
-func (x *Explainer) appBorrowedMemory(a *model.App) []api.WhyReason {
+func (x *Explainer) appBorrowedMemory(a *model.Job) []api.WhyReason {
 	most := borrower{who: "an executor", allocatedMiB: a.Spec.Profile.MemoryMiB, mib: a.Footprint.MaxBorrowedMiB}
 	setting := "--memory "
 	if a.Spec.Kind == model.KindSpark {

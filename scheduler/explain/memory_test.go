@@ -11,9 +11,9 @@ import (
 
 // viewsOf returns the explanations that must cover a: its own, and its driver's if they are one job. Otherwise it
 // checks that the driver's has no remark on resources.
-func viewsOf(t *testing.T, x *Explainer, a *model.App, d *model.Driver) []api.Why {
+func viewsOf(t *testing.T, x *Explainer, a *model.Job, d *model.Driver) []api.Why {
 	t.Helper()
-	if a.Spec.JobDriver() != "" {
+	if a.Spec.MergedInto() != "" {
 		return []api.Why{x.App(a), x.Driver(d)}
 	}
 	for _, r := range x.Driver(d).Reasons {
@@ -32,17 +32,17 @@ func TestOutcome_BorrowedMemory(t *testing.T) {
 	}{
 		"Spark":    {model.KindSpark, 1000, "borrowed 1000 MiB of idle memory beyond its allocation of 1408 MiB"},
 		"its fix":  {model.KindSpark, 1000, "spark.executor.memory=2560m would guarantee it"},
-		"job":      {model.KindJob, 600, "--memory 2g would guarantee it"},
+		"job":      {model.KindBatch, 600, "--memory 2g would guarantee it"},
 		"a little": {model.KindSpark, 100, ""},
 	} {
 		s := newState()
 		d := s.driver("driver-1", 1, 512)
 		d.State = model.DriverFinished
 		rec := &model.HistoryRecord{
-			ID: "app-1", Driver: "driver-1", Kind: tc.kind, State: string(model.AppFinished), MemoryMiB: 1408,
+			ID: "app-1", Driver: "driver-1", Kind: tc.kind, State: string(model.JobFinished), MemoryMiB: 1408,
 			Footprint: model.Footprint{MaxBorrowedMiB: tc.borrowedMiB},
 		}
-		s.apps = []*model.App{rec.AsApp()}
+		s.apps = []*model.Job{rec.AsJob()}
 		x := New(s, Options{})
 		for _, why := range viewsOf(t, x, s.apps[0], d) {
 			got := join(why.Reasons)
@@ -69,14 +69,14 @@ func TestExplain_MemoryOfRunningProcesses(t *testing.T) {
 		executors int // of which two run
 		want      string
 	}{
-		"batch job": {model.KindJob, 806, 2, "executor 1 uses 806 MiB of memory, which is 550 MiB beyond its allocation of 256 MiB, " +
+		"batch job": {model.KindBatch, 806, 2, "executor 1 uses 806 MiB of memory, which is 550 MiB beyond its allocation of 256 MiB, " +
 			"and would be killed if its host ran short; --memory 1g would guarantee it"},
 		"service":      {model.KindService, 806, 2, "--memory 1g"},
 		"tasks":        {model.KindTasks, 806, 2, "--memory 1g"},
 		"Spark":        {model.KindSpark, 806, 2, "spark.executor.memory=1g"},
 		"waiting":      {model.KindService, 806, 3, "--memory 1g"},
-		"a little":     {model.KindJob, 300, 2, ""},
-		"not measured": {model.KindJob, model.Unmeasured, 2, ""},
+		"a little":     {model.KindBatch, 300, 2, ""},
+		"not measured": {model.KindBatch, model.Unmeasured, 2, ""},
 	} {
 		s := newState()
 		s.worker("w1", 2, 8192, 0)

@@ -12,9 +12,9 @@ import (
 // states and offers.
 
 // AppObstacles returns the obstacles of an application that a principal would submit.
-func (x *Explainer) AppObstacles(principal string, spec model.AppSpec) []string {
-	a := &model.App{
-		Principal: principal, Spec: spec, State: model.AppWaiting,
+func (x *Explainer) AppObstacles(principal string, spec model.JobSpec) []string {
+	a := &model.Job{
+		Principal: principal, Spec: spec, State: model.JobWaiting,
 		Profiles: map[int]model.Profile{model.ProfileDefault: x.settings.Allocation(spec.Profile)},
 		Targets:  map[int]int{model.ProfileDefault: spec.Executors},
 	}
@@ -27,7 +27,7 @@ func (x *Explainer) AppObstacles(principal string, spec model.AppSpec) []string 
 }
 
 // DriverObstacles returns the obstacles of a driver that a principal would submit, including those of its Spark
-// executors. coresMax and minExecutors are as in the model.AppSpec that the driver will register.
+// executors. coresMax and minExecutors are as in the model.JobSpec that the driver will register.
 func (x *Explainer) DriverObstacles(principal string, spec model.DriverSpec, coresMax, minExecutors int) []string {
 	allocated := x.settings.Allocation(spec.Profile())
 	spec.MemoryMiB, spec.Overhead = allocated.MemoryMiB, allocated.Overhead
@@ -42,7 +42,7 @@ func (x *Explainer) DriverObstacles(principal string, spec model.DriverSpec, cor
 		return textsOf(reasons)
 	}
 
-	app := model.AppSpec{
+	app := model.JobSpec{
 		Kind: model.KindSpark, User: spec.User, Queue: spec.Queue, Profile: spec.ExecutorProfile,
 		Executors: model.TargetUnlimited, CoresMax: coresMax, MinExecutors: minExecutors,
 	}

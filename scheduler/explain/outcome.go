@@ -21,7 +21,7 @@ func (x *Explainer) terminatedDriver(d *model.Driver) []api.WhyReason {
 }
 
 // attemptOutcome explains a driver's failure, or else its use of resources.
-func (x *Explainer) attemptOutcome(d *model.Driver, apps []*model.App) (out []api.WhyReason) {
+func (x *Explainer) attemptOutcome(d *model.Driver, apps []*model.Job) (out []api.WhyReason) {
 	if d.State != model.DriverFinished {
 		if _, retained := x.v.Driver(d.ID); !retained || !x.opt.Reader.Sees(api.DriverOwner(d)) {
 			return nil
@@ -36,7 +36,7 @@ func (x *Explainer) attemptOutcome(d *model.Driver, apps []*model.App) (out []ap
 	}
 	// The history's only link from a driver to an application.
 	if rec, ok := x.v.HistoryRecord(d.EventLogApp); ok && len(apps) == 0 {
-		out = slices.Concat(x.appBorrowedMemory(rec.AsApp()), x.idleCores(rec.ID))
+		out = slices.Concat(x.appBorrowedMemory(rec.AsJob()), x.idleCores(rec.ID))
 	}
 	return slices.Concat(out, x.driverBorrowedMemory(d), x.idleCores(d.ID.Owner()))
 }
@@ -67,14 +67,14 @@ func attemptOf(d *model.Driver, attempt int) *model.Executor {
 }
 
 // appFailures explains the failures in an application, unless it is known to have succeeded.
-func (x *Explainer) appFailures(a *model.App) []api.WhyReason {
+func (x *Explainer) appFailures(a *model.Job) []api.WhyReason {
 	_, retained := x.v.App(a.ID)
-	succeeded := a.Outcome() == model.AppFinished
-	if !retained || succeeded || !x.opt.Reader.Sees(api.AppOwner(a)) {
+	succeeded := a.Outcome() == model.JobFinished
+	if !retained || succeeded || !x.opt.Reader.Sees(api.OwnershipOf(a)) {
 		return nil
 	}
 	var attempt *model.Executor
-	if d, ok := x.v.Driver(a.Spec.JobDriver()); ok {
+	if d, ok := x.v.Driver(a.Spec.MergedInto()); ok {
 		attempt = attemptOf(d, a.Spec.Attempt)
 	}
 	return x.failures(a.Reason, attempt, a)
@@ -82,7 +82,7 @@ func (x *Explainer) appFailures(a *model.App) []api.WhyReason {
 
 // failures locates the failures among the executors of apps and their driver's attempt, which may be nil. It does
 // not repeat what outcome says.
-func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*model.App) (out []api.WhyReason) {
+func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*model.Job) (out []api.WhyReason) {
 	var exits, tasks []*model.Executor
 	first := "failed first"
 	for _, a := range apps {
@@ -136,14 +136,14 @@ func failed(e *model.Executor) bool {
 }
 
 // recovered reports whether a is known to have overcome the failure of e.
-func recovered(a *model.App, e *model.Executor) bool {
+func recovered(a *model.Job, e *model.Executor) bool {
 	switch g := a.Gang(); {
 	case !a.State.Terminal(): // it has its executors, so only a crash can still explain a failed query
 		return e.Cause != model.CauseApp
 	case g != nil:
 		return !g.Aborted || g.Culprit != e.ID
-	case e.Job != nil && a.Job.Failed > 0:
-		_, found := slices.BinarySearch(a.Job.FailedIndexes, e.Job.Index)
+	case e.Batch != nil && a.Batch.Failed > 0:
+		_, found := slices.BinarySearch(a.Batch.FailedIndexes, e.Batch.Index)
 		return !found
 	}
 	return false
@@ -152,7 +152,7 @@ func recovered(a *model.App, e *model.Executor) bool {
 // processReason says what happened to e, where it ran and how to read its logs.
 func (x *Explainer) processReason(code api.WhyCode, e *model.Executor, what string) api.WhyReason {
 	who, where := fmt.Sprintf("executor %d", e.ID), string(e.Worker)
-	if model.IsDriver(e.App) {
+	if model.IsDriver(e.Job) {
 		who = "the driver"
 	}
 	if w, ok := x.v.Worker(e.Worker); ok && w.Offer.Hostname != "" {
@@ -169,9 +169,9 @@ func (x *Explainer) processReason(code api.WhyCode, e *model.Executor, what stri
 const minIdleCoreMs = 60_000
 
 // idleCores reports finished work that used less than half of its cores.
-func (x *Explainer) idleCores(id model.AppID) []api.WhyReason {
+func (x *Explainer) idleCores(id model.JobID) []api.WhyReason {
 	rec, ok := x.v.HistoryRecord(id)
-	if !ok || rec.State != string(model.AppFinished) || rec.Last == nil {
+	if !ok || rec.State != string(model.JobFinished) || rec.Last == nil {
 		return nil
 	}
 	used := rec.Footprint

@@ -13,7 +13,7 @@ import (
 func TestOutcome_NamesFirstFailure(t *testing.T) {
 	type job struct {
 		*state
-		app               *model.App
+		app               *model.Job
 		executor, attempt *model.Executor
 	}
 	survived := func(j job) { j.executor.Cause, j.executor.ReasonCode = model.CauseKill, model.ReasonTaskFailed }
@@ -35,21 +35,21 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 		"fatal task":    {func(j job) { survived(j); j.attempt.ReasonCode = model.ReasonTaskFailed }, `^executor 3 on node2 \(w2\) ran a task`},
 		"client mode": {func(j job) {
 			survived(j)
-			j.drivers, j.app.State, j.app.ExitCode = nil, model.AppFinished, model.ExitUnknown
+			j.drivers, j.app.State, j.app.ExitCode = nil, model.JobFinished, model.ExitUnknown
 		}, `^executor 3 .*no heap`},
-		"success": {func(j job) { j.app.State, j.drivers[0].State = model.AppFinished, model.DriverFinished }, `^$`},
+		"success": {func(j job) { j.app.State, j.drivers[0].State = model.JobFinished, model.DriverFinished }, `^$`},
 		"running": {func(j job) { j.drivers = nil; j.run(j.app, "w2", 1, model.ExecutorRunning) }, `executor 3 .*no heap`},
 		"retried index": {func(j job) {
-			j.app.Job, j.executor.Job = &model.JobProgress{Failed: 1, FailedIndexes: []int{1}}, &model.JobIndex{}
+			j.app.Batch, j.executor.Batch = &model.BatchProgress{Failed: 1, FailedIndexes: []int{1}}, &model.BatchIndex{}
 		}, `^the driver`},
 	} {
 		s := newState()
 		s.worker("w2", 4, 8192, 0).Offer.Hostname = "node2"
 		a, d := s.app("app-1", 1, 1, 512), s.driver("driver-1", 1, 512)
 		d.State, d.Attempt, d.Reason = model.DriverFailed, 1, "exit code 1: bug"
-		a.State, a.Reason, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.AppFailed, d.Reason, model.KindSpark, d.ID, 1
-		a.Finished = []*model.Executor{{App: a.ID, ID: 3, Worker: "w2", Cause: model.CauseApp, Reason: "exit code 52: no heap", StateTick: 10, EndedWall: 1}}
-		d.Finished = []*model.Executor{{App: d.ID.Owner(), ID: 1, Worker: "w1", Cause: model.CauseApp, Reason: d.Reason, StateTick: 20, EndedWall: 2}}
+		a.State, a.Reason, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.JobFailed, d.Reason, model.KindSpark, d.ID, 1
+		a.Finished = []*model.Executor{{Job: a.ID, ID: 3, Worker: "w2", Cause: model.CauseApp, Reason: "exit code 52: no heap", StateTick: 10, EndedWall: 1}}
+		d.Finished = []*model.Executor{{Job: d.ID.Owner(), ID: 1, Worker: "w1", Cause: model.CauseApp, Reason: d.Reason, StateTick: 20, EndedWall: 2}}
 		tc.change(job{s, a, a.Finished[0], d.Finished[0]})
 		for role, want := range map[model.Role]string{model.RoleOperator: tc.want, model.RoleSubmitter: `^$`} {
 			x := New(s, Options{Reader: api.Reader{Principal: "stranger", Role: role}})
@@ -71,7 +71,7 @@ func TestOutcome_NamesTheFirstFailedAttempt(t *testing.T) {
 	d := s.driver("driver-1", 1, 512)
 	d.State, d.Attempt, d.Reason = model.DriverFailed, 4, "failed 3 times"
 	for i, cause := range []model.Cause{model.CauseKill, model.CauseApp, model.CauseApp, model.CauseApp} {
-		e := &model.Executor{App: d.ID.Owner(), ID: model.ExecutorID(i + 1), Worker: "w1", Cause: cause, Reason: "exit code 3"}
+		e := &model.Executor{Job: d.ID.Owner(), ID: model.ExecutorID(i + 1), Worker: "w1", Cause: cause, Reason: "exit code 3"}
 		d.Finished = append(d.Finished, e)
 	}
 	got := join(New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Driver(d).Reasons)
@@ -99,11 +99,11 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 		a, d := s.app("app-1", 2, tc.cores, tc.heapMiB+384), s.driver("driver-1", 1, 512)
 		a.Profiles[0] = model.Profile{Overhead: model.Overhead{BaseMiB: 384}}
 		d.State, d.Attempt, d.Reason = model.DriverFailed, 1, "exit code 1: "+seen.String()
-		d.Finished = []*model.Executor{{App: d.ID.Owner(), ID: 1, Cause: model.CauseApp, ReasonCode: model.ReasonTaskFailed}}
-		a.State, a.Reason, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.AppFailed, d.Reason, model.KindSpark, d.ID, 1
+		d.Finished = []*model.Executor{{Job: d.ID.Owner(), ID: 1, Cause: model.CauseApp, ReasonCode: model.ReasonTaskFailed}}
+		a.State, a.Reason, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.JobFailed, d.Reason, model.KindSpark, d.ID, 1
 		for id, reason := range []string{heap.String(), heap.String() + ": OutOfMemoryError: GC overhead limit exceeded"} {
 			a.Finished = append(a.Finished, &model.Executor{
-				App: a.ID, ID: model.ExecutorID(id), Worker: "w1", Cores: tc.cores, MemoryMiB: tc.heapMiB + 384,
+				Job: a.ID, ID: model.ExecutorID(id), Worker: "w1", Cores: tc.cores, MemoryMiB: tc.heapMiB + 384,
 				Cause: model.CauseApp, Reason: "exit code 52: " + reason, StateTick: int64(id),
 			})
 		}
@@ -120,7 +120,7 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 
 func idleRecord() *model.HistoryRecord {
 	return &model.HistoryRecord{
-		ID: "app-1", Driver: "driver-1", Kind: model.KindSpark, State: string(model.AppFinished), Last: &model.Executor{}, CoreMs: 800_000,
+		ID: "app-1", Driver: "driver-1", Kind: model.KindSpark, State: string(model.JobFinished), Last: &model.Executor{}, CoreMs: 800_000,
 		Footprint: model.Footprint{PeakCores: 8, CPUMs: 80_000, MeasuredCoreMs: 800_000},
 	}
 }
@@ -132,21 +132,21 @@ func TestOutcome_IdleCores(t *testing.T) {
 	}{
 		"Spark":        {func(*model.HistoryRecord) {}, "left 90 % of up to 8 cores idle (80 CPU seconds in 800 core-seconds); lower spark.cores.max"},
 		"one executor": {func(r *model.HistoryRecord) { r.Footprint.PeakExecutors = 1 }, "lower spark.executor.cores"},
-		"job":          {func(r *model.HistoryRecord) { r.Kind = model.KindJob }, "lower --cores"},
+		"job":          {func(r *model.HistoryRecord) { r.Kind = model.KindBatch }, "lower --cores"},
 		"half used":    {func(r *model.HistoryRecord) { r.Footprint.CPUMs = 400_000 }, ""},
 		"short":        {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs, r.Footprint.CPUMs = 59_000, 1 }, ""},
 		"one core":     {func(r *model.HistoryRecord) { r.Footprint.PeakCores = 1 }, ""},
 		"not measured": {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs, r.Footprint.CPUMs = 0, 0 }, ""},
 		"lost process": {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs = 100_000 }, ""},
 		"lost, idle":   {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs = 400_000 }, "left 80 %"},
-		"failed":       {func(r *model.HistoryRecord) { r.State = string(model.AppFailed) }, ""},
+		"failed":       {func(r *model.HistoryRecord) { r.State = string(model.JobFailed) }, ""},
 	} {
 		s := newState()
 		d := s.driver("driver-1", 1, 512)
 		d.State = model.DriverFinished
 		rec := idleRecord()
 		tc.change(rec)
-		s.apps, s.history = []*model.App{rec.AsApp()}, map[model.AppID]*model.HistoryRecord{rec.ID: rec}
+		s.apps, s.history = []*model.Job{rec.AsJob()}, map[model.JobID]*model.HistoryRecord{rec.ID: rec}
 		x := New(s, Options{})
 		for _, why := range viewsOf(t, x, s.apps[0], d) {
 			if got := join(why.Reasons); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
@@ -163,7 +163,7 @@ func TestOutcome_NamesStrandedOutput(t *testing.T) {
 	a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt, d.Attempt, d.Worker = model.KindSpark, d.ID, 1, 1, "w1"
 	reason := "exit code 0; it " + diagnose.Stranded("/tmp/out").String()
 	for id := range model.ExecutorID(2) {
-		a.Finished = append(a.Finished, &model.Executor{App: a.ID, ID: id, Worker: "w2", Cause: model.CauseClean, Reason: reason})
+		a.Finished = append(a.Finished, &model.Executor{Job: a.ID, ID: id, Worker: "w2", Cause: model.CauseClean, Reason: reason})
 	}
 	s.run(a, "w2", 1, model.ExecutorRunning)
 	const stranded = `executor 0 on node2 \(w2\) wrote output that its driver cannot see; [^;]*: /tmp/out; see [^;]*`
@@ -180,7 +180,7 @@ func TestOutcome_NamesStrandedOutput(t *testing.T) {
 	}
 	d.State = model.DriverRunning
 	want(model.RoleOperator, stranded+"$", stranded+"$")
-	a.State, d.State = model.AppFinished, model.DriverFinished
+	a.State, d.State = model.JobFinished, model.DriverFinished
 	want(model.RoleOperator, "^"+stranded+"$", "^"+stranded+"; other workers have yet to report")
 	want(model.RoleSubmitter, "^$", "^other workers have yet to report")
 }

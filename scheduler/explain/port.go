@@ -13,10 +13,10 @@ import (
 
 // appPortInUse explains the executors that could not listen on a fixed port. It also applies to an application that
 // has succeeded or still runs, because that has had fewer executors than it wanted.
-func (x *Explainer) appPortInUse(apps ...*model.App) (out []api.WhyReason) {
+func (x *Explainer) appPortInUse(apps ...*model.Job) (out []api.WhyReason) {
 	for _, a := range apps {
 		failures := portFailures(a.Finished)
-		if len(failures) == 0 || !x.opt.Reader.Sees(api.AppOwner(a)) {
+		if len(failures) == 0 || !x.opt.Reader.Sees(api.OwnershipOf(a)) {
 			continue
 		}
 		remedy := anotherPort

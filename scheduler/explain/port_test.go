@@ -12,8 +12,8 @@ import (
 func TestPortInUse_NamesPortAndCoresInEveryState(t *testing.T) {
 	const want = "executor 1 on w1 and 1 more failed because port 9405 was in use; executors on a host share its ports, " +
 		"so set spark.executor.cores=8 for one executor per host (5 also does"
-	for app, driver := range map[model.AppState]model.DriverState{
-		model.AppRunning: model.DriverRunning, model.AppFinished: model.DriverFinished, model.AppFailed: model.DriverFailed,
+	for app, driver := range map[model.JobState]model.DriverState{
+		model.JobRunning: model.DriverRunning, model.JobFinished: model.DriverFinished, model.JobFailed: model.DriverFailed,
 	} {
 		s := newState()
 		s.worker("w1", 8, 8192, 0)
@@ -23,7 +23,7 @@ func TestPortInUse_NamesPortAndCoresInEveryState(t *testing.T) {
 		a.Spec.Spark = &model.SparkSpec{JavaOpts: []string{"-javaagent:/opt/exporter.jar=9405:jmx.yaml"}}
 		for id := range model.ExecutorID(2) {
 			a.Finished = append(a.Finished, &model.Executor{
-				App: a.ID, ID: id + 1, Worker: "w1", Cores: 4, Cause: model.CauseApp, Reason: "exit code 1: " + diagnose.PortInUse,
+				Job: a.ID, ID: id + 1, Worker: "w1", Cores: 4, Cause: model.CauseApp, Reason: "exit code 1: " + diagnose.PortInUse,
 			})
 		}
 		for role, sees := range map[model.Role]bool{model.RoleOperator: true, model.RoleSubmitter: false} {

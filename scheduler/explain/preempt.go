@@ -67,18 +67,18 @@ type prospect struct {
 // preemption says when preemption will free the capacity that the reasons show as taken, or why it
 // cannot. since is when the demand began to wait. The leader's own time starts later after a failover.
 func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.WhyReason) []api.WhyReason {
-	var holders []model.AppID
+	var holders []model.JobID
 	for _, r := range reasons {
 		if r.Code == api.WhyDriverHeadroom {
 			return nil // only the exit of a driver helps
 		}
 		for _, h := range r.Holders {
 			if r.Code == api.WhyBusy || r.Code == api.WhyGang || r.Code == api.WhyQueueCap {
-				holders = append(holders, model.AppID(h.ID))
+				holders = append(holders, model.JobID(h.ID))
 			}
 		}
 	}
-	rival := slices.ContainsFunc(holders, func(id model.AppID) bool {
+	rival := slices.ContainsFunc(holders, func(id model.JobID) bool {
 		a, ok := x.v.App(id)
 		return ok && a.Tenant() != d.Tenant
 	})
@@ -140,7 +140,7 @@ func (x *Explainer) prospectOf(d *fairshare.Demand) prospect {
 }
 
 // obstacles says why none of the holders can be preempted.
-func (x *Explainer) obstacles(d *fairshare.Demand, holders []model.AppID) string {
+func (x *Explainer) obstacles(d *fairshare.Demand, holders []model.JobID) string {
 	var texts []string
 	for _, id := range holders {
 		if text := x.obstacle(d, id); !slices.Contains(texts, text) {
@@ -150,7 +150,7 @@ func (x *Explainer) obstacles(d *fairshare.Demand, holders []model.AppID) string
 	return strings.Join(texts, ", and ")
 }
 
-func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
+func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
 	a, ok := x.v.App(holder)
 	if !ok {
 		return "drivers yield only to a higher priority"
@@ -167,7 +167,7 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 		return fmt.Sprintf("queue %s has a higher priority", q.Name)
 	case q.Priority < x.settings.Queue(t.Queue).Priority:
 		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
-	case a.Job != nil && model.BreaksGang(a, model.ProfileDefault, 1):
+	case a.Batch != nil && model.BreaksGang(a, model.ProfileDefault, 1):
 		return "the gang of a job yields only to a higher priority or an older reservation"
 	case x.allShielded(a):
 		return fmt.Sprintf("%s has preempted another queue for its reservation, "+
@@ -184,7 +184,7 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 }
 
 // allShielded reports whether every live executor of a is fairshare.Shielded.
-func (x *Explainer) allShielded(a *model.App) bool {
+func (x *Explainer) allShielded(a *model.Job) bool {
 	all := true
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
 		all = fairshare.Shielded(a, e) || !e.State.Live()
@@ -194,7 +194,7 @@ func (x *Explainer) allShielded(a *model.App) bool {
 }
 
 // strandsDrivers reports whether preempting any executor of a for d would leave its scope only drivers.
-func (x *Explainer) strandsDrivers(d *fairshare.Demand, a *model.App) bool {
+func (x *Explainer) strandsDrivers(d *fairshare.Demand, a *model.Job) bool {
 	_, loser := fairshare.ComparedScopes(d.Tenant, a.Tenant())
 	allocated, drivers := x.v.Allocated(loser), x.v.AllocatedToDrivers(loser)
 	strands := drivers.Cores > 0

@@ -58,14 +58,14 @@ func (x *Explainer) waiting() *waitQueue {
 		return x.queue
 	}
 	x.queue = newWaitQueue()
-	x.v.ActiveApps(func(a *model.App) bool {
+	x.v.ActiveApps(func(a *model.Job) bool {
 		if a.Replacing || x.waits(a) {
 			x.apps = append(x.apps, a)
 		}
 		return true
 	})
 	if x.fair() || len(x.settings.Queues) > 0 {
-		sortByTenant(x, x.apps, (*model.App).Tenant)
+		sortByTenant(x, x.apps, (*model.Job).Tenant)
 	}
 	for _, a := range x.apps {
 		h := api.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
@@ -125,10 +125,10 @@ func sortByTenant[T any](x *Explainer, list []T, tenant func(T) model.Tenant) {
 
 // WaitingIDs lists the waiting jobs in scheduling order, without the cost of explaining them. A job with several
 // waiting applications has the place of the first.
-func (x *Explainer) WaitingIDs() []model.AppID {
-	var ids []model.AppID
-	tenants := make(map[model.AppID]model.Tenant)
-	add := func(id model.AppID, t model.Tenant) {
+func (x *Explainer) WaitingIDs() []model.JobID {
+	var ids []model.JobID
+	tenants := make(map[model.JobID]model.Tenant)
+	add := func(id model.JobID, t model.Tenant) {
 		if _, listed := tenants[id]; !listed {
 			ids, tenants[id] = append(ids, id), t
 		}
@@ -139,14 +139,14 @@ func (x *Explainer) WaitingIDs() []model.AppID {
 	}
 	x.waiting()
 	for _, a := range x.apps {
-		if d, merged := x.v.Driver(a.Spec.JobDriver()); merged {
+		if d, merged := x.v.Driver(a.Spec.MergedInto()); merged {
 			add(d.ID.Owner(), a.Tenant())
 		} else {
 			add(a.ID, a.Tenant())
 		}
 	}
 	if x.fair() {
-		sortByTenant(x, ids, func(id model.AppID) model.Tenant { return tenants[id] })
+		sortByTenant(x, ids, func(id model.JobID) model.Tenant { return tenants[id] })
 	}
 	return ids
 }
@@ -161,7 +161,7 @@ func (x *Explainer) Waiting() []api.Why {
 }
 
 // WaitingJob explains the job with the given 1-based position in WaitingIDs.
-func (x *Explainer) WaitingJob(id model.AppID, position int) (why api.Why) {
+func (x *Explainer) WaitingJob(id model.JobID, position int) (why api.Why) {
 	if d, ok := x.v.Driver(model.DriverID(id)); ok {
 		why = x.Driver(d)
 	} else if a, ok := x.v.App(id); ok {
@@ -177,7 +177,7 @@ func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason
 	if x.placedNext(id) {
 		return room
 	}
-	if against := x.closed.AgainstPlacements(x.v, model.AppID(id)); len(against) > 0 {
+	if against := x.closed.AgainstPlacements(x.v, model.JobID(id)); len(against) > 0 {
 		h := x.waiter(against[0].For)
 		return append([]api.WhyReason{{
 			Code: api.WhyWithheld, Holders: []api.WhyHolder{h},
@@ -210,7 +210,7 @@ func (x *Explainer) plan() {
 		x.planned[string(p.Driver)] = true
 	}
 	for _, p := range out.Executors {
-		x.planned[string(p.App)] = true
+		x.planned[string(p.Job)] = true
 	}
 }
 
@@ -218,6 +218,6 @@ func (x *Explainer) plan() {
 type unquarantined struct{ View }
 
 // ActiveApps implements scheduler.View.
-func (v unquarantined) ActiveApps(f func(a *model.App) bool) {
-	v.View.ActiveApps(func(a *model.App) bool { return a.Quarantined || f(a) })
+func (v unquarantined) ActiveApps(f func(a *model.Job) bool) {
+	v.View.ActiveApps(func(a *model.Job) bool { return a.Quarantined || f(a) })
 }

@@ -23,7 +23,7 @@ func advisesOnHeap(why api.Why) bool {
 }
 
 // withHeapRemedy replaces the general remedy for a full heap with the one that fits the executors of apps.
-func withHeapRemedy(why api.Why, apps ...*model.App) api.Why {
+func withHeapRemedy(why api.Why, apps ...*model.Job) api.Why {
 	if !advisesOnHeap(why) {
 		return why
 	}
@@ -57,9 +57,9 @@ func heapRemedy(cores int, heapMiB int64) string {
 func lostItsDriver(e *model.Executor) bool { return strings.Contains(e.Reason, diagnose.DriverLost) }
 
 // appsOfAttempt returns the applications of a job's latest attempt that are retained in full.
-func (x *Explainer) appsOfAttempt(d *model.Driver) (apps []*model.App) {
-	add := func(a *model.App) bool {
-		if a.Spec.JobDriver() == d.ID && a.Spec.Attempt == d.Attempt {
+func (x *Explainer) appsOfAttempt(d *model.Driver) (apps []*model.Job) {
+	add := func(a *model.Job) bool {
+		if a.Spec.MergedInto() == d.ID && a.Spec.Attempt == d.Attempt {
 			apps = append(apps, a)
 		}
 		return true

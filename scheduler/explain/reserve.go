@@ -22,7 +22,7 @@ func (x *Explainer) review() {
 	}
 }
 
-func (x *Explainer) waiter(id model.AppID) api.WhyHolder {
+func (x *Explainer) waiter(id model.JobID) api.WhyHolder {
 	if a, ok := x.v.App(id); ok {
 		return api.WhyHolder{ID: string(id), Name: a.Spec.Name, User: a.Tenant().User}
 	}
@@ -44,7 +44,7 @@ func (x *Explainer) reserved(d *fairshare.Demand) []api.WhyReason {
 }
 
 // borrowing names the oldest reservation that may preempt executors of an application.
-func (x *Explainer) borrowing(a *model.App) []api.WhyReason {
+func (x *Explainer) borrowing(a *model.Job) []api.WhyReason {
 	if len(a.Live) == 0 {
 		return nil
 	}

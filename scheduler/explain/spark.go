@@ -111,7 +111,7 @@ func driverUnreachable(e *model.Executor) bool {
 // unreachable reports the workers that could not connect to the driver. A worker dials the driver
 // before it starts an executor, so a failure stands until a later executor runs there. running
 // reports whether any executor is running now.
-func (x *Explainer) unreachable(a *model.App) (reasons []api.WhyReason, running bool) {
+func (x *Explainer) unreachable(a *model.Job) (reasons []api.WhyReason, running bool) {
 	latest := make(map[model.WorkerID]*model.Executor)
 	note := func(e *model.Executor) bool {
 		running = running || e.State == model.ExecutorRunning

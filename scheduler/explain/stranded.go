@@ -10,10 +10,10 @@ import (
 )
 
 // strandedOutput names one executor on each worker that has output which the drivers of apps cannot see.
-func (x *Explainer) strandedOutput(apps ...*model.App) (out []api.WhyReason) {
+func (x *Explainer) strandedOutput(apps ...*model.Job) (out []api.WhyReason) {
 	named := map[model.WorkerID]bool{}
 	for _, a := range apps {
-		if a.Spec.Kind != model.KindSpark || !x.opt.Reader.Sees(api.AppOwner(a)) {
+		if a.Spec.Kind != model.KindSpark || !x.opt.Reader.Sees(api.OwnershipOf(a)) {
 			continue
 		}
 		for _, e := range a.Finished {
@@ -29,7 +29,7 @@ func (x *Explainer) strandedOutput(apps ...*model.App) (out []api.WhyReason) {
 
 // endingExecutors says that a terminated driver's explanation is incomplete. Workers find stranded output when an
 // executor exits, which can be after the driver.
-func (x *Explainer) endingExecutors(d *model.Driver, apps []*model.App) []api.WhyReason {
+func (x *Explainer) endingExecutors(d *model.Driver, apps []*model.Job) []api.WhyReason {
 	n := 0
 	for _, a := range apps {
 		x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {

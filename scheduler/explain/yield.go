@@ -11,7 +11,7 @@ import (
 const maxYields = 8
 
 // withYield adds to the reasons of waiting work which idle processes will yield to it, and when.
-func (x *Explainer) withYield(id model.AppID, reasons []api.WhyReason) []api.WhyReason {
+func (x *Explainer) withYield(id model.JobID, reasons []api.WhyReason) []api.WhyReason {
 	if x.opt.Yield == nil || x.opt.NoLeader || x.yields == maxYields {
 		return reasons
 	}
@@ -27,7 +27,7 @@ func (x *Explainer) withYield(id model.AppID, reasons []api.WhyReason) []api.Why
 	var names []string
 	for _, p := range chosen[:min(len(chosen), maxNamed)] {
 		name := "Spark Connect server " + string(p.Driver)
-		if !model.IsDriver(p.Process.App) {
+		if !model.IsDriver(p.Process.Job) {
 			name = "executor " + p.Process.String()
 		}
 		names = append(names, name)

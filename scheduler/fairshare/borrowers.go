@@ -18,7 +18,7 @@ func EffectiveStart(process *model.Executor) int64 {
 // LendsTo reports whether a process is a borrower of the demand: the demand has a reservation, and the
 // process started after it began.
 func (d *Demand) LendsTo(process *model.Executor) bool {
-	return d.ReservedTick > 0 && EffectiveStart(process) > d.ReservedTick && process.App != d.Claimant
+	return d.ReservedTick > 0 && EffectiveStart(process) > d.ReservedTick && process.Job != d.Claimant
 }
 
 // mayTakeFromBorrower reports whether it is fair to stop a borrower for the reservation of d. The
@@ -89,9 +89,9 @@ func (tr *Trial) subtotalsByStart() map[model.Scope][]subtotal {
 		alone := subtotal{
 			tick:        EffectiveStart(process),
 			amount:      process.Amount(),
-			hasExecutor: !model.IsDriver(process.App),
+			hasExecutor: !model.IsDriver(process.Job),
 		}
-		for _, scope := range tr.Owner(process.App).Tenant.Scopes() {
+		for _, scope := range tr.Owner(process.Job).Tenant.Scopes() {
 			byScope[scope] = append(byScope[scope], alone)
 		}
 		return true

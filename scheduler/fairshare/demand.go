@@ -5,7 +5,7 @@ import "github.com/hearthd/hearth/model"
 // Demand is what a waiting driver, or one profile of an application, may claim.
 type Demand struct {
 	// Claimant is the ID of the application, or DriverID.Owner of the driver.
-	Claimant model.AppID
+	Claimant model.JobID
 	Tenant   model.Tenant
 	Profile  int
 	// Size is that of one process. Its Cores are 0 if unset: the process then takes what it can get.
@@ -50,7 +50,7 @@ func cooldownMs(backoffMs int64) int64 {
 
 // AppDemand returns what an application may claim for one of its profiles. Holds count like
 // executors: an application that wants 10, runs 2 and has holds for 3 may claim 5.
-func AppDemand(app *model.App, profile int, settings model.Settings) Demand {
+func AppDemand(app *model.Job, profile int, settings model.Settings) Demand {
 	d := Demand{
 		Claimant:      app.ID,
 		Tenant:        app.Tenant(),

@@ -49,11 +49,11 @@ type Replacement struct {
 
 // appProfile identifies the executors of one application that have the same profile.
 type appProfile struct {
-	app     model.AppID
+	app     model.JobID
 	profile int
 }
 
-func appProfileOf(e *model.Executor) appProfile { return appProfile{app: e.App, profile: e.Profile} }
+func appProfileOf(e *model.Executor) appProfile { return appProfile{app: e.Job, profile: e.Profile} }
 
 // allocated returns what a scope holds after the claim.
 func (ef *Effect) allocated(scope model.Scope) model.Amount {
@@ -80,7 +80,7 @@ func (ef *Effect) Room(worker model.WorkerID) model.Amount {
 
 // CountLiveVictims returns how many live executors with the given profile the claim takes from an
 // application.
-func (ef *Effect) CountLiveVictims(app model.AppID, profile int) int {
+func (ef *Effect) CountLiveVictims(app model.JobID, profile int) int {
 	n, ok := ef.liveVictims[appProfile{app: app, profile: profile}]
 	if !ok && ef.earlier != nil {
 		return ef.earlier.CountLiveVictims(app, profile)
@@ -123,11 +123,11 @@ func (ef *Effect) restore(victims []*model.Executor) { ef.chargeProcesses(add, v
 // chargeProcesses subtracts processes from all totals of the effect, or adds them back.
 func (ef *Effect) chargeProcesses(sign int, processes []*model.Executor) {
 	for _, process := range processes {
-		tenant := ef.trial.Owner(process.App).Tenant
+		tenant := ef.trial.Owner(process.Job).Tenant
 		ef.charge(tenant, process.Worker, sign, process.Amount())
 		if process.State.Live() {
 			// Subtracting a process makes one more victim, hence the opposite sign.
-			ef.liveVictims[appProfileOf(process)] = ef.CountLiveVictims(process.App, process.Profile) - sign
+			ef.liveVictims[appProfileOf(process)] = ef.CountLiveVictims(process.Job, process.Profile) - sign
 			continue
 		}
 		for _, scope := range tenant.Scopes() {

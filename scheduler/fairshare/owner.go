@@ -18,7 +18,7 @@ type Owner struct {
 }
 
 // OwnerOf looks up an application or driver. It returns the zero Owner if there is none.
-func OwnerOf(s State, id model.AppID) Owner {
+func OwnerOf(s State, id model.JobID) Owner {
 	settings := s.Settings()
 	if app, ok := s.App(id); ok {
 		return Owner{
@@ -45,7 +45,7 @@ func OwnerOf(s State, id model.AppID) Owner {
 }
 
 // Owner is OwnerOf with a cache, because a search asks about each process of an application.
-func (tr *Trial) Owner(id model.AppID) Owner {
+func (tr *Trial) Owner(id model.JobID) Owner {
 	owner, ok := tr.owners[id]
 	if !ok {
 		owner = OwnerOf(tr.state, id)
@@ -67,13 +67,13 @@ func (o Owner) Exempt(priority int) bool {
 // Eligible reports whether a process could be a victim of the demand if the shares allowed it. It is
 // a cheap first filter; Weigh applies the other rules.
 func (tr *Trial) Eligible(d *Demand, process *model.Executor) bool {
-	owner := tr.Owner(process.App)
+	owner := tr.Owner(process.Job)
 	priority := tr.settings.Queue(d.Tenant.Queue).Priority
 	switch {
 	case !process.State.Live():
 		// It exits anyway, so even a driver or the claimant's own user may give up the capacity.
 		queuePreemptible := !owner.Queue.Protected && owner.Queue.Priority <= priority
-		return queuePreemptible && process.Claimable() && process.App != d.Claimant
+		return queuePreemptible && process.Claimable() && process.Job != d.Claimant
 	case owner.Exempt(priority):
 		return false
 	case owner.Tenant != d.Tenant:

@@ -56,7 +56,7 @@ type amountByScope func(model.Scope) model.Amount
 // effect includes all victims, so this judges what the victim's tenant loses in total.
 func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	tr := ef.trial
-	owner := tr.Owner(victim.App)
+	owner := tr.Owner(victim.Job)
 
 	// A reservation may take from its borrowers what it needs in order to start, even above its share.
 	reservationNeedsIt := gained.isMinClaim && d.LendsTo(victim)
@@ -78,13 +78,13 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	}
 
 	// The shares allow it, but three kinds of victim have more protection.
-	app, isApp := tr.App(victim.App)
+	app, isApp := tr.App(victim.Job)
 	hasHigherPriority := tr.settings.Queue(d.Tenant.Queue).Priority > owner.Queue.Priority
 	switch {
 	case !isApp:
 		// A driver loses all of its work, so it yields to let other work start, but not to let it grow.
 		return d.CannotRun && gained.isMinClaim
-	case app.Job != nil && ef.breaksGang(app, victim):
+	case app.Batch != nil && ef.breaksGang(app, victim):
 		// Every member would lose its work, and a job ends by itself. Only a higher priority need not wait.
 		return hasHigherPriority
 	case Shielded(app, victim):
@@ -105,7 +105,7 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 // that queue takes one from Ann, who shares Ben's queue, and she takes Ben's new core.
 //
 // An executor that can be split into a smaller one is not shielded, because it may fill a whole worker.
-func Shielded(app *model.App, e *model.Executor) bool {
+func Shielded(app *model.Job, e *model.Executor) bool {
 	canShrink := e.Cores > 1 && Splits(app, e.Profile)
 	return e.Claimed && !canShrink
 }

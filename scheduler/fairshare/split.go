@@ -9,9 +9,9 @@ import "github.com/hearthd/hearth/model"
 // then never share. If Ann's executor has all 8 cores and Ben claims 2, it is stopped, and Ann gets a
 // hold for a new one with 6. A job or singleton is not split, because it may not be given a
 // replacement until the old process has exited.
-func Splits(app *model.App, profile int) bool {
+func Splits(app *model.Job, profile int) bool {
 	coresUnset := app.Profiles[profile].Cores == 0
-	return coresUnset && app.Job == nil && !app.Spec.Disconnect.Singleton()
+	return coresUnset && app.Batch == nil && !app.Spec.Disconnect.Singleton()
 }
 
 // replaceSplitVictims sets Replacements, and charges each to its owner. A victim gets one if it may be
@@ -22,7 +22,7 @@ func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 		if !victim.State.Live() {
 			continue
 		}
-		app, isApp := ef.trial.App(victim.App) // false if the victim is a driver
+		app, isApp := ef.trial.App(victim.Job) // false if the victim is a driver
 		if !isApp || !Splits(app, victim.Profile) {
 			continue
 		}
@@ -31,7 +31,7 @@ func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 		}
 		// unmetBefore is negative if the application runs more executors than it wants.
 		unmetBefore := model.Unmet(app, victim.Profile)
-		unmetAfter := unmetBefore + ef.CountLiveVictims(victim.App, victim.Profile)
+		unmetAfter := unmetBefore + ef.CountLiveVictims(victim.Job, victim.Profile)
 		if replaced[appProfileOf(victim)] >= unmetAfter {
 			continue
 		}
@@ -57,7 +57,7 @@ func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 // replacementSize returns the largest executor with fewer cores than the victim that fits on its worker
 // after the claim, and within its owner's limits. Only the cores shrink: if the claimant needs the
 // victim's memory, nothing fits.
-func (ef *Effect) replacementSize(app *model.App, victim *model.Executor) (size model.Amount, fits bool) {
+func (ef *Effect) replacementSize(app *model.Job, victim *model.Executor) (size model.Amount, fits bool) {
 	allowedCores, allowedMiB := ef.leftUnderLimits(app.Tenant())
 	room := ef.Room(victim.Worker)
 	size = app.Profiles[victim.Profile].Amount(min(victim.Cores-1, allowedCores, room.Cores))

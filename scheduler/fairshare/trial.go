@@ -11,7 +11,7 @@ import (
 type State interface {
 	scheduler.View
 	// App looks up an application.
-	App(model.AppID) (*model.App, bool)
+	App(model.JobID) (*model.Job, bool)
 	// Driver looks up a driver, including retained terminated ones.
 	Driver(id model.DriverID) (*model.Driver, bool)
 	// HoldingExecutors visits all processes that have not exited, until f returns false.
@@ -42,10 +42,10 @@ type Trial struct {
 	allocated          map[model.Scope]model.Amount
 	allocatedToDrivers map[model.Scope]model.Amount
 	rooms              map[model.WorkerID]model.Amount
-	changedApps        map[model.AppID]*model.App
+	changedApps        map[model.JobID]*model.Job
 
 	claimed map[model.Scope]model.Amount // the holds that this trial has given to claimants
-	owners  map[model.AppID]Owner        // cache of OwnerOf
+	owners  map[model.JobID]Owner        // cache of OwnerOf
 	byStart map[model.Scope][]subtotal   // cache of subtotalsByStart
 }
 
@@ -62,9 +62,9 @@ func NewTrial(s State) *Trial {
 		allocated:          make(map[model.Scope]model.Amount),
 		allocatedToDrivers: make(map[model.Scope]model.Amount),
 		rooms:              make(map[model.WorkerID]model.Amount),
-		changedApps:        make(map[model.AppID]*model.App),
+		changedApps:        make(map[model.JobID]*model.Job),
 		claimed:            make(map[model.Scope]model.Amount),
-		owners:             make(map[model.AppID]Owner),
+		owners:             make(map[model.JobID]Owner),
 	}
 	s.HoldingExecutors(func(process *model.Executor) bool {
 		// Victims, and executors that a drain has displaced, no longer count as allocated.
@@ -73,7 +73,7 @@ func NewTrial(s State) *Trial {
 		if !killedButStillAllocated {
 			return true
 		}
-		for _, scope := range tr.Owner(process.App).Tenant.Scopes() {
+		for _, scope := range tr.Owner(process.Job).Tenant.Scopes() {
 			stopping := stoppingPart(scope)
 			tr.allocated[stopping] = tr.allocated[stopping].Plus(1, process.Amount())
 		}
@@ -116,7 +116,7 @@ func (tr *Trial) Room(worker model.WorkerID) model.Amount {
 
 // App returns an application with the holds and the executor counts that it has after the trial's
 // claims. The caller must not modify it.
-func (tr *Trial) App(id model.AppID) (*model.App, bool) {
+func (tr *Trial) App(id model.JobID) (*model.Job, bool) {
 	if app, ok := tr.changedApps[id]; ok {
 		return app, true
 	}
@@ -134,7 +134,7 @@ func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor)
 		tr.recordVictim(victim)
 	}
 	for _, replacement := range effect.Replacements {
-		app := tr.editApp(replacement.Victim.App)
+		app := tr.editApp(replacement.Victim.Job)
 		app.Holds = append(app.Holds, replacement.Hold)
 	}
 	tr.recordHolds(d, holds)
@@ -144,13 +144,13 @@ func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor)
 // recordVictim updates what an Effect does not track about a victim: its tenant's total for drivers,
 // or its application's counts. The application then wants a new executor, and may claim one.
 func (tr *Trial) recordVictim(victim *model.Executor) {
-	if model.IsDriver(victim.App) {
-		for _, scope := range tr.Owner(victim.App).Tenant.Scopes() {
+	if model.IsDriver(victim.Job) {
+		for _, scope := range tr.Owner(victim.Job).Tenant.Scopes() {
 			tr.allocatedToDrivers[scope] = tr.AllocatedToDrivers(scope).Plus(-1, victim.Amount())
 		}
 		return
 	}
-	app := tr.editApp(victim.App)
+	app := tr.editApp(victim.Job)
 	app.CoresLeaving += victim.Cores // they no longer count against the application's core limit
 	if victim.State.Live() {
 		app.Live[victim.Profile]--
@@ -177,7 +177,7 @@ func (tr *Trial) recordHolds(d *Demand, holds []model.Hold) {
 }
 
 // editApp returns the trial's own copy of an application, because the state's records are immutable.
-func (tr *Trial) editApp(id model.AppID) *model.App {
+func (tr *Trial) editApp(id model.JobID) *model.Job {
 	if tr.changedApps[id] == nil {
 		app, _ := tr.state.App(id)
 		tr.changedApps[id] = app.Clone()

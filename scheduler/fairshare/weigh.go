@@ -103,14 +103,14 @@ func (ef *Effect) gainOf(d *Demand, holds []model.Hold) gain {
 // strandsMember is true if such a gang would keep an executor or a hold, which it could not use. From a
 // gang that runs 5 executors and needs 4, a claim may take 1 or all 5, but not 2.
 func (ef *Effect) groupVictimsByGang(victims []*model.Executor) (groups [][]*model.Executor, strandsMember bool) {
-	groupOfGang := make(map[model.AppID]int) // index in groups
+	groupOfGang := make(map[model.JobID]int) // index in groups
 	for i, victim := range victims {
-		app, isApp := ef.trial.App(victim.App)
+		app, isApp := ef.trial.App(victim.Job)
 		if !isApp || !victim.State.Live() || !ef.breaksGang(app, victim) {
 			groups = append(groups, victims[i:i+1])
 			continue
 		}
-		keepsExecutor := ef.CountLiveVictims(victim.App, victim.Profile) < app.Live[victim.Profile]
+		keepsExecutor := ef.CountLiveVictims(victim.Job, victim.Profile) < app.Live[victim.Profile]
 		if keepsExecutor || len(app.Holds) > 0 {
 			return nil, true
 		}
@@ -125,8 +125,8 @@ func (ef *Effect) groupVictimsByGang(victims []*model.Executor) (groups [][]*mod
 }
 
 // breaksGang reports whether the victim is a member of a gang that the claim takes below its minimum.
-func (ef *Effect) breaksGang(app *model.App, victim *model.Executor) bool {
-	return model.BreaksGang(app, victim.Profile, ef.CountLiveVictims(victim.App, victim.Profile))
+func (ef *Effect) breaksGang(app *model.Job, victim *model.Executor) bool {
+	return model.BreaksGang(app, victim.Profile, ef.CountLiveVictims(victim.Job, victim.Profile))
 }
 
 // findUnneededVictims sets UnneededVictims. It restores each group of victims in turn, and stops it again

@@ -57,7 +57,7 @@ func (s *Search) cost(req *request, d draft) (sum int64) {
 		switch {
 		case !victim.State.Live():
 			// It exits anyway.
-		case model.IsDriver(victim.App):
+		case model.IsDriver(victim.Job):
 			sum += driverCost
 		case req.ReservedTick > 0:
 			seconds := 1 + (s.v.Tick()-victim.PlacedTick)/1000

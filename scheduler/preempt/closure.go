@@ -16,7 +16,7 @@ import (
 // closure keeps new ones away. Executors that she can preempt still use the worker.
 type Closure struct {
 	// For is the application or driver that has the reservation.
-	For model.AppID
+	For model.JobID
 
 	waiter  fairshare.Owner // describes For
 	workers map[model.WorkerID]bool
@@ -84,19 +84,19 @@ func (s *Search) awaitsBorrower(req *request, priority int, p *ownedProcess) boo
 }
 
 // AgainstPlacements returns the closures that keep an application or driver off free capacity.
-func (cs Closures) AgainstPlacements(v View, id model.AppID) Closures {
+func (cs Closures) AgainstPlacements(v View, id model.JobID) Closures {
 	const forClaim = false
 	return cs.against(v, id, forClaim)
 }
 
 // againstClaims returns the closures on whose workers an application or driver may not claim.
-func (cs Closures) againstClaims(v View, id model.AppID) Closures {
+func (cs Closures) againstClaims(v View, id model.JobID) Closures {
 	const forClaim = true
 	return cs.against(v, id, forClaim)
 }
 
 // against returns the closures that an application or driver must obey.
-func (cs Closures) against(v View, id model.AppID, forClaim bool) Closures {
+func (cs Closures) against(v View, id model.JobID, forClaim bool) Closures {
 	if len(cs) == 0 {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (cs Closures) Restrict(v View, opt scheduler.Options) scheduler.Options {
 		return opt
 	}
 	unions := make(unionCache)
-	opt.Withhold = func(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
+	opt.Withhold = func(id model.JobID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
 		return unions.addClosed(barred, cs.AgainstPlacements(v, id))
 	}
 	return opt

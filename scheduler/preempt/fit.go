@@ -28,7 +28,7 @@ func (s *Search) processesOn(w *worker) []ownedProcess {
 	s.v.WorkerExecutors(w.ID, func(process *model.Executor) bool {
 		isVictim := process.PreemptTick != 0
 		if !isVictim || process.State == model.ExecutorStuck {
-			w.processes = append(w.processes, ownedProcess{Executor: process, owner: s.trial.Owner(process.App)})
+			w.processes = append(w.processes, ownedProcess{Executor: process, owner: s.trial.Owner(process.Job)})
 		}
 		return true
 	})

@@ -67,12 +67,12 @@ const (
 
 // Next returns the first waiting work, in the order of service, that idle processes can help now, and the
 // processes that should yield to it. It returns none if there is no such work.
-func (y *Yield) Next() (model.AppID, []Idle) {
+func (y *Yield) Next() (model.JobID, []Idle) {
 	if y.dueCount == 0 {
 		return "", nil
 	}
 	type waiter struct {
-		id       model.AppID
+		id       model.JobID
 		standing fairshare.Standing
 	}
 	var waiters []waiter
@@ -81,7 +81,7 @@ func (y *Yield) Next() (model.AppID, []Idle) {
 		waiters = append(waiters, waiter{id: driver.ID.Owner(), standing: current.trial.Standing(driver.Tenant())})
 		return true
 	})
-	current.v.ActiveApps(func(app *model.App) bool {
+	current.v.ActiveApps(func(app *model.Job) bool {
 		if len(y.waitingProfiles(app)) > 0 {
 			waiters = append(waiters, waiter{id: app.ID, standing: current.trial.Standing(app.Tenant())})
 		}
@@ -98,7 +98,7 @@ func (y *Yield) Next() (model.AppID, []Idle) {
 
 // For returns the processes that yield to an application or driver now, or else those that will if they
 // stay idle. The one with the greatest LeftMs is first, so it tells how long the work still has to wait.
-func (y *Yield) For(id model.AppID) []Idle {
+func (y *Yield) For(id model.JobID) []Idle {
 	if chosen := y.chooseDue(id); len(chosen) > 0 {
 		return chosen
 	}
@@ -114,7 +114,7 @@ func (y *Yield) For(id model.AppID) []Idle {
 
 // chooseDue returns the processes that should yield to an application or driver now. They do if that
 // improves its outlook: it can start at all, or without preempting processes that are doing work.
-func (y *Yield) chooseDue(id model.AppID) []Idle {
+func (y *Yield) chooseDue(id model.JobID) []Idle {
 	ifAllYield := y.outlookOf(id, y.searchWithoutFirst(y.dueCount))
 	if ifAllYield == cannotStart {
 		return nil
@@ -132,7 +132,7 @@ func (y *Yield) chooseDue(id model.AppID) []Idle {
 // Each round finds the shortest prefix of the list that is enough, together with those already chosen. The
 // last process of that prefix is needed. Suppose that the list is A, B, C, D, and the work needs the worker
 // of A and C. The first round finds A, B, C and chooses C. The second chooses A, and the third needs no more.
-func (y *Yield) chooseNeeded(id model.AppID, n int, goal outlook) (chosen []Idle) {
+func (y *Yield) chooseNeeded(id model.JobID, n int, goal outlook) (chosen []Idle) {
 	prefixIsEnough := func(length int) bool {
 		gone := slices.Concat(chosen, y.idle[:length])
 		return y.outlookOf(id, y.searchWithout(gone)) >= goal
@@ -169,7 +169,7 @@ func (y *Yield) searchWithout(gone []Idle) *Search {
 
 // outlookOf returns the outlook of an application or driver in a search. An application has that of its
 // best profile.
-func (y *Yield) outlookOf(id model.AppID, s *Search) outlook {
+func (y *Yield) outlookOf(id model.JobID, s *Search) outlook {
 	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
 		return outlookOfClaim(s.ForDriver(driver))
 	}
@@ -184,7 +184,7 @@ func (y *Yield) outlookOf(id model.AppID, s *Search) outlook {
 
 // outlookOfClaim classifies the result of Search.ForApp or Search.ForDriver.
 func outlookOfClaim(victims []*model.Executor, found bool) outlook {
-	isLiveDriver := func(victim *model.Executor) bool { return model.IsDriver(victim.App) && victim.State.Live() }
+	isLiveDriver := func(victim *model.Executor) bool { return model.IsDriver(victim.Job) && victim.State.Live() }
 	switch {
 	case !found:
 		return cannotStart
@@ -201,7 +201,7 @@ func outlookOfClaim(victims []*model.Executor, found bool) outlook {
 // Nothing yields to the application of a server that is idle itself. Nor does anything yield to one that
 // already runs and has no upper bound, such as a Spark shell without spark.cores.max. It always wants more,
 // so it would stop every idle server.
-func (y *Yield) waitingProfiles(app *model.App) []int {
+func (y *Yield) waitingProfiles(app *model.Job) []int {
 	if y.idleDrivers[app.Spec.Driver] {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (y *Yield) waitingProfiles(app *model.App) []int {
 }
 
 // wantsWholeCluster reports whether an application limits neither a profile's executors nor its cores.
-func (y *Yield) wantsWholeCluster(app *model.App, profile int) bool {
+func (y *Yield) wantsWholeCluster(app *model.Job, profile int) bool {
 	return model.Wanted(app, profile) >= model.MaxExecutors &&
 		model.CoresLeft(app, y.searchWithoutFirst(0).settings) == math.MaxInt
 }

@@ -51,7 +51,7 @@ func (p *holdPlacer) placeDriver(driver *model.Driver) (placement model.DriverPl
 
 // placeApp returns the placements for the holds of an application whose capacity is free. A gang starts
 // together or not at all: if it needs 4 executors and the victims of only 3 have exited, there are none.
-func (p *holdPlacer) placeApp(app *model.App, gangID uint32) (placements []model.Placement) {
+func (p *holdPlacer) placeApp(app *model.Job, gangID uint32) (placements []model.Placement) {
 	missingMembers := model.GangNeeds(app)
 	usageBefore := p.usage
 	if missingMembers > 0 {
@@ -66,7 +66,7 @@ func (p *holdPlacer) placeApp(app *model.App, gangID uint32) (placements []model
 			continue
 		}
 		placement := model.Placement{
-			App:         app.ID,
+			Job:         app.ID,
 			Profile:     hold.Profile,
 			Worker:      hold.Worker,
 			Incarnation: hold.Incarnation,

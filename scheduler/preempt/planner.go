@@ -16,11 +16,11 @@ type View interface {
 	// Attempt returns the current process of a driver, if any.
 	Attempt(d *model.Driver) (*model.Executor, bool)
 	// ExecutorsOf visits one application's non-terminal executors in ID order, until f returns false.
-	ExecutorsOf(app model.AppID, f func(*model.Executor) bool)
+	ExecutorsOf(app model.JobID, f func(*model.Executor) bool)
 	// WorkerExecutors visits the non-terminal processes on one worker, until f returns false.
 	WorkerExecutors(id model.WorkerID, f func(*model.Executor) bool)
 	// Holders returns the applications and drivers that have holds, sorted by ID.
-	Holders() []model.AppID
+	Holders() []model.JobID
 	// Usage returns what the processes on a worker use, without its holds.
 	Usage(id model.WorkerID) model.Usage
 }
@@ -47,7 +47,7 @@ type Planner struct {
 	// measured shares differently, a pass would give free cores to work that the next wave preempts.
 	Uncontested scheduler.Uncontested
 
-	waits      map[model.AppID]*wait // nil until the first full read of the view
+	waits      map[model.JobID]*wait // nil until the first full read of the view
 	waitCounts map[model.Tenant]int  // how many waits each tenant has
 	fullReads  uint64                // counts the calls of observeAll
 	// lastReservedTick has the start of each tenant's latest reservation. It is not part of a wait, because

@@ -24,11 +24,11 @@ type request struct {
 	// limit, or 0. The limit is the same on every worker, so the search does not try that again.
 	limitSearchFailedAtCores int
 	// weighedMembers counts, for each gang, the members that were tried as victims; see maxWeighedMembers.
-	weighedMembers map[model.AppID]int
+	weighedMembers map[model.JobID]int
 }
 
 // appRequest returns the request for one profile of an application.
-func (s *Search) appRequest(app *model.App, profile int) request {
+func (s *Search) appRequest(app *model.Job, profile int) request {
 	return request{Demand: fairshare.AppDemand(app, profile, s.settings), barred: s.v.Excluded(app)}
 }
 

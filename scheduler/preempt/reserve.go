@@ -20,8 +20,8 @@ type Reservation struct {
 
 // Reserved returns the applications and drivers that have a reservation. It visits all active
 // applications and waiting drivers.
-func Reserved(v View) (ids []model.AppID) {
-	v.ActiveApps(func(app *model.App) bool {
+func Reserved(v View) (ids []model.JobID) {
+	v.ActiveApps(func(app *model.Job) bool {
 		if app.ReservedTick > 0 {
 			ids = append(ids, app.ID)
 		}
@@ -41,9 +41,9 @@ func Reserved(v View) (ids []model.AppID) {
 // work runs, has no demand, can no longer fit, or has been blocked by its own user for too long.
 //
 // Call it once, before any search. It sorts ids.
-func (s *Search) Review(ids []model.AppID) (waiting []Reservation, releases []model.Claim) {
-	reservedTick := func(id model.AppID) int64 { return s.trial.Owner(id).ReservedTick }
-	slices.SortFunc(ids, func(a, b model.AppID) int {
+func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []model.Claim) {
+	reservedTick := func(id model.JobID) int64 { return s.trial.Owner(id).ReservedTick }
+	slices.SortFunc(ids, func(a, b model.JobID) int {
 		return cmp.Or(cmp.Compare(reservedTick(a), reservedTick(b)), cmp.Compare(a, b))
 	})
 	for _, id := range ids {
@@ -67,7 +67,7 @@ func (s *Search) Review(ids []model.AppID) (waiting []Reservation, releases []mo
 
 // reservableRequest returns the request of a driver, or of an application's first profile that lacks
 // executors, for which a reservation could succeed and is allowed. It returns false if there is none.
-func (s *Search) reservableRequest(id model.AppID) (*request, bool) {
+func (s *Search) reservableRequest(id model.JobID) (*request, bool) {
 	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
 		// Not driverRequest: a driver keeps its place in line while max_drivers or the like holds it back.
 		req := &request{Demand: fairshare.DriverDemand(driver), barred: s.v.DriverExcluded(driver)}
@@ -149,7 +149,7 @@ func (s *Search) isStalled(req *request) bool {
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
 	mayStayForEver := func(p *ownedProcess) bool {
-		return p.owner.Kind != model.KindJob && !p.preemptibleBy(req, priority)
+		return p.owner.Kind != model.KindBatch && !p.preemptibleBy(req, priority)
 	}
 	return s.workersThatWouldFit(req, mayStayForEver) == nil
 }

@@ -20,7 +20,7 @@ type Search struct {
 
 	// What the claims of the wave have changed so far.
 	trial          *fairshare.Trial
-	hasClaim       map[model.AppID]bool
+	hasClaim       map[model.JobID]bool
 	isVictim       map[*model.Executor]bool
 	claimedDrivers claimedDrivers
 	// withRoom lists the workers that had a core of room at the start, and then the worker of each victim.
@@ -45,7 +45,7 @@ func NewSearch(v View, opt Options) *Search {
 		opt:         opt,
 		settings:    v.Settings(),
 		trial:       fairshare.NewTrial(v),
-		hasClaim:    make(map[model.AppID]bool),
+		hasClaim:    make(map[model.JobID]bool),
 		isVictim:    make(map[*model.Executor]bool),
 		progress:    make(map[progressKey]*progress),
 		fitsIfEmpty: make(map[shape]bool),
@@ -65,7 +65,7 @@ func NewSearch(v View, opt Options) *Search {
 
 // ForApp returns the victims of the next claim for a profile of an application, regardless of how long
 // it has waited. It does not add the claim to the wave. ok is false if no claim is allowed.
-func (s *Search) ForApp(app *model.App, profile int) (victims []*model.Executor, ok bool) {
+func (s *Search) ForApp(app *model.Job, profile int) (victims []*model.Executor, ok bool) {
 	req := s.appRequest(app, profile)
 	found, ok := s.find(&req)
 	return found.victims, ok

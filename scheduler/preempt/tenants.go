@@ -11,7 +11,7 @@ import (
 // them with one comparison of shares.
 type victimTenant struct {
 	tenant model.Tenant
-	owners []model.AppID // its applications and drivers
+	owners []model.JobID // its applications and drivers
 	// smallestLoss is a lower bound for what the tenant loses with one victim.
 	smallestLoss model.Amount
 	standing     fairshare.Standing // as of the last call of tenantsToPreempt
@@ -22,9 +22,9 @@ type victimTenant struct {
 // applications and drivers, and not each executor.
 func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 	byTenant := make(map[model.Tenant]*victimTenant)
-	listed := make(map[model.AppID]bool)
+	listed := make(map[model.JobID]bool)
 	// add notes that an application or driver has a process, and what its tenant would lose with it.
-	add := func(id model.AppID, tenant model.Tenant, cores int, memoryMiB int64) {
+	add := func(id model.JobID, tenant model.Tenant, cores int, memoryMiB int64) {
 		if s.settings.Queue(tenant.Queue).Protected {
 			return
 		}
@@ -43,7 +43,7 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 		t.smallestLoss.MemoryMiB = min(t.smallestLoss.MemoryMiB, memoryMiB)
 	}
 
-	s.v.ActiveApps(func(app *model.App) bool {
+	s.v.ActiveApps(func(app *model.Job) bool {
 		for profile := range app.Live {
 			loss := app.Profiles[profile]
 			if fairshare.Splits(app, profile) {
@@ -60,7 +60,7 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 		return true
 	})
 	for _, process := range s.trial.Stopping {
-		add(process.App, s.trial.Owner(process.App).Tenant, process.Cores, process.MemoryMiB)
+		add(process.Job, s.trial.Owner(process.Job).Tenant, process.Cores, process.MemoryMiB)
 	}
 	return tenants
 }

@@ -27,7 +27,7 @@ type slot struct {
 }
 
 // slotOf returns the slot that the reservation of an application or driver would take.
-func (s *Search) slotOf(id model.AppID) slot {
+func (s *Search) slotOf(id model.JobID) slot {
 	owner := s.trial.Owner(id)
 	return slot{tenant: owner.Tenant, forDriverApp: owner.Driver != ""}
 }

@@ -105,7 +105,7 @@ func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*mode
 			if listed[process] || !s.canBeVictim(req, process) {
 				continue
 			}
-			if s.trial.Owner(process.App).Tenant.Queue == queue && !slices.Contains(d.victims, process) {
+			if s.trial.Owner(process.Job).Tenant.Queue == queue && !slices.Contains(d.victims, process) {
 				possible = append(possible, process)
 				listed[process] = true
 			}
@@ -142,7 +142,7 @@ func (s *Search) addVictims(
 // helps reports whether stopping a process would free something that a draft with the given effect lacks.
 func (s *Search) helps(req *request, effect *fairshare.Effect, process *model.Executor) bool {
 	if effect.Problem == fairshare.OverLimit {
-		tenant := s.trial.Owner(process.App).Tenant
+		tenant := s.trial.Owner(process.Job).Tenant
 		if tenant.User == req.Tenant.User {
 			// A stopping process does not help, or users could exceed their own limit by killing
 			// processes that are slow to exit.
@@ -166,9 +166,9 @@ func (s *Search) helps(req *request, effect *fairshare.Effect, process *model.Ex
 func (s *Search) tryVictim(
 	req *request, d draft, effect *fairshare.Effect, victim *model.Executor,
 ) (next draft, nextEffect *fairshare.Effect, allowed bool) {
-	app, isApp := s.trial.App(victim.App)
+	app, isApp := s.trial.App(victim.Job)
 	breaksGang := isApp && victim.State.Live() &&
-		model.BreaksGang(app, victim.Profile, effect.CountLiveVictims(victim.App, victim.Profile)+1)
+		model.BreaksGang(app, victim.Profile, effect.CountLiveVictims(victim.Job, victim.Profile)+1)
 	if breaksGang && req.weighedMembers[app.ID] > maxWeighedMembers {
 		return draft{}, nil, false
 	}
@@ -176,7 +176,7 @@ func (s *Search) tryVictim(
 	if breaksGang {
 		next.victims = append(next.victims, s.restOfGang(req, d, victim)...)
 		if req.weighedMembers == nil {
-			req.weighedMembers = make(map[model.AppID]int)
+			req.weighedMembers = make(map[model.JobID]int)
 		}
 		req.weighedMembers[app.ID] += app.Live[victim.Profile]
 	}
@@ -189,7 +189,7 @@ func (s *Search) tryVictim(
 
 // restOfGang returns the other live members of a victim's gang, on any worker, that a draft could add.
 func (s *Search) restOfGang(req *request, d draft, victim *model.Executor) (members []*model.Executor) {
-	s.v.ExecutorsOf(victim.App, func(other *model.Executor) bool {
+	s.v.ExecutorsOf(victim.Job, func(other *model.Executor) bool {
 		isMember := other != victim && other.Profile == victim.Profile && other.State.Live()
 		if isMember && s.canBeVictim(req, other) && !slices.Contains(d.victims, other) {
 			members = append(members, other)
@@ -202,19 +202,19 @@ func (s *Search) restOfGang(req *request, d draft, victim *model.Executor) (memb
 // sortVictims puts the best victim for a demand first. Each comparison breaks the ties of those before it.
 func (s *Search) sortVictims(victims []*model.Executor, demand *fairshare.Demand) {
 	type appProfile struct {
-		app     model.AppID
+		app     model.JobID
 		profile int
 	}
 	ranks := make(map[appProfile]victimRank)
 	for _, victim := range victims {
-		key := appProfile{victim.App, victim.Profile}
+		key := appProfile{victim.Job, victim.Profile}
 		if _, known := ranks[key]; !known {
 			ranks[key] = s.rankOf(victim, demand)
 		}
 	}
 	slices.SortFunc(victims, func(a, b *model.Executor) int {
-		rankA := ranks[appProfile{a.App, a.Profile}]
-		rankB := ranks[appProfile{b.App, b.Profile}]
+		rankA := ranks[appProfile{a.Job, a.Profile}]
+		rankB := ranks[appProfile{b.Job, b.Profile}]
 		return cmp.Or(
 			trueFirst(!a.State.Live(), !b.State.Live()), // it is stopping anyway
 			trueFirst(rankA.hasWantedResource, rankB.hasWantedResource),
@@ -242,8 +242,8 @@ type victimRank struct {
 
 // rankOf returns the rank of a process as a victim of a demand.
 func (s *Search) rankOf(victim *model.Executor, demand *fairshare.Demand) victimRank {
-	rank := victimRank{standing: s.trial.Standing(s.trial.Owner(victim.App).Tenant)}
-	if app, ok := s.trial.App(victim.App); ok {
+	rank := victimRank{standing: s.trial.Standing(s.trial.Owner(victim.Job).Tenant)}
+	if app, ok := s.trial.App(victim.Job); ok {
 		rank.isExecutor = true
 		const onlyThisVictim = 1
 		rank.stopsAlone = !model.BreaksGang(app, victim.Profile, onlyThisVictim)

@@ -12,7 +12,7 @@ import (
 
 // wait is the planner's note that an application or driver lacks capacity, and since when.
 type wait struct {
-	id     model.AppID
+	id     model.JobID
 	number uint64 // in the order of submission
 	tenant model.Tenant
 	since  int64 // tick at which the planner first saw it wait
@@ -72,12 +72,12 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 // observeAll reads every active application and waiting driver, and forgets the waits of all others.
 func (p *Planner) observeAll(v View, settings model.Settings) {
 	if p.waits == nil {
-		p.waits = make(map[model.AppID]*wait)
+		p.waits = make(map[model.JobID]*wait)
 		p.waitCounts = make(map[model.Tenant]int)
 		p.lastReservedTick = make(map[model.Tenant]int64)
 	}
 	p.fullReads++
-	v.ActiveApps(func(app *model.App) bool {
+	v.ActiveApps(func(app *model.Job) bool {
 		p.observeApp(v, app, settings)
 		return true
 	})
@@ -101,7 +101,7 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 // It also counts as waiting while it has a reservation, even if it wants nothing any more, because Plan
 // releases only the reservations of waits. With holds there is nothing to release: the application is
 // about to be placed, and that ends the reservation.
-func (p *Planner) observeApp(v View, app *model.App, settings model.Settings) {
+func (p *Planner) observeApp(v View, app *model.Job, settings model.Settings) {
 	unusedReservation := app.ReservedTick > 0 && len(app.Holds) == 0
 	for profile := range app.Profiles {
 		demand := fairshare.AppDemand(app, profile, settings)
@@ -135,7 +135,7 @@ func (p *Planner) noteWait(v View, number uint64, demand fairshare.Demand) {
 
 // forgetWait ends the wait of an application or driver, if it has one, and reopens the workers that
 // were closed for it.
-func (p *Planner) forgetWait(id model.AppID) {
+func (p *Planner) forgetWait(id model.JobID) {
 	w := p.waits[id]
 	if w == nil {
 		return
@@ -149,7 +149,7 @@ func (p *Planner) forgetWait(id model.AppID) {
 }
 
 // withReservation returns the waiting applications and drivers that have a reservation, in no order.
-func (p *Planner) withReservation() (ids []model.AppID) {
+func (p *Planner) withReservation() (ids []model.JobID) {
 	for _, w := range p.waits {
 		if w.reservedTick > 0 {
 			ids = append(ids, w.id)

@@ -118,7 +118,7 @@ func (s *Search) claimFromBacklog(b *backlog) (model.Claim, bool) {
 }
 
 // claimFor finds the next claim of an application or driver, and adds it to the wave.
-func (s *Search) claimFor(id model.AppID) (model.Claim, bool) {
+func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
 	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok && !s.hasClaim[id] {
 		req := s.driverRequest(driver)
 		found, ok := s.find(&req)

@@ -132,7 +132,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 
 // AwaitsFirstExecutor reports whether a server's application has got none of its initial executors. It is
 // false for a server that asks for none: only a query makes that one request an executor.
-func AwaitsFirstExecutor(d *model.Driver, a *model.App) bool {
+func AwaitsFirstExecutor(d *model.Driver, a *model.Job) bool {
 	if a.NextExecutor != 0 {
 		return false
 	}

@@ -45,7 +45,7 @@ type conn struct {
 	// replies and acks hold at most one response each; calling serializes their use.
 	calling sync.Mutex
 	replies chan frame.Frame
-	acks    chan model.AppID
+	acks    chan model.JobID
 	// expectsLongReply keeps the next reply from being truncated.
 	expectsLongReply atomic.Bool
 
@@ -62,9 +62,9 @@ type peer struct {
 	// master is the address by which the peer knows this master.
 	master message.Address
 	// expected is the registration that the peer sent or was dialed for, or nil.
-	expected *model.AppSpec
+	expected *model.JobSpec
 	// app is the application whose driver uses this connection as its master.
-	app model.AppID
+	app model.JobID
 	// sentKill is set once the peer has asked to kill a driver.
 	sentKill bool
 	// hangUp closes the connection after the next response.
@@ -89,7 +89,7 @@ func open(ctx context.Context, nc net.Conn, handshake func(net.Conn) (net.Conn, 
 	}
 	return &conn{
 		nc: secured, host: hostOf(nc), closed: make(chan struct{}),
-		replies: make(chan frame.Frame, 1), acks: make(chan model.AppID, 1),
+		replies: make(chan frame.Frame, 1), acks: make(chan model.JobID, 1),
 	}, nil
 }
 
@@ -164,7 +164,7 @@ func (c *conn) probe(ctx context.Context) error {
 
 // takeOver makes this master the driver's master and returns the driver's application ID, which is
 // empty if it is still waiting to register.
-func (c *conn) takeOver(ctx context.Context, webUIURL string) (model.AppID, error) {
+func (c *conn) takeOver(ctx context.Context, webUIURL string) (model.JobID, error) {
 	c.calling.Lock()
 	defer c.calling.Unlock()
 	p := c.state()

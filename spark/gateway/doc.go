@@ -47,7 +47,7 @@
 // UnregisterApplication, the only way for a gateway to end an application as FINISHED. A program stops
 // its SparkContext even if it has failed, so the exit code is model.ExitUnknown.
 //
-// In cluster mode, "end as" decides nothing. The FSM sets model.App.ContextStopped and kills the
+// In cluster mode, "end as" decides nothing. The FSM sets model.Job.ContextStopped and kills the
 // executors, and the driver's exit gives the application its state and exit code.
 //
 // # Why it is safe

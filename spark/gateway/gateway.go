@@ -51,9 +51,9 @@ type Config struct {
 	Connect func(token model.Secret, user string) (*client.Client, error)
 	// Apps lists the active Spark applications in the local replica, which may be stale. The
 	// gateway does not modify them.
-	Apps func() []*model.App
+	Apps func() []*model.Job
 	// App looks up one application in the same replica.
-	App func(model.AppID) (*model.App, bool)
+	App func(model.JobID) (*model.Job, bool)
 	// Site returns what a tenant's executors can use, from the same replica.
 	Site func(model.Tenant) sizing.Site
 	// ChoosesSize reports whether executors get a default size.
@@ -78,13 +78,13 @@ type Gateway struct {
 	turns             *limit.Queue
 
 	mu    sync.Mutex
-	links map[model.AppID]*link
+	links map[model.JobID]*link
 }
 
 // New returns a gateway. Call Run once.
 func New(cfg Config) *Gateway {
 	return &Gateway{
-		cfg: cfg, links: map[model.AppID]*link{},
+		cfg: cfg, links: map[model.JobID]*link{},
 		drivers:  limit.NewPool("Spark drivers", maxDrivers(), cfg.Limited),
 		buffered: limit.NewPool("Spark frame bytes", maxBufferedBytes, cfg.Limited),
 		turns:    limit.NewQueue("Spark messages", cfg.Limited),
@@ -159,9 +159,9 @@ func (g *Gateway) serveInbound(ctx context.Context, nc net.Conn) {
 
 // scan starts a link for each application in the local replica, and marks the links of others.
 func (g *Gateway) scan(ctx context.Context) {
-	var previous map[model.AppID]*link
+	var previous map[model.JobID]*link
 	for sleep(ctx, scanInterval) {
-		active := map[model.AppID]*link{}
+		active := map[model.JobID]*link{}
 		for _, a := range g.cfg.Apps() {
 			l := previous[a.ID] // not restarted if it has seen the application end before the replica
 			if l == nil {
@@ -180,7 +180,7 @@ func (g *Gateway) scan(ctx context.Context) {
 
 // link returns the application's link, starting it if needed. registered is the connection on which
 // the driver registered with this master, or nil.
-func (g *Gateway) link(a *model.App, registered *conn) *link {
+func (g *Gateway) link(a *model.Job, registered *conn) *link {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l, running := g.links[a.ID]
@@ -204,7 +204,7 @@ func (g *Gateway) link(a *model.App, registered *conn) *link {
 }
 
 // find returns the link of an application, or nil.
-func (g *Gateway) find(id model.AppID) *link {
+func (g *Gateway) find(id model.JobID) *link {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.links[id]

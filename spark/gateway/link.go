@@ -33,9 +33,9 @@ const (
 // link connects one application's driver to its session on the leader.
 type link struct {
 	g     *Gateway
-	id    model.AppID
+	id    model.JobID
 	token model.Secret
-	spec  model.AppSpec
+	spec  model.JobSpec
 	log   hclog.Logger
 	// credential has registered the application, and selects its Spark secret.
 	credential string
@@ -49,7 +49,7 @@ type link struct {
 	wasConnected bool
 }
 
-func newLink(g *Gateway, a *model.App) *link {
+func newLink(g *Gateway, a *model.Job) *link {
 	owner := g.unidentified()
 	if a.Verified {
 		owner = limit.User(a.Principal)
@@ -95,7 +95,7 @@ func (l *link) connect(ctx context.Context) *conn {
 		if l.unlisted.Load() {
 			return nil
 		}
-		if l.g.cfg.Secrets.Revoked(l.credential) && l.finishGone(ctx, model.AppFailed, revokedReason) {
+		if l.g.cfg.Secrets.Revoked(l.credential) && l.finishGone(ctx, model.JobFailed, revokedReason) {
 			return nil
 		}
 		c, err := l.dial(ctx)
@@ -197,9 +197,9 @@ func AddressOf(addr string) message.Address {
 	return message.Address{Host: model.SparkHost(addr), Port: port}
 }
 
-func (l *link) finish(ctx context.Context, state model.AppState, reason string) error {
+func (l *link) finish(ctx context.Context, state model.JobState, reason string) error {
 	req := api.FinishAppRequest{App: l.id, Token: l.token, State: state, Reason: reason, ExitCode: model.ExitUnknown}
-	if state == model.AppFailed {
+	if state == model.JobFailed {
 		req.ExitCode = model.ExitDriverLost
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -208,7 +208,7 @@ func (l *link) finish(ctx context.Context, state model.AppState, reason string) 
 }
 
 // finishGone ends the application of a driver that no longer exists, and reports whether it is over.
-func (l *link) finishGone(ctx context.Context, state model.AppState, reason string) bool {
+func (l *link) finishGone(ctx context.Context, state model.JobState, reason string) bool {
 	err := l.finish(ctx, state, reason)
 	if err != nil && !errors.Is(err, model.ErrEnded) && !errors.Is(err, model.ErrNotFound) {
 		l.log.Warn("failed to end application of lost Spark driver", "err", err)
@@ -219,7 +219,7 @@ func (l *link) finishGone(ctx context.Context, state model.AppState, reason stri
 
 // notifyEnded stops the driver of an application that was killed or has failed.
 func (l *link) notifyEnded(ctx context.Context, c *conn, ended wire.DriverEnded) {
-	if ended.State == model.AppKilled || ended.State == model.AppFailed {
+	if ended.State == model.JobKilled || ended.State == model.JobFailed {
 		l.g.identify(ctx, c) // the session's holder may have died before it told the driver
 		if p := c.state(); p.app == l.id {
 			c.send(p.dialect.ApplicationRemoved(fmt.Sprintf("%s: %s", ended.State, ended.Reason)))
@@ -232,7 +232,7 @@ func (l *link) notifyEnded(ctx context.Context, c *conn, ended wire.DriverEnded)
 
 // identify asks a driver that should be stopping for its application ID, which is empty if it is
 // waiting to register. running is false if it has stopped or if this master already knows the ID.
-func (g *Gateway) identify(ctx context.Context, c *conn) (id model.AppID, running bool) {
+func (g *Gateway) identify(ctx context.Context, c *conn) (id model.JobID, running bool) {
 	if c.state().app != "" || !sleep(ctx, stopGrace) {
 		return "", false
 	}
@@ -248,7 +248,7 @@ func (g *Gateway) identify(ctx context.Context, c *conn) (id model.AppID, runnin
 // adopt lets the driver on c control the application that it has named in an acknowledgment. That
 // may be a successor of the expected application on the same port, but must have the same secret:
 // anyone can copy a registration.
-func (g *Gateway) adopt(c *conn, id model.AppID) {
+func (g *Gateway) adopt(c *conn, id model.JobID) {
 	l, want := g.find(id), c.state().expected
 	if l == nil || want == nil || !c.auth.Secret.Is(g.cfg.Secrets.SparkSecret(l.credential)) {
 		return

@@ -26,7 +26,7 @@ const missingPluginHint = "; but this driver has not loaded Hearth's plugin, so 
 	"spark.plugins.defaultList yourself"
 
 // takesParallelism reports whether an application's driver has jvm.ParallelismEndpoint.
-func takesParallelism(spec model.AppSpec) bool {
+func takesParallelism(spec model.JobSpec) bool {
 	return slices.Contains(spec.Spark.JavaOpts, "-D"+jvm.ParallelismProperty+"=true")
 }
 

@@ -58,7 +58,7 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 //
 // Successive SparkContexts on a fixed port send identical registrations, so the result can be the
 // previous context's application, shortly before that one ends. register then submits again.
-func (g *Gateway) register(ctx context.Context, c *conn, spec model.AppSpec, attempt string) error {
+func (g *Gateway) register(ctx context.Context, c *conn, spec model.JobSpec, attempt string) error {
 	for {
 		app, err := g.submit(ctx, c, spec, attempt)
 		if submit.Unavailable(err) && sleep(ctx, stopGrace) {
@@ -79,7 +79,7 @@ func (g *Gateway) register(ctx context.Context, c *conn, spec model.AppSpec, att
 }
 
 // submit registers spec, and returns the fields of the application that a link needs.
-func (g *Gateway) submit(ctx context.Context, c *conn, spec model.AppSpec, attempt string) (*model.App, error) {
+func (g *Gateway) submit(ctx context.Context, c *conn, spec model.JobSpec, attempt string) (*model.Job, error) {
 	token, err := g.registrant(ctx, c, attempt)
 	if err != nil {
 		return nil, err
@@ -89,20 +89,20 @@ func (g *Gateway) submit(ctx context.Context, c *conn, spec model.AppSpec, attem
 		return nil, err
 	}
 	defer func() { _ = cluster.Close() }()
-	resp, err := cluster.RegisterApp(ctx, spec)
+	resp, err := cluster.SubmitJob(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
-	return &model.App{ID: resp.App, Token: resp.Token, Spec: spec, Credential: model.SparkCredential(token)}, nil
+	return &model.Job{ID: resp.Job, Token: resp.Token, Spec: spec, Credential: model.SparkCredential(token)}, nil
 }
 
 // specOf translates a registration. It also returns the driver attempt that it names, if any.
-func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
+func specOf(m message.RegisterApplication) (model.JobSpec, string, error) {
 	profile, err := defaultProfile(m, cmp.Or(m.Profile.MemoryMiB, defaultMemoryMiB))
 	if err != nil {
-		return model.AppSpec{}, "", err
+		return model.JobSpec{}, "", err
 	}
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: cmp.Or(model.PrintableName(model.RedactText(m.Name)), "(unnamed)"),
 		User: model.PrintableName(m.User), Kind: model.KindSpark,
 		CoresMax: min(m.MaxCores, model.MaxCores), Executors: m.InitialExecutors, DriverAddr: m.Driver.String(),
@@ -166,7 +166,7 @@ type settings struct {
 	shufflePort string
 }
 
-func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
+func (s *settings) set(spec *model.JobSpec, name, value string) (err error) {
 	switch name {
 	case "HEARTH_TOKEN":
 		err = submit.ErrTokenProperty

@@ -29,7 +29,7 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 	if err != nil || attempt != "driver-1/1" {
 		t.Fatalf("got attempt %q and error %v", attempt, err)
 	}
-	want := model.AppSpec{
+	want := model.JobSpec{
 		Name: "job", User: "ada", Kind: model.KindSpark, Executors: model.TargetUnlimited, DriverAddr: "driver:4500",
 		Profile: model.Profile{MemoryMiB: 1024 + 384, Overhead: model.Overhead{BaseMiB: 384}},
 		Queue:   "nightly", MinExecutors: 2, Prefer: map[string]string{"rack": "7"},

@@ -16,7 +16,7 @@ import (
 // revokedReason ends an application whose secret may be in the wrong hands.
 const revokedReason = "the token of its Spark secret was revoked"
 
-// Secrets looks up Spark secrets in the local replica. A credential is as in model.App. It must be safe
+// Secrets looks up Spark secrets in the local replica. A credential is as in model.Job. It must be safe
 // for concurrent use.
 type Secrets interface {
 	// SparkAuthenticates reports whether connections need a secret.
@@ -64,7 +64,7 @@ func (c *conn) tokenFor(id string) model.Secret {
 // registrant is token for a registration, which may name a driver attempt. The name counts only without
 // authentication. The cluster then has neither TLS nor required tokens, so every client is an operator.
 func (g *Gateway) registrant(ctx context.Context, c *conn, attempt string) (model.Secret, error) {
-	if g.cfg.Secrets.SparkAuthenticates() || !model.IsDriver(model.AppID(attempt)) {
+	if g.cfg.Secrets.SparkAuthenticates() || !model.IsDriver(model.JobID(attempt)) {
 		return c.token(), nil
 	}
 	return g.cfg.Secrets.AwaitSparkSecret(ctx, attempt)
@@ -81,14 +81,14 @@ func (g *Gateway) closeIfRevoked(ctx context.Context, c *conn) {
 	}
 	defer time.AfterFunc(stopGrace, c.close).Stop() // the peer may not be reading
 	if p := c.state(); p.app != "" {
-		c.send(p.dialect.ApplicationRemoved(string(model.AppFailed) + ": " + revokedReason))
+		c.send(p.dialect.ApplicationRemoved(string(model.JobFailed) + ": " + revokedReason))
 	}
 	c.close()
 }
 
 // guardHint returns what the owner of an authenticated client-mode driver must know about its ports, or "".
 func (l *link) guardHint() string {
-	if !l.g.cfg.Secrets.SparkAuthenticates() || model.IsDriver(model.AppID(l.credential)) {
+	if !l.g.cfg.Secrets.SparkAuthenticates() || model.IsDriver(model.JobID(l.credential)) {
 		return ""
 	}
 	if !slices.Contains(l.spec.Spark.JavaOpts, "-D"+jvm.GuardedProperty+"=true") {
@@ -104,7 +104,7 @@ func (l *link) guardHint() string {
 
 // secretHint names the executor variables that seem to hold a password. Cluster mode has done so at submission.
 func (l *link) secretHint() string {
-	if model.IsDriver(model.AppID(l.credential)) {
+	if model.IsDriver(model.JobID(l.credential)) {
 		return ""
 	}
 	return strings.Replace(model.SecretHint(l.spec.Command.Env, nil), "--secret", model.SparkSecretsProperty, 1)

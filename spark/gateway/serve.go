@@ -138,8 +138,8 @@ func (g *Gateway) handle(ctx context.Context, c *conn, body []byte) (reply []byt
 	case message.RegisterApplication:
 		return nil, g.startRegistration(ctx, c, m)
 	case message.MasterChangeAcknowledged:
-		g.adopt(c, model.AppID(m.App))
-		trySend(c.acks, model.AppID(m.App))
+		g.adopt(c, model.JobID(m.App))
+		trySend(c.acks, model.JobID(m.App))
 		return nil, nil
 	case message.RequestExecutors:
 		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error {
@@ -151,7 +151,7 @@ func (g *Gateway) handle(ctx context.Context, c *conn, body []byte) (reply []byt
 		})
 	case message.UnregisterApplication:
 		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error {
-			return l.finish(ctx, model.AppFinished, "the SparkContext was stopped"+outcomeUnknown)
+			return l.finish(ctx, model.JobFinished, "the SparkContext was stopped"+outcomeUnknown)
 		})
 	}
 	// A master dials only drivers, and whoever listens on the port may be relaying to another one.
@@ -186,7 +186,7 @@ func (g *Gateway) checkExistence(c *conn, env message.Envelope, m message.CheckE
 func (g *Gateway) forApp(
 	ctx context.Context, c *conn, app string, request func(context.Context, *link) error,
 ) ([]byte, error) {
-	l := g.find(model.AppID(app))
+	l := g.find(model.JobID(app))
 	if l == nil || c.state().app != l.id {
 		return message.Boolean(false), nil
 	}

@@ -68,7 +68,7 @@ func (l *link) openSession(ctx context.Context) *session {
 				err = nil
 			}
 		}
-		s.Ended(wire.DriverEnded{State: model.AppFailed, Reason: err.Error()})
+		s.Ended(wire.DriverEnded{State: model.JobFailed, Reason: err.Error()})
 	})
 	return s
 }
@@ -157,7 +157,7 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 		}
 		// An unregistered driver on a new connection is a successor of the one that disconnected.
 		if id != "" || l.wasConnected {
-			if !l.finishGone(ctx, model.AppUnknown, "another SparkContext is using the driver's port"+outcomeUnknown) {
+			if !l.finishGone(ctx, model.JobUnknown, "another SparkContext is using the driver's port"+outcomeUnknown) {
 				c.close() // releases the session
 			}
 			return standby
@@ -199,8 +199,8 @@ func (l *link) handleClose(ctx context.Context, s *session, state role) *wire.Dr
 		default:
 			c.close()
 		}
-	case driverGone(err) && l.finishGone(ctx, model.AppFailed, reason):
-		return &wire.DriverEnded{State: model.AppFailed, Reason: reason}
+	case driverGone(err) && l.finishGone(ctx, model.JobFailed, reason):
+		return &wire.DriverEnded{State: model.JobFailed, Reason: reason}
 	}
 	return nil
 }
@@ -220,7 +220,7 @@ func (l *link) finishIfUnowned(ctx context.Context) bool {
 		return true
 	case acquired:
 		// The driver may have crashed, or sent UnregisterApplication to a master that died.
-		return l.finishGone(ctx, model.AppUnknown, "the driver disconnected while it had no master"+outcomeUnknown)
+		return l.finishGone(ctx, model.JobUnknown, "the driver disconnected while it had no master"+outcomeUnknown)
 	}
 	return false
 }

@@ -17,8 +17,8 @@ const configTimeout = 10 * time.Second
 // withSize returns spec with the default size for its executors, as far as the driver on c has chosen none.
 // Masters can get different results, so the size is not part of the registration's identity.
 func (g *Gateway) withSize(
-	ctx context.Context, c *conn, m message.RegisterApplication, spec model.AppSpec, attempt string,
-) model.AppSpec {
+	ctx context.Context, c *conn, m message.RegisterApplication, spec model.JobSpec, attempt string,
+) model.JobSpec {
 	if !g.cfg.ChoosesSize() {
 		return spec
 	}
@@ -61,7 +61,7 @@ func (g *Gateway) withSize(
 }
 
 // tenantUser returns the user whose limits apply to a registration. The leader verifies the credential again.
-func (g *Gateway) tenantUser(ctx context.Context, c *conn, spec model.AppSpec, attempt string) string {
+func (g *Gateway) tenantUser(ctx context.Context, c *conn, spec model.JobSpec, attempt string) string {
 	token, err := g.registrant(ctx, c, attempt)
 	if err != nil || token == "" {
 		return spec.User
@@ -89,7 +89,7 @@ func (c *conn) lacksProperty(ctx context.Context, name string) bool {
 
 // sizeHint tells a client-mode driver what was chosen. Cluster mode has done so at submission.
 func (l *link) sizeHint() string {
-	if model.IsDriver(model.AppID(l.credential)) {
+	if model.IsDriver(model.JobID(l.credential)) {
 		return ""
 	}
 	return l.spec.Spark.Sizing

@@ -7,16 +7,16 @@ import (
 )
 
 func TestStoredProfile_ListsNoApplications(t *testing.T) {
-	stored := &model.App{ID: "app-1", Spec: model.AppSpec{Profile: model.Profile{Cores: 4}}}
+	stored := &model.Job{ID: "app-1", Spec: model.JobSpec{Profile: model.Profile{Cores: 4}}}
 	g := &Gateway{cfg: Config{
-		App: func(id model.AppID) (*model.App, bool) { return stored, id == stored.ID },
-		Apps: func() []*model.App {
+		App: func(id model.JobID) (*model.Job, bool) { return stored, id == stored.ID },
+		Apps: func() []*model.Job {
 			t.Error("listed all applications")
 			return nil
 		},
 	}}
-	for id, want := range map[model.AppID]int{"app-1": 4, "app-2": 2} {
-		l := &link{g: g, id: id, spec: model.AppSpec{Profile: model.Profile{Cores: 2}}}
+	for id, want := range map[model.JobID]int{"app-1": 4, "app-2": 2} {
+		l := &link{g: g, id: id, spec: model.JobSpec{Profile: model.Profile{Cores: 2}}}
 		if got := l.storedProfile().Cores; got != want {
 			t.Errorf("%s: got %d cores, want %d", id, got, want)
 		}

@@ -122,7 +122,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 		j.authenticates = true
 		j.env[secretVar] = secret.Reveal()
 	}
-	ids := strings.NewReplacer("{{APP_ID}}", string(o.Ref.App), "{{EXECUTOR_ID}}", strconv.Itoa(int(o.Ref.Executor)))
+	ids := strings.NewReplacer("{{APP_ID}}", string(o.Ref.Job), "{{EXECUTOR_ID}}", strconv.Itoa(int(o.Ref.Executor)))
 	for _, opt := range spec.JavaOpts {
 		if secret == "" || !strings.HasPrefix(opt, "-Dspark.authenticate.secret") {
 			j.options = append(j.options, ids.Replace(opt))
@@ -148,7 +148,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 // which the executor would exit when the worker restarts.
 func executorArgs(o *wire.LaunchRequest, node Node) []string {
 	values := map[string]string{
-		"{{APP_ID}}":              string(o.Ref.App),
+		"{{APP_ID}}":              string(o.Ref.Job),
 		"{{EXECUTOR_ID}}":         strconv.Itoa(int(o.Ref.Executor)),
 		"{{HOSTNAME}}":            node.Host,
 		"{{CORES}}":               strconv.Itoa(o.Cores),

@@ -20,7 +20,7 @@ type props = map[string]string
 
 func driverRequest(submitted props, env ...string) *wire.LaunchRequest {
 	return &wire.LaunchRequest{
-		Ref: model.ExecutorRef{App: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", MemoryMiB: 984, OverheadMiB: 384,
+		Ref: model.ExecutorRef{Job: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", MemoryMiB: 984, OverheadMiB: 384,
 		Spec: wire.LaunchSpec{
 			Kind: model.KindDriver,
 			ProcessSpec: model.ProcessSpec{

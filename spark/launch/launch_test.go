@@ -160,7 +160,7 @@ func TestProcess_ChosenJITOptionsWin(t *testing.T) {
 
 func TestProcess_Executor(t *testing.T) {
 	const app = "app-20261130061500-0001"
-	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: app, Executor: 7}, Cores: 2, MemoryMiB: 984, OverheadMiB: 384, Profile: 1, Spec: wire.LaunchSpec{
+	o := &wire.LaunchRequest{Ref: model.ExecutorRef{Job: app, Executor: 7}, Cores: 2, MemoryMiB: 984, OverheadMiB: 384, Profile: 1, Spec: wire.LaunchSpec{
 		Spark: &model.SparkSpec{
 			MainClass: "Backend", ClassPath: []string{"/x.jar"}, LibraryPath: []string{"/lib"},
 			JavaOpts: []string{"-Dlog={{APP_ID}}-{{EXECUTOR_ID}}", "-Dspark.authenticate.secret=old"},

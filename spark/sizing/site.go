@@ -41,7 +41,7 @@ func NewSite(s model.Settings, t model.Tenant) Site {
 // AttainableCores returns the cores of all the executors that an application would get if no other executor ran.
 // For example, two workers of 8 cores, one of which runs a driver, hold three executors of 4 cores.
 // It takes O(workers).
-func (s Site) AttainableCores(spec model.AppSpec) int {
+func (s Site) AttainableCores(spec model.JobSpec) int {
 	executor := spec.Profile.Amount(max(spec.Profile.Cores, 1))
 	count := 0
 	for _, w := range s.suitable(Request{Require: spec.Require}) {

@@ -176,19 +176,19 @@ func TestAttainableCores_CountsTheExecutorsThatFit(t *testing.T) {
 	defaultTotal.CoresMax = 6
 	for name, tc := range map[string]struct {
 		site Site
-		spec model.AppSpec
+		spec model.JobSpec
 		want int
 	}{
-		"no workers":        {cluster(), model.AppSpec{}, 0},
-		"all workers":       {cluster(worker(8, 32), worker(10, 64)), model.AppSpec{}, 16},
-		"beside a driver":   {cluster(busy, labeled), model.AppSpec{}, 12},
-		"little memory":     {cluster(worker(32, 20)), model.AppSpec{}, 8},
-		"labels":            {cluster(labeled, gpus), model.AppSpec{ProcessSpec: model.ProcessSpec{Require: labeled.Labels}}, 8},
-		"GPUs":              {cluster(labeled, gpus), model.AppSpec{Profile: model.Profile{Resources: map[string]int{"gpu": 1}}}, 8},
-		"the user's limit":  {userCores, model.AppSpec{}, 8},
-		"the queue's limit": {queueMemory, model.AppSpec{}, 12},
-		"a default total":   {defaultTotal, model.AppSpec{}, 4},
-		"its own total":     {defaultTotal, model.AppSpec{CoresMax: 20}, 20},
+		"no workers":        {cluster(), model.JobSpec{}, 0},
+		"all workers":       {cluster(worker(8, 32), worker(10, 64)), model.JobSpec{}, 16},
+		"beside a driver":   {cluster(busy, labeled), model.JobSpec{}, 12},
+		"little memory":     {cluster(worker(32, 20)), model.JobSpec{}, 8},
+		"labels":            {cluster(labeled, gpus), model.JobSpec{ProcessSpec: model.ProcessSpec{Require: labeled.Labels}}, 8},
+		"GPUs":              {cluster(labeled, gpus), model.JobSpec{Profile: model.Profile{Resources: map[string]int{"gpu": 1}}}, 8},
+		"the user's limit":  {userCores, model.JobSpec{}, 8},
+		"the queue's limit": {queueMemory, model.JobSpec{}, 12},
+		"a default total":   {defaultTotal, model.JobSpec{}, 4},
+		"its own total":     {defaultTotal, model.JobSpec{CoresMax: 20}, 20},
 	} {
 		tc.spec.Profile.Cores, tc.spec.Profile.MemoryMiB = 4, 8*gib
 		if got := tc.site.AttainableCores(tc.spec); got != tc.want {

@@ -170,15 +170,15 @@ func (b *burst) term(ctx context.Context) (term uint64, err error) {
 }
 
 // waitingJob returns a job that stays in the queue, because the cluster has no workers.
-func waitingJob() model.AppSpec {
-	return model.AppSpec{
-		Name: "burst", Kind: model.KindJob, Profile: model.Profile{Cores: 64, MemoryMiB: 64}, Executors: 1, Completions: 1,
+func waitingJob() model.JobSpec {
+	return model.JobSpec{
+		Name: "burst", Kind: model.KindBatch, Profile: model.Profile{Cores: 64, MemoryMiB: 64}, Executors: 1, Completions: 1,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 }
 
 func submitWaitingJob(ctx context.Context, c *client.Client) error {
-	_, err := c.RegisterApp(ctx, waitingJob())
+	_, err := c.SubmitJob(ctx, waitingJob())
 	return err
 }
 

@@ -41,13 +41,13 @@ type floodKind struct {
 
 func (b *burst) floodKinds(leaderHTTP string, base uint64) []floodKind {
 	call := func() rpc.CallInfo { return rpc.CallInfo{RequestID: rand.Text(), Base: base} }
-	submitAndKill := func(spec model.AppSpec) func(context.Context, rpc.MasterClient) {
+	submitAndKill := func(spec model.JobSpec) func(context.Context, rpc.MasterClient) {
 		return func(ctx context.Context, m rpc.MasterClient) {
 			if st, err := m.Staleness(ctx); err == nil { // the other floods make base too old
 				fresh := rpc.CallInfo{RequestID: rand.Text(), Base: st.AppliedIndex}
-				resp, _ := m.RegisterApp(ctx, fresh, spec)
+				resp, _ := m.SubmitJob(ctx, fresh, spec)
 				fresh.RequestID = rand.Text()
-				_ = m.KillApp(ctx, fresh, resp.App, "")
+				_ = m.KillJob(ctx, fresh, resp.Job, "")
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func (b *burst) floodKinds(leaderHTTP string, base uint64) []floodKind {
 		}},
 		{"web pages", func(ctx context.Context, _ rpc.MasterClient) { b.getPage(ctx, pages, leaderHTTP) }},
 		{"refused kills", func(ctx context.Context, m rpc.MasterClient) {
-			_ = m.KillApp(ctx, call(), "app-20260101000000-9999999", "")
+			_ = m.KillJob(ctx, call(), "app-20260101000000-9999999", "")
 		}},
 		{"an operator's call", func(ctx context.Context, m rpc.MasterClient) { _, _ = m.Tokens(ctx) }},
 		{"submissions and kills", submitAndKill(waitingJob())},

@@ -110,14 +110,14 @@ func (p *place) stop() {
 }
 
 // spec returns an application with n executors, padded to about payloadBytes.
-func (p *place) spec(n int) model.AppSpec {
+func (p *place) spec(n int) model.JobSpec {
 	p.apps++
-	s := model.AppSpec{
-		Name: fmt.Sprintf("bench-%09d", p.apps), Kind: model.KindJob, Executors: n, Completions: n,
+	s := model.JobSpec{
+		Name: fmt.Sprintf("bench-%09d", p.apps), Kind: model.KindBatch, Executors: n, Completions: n,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 1},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}, Env: []string{"P="}}},
 	}
-	s.Command.Env[0] += strings.Repeat("x", max(0, payloadBytes-proto.Size(convert.AppSpecToProto(s))-1))
+	s.Command.Env[0] += strings.Repeat("x", max(0, payloadBytes-proto.Size(convert.JobSpecToProto(s))-1))
 	return s
 }
 
@@ -181,7 +181,7 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 	var spent time.Duration
 	n := 0
 	for n < p.cfg.Saturated {
-		specs := make([]model.AppSpec, s.apps)
+		specs := make([]model.JobSpec, s.apps)
 		for i := range specs {
 			specs[i] = p.spec(s.each)
 		}
@@ -203,14 +203,14 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 }
 
 // registerAll registers applications concurrently and returns their IDs in the order of specs.
-func registerAll(ctx context.Context, c *client.Client, specs []model.AppSpec) ([]model.AppID, error) {
-	apps := make([]model.AppID, len(specs))
+func registerAll(ctx context.Context, c *client.Client, specs []model.JobSpec) ([]model.JobID, error) {
+	apps := make([]model.JobID, len(specs))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(inFlight)
 	for i, spec := range specs {
 		g.Go(func() error {
-			resp, err := c.RegisterApp(ctx, spec)
-			apps[i] = resp.App
+			resp, err := c.SubmitJob(ctx, spec)
+			apps[i] = resp.Job
 			return err
 		})
 	}

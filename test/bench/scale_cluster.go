@@ -40,7 +40,7 @@ type scaleRun struct {
 	cluster *cluster
 	client  *client.Client
 	fleet   *fleet // nil with real workers
-	apps    []model.AppID
+	apps    []model.JobID
 }
 
 // measureCluster starts a cluster of n workers, measures it and stops it.
@@ -121,8 +121,8 @@ func (s *scaleRun) startSimulated(ctx context.Context) error {
 	return s.fleet.start(ctx, s.workers)
 }
 
-func sleepers(n int) model.AppSpec {
-	return model.AppSpec{
+func sleepers(n int) model.JobSpec {
+	return model.JobSpec{
 		Name: "bench", Kind: model.KindService, Executors: n,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 1},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "600"}}},
@@ -141,7 +141,7 @@ func (s *scaleRun) fill(ctx context.Context) error {
 	if s.fleet != nil {
 		total = s.workers * executorsPerSimWorker
 	}
-	var specs []model.AppSpec
+	var specs []model.JobSpec
 	for left := total; left > 0; left -= executorsPerApp {
 		specs = append(specs, sleepers(min(left, executorsPerApp)))
 	}
@@ -231,13 +231,13 @@ func (s *scaleRun) runJob(ctx context.Context) error {
 	if s.fleet != nil {
 		launched = s.fleet.launches.expect(1)
 	}
-	res, err := s.client.RegisterApp(ctx, sleepers(1))
+	res, err := s.client.SubmitJob(ctx, sleepers(1))
 	if err != nil {
 		return err
 	}
 	if s.fleet == nil {
 		return poll(ctx, pollInterval, func() (bool, error) {
-			app, err := s.client.App(ctx, api.AppRequest{ID: string(res.App), Strong: true})
+			app, err := s.client.App(ctx, api.AppRequest{ID: string(res.Job), Strong: true})
 			return slices.ContainsFunc(app.Executors, func(e api.ExecutorView) bool { return e.PID != 0 }), err
 		})
 	}

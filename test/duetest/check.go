@@ -53,7 +53,7 @@ func checkRun(run api.RunView, started int) error {
 		problem = "is one run for several due times"
 	case run.ID == "" && started > 0:
 		problem = "has no run, but a process has started"
-	case run.State == model.RunState(model.AppFinished):
+	case run.State == model.RunState(model.JobFinished):
 		if started == 0 {
 			problem = "has finished without a process"
 		}

@@ -13,7 +13,7 @@ func TestCheck_DetectsViolations(t *testing.T) {
 	const first, second, third = "2026-01-01T00:00:00Z", "2026-01-01T00:01:00Z", "2026-01-01T00:02:00Z"
 	now := time.Date(2026, time.January, 1, 0, 2, 30, 0, time.UTC)
 	missed := api.RunView{State: model.RunMissed, Reason: "no leader", DueAt: first, DueCount: 2}
-	finished := api.RunView{ID: "driver-1", State: model.RunState(model.AppFinished), DueAt: third, DueCount: 1}
+	finished := api.RunView{ID: "driver-1", State: model.RunState(model.JobFinished), DueAt: third, DueCount: 1}
 	unexplained, active := missed, finished
 	unexplained.Reason, active.State = "", model.RunActive
 	for _, tc := range []struct {

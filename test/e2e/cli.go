@@ -32,13 +32,13 @@ type Result struct {
 }
 
 // App returns the application ID that submit printed.
-func (r Result) App(t testing.TB) model.AppID {
+func (r Result) App(t testing.TB) model.JobID {
 	t.Helper()
 	id := strings.TrimSpace(r.Stdout)
 	if !strings.HasPrefix(id, "app-") {
 		t.Fatalf("hearth %q printed no application id: code %d, stdout %q, stderr %q", r.Args, r.Code, r.Stdout, r.Stderr)
 	}
-	return model.AppID(id)
+	return model.JobID(id)
 }
 
 // WantCode fails the test unless the command exited with code.

@@ -79,7 +79,7 @@ func runDriver(ctx context.Context, masters, name string) error {
 	defer func() { _ = c.Close() }()
 	d, err := taskapp.New(taskapp.Config{
 		Client: c,
-		Spec: model.AppSpec{
+		Spec: model.JobSpec{
 			Name: name, CoresMax: 1, Executors: 1,
 			Profile: model.Profile{Cores: 1, MemoryMiB: 256},
 		},
@@ -99,7 +99,7 @@ func runDriver(ctx context.Context, masters, name string) error {
 type DriverProcess struct {
 	cmd   *exec.Cmd
 	stdin io.Closer
-	Apps  []model.AppID
+	Apps  []model.JobID
 }
 
 // StartDrivers starts a process and returns when each of its drivers has its
@@ -139,7 +139,7 @@ func (c *Cluster) StartDrivers(t *testing.T, name string, count int) *DriverProc
 			if !ok {
 				t.Fatalf("the driver process %s ended with %d of %d executors", name, len(p.Apps), count)
 			}
-			p.Apps = append(p.Apps, model.AppID(strings.TrimPrefix(line, "ready ")))
+			p.Apps = append(p.Apps, model.JobID(strings.TrimPrefix(line, "ready ")))
 		case <-deadline.C:
 			p.Kill()
 			for range lines { // wait for the reader to exit
@@ -176,7 +176,7 @@ func (c *Cluster) LocalDriver(t *testing.T, name string) *LocalDriver {
 	var err error
 	d.Driver, err = taskapp.New(taskapp.Config{
 		Client:   c.Client,
-		Spec:     model.AppSpec{Name: name, CoresMax: 1, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 256}},
+		Spec:     model.JobSpec{Name: name, CoresMax: 1, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 256}},
 		Observer: func(e tasksched.Event) { d.events <- e },
 	})
 	if err != nil {

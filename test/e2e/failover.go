@@ -80,16 +80,16 @@ func (c *Cluster) measureFailover(t *testing.T, leader *Node, rec *history.Recor
 	defer cancel()
 	var faultAt time.Time
 	var took time.Duration
-	var r api.RegisterAppResponse
+	var r api.SubmitJobResponse
 	spec := CommandSpec(name, 4096, "true")
 	rec.Do(history.Operation{Client: probeClient, Key: name, Kind: history.Register, Target: 1}, func(op *history.Operation) {
 		faultAt = time.Now()
 		err = inject()
 		if err == nil {
-			r, err = cl.RegisterApp(ctx, spec)
+			r, err = cl.SubmitJob(ctx, spec)
 		}
 		took = time.Since(faultAt)
-		op.Outcome, op.GotApp, op.Index = history.Done, string(r.App), r.Index
+		op.Outcome, op.GotApp, op.Index = history.Done, string(r.Job), r.Index
 		if err != nil {
 			op.Outcome = history.Unknown
 		}

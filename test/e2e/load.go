@@ -41,9 +41,9 @@ const (
 
 // LoadApp is an application that the load has registered, or has tried to.
 type LoadApp struct {
-	Spec    model.AppSpec // its name is the key of the history
+	Spec    model.JobSpec // its name is the key of the history
 	Request string
-	ID      model.AppID
+	ID      model.JobID
 	token   model.Secret
 }
 
@@ -171,7 +171,7 @@ func (l *Load) once(n int, cl *client.Client, rnd *rand.Rand) {
 		})
 	case roll < 56 && take(&l.kills):
 		op.Kind = history.Kill
-		l.Rec.Do(op, func(op *history.Operation) { op.Outcome = l.Outcome(cl.KillApp(ctx, a.ID, "the load kills it")) })
+		l.Rec.Do(op, func(op *history.Operation) { op.Outcome = l.Outcome(cl.KillJob(ctx, a.ID, "the load kills it")) })
 	case roll < 64:
 		// Not recorded: killing executors does not change the modeled state.
 		l.Outcome(cl.KillExecutors(ctx, api.KillExecutorsRequest{App: a.ID, Executors: []model.ExecutorID{0, 1}, Reason: "the load kills them"}))
@@ -196,17 +196,17 @@ func (l *Load) fresh(cl *client.Client) LoadApp {
 
 // Register registers an application, or repeats that with the same request id.
 func (l *Load) Register(ctx context.Context, n int, cl *client.Client, a LoadApp) {
-	var r api.RegisterAppResponse
+	var r api.SubmitJobResponse
 	op := l.Rec.Do(history.Operation{Client: n, Key: a.Spec.Name, Kind: history.Register, Target: a.Spec.Executors},
 		func(op *history.Operation) {
 			var err error
-			r, err = cl.RegisterAppWithID(ctx, a.Request, a.Spec)
-			op.Outcome, op.GotApp, op.Index = l.Outcome(err), string(r.App), r.Index
+			r, err = cl.SubmitJobWithID(ctx, a.Request, a.Spec)
+			op.Outcome, op.GotApp, op.Index = l.Outcome(err), string(r.Job), r.Index
 		})
 	if op.Outcome != history.Done || a.ID != "" {
 		return
 	}
-	a.ID, a.token = r.App, r.Token
+	a.ID, a.token = r.Job, r.Token
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Recent = append(l.Recent, a)
@@ -261,17 +261,17 @@ func (l *Load) errorf(format string, args ...any) {
 
 // StartFlappers registers short-lived, restarting executors, which produce a steady stream of
 // status reports.
-func StartFlappers(t testing.TB, c *Cluster) model.AppID {
+func StartFlappers(t testing.TB, c *Cluster) model.JobID {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
 	spec := CommandSpec("flappers", 1, "sleep", "0.2")
 	spec.Executors = loadFlappers
-	r, err := c.Client.RegisterApp(ctx, spec)
+	r, err := c.Client.SubmitJob(ctx, spec)
 	if err != nil {
 		t.Fatalf("register %s: %v", spec.Name, err)
 	}
-	return r.App
+	return r.Job
 }
 
 // BusyMachine starts two busy loops per core at normal priority. They time out if the test fails to
@@ -295,8 +295,8 @@ func BusyMachine(t *testing.T, during time.Duration) {
 }
 
 // CommandSpec returns a spec that runs argv in one executor.
-func CommandSpec(name string, cores int, argv ...string) model.AppSpec {
-	return model.AppSpec{
+func CommandSpec(name string, cores int, argv ...string) model.JobSpec {
+	return model.JobSpec{
 		Name: name, Kind: model.KindService, Executors: 1,
 		Profile:     model.Profile{Cores: cores, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}},

@@ -303,7 +303,7 @@ func (p *SparkProcess) AwaitLogAfter(t testing.TB, offset int, pattern string) [
 type SparkDriver struct {
 	*SparkProcess
 	install   SparkInstall
-	App       model.AppID // of the latest SparkContext
+	App       model.JobID // of the latest SparkContext
 	conn      net.Conn
 	responses *json.Decoder
 }
@@ -480,7 +480,7 @@ func (d *SparkDriver) Finish(t testing.TB, c *Cluster) {
 }
 
 // WantStopped waits for an application in client mode to end, and checks IsStopped.
-func (c *Cluster) WantStopped(t testing.TB, app model.AppID) {
+func (c *Cluster) WantStopped(t testing.TB, app model.JobID) {
 	t.Helper()
 	if v := c.AwaitEnded(t, app, SparkWithin); !IsStopped(v) {
 		t.Fatalf("%s is %s (%s), want UNKNOWN after its SparkContext has stopped", app, v.State, v.Reason)
@@ -488,12 +488,12 @@ func (c *Cluster) WantStopped(t testing.TB, app model.AppID) {
 }
 
 // IsStopped reports whether an application has ended because it stopped its SparkContext, with an unknown exit code.
-func IsStopped(v api.AppView) bool {
-	return v.State == model.AppUnknown && strings.HasPrefix(v.Reason, "the SparkContext was stopped")
+func IsStopped(v api.JobView) bool {
+	return v.State == model.JobUnknown && strings.HasPrefix(v.Reason, "the SparkContext was stopped")
 }
 
 // WantEnded waits for an application to end and checks its state.
-func (c *Cluster) WantEnded(t testing.TB, app model.AppID, want model.AppState) api.AppView {
+func (c *Cluster) WantEnded(t testing.TB, app model.JobID, want model.JobState) api.JobView {
 	t.Helper()
 	v := c.AwaitEnded(t, app, SparkWithin)
 	if v.State != want {

@@ -101,7 +101,7 @@ func (c *Cluster) SameState(t testing.TB) {
 }
 
 // Describe reads one application with its executors.
-func (c *Cluster) Describe(t testing.TB, app model.AppID) api.AppView {
+func (c *Cluster) Describe(t testing.TB, app model.JobID) api.JobView {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
@@ -147,7 +147,7 @@ func (c *Cluster) AwaitWorker(t testing.TB, n *Node, state model.WorkerState) {
 }
 
 // LiveExecutors returns the non-terminal executors in ID order.
-func LiveExecutors(v api.AppView) []api.ExecutorView {
+func LiveExecutors(v api.JobView) []api.ExecutorView {
 	var out []api.ExecutorView
 	for _, e := range v.Executors {
 		if !e.Terminal {
@@ -158,7 +158,7 @@ func LiveExecutors(v api.AppView) []api.ExecutorView {
 }
 
 // RunningExecutors returns the RUNNING executors.
-func RunningExecutors(v api.AppView) []api.ExecutorView {
+func RunningExecutors(v api.JobView) []api.ExecutorView {
 	var out []api.ExecutorView
 	for _, e := range v.Executors {
 		if e.State == model.ExecutorRunning {
@@ -169,9 +169,9 @@ func RunningExecutors(v api.AppView) []api.ExecutorView {
 }
 
 // AwaitRunning waits until app has exactly count live executors, all running.
-func (c *Cluster) AwaitRunning(t testing.TB, app model.AppID, count int) api.AppView {
+func (c *Cluster) AwaitRunning(t testing.TB, app model.JobID, count int) api.JobView {
 	t.Helper()
-	var v api.AppView
+	var v api.JobView
 	Eventually(t, SettleWithin, fmt.Sprintf("%d running executors of %s", count, app), func() string {
 		v = c.Describe(t, app)
 		if r, l := len(RunningExecutors(v)), len(LiveExecutors(v)); r != count || l != count {
@@ -187,7 +187,7 @@ func (c *Cluster) AwaitRunning(t testing.TB, app model.AppID, count int) api.App
 }
 
 // AwaitEnded waits for an application to terminate.
-func (c *Cluster) AwaitEnded(t testing.TB, app model.AppID, within time.Duration) api.AppView {
+func (c *Cluster) AwaitEnded(t testing.TB, app model.JobID, within time.Duration) api.JobView {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
@@ -208,7 +208,7 @@ func (c *Cluster) KillAll(t testing.TB) {
 		t.Fatalf("list applications: %v", err)
 	}
 	for _, a := range r.Apps {
-		if err := c.Client.KillApp(ctx, a.ID, "the test is over"); err != nil {
+		if err := c.Client.KillJob(ctx, a.ID, "the test is over"); err != nil {
 			t.Logf("kill %s: %v", a.ID, err) // it may have ended meanwhile
 		}
 	}
@@ -270,7 +270,7 @@ func (c *Cluster) AwaitAttempt(t testing.TB, id string, attempt int) api.Executo
 }
 
 // PIDs returns the PIDs of an application's live executors.
-func PIDs(v api.AppView) map[model.ExecutorID]int {
+func PIDs(v api.JobView) map[model.ExecutorID]int {
 	out := map[model.ExecutorID]int{}
 	for _, e := range LiveExecutors(v) {
 		out[e.ID] = e.PID

@@ -24,12 +24,12 @@ const CheckLimit = 60 * time.Second
 
 // Verify kills flappers, if set, and checks accounting, replica agreement and linearizability. The
 // load must have stopped and all masters must be running.
-func (c *Cluster) Verify(t *testing.T, e *Monitor, rec *history.Recorder, flappers model.AppID) {
+func (c *Cluster) Verify(t *testing.T, e *Monitor, rec *history.Recorder, flappers model.JobID) {
 	t.Helper()
 	if flappers != "" {
 		ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 		defer cancel()
-		if err := c.Client.KillApp(ctx, flappers, "the load is over"); err != nil {
+		if err := c.Client.KillJob(ctx, flappers, "the load is over"); err != nil {
 			t.Errorf("kill the flappers: %v", err)
 		}
 	}
@@ -71,7 +71,7 @@ func (c *Cluster) ReadReplica(t *testing.T, e *Monitor, m *Node, rec *history.Re
 		t.Fatalf("list the applications of %s: %v", m.Name, err)
 	}
 	returned := rec.Now()
-	named, byID := map[string][]history.Held{}, map[string]api.AppView{}
+	named, byID := map[string][]history.Held{}, map[string]api.JobView{}
 	keys := map[string]string{} // by acknowledged id
 	recorded := map[string]bool{}
 	for _, op := range ops {

@@ -16,7 +16,7 @@ import (
 const Timeout = 20 * time.Second
 
 // App is the ID of the application under test.
-const App = model.AppID("app-20261130061500-0001")
+const App = model.JobID("app-20261130061500-0001")
 
 // T is the subset of testing.TB that this package uses.
 type T interface {

@@ -50,7 +50,7 @@ type cluster struct {
 	master   *testcluster.Master
 	operator *client.Client
 	ann, bob *user
-	annsJob  model.AppID
+	annsJob  model.JobID
 
 	grpc    *grpc.ClientConn
 	http    *http.Transport
@@ -207,18 +207,18 @@ func (u *user) check(err error) {
 func (u *user) newApp() (id, token string) { return u.register(testcluster.Sleepers(u.c.unique(), 1)) }
 
 // register submits an application, and returns its ID and what Bob knows of its session token.
-func (u *user) register(spec model.AppSpec) (id, token string) {
-	resp, err := u.client.RegisterApp(u.c.t.Context(), spec)
+func (u *user) register(spec model.JobSpec) (id, token string) {
+	resp, err := u.client.SubmitJob(u.c.t.Context(), spec)
 	u.check(err)
 	if u != u.c.bob {
 		resp.Token = "guess"
 	}
-	return string(resp.App), resp.Token.Reveal()
+	return string(resp.Job), resp.Token.Reveal()
 }
 
 // app returns an active application, and submits one if there is none.
 func (u *user) app() (id string) {
-	u.c.master.View().ActiveApps(func(a *model.App) bool {
+	u.c.master.View().ActiveApps(func(a *model.Job) bool {
 		if a.Spec.User == u.name {
 			id = string(a.ID)
 		}
@@ -248,21 +248,21 @@ func (u *user) driver() (id string) {
 }
 
 // largeJob returns a job with a large file. A request of a few bytes can start it again.
-func (u *user) largeJob() model.AppSpec {
+func (u *user) largeJob() model.JobSpec {
 	spec := testcluster.Sleepers(u.c.unique(), 1)
-	spec.Kind, spec.Completions = model.KindJob, 1
+	spec.Kind, spec.Completions = model.KindBatch, 1
 	spec.Files = []model.File{{Name: "data", Mode: 0o600, Data: make([]byte, largeFileBytes)}}
 	return spec
 }
 
 // endedJob submits and kills a largeJob.
-func (u *user) endedJob() model.AppID {
-	resp, err := u.client.RegisterApp(u.c.t.Context(), u.largeJob())
+func (u *user) endedJob() model.JobID {
+	resp, err := u.client.SubmitJob(u.c.t.Context(), u.largeJob())
 	u.check(err)
 	if err == nil {
-		u.c.must(u.client.KillApp(u.c.t.Context(), resp.App, ""))
+		u.c.must(u.client.KillJob(u.c.t.Context(), resp.Job, ""))
 	}
-	return resp.App
+	return resp.Job
 }
 
 // newSchedule schedules a largeJob and returns its name.
@@ -303,9 +303,9 @@ func (u *user) makeRoom() {
 		}
 		return true
 	})
-	c.master.View().ActiveApps(func(a *model.App) bool {
+	c.master.View().ActiveApps(func(a *model.Job) bool {
 		if a.Spec.User == u.name {
-			c.must(c.operator.KillApp(ctx, a.ID, ""))
+			c.must(c.operator.KillJob(ctx, a.ID, ""))
 		}
 		return true
 	})

@@ -191,7 +191,7 @@ func TestSimFlood_ManyJobs(t *testing.T) {
 				for n := caller; n < jobs; n += callers {
 					spec := testcluster.Sleepers(fmt.Sprint(n, strings.Repeat("<", 240)), 1) // JSON and HTML escape it
 					spec.Require = map[string]string{"label": spec.Name}                     // no two wait for the same reason
-					_, appErr := c.bob.client.RegisterApp(c.t.Context(), spec)
+					_, appErr := c.bob.client.SubmitJob(c.t.Context(), spec)
 					driver := model.DriverSpec{Name: spec.Name, Cores: 1, MemoryMiB: 64, ProcessSpec: spec.ProcessSpec}
 					_, err := c.bob.client.SubmitDriver(c.t.Context(), driver)
 					if err := errors.Join(appErr, err); err != nil {

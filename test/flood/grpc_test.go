@@ -35,29 +35,29 @@ func grpcEntries() []entry {
 		return &reflectionpb.ServerReflectionRequest{MessageRequest: &reflectionpb.ServerReflectionRequest_ListServices{}}
 	}
 	entries := []entry{
-		{name: "Cluster.RegisterApp", variant: "service", kind: submits, request: func(u *user) any {
-			return &pb.RegisterAppRequest{Spec: serviceSpec(u)}
+		{name: "Cluster.SubmitJob", variant: "service", kind: submits, request: func(u *user) any {
+			return &pb.SubmitJobRequest{Spec: serviceSpec(u)}
 		}},
-		{name: "Cluster.RegisterApp", variant: "Spark", kind: submits, only: `\.Spark\.`, request: func(u *user) any {
+		{name: "Cluster.SubmitJob", variant: "Spark", kind: submits, only: `\.Spark\.`, request: func(u *user) any {
 			spec := serviceSpec(u)
 			spec.Kind, spec.DriverAddr, spec.Spark = string(model.KindSpark), "driver:1", &pb.SparkSpec{MainClass: "Main", Identity: spec.GetName()}
 			spec.ProcessSpec.Command.Argv, spec.ProcessSpec.Artifacts = nil, nil
-			return &pb.RegisterAppRequest{Spec: spec}
+			return &pb.SubmitJobRequest{Spec: spec}
 		}},
-		{name: "Cluster.RegisterApp", variant: "running", kind: submits, worker: true, only: "Data", request: func(u *user) any {
+		{name: "Cluster.SubmitJob", variant: "running", kind: submits, worker: true, only: "Data", request: func(u *user) any {
 			spec := serviceSpec(u)
 			spec.ProcessSpec.Artifacts, spec.ProcessSpec.Secrets = nil, nil
-			return &pb.RegisterAppRequest{Spec: spec}
+			return &pb.SubmitJobRequest{Spec: spec}
 		}},
-		{name: "Cluster.KillApp", kind: changes, request: func(u *user) any { return &pb.KillAppRequest{App: u.app()} }},
+		{name: "Cluster.KillJob", kind: changes, request: func(u *user) any { return &pb.KillJobRequest{Job: u.app()} }},
 		{name: "Cluster.KillExecutors", kind: changes, worker: true, request: func(u *user) any {
 			app := u.app()
-			running := u.c.Running(model.AppID(app), 1, callTimeout)
+			running := u.c.Running(model.JobID(app), 1, callTimeout)
 			return &pb.KillExecutorsRequest{App: app, Executors: []int64{int64(running[0].Executor)}}
 		}},
 		{name: "Cluster.FinishApp", kind: changes, request: func(u *user) any {
 			app, token := u.newApp()
-			return &pb.FinishAppRequest{App: app, Token: token, State: string(model.AppFailed)}
+			return &pb.FinishAppRequest{App: app, Token: token, State: string(model.JobFailed)}
 		}},
 		{name: "Cluster.SetTargets", kind: changes, request: func(u *user) any {
 			app, token := u.newApp()
@@ -69,11 +69,11 @@ func grpcEntries() []entry {
 		{name: "Cluster.Apps", kind: lists, request: func(*user) any { return &pb.AppsRequest{Ended: true, Merge: true} }},
 		{name: "Cluster.History", kind: lists, request: func(*user) any { return &pb.HistoryRequest{Merge: true} }},
 		{name: "Cluster.App", kind: reads, request: func(u *user) any { return &pb.AppRequest{Id: u.app(), Merge: true} }},
-		{name: "Cluster.WaitApp", kind: reads, request: func(u *user) any { return &pb.WaitAppRequest{App: u.app()} }},
+		{name: "Cluster.WaitJob", kind: reads, request: func(u *user) any { return &pb.WaitJobRequest{Job: u.app()} }},
 		{name: "Cluster.Workers", kind: reads, request: empty},
 		{name: "Cluster.Settings", kind: reads, request: empty},
 		{name: "Cluster.ReadLog", kind: findsNothing, request: func(u *user) any {
-			return &pb.LogRequest{Ref: &pb.ExecutorRef{App: u.app()}, Stream: "stdout"}
+			return &pb.LogRequest{Ref: &pb.ExecutorRef{Job: u.app()}, Stream: "stdout"}
 		}},
 		{name: "Cluster.RaftServers", kind: reads, request: empty},
 		{name: "Cluster.GossipMembers", kind: reads, request: empty},
@@ -93,7 +93,7 @@ func grpcEntries() []entry {
 
 		{name: "Schedules.SetSchedule", variant: "job", kind: submits, only: "Cron|TimeZone|Lock|Argv|Data|Prefer", request: func(u *user) any {
 			spec := serviceSpec(u)
-			spec.Kind, spec.Completions = string(model.KindJob), 1
+			spec.Kind, spec.Completions = string(model.KindBatch), 1
 			return &pb.SetScheduleRequest{Submission: &pb.Submission{App: spec}, Cron: leapDay, TimeZone: timeZone}
 		}},
 		{name: "Schedules.SetSchedule", variant: "driver", kind: submits, only: "Driver.*SparkProperties", request: func(u *user) any {
@@ -128,7 +128,7 @@ func grpcEntries() []entry {
 		{name: "Uploads.CommitUpload", kind: findsNothing, request: func(*user) any { return &pb.CommitUploadRequest{Sha256: digest()} }},
 
 		{name: "DriverSessions.Session", kind: changes, request: func(u *user) any {
-			spec := model.AppSpec{Name: u.c.unique(), Kind: model.KindTasks, DriverAddr: "driver:1", Profile: model.Profile{Cores: 1, MemoryMiB: 64}}
+			spec := model.JobSpec{Name: u.c.unique(), Kind: model.KindTasks, DriverAddr: "driver:1", Profile: model.Profile{Cores: 1, MemoryMiB: 64}}
 			app, token := u.register(spec)
 			return &pb.DriverUp{Kind: &pb.DriverUp_Hello{Hello: &pb.DriverHello{App: app, Token: token, Addr: spec.DriverAddr}}}
 		}},
@@ -193,8 +193,8 @@ func processSpec() *pb.ProcessSpec {
 	}
 }
 
-func serviceSpec(u *user) *pb.AppSpec {
-	return &pb.AppSpec{Name: u.c.unique(), Kind: string(model.KindService), Executors: 1, Profile: profile(), ProcessSpec: processSpec()}
+func serviceSpec(u *user) *pb.JobSpec {
+	return &pb.JobSpec{Name: u.c.unique(), Kind: string(model.KindService), Executors: 1, Profile: profile(), ProcessSpec: processSpec()}
 }
 
 func driverSpec(u *user) *pb.DriverSpec {

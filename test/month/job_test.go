@@ -43,7 +43,7 @@ type job struct {
 	// These belong to the current attempt.
 	attempt model.ExecutorRef
 	started time.Time
-	app     model.AppID
+	app     model.JobID
 	token   string
 	target  int
 }
@@ -112,14 +112,14 @@ func (j *job) advance() (done bool) {
 func (j *job) asDriver() caller { return caller{j.owner.name, j.attempt.String()} }
 
 func (j *job) register() {
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: j.name, User: j.owner.name, Kind: model.KindSpark, DriverAddr: "driver:7078",
 		Profile: model.Profile{Cores: j.cores, MemoryMiB: int64(j.cores) * 2048},
 		Spark:   &model.SparkSpec{MainClass: "Backend", Identity: j.attempt.String()},
 	}
 	j.token = command.NewSecret()
-	register := &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: j.token}
-	j.app = j.master.call(j.asDriver(), &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: register}}).App
+	register := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: j.token}
+	j.app = j.master.call(j.asDriver(), &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: register}}).Job
 	j.promises.apps[j.app] = true
 }
 
@@ -144,7 +144,7 @@ func (j *job) scale(target int) {
 }
 
 // active reports whether an application or driver has not terminated.
-func (m *master) active(id model.AppID) bool {
+func (m *master) active(id model.JobID) bool {
 	if d, ok := m.View().Driver(model.DriverID(id)); ok {
 		return !d.State.Terminal()
 	}

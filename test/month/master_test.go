@@ -85,7 +85,7 @@ func (m *master) call(from caller, cmd *replogv1.Command) fsm.Result {
 // schedule does what one pass of the leader's loops does; see masterd/leader. A full pass reads all records.
 func (m *master) schedule(full bool) {
 	if due := m.View().Due(m.tick()); len(due) > 0 {
-		m.commit(command.SettleApps(due))
+		m.commit(command.ExpireJobs(due))
 	}
 	if due := m.View().TimedOutDrivers(m.tick()); len(due) > 0 {
 		m.commit(command.ExpireDrivers(due))
@@ -126,7 +126,7 @@ func (m *master) preempt() {
 	m.commit(command.Preempt(wave))
 	for _, claim := range wave {
 		for _, victim := range claim.Victims {
-			m.activity.Preempted(fairshare.OwnerOf(view, victim.Ref.App).Tenant.Queue)
+			m.activity.Preempted(fairshare.OwnerOf(view, victim.Ref.Job).Tenant.Queue)
 		}
 	}
 }

@@ -35,13 +35,13 @@ func (w *worker) launch(e *model.Executor) {
 	if w.processes[ref] != nil {
 		return
 	}
-	p := &process{ref: ref, worker: w.id, user: w.master.View().VerifiedOwner(e.App), cores: e.Cores, started: time.Now()}
+	p := &process{ref: ref, worker: w.id, user: w.master.View().VerifiedOwner(e.Job), cores: e.Cores, started: time.Now()}
 	w.processes[ref] = p
 	// A plain command needs no Spark installation, and gets the same directory.
 	request := &wire.LaunchRequest{Ref: ref, Owner: p.user, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Secret: e.Secret}
-	request.Spec.Kind, request.Spec.Command = model.KindJob, anyCommand()
+	request.Spec.Kind, request.Spec.Command = model.KindBatch, anyCommand()
 	w.table.Launch(request)
-	if d, ok := w.master.View().Driver(model.DriverID(e.App)); ok {
+	if d, ok := w.master.View().Driver(model.DriverID(e.Job)); ok {
 		w.download(p.user, d.Spec.Artifacts)
 	}
 	must(w.t, w.dir.CreateTemp(ref.String(), nil))
@@ -51,7 +51,7 @@ func (w *worker) launch(e *model.Executor) {
 
 	request.Spec.Kind, request.Spec.Spark = model.KindSpark, &model.SparkSpec{}
 	must(w.t, w.launcher.RecordBlocks(request))
-	blocks := fmt.Sprintf("%s/%s/scratch/executor-%d", w.dir.Path(), ref.App, ref.Executor)
+	blocks := fmt.Sprintf("%s/%s/scratch/executor-%d", w.dir.Path(), ref.Job, ref.Executor)
 	must(w.t, os.Mkdir(blocks, 0o700)) // as Spark does
 
 	w.table.Started(ref, supervisor.Started{}, time.Now())

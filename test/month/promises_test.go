@@ -26,8 +26,8 @@ type promises struct {
 	master   *master
 	reported map[string]bool // see broken
 
-	results map[model.AppID]result
-	apps    map[model.AppID]bool // that are not in results yet
+	results map[model.JobID]result
+	apps    map[model.JobID]bool // that are not in results yet
 	logs    []*process           // by time of exit
 	failed  []*process           // since the last clean-up
 	coreMs  map[string]int64     // of terminated processes, by user
@@ -58,7 +58,7 @@ type auditKey struct {
 
 func newPromises(t *testing.T, m *master) *promises {
 	return &promises{
-		t: t, master: m, reported: map[string]bool{}, results: map[model.AppID]result{}, apps: map[model.AppID]bool{},
+		t: t, master: m, reported: map[string]bool{}, results: map[model.JobID]result{}, apps: map[model.JobID]bool{},
 		coreMs: map[string]int64{}, uploads: map[string]upload{},
 	}
 }
@@ -74,7 +74,7 @@ func (p *promises) broken(format string, args ...any) {
 }
 
 // terminated records the result of a driver, and of the applications that have ended by then.
-func (p *promises) terminated(id model.AppID, state string) {
+func (p *promises) terminated(id model.JobID, state string) {
 	p.results[id] = result{state, time.Now()}
 	for id := range p.apps {
 		if a, _ := p.master.View().App(id); a.State.Terminal() {
@@ -146,7 +146,7 @@ func (p *promises) checkUploads() {
 // checkDaily checks the history, the usage and the audit log.
 func (p *promises) checkDaily(running []*process) {
 	v := p.master.View()
-	maps.DeleteFunc(p.results, func(_ model.AppID, r result) bool { return time.Since(r.at) > retention })
+	maps.DeleteFunc(p.results, func(_ model.JobID, r result) bool { return time.Since(r.at) > retention })
 	for id, want := range p.results {
 		if got, ok := v.HistoryRecord(id); !ok || got.State != want.state {
 			p.broken("history of %s, which terminated %s ago: got %+v, want %s", id, time.Since(want.at), got, want.state)

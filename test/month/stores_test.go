@@ -117,7 +117,7 @@ func (c census) countFiles(t *testing.T, name, root string) {
 			return err
 		}
 		top, _, _ := strings.Cut(below, "/")
-		if _, err := model.AppID(top).Number(); err == nil {
+		if _, err := model.JobID(top).Number(); err == nil {
 			kind, _, _ := strings.Cut(top, "-")
 			top = kind + "-*"
 		}

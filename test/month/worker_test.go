@@ -44,7 +44,7 @@ type worker struct {
 	launcher *launcher.Launcher
 	cache    *fetch.Cache
 	cleaner  *diskspace.Cleaner
-	clean    chan model.AppID
+	clean    chan model.JobID
 }
 
 // addWorker starts a worker on a machine that the cluster has never seen.
@@ -53,7 +53,7 @@ func (s *simulation) addWorker(cores int) *worker {
 	host, log, defaults := fmt.Sprintf("host-%04d", s.hosts), hclog.NewNullLogger(), config.DefaultWorker().Worker
 	w := &worker{
 		simulation: s, id: model.WorkerID("worker-" + host), processes: map[model.ExecutorRef]*process{},
-		reports: reconcile.NewReports(1), clean: make(chan model.AppID),
+		reports: reconcile.NewReports(1), clean: make(chan model.JobID),
 	}
 	var err error
 	w.dir, err = workdir.Open(filepath.Join(s.dir, host))
@@ -162,7 +162,7 @@ func (*worker) Append(...state.Record) error { return nil }
 
 // The remaining methods implement diskspace.Apps.
 
-func (w *worker) InUse(_ context.Context, app model.AppID) bool { return w.table.Uses(app) }
+func (w *worker) InUse(_ context.Context, app model.JobID) bool { return w.table.Uses(app) }
 
 func (w *worker) Running(_ context.Context, ref model.ExecutorRef) bool { return w.table.Alive(ref) }
 func (*worker) Processes(context.Context) map[model.ExecutorRef]int     { return nil }
@@ -172,7 +172,7 @@ func (*worker) StopWriter(context.Context, model.ExecutorRef, string) ([]model.E
 	return nil, nil
 }
 
-func (w *worker) Cleaned(_ context.Context, app model.AppID) {
+func (w *worker) Cleaned(_ context.Context, app model.JobID) {
 	w.table.Cleaned(app)
 	// The directory's age counts from this removal, but the kernel has used the real clock.
 	if err := os.Chtimes(filepath.Join(w.dir.Path(), string(app)), time.Now(), time.Now()); err != nil {

@@ -46,7 +46,7 @@ func TestSimAccounting_VanishedDriver(t *testing.T) {
 		})
 		a := describe(t, c, d.App())
 		t.Logf("%s %s after the driver vanished, %d launches: %s", a.State, time.Since(began), a.NextExecutor, a.Reason)
-		if a.State != model.AppFailed || a.NextExecutor > 10 {
+		if a.State != model.JobFailed || a.NextExecutor > 10 {
 			t.Errorf("%s after %s and %d launches, want FAILED and at most ten", a.State, took, a.NextExecutor)
 		}
 	})
@@ -58,7 +58,7 @@ func TestSimAccounting_CoresHeldUntilExit(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, 1, 8)
 		w := c.Worker(0)
-		spec := func(name string, program ...string) model.AppSpec {
+		spec := func(name string, program ...string) model.JobSpec {
 			s := testcluster.Sleepers(name, 2)
 			s.Profile.Cores, s.Command.Argv = 4, program
 			return s
@@ -75,7 +75,7 @@ func TestSimAccounting_CoresHeldUntilExit(t *testing.T) {
 				t.Fatalf("of 8 cores, %d are allocated and %d used by processes", used, live)
 			}
 			for _, ref := range w.Runs() {
-				if ref.App == second && time.Since(killed) < 9*time.Second {
+				if ref.Job == second && time.Since(killed) < 9*time.Second {
 					t.Fatalf("%s started %s after the kill, within the 10 s grace period", ref, time.Since(killed))
 				}
 			}
@@ -98,7 +98,7 @@ func exitsUnderPacketLoss(t *testing.T, rounds int) (delays []time.Duration) {
 		cluster(c, 4, 5)
 		for round := range rounds {
 			spec := testcluster.Sleepers(fmt.Sprintf("ends %d", round), together)
-			spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, together, []string{"sleep", "4"}
+			spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, together, []string{"sleep", "4"}
 			app := c.Submit(spec)
 			c.Running(app, together, time.Minute)
 			c.Net.SetLoss(0.3)
@@ -116,7 +116,7 @@ func exitsUnderPacketLoss(t *testing.T, rounds int) (delays []time.Duration) {
 			})
 			a := describe(t, c, app)
 			delays = append(delays, took)
-			if a.State != model.AppFinished || a.Completed != together || len(a.Finished) != together || len(a.Failures) != 0 {
+			if a.State != model.JobFinished || a.Completed != together || len(a.Finished) != together || len(a.Failures) != 0 {
 				t.Errorf("%s with %d completions of %d executors and %d failures, want FINISHED, %d, %d and none",
 					a.State, a.Completed, len(a.Finished), len(a.Failures), together, together)
 			}
@@ -166,7 +166,7 @@ func TestSimAccounting_RandomKillsLeakNothing(t *testing.T) {
 					}
 					time.Sleep(l.lives)
 					ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-					err = cl.KillApp(ctx, app, "test")
+					err = cl.KillJob(ctx, app, "test")
 					cancel()
 					if err != nil {
 						done <- err
@@ -239,7 +239,7 @@ func TestSimAccounting_UsageStaysInRange(t *testing.T) {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
-			if err := cl.KillApp(ctx, app, "test"); err != nil {
+			if err := cl.KillJob(ctx, app, "test"); err != nil {
 				ended <- err
 				return
 			}

@@ -152,7 +152,7 @@ func (c *Cluster) WorkerState(w *Worker) model.WorkerState {
 
 // Running waits until app has exactly n non-terminal executors, all RUNNING, and returns them in ID
 // order.
-func (c *Cluster) Running(app model.AppID, n int, limit time.Duration) []model.ExecutorRef {
+func (c *Cluster) Running(app model.JobID, n int, limit time.Duration) []model.ExecutorRef {
 	c.t.Helper()
 	c.Until(fmt.Sprintf("%d executors of %s are RUNNING", n, app), limit, func() error { return c.IsRunning(app, n) })
 	var refs []model.ExecutorRef
@@ -164,7 +164,7 @@ func (c *Cluster) Running(app model.AppID, n int, limit time.Duration) []model.E
 }
 
 // IsRunning checks the condition of Running once.
-func (c *Cluster) IsRunning(app model.AppID, n int) error {
+func (c *Cluster) IsRunning(app model.JobID, n int) error {
 	running := 0
 	var others []string
 	c.View().Executors(app, func(e *model.Executor) bool {

@@ -102,7 +102,7 @@ func (c *Cluster) Preemptions() (n int) {
 		}
 		return true
 	}
-	app := func(a *model.App) bool {
+	app := func(a *model.Job) bool {
 		n += a.FinishedCount[model.CausePreempted]
 		for _, e := range a.Finished {
 			executor(e)
@@ -309,13 +309,13 @@ func (l *Load) Stop() {
 // caller submits applications and kills some of them until ctx is canceled.
 func (c *Cluster) caller(ctx context.Context, cl *client.Client, name string, seed int64) {
 	rnd := newRand(seed)
-	var mine []model.AppID
+	var mine []model.JobID
 	for n := 0; ctx.Err() == nil; n++ {
 		spec := Sleepers(fmt.Sprintf("%s-%d", name, n), 1+rnd.Intn(2))
 		switch rnd.Intn(4) {
 		case 0: // runs to completion
 			spec.Command.Argv = []string{"sleep", "3"}
-			spec.Kind, spec.Completions, spec.Retries = model.KindJob, spec.Executors, model.MaxRetries
+			spec.Kind, spec.Completions, spec.Retries = model.KindBatch, spec.Executors, model.MaxRetries
 		case 1:
 			spec.Executors, spec.Disconnect, spec.Command.Argv = 1, model.DisconnectSingleton, slowToStop()
 		}
@@ -328,7 +328,7 @@ func (c *Cluster) caller(ctx context.Context, cl *client.Client, name string, se
 		if len(mine) > maxLoadApps/2 {
 			i := rnd.Intn(len(mine))
 			kill, cancel := context.WithTimeout(context.WithoutCancel(ctx), loadTimeout)
-			_ = cl.KillApp(kill, mine[i], "enough") // may have terminated, or the cluster may be unavailable
+			_ = cl.KillJob(kill, mine[i], "enough") // may have terminated, or the cluster may be unavailable
 			cancel()
 			mine = append(mine[:i], mine[i+1:]...)
 		}

@@ -18,7 +18,7 @@ import (
 type submission struct {
 	name    string
 	request string
-	app     model.AppID
+	app     model.JobID
 	err     error
 }
 
@@ -106,7 +106,7 @@ func (c *Cluster) Starts() int {
 }
 
 // PeakProcesses returns the peak number of concurrent processes of an application or driver.
-func (c *Cluster) PeakProcesses(app model.AppID) int {
+func (c *Cluster) PeakProcesses(app model.JobID) int {
 	c.history.mu.Lock()
 	defer c.history.mu.Unlock()
 	return c.history.most[string(app)]
@@ -181,7 +181,7 @@ func (c *Cluster) served() error {
 		return true
 	})
 	var errs []error
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		if a.Spec.Kind == model.KindService && a.Live[0] < a.Spec.Executors && free > 0 {
 			errs = append(errs, fmt.Errorf("%s (%s) has %d of %d executors, and %d cores are free", a.ID, a.Spec.Name, a.Live[0], a.Spec.Executors, free))
 		}
@@ -287,8 +287,8 @@ func (c *Cluster) Check() {
 func (c *Cluster) checkSubmissions(m *Master) {
 	c.t.Helper()
 	v := m.View()
-	byName := make(map[string][]model.AppID)
-	note := func(a *model.App) bool {
+	byName := make(map[string][]model.JobID)
+	note := func(a *model.Job) bool {
 		byName[a.Spec.Name] = append(byName[a.Spec.Name], a.ID)
 		return true
 	}

@@ -65,13 +65,13 @@ func (c *Cluster) Dial(host string, m *Master) *rpc.Conn {
 }
 
 // Submit registers an application, which must succeed, and returns its id.
-func (c *Cluster) Submit(spec model.AppSpec) model.AppID {
+func (c *Cluster) Submit(spec model.JobSpec) model.JobID {
 	c.t.Helper()
 	return c.SubmitWithin(callTimeout, spec)
 }
 
 // SubmitWithin is Submit with a time limit, through the given masters or all masters.
-func (c *Cluster) SubmitWithin(limit time.Duration, spec model.AppSpec, through ...*Master) model.AppID {
+func (c *Cluster) SubmitWithin(limit time.Duration, spec model.JobSpec, through ...*Master) model.JobID {
 	c.t.Helper()
 	app, err := c.TrySubmit(c.Client(through...), spec, limit)
 	if err != nil {
@@ -82,21 +82,21 @@ func (c *Cluster) SubmitWithin(limit time.Duration, spec model.AppSpec, through 
 
 // TrySubmit registers an application and records the result for Check. Application names must be
 // unique. It is safe for concurrent use.
-func (c *Cluster) TrySubmit(cl *client.Client, spec model.AppSpec, limit time.Duration) (model.AppID, error) {
+func (c *Cluster) TrySubmit(cl *client.Client, spec model.JobSpec, limit time.Duration) (model.JobID, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	id := cl.NewRequestID()
-	reply, err := cl.RegisterAppWithID(ctx, id, spec)
-	c.history.submitted(submission{name: spec.Name, request: id, app: reply.App, err: err})
-	return reply.App, err
+	reply, err := cl.SubmitJobWithID(ctx, id, spec)
+	c.history.submitted(submission{name: spec.Name, request: id, app: reply.Job, err: err})
+	return reply.Job, err
 }
 
 // Kill kills an application and fails the test on error.
-func (c *Cluster) Kill(app model.AppID) {
+func (c *Cluster) Kill(app model.JobID) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	if err := c.Client().KillApp(ctx, app, "test"); err != nil {
+	if err := c.Client().KillJob(ctx, app, "test"); err != nil {
 		c.t.Fatalf("kill %s: %v", app, err)
 	}
 }
@@ -112,13 +112,13 @@ type Driver struct {
 // StartDriver starts a driver with n executors of one core and waits until its application is registered.
 func (c *Cluster) StartDriver(name string, n int) *Driver {
 	c.t.Helper()
-	return c.StartDriverWith(model.AppSpec{
+	return c.StartDriverWith(model.JobSpec{
 		Name: name, CoresMax: n, Executors: model.TargetUnlimited, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 	})
 }
 
 // StartDriverWith is like StartDriver for any task application.
-func (c *Cluster) StartDriverWith(spec model.AppSpec) *Driver {
+func (c *Cluster) StartDriverWith(spec model.JobSpec) *Driver {
 	c.t.Helper()
 	name, host := spec.Name, fmt.Sprintf("d%d", len(c.drivers)+1)
 	d, err := taskapp.New(taskapp.Config{

@@ -70,7 +70,7 @@ func TestSimFullDisk_WorkerKeepsExecutorsAndReturns(t *testing.T) {
 
 		repair := c.BreakDisk(c.Worker(0).Host, syscall.EROFS)
 		spec := testcluster.Sleepers("during", 1)
-		spec.Kind, spec.Completions = model.KindJob, 1
+		spec.Kind, spec.Completions = model.KindBatch, 1
 		app := c.Submit(spec)
 		time.Sleep(15 * time.Second)
 		if a, _ := c.View().App(app); a.State.Terminal() || len(a.Failures) > 0 || len(a.Finished) > 1 {

@@ -150,7 +150,7 @@ func TestSimDrain_DeadlineSurvivesFailover(t *testing.T) {
 		c.Settled(20 * time.Second)
 		c.AwaitWorkers(2, 10*time.Second)
 		spec := testcluster.Sleepers("pieces", 4)
-		spec.Kind, spec.Completions = model.KindJob, 100
+		spec.Kind, spec.Completions = model.KindBatch, 100
 		app := c.Submit(spec)
 		c.Running(app, 4, 10*time.Second)
 		w := c.Worker(c.Rand.Intn(2))

@@ -29,9 +29,9 @@ func (c *Cluster) startFlooder() (stop func()) {
 	requests := []func(ctx context.Context, name string){ // they ignore errors, because the cluster may be unavailable
 		func(ctx context.Context, name string) {
 			spec := Sleepers(name, 1)
-			spec.Kind, spec.Completions, spec.Require = model.KindJob, 1, map[string]string{"host": "none"}
+			spec.Kind, spec.Completions, spec.Require = model.KindBatch, 1, map[string]string{"host": "none"}
 			if app, err := c.TrySubmit(cl, spec, loadTimeout); err == nil { //nolint:contextcheck // stop lets it end
-				_ = cl.KillApp(ctx, app, "flood")
+				_ = cl.KillJob(ctx, app, "flood")
 			}
 		},
 		func(_ context.Context, name string) {

@@ -14,12 +14,12 @@ import (
 
 // The processes need 50 s after SIGTERM. The setting allows 30 s, and one driver's own grace 60 s.
 func TestSimKillGrace_AppliesToEveryStop(t *testing.T) {
-	for name, stop := range map[string]func(*testing.T, *testcluster.Cluster, model.DriverID, model.AppID){
-		"kill": func(t *testing.T, c *testcluster.Cluster, id model.DriverID, app model.AppID) {
+	for name, stop := range map[string]func(*testing.T, *testcluster.Cluster, model.DriverID, model.JobID){
+		"kill": func(t *testing.T, c *testcluster.Cluster, id model.DriverID, app model.JobID) {
 			killDriver(t, c, id)
 			c.Kill(app)
 		},
-		"worker stop after a restart": func(_ *testing.T, c *testcluster.Cluster, _ model.DriverID, _ model.AppID) {
+		"worker stop after a restart": func(_ *testing.T, c *testcluster.Cluster, _ model.DriverID, _ model.JobID) {
 			w := c.Worker(0)
 			c.HandOver(w, time.Minute)
 			c.RestartWorker(w)

@@ -12,7 +12,7 @@ import (
 )
 
 // onWorkers starts a cluster of three masters and n workers, and an application with one executor for every worker.
-func onWorkers(c *testcluster.Cluster, n int) (leader *testcluster.Master, app model.AppID) {
+func onWorkers(c *testcluster.Cluster, n int) (leader *testcluster.Master, app model.JobID) {
 	c.StartMasters(3)
 	c.StartWorkers(n)
 	leader = c.Settled(20 * time.Second)
@@ -35,7 +35,7 @@ func busyWorker(t *testing.T, c *testcluster.Cluster) *testcluster.Worker {
 }
 
 // awaitReplaced waits until all of refs have terminated and app has n live executors.
-func awaitReplaced(c *testcluster.Cluster, app model.AppID, refs []model.ExecutorRef, n int, limit time.Duration) time.Duration {
+func awaitReplaced(c *testcluster.Cluster, app model.JobID, refs []model.ExecutorRef, n int, limit time.Duration) time.Duration {
 	return c.Until("the executors are replaced", limit, func() error {
 		v := c.View()
 		for _, r := range refs {
@@ -123,7 +123,7 @@ func TestSimLiveness_ShortPartitionIsHarmless(t *testing.T) {
 		if got := c.Starts(); got != starts {
 			t.Errorf("%d processes were started, had %d", got, starts)
 		}
-		for _, a := range []model.AppID{app, d.App()} {
+		for _, a := range []model.JobID{app, d.App()} {
 			before.Executors(a, func(e *model.Executor) bool {
 				if now, ok := c.View().Executor(e.Ref()); !ok || now.State != model.ExecutorRunning {
 					t.Errorf("executor %s is %+v, want it RUNNING", e.Ref(), now)
@@ -273,7 +273,7 @@ func TestSimLiveness_ReplacementTimes(t *testing.T) {
 				fault := time.Now()
 				replaced := func(refs []model.ExecutorRef, timeout time.Duration, want model.WorkerState) {
 					t.Helper()
-					awaitReplaced(c, refs[0].App, refs, 1, timeout+time.Second-time.Since(fault))
+					awaitReplaced(c, refs[0].Job, refs, 1, timeout+time.Second-time.Since(fault))
 					// The last heartbeat is up to a second older than the fault.
 					if took := time.Since(fault); took < timeout-time.Second {
 						t.Errorf("%s was replaced after %s, want %s", refs[0], took, timeout)

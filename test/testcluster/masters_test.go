@@ -140,7 +140,7 @@ func TestSimMasters_AsymmetricPartition(t *testing.T) {
 }
 
 // register submits n applications, one a second, each of which must be acknowledged.
-func register(c *testcluster.Cluster, cl *client.Client, n int) (apps []model.AppID) {
+func register(c *testcluster.Cluster, cl *client.Client, n int) (apps []model.JobID) {
 	for range n {
 		c.Serial++
 		app, err := c.TrySubmit(cl, testcluster.Sleepers(fmt.Sprintf("app-%d", c.Serial), 1), 10*time.Second)

@@ -13,7 +13,7 @@ import (
 )
 
 // noneEnded fails if an executor of app has terminated or is being killed.
-func noneEnded(t *testing.T, c *testcluster.Cluster, app model.AppID) {
+func noneEnded(t *testing.T, c *testcluster.Cluster, app model.JobID) {
 	t.Helper()
 	a, _ := c.View().App(app)
 	for _, e := range a.Finished {

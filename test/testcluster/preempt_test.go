@@ -40,7 +40,7 @@ func TestSimPreemption_HoldSurvivesFailover(t *testing.T) {
 		if a := describe(t, c, second); len(a.Holds) != 2 {
 			t.Fatalf("holds after the failover = %+v, want two", a.Holds)
 		}
-		stays(c, map[model.AppID]int{first: 2, second: 2})
+		stays(c, map[model.JobID]int{first: 2, second: 2})
 		if a := describe(t, c, first); a.NextExecutor != 4 || len(a.Failures) > 0 || a.Finished[0].Cause != model.CausePreempted {
 			t.Errorf("the victim had %d executors, failures %v and cause %q; want 4, none and preempted",
 				a.NextExecutor, a.Failures, a.Finished[0].Cause)
@@ -49,9 +49,9 @@ func TestSimPreemption_HoldSurvivesFailover(t *testing.T) {
 }
 
 // submitJob submits a job whose indexes each sleep for some seconds, or "forever".
-func submitJob(c *testcluster.Cluster, user string, indexes, cores int, seconds string) model.AppID {
+func submitJob(c *testcluster.Cluster, user string, indexes, cores int, seconds string) model.JobID {
 	spec := testcluster.Sleepers(user, indexes)
-	spec.Kind, spec.Completions, spec.Profile.Cores, spec.Command.Argv[1] = model.KindJob, indexes, cores, seconds
+	spec.Kind, spec.Completions, spec.Profile.Cores, spec.Command.Argv[1] = model.KindBatch, indexes, cores, seconds
 	id, err := c.TrySubmit(c.ClientAs(user, "client"), spec, requestTimeout)
 	if err != nil {
 		c.Fatalf("submit for %s: %v", user, err)
@@ -64,7 +64,7 @@ func TestSimReservation_WideJobStartsAmongArrays(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, 3, 4)
 		set(t, c, map[string]string{model.SettingPolicy: "fair"})
-		var first []model.AppID
+		var first []model.JobID
 		for i := range 3 {
 			first = append(first, c.Submit(testcluster.Sleepers(fmt.Sprint("placeholder", i), 3)))
 		}
@@ -79,7 +79,7 @@ func TestSimReservation_WideJobStartsAmongArrays(t *testing.T) {
 		wide := submitJob(c, "dee", 1, 4, "forever")
 		c.Running(wide, 1, time.Minute)
 		time.Sleep(20 * time.Second)
-		if e, _ := c.View().Executor(model.ExecutorRef{App: wide}); e.State != model.ExecutorRunning || e.ReservedTick == 0 {
+		if e, _ := c.View().Executor(model.ExecutorRef{Job: wide}); e.State != model.ExecutorRunning || e.ReservedTick == 0 {
 			c.Fatalf("the first executor is %s with reservation %d, want it RUNNING with one", e.State, e.ReservedTick)
 		}
 	})
@@ -94,8 +94,8 @@ func TestSimReservation_LendsAndSurvivesFailover(t *testing.T) {
 		wide := submitJob(c, "ben", 1, 4, "forever")
 		time.Sleep(7 * time.Second)
 		late := submitJob(c, "cy", 3, 1, "forever")
-		stays(c, map[model.AppID]int{old: 1, wide: 0, late: 3})
-		for id, want := range map[model.AppID]string{
+		stays(c, map[model.JobID]int{old: 1, wide: 0, late: 3})
+		for id, want := range map[model.JobID]string{
 			wide: "reserved 4 cores", late: "3 executors are borrowing capacity that is reserved for " + string(wide) + " of user ben",
 		} {
 			if why, err := c.Client().Why(t.Context(), string(id)); err != nil || !strings.Contains(why.Text, want) {
@@ -103,7 +103,7 @@ func TestSimReservation_LendsAndSurvivesFailover(t *testing.T) {
 			}
 		}
 		c.Kill(old)
-		stays(c, map[model.AppID]int{wide: 1, late: 0})
+		stays(c, map[model.JobID]int{wide: 1, late: 0})
 	})
 }
 

@@ -82,7 +82,7 @@ func (r tlsRig) driverOf(owner *client.Client) (*client.Client, model.ExecutorRe
 }
 
 // upload returns a service that needs a file of ann.
-func (r tlsRig) upload() model.AppSpec {
+func (r tlsRig) upload() model.JobSpec {
 	path := filepath.Join(r.t.TempDir(), "input")
 	r.want("write", os.WriteFile(path, []byte("private"), 0o600), nil)
 	file, err := client.HashFile(path)
@@ -92,7 +92,7 @@ func (r tlsRig) upload() model.AppSpec {
 	return spec
 }
 
-func (r tlsRig) run(cl *client.Client, spec model.AppSpec) model.ExecutorRef {
+func (r tlsRig) run(cl *client.Client, spec model.JobSpec) model.ExecutorRef {
 	app, err := r.TrySubmit(cl, spec, time.Minute)
 	r.want("submit", err, nil)
 	return r.Running(app, 1, 10*time.Second)[0]
@@ -132,9 +132,9 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 		driver, self := r.driverOf(r.ann)
 		_, sibling := r.driverOf(r.ann)
 		own, other := r.run(driver, testcluster.Sleepers("own", 1)), r.run(r.ann, testcluster.Sleepers("other", 1))
-		r.want("kill other work of the owner", driver.KillApp(ctx, other.App, ""), model.ErrRejected)
-		r.want("kill", errors.Join(driver.KillApp(ctx, own.App, "own reason"), r.ann.KillApp(ctx, other.App, "private"),
-			r.ann.KillDriver(ctx, model.DriverID(sibling.App), "private")), nil)
+		r.want("kill other work of the owner", driver.KillJob(ctx, other.Job, ""), model.ErrRejected)
+		r.want("kill", errors.Join(driver.KillJob(ctx, own.Job, "own reason"), r.ann.KillJob(ctx, other.Job, "private"),
+			r.ann.KillDriver(ctx, model.DriverID(sibling.Job), "private")), nil)
 		time.Sleep(time.Second)
 		apps, appsErr := driver.Apps(ctx, api.AppsRequest{Ended: true})
 		drivers, driversErr := driver.Drivers(ctx, api.DriversRequest{Ended: true})
@@ -146,7 +146,7 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 			if errors.Is(err, model.ErrRejected) != denied {
 				t.Errorf("logs of %s: got %v, want denied = %t", ref, err, denied)
 			}
-			why, err := driver.Why(ctx, string(ref.App))
+			why, err := driver.Why(ctx, string(ref.Job))
 			r.want("why", err, nil)
 			views = append(views, why)
 		}
@@ -162,7 +162,7 @@ func TestSimPrivilege_UnverifiedNameGetsNoUploads(t *testing.T) {
 		spark := r.connect(client.Config{TLS: r.ca.Source(r.t, tlsconf.RoleMaster, "m1").Client(), Gateway: true, Principal: "ann"})
 		driver, _ := r.driverOf(spark)
 		for who, cl := range map[string]*client.Client{"a Spark client named ann": spark, "its driver": driver} {
-			_, err := cl.RegisterApp(r.t.Context(), spec)
+			_, err := cl.SubmitJob(r.t.Context(), spec)
 			r.want(who, err, model.ErrNotFound)
 		}
 		genuine, _ := r.driverOf(r.ann)

@@ -62,16 +62,16 @@ func TestSimProcesses_KilledDuringLaunchAreReplaced(t *testing.T) {
 			if round == rounds/2 {
 				failover(c)
 			}
-			var apps []model.AppID
+			var apps []model.JobID
 			for i := range together {
 				apps = append(apps, c.Submit(testcluster.Sleepers(fmt.Sprintf("victim %d of round %d", i, round), 2)))
 			}
-			victims := make(map[model.AppID]bool)
+			victims := make(map[model.JobID]bool)
 			c.Until("every application has lost one", 10*time.Second, func() error {
 				for _, w := range c.Workers() {
 					for _, ref := range w.Runs() {
-						if !victims[ref.App] && c.Rand.Intn(4) == 0 && w.KillProcess(ref) {
-							victims[ref.App] = true
+						if !victims[ref.Job] && c.Rand.Intn(4) == 0 && w.KillProcess(ref) {
+							victims[ref.Job] = true
 							killed++
 						}
 					}

@@ -30,8 +30,8 @@ type program func(term, kill <-chan struct{}) supervisor.Exit
 const executorProgram = "hearth-executor"
 
 // Sleepers returns a spec for n executors that run until killed.
-func Sleepers(name string, n int) model.AppSpec {
-	return model.AppSpec{
+func Sleepers(name string, n int) model.JobSpec {
+	return model.JobSpec{
 		Name: name, Kind: model.KindService, Executors: n,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "forever"}}},
@@ -208,7 +208,7 @@ func executorConfig(env map[string]string, dir string) (executor.Config, error) 
 		return executor.Config{}, err
 	}
 	return executor.Config{
-		App: model.AppID(env[supervisor.EnvAppID]), Executor: model.ExecutorID(id), //nolint:gosec // an id
+		App: model.JobID(env[supervisor.EnvAppID]), Executor: model.ExecutorID(id), //nolint:gosec // an id
 		DriverAddr: env[launcher.EnvDriverAddr], Secret: model.Secret(strings.TrimSpace(string(secret))), Cores: cores,
 		Worker: model.WorkerID(env[supervisor.EnvWorkerID]), Host: "simulated", WorkDir: dir,
 		TLS: tlsconf.Pinned(env[launcher.EnvDriverCert]),

@@ -25,9 +25,9 @@ func set(t *testing.T, c *testcluster.Cluster, values map[string]string) {
 }
 
 // holds waits until each application has exactly the wanted number of executors, all running.
-func holds(c *testcluster.Cluster, want map[model.AppID]int) {
+func holds(c *testcluster.Cluster, want map[model.JobID]int) {
 	c.Until(fmt.Sprintf("executors are %v", want), 20*time.Second, func() error {
-		running, others := make(map[model.AppID]int), 0
+		running, others := make(map[model.JobID]int), 0
 		for id := range want {
 			running[id] = 0
 			c.View().Executors(id, func(e *model.Executor) bool {
@@ -47,7 +47,7 @@ func holds(c *testcluster.Cluster, want map[model.AppID]int) {
 }
 
 // stays checks the executor counts before a failover and again 10 s after it.
-func stays(c *testcluster.Cluster, want map[model.AppID]int) {
+func stays(c *testcluster.Cluster, want map[model.JobID]int) {
 	holds(c, want)
 	failover(c)
 	time.Sleep(10 * time.Second)
@@ -55,7 +55,7 @@ func stays(c *testcluster.Cluster, want map[model.AppID]int) {
 }
 
 // queued returns a spec for n sleepers in a queue.
-func queued(name, queue string, n int) model.AppSpec {
+func queued(name, queue string, n int) model.JobSpec {
 	s := testcluster.Sleepers(name, n)
 	s.Queue = queue
 	return s
@@ -75,12 +75,12 @@ func TestSimQueues_PriorityWeightAndCap(t *testing.T) {
 		light := c.Submit(queued("light", "light", 20))
 		heavy := c.Submit(queued("heavy", "heavy", 20))
 		urgent := c.Submit(queued("urgent", "urgent", 20))
-		stays(c, map[model.AppID]int{all: 8, light: 0, heavy: 0, urgent: 0})
+		stays(c, map[model.JobID]int{all: 8, light: 0, heavy: 0, urgent: 0})
 		c.Kill(all)
-		stays(c, map[model.AppID]int{urgent: 3, heavy: 4, light: 1}) // without priority 2, 4 and 2; without weight 3, 3 and 2
+		stays(c, map[model.JobID]int{urgent: 3, heavy: 4, light: 1}) // without priority 2, 4 and 2; without weight 3, 3 and 2
 		set(t, c, map[string]string{"queue.urgent.max_cores": "4"})
 		c.Kill(light)
-		stays(c, map[model.AppID]int{urgent: 4, heavy: 4})
+		stays(c, map[model.JobID]int{urgent: 4, heavy: 4})
 	})
 }
 
@@ -98,7 +98,7 @@ func TestSimConstraints_SurviveFailover(t *testing.T) {
 		prefer := testcluster.Sleepers("prefer", 1)
 		prefer.Prefer = map[string]string{"zone": "b"}
 		needs, prefers := c.Submit(need), c.Submit(prefer)
-		stays(c, map[model.AppID]int{needs: 4, prefers: 1})
+		stays(c, map[model.JobID]int{needs: 4, prefers: 1})
 		if n := len(c.OnWorker(c.Worker(0))); n != 4 {
 			t.Errorf("%d executors are on the worker with the label, want 4", n)
 		}
@@ -113,7 +113,7 @@ func TestSimConstraints_SurviveFailover(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		failover(c)
 		c.Until("the application times out", 30*time.Second, func() error {
-			if a := describe(t, c, app); a.State != model.AppFailed {
+			if a := describe(t, c, app); a.State != model.JobFailed {
 				return fmt.Errorf("it is %s", a.State)
 			}
 			return nil
@@ -121,7 +121,7 @@ func TestSimConstraints_SurviveFailover(t *testing.T) {
 		if took := time.Since(began); took < 29*time.Second || took > 35*time.Second {
 			t.Errorf("timed out after %s, want about 30 s", took)
 		}
-		stays(c, map[model.AppID]int{needs: 4, prefers: 1, app: 0})
+		stays(c, map[model.JobID]int{needs: 4, prefers: 1, app: 0})
 		c.Kill(needs) // it can never be fully placed
 	})
 }

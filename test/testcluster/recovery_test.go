@@ -18,7 +18,7 @@ import (
 )
 
 // startService starts three masters, two workers and an application with three executors.
-func startService(c *testcluster.Cluster) (model.AppID, []model.ExecutorRef) {
+func startService(c *testcluster.Cluster) (model.JobID, []model.ExecutorRef) {
 	c.StartMasters(3)
 	c.StartWorkers(2)
 	c.Settled(20 * time.Second)
@@ -29,7 +29,7 @@ func startService(c *testcluster.Cluster) (model.AppID, []model.ExecutorRef) {
 }
 
 // wantSurvivors checks, after every timeout has passed, that exactly these executors run.
-func wantSurvivors(t *testing.T, c *testcluster.Cluster, app model.AppID, refs []model.ExecutorRef) {
+func wantSurvivors(t *testing.T, c *testcluster.Cluster, app model.JobID, refs []model.ExecutorRef) {
 	t.Helper()
 	time.Sleep(75 * time.Second)
 	if now := c.Running(app, len(refs), time.Second); !slices.Equal(now, refs) {

@@ -72,7 +72,7 @@ func (c *Cluster) startDeployer() (stop func()) {
 			if rnd.Intn(2) == 0 {
 				_, _ = cl.SubmitDriver(ctx, driver)
 			} else {
-				_, _ = cl.RegisterApp(ctx, service)
+				_, _ = cl.SubmitJob(ctx, service)
 			}
 		}
 	})
@@ -101,9 +101,9 @@ func (l *observations) startedRecurring(executor string, env []string) {
 
 // oneVersionRuns returns an error unless one job has the name replacedJob, and the latest process is its own.
 func (c *Cluster) oneVersionRuns() error {
-	var active []model.AppID
+	var active []model.JobID
 	v := c.View()
-	v.ActiveApps(func(a *model.App) bool {
+	v.ActiveApps(func(a *model.Job) bool {
 		if a.Spec.Name == replacedJob {
 			active = append(active, a.ID)
 		}

@@ -23,7 +23,7 @@ func slowStream() model.DriverSpec {
 }
 
 // awaitSuccessor waits until a job other than old has a process, and checks that no two ever have.
-func awaitSuccessor(t *testing.T, c *testcluster.Cluster, old model.AppID) (next model.AppID) {
+func awaitSuccessor(t *testing.T, c *testcluster.Cluster, old model.JobID) (next model.JobID) {
 	t.Helper()
 	c.Until("the new version runs", time.Minute, func() error {
 		var runs []model.ExecutorRef
@@ -33,10 +33,10 @@ func awaitSuccessor(t *testing.T, c *testcluster.Cluster, old model.AppID) (next
 		if len(runs) > 1 {
 			t.Fatalf("%v run together", runs)
 		}
-		if len(runs) == 0 || runs[0].App == old {
+		if len(runs) == 0 || runs[0].Job == old {
 			return fmt.Errorf("%v run", runs)
 		}
-		next = runs[0].App
+		next = runs[0].Job
 		return nil
 	})
 	return next
@@ -97,18 +97,18 @@ func TestSimReplace_OldHostIsCutOff(t *testing.T) {
 					c.StartWorkers(2)
 					c.Settled(20 * time.Second)
 					c.AwaitWorkers(2, 10*time.Second)
-					deploy := func() model.AppID {
+					deploy := func() model.JobID {
 						driver, service := slowStream(), testcluster.Sleepers("stream", 1)
 						driver.Command.Argv = []string{"deaf"}
 						service.ProcessSpec = driver.ProcessSpec
 						if kind == model.KindDriver {
 							return submitDriver(t, c, driver).Owner()
 						}
-						r, err := c.Client().RegisterApp(t.Context(), service)
+						r, err := c.Client().SubmitJob(t.Context(), service)
 						if err != nil {
 							t.Fatal(err)
 						}
-						return r.App
+						return r.Job
 					}
 					old := deploy()
 					time.Sleep(3 * time.Second)

@@ -37,7 +37,7 @@ func TestSimRevocation_ClosesOpenStreams(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		app, err := rpc.ClusterClient(conn).RegisterApp(ctx, rpc.CallInfo{RequestID: "r"}, testcluster.Sleepers("waits", 1))
+		app, err := rpc.ClusterClient(conn).SubmitJob(ctx, rpc.CallInfo{RequestID: "r"}, testcluster.Sleepers("waits", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestSimRevocation_ClosesOpenStreams(t *testing.T) {
 		defer events.Body.Close()
 		closed := make(chan string)
 		go func() {
-			_, _ = rpc.ClusterClient(conn).WaitApp(ctx, api.WaitAppRequest{App: app.App, After: app.Index + 1000})
+			_, _ = rpc.ClusterClient(conn).WaitJob(ctx, api.WaitJobRequest{Job: app.Job, After: app.Index + 1000})
 			closed <- "gRPC"
 		}()
 		go func() {

@@ -34,7 +34,7 @@ func cluster(c *testcluster.Cluster, n, cores int) {
 }
 
 // describe returns an application from the leader's state.
-func describe(t *testing.T, c *testcluster.Cluster, id model.AppID) *model.App {
+func describe(t *testing.T, c *testcluster.Cluster, id model.JobID) *model.Job {
 	t.Helper()
 	a, ok := c.View().App(id)
 	if !ok {
@@ -108,7 +108,7 @@ func TestSimScheduling_WorkerFailsAfterPlacement(t *testing.T) {
 
 // victim is an application whose executor was placed on a failed worker.
 type victim struct {
-	app     model.AppID
+	app     model.JobID
 	restore func() // nil once called
 	returns time.Time
 }
@@ -122,7 +122,7 @@ func (s *victim) repairIfDue(now time.Time) {
 }
 
 // grantedTo waits until an executor of an application is PLACED, and returns its worker.
-func grantedTo(c *testcluster.Cluster, app model.AppID) *testcluster.Worker {
+func grantedTo(c *testcluster.Cluster, app model.JobID) *testcluster.Worker {
 	for began := time.Now(); time.Since(began) < 10*time.Second; time.Sleep(100 * time.Microsecond) {
 		var at model.WorkerID
 		c.View().Executors(app, func(e *model.Executor) bool {
@@ -180,7 +180,7 @@ func TestSimScheduling_CrashLoopLogGrowth(t *testing.T) {
 		cl := c.Client()
 		done := make(chan error, apps)
 		defer func() { // or they would retry for another ten minutes
-			c.View().ActiveApps(func(a *model.App) bool { c.Kill(a.ID); return true })
+			c.View().ActiveApps(func(a *model.Job) bool { c.Kill(a.ID); return true })
 		}()
 		for i := range apps {
 			spec := testcluster.Sleepers(fmt.Sprintf("doomed %d", i), 1)
@@ -278,7 +278,7 @@ func TestSimScheduling_MissingCommandFailsApp(t *testing.T) {
 					tries += w.Misses()
 				}
 				a := describe(t, c, app)
-				if a.State != model.AppFailed || tries > model.FailuresLimit || took < 30*time.Second || !strings.Contains(a.Reason, "missing") {
+				if a.State != model.JobFailed || tries > model.FailuresLimit || took < 30*time.Second || !strings.Contains(a.Reason, "missing") {
 					t.Errorf("%s after %d tries in %s with the reason %q; want FAILED after at most %d in at least 30 s, and the command's name",
 						a.State, tries, took, a.Reason, model.FailuresLimit)
 				}

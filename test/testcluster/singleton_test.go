@@ -22,7 +22,7 @@ func submitSingleton(t *testing.T, c *testcluster.Cluster, driver bool, argv ...
 	}
 	spec := testcluster.Sleepers("singleton", 1)
 	spec.Disconnect, spec.Command.Argv = model.DisconnectSingleton, argv
-	return model.ExecutorRef{App: c.Submit(spec)}
+	return model.ExecutorRef{Job: c.Submit(spec)}
 }
 
 // awaitProcess waits until w runs ref.
@@ -42,7 +42,7 @@ func TestSimSingleton_NeverOverlaps(t *testing.T) {
 	kill := func(t *testing.T, c *testcluster.Cluster, _ *testcluster.Worker, ref model.ExecutorRef) {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
-		req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}}
+		req := api.KillExecutorsRequest{App: ref.Job, Executors: []model.ExecutorID{ref.Executor}}
 		if err := c.Client().KillExecutors(ctx, req); err != nil {
 			t.Fatal(err)
 		}

@@ -105,13 +105,13 @@ func TestSimSpark_OwnSecretsWorkWithoutTLS(t *testing.T) {
 			t.Errorf("the application belongs to %q, want ann", a.Spec.User)
 		}
 		wantApps(t, c, 1)
-		if got := leader.Access.LaunchSparkSecret(model.ExecutorRef{App: app}).Reveal(); got != own || own == secret {
+		if got := leader.Access.LaunchSparkSecret(model.ExecutorRef{Job: app}).Reveal(); got != own || own == secret {
 			t.Errorf("executors get %q and the driver %q, want the same and not the user's", got, own)
 		}
 		if got := submitWithSecret(t, c, leader, own, 1); got != "<nil>" {
 			t.Errorf("a driver's secret submitted %s", got)
 		}
-		if err := c.Client().KillDriver(t.Context(), model.DriverID(attempt.App), ""); err != nil {
+		if err := c.Client().KillDriver(t.Context(), model.DriverID(attempt.Job), ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Second)
@@ -299,7 +299,7 @@ func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client
 	if err != nil || view.State != model.DriverKilled {
 		t.Errorf("got driver %+v (error %v), want it KILLED", view, err)
 	}
-	if err := operator.KillApp(t.Context(), model.AppID(id), ""); err == nil { // an audited denial
+	if err := operator.KillJob(t.Context(), model.JobID(id), ""); err == nil { // an audited denial
 		t.Error("killed a driver as an application")
 	}
 	time.Sleep(15 * time.Second)
@@ -312,7 +312,7 @@ func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client
 	if text := fmt.Sprint(view, list, history, audit); strings.Contains(text, key.Reveal()[:38]) {
 		t.Errorf("the key %s is in: %s", key.Reveal(), text)
 	}
-	if job, ok := c.View().HistoryRecord(model.AppID(view.ID)); !ok || job.AsDriver().Key != key {
+	if job, ok := c.View().HistoryRecord(model.JobID(view.ID)); !ok || job.AsDriver().Key != key {
 		t.Error("the history does not keep the key")
 	}
 }

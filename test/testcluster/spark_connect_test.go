@@ -380,7 +380,7 @@ func TestSimSparkConnect_SparesServerThatIsExiting(t *testing.T) {
 
 func TestSimSparkConnect_FailsJobsOnlyWithoutProspect(t *testing.T) {
 	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, _ *model.Driver, server *connectServer, spark *sparkDriver) {
-		if _, err := c.Client().RegisterApp(t.Context(), model.AppSpec{
+		if _, err := c.Client().SubmitJob(t.Context(), model.JobSpec{
 			Name: "hog", Kind: model.KindService, Executors: 3, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "3600"}}},
 		}); err != nil {

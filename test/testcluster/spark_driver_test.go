@@ -237,13 +237,13 @@ func (d *sparkDriver) await(limit time.Duration, class string, fields ...any) (m
 	return m
 }
 
-func (d *sparkDriver) awaitApp(limit time.Duration) model.AppID {
+func (d *sparkDriver) awaitApp(limit time.Duration) model.JobID {
 	d.t.Helper()
-	return model.AppID(fmt.Sprint(d.await(limit, "RegisteredApplication").Fields["appId"]))
+	return model.JobID(fmt.Sprint(d.await(limit, "RegisteredApplication").Fields["appId"]))
 }
 
 // stop is SparkContext.stop.
-func (d *sparkDriver) stop(app model.AppID) {
+func (d *sparkDriver) stop(app model.JobID) {
 	d.write(d.masterConn(), frame.OneWay, message.EndpointMaster, sparktest.UnregisterApplication(string(app)))
 	d.close()
 }

@@ -49,29 +49,29 @@ func withHistoryRig(t *testing.T, test func(*testing.T, *historyRig)) {
 }
 
 // finished returns a terminated application of Ann's with an event log.
-func (r *historyRig) finished() model.AppID {
+func (r *historyRig) finished() model.JobID {
 	r.t.Helper()
-	resp, err := r.c.ClientAs("ann", "client").RegisterApp(r.t.Context(), model.AppSpec{
+	resp, err := r.c.ClientAs("ann", "client").SubmitJob(r.t.Context(), model.JobSpec{
 		Name: "etl", Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: "driver:1",
 		Spark: &model.SparkSpec{MainClass: "Main", Identity: "etl", EventLogDir: "hdfs://events/"},
 	})
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.kill(resp.App)
-	return resp.App
+	r.kill(resp.Job)
+	return resp.Job
 }
 
-func (r *historyRig) kill(app model.AppID) {
+func (r *historyRig) kill(app model.JobID) {
 	r.t.Helper()
-	if err := r.c.Client().KillApp(r.t.Context(), app, ""); err != nil {
+	if err := r.c.Client().KillJob(r.t.Context(), app, ""); err != nil {
 		r.t.Fatal(err)
 	}
 	time.Sleep(3 * time.Second)
 }
 
 // want opens an application's UI on every master.
-func (r *historyRig) want(app model.AppID, status int, text string) {
+func (r *historyRig) want(app model.JobID, status int, text string) {
 	r.t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return r.c.Net.Host("client").Dial(ctx, addr)
@@ -89,7 +89,7 @@ func (r *historyRig) want(app model.AppID, status int, text string) {
 	time.Sleep(2 * time.Second)
 }
 
-func (r *historyRig) server(app model.AppID) model.DriverID {
+func (r *historyRig) server(app model.JobID) model.DriverID {
 	r.t.Helper()
 	s, ok := r.c.View().UserServer(model.ServerKey(model.QualifiedName("ann", false), app))
 	if n := r.c.View().CountActiveDrivers(); !ok || n != 1 {

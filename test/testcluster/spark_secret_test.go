@@ -98,10 +98,10 @@ func TestSimSparkSecret_EndsWithItsToken(t *testing.T) {
 			t.Errorf("an open connection outlived the token by %s: %v", time.Since(revoked), err)
 		}
 		d.await(time.Second, "ApplicationRemoved")
-		if reason := awaitSparkEnd(c, app, model.AppFailed, 2*time.Second); !strings.Contains(reason, "revoked") {
+		if reason := awaitSparkEnd(c, app, model.JobFailed, 2*time.Second); !strings.Contains(reason, "revoked") {
 			t.Errorf("got reason %q, want the revocation", reason)
 		}
-		if late := c.Master(0).Access.LaunchSparkSecret(model.ExecutorRef{App: app}); late == "" || late == sharedSecret {
+		if late := c.Master(0).Access.LaunchSparkSecret(model.ExecutorRef{Job: app}); late == "" || late == sharedSecret {
 			t.Error("an executor that starts after the revocation would get the shared secret")
 		}
 		submitterSecret(t, operator, "ann")
@@ -130,7 +130,7 @@ func TestSimSparkSecret_ApplicationOutlivesExpiry(t *testing.T) {
 		d.await(20*time.Second, "MasterChanged")
 		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
 		c.Running(app, 1, 20*time.Second)
-		if got := d.owner().Access.LaunchSparkSecret(model.ExecutorRef{App: app}).Reveal(); got != secret {
+		if got := d.owner().Access.LaunchSparkSecret(model.ExecutorRef{Job: app}).Reveal(); got != secret {
 			t.Errorf("executors get the secret %q, want %q", got, secret)
 		}
 	})

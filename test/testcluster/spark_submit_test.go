@@ -108,7 +108,7 @@ func TestSimSpark_ApplicationSharesOutcomeOfItsDriver(t *testing.T) {
 			t.Fatalf("it is %s (%s) with %d cores, want it to wait for its driver without any", a.State, a.Reason, a.CoresGranted)
 		}
 		crashExecutor(t, c, id.Ref(1))
-		awaitSparkEnd(c, app, model.AppFailed, time.Second)
+		awaitSparkEnd(c, app, model.JobFailed, time.Second)
 		if a, _ := c.View().App(app); a.ExitCode != 137 {
 			t.Errorf("got exit code %d, want the driver's 137", a.ExitCode)
 		}

@@ -44,7 +44,7 @@ func sparkCluster(t *testing.T, c *testcluster.Cluster, change ...func(*masterd.
 
 // awaitSparkEnd waits until an application has the given final state and no executors, and returns
 // the reason.
-func awaitSparkEnd(c *testcluster.Cluster, app model.AppID, want model.AppState, limit time.Duration) (reason string) {
+func awaitSparkEnd(c *testcluster.Cluster, app model.JobID, want model.JobState, limit time.Duration) (reason string) {
 	c.Until("the application is "+string(want), limit, func() error {
 		if _, err := c.Leader(); err != nil {
 			return err
@@ -127,7 +127,7 @@ func TestSimSpark_FailoverKeepsExecutors(t *testing.T) {
 					t.Errorf("%d executors were started, want 4", n)
 				}
 				d.stop(app)
-				awaitSparkEnd(c, app, model.AppFinished, 15*time.Second)
+				awaitSparkEnd(c, app, model.JobFinished, 15*time.Second)
 				wantApps(t, c, 1)
 			})
 		})
@@ -151,7 +151,7 @@ func TestSimSpark_RegistrationWaitsForLeader(t *testing.T) {
 
 // The second registration is identical to the first and arrives before the first has ended.
 func TestSimSpark_SuccessiveContextsOnOnePort(t *testing.T) {
-	for unregister, want := range map[bool]model.AppState{true: model.AppFinished, false: model.AppUnknown} {
+	for unregister, want := range map[bool]model.JobState{true: model.JobFinished, false: model.JobUnknown} {
 		testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 			leader := sparkCluster(t, c)
 			first := startSparkDriver(t, c, sparktest.App{Name: "job"}, leader)
@@ -236,7 +236,7 @@ func TestSimSpark_KillWhileOwnerIsDown(t *testing.T) {
 		app := d.awaitApp(time.Second)
 		time.Sleep(2 * time.Second)
 		c.PowerOff(standby.Host)
-		if err := c.Client(leader).KillApp(t.Context(), app, "test"); err != nil {
+		if err := c.Client(leader).KillJob(t.Context(), app, "test"); err != nil {
 			t.Fatal(err)
 		}
 		d.await(5*time.Second, "ApplicationRemoved", "message", "KILLED: test")
@@ -251,7 +251,7 @@ func TestSimSpark_DeadDriverFreesExecutors(t *testing.T) {
 		app := d.awaitApp(time.Second)
 		c.Running(app, 4, 5*time.Second)
 		d.close()
-		if reason := awaitSparkEnd(c, app, model.AppFailed, time.Second); !strings.Contains(reason, "driver exited") {
+		if reason := awaitSparkEnd(c, app, model.JobFailed, time.Second); !strings.Contains(reason, "driver exited") {
 			t.Errorf("got reason %q, want the driver's exit", reason)
 		}
 	})
@@ -273,7 +273,7 @@ func TestSimSpark_DriverCrashDuringElectionIsNoSuccess(t *testing.T) {
 		if owner != leader {
 			c.RestartMaster(owner)
 		}
-		awaitSparkEnd(c, app, model.AppUnknown, 25*time.Second)
+		awaitSparkEnd(c, app, model.JobUnknown, 25*time.Second)
 		if a, _ := c.View().App(app); a.ExitCode != model.ExitUnknown {
 			t.Errorf("got exit code %d, want %d", a.ExitCode, model.ExitUnknown)
 		}
@@ -341,7 +341,7 @@ func TestSimSpark_StopsDoNotCountAgainstTasks(t *testing.T) {
 	type cluster = testcluster.Cluster
 	for name, stop := range map[string]func(context.Context, *cluster, *model.Executor) error{
 		"kill": func(ctx context.Context, c *cluster, e *model.Executor) error {
-			return c.Client().KillExecutors(ctx, api.KillExecutorsRequest{App: e.App, Executors: []model.ExecutorID{e.ID}})
+			return c.Client().KillExecutors(ctx, api.KillExecutorsRequest{App: e.Job, Executors: []model.ExecutorID{e.ID}})
 		},
 		"drain deadline": func(ctx context.Context, c *cluster, e *model.Executor) error {
 			_, err := c.Client().DrainWorkers(ctx, api.DrainRequest{

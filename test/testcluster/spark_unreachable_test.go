@@ -27,7 +27,7 @@ func TestSimSpark_UnreachableDriverFails(t *testing.T) {
 
 		time.Sleep(28 * time.Second)
 		c.Running(app, 1, time.Second)
-		if reason := awaitSparkEnd(c, app, model.AppFailed, 8*time.Second); !strings.Contains(reason, "no master could reach the driver") {
+		if reason := awaitSparkEnd(c, app, model.JobFailed, 8*time.Second); !strings.Contains(reason, "no master could reach the driver") {
 			t.Errorf("got reason %q, want an unreachable driver", reason)
 		}
 	})

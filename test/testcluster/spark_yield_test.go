@@ -41,7 +41,7 @@ const (
 // yieldingServer responds to heartbeats like ConnectServer.java.
 type yieldingServer struct {
 	id    model.DriverID
-	app   model.AppID
+	app   model.JobID
 	spark *sparkDriver
 	since time.Time
 
@@ -133,14 +133,14 @@ func (r *yieldRig) startServer(user string) model.DriverID {
 	return resp.Driver
 }
 
-func (r *yieldRig) submit(cores int) model.AppID {
+func (r *yieldRig) submit(cores int) model.JobID {
 	spec := testcluster.Sleepers("waiter", 1)
 	spec.Profile.Cores = cores
 	return r.c.Submit(spec)
 }
 
 // wantYielded checks, once all is quiet, that exactly the given servers have stopped, and name the waiter.
-func (r *yieldRig) wantYielded(waiter model.AppID, want ...int) {
+func (r *yieldRig) wantYielded(waiter model.JobID, want ...int) {
 	r.t.Helper()
 	time.Sleep(5 * time.Second)
 	var got []int
@@ -157,7 +157,7 @@ func (r *yieldRig) wantYielded(waiter model.AppID, want ...int) {
 }
 
 // wantWhy checks the explanation of every master.
-func (r *yieldRig) wantWhy(id model.AppID, text string) {
+func (r *yieldRig) wantWhy(id model.JobID, text string) {
 	r.t.Helper()
 	for _, m := range r.c.Masters() {
 		why, err := m.Parts.Views.Why(r.c.View(), api.Reader{}, string(id))

@@ -23,7 +23,7 @@ func slowToStop() []string { return []string{"lingering", "3"} }
 
 // Survivors are the workloads that must run again after any faults.
 type Survivors struct {
-	singleton               model.AppID
+	singleton               model.JobID
 	singletonDriver, driver model.DriverID // both supervised
 	firstDue                string         // of scheduledJob
 }
@@ -124,7 +124,7 @@ func (c *Cluster) CheckSurvivors(s Survivors) {
 		return err
 	})
 	c.Quiesce()
-	c.View().ActiveApps(func(a *model.App) bool {
+	c.View().ActiveApps(func(a *model.Job) bool {
 		if a.ID != s.singleton && a.Spec.Name != replacedJob && a.Spec.Completions == 0 {
 			c.Kill(a.ID)
 		}
@@ -134,7 +134,7 @@ func (c *Cluster) CheckSurvivors(s Survivors) {
 		return errors.Join(c.IsRunning(s.singleton, 1), c.driverRuns(s.singletonDriver), c.driverRuns(s.driver), c.oneVersionRuns())
 	})
 	c.Until("the due times are handled", quiesceTimeout, func() error { return c.dueTimesHandled(cl, s.firstDue) })
-	for _, id := range []model.AppID{s.singleton, s.singletonDriver.Owner()} {
+	for _, id := range []model.JobID{s.singleton, s.singletonDriver.Owner()} {
 		if n := c.PeakProcesses(id); n != 1 {
 			c.t.Errorf("singleton %s had up to %d processes, want 1", id, n)
 		}

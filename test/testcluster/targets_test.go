@@ -15,7 +15,7 @@ import (
 )
 
 // sizes waits for the wanted number of running executors per profile and returns their IDs.
-func sizes(c *testcluster.Cluster, app model.AppID, want map[int]int) map[int][]model.ExecutorID {
+func sizes(c *testcluster.Cluster, app model.JobID, want map[int]int) map[int][]model.ExecutorID {
 	var ids map[int][]model.ExecutorID
 	c.Until(fmt.Sprintf("executors by profile are %v", want), 30*time.Second, func() error {
 		ids = make(map[int][]model.ExecutorID)

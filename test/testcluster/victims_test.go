@@ -14,7 +14,7 @@ import (
 )
 
 // submitUrgent turns preemption on and submits spec to a queue of higher priority.
-func submitUrgent(t *testing.T, c *testcluster.Cluster, grace string, spec model.AppSpec) model.AppID {
+func submitUrgent(t *testing.T, c *testcluster.Cluster, grace string, spec model.JobSpec) model.JobID {
 	t.Helper()
 	err := c.Client().SetSettings(t.Context(), map[string]string{
 		model.SettingPolicy: string(model.PolicyFair), model.SettingPreemptAfter: "100ms", model.SettingPreemptGrace: grace,

@@ -22,14 +22,14 @@ const (
 )
 
 // queryWhy asks a master why an application is waiting.
-func queryWhy(cl *client.Client, app model.AppID) (api.Why, error) {
+func queryWhy(cl *client.Client, app model.JobID) (api.Why, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	return cl.Why(ctx, string(app))
 }
 
 // awaitReason waits until every master gives code as the first reason and mentions text.
-func awaitReason(c *testcluster.Cluster, limit time.Duration, app model.AppID, code api.WhyCode, text string) {
+func awaitReason(c *testcluster.Cluster, limit time.Duration, app model.JobID, code api.WhyCode, text string) {
 	for i := range c.Expect {
 		cl := c.Client(c.Master(i))
 		c.Until(fmt.Sprintf("%s of %s from master %d", code, app, i+1), limit, func() error {
@@ -46,7 +46,7 @@ func awaitReason(c *testcluster.Cluster, limit time.Duration, app model.AppID, c
 }
 
 // placedAndGone waits for a placement and then for every master to clear the wait reason.
-func placedAndGone(c *testcluster.Cluster, app model.AppID) {
+func placedAndGone(c *testcluster.Cluster, app model.JobID) {
 	cl := c.Client()
 	c.Until("a placement of "+string(app), 20*time.Second, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -77,7 +77,7 @@ func placedAndGone(c *testcluster.Cluster, app model.AppID) {
 	}
 }
 
-func sized(name string, cores int, memoryMiB int64) model.AppSpec {
+func sized(name string, cores int, memoryMiB int64) model.JobSpec {
 	spec := testcluster.Sleepers(name, 1)
 	spec.Profile = model.Profile{Cores: cores, MemoryMiB: memoryMiB}
 	return spec

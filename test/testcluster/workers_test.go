@@ -20,7 +20,7 @@ import (
 )
 
 // busy starts a cluster with six executors on three workers.
-func busy(c *testcluster.Cluster) (leader *testcluster.Master, app model.AppID, refs []model.ExecutorRef) {
+func busy(c *testcluster.Cluster) (leader *testcluster.Master, app model.JobID, refs []model.ExecutorRef) {
 	c.StartMasters(3)
 	c.StartWorkers(3)
 	leader = c.Settled(20 * time.Second)
@@ -30,7 +30,7 @@ func busy(c *testcluster.Cluster) (leader *testcluster.Master, app model.AppID, 
 }
 
 // same checks that exactly refs are running and no other process was ever started.
-func same(t *testing.T, c *testcluster.Cluster, app model.AppID, refs []model.ExecutorRef) {
+func same(t *testing.T, c *testcluster.Cluster, app model.JobID, refs []model.ExecutorRef) {
 	t.Helper()
 	if now := c.Running(app, len(refs), 15*time.Second); !slices.Equal(now, refs) {
 		t.Errorf("executors %v run, want %v", now, refs)

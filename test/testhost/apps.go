@@ -24,7 +24,7 @@ const MiB = 1 << 20
 func EndedApp(t *testing.T, w *workdir.Dir, n, executors int, now time.Time, age time.Duration) {
 	t.Helper()
 	for i := range executors {
-		dir, err := w.Create(model.ExecutorRef{App: App(n), Executor: model.ExecutorID(i)}, "")
+		dir, err := w.Create(model.ExecutorRef{Job: App(n), Executor: model.ExecutorID(i)}, "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +67,7 @@ func OwnedApp(t *testing.T, w *workdir.Dir, n, uid int) string {
 func ActiveApp(t *testing.T, w *workdir.Dir, ages ...time.Duration) {
 	t.Helper()
 	for i, age := range ages {
-		dir, err := w.Create(model.ExecutorRef{App: App(1), Executor: model.ExecutorID(i)}, "")
+		dir, err := w.Create(model.ExecutorRef{Job: App(1), Executor: model.ExecutorID(i)}, "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func ActiveApp(t *testing.T, w *workdir.Dir, ages ...time.Duration) {
 }
 
 // ExecutorDirs returns the sorted names of an application's process directories.
-func ExecutorDirs(w *workdir.Dir, app model.AppID) []string {
+func ExecutorDirs(w *workdir.Dir, app model.JobID) []string {
 	names := slices.DeleteFunc(jobfile.Names(w.Root(), string(app)), func(name string) bool { return name[0] < '0' || name[0] > '9' })
 	slices.Sort(names)
 	return names

@@ -14,11 +14,11 @@ import (
 )
 
 // App returns the ID of application n.
-func App(n int) model.AppID { return model.AppID(fmt.Sprintf("app-20261130061500-%04d", n)) }
+func App(n int) model.JobID { return model.JobID(fmt.Sprintf("app-20261130061500-%04d", n)) }
 
 // Ref returns executor n of application 1.
 func Ref(n int) model.ExecutorRef {
-	return model.ExecutorRef{App: App(1), Executor: model.ExecutorID(n)}
+	return model.ExecutorRef{Job: App(1), Executor: model.ExecutorID(n)}
 }
 
 // Sh runs a script in dir, which must succeed. It does not need root.

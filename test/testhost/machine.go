@@ -115,7 +115,7 @@ func (m Machine) Launcher() *launcher.Launcher {
 func (m Machine) Prepare(l *launcher.Launcher, owner string, app int) (*account.Account, launch.Env) {
 	m.Helper()
 	u := m.Account(l.Accounts, owner)
-	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: App(app)}}
+	o := &wire.LaunchRequest{Ref: model.ExecutorRef{Job: App(app)}}
 	o.Spec.Kind, o.Spec.Spark = model.KindSpark, &model.SparkSpec{}
 	req, err := l.Prepare(o, u, nil)
 	if err == nil {
@@ -144,7 +144,7 @@ func (m Machine) PrepareSandbox(
 ) (*wire.LaunchRequest, supervisor.StartRequest) {
 	m.Helper()
 	u := m.Account(l.Accounts, owner)
-	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: App(app)}, Owner: owner}
+	o := &wire.LaunchRequest{Ref: model.ExecutorRef{Job: App(app)}, Owner: owner}
 	o.Spec.Kind, o.Spec.Spark = model.KindSpark, &model.SparkSpec{ClassPath: classPath}
 	if err := l.Dir.CreateTemp(o.Ref.String(), u); err != nil {
 		m.Fatal(err)

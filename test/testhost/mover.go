@@ -64,7 +64,7 @@ func (m Mover) WantSetAside(dir string, cleanUp func(Mover) error) {
 		m.Fatal(err)
 	}
 	m.WantFound("own", 0)
-	if err := m.Worker.Dir.RemoveScratch(m.Request.Ref.App); err != nil { // links what is set aside on other volumes
+	if err := m.Worker.Dir.RemoveScratch(m.Request.Ref.Job); err != nil { // links what is set aside on other volumes
 		m.Fatal(err)
 	}
 	m.Sh(nil, fmt.Sprintf("find -L %s/%s -name key | grep /uid5001-", m.Worker.Dir.Path(), dirtree.ForeignDir))

@@ -111,7 +111,7 @@ func (s *State) Place(id model.DriverID) model.ExecutorRef {
 	if err := res.Err(); err != nil {
 		s.t.Fatal(err)
 	}
-	return model.ExecutorRef{App: id.Owner(), Executor: res.Executor}
+	return model.ExecutorRef{Job: id.Owner(), Executor: res.Executor}
 }
 
 // Fail reports that a process has exited with an error.
@@ -124,24 +124,24 @@ func (s *State) Fail(ref model.ExecutorRef) {
 }
 
 // FinishedSparkApp adds a terminated Spark application whose event log is in the archive.
-func (s *State) FinishedSparkApp() model.AppID {
+func (s *State) FinishedSparkApp() model.JobID {
 	s.t.Helper()
 	driver := s.Place(s.Submit(DriverSpec()))
 	eventLogDir := fmt.Sprintf("/work/%s/%s", driver, model.EventLogDir)
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: "job", User: Owner, Kind: model.KindSpark,
 		Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
-		Driver: model.DriverID(driver.App), Attempt: int(driver.Executor), DriverAddr: "driver:1",
+		Driver: model.DriverID(driver.Job), Attempt: int(driver.Executor), DriverAddr: "driver:1",
 		Spark: &model.SparkSpec{MainClass: "Backend", Identity: "one", EventLogDir: eventLogDir},
 	}
-	register := &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}
-	app := s.Commit(&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: register}}).App
+	register := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}
+	app := s.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: register}}).Job
 	s.Fail(driver)
 	return app
 }
 
 // PlaceHistoryServer places the History Server of a terminated application on Worker.
-func (s *State) PlaceHistoryServer(app model.AppID) model.ExecutorRef {
+func (s *State) PlaceHistoryServer(app model.JobID) model.ExecutorRef {
 	s.t.Helper()
 	start := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(DriverSpec()), HistoryOf: string(app)}
 	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: start}})

@@ -33,7 +33,7 @@ const (
 type Cleaner struct {
 	// AppsAwaitingArchive, if set before Run, returns the applications whose logs are not in the log archive yet.
 	// Only a full volume removes those.
-	AppsAwaitingArchive func() map[model.AppID]bool
+	AppsAwaitingArchive func() map[model.JobID]bool
 	// AwaitsArchive is like AppsAwaitingArchive for one process.
 	AwaitsArchive func(model.ExecutorRef) bool
 
@@ -42,7 +42,7 @@ type Cleaner struct {
 	python     *python.Cache
 	purger     *purge.Purger
 	log        hclog.Logger
-	finished   <-chan model.AppID // applications whose scratch directory can be removed
+	finished   <-chan model.JobID // applications whose scratch directory can be removed
 	apps       Apps
 	keep       workdir.Retention
 	report     func(workdir.PruneStats) // may be nil
@@ -58,7 +58,7 @@ type Cleaner struct {
 // Apps is the Cleaner's view of the applications on the worker. Its methods may block.
 type Apps interface {
 	// InUse reports whether an application's directory is still needed.
-	InUse(ctx context.Context, app model.AppID) bool
+	InUse(ctx context.Context, app model.JobID) bool
 	// Running reports whether an executor's directory is still needed.
 	Running(ctx context.Context, ref model.ExecutorRef) bool
 	// Processes returns the PID of each running process.
@@ -66,7 +66,7 @@ type Apps interface {
 	// StopWriter kills all processes of blamed's application, and returns those that had started.
 	StopWriter(ctx context.Context, blamed model.ExecutorRef, reason string) ([]model.ExecutorRef, error)
 	// Cleaned records that an application's scratch directory was removed.
-	Cleaned(ctx context.Context, app model.AppID)
+	Cleaned(ctx context.Context, app model.JobID)
 	// RequeueCleanups queues all outstanding cleanups again.
 	RequeueCleanups(ctx context.Context)
 }
@@ -80,7 +80,7 @@ type Config struct {
 	Purger *purge.Purger
 	Apps   Apps
 	// Finished delivers the applications whose scratch directories can be removed.
-	Finished <-chan model.AppID
+	Finished <-chan model.JobID
 	// Budget limits the bytes of the work directory. 0 means no limit.
 	Budget int64
 	// Age is how long the directories of finished applications are kept. 0 selects the default.
@@ -157,7 +157,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	}
 }
 
-func (c *Cleaner) removeScratch(ctx context.Context, app model.AppID) error {
+func (c *Cleaner) removeScratch(ctx context.Context, app model.JobID) error {
 	var err error
 	for range maxCleanupRetries {
 		if err = c.dir.RemoveScratch(app); err == nil {
@@ -172,11 +172,11 @@ func (c *Cleaner) removeScratch(ctx context.Context, app model.AppID) error {
 
 func (c *Cleaner) prune(ctx context.Context) {
 	c.lastPrune = time.Now()
-	var awaitingArchive map[model.AppID]bool
+	var awaitingArchive map[model.JobID]bool
 	if c.AppsAwaitingArchive != nil {
 		awaitingArchive = c.AppsAwaitingArchive()
 	}
-	inUse := func(app model.AppID) bool { return awaitingArchive[app] || c.apps.InUse(ctx, app) }
+	inUse := func(app model.JobID) bool { return awaitingArchive[app] || c.apps.InUse(ctx, app) }
 	needed := func(ref model.ExecutorRef) bool {
 		if c.apps.Running(ctx, ref) {
 			return true
@@ -231,5 +231,5 @@ func (c *Cleaner) pythonBuilder(entry string) *writer {
 		return nil
 	}
 	oldest := refs[0]
-	return &writer{dir: string(oldest.App), app: oldest.App, running: map[model.ExecutorRef]int64{oldest: 0}}
+	return &writer{dir: string(oldest.Job), app: oldest.Job, running: map[model.ExecutorRef]int64{oldest: 0}}
 }

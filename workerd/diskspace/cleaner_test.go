@@ -32,7 +32,7 @@ func newTestCleaner(w *workdir.Dir, apps Apps) *Cleaner {
 
 type idleApps struct{ Apps }
 
-func (idleApps) InUse(context.Context, model.AppID) bool { return false }
+func (idleApps) InUse(context.Context, model.JobID) bool { return false }
 
 func (idleApps) Running(_ context.Context, ref model.ExecutorRef) bool { return ref.Executor == 0 }
 
@@ -43,7 +43,7 @@ func TestPrune_KeepsUnarchivedLogs(t *testing.T) {
 	}
 	c := newTestCleaner(w, idleApps{})
 	c.keep.Budget = 1
-	c.AppsAwaitingArchive = func() map[model.AppID]bool { return map[model.AppID]bool{testhost.App(1): true} }
+	c.AppsAwaitingArchive = func() map[model.JobID]bool { return map[model.JobID]bool{testhost.App(1): true} }
 	c.prune(t.Context())
 	if diff := cmp.Diff([]string{string(testhost.App(1))}, testhost.Entries(t, w.Path())); diff != "" {
 		t.Errorf("directories (-want +got):\n%s", diff)
@@ -55,10 +55,10 @@ func TestPrune_ExpiresTerminatedProcessesOfActiveApplication(t *testing.T) {
 	const running, expired, recent, failed, unarchived, justExited = 0, 1, 2, 3, 4, 5
 	w := testhost.WorkDir(t)
 	testhost.ActiveApp(t, w, old, old, workdir.MaxKeptAge-time.Hour, old, old, old)
-	if err := w.RecordFailure(model.ExecutorRef{App: testhost.App(1), Executor: failed}); err != nil {
+	if err := w.RecordFailure(model.ExecutorRef{Job: testhost.App(1), Executor: failed}); err != nil {
 		t.Fatal(err)
 	}
-	w.RecordExit(model.ExecutorRef{App: testhost.App(1), Executor: justExited})
+	w.RecordExit(model.ExecutorRef{Job: testhost.App(1), Executor: justExited})
 	c := newTestCleaner(w, idleApps{})
 	c.AwaitsArchive = func(ref model.ExecutorRef) bool { return ref.Executor == unarchived }
 	c.prune(t.Context())
@@ -73,12 +73,12 @@ func TestUserTemp_FullVolume(t *testing.T) {
 	testtier.Real(t)
 	for name, c := range map[string]struct {
 		before, fill, check string
-		want                []model.AppID
+		want                []model.JobID
 	}{
-		"writer":     {"", "mkdir -m 0 $ann/mounted; w 96 $ann/f", "test -d $ann/mounted -a ! -e $ann/f", []model.AppID{testhost.App(1)}},
+		"writer":     {"", "mkdir -m 0 $ann/mounted; w 96 $ann/f", "test -d $ann/mounted -a ! -e $ann/f", []model.JobID{testhost.App(1)}},
 		"idle owner": {"w 90 $bob/stdout; echo >$carol/f", "w 6 $ann/f", "test -d $bob -a ! -e $bob/stdout -a -s $ann/f -a -s $carol/f", nil},
 	} {
-		w, ref := testhost.SmallWorkDir(t), model.ExecutorRef{App: testhost.App(1)}
+		w, ref := testhost.SmallWorkDir(t), model.ExecutorRef{Job: testhost.App(1)}
 		prelude := `w() { head -c ${1}00K /dev/zero >>$2; }; `
 		for owner, uid := range map[string]int{"ann": 5001, "bob": 5002, "carol": 5003} {
 			user := &account.Account{UID: uid}
@@ -113,23 +113,23 @@ func TestUserTemp_FullVolume(t *testing.T) {
 	}
 }
 
-func (j *fakeJobs) InUse(context.Context, model.AppID) bool { return true }
+func (j *fakeJobs) InUse(context.Context, model.JobID) bool { return true }
 
 func TestCleaner_StopsPythonBuildThatFillsVolume(t *testing.T) {
 	testtier.Real(t)
 	for _, dir := range []string{"a/files", "a/tmp", "a.cache/files"} {
-		w, neighbor := testhost.SmallWorkDir(t), model.ExecutorRef{App: testhost.App(1)}
+		w, neighbor := testhost.SmallWorkDir(t), model.ExecutorRef{Job: testhost.App(1)}
 		if _, err := w.Create(neighbor, "ann"); err != nil {
 			t.Fatal(err)
 		}
 		jobs := &fakeJobs{running: map[model.ExecutorRef]int{neighbor: -1}}
 		cleaner := newTestCleaner(w, jobs)
-		cleaner.python.Hold(model.ExecutorRef{App: testhost.App(2)}, "python-envs/a", "python-envs/a.cache")
+		cleaner.python.Hold(model.ExecutorRef{Job: testhost.App(2)}, "python-envs/a", "python-envs/a.cache")
 		for _, script := range []string{"mkdir -p python-envs/a/files $d", "head -c 9600K /dev/zero >$d/f"} {
 			testhost.Sh(t, w.Path(), "d=python-envs/"+dir+"; "+script)
 			cleaner.checkVolumes(t.Context(), false)
 		}
-		if !slices.Equal(jobs.stopped, []model.AppID{testhost.App(2)}) {
+		if !slices.Equal(jobs.stopped, []model.JobID{testhost.App(2)}) {
 			t.Errorf("%s: stopped %v, want %s", dir, jobs.stopped, testhost.App(2))
 		}
 	}
@@ -137,7 +137,7 @@ func TestCleaner_StopsPythonBuildThatFillsVolume(t *testing.T) {
 
 func TestCleaner_SetsForeignDirectoryAside(t *testing.T) {
 	testhost.NewMover(t, 5001).WantSetAside("$cwd", func(m testhost.Mover) error {
-		w, app := m.Worker.Dir, m.Request.Ref.App
+		w, app := m.Worker.Dir, m.Request.Ref.Job
 		keepNothing := func(string, *unix.Stat_t) bool { return false }
 		x := &writer{dir: string(app), app: app}
 		return newTestCleaner(w, idleApps{}).empty(&gauge{roots: []string{w.Path()}}, x, keepNothing)

@@ -23,7 +23,7 @@ func TestReclaim_RemovesFilesBeforeLogs(t *testing.T) {
 	w, now := testhost.WorkDir(t), time.Now()
 	testhost.EndedApp(t, w, 1, 3, now, time.Hour)
 	app := filepath.Join(w.Path(), string(testhost.App(1)))
-	failed := model.ExecutorRef{App: testhost.App(1), Executor: 1}
+	failed := model.ExecutorRef{Job: testhost.App(1), Executor: 1}
 	if err := errors.Join(w.RecordFailure(failed), syscall.Mkfifo(app+"/7", 0o600), os.Chmod(app+"/0", 0)); err != nil {
 		t.Fatal(err)
 	}

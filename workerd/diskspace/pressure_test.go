@@ -83,7 +83,7 @@ func TestCleaner_HomeWithoutAJobShieldsNobody(t *testing.T) {
 type fakeJobs struct {
 	Apps
 	running map[model.ExecutorRef]int
-	stopped []model.AppID
+	stopped []model.JobID
 }
 
 func (j *fakeJobs) Processes(context.Context) map[model.ExecutorRef]int { return j.running }
@@ -92,7 +92,7 @@ func (j *fakeJobs) Running(_ context.Context, ref model.ExecutorRef) bool { retu
 
 func (j *fakeJobs) StopWriter(_ context.Context, ref model.ExecutorRef, _ string) ([]model.ExecutorRef, error) {
 	delete(j.running, ref)
-	j.stopped = append(j.stopped, ref.App)
+	j.stopped = append(j.stopped, ref.Job)
 	return nil, nil
 }
 
@@ -113,7 +113,7 @@ func TestCleaner_StopsUserWhoSitsOnVolume(t *testing.T) {
 			prelude := `w() { head -c ${1}00K /dev/zero >>$2; }
 				tick() { : >tick; until : >tock; find tock -newer tick | grep -q .; do :; done; }; ` // file times are coarse
 			for n, owner := range []string{"ann", "bob"} {
-				ref, user := model.ExecutorRef{App: testhost.App(n + 1)}, &account.Account{UID: 5001 + n}
+				ref, user := model.ExecutorRef{Job: testhost.App(n + 1)}, &account.Account{UID: 5001 + n}
 				dir, createErr := w.Create(ref, owner)
 				tempErr := w.CreateTemp(ref.String(), user)
 				temps, err := usertmp.New(w).Use(ref.String(), owner, user)
@@ -128,7 +128,7 @@ func TestCleaner_StopsUserWhoSitsOnVolume(t *testing.T) {
 				testhost.Sh(t, w.Path(), prelude+script)
 				cleaner.checkVolumes(t.Context(), false)
 			}
-			if diff := cmp.Diff([]model.AppID{testhost.App(2)}, jobs.stopped); diff != "" {
+			if diff := cmp.Diff([]model.JobID{testhost.App(2)}, jobs.stopped); diff != "" {
 				t.Errorf("stopped (-want +got):\n%s", diff)
 			}
 		})
@@ -140,7 +140,7 @@ func TestCleaner_StopsAllUsersOfATmpBeforeEmptyingIt(t *testing.T) {
 	w, jobs := testhost.SmallWorkDir(t), &fakeJobs{running: map[model.ExecutorRef]int{}}
 	run := func(script string) { testhost.Sh(t, w.Path(), script) }
 	for n, owner := range []string{"bob", "bob", "ann"} {
-		ref, user := model.ExecutorRef{App: testhost.App(n + 1)}, &account.Account{UID: 5001 + n/2}
+		ref, user := model.ExecutorRef{Job: testhost.App(n + 1)}, &account.Account{UID: 5001 + n/2}
 		dir, createErr := w.Create(ref, owner)
 		tempErr := w.CreateTemp(ref.String(), user)
 		temps, err := usertmp.New(w).Use(ref.String(), owner, user)
@@ -157,7 +157,7 @@ func TestCleaner_StopsAllUsersOfATmpBeforeEmptyingIt(t *testing.T) {
 	cleaner.checkVolumes(t.Context(), false)
 	run("head -c 900K /dev/zero >" + string(testhost.App(3)) + "/0/f")
 	cleaner.checkVolumes(t.Context(), false)
-	if diff := cmp.Diff([]model.AppID{testhost.App(2), testhost.App(1)}, jobs.stopped); diff != "" {
+	if diff := cmp.Diff([]model.JobID{testhost.App(2), testhost.App(1)}, jobs.stopped); diff != "" {
 		t.Errorf("stopped (-want +got):\n%s", diff)
 	}
 }
@@ -167,18 +167,18 @@ func TestCleaner_FullVolume(t *testing.T) {
 	testtier.Real(t)
 	for name, c := range map[string]struct {
 		old, before, fill, check string
-		want                     []model.AppID
+		want                     []model.JobID
 	}{
-		"idle home":          {"w 70 $other/f", "", "w 26 $j2/f", "test -s $other/f", []model.AppID{testhost.App(2)}},
-		"large active home":  {"w 70 $other/f", "", "w 6 $other/g; w 20 $j2/f", "test -s $other/g", []model.AppID{testhost.App(2)}},
+		"idle home":          {"w 70 $other/f", "", "w 26 $j2/f", "test -s $other/f", []model.JobID{testhost.App(2)}},
+		"large active home":  {"w 70 $other/f", "", "w 6 $other/g; w 20 $j2/f", "test -s $other/g", []model.JobID{testhost.App(2)}},
 		"home without a job": {"", "", "w 96 $other/f", "test -s $other/f", nil},
 		"old files in a home": {
-			"w 70 $own/f; mkdir $own/d", "", "w 1 $own/f; w 25 $own/d/new", "test -s $own/f -a -d $own/d -a ! -e $own/d/new", []model.AppID{testhost.App(5)},
+			"w 70 $own/f; mkdir $own/d", "", "w 1 $own/f; w 25 $own/d/new", "test -s $own/f -a -d $own/d -a ! -e $own/d/new", []model.JobID{testhost.App(5)},
 		},
-		"appender to a home":   {"w 1 $own/f", "", "w 95 $own/f", "test -s $own/f", []model.AppID{testhost.App(5)}},
-		"many small jobs":      {"", "w 20 $j1/f", "w 18 $j1/f; w 14 $j2/f; w 16 $j3/f; w 14 $j4/f; w 14 $j5/f", "test -s $j1/f", []model.AppID{testhost.App(3)}},
+		"appender to a home":   {"w 1 $own/f", "", "w 95 $own/f", "test -s $own/f", []model.JobID{testhost.App(5)}},
+		"many small jobs":      {"", "w 20 $j1/f", "w 18 $j1/f; w 14 $j2/f; w 16 $j3/f; w 14 $j4/f; w 14 $j5/f", "test -s $j1/f", []model.JobID{testhost.App(3)}},
 		"outside writer":       {"", "w 70 $j1/f", "w 1 $j1/f; w 25 outside", "test -s $j1/f", nil},
-		"hog with an old file": {"", "w 70 $j1/f", "w 26 $j1/f", "test ! -e $j1/f", []model.AppID{testhost.App(1)}},
+		"hog with an old file": {"", "w 70 $j1/f", "w 26 $j1/f", "test ! -e $j1/f", []model.JobID{testhost.App(1)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -188,7 +188,7 @@ func TestCleaner_FullVolume(t *testing.T) {
 			run("mkdir -p $own $other; " + c.old)
 			for n, user := range []string{"ann", "bob", "bob", "bob", "bob"} {
 				run(`: >tick; until : >tock; find tock -newer tick | grep -q .; do :; done`) // file times are coarse
-				ref := model.ExecutorRef{App: testhost.App(n + 1)}
+				ref := model.ExecutorRef{Job: testhost.App(n + 1)}
 				dir, err := w.Create(ref, user)
 				if err != nil {
 					t.Fatal(err)
@@ -214,7 +214,7 @@ type runbookWorker struct {
 	dir     *workdir.Dir
 	jobs    *fakeJobs
 	cleaner *Cleaner
-	names   map[model.AppID]string
+	names   map[model.JobID]string
 	prelude string
 }
 
@@ -222,7 +222,7 @@ func newRunbookWorker(t *testing.T) *runbookWorker {
 	t.Helper()
 	w, jobs := testhost.SmallWorkDir(t), &fakeJobs{running: map[model.ExecutorRef]int{}}
 	return &runbookWorker{
-		T: t, dir: w, jobs: jobs, names: map[model.AppID]string{},
+		T: t, dir: w, jobs: jobs, names: map[model.JobID]string{},
 		cleaner: newTestCleaner(w, jobs),
 		prelude: `w() { head -c ${1}00K /dev/zero >>$2; }; home=homes/5002/home; [ -d $home ] || mkdir -p $home; `,
 	}
@@ -240,20 +240,20 @@ func (r *runbookWorker) start(name string) {
 	r.sh(`: >tick; until : >tock; find tock -newer tick | grep -q .; do :; done`) // file times are coarse
 	owner := name[:3]
 	user := &account.Account{UID: map[string]int{"ann": 5001, "bob": 5002, "eve": 5003}[owner]}
-	ref := model.ExecutorRef{App: testhost.App(len(r.names) + 1)}
+	ref := model.ExecutorRef{Job: testhost.App(len(r.names) + 1)}
 	dir, createErr := r.dir.Create(ref, owner)
 	tempErr := r.dir.CreateTemp(ref.String(), user)
 	temps, err := r.cleaner.temps.Use(ref.String(), owner, user)
 	if err := errors.Join(createErr, tempErr, err, user.Give(dir)); err != nil {
 		r.Fatal(err)
 	}
-	r.jobs.running[ref], r.names[ref.App] = -1, name
+	r.jobs.running[ref], r.names[ref.Job] = -1, name
 	r.prelude += fmt.Sprintf("%s=%s tmp=%s/tmp; ", name, dir, temps)
 }
 
 func (r *runbookWorker) finish(name string) {
 	r.Helper()
-	maps.DeleteFunc(r.jobs.running, func(ref model.ExecutorRef, _ int) bool { return r.names[ref.App] == name })
+	maps.DeleteFunc(r.jobs.running, func(ref model.ExecutorRef, _ int) bool { return r.names[ref.Job] == name })
 	r.sh("rmdir $" + name + "/../" + workdir.ScratchDir)
 }
 
@@ -353,18 +353,18 @@ func TestGauge_AppThatFilledIsNewestThatWroteEnough(t *testing.T) {
 	if err := os.WriteFile(os.DevNull, make([]byte, size), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	job := func(name model.AppID, minute int, pids ...int) *writer {
+	job := func(name model.JobID, minute int, pids ...int) *writer {
 		x := &writer{dir: string(name), app: name, changed: 1, pids: pids}
 		x.started = time.Date(2026, 1, 1, 9, minute, 0, 0, time.UTC)
 		if len(pids) > 0 {
-			x.running = map[model.ExecutorRef]int64{{App: name}: 0}
+			x.running = map[model.ExecutorRef]int64{{Job: name}: 0}
 		}
 		return x
 	}
 	for name, c := range map[string]struct {
 		inodes bool
 		b      *writer
-		want   model.AppID
+		want   model.JobID
 	}{
 		"B has written it":  {b: job("B", 10, os.Getpid()), want: "B"},
 		"B has just exited": {b: job("B", 10), want: "B"},

@@ -139,7 +139,7 @@ func (m *Meter) Processes(ctx context.Context, running []model.ExecutorRef) (map
 }
 
 func sharedBy(ref model.ExecutorRef) model.ExecutorRef {
-	return model.ExecutorRef{App: ref.App, Executor: sharedFiles}
+	return model.ExecutorRef{Job: ref.Job, Executor: sharedFiles}
 }
 
 // startRound forgets all but the given owners, and starts to walk the files of those that are due. It returns a channel
@@ -181,7 +181,7 @@ func (m *Meter) walkAll(ctx context.Context, owners []model.ExecutorRef) {
 		bytes, took, err := m.walk(ctx, owner)
 		busy += took
 		if err != nil {
-			err = fmt.Errorf("list the files of %s: %w", owner.App, err)
+			err = fmt.Errorf("list the files of %s: %w", owner.Job, err)
 		}
 		m.mu.Lock()
 		m.sizes[owner] = size{bytes: bytes, known: err == nil, err: err, next: time.Now().Add(ownerPause * took)}
@@ -232,9 +232,9 @@ func (m *Meter) eachTree(owner model.ExecutorRef, visit func(root dirtree.Root, 
 		temp := workdir.LaunchOf(owner.String()).TempDir()
 		return cmp.Or(visit(m.dir.Root(), owner.String()), visit(m.dir.Root(), temp))
 	}
-	first := visit(m.dir.Root(), filepath.Join(string(owner.App), workdir.ScratchDir))
+	first := visit(m.dir.Root(), filepath.Join(string(owner.Job), workdir.ScratchDir))
 	visitScratch := func(root dirtree.Root) error { return visit(root, workdir.ScratchDir) }
-	for _, dir := range m.dir.LinkedDirs(owner.App) {
+	for _, dir := range m.dir.LinkedDirs(owner.Job) {
 		err := m.dir.InAppDir(dir, visitScratch)
 		if err == nil {
 			_, err = os.Lstat(dir) // InAppDir treats an unreadable directory as missing

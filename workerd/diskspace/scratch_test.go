@@ -46,7 +46,7 @@ func TestMeter_CountsSharedDirectoriesOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		a, b := model.ExecutorRef{App: meteredApp}, model.ExecutorRef{App: meteredApp, Executor: 1}
+		a, b := model.ExecutorRef{Job: meteredApp}, model.ExecutorRef{Job: meteredApp, Executor: 1}
 		write(filepath.Join(m.dir.Path(), a.String()), 1)
 		write(m.dir.TempPath(a.String(), nil), 1)
 		write(m.dir.Scratch(meteredApp), 2)
@@ -79,7 +79,7 @@ func TestMeter_CountsSharedDirectoriesOnce(t *testing.T) {
 func TestMeter_WalksLargeDirectoryRarely(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		m := newTestMeter(t, "")
-		large, small := model.ExecutorRef{App: meteredApp}, model.ExecutorRef{App: meteredApp, Executor: 1}
+		large, small := model.ExecutorRef{Job: meteredApp}, model.ExecutorRef{Job: meteredApp, Executor: 1}
 		var largeWalks, smallWalks atomic.Int64
 		m.visit = func(ctx context.Context, _ dirtree.Root, name string, visit func(*unix.Stat_t)) error {
 			switch name {
@@ -117,7 +117,7 @@ func TestMeter_ReportsHungVolumeAndRecovers(t *testing.T) {
 			visit(&unix.Stat_t{})
 			return nil
 		}
-		running := []model.ExecutorRef{{App: meteredApp}}
+		running := []model.ExecutorRef{{Job: meteredApp}}
 		if got, err := m.Processes(t.Context(), running); len(got) > 0 || err != nil {
 			t.Errorf("at first: got %v and the error %v, want neither", got, err)
 		}
@@ -136,7 +136,7 @@ func TestMeter_ReportsHungVolumeAndRecovers(t *testing.T) {
 func TestMeter_HugeDirectorySparesOthers(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		m := newTestMeter(t, "")
-		huge, late := model.ExecutorRef{App: meteredApp}, model.ExecutorRef{App: meteredApp, Executor: 1}
+		huge, late := model.ExecutorRef{Job: meteredApp}, model.ExecutorRef{Job: meteredApp, Executor: 1}
 		var lateWalks atomic.Int64
 		m.visit = func(ctx context.Context, _ dirtree.Root, name string, visit func(*unix.Stat_t)) error {
 			if name == late.String() {
@@ -166,7 +166,7 @@ func TestMeter_HugeDirectorySparesOthers(t *testing.T) {
 func TestMeter_FailedWalkIsNotMeasured(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		m := newTestMeter(t, "")
-		running := []model.ExecutorRef{{App: meteredApp}}
+		running := []model.ExecutorRef{{Job: meteredApp}}
 		// Unlike a lack of permission, a file in place of a directory also stops root.
 		if err := os.WriteFile(filepath.Join(m.dir.Path(), meteredApp), nil, 0o600); err != nil {
 			t.Fatal(err)

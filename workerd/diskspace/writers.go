@@ -43,7 +43,7 @@ const (
 // can write to: a home, a /tmp or /var/tmp, or a Python environment or cache.
 type writer struct {
 	dir     string      // relative to the work directory
-	app     model.AppID // empty for a user's directory
+	app     model.JobID // empty for a user's directory
 	uid     int
 	user    string // the authenticated owner, or else the UID
 	held    int64
@@ -78,12 +78,12 @@ func (x *writer) add(g *gauge, st *unix.Stat_t) {
 // writers lists all applications and users' directories, and measures what each holds on g's volume. It walks all
 // of their files, which is slow. running has the PID of each running process.
 func (c *Cleaner) writers(ctx context.Context, g *gauge, running map[model.ExecutorRef]int) (list []*writer) {
-	byApp := map[model.AppID]*writer{}
+	byApp := map[model.JobID]*writer{}
 	users := map[int]string{} // by UID
 	apps, _ := c.dir.Apps()   // the disk check reports errors
 	for _, a := range apps {
 		x := &writer{
-			dir: a.Name, app: model.AppID(a.Name), uid: c.dir.UIDOf(a.Name),
+			dir: a.Name, app: model.JobID(a.Name), uid: c.dir.UIDOf(a.Name),
 			finished: !c.dir.Complete(a.Name), started: a.Used,
 		}
 		if info, err := c.dir.Root().Lstat(filepath.Join(a.Name, workdir.MarkerFile)); err == nil {
@@ -99,7 +99,7 @@ func (c *Cleaner) writers(ctx context.Context, g *gauge, running map[model.Execu
 	// A deleted file takes up space for as long as a process holds it open, and no walk finds it.
 	families := proc.Families(slices.Collect(maps.Values(running)), limits.GroupFinder())
 	for ref, pid := range running {
-		if x := byApp[ref.App]; x != nil {
+		if x := byApp[ref.Job]; x != nil {
 			before := x.held
 			for _, st := range proc.DeletedFiles(families[pid], g.device) {
 				x.add(g, &st)
@@ -304,7 +304,7 @@ func (g *gauge) recordCleared(x *writer, rest int64) {
 // stop kills all processes of an application, because they share its scratch directories, and waits for up to
 // killWait for them to exit. Only the process that holds the most counts as failed.
 func (c *Cleaner) stop(ctx context.Context, app *writer, reason string) error {
-	blamed := model.ExecutorRef{App: app.app, Executor: -1} // names no process, in case all have exited
+	blamed := model.ExecutorRef{Job: app.app, Executor: -1} // names no process, in case all have exited
 	most := int64(-1)
 	for ref, held := range app.running {
 		if held > most {

@@ -57,7 +57,7 @@ func stagedCopy(lr *wire.LaunchRequest, x model.Artifact) (path string, mode fs.
 	if x.Executable {
 		mode |= 0o100
 	}
-	return filepath.Join(string(lr.Ref.App), workdir.StagedDir, workdir.ShortName(x.SHA256+x.Name)), mode, shared
+	return filepath.Join(string(lr.Ref.Job), workdir.StagedDir, workdir.ShortName(x.SHA256+x.Name)), mode, shared
 }
 
 // StageArtifact copies x from the file cached into the application's directory, unless an intact copy
@@ -81,7 +81,7 @@ func (s *Stager) StageArtifact(ctx context.Context, lr *wire.LaunchRequest, x mo
 	if intact {
 		return nil
 	}
-	if err := s.dir.CreateApp(string(lr.Ref.App), lr.Owner); err != nil {
+	if err := s.dir.CreateApp(string(lr.Ref.Job), lr.Owner); err != nil {
 		return err
 	}
 	defer func() { _ = root.Remove(part) }() // otherwise it goes with the application

@@ -85,7 +85,7 @@ func TestPlaceArtifacts_ChangeReachesNoOtherJobOrLaterIndex(t *testing.T) {
 	s := launcher.NewStager(l.Dir)
 	ann, bob := m.Account(l.Accounts, "ann"), m.Account(l.Accounts, "bob")
 	index := func(app int, id model.ExecutorID) string {
-		o := withArtifacts(model.ExecutorRef{App: testhost.App(app), Executor: id}, model.KindService, model.Artifact{Name: "data"})
+		o := withArtifacts(model.ExecutorRef{Job: testhost.App(app), Executor: id}, model.KindService, model.Artifact{Name: "data"})
 		dir, err := place(t.Context(), l, s, ann, o, from)
 		if err != nil {
 			t.Fatal(err)

@@ -53,11 +53,11 @@ func RemoveBlocks(w *workdir.Dir, id workdir.LaunchID) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if r := new(blocksRecord); err == nil && statefile.Unmarshal(data, r) == nil && workdir.CheckApp(r.Ref.App) == nil {
+	if r := new(blocksRecord); err == nil && statefile.Unmarshal(data, r) == nil && workdir.CheckApp(r.Ref.Job) == nil {
 		blocks := filepath.Join(workdir.ScratchDir, blocksDir(r.Ref))
 		// The root is the work directory, so that a foreign directory is set aside where pruning does not reach it.
-		err = r.remove(w.Root(), filepath.Join(string(r.Ref.App), blocks))
-		for _, dir := range w.LinkedDirs(r.Ref.App) {
+		err = r.remove(w.Root(), filepath.Join(string(r.Ref.Job), blocks))
+		for _, dir := range w.LinkedDirs(r.Ref.Job) {
 			err = errors.Join(err, w.InAppDir(dir, func(root dirtree.Root) error { return r.remove(root, blocks) }))
 		}
 	}

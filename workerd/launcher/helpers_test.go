@@ -12,10 +12,10 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-const app1 = model.AppID("app-20261130061500-0001")
+const app1 = model.JobID("app-20261130061500-0001")
 
 func ref(n int) model.ExecutorRef {
-	return model.ExecutorRef{App: app1, Executor: model.ExecutorID(n)}
+	return model.ExecutorRef{Job: app1, Executor: model.ExecutorID(n)}
 }
 
 func testWorkDir(t *testing.T) *workdir.Dir {

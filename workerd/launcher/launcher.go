@@ -85,7 +85,7 @@ type command struct {
 // preamble returns the first lines of stderr.
 func (c command) preamble(lr *wire.LaunchRequest) string {
 	var shown []string
-	if lr.Spec.Kind == model.KindJob {
+	if lr.Spec.Kind == model.KindBatch {
 		shown = []string{model.EnvJobIndex + "=" + strconv.Itoa(lr.Index)}
 	}
 	lines := []string{header(c.argv, shown...)}
@@ -115,7 +115,7 @@ func (l *Launcher) command(lr *wire.LaunchRequest, user *account.Account, dir st
 // Account returns the account for lr; see account.Accounts.ForApp.
 func (l *Launcher) Account(ctx context.Context, lr *wire.LaunchRequest) (*account.Account, error) {
 	return l.Accounts.ForApp(ctx, lr.Owner, func() int {
-		scratch, err := l.Dir.Root().Lstat(filepath.Join(string(lr.Ref.App), workdir.ScratchDir))
+		scratch, err := l.Dir.Root().Lstat(filepath.Join(string(lr.Ref.Job), workdir.ScratchDir))
 		if err != nil {
 			return -1
 		}
@@ -196,7 +196,7 @@ func (l *Launcher) Assign(lr *wire.LaunchRequest, user *account.Account, req *su
 	}
 	err := errors.Join(
 		l.Accounts.Provision(user),
-		user.MkdirPrivate(l.Dir.Scratch(lr.Ref.App), l.shuffleAccountFor(lr)),
+		user.MkdirPrivate(l.Dir.Scratch(lr.Ref.Job), l.shuffleAccountFor(lr)),
 		user.Give(filepath.Dir(req.Stdout)),
 	)
 	if err != nil {
@@ -242,13 +242,13 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 	}
 	env[supervisor.EnvWorkerID] = string(l.Worker)
 	if lr.Spec.Kind == model.KindDriver {
-		env[supervisor.EnvDriverID] = string(lr.Ref.App)
+		env[supervisor.EnvDriverID] = string(lr.Ref.Job)
 		env[supervisor.EnvDriverAttempt] = strconv.Itoa(int(lr.Ref.Executor))
 		if l.Advertise != "" {
 			env[config.EnvDriverBind], env[config.EnvDriverAdvertise] = l.Bind, l.Advertise
 		}
 	} else {
-		env[supervisor.EnvAppID] = string(lr.Ref.App)
+		env[supervisor.EnvAppID] = string(lr.Ref.Job)
 		env[supervisor.EnvExecutorID] = strconv.Itoa(int(lr.Ref.Executor))
 	}
 	setJobVariables(env, lr)
@@ -258,7 +258,7 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 	env[EnvCores] = strconv.Itoa(lr.Cores)
 	env[EnvMemoryMiB] = strconv.FormatInt(lr.MemoryMiB, 10)
 	env[EnvMasters] = strings.Join(masters, ",")
-	env[EnvLocalDirs] = l.Dir.Scratch(lr.Ref.App)
+	env[EnvLocalDirs] = l.Dir.Scratch(lr.Ref.Job)
 	if lr.Spec.KillGraceMs > 0 {
 		env[EnvKillGraceMs] = strconv.FormatInt(lr.Spec.KillGraceMs, 10)
 	}
@@ -294,7 +294,7 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 // setJobVariables tells the executor of a job its index, and the member of a gang its peers.
 func setJobVariables(env map[string]string, lr *wire.LaunchRequest) {
 	index, count := strconv.Itoa(lr.Index), strconv.Itoa(lr.Spec.Completions)
-	if lr.Spec.Kind == model.KindJob {
+	if lr.Spec.Kind == model.KindBatch {
 		env[model.EnvJobIndex], env[model.EnvJobCount] = index, count
 	}
 	if g := lr.Spec.Gang; g != nil && len(g.Hosts) > 0 {

@@ -75,7 +75,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 
 func TestLauncher_JobVariables(t *testing.T) {
 	o := &wire.LaunchRequest{Index: 1, Spec: wire.LaunchSpec{
-		Kind: model.KindJob, Completions: 2, Gang: &wire.Gang{Attempt: 3, Hosts: []string{"a", "b"}, Port: 9},
+		Kind: model.KindBatch, Completions: 2, Gang: &wire.Gang{Attempt: 3, Hosts: []string{"a", "b"}, Port: 9},
 	}}
 	want := map[string]string{
 		"HEARTH_GANG_RANK": "1", "HEARTH_GANG_SIZE": "2", "HEARTH_GANG_HOSTS": "a,b", "HEARTH_GANG_ADDR": "a",
@@ -172,19 +172,19 @@ func TestLauncher_DriverResources(t *testing.T) {
 func TestLauncher_RejectsInvalidRequests(t *testing.T) {
 	w := testWorkDir(t)
 	l := &Launcher{Dir: w}
-	foreign := model.AppID("app-20261130061500-0002")
+	foreign := model.JobID("app-20261130061500-0002")
 	if err := os.MkdirAll(filepath.Join(w.Path(), string(foreign), "precious"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for name, o := range map[string]*wire.LaunchRequest{
-		"path traversal in the ID":        {Ref: model.ExecutorRef{App: "../etc"}},
+		"path traversal in the ID":        {Ref: model.ExecutorRef{Job: "../etc"}},
 		"a negative executor":             {Ref: ref(-1)},
 		"no command":                      {Ref: ref(1)},
 		"a file outside the directory":    {Ref: ref(2), Spec: wire.LaunchSpec{ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: "../x"}}}}},
 		"a file named like the output":    {Ref: ref(3), Spec: wire.LaunchSpec{ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: "stdout"}}}}},
 		"a file in place of the secret":   {Ref: ref(4), Secret: "s", Spec: wire.LaunchSpec{ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: secretFile}}}}},
-		"a foreign directory":             {Ref: model.ExecutorRef{App: foreign}},
-		"an application id with a suffix": {Ref: model.ExecutorRef{App: app1 + "/.."}},
+		"a foreign directory":             {Ref: model.ExecutorRef{Job: foreign}},
+		"an application id with a suffix": {Ref: model.ExecutorRef{Job: app1 + "/.."}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "no command" {
@@ -282,7 +282,7 @@ func TestWriteResources_SparkFormat(t *testing.T) {
 
 func TestCommand_EnforceMemorySetsHardLimit(t *testing.T) {
 	o := &wire.LaunchRequest{MemoryMiB: 512}
-	o.Spec.Kind, o.Spec.Command.Argv, o.Spec.EnforceMemory = model.KindJob, []string{"true"}, true
+	o.Spec.Kind, o.Spec.Command.Argv, o.Spec.EnforceMemory = model.KindBatch, []string{"true"}, true
 	if c, err := new(Launcher).command(o, nil, ""); err != nil || c.limitMiB != 512 {
 		t.Errorf("got a limit of %d MiB (%v), want 512", c.limitMiB, err)
 	}
@@ -290,7 +290,7 @@ func TestCommand_EnforceMemorySetsHardLimit(t *testing.T) {
 
 func TestStagedCopy_IsSharedOnlyInAnArray(t *testing.T) {
 	for completions, want := range map[int]bool{1: false, 2: true} {
-		o := &wire.LaunchRequest{Ref: ref(0), Spec: wire.LaunchSpec{Kind: model.KindJob, Completions: completions}}
+		o := &wire.LaunchRequest{Ref: ref(0), Spec: wire.LaunchSpec{Kind: model.KindBatch, Completions: completions}}
 		if _, _, got := stagedCopy(o, model.Artifact{}); got != want {
 			t.Errorf("%d completions: shared = %v, want %v", completions, got, want)
 		}

@@ -59,7 +59,7 @@ func TestDir_RootIgnoresWhatJobsPlant(t *testing.T) {
 	l := m.Launcher()
 	ann, hers := m.Prepare(l, "ann", 1)
 	bob, his := m.Prepare(l, "bob", 2)
-	annRef, bobRef := model.ExecutorRef{App: testhost.App(1)}, model.ExecutorRef{App: testhost.App(2)}
+	annRef, bobRef := model.ExecutorRef{Job: testhost.App(1)}, model.ExecutorRef{Job: testhost.App(2)}
 	m.Sh(ann, "umask 077; echo private >open/anns; cd "+hers["PWD"]+"; mkdir .hearth-tls; echo old >.hearth-tls/ca.pem; echo own >stderr")
 	m.Sh(bob, fmt.Sprintf("mv open/anns %s/stderr; ln -s ../../%s/.hearth-tls %[1]s", his["PWD"], annRef))
 	causes := proclog.Diagnoser{Dir: l.Dir}
@@ -83,7 +83,7 @@ func TestLauncher_ApplicationKeepsAllocatedUID(t *testing.T) {
 	m.Sh(nil, "echo carol:x:5003:100::/:/bin/sh >>passwd")
 	l.Accounts = m.Start()
 	for app, want := range map[int]int{1: first.UID, 2: 5003} {
-		u, err := l.Account(t.Context(), &wire.LaunchRequest{Ref: model.ExecutorRef{App: testhost.App(app), Executor: 1}, Owner: "carol"})
+		u, err := l.Account(t.Context(), &wire.LaunchRequest{Ref: model.ExecutorRef{Job: testhost.App(app), Executor: 1}, Owner: "carol"})
 		if err != nil || u.UID != want {
 			t.Errorf("application %d: got %+v (%v), want UID %d", app, u, err, want)
 		}
@@ -113,7 +113,7 @@ func TestForeignDirectory_IsNotRead(t *testing.T) {
 			if log.Close(); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("event log: got %v, want no such file", err)
 			}
-			if size := dirtree.Size(t.Context(), m.Worker.Dir.Root(), string(m.Request.Ref.App), 0); size >= 1<<20 {
+			if size := dirtree.Size(t.Context(), m.Worker.Dir.Root(), string(m.Request.Ref.Job), 0); size >= 1<<20 {
 				t.Errorf("got the size %d, which includes her file", size)
 			}
 			m.AsBob("cd $cwd; mv " + model.EventLogDir + " " + launcher.DriverTLSDir)
@@ -127,13 +127,13 @@ func TestForeignDirectory_IsNotRead(t *testing.T) {
 
 func TestSandbox_SharedShmIsRemoved(t *testing.T) {
 	m := testhost.NewMover(t, 5001)
-	shm, err := launcher.MkdirShm(m.Worker, m.Request.Ref.App, m.Bob)
+	shm, err := launcher.MkdirShm(m.Worker, m.Request.Ref.Job, m.Bob)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(shm)) })
 	m.AsBob("cd " + shm + "; mkdir locked; touch locked/own; chmod 0 locked")
-	if err := m.Worker.Dir.RemoveScratch(m.Request.Ref.App); err != nil {
+	if err := m.Worker.Dir.RemoveScratch(m.Request.Ref.Job); err != nil {
 		t.Fatal(err)
 	}
 	m.Sh(nil, "test ! -e "+filepath.Dir(shm))

@@ -38,13 +38,13 @@ func (l *Launcher) runAs(
 	sparkOnGPUs := lr.Spec.Kind == model.KindSpark && len(lr.Resources[gpuResource]) > 0
 	sharesShm := lr.Spec.Gang != nil || sparkOnGPUs
 	if err == nil && sharesShm {
-		m.Shm, err = l.mkdirShm(lr.Ref.App, user)
+		m.Shm, err = l.mkdirShm(lr.Ref.Job, user)
 	}
 	return as, err
 }
 
 // mkdirShm returns the /dev/shm that an application's processes share. It is removed with their scratch directory.
-func (l *Launcher) mkdirShm(app model.AppID, user *account.Account) (string, error) {
+func (l *Launcher) mkdirShm(app model.JobID, user *account.Account) (string, error) {
 	parent, err := l.Dir.LinkLocalDir(app, "/dev/shm")
 	if err == nil {
 		err = l.Accounts.MkdirTrusted(parent)

@@ -63,7 +63,7 @@ func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, d
 	if err != nil {
 		return command{}, err
 	}
-	scratch, err := l.Dir.LocalDirs(lr.Ref.App, roots, mkdir)
+	scratch, err := l.Dir.LocalDirs(lr.Ref.Job, roots, mkdir)
 	if err != nil {
 		return command{}, err
 	}
@@ -78,7 +78,7 @@ func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, d
 		return command{}, err
 	}
 	if l.Spark.ShuffleService && lr.Spec.Kind == model.KindSpark {
-		if err := l.Dir.GrantShuffle(lr.Ref.App, l.Spark.Node.SecretOf(lr), l.shuffleAccountFor(lr)); err != nil {
+		if err := l.Dir.GrantShuffle(lr.Ref.Job, l.Spark.Node.SecretOf(lr), l.shuffleAccountFor(lr)); err != nil {
 			return command{}, err
 		}
 	}

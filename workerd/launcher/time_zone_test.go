@@ -25,7 +25,7 @@ func TestLauncher_ScheduledRunHasTheSchedulesZone(t *testing.T) {
 		"no tzdata, at -3.5": {"America/St_Johns", newfoundland, []string{noRules}, newfoundland},
 	} {
 		l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: testWorkDir(t), Environ: []string{"TZ=UTC"}}
-		spec := wire.LaunchSpec{Kind: model.KindJob, ProcessSpec: model.ProcessSpec{
+		spec := wire.LaunchSpec{Kind: model.KindBatch, ProcessSpec: model.ProcessSpec{
 			Command: model.Command{Argv: []string{"date"}, Env: tc.env}, ScheduledTime: tc.due, TimeZone: tc.zone,
 		}}
 		req, err := l.Prepare(&wire.LaunchRequest{Ref: ref(1), Spec: spec, Cores: 1, MemoryMiB: 64}, nil, nil)

@@ -49,7 +49,7 @@ func NewFinder(dir jobfile.Tree) *Finder {
 }
 
 // RecordRemoteDriver makes StrandedOutput search for the output of app. It must follow launcher.Prepare.
-func (s *Finder) RecordRemoteDriver(app model.AppID, user *account.Account) error {
+func (s *Finder) RecordRemoteDriver(app model.JobID, user *account.Account) error {
 	var ids []int
 	if user != nil {
 		ids = append([]int{user.UID, user.GID}, user.Groups...)
@@ -63,7 +63,7 @@ func (s *Finder) RecordRemoteDriver(app model.AppID, user *account.Account) erro
 }
 
 // recordedAccount returns the account that RecordRemoteDriver was given. ok is false if the record is corrupt.
-func (s *Finder) recordedAccount(app model.AppID) (user *account.Account, ok bool) {
+func (s *Finder) recordedAccount(app model.JobID) (user *account.Account, ok bool) {
 	var ids []int
 	data, _ := s.dir.Root().ReadFile(filepath.Join(string(app), remoteDriverFile))
 	err := json.Unmarshal(data, &ids)
@@ -80,7 +80,7 @@ func (s *Finder) StrandedOutput(ctx context.Context, ref model.ExecutorRef) stri
 	if err != nil {
 		return ""
 	}
-	record, err := s.dir.Root().Lstat(filepath.Join(string(ref.App), remoteDriverFile))
+	record, err := s.dir.Root().Lstat(filepath.Join(string(ref.Job), remoteDriverFile))
 	remoteDriver := err == nil
 	temps, sandboxed := usertmp.EntryOf(s.dir.Root(), workdir.LaunchOf(ref.String()))
 	if !remoteDriver && !sandboxed {
@@ -94,7 +94,7 @@ func (s *Finder) StrandedOutput(ctx context.Context, ref model.ExecutorRef) stri
 		if sandboxed {
 			dir = s.findOutput(ctx, temps, record.ModTime())
 		}
-		if user, ok := s.recordedAccount(ref.App); ok && dir == "" {
+		if user, ok := s.recordedAccount(ref.Job); ok && dir == "" {
 			dir, _ = hang.Call(s.outputGuard, func() string { return firstUncommitted(user, taskDirs) })
 		}
 	}

@@ -47,7 +47,7 @@ func TestStrandedOutput_OnlyWhatDriverCannotSee(t *testing.T) {
 			m.Sh(nil, prelude+c.before+giveToAnn)
 			m.Sh(nil, `: >tick; until : >tock; find tock -newer tick | grep -q .; do :; done`) // file times are coarse
 			if !c.localDriver {
-				if err := finder.RecordRemoteDriver(o.Ref.App, m.Account(l.Accounts, "ann")); err != nil {
+				if err := finder.RecordRemoteDriver(o.Ref.Job, m.Account(l.Accounts, "ann")); err != nil {
 					t.Fatal(err)
 				}
 			}

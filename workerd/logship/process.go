@@ -51,7 +51,7 @@ func newProcess(ref model.ExecutorRef, ticket string, offsets logOffsets) *proce
 	for _, name := range []api.LogStream{api.LogStdout, api.LogStderr, api.LogEvents} {
 		from, wanted := offsets[name]
 		if !resumed {
-			wanted = name != api.LogEvents || model.IsDriver(ref.App) // only a driver has an event log
+			wanted = name != api.LogEvents || model.IsDriver(ref.Job) // only a driver has an event log
 		}
 		if wanted {
 			p.streams = append(p.streams, &stream{name: name, from: from, archived: from})
@@ -78,7 +78,7 @@ func (p *process) offsets() logOffsets {
 func (p *process) read(dir *workdir.Dir, limits wire.ArchiveLimits, exited bool) (pieces []wire.LogPiece) {
 	p.backlog = false
 	p.streams = slices.DeleteFunc(p.streams, func(st *stream) (abandon bool) {
-		piece, more, err := st.read(dir, p.ref, limits.Tail(p.ref.App, string(st.name)), exited)
+		piece, more, err := st.read(dir, p.ref, limits.Tail(p.ref.Job, string(st.name)), exited)
 		if err != nil && exited {
 			st.failures++
 			return errors.Is(err, fs.ErrNotExist) || st.failures >= maxReadFailures

@@ -24,7 +24,7 @@ func newDriver(t *testing.T) (p *process, work *workdir.Dir, dir string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { work.Close() })
-	p = newProcess(model.ExecutorRef{App: "driver-20260101000000-0001", Executor: 1}, "", nil)
+	p = newProcess(model.ExecutorRef{Job: "driver-20260101000000-0001", Executor: 1}, "", nil)
 	dir = filepath.Join(work.Path(), p.ref.String())
 	os.MkdirAll(filepath.Join(dir, model.EventLogDir), 0o700)
 	return p, work, dir

@@ -77,7 +77,7 @@ func New(deps Deps) *Shipper {
 	}
 	for source, offsets := range loadUnarchived(s.Dir) {
 		p := newProcess(source.Ref, source.Ticket, offsets)
-		p.owner = s.Dir.Owner(p.ref.App)
+		p.owner = s.Dir.Owner(p.ref.Job)
 		s.processes[p.ref] = p
 	}
 	s.Wake()
@@ -87,7 +87,7 @@ func New(deps Deps) *Shipper {
 // Track adds a process that is about to start. It writes to the work directory.
 func (s *Shipper) Track(ref model.ExecutorRef, ticket string) {
 	p := newProcess(ref, ticket, nil)
-	p.owner = s.Dir.Owner(ref.App)
+	p.owner = s.Dir.Owner(ref.Job)
 	if err := markUnarchived(s.Dir, p.source(), nil); err != nil {
 		s.Log.Warn("failed to record a process for the log archive", "executor", ref.String(), "err", err)
 	}
@@ -125,11 +125,11 @@ func (s *Shipper) failing() bool { return s.failingSince.Load() != nil }
 
 // AppsAwaitingArchive returns the applications whose directories must not be pruned yet, because they have output
 // that is not archived. It returns none once the archive has been failing for maxPruneDelay.
-func (s *Shipper) AppsAwaitingArchive() map[model.AppID]bool {
-	apps := map[model.AppID]bool{}
+func (s *Shipper) AppsAwaitingArchive() map[model.JobID]bool {
+	apps := map[model.JobID]bool{}
 	if s.delaysPruning() {
 		for _, p := range s.list() {
-			apps[p.ref.App] = true
+			apps[p.ref.Job] = true
 		}
 	}
 	return apps

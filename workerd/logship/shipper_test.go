@@ -25,7 +25,7 @@ func withBacklog(t *testing.T, n model.ExecutorID) *Shipper {
 		Running: func(context.Context) (map[model.ExecutorRef]bool, error) { return map[model.ExecutorRef]bool{}, nil },
 	})
 	for i := range n {
-		ref := model.ExecutorRef{App: p.ref.App, Executor: i + 1}
+		ref := model.ExecutorRef{Job: p.ref.Job, Executor: i + 1}
 		os.MkdirAll(filepath.Join(work.Path(), ref.String()), 0o700)
 		os.WriteFile(filepath.Join(work.Path(), ref.String(), "stdout"), []byte("output"), 0o600)
 		s.Track(ref, "")
@@ -64,7 +64,7 @@ func TestShipper_BacklogDoesNotDelayOtherOwners(t *testing.T) {
 			leaktest.Bubble(t, func(t *testing.T) {
 				s := withBacklog(t, 0)
 				track(t, s, "app-20260101000000-0001", "bob", 200, 16<<20)
-				const anns = model.AppID("app-20260101000000-0002")
+				const anns = model.JobID("app-20260101000000-0002")
 				exited, began := false, time.Now()
 				send := func(context.Context, []wire.LogPiece) error {
 					if !exited {
@@ -88,9 +88,9 @@ func TestShipper_BacklogDoesNotDelayOtherOwners(t *testing.T) {
 }
 
 // track adds exited processes whose stdout has the given size.
-func track(t *testing.T, s *Shipper, app model.AppID, owner string, processes int, size int64) {
+func track(t *testing.T, s *Shipper, app model.JobID, owner string, processes int, size int64) {
 	for i := range processes {
-		ref := model.ExecutorRef{App: app, Executor: model.ExecutorID(i)}
+		ref := model.ExecutorRef{Job: app, Executor: model.ExecutorID(i)}
 		dir := filepath.Join(s.Dir.Path(), ref.String())
 		err := errors.Join(
 			os.MkdirAll(dir, 0o700), os.WriteFile(dir+"/../.hearth", []byte(owner), 0o600),
@@ -133,7 +133,7 @@ func TestShipper_HoldsUnarchivedLogsWhileArchiveFails(t *testing.T) {
 			t.Errorf("before maxPruneDelay: got %v held, want one application", held)
 		}
 		ref := s.list()[0].ref
-		other := model.ExecutorRef{App: ref.App, Executor: ref.Executor + 1}
+		other := model.ExecutorRef{Job: ref.Job, Executor: ref.Executor + 1}
 		if !s.AwaitsArchive(ref) || s.AwaitsArchive(other) {
 			t.Errorf("before maxPruneDelay: got %t for %s and %t for %s, want only the first", s.AwaitsArchive(ref), ref, s.AwaitsArchive(other), other)
 		}

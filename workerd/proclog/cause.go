@@ -46,7 +46,7 @@ func (d Diagnoser) SparkCause(ref model.ExecutorRef) diagnose.Finding {
 	if err != nil {
 		return diagnose.Finding{}
 	}
-	if model.IsDriver(ref.App) {
+	if model.IsDriver(ref.Job) {
 		if _, err := d.Dir.Root().Lstat(filepath.Join(rel, launch.NoExceptionFile)); err == nil {
 			return Sanitize(d.Dir, ref, diagnose.DriverWithoutException(JVMTails(d.Dir, rel)))
 		}

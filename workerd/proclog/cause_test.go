@@ -47,7 +47,7 @@ func TestCause_DoesNotBlameCaughtError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	ref := model.ExecutorRef{App: "driver-20260101000000-0001", Executor: 1}
+	ref := model.ExecutorRef{Job: "driver-20260101000000-0001", Executor: 1}
 	dir := filepath.Join(w.Path(), ref.String())
 	os.MkdirAll(dir, 0o700)
 	for _, tc := range []struct{ stdout, stderr, want string }{

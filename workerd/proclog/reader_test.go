@@ -140,7 +140,7 @@ func TestLogReader_RejectsOtherFiles(t *testing.T) {
 	for name, req := range map[string]api.LogRequest{
 		"another file":                  {Ref: ref(0), Stream: ".hearth-secret"},
 		"a path in the stream":          {Ref: ref(0), Stream: "../../x"},
-		"a path in the id":              {Ref: model.ExecutorRef{App: "../.."}, Stream: api.LogStdout},
+		"a path in the id":              {Ref: model.ExecutorRef{Job: "../.."}, Stream: api.LogStdout},
 		"a symbolic link":               {Ref: ref(0), Stream: api.LogStdout},
 		"a named pipe":                  {Ref: ref(0), Stream: api.LogStderr},
 		"an unknown executor":           {Ref: ref(7), Stream: api.LogStdout},
@@ -358,10 +358,10 @@ type nopRecorder struct{}
 
 func (nopRecorder) Append(...state.Record) error { return nil }
 
-const app1 = model.AppID("app-20261130061500-0001")
+const app1 = model.JobID("app-20261130061500-0001")
 
 func ref(n int) model.ExecutorRef {
-	return model.ExecutorRef{App: app1, Executor: model.ExecutorID(n)}
+	return model.ExecutorRef{Job: app1, Executor: model.ExecutorID(n)}
 }
 
 func testWorkDir(t *testing.T) *workdir.Dir {

@@ -171,7 +171,7 @@ func (run *build) output(stream string) string {
 }
 
 // keep offers the environment of a successful build to Cache.use, and protects it from eviction while app runs.
-func (run *build) keep(app model.AppID) error {
+func (run *build) keep(app model.JobID) error {
 	root := run.cache.dir.Root()
 	temp := filepath.Join(run.entry, buildTempDir)
 	err := errors.Join(dirtree.Remove(root, temp), run.cache.recordUse(run.entry, app))

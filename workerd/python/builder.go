@@ -110,7 +110,7 @@ func (p *preparation) watch(ctx context.Context) (_ context.Context, stop func()
 
 // flight is a call of share whose work is running.
 type flight struct {
-	app  model.AppID
+	app  model.JobID
 	done chan struct{}
 	err  error
 }
@@ -119,7 +119,7 @@ type flight struct {
 // if both serve the same application, because another one has other limits and credentials. It also gets nil if
 // that call was canceled. So nil does not mean success: callers must look for the result, and repeat.
 // Unlike with singleflight, work never outlives the launch whose resources it uses.
-func (b *Builder) share(ctx context.Context, key string, app model.AppID, work func() error) error {
+func (b *Builder) share(ctx context.Context, key string, app model.JobID, work func() error) error {
 	own := &flight{app: app, done: make(chan struct{})}
 	if other, running := b.flights.LoadOrStore(key, own); running {
 		select {

@@ -20,7 +20,7 @@ func TestPythonBuilds_FailureStaysInItsApplication(t *testing.T) {
 	failed := &flight{app: "a", done: make(chan struct{}), err: errPrepareTimeout}
 	close(failed.done)
 	builds.flights.Store("key", failed)
-	for app, fails := range map[model.AppID]bool{"a": true, "b": false} {
+	for app, fails := range map[model.JobID]bool{"a": true, "b": false} {
 		if err := builds.share(t.Context(), "key", app, nil); (err != nil) != fails {
 			t.Errorf("%s: got %v, want an error: %t", app, err, fails)
 		}

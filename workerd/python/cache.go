@@ -41,7 +41,7 @@ type Cache struct {
 	dir    jobfile.Tree
 	log    hclog.Logger
 	budget int64
-	inUse  func(context.Context, model.AppID) bool
+	inUse  func(context.Context, model.JobID) bool
 	grown  chan struct{} // capacity 1
 
 	mu     sync.Mutex                     // orders the use and the eviction of entries
@@ -50,7 +50,7 @@ type Cache struct {
 
 // NewCache returns the cache in a work directory. budget bounds the bytes of unused entries. inUse reports whether
 // an application has processes on the worker, and may block.
-func NewCache(log hclog.Logger, dir jobfile.Tree, budget int64, inUse func(context.Context, model.AppID) bool) *Cache {
+func NewCache(log hclog.Logger, dir jobfile.Tree, budget int64, inUse func(context.Context, model.JobID) bool) *Cache {
 	return &Cache{
 		dir: dir, log: log, budget: budget, inUse: inUse,
 		grown: make(chan struct{}, 1), builds: map[string][]model.ExecutorRef{},
@@ -86,7 +86,7 @@ func (c *Cache) Builds(entry string) []model.ExecutorRef {
 
 // recordUse notes that app uses an entry. The note is on disk because processes outlive the worker.
 // An entry's mtime is its last use.
-func (c *Cache) recordUse(entry string, app model.AppID) error {
+func (c *Cache) recordUse(entry string, app model.JobID) error {
 	root, apps := c.dir.Root(), filepath.Join(entry, appsDir)
 	return errors.Join(
 		root.MkdirAll(apps, 0o700),
@@ -102,7 +102,7 @@ func (c *Cache) ready(entry string) bool {
 
 // use returns the virtual environment with the given key, or "" if it must be built. Evict spares
 // it while app has processes here.
-func (c *Cache) use(key string, app model.AppID, user *account.Account) (venv string, err error) {
+func (c *Cache) use(key string, app model.JobID, user *account.Account) (venv string, err error) {
 	for _, name := range jobfile.Names(c.dir.Root(), workdir.PythonDir) {
 		if !strings.HasPrefix(name, key+"-") {
 			continue
@@ -134,11 +134,11 @@ func (c *Cache) Discard(entry string) { _ = c.dir.Root().Remove(filepath.Join(en
 // retire renames an entry so that no launch finds it, and returns the new name. It returns "" if the entry is in
 // use, or if spareReusable is set and a later job could use it. It also drops the notes of recordUse for
 // applications that are gone.
-func (c *Cache) retire(entry string, spareReusable bool, inUse func(model.AppID) bool) string {
+func (c *Cache) retire(entry string, spareReusable bool, inUse func(model.JobID) bool) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	apps := filepath.Join(entry, appsDir)
-	err := jobfile.RemoveBut(c.dir.Root(), apps, func(app string) bool { return inUse(model.AppID(app)) })
+	err := jobfile.RemoveBut(c.dir.Root(), apps, func(app string) bool { return inUse(model.JobID(app)) })
 	if err != nil || len(jobfile.Names(c.dir.Root(), apps)) > 0 || len(c.builds[entry]) > 0 {
 		return ""
 	}
@@ -160,7 +160,7 @@ func (c *Cache) Evict(ctx context.Context, enough func() bool) {
 	used := map[string]time.Time{}
 	const onlyInterrupted, evenReusable = true, false
 	remove := func(entry string, spareReusable bool) bool {
-		retired := c.retire(entry, spareReusable, func(app model.AppID) bool { return c.inUse(ctx, app) })
+		retired := c.retire(entry, spareReusable, func(app model.JobID) bool { return c.inUse(ctx, app) })
 		if retired == "" {
 			return false
 		}

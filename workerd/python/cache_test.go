@@ -59,4 +59,4 @@ func TestCache_BudgetIsNotMeasuredForEachRemoval(t *testing.T) {
 	}
 }
 
-func alwaysInUse(context.Context, model.AppID) bool { return true }
+func alwaysInUse(context.Context, model.JobID) bool { return true }

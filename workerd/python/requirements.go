@@ -20,7 +20,7 @@ func (p *preparation) installRequirements(ctx context.Context) error {
 	defer stop()
 	var err error
 	for err == nil && p.currentLock(ctx) == "" {
-		err = p.builder.share(ctx, string(p.Request.Ref.App), p.Request.Ref.App, func() error { return p.resolve(ctx) })
+		err = p.builder.share(ctx, string(p.Request.Ref.Job), p.Request.Ref.Job, func() error { return p.resolve(ctx) })
 	}
 	resolvedElsewhere := spec.PythonLock != "" // the launch request already came with a lock
 	if err != nil && ctx.Err() == nil && p.currentLock(ctx) != "" {
@@ -104,16 +104,16 @@ func (p *preparation) resolve(ctx context.Context) error {
 func (p *preparation) install(ctx context.Context, c uv.Command) (err error) {
 	key := p.builder.key(p.Request, p.User, c)
 	find := func() (err error) {
-		p.venv, err = p.builder.Cache.use(key, p.Request.Ref.App, p.User)
+		p.venv, err = p.builder.Cache.use(key, p.Request.Ref.Job, p.User)
 		return err
 	}
 	buildOnce := func() error {
 		if err := find(); err != nil || p.venv != "" {
 			return err
 		}
-		p.builder.Log.Info("building Python environment", "app", p.Request.Ref.App, "key", key)
+		p.builder.Log.Info("building Python environment", "app", p.Request.Ref.Job, "key", key)
 		defer p.builder.Cache.signalGrowth()
-		if err := p.runUV(ctx, c, func(b *build) error { return b.keep(p.Request.Ref.App) }); err != nil {
+		if err := p.runUV(ctx, c, func(b *build) error { return b.keep(p.Request.Ref.Job) }); err != nil {
 			return err
 		}
 		if err := find(); err != nil || p.venv != "" {
@@ -126,7 +126,7 @@ func (p *preparation) install(ctx context.Context, c uv.Command) (err error) {
 		work = func() error { return p.builder.unlessFailed(key, buildOnce) }
 	}
 	for err = find(); err == nil && p.venv == ""; {
-		err = p.builder.share(ctx, key, p.Request.Ref.App, work)
+		err = p.builder.share(ctx, key, p.Request.Ref.Job, work)
 	}
 	return err
 }

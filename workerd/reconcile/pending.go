@@ -60,7 +60,7 @@ func (t *Table) HandOver() {
 		launch.SetRequest(e.fetch.request)
 		if err := t.rec.Append(launch); err != nil {
 			t.log.Error("failed to journal pending launch; it will be reported lost after the restart",
-				"app", e.ref.App, "executor", e.ref.Executor, "err", err)
+				"app", e.ref.Job, "executor", e.ref.Executor, "err", err)
 			continue
 		}
 		e.fetch.handedOver = true
@@ -91,7 +91,7 @@ func (t *Table) resume(e *executor) []Effect {
 	t.record(state.Record{Kind: state.RecordResumed, Ref: e.ref})
 	e.starting, e.fetch.handedOver = true, false
 	e.singleton = e.fetch.request.Spec.Disconnect.Singleton()
-	t.log.Info("resuming launch after planned restart", "app", e.ref.App, "executor", e.ref.Executor)
+	t.log.Info("resuming launch after planned restart", "app", e.ref.Job, "executor", e.ref.Executor)
 	return t.relaunch(e)
 }
 
@@ -152,7 +152,7 @@ func (t *Table) setPythonLock(req *wire.LaunchRequest) {
 		return
 	}
 	for ref, e := range t.execs {
-		if ref.App == req.Ref.App && e.fetch != nil {
+		if ref.Job == req.Ref.Job && e.fetch != nil {
 			e.fetch.chosenLock = req.Spec.PythonLock
 		}
 	}

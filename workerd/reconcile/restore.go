@@ -95,7 +95,7 @@ func (t *Table) Records() []state.Record {
 			out = append(out, e.killRecord())
 		}
 	}
-	var apps []model.AppID
+	var apps []model.JobID
 	for app := range t.endedApps {
 		apps = append(apps, app)
 	}

@@ -41,7 +41,7 @@ type Effect struct {
 	Ref    model.ExecutorRef
 	Grace  time.Duration
 	Launch *wire.LaunchRequest
-	App    model.AppID
+	App    model.JobID
 }
 
 // executor is an executor that is running or whose exit is not yet acknowledged.
@@ -121,7 +121,7 @@ type Table struct {
 	// tombstones holds acknowledged final reports. tombstoneOrder lists them oldest first.
 	tombstones     map[model.ExecutorRef]model.ExecutorReport
 	tombstoneOrder []model.ExecutorRef
-	endedApps      map[model.AppID]bool // finished applications awaiting cleanup
+	endedApps      map[model.JobID]bool // finished applications awaiting cleanup
 	stopping       bool
 }
 
@@ -132,7 +132,7 @@ func NewTable(log hclog.Logger, rec Recorder, reports *Reports) *Table {
 		execs:      make(map[model.ExecutorRef]*executor),
 		settling:   make(map[model.ExecutorRef]*executor),
 		tombstones: make(map[model.ExecutorRef]model.ExecutorReport),
-		endedApps:  make(map[model.AppID]bool),
+		endedApps:  make(map[model.JobID]bool),
 	}
 }
 
@@ -155,7 +155,7 @@ func (t *Table) Launch(req *wire.LaunchRequest) []Effect {
 	if t.stopping {
 		// Report nothing: after a failure the leader would keep placing replacements here. It
 		// replaces them elsewhere once the worker is LEFT.
-		t.log.Debug("not launching: the worker is stopping", "app", req.Ref.App, "executor", req.Ref.Executor)
+		t.log.Debug("not launching: the worker is stopping", "app", req.Ref.Job, "executor", req.Ref.Executor)
 		return nil
 	}
 	e := &executor{
@@ -174,7 +174,7 @@ func (t *Table) Launch(req *wire.LaunchRequest) []Effect {
 		return t.finish(e, lostLaunch(req.Ref, clipReason(err.Error()), err))
 	}
 	t.log.Info("launching executor",
-		"app", req.Ref.App, "executor", req.Ref.Executor, "cores", req.Cores, "memory_mib", req.MemoryMiB)
+		"app", req.Ref.Job, "executor", req.Ref.Executor, "cores", req.Cores, "memory_mib", req.MemoryMiB)
 	return []Effect{{Kind: EffectStart, Ref: req.Ref, Launch: req}}
 }
 
@@ -221,7 +221,7 @@ func (t *Table) requestKill(e *executor, k killIntent) []Effect {
 		e.kill = &k
 		t.record(e.killRecord())
 		t.log.Info("killing executor",
-			"app", e.ref.App, "executor", e.ref.Executor, "reason", k.reason, "grace", k.grace)
+			"app", e.ref.Job, "executor", e.ref.Executor, "reason", k.reason, "grace", k.grace)
 	}
 	if e.starting {
 		return nil // Started issues the kill
@@ -246,7 +246,7 @@ func (t *Table) becomesCause(e *executor, k killIntent) bool {
 }
 
 // AppEnded records that app has finished. It kills no executors.
-func (t *Table) AppEnded(app model.AppID) []Effect {
+func (t *Table) AppEnded(app model.JobID) []Effect {
 	if !t.endedApps[app] {
 		t.endedApps[app] = true
 		t.record(state.Record{Kind: state.RecordAppEnded, App: app})
@@ -255,12 +255,12 @@ func (t *Table) AppEnded(app model.AppID) []Effect {
 }
 
 // cleanUpIfDone returns a cleanup effect if app has finished and has no live executors here.
-func (t *Table) cleanUpIfDone(app model.AppID) []Effect {
+func (t *Table) cleanUpIfDone(app model.JobID) []Effect {
 	if !t.endedApps[app] {
 		return nil
 	}
 	for ref, e := range t.execs {
-		if ref.App == app && !e.report.State.Terminal() {
+		if ref.Job == app && !e.report.State.Terminal() {
 			return nil
 		}
 	}
@@ -277,7 +277,7 @@ func (t *Table) PendingCleanups() []Effect {
 }
 
 // Cleaned records that app's scratch directory was removed.
-func (t *Table) Cleaned(app model.AppID) {
+func (t *Table) Cleaned(app model.JobID) {
 	if t.endedApps[app] {
 		delete(t.endedApps, app)
 		t.record(state.Record{Kind: state.RecordAppCleaned, App: app})
@@ -407,7 +407,7 @@ func (t *Table) Stuck(ref model.ExecutorRef) {
 	e.settleAt = time.Time{}
 	e.report.State = model.ExecutorStuck
 	e.report.Reason = "still running after SIGKILL"
-	t.log.Error("executor did not exit after SIGKILL", "app", ref.App, "executor", ref.Executor, "pid", e.report.PID)
+	t.log.Error("executor did not exit after SIGKILL", "app", ref.Job, "executor", ref.Executor, "pid", e.report.PID)
 	t.reports.put(e.report)
 }
 
@@ -439,8 +439,8 @@ func (t *Table) finish(e *executor, r model.ExecutorReport) []Effect {
 	e.starting, e.fetch, e.settleAt = false, nil, time.Time{}
 	t.record(state.Record{Kind: state.RecordEnd, Ref: e.ref, Report: &r})
 	t.reports.put(r)
-	t.log.Info("executor finished", "app", e.ref.App, "executor", e.ref.Executor, "state", r.State, "reason", r.Reason)
-	return t.cleanUpIfDone(e.ref.App)
+	t.log.Info("executor finished", "app", e.ref.Job, "executor", e.ref.Executor, "state", r.State, "reason", r.Reason)
+	return t.cleanUpIfDone(e.ref.Job)
 }
 
 // Acknowledged records that the leader has committed ref's latest report. A finished executor
@@ -507,7 +507,7 @@ func (t *Table) FilledVolume(blamed model.ExecutorRef, reason string) []Effect {
 		kill := killIntent{reason: clipReason(reason), byWorker: true, failureCode: model.ReasonFilledVolume}
 		out = t.requestKill(t.execs[blamed], kill)
 	}
-	others := func(e *executor) bool { return e.ref.App == blamed.App && e.ref != blamed }
+	others := func(e *executor) bool { return e.ref.Job == blamed.Job && e.ref != blamed }
 	return append(out, t.killAll(clipReason("its application "+reason), noGrace, others)...)
 }
 
@@ -613,9 +613,9 @@ func (t *Table) Assigned(name, addr string) bool {
 }
 
 // Uses reports whether app has unfinished executors or a pending cleanup.
-func (t *Table) Uses(app model.AppID) bool {
+func (t *Table) Uses(app model.JobID) bool {
 	for ref, e := range t.execs {
-		if ref.App == app && !e.report.State.Terminal() {
+		if ref.Job == app && !e.report.State.Terminal() {
 			return true
 		}
 	}

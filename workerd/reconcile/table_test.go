@@ -21,10 +21,10 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
-const app1 = model.AppID("app-20261130061500-0001")
+const app1 = model.JobID("app-20261130061500-0001")
 
 func ref(n int) model.ExecutorRef {
-	return model.ExecutorRef{App: app1, Executor: model.ExecutorID(n)}
+	return model.ExecutorRef{Job: app1, Executor: model.ExecutorID(n)}
 }
 
 func discardLogger() hclog.Logger { return hclog.NewNullLogger() }
@@ -191,13 +191,13 @@ func TestExitReport_NamesLimitAndSetting(t *testing.T) {
 		kind model.Kind
 		exit supervisor.Exit
 	}{
-		"1500 MiB and was allocated 600 MiB; raise --memory":             {model.KindJob, short},
+		"1500 MiB and was allocated 600 MiB; raise --memory":             {model.KindBatch, short},
 		"raise spark.executor.memory, or spark.executor.memoryOverhead ": {model.KindSpark, short},
 		"raise spark.driver.memory, or spark.driver.memoryOverhead ":     {model.KindDriver, short},
 		"900 MiB; raise HEARTH_MEMORY_LIMIT":                             {model.KindSpark, supervisor.Exit{OOMKilled: true, OOMLimitMiB: 900}},
-		"4096 processes and threads; start fewer, or raise --cores":      {model.KindJob, supervisor.Exit{TooManyProcesses: 4096}},
+		"4096 processes and threads; start fewer, or raise --cores":      {model.KindBatch, supervisor.Exit{TooManyProcesses: 4096}},
 	} {
-		e := &executor{kind: c.kind, spark: c.kind != model.KindJob, memoryMiB: 600}
+		e := &executor{kind: c.kind, spark: c.kind != model.KindBatch, memoryMiB: 600}
 		if got := e.exitReport(c.exit); got.State != model.ExecutorFailed || got.ReasonCode != model.ReasonOverLimit || !strings.Contains(got.Reason, want) {
 			t.Errorf("got %+v, want a failure with %q", got, want)
 		}

@@ -90,7 +90,7 @@ func TestSampler_PaceAndFaults(t *testing.T) {
 		check(1, wire.WorkerStats{Host: model.Used{MilliCores: model.Unmeasured, MemoryMiB: 700, DiskMiB: 10}, DiskTotalMiB: 90})
 		check(40, wire.WorkerStats{Host: host, DiskTotalMiB: 90})
 
-		old, young := model.ExecutorRef{App: "a"}, model.ExecutorRef{App: "b"}
+		old, young := model.ExecutorRef{Job: "a"}, model.ExecutorRef{Job: "b"}
 		unknown := func(ref model.ExecutorRef) wire.ProcessStats {
 			return wire.ProcessStats{Ref: ref, Used: model.UnmeasuredUse(), CPUMs: model.Unmeasured, UsedMemoryMiBMs: model.Unmeasured}
 		}

@@ -57,7 +57,7 @@ const (
 type Record struct {
 	Kind         RecordKind            `json:"kind"`
 	Ref          model.ExecutorRef     `json:"ref"`
-	App          model.AppID           `json:"app,omitempty"`
+	App          model.JobID           `json:"app,omitempty"`
 	WorkloadKind model.Kind            `json:"run,omitempty"`
 	Spark        bool                  `json:"spark,omitempty"`
 	Report       *model.ExecutorReport `json:"report,omitempty"`
@@ -112,7 +112,7 @@ func (r *Record) check() error {
 	default:
 		return fmt.Errorf("unknown kind %q", r.Kind)
 	}
-	if _, err := r.Ref.App.Number(); err != nil {
+	if _, err := r.Ref.Job.Number(); err != nil {
 		return err
 	}
 	if r.Ref.Executor < 0 {

@@ -36,7 +36,7 @@ func (w *Dir) Apps() ([]App, error) {
 	}
 	var apps []App
 	for _, e := range entries {
-		if !e.IsDir() || CheckApp(model.AppID(e.Name())) != nil {
+		if !e.IsDir() || CheckApp(model.JobID(e.Name())) != nil {
 			continue
 		}
 		jobfile.RestoreAccess(w.Root(), e.Name())
@@ -54,15 +54,15 @@ func (w *Dir) Apps() ([]App, error) {
 }
 
 // ScratchApps lists the applications that have a scratch directory, up to MaxKeptApps.
-func (w *Dir) ScratchApps() ([]model.AppID, error) {
+func (w *Dir) ScratchApps() ([]model.JobID, error) {
 	apps, err := w.Apps()
 	if err != nil {
 		return nil, err
 	}
-	var out []model.AppID
+	var out []model.JobID
 	for _, a := range apps {
 		if w.hasScratch(a.Name) && len(out) < MaxKeptApps {
-			out = append(out, model.AppID(a.Name))
+			out = append(out, model.JobID(a.Name))
 		}
 	}
 	return out, nil
@@ -91,7 +91,7 @@ func (w *Dir) UIDOf(app string) int {
 
 // RemoveScratch removes a finished application's scratch directory and staged artifacts. The executor
 // directories hold logs and stay until they are pruned.
-func (w *Dir) RemoveScratch(app model.AppID) error {
+func (w *Dir) RemoveScratch(app model.JobID) error {
 	if err := CheckApp(app); err != nil {
 		return err
 	}

@@ -113,10 +113,10 @@ func (w *Dir) Create(ref model.ExecutorRef, user string) (dir string, err error)
 	if err != nil {
 		return "", err
 	}
-	if done, ok := w.paused.Load(ref.App); ok {
+	if done, ok := w.paused.Load(ref.Job); ok {
 		<-done.(chan struct{})
 	}
-	if err := w.CreateApp(string(ref.App), user); err != nil {
+	if err := w.CreateApp(string(ref.Job), user); err != nil {
 		return "", err
 	}
 	if err := w.Root().Mkdir(rel, 0o700); err != nil {
@@ -126,7 +126,7 @@ func (w *Dir) Create(ref model.ExecutorRef, user string) (dir string, err error)
 }
 
 // PauseLaunches makes Create wait for app until resume is called, so that its files can be removed meanwhile.
-func (w *Dir) PauseLaunches(app model.AppID) (resume func()) {
+func (w *Dir) PauseLaunches(app model.JobID) (resume func()) {
 	done := make(chan struct{})
 	w.paused.Store(app, done)
 	return func() {
@@ -200,12 +200,12 @@ func (w *Dir) checkOurs(app string) error {
 }
 
 // Owner returns the authenticated owner of an application that has a directory, or "".
-func (w *Dir) Owner(app model.AppID) string {
+func (w *Dir) Owner(app model.JobID) string {
 	name, _ := w.Root().ReadFile(filepath.Join(string(app), MarkerFile))
 	return string(name)
 }
 
 // Scratch returns the absolute path of an application's scratch directory.
-func (w *Dir) Scratch(app model.AppID) string {
+func (w *Dir) Scratch(app model.JobID) string {
 	return filepath.Join(w.path, string(app), ScratchDir)
 }

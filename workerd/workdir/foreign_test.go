@@ -18,7 +18,7 @@ import (
 
 // Each clean-up succeeds, spares the colleague's files, and removes those of the job.
 func TestForeignDirectory_IsSetAside(t *testing.T) {
-	removeScratch := func(m testhost.Mover) error { return m.Worker.Dir.RemoveScratch(m.Request.Ref.App) }
+	removeScratch := func(m testhost.Mover) error { return m.Worker.Dir.RemoveScratch(m.Request.Ref.Job) }
 	removeBlocks := func(m testhost.Mover) error {
 		return launcher.RemoveBlocks(m.Worker.Dir, workdir.LaunchOf(m.Request.Ref.String()))
 	}
@@ -34,7 +34,7 @@ func TestForeignDirectory_IsSetAside(t *testing.T) {
 		"blocks on the work volume": {"$cwd/../scratch/executor-0", removeBlocks},
 		"old /tmp":                  {"$tmp", expire},
 		"pruning": {"$cwd", func(m testhost.Mover) error {
-			_, err := workdir.RemoveApp(m.Worker.Dir, workdir.App{Name: string(m.Request.Ref.App)}, time.Now())
+			_, err := workdir.RemoveApp(m.Worker.Dir, workdir.App{Name: string(m.Request.Ref.Job)}, time.Now())
 			return err
 		}},
 	} {
@@ -68,10 +68,10 @@ func TestForeignDirectory_CannotPoseAsLocalDirectory(t *testing.T) {
 	for _, uid := range []int{5001, 0} {
 		t.Run(fmt.Sprint("UID ", uid), func(t *testing.T) {
 			m := testhost.NewMover(t, uid)
-			dir := m.Worker.Dir.LinkedDirs(m.Request.Ref.App)[0]
+			dir := m.Worker.Dir.LinkedDirs(m.Request.Ref.Job)[0]
 			m.Sh(nil, "rm -r "+dir)
 			m.AsBob("mv $proj/private $proj/shm; mv $proj " + dir)
-			if err := m.Worker.Dir.RemoveScratch(m.Request.Ref.App); err != nil {
+			if err := m.Worker.Dir.RemoveScratch(m.Request.Ref.Job); err != nil {
 				t.Fatal(err)
 			}
 			m.Sh(nil, fmt.Sprintf("test -s %s/shm/key -a $(stat -c %%u %[1]s/shm) = %d", dir, uid))

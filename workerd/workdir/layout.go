@@ -60,17 +60,17 @@ const (
 // RefPath returns an executor's directory relative to the work directory. IDs come from the
 // network, so it rejects malformed ones to prevent path traversal.
 func RefPath(ref model.ExecutorRef) (string, error) {
-	if err := CheckApp(ref.App); err != nil {
+	if err := CheckApp(ref.Job); err != nil {
 		return "", err
 	}
 	if ref.Executor < 0 {
 		return "", fmt.Errorf("executor id %d: %w", ref.Executor, model.ErrInvalid)
 	}
-	return filepath.Join(string(ref.App), strconv.Itoa(int(ref.Executor))), nil
+	return filepath.Join(string(ref.Job), strconv.Itoa(int(ref.Executor))), nil
 }
 
 // CheckApp returns an error unless app is safe as the name of a directory.
-func CheckApp(app model.AppID) error {
+func CheckApp(app model.JobID) error {
 	name := string(app)
 	plainName := filepath.IsLocal(name) && filepath.Base(name) == name
 	if _, err := app.Number(); err != nil || !plainName {

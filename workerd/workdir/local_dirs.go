@@ -28,7 +28,7 @@ const localRootTimeout = 10 * time.Second
 // LocalDirs returns the application's scratch directory below each root, which mkdir creates. Like
 // Spark, it skips a root that fails or hangs, so that one bad disk does not disable the worker.
 // Without roots it returns the scratch directory.
-func (w *Dir) LocalDirs(app model.AppID, roots []string, mkdir func(string) error) ([]string, error) {
+func (w *Dir) LocalDirs(app model.JobID, roots []string, mkdir func(string) error) ([]string, error) {
 	if len(roots) == 0 {
 		return []string{w.Scratch(app)}, nil
 	}
@@ -53,7 +53,7 @@ func (w *Dir) LocalDirs(app model.AppID, roots []string, mkdir func(string) erro
 
 // LinkLocalDir returns the path of the application's directory below root. The first call chooses the path and
 // records it as a symlink in the work directory. It does not touch root.
-func (w *Dir) LinkLocalDir(app model.AppID, root string) (string, error) {
+func (w *Dir) LinkLocalDir(app model.JobID, root string) (string, error) {
 	w.appsMu.Lock()
 	defer w.appsMu.Unlock()
 	for _, dir := range w.LinkedDirs(app) {
@@ -83,7 +83,7 @@ func (w *Dir) OnLocalRoot(root string, call func() error) error {
 var errNoResponse = errors.New("no response")
 
 // LinkedDirs returns the Spark local directories of an application.
-func (w *Dir) LinkedDirs(app model.AppID) []string {
+func (w *Dir) LinkedDirs(app model.JobID) []string {
 	var dirs []string
 	for _, name := range jobfile.Names(w.Root(), string(app)) {
 		if id, ok := strings.CutPrefix(name, localLinkPrefix); ok {
@@ -128,7 +128,7 @@ func (w *Dir) InAppDir(dir string, f func(dirtree.Root) error) error {
 	return errors.Join(err, root.Close())
 }
 
-func (w *Dir) removeLocalDirs(app model.AppID) error {
+func (w *Dir) removeLocalDirs(app model.JobID) error {
 	var errs []error
 	for _, dir := range w.LinkedDirs(app) {
 		errs = append(errs, w.removeLocalDir(app, dir))
@@ -136,7 +136,7 @@ func (w *Dir) removeLocalDirs(app model.AppID) error {
 	return errors.Join(errs...)
 }
 
-func (w *Dir) removeLocalDir(app model.AppID, dir string) error {
+func (w *Dir) removeLocalDir(app model.JobID, dir string) error {
 	if !w.switchesUsers() { // the processes could also change dir itself, so skip the checks of InAppDir
 		// LocalDirs may have failed to create it.
 		err := w.OnLocalRoot(filepath.Dir(dir), func() error {

@@ -15,7 +15,7 @@ import (
 
 func TestLocalDirs_HungRootAffectsOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const spark, other model.AppID = "app-20260101000000-0001", "app-20260101000000-0002"
+		const spark, other model.JobID = "app-20260101000000-0001", "app-20260101000000-0002"
 		hung, healthy, mounted := t.TempDir(), t.TempDir(), make(chan struct{})
 		defer close(mounted)
 		w, err := Open(t.TempDir())

@@ -53,7 +53,7 @@ func (w *Dir) RecordFailure(ref model.ExecutorRef) error {
 	if _, err := RefPath(ref); err != nil {
 		return err
 	}
-	name := filepath.Join(string(ref.App), failureFile)
+	name := filepath.Join(string(ref.Job), failureFile)
 	data, err := statefile.Marshal(ref.Executor)
 	if err != nil {
 		return fmt.Errorf("record failure of %s: %w", ref, err)
@@ -145,14 +145,14 @@ type prunable struct {
 // hold a result of a job array, which the owner collects when the whole array has finished.
 const minProcessAge = 24 * time.Hour
 
-func (p prunable) isProcess() bool { return p.ref.App != "" }
+func (p prunable) isProcess() bool { return p.ref.Job != "" }
 
 // prunables lists what Prune considers, oldest first. The processes may still be running.
-func (w *Dir) prunables(now time.Time, inUse func(model.AppID) bool) (list []prunable, err error) {
+func (w *Dir) prunables(now time.Time, inUse func(model.JobID) bool) (list []prunable, err error) {
 	apps, err := w.Apps()
 	for _, a := range slices.Backward(apps) {
 		uid := w.UIDOf(a.Name)
-		if !inUse(model.AppID(a.Name)) && !w.hasScratch(a.Name) {
+		if !inUse(model.JobID(a.Name)) && !w.hasScratch(a.Name) {
 			list = append(list, prunable{App: a, uid: uid})
 			continue
 		}
@@ -178,7 +178,7 @@ func (w *Dir) prunables(now time.Time, inUse func(model.AppID) bool) (list []pru
 // directories without a marker, and never follows symlinks.
 func (w *Dir) Prune(
 	ctx context.Context, now time.Time, keep Retention,
-	inUse func(model.AppID) bool, needed func(model.ExecutorRef) bool,
+	inUse func(model.JobID) bool, needed func(model.ExecutorRef) bool,
 ) (stats PruneStats, err error) {
 	list, err := w.prunables(now, inUse)
 	if err != nil {

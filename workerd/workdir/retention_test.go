@@ -21,12 +21,12 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-func pruneApps(w *workdir.Dir, now time.Time, keep workdir.Retention, inUse func(model.AppID) bool) (int, error) {
+func pruneApps(w *workdir.Dir, now time.Time, keep workdir.Retention, inUse func(model.JobID) bool) (int, error) {
 	k, err := w.Prune(context.Background(), now, keep, inUse, allNeeded)
 	return k.Removed, err
 }
 
-func noneInUse(model.AppID) bool { return false }
+func noneInUse(model.JobID) bool { return false }
 
 func allNeeded(model.ExecutorRef) bool { return true }
 
@@ -54,11 +54,11 @@ func TestPrune_OldestFirstOverBudget(t *testing.T) {
 func TestPrune_KeepsLiveApplications(t *testing.T) {
 	w, now := testhost.WorkDir(t), time.Now()
 	testhost.EndedApp(t, w, 1, 3, now, 99*time.Hour)                                 // still in use
-	if _, err := w.Create(model.ExecutorRef{App: testhost.App(2)}, ""); err != nil { // still has a scratch directory
+	if _, err := w.Create(model.ExecutorRef{Job: testhost.App(2)}, ""); err != nil { // still has a scratch directory
 		t.Fatal(err)
 	}
 	testhost.EndedApp(t, w, 3, 1, now, time.Hour)
-	k, err := w.Prune(t.Context(), now, budgetOnly(testhost.MiB), func(a model.AppID) bool { return a == testhost.App(1) }, allNeeded)
+	k, err := w.Prune(t.Context(), now, budgetOnly(testhost.MiB), func(a model.JobID) bool { return a == testhost.App(1) }, allNeeded)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestPrune_KeepsLastFailureLogs(t *testing.T) {
 	w, now := testhost.WorkDir(t), time.Now()
 	testhost.EndedApp(t, w, 1, 3, now, 50*time.Hour)
 	for _, e := range []model.ExecutorID{0, 1} {
-		if err := w.RecordFailure(model.ExecutorRef{App: testhost.App(1), Executor: e}); err != nil {
+		if err := w.RecordFailure(model.ExecutorRef{Job: testhost.App(1), Executor: e}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -173,10 +173,10 @@ func TestPrune_ResumesInterruptedRemoval(t *testing.T) {
 		t.Errorf("%+v, error %v: want the rest removed", k, err)
 	}
 	testhost.EndedApp(t, w, 2, 2, now, time.Hour)
-	if err := w.RecordFailure(model.ExecutorRef{App: testhost.App(7)}); err != nil {
+	if err := w.RecordFailure(model.ExecutorRef{Job: testhost.App(7)}); err != nil {
 		t.Errorf("an application without a directory: %v", err)
 	}
-	if err := w.RecordFailure(model.ExecutorRef{App: "../x"}); err == nil {
+	if err := w.RecordFailure(model.ExecutorRef{Job: "../x"}); err == nil {
 		t.Error("a path out of the work directory is accepted")
 	}
 }
@@ -185,7 +185,7 @@ func TestPrune_CountAndAgeLimits(t *testing.T) {
 	w := testhost.WorkDir(t)
 	now := time.Now()
 	for i := range 6 {
-		if _, err := w.Create(model.ExecutorRef{App: testhost.App(i)}, ""); err != nil {
+		if _, err := w.Create(model.ExecutorRef{Job: testhost.App(i)}, ""); err != nil {
 			t.Fatal(err)
 		}
 		if i != 4 { // application 4 keeps its scratch directory
@@ -205,7 +205,7 @@ func TestPrune_CountAndAgeLimits(t *testing.T) {
 	if err := os.Chtimes(foreign, now.Add(-time.Hour*99), now.Add(-time.Hour*99)); err != nil {
 		t.Fatal(err)
 	}
-	inUse := func(a model.AppID) bool { return a == testhost.App(3) }
+	inUse := func(a model.JobID) bool { return a == testhost.App(3) }
 
 	removed, err := pruneApps(w, now, workdir.Retention{Apps: 2, Age: 100 * time.Hour}, inUse)
 	if err != nil || removed != 2 {
@@ -233,10 +233,10 @@ func TestRemoveScratch_SkipsForeignDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	apps, err := w.ScratchApps()
-	if diff := cmp.Diff([]model.AppID{testhost.App(1)}, apps); diff != "" || err != nil {
+	if diff := cmp.Diff([]model.JobID{testhost.App(1)}, apps); diff != "" || err != nil {
 		t.Errorf("applications with scratch: %v\n%s", err, diff)
 	}
-	for _, app := range []model.AppID{testhost.App(1), testhost.App(2), testhost.App(3)} {
+	for _, app := range []model.JobID{testhost.App(1), testhost.App(2), testhost.App(3)} {
 		if err := w.RemoveScratch(app); err != nil {
 			t.Errorf("%s: %v", app, err)
 		}
@@ -278,7 +278,7 @@ func TestPrune_OwnerDisplacesOnlyOwnLogs(t *testing.T) {
 			dir = testhost.OwnedApp(t, w, n, uid)
 		}
 		testhost.Sh(t, dir, c.script)
-		if _, err := w.Prune(t.Context(), time.Now(), c.keep, func(a model.AppID) bool { return a == testhost.App(4) }, allNeeded); err != nil {
+		if _, err := w.Prune(t.Context(), time.Now(), c.keep, func(a model.JobID) bool { return a == testhost.App(4) }, allNeeded); err != nil {
 			t.Fatal(err)
 		}
 		got := slices.DeleteFunc([]int{0, 1, 2, 3, 4}, func(n int) bool { return len(jobfile.Names(w.Root(), string(testhost.App(n)))) == 0 })
@@ -324,7 +324,7 @@ func TestDir_ConcurrentCreate(t *testing.T) {
 		var starts sync.WaitGroup
 		for n := range 16 {
 			starts.Go(func() {
-				if _, err := w.Create(model.ExecutorRef{App: testhost.App(app + 10), Executor: model.ExecutorID(n)}, ""); err != nil {
+				if _, err := w.Create(model.ExecutorRef{Job: testhost.App(app + 10), Executor: model.ExecutorID(n)}, ""); err != nil {
 					t.Error(err)
 				}
 			})

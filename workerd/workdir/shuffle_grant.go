@@ -15,7 +15,7 @@ import (
 
 // GrantShuffle tells the shuffle service an application's secret and directories. service is its
 // account, or nil if that is the worker's own.
-func (w *Dir) GrantShuffle(app model.AppID, secret model.Secret, service *account.Account) error {
+func (w *Dir) GrantShuffle(app model.JobID, secret model.Secret, service *account.Account) error {
 	w.appsMu.Lock()
 	defer w.appsMu.Unlock()
 	dirs := []string{w.Scratch(app)}
@@ -38,7 +38,7 @@ func (w *Dir) GrantShuffle(app model.AppID, secret model.Secret, service *accoun
 }
 
 // revokeShuffle makes the shuffle service forget an application.
-func (w *Dir) revokeShuffle(app model.AppID) error {
+func (w *Dir) revokeShuffle(app model.JobID) error {
 	if err := w.Root().Remove(filepath.Join(string(app), launch.GrantFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

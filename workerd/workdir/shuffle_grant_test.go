@@ -20,7 +20,7 @@ func TestGrantShuffle_CoversLocalDirsUntilTheApplicationEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	_, createErr := w.Create(model.ExecutorRef{App: app}, "")
+	_, createErr := w.Create(model.ExecutorRef{Job: app}, "")
 	dirs, err := w.LocalDirs(app, []string{t.TempDir()}, func(dir string) error { return os.MkdirAll(dir, 0o700) })
 	if err := errors.Join(createErr, err, w.GrantShuffle(app, "secret", nil)); err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 		driver := string(s.submitDriver(false, 1, 64, "sleep", "forever"))
 		time.Sleep(5 * time.Second)
 		register := func(eventLog string) string {
-			return string(c.Submit(model.AppSpec{
+			return string(c.Submit(model.JobSpec{
 				Name: fmt.Sprint("etl-", eventLog), Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64},
 				Driver: model.DriverID(driver), Attempt: 1, DriverAddr: "driver:1",
 				Spark: &model.SparkSpec{MainClass: "Main", Identity: "in " + eventLog, EventLogDir: eventLog},

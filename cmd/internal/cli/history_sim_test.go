@@ -58,7 +58,7 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		c.StartWorkers(1)
 		c.AwaitWorkers(1, 10*time.Second)
 		spec := testcluster.Sleepers("first", 1)
-		spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, 1, []string{"sleep", "2"}
+		spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, 1, []string{"sleep", "2"}
 		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "fail", "7"))
 		s.want("wait "+app, 0)
 		s.want("driver wait "+driver, 7)
@@ -168,20 +168,20 @@ func TestSimHistory_UnknownOutcomeIsNoSuccess(t *testing.T) {
 		c.StartMasters(1)
 		m := c.Settled(20 * time.Second)
 		s := newSimCLI(t, c, m)
-		registered, err := c.Client().RegisterApp(t.Context(), model.AppSpec{
+		registered, err := c.Client().SubmitJob(t.Context(), model.JobSpec{
 			Name: "etl", User: "ann", Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64},
 			DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Main", Identity: "etl"},
 		})
 		if err == nil {
 			err = c.Client().FinishApp(t.Context(), api.FinishAppRequest{
-				App: registered.App, Token: registered.Token, State: model.AppFinished, ExitCode: model.ExitUnknown,
+				App: registered.Job, Token: registered.Token, State: model.JobFinished, ExitCode: model.ExitUnknown,
 			})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		app := string(registered.App)
+		app := string(registered.Job)
 		wantUnknown := func(what, text string) {
 			t.Helper()
 			if !strings.Contains(text, "UNKNOWN") || strings.Contains(text, "FINISHED") {

@@ -86,11 +86,11 @@ func TestOffer_RejectsHostileText(t *testing.T) {
 func submitHostile(t *testing.T, c *testcluster.Cluster) (ids []string) {
 	t.Helper()
 	job, spark := testcluster.Sleepers("job", 1), testcluster.Sleepers("spark", 1)
-	job.Kind, job.Completions = model.KindJob, 1
+	job.Kind, job.Completions = model.KindBatch, 1
 	job.Artifacts = []model.Artifact{{URL: "file:///absent", Name: "input", SHA256: strings.Repeat("0", 64)}}
 	spark.Kind, spark.DriverAddr = model.KindSpark, "driver:1"
 	spark.Spark = &model.SparkSpec{MainClass: "Main", Identity: "digest", UIURL: "http://driver/"}
-	for _, spec := range []model.AppSpec{testcluster.Sleepers("service", 1), job, spark} {
+	for _, spec := range []model.JobSpec{testcluster.Sleepers("service", 1), job, spark} {
 		ids = append(ids, string(c.Submit(poisoned(spec))))
 	}
 	spec := model.DriverSpec{
@@ -122,7 +122,7 @@ func (s *simCLI) wantSafeViews(m *testcluster.Master, ids []string) {
 	pages = append(pages, "/workers/"+string(s.c.Worker(0).ID()), "/apps?q="+url.QueryEscape(subtle), "/v1/apps/"+url.PathEscape(hostile))
 	for _, id := range ids {
 		command, page := "app ", "/apps/"
-		if model.IsDriver(model.AppID(id)) {
+		if model.IsDriver(model.JobID(id)) {
 			command, page = "driver status ", "/drivers/"
 		}
 		commands, pages = append(commands, command+id, "why "+id), append(pages, "/apps/"+id, "/v1"+page+id, "/v1/why/"+id)
@@ -151,7 +151,7 @@ func TestSimHostileText_ReachesNoView(t *testing.T) {
 				s.wantSafeRun(append(strings.Fields(line), text)...)
 			}
 			s.wantSafeRun("settings", "set", "user."+text+".cores=1")
-			c.Client().KillApp(t.Context(), model.AppID(text), "") // an audited denial
+			c.Client().KillJob(t.Context(), model.JobID(text), "") // an audited denial
 		}
 		s.wantSafeViews(m, ids)
 		s.run("drain", string(c.Worker(0).ID()), "--reason", hostile)
@@ -160,7 +160,7 @@ func TestSimHostileText_ReachesNoView(t *testing.T) {
 			s.wantSafeRun("wait", id)
 		}
 		s.wantSafeViews(m, ids)
-		if got, want := runJSON[api.AppView](s, "app", ids[0]).Reason, `x\u009b2J\u202e\x1b[2J`; !strings.Contains(got, want) {
+		if got, want := runJSON[api.JobView](s, "app", ids[0]).Reason, `x\u009b2J\u202e\x1b[2J`; !strings.Contains(got, want) {
 			t.Errorf("got reason %q, want %q in it", got, want)
 		}
 	})

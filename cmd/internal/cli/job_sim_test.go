@@ -54,15 +54,15 @@ func (s *simCLI) awaitAttempt(id model.DriverID, attempt int) {
 }
 
 // registerFor registers a task application with one executor on behalf of a driver's attempt.
-func (s *simCLI) registerFor(driver model.DriverID, attempt int, name string, cores int, env ...string) model.AppID {
+func (s *simCLI) registerFor(driver model.DriverID, attempt int, name string, cores int, env ...string) model.JobID {
 	s.t.Helper()
-	spec := model.AppSpec{Name: name, Executors: 1, Profile: model.Profile{Cores: cores, MemoryMiB: 64}}
+	spec := model.JobSpec{Name: name, Executors: 1, Profile: model.Profile{Cores: cores, MemoryMiB: 64}}
 	spec.User, spec.Driver, spec.Attempt, spec.Command.Env = client.UserName(), driver, attempt, env
 	return s.c.StartDriverWith(spec).App()
 }
 
 // waysToName returns everything that a user may call a job with the names NAME.py and NAME.
-func waysToName(driver model.DriverID, app model.AppID, name string) []string {
+func waysToName(driver model.DriverID, app model.JobID, name string) []string {
 	prefix := func(id string) string { return id[:strings.LastIndex(id, "-")] }
 	return []string{string(driver), string(app), prefix(string(driver)), prefix(string(app)), name + ".py", name}
 }
@@ -105,11 +105,11 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 				s.want("driver wait "+job, cmdutil.ExitKilled, id)
 				s.want("kill "+job, 0, id+" (already KILLED)")
 			}
-			job, status := runJSON[api.AppView](s, "app", id), runJSON[app.DriverStatusView](s, "driver", "status", id)
+			job, status := runJSON[api.JobView](s, "app", id), runJSON[app.DriverStatusView](s, "driver", "status", id)
 			if job.Evicted != (phase == "evicted") || job.EndedExecutors[model.CauseKill] != len(ways)+1 {
 				t.Errorf("%s: got evicted %t and exits %v", phase, job.Evicted, job.EndedExecutors)
 			}
-			if diff := cmp.Diff([]model.AppID{first}, status.Apps); diff != "" || status.Job.CoreMs != job.CoreMs || job.CoreMs <= status.CoreMs {
+			if diff := cmp.Diff([]model.JobID{first}, status.Apps); diff != "" || status.Job.CoreMs != job.CoreMs || job.CoreMs <= status.CoreMs {
 				t.Errorf("%s: the job has %d core-ms, and driver status says %+v", phase, job.CoreMs, status)
 			}
 			totals = append(totals, job.CoreMs)
@@ -153,7 +153,7 @@ func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 		driver := s.startDriver("scheduler", 0, "sleep", "forever")
 		inside := *s
 		inside.s.Env = []string{"HOME=/nonexistent", "HEARTH_DRIVER_ID=" + string(driver), "HEARTH_DRIVER_ATTEMPT=1"}
-		submit := func(spec model.AppSpec, name string, argv ...string) string {
+		submit := func(spec model.JobSpec, name string, argv ...string) string {
 			spec.Name, spec.User, spec.Driver, spec.Attempt, spec.Command.Argv = name, client.UserName(), driver, 1, argv
 			return string(s.c.Submit(spec))
 		}
@@ -164,7 +164,7 @@ func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 		if len(rows) != 1 || rows[0].ID != failed || rows[0].Driver != driver {
 			t.Errorf("got the history %+v, want the failed batch job with its driver", rows)
 		}
-		s.c.Running(model.AppID(web), 1, 10*time.Second)
+		s.c.Running(model.JobID(web), 1, 10*time.Second)
 		jobs := runJSON[app.AppsView](s, "apps").Apps
 		if len(jobs) != 3 || jobs[0].Allocated.Cores != 1 || len(jobs[0].ClusterDriver.Apps) != 0 {
 			t.Errorf("got %+v, want the driver on its own, a batch job and a service", jobs)
@@ -174,7 +174,7 @@ func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 		s.want("kill --wait etl", 0, "killed "+etl)
 
 		step := submit(quickJob(), "step", "sleep", "forever")
-		s.c.Running(model.AppID(step), 1, 10*time.Second)
+		s.c.Running(model.JobID(step), 1, 10*time.Second)
 		inside.want("kill step", 0, "stopping "+step)
 		inside.want("wait --timeout 1m step", cmdutil.ExitKilled)
 		inside.want("logs --follow --timeout 1m step", 1, "output of "+step+"/0") // simulated processes have no log
@@ -209,17 +209,17 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 		const cause = "executor 0 failed: exit code 52"
 		last := s.registerFor(driver, 5, "etl", 1, "SIM_CRASH=1")
 		s.want("wait "+string(first), 1, cause, "failed 5 times")
-		job := runJSON[api.AppView](s, "wait", string(s.c.Submit(quickJob()))) // JSON needs exit code 0
-		if job.ClusterDriver != nil || job.State != model.AppFinished {
+		job := runJSON[api.JobView](s, "wait", string(s.c.Submit(quickJob()))) // JSON needs exit code 0
+		if job.ClusterDriver != nil || job.State != model.JobFinished {
 			t.Errorf("got %+v, want a finished job without a driver", job)
 		}
 		s.want("driver status "+string(job.ID), cmdutil.ExitUsage, "use hearth app")
 		for range 2 {
-			job := runJSON[api.AppView](s, "app", string(second))
-			if diff := cmp.Diff([]model.AppID{first, second, last}, job.ClusterDriver.Apps); diff != "" {
+			job := runJSON[api.JobView](s, "app", string(second))
+			if diff := cmp.Diff([]model.JobID{first, second, last}, job.ClusterDriver.Apps); diff != "" {
 				t.Errorf("applications (-want +got):\n%s", diff)
 			}
-			if job.Crashing || job.State != model.AppFailed || strings.Count(job.Reason, cause) != 1 {
+			if job.Crashing || job.State != model.JobFailed || strings.Count(job.Reason, cause) != 1 {
 				t.Errorf("got %s (%s) with crashing %t, want a failure with %q", job.State, job.Reason, job.Crashing, cause)
 			}
 			s.want("history --state failed", 0, cause)
@@ -230,9 +230,9 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 	})
 }
 
-func quickJob() model.AppSpec {
+func quickJob() model.JobSpec {
 	spec := testcluster.Sleepers("quick", 1)
-	spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, 1, []string{"sleep", "1"}
+	spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, 1, []string{"sleep", "1"}
 	return spec
 }
 

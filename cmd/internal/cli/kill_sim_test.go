@@ -26,11 +26,11 @@ func (s *simCLI) deploySlow(kind model.Kind, name string) string {
 	}
 	spec := testcluster.Sleepers(name, 1)
 	spec.User, spec.ProcessSpec = client.UserName(), process
-	r, err := s.c.Client().RegisterApp(s.t.Context(), spec)
+	r, err := s.c.Client().SubmitJob(s.t.Context(), spec)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return string(r.App)
+	return string(r.Job)
 }
 
 func (s *simCLI) wantNoProcess() {
@@ -45,7 +45,7 @@ func TestSimKill_WaitReturnsAfterTheLastExit(t *testing.T) {
 		for _, kind := range []model.Kind{model.KindDriver, model.KindService} {
 			id := s.deploySlow(kind, "stream")
 			s.want("kill stream", 0, "stopping "+id)
-			if job := runJSON[api.AppView](s, "app", id); job.Stopping != 1 {
+			if job := runJSON[api.JobView](s, "app", id); job.Stopping != 1 {
 				t.Errorf("%s has %d stopping processes, want 1", id, job.Stopping)
 			}
 			s.want("kill --wait --timeout 1s stream", cmdutil.ExitTimeout, "may still run")
@@ -67,7 +67,7 @@ func TestSimKill_WaitReturnsAfterTheLastExit(t *testing.T) {
 
 		service := s.deploySlow(model.KindService, "stream")
 		s.want("kill --wait stream/0", 0, "killed "+service+"/0")
-		if e, _ := s.c.View().Executor(model.ExecutorRef{App: model.AppID(service)}); !e.State.Terminal() {
+		if e, _ := s.c.View().Executor(model.ExecutorRef{Job: model.JobID(service)}); !e.State.Terminal() {
 			t.Errorf("the executor is %s", e.State)
 		}
 	})
@@ -81,7 +81,7 @@ func TestSimKill_NameMeansTheReplacement(t *testing.T) {
 			s.want("app stream", 0, next+"  stream  WAITING", waits)
 			s.want("why stream", 0, next, "REPLACING", waits, "ENDING")
 			s.want("queue", 0, next, "REPLACING")
-			if job := runJSON[api.AppView](s, "app", "stream"); !job.Replacing || len(job.Replaces) != 1 || string(job.Replaces[0]) != old {
+			if job := runJSON[api.JobView](s, "app", "stream"); !job.Replacing || len(job.Replaces) != 1 || string(job.Replaces[0]) != old {
 				t.Errorf("got replacing %t and replaces %v, want %s", job.Replacing, job.Replaces, old)
 			}
 			s.want("kill stream", 0, "killed "+next)

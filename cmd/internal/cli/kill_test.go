@@ -22,14 +22,14 @@ type killRecorder struct {
 	killed *[]string
 }
 
-func (w killRecorder) App(ctx context.Context, r api.AppRequest) (api.AppView, error) {
+func (w killRecorder) App(ctx context.Context, r api.AppRequest) (api.JobView, error) {
 	if r.ID == absentApp {
-		return api.AppView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, r.ID)
+		return api.JobView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, r.ID)
 	}
 	return w.futureMaster.App(ctx, r)
 }
 
-func (w killRecorder) KillApp(_ context.Context, _ rpc.CallInfo, id model.AppID, _ string) error {
+func (w killRecorder) KillJob(_ context.Context, _ rpc.CallInfo, id model.JobID, _ string) error {
 	*w.killed = append(*w.killed, string(id))
 	return nil
 }

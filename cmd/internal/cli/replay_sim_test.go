@@ -21,9 +21,9 @@ func TestSimReplay_ReadsRealHistory(t *testing.T) {
 		c.StartWorkers(2)
 		c.AwaitWorkers(2, 10*time.Second)
 		spec := testcluster.Sleepers("array", 2)
-		spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, 2, []string{"sleep", "10"}
+		spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, 2, []string{"sleep", "10"}
 		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "sleep", "10"))
-		c.Kill(s.submit("unplaced", model.Profile{Cores: 99, MemoryMiB: 1}, model.KindJob, "sleep", "forever"))
+		c.Kill(s.submit("unplaced", model.Profile{Cores: 99, MemoryMiB: 1}, model.KindBatch, "sleep", "forever"))
 		s.want("wait "+app, 0)
 		s.want("driver wait "+driver, 0)
 

@@ -43,9 +43,9 @@ func (x team) evictApps() {
 		return rpc.CallInfo{RequestID: fmt.Sprint(id, i), Principal: "ann", Credential: model.CredentialCertificate}
 	}
 	for i := range model.MaxEndedApps {
-		resp, err := cluster.RegisterApp(x.t.Context(), asAnn("submit-", i), spec)
+		resp, err := cluster.SubmitJob(x.t.Context(), asAnn("submit-", i), spec)
 		if err == nil {
-			err = cluster.KillApp(x.t.Context(), asAnn("kill-", i), resp.App, "")
+			err = cluster.KillJob(x.t.Context(), asAnn("kill-", i), resp.Job, "")
 		}
 		if err != nil {
 			x.t.Fatal(err)
@@ -101,7 +101,7 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 		ann.want("wait "+withSecret, 0)
 		x.evictApps()
 
-		if v := runJSON[api.AppView](ann, "app", etl); !v.Evicted || !v.Rerunnable {
+		if v := runJSON[api.JobView](ann, "app", etl); !v.Evicted || !v.Rerunnable {
 			t.Errorf("got %+v, want an evicted job that is rerunnable", v)
 		}
 		ann.want("app "+etl, 0, "hearth rerun "+etl)
@@ -114,7 +114,7 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 		gus.want("rerun "+etl, cmdutil.ExitRejected, "ask ann")
 		olga.want("rerun --wait "+etl, 7)
 		ann.want("rerun --wait etl", 7) // the name has two runs now
-		if v := runJSON[api.AppView](olga, "rerun", etl); v.User != "ann" || string(v.ID) == etl {
+		if v := runJSON[api.JobView](olga, "rerun", etl); v.User != "ann" || string(v.ID) == etl {
 			t.Errorf("got %+v, want a new job of ann", v)
 		}
 		x.want("audit", 0, "rerun "+etl)
@@ -128,7 +128,7 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 
 		storeSecret("second")
 		x.c.Net.Partition("w1", x.master.Host) // a process gets its secrets only until it has started
-		ref := model.ExecutorRef{App: model.AppID(ann.printedID("rerun load"))}
+		ref := model.ExecutorRef{Job: model.JobID(ann.printedID("rerun load"))}
 		placed, _ := x.master.View().Executor(ref)
 		if got, err := x.master.Services.Access.ProcessSecrets(t.Context(), ref, placed.Secret); err != nil || got["db"] != "second" {
 			t.Errorf("the rerun gets the secrets %v and the error %v, want the second value", got, err)

@@ -278,7 +278,7 @@ func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
 		second := s.match(deploy, 0, "stopping "+first+"; .* starts once")
 		s.match("spark submit --detach --name clicks --supervise "+script, cmdutil.ExitFailed, second+".*--replace")
 		s.match("app "+second, 0, "^replaces "+first, "^notify oncall$")
-		s.match("app "+first, 0, string(model.AppKilled))
+		s.match("app "+first, 0, string(model.JobKilled))
 
 		defaults := filepath.Join(t.TempDir(), "defaults.conf")
 		if err := os.WriteFile(defaults, []byte("spark.app.name team\n"), 0o600); err != nil {

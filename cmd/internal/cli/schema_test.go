@@ -26,7 +26,7 @@ var jsonOutputs = []struct {
 	command string
 	view    any
 }{
-	{"app", api.AppView{}},
+	{"app", api.JobView{}},
 	{"app --submission", api.SubmissionView{}},
 	{"apps", app.AppsView{}},
 	{"audit", operator.AuditView{}},
@@ -55,7 +55,7 @@ var jsonOutputs = []struct {
 	{"simulate", simulate.Result{}},
 	{"simulate --workers", simulate.Report{}},
 	{"status", operator.StatusView{}},
-	{"submit, wait", api.AppView{}},
+	{"submit, wait", api.JobView{}},
 	{"token create", operator.TokenCreatedView{}},
 	{"token list", operator.TokensView{}},
 	{"group list", operator.GroupsView{}},
@@ -172,8 +172,8 @@ func TestJSON_NoNulls(t *testing.T) {
 		}
 	}
 	var b strings.Builder
-	merged := api.AppView{ClusterDriver: &api.DriverView{ID: "driver-1"}}
-	if err := cmdutil.PrintJSON(&b, app.AppsView{Apps: []api.AppView{merged}}); err != nil || strings.Contains(b.String(), "null") {
+	merged := api.JobView{ClusterDriver: &api.DriverView{ID: "driver-1"}}
+	if err := cmdutil.PrintJSON(&b, app.AppsView{Apps: []api.JobView{merged}}); err != nil || strings.Contains(b.String(), "null") {
 		t.Errorf("a list with a driver in it: %v\n%s", err, b.String())
 	}
 }

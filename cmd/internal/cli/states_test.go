@@ -127,7 +127,7 @@ func checkLists(active, every []record, activeTable, everyTable string) error {
 	return errors.Join(errs...)
 }
 
-func appRecords(list []api.AppView) []record {
+func appRecords(list []api.JobView) []record {
 	var out []record
 	for _, a := range list {
 		out = append(out, record{kindApp, string(a.ID), string(a.State), 3, a.Active, a.Terminal})
@@ -174,7 +174,7 @@ func (s *simCLI) read() (found []record, err error) {
 			continue
 		}
 		s.over[string(a.ID)] = a.Terminal && a.Cores == 0
-		job := runJSON[api.AppView](s, "app", string(a.ID))
+		job := runJSON[api.JobView](s, "app", string(a.ID))
 		processes, tables := job.Executors, []string{s.run("app", string(a.ID))}
 		if d := job.ClusterDriver; d != nil {
 			status := s.run("driver", "status", string(d.ID))
@@ -237,9 +237,9 @@ func await[S ~string](s *simCLI, what string, want S, now func(v *fsm.View) S) {
 	s.check()
 }
 
-func (s *simCLI) app(id model.AppID, want model.AppState) {
+func (s *simCLI) app(id model.JobID, want model.JobState) {
 	s.t.Helper()
-	await(s, string(id), want, func(v *fsm.View) model.AppState {
+	await(s, string(id), want, func(v *fsm.View) model.JobState {
 		a, ok := v.App(id)
 		if !ok {
 			return ""
@@ -249,10 +249,10 @@ func (s *simCLI) app(id model.AppID, want model.AppState) {
 }
 
 // executor awaits a state of an application's first executor.
-func (s *simCLI) executor(id model.AppID, want model.ExecutorState) {
+func (s *simCLI) executor(id model.JobID, want model.ExecutorState) {
 	s.t.Helper()
 	await(s, string(id)+"/0", want, func(v *fsm.View) model.ExecutorState {
-		if e, ok := v.Executor(model.ExecutorRef{App: id}); ok {
+		if e, ok := v.Executor(model.ExecutorRef{Job: id}); ok {
 			return e.State
 		}
 		if a, ok := v.App(id); ok && len(a.Finished) > 0 {
@@ -285,11 +285,11 @@ func (s *simCLI) worker(w model.WorkerID, want model.WorkerState) {
 }
 
 // submit submits an application with one executor.
-func (s *simCLI) submit(name string, p model.Profile, kind model.Kind, argv ...string) model.AppID {
+func (s *simCLI) submit(name string, p model.Profile, kind model.Kind, argv ...string) model.JobID {
 	s.t.Helper()
 	spec := testcluster.Sleepers(name, 1)
 	spec.Profile, spec.Kind, spec.Command.Argv = p, kind, argv
-	if kind == model.KindJob {
+	if kind == model.KindBatch {
 		spec.Completions = 1
 	}
 	return s.c.Submit(spec)
@@ -357,14 +357,14 @@ func TestLists_ShowEveryState(t *testing.T) {
 		s.worker(w1.ID(), model.WorkerAlive)
 
 		waits := s.submit("waits", tall, model.KindService, "sleep", "forever")
-		s.app(waits, model.AppWaiting)
+		s.app(waits, model.JobWaiting)
 		c.Net.Partition(m.Host, w1.Host) // launch requests are not acknowledged
 		runs := s.submit("runs", small, model.KindService, "sleep", "forever")
 		s.executor(runs, model.ExecutorPlaced)
 		c.Net.HealLink(m.Host, w1.Host)
 		s.executor(runs, model.ExecutorLaunching)
 		s.executor(runs, model.ExecutorRunning)
-		s.app(runs, model.AppRunning)
+		s.app(runs, model.JobRunning)
 
 		s.drainAndKill(w1, runs)
 		s.terminateApps(small)
@@ -372,7 +372,7 @@ func TestLists_ShowEveryState(t *testing.T) {
 		s.workers(m, w1, waits)
 
 		for kind, states := range map[string][]string{
-			kindApp: words(model.AppStates()), kindExecutor: words(model.ExecutorStates()),
+			kindApp: words(model.JobStates()), kindExecutor: words(model.ExecutorStates()),
 			kindDriver: words(model.DriverStates()), kindWorker: words(model.WorkerStates()),
 		} {
 			for _, state := range states {
@@ -397,7 +397,7 @@ func words[S ~string](states []S) []string {
 }
 
 // drainAndKill drains and undrains the only worker, then kills its application.
-func (s *simCLI) drainAndKill(w *testcluster.Worker, runs model.AppID) {
+func (s *simCLI) drainAndKill(w *testcluster.Worker, runs model.JobID) {
 	s.t.Helper()
 	s.run("drain", string(w.ID()))
 	s.worker(w.ID(), model.WorkerDraining)
@@ -406,30 +406,30 @@ func (s *simCLI) drainAndKill(w *testcluster.Worker, runs model.AppID) {
 	s.worker(w.ID(), model.WorkerAlive)
 	s.run("kill", string(runs))
 	s.executor(runs, model.ExecutorKilled)
-	s.app(runs, model.AppKilled)
+	s.app(runs, model.JobKilled)
 }
 
 // terminateApps drives applications to each terminal state.
 func (s *simCLI) terminateApps(p model.Profile) {
 	s.t.Helper()
-	done := s.submit("done", p, model.KindJob, "sleep", "2")
+	done := s.submit("done", p, model.KindBatch, "sleep", "2")
 	s.executor(done, model.ExecutorExited)
-	s.app(done, model.AppFinished)
-	broken := s.submit("broken", p, model.KindJob, "fail", "3")
+	s.app(done, model.JobFinished)
+	broken := s.submit("broken", p, model.KindBatch, "fail", "3")
 	s.executor(broken, model.ExecutorFailed)
-	s.app(broken, model.AppFailed)
-	unknown, err := s.c.Client().RegisterApp(s.t.Context(), testcluster.Sleepers("unknown", 0))
+	s.app(broken, model.JobFailed)
+	unknown, err := s.c.Client().SubmitJob(s.t.Context(), testcluster.Sleepers("unknown", 0))
 	if err == nil {
 		err = s.c.Client().FinishApp(s.t.Context(), api.FinishAppRequest{
-			App: unknown.App, Token: unknown.Token, State: model.AppUnknown, Reason: "driver lost", ExitCode: model.ExitUnknown,
+			App: unknown.Job, Token: unknown.Token, State: model.JobUnknown, Reason: "driver lost", ExitCode: model.ExitUnknown,
 		})
 	}
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.app(unknown.App, model.AppUnknown)
-	s.want("wait "+string(unknown.App), model.ExitDriverLost, "UNKNOWN")
-	s.want("app "+string(unknown.App), 0, "exit code   unknown")
+	s.app(unknown.Job, model.JobUnknown)
+	s.want("wait "+string(unknown.Job), model.ExitDriverLost, "UNKNOWN")
+	s.want("app "+string(unknown.Job), 0, "exit code   unknown")
 	hangs := s.submit("hangs", p, model.KindService, "undead", "20")
 	s.executor(hangs, model.ExecutorRunning)
 	s.run("kill", string(hangs))
@@ -459,7 +459,7 @@ func (s *simCLI) drivers() {
 }
 
 // workers covers the remaining worker states, and the states caused by losing a worker.
-func (s *simCLI) workers(m *testcluster.Master, w1 *testcluster.Worker, waits model.AppID) {
+func (s *simCLI) workers(m *testcluster.Master, w1 *testcluster.Worker, waits model.JobID) {
 	s.t.Helper()
 	s.run("drain", string(w1.ID()))
 	s.worker(w1.ID(), model.WorkerDrained)

@@ -21,12 +21,12 @@ type futureMaster struct {
 }
 
 const (
-	futureApp    = model.AppID("app-20261130061500-0001")
+	futureApp    = model.JobID("app-20261130061500-0001")
 	futureDriver = model.DriverID("driver-20261130061500-0002")
 )
 
-func (futureMaster) app(after uint64) api.AppView {
-	v := api.AppView{
+func (futureMaster) app(after uint64) api.JobView {
+	v := api.JobView{
 		ID: futureApp, Name: "job", State: "HIBERNATING", Active: true, StartedAt: "2026-11-30T12:00:00.000Z", ChangeIndex: 1,
 		Executors: []api.ExecutorView{
 			{App: futureApp, ID: 0, State: "DREAMING", Active: true},
@@ -64,8 +64,8 @@ func (futureMaster) Staleness(context.Context) (api.Staleness, error) {
 	return api.Staleness{Master: "m1", Leader: "m1", AppliedIndex: 1}, nil
 }
 
-func (futureMaster) RegisterApp(context.Context, rpc.CallInfo, model.AppSpec) (api.RegisterAppResponse, error) {
-	return api.RegisterAppResponse{App: futureApp, Index: 1}, nil
+func (futureMaster) SubmitJob(context.Context, rpc.CallInfo, model.JobSpec) (api.SubmitJobResponse, error) {
+	return api.SubmitJobResponse{Job: futureApp, Index: 1}, nil
 }
 
 func (futureMaster) KillExecutors(context.Context, rpc.CallInfo, api.KillExecutorsRequest) error {
@@ -73,17 +73,17 @@ func (futureMaster) KillExecutors(context.Context, rpc.CallInfo, api.KillExecuto
 }
 
 func (f futureMaster) Apps(context.Context, api.AppsRequest) (api.AppsResponse, error) {
-	return api.AppsResponse{Apps: []api.AppView{f.app(0)}}, nil
+	return api.AppsResponse{Apps: []api.JobView{f.app(0)}}, nil
 }
 
-func (f futureMaster) App(_ context.Context, r api.AppRequest) (api.AppView, error) {
-	if r.Merge && model.IsDriver(model.AppID(r.ID)) {
-		return api.AppView{ID: futureDriver.Owner(), State: "HIBERNATING", Active: true, ClusterDriver: new(f.driver(0))}, nil
+func (f futureMaster) App(_ context.Context, r api.AppRequest) (api.JobView, error) {
+	if r.Merge && model.IsDriver(model.JobID(r.ID)) {
+		return api.JobView{ID: futureDriver.Owner(), State: "HIBERNATING", Active: true, ClusterDriver: new(f.driver(0))}, nil
 	}
 	return f.app(0), nil
 }
 
-func (f futureMaster) WaitApp(_ context.Context, r api.WaitAppRequest) (api.AppView, error) {
+func (f futureMaster) WaitJob(_ context.Context, r api.WaitJobRequest) (api.JobView, error) {
 	return f.app(r.After), nil
 }
 

@@ -20,7 +20,7 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 		c.StartWorkerOn("w1", workerd.Config{Cores: 8, MemoryMiB: 16384})
 		c.AwaitWorkers(1, 10*time.Second)
 		job, service := testcluster.Sleepers("job", 1), testcluster.Sleepers("service", 1)
-		job.Kind, job.Completions, job.Command.Argv = model.KindJob, 1, []string{"sleep", "36"}
+		job.Kind, job.Completions, job.Command.Argv = model.KindBatch, 1, []string{"sleep", "36"}
 		job.User, job.Profile = "ann", model.Profile{Cores: 2, MemoryMiB: 4096}
 		service.User, service.Profile = "=1,2", model.Profile{Cores: 1, MemoryMiB: 1024}
 		c.Submit(service)
@@ -48,7 +48,7 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 		}
 
 		s.want("app "+id, 0, "peak size   1 executor, 2 cores, 4096 MiB")
-		if recs := runJSON[api.HistoryView](s, "history", "--since=1d").Records; recs[0].Kind != model.KindJob || recs[0].Footprint.PeakCores != 2 {
+		if recs := runJSON[api.HistoryView](s, "history", "--since=1d").Records; recs[0].Kind != model.KindBatch || recs[0].Footprint.PeakCores != 2 {
 			t.Errorf("got history %+v, want a job with a peak of 2 cores", recs)
 		}
 	})

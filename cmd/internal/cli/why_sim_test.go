@@ -45,7 +45,7 @@ func (s *simCLI) httpGet(m *testcluster.Master, path string) string {
 }
 
 // explanations returns what the CLI, HTTP API and web UI report about an application.
-func (s *simCLI) explanations(m *testcluster.Master, app model.AppID) map[string]string {
+func (s *simCLI) explanations(m *testcluster.Master, app model.JobID) map[string]string {
 	s.t.Helper()
 	return map[string]string{
 		"hearth why": s.run("why", string(app)), "hearth queue": s.run("queue"),
@@ -54,7 +54,7 @@ func (s *simCLI) explanations(m *testcluster.Master, app model.AppID) map[string
 }
 
 // awaitReason waits until every explanation contains text.
-func (s *simCLI) awaitReason(m *testcluster.Master, app model.AppID, text string) {
+func (s *simCLI) awaitReason(m *testcluster.Master, app model.JobID, text string) {
 	s.t.Helper()
 	s.c.Until(fmt.Sprintf("%q of %s", text, app), reportedWithin, func() error {
 		for source, got := range s.explanations(m, app) {
@@ -85,7 +85,7 @@ func TestSimWhy_NeverFitsVersusBusy(t *testing.T) {
 			t.Errorf("API returned %+v, want NEVER_FITS with 8192 MiB missing", r)
 		}
 
-		var holders []model.AppID
+		var holders []model.JobID
 		for i := range 2 {
 			holders = append(holders, s.submit(fmt.Sprint("holds ", i), model.Profile{Cores: 4, MemoryMiB: 1024}, model.KindService, "sleep", "forever"))
 		}
@@ -114,7 +114,7 @@ func TestSimWhy_NamesResourceHolder(t *testing.T) {
 		s := newSimCLI(t, c, m)
 		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
 		c.AwaitWorkers(1, 10*time.Second)
-		greedy := func(name string) model.AppID { return c.Submit(testcluster.Sleepers(name, 100)) }
+		greedy := func(name string) model.JobID { return c.Submit(testcluster.Sleepers(name, 100)) }
 		first, second := greedy("a"), greedy("b")
 		s.awaitReason(m, second, fmt.Sprintf("waiting behind %s (100 %% of cores)", first))
 		c.Kill(second)

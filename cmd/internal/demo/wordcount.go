@@ -53,7 +53,7 @@ type wordCount struct {
 
 	submitted int
 	inFlight  map[int]bool // by task number
-	app       api.AppView  // latest view
+	app       api.JobView  // latest view
 	shown     int          // progress printed so far, in quarters
 }
 
@@ -100,7 +100,7 @@ func runWordCount(
 	if err != nil {
 		return nil, err
 	}
-	views := make(chan api.AppView)
+	views := make(chan api.JobView)
 	var watcher sync.WaitGroup
 	watcher.Go(func() { watchApp(ctx, cl, views) })
 	err = wc.collect(ctx, views)
@@ -112,13 +112,13 @@ func runWordCount(
 	return &wc.outcome, err
 }
 
-// watchApp polls the word count's application until ctx is done. WaitApp would miss executors that start.
-func watchApp(ctx context.Context, cl *client.Client, views chan<- api.AppView) {
-	var id model.AppID
+// watchApp polls the word count's application until ctx is done. WaitJob would miss executors that start.
+func watchApp(ctx context.Context, cl *client.Client, views chan<- api.JobView) {
+	var id model.JobID
 	for retry.Sleep(ctx, watchInterval) == nil {
 		if id == "" {
 			list, _ := cl.Apps(ctx, api.AppsRequest{}) // an error leaves it empty
-			if i := slices.IndexFunc(list.Apps, func(a api.AppView) bool { return a.Name == appName }); i >= 0 {
+			if i := slices.IndexFunc(list.Apps, func(a api.JobView) bool { return a.Name == appName }); i >= 0 {
 				id = list.Apps[i].ID
 			}
 			continue
@@ -150,7 +150,7 @@ func (wc *wordCount) feed() {
 }
 
 // collect processes results and events until hearth run exits.
-func (wc *wordCount) collect(ctx context.Context, views <-chan api.AppView) error {
+func (wc *wordCount) collect(ctx context.Context, views <-chan api.JobView) error {
 	for {
 		wc.feed()
 		select {
@@ -263,7 +263,7 @@ func (wc *wordCount) killWorker() error {
 }
 
 // update adds the changes since the previous view to the timeline.
-func (wc *wordCount) update(app api.AppView) {
+func (wc *wordCount) update(app api.JobView) {
 	if wc.app.ID == "" {
 		wc.tl.logf("registered as %s", app.ID)
 	}

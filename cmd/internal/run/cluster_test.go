@@ -24,7 +24,7 @@ import (
 const testTimeout = 30 * time.Second
 
 const (
-	testApp   = model.AppID("app-20261130061500-0001")
+	testApp   = model.JobID("app-20261130061500-0001")
 	testToken = "token"
 )
 
@@ -39,7 +39,7 @@ type cluster struct {
 
 	mu      sync.Mutex
 	index   uint64
-	spec    model.AppSpec
+	spec    model.JobSpec
 	list    map[model.ExecutorID]wire.DriverExecutor
 	kill    map[model.ExecutorID]context.CancelFunc
 	next    model.ExecutorID
@@ -80,12 +80,12 @@ func (c *cluster) Staleness(context.Context) (api.Staleness, error) {
 	return api.Staleness{AppliedIndex: 1, LeaderAddr: c.addr}, nil
 }
 
-func (c *cluster) RegisterApp(_ context.Context, _ rpc.CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error) {
+func (c *cluster) SubmitJob(_ context.Context, _ rpc.CallInfo, spec model.JobSpec) (api.SubmitJobResponse, error) {
 	if err := spec.Validate(); err != nil {
-		return api.RegisterAppResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	if c.registerErr != nil {
-		return api.RegisterAppResponse{}, c.registerErr
+		return api.SubmitJobResponse{}, c.registerErr
 	}
 	c.mu.Lock()
 	c.spec = spec
@@ -93,7 +93,7 @@ func (c *cluster) RegisterApp(_ context.Context, _ rpc.CallInfo, spec model.AppS
 	for _, n := range c.cores {
 		c.launch(n)
 	}
-	return api.RegisterAppResponse{App: testApp, Token: testToken, Index: 1, LeaderAddr: c.addr}, nil
+	return api.SubmitJobResponse{Job: testApp, Token: testToken, Index: 1, LeaderAddr: c.addr}, nil
 }
 
 // SetTargets ignores targets. It rejects exclusions, because there is only one worker.

@@ -84,7 +84,7 @@ func TestJoblog_ResumesAfterFault(t *testing.T) {
 			if _, err := openJoblog(&o); err == nil || !strings.Contains(err.Error(), "in use") {
 				t.Errorf("opening the log during a run: %v, want it to be in use", err)
 			}
-			c.end(wire.DriverEnded{State: model.AppFailed, Reason: "no heartbeat"})
+			c.end(wire.DriverEnded{State: model.JobFailed, Reason: "no heartbeat"})
 		}
 	})
 	if r.stdout != "1\n" || r.err == nil || !strings.Contains(r.err.Error(), "repeat the command with --resume") {

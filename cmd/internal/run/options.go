@@ -123,7 +123,7 @@ type TaskEnd struct {
 
 // Summary holds the statistics of a run.
 type Summary struct {
-	App       model.AppID // "" if it was not registered
+	App       model.JobID // "" if it was not registered
 	Tasks     int         // inputs that were read
 	Succeeded int
 	Failed    int

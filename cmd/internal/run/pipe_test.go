@@ -44,7 +44,7 @@ func TestRun_BrokenPipeFinishesApp(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), asChild+"="+c.addr), out, os.Stderr
 	err = cmd.Run()
-	if f := c.finished(); cmd.ProcessState.ExitCode() != 141 || f.State != model.AppFailed {
+	if f := c.finished(); cmd.ProcessState.ExitCode() != 141 || f.State != model.JobFailed {
 		t.Errorf("exit %v, finish request %+v, want 141 and FAILED", err, f)
 	}
 }

@@ -133,8 +133,8 @@ type runner struct {
 }
 
 // spec gives each executor one slot, so that its memory and resources belong to one task at a time.
-func (r *runner) spec() model.AppSpec {
-	spec := model.AppSpec{
+func (r *runner) spec() model.JobSpec {
+	spec := model.JobSpec{
 		Name: r.p.Name, User: r.p.User, CoresMax: r.p.Jobs * r.p.Cores,
 		Profile: model.Profile{Cores: r.p.Cores, MemoryMiB: r.p.MemoryMiB, Resources: r.p.Resources},
 		ProcessSpec: model.ProcessSpec{
@@ -205,10 +205,10 @@ func (r *runner) finish(
 		return CodeFault, err
 	case ctx.Err() != nil:
 		e.sum.NotDone = e.sum.Tasks - e.sum.Succeeded - e.sum.Failed
-		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, "interrupted", CodeInterrupted)
+		r.end(ctx, stopDriver, driverErr, stderr, model.JobFailed, "interrupted", CodeInterrupted)
 		return CodeInterrupted, nil //nolint:nilerr // the exit code reports the interrupt
 	case errors.Is(err, syscall.EPIPE): // the reader closed the pipe; exit quietly
-		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, err.Error(), CodeBrokenPipe)
+		r.end(ctx, stopDriver, driverErr, stderr, model.JobFailed, err.Error(), CodeBrokenPipe)
 		return CodeBrokenPipe, nil
 	case err != nil:
 		e.sum.NotDone = e.sum.Tasks - e.sum.Succeeded - e.sum.Failed
@@ -216,17 +216,17 @@ func (r *runner) finish(
 		if errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrTooLarge) {
 			code = CodeUsage // a bad input
 		}
-		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, err.Error(), code)
+		r.end(ctx, stopDriver, driverErr, stderr, model.JobFailed, err.Error(), code)
 		return code, err
 	case e.dirErr != nil:
 		reason, _, _ := strings.Cut(e.dirErr.Error(), "\n")
-		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, reason, CodeUsage)
+		r.end(ctx, stopDriver, driverErr, stderr, model.JobFailed, reason, CodeUsage)
 		return CodeUsage, e.dirErr
 	}
 	code := r.p.Halt.exitCode(e.halted, e.sum.Failed, e.total, e.code)
-	state, reason := model.AppFinished, ""
+	state, reason := model.JobFinished, ""
 	if e.sum.Failed > 0 {
-		state, reason = model.AppFailed, fmt.Sprintf("%d of %d tasks failed", e.sum.Failed, e.sum.Tasks)
+		state, reason = model.JobFailed, fmt.Sprintf("%d of %d tasks failed", e.sum.Failed, e.sum.Tasks)
 	}
 	r.end(ctx, stopDriver, driverErr, stderr, state, reason, code)
 	return code, nil
@@ -236,7 +236,7 @@ func (r *runner) finish(
 // because the work is done and the cluster will time the application out.
 func (r *runner) end(
 	ctx context.Context, stopDriver func(), driverErr <-chan error, stderr io.Writer,
-	state model.AppState, reason string, code int,
+	state model.JobState, reason string, code int,
 ) {
 	ctx, cancel := finishContext(ctx)
 	defer cancel()
@@ -257,7 +257,7 @@ func (r *runner) end(
 		stopDriver()
 		r.driverEnded(<-driverErr)
 		if app := r.drv.App(); app != "" {
-			if err := r.deps.Client.KillApp(ctx, app, reason); err != nil {
+			if err := r.deps.Client.KillJob(ctx, app, reason); err != nil {
 				note(stderr, "failed to kill application %s: %v; the cluster will time it out", app, err)
 			}
 		}

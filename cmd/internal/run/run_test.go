@@ -62,7 +62,7 @@ func TestRun_KeepOrder(t *testing.T) {
 	if diff := cmp.Diff(Summary{App: testApp, Tasks: 40, Succeeded: 40}, r.sum); diff != "" {
 		t.Errorf("summary (-want +got):\n%s", diff)
 	}
-	if f := c.finished(); f.State != model.AppFinished || f.ExitCode != 0 {
+	if f := c.finished(); f.State != model.JobFinished || f.ExitCode != 0 {
 		t.Errorf("finish request: %+v", f)
 	}
 	if b, err := os.ReadFile(filepath.Join(o.ResultsDir, "1", "40", "stdout")); err != nil || string(b) != "40 va lue x\nfile\n" {
@@ -72,7 +72,7 @@ func TestRun_KeepOrder(t *testing.T) {
 		t.Errorf("driver certificate digest: %v", err)
 	}
 	c.spec.DriverAddr, c.spec.DriverCert = "", ""
-	want := model.AppSpec{
+	want := model.JobSpec{
 		Name: "echo", User: "ann", Kind: model.KindTasks, Executors: 1,
 		Profile: model.Profile{Cores: 1, MemoryMiB: DefaultMemoryMiB},
 	}
@@ -107,7 +107,7 @@ func TestRun_ExitCodeCountsFailures(t *testing.T) {
 			t.Errorf("end %+v, want %d tries", e, tries)
 		}
 	}
-	if f := c.finished(); f.State != model.AppFailed || f.ExitCode != 2 || f.Reason != "2 of 4 tasks failed" {
+	if f := c.finished(); f.State != model.JobFailed || f.ExitCode != 2 || f.Reason != "2 of 4 tasks failed" {
 		t.Errorf("finish request: %+v", f)
 	}
 	if c.spec.CoresMax != 4 || c.spec.Profile.Cores != 2 {
@@ -155,7 +155,7 @@ func TestRun_HaltNowKillsRunningTasks(t *testing.T) {
 	if r.code != 42 || r.sum.Failed != 1 || r.sum.Succeeded != 0 || r.sum.NotDone != r.sum.Tasks-1 {
 		t.Errorf("code %d, summary %+v, stdout %q", r.code, r.sum, r.stdout)
 	}
-	if f := c.finished(); f.ExitCode != 42 || f.State != model.AppFailed {
+	if f := c.finished(); f.ExitCode != 42 || f.State != model.JobFailed {
 		t.Errorf("finish request: %+v", f)
 	}
 }
@@ -243,7 +243,7 @@ func TestRun_InterruptFinishesApp(t *testing.T) {
 	if r.code != CodeInterrupted || r.err != nil || r.stdout != "1\n" || r.sum.NotDone != r.sum.Tasks-1 {
 		t.Errorf("code %d, %v, summary %+v, stdout %q", r.code, r.err, r.sum, r.stdout)
 	}
-	if f := c.finished(); f.State != model.AppFailed || f.Reason != "interrupted" || f.ExitCode != CodeInterrupted {
+	if f := c.finished(); f.State != model.JobFailed || f.Reason != "interrupted" || f.ExitCode != CodeInterrupted {
 		t.Errorf("finish request: %+v", f)
 	}
 }
@@ -307,7 +307,7 @@ func TestRun_KilledAppIsFault(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	r := runOn(t.Context(), t, c, Options{Command: "test {} = 1 || sleep 600", Sources: lists([]string{"1", "2"})}, func(d *Deps) {
-		d.TaskEnded = func(TaskEnd) { c.end(wire.DriverEnded{State: model.AppKilled, Reason: "by bob"}) }
+		d.TaskEnded = func(TaskEnd) { c.end(wire.DriverEnded{State: model.JobKilled, Reason: "by bob"}) }
 	})
 	var ended *tasksched.AppEndedError
 	if r.code != CodeFault || !errors.As(r.err, &ended) || ended.Reason != "by bob" {
@@ -416,7 +416,7 @@ func TestRun_WriteErrorIsFault(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	r := runOn(t.Context(), t, c, Options{Command: "echo {}", Sources: lists(numbers(100))}, func(d *Deps) { d.Stdout = brokenPipe{} })
-	if r.code != CodeFault || !errors.Is(r.err, io.ErrClosedPipe) || c.finished().State != model.AppFailed {
+	if r.code != CodeFault || !errors.Is(r.err, io.ErrClosedPipe) || c.finished().State != model.JobFailed {
 		t.Errorf("code %d, %v, finish request %+v", r.code, r.err, c.finished())
 	}
 }

@@ -106,12 +106,12 @@ func (w *world) placeExecutors(plan []model.Placement) ([]Placement, error) {
 		}
 		id, profile := v.Executor, p.Profile
 		out = append(out, Placement{
-			App: w.names[string(p.App)], Executor: &id, Worker: p.Worker, Cores: p.Cores, MemoryMiB: p.MemoryMiB,
+			App: w.names[string(p.Job)], Executor: &id, Worker: p.Worker, Cores: p.Cores, MemoryMiB: p.MemoryMiB,
 			Profile: &profile, Resources: addresses(p.Resources),
 		})
-		e, ok := w.state.View().Executor(model.ExecutorRef{App: p.App, Executor: id})
+		e, ok := w.state.View().Executor(model.ExecutorRef{Job: p.Job, Executor: id})
 		if !ok {
-			return nil, fmt.Errorf("%w: executor %s/%d not found", ErrRejected, w.names[string(p.App)], id)
+			return nil, fmt.Errorf("%w: executor %s/%d not found", ErrRejected, w.names[string(p.Job)], id)
 		}
 		if err := w.start(e); err != nil {
 			return nil, err
@@ -122,15 +122,15 @@ func (w *world) placeExecutors(plan []model.Placement) ([]Placement, error) {
 
 // start simulates the worker's launch report and the driver's confirmation.
 func (w *world) start(e *model.Executor) error {
-	if e.Job != nil { // it has no driver
+	if e.Batch != nil { // it has no driver
 		return w.report(e, model.ExecutorLaunching, model.ExecutorRunning)
 	}
 	if err := w.report(e, model.ExecutorLaunching); err != nil {
 		return err
 	}
-	confirm := &replogv1.ConfirmExecutors{App: string(e.App), Executors: []int32{int32(e.ID)}}
+	confirm := &replogv1.ConfirmExecutors{App: string(e.Job), Executors: []int32{int32(e.ID)}}
 	_, err := w.commit(&replogv1.Command{
-		Principal: string(e.App),
+		Principal: string(e.Job),
 		Kind:      &replogv1.Command_ConfirmExecutors{ConfirmExecutors: confirm},
 	})
 	return err

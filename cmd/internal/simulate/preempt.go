@@ -9,8 +9,8 @@ import (
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
-// settle schedules and preempts until nothing changes. Victims exit immediately.
-func (w *world) settle(step *Step) error {
+// runToQuiescence schedules and preempts until nothing changes. Victims exit immediately.
+func (w *world) runToQuiescence(step *Step) error {
 	for {
 		placed, again, err := w.pass()
 		step.Placements = append(step.Placements, placed...)
@@ -65,7 +65,7 @@ func (w *world) preempt(step *Step, wave []model.Claim) error {
 			e, _ := w.state.View().Executor(v.Ref)
 			victims = append(victims, e)
 			step.Preemptions = append(step.Preemptions, Preemption{
-				App: w.names[string(e.App)], Executor: e.ID, Worker: e.Worker, For: w.names[string(c.Claimant)],
+				App: w.names[string(e.Job)], Executor: e.ID, Worker: e.Worker, For: w.names[string(c.Claimant)],
 			})
 		}
 	}

@@ -29,7 +29,7 @@ type Options struct {
 // job is the progress of a record.
 type job struct {
 	record
-	id       model.AppID
+	id       model.JobID
 	running  int   // processes
 	workedMs int64 // summed over the processes, up to the tick in updated
 	updated  int64
@@ -45,7 +45,7 @@ type event struct {
 // replay plays the users, the workers and the leader's timers.
 type replay struct {
 	*world
-	jobs    map[model.AppID]*job
+	jobs    map[model.JobID]*job
 	running map[model.ExecutorRef]bool
 	events  []event // the next one is last
 	wakeAt  int64   // when the scheduler or the planner must run even without an event
@@ -64,7 +64,7 @@ func (t *Trace) Replay(ctx context.Context, opt Options) (*Report, error) {
 		return nil, err
 	}
 	w.step = 0
-	r := &replay{world: w, jobs: make(map[model.AppID]*job), running: make(map[model.ExecutorRef]bool), wakeAt: never}
+	r := &replay{world: w, jobs: make(map[model.JobID]*job), running: make(map[model.ExecutorRef]bool), wakeAt: never}
 	if err := r.addWorkers(opt.Workers); err != nil {
 		return nil, err
 	}
@@ -188,10 +188,10 @@ func (r *replay) advance() error {
 }
 
 // expire enforces the deadlines of applications, as the leader does.
-func (r *replay) expire(apps ...model.AppID) error {
+func (r *replay) expire(apps ...model.JobID) error {
 	for _, id := range apps {
-		settle := &replogv1.SettleApps{Apps: []string{string(id)}}
-		if _, err := r.commit(&replogv1.Command{Kind: &replogv1.Command_SettleApps{SettleApps: settle}}); err != nil {
+		expire := &replogv1.ExpireJobs{Jobs: []string{string(id)}}
+		if _, err := r.commit(&replogv1.Command{Kind: &replogv1.Command_ExpireJobs{ExpireJobs: expire}}); err != nil {
 			return err
 		}
 	}

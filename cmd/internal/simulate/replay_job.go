@@ -12,14 +12,14 @@ import (
 // submit registers j, or counts its refusal.
 func (r *replay) submit(j *job, gang bool) {
 	process := model.ProcessSpec{Command: model.Command{Argv: []string{"simulated"}}}
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: j.name, User: j.user, Queue: j.queue, Kind: j.kind, Executors: j.processes,
 		Profile: model.Profile{Cores: j.cores, MemoryMiB: j.memoryMiB},
 	}
 	if gang && j.processes > 1 {
 		spec.MinExecutors = j.processes
 	}
-	if j.kind == model.KindJob {
+	if j.kind == model.KindBatch {
 		spec.ProcessSpec, spec.Completions = process, j.processes
 	} else {
 		spec.DriverAddr = "simulated:1"
@@ -50,11 +50,11 @@ func (r *replay) reconcile() error {
 		case !ok || e.State.Terminal():
 			delete(r.running, ref)
 		case !r.running[ref]:
-			r.started(r.jobs[e.App], e)
+			r.started(r.jobs[e.Job], e)
 		case e.State == model.ExecutorDecommissioning:
-			r.at(max(r.tick, e.PreemptTick), func() error { return r.expire(e.App) })
+			r.at(max(r.tick, e.PreemptTick), func() error { return r.expire(e.Job) })
 		case e.State == model.ExecutorKilling:
-			if err := r.kill(r.jobs[e.App], e); err != nil {
+			if err := r.kill(r.jobs[e.Job], e); err != nil {
 				return err
 			}
 		}

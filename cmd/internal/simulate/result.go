@@ -56,7 +56,7 @@ type Final struct {
 // App is the final state of an application.
 type App struct {
 	App       string             `json:"app"`
-	State     model.AppState     `json:"state"`
+	State     model.JobState     `json:"state"`
 	Cores     int                `json:"cores"`     // of live executors
 	Executors []model.ExecutorID `json:"executors"` // live ones, ascending
 	Why       string             `json:"why"`       // empty unless waiting
@@ -92,7 +92,7 @@ func (s *Scenario) Run() (*Result, error) {
 		}
 		w.recordTerminated()
 		step := Step{Step: i, Placements: []Placement{}}
-		if err := w.settle(&step); err != nil {
+		if err := w.runToQuiescence(&step); err != nil {
 			return nil, &StepError{Step: i, Op: st.op, Err: err}
 		}
 		out.Steps = append(out.Steps, step)
@@ -129,7 +129,7 @@ func (w *world) final() Final {
 }
 
 func (w *world) finalApp(view *fsm.View, x *explain.Explainer, name string) App {
-	out := App{App: name, State: model.AppFinished, Executors: []model.ExecutorID{}}
+	out := App{App: name, State: model.JobFinished, Executors: []model.ExecutorID{}}
 	a, kept := view.App(w.apps[name])
 	if !kept {
 		return out // finished and pruned

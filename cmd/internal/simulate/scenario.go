@@ -217,7 +217,7 @@ func readAddWorker(f *fields) func(w *world) error {
 
 func readSubmitApp(f *fields) func(w *world) error {
 	name := f.need("app")
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: name, Kind: model.KindTasks, DriverAddr: "simulated:1", Executors: model.TargetUnlimited,
 		Profile: f.profile(model.Profile{MemoryMiB: defaultMemoryMiB}),
 		User:    f.text("user", ""),

@@ -274,7 +274,7 @@ func TestResult_IncludesPruned(t *testing.T) {
 		t.Fatalf("%d applications and %d drivers, want %d", len(res.Final.Apps), len(res.Final.Drivers), n)
 	}
 	for i := range n {
-		if a, d := res.Final.Apps[i], res.Final.Drivers[i]; a.State != model.AppFinished || d.State != model.DriverFinished || d.Worker != "w1" {
+		if a, d := res.Final.Apps[i], res.Final.Drivers[i]; a.State != model.JobFinished || d.State != model.DriverFinished || d.Worker != "w1" {
 			t.Fatalf("number %d: %+v, %+v", i, a, d)
 		}
 	}

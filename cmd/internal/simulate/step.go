@@ -40,17 +40,17 @@ func (w *world) removeWorker(id string) error {
 	return err
 }
 
-func (w *world) submitApp(name string, spec model.AppSpec) error {
+func (w *world) submitApp(name string, spec model.JobSpec) error {
 	if _, twice := w.apps[name]; twice {
 		return fmt.Errorf("%w: application %q was already submitted", model.ErrInvalid, name)
 	}
-	res, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+	res, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 		Spec: codec.SpecToProto(spec), Token: appToken,
 	}}})
 	if err != nil {
 		return err
 	}
-	w.apps[name], w.names[string(res.App)] = res.App, name
+	w.apps[name], w.names[string(res.Job)] = res.Job, name
 	w.appOrder = append(w.appOrder, name)
 	return nil
 }
@@ -89,7 +89,7 @@ func (w *world) killExecutors(name string, ids []int64) error {
 	if err != nil {
 		return err
 	}
-	kill := &replogv1.KillExecutors{App: string(a.ID), Reason: "killed"}
+	kill := &replogv1.KillExecutors{Job: string(a.ID), Reason: "killed"}
 	for _, id := range ids {
 		if id >= 0 && id < int64(a.NextExecutor) {
 			kill.Executors = append(kill.Executors, int32(id))
@@ -107,7 +107,7 @@ func (w *world) finishApp(name string) error {
 		return err
 	}
 	_, err = w.commit(&replogv1.Command{Kind: &replogv1.Command_FinishApp{FinishApp: &replogv1.FinishApp{
-		App: string(a.ID), Token: appToken, State: string(model.AppFinished), Reason: "finished",
+		App: string(a.ID), Token: appToken, State: string(model.JobFinished), Reason: "finished",
 	}}})
 	if err != nil {
 		return err

@@ -38,7 +38,7 @@ type Trace struct {
 type record struct {
 	name        string // unique; locates the record in the file
 	user, queue string
-	kind        model.Kind // KindJob, KindDriver, or KindTasks for executors that share their work
+	kind        model.Kind // KindBatch, KindDriver, or KindTasks for executors that share their work
 	submitMs    int64
 	runMs       int64 // if all processes run
 	processes   int
@@ -125,7 +125,7 @@ func (t *Trace) addSWF(name string, columns []string) error {
 	}
 	cores := either(swfProcessors, swfRequestedProcessors)
 	r := record{
-		name: name, user: columns[swfUser-1], queue: "q" + columns[swfQueue-1], kind: model.KindJob,
+		name: name, user: columns[swfUser-1], queue: "q" + columns[swfQueue-1], kind: model.KindBatch,
 		submitMs: int64(f[swfSubmit] * 1000), runMs: int64(f[swfRun] * 1000),
 		processes: 1, cores: int(cores), memoryMiB: int64(max(1, cores*either(swfRequestedKiB, swfUsedKiB)/1024)),
 	}
@@ -204,7 +204,7 @@ func (t *Trace) addHistory(name string, h api.HistoryRecordView) error {
 	r.processes = max(1, peak.PeakExecutors)
 	r.cores, r.memoryMiB = peak.PeakCores/r.processes, max(1, peak.PeakMemoryMiB/int64(r.processes))
 	r.runMs = coreMs / int64(max(1, r.totalCores()))
-	if r.kind != model.KindJob && r.kind != model.KindDriver {
+	if r.kind != model.KindBatch && r.kind != model.KindDriver {
 		r.kind = model.KindTasks
 	}
 	t.add(r)

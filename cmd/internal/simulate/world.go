@@ -40,7 +40,7 @@ type world struct {
 	touched []model.ExecutorRef // changed processes, which a replay consumes
 
 	workers  map[string]uint64 // incarnations of the current workers
-	apps     map[string]model.AppID
+	apps     map[string]model.JobID
 	drivers  map[string]model.DriverID
 	names    map[string]string // scenario names by ID
 	replacer *strings.Replacer // built once, when the run finishes or fails
@@ -53,7 +53,7 @@ type world struct {
 func newWorld(settings model.Settings) (*world, error) {
 	w := &world{
 		state: fsm.New(), index: scheduler.NewIndex(), step: stepTick, changes: scheduler.Changes{All: true},
-		workers: make(map[string]uint64), apps: make(map[string]model.AppID), drivers: make(map[string]model.DriverID),
+		workers: make(map[string]uint64), apps: make(map[string]model.JobID), drivers: make(map[string]model.DriverID),
 		names: make(map[string]string), ended: make(map[string]Driver), ranOn: make(map[string]model.WorkerID),
 	}
 	_, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_InitCluster{InitCluster: &replogv1.InitCluster{
@@ -79,11 +79,11 @@ func (w *world) commit(c *replogv1.Command) (fsm.Result, error) {
 		return fsm.Result{}, fmt.Errorf("apply: %w", err)
 	}
 	for _, c := range out.Changes {
-		if c.App != "" {
-			w.changes.Apps = append(w.changes.Apps, c.App)
+		if c.Job != "" {
+			w.changes.Apps = append(w.changes.Apps, c.Job)
 		}
 		if c.Kind == fsm.ChangeExecutor {
-			w.touched = append(w.touched, model.ExecutorRef{App: c.App, Executor: c.Executor})
+			w.touched = append(w.touched, model.ExecutorRef{Job: c.Job, Executor: c.Executor})
 		}
 		if c.Worker != "" {
 			w.changes.Workers = append(w.changes.Workers, c.Worker)
@@ -97,7 +97,7 @@ func (w *world) commit(c *replogv1.Command) (fsm.Result, error) {
 }
 
 // app returns the named application, which must be active.
-func (w *world) app(name string) (*model.App, error) {
+func (w *world) app(name string) (*model.Job, error) {
 	id, ok := w.apps[name]
 	if !ok {
 		return nil, fmt.Errorf("%w: application %q was never submitted", model.ErrInvalid, name)
@@ -136,7 +136,7 @@ func (w *world) report(e *model.Executor, states ...model.ExecutorState) error {
 }
 
 // reap reports all of an application's executors that are being killed as KILLED.
-func (w *world) reap(id model.AppID) error {
+func (w *world) reap(id model.JobID) error {
 	var dying []*model.Executor
 	w.state.View().Executors(id, func(e *model.Executor) bool {
 		if !e.State.Live() {

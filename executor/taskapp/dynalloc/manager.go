@@ -24,7 +24,7 @@ const (
 
 // Manager scales the executors of one application. Set the exported fields, then call Run.
 type Manager struct {
-	App         model.AppID
+	App         model.JobID
 	Slots       int           // expected slots per executor; 0 if unknown
 	Gang        int           // number of executors that start together
 	IdleTimeout time.Duration // how long an idle executor is kept

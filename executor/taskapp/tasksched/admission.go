@@ -170,7 +170,7 @@ var errUnannounced = errors.New("not announced by the leader")
 // Authenticate verifies an executor's secret for a health or reflection request. The request may
 // arrive before the leader has announced the executor, so it waits up to AnnounceWait for that.
 func (s *Scheduler) Authenticate(ctx context.Context, ref model.ExecutorRef, secret model.Secret) error {
-	if ref.App != s.cfg.App() {
+	if ref.Job != s.cfg.App() {
 		return fmt.Errorf("%w: %s does not belong to application %s", model.ErrRejected, ref, s.cfg.App())
 	}
 	since := time.Now()

@@ -133,7 +133,7 @@ func TestAuthenticate_RejectsBadCredentials(t *testing.T) {
 	r := start(t, func(c *Config) { c.AnnounceWait = 300 * time.Millisecond })
 	r.cluster.place(0, 1)
 	r.event(EventExecutorAdded)
-	placed, secret := model.ExecutorRef{App: executortest.App}, executortest.Secret(0)
+	placed, secret := model.ExecutorRef{Job: executortest.App}, executortest.Secret(0)
 	for name, tc := range map[string]struct {
 		ref    model.ExecutorRef
 		secret model.Secret
@@ -142,8 +142,8 @@ func TestAuthenticate_RejectsBadCredentials(t *testing.T) {
 		"the right secret":    {placed, secret, nil},
 		"a wrong secret":      {placed, executortest.Secret(1), model.ErrUnauthenticated},
 		"no secret":           {placed, "", model.ErrUnauthenticated},
-		"another application": {model.ExecutorRef{App: "app-20261130061500-0002"}, secret, model.ErrRejected},
-		"an unknown executor": {model.ExecutorRef{App: executortest.App, Executor: 7}, executortest.Secret(7), model.ErrNotFound},
+		"another application": {model.ExecutorRef{Job: "app-20261130061500-0002"}, secret, model.ErrRejected},
+		"an unknown executor": {model.ExecutorRef{Job: executortest.App, Executor: 7}, executortest.Secret(7), model.ErrNotFound},
 	} {
 		if err := r.Authenticate(t.Context(), tc.ref, tc.secret); !errors.Is(err, tc.want) {
 			t.Errorf("%s: got %v, want %v", name, err, tc.want)
@@ -163,7 +163,7 @@ func TestAuthenticate_WaitsForAnnouncement(t *testing.T) {
 		time.AfterFunc(time.Second, func() {
 			announce(wire.DriverExecutor{ID: 3, Cores: 1, State: model.ExecutorLaunching, Secret: secret})
 		})
-		err := s.Authenticate(t.Context(), model.ExecutorRef{App: executortest.App, Executor: 3}, secret)
+		err := s.Authenticate(t.Context(), model.ExecutorRef{Job: executortest.App, Executor: 3}, secret)
 		if took := time.Since(began); err != nil || took < time.Second {
 			t.Errorf("got %v after %s, want success after the announcement", err, took)
 		}

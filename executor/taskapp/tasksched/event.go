@@ -30,7 +30,7 @@ const (
 type Event struct {
 	At       time.Time
 	Kind     EventKind
-	App      model.AppID
+	App      model.JobID
 	Executor model.ExecutorID // executor and task events
 	Worker   model.WorkerID
 	Host     string
@@ -43,8 +43,8 @@ type Event struct {
 
 // AppEndedError reports that the cluster or an operator terminated the application.
 type AppEndedError struct {
-	App    model.AppID
-	State  model.AppState
+	App    model.JobID
+	State  model.JobState
 	Reason string
 }
 

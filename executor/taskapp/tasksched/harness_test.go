@@ -65,7 +65,7 @@ func locked[T any](c *cluster, read func() T) T {
 
 func testConfig() Config {
 	return Config{
-		App: func() model.AppID { return executortest.App }, CoresPerTask: 1,
+		App: func() model.JobID { return executortest.App }, CoresPerTask: 1,
 		SuspectAfter: 10 * time.Second, ExecutorTimeout: time.Minute, AnnounceWait: 15 * time.Second,
 		Exclude:  func(context.Context, []model.WorkerID) error { return model.ErrConflict },
 		Observer: func(Event) {}, Logger: hclog.NewNullLogger(),

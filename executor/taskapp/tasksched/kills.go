@@ -93,7 +93,7 @@ func (k *killList) pending() (ids []model.ExecutorID, reason string) {
 }
 
 // run sends kill requests until ctx is done.
-func (k *killList) run(ctx context.Context, c Killer, app model.AppID, log hclog.Logger) {
+func (k *killList) run(ctx context.Context, c Killer, app model.JobID, log hclog.Logger) {
 	warned := false // warn once per outage
 	for {
 		ids, reason := k.pending()
@@ -125,7 +125,7 @@ func (k *killList) run(ctx context.Context, c Killer, app model.AppID, log hclog
 	}
 }
 
-func (k *killList) send(ctx context.Context, c Killer, app model.AppID, ids []model.ExecutorID, reason string) error {
+func (k *killList) send(ctx context.Context, c Killer, app model.JobID, ids []model.ExecutorID, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, k.timeout)
 	defer cancel()
 	return c.KillExecutors(ctx, api.KillExecutorsRequest{

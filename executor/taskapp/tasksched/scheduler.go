@@ -21,7 +21,7 @@ type Killer interface {
 // Config configures a Scheduler. The caller validates it and fills in the defaults.
 type Config struct {
 	// App returns the application ID, which must be known by the time Serve is called.
-	App    func() model.AppID
+	App    func() model.JobID
 	Killer Killer
 	// Exclude replaces the workers on which the leader places no executors. Its error wraps
 	// model.ErrConflict if no other worker could run them.

@@ -24,27 +24,27 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-type RegisterAppRequest struct {
+type SubmitJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *AppSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *RegisterAppRequest) Reset() {
-	*x = RegisterAppRequest{}
+func (x *SubmitJobRequest) Reset() {
+	*x = SubmitJobRequest{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RegisterAppRequest) String() string {
+func (x *SubmitJobRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RegisterAppRequest) ProtoMessage() {}
+func (*SubmitJobRequest) ProtoMessage() {}
 
-func (x *RegisterAppRequest) ProtoReflect() protoreflect.Message {
+func (x *SubmitJobRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -56,21 +56,21 @@ func (x *RegisterAppRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RegisterAppRequest.ProtoReflect.Descriptor instead.
-func (*RegisterAppRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use SubmitJobRequest.ProtoReflect.Descriptor instead.
+func (*SubmitJobRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *RegisterAppRequest) GetSpec() *AppSpec {
+func (x *SubmitJobRequest) GetSpec() *JobSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-type RegisterAppResponse struct {
+type SubmitJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	LeaderAddr    string                 `protobuf:"bytes,4,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
@@ -78,20 +78,20 @@ type RegisterAppResponse struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *RegisterAppResponse) Reset() {
-	*x = RegisterAppResponse{}
+func (x *SubmitJobResponse) Reset() {
+	*x = SubmitJobResponse{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RegisterAppResponse) String() string {
+func (x *SubmitJobResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RegisterAppResponse) ProtoMessage() {}
+func (*SubmitJobResponse) ProtoMessage() {}
 
-func (x *RegisterAppResponse) ProtoReflect() protoreflect.Message {
+func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -103,33 +103,33 @@ func (x *RegisterAppResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RegisterAppResponse.ProtoReflect.Descriptor instead.
-func (*RegisterAppResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use SubmitJobResponse.ProtoReflect.Descriptor instead.
+func (*SubmitJobResponse) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *RegisterAppResponse) GetApp() string {
+func (x *SubmitJobResponse) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
 
-func (x *RegisterAppResponse) GetToken() string {
+func (x *SubmitJobResponse) GetToken() string {
 	if x != nil {
 		return x.Token
 	}
 	return ""
 }
 
-func (x *RegisterAppResponse) GetIndex() uint64 {
+func (x *SubmitJobResponse) GetIndex() uint64 {
 	if x != nil {
 		return x.Index
 	}
 	return 0
 }
 
-func (x *RegisterAppResponse) GetLeaderAddr() string {
+func (x *SubmitJobResponse) GetLeaderAddr() string {
 	if x != nil {
 		return x.LeaderAddr
 	}
@@ -212,28 +212,28 @@ func (x *FinishAppRequest) GetExitCode() int64 {
 	return 0
 }
 
-type KillAppRequest struct {
+type KillJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *KillAppRequest) Reset() {
-	*x = KillAppRequest{}
+func (x *KillJobRequest) Reset() {
+	*x = KillJobRequest{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *KillAppRequest) String() string {
+func (x *KillJobRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*KillAppRequest) ProtoMessage() {}
+func (*KillJobRequest) ProtoMessage() {}
 
-func (x *KillAppRequest) ProtoReflect() protoreflect.Message {
+func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -245,19 +245,19 @@ func (x *KillAppRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use KillAppRequest.ProtoReflect.Descriptor instead.
-func (*KillAppRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use KillJobRequest.ProtoReflect.Descriptor instead.
+func (*KillJobRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *KillAppRequest) GetApp() string {
+func (x *KillJobRequest) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
 
-func (x *KillAppRequest) GetReason() string {
+func (x *KillJobRequest) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
@@ -552,7 +552,7 @@ func (x *AppsRequest) GetPageToken() string {
 type AppsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Staleness     *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	Apps          []*AppView             `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`
+	Apps          []*JobView             `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -595,7 +595,7 @@ func (x *AppsResponse) GetStaleness() *StalenessView {
 	return nil
 }
 
-func (x *AppsResponse) GetApps() []*AppView {
+func (x *AppsResponse) GetApps() []*JobView {
 	if x != nil {
 		return x.Apps
 	}
@@ -671,28 +671,28 @@ func (x *AppRequest) GetMerge() bool {
 	return false
 }
 
-type WaitAppRequest struct {
+type WaitJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *WaitAppRequest) Reset() {
-	*x = WaitAppRequest{}
+func (x *WaitJobRequest) Reset() {
+	*x = WaitJobRequest{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *WaitAppRequest) String() string {
+func (x *WaitJobRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*WaitAppRequest) ProtoMessage() {}
+func (*WaitJobRequest) ProtoMessage() {}
 
-func (x *WaitAppRequest) ProtoReflect() protoreflect.Message {
+func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -704,19 +704,19 @@ func (x *WaitAppRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use WaitAppRequest.ProtoReflect.Descriptor instead.
-func (*WaitAppRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
+func (*WaitJobRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
-func (x *WaitAppRequest) GetApp() string {
+func (x *WaitJobRequest) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
 
-func (x *WaitAppRequest) GetAfter() uint64 {
+func (x *WaitJobRequest) GetAfter() uint64 {
 	if x != nil {
 		return x.After
 	}
@@ -2495,7 +2495,7 @@ type ClusterView struct {
 	Masters   []*MasterView          `protobuf:"bytes,6,rep,name=masters,proto3" json:"masters,omitempty"`
 	Workers   []*WorkerView          `protobuf:"bytes,7,rep,name=workers,proto3" json:"workers,omitempty"`
 	// The oldest 100 active jobs, and a few later ones that wait or keep crashing. Apps lists all.
-	Apps      []*AppView   `protobuf:"bytes,8,rep,name=apps,proto3" json:"apps,omitempty"`
+	Apps      []*JobView   `protobuf:"bytes,8,rep,name=apps,proto3" json:"apps,omitempty"`
 	EndedApps int64        `protobuf:"varint,9,opt,name=ended_apps,json=endedApps,proto3" json:"ended_apps,omitempty"`
 	Alarms    []*AlarmView `protobuf:"bytes,10,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// Authentication mode of the responding master.
@@ -2588,7 +2588,7 @@ func (x *ClusterView) GetWorkers() []*WorkerView {
 	return nil
 }
 
-func (x *ClusterView) GetApps() []*AppView {
+func (x *ClusterView) GetApps() []*JobView {
 	if x != nil {
 		return x.Apps
 	}
@@ -3129,7 +3129,7 @@ func (x *WorkerView) GetName() string {
 	return ""
 }
 
-type AppView struct {
+type JobView struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Version           int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Id                string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
@@ -3156,11 +3156,11 @@ type AppView struct {
 	EndedAt           string                 `protobuf:"bytes,23,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	Executors         []*ExecutorView        `protobuf:"bytes,24,rep,name=executors,proto3" json:"executors,omitempty"`
 	ChangeIndex       uint64                 `protobuf:"varint,25,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	Spec              *AppSpecView           `protobuf:"bytes,26,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec              *JobSpecView           `protobuf:"bytes,26,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Count by termination cause.
 	EndedExecutors map[string]int64 `protobuf:"bytes,27,rep,name=ended_executors,json=endedExecutors,proto3" json:"ended_executors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Absent unless the application is a batch job.
-	Job *JobView `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"`
+	Batch *BatchView `protobuf:"bytes,28,opt,name=batch,proto3" json:"batch,omitempty"`
 	// Only the history still has it, with at most its last executor.
 	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
@@ -3184,20 +3184,20 @@ type AppView struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AppView) Reset() {
-	*x = AppView{}
+func (x *JobView) Reset() {
+	*x = JobView{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AppView) String() string {
+func (x *JobView) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AppView) ProtoMessage() {}
+func (*JobView) ProtoMessage() {}
 
-func (x *AppView) ProtoReflect() protoreflect.Message {
+func (x *JobView) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3209,313 +3209,313 @@ func (x *AppView) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AppView.ProtoReflect.Descriptor instead.
-func (*AppView) Descriptor() ([]byte, []int) {
+// Deprecated: Use JobView.ProtoReflect.Descriptor instead.
+func (*JobView) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
-func (x *AppView) GetVersion() int64 {
+func (x *JobView) GetVersion() int64 {
 	if x != nil {
 		return x.Version
 	}
 	return 0
 }
 
-func (x *AppView) GetId() string {
+func (x *JobView) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *AppView) GetName() string {
+func (x *JobView) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *AppView) GetUser() string {
+func (x *JobView) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *AppView) GetKind() string {
+func (x *JobView) GetKind() string {
 	if x != nil {
 		return x.Kind
 	}
 	return ""
 }
 
-func (x *AppView) GetState() string {
+func (x *JobView) GetState() string {
 	if x != nil {
 		return x.State
 	}
 	return ""
 }
 
-func (x *AppView) GetActive() bool {
+func (x *JobView) GetActive() bool {
 	if x != nil {
 		return x.Active
 	}
 	return false
 }
 
-func (x *AppView) GetTerminal() bool {
+func (x *JobView) GetTerminal() bool {
 	if x != nil {
 		return x.Terminal
 	}
 	return false
 }
 
-func (x *AppView) GetReason() string {
+func (x *JobView) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
 	return ""
 }
 
-func (x *AppView) GetExitCode() int64 {
+func (x *JobView) GetExitCode() int64 {
 	if x != nil {
 		return x.ExitCode
 	}
 	return 0
 }
 
-func (x *AppView) GetCores() int64 {
+func (x *JobView) GetCores() int64 {
 	if x != nil {
 		return x.Cores
 	}
 	return 0
 }
 
-func (x *AppView) GetCoresMax() int64 {
+func (x *JobView) GetCoresMax() int64 {
 	if x != nil {
 		return x.CoresMax
 	}
 	return 0
 }
 
-func (x *AppView) GetExecutorMemoryMib() int64 {
+func (x *JobView) GetExecutorMemoryMib() int64 {
 	if x != nil {
 		return x.ExecutorMemoryMib
 	}
 	return 0
 }
 
-func (x *AppView) GetExecutorCores() int64 {
+func (x *JobView) GetExecutorCores() int64 {
 	if x != nil {
 		return x.ExecutorCores
 	}
 	return 0
 }
 
-func (x *AppView) GetLiveExecutors() int64 {
+func (x *JobView) GetLiveExecutors() int64 {
 	if x != nil {
 		return x.LiveExecutors
 	}
 	return 0
 }
 
-func (x *AppView) GetRunningExecutors() int64 {
+func (x *JobView) GetRunningExecutors() int64 {
 	if x != nil {
 		return x.RunningExecutors
 	}
 	return 0
 }
 
-func (x *AppView) GetTargetExecutors() int64 {
+func (x *JobView) GetTargetExecutors() int64 {
 	if x != nil {
 		return x.TargetExecutors
 	}
 	return 0
 }
 
-func (x *AppView) GetCompleted() int64 {
+func (x *JobView) GetCompleted() int64 {
 	if x != nil {
 		return x.Completed
 	}
 	return 0
 }
 
-func (x *AppView) GetCompletions() int64 {
+func (x *JobView) GetCompletions() int64 {
 	if x != nil {
 		return x.Completions
 	}
 	return 0
 }
 
-func (x *AppView) GetFailures() int64 {
+func (x *JobView) GetFailures() int64 {
 	if x != nil {
 		return x.Failures
 	}
 	return 0
 }
 
-func (x *AppView) GetSubmittedAt() string {
+func (x *JobView) GetSubmittedAt() string {
 	if x != nil {
 		return x.SubmittedAt
 	}
 	return ""
 }
 
-func (x *AppView) GetStartedAt() string {
+func (x *JobView) GetStartedAt() string {
 	if x != nil {
 		return x.StartedAt
 	}
 	return ""
 }
 
-func (x *AppView) GetEndedAt() string {
+func (x *JobView) GetEndedAt() string {
 	if x != nil {
 		return x.EndedAt
 	}
 	return ""
 }
 
-func (x *AppView) GetExecutors() []*ExecutorView {
+func (x *JobView) GetExecutors() []*ExecutorView {
 	if x != nil {
 		return x.Executors
 	}
 	return nil
 }
 
-func (x *AppView) GetChangeIndex() uint64 {
+func (x *JobView) GetChangeIndex() uint64 {
 	if x != nil {
 		return x.ChangeIndex
 	}
 	return 0
 }
 
-func (x *AppView) GetSpec() *AppSpecView {
+func (x *JobView) GetSpec() *JobSpecView {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *AppView) GetEndedExecutors() map[string]int64 {
+func (x *JobView) GetEndedExecutors() map[string]int64 {
 	if x != nil {
 		return x.EndedExecutors
 	}
 	return nil
 }
 
-func (x *AppView) GetJob() *JobView {
+func (x *JobView) GetBatch() *BatchView {
 	if x != nil {
-		return x.Job
+		return x.Batch
 	}
 	return nil
 }
 
-func (x *AppView) GetEvicted() bool {
+func (x *JobView) GetEvicted() bool {
 	if x != nil {
 		return x.Evicted
 	}
 	return false
 }
 
-func (x *AppView) GetCoreMs() int64 {
+func (x *JobView) GetCoreMs() int64 {
 	if x != nil {
 		return x.CoreMs
 	}
 	return 0
 }
 
-func (x *AppView) GetMemoryMibMs() int64 {
+func (x *JobView) GetMemoryMibMs() int64 {
 	if x != nil {
 		return x.MemoryMibMs
 	}
 	return 0
 }
 
-func (x *AppView) GetFootprint() *Footprint {
+func (x *JobView) GetFootprint() *Footprint {
 	if x != nil {
 		return x.Footprint
 	}
 	return nil
 }
 
-func (x *AppView) GetHistoryUrl() string {
+func (x *JobView) GetHistoryUrl() string {
 	if x != nil {
 		return x.HistoryUrl
 	}
 	return ""
 }
 
-func (x *AppView) GetOverhead() *Overhead {
+func (x *JobView) GetOverhead() *Overhead {
 	if x != nil {
 		return x.Overhead
 	}
 	return nil
 }
 
-func (x *AppView) GetAllocated() *AmountView {
+func (x *JobView) GetAllocated() *AmountView {
 	if x != nil {
 		return x.Allocated
 	}
 	return nil
 }
 
-func (x *AppView) GetUsed() *UsedView {
+func (x *JobView) GetUsed() *UsedView {
 	if x != nil {
 		return x.Used
 	}
 	return nil
 }
 
-func (x *AppView) GetClusterDriver() *DriverView {
+func (x *JobView) GetClusterDriver() *DriverView {
 	if x != nil {
 		return x.ClusterDriver
 	}
 	return nil
 }
 
-func (x *AppView) GetAppName() string {
+func (x *JobView) GetAppName() string {
 	if x != nil {
 		return x.AppName
 	}
 	return ""
 }
 
-func (x *AppView) GetCrashing() bool {
+func (x *JobView) GetCrashing() bool {
 	if x != nil {
 		return x.Crashing
 	}
 	return false
 }
 
-func (x *AppView) GetReplaces() []string {
+func (x *JobView) GetReplaces() []string {
 	if x != nil {
 		return x.Replaces
 	}
 	return nil
 }
 
-func (x *AppView) GetReplacing() bool {
+func (x *JobView) GetReplacing() bool {
 	if x != nil {
 		return x.Replacing
 	}
 	return false
 }
 
-func (x *AppView) GetStopping() int64 {
+func (x *JobView) GetStopping() int64 {
 	if x != nil {
 		return x.Stopping
 	}
 	return 0
 }
 
-func (x *AppView) GetRerunnable() bool {
+func (x *JobView) GetRerunnable() bool {
 	if x != nil {
 		return x.Rerunnable
 	}
 	return false
 }
 
-func (x *AppView) GetScheduled() bool {
+func (x *JobView) GetScheduled() bool {
 	if x != nil {
 		return x.Scheduled
 	}
@@ -3977,7 +3977,7 @@ func (x *UsedView) GetNote() string {
 	return ""
 }
 
-type JobView struct {
+type BatchView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Retries       int64                  `protobuf:"varint,1,opt,name=retries,proto3" json:"retries,omitempty"`
 	Failed        int64                  `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
@@ -3987,20 +3987,20 @@ type JobView struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *JobView) Reset() {
-	*x = JobView{}
+func (x *BatchView) Reset() {
+	*x = BatchView{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *JobView) String() string {
+func (x *BatchView) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*JobView) ProtoMessage() {}
+func (*BatchView) ProtoMessage() {}
 
-func (x *JobView) ProtoReflect() protoreflect.Message {
+func (x *BatchView) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4012,33 +4012,33 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use JobView.ProtoReflect.Descriptor instead.
-func (*JobView) Descriptor() ([]byte, []int) {
+// Deprecated: Use BatchView.ProtoReflect.Descriptor instead.
+func (*BatchView) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
-func (x *JobView) GetRetries() int64 {
+func (x *BatchView) GetRetries() int64 {
 	if x != nil {
 		return x.Retries
 	}
 	return 0
 }
 
-func (x *JobView) GetFailed() int64 {
+func (x *BatchView) GetFailed() int64 {
 	if x != nil {
 		return x.Failed
 	}
 	return 0
 }
 
-func (x *JobView) GetFailedIndexes() []int64 {
+func (x *BatchView) GetFailedIndexes() []int64 {
 	if x != nil {
 		return x.FailedIndexes
 	}
 	return nil
 }
 
-func (x *JobView) GetGang() bool {
+func (x *BatchView) GetGang() bool {
 	if x != nil {
 		return x.Gang
 	}
@@ -4531,11 +4531,11 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x18cluster/v1/cluster.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"D\n" +
-	"\x12RegisterAppRequest\x12.\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.AppSpecR\x04spec\"t\n" +
-	"\x13RegisterAppResponse\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
+	"\x18cluster/v1/cluster.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"B\n" +
+	"\x10SubmitJobRequest\x12.\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\x04spec\"r\n" +
+	"\x11SubmitJobResponse\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1f\n" +
 	"\vleader_addr\x18\x04 \x01(\tR\n" +
@@ -4546,8 +4546,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1b\n" +
 	"\texit_code\x18\x05 \x01(\x12R\bexitCode\":\n" +
-	"\x0eKillAppRequest\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
+	"\x0eKillJobRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"^\n" +
 	"\x14KillExecutorsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
@@ -4580,15 +4580,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\"\xa6\x01\n" +
 	"\fAppsResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12.\n" +
-	"\x04apps\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.AppViewR\x04apps\x12&\n" +
+	"\x04apps\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.JobViewR\x04apps\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"J\n" +
 	"\n" +
 	"AppRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\x12\x14\n" +
 	"\x05merge\x18\x03 \x01(\bR\x05merge\"8\n" +
-	"\x0eWaitAppRequest\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
+	"\x0eWaitJobRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"\xd1\x01\n" +
 	"\x0eHistoryRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
@@ -4752,7 +4752,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"state_hash\x18\x05 \x01(\tR\tstateHash\x127\n" +
 	"\amasters\x18\x06 \x03(\v2\x1d.hearth.cluster.v1.MasterViewR\amasters\x127\n" +
 	"\aworkers\x18\a \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\x12.\n" +
-	"\x04apps\x18\b \x03(\v2\x1a.hearth.cluster.v1.AppViewR\x04apps\x12\x1d\n" +
+	"\x04apps\x18\b \x03(\v2\x1a.hearth.cluster.v1.JobViewR\x04apps\x12\x1d\n" +
 	"\n" +
 	"ended_apps\x18\t \x01(\x03R\tendedApps\x124\n" +
 	"\x06alarms\x18\n" +
@@ -4830,8 +4830,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfc\f\n" +
-	"\aAppView\x12\x18\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\r\n" +
+	"\aJobView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
@@ -4859,9 +4859,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bended_at\x18\x17 \x01(\tR\aendedAt\x12=\n" +
 	"\texecutors\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\texecutors\x12!\n" +
 	"\fchange_index\x18\x19 \x01(\x04R\vchangeIndex\x122\n" +
-	"\x04spec\x18\x1a \x01(\v2\x1e.hearth.cluster.v1.AppSpecViewR\x04spec\x12W\n" +
-	"\x0fended_executors\x18\x1b \x03(\v2..hearth.cluster.v1.AppView.EndedExecutorsEntryR\x0eendedExecutors\x12,\n" +
-	"\x03job\x18\x1c \x01(\v2\x1a.hearth.cluster.v1.JobViewR\x03job\x12\x18\n" +
+	"\x04spec\x18\x1a \x01(\v2\x1e.hearth.cluster.v1.JobSpecViewR\x04spec\x12W\n" +
+	"\x0fended_executors\x18\x1b \x03(\v2..hearth.cluster.v1.JobView.EndedExecutorsEntryR\x0eendedExecutors\x122\n" +
+	"\x05batch\x18\x1c \x01(\v2\x1c.hearth.cluster.v1.BatchViewR\x05batch\x12\x18\n" +
 	"\aevicted\x18( \x01(\bR\aevicted\x12\x17\n" +
 	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
 	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12:\n" +
@@ -4948,8 +4948,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04note\x18\x04 \x01(\tR\x04noteB\b\n" +
 	"\x06_coresB\r\n" +
 	"\v_memory_mibB\v\n" +
-	"\t_disk_mib\"v\n" +
-	"\aJobView\x12\x18\n" +
+	"\t_disk_mib\"x\n" +
+	"\tBatchView\x12\x18\n" +
 	"\aretries\x18\x01 \x01(\x03R\aretries\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12%\n" +
 	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\x12\x12\n" +
@@ -5010,11 +5010,11 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
 	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
 	"\x15max_rss_allocated_mib\x18\n" +
-	" \x01(\x03R\x12maxRssAllocatedMib2\xe3\x0f\n" +
-	"\aCluster\x12\\\n" +
-	"\vRegisterApp\x12%.hearth.cluster.v1.RegisterAppRequest\x1a&.hearth.cluster.v1.RegisterAppResponse\x12J\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib2\xdd\x0f\n" +
+	"\aCluster\x12V\n" +
+	"\tSubmitJob\x12#.hearth.cluster.v1.SubmitJobRequest\x1a$.hearth.cluster.v1.SubmitJobResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
-	"\aKillApp\x12!.hearth.cluster.v1.KillAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12R\n" +
+	"\aKillJob\x12!.hearth.cluster.v1.KillJobRequest\x1a\x18.hearth.cluster.v1.Empty\x12R\n" +
 	"\rKillExecutors\x12'.hearth.cluster.v1.KillExecutorsRequest\x1a\x18.hearth.cluster.v1.Empty\x12L\n" +
 	"\n" +
 	"SetTargets\x12$.hearth.cluster.v1.SetTargetsRequest\x1a\x18.hearth.cluster.v1.Empty\x12G\n" +
@@ -5022,9 +5022,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vAwaitLeader\x12%.hearth.cluster.v1.AwaitLeaderRequest\x1a .hearth.cluster.v1.StalenessView\x12B\n" +
 	"\x06Status\x12\x18.hearth.cluster.v1.Empty\x1a\x1e.hearth.cluster.v1.ClusterView\x12G\n" +
 	"\x04Apps\x12\x1e.hearth.cluster.v1.AppsRequest\x1a\x1f.hearth.cluster.v1.AppsResponse\x12@\n" +
-	"\x03App\x12\x1d.hearth.cluster.v1.AppRequest\x1a\x1a.hearth.cluster.v1.AppView\x12G\n" +
+	"\x03App\x12\x1d.hearth.cluster.v1.AppRequest\x1a\x1a.hearth.cluster.v1.JobView\x12G\n" +
 	"\aWorkers\x12\x18.hearth.cluster.v1.Empty\x1a\".hearth.cluster.v1.WorkersResponse\x12H\n" +
-	"\aWaitApp\x12!.hearth.cluster.v1.WaitAppRequest\x1a\x1a.hearth.cluster.v1.AppView\x12E\n" +
+	"\aWaitJob\x12!.hearth.cluster.v1.WaitJobRequest\x1a\x1a.hearth.cluster.v1.JobView\x12E\n" +
 	"\bSettings\x12\x18.hearth.cluster.v1.Empty\x1a\x1f.hearth.cluster.v1.SettingsView\x12N\n" +
 	"\vSetSettings\x12%.hearth.cluster.v1.SetSettingsRequest\x1a\x18.hearth.cluster.v1.Empty\x12O\n" +
 	"\vRaftServers\x12\x18.hearth.cluster.v1.Empty\x1a&.hearth.cluster.v1.RaftServersResponse\x12\\\n" +
@@ -5054,17 +5054,17 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 
 var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_cluster_v1_cluster_proto_goTypes = []any{
-	(*RegisterAppRequest)(nil),        // 0: hearth.cluster.v1.RegisterAppRequest
-	(*RegisterAppResponse)(nil),       // 1: hearth.cluster.v1.RegisterAppResponse
+	(*SubmitJobRequest)(nil),          // 0: hearth.cluster.v1.SubmitJobRequest
+	(*SubmitJobResponse)(nil),         // 1: hearth.cluster.v1.SubmitJobResponse
 	(*FinishAppRequest)(nil),          // 2: hearth.cluster.v1.FinishAppRequest
-	(*KillAppRequest)(nil),            // 3: hearth.cluster.v1.KillAppRequest
+	(*KillJobRequest)(nil),            // 3: hearth.cluster.v1.KillJobRequest
 	(*KillExecutorsRequest)(nil),      // 4: hearth.cluster.v1.KillExecutorsRequest
 	(*SetTargetsRequest)(nil),         // 5: hearth.cluster.v1.SetTargetsRequest
 	(*AwaitLeaderRequest)(nil),        // 6: hearth.cluster.v1.AwaitLeaderRequest
 	(*AppsRequest)(nil),               // 7: hearth.cluster.v1.AppsRequest
 	(*AppsResponse)(nil),              // 8: hearth.cluster.v1.AppsResponse
 	(*AppRequest)(nil),                // 9: hearth.cluster.v1.AppRequest
-	(*WaitAppRequest)(nil),            // 10: hearth.cluster.v1.WaitAppRequest
+	(*WaitJobRequest)(nil),            // 10: hearth.cluster.v1.WaitJobRequest
 	(*HistoryRequest)(nil),            // 11: hearth.cluster.v1.HistoryRequest
 	(*HistoryView)(nil),               // 12: hearth.cluster.v1.HistoryView
 	(*HistoryRecordView)(nil),         // 13: hearth.cluster.v1.HistoryRecordView
@@ -5092,11 +5092,11 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*AlarmView)(nil),                 // 35: hearth.cluster.v1.AlarmView
 	(*MasterView)(nil),                // 36: hearth.cluster.v1.MasterView
 	(*WorkerView)(nil),                // 37: hearth.cluster.v1.WorkerView
-	(*AppView)(nil),                   // 38: hearth.cluster.v1.AppView
+	(*JobView)(nil),                   // 38: hearth.cluster.v1.JobView
 	(*DriverView)(nil),                // 39: hearth.cluster.v1.DriverView
 	(*AmountView)(nil),                // 40: hearth.cluster.v1.AmountView
 	(*UsedView)(nil),                  // 41: hearth.cluster.v1.UsedView
-	(*JobView)(nil),                   // 42: hearth.cluster.v1.JobView
+	(*BatchView)(nil),                 // 42: hearth.cluster.v1.BatchView
 	(*ExecutorView)(nil),              // 43: hearth.cluster.v1.ExecutorView
 	(*GossipMemberView)(nil),          // 44: hearth.cluster.v1.GossipMemberView
 	(*UserLimits)(nil),                // 45: hearth.cluster.v1.UserLimits
@@ -5108,13 +5108,13 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesEntry
 	nil,                               // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
 	nil,                               // 53: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 54: hearth.cluster.v1.AppView.EndedExecutorsEntry
+	nil,                               // 54: hearth.cluster.v1.JobView.EndedExecutorsEntry
 	nil,                               // 55: hearth.cluster.v1.DriverView.ResourcesEntry
 	nil,                               // 56: hearth.cluster.v1.AmountView.ResourcesEntry
 	nil,                               // 57: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*AppSpec)(nil),                   // 58: hearth.cluster.v1.AppSpec
+	(*JobSpec)(nil),                   // 58: hearth.cluster.v1.JobSpec
 	(*DrainTerms)(nil),                // 59: hearth.cluster.v1.DrainTerms
-	(*AppSpecView)(nil),               // 60: hearth.cluster.v1.AppSpecView
+	(*JobSpecView)(nil),               // 60: hearth.cluster.v1.JobSpecView
 	(*Overhead)(nil),                  // 61: hearth.cluster.v1.Overhead
 	(*ProcessView)(nil),               // 62: hearth.cluster.v1.ProcessView
 	(*Profile)(nil),                   // 63: hearth.cluster.v1.Profile
@@ -5124,11 +5124,11 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*LogChunk)(nil),                  // 67: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	58, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
+	58, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
 	47, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
 	48, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
 	33, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	38, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
+	38, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.JobView
 	33, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	13, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
 	46, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
@@ -5150,7 +5150,7 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	33, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	36, // 24: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
 	37, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	38, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
+	38, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.JobView
 	35, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
 	51, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
 	52, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
@@ -5158,15 +5158,15 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	19, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
 	41, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
 	41, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
-	43, // 34: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	60, // 35: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
-	54, // 36: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
-	42, // 37: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
-	46, // 38: hearth.cluster.v1.AppView.footprint:type_name -> hearth.cluster.v1.Footprint
-	61, // 39: hearth.cluster.v1.AppView.overhead:type_name -> hearth.cluster.v1.Overhead
-	40, // 40: hearth.cluster.v1.AppView.allocated:type_name -> hearth.cluster.v1.AmountView
-	41, // 41: hearth.cluster.v1.AppView.used:type_name -> hearth.cluster.v1.UsedView
-	39, // 42: hearth.cluster.v1.AppView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
+	43, // 34: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	60, // 35: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
+	54, // 36: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
+	42, // 37: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
+	46, // 38: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
+	61, // 39: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
+	40, // 40: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
+	41, // 41: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
+	39, // 42: hearth.cluster.v1.JobView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
 	61, // 43: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
 	55, // 44: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
 	62, // 45: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
@@ -5180,9 +5180,9 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	64, // 53: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
 	64, // 54: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
 	64, // 55: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 56: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
+	0,  // 56: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
 	2,  // 57: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 58: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
+	3,  // 58: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
 	4,  // 59: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
 	5,  // 60: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
 	65, // 61: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
@@ -5191,7 +5191,7 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	7,  // 64: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
 	9,  // 65: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
 	65, // 66: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	10, // 67: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
+	10, // 67: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
 	65, // 68: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
 	20, // 69: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
 	65, // 70: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
@@ -5205,18 +5205,18 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	16, // 78: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
 	17, // 79: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
 	11, // 80: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
-	1,  // 81: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
+	1,  // 81: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
 	65, // 82: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	65, // 83: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
+	65, // 83: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
 	65, // 84: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
 	65, // 85: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
 	33, // 86: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
 	33, // 87: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
 	34, // 88: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
 	8,  // 89: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	38, // 90: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
+	38, // 90: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.JobView
 	14, // 91: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	38, // 92: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
+	38, // 92: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
 	29, // 93: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
 	65, // 94: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
 	21, // 95: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse

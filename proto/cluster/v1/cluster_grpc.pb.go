@@ -22,9 +22,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Cluster_RegisterApp_FullMethodName        = "/hearth.cluster.v1.Cluster/RegisterApp"
+	Cluster_SubmitJob_FullMethodName          = "/hearth.cluster.v1.Cluster/SubmitJob"
 	Cluster_FinishApp_FullMethodName          = "/hearth.cluster.v1.Cluster/FinishApp"
-	Cluster_KillApp_FullMethodName            = "/hearth.cluster.v1.Cluster/KillApp"
+	Cluster_KillJob_FullMethodName            = "/hearth.cluster.v1.Cluster/KillJob"
 	Cluster_KillExecutors_FullMethodName      = "/hearth.cluster.v1.Cluster/KillExecutors"
 	Cluster_SetTargets_FullMethodName         = "/hearth.cluster.v1.Cluster/SetTargets"
 	Cluster_Staleness_FullMethodName          = "/hearth.cluster.v1.Cluster/Staleness"
@@ -33,7 +33,7 @@ const (
 	Cluster_Apps_FullMethodName               = "/hearth.cluster.v1.Cluster/Apps"
 	Cluster_App_FullMethodName                = "/hearth.cluster.v1.Cluster/App"
 	Cluster_Workers_FullMethodName            = "/hearth.cluster.v1.Cluster/Workers"
-	Cluster_WaitApp_FullMethodName            = "/hearth.cluster.v1.Cluster/WaitApp"
+	Cluster_WaitJob_FullMethodName            = "/hearth.cluster.v1.Cluster/WaitJob"
 	Cluster_Settings_FullMethodName           = "/hearth.cluster.v1.Cluster/Settings"
 	Cluster_SetSettings_FullMethodName        = "/hearth.cluster.v1.Cluster/SetSettings"
 	Cluster_RaftServers_FullMethodName        = "/hearth.cluster.v1.Cluster/RaftServers"
@@ -53,9 +53,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type ClusterClient interface {
-	RegisterApp(ctx context.Context, in *RegisterAppRequest, opts ...grpc.CallOption) (*RegisterAppResponse, error)
+	SubmitJob(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
 	FinishApp(ctx context.Context, in *FinishAppRequest, opts ...grpc.CallOption) (*Empty, error)
-	KillApp(ctx context.Context, in *KillAppRequest, opts ...grpc.CallOption) (*Empty, error)
+	KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*Empty, error)
 	KillExecutors(ctx context.Context, in *KillExecutorsRequest, opts ...grpc.CallOption) (*Empty, error)
 	SetTargets(ctx context.Context, in *SetTargetsRequest, opts ...grpc.CallOption) (*Empty, error)
 	Staleness(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*StalenessView, error)
@@ -63,9 +63,9 @@ type ClusterClient interface {
 	AwaitLeader(ctx context.Context, in *AwaitLeaderRequest, opts ...grpc.CallOption) (*StalenessView, error)
 	Status(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ClusterView, error)
 	Apps(ctx context.Context, in *AppsRequest, opts ...grpc.CallOption) (*AppsResponse, error)
-	App(ctx context.Context, in *AppRequest, opts ...grpc.CallOption) (*AppView, error)
+	App(ctx context.Context, in *AppRequest, opts ...grpc.CallOption) (*JobView, error)
 	Workers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*WorkersResponse, error)
-	WaitApp(ctx context.Context, in *WaitAppRequest, opts ...grpc.CallOption) (*AppView, error)
+	WaitJob(ctx context.Context, in *WaitJobRequest, opts ...grpc.CallOption) (*JobView, error)
 	Settings(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SettingsView, error)
 	SetSettings(ctx context.Context, in *SetSettingsRequest, opts ...grpc.CallOption) (*Empty, error)
 	RaftServers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*RaftServersResponse, error)
@@ -91,10 +91,10 @@ func NewClusterClient(cc grpc.ClientConnInterface) ClusterClient {
 	return &clusterClient{cc}
 }
 
-func (c *clusterClient) RegisterApp(ctx context.Context, in *RegisterAppRequest, opts ...grpc.CallOption) (*RegisterAppResponse, error) {
+func (c *clusterClient) SubmitJob(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(RegisterAppResponse)
-	err := c.cc.Invoke(ctx, Cluster_RegisterApp_FullMethodName, in, out, cOpts...)
+	out := new(SubmitJobResponse)
+	err := c.cc.Invoke(ctx, Cluster_SubmitJob_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -111,10 +111,10 @@ func (c *clusterClient) FinishApp(ctx context.Context, in *FinishAppRequest, opt
 	return out, nil
 }
 
-func (c *clusterClient) KillApp(ctx context.Context, in *KillAppRequest, opts ...grpc.CallOption) (*Empty, error) {
+func (c *clusterClient) KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*Empty, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Empty)
-	err := c.cc.Invoke(ctx, Cluster_KillApp_FullMethodName, in, out, cOpts...)
+	err := c.cc.Invoke(ctx, Cluster_KillJob_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -181,9 +181,9 @@ func (c *clusterClient) Apps(ctx context.Context, in *AppsRequest, opts ...grpc.
 	return out, nil
 }
 
-func (c *clusterClient) App(ctx context.Context, in *AppRequest, opts ...grpc.CallOption) (*AppView, error) {
+func (c *clusterClient) App(ctx context.Context, in *AppRequest, opts ...grpc.CallOption) (*JobView, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(AppView)
+	out := new(JobView)
 	err := c.cc.Invoke(ctx, Cluster_App_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -201,10 +201,10 @@ func (c *clusterClient) Workers(ctx context.Context, in *Empty, opts ...grpc.Cal
 	return out, nil
 }
 
-func (c *clusterClient) WaitApp(ctx context.Context, in *WaitAppRequest, opts ...grpc.CallOption) (*AppView, error) {
+func (c *clusterClient) WaitJob(ctx context.Context, in *WaitJobRequest, opts ...grpc.CallOption) (*JobView, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(AppView)
-	err := c.cc.Invoke(ctx, Cluster_WaitApp_FullMethodName, in, out, cOpts...)
+	out := new(JobView)
+	err := c.cc.Invoke(ctx, Cluster_WaitJob_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -354,9 +354,9 @@ func (c *clusterClient) History(ctx context.Context, in *HistoryRequest, opts ..
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
 type ClusterServer interface {
-	RegisterApp(context.Context, *RegisterAppRequest) (*RegisterAppResponse, error)
+	SubmitJob(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
 	FinishApp(context.Context, *FinishAppRequest) (*Empty, error)
-	KillApp(context.Context, *KillAppRequest) (*Empty, error)
+	KillJob(context.Context, *KillJobRequest) (*Empty, error)
 	KillExecutors(context.Context, *KillExecutorsRequest) (*Empty, error)
 	SetTargets(context.Context, *SetTargetsRequest) (*Empty, error)
 	Staleness(context.Context, *Empty) (*StalenessView, error)
@@ -364,9 +364,9 @@ type ClusterServer interface {
 	AwaitLeader(context.Context, *AwaitLeaderRequest) (*StalenessView, error)
 	Status(context.Context, *Empty) (*ClusterView, error)
 	Apps(context.Context, *AppsRequest) (*AppsResponse, error)
-	App(context.Context, *AppRequest) (*AppView, error)
+	App(context.Context, *AppRequest) (*JobView, error)
 	Workers(context.Context, *Empty) (*WorkersResponse, error)
-	WaitApp(context.Context, *WaitAppRequest) (*AppView, error)
+	WaitJob(context.Context, *WaitJobRequest) (*JobView, error)
 	Settings(context.Context, *Empty) (*SettingsView, error)
 	SetSettings(context.Context, *SetSettingsRequest) (*Empty, error)
 	RaftServers(context.Context, *Empty) (*RaftServersResponse, error)
@@ -392,14 +392,14 @@ type ClusterServer interface {
 // pointer dereference when methods are called.
 type UnimplementedClusterServer struct{}
 
-func (UnimplementedClusterServer) RegisterApp(context.Context, *RegisterAppRequest) (*RegisterAppResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method RegisterApp not implemented")
+func (UnimplementedClusterServer) SubmitJob(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SubmitJob not implemented")
 }
 func (UnimplementedClusterServer) FinishApp(context.Context, *FinishAppRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishApp not implemented")
 }
-func (UnimplementedClusterServer) KillApp(context.Context, *KillAppRequest) (*Empty, error) {
-	return nil, status.Error(codes.Unimplemented, "method KillApp not implemented")
+func (UnimplementedClusterServer) KillJob(context.Context, *KillJobRequest) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method KillJob not implemented")
 }
 func (UnimplementedClusterServer) KillExecutors(context.Context, *KillExecutorsRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillExecutors not implemented")
@@ -419,14 +419,14 @@ func (UnimplementedClusterServer) Status(context.Context, *Empty) (*ClusterView,
 func (UnimplementedClusterServer) Apps(context.Context, *AppsRequest) (*AppsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Apps not implemented")
 }
-func (UnimplementedClusterServer) App(context.Context, *AppRequest) (*AppView, error) {
+func (UnimplementedClusterServer) App(context.Context, *AppRequest) (*JobView, error) {
 	return nil, status.Error(codes.Unimplemented, "method App not implemented")
 }
 func (UnimplementedClusterServer) Workers(context.Context, *Empty) (*WorkersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Workers not implemented")
 }
-func (UnimplementedClusterServer) WaitApp(context.Context, *WaitAppRequest) (*AppView, error) {
-	return nil, status.Error(codes.Unimplemented, "method WaitApp not implemented")
+func (UnimplementedClusterServer) WaitJob(context.Context, *WaitJobRequest) (*JobView, error) {
+	return nil, status.Error(codes.Unimplemented, "method WaitJob not implemented")
 }
 func (UnimplementedClusterServer) Settings(context.Context, *Empty) (*SettingsView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Settings not implemented")
@@ -488,20 +488,20 @@ func RegisterClusterServer(s grpc.ServiceRegistrar, srv ClusterServer) {
 	s.RegisterService(&Cluster_ServiceDesc, srv)
 }
 
-func _Cluster_RegisterApp_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(RegisterAppRequest)
+func _Cluster_SubmitJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SubmitJobRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServer).RegisterApp(ctx, in)
+		return srv.(ClusterServer).SubmitJob(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: Cluster_RegisterApp_FullMethodName,
+		FullMethod: Cluster_SubmitJob_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).RegisterApp(ctx, req.(*RegisterAppRequest))
+		return srv.(ClusterServer).SubmitJob(ctx, req.(*SubmitJobRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -524,20 +524,20 @@ func _Cluster_FinishApp_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Cluster_KillApp_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(KillAppRequest)
+func _Cluster_KillJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(KillJobRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServer).KillApp(ctx, in)
+		return srv.(ClusterServer).KillJob(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: Cluster_KillApp_FullMethodName,
+		FullMethod: Cluster_KillJob_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).KillApp(ctx, req.(*KillAppRequest))
+		return srv.(ClusterServer).KillJob(ctx, req.(*KillJobRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -686,20 +686,20 @@ func _Cluster_Workers_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Cluster_WaitApp_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(WaitAppRequest)
+func _Cluster_WaitJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WaitJobRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServer).WaitApp(ctx, in)
+		return srv.(ClusterServer).WaitJob(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: Cluster_WaitApp_FullMethodName,
+		FullMethod: Cluster_WaitJob_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).WaitApp(ctx, req.(*WaitAppRequest))
+		return srv.(ClusterServer).WaitJob(ctx, req.(*WaitJobRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -939,16 +939,16 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 	HandlerType: (*ClusterServer)(nil),
 	Methods: []grpc.MethodDesc{
 		{
-			MethodName: "RegisterApp",
-			Handler:    _Cluster_RegisterApp_Handler,
+			MethodName: "SubmitJob",
+			Handler:    _Cluster_SubmitJob_Handler,
 		},
 		{
 			MethodName: "FinishApp",
 			Handler:    _Cluster_FinishApp_Handler,
 		},
 		{
-			MethodName: "KillApp",
-			Handler:    _Cluster_KillApp_Handler,
+			MethodName: "KillJob",
+			Handler:    _Cluster_KillJob_Handler,
 		},
 		{
 			MethodName: "KillExecutors",
@@ -983,8 +983,8 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_Workers_Handler,
 		},
 		{
-			MethodName: "WaitApp",
-			Handler:    _Cluster_WaitApp_Handler,
+			MethodName: "WaitJob",
+			Handler:    _Cluster_WaitJob_Handler,
 		},
 		{
 			MethodName: "Settings",

@@ -294,7 +294,7 @@ func (x *ClusterIdentity) GetEpochId() uint64 {
 
 type ExecutorRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Executor      int64                  `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -330,9 +330,9 @@ func (*ExecutorRef) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_common_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *ExecutorRef) GetApp() string {
+func (x *ExecutorRef) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -1026,8 +1026,8 @@ func (x *ProcessView) GetRetryDelayMs() int64 {
 	return 0
 }
 
-// Describes an application. model.AppSpec documents the fields.
-type AppSpec struct {
+// Describes an application. model.JobSpec documents the fields.
+type JobSpec struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	User        string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
@@ -1053,20 +1053,20 @@ type AppSpec struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AppSpec) Reset() {
-	*x = AppSpec{}
+func (x *JobSpec) Reset() {
+	*x = JobSpec{}
 	mi := &file_cluster_v1_common_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AppSpec) String() string {
+func (x *JobSpec) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AppSpec) ProtoMessage() {}
+func (*JobSpec) ProtoMessage() {}
 
-func (x *AppSpec) ProtoReflect() protoreflect.Message {
+func (x *JobSpec) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_common_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1078,124 +1078,124 @@ func (x *AppSpec) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AppSpec.ProtoReflect.Descriptor instead.
-func (*AppSpec) Descriptor() ([]byte, []int) {
+// Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
+func (*JobSpec) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_common_proto_rawDescGZIP(), []int{13}
 }
 
-func (x *AppSpec) GetName() string {
+func (x *JobSpec) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *AppSpec) GetUser() string {
+func (x *JobSpec) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *AppSpec) GetKind() string {
+func (x *JobSpec) GetKind() string {
 	if x != nil {
 		return x.Kind
 	}
 	return ""
 }
 
-func (x *AppSpec) GetCoresMax() int64 {
+func (x *JobSpec) GetCoresMax() int64 {
 	if x != nil {
 		return x.CoresMax
 	}
 	return 0
 }
 
-func (x *AppSpec) GetProfile() *Profile {
+func (x *JobSpec) GetProfile() *Profile {
 	if x != nil {
 		return x.Profile
 	}
 	return nil
 }
 
-func (x *AppSpec) GetExecutors() int64 {
+func (x *JobSpec) GetExecutors() int64 {
 	if x != nil {
 		return x.Executors
 	}
 	return 0
 }
 
-func (x *AppSpec) GetProcessSpec() *ProcessSpec {
+func (x *JobSpec) GetProcessSpec() *ProcessSpec {
 	if x != nil {
 		return x.ProcessSpec
 	}
 	return nil
 }
 
-func (x *AppSpec) GetCompletions() int64 {
+func (x *JobSpec) GetCompletions() int64 {
 	if x != nil {
 		return x.Completions
 	}
 	return 0
 }
 
-func (x *AppSpec) GetDriverAddr() string {
+func (x *JobSpec) GetDriverAddr() string {
 	if x != nil {
 		return x.DriverAddr
 	}
 	return ""
 }
 
-func (x *AppSpec) GetDriverCert() string {
+func (x *JobSpec) GetDriverCert() string {
 	if x != nil {
 		return x.DriverCert
 	}
 	return ""
 }
 
-func (x *AppSpec) GetQueue() string {
+func (x *JobSpec) GetQueue() string {
 	if x != nil {
 		return x.Queue
 	}
 	return ""
 }
 
-func (x *AppSpec) GetMinExecutors() int64 {
+func (x *JobSpec) GetMinExecutors() int64 {
 	if x != nil {
 		return x.MinExecutors
 	}
 	return 0
 }
 
-func (x *AppSpec) GetPrefer() map[string]string {
+func (x *JobSpec) GetPrefer() map[string]string {
 	if x != nil {
 		return x.Prefer
 	}
 	return nil
 }
 
-func (x *AppSpec) GetDriver() string {
+func (x *JobSpec) GetDriver() string {
 	if x != nil {
 		return x.Driver
 	}
 	return ""
 }
 
-func (x *AppSpec) GetDriverAttempt() int64 {
+func (x *JobSpec) GetDriverAttempt() int64 {
 	if x != nil {
 		return x.DriverAttempt
 	}
 	return 0
 }
 
-func (x *AppSpec) GetSpark() *SparkSpec {
+func (x *JobSpec) GetSpark() *SparkSpec {
 	if x != nil {
 		return x.Spark
 	}
 	return nil
 }
 
-func (x *AppSpec) GetRetries() int64 {
+func (x *JobSpec) GetRetries() int64 {
 	if x != nil {
 		return x.Retries
 	}
@@ -1359,8 +1359,8 @@ func (x *SparkSpec) GetSizing() string {
 	return ""
 }
 
-// The AppSpec options that any viewer may see.
-type AppSpecView struct {
+// The JobSpec options that any viewer may see.
+type JobSpecView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ProcessView   *ProcessView           `protobuf:"bytes,1,opt,name=process_view,json=processView,proto3" json:"process_view,omitempty"`
 	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -1374,20 +1374,20 @@ type AppSpecView struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AppSpecView) Reset() {
-	*x = AppSpecView{}
+func (x *JobSpecView) Reset() {
+	*x = JobSpecView{}
 	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AppSpecView) String() string {
+func (x *JobSpecView) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AppSpecView) ProtoMessage() {}
+func (*JobSpecView) ProtoMessage() {}
 
-func (x *AppSpecView) ProtoReflect() protoreflect.Message {
+func (x *JobSpecView) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1399,61 +1399,61 @@ func (x *AppSpecView) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AppSpecView.ProtoReflect.Descriptor instead.
-func (*AppSpecView) Descriptor() ([]byte, []int) {
+// Deprecated: Use JobSpecView.ProtoReflect.Descriptor instead.
+func (*JobSpecView) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
-func (x *AppSpecView) GetProcessView() *ProcessView {
+func (x *JobSpecView) GetProcessView() *ProcessView {
 	if x != nil {
 		return x.ProcessView
 	}
 	return nil
 }
 
-func (x *AppSpecView) GetQueue() string {
+func (x *JobSpecView) GetQueue() string {
 	if x != nil {
 		return x.Queue
 	}
 	return ""
 }
 
-func (x *AppSpecView) GetMinExecutors() int64 {
+func (x *JobSpecView) GetMinExecutors() int64 {
 	if x != nil {
 		return x.MinExecutors
 	}
 	return 0
 }
 
-func (x *AppSpecView) GetPrefer() map[string]string {
+func (x *JobSpecView) GetPrefer() map[string]string {
 	if x != nil {
 		return x.Prefer
 	}
 	return nil
 }
 
-func (x *AppSpecView) GetDriver() string {
+func (x *JobSpecView) GetDriver() string {
 	if x != nil {
 		return x.Driver
 	}
 	return ""
 }
 
-func (x *AppSpecView) GetDriverAddr() string {
+func (x *JobSpecView) GetDriverAddr() string {
 	if x != nil {
 		return x.DriverAddr
 	}
 	return ""
 }
 
-func (x *AppSpecView) GetUiUrl() string {
+func (x *JobSpecView) GetUiUrl() string {
 	if x != nil {
 		return x.UiUrl
 	}
 	return ""
 }
 
-func (x *AppSpecView) GetSizing() string {
+func (x *JobSpecView) GetSizing() string {
 	if x != nil {
 		return x.Sizing
 	}
@@ -1804,7 +1804,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
 	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\";\n" +
 	"\vExecutorRef\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\"#\n" +
 	"\tHeartbeat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\"#\n" +
@@ -1881,7 +1881,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x05\n" +
-	"\aAppSpec\x12\x12\n" +
+	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x1b\n" +
@@ -1896,7 +1896,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"driverCert\x12\x14\n" +
 	"\x05queue\x18\x10 \x01(\tR\x05queue\x12#\n" +
 	"\rmin_executors\x18\x11 \x01(\x03R\fminExecutors\x12>\n" +
-	"\x06prefer\x18\x13 \x03(\v2&.hearth.cluster.v1.AppSpec.PreferEntryR\x06prefer\x12\x16\n" +
+	"\x06prefer\x18\x13 \x03(\v2&.hearth.cluster.v1.JobSpec.PreferEntryR\x06prefer\x12\x16\n" +
 	"\x06driver\x18\x14 \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x15 \x01(\x03R\rdriverAttempt\x122\n" +
 	"\x05spark\x18\x17 \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x12\x18\n" +
@@ -1925,11 +1925,11 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\revent_log_dir\x18\x17 \x01(\tR\veventLogDir\x12!\n" +
 	"\fconnect_port\x18\x0e \x01(\x03R\vconnectPort\x12\x16\n" +
 	"\x06sizing\x18\x0f \x01(\tR\x06sizing\"\xf2\x02\n" +
-	"\vAppSpecView\x12A\n" +
+	"\vJobSpecView\x12A\n" +
 	"\fprocess_view\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ProcessViewR\vprocessView\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12#\n" +
 	"\rmin_executors\x18\x03 \x01(\x03R\fminExecutors\x12B\n" +
-	"\x06prefer\x18\x05 \x03(\v2*.hearth.cluster.v1.AppSpecView.PreferEntryR\x06prefer\x12\x16\n" +
+	"\x06prefer\x18\x05 \x03(\v2*.hearth.cluster.v1.JobSpecView.PreferEntryR\x06prefer\x12\x16\n" +
 	"\x06driver\x18\x06 \x01(\tR\x06driver\x12\x1f\n" +
 	"\vdriver_addr\x18\v \x01(\tR\n" +
 	"driverAddr\x12\x15\n" +
@@ -2017,9 +2017,9 @@ var file_cluster_v1_common_proto_goTypes = []any{
 	(*ProcessSpec)(nil),     // 11: hearth.cluster.v1.ProcessSpec
 	(*Python)(nil),          // 12: hearth.cluster.v1.Python
 	(*ProcessView)(nil),     // 13: hearth.cluster.v1.ProcessView
-	(*AppSpec)(nil),         // 14: hearth.cluster.v1.AppSpec
+	(*JobSpec)(nil),         // 14: hearth.cluster.v1.JobSpec
 	(*SparkSpec)(nil),       // 15: hearth.cluster.v1.SparkSpec
-	(*AppSpecView)(nil),     // 16: hearth.cluster.v1.AppSpecView
+	(*JobSpecView)(nil),     // 16: hearth.cluster.v1.JobSpecView
 	(*Artifact)(nil),        // 17: hearth.cluster.v1.Artifact
 	(*LogRequest)(nil),      // 18: hearth.cluster.v1.LogRequest
 	(*LogChunk)(nil),        // 19: hearth.cluster.v1.LogChunk
@@ -2030,8 +2030,8 @@ var file_cluster_v1_common_proto_goTypes = []any{
 	nil,                     // 24: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
 	nil,                     // 25: hearth.cluster.v1.ProcessSpec.SecretsEntry
 	nil,                     // 26: hearth.cluster.v1.ProcessView.RequireEntry
-	nil,                     // 27: hearth.cluster.v1.AppSpec.PreferEntry
-	nil,                     // 28: hearth.cluster.v1.AppSpecView.PreferEntry
+	nil,                     // 27: hearth.cluster.v1.JobSpec.PreferEntry
+	nil,                     // 28: hearth.cluster.v1.JobSpecView.PreferEntry
 }
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
@@ -2045,12 +2045,12 @@ var file_cluster_v1_common_proto_depIdxs = []int32{
 	12, // 8: hearth.cluster.v1.ProcessSpec.python:type_name -> hearth.cluster.v1.Python
 	25, // 9: hearth.cluster.v1.ProcessSpec.secrets:type_name -> hearth.cluster.v1.ProcessSpec.SecretsEntry
 	26, // 10: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
-	7,  // 11: hearth.cluster.v1.AppSpec.profile:type_name -> hearth.cluster.v1.Profile
-	11, // 12: hearth.cluster.v1.AppSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	27, // 13: hearth.cluster.v1.AppSpec.prefer:type_name -> hearth.cluster.v1.AppSpec.PreferEntry
-	15, // 14: hearth.cluster.v1.AppSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	13, // 15: hearth.cluster.v1.AppSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	28, // 16: hearth.cluster.v1.AppSpecView.prefer:type_name -> hearth.cluster.v1.AppSpecView.PreferEntry
+	7,  // 11: hearth.cluster.v1.JobSpec.profile:type_name -> hearth.cluster.v1.Profile
+	11, // 12: hearth.cluster.v1.JobSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	27, // 13: hearth.cluster.v1.JobSpec.prefer:type_name -> hearth.cluster.v1.JobSpec.PreferEntry
+	15, // 14: hearth.cluster.v1.JobSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	13, // 15: hearth.cluster.v1.JobSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	28, // 16: hearth.cluster.v1.JobSpecView.prefer:type_name -> hearth.cluster.v1.JobSpecView.PreferEntry
 	4,  // 17: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
 	18, // [18:18] is the sub-list for method output_type
 	18, // [18:18] is the sub-list for method input_type

@@ -26,7 +26,7 @@ const (
 // Has either app or driver.
 type Submission struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           *AppSpec               `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	App           *JobSpec               `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	Driver        *DriverSpec            `protobuf:"bytes,2,opt,name=driver,proto3" json:"driver,omitempty"`
 	PythonLock    string                 `protobuf:"bytes,3,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -63,7 +63,7 @@ func (*Submission) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *Submission) GetApp() *AppSpec {
+func (x *Submission) GetApp() *JobSpec {
 	if x != nil {
 		return x.App
 	}
@@ -1113,7 +1113,7 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x15cluster/v1/jobs.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\x1a\x18cluster/v1/drivers.proto\"\x92\x01\n" +
 	"\n" +
 	"Submission\x12,\n" +
-	"\x03app\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.AppSpecR\x03app\x125\n" +
+	"\x03app\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\x03app\x125\n" +
 	"\x06driver\x18\x02 \x01(\v2\x1d.hearth.cluster.v1.DriverSpecR\x06driver\x12\x1f\n" +
 	"\vpython_lock\x18\x03 \x01(\tR\n" +
 	"pythonLock\"\x84\x01\n" +
@@ -1250,13 +1250,13 @@ var file_cluster_v1_jobs_proto_goTypes = []any{
 	(*WebhookRef)(nil),            // 13: hearth.cluster.v1.WebhookRef
 	(*WebhooksView)(nil),          // 14: hearth.cluster.v1.WebhooksView
 	(*WebhookView)(nil),           // 15: hearth.cluster.v1.WebhookView
-	(*AppSpec)(nil),               // 16: hearth.cluster.v1.AppSpec
+	(*JobSpec)(nil),               // 16: hearth.cluster.v1.JobSpec
 	(*DriverSpec)(nil),            // 17: hearth.cluster.v1.DriverSpec
 	(*StalenessView)(nil),         // 18: hearth.cluster.v1.StalenessView
 	(*Empty)(nil),                 // 19: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_jobs_proto_depIdxs = []int32{
-	16, // 0: hearth.cluster.v1.Submission.app:type_name -> hearth.cluster.v1.AppSpec
+	16, // 0: hearth.cluster.v1.Submission.app:type_name -> hearth.cluster.v1.JobSpec
 	17, // 1: hearth.cluster.v1.Submission.driver:type_name -> hearth.cluster.v1.DriverSpec
 	0,  // 2: hearth.cluster.v1.SetScheduleRequest.submission:type_name -> hearth.cluster.v1.Submission
 	7,  // 3: hearth.cluster.v1.SetScheduleResponse.schedule:type_name -> hearth.cluster.v1.ScheduleView

@@ -103,9 +103,9 @@ type Command struct {
 	//	*Command_LeaveWorker
 	//	*Command_MarkWorker
 	//	*Command_ExcludeWorker
-	//	*Command_RegisterApp
+	//	*Command_SubmitJob
 	//	*Command_FinishApp
-	//	*Command_KillApp
+	//	*Command_KillJob
 	//	*Command_SetTargets
 	//	*Command_NoteApp
 	//	*Command_CreateToken
@@ -117,7 +117,7 @@ type Command struct {
 	//	*Command_ReportExecutors
 	//	*Command_ConfirmExecutors
 	//	*Command_ExpireExecutors
-	//	*Command_SettleApps
+	//	*Command_ExpireJobs
 	//	*Command_Preempt
 	//	*Command_PlaceDrivers
 	//	*Command_SubmitDriver
@@ -134,7 +134,7 @@ type Command struct {
 	//	*Command_ChangeSchedule
 	//	*Command_RunSchedule
 	//	*Command_Rerun
-	//	*Command_SettleNamedJob
+	//	*Command_CheckNamedJob
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -328,10 +328,10 @@ func (x *Command) GetExcludeWorker() *ExcludeWorker {
 	return nil
 }
 
-func (x *Command) GetRegisterApp() *RegisterApp {
+func (x *Command) GetSubmitJob() *SubmitJob {
 	if x != nil {
-		if x, ok := x.Kind.(*Command_RegisterApp); ok {
-			return x.RegisterApp
+		if x, ok := x.Kind.(*Command_SubmitJob); ok {
+			return x.SubmitJob
 		}
 	}
 	return nil
@@ -346,10 +346,10 @@ func (x *Command) GetFinishApp() *FinishApp {
 	return nil
 }
 
-func (x *Command) GetKillApp() *KillApp {
+func (x *Command) GetKillJob() *KillJob {
 	if x != nil {
-		if x, ok := x.Kind.(*Command_KillApp); ok {
-			return x.KillApp
+		if x, ok := x.Kind.(*Command_KillJob); ok {
+			return x.KillJob
 		}
 	}
 	return nil
@@ -454,10 +454,10 @@ func (x *Command) GetExpireExecutors() *ExpireExecutors {
 	return nil
 }
 
-func (x *Command) GetSettleApps() *SettleApps {
+func (x *Command) GetExpireJobs() *ExpireJobs {
 	if x != nil {
-		if x, ok := x.Kind.(*Command_SettleApps); ok {
-			return x.SettleApps
+		if x, ok := x.Kind.(*Command_ExpireJobs); ok {
+			return x.ExpireJobs
 		}
 	}
 	return nil
@@ -607,10 +607,10 @@ func (x *Command) GetRerun() *Rerun {
 	return nil
 }
 
-func (x *Command) GetSettleNamedJob() *SettleNamedJob {
+func (x *Command) GetCheckNamedJob() *CheckNamedJob {
 	if x != nil {
-		if x, ok := x.Kind.(*Command_SettleNamedJob); ok {
-			return x.SettleNamedJob
+		if x, ok := x.Kind.(*Command_CheckNamedJob); ok {
+			return x.CheckNamedJob
 		}
 	}
 	return nil
@@ -656,16 +656,16 @@ type Command_ExcludeWorker struct {
 	ExcludeWorker *ExcludeWorker `protobuf:"bytes,33,opt,name=exclude_worker,json=excludeWorker,proto3,oneof"`
 }
 
-type Command_RegisterApp struct {
-	RegisterApp *RegisterApp `protobuf:"bytes,40,opt,name=register_app,json=registerApp,proto3,oneof"`
+type Command_SubmitJob struct {
+	SubmitJob *SubmitJob `protobuf:"bytes,40,opt,name=submit_job,json=submitJob,proto3,oneof"`
 }
 
 type Command_FinishApp struct {
 	FinishApp *FinishApp `protobuf:"bytes,41,opt,name=finish_app,json=finishApp,proto3,oneof"`
 }
 
-type Command_KillApp struct {
-	KillApp *KillApp `protobuf:"bytes,42,opt,name=kill_app,json=killApp,proto3,oneof"`
+type Command_KillJob struct {
+	KillJob *KillJob `protobuf:"bytes,42,opt,name=kill_job,json=killJob,proto3,oneof"`
 }
 
 type Command_SetTargets struct {
@@ -712,8 +712,8 @@ type Command_ExpireExecutors struct {
 	ExpireExecutors *ExpireExecutors `protobuf:"bytes,54,opt,name=expire_executors,json=expireExecutors,proto3,oneof"`
 }
 
-type Command_SettleApps struct {
-	SettleApps *SettleApps `protobuf:"bytes,55,opt,name=settle_apps,json=settleApps,proto3,oneof"`
+type Command_ExpireJobs struct {
+	ExpireJobs *ExpireJobs `protobuf:"bytes,55,opt,name=expire_jobs,json=expireJobs,proto3,oneof"`
 }
 
 type Command_Preempt struct {
@@ -780,8 +780,8 @@ type Command_Rerun struct {
 	Rerun *Rerun `protobuf:"bytes,93,opt,name=rerun,proto3,oneof"`
 }
 
-type Command_SettleNamedJob struct {
-	SettleNamedJob *SettleNamedJob `protobuf:"bytes,94,opt,name=settle_named_job,json=settleNamedJob,proto3,oneof"`
+type Command_CheckNamedJob struct {
+	CheckNamedJob *CheckNamedJob `protobuf:"bytes,94,opt,name=check_named_job,json=checkNamedJob,proto3,oneof"`
 }
 
 func (*Command_InitCluster) isCommand_Kind() {}
@@ -802,11 +802,11 @@ func (*Command_MarkWorker) isCommand_Kind() {}
 
 func (*Command_ExcludeWorker) isCommand_Kind() {}
 
-func (*Command_RegisterApp) isCommand_Kind() {}
+func (*Command_SubmitJob) isCommand_Kind() {}
 
 func (*Command_FinishApp) isCommand_Kind() {}
 
-func (*Command_KillApp) isCommand_Kind() {}
+func (*Command_KillJob) isCommand_Kind() {}
 
 func (*Command_SetTargets) isCommand_Kind() {}
 
@@ -830,7 +830,7 @@ func (*Command_ConfirmExecutors) isCommand_Kind() {}
 
 func (*Command_ExpireExecutors) isCommand_Kind() {}
 
-func (*Command_SettleApps) isCommand_Kind() {}
+func (*Command_ExpireJobs) isCommand_Kind() {}
 
 func (*Command_Preempt) isCommand_Kind() {}
 
@@ -864,7 +864,7 @@ func (*Command_RunSchedule) isCommand_Kind() {}
 
 func (*Command_Rerun) isCommand_Kind() {}
 
-func (*Command_SettleNamedJob) isCommand_Kind() {}
+func (*Command_CheckNamedJob) isCommand_Kind() {}
 
 // Sets the cluster identity and initial settings. Applied once.
 type InitCluster struct {
@@ -1699,7 +1699,7 @@ func (x *StopDrained) GetReason() string {
 
 type ExecutorName struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Executor      int32                  `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1735,9 +1735,9 @@ func (*ExecutorName) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
-func (x *ExecutorName) GetApp() string {
+func (x *ExecutorName) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -1749,28 +1749,28 @@ func (x *ExecutorName) GetExecutor() int32 {
 	return 0
 }
 
-type RegisterApp struct {
+type SubmitJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *AppSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"` // chosen by the proposer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *RegisterApp) Reset() {
-	*x = RegisterApp{}
+func (x *SubmitJob) Reset() {
+	*x = SubmitJob{}
 	mi := &file_replog_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RegisterApp) String() string {
+func (x *SubmitJob) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RegisterApp) ProtoMessage() {}
+func (*SubmitJob) ProtoMessage() {}
 
-func (x *RegisterApp) ProtoReflect() protoreflect.Message {
+func (x *SubmitJob) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1782,19 +1782,19 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
-func (*RegisterApp) Descriptor() ([]byte, []int) {
+// Deprecated: Use SubmitJob.ProtoReflect.Descriptor instead.
+func (*SubmitJob) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
-func (x *RegisterApp) GetSpec() *AppSpec {
+func (x *SubmitJob) GetSpec() *JobSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *RegisterApp) GetToken() string {
+func (x *SubmitJob) GetToken() string {
 	if x != nil {
 		return x.Token
 	}
@@ -1878,28 +1878,28 @@ func (x *FinishApp) GetExitCode() int32 {
 	return 0
 }
 
-type KillApp struct {
+type KillJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *KillApp) Reset() {
-	*x = KillApp{}
+func (x *KillJob) Reset() {
+	*x = KillJob{}
 	mi := &file_replog_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *KillApp) String() string {
+func (x *KillJob) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*KillApp) ProtoMessage() {}
+func (*KillJob) ProtoMessage() {}
 
-func (x *KillApp) ProtoReflect() protoreflect.Message {
+func (x *KillJob) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1911,19 +1911,19 @@ func (x *KillApp) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use KillApp.ProtoReflect.Descriptor instead.
-func (*KillApp) Descriptor() ([]byte, []int) {
+// Deprecated: Use KillJob.ProtoReflect.Descriptor instead.
+func (*KillJob) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
-func (x *KillApp) GetApp() string {
+func (x *KillJob) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
 
-func (x *KillApp) GetReason() string {
+func (x *KillJob) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
@@ -2450,7 +2450,7 @@ func (x *PlaceExecutors) GetPlacements() []*Placement {
 
 type Placement struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Profile       int32                  `protobuf:"varint,2,opt,name=profile,proto3" json:"profile,omitempty"`
 	Worker        string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`
 	Incarnation   uint64                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -2493,9 +2493,9 @@ func (*Placement) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
-func (x *Placement) GetApp() string {
+func (x *Placement) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -2733,7 +2733,7 @@ func (x *Victim) GetReturnedCores() int32 {
 
 type KillExecutors struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
-	App       string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job       string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Executors []int32                `protobuf:"varint,2,rep,packed,name=executors,proto3" json:"executors,omitempty"`
 	Reason    string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The executors timed out while starting; count their exits as start failures.
@@ -2772,9 +2772,9 @@ func (*KillExecutors) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
-func (x *KillExecutors) GetApp() string {
+func (x *KillExecutors) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -2802,7 +2802,7 @@ func (x *KillExecutors) GetFailedToStart() bool {
 
 type ExecutorReport struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
-	App      string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job      string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Executor int32                  `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
 	State    string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	Cause    string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
@@ -2852,9 +2852,9 @@ func (*ExecutorReport) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
-func (x *ExecutorReport) GetApp() string {
+func (x *ExecutorReport) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -3144,7 +3144,7 @@ func (x *ExpireExecutors) GetExecutors() []*Expiry {
 
 type Expiry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Executor      int32                  `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,3,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -3182,9 +3182,9 @@ func (*Expiry) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
-func (x *Expiry) GetApp() string {
+func (x *Expiry) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -3212,27 +3212,27 @@ func (x *Expiry) GetReason() string {
 
 // Applies time-based changes to the listed applications: runtime limits, stable runs, and expiry of
 // failures and exclusions.
-type SettleApps struct {
+type ExpireJobs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Apps          []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
+	Jobs          []string               `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *SettleApps) Reset() {
-	*x = SettleApps{}
+func (x *ExpireJobs) Reset() {
+	*x = ExpireJobs{}
 	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *SettleApps) String() string {
+func (x *ExpireJobs) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*SettleApps) ProtoMessage() {}
+func (*ExpireJobs) ProtoMessage() {}
 
-func (x *SettleApps) ProtoReflect() protoreflect.Message {
+func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3244,14 +3244,14 @@ func (x *SettleApps) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use SettleApps.ProtoReflect.Descriptor instead.
-func (*SettleApps) Descriptor() ([]byte, []int) {
+// Deprecated: Use ExpireJobs.ProtoReflect.Descriptor instead.
+func (*ExpireJobs) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
-func (x *SettleApps) GetApps() []string {
+func (x *ExpireJobs) GetJobs() []string {
 	if x != nil {
-		return x.Apps
+		return x.Jobs
 	}
 	return nil
 }
@@ -3262,7 +3262,7 @@ type Result struct {
 	Rejection string                 `protobuf:"bytes,1,opt,name=rejection,proto3" json:"rejection,omitempty"` // empty: accepted
 	Index     uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`        // log index
 	// Only the fields relevant to the command are set.
-	App           string             `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string             `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
 	Token         string             `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
 	Placements    []*PlacementResult `protobuf:"bytes,6,rep,name=placements,proto3" json:"placements,omitempty"`
 	Driver        string             `protobuf:"bytes,30,opt,name=driver,proto3" json:"driver,omitempty"`
@@ -3314,9 +3314,9 @@ func (x *Result) GetIndex() uint64 {
 	return 0
 }
 
-func (x *Result) GetApp() string {
+func (x *Result) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -4144,7 +4144,7 @@ func (x *Rerun) GetToken() string {
 }
 
 // Removes the events that the leader has delivered, and makes the FSM reevaluate the job's trouble.
-type SettleNamedJob struct {
+type CheckNamedJob struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Key       *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Delivered []uint64               `protobuf:"varint,2,rep,packed,name=delivered,proto3" json:"delivered,omitempty"`
@@ -4154,20 +4154,20 @@ type SettleNamedJob struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *SettleNamedJob) Reset() {
-	*x = SettleNamedJob{}
+func (x *CheckNamedJob) Reset() {
+	*x = CheckNamedJob{}
 	mi := &file_replog_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *SettleNamedJob) String() string {
+func (x *CheckNamedJob) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*SettleNamedJob) ProtoMessage() {}
+func (*CheckNamedJob) ProtoMessage() {}
 
-func (x *SettleNamedJob) ProtoReflect() protoreflect.Message {
+func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4179,26 +4179,26 @@ func (x *SettleNamedJob) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use SettleNamedJob.ProtoReflect.Descriptor instead.
-func (*SettleNamedJob) Descriptor() ([]byte, []int) {
+// Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
+func (*CheckNamedJob) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
-func (x *SettleNamedJob) GetKey() *JobKey {
+func (x *CheckNamedJob) GetKey() *JobKey {
 	if x != nil {
 		return x.Key
 	}
 	return nil
 }
 
-func (x *SettleNamedJob) GetDelivered() []uint64 {
+func (x *CheckNamedJob) GetDelivered() []uint64 {
 	if x != nil {
 		return x.Delivered
 	}
 	return nil
 }
 
-func (x *SettleNamedJob) GetBlocked() string {
+func (x *CheckNamedJob) GetBlocked() string {
 	if x != nil {
 		return x.Blocked
 	}
@@ -4211,7 +4211,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xc6\x18\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xbd\x18\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -4236,11 +4236,12 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\fleave_worker\x18\x1f \x01(\v2\x1d.hearth.replog.v1.LeaveWorkerH\x00R\vleaveWorker\x12?\n" +
 	"\vmark_worker\x18  \x01(\v2\x1c.hearth.replog.v1.MarkWorkerH\x00R\n" +
 	"markWorker\x12H\n" +
-	"\x0eexclude_worker\x18! \x01(\v2\x1f.hearth.replog.v1.ExcludeWorkerH\x00R\rexcludeWorker\x12B\n" +
-	"\fregister_app\x18( \x01(\v2\x1d.hearth.replog.v1.RegisterAppH\x00R\vregisterApp\x12<\n" +
+	"\x0eexclude_worker\x18! \x01(\v2\x1f.hearth.replog.v1.ExcludeWorkerH\x00R\rexcludeWorker\x12<\n" +
+	"\n" +
+	"submit_job\x18( \x01(\v2\x1b.hearth.replog.v1.SubmitJobH\x00R\tsubmitJob\x12<\n" +
 	"\n" +
 	"finish_app\x18) \x01(\v2\x1b.hearth.replog.v1.FinishAppH\x00R\tfinishApp\x126\n" +
-	"\bkill_app\x18* \x01(\v2\x19.hearth.replog.v1.KillAppH\x00R\akillApp\x12?\n" +
+	"\bkill_job\x18* \x01(\v2\x19.hearth.replog.v1.KillJobH\x00R\akillJob\x12?\n" +
 	"\vset_targets\x18+ \x01(\v2\x1c.hearth.replog.v1.SetTargetsH\x00R\n" +
 	"setTargets\x126\n" +
 	"\bnote_app\x18, \x01(\v2\x19.hearth.replog.v1.NoteAppH\x00R\anoteApp\x12B\n" +
@@ -4254,8 +4255,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x10report_executors\x184 \x01(\v2!.hearth.replog.v1.ReportExecutorsH\x00R\x0freportExecutors\x12Q\n" +
 	"\x11confirm_executors\x185 \x01(\v2\".hearth.replog.v1.ConfirmExecutorsH\x00R\x10confirmExecutors\x12N\n" +
 	"\x10expire_executors\x186 \x01(\v2!.hearth.replog.v1.ExpireExecutorsH\x00R\x0fexpireExecutors\x12?\n" +
-	"\vsettle_apps\x187 \x01(\v2\x1c.hearth.replog.v1.SettleAppsH\x00R\n" +
-	"settleApps\x125\n" +
+	"\vexpire_jobs\x187 \x01(\v2\x1c.hearth.replog.v1.ExpireJobsH\x00R\n" +
+	"expireJobs\x125\n" +
 	"\apreempt\x188 \x01(\v2\x19.hearth.replog.v1.PreemptH\x00R\apreempt\x12E\n" +
 	"\rplace_drivers\x18< \x01(\v2\x1e.hearth.replog.v1.PlaceDriversH\x00R\fplaceDrivers\x12E\n" +
 	"\rsubmit_driver\x18= \x01(\v2\x1e.hearth.replog.v1.SubmitDriverH\x00R\fsubmitDriver\x12?\n" +
@@ -4273,8 +4274,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\fset_schedule\x18Z \x01(\v2\x1d.hearth.replog.v1.SetScheduleH\x00R\vsetSchedule\x12K\n" +
 	"\x0fchange_schedule\x18[ \x01(\v2 .hearth.replog.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12B\n" +
 	"\frun_schedule\x18\\ \x01(\v2\x1d.hearth.replog.v1.RunScheduleH\x00R\vrunSchedule\x12/\n" +
-	"\x05rerun\x18] \x01(\v2\x17.hearth.replog.v1.RerunH\x00R\x05rerun\x12L\n" +
-	"\x10settle_named_job\x18^ \x01(\v2 .hearth.replog.v1.SettleNamedJobH\x00R\x0esettleNamedJobB\x06\n" +
+	"\x05rerun\x18] \x01(\v2\x17.hearth.replog.v1.RerunH\x00R\x05rerun\x12I\n" +
+	"\x0fcheck_named_job\x18^ \x01(\v2\x1f.hearth.replog.v1.CheckNamedJobH\x00R\rcheckNamedJobB\x06\n" +
 	"\x04kind\"\xa1\x01\n" +
 	"\vInitCluster\x12;\n" +
 	"\acluster\x18\x01 \x01(\v2!.hearth.replog.v1.ClusterIdentityR\acluster\x126\n" +
@@ -4338,10 +4339,10 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\texecutors\x18\x03 \x03(\v2\x1e.hearth.replog.v1.ExecutorNameR\texecutors\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"<\n" +
 	"\fExecutorName\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
-	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\"R\n" +
-	"\vRegisterApp\x12-\n" +
-	"\x04spec\x18\x01 \x01(\v2\x19.hearth.replog.v1.AppSpecR\x04spec\x12\x14\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1a\n" +
+	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\"P\n" +
+	"\tSubmitJob\x12-\n" +
+	"\x04spec\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\x04spec\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"~\n" +
 	"\tFinishApp\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
@@ -4349,8 +4350,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1b\n" +
 	"\texit_code\x18\x05 \x01(\x05R\bexitCode\"3\n" +
-	"\aKillApp\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
+	"\aKillJob\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"3\n" +
 	"\aNoteApp\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
@@ -4392,7 +4393,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"placements\x18\x01 \x03(\v2\x1b.hearth.replog.v1.PlacementR\n" +
 	"placements\"\x95\x02\n" +
 	"\tPlacement\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x18\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x18\n" +
 	"\aprofile\x18\x02 \x01(\x05R\aprofile\x12\x16\n" +
 	"\x06worker\x18\x03 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x04 \x01(\x04R\vincarnation\x12\x14\n" +
@@ -4414,12 +4415,12 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.replog.v1.ExecutorNameR\x03ref\x12%\n" +
 	"\x0ereturned_cores\x18\x02 \x01(\x05R\rreturnedCores\"\x7f\n" +
 	"\rKillExecutors\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12&\n" +
 	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xb0\x03\n" +
 	"\x0eExecutorReport\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x14\n" +
 	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x1b\n" +
@@ -4450,17 +4451,17 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x0fExpireExecutors\x126\n" +
 	"\texecutors\x18\x01 \x03(\v2\x18.hearth.replog.v1.ExpiryR\texecutors\"q\n" +
 	"\x06Expiry\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\x12!\n" +
 	"\fchange_index\x18\x03 \x01(\x04R\vchangeIndex\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\" \n" +
 	"\n" +
-	"SettleApps\x12\x12\n" +
-	"\x04apps\x18\x01 \x03(\tR\x04apps\"\xbf\x01\n" +
+	"ExpireJobs\x12\x12\n" +
+	"\x04jobs\x18\x01 \x03(\tR\x04jobs\"\xbf\x01\n" +
 	"\x06Result\x12\x1c\n" +
 	"\trejection\x18\x01 \x01(\tR\trejection\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03app\x18\x04 \x01(\tR\x03app\x12\x14\n" +
+	"\x03job\x18\x04 \x01(\tR\x03job\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\tR\x05token\x12A\n" +
 	"\n" +
 	"placements\x18\x06 \x03(\v2!.hearth.replog.v1.PlacementResultR\n" +
@@ -4530,8 +4531,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"submission\x18\x02 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
 	"submission\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\tR\x05token\"t\n" +
-	"\x0eSettleNamedJob\x12*\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\"s\n" +
+	"\rCheckNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x1c\n" +
 	"\tdelivered\x18\x02 \x03(\x04R\tdelivered\x12\x18\n" +
 	"\ablocked\x18\x03 \x01(\tR\ablockedB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
@@ -4566,9 +4567,9 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*UndrainWorkers)(nil),    // 13: hearth.replog.v1.UndrainWorkers
 	(*StopDrained)(nil),       // 14: hearth.replog.v1.StopDrained
 	(*ExecutorName)(nil),      // 15: hearth.replog.v1.ExecutorName
-	(*RegisterApp)(nil),       // 16: hearth.replog.v1.RegisterApp
+	(*SubmitJob)(nil),         // 16: hearth.replog.v1.SubmitJob
 	(*FinishApp)(nil),         // 17: hearth.replog.v1.FinishApp
-	(*KillApp)(nil),           // 18: hearth.replog.v1.KillApp
+	(*KillJob)(nil),           // 18: hearth.replog.v1.KillJob
 	(*NoteApp)(nil),           // 19: hearth.replog.v1.NoteApp
 	(*SetSecret)(nil),         // 20: hearth.replog.v1.SetSecret
 	(*DeleteSecrets)(nil),     // 21: hearth.replog.v1.DeleteSecrets
@@ -4588,7 +4589,7 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*ConfirmExecutors)(nil),  // 35: hearth.replog.v1.ConfirmExecutors
 	(*ExpireExecutors)(nil),   // 36: hearth.replog.v1.ExpireExecutors
 	(*Expiry)(nil),            // 37: hearth.replog.v1.Expiry
-	(*SettleApps)(nil),        // 38: hearth.replog.v1.SettleApps
+	(*ExpireJobs)(nil),        // 38: hearth.replog.v1.ExpireJobs
 	(*Result)(nil),            // 39: hearth.replog.v1.Result
 	(*PlacementResult)(nil),   // 40: hearth.replog.v1.PlacementResult
 	(*PlaceDrivers)(nil),      // 41: hearth.replog.v1.PlaceDrivers
@@ -4603,13 +4604,13 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*RunSchedule)(nil),       // 50: hearth.replog.v1.RunSchedule
 	(*Advance)(nil),           // 51: hearth.replog.v1.Advance
 	(*Rerun)(nil),             // 52: hearth.replog.v1.Rerun
-	(*SettleNamedJob)(nil),    // 53: hearth.replog.v1.SettleNamedJob
+	(*CheckNamedJob)(nil),     // 53: hearth.replog.v1.CheckNamedJob
 	(*ClusterIdentity)(nil),   // 54: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 55: hearth.replog.v1.Settings
 	(*Master)(nil),            // 56: hearth.replog.v1.Master
 	(*Offer)(nil),             // 57: hearth.replog.v1.Offer
 	(*WorkerExclusion)(nil),   // 58: hearth.replog.v1.WorkerExclusion
-	(*AppSpec)(nil),           // 59: hearth.replog.v1.AppSpec
+	(*JobSpec)(nil),           // 59: hearth.replog.v1.JobSpec
 	(*StoredSecret)(nil),      // 60: hearth.replog.v1.StoredSecret
 	(*AuditLine)(nil),         // 61: hearth.replog.v1.AuditLine
 	(*ProfileCount)(nil),      // 62: hearth.replog.v1.ProfileCount
@@ -4634,9 +4635,9 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	9,  // 7: hearth.replog.v1.Command.leave_worker:type_name -> hearth.replog.v1.LeaveWorker
 	10, // 8: hearth.replog.v1.Command.mark_worker:type_name -> hearth.replog.v1.MarkWorker
 	11, // 9: hearth.replog.v1.Command.exclude_worker:type_name -> hearth.replog.v1.ExcludeWorker
-	16, // 10: hearth.replog.v1.Command.register_app:type_name -> hearth.replog.v1.RegisterApp
+	16, // 10: hearth.replog.v1.Command.submit_job:type_name -> hearth.replog.v1.SubmitJob
 	17, // 11: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
-	18, // 12: hearth.replog.v1.Command.kill_app:type_name -> hearth.replog.v1.KillApp
+	18, // 12: hearth.replog.v1.Command.kill_job:type_name -> hearth.replog.v1.KillJob
 	26, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
 	19, // 14: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
 	23, // 15: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
@@ -4648,7 +4649,7 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	34, // 21: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
 	35, // 22: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
 	36, // 23: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	38, // 24: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
+	38, // 24: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
 	29, // 25: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
 	41, // 26: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
 	43, // 27: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
@@ -4665,7 +4666,7 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	49, // 38: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
 	50, // 39: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
 	52, // 40: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	53, // 41: hearth.replog.v1.Command.settle_named_job:type_name -> hearth.replog.v1.SettleNamedJob
+	53, // 41: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
 	54, // 42: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
 	55, // 43: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
 	56, // 44: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
@@ -4674,7 +4675,7 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	33, // 47: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
 	58, // 48: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
 	15, // 49: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	59, // 50: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
+	59, // 50: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
 	60, // 51: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
 	61, // 52: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
 	62, // 53: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
@@ -4704,7 +4705,7 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	71, // 77: hearth.replog.v1.Advance.handled:type_name -> hearth.replog.v1.Span
 	70, // 78: hearth.replog.v1.Advance.shortened:type_name -> hearth.replog.v1.Run
 	68, // 79: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.Submission
-	69, // 80: hearth.replog.v1.SettleNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	69, // 80: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
 	81, // [81:81] is the sub-list for method output_type
 	81, // [81:81] is the sub-list for method input_type
 	81, // [81:81] is the sub-list for extension type_name
@@ -4728,9 +4729,9 @@ func file_replog_v1_command_proto_init() {
 		(*Command_LeaveWorker)(nil),
 		(*Command_MarkWorker)(nil),
 		(*Command_ExcludeWorker)(nil),
-		(*Command_RegisterApp)(nil),
+		(*Command_SubmitJob)(nil),
 		(*Command_FinishApp)(nil),
-		(*Command_KillApp)(nil),
+		(*Command_KillJob)(nil),
 		(*Command_SetTargets)(nil),
 		(*Command_NoteApp)(nil),
 		(*Command_CreateToken)(nil),
@@ -4742,7 +4743,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_ReportExecutors)(nil),
 		(*Command_ConfirmExecutors)(nil),
 		(*Command_ExpireExecutors)(nil),
-		(*Command_SettleApps)(nil),
+		(*Command_ExpireJobs)(nil),
 		(*Command_Preempt)(nil),
 		(*Command_PlaceDrivers)(nil),
 		(*Command_SubmitDriver)(nil),
@@ -4759,7 +4760,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_ChangeSchedule)(nil),
 		(*Command_RunSchedule)(nil),
 		(*Command_Rerun)(nil),
-		(*Command_SettleNamedJob)(nil),
+		(*Command_CheckNamedJob)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

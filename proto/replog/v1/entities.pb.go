@@ -1851,7 +1851,7 @@ func (x *Python) GetConnect() bool {
 	return false
 }
 
-type AppSpec struct {
+type JobSpec struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	User         string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
@@ -1875,20 +1875,20 @@ type AppSpec struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AppSpec) Reset() {
-	*x = AppSpec{}
+func (x *JobSpec) Reset() {
+	*x = JobSpec{}
 	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AppSpec) String() string {
+func (x *JobSpec) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AppSpec) ProtoMessage() {}
+func (*JobSpec) ProtoMessage() {}
 
-func (x *AppSpec) ProtoReflect() protoreflect.Message {
+func (x *JobSpec) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1900,124 +1900,124 @@ func (x *AppSpec) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AppSpec.ProtoReflect.Descriptor instead.
-func (*AppSpec) Descriptor() ([]byte, []int) {
+// Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
+func (*JobSpec) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{19}
 }
 
-func (x *AppSpec) GetName() string {
+func (x *JobSpec) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *AppSpec) GetUser() string {
+func (x *JobSpec) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *AppSpec) GetKind() string {
+func (x *JobSpec) GetKind() string {
 	if x != nil {
 		return x.Kind
 	}
 	return ""
 }
 
-func (x *AppSpec) GetCoresMax() int32 {
+func (x *JobSpec) GetCoresMax() int32 {
 	if x != nil {
 		return x.CoresMax
 	}
 	return 0
 }
 
-func (x *AppSpec) GetProfile() *Profile {
+func (x *JobSpec) GetProfile() *Profile {
 	if x != nil {
 		return x.Profile
 	}
 	return nil
 }
 
-func (x *AppSpec) GetExecutors() int32 {
+func (x *JobSpec) GetExecutors() int32 {
 	if x != nil {
 		return x.Executors
 	}
 	return 0
 }
 
-func (x *AppSpec) GetProcessSpec() *ProcessSpec {
+func (x *JobSpec) GetProcessSpec() *ProcessSpec {
 	if x != nil {
 		return x.ProcessSpec
 	}
 	return nil
 }
 
-func (x *AppSpec) GetCompletions() int32 {
+func (x *JobSpec) GetCompletions() int32 {
 	if x != nil {
 		return x.Completions
 	}
 	return 0
 }
 
-func (x *AppSpec) GetDriverAddr() string {
+func (x *JobSpec) GetDriverAddr() string {
 	if x != nil {
 		return x.DriverAddr
 	}
 	return ""
 }
 
-func (x *AppSpec) GetDriverCert() string {
+func (x *JobSpec) GetDriverCert() string {
 	if x != nil {
 		return x.DriverCert
 	}
 	return ""
 }
 
-func (x *AppSpec) GetQueue() string {
+func (x *JobSpec) GetQueue() string {
 	if x != nil {
 		return x.Queue
 	}
 	return ""
 }
 
-func (x *AppSpec) GetMinExecutors() int32 {
+func (x *JobSpec) GetMinExecutors() int32 {
 	if x != nil {
 		return x.MinExecutors
 	}
 	return 0
 }
 
-func (x *AppSpec) GetPrefer() []*Label {
+func (x *JobSpec) GetPrefer() []*Label {
 	if x != nil {
 		return x.Prefer
 	}
 	return nil
 }
 
-func (x *AppSpec) GetRetries() int32 {
+func (x *JobSpec) GetRetries() int32 {
 	if x != nil {
 		return x.Retries
 	}
 	return 0
 }
 
-func (x *AppSpec) GetDriver() string {
+func (x *JobSpec) GetDriver() string {
 	if x != nil {
 		return x.Driver
 	}
 	return ""
 }
 
-func (x *AppSpec) GetDriverAttempt() int32 {
+func (x *JobSpec) GetDriverAttempt() int32 {
 	if x != nil {
 		return x.DriverAttempt
 	}
 	return 0
 }
 
-func (x *AppSpec) GetSpark() *SparkSpec {
+func (x *JobSpec) GetSpark() *SparkSpec {
 	if x != nil {
 		return x.Spark
 	}
@@ -2457,14 +2457,14 @@ func (x *CauseCount) GetCount() int64 {
 	return 0
 }
 
-type App struct {
+type Job struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	RequestId     string                 `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Principal     string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
 	Token         string                 `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
-	Spec          *AppSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`
 	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	ExitCode      int32                  `protobuf:"varint,9,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
@@ -2486,7 +2486,7 @@ type App struct {
 	EndedWall     int64                  `protobuf:"varint,25,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	EndedTick     int64                  `protobuf:"varint,26,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,27,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	Job           *JobProgress           `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
+	Batch         *BatchProgress         `protobuf:"bytes,28,opt,name=batch,proto3" json:"batch,omitempty"` // absent unless the application is a job
 	Quarantined   bool                   `protobuf:"varint,29,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
@@ -2513,20 +2513,20 @@ type App struct {
 	sizeCache          protoimpl.SizeCache
 }
 
-func (x *App) Reset() {
-	*x = App{}
+func (x *Job) Reset() {
+	*x = Job{}
 	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *App) String() string {
+func (x *Job) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*App) ProtoMessage() {}
+func (*Job) ProtoMessage() {}
 
-func (x *App) ProtoReflect() protoreflect.Message {
+func (x *Job) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2538,327 +2538,327 @@ func (x *App) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use App.ProtoReflect.Descriptor instead.
-func (*App) Descriptor() ([]byte, []int) {
+// Deprecated: Use Job.ProtoReflect.Descriptor instead.
+func (*Job) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
 }
 
-func (x *App) GetId() string {
+func (x *Job) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *App) GetNumber() uint64 {
+func (x *Job) GetNumber() uint64 {
 	if x != nil {
 		return x.Number
 	}
 	return 0
 }
 
-func (x *App) GetRequestId() string {
+func (x *Job) GetRequestId() string {
 	if x != nil {
 		return x.RequestId
 	}
 	return ""
 }
 
-func (x *App) GetPrincipal() string {
+func (x *Job) GetPrincipal() string {
 	if x != nil {
 		return x.Principal
 	}
 	return ""
 }
 
-func (x *App) GetToken() string {
+func (x *Job) GetToken() string {
 	if x != nil {
 		return x.Token
 	}
 	return ""
 }
 
-func (x *App) GetSpec() *AppSpec {
+func (x *Job) GetSpec() *JobSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *App) GetState() string {
+func (x *Job) GetState() string {
 	if x != nil {
 		return x.State
 	}
 	return ""
 }
 
-func (x *App) GetReason() string {
+func (x *Job) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
 	return ""
 }
 
-func (x *App) GetExitCode() int32 {
+func (x *Job) GetExitCode() int32 {
 	if x != nil {
 		return x.ExitCode
 	}
 	return 0
 }
 
-func (x *App) GetProfiles() []*NumberedProfile {
+func (x *Job) GetProfiles() []*NumberedProfile {
 	if x != nil {
 		return x.Profiles
 	}
 	return nil
 }
 
-func (x *App) GetTargets() []*ProfileCount {
+func (x *Job) GetTargets() []*ProfileCount {
 	if x != nil {
 		return x.Targets
 	}
 	return nil
 }
 
-func (x *App) GetNextExecutor() int32 {
+func (x *Job) GetNextExecutor() int32 {
 	if x != nil {
 		return x.NextExecutor
 	}
 	return 0
 }
 
-func (x *App) GetCompleted() int32 {
+func (x *Job) GetCompleted() int32 {
 	if x != nil {
 		return x.Completed
 	}
 	return 0
 }
 
-func (x *App) GetCoresGranted() int32 {
+func (x *Job) GetCoresGranted() int32 {
 	if x != nil {
 		return x.CoresGranted
 	}
 	return 0
 }
 
-func (x *App) GetLive() []*ProfileCount {
+func (x *Job) GetLive() []*ProfileCount {
 	if x != nil {
 		return x.Live
 	}
 	return nil
 }
 
-func (x *App) GetFailures() []*Failure {
+func (x *Job) GetFailures() []*Failure {
 	if x != nil {
 		return x.Failures
 	}
 	return nil
 }
 
-func (x *App) GetExcluded() []*Exclusion {
+func (x *Job) GetExcluded() []*Exclusion {
 	if x != nil {
 		return x.Excluded
 	}
 	return nil
 }
 
-func (x *App) GetBackoffUntil() int64 {
+func (x *Job) GetBackoffUntil() int64 {
 	if x != nil {
 		return x.BackoffUntil
 	}
 	return 0
 }
 
-func (x *App) GetBackoff() int64 {
+func (x *Job) GetBackoff() int64 {
 	if x != nil {
 		return x.Backoff
 	}
 	return 0
 }
 
-func (x *App) GetFinished() []*Executor {
+func (x *Job) GetFinished() []*Executor {
 	if x != nil {
 		return x.Finished
 	}
 	return nil
 }
 
-func (x *App) GetFinishedCount() []*CauseCount {
+func (x *Job) GetFinishedCount() []*CauseCount {
 	if x != nil {
 		return x.FinishedCount
 	}
 	return nil
 }
 
-func (x *App) GetSubmittedWall() int64 {
+func (x *Job) GetSubmittedWall() int64 {
 	if x != nil {
 		return x.SubmittedWall
 	}
 	return 0
 }
 
-func (x *App) GetSubmittedTick() int64 {
+func (x *Job) GetSubmittedTick() int64 {
 	if x != nil {
 		return x.SubmittedTick
 	}
 	return 0
 }
 
-func (x *App) GetStartedWall() int64 {
+func (x *Job) GetStartedWall() int64 {
 	if x != nil {
 		return x.StartedWall
 	}
 	return 0
 }
 
-func (x *App) GetEndedWall() int64 {
+func (x *Job) GetEndedWall() int64 {
 	if x != nil {
 		return x.EndedWall
 	}
 	return 0
 }
 
-func (x *App) GetEndedTick() int64 {
+func (x *Job) GetEndedTick() int64 {
 	if x != nil {
 		return x.EndedTick
 	}
 	return 0
 }
 
-func (x *App) GetChangeIndex() uint64 {
+func (x *Job) GetChangeIndex() uint64 {
 	if x != nil {
 		return x.ChangeIndex
 	}
 	return 0
 }
 
-func (x *App) GetJob() *JobProgress {
+func (x *Job) GetBatch() *BatchProgress {
 	if x != nil {
-		return x.Job
+		return x.Batch
 	}
 	return nil
 }
 
-func (x *App) GetQuarantined() bool {
+func (x *Job) GetQuarantined() bool {
 	if x != nil {
 		return x.Quarantined
 	}
 	return false
 }
 
-func (x *App) GetCoresLeaving() int32 {
+func (x *Job) GetCoresLeaving() int32 {
 	if x != nil {
 		return x.CoresLeaving
 	}
 	return 0
 }
 
-func (x *App) GetStopping() int32 {
+func (x *Job) GetStopping() int32 {
 	if x != nil {
 		return x.Stopping
 	}
 	return 0
 }
 
-func (x *App) GetDraining() int32 {
+func (x *Job) GetDraining() int32 {
 	if x != nil {
 		return x.Draining
 	}
 	return 0
 }
 
-func (x *App) GetContextStopped() bool {
+func (x *Job) GetContextStopped() bool {
 	if x != nil {
 		return x.ContextStopped
 	}
 	return false
 }
 
-func (x *App) GetEvictedCoreMs() int64 {
+func (x *Job) GetEvictedCoreMs() int64 {
 	if x != nil {
 		return x.EvictedCoreMs
 	}
 	return 0
 }
 
-func (x *App) GetEvictedMemoryMibMs() int64 {
+func (x *Job) GetEvictedMemoryMibMs() int64 {
 	if x != nil {
 		return x.EvictedMemoryMibMs
 	}
 	return 0
 }
 
-func (x *App) GetMemoryGrantedMib() int64 {
+func (x *Job) GetMemoryGrantedMib() int64 {
 	if x != nil {
 		return x.MemoryGrantedMib
 	}
 	return 0
 }
 
-func (x *App) GetHolds() []*Hold {
+func (x *Job) GetHolds() []*Hold {
 	if x != nil {
 		return x.Holds
 	}
 	return nil
 }
 
-func (x *App) GetFootprint() *Footprint {
+func (x *Job) GetFootprint() *Footprint {
 	if x != nil {
 		return x.Footprint
 	}
 	return nil
 }
 
-func (x *App) GetReservedTick() int64 {
+func (x *Job) GetReservedTick() int64 {
 	if x != nil {
 		return x.ReservedTick
 	}
 	return 0
 }
 
-func (x *App) GetCredential() string {
+func (x *Job) GetCredential() string {
 	if x != nil {
 		return x.Credential
 	}
 	return ""
 }
 
-func (x *App) GetVerified() bool {
+func (x *Job) GetVerified() bool {
 	if x != nil {
 		return x.Verified
 	}
 	return false
 }
 
-func (x *App) GetPythonLock() string {
+func (x *Job) GetPythonLock() string {
 	if x != nil {
 		return x.PythonLock
 	}
 	return ""
 }
 
-func (x *App) GetReplaces() []string {
+func (x *Job) GetReplaces() []string {
 	if x != nil {
 		return x.Replaces
 	}
 	return nil
 }
 
-func (x *App) GetReplacing() bool {
+func (x *Job) GetReplacing() bool {
 	if x != nil {
 		return x.Replacing
 	}
 	return false
 }
 
-func (x *App) GetReplacedTick() int64 {
+func (x *Job) GetReplacedTick() int64 {
 	if x != nil {
 		return x.ReplacedTick
 	}
 	return 0
 }
 
-func (x *App) GetUnconfirmedUntil() int64 {
+func (x *Job) GetUnconfirmedUntil() int64 {
 	if x != nil {
 		return x.UnconfirmedUntil
 	}
@@ -2867,7 +2867,7 @@ func (x *App) GetUnconfirmedUntil() int64 {
 
 type Executor struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
-	App         string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job         string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Id          int32                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	Profile     int32                  `protobuf:"varint,3,opt,name=profile,proto3" json:"profile,omitempty"`
 	Worker      string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
@@ -2891,16 +2891,16 @@ type Executor struct {
 	ChangeIndex uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	// Displaced by a drain or by preemption. The executor does not count against limits, and its
 	// exit is not a failure.
-	Leaving         bool      `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	Job             *JobIndex `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
-	ReasonCode      string    `protobuf:"bytes,25,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
-	Progress        uint64    `protobuf:"varint,26,opt,name=progress,proto3" json:"progress,omitempty"`
-	PreemptTick     int64     `protobuf:"varint,27,opt,name=preempt_tick,json=preemptTick,proto3" json:"preempt_tick,omitempty"` // end of the grace; 0: not preempted
-	CpuMs           int64     `protobuf:"varint,28,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
-	MaxRssMib       int64     `protobuf:"varint,29,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
-	UsedMemoryMibMs int64     `protobuf:"varint,30,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
-	ReservedTick    int64     `protobuf:"varint,35,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the reservation that it started with, or 0
-	Claimed         bool      `protobuf:"varint,36,opt,name=claimed,proto3" json:"claimed,omitempty"`                               // started with a reservation, on a hold with cross_queue
+	Leaving         bool        `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Batch           *BatchIndex `protobuf:"bytes,24,opt,name=batch,proto3" json:"batch,omitempty"` // absent unless the application is a job
+	ReasonCode      string      `protobuf:"bytes,25,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Progress        uint64      `protobuf:"varint,26,opt,name=progress,proto3" json:"progress,omitempty"`
+	PreemptTick     int64       `protobuf:"varint,27,opt,name=preempt_tick,json=preemptTick,proto3" json:"preempt_tick,omitempty"` // end of the grace; 0: not preempted
+	CpuMs           int64       `protobuf:"varint,28,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib       int64       `protobuf:"varint,29,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	UsedMemoryMibMs int64       `protobuf:"varint,30,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
+	ReservedTick    int64       `protobuf:"varint,35,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the reservation that it started with, or 0
+	Claimed         bool        `protobuf:"varint,36,opt,name=claimed,proto3" json:"claimed,omitempty"`                               // started with a reservation, on a hold with cross_queue
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2935,9 +2935,9 @@ func (*Executor) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
 }
 
-func (x *Executor) GetApp() string {
+func (x *Executor) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -3096,9 +3096,9 @@ func (x *Executor) GetLeaving() bool {
 	return false
 }
 
-func (x *Executor) GetJob() *JobIndex {
+func (x *Executor) GetBatch() *BatchIndex {
 	if x != nil {
-		return x.Job
+		return x.Batch
 	}
 	return nil
 }
@@ -3159,35 +3159,35 @@ func (x *Executor) GetClaimed() bool {
 	return false
 }
 
-// model.JobProgress documents the fields of these three messages.
-type JobProgress struct {
+// model.BatchProgress documents the fields of these three messages.
+type BatchProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Next          int32                  `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
-	Waiting       []*JobIndex            `protobuf:"bytes,2,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting       []*BatchIndex          `protobuf:"bytes,2,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	Failed        int32                  `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	FailedIndexes []int32                `protobuf:"varint,4,rep,packed,name=failed_indexes,json=failedIndexes,proto3" json:"failed_indexes,omitempty"`
 	FirstFailure  string                 `protobuf:"bytes,5,opt,name=first_failure,json=firstFailure,proto3" json:"first_failure,omitempty"`
 	Suspects      []*Suspect             `protobuf:"bytes,6,rep,name=suspects,proto3" json:"suspects,omitempty"`
 	Gang          *Gang                  `protobuf:"bytes,7,opt,name=gang,proto3" json:"gang,omitempty"` // set only for a gang job
-	Delayed       []*JobIndex            `protobuf:"bytes,8,rep,name=delayed,proto3" json:"delayed,omitempty"`
+	Delayed       []*BatchIndex          `protobuf:"bytes,8,rep,name=delayed,proto3" json:"delayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *JobProgress) Reset() {
-	*x = JobProgress{}
+func (x *BatchProgress) Reset() {
+	*x = BatchProgress{}
 	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *JobProgress) String() string {
+func (x *BatchProgress) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*JobProgress) ProtoMessage() {}
+func (*BatchProgress) ProtoMessage() {}
 
-func (x *JobProgress) ProtoReflect() protoreflect.Message {
+func (x *BatchProgress) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3199,61 +3199,61 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
-func (*JobProgress) Descriptor() ([]byte, []int) {
+// Deprecated: Use BatchProgress.ProtoReflect.Descriptor instead.
+func (*BatchProgress) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
-func (x *JobProgress) GetNext() int32 {
+func (x *BatchProgress) GetNext() int32 {
 	if x != nil {
 		return x.Next
 	}
 	return 0
 }
 
-func (x *JobProgress) GetWaiting() []*JobIndex {
+func (x *BatchProgress) GetWaiting() []*BatchIndex {
 	if x != nil {
 		return x.Waiting
 	}
 	return nil
 }
 
-func (x *JobProgress) GetFailed() int32 {
+func (x *BatchProgress) GetFailed() int32 {
 	if x != nil {
 		return x.Failed
 	}
 	return 0
 }
 
-func (x *JobProgress) GetFailedIndexes() []int32 {
+func (x *BatchProgress) GetFailedIndexes() []int32 {
 	if x != nil {
 		return x.FailedIndexes
 	}
 	return nil
 }
 
-func (x *JobProgress) GetFirstFailure() string {
+func (x *BatchProgress) GetFirstFailure() string {
 	if x != nil {
 		return x.FirstFailure
 	}
 	return ""
 }
 
-func (x *JobProgress) GetSuspects() []*Suspect {
+func (x *BatchProgress) GetSuspects() []*Suspect {
 	if x != nil {
 		return x.Suspects
 	}
 	return nil
 }
 
-func (x *JobProgress) GetGang() *Gang {
+func (x *BatchProgress) GetGang() *Gang {
 	if x != nil {
 		return x.Gang
 	}
 	return nil
 }
 
-func (x *JobProgress) GetDelayed() []*JobIndex {
+func (x *BatchProgress) GetDelayed() []*BatchIndex {
 	if x != nil {
 		return x.Delayed
 	}
@@ -3345,7 +3345,7 @@ func (x *Gang) GetFirst() int32 {
 	return 0
 }
 
-type JobIndex struct {
+type BatchIndex struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Failures      int32                  `protobuf:"varint,2,opt,name=failures,proto3" json:"failures,omitempty"`
@@ -3357,20 +3357,20 @@ type JobIndex struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *JobIndex) Reset() {
-	*x = JobIndex{}
+func (x *BatchIndex) Reset() {
+	*x = BatchIndex{}
 	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *JobIndex) String() string {
+func (x *BatchIndex) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*JobIndex) ProtoMessage() {}
+func (*BatchIndex) ProtoMessage() {}
 
-func (x *JobIndex) ProtoReflect() protoreflect.Message {
+func (x *BatchIndex) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3382,47 +3382,47 @@ func (x *JobIndex) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use JobIndex.ProtoReflect.Descriptor instead.
-func (*JobIndex) Descriptor() ([]byte, []int) {
+// Deprecated: Use BatchIndex.ProtoReflect.Descriptor instead.
+func (*BatchIndex) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
-func (x *JobIndex) GetIndex() int32 {
+func (x *BatchIndex) GetIndex() int32 {
 	if x != nil {
 		return x.Index
 	}
 	return 0
 }
 
-func (x *JobIndex) GetFailures() int32 {
+func (x *BatchIndex) GetFailures() int32 {
 	if x != nil {
 		return x.Failures
 	}
 	return 0
 }
 
-func (x *JobIndex) GetFailedOn() []string {
+func (x *BatchIndex) GetFailedOn() []string {
 	if x != nil {
 		return x.FailedOn
 	}
 	return nil
 }
 
-func (x *JobIndex) GetFailedTick() int64 {
+func (x *BatchIndex) GetFailedTick() int64 {
 	if x != nil {
 		return x.FailedTick
 	}
 	return 0
 }
 
-func (x *JobIndex) GetCrashes() int32 {
+func (x *BatchIndex) GetCrashes() int32 {
 	if x != nil {
 		return x.Crashes
 	}
 	return 0
 }
 
-func (x *JobIndex) GetRetryTick() int64 {
+func (x *BatchIndex) GetRetryTick() int64 {
 	if x != nil {
 		return x.RetryTick
 	}
@@ -4874,7 +4874,7 @@ type SnapshotRecord struct {
 	//
 	//	*SnapshotRecord_Master
 	//	*SnapshotRecord_Worker
-	//	*SnapshotRecord_App
+	//	*SnapshotRecord_Job
 	//	*SnapshotRecord_Executor
 	//	*SnapshotRecord_Driver
 	//	*SnapshotRecord_Request
@@ -4946,10 +4946,10 @@ func (x *SnapshotRecord) GetWorker() *Worker {
 	return nil
 }
 
-func (x *SnapshotRecord) GetApp() *App {
+func (x *SnapshotRecord) GetJob() *Job {
 	if x != nil {
-		if x, ok := x.Kind.(*SnapshotRecord_App); ok {
-			return x.App
+		if x, ok := x.Kind.(*SnapshotRecord_Job); ok {
+			return x.Job
 		}
 	}
 	return nil
@@ -5066,8 +5066,8 @@ type SnapshotRecord_Worker struct {
 	Worker *Worker `protobuf:"bytes,2,opt,name=worker,proto3,oneof"`
 }
 
-type SnapshotRecord_App struct {
-	App *App `protobuf:"bytes,3,opt,name=app,proto3,oneof"`
+type SnapshotRecord_Job struct {
+	Job *Job `protobuf:"bytes,3,opt,name=job,proto3,oneof"`
 }
 
 type SnapshotRecord_Executor struct {
@@ -5118,7 +5118,7 @@ func (*SnapshotRecord_Master) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Worker) isSnapshotRecord_Kind() {}
 
-func (*SnapshotRecord_App) isSnapshotRecord_Kind() {}
+func (*SnapshotRecord_Job) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Executor) isSnapshotRecord_Kind() {}
 
@@ -5777,7 +5777,7 @@ func (x *EventLog) GetRelease() string {
 // A job as it was submitted. It has either app or driver.
 type Submission struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           *AppSpec               `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	App           *JobSpec               `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	Driver        *DriverSpec            `protobuf:"bytes,2,opt,name=driver,proto3" json:"driver,omitempty"`
 	PythonLock    string                 `protobuf:"bytes,3,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5814,7 +5814,7 @@ func (*Submission) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
 }
 
-func (x *Submission) GetApp() *AppSpec {
+func (x *Submission) GetApp() *JobSpec {
 	if x != nil {
 		return x.App
 	}
@@ -6724,7 +6724,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
 	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xd3\x04\n" +
-	"\aAppSpec\x12\x12\n" +
+	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x1b\n" +
@@ -6783,15 +6783,15 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xe6\r\n" +
-	"\x03App\x12\x0e\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xec\r\n" +
+	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1c\n" +
 	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\tR\x05token\x12-\n" +
-	"\x04spec\x18\x06 \x01(\v2\x19.hearth.replog.v1.AppSpecR\x04spec\x12\x14\n" +
+	"\x04spec\x18\x06 \x01(\v2\x19.hearth.replog.v1.JobSpecR\x04spec\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1b\n" +
 	"\texit_code\x18\t \x01(\x05R\bexitCode\x12=\n" +
@@ -6815,8 +6815,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_wall\x18\x19 \x01(\x03R\tendedWall\x12\x1d\n" +
 	"\n" +
 	"ended_tick\x18\x1a \x01(\x03R\tendedTick\x12!\n" +
-	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12/\n" +
-	"\x03job\x18\x1c \x01(\v2\x1d.hearth.replog.v1.JobProgressR\x03job\x12 \n" +
+	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x125\n" +
+	"\x05batch\x18\x1c \x01(\v2\x1f.hearth.replog.v1.BatchProgressR\x05batch\x12 \n" +
 	"\vquarantined\x18\x1d \x01(\bR\vquarantined\x12#\n" +
 	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
 	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12\x1a\n" +
@@ -6837,9 +6837,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
 	"\treplacing\x18G \x01(\bR\treplacing\x12#\n" +
 	"\rreplaced_tick\x18H \x01(\x03R\freplacedTick\x12+\n" +
-	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\"\xcd\a\n" +
+	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\"\xd3\a\n" +
 	"\bExecutor\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
 	"\aprofile\x18\x03 \x01(\x05R\aprofile\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12 \n" +
@@ -6868,8 +6868,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"ended_wall\x18\x15 \x01(\x03R\tendedWall\x12!\n" +
 	"\fchange_index\x18\x16 \x01(\x04R\vchangeIndex\x12\x18\n" +
-	"\aleaving\x18\x17 \x01(\bR\aleaving\x12,\n" +
-	"\x03job\x18\x18 \x01(\v2\x1a.hearth.replog.v1.JobIndexR\x03job\x12\x1f\n" +
+	"\aleaving\x18\x17 \x01(\bR\aleaving\x122\n" +
+	"\x05batch\x18\x18 \x01(\v2\x1c.hearth.replog.v1.BatchIndexR\x05batch\x12\x1f\n" +
 	"\vreason_code\x18\x19 \x01(\tR\n" +
 	"reasonCode\x12\x1a\n" +
 	"\bprogress\x18\x1a \x01(\x04R\bprogress\x12!\n" +
@@ -6878,24 +6878,25 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\x12+\n" +
 	"\x12used_memory_mib_ms\x18\x1e \x01(\x03R\x0fusedMemoryMibMs\x12#\n" +
 	"\rreserved_tick\x18# \x01(\x03R\freservedTick\x12\x18\n" +
-	"\aclaimed\x18$ \x01(\bR\aclaimed\"\xd4\x02\n" +
-	"\vJobProgress\x12\x12\n" +
-	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
-	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
+	"\aclaimed\x18$ \x01(\bR\aclaimed\"\xda\x02\n" +
+	"\rBatchProgress\x12\x12\n" +
+	"\x04next\x18\x01 \x01(\x05R\x04next\x126\n" +
+	"\awaiting\x18\x02 \x03(\v2\x1c.hearth.replog.v1.BatchIndexR\awaiting\x12\x16\n" +
 	"\x06failed\x18\x03 \x01(\x05R\x06failed\x12%\n" +
 	"\x0efailed_indexes\x18\x04 \x03(\x05R\rfailedIndexes\x12#\n" +
 	"\rfirst_failure\x18\x05 \x01(\tR\ffirstFailure\x125\n" +
 	"\bsuspects\x18\x06 \x03(\v2\x19.hearth.replog.v1.SuspectR\bsuspects\x12*\n" +
-	"\x04gang\x18\a \x01(\v2\x16.hearth.replog.v1.GangR\x04gang\x124\n" +
-	"\adelayed\x18\b \x03(\v2\x1a.hearth.replog.v1.JobIndexR\adelayed\"\x94\x01\n" +
+	"\x04gang\x18\a \x01(\v2\x16.hearth.replog.v1.GangR\x04gang\x126\n" +
+	"\adelayed\x18\b \x03(\v2\x1c.hearth.replog.v1.BatchIndexR\adelayed\"\x94\x01\n" +
 	"\x04Gang\x12\x14\n" +
 	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\x05R\x04port\x12\x18\n" +
 	"\aaborted\x18\x03 \x01(\bR\aaborted\x12\x18\n" +
 	"\aculprit\x18\x04 \x01(\x05R\aculprit\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x14\n" +
-	"\x05first\x18\x06 \x01(\x05R\x05first\"\xb3\x01\n" +
-	"\bJobIndex\x12\x14\n" +
+	"\x05first\x18\x06 \x01(\x05R\x05first\"\xb5\x01\n" +
+	"\n" +
+	"BatchIndex\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1b\n" +
 	"\tfailed_on\x18\x03 \x03(\tR\bfailedOn\x12\x1f\n" +
@@ -7080,7 +7081,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
-	"\x03app\x18\x03 \x01(\v2\x15.hearth.replog.v1.AppH\x00R\x03app\x128\n" +
+	"\x03job\x18\x03 \x01(\v2\x15.hearth.replog.v1.JobH\x00R\x03job\x128\n" +
 	"\bexecutor\x18\x04 \x01(\v2\x1a.hearth.replog.v1.ExecutorH\x00R\bexecutor\x122\n" +
 	"\x06driver\x18\x05 \x01(\v2\x18.hearth.replog.v1.DriverH\x00R\x06driver\x12:\n" +
 	"\arequest\x18\x06 \x01(\v2\x1e.hearth.replog.v1.CachedResultH\x00R\arequest\x123\n" +
@@ -7159,7 +7160,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\arelease\x18\x03 \x01(\tR\arelease\"\x90\x01\n" +
 	"\n" +
 	"Submission\x12+\n" +
-	"\x03app\x18\x01 \x01(\v2\x19.hearth.replog.v1.AppSpecR\x03app\x124\n" +
+	"\x03app\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\x03app\x124\n" +
 	"\x06driver\x18\x02 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x06driver\x12\x1f\n" +
 	"\vpython_lock\x18\x03 \x01(\tR\n" +
 	"pythonLock\"N\n" +
@@ -7270,18 +7271,18 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*File)(nil),              // 16: hearth.replog.v1.File
 	(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
 	(*Python)(nil),            // 18: hearth.replog.v1.Python
-	(*AppSpec)(nil),           // 19: hearth.replog.v1.AppSpec
+	(*JobSpec)(nil),           // 19: hearth.replog.v1.JobSpec
 	(*SparkSpec)(nil),         // 20: hearth.replog.v1.SparkSpec
 	(*NumberedProfile)(nil),   // 21: hearth.replog.v1.NumberedProfile
 	(*ProfileCount)(nil),      // 22: hearth.replog.v1.ProfileCount
 	(*Failure)(nil),           // 23: hearth.replog.v1.Failure
 	(*Exclusion)(nil),         // 24: hearth.replog.v1.Exclusion
 	(*CauseCount)(nil),        // 25: hearth.replog.v1.CauseCount
-	(*App)(nil),               // 26: hearth.replog.v1.App
+	(*Job)(nil),               // 26: hearth.replog.v1.Job
 	(*Executor)(nil),          // 27: hearth.replog.v1.Executor
-	(*JobProgress)(nil),       // 28: hearth.replog.v1.JobProgress
+	(*BatchProgress)(nil),     // 28: hearth.replog.v1.BatchProgress
 	(*Gang)(nil),              // 29: hearth.replog.v1.Gang
-	(*JobIndex)(nil),          // 30: hearth.replog.v1.JobIndex
+	(*BatchIndex)(nil),        // 30: hearth.replog.v1.BatchIndex
 	(*Suspect)(nil),           // 31: hearth.replog.v1.Suspect
 	(*Artifact)(nil),          // 32: hearth.replog.v1.Artifact
 	(*DriverSpec)(nil),        // 33: hearth.replog.v1.DriverSpec
@@ -7331,28 +7332,28 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	7,  // 17: hearth.replog.v1.ProcessSpec.spark_properties:type_name -> hearth.replog.v1.Label
 	18, // 18: hearth.replog.v1.ProcessSpec.python:type_name -> hearth.replog.v1.Python
 	7,  // 19: hearth.replog.v1.ProcessSpec.secrets:type_name -> hearth.replog.v1.Label
-	14, // 20: hearth.replog.v1.AppSpec.profile:type_name -> hearth.replog.v1.Profile
-	17, // 21: hearth.replog.v1.AppSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
-	7,  // 22: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
-	20, // 23: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
+	14, // 20: hearth.replog.v1.JobSpec.profile:type_name -> hearth.replog.v1.Profile
+	17, // 21: hearth.replog.v1.JobSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
+	7,  // 22: hearth.replog.v1.JobSpec.prefer:type_name -> hearth.replog.v1.Label
+	20, // 23: hearth.replog.v1.JobSpec.spark:type_name -> hearth.replog.v1.SparkSpec
 	14, // 24: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	19, // 25: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
-	21, // 26: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	22, // 27: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
-	22, // 28: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
-	23, // 29: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
-	24, // 30: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
-	27, // 31: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
-	25, // 32: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
-	28, // 33: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
-	46, // 34: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
-	45, // 35: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
+	19, // 25: hearth.replog.v1.Job.spec:type_name -> hearth.replog.v1.JobSpec
+	21, // 26: hearth.replog.v1.Job.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	22, // 27: hearth.replog.v1.Job.targets:type_name -> hearth.replog.v1.ProfileCount
+	22, // 28: hearth.replog.v1.Job.live:type_name -> hearth.replog.v1.ProfileCount
+	23, // 29: hearth.replog.v1.Job.failures:type_name -> hearth.replog.v1.Failure
+	24, // 30: hearth.replog.v1.Job.excluded:type_name -> hearth.replog.v1.Exclusion
+	27, // 31: hearth.replog.v1.Job.finished:type_name -> hearth.replog.v1.Executor
+	25, // 32: hearth.replog.v1.Job.finished_count:type_name -> hearth.replog.v1.CauseCount
+	28, // 33: hearth.replog.v1.Job.batch:type_name -> hearth.replog.v1.BatchProgress
+	46, // 34: hearth.replog.v1.Job.holds:type_name -> hearth.replog.v1.Hold
+	45, // 35: hearth.replog.v1.Job.footprint:type_name -> hearth.replog.v1.Footprint
 	5,  // 36: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	30, // 37: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
-	30, // 38: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
-	31, // 39: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	29, // 40: hearth.replog.v1.JobProgress.gang:type_name -> hearth.replog.v1.Gang
-	30, // 41: hearth.replog.v1.JobProgress.delayed:type_name -> hearth.replog.v1.JobIndex
+	30, // 37: hearth.replog.v1.Executor.batch:type_name -> hearth.replog.v1.BatchIndex
+	30, // 38: hearth.replog.v1.BatchProgress.waiting:type_name -> hearth.replog.v1.BatchIndex
+	31, // 39: hearth.replog.v1.BatchProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	29, // 40: hearth.replog.v1.BatchProgress.gang:type_name -> hearth.replog.v1.Gang
+	30, // 41: hearth.replog.v1.BatchProgress.delayed:type_name -> hearth.replog.v1.BatchIndex
 	14, // 42: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
 	17, // 43: hearth.replog.v1.DriverSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
 	14, // 44: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
@@ -7369,7 +7370,7 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	1,  // 55: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
 	13, // 56: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
 	9,  // 57: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	26, // 58: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	26, // 58: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.Job
 	27, // 59: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
 	34, // 60: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
 	36, // 61: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
@@ -7382,7 +7383,7 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	35, // 68: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
 	47, // 69: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
 	7,  // 70: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
-	19, // 71: hearth.replog.v1.Submission.app:type_name -> hearth.replog.v1.AppSpec
+	19, // 71: hearth.replog.v1.Submission.app:type_name -> hearth.replog.v1.JobSpec
 	33, // 72: hearth.replog.v1.Submission.driver:type_name -> hearth.replog.v1.DriverSpec
 	51, // 73: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
 	54, // 74: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
@@ -7406,7 +7407,7 @@ func file_replog_v1_entities_proto_init() {
 	file_replog_v1_entities_proto_msgTypes[41].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
-		(*SnapshotRecord_App)(nil),
+		(*SnapshotRecord_Job)(nil),
 		(*SnapshotRecord_Executor)(nil),
 		(*SnapshotRecord_Driver)(nil),
 		(*SnapshotRecord_Request)(nil),

@@ -84,8 +84,8 @@ func measureBorrowing(t *testing.T, r *bench.Report, c *e2e.Cluster, drivers [2]
 }
 
 // footprint waits until an application has finished and all its executors have reported their usage.
-func footprint(t *testing.T, c *e2e.Cluster, app model.AppID) (used api.FootprintView) {
-	if v := c.AwaitEnded(t, app, e2e.SparkWithin); v.State != model.AppFinished && !e2e.IsStopped(v) {
+func footprint(t *testing.T, c *e2e.Cluster, app model.JobID) (used api.FootprintView) {
+	if v := c.AwaitEnded(t, app, e2e.SparkWithin); v.State != model.JobFinished && !e2e.IsStopped(v) {
 		t.Fatalf("%s is %s (%s), want a normal end", app, v.State, v.Reason)
 	}
 	e2e.Eventually(t, e2e.SparkWithin, "the executors have exited", func() string {

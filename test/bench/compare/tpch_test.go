@@ -165,8 +165,8 @@ func compareWithComet(t *testing.T, r *bench.Report, job []string) {
 	r.Note("Comet runs on Spark %s, without class sharing.", e2e.CometSpark)
 }
 
-func applicationOf(t *testing.T, submission *e2e.SparkProcess) model.AppID {
-	return model.AppID(submission.AwaitLog(t, `(?m)^application (\S+)\n`)[1])
+func applicationOf(t *testing.T, submission *e2e.SparkProcess) model.JobID {
+	return model.JobID(submission.AwaitLog(t, `(?m)^application (\S+)\n`)[1])
 }
 
 func executorCPU(t *testing.T, c *e2e.Cluster, submission *e2e.SparkProcess) time.Duration {

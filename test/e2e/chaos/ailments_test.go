@@ -47,10 +47,10 @@ func (c *chaosRun) ailments(t *testing.T, round int) {
 		hogs["processes and threads"] = fmt.Sprintf("for i in $(seq %d); do sleep 60 & done; wait", hostProcesses)
 	}
 	for _, reason := range slices.Sorted(maps.Keys(hogs)) {
-		if v := c.AwaitEnded(t, submitJob(t, user, host, 1, hogs[reason]), recoverWithin); v.State != model.AppFailed || !strings.Contains(v.Reason, reason) {
+		if v := c.AwaitEnded(t, submitJob(t, user, host, 1, hogs[reason]), recoverWithin); v.State != model.JobFailed || !strings.Contains(v.Reason, reason) {
 			t.Errorf("the hog is %s (%s), want FAILED with %q", v.State, v.Reason, reason)
 		}
-		if v := c.AwaitEnded(t, submitJob(t, c.Client, host, 1, "head -c 20M /dev/zero >f"), recoverWithin); v.State != model.AppFinished {
+		if v := c.AwaitEnded(t, submitJob(t, c.Client, host, 1, "head -c 20M /dev/zero >f"), recoverWithin); v.State != model.JobFinished {
 			t.Errorf("after %q, the next job on %s is %s: %s", reason, host.node.Name, v.State, v.Reason)
 		}
 		c.seen["hog: "+reason]++
@@ -76,9 +76,9 @@ func closeClients(t *testing.T, clients ...*client.Client) {
 }
 
 // survivors returns the processes of the long-running applications, and the attempts of the drivers.
-func (c *chaosRun) survivors(t *testing.T) map[model.AppID]any {
+func (c *chaosRun) survivors(t *testing.T) map[model.JobID]any {
 	t.Helper()
-	out := map[model.AppID]any{c.spark.App: e2e.PIDs(c.Describe(t, c.spark.App))}
+	out := map[model.JobID]any{c.spark.App: e2e.PIDs(c.Describe(t, c.spark.App))}
 	for app := range c.singletons {
 		out[app] = e2e.PIDs(c.Describe(t, app))
 	}
@@ -93,18 +93,18 @@ func (c *chaosRun) survivors(t *testing.T) map[model.AppID]any {
 }
 
 // submitJob submits a script without retries. A nil host means any worker.
-func submitJob(t *testing.T, user *client.Client, host *chaosHost, cores int, script string) model.AppID {
+func submitJob(t *testing.T, user *client.Client, host *chaosHost, cores int, script string) model.JobID {
 	t.Helper()
 	spec := e2e.CommandSpec("ailment", 1, "sh", "-c", script)
-	spec.Kind, spec.Completions, spec.Profile.Cores = model.KindJob, 1, cores
+	spec.Kind, spec.Completions, spec.Profile.Cores = model.KindBatch, 1, cores
 	if host != nil {
 		spec.Require = map[string]string{"host": host.node.Name}
 	}
-	r, err := user.RegisterApp(t.Context(), spec)
+	r, err := user.SubmitJob(t.Context(), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return r.App
+	return r.Job
 }
 
 // sickWorker lets two users' jobs fail on the worker that the scheduler prefers, and kills a master halfway.
@@ -120,7 +120,7 @@ func (c *chaosRun) sickWorker(t *testing.T, round int) {
 			c.awaitRecovery(t)
 		}
 		app := submitJob(t, users[n%2], nil, 1, "test $HEARTH_WORKER_ID != "+string(sick))
-		if c.AwaitEnded(t, app, recoverWithin).State != model.AppFinished {
+		if c.AwaitEnded(t, app, recoverWithin).State != model.JobFinished {
 			failed++
 		}
 	}
@@ -157,8 +157,8 @@ for i in $(seq %d); do timeout 60 taskset -c $cpu sh -c 'while :; do :; done' & 
 	if t.Logf("CPU ticks: hog %d, neighbor %d", hogs, neighbors); hogs > neighbors {
 		t.Error("the hog got more CPU time than a neighbor with three times its cores")
 	}
-	for _, app := range []model.AppID{hog, neighbor} {
-		if err := c.Client.KillApp(t.Context(), app, "it was measured"); err != nil {
+	for _, app := range []model.JobID{hog, neighbor} {
+		if err := c.Client.KillJob(t.Context(), app, "it was measured"); err != nil {
 			t.Error(err)
 		}
 	}
@@ -166,14 +166,14 @@ for i in $(seq %d); do timeout 60 taskset -c $cpu sh -c 'while :; do :; done' & 
 }
 
 // cpuTicks returns the user time of each application's processes.
-func (h *chaosHost) cpuTicks() map[model.AppID]int {
+func (h *chaosHost) cpuTicks() map[model.JobID]int {
 	const utime = 11 // among the fields after the name
-	ticks := map[model.AppID]int{}
+	ticks := map[model.JobID]int{}
 	for _, p := range h.processes() {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID)) // it may have exited
 		if _, fields, ok := strings.Cut(string(stat), ") "); ok {
 			n, _ := strconv.Atoi(strings.Fields(fields)[utime])
-			ticks[model.AppID(p.App)] += n
+			ticks[model.JobID(p.App)] += n
 		}
 	}
 	return ticks

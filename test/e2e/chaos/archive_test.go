@@ -16,26 +16,26 @@ import (
 )
 
 // startCounters runs a service whose executors print lines that all differ.
-func (c *chaosRun) startCounters(t *testing.T) model.AppID {
+func (c *chaosRun) startCounters(t *testing.T) model.JobID {
 	t.Helper()
 	spec := e2e.CommandSpec("counters", 1, "sh", "-c", `i=0; while :; do seq -f "$$ $((i += 1)) %g" 200; sleep 1; done`)
 	spec.Executors = len(c.Workers)
 	ctx, cancel := context.WithTimeout(t.Context(), recoverWithin)
 	defer cancel()
-	r, err := c.Client.RegisterApp(ctx, spec)
+	r, err := c.Client.SubmitJob(ctx, spec)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return r.App
+	return r.Job
 }
 
 // checkArchive stops the counters and deletes their logs from the workers. The archive must then return
 // the same bytes.
-func (c *chaosRun) checkArchive(t *testing.T, app model.AppID) {
+func (c *chaosRun) checkArchive(t *testing.T, app model.JobID) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*recoverWithin)
 	defer cancel()
-	if err := c.Client.KillApp(ctx, app, "the round is over"); err != nil {
+	if err := c.Client.KillJob(ctx, app, "the round is over"); err != nil {
 		t.Fatal(err)
 	}
 	for _, h := range c.hosts {

@@ -54,12 +54,12 @@ results`
 type chaosRun struct {
 	*chaosCluster
 	spark      *e2e.SparkDriver
-	singletons map[model.AppID]string // the path of each one's log
+	singletons map[model.JobID]string // the path of each one's log
 	// drivers are supervised. The value is the path of the log of a singleton, and otherwise empty.
 	drivers map[model.DriverID]string
 	seen    map[string]int
 	// greedy holds the GPUs that Spark leaves. It exists only with the fair policy.
-	greedy model.AppID
+	greedy model.JobID
 	urgent *client.Client // of the user who submits to the urgent queue
 	// firstDue is the schedule's first due time.
 	firstDue string
@@ -137,19 +137,19 @@ func chaosLogs(t *testing.T, seed uint64) string {
 
 func (c *chaosRun) startSingletons(t *testing.T) {
 	t.Helper()
-	c.singletons = map[model.AppID]string{}
+	c.singletons = map[model.JobID]string{}
 	for n := range 3 {
 		name := fmt.Sprintf("singleton-%d", n+1)
 		path := filepath.Join(c.Dir, name)
 		spec := e2e.CommandSpec(name, 1, "sh", "-c", singletonScript, path)
 		spec.Disconnect = model.DisconnectSingleton
 		ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
-		r, err := c.Client.RegisterApp(ctx, spec)
+		r, err := c.Client.SubmitJob(ctx, spec)
 		cancel()
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.singletons[r.App] = path
+		c.singletons[r.Job] = path
 	}
 }
 
@@ -217,11 +217,11 @@ func (c *chaosRun) share(t *testing.T, policy model.SchedulingPolicy) {
 	}
 	spec := e2e.CommandSpec("greedy", 1, "sleep", "infinity")
 	spec.Executors, spec.Profile.Resources = gpus, map[string]int{"gpu": 1}
-	r, err := c.NewUser(t, "greedy").RegisterApp(ctx, spec)
+	r, err := c.NewUser(t, "greedy").SubmitJob(ctx, spec)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.greedy = r.App
+	c.greedy = r.Job
 	c.AwaitRunning(t, c.greedy, gpus-2)
 }
 
@@ -277,7 +277,7 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 	for _, a := range c.apps(t) {
 		if !a.Terminal && strings.HasPrefix(a.Name, "load-") {
 			ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
-			if err := c.Client.KillApp(ctx, a.ID, "the round is over"); err != nil {
+			if err := c.Client.KillJob(ctx, a.ID, "the round is over"); err != nil {
 				t.Error(err)
 			}
 			cancel()
@@ -383,7 +383,7 @@ func (c *chaosRun) hasRole(t *testing.T, h *chaosHost, role string) bool {
 		case aDriverWorker:
 			return p.Driver != ""
 		}
-		return c.singletons[model.AppID(p.App)] != ""
+		return c.singletons[model.JobID(p.App)] != ""
 	})
 }
 
@@ -397,7 +397,7 @@ func (c *chaosRun) startBatch(prefix string) *e2e.Load {
 			name := fmt.Sprintf("%s-%d", prefix, n)
 			spec := e2e.CommandSpec(name, 1, "sh", "-c", `sleep 3 && echo "$HEARTH_JOB_INDEX:$1" >>"$0"`, c.ledger(), name)
 			spec.Executors, spec.Completions = 2, 3
-			spec.Kind, spec.Retries = model.KindJob, 3
+			spec.Kind, spec.Retries = model.KindBatch, 3
 			cl := c.Client
 			if n%3 == 0 {
 				cl, spec.Queue, spec.Profile.Resources = c.urgent, "urgent", map[string]int{"gpu": 1}
@@ -436,7 +436,7 @@ func (c *chaosRun) checkBatchJobs(t *testing.T, submissions []history.Operation)
 // again, and that no singleton has overlapped with its replacement.
 func (c *chaosRun) checkSurvivors(t *testing.T) {
 	t.Helper()
-	await := func(app model.AppID, executors int) (v api.AppView) {
+	await := func(app model.JobID, executors int) (v api.JobView) {
 		c.await(t, string(app)+" runs", func() string {
 			if v = c.Describe(t, app); v.Terminal {
 				t.Fatalf("%s (%s) is %s: %s", v.Name, app, v.State, v.Reason)

@@ -41,18 +41,18 @@ func checkSingleton(log string) (starts int, violations []string) {
 
 // checkBatch compares the submissions of batch jobs with the cluster's applications, and with a
 // ledger to which every successful run has appended its index, if any, and the name of its job.
-func checkBatch(ops []history.Operation, apps []api.AppView, ledger string) (violations []string) {
+func checkBatch(ops []history.Operation, apps []api.JobView, ledger string) (violations []string) {
 	named := map[string][]history.Held{}
 	for _, a := range apps {
 		if !slices.ContainsFunc(ops, func(op history.Operation) bool { return op.Key == a.Name }) {
 			continue
 		}
 		named[a.Name] = append(named[a.Name], history.Held{App: string(a.ID), Ended: a.Terminal})
-		if runs := strings.Count(ledger, a.Name+"\n"); a.State != model.AppFinished || runs < a.Completions {
+		if runs := strings.Count(ledger, a.Name+"\n"); a.State != model.JobFinished || runs < a.Completions {
 			violations = append(violations, fmt.Sprintf("%s (%s) is %s after %d of %d runs: %s", a.Name, a.ID, a.State,
 				runs, a.Completions, a.Reason))
 		}
-		for i := 0; a.Job != nil && i < a.Completions; i++ {
+		for i := 0; a.Batch != nil && i < a.Completions; i++ {
 			if !strings.Contains(ledger, fmt.Sprintf("%d:%s\n", i, a.Name)) {
 				violations = append(violations, fmt.Sprintf("%s (%s) did not run index %d", a.Name, a.ID, i))
 			}
@@ -172,23 +172,23 @@ func TestChaos_DetectsSingletonOverlap(t *testing.T) {
 
 func TestChaos_DetectsBatchViolations(t *testing.T) {
 	ops := []history.Operation{{Key: "job", Kind: history.Register, Outcome: history.Done, GotApp: "app-1"}}
-	job := func(id model.AppID, state model.AppState) api.AppView {
-		return api.AppView{ID: id, Name: "job", State: state, Completions: 2}
+	job := func(id model.JobID, state model.JobState) api.JobView {
+		return api.JobView{ID: id, Name: "job", State: state, Completions: 2}
 	}
-	finished := job("app-1", model.AppFinished)
+	finished := job("app-1", model.JobFinished)
 	array := finished
-	array.Job = &api.JobView{}
+	array.Batch = &api.BatchView{}
 	for _, tc := range []struct {
-		apps         []api.AppView
+		apps         []api.JobView
 		ledger, want string
 	}{
-		{[]api.AppView{finished, {Name: "other"}}, "job\njob\njob\n", ""},
+		{[]api.JobView{finished, {Name: "other"}}, "job\njob\njob\n", ""},
 		{nil, "job\njob\n", "app-1 is lost"},
-		{[]api.AppView{finished}, "job\n", "after 1 of 2 runs"},
-		{[]api.AppView{job("app-1", model.AppFailed)}, "job\njob\n", "is FAILED"},
-		{[]api.AppView{finished, job("app-2", model.AppFinished)}, "job\njob\n", "exists 2 times"},
-		{[]api.AppView{array}, "1:job\n0:job\n", ""},
-		{[]api.AppView{array}, "0:job\n0:job\n", "did not run index 1"},
+		{[]api.JobView{finished}, "job\n", "after 1 of 2 runs"},
+		{[]api.JobView{job("app-1", model.JobFailed)}, "job\njob\n", "is FAILED"},
+		{[]api.JobView{finished, job("app-2", model.JobFinished)}, "job\njob\n", "exists 2 times"},
+		{[]api.JobView{array}, "1:job\n0:job\n", ""},
+		{[]api.JobView{array}, "0:job\n0:job\n", "did not run index 1"},
 	} {
 		got := strings.Join(checkBatch(ops, tc.apps, tc.ledger), "; ")
 		if !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {

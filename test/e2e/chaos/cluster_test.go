@@ -316,7 +316,7 @@ func (c *chaosCluster) shutDown(t *testing.T) {
 }
 
 // apps lists the applications, including terminated ones, once the replicas agree.
-func (c *chaosCluster) apps(t testing.TB) []api.AppView {
+func (c *chaosCluster) apps(t testing.TB) []api.JobView {
 	t.Helper()
 	c.SameState(t)
 	ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)

@@ -183,10 +183,10 @@ func injectDrain(t *testing.T, f fault, victim *chaosHost, _ []*chaosHost) func(
 
 // injectExecutorKills does what `hearth kill APP/N` does, for each executor on the worker.
 func injectExecutorKills(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func() bool {
-	byApp := map[model.AppID][]model.ExecutorID{}
+	byApp := map[model.JobID][]model.ExecutorID{}
 	for _, p := range victim.processes() {
 		if id, err := strconv.Atoi(p.Exec); err == nil {
-			byApp[model.AppID(p.App)] = append(byApp[model.AppID(p.App)], model.ExecutorID(id))
+			byApp[model.JobID(p.App)] = append(byApp[model.JobID(p.App)], model.ExecutorID(id))
 		}
 	}
 	return inBackground(t, func(ctx context.Context) (killed bool) {

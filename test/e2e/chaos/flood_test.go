@@ -32,19 +32,19 @@ func (c *chaosRun) startFlood(t *testing.T, round int) (stop func()) {
 	large.Files = []model.File{{Name: "data", Mode: 0o600, Data: make([]byte, model.MaxSpecBytes/2)}}
 	misplaced := large
 	misplaced.Queue = "none"
-	submitAndKill := func(ctx context.Context, spec model.AppSpec) error {
-		r, err := cl.RegisterApp(ctx, spec)
+	submitAndKill := func(ctx context.Context, spec model.JobSpec) error {
+		r, err := cl.SubmitJob(ctx, spec)
 		if err != nil {
 			return err
 		}
-		return cl.KillApp(ctx, r.App, "flood")
+		return cl.KillJob(ctx, r.Job, "flood")
 	}
 	requests := []func(context.Context) error{
 		func(ctx context.Context) error { return submitAndKill(ctx, job) },
 		func(ctx context.Context) error { return submitAndKill(ctx, large) },
 		func(ctx context.Context) error { return submitAndKill(ctx, misplaced) },
-		func(ctx context.Context) error { return cl.KillApp(ctx, c.spark.App, "not his") },
-		func(ctx context.Context) error { _, err := cl.RegisterApp(ctx, job); return err }, // up to his quota
+		func(ctx context.Context) error { return cl.KillJob(ctx, c.spark.App, "not his") },
+		func(ctx context.Context) error { _, err := cl.SubmitJob(ctx, job); return err }, // up to his quota
 		func(ctx context.Context) error { _, err := cl.Apps(ctx, api.AppsRequest{Ended: true}); return err },
 		func(ctx context.Context) error { _, err := cl.Waiting(ctx); return err },
 	}

@@ -81,7 +81,7 @@ func (c *chaosRun) startDeployers(t *testing.T, seed uint64) (stop func()) {
 	var deployers sync.WaitGroup
 	for n, deploy := range []func(){ // they ignore errors, because the cluster may be unavailable
 		func() { _, _ = c.Client.SubmitDriver(ctx, driver) },
-		func() { _, _ = c.Client.RegisterApp(ctx, service) },
+		func() { _, _ = c.Client.SubmitJob(ctx, service) },
 	} {
 		rnd := rand.New(rand.NewPCG(seed, uint64(n)))
 		deployers.Go(func() {
@@ -106,8 +106,8 @@ func (c *chaosRun) checkReplaced(t *testing.T) {
 		if err != nil {
 			return err.Error()
 		}
-		versions := slices.DeleteFunc(list.Apps, func(a api.AppView) bool { return a.Name != replacedJob })
-		if len(versions) != 1 || versions[0].State != model.AppRunning {
+		versions := slices.DeleteFunc(list.Apps, func(a api.JobView) bool { return a.Name != replacedJob })
+		if len(versions) != 1 || versions[0].State != model.JobRunning {
 			return fmt.Sprintf("%+v", versions)
 		}
 		id := string(versions[0].ID)

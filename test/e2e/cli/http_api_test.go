@@ -57,7 +57,7 @@ func TestDocs_HTTPAPI(t *testing.T) {
 		script := `api /v1/apps -d '{` + fields + `"command": ["/bin/true"], "require": {"no": "such"}}' | jq -r .id`
 		id = strings.TrimSpace(shell(ann, script).WantCode(t, 0).Stdout)
 		byCLI := c.As(t, ann, strings.Fields("submit --detach --require no=such "+flags+" -- /bin/true")...).WantCode(t, 0).App(t)
-		got, want := c.Describe(t, model.AppID(id)), c.Describe(t, byCLI)
+		got, want := c.Describe(t, model.JobID(id)), c.Describe(t, byCLI)
 		want.ID, want.SubmittedAt, want.ChangeIndex = got.ID, got.SubmittedAt, got.ChangeIndex
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("defaults of %q (-CLI +HTTP):\n%s", flags, diff)

@@ -109,7 +109,7 @@ func evictAll(t *testing.T, c *e2e.Cluster) {
 	for range max(model.MaxEndedApps, model.MaxEndedDrivers) {
 		group.Go(func() error {
 			tooLarge := model.Profile{Cores: 99, MemoryMiB: 1}
-			app, err := c.Client.RegisterApp(t.Context(), model.AppSpec{Name: "filler", Kind: model.KindService, Executors: 1, Profile: tooLarge, ProcessSpec: process})
+			app, err := c.Client.SubmitJob(t.Context(), model.JobSpec{Name: "filler", Kind: model.KindService, Executors: 1, Profile: tooLarge, ProcessSpec: process})
 			if err != nil {
 				return err
 			}
@@ -117,7 +117,7 @@ func evictAll(t *testing.T, c *e2e.Cluster) {
 			if err != nil {
 				return err
 			}
-			return errors.Join(c.Client.KillApp(t.Context(), app.App, ""), c.Client.KillDriver(t.Context(), driver.Driver, ""))
+			return errors.Join(c.Client.KillJob(t.Context(), app.Job, ""), c.Client.KillDriver(t.Context(), driver.Driver, ""))
 		})
 	}
 	if err := group.Wait(); err != nil {
@@ -171,7 +171,7 @@ func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
 
 	evictAll(t, c)
 	e2e.Eventually(t, e2e.SettleWithin, "the job is evicted", func() string {
-		if !c.Driver(t, driver).Evicted || !c.Describe(t, model.AppID(app)).Evicted {
+		if !c.Driver(t, driver).Evicted || !c.Describe(t, model.JobID(app)).Evicted {
 			return "it has a full record"
 		}
 		return ""

@@ -96,13 +96,13 @@ func TestRun_LargeOutput(t *testing.T) {
 func TestRun_InterruptTerminatesApp(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 4})
 	cmd := c.Start(t, "run", "--name", "interrupted", "sleep 600", ":::", "1", "2", "3", "4", "5", "6")
-	var app model.AppID
+	var app model.JobID
 	e2e.Eventually(t, e2e.SettleWithin, "four tasks run", func() string {
 		n := 0
 		for _, p := range e2e.ScanProcs(c.Markers) {
 			if strings.HasPrefix(p.Cmdline, "sleep") {
 				n++
-				app = model.AppID(p.App)
+				app = model.JobID(p.App)
 			}
 		}
 		if n < 4 {

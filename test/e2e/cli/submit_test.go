@@ -52,7 +52,7 @@ func TestSubmit_ExitCodes(t *testing.T) {
 	}
 	t.Run("killed by a user", func(t *testing.T) {
 		waiting := c.Start(t, "submit", "--wait", "--name", "to-kill", "--", "sleep", "600")
-		var app model.AppID
+		var app model.JobID
 		e2e.Eventually(t, e2e.SettleWithin, "the application runs", func() string {
 			for _, a := range c.Status(t).Apps {
 				if a.Name == "to-kill" && a.Running > 0 {
@@ -74,7 +74,7 @@ func TestSubmit_FailingCommandBacksOff(t *testing.T) {
 	failing := c.Run(t, "submit", "--service", "--detach", "--", "sh", "-c", "echo no table people >&2; exit 7").WantCode(t, 0).App(t)
 	var last string
 	e2e.Steady(t, 12*time.Second, "launches are bounded", func() string {
-		for _, app := range []model.AppID{missing, failing} {
+		for _, app := range []model.JobID{missing, failing} {
 			v := c.Describe(t, app)
 			// A backoff of 1, 2, 4, ... s allows five launches in 12 s.
 			if n := len(v.Executors); n > 5 {
@@ -84,7 +84,7 @@ func TestSubmit_FailingCommandBacksOff(t *testing.T) {
 		}
 		return ""
 	})
-	for app, part := range map[model.AppID]string{missing: "no-such-command-here", failing: "exit code 7: no table people"} {
+	for app, part := range map[model.JobID]string{missing: "no-such-command-here", failing: "exit code 7: no table people"} {
 		v := c.Describe(t, app)
 		t.Logf("%s: %s, %d launches, %d failures, reason %q", app, v.State, len(v.Executors), v.Failures, v.Reason)
 		if len(v.Executors) < 2 {
@@ -178,7 +178,7 @@ func TestKill_ExecutorIsReplacedButAppIsNot(t *testing.T) {
 	c.Run(t, "kill", string(app)).WantCode(t, 0)
 	c.AwaitIdle(t)
 	c.Run(t, "wait", string(app)).WantCode(t, 130)
-	if v := c.Describe(t, app); v.State != model.AppKilled || v.Reason == "" {
+	if v := c.Describe(t, app); v.State != model.JobKilled || v.Reason == "" {
 		t.Errorf("the application is %s with the reason %q", v.State, v.Reason)
 	}
 }

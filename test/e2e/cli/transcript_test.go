@@ -122,7 +122,7 @@ func (s *transcript) await(ts *testscript.TestScript, _ bool, args []string) {
 	}
 	t := scriptTB{ts: ts}
 	e2e.Eventually(t, e2e.SettleWithin, strings.Join(args, " "), func() string {
-		v := s.c.Describe(t, model.AppID(args[0]))
+		v := s.c.Describe(t, model.JobID(args[0]))
 		if string(v.State) != args[1] || len(e2e.RunningExecutors(v)) != count || count == 0 && len(e2e.LiveExecutors(v)) > 0 {
 			return fmt.Sprintf("it is %s with %d executors running, %d live", v.State, len(e2e.RunningExecutors(v)), len(e2e.LiveExecutors(v)))
 		}

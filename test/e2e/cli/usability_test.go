@@ -62,7 +62,7 @@ func TestSubmit_WaitReturnsPromptly(t *testing.T) {
 		}
 	}
 	big := c.Run(t, "submit", "--detach", "--cores", "64", "--", "true").WantCode(t, 0).App(t)
-	if v := c.Describe(t, big); v.State != model.AppWaiting {
+	if v := c.Describe(t, big); v.State != model.JobWaiting {
 		t.Errorf("the oversized application is %s, want WAITING", v.State)
 	}
 	c.Run(t, "submit", "--wait", "--timeout", shortTimeout, "--cores", "64", "--", "true").WantCode(t, 124)

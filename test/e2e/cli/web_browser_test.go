@@ -257,7 +257,7 @@ func TestWeb_ScheduleAndRerun(t *testing.T) {
 }
 
 // checkJobChart kills an executor of the application whose page is open, and points at the mark that appears.
-func checkJobChart(t *testing.T, c *e2e.Cluster, b *browser.Browser, app model.AppID) {
+func checkJobChart(t *testing.T, c *e2e.Cluster, b *browser.Browser, app model.JobID) {
 	t.Helper()
 	painted(t, b, "memory", "busy")
 	painted(t, b, "memory", "ember")
@@ -312,9 +312,9 @@ func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site str
 }
 
 // submitShell starts a service whose executors run a shell script.
-func submitShell(t *testing.T, c *e2e.Cluster, name string, executors int, memoryMiB int64, script string) model.AppID {
+func submitShell(t *testing.T, c *e2e.Cluster, name string, executors int, memoryMiB int64, script string) model.JobID {
 	t.Helper()
-	resp, err := c.Client.RegisterApp(t.Context(), model.AppSpec{
+	resp, err := c.Client.SubmitJob(t.Context(), model.JobSpec{
 		Name: name, Kind: model.KindService, Executors: executors,
 		Profile:     model.Profile{Cores: 1, MemoryMiB: memoryMiB},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", script}}},
@@ -322,7 +322,7 @@ func submitShell(t *testing.T, c *e2e.Cluster, name string, executors int, memor
 	if err != nil {
 		t.Fatal(err)
 	}
-	return resp.App
+	return resp.Job
 }
 
 // wantQuiet fails if the console has errors or the browser has loaded anything from another site.

@@ -74,8 +74,8 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 			t.Errorf("a worker's detail differs from the list (-list +detail):\n%s", diff)
 		}
 	}
-	for _, id := range []hearthmodel.AppID{served.Apps[0].ID, ended} {
-		var byCommand api.AppView
+	for _, id := range []hearthmodel.JobID{served.Apps[0].ID, ended} {
+		var byCommand api.JobView
 		c.Via(t, m, "app", string(id), "-o", "json").WantCode(t, 0).Decode(t, &byCommand)
 		var byAPI web.AppDetail
 		fetchJSON(t, m, "/v1/apps/"+string(id), &byAPI)
@@ -208,7 +208,7 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 2})
 	app := c.Run(t, "submit", "--service", "--name", "target", "--executors", "2", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0).App(t)
 	e2e.Eventually(t, e2e.SettleWithin, "the executors run", func() string {
-		var v api.AppView
+		var v api.JobView
 		c.Run(t, "app", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
 		if v.Running != 2 {
 			return fmt.Sprintf("%d run", v.Running)

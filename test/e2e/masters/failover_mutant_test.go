@@ -126,7 +126,7 @@ func writeWithoutQuorum(t *testing.T, c *e2e.Cluster, e *e2e.Monitor, ports *e2e
 	defer stop()
 	op := history.Operation{Key: kept.Spec.Name, Kind: history.Kill, App: string(l.Recent[0].ID)}
 	killed := rec.Do(op, func(op *history.Operation) {
-		op.Outcome = l.Outcome(cl.KillApp(hasty, model.AppID(op.App), "sent without a quorum"))
+		op.Outcome = l.Outcome(cl.KillJob(hasty, model.JobID(op.App), "sent without a quorum"))
 	})
 	l.Register(hasty, 0, cl, lost)
 	leader.Proc.Signal(t, syscall.SIGKILL)

@@ -23,13 +23,13 @@ func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
 	}
 	defer func() { _ = cl.Close() }()
 	for range model.MaxEndedApps + 5 {
-		r, err := cl.RegisterApp(t.Context(), model.AppSpec{
+		r, err := cl.SubmitJob(t.Context(), model.JobSpec{
 			Name: "too large", Kind: model.KindService, Executors: 1,
 			Profile:     model.Profile{Cores: 99, MemoryMiB: 1},
 			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 		})
 		if err == nil {
-			err = cl.KillApp(t.Context(), r.App, "")
+			err = cl.KillJob(t.Context(), r.Job, "")
 		}
 		if err != nil {
 			t.Fatal(err)

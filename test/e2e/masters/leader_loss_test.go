@@ -131,7 +131,7 @@ func TestLeaderLoss_StatusIsMarkedStale(t *testing.T) {
 }
 
 // stillRuns returns "" if app has a process, and a failure message otherwise.
-func stillRuns(t testing.TB, c *e2e.Cluster, app model.AppID) string {
+func stillRuns(t testing.TB, c *e2e.Cluster, app model.JobID) string {
 	t.Helper()
 	for _, p := range e2e.ScanProcs(c.Markers) {
 		if p.App == string(app) {

@@ -206,19 +206,19 @@ func TestLeaderLoss_ResumedLeaderIsFenced(t *testing.T) {
 }
 
 // registerApp registers an application and does not wait for it.
-func registerApp(t testing.TB, c *e2e.Cluster, spec model.AppSpec) model.AppID {
+func registerApp(t testing.TB, c *e2e.Cluster, spec model.JobSpec) model.JobID {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer cancel()
-	r, err := c.Client.RegisterApp(ctx, spec)
+	r, err := c.Client.SubmitJob(ctx, spec)
 	if err != nil {
 		t.Fatalf("register %s: %v", spec.Name, err)
 	}
-	return r.App
+	return r.Job
 }
 
 // writeThrough registers an application through m only.
-func writeThrough(t *testing.T, c *e2e.Cluster, m *e2e.Node, name string, since time.Time) model.AppID {
+func writeThrough(t *testing.T, c *e2e.Cluster, m *e2e.Node, name string, since time.Time) model.JobID {
 	t.Helper()
 	cl, err := c.Access.Client("e2e", m.GRPC)
 	if err != nil {
@@ -227,10 +227,10 @@ func writeThrough(t *testing.T, c *e2e.Cluster, m *e2e.Node, name string, since 
 	defer func() { _ = cl.Close() }()
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer cancel()
-	reply, err := cl.RegisterApp(ctx, e2e.CommandSpec(name, 64, "sleep", "600"))
+	reply, err := cl.SubmitJob(ctx, e2e.CommandSpec(name, 64, "sleep", "600"))
 	if err != nil {
 		t.Fatalf("register at %s: %v", m.Name, err)
 	}
 	t.Logf("registration through %s took %s", m.Name, time.Since(since).Round(time.Millisecond))
-	return reply.App
+	return reply.Job
 }

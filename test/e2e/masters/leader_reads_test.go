@@ -41,7 +41,7 @@ func TestStrongRead_NeverStale(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
-		err = cl.KillApp(ctx, app, "the new value")
+		err = cl.KillJob(ctx, app, "the new value")
 		cancel()
 		_ = cl.Close()
 		if err != nil {

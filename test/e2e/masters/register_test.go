@@ -34,7 +34,7 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 	leader := c.Leader(t)
 	var cuts atomic.Int64
 	var mu sync.Mutex
-	owner := map[model.AppID]string{}
+	owner := map[model.JobID]string{}
 	var slowest time.Duration
 	started := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
@@ -95,15 +95,15 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 }
 
 // registerOne registers an application through a new client.
-func registerOne(ctx context.Context, c *e2e.Cluster, name string, cut *cutter) (app model.AppID, err error) {
+func registerOne(ctx context.Context, c *e2e.Cluster, name string, cut *cutter) (app model.JobID, err error) {
 	cl, err := client.New(client.Config{Masters: strings.Split(c.MasterList, ","), Dialer: cut.dial, Principal: name, Token: c.Access.Token})
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, cl.Close()) }()
 	// No worker is large enough, so nothing is launched.
-	r, err := cl.RegisterApp(ctx, e2e.CommandSpec(name, 2, "true"))
-	return r.App, err
+	r, err := cl.SubmitJob(ctx, e2e.CommandSpec(name, 2, "true"))
+	return r.Job, err
 }
 
 func TestRegister_RequestIDIsIdempotent(t *testing.T) {
@@ -112,18 +112,18 @@ func TestRegister_RequestIDIsIdempotent(t *testing.T) {
 	defer cancel()
 	spec := e2e.CommandSpec("repeated", 2, "true")
 	id := c.Client.NewRequestID()
-	apps := map[model.AppID]bool{}
+	apps := map[model.JobID]bool{}
 	for round := range 2 {
 		for _, m := range e2e.Living(c.Masters) {
 			cl, err := c.Access.Client("", m.GRPC)
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, err := cl.RegisterAppWithID(ctx, id, spec)
+			r, err := cl.SubmitJobWithID(ctx, id, spec)
 			if err = errors.Join(err, cl.Close()); err != nil {
 				t.Fatalf("through %s: %v", m.Name, err)
 			}
-			apps[r.App] = true
+			apps[r.Job] = true
 		}
 		if round == 0 {
 			c.Leader(t).Proc.Kill9(t)

@@ -26,7 +26,7 @@ func TestDriver_RelaunchGetsAllMasters(t *testing.T) {
 		[]string{"--", e2e.Binary, "run", "--name", "work", "--jobs", "1", "sleep 600", ":::", "1"})...).
 		WantCode(t, 0).App(t)
 	// work finds the application that the driver registered.
-	work := func(not model.AppID) (found model.AppID) {
+	work := func(not model.JobID) (found model.JobID) {
 		for _, a := range c.Status(t).Apps {
 			if a.Name == "work" && a.ID != not && a.Running > 0 {
 				found = a.ID
@@ -34,7 +34,7 @@ func TestDriver_RelaunchGetsAllMasters(t *testing.T) {
 		}
 		return found
 	}
-	var first model.AppID
+	var first model.JobID
 	e2e.Eventually(t, e2e.SettleWithin, "the driver has its executor", func() string {
 		if first = work(""); first == "" {
 			return "it has none"

@@ -35,7 +35,7 @@ func TestMaster_KeepsIdentityOnNewPorts(t *testing.T) {
 		}
 		app := c.Run(t, "submit", "--wait", "--", "true").WantCode(t, 0).App(t)
 		c.SameState(t)
-		if v := c.Describe(t, app); v.State != model.AppFinished {
+		if v := c.Describe(t, app); v.State != model.JobFinished {
 			t.Errorf("%s is %s", app, v.State)
 		}
 	}
@@ -77,7 +77,7 @@ func TestMaster_FullClusterRestart(t *testing.T) {
 	if diff := cmp.Diff(before, e2e.PIDs(c.AwaitRunning(t, app, 3))); diff != "" {
 		t.Errorf("executors changed (-before +after):\n%s", diff)
 	}
-	if v := c.Describe(t, acknowledged); v.State != model.AppWaiting {
+	if v := c.Describe(t, acknowledged); v.State != model.JobWaiting {
 		t.Errorf("the acknowledged application is %s", v.State)
 	}
 	c.Run(t, "settings", "set", "default_cores=0").WantCode(t, 0)
@@ -102,21 +102,21 @@ func TestRestart_RandomCrashes(t *testing.T) {
 
 	var mu sync.Mutex // guards asked, apps and the change of c.client
 	asked := map[string]bool{}
-	apps := map[model.AppID]string{}
+	apps := map[model.JobID]string{}
 	done := make(chan error, 1)
 	go func() {
 		done <- func() error {
 			for n := 0; ctx.Err() == nil && n < endedKept; n++ {
 				name := fmt.Sprintf("churn-%d", n)
 				spec := e2e.CommandSpec(name, 1, "sh", "-c", "sleep 0.3")
-				spec.Kind, spec.Completions, spec.Retries = model.KindJob, 3, model.MaxRetries
+				spec.Kind, spec.Completions, spec.Retries = model.KindBatch, 3, model.MaxRetries
 				spec.Executors = 2
 				mu.Lock()
 				asked[name] = true
 				cl := c.Client
 				mu.Unlock()
 				rctx, stop := context.WithTimeout(context.Background(), e2e.SettleWithin)
-				r, err := cl.RegisterApp(rctx, spec)
+				r, err := cl.SubmitJob(rctx, spec)
 				stop()
 				if errors.Is(err, model.ErrRejected) {
 					continue // the client was replaced; skip this name
@@ -125,7 +125,7 @@ func TestRestart_RandomCrashes(t *testing.T) {
 					return fmt.Errorf("register %s: %w", name, err)
 				}
 				mu.Lock()
-				apps[r.App] = name
+				apps[r.Job] = name
 				mu.Unlock()
 			}
 			return nil
@@ -157,7 +157,7 @@ func TestRestart_RandomCrashes(t *testing.T) {
 	started := time.Now()
 	for app, name := range apps {
 		v := c.AwaitEnded(t, app, time.Minute)
-		if v.State != model.AppFinished || v.Completed != 3 || v.Name != name {
+		if v.State != model.JobFinished || v.Completed != 3 || v.Name != name {
 			t.Errorf("%s (%s) is %s with %d of 3 completions: %s", app, name, v.State, v.Completed, v.Reason)
 		}
 	}

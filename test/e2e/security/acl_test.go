@@ -192,7 +192,7 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 	v := c.AwaitRunning(t, app, 1)
 	_, file := e2e.ProcessCredentials(t, e2e.RunningExecutors(v)[0].PID, t.TempDir())
 	secrets["secret of an executor"] = strings.TrimSpace(e2e.ReadText(t, file))
-	registered, err := c.Client.RegisterApp(t.Context(), model.AppSpec{
+	registered, err := c.Client.SubmitJob(t.Context(), model.JobSpec{
 		Name: "no driver", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 	})
 	if err != nil {
@@ -200,7 +200,7 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 	}
 	secrets["session token"] = registered.Token.Reveal()
 	if err := c.Client.SetTargets(t.Context(), api.SetTargetsRequest{
-		App: registered.App, Token: registered.Token,
+		App: registered.Job, Token: registered.Token,
 		Totals: map[int]int{7: 1},
 	}); err == nil {
 		t.Error("SetTargets accepted an unknown profile")

@@ -110,7 +110,7 @@ func awaitDriverApps(t *testing.T, c *e2e.Cluster, id string, apps int) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SettleWithin, fmt.Sprintf("%d applications of %s", apps, id), func() string {
 		list, err := c.Client.Apps(t.Context(), api.AppsRequest{Ended: true})
-		own := slices.DeleteFunc(list.Apps, func(a api.AppView) bool { return string(a.Driver) != id })
+		own := slices.DeleteFunc(list.Apps, func(a api.JobView) bool { return string(a.Driver) != id })
 		if len(own) != apps {
 			v := c.Driver(t, id)
 			return fmt.Sprintf("%s has %d (%s; %v)", v.State, len(own), v.Reason, err)

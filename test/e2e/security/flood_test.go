@@ -51,11 +51,11 @@ func TestFloods_LockNobodyOut(t *testing.T) {
 		}
 	})
 	t.Run("log streams", func(t *testing.T) {
-		follow := func(token string) (model.AppID, int, error) {
+		follow := func(token string) (model.JobID, int, error) {
 			app := c.As(t, token, "submit", "--service", "--", "sleep", "600").WantCode(t, 0).App(t)
 			c.AwaitRunning(t, app, 1)
 			as := e2e.Access{TLS: c.Access.TLS, Token: e2e.ReadToken(t, token)}
-			f, refusal := as.FloodLogs(t, m.GRPC, model.ExecutorRef{App: app}, 200)
+			f, refusal := as.FloodLogs(t, m.GRPC, model.ExecutorRef{Job: app}, 200)
 			return app, f.Open(), refusal
 		}
 		app, held, refusal := follow(bob)

@@ -225,11 +225,11 @@ func TestHostile_InvalidRPCs(t *testing.T) {
 			{"/no.such.Service/Method", nil, []codes.Code{codes.Unimplemented}},
 			{"/hearth.cluster.v1.Cluster/NoSuchMethod", nil, []codes.Code{codes.Unimplemented}},
 			{"/" + strings.Repeat("x", 3000), nil, nil},
-			{"/hearth.cluster.v1.Cluster/RegisterApp", []byte("\xff\xff\xff\xff\xff"), nil},
-			{"/hearth.cluster.v1.Cluster/RegisterApp", nil, nil},
-			{"/hearth.cluster.v1.Cluster/KillApp", nil, nil},
+			{"/hearth.cluster.v1.Cluster/SubmitJob", []byte("\xff\xff\xff\xff\xff"), nil},
+			{"/hearth.cluster.v1.Cluster/SubmitJob", nil, nil},
+			{"/hearth.cluster.v1.Cluster/KillJob", nil, nil},
 			{"/hearth.cluster.v1.Cluster/SetSettings", nil, nil},
-			{"/hearth.cluster.v1.Cluster/RegisterApp", make([]byte, oversizedBytes), nil},
+			{"/hearth.cluster.v1.Cluster/SubmitJob", make([]byte, oversizedBytes), nil},
 			{"/hearth.cluster.v1.Worker/ReadLog", []byte("\x0a\xff\xff\xff\x7f"), nil},
 		} {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)

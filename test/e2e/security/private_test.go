@@ -74,7 +74,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		}
 	}
 	// An application inherits the reason of its driver.
-	_, err := clientAs(t, c, others["bob"]).RegisterApp(t.Context(), model.AppSpec{
+	_, err := clientAs(t, c, others["bob"]).SubmitJob(t.Context(), model.JobSpec{
 		Name: "spy", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{MemoryMiB: 64},
 		Driver: model.DriverID(failedDriver), Attempt: 1,
 	})
@@ -96,7 +96,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		e2e.Eventually(t, e2e.SettleWithin, name+" sees the canaries", func() string {
 			seen := walkRoutes(t, c, standby, token, ids, false)
 			for _, endpoint := range []string{
-				"Cluster/App", "Cluster/Apps", "Cluster/WaitApp", "Cluster/ReadLog", "Cluster/History",
+				"Cluster/App", "Cluster/Apps", "Cluster/WaitJob", "Cluster/ReadLog", "Cluster/History",
 				"Drivers/Driver", "Drivers/Drivers", "Drivers/WaitDriver", "Explain/Why",
 				"/", "/apps", "/apps/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/v1/logs/{app}/{executor}/{stream}", restStatus,
 			} {
@@ -181,41 +181,41 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, proxy *e2e.Node, token string)
 		}
 		drivers = append(drivers, string(resp.Driver))
 	}
-	for _, spec := range []model.AppSpec{
-		{Kind: model.KindJob, Completions: 1, ProcessSpec: model.ProcessSpec{Command: fails}},
+	for _, spec := range []model.JobSpec{
+		{Kind: model.KindBatch, Completions: 1, ProcessSpec: model.ProcessSpec{Command: fails}},
 		{Kind: model.KindService, ProcessSpec: model.ProcessSpec{Command: fails}},
-		{Kind: model.KindJob, Completions: 1, ProcessSpec: model.ProcessSpec{Command: runs}},
-		{Kind: model.KindJob, Completions: 1, ProcessSpec: model.ProcessSpec{Command: absent}},
+		{Kind: model.KindBatch, Completions: 1, ProcessSpec: model.ProcessSpec{Command: runs}},
+		{Kind: model.KindBatch, Completions: 1, ProcessSpec: model.ProcessSpec{Command: absent}},
 		{Kind: model.KindSpark, DriverAddr: ui.Listener.Addr().String(), Spark: &model.SparkSpec{
 			MainClass: "Main", Identity: "a", UIURL: ui.URL, JavaOpts: []string{"-Dspark.x=" + unprinted},
 		}},
 	} {
 		spec.Name, spec.Executors, spec.Profile = "job", 1, model.Profile{Cores: 1, MemoryMiB: 64}
 		spec.User = "bob"
-		resp, err := cl.RegisterApp(t.Context(), spec)
+		resp, err := cl.SubmitJob(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if spec.Kind.HasDriver() {
 			t.Cleanup(e2e.HoldDriverSession(t, cl, resp))
 		}
-		apps = append(apps, string(resp.App))
+		apps = append(apps, string(resp.Job))
 	}
-	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{
+	resp, err := cl.SubmitJob(t.Context(), model.JobSpec{
 		Name: "job", Kind: model.KindTasks,
 		DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 	})
 	if err == nil {
 		err = cl.FinishApp(t.Context(), api.FinishAppRequest{
-			App: resp.App, Token: resp.Token, State: model.AppFailed,
+			App: resp.Job, Token: resp.Token, State: model.JobFailed,
 			Reason: canary + " DB_PASS=" + password,
 		})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	apps = append(apps, string(resp.App))
-	c.AwaitEnded(t, model.AppID(apps[0]), e2e.SettleWithin)
+	apps = append(apps, string(resp.Job))
+	c.AwaitEnded(t, model.JobID(apps[0]), e2e.SettleWithin)
 	e2e.Eventually(t, e2e.SettleWithin, "the driver has failed", func() string {
 		if v := c.Driver(t, drivers[0]); !v.Terminal {
 			return string(v.State)
@@ -331,7 +331,7 @@ func (w *walker) first(request ...any) bool {
 
 // firstProcess returns the number of an application's first executor or a driver's first attempt.
 func firstProcess(id string) int {
-	if model.IsDriver(model.AppID(id)) {
+	if model.IsDriver(model.JobID(id)) {
 		return 1
 	}
 	return 0

@@ -71,7 +71,7 @@ func (c proxyCluster) register(t *testing.T, user string, page http.HandlerFunc)
 	ui := httptest.NewServer(sparktest.GuardedUI(sparkSecretOf(t, c.Cluster, c.Masters[0], token), page))
 	t.Cleanup(ui.Close)
 	cl := clientAs(t, c.Cluster, token)
-	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{
+	resp, err := cl.SubmitJob(t.Context(), model.JobSpec{
 		Name: user, Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: ui.Listener.Addr().String(),
 		Spark: &model.SparkSpec{MainClass: "Main", Identity: user, UIURL: ui.URL, PeerHost: "127.0.0.1"},
 	})
@@ -79,8 +79,8 @@ func (c proxyCluster) register(t *testing.T, user string, page http.HandlerFunc)
 		t.Fatal(err)
 	}
 	t.Cleanup(e2e.HoldDriverSession(t, cl, resp))
-	link = "/proxy/" + string(resp.App) + "/"
-	if out := c.Run(t, "app", string(resp.App)).Stdout; strings.Contains(out, ui.URL) || !strings.Contains(out, c.site+link) {
+	link = "/proxy/" + string(resp.Job) + "/"
+	if out := c.Run(t, "app", string(resp.Job)).Stdout; strings.Contains(out, ui.URL) || !strings.Contains(out, c.site+link) {
 		t.Errorf("want a link only to the proxy in:\n%s", out)
 	}
 	return link

@@ -123,7 +123,7 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		wantDriverOutput(t, c, id, sumResult)
 		p.AwaitLog(t, id+" is FINISHED")
 		p.Succeed(t)
-		var list struct{ Apps []api.AppView }
+		var list struct{ Apps []api.JobView }
 		if c.Run(t, "apps", "--all", "-o", "json").WantCode(t, 0).Decode(t, &list); len(list.Apps) != 1 {
 			t.Errorf("three masters created %d jobs, want 1", len(list.Apps))
 		}
@@ -140,14 +140,14 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 			t.Fatal(err)
 		}
 		second := awaitSparkDriver(t, c, id, "registers again", func(v api.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 2 })
-		c.WantEnded(t, first.Apps[0], model.AppFailed)
+		c.WantEnded(t, first.Apps[0], model.JobFailed)
 
 		client := s
 		client.Env = []string{"JAVA_TOOL_OPTIONS=-Dspark.rpc.askTimeout=" + usualAskTimeout} // it reads no file
 		killer := client.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id)
 		killer.AwaitLog(t, "Kill request for "+id)
 		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
-		c.WantEnded(t, second.Apps[1], model.AppKilled)
+		c.WantEnded(t, second.Apps[1], model.JobKilled)
 		killer.Succeed(t)
 
 		// No worker has this label, so the driver stays queued.
@@ -229,10 +229,10 @@ sys.exit(3)
 			t.Fatalf("got history %+v, want one job with one application", history.Records)
 		}
 		job := history.Records[0]
-		if job.State != string(model.AppFailed) || job.ExitCode != 3 {
+		if job.State != string(model.JobFailed) || job.ExitCode != 3 {
 			t.Errorf("%s is %s with exit code %d, want FAILED with 3", job.ID, job.State, job.ExitCode)
 		}
-		if a := c.WantEnded(t, job.Apps[0], model.AppFailed); a.ExitCode != 3 {
+		if a := c.WantEnded(t, job.Apps[0], model.JobFailed); a.ExitCode != 3 {
 			t.Errorf("%s has exit code %d, want 3", a.ID, a.ExitCode)
 		}
 		c.Run(t, "wait", string(job.Apps[0])).WantCode(t, 3)
@@ -258,10 +258,10 @@ time.sleep(600)
 			"spark.hearth.driver.killGrace": "30s", "spark.executorEnv.HEARTH_REQUIRE": "zone=none",
 		}), http.StatusOK).SubmissionID
 		app := awaitSparkDriver(t, c, id, "registers", func(v api.DriverView) bool { return len(v.Apps) == 1 }).Apps[0]
-		if err := c.Client.KillApp(t.Context(), app, "the test kills it"); err != nil { // hearth kill would kill the driver
+		if err := c.Client.KillJob(t.Context(), app, "the test kills it"); err != nil { // hearth kill would kill the driver
 			t.Fatal(err)
 		}
-		c.WantEnded(t, app, model.AppKilled)
+		c.WantEnded(t, app, model.JobKilled)
 		c.Run(t, "driver", "wait", id).WantCode(t, 130)
 		if got := c.Run(t, "logs", id).Stdout; !strings.Contains(got, "hook completed") {
 			t.Errorf("the driver printed %q, want the end of its shutdown hook", e2e.Clip(got))

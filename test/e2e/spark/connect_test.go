@@ -84,7 +84,7 @@ func awaitIdleStop(t *testing.T, c *e2e.Cluster, last func()) {
 	apps := c.Driver(t, string(list.Servers[0].Driver)).Apps
 	app := apps[len(apps)-1]
 	last()
-	c.WantEnded(t, app, model.AppFinished)
+	c.WantEnded(t, app, model.JobFinished)
 }
 
 func TestSparkConnect_StopsOnlyWhenIdle(t *testing.T) {

@@ -50,7 +50,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 		submit := func(queue, cores string) string {
 			return strings.TrimSpace(c.Run(t, "submit", "--detach", "--queue", queue, "--cores", cores, "--", "true").WantCode(t, 0).Stdout)
 		}
-		c.AwaitEnded(t, model.AppID(submit("urgent", "1")), e2e.SparkWithin)
+		c.AwaitEnded(t, model.JobID(submit("urgent", "1")), e2e.SparkWithin)
 		wantServers("cat")
 
 		job := submit("default", "3")
@@ -63,7 +63,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 			}
 			return ""
 		})
-		c.AwaitEnded(t, model.AppID(job), e2e.SparkWithin)
+		c.AwaitEnded(t, model.JobID(job), e2e.SparkWithin)
 		wantServers("")
 		wantTraceback(t, cat, smallQuery, "call getOrCreate()")
 	})

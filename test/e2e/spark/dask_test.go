@@ -62,7 +62,7 @@ func TestSparkTools_Dask(t *testing.T) {
 	if r := c.Shell(t, dir, fmt.Sprintf("APP=%s\n%s", app, block("Get the result", "sh"))); !strings.Contains(r.Stdout, "300 words") {
 		t.Errorf("got no count of 300 words in:\n%s%s", r.Stdout, r.Stderr)
 	}
-	if v := c.WantEnded(t, app, model.AppFinished); len(v.Executors) != 9 {
+	if v := c.WantEnded(t, app, model.JobFinished); len(v.Executors) != 9 {
 		t.Errorf("got %d executors, want three attempts of three", len(v.Executors))
 	}
 }

@@ -30,7 +30,7 @@ func finishHeapJobs(t *testing.T, env, command []string, jobs ...string) {
 }
 
 // wantNoExecutorLost checks the only application, and returns it.
-func wantNoExecutorLost(t *testing.T, c *e2e.Cluster) api.AppView {
+func wantNoExecutorLost(t *testing.T, c *e2e.Cluster) api.JobView {
 	t.Helper()
 	c.AwaitIdle(t)
 	list := appRecords(t, c.Client)

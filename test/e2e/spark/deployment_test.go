@@ -107,14 +107,14 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s e2e.SparkInstall) {
 	x.pass(t, "exit")
 
 	client.Succeed(t)
-	var v api.AppView
+	var v api.JobView
 	x.await(t, "the application terminates", func() string {
 		if v = x.describe(t, app); !v.Terminal {
 			return "it is " + string(v.State)
 		}
 		return ""
 	})
-	ended := v.State == model.AppFinished
+	ended := v.State == model.JobFinished
 	if v.Kind == model.KindSpark && v.Driver == "" {
 		ended = e2e.IsStopped(v)
 	}
@@ -159,7 +159,7 @@ func (c deploymentCase) results() []string {
 }
 
 // inject causes the event, and waits until the cluster has reacted.
-func (x *trial) inject(t *testing.T, client *e2e.SparkProcess, app model.AppID) {
+func (x *trial) inject(t *testing.T, client *e2e.SparkProcess, app model.JobID) {
 	t.Helper()
 	if leader := x.leader(t); leader != x.victim {
 		t.Fatalf("the leadership moved from %s to %s without a fault", x.victim.name, leader.name)
@@ -195,7 +195,7 @@ func (x *trial) inject(t *testing.T, client *e2e.SparkProcess, app model.AppID) 
 }
 
 // wantRestarts checks that the event cost exactly the tasks and executors that it had to.
-func (x *trial) wantRestarts(t *testing.T, v api.AppView) {
+func (x *trial) wantRestarts(t *testing.T, v api.JobView) {
 	t.Helper()
 	least, most, executors := 2, 2, 2
 	if x.event == leaderPoweredOff {
@@ -263,9 +263,9 @@ func (x *trial) pass(t *testing.T, name string) {
 	}
 }
 
-func (x *trial) onlyApp(t *testing.T) model.AppID {
+func (x *trial) onlyApp(t *testing.T) model.JobID {
 	t.Helper()
-	var apps []api.AppView
+	var apps []api.JobView
 	x.await(t, "a master lists the application", func() string { // a standby may lag
 		if apps = x.apps(t); len(apps) == 0 {
 			return "there is none"
@@ -280,7 +280,7 @@ func (x *trial) onlyApp(t *testing.T) model.AppID {
 
 // submit starts the work. client is the command that waits for it, or only submits it in the case of
 // the HTTP API. output returns what the work printed, once it has ended.
-func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(api.AppView) string) {
+func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(api.JobView) string) {
 	t.Helper()
 	task := func(index string) string {
 		return fmt.Sprintf("mktemp %s/started.XXXXXX >/dev/null; until [ -e %[1]s/open ]; do sleep 0.2; done; "+
@@ -301,11 +301,11 @@ func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(api.
 	default:
 		return x.submitSpark(t)
 	}
-	return client, func(api.AppView) string { return client.Log(t) }
+	return client, func(api.JobView) string { return client.Log(t) }
 }
 
 // submitHTTP posts the job to the leader, and later reads its logs through another master.
-func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func(api.AppView) string) {
+func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func(api.JobView) string) {
 	t.Helper()
 	curl := func(h *rigHost, path string, args ...string) *e2e.SparkProcess {
 		url := "https://" + addrs([]*rigHost{h}, "8080") + path
@@ -322,7 +322,7 @@ func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func
 	body, _ := json.Marshal(map[string]any{
 		"command": []string{"sh", "-c", script}, "completions": 2, "prefer": map[string]string{"host": x.victim.name},
 	})
-	return curl(x.victim, "/v1/apps", "--data", string(body)), func(v api.AppView) (output string) {
+	return curl(x.victim, "/v1/apps", "--data", string(body)), func(v api.JobView) (output string) {
 		for _, e := range v.Executors {
 			if e.Cause == model.CauseClean {
 				output += curl(x.others(x.victim)[0], fmt.Sprintf("/v1/logs/%s/%d/stdout", v.ID, e.ID)).Succeed(t)
@@ -333,7 +333,7 @@ func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func
 }
 
 // submitSpark lists all masters. A cluster-mode driver runs on a host that the event spares.
-func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.AppView) string) {
+func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.JobView) string) {
 	t.Helper()
 	conf := e2e.SparkConf{
 		"spark.cores.max": "2", "spark.executor.cores": "1", "spark.executor.memory": "512m", "spark.driver.memory": "512m",
@@ -348,7 +348,7 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.AppView) 
 		}
 		// Only the client host has this file.
 		x.client.write(t, "/tmp/sum.py", e2e.ReadText(t, e2e.SparkTestdata(t, "sum.py")))
-		return x.start(t, append(argv, "/tmp/sum.py", x.gate)...), func(v api.AppView) string { return x.driverOutput(t, v) }
+		return x.start(t, append(argv, "/tmp/sum.py", x.gate)...), func(v api.JobView) string { return x.driverOutput(t, v) }
 	}
 	url, mode := x.sparkURL(), "cluster"
 	conf["spark.master.rest.enabled"] = fmt.Sprint(x.submission == sparkClusterREST)
@@ -371,16 +371,16 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.AppView) 
 	client := s.Start(t, x.sparkConf(t, conf), "spark-submit",
 		"--master", url, "--deploy-mode", mode, "--class", "Sum", x.share(t, sumJar(t, x.installs[0])), x.gate)
 	if mode == "client" {
-		return client, func(api.AppView) string { return client.Log(t) }
+		return client, func(api.JobView) string { return client.Log(t) }
 	}
 	id := client.AwaitLog(t, submittedAs)[1]
 	client.Succeed(t)
-	return x.start(t, "hearth", "driver", "wait", id), func(v api.AppView) string { return x.driverOutput(t, v) }
+	return x.start(t, "hearth", "driver", "wait", id), func(v api.JobView) string { return x.driverOutput(t, v) }
 }
 
 // driverOutput checks that a job's cluster-mode driver ran once, and returns its stdout as its owner
 // reads it.
-func (x *trial) driverOutput(t *testing.T, app api.AppView) string {
+func (x *trial) driverOutput(t *testing.T, app api.JobView) string {
 	t.Helper()
 	if d := app.ClusterDriver; d == nil || d.Attempt != 1 || d.User != x.owner() || len(d.Apps) != 1 {
 		t.Errorf("got %+v, want a driver of %s with one attempt and one application", d, x.owner())

@@ -63,7 +63,7 @@ type exposure struct {
 	*rig
 	version    string
 	clientMode *e2e.SparkProcess
-	sparkApps  []model.AppID
+	sparkApps  []model.JobID
 }
 
 // The test discovers sockets and files, so it also covers those that Hearth or Spark add later.

@@ -80,7 +80,7 @@ func (x *exposure) borrowUIPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	his, err := c.RegisterApp(t.Context(), model.AppSpec{
+	his, err := c.SubmitJob(t.Context(), model.JobSpec{
 		Name: "borrowed", Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: h.Addr + ":8080",
 		Spark: &model.SparkSpec{MainClass: "Main", Identity: "a", UIURL: "http://" + h.Addr + ":4040"},
 	})
@@ -89,7 +89,7 @@ func (x *exposure) borrowUIPort(t *testing.T) {
 	}
 	defer e2e.HoldDriverSession(t, c, his)()
 	leader := x.leader(t)
-	for app, want := range map[model.AppID]string{his.App: "rejects the application's key", x.sparkApps[0]: "only the owner"} {
+	for app, want := range map[model.JobID]string{his.Job: "rejects the application's key", x.sparkApps[0]: "only the owner"} {
 		got := x.client.shell(t, bob, fmt.Sprintf(`curl -s --noproxy '*' --cacert ca.pem -H "Authorization: Bearer $(cat token)" `+
 			"https://%s:8080/proxy/%s/environment/", leader.public, app))
 		if !strings.Contains(got, want) {

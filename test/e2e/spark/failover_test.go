@@ -22,7 +22,7 @@ func TestSparkFailover_DriversMasterKilled(t *testing.T) {
 		standby := c.Standbys(t)[0]
 		d := s.StartDriver(t, e2e.SparkURL(standby), nil)
 		duringTakeover(t, d, func() { standby.Proc.Kill9(t) })
-		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.JobView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -47,7 +47,7 @@ func TestSparkFailover_AllMastersRestarted(t *testing.T) {
 				c.AwaitReady(t, m)
 			}
 		})
-		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.JobView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -56,7 +56,7 @@ func TestSparkFailover_QuorumRecovered(t *testing.T) {
 		c := e2e.NewSparkCluster(t, e2e.Size{}, s)
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), nil)
 		duringTakeover(t, d, func() { c.ReplaceMasters(t, c.RecoverQuorum(t)) })
-		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.JobView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -72,7 +72,7 @@ func TestSparkFailover_RestoredIntoNewCluster(t *testing.T) {
 			c.TakeToken(t)
 			c.Shell(t, dir, e2e.RunbookStep(t, "backup", "## Restore a snapshot"))
 		})
-		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.JobView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -84,7 +84,7 @@ func TestSparkFailover_HostPoweredOff(t *testing.T) {
 		r.drain(t, leader) // keeps the executor elsewhere
 		d := r.spark().StartDriver(t, "spark://"+addrs([]*rigHost{leader}, "7077"), nil)
 		duringTakeover(t, d, func() { leader.PowerOff(t) })
-		wantManaged(t, d, func() api.AppView { return r.describe(t, d.App) })
+		wantManaged(t, d, func() api.JobView { return r.describe(t, d.App) })
 	})
 }
 
@@ -100,9 +100,9 @@ func duringTakeover(t testing.TB, d *e2e.SparkDriver, fault func()) {
 
 // wantManaged checks an application with one executor after a failover: that executor has survived,
 // it is replaced when killed, the driver is told, and the application ends with its SparkContext.
-func wantManaged(t testing.TB, d *e2e.SparkDriver, describe func() api.AppView) {
+func wantManaged(t testing.TB, d *e2e.SparkDriver, describe func() api.JobView) {
 	t.Helper()
-	var v api.AppView
+	var v api.JobView
 	e2e.Eventually(t, e2e.SettleWithin, "only the first executor exists", func() string {
 		if v = describe(); len(v.Executors) != 1 || len(e2e.RunningExecutors(v)) != 1 {
 			return fmt.Sprintf("%+v", v.Executors)

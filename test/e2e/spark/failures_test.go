@@ -46,7 +46,7 @@ func TestSparkFailures_ReachTheDriver(t *testing.T) {
 		c.Run(t, "kill", string(d.App)).WantCode(t, 0)
 		d.AwaitLog(t, "Application has been killed. Reason: Master removed our application: KILLED")
 		d.AwaitLog(t, "Successfully stopped SparkContext")
-		c.WantEnded(t, d.App, model.AppKilled)
+		c.WantEnded(t, d.App, model.JobKilled)
 	})
 }
 
@@ -114,8 +114,8 @@ func TestSparkFailures_CrashLoopNamesTheCause(t *testing.T) {
 		})
 		// The application can fail before the SparkContext is ready, so ignore the result.
 		d.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Masters...), nil))
-		app := model.AppID(d.AwaitLog(t, `Connected to Spark cluster with app ID (\S+)\n`)[1])
-		if v := c.WantEnded(t, app, model.AppFailed); !strings.Contains(v.Reason, cause) || len(v.Executors) != 3 {
+		app := model.JobID(d.AwaitLog(t, `Connected to Spark cluster with app ID (\S+)\n`)[1])
+		if v := c.WantEnded(t, app, model.JobFailed); !strings.Contains(v.Reason, cause) || len(v.Executors) != 3 {
 			t.Errorf("%d executors and the reason %q, want 3 and %q", len(v.Executors), v.Reason, cause)
 		}
 		d.AwaitLog(t, "Master removed our application: FAILED.*"+cause)

@@ -141,7 +141,7 @@ func wantGuardedJVM(t *testing.T, h *rigHost) {
 }
 
 // historyPage waits for an application's History Server, and returns a page of it.
-func historyPage(t *testing.T, master *e2e.Node, app model.AppID, path string) (body string) {
+func historyPage(t *testing.T, master *e2e.Node, app model.JobID, path string) (body string) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SparkWithin, "the History Server is ready", func() string {
 		var status int
@@ -164,7 +164,7 @@ func stopHistoryServer(t *testing.T, c *e2e.Cluster) {
 }
 
 // shownLog returns the events that an application's History Server has read.
-func shownLog(t *testing.T, master *e2e.Node, app model.AppID) string {
+func shownLog(t *testing.T, master *e2e.Node, app model.JobID) string {
 	t.Helper()
 	zipped := historyPage(t, master, app, fmt.Sprintf("/api/v1/applications/%s/logs", app))
 	files, err := zip.NewReader(strings.NewReader(zipped), int64(len(zipped)))
@@ -179,7 +179,7 @@ func shownLog(t *testing.T, master *e2e.Node, app model.AppID) string {
 }
 
 // wantNotice matches what the pages of an application's History Server say about its log.
-func wantNotice(t *testing.T, master *e2e.Node, app model.AppID, pattern string) {
+func wantNotice(t *testing.T, master *e2e.Node, app model.JobID, pattern string) {
 	t.Helper()
 	page, got := historyPage(t, master, app, "/history/"+string(app)+"/jobs/"), ""
 	if m := regexp.MustCompile(`id="hearth-notice"[^>]*>([^<]*)`).FindStringSubmatch(page); m != nil {

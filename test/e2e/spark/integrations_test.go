@@ -169,9 +169,9 @@ def context(name, logged=True):
 			t.Fatal(err)
 		}
 		defer operator.Close()
-		app := func(name string) api.AppView {
+		app := func(name string) api.JobView {
 			apps := appRecords(t, operator).Apps
-			i := slices.IndexFunc(apps, func(a api.AppView) bool { return a.Name == name })
+			i := slices.IndexFunc(apps, func(a api.JobView) bool { return a.Name == name })
 			if i < 0 {
 				t.Fatalf("no application is named %s: %+v", name, apps)
 			}
@@ -197,7 +197,7 @@ def context(name, logged=True):
 		g.operate(t, "kill", string(app("job-KILLED").ID))
 		killed.Wait(t)
 
-		for _, state := range []model.AppState{model.AppUnknown, model.AppFailed, model.AppKilled} {
+		for _, state := range []model.JobState{model.JobUnknown, model.JobFailed, model.JobKilled} {
 			a := app("job-" + string(state))
 			if a.State != state {
 				t.Errorf("%s is %s", a.Name, a.State)
@@ -211,7 +211,7 @@ def context(name, logged=True):
 }
 
 // followHistoryLink goes from an application's page in the web UI to its page on the History Server.
-func (g *guide) followHistoryLink(t *testing.T, a api.AppView) {
+func (g *guide) followHistoryLink(t *testing.T, a api.JobView) {
 	t.Helper()
 	const curl = "curl -sSL --noproxy '*' "
 	link := regexp.MustCompile(`href="([^"]+)">History UI`)
@@ -262,23 +262,23 @@ rule slow:
 		// Snakemake does not cancel the jobs that it is polling at that moment. It exits only at the next poll.
 		run := g.run(t, snakemake+" 1.slow 2.slow --seconds-between-status-checks 3600 --nolock")
 		ids := run.AwaitLog(t, `(?s)`+submitted+`.*`+submitted)[1:]
-		awaitAll := func(what string, done func(api.AppView) bool) {
+		awaitAll := func(what string, done func(api.JobView) bool) {
 			for _, id := range ids {
 				g.await(t, id+" "+what, func() string {
-					if a := g.describe(t, model.AppID(id)); !done(a) {
+					if a := g.describe(t, model.JobID(id)); !done(a) {
 						return fmt.Sprintf("it is %s (%s)", a.State, a.Reason)
 					}
 					return ""
 				})
 			}
 		}
-		awaitAll("runs", func(a api.AppView) bool { return a.Running == 1 })
+		awaitAll("runs", func(a api.JobView) bool { return a.Running == 1 })
 		signalProcess(t, run.Cmd.Process.Pid, syscall.SIGINT)
-		awaitAll("is killed", func(a api.AppView) bool { return a.State == model.AppKilled })
+		awaitAll("is killed", func(a api.JobView) bool { return a.State == model.JobKilled })
 	})
 	t.Run("failover", func(t *testing.T) {
 		run := g.run(t, snakemake)
-		id := model.AppID(run.AwaitLog(t, submitted)[1])
+		id := model.JobID(run.AwaitLog(t, submitted)[1])
 		g.leader(t).master.Kill()
 		run.Succeed(t)
 		if got := e2e.ReadText(t, dir+"/total"); got != "3\n" {

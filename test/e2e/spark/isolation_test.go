@@ -49,7 +49,7 @@ func attackAnn(t *testing.T, s e2e.SparkInstall) {
 	if got := x.cli(t, ann, "logs", x.sparkDriver).Stdout; !strings.Contains(got, sumResult) {
 		t.Errorf("Ann's cluster-mode job printed %q, want %q", got, sumResult)
 	}
-	if v := x.describe(t, model.AppID(x.service)); len(v.Executors) != 1 || len(e2e.RunningExecutors(v)) != 1 {
+	if v := x.describe(t, model.JobID(x.service)); len(v.Executors) != 1 || len(e2e.RunningExecutors(v)) != 1 {
 		t.Errorf("Ann's service has the executors %+v, want its first one running", v.Executors)
 	}
 	x.awaitHealthy(t)
@@ -245,7 +245,7 @@ func (x *tenants) misleadRoot(t *testing.T) {
 func (x *tenants) repeatRequestID(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), e2e.CommandTimeout)
 	defer cancel()
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: "repeated", Kind: model.KindService, Executors: 1,
 		Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{
@@ -253,17 +253,17 @@ func (x *tenants) repeatRequestID(t *testing.T) {
 			Command: model.Command{Argv: []string{"true"}},
 		},
 	}
-	var apps []model.AppID
+	var apps []model.JobID
 	for _, user := range []string{ann, bob, ann} {
 		c, err := x.access(t, user).Client(ann, addrs(x.hosts[:1], "7070"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		res, err := c.RegisterAppWithID(ctx, "nightly", spec)
+		res, err := c.SubmitJobWithID(ctx, "nightly", spec)
 		if c.Close(); err != nil {
 			t.Fatal(err)
 		}
-		apps = append(apps, res.App)
+		apps = append(apps, res.Job)
 	}
 	if apps[1] == apps[0] || apps[2] != apps[0] {
 		t.Errorf("Ann, Bob and Ann again got %v, want one application for each user", apps)
@@ -294,7 +294,7 @@ func (x *tenants) flood(t *testing.T) {
 	attacker.FloodSilent(t, addrs(leader, "7077"), 8300)
 	attacker.FloodSilent(t, addrs(leader, "7070"), 1000)
 	attacker.FloodIdleHTTP(t, addrs(leader, "8080"), 1200)
-	streams, err := attacker.FloodLogs(t, addrs(leader, "7070"), model.ExecutorRef{App: x.bobShell.App}, 1000)
+	streams, err := attacker.FloodLogs(t, addrs(leader, "7070"), model.ExecutorRef{Job: x.bobShell.App}, 1000)
 	if streams.Open() == 0 || !strings.Contains(fmt.Sprint(err), "too many log streams") {
 		t.Errorf("Bob got %d log streams and then %v, want some and then the limit", streams.Open(), err)
 	}
@@ -319,7 +319,7 @@ func (x *tenants) revoke(t *testing.T) {
 	x.bobShell.AwaitLog(t, "Spark secret was revoked")
 	wantRefused(t, x.job(t, bob, "id"), "unknown token")
 	x.await(t, "Bob's application fails", func() string {
-		if v := x.describe(t, x.bobShell.App); v.State != model.AppFailed {
+		if v := x.describe(t, x.bobShell.App); v.State != model.JobFailed {
 			return "it is " + string(v.State)
 		}
 		return ""

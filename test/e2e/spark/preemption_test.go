@@ -99,7 +99,7 @@ func preemptShuffle(t *testing.T, s e2e.SparkInstall, service bool) {
 		if round.finishes {
 			d.Eval(t, fmt.Sprintf("release(%d)", round.step+2))
 		}
-		c.WantEnded(t, claimant, model.AppFinished)
+		c.WantEnded(t, claimant, model.JobFinished)
 	}
 	d.Eval(t, "release(MAPS + REDUCES)")
 	d.Want(t, "job.result()", d.Eval(t, "expected()"))
@@ -113,7 +113,7 @@ func preemptShuffle(t *testing.T, s e2e.SparkInstall, service bool) {
 }
 
 // wantPreempted checks that count executors have terminated, and that all were preempted.
-func wantPreempted(t *testing.T, c *e2e.Cluster, app model.AppID, count int) (victims []api.ExecutorView) {
+func wantPreempted(t *testing.T, c *e2e.Cluster, app model.JobID, count int) (victims []api.ExecutorView) {
 	t.Helper()
 	victims = slices.DeleteFunc(c.Describe(t, app).Executors, func(e api.ExecutorView) bool { return !e.Terminal })
 	for _, e := range victims {

@@ -224,7 +224,7 @@ func (r guideRig) finishGuide(t *testing.T) (lost *rigHost) {
 	if got := regexp.MustCompile(`(?m)^[a-d] on host\d$`).FindAllString(out, -1); len(got) != 4 {
 		t.Errorf("want four lines from hearth run, got:\n%s", out)
 	}
-	service := model.AppID(regexp.MustCompile(`(?m)^app-\S+$`).FindString(out))
+	service := model.JobID(regexp.MustCompile(`(?m)^app-\S+$`).FindString(out))
 	lost = r.installedLeader(t, nil)
 	lost.PowerOff(t)
 	r.await(t, "the lost executor is replaced", func() string {

@@ -391,15 +391,15 @@ func appRecords(t testing.TB, c *client.Client) api.AppsResponse {
 }
 
 // apps lists all jobs, including terminated ones, without their executors.
-func (r *rig) apps(t testing.TB) []api.AppView {
+func (r *rig) apps(t testing.TB) []api.JobView {
 	t.Helper()
-	var list struct{ Apps []api.AppView }
+	var list struct{ Apps []api.JobView }
 	r.operate(t, "apps", "--all", "-o", "json").Decode(t, &list)
 	return list.Apps
 }
 
 // describe reads one job with its executors.
-func (r *rig) describe(t testing.TB, app model.AppID) (v api.AppView) {
+func (r *rig) describe(t testing.TB, app model.JobID) (v api.JobView) {
 	t.Helper()
 	r.operate(t, "app", string(app), "-o", "json").Decode(t, &v)
 	return v

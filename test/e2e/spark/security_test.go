@@ -130,12 +130,12 @@ func TestSparkSecurity_SecuredCluster(t *testing.T) {
 		}
 		c.As(t, bob, "kill", string(d.App)).WantCode(t, e2e.RefusedCode)
 		c.As(t, alice, "kill", string(d.App)).WantCode(t, 0)
-		c.WantEnded(t, d.App, model.AppKilled)
+		c.WantEnded(t, d.App, model.JobKilled)
 
 		d = s.StartDriver(t, e2e.SparkURL(c.Masters...), c.SparkConfOf(t, alice, e2e.NoExecutors()))
 		c.Run(t, "token", "revoke", string(model.HashBearer(token).ID())).WantCode(t, 0)
 		d.AwaitLog(t, "Spark secret was revoked")
-		c.WantEnded(t, d.App, model.AppFailed)
+		c.WantEnded(t, d.App, model.JobFailed)
 
 		shared := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
 		shared.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Masters...), nil))

@@ -95,7 +95,7 @@ func TestSparkResources_BorrowerDiesInAShortage(t *testing.T) {
 		if value, traceback := d.Receive(t); !strings.Contains(traceback, "killed when the host ran short of memory") {
 			t.Errorf("got %s, want the executor to be killed:\n%s", value, e2e.Clip(traceback))
 		}
-		var v api.AppView
+		var v api.JobView
 		cli("app", neighbor, "-o", "json").Decode(t, &v)
 		if v.Running != 1 || len(v.Executors) != 1 {
 			t.Errorf("the neighbor was harmed: %+v", v.Executors)

@@ -226,7 +226,7 @@ func (r *rig) fetchAsAnn(t *testing.T, url string) string {
 // stop checks that the guide's command returns only when the driver and its executors have exited.
 func (c *clicks) stop(t *testing.T) {
 	t.Helper()
-	var v api.AppView
+	var v api.JobView
 	c.hearth(t, ann, "app", "clicks", "-o", "json").WantCode(t, 0).Decode(t, &v)
 	markers := map[string]bool{"HEARTH_DRIVER_ID=" + string(v.ID): true, "HEARTH_APP_ID=" + string(v.ClusterDriver.Apps[0]): true}
 	c.follow(t, "Stop it")

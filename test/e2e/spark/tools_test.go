@@ -26,7 +26,7 @@ func TestSparkTools_Shell(t *testing.T) {
 		}
 		app := shell.AwaitLog(t, `(app-\S+) computed 9900`)[1]
 		shell.Succeed(t)
-		c.WantStopped(t, model.AppID(app))
+		c.WantStopped(t, model.JobID(app))
 	})
 }
 
@@ -39,7 +39,7 @@ func TestSparkTools_ConnectServer(t *testing.T) {
 		c := e2e.NewSparkCluster(t, e2e.Size{}, s)
 		server := s.Start(t, e2e.SparkConf{"spark.connect.grpc.binding.address": "127.0.0.1", "spark.connect.grpc.binding.port": "0"},
 			"spark-submit", "--master", e2e.SparkURL(c.Masters...), "--class", "org.apache.spark.sql.connect.service.SparkConnectServer")
-		app := model.AppID(server.AwaitLog(t, `Connected to Spark cluster with app ID (\S+)\n`)[1])
+		app := model.JobID(server.AwaitLog(t, `Connected to Spark cluster with app ID (\S+)\n`)[1])
 		port := server.AwaitLog(t, `Spark Connect server started at: \S+:(\d+)\n`)[1]
 
 		s.Env = []string{"SPARK_CONNECT_BEELINE=1", "SPARK_BEELINE_OPTS=" + e2e.QuickJVM}

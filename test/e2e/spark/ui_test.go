@@ -42,7 +42,7 @@ func browseJSON(t testing.TB, url string, into any) {
 }
 
 // detailLink returns the only link that Datadog's Spark check would follow.
-func detailLink(t testing.TB, master *e2e.Node, app model.AppID) string {
+func detailLink(t testing.TB, master *e2e.Node, app model.JobID) string {
 	t.Helper()
 	page := browse(t, http.MethodGet, fmt.Sprintf("http://%s/app/?appId=%s", master.HTTP, app))
 	links := regexp.MustCompile(`<a href="([^"]+)">Application Detail UI</a>`).FindAllStringSubmatch(page, -1)
@@ -96,7 +96,7 @@ func TestSparkUI_LinksProxyAndKill(t *testing.T) {
 
 		browse(t, http.MethodPost, fmt.Sprintf("%s/app/kill/?id=%s&terminate=true", base, d.App))
 		d.AwaitLog(t, "Master removed our application: .*KILLED")
-		if v := c.AwaitEnded(t, d.App, e2e.SparkWithin); v.State != model.AppKilled {
+		if v := c.AwaitEnded(t, d.App, e2e.SparkWithin); v.State != model.JobKilled {
 			t.Errorf("%s is %s (%s), want KILLED", d.App, v.State, v.Reason)
 		}
 	})

@@ -32,7 +32,7 @@ func newSmallWorker(t *testing.T) smallWorker {
 	return c
 }
 
-func (c smallWorker) submit(t *testing.T, script string, flags ...string) model.AppID {
+func (c smallWorker) submit(t *testing.T, script string, flags ...string) model.JobID {
 	t.Helper()
 	args := append([]string{"submit", "--detach", "--private-dir"}, flags...)
 	return c.As(t, c.token, append(args, "--", "sh", "-c", script)...).WantCode(t, 0).App(t)
@@ -48,7 +48,7 @@ func (c smallWorker) wantStopped(t *testing.T, reasons map[string]string, flags 
 	pid := c.AwaitRunning(t, neighbor, 1).Executors[0].PID
 	for script, want := range reasons {
 		v := c.AwaitEnded(t, c.submit(t, script, flags...), 2*e2e.SettleWithin)
-		if v.State != model.AppFailed || !regexp.MustCompile(want).MatchString(v.Reason) {
+		if v.State != model.JobFailed || !regexp.MustCompile(want).MatchString(v.Reason) {
 			t.Errorf("%s: got %s (%s), want FAILED with %q", script, v.State, v.Reason, want)
 		}
 		wantFinished(t, c.Cluster, c.submit(t, "until [ $(stat -fc %a .) -gt 6000 -a $(stat -fc %d .) -gt 3000 ]; do sleep 0.1; done; cat ~/old"))

@@ -44,14 +44,14 @@ func awaitReadyz(t *testing.T, c *e2e.Cluster, n *e2e.Node, reason string) {
 	})
 }
 
-func submitScript(t *testing.T, c *e2e.Cluster, script string) model.AppID {
+func submitScript(t *testing.T, c *e2e.Cluster, script string) model.JobID {
 	t.Helper()
 	return c.Run(t, "submit", "--detach", "--private-dir", "--timeout", "15s", "--", "sh", "-c", script).WantCode(t, 0).App(t)
 }
 
-func wantFinished(t *testing.T, c *e2e.Cluster, app model.AppID) {
+func wantFinished(t *testing.T, c *e2e.Cluster, app model.JobID) {
 	t.Helper()
-	if v := c.AwaitEnded(t, app, e2e.SettleWithin); v.State != model.AppFinished || v.Failures > 0 {
+	if v := c.AwaitEnded(t, app, e2e.SettleWithin); v.State != model.JobFinished || v.Failures > 0 {
 		t.Fatalf("%s: got %s with %d failures (%s), want FINISHED without any", app, v.State, v.Failures, v.Reason)
 	}
 }
@@ -74,7 +74,7 @@ func TestFullDisk_Runbook(t *testing.T) {
 	workerDisk.Fill(t)
 	masterDisk.Fill(t)
 	awaitReadyz(t, c, master, "disk is full")
-	var waiting []model.AppID
+	var waiting []model.JobID
 	for range 6 { // each command starts at a random master
 		waiting = append(waiting, submitScript(t, c, "true"))
 	}

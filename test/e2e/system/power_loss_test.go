@@ -164,15 +164,15 @@ func installGossipKey(t *testing.T, c *e2e.Cluster) (check func(*testing.T)) {
 }
 
 // runJob fails the test unless the command of spec exits with code 0.
-func runJob(t *testing.T, c *e2e.Cluster, spec model.AppSpec) {
+func runJob(t *testing.T, c *e2e.Cluster, spec model.JobSpec) {
 	t.Helper()
-	spec.Kind = model.KindJob
+	spec.Kind = model.KindBatch
 	spec.Completions = 1
-	r, err := c.Client.RegisterApp(requestContext(t), spec)
+	r, err := c.Client.SubmitJob(requestContext(t), spec)
 	if err != nil {
 		t.Fatalf("submit %s: %v", spec.Name, err)
 	}
-	wantFinished(t, c, r.App)
+	wantFinished(t, c, r.Job)
 }
 
 // The worker restarts while no master runs, so only its disk can tell it the term.

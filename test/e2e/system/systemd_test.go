@@ -115,11 +115,11 @@ func (in installation) awaitWorker(t *testing.T) {
 }
 
 // AwaitRunning waits until an executor is running and returns its process.
-func (in installation) awaitRunning(t *testing.T, app model.AppID, id model.ExecutorID) e2e.Proc {
+func (in installation) awaitRunning(t *testing.T, app model.JobID, id model.ExecutorID) e2e.Proc {
 	t.Helper()
 	var pid int
 	e2e.Eventually(t, emulatedWithin, fmt.Sprintf("executor %d runs", id), func() string {
-		var v api.AppView
+		var v api.JobView
 		in.run(t, "app", string(app), "-o", "json").Decode(t, &v)
 		for _, e := range v.Executors {
 			if e.ID == id && e.State == model.ExecutorRunning {

@@ -45,7 +45,7 @@ type hearthCLI func(t *testing.T, args ...string) e2e.Result
 // cpuLog is what the processes of knownLoad have logged, by PID.
 type cpuLog map[int][]struct{ wall, cpu float64 }
 
-func readCPULog(t *testing.T, run hearthCLI, app model.AppID) cpuLog {
+func readCPULog(t *testing.T, run hearthCLI, app model.JobID) cpuLog {
 	t.Helper()
 	log := cpuLog{}
 	for line := range strings.Lines(run(t, "logs", string(app)).Stdout) {
@@ -106,7 +106,7 @@ func checkKnownLoad(t *testing.T, run hearthCLI, hasCgroups bool) {
 		}
 		return ""
 	})
-	view := func() (v api.AppView) {
+	view := func() (v api.JobView) {
 		run(t, "app", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
 		return v
 	}

@@ -44,7 +44,7 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 	finishing := registerMany(t, c, "finish", endsByFinish, 1, "sh", "-c", "sleep 600 & setsid sleep 600 & exit 0")
 	killed := registerMany(t, c, "kill", endsByKill, 0, "sh", "-c", "sleep 600 & setsid sleep 600 & wait")
 	displaced := registerMany(t, c, "worker", endsWithWorker, 0, "sh", "-c", "sleep 600 & setsid sleep 600 & wait")
-	for _, app := range append(append([]model.AppID(nil), killed...), displaced...) {
+	for _, app := range append(append([]model.JobID(nil), killed...), displaced...) {
 		c.AwaitRunning(t, app, 1)
 	}
 	t.Logf("all applications have run after %s", since())
@@ -65,10 +65,10 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 		d.Kill()
 	}
 	driversDied := time.Now()
-	forEachApp(t, c, killed, func(ctx context.Context, app model.AppID) error {
-		return c.Client.KillApp(ctx, app, "by the test")
+	forEachApp(t, c, killed, func(ctx context.Context, app model.JobID) error {
+		return c.Client.KillJob(ctx, app, "by the test")
 	})
-	for _, app := range append(append([]model.AppID(nil), finishing...), killed...) {
+	for _, app := range append(append([]model.JobID(nil), finishing...), killed...) {
 		c.AwaitEnded(t, app, e2e.SettleWithin)
 	}
 	t.Logf("all that finish or are killed have ended after %s", since())
@@ -84,12 +84,12 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 		c.AwaitRunning(t, app, 1)
 	}
 	t.Logf("executors of the dead workers are replaced after %s", since())
-	forEachApp(t, c, displaced, func(ctx context.Context, app model.AppID) error {
-		return c.Client.KillApp(ctx, app, "by the test")
+	forEachApp(t, c, displaced, func(ctx context.Context, app model.JobID) error {
+		return c.Client.KillJob(ctx, app, "by the test")
 	})
 	for _, d := range drivers {
 		for _, app := range d.Apps {
-			if v := c.AwaitEnded(t, app, time.Minute); v.State != model.AppFailed || v.Reason == "" {
+			if v := c.AwaitEnded(t, app, time.Minute); v.State != model.JobFailed || v.Reason == "" {
 				t.Errorf("%s, whose driver was killed, is %s with the reason %q", app, v.State, v.Reason)
 			}
 		}
@@ -105,11 +105,11 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	states := map[model.AppState]int{}
+	states := map[model.JobState]int{}
 	for _, a := range r.Apps {
 		states[a.State]++
 	}
-	want := map[model.AppState]int{model.AppFinished: endsByFinish, model.AppKilled: endsByKill + endsWithWorker, model.AppFailed: endsByDriver}
+	want := map[model.JobState]int{model.JobFinished: endsByFinish, model.JobKilled: endsByKill + endsWithWorker, model.JobFailed: endsByDriver}
 	for state, n := range want {
 		if states[state] != n {
 			t.Errorf("%d applications are %s, want %d of %d", states[state], state, n, endsInAll)
@@ -119,21 +119,21 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 
 // registerMany registers count single-executor applications. With zero completions they run until
 // killed.
-func registerMany(t testing.TB, c *e2e.Cluster, name string, count, completions int, argv ...string) []model.AppID {
+func registerMany(t testing.TB, c *e2e.Cluster, name string, count, completions int, argv ...string) []model.JobID {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.SettleWithin)
 	defer cancel()
-	apps := make([]model.AppID, count)
+	apps := make([]model.JobID, count)
 	var g errgroup.Group
 	g.SetLimit(concurrencyLimit)
 	for n := range count {
 		g.Go(func() error {
 			spec := e2e.CommandSpec(fmt.Sprintf("%s-%d", name, n), 1, argv...)
 			if completions > 0 {
-				spec.Kind, spec.Completions = model.KindJob, completions
+				spec.Kind, spec.Completions = model.KindBatch, completions
 			}
-			r, err := c.Client.RegisterApp(ctx, spec)
-			apps[n] = r.App
+			r, err := c.Client.SubmitJob(ctx, spec)
+			apps[n] = r.Job
 			return err
 		})
 	}
@@ -143,7 +143,7 @@ func registerMany(t testing.TB, c *e2e.Cluster, name string, count, completions 
 	return apps
 }
 
-func forEachApp(t testing.TB, c *e2e.Cluster, apps []model.AppID, do func(context.Context, model.AppID) error) {
+func forEachApp(t testing.TB, c *e2e.Cluster, apps []model.JobID, do func(context.Context, model.JobID) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.SettleWithin)
 	defer cancel()
@@ -177,7 +177,7 @@ func TestDriver_CrashFailsAppQuickly(t *testing.T) {
 		t.Errorf("got reason %q, want the refused port and not a timeout", v.Reason)
 	}
 	for _, o := range others[1:] {
-		if v := c.Describe(t, o.Apps[0]); v.State != model.AppRunning {
+		if v := c.Describe(t, o.Apps[0]); v.State != model.JobRunning {
 			t.Errorf("%s has a live driver but is %s: %s", v.ID, v.State, v.Reason)
 		}
 	}

@@ -119,10 +119,10 @@ func TestDrain_BusyWorker(t *testing.T) {
 	if v = c.Describe(t, gpu); len(e2e.RunningExecutors(v)) != 0 || v.Failures != 0 {
 		t.Errorf("%d run and %d failures are counted; want none", len(e2e.RunningExecutors(v)), v.Failures)
 	}
-	if v = c.Describe(t, none); v.State != model.AppWaiting {
+	if v = c.Describe(t, none); v.State != model.JobWaiting {
 		t.Errorf("the application with an unsatisfiable constraint is %s", v.State)
 	}
-	for _, id := range []model.AppID{app, gpu, ssd, none} {
+	for _, id := range []model.JobID{app, gpu, ssd, none} {
 		c.Run(t, "kill", string(id)).WantCode(t, 0)
 	}
 }

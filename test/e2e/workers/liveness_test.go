@@ -34,12 +34,12 @@ const (
 
 // replacedAfter waits until app has count live executors, none of them on worker, and returns the
 // time elapsed from since.
-func replacedAfter(t *testing.T, svc rpc.ClusterService, app model.AppID, after uint64, worker string, count int, since time.Time) time.Duration {
+func replacedAfter(t *testing.T, svc rpc.ClusterService, app model.JobID, after uint64, worker string, count int, since time.Time) time.Duration {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.SettleWithin)
 	defer cancel()
 	for {
-		v, err := svc.WaitApp(ctx, api.WaitAppRequest{App: app, After: after})
+		v, err := svc.WaitJob(ctx, api.WaitJobRequest{Job: app, After: after})
 		if err != nil {
 			t.Fatalf("wait for the replacement: %v", err)
 		}

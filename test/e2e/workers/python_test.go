@@ -166,7 +166,7 @@ func TestPython_InterruptedBuildAndEviction(t *testing.T) {
 	c.Control(t, c.Workers[0], "restart").WantCode(t, 0)
 	awaitRemoved(t, process)
 	os.Remove(hold)
-	if v := c.AwaitEnded(t, app, e2e.CommandTimeout); v.State != model.AppFinished || len(v.Executors) != 1 {
+	if v := c.AwaitEnded(t, app, e2e.CommandTimeout); v.State != model.JobFinished || len(v.Executors) != 1 {
 		t.Fatalf("got %+v, want one executor that succeeds", v)
 	}
 	c.awaitLines(t, "pip install", 3)
@@ -174,7 +174,7 @@ func TestPython_InterruptedBuildAndEviction(t *testing.T) {
 	c.submit(t, "submit --wait", "", "true").WantCode(t, 0) // each build starts an eviction
 	awaitRemoved(t, c.awaitLines(t, "out", 2)[1])
 	c.write(t, "end", "")
-	if v := c.AwaitEnded(t, user, e2e.CommandTimeout); v.State != model.AppFinished {
+	if v := c.AwaitEnded(t, user, e2e.CommandTimeout); v.State != model.JobFinished {
 		t.Errorf("the job with the oldest environment is %s: %s", v.State, v.Reason)
 	}
 }
@@ -195,7 +195,7 @@ func TestPython_SlowBuildAndKilledWorker(t *testing.T) {
 	c.Workers[0].Proc.Kill9(t)
 	os.Remove(hold)
 	c.Restart(t, c.Workers[0])
-	if v := c.AwaitEnded(t, app, e2e.CommandTimeout); v.State != model.AppFinished {
+	if v := c.AwaitEnded(t, app, e2e.CommandTimeout); v.State != model.JobFinished {
 		t.Errorf("got %s, want FINISHED: %s", v.State, v.Reason)
 	}
 	c.awaitLines(t, "pip install", 2)

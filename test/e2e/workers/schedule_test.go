@@ -15,7 +15,7 @@ import (
 )
 
 // perWorker counts executors on each worker.
-func perWorker(v api.AppView) map[model.WorkerID]int {
+func perWorker(v api.JobView) map[model.WorkerID]int {
 	out := map[model.WorkerID]int{}
 	for _, e := range e2e.LiveExecutors(v) {
 		out[e.Worker]++
@@ -62,7 +62,7 @@ func TestSchedule_FreedCoresAreReusedPromptly(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer cancel()
 	started := time.Now()
-	if err := c.Client.KillApp(ctx, first, "its end is measured"); err != nil {
+	if err := c.Client.KillJob(ctx, first, "its end is measured"); err != nil {
 		t.Fatal(err)
 	}
 	e2e.Eventually(t, e2e.SettleWithin, "the fourth executor has a process", func() string {

@@ -19,21 +19,21 @@ func TestSickWorker_IsSetAside(t *testing.T) {
 	sick := max(c.Workers[0].ID, c.Workers[1].ID, c.Workers[2].ID) // wins ties
 	users := []*client.Client{c.NewUser(t, "ann"), c.NewUser(t, "bob")}
 	spec := e2e.CommandSpec("job", 1, "sh", "-c", `[ "$HEARTH_WORKER_ID" != "$0" ] || cat /private/input`, sick)
-	spec.Kind, spec.Completions = model.KindJob, 1
+	spec.Kind, spec.Completions = model.KindBatch, 1
 	for _, together := range []int{1, testtier.Size(30, 300)} {
 		c.Run(t, "undrain", sick).WantCode(t, 0)
 		failed := 0
 		for n := 0; n < 30; {
-			var apps []model.AppID
+			var apps []model.JobID
 			for ; len(apps) < together; n++ {
-				r, err := users[n%2].RegisterApp(t.Context(), spec)
+				r, err := users[n%2].SubmitJob(t.Context(), spec)
 				if err != nil {
 					t.Fatal(err)
 				}
-				apps = append(apps, r.App)
+				apps = append(apps, r.Job)
 			}
 			for _, app := range apps {
-				if c.AwaitEnded(t, app, e2e.SettleWithin).State != model.AppFinished {
+				if c.AwaitEnded(t, app, e2e.SettleWithin).State != model.JobFinished {
 					failed++
 				}
 			}

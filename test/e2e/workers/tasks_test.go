@@ -15,7 +15,7 @@ import (
 )
 
 // awaitNamed waits until missing returns "" for the active application with the given name.
-func awaitNamed(t *testing.T, c *e2e.Cluster, name, what string, missing func(api.AppView) string) {
+func awaitNamed(t *testing.T, c *e2e.Cluster, name, what string, missing func(api.JobView) string) {
 	t.Helper()
 	took := e2e.Eventually(t, e2e.SettleWithin, what, func() string {
 		for _, a := range c.Status(t).Apps {
@@ -31,7 +31,7 @@ func awaitNamed(t *testing.T, c *e2e.Cluster, name, what string, missing func(ap
 // awaitRelease waits until an application has shrunk to one core, and then creates the file gate.
 func awaitRelease(t *testing.T, c *e2e.Cluster, name, gate string) {
 	t.Helper()
-	awaitNamed(t, c, name, "idle executors are released", func(v api.AppView) string {
+	awaitNamed(t, c, name, "idle executors are released", func(v api.JobView) string {
 		if len(v.Executors) < 2 || v.Cores != 1 {
 			return fmt.Sprintf("%d cores, %d executors so far", v.Cores, len(v.Executors))
 		}

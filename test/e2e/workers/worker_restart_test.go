@@ -108,7 +108,7 @@ func TestWorkerRestart_KillReachesAdoptedExecutors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 20})
-			var apps []model.AppID
+			var apps []model.JobID
 			pids := map[string]int{}
 			for range 2 {
 				app := c.Run(t, "submit", "--service", "--executors", "10", "--memory", "64m",

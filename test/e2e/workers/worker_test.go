@@ -15,7 +15,7 @@ import (
 )
 
 // on returns an application's live executors on one worker.
-func on(v api.AppView, worker string) []api.ExecutorView {
+func on(v api.JobView, worker string) []api.ExecutorView {
 	var out []api.ExecutorView
 	for _, e := range e2e.LiveExecutors(v) {
 		if string(e.Worker) == worker {

@@ -19,7 +19,7 @@ import (
 type AppsView struct {
 	Version   int           `json:"version"`
 	Staleness api.Staleness `json:"staleness"`
-	Apps      []api.AppView `json:"apps"`
+	Apps      []api.JobView `json:"apps"`
 }
 
 // NewApps returns the `hearth apps` command.
@@ -89,7 +89,7 @@ Values that look like passwords are masked.
 	return cmdutil.ClientCommand(s, cmd, call)
 }
 
-func appTable(w io.Writer, v api.AppView) error {
+func appTable(w io.Writer, v api.JobView) error {
 	printJob(w, v)
 	printUsed(w, v.Used, v.Allocated)
 	jobAccounting(v).print(w)
@@ -111,7 +111,7 @@ func appTable(w io.Writer, v api.AppView) error {
 }
 
 // printJob prints a job's state and what was submitted.
-func printJob(w io.Writer, v api.AppView) {
+func printJob(w io.Writer, v api.JobView) {
 	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, cmdutil.JobName(v.Name, v.AppName), v.State)
 	if v.Reason != "" {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
@@ -153,7 +153,7 @@ func printJob(w io.Writer, v api.AppView) {
 	if v.Completions > 0 {
 		_, _ = fmt.Fprintf(w, "completed   %d of %d\n", v.Completed, v.Completions)
 	}
-	if j := v.Job; j != nil {
+	if j := v.Batch; j != nil {
 		scope := "per index"
 		if j.Gang {
 			scope = "for the gang"
@@ -167,7 +167,7 @@ func printJob(w io.Writer, v api.AppView) {
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %s\n", model.FormatExitCode(v.ExitCode))
 	}
-	if v.Rerunnable && v.State == model.AppFailed {
+	if v.Rerunnable && v.State == model.JobFailed {
 		_, _ = fmt.Fprintf(w, "run again   hearth rerun %s\n", v.ID)
 	}
 }
@@ -206,7 +206,7 @@ func printProcess(w io.Writer, v api.ProcessView) {
 }
 
 // appExtras formats the optional fields of an application.
-func appExtras(v api.AppView) []string {
+func appExtras(v api.JobView) []string {
 	var out []string
 	add := func(name, format string, args ...any) {
 		out = append(out, fmt.Sprintf("%-12s", name)+safetext.Line(fmt.Sprintf(format, args...)))

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAppExtras_SparkDriver(t *testing.T) {
-	v := api.AppView{AppSpecView: api.AppSpecView{DriverAddr: "d1:4000", UIURL: "http://d1:4040\x1b[2J"}}
+	v := api.JobView{JobSpecView: api.JobSpecView{DriverAddr: "d1:4000", UIURL: "http://d1:4040\x1b[2J"}}
 	want := []string{"driver addr d1:4000", "spark ui    http://d1:4040\\x1b[2J"}
 	if diff := cmp.Diff(want, appExtras(v)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

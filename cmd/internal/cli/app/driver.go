@@ -23,7 +23,7 @@ type DriverStatusView struct {
 	Job JobTotalsView `json:"job"`
 }
 
-// JobTotalsView holds the fields of api.AppView that cover a driver together with its applications.
+// JobTotalsView holds the fields of api.JobView that cover a driver together with its applications.
 type JobTotalsView struct {
 	Reason      string            `json:"reason"`
 	Allocated   api.AmountView    `json:"allocated"`
@@ -83,7 +83,7 @@ func driverStatus(ctx context.Context, c *cmdutil.Session, id string) (any, func
 }
 
 // jobWithDriver looks up a job in cluster mode. For another job, the error recommends the command instead.
-func jobWithDriver(ctx context.Context, c *cmdutil.Session, id, instead string) (api.AppView, error) {
+func jobWithDriver(ctx context.Context, c *cmdutil.Session, id, instead string) (api.JobView, error) {
 	job, err := c.App(ctx, api.AppRequest{ID: id, Merge: true})
 	if err == nil && job.ClusterDriver == nil {
 		err = cmdutil.Usagef("%s has no driver in cluster mode; use %s %[1]s", job.ID, instead)
@@ -91,7 +91,7 @@ func jobWithDriver(ctx context.Context, c *cmdutil.Session, id, instead string) 
 	return job, err
 }
 
-func driverTable(w io.Writer, job api.AppView) error {
+func driverTable(w io.Writer, job api.JobView) error {
 	v := *job.ClusterDriver
 	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, v.Name, v.State)
 	if job.Reason != "" {
@@ -126,7 +126,7 @@ func driverTable(w io.Writer, job api.AppView) error {
 }
 
 // printDriverUse prints what the driver's process uses or has used, and then the whole job if that is more.
-func printDriverUse(w io.Writer, job api.AppView) {
+func printDriverUse(w io.Writer, job api.JobView) {
 	v := *job.ClusterDriver
 	_, _ = fmt.Fprintln(w, "\nthe driver's own process:")
 	printUsed(w, v.Used, driverAllocation(v))

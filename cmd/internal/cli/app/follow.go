@@ -61,7 +61,7 @@ func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []api.Execut
 		add(e)
 	}
 	for id := range p.evictedIDs {
-		add(evictedView(model.ExecutorRef{App: model.AppID(p.id), Executor: id}))
+		add(evictedView(model.ExecutorRef{Job: model.JobID(p.id), Executor: id}))
 	}
 	slices.SortFunc(out, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
 	return out
@@ -75,7 +75,7 @@ func (p progress) evictedIDs(yield func(model.ExecutorID) bool) {
 		listed[e.ID] = true
 	}
 	var id model.ExecutorID
-	if model.IsDriver(model.AppID(p.id)) {
+	if model.IsDriver(model.JobID(p.id)) {
 		id = 1
 	}
 	for left := p.evicted; left > 0; id++ {
@@ -113,7 +113,7 @@ func (p progress) terminatedIDs() map[model.ExecutorID]bool {
 
 // evictedView is all that is known about a process whose record is evicted.
 func evictedView(ref model.ExecutorRef) api.ExecutorView {
-	return api.ExecutorView{App: ref.App, ID: ref.Executor, Terminal: true}
+	return api.ExecutorView{App: ref.Job, ID: ref.Executor, Terminal: true}
 }
 
 // describe names an executor with what is known about it.
@@ -169,7 +169,7 @@ func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id s
 
 // followAny is like follow for an application or a driver. It reports whether that was ever placed.
 func followAny(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (placed bool, err error) {
-	if model.IsDriver(model.AppID(id)) {
+	if model.IsDriver(model.JobID(id)) {
 		v, err := driverWorkload().follow(ctx, c, out, id, chosen)
 		return driverWorkload().progress(v).placed, err
 	}
@@ -223,7 +223,7 @@ func (f *follower) update(ctx context.Context, p progress, tail int64) {
 		f.start(ctx, p, e, tail)
 	}
 	for id, x := range f.active {
-		e := evictedView(model.ExecutorRef{App: model.AppID(p.id), Executor: id}) // unless it is listed
+		e := evictedView(model.ExecutorRef{Job: model.JobID(p.id), Executor: id}) // unless it is listed
 		byID := func(e api.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }
 		if i, ok := slices.BinarySearchFunc(p.executors, id, byID); ok {
 			e = p.executors[i]

@@ -126,7 +126,7 @@ type accounting struct {
 	processes           []api.ExecutorView
 }
 
-func jobAccounting(v api.AppView) accounting {
+func jobAccounting(v api.JobView) accounting {
 	a := accounting{
 		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs,
 		startedAt: v.StartedAt, endedAt: v.EndedAt, processes: v.Executors,

@@ -9,21 +9,21 @@ import (
 
 func TestAppTable_ComparesUseWithAllocation(t *testing.T) {
 	for name, tc := range map[string]struct {
-		edit       func(*api.AppView)
+		edit       func(*api.JobView)
 		want, omit string
 	}{
-		"measured": {func(*api.AppView) {}, `peak size   1 executor, 2 cores, 1024 MiB
+		"measured": {func(*api.JobView) {}, `peak size   1 executor, 2 cores, 1024 MiB
 allocated   10.0 core-seconds, 5.0 GiB-seconds
 CPU time    2.5 seconds, 25% of the allocated core-seconds
 mean memory 128 MiB in all processes, which were allocated 512 MiB
 peak memory 300 MiB in the largest process, which was allocated 1024 MiB
 `, "at least"},
-		"unknown":       {func(v *api.AppView) { v.Footprint.CPUMs, v.Footprint.MaxRSSMiB = 0, 0 }, "peak size", "CPU time"},
-		"lost":          {func(v *api.AppView) { v.Footprint.MeasuredCoreMs = 5000 }, "50% of the allocated core-seconds (50% of the allocation was not", "25%"},
-		"no samples":    {func(v *api.AppView) { v.Footprint.MeasuredMemoryMiBMs = 0 }, "mean memory not measured", "at least"},
-		"still exiting": {func(v *api.AppView) { v.Executors = append(v.Executors, api.ExecutorView{}) }, "at least 2.5", "%"},
+		"unknown":       {func(v *api.JobView) { v.Footprint.CPUMs, v.Footprint.MaxRSSMiB = 0, 0 }, "peak size", "CPU time"},
+		"lost":          {func(v *api.JobView) { v.Footprint.MeasuredCoreMs = 5000 }, "50% of the allocated core-seconds (50% of the allocation was not", "25%"},
+		"no samples":    {func(v *api.JobView) { v.Footprint.MeasuredMemoryMiBMs = 0 }, "mean memory not measured", "at least"},
+		"still exiting": {func(v *api.JobView) { v.Executors = append(v.Executors, api.ExecutorView{}) }, "at least 2.5", "%"},
 	} {
-		v := api.AppView{
+		v := api.JobView{
 			CoreMs: 10_000, MemoryMiBMs: 5000 * 1024, MemoryMiB: 512, StartedAt: "2026-11-30T12:00:00Z", EndedAt: "2026-11-30T12:00:10Z",
 			Footprint: api.FootprintView{
 				PeakExecutors: 1, PeakCores: 2, PeakMemoryMiB: 1024, MaxRSSMiB: 300, MaxRSSAllocatedMiB: 1024,

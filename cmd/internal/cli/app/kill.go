@@ -135,7 +135,7 @@ func (k *killer) killDrivers(ctx context.Context) (string, error) {
 	if !k.wait {
 		return "stopping all drivers" + hintWait, nil
 	}
-	isDriver := func(job api.AppView) bool { return job.ClusterDriver != nil }
+	isDriver := func(job api.JobView) bool { return job.ClusterDriver != nil }
 	return "killed all drivers", k.awaitStopping(isDriver) //nolint:contextcheck // see await
 }
 
@@ -154,7 +154,7 @@ func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string,
 	if err != nil || !k.wait {
 		return text, err
 	}
-	return text, k.awaitStopping(func(job api.AppView) bool { return job.User == user })
+	return text, k.awaitStopping(func(job api.JobView) bool { return job.User == user })
 }
 
 // killTargets continues after a target that cannot be killed, usually because it has just terminated. With --wait
@@ -233,7 +233,7 @@ func (k *killer) await(wait func(context.Context) error) error {
 }
 
 // awaitStopping waits for the matching jobs whose processes are stopping, also if they were killed earlier.
-func (k *killer) awaitStopping(matches func(api.AppView) bool) error {
+func (k *killer) awaitStopping(matches func(api.JobView) bool) error {
 	return k.await(func(ctx context.Context) error {
 		var list api.AppsResponse
 		err := k.c.ReadCurrent(ctx, func() (err error) {
@@ -243,7 +243,7 @@ func (k *killer) awaitStopping(matches func(api.AppView) bool) error {
 		if err != nil {
 			return err
 		}
-		var ids []model.AppID
+		var ids []model.JobID
 		for _, job := range list.Apps {
 			killing := job.ClusterDriver != nil && job.ClusterDriver.State == model.DriverKilling
 			lingers := job.Terminal && job.Stopping > 0
@@ -257,7 +257,7 @@ func (k *killer) awaitStopping(matches func(api.AppView) bool) error {
 }
 
 // awaitStopped blocks until the jobs have no process.
-func awaitStopped(ctx context.Context, c *cmdutil.Session, ids []model.AppID) error {
+func awaitStopped(ctx context.Context, c *cmdutil.Session, ids []model.JobID) error {
 	for _, id := range ids {
 		// A job expires from the history only after its last exit.
 		if _, err := c.WaitStopped(ctx, id); err != nil && !errors.Is(err, model.ErrNotFound) {
@@ -302,7 +302,7 @@ type killTarget struct {
 // cutProcess splits JOB/N. Other slashes belong to the name of the job, unless they follow a full ID.
 func cutProcess(text string) (job, number string, found bool) {
 	job, number, found = strings.Cut(text, "/")
-	if _, err := model.AppID(job).Number(); err == nil {
+	if _, err := model.JobID(job).Number(); err == nil {
 		return job, number, found
 	}
 	i := strings.LastIndex(text, "/")
@@ -316,8 +316,8 @@ func cutProcess(text string) (job, number string, found bool) {
 // is the name of a job, such as "etl/2", that one wins. parent may be the whole text.
 func findJobOrParent(
 	ctx context.Context, c jobReader, text, parent string,
-) (job api.AppView, wholeText bool, err error) {
-	if _, notID := model.AppID(parent).Number(); notID != nil && parent != text {
+) (job api.JobView, wholeText bool, err error) {
+	if _, notID := model.JobID(parent).Number(); notID != nil && parent != text {
 		job, err = c.App(ctx, api.AppRequest{ID: text, Merge: true})
 		if !errors.Is(err, model.ErrNotFound) {
 			return job, true, err
@@ -329,7 +329,7 @@ func findJobOrParent(
 
 // jobReader is the part of client.Client that looks up a job.
 type jobReader interface {
-	App(ctx context.Context, req api.AppRequest) (api.AppView, error)
+	App(ctx context.Context, req api.AppRequest) (api.JobView, error)
 }
 
 // findTarget resolves JOB or JOB/N.
@@ -344,7 +344,7 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 	}
 	target := killTarget{id: string(job.ID), hadProcesses: job.Allocated.Cores > 0}
 	target.awaitExit = func(ctx context.Context) error {
-		return awaitStopped(ctx, c, append([]model.AppID{job.ID}, job.Replaces...))
+		return awaitStopped(ctx, c, append([]model.JobID{job.ID}, job.Replaces...))
 	}
 	if job.Terminal {
 		target.was = string(job.State)
@@ -357,23 +357,23 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 		if job.ClusterDriver != nil {
 			return c.KillDriver(ctx, job.ClusterDriver.ID, why)
 		}
-		return c.KillApp(ctx, job.ID, why)
+		return c.KillJob(ctx, job.ID, why)
 	}
 	return target, nil
 }
 
 // findExecutor resolves id/number within the job that id stands for.
-func findExecutor(c *cmdutil.Session, job api.AppView, id, number string) (killTarget, error) {
+func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (killTarget, error) {
 	ref, err := model.ParseExecutorRef(string(job.ID) + "/" + number)
 	if err != nil {
 		return killTarget{}, cmdutil.Usagef("%w", err)
 	}
 	if job.ClusterDriver != nil {
-		ref.App, err = namedApp(job, id)
+		ref.Job, err = namedApp(job, id)
 		if err != nil {
 			return killTarget{}, err
 		}
-		if ref.App == "" {
+		if ref.Job == "" {
 			return killTarget{}, refuseAttempt(job, id, ref.Executor)
 		}
 	}
@@ -388,14 +388,14 @@ func findExecutor(c *cmdutil.Session, job api.AppView, id, number string) (killT
 		if found.Terminal {
 			return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, found.State)
 		}
-		req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
+		req := api.KillExecutorsRequest{App: ref.Job, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
 		return c.KillExecutors(ctx, req)
 	}
 	return target, nil
 }
 
 // refuseAttempt returns the error for id/n, where id stands for the driver of job.
-func refuseAttempt(job api.AppView, id string, n model.ExecutorID) error {
+func refuseAttempt(job api.JobView, id string, n model.ExecutorID) error {
 	fix := fmt.Sprintf("to kill the job, use `hearth kill %s`", job.ID)
 	for _, e := range slices.Backward(job.Executors) {
 		if e.ID == n && !e.Terminal {

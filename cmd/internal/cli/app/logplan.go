@@ -46,14 +46,14 @@ func (p process) view() api.ExecutorView {
 func listProcesses(parts []progress, chosen selection) []process {
 	var all []process
 	for i, part := range parts {
-		owner := model.AppID(part.id)
+		owner := model.JobID(part.id)
 		var own []process
 		for j := range part.executors {
 			e := &part.executors[j]
 			own = append(own, process{ref: refOf(*e), record: e, rank: rankOf(e)})
 		}
 		for id := range part.evictedIDs {
-			own = append(own, process{ref: model.ExecutorRef{App: owner, Executor: id}, rank: rankOther})
+			own = append(own, process{ref: model.ExecutorRef{Job: owner, Executor: id}, rank: rankOther})
 		}
 		slices.SortFunc(own, func(a, b process) int { return cmp.Compare(a.ref.Executor, b.ref.Executor) })
 		for j, p := range own {
@@ -89,7 +89,7 @@ func preferProcesses(all []process, limit int) (kept, omitted []process) {
 	}
 	preference := func(a, b process) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.age, b.age),
-			cmp.Compare(b.ref.Executor, a.ref.Executor), cmp.Compare(b.ref.App, a.ref.App))
+			cmp.Compare(b.ref.Executor, a.ref.Executor), cmp.Compare(b.ref.Job, a.ref.Job))
 	}
 	lastKept := slices.SortedFunc(slices.Values(all), preference)[limit-1]
 	for _, p := range all {

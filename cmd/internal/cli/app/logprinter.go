@@ -77,7 +77,7 @@ func (l *logPrinter) missing(e api.ExecutorView, err error) {
 }
 
 func refOf(e api.ExecutorView) model.ExecutorRef {
-	return model.ExecutorRef{App: e.App, Executor: e.ID}
+	return model.ExecutorRef{Job: e.App, Executor: e.ID}
 }
 
 // logCopy is the progress of copying one stream of one executor.

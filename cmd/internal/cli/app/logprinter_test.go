@@ -43,8 +43,8 @@ func TestLogs_ReportsMissingAndTruncatedOutput(t *testing.T) {
 // lostAttempt serves a job whose first executor is lost after a minute and whose second succeeds.
 type lostAttempt struct{ waiter }
 
-func (lostAttempt) WaitApp(_ context.Context, id model.AppID, after uint64) (api.AppView, error) {
-	v := api.AppView{ID: id, StartedAt: "now", ChangeIndex: 1, Job: &api.JobView{}, Executors: []api.ExecutorView{{App: id, Worker: "w1", PID: 1}}}
+func (lostAttempt) WaitJob(_ context.Context, id model.JobID, after uint64) (api.JobView, error) {
+	v := api.JobView{ID: id, StartedAt: "now", ChangeIndex: 1, Batch: &api.BatchView{}, Executors: []api.ExecutorView{{App: id, Worker: "w1", PID: 1}}}
 	if after > 0 {
 		<-time.After(time.Minute)
 		v.Terminal, v.ChangeIndex = true, 2
@@ -87,8 +87,8 @@ type wideService struct {
 	executors, workers int
 }
 
-func (s wideService) WaitApp(_ context.Context, id model.AppID, after uint64) (api.AppView, error) {
-	v := api.AppView{ID: id, StartedAt: "now", ChangeIndex: after + 1, Terminal: after > 0}
+func (s wideService) WaitJob(_ context.Context, id model.JobID, after uint64) (api.JobView, error) {
+	v := api.JobView{ID: id, StartedAt: "now", ChangeIndex: after + 1, Terminal: after > 0}
 	if v.Terminal {
 		<-time.After(time.Minute)
 	}

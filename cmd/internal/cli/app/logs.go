@@ -111,7 +111,7 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 	s = serialized(s)
 	if options.follow {
 		reportStalls := appWorkload().reportStalls
-		if model.IsDriver(model.AppID(target.named.id)) {
+		if model.IsDriver(model.JobID(target.named.id)) {
 			reportStalls = driverWorkload().reportStalls
 		}
 		stop := reportStalls(ctx, c, s, target.named.id)
@@ -213,7 +213,7 @@ func parseLogArgument(text string) (logArgument, error) {
 		return logArgument{text: m[1] + "/" + m[2], job: m[1], chosen: chosen, stream: api.LogStream(m[3])}, nil
 	}
 	id, _, hasSlash := strings.Cut(text, "/")
-	if _, err := model.AppID(id).Number(); err == nil && hasSlash {
+	if _, err := model.JobID(id).Number(); err == nil && hasSlash {
 		return logArgument{}, cmdutil.Usagef(
 			"process %q: want ID/N, ID/N/stdout or ID/N/stderr, where N is a number from 0", text)
 	}
@@ -222,7 +222,7 @@ func parseLogArgument(text string) (logArgument, error) {
 
 // logTarget is a resolved logArgument.
 type logTarget struct {
-	job api.AppView // merged
+	job api.JobView // merged
 	// named is the application or the driver that the argument names, and to which chosen applies.
 	named  progress
 	chosen selection
@@ -264,11 +264,11 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 
 // namedApp returns the application of a job in cluster mode of which text is the ID or a prefix. It returns "" if
 // text stands for the driver, as a name does. This decides whether text/N is an executor or an attempt.
-func namedApp(job api.AppView, text string) (model.AppID, error) {
+func namedApp(job api.JobView, text string) (model.JobID, error) {
 	if text == job.Name || text == job.AppName {
 		return "", nil
 	}
-	var apps []model.AppID
+	var apps []model.JobID
 	for _, id := range job.ClusterDriver.Apps {
 		if string(id) == text {
 			return id, nil
@@ -292,7 +292,7 @@ func printLogs(ctx context.Context, c searchClient, s cmdutil.Streams, o logOpti
 	p, chosen, what := target.named, target.chosen, target.named.id
 	if chosen.only {
 		what = fmt.Sprintf("%s/%d", p.id, chosen.first)
-	} else if n := len(p.executors); n > 0 && model.IsDriver(model.AppID(p.id)) {
+	} else if n := len(p.executors); n > 0 && model.IsDriver(model.JobID(p.id)) {
 		chosen.first = p.executors[n-1].ID
 	}
 	out := &logPrinter{c: c, notices: s.Err, tail: o.tail}

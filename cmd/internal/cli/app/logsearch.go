@@ -41,7 +41,7 @@ const (
 type searchClient interface {
 	logReader
 	waiter
-	App(ctx context.Context, req api.AppRequest) (api.AppView, error)
+	App(ctx context.Context, req api.AppRequest) (api.JobView, error)
 	Staleness(ctx context.Context) (api.Staleness, error)
 	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
 	Settings(ctx context.Context) (model.Settings, error)

@@ -25,7 +25,7 @@ type fakeJob struct {
 	waiter
 	readLogFunc
 	driver   func() api.DriverView // nil unless the job is in cluster mode
-	apps     []api.AppView
+	apps     []api.JobView
 	noMaster bool
 	history  api.HistoryView
 }
@@ -41,21 +41,21 @@ func (j *fakeJob) Settings(context.Context) (model.Settings, error) {
 	return model.Settings{HistoryRetentionMs: (24 * time.Hour).Milliseconds()}, nil
 }
 
-func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.AppView, error) {
+func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.JobView, error) {
 	isName := func() bool { return j.driver != nil && req.ID == j.driver().Name }
 	switch {
 	case strings.Contains(req.ID, "/") && !isName():
-		return api.AppView{}, model.ErrNotFound
+		return api.JobView{}, model.ErrNotFound
 	case j.driver == nil:
 		return j.apps[0], nil
 	case req.Merge:
 		d := j.driver()
-		return api.AppView{ID: d.ID.Owner(), Name: d.Name, Terminal: d.Terminal, ClusterDriver: &d}, nil
+		return api.JobView{ID: d.ID.Owner(), Name: d.Name, Terminal: d.Terminal, ClusterDriver: &d}, nil
 	}
-	return j.apps[slices.IndexFunc(j.apps, func(a api.AppView) bool { return string(a.ID) == req.ID })], nil
+	return j.apps[slices.IndexFunc(j.apps, func(a api.JobView) bool { return string(a.ID) == req.ID })], nil
 }
 
-func (j *fakeJob) WaitApp(ctx context.Context, id model.AppID, _ uint64) (api.AppView, error) {
+func (j *fakeJob) WaitJob(ctx context.Context, id model.JobID, _ uint64) (api.JobView, error) {
 	return j.App(ctx, api.AppRequest{ID: string(id)})
 }
 
@@ -97,13 +97,13 @@ func (j *fakeJob) logs(t *testing.T, text string, f logFlags) (code int, stdout,
 	return code, out.String(), errs.String()
 }
 
-func exited(owner model.AppID, id int) api.ExecutorView {
+func exited(owner model.JobID, id int) api.ExecutorView {
 	return api.ExecutorView{App: owner, ID: model.ExecutorID(id), Worker: "w", PID: 1, Terminal: true, Cause: model.CauseClean}
 }
 
 // endedApp has n executors, and the records of the last kept ones.
-func endedApp(id model.AppID, n, kept int) api.AppView {
-	v := api.AppView{ID: id, SubmittedAt: "now", StartedAt: "now", Terminal: true, EndedExecutors: map[model.Cause]int{model.CauseClean: n}}
+func endedApp(id model.JobID, n, kept int) api.JobView {
+	v := api.JobView{ID: id, SubmittedAt: "now", StartedAt: "now", Terminal: true, EndedExecutors: map[model.Cause]int{model.CauseClean: n}}
 	for i := n - kept; i < n; i++ {
 		v.Executors = append(v.Executors, exited(id, i))
 	}
@@ -129,11 +129,11 @@ func wantTexts(t *testing.T, got string, texts ...string) {
 
 // Only the history's records are left of this job.
 func TestLogs_SelectsProcessesOfAJobInClusterMode(t *testing.T) {
-	job := &fakeJob{readLogFunc: sayHello, apps: []api.AppView{endedApp("app-11", 2, 1), endedApp("app-22", 1, 1)}}
+	job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{endedApp("app-11", 2, 1), endedApp("app-22", 1, 1)}}
 	job.driver = func() api.DriverView {
 		return api.DriverView{
 			ID: "driver-1", Name: "etl/daily", Terminal: true, Evicted: true, Attempt: 2,
-			Attempts: []api.ExecutorView{exited("driver-1", 2)}, Apps: []model.AppID{"app-11", "app-22"},
+			Attempts: []api.ExecutorView{exited("driver-1", 2)}, Apps: []model.JobID{"app-11", "app-22"},
 		}
 	}
 	matches := func(refs ...string) (out string) {
@@ -181,7 +181,7 @@ func TestSearch_OrdersOutputAndLimitsReads(t *testing.T) {
 			return "x\n"
 		}
 		var reading atomic.Int64
-		job := &fakeJob{apps: []api.AppView{endedApp("a", n, 10)}}
+		job := &fakeJob{apps: []api.JobView{endedApp("a", n, 10)}}
 		job.readLogFunc = func(_ context.Context, req api.LogRequest, w sendChunk) error {
 			defer reading.Add(-1)
 			if got := reading.Add(1); got > searchReads {
@@ -208,7 +208,7 @@ func TestSearch_StatesItsBound(t *testing.T) {
 	failed.Cause = model.CauseApp
 	app.Executors = slices.Insert(app.Executors, 0, failed)
 	var offset atomic.Int64
-	job := &fakeJob{apps: []api.AppView{app}, readLogFunc: func(_ context.Context, req api.LogRequest, w sendChunk) error {
+	job := &fakeJob{apps: []api.JobView{app}, readLogFunc: func(_ context.Context, req api.LogRequest, w sendChunk) error {
 		offset.Store(req.Offset)
 		chunk := api.LogChunk{Data: []byte("end\n")}
 		if req.Ref.Executor == 700 && req.Offset < 0 {
@@ -243,7 +243,7 @@ func TestSearch_StatesItsBound(t *testing.T) {
 }
 
 func TestSearch_StopsAtTheTailOfAGrowingLog(t *testing.T) {
-	job := &fakeJob{apps: []api.AppView{endedApp("a", 1, 1)}, readLogFunc: func(_ context.Context, _ api.LogRequest, w sendChunk) error {
+	job := &fakeJob{apps: []api.JobView{endedApp("a", 1, 1)}, readLogFunc: func(_ context.Context, _ api.LogRequest, w sendChunk) error {
 		for offset := int64(0); ; offset += 2 {
 			if err := w(api.LogChunk{Offset: offset, Data: []byte("y\n")}); err != nil {
 				return err
@@ -294,7 +294,7 @@ func TestSearch_ReportsWhatItCannotRead(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var reads atomic.Int64
-			job := &fakeJob{apps: []api.AppView{endedApp("a", n, n)}, noMaster: tc.noMaster}
+			job := &fakeJob{apps: []api.JobView{endedApp("a", n, n)}, noMaster: tc.noMaster}
 			job.readLogFunc = func(ctx context.Context, _ api.LogRequest, w sendChunk) error {
 				reads.Add(1)
 				return tc.read(ctx, w)
@@ -312,10 +312,10 @@ func TestSearch_ReportsWhatItCannotRead(t *testing.T) {
 func TestSearch_FollowIncludesNewApplications(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		job := &fakeJob{readLogFunc: sayHello, apps: []api.AppView{endedApp("app-1", 1, 1), endedApp("app-2", 1, 1)}}
+		job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{endedApp("app-1", 1, 1), endedApp("app-2", 1, 1)}}
 		job.driver = func() api.DriverView {
 			d := api.DriverView{
-				ID: "driver-1", Attempt: 2, Terminal: time.Since(start) > time.Minute, Apps: []model.AppID{"app-1"},
+				ID: "driver-1", Attempt: 2, Terminal: time.Since(start) > time.Minute, Apps: []model.JobID{"app-1"},
 				Attempts: []api.ExecutorView{exited("driver-1", 1), exited("driver-1", 2)},
 			}
 			d.Attempts[1].Terminal = d.Terminal
@@ -350,11 +350,11 @@ func TestSearch_WarnsOfExpiredApplications(t *testing.T) {
 	} {
 		app := endedApp("app-11", 1, 1)
 		app.SubmittedAt, app.User = hoursAgo(tc.app), tc.user
-		job := &fakeJob{readLogFunc: sayHello, apps: []api.AppView{app}, history: api.HistoryView{Full: tc.full, OldestAt: hoursAgo(tc.oldest)}}
+		job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{app}, history: api.HistoryView{Full: tc.full, OldestAt: hoursAgo(tc.oldest)}}
 		job.driver = func() api.DriverView {
 			return api.DriverView{
 				ID: "driver-1", StartedAt: hoursAgo(tc.driver), Attempt: 1,
-				Attempts: []api.ExecutorView{exited("driver-1", 1)}, Apps: []model.AppID{app.ID},
+				Attempts: []api.ExecutorView{exited("driver-1", 1)}, Apps: []model.JobID{app.ID},
 			}
 		}
 		want := cmdutil.ExitFailed

@@ -26,7 +26,7 @@ func printUsed(w io.Writer, used api.UsedView, allocated api.AmountView) {
 }
 
 // executorsTable lists the executors of a job. In cluster mode their numbers are unique only with the application.
-func executorsTable(w io.Writer, job api.AppView) error {
+func executorsTable(w io.Writer, job api.JobView) error {
 	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "USED", "MEMORY", "USED", "SCRATCH",
 		"PID", "EXIT", "SIGNAL", "REASON")
 	for _, e := range job.Executors {
@@ -34,7 +34,7 @@ func executorsTable(w io.Writer, job api.AppView) error {
 		if job.ClusterDriver != nil {
 			id = refOf(e).String()
 		}
-		if job.Job != nil {
+		if job.Batch != nil {
 			index = strconv.Itoa(e.JobIndex)
 		}
 		cores, memory, disk := usedCells(e)

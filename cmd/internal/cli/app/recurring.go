@@ -127,8 +127,8 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 
 func start(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, job model.Submission) (id string, err error) {
 	if job.App != nil {
-		resp, err := c.RegisterApp(ctx, *job.App)
-		return string(resp.App), err
+		resp, err := c.SubmitJob(ctx, *job.App)
+		return string(resp.Job), err
 	}
 	resp, err := c.SubmitDriver(ctx, *job.Driver)
 	printSizing(cmd, resp.Sizing)
@@ -136,7 +136,7 @@ func start(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, job mode
 }
 
 // printReplaced says what the new job id replaces, and returns those jobs.
-func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) []model.AppID {
+func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) []model.JobID {
 	job, err := c.Job(ctx, id)
 	switch {
 	case err != nil: // the job is submitted, and the wait reports a lasting error
@@ -150,7 +150,7 @@ func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id stri
 	return job.Replaces
 }
 
-func joinIDs(ids []model.AppID) string {
+func joinIDs(ids []model.JobID) string {
 	texts := make([]string, len(ids))
 	for i, id := range ids {
 		texts[i] = string(id)
@@ -163,7 +163,7 @@ type ScheduledView struct {
 	api.ScheduleView
 	Updated bool `json:"updated"` // the schedule existed before
 	// ActiveRuns is as in api.SetScheduleResponse.
-	ActiveRuns []model.AppID `json:"active_runs,omitempty"`
+	ActiveRuns []model.JobID `json:"active_runs,omitempty"`
 }
 
 // setSchedule uploads the local files and creates or updates the schedule. Stdout gets its name in place of an ID.

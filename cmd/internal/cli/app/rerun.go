@@ -39,7 +39,7 @@ like "hearth wait", and has its exit codes.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.startStored(cmd, s, func(ctx context.Context, c *cmdutil.Session) (api.RunResponse, error) {
-				resp, err := c.Rerun(ctx, model.AppID(args[0]))
+				resp, err := c.Rerun(ctx, model.JobID(args[0]))
 				if err == nil {
 					printRerun(ctx, c, s.Err, string(resp.ID))
 				}

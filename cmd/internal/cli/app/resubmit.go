@@ -37,11 +37,11 @@ func refuseSecondCopy(ctx context.Context, c *cmdutil.Session, job model.Submiss
 }
 
 // ownJobsNamed returns the user's active jobs with a name. It may add a terminated one.
-func ownJobsNamed(ctx context.Context, c *cmdutil.Session, name string) (jobs []api.AppView, err error) {
+func ownJobsNamed(ctx context.Context, c *cmdutil.Session, name string) (jobs []api.JobView, err error) {
 	job, err := c.App(ctx, api.AppRequest{ID: name, Merge: true, Strong: true})
 	switch {
 	case err == nil && job.Name == name:
-		return []api.AppView{job}, nil
+		return []api.JobView{job}, nil
 	case err == nil, errors.Is(err, model.ErrNotFound):
 		return nil, nil
 	case !errors.Is(err, model.ErrInvalid):

@@ -33,7 +33,7 @@ func outcomes(runs []api.RunView) string {
 	for _, r := range slices.Backward(runs) {
 		switch {
 		case r.Extra:
-		case r.State == model.RunState(model.AppFinished):
+		case r.State == model.RunState(model.JobFinished):
 			strip.WriteByte('.')
 		default:
 			strip.WriteByte(cmp.Or(r.State, "?")[0])
@@ -111,6 +111,6 @@ func formatDueTimes(r api.RunView) string {
 }
 
 // scheduleArguments returns the arguments of `hearth schedule` that select the schedule of a job, for any caller.
-func scheduleArguments(job api.AppView) string {
+func scheduleArguments(job api.JobView) string {
 	return safetext.ShellWord(job.Name, "NAME") + " --user " + safetext.ShellWord(job.User, "USER")
 }

@@ -137,7 +137,7 @@ func TestSparkSubmit_SelectsMasters(t *testing.T) {
 	}
 }
 
-func TestSparkSubmit_WaitAppCompletion(t *testing.T) {
+func TestSparkSubmit_WaitJobCompletion(t *testing.T) {
 	for flags, want := range map[string]bool{"": true, "--detach": false, "--wait=false": false} {
 		if f, _, _ := parseSpark(t, "-c spark.standalone.submit.waitAppCompletion=true "+flags+" file:/app.py"); f.wait != want {
 			t.Errorf("%q: wait is %t, want %t", flags, f.wait, want)

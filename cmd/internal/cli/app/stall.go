@@ -68,7 +68,7 @@ func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
 		return ""
 	}
 	running := slices.ContainsFunc(p.executors, isActive)
-	if running && !model.IsDriver(model.AppID(id)) {
+	if running && !model.IsDriver(model.JobID(id)) {
 		return ""
 	}
 	why, err := c.Why(ctx, id)

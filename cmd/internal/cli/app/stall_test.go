@@ -27,8 +27,8 @@ func (stalledCluster) Status(context.Context) (api.ClusterView, error) {
 	return api.ClusterView{Masters: []api.MasterView{{Voter: true, Healthy: true}, {Voter: true}, {Voter: true}}}, nil
 }
 
-func (c stalledCluster) WaitApp(context.Context, model.AppID, uint64) (api.AppView, error) {
-	return api.AppView{StartedAt: "2026-11-30T12:00:00.000Z", Executors: []api.ExecutorView{{Terminal: !c.running}}}, nil
+func (c stalledCluster) WaitJob(context.Context, model.JobID, uint64) (api.JobView, error) {
+	return api.JobView{StartedAt: "2026-11-30T12:00:00.000Z", Executors: []api.ExecutorView{{Terminal: !c.running}}}, nil
 }
 
 func (stalledCluster) Why(context.Context, string) (api.Why, error) {

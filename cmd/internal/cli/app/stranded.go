@@ -35,7 +35,7 @@ func warnOfStrandedOutput(ctx context.Context, c waiter, out io.Writer, p progre
 		}
 		reasons = why.Reasons
 		ending := slices.ContainsFunc(reasons, func(r api.WhyReason) bool { return r.Code == api.WhyEnding })
-		current := model.AppState(why.State).Terminal() // a standby may lag
+		current := model.JobState(why.State).Terminal() // a standby may lag
 		complete = current && !ending
 		if complete || retry.Sleep(ctx, executorExitPoll) != nil {
 			break

@@ -89,8 +89,8 @@ func (l *submissionLines) addResources(v api.SubmissionView) {
 	l.addIf(v.Executors > 0, "executors", v.Executors)
 	l.addIf(v.MinExecutors > 0, "min-executors", v.MinExecutors)
 	l.addIf(v.CoresMax > 0, "max-cores", v.CoresMax)
-	l.addIf(v.Kind == model.KindJob, "completions", v.Completions)
-	l.addIf(v.Kind == model.KindJob, "retries", v.Retries)
+	l.addIf(v.Kind == model.KindBatch, "completions", v.Completions)
+	l.addIf(v.Kind == model.KindBatch, "retries", v.Retries)
 	l.add("require", assignments(v.Require)...)
 	l.add("prefer", assignments(v.Prefer)...)
 }

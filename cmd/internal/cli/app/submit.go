@@ -136,7 +136,7 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 }
 
 // spec builds the application spec. The error lists all invalid flags.
-func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string) (model.AppSpec, error) {
+func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string) (model.JobSpec, error) {
 	var ps problems
 	w := f.read(s, argv, &ps)
 	fs := cmd.Flags()
@@ -162,7 +162,7 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 	var place model.Placing
 	var resources map[string]int
 	ps.add(f.placing.Apply(&place, &resources))
-	spec := model.AppSpec{
+	spec := model.JobSpec{
 		Name: w.name, User: client.UserName(), Kind: model.KindService,
 		CoresMax: f.maxCores, Executors: f.target(cmd),
 		Profile:     model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
@@ -178,13 +178,13 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 		ps.add(fmt.Errorf("--min-executors %d: must not exceed --executors (%d)", spec.MinExecutors, spec.Executors))
 	}
 	if err := ps.usageError(spec.Validate); err != nil {
-		return model.AppSpec{}, err
+		return model.JobSpec{}, err
 	}
 	return spec, nil
 }
 
 // applyJob makes spec a job, unless --service is set.
-func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
+func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.JobSpec) error {
 	if f.service {
 		if fs.Changed("completions") || fs.Changed("retries") {
 			return errors.New("--completions and --retries apply to jobs; remove them or --service")
@@ -194,7 +194,7 @@ func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
 		}
 		return nil
 	}
-	spec.Kind = model.KindJob
+	spec.Kind = model.KindBatch
 	spec.Completions = cmp.Or(f.completions, f.executors, 1)
 	spec.Retries = f.retries
 	if !fs.Changed("retries") && spec.Completions > 1 {

@@ -16,7 +16,7 @@ import (
 )
 
 // specOf returns the spec that submit builds from args.
-func specOf(t *testing.T, env []string, args ...string) (model.AppSpec, error) {
+func specOf(t *testing.T, env []string, args ...string) (model.JobSpec, error) {
 	t.Helper()
 	var f submitFlags
 	cmd := &cobra.Command{Use: "submit"}
@@ -40,8 +40,8 @@ func TestSubmit_Spec(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := model.AppSpec{
-		Name: "n", User: client.UserName(), Kind: model.KindJob, CoresMax: 8, Executors: got.Executors,
+	want := model.JobSpec{
+		Name: "n", User: client.UserName(), Kind: model.KindBatch, CoresMax: 8, Executors: got.Executors,
 		Profile:     model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Completions: 5, Retries: 2,
 		ProcessSpec: model.ProcessSpec{
@@ -90,12 +90,12 @@ func TestSubmit_Defaults(t *testing.T) {
 		Dir                  string
 	}
 	for args, want := range map[string]defaults{
-		"":                            {model.KindJob, 1, 0, here},
-		"--executors 4":               {model.KindJob, 4, 3, here},
-		"--completions 4 --retries 0": {model.KindJob, 4, 0, here},
+		"":                            {model.KindBatch, 1, 0, here},
+		"--executors 4":               {model.KindBatch, 4, 3, here},
+		"--completions 4 --retries 0": {model.KindBatch, 4, 0, here},
 		"--service --chdir /srv":      {model.KindService, 0, 0, "/srv"},
-		"--chdir sub":                 {model.KindJob, 1, 0, filepath.Join(here, "sub")},
-		"--private-dir":               {model.KindJob, 1, 0, ""},
+		"--chdir sub":                 {model.KindBatch, 1, 0, filepath.Join(here, "sub")},
+		"--private-dir":               {model.KindBatch, 1, 0, ""},
 	} {
 		spec, err := specOf(t, nil, append(strings.Fields(args), "--", "true")...)
 		if got := (defaults{spec.Kind, spec.Completions, spec.Retries, spec.Command.Dir}); err != nil || got != want {

@@ -47,7 +47,7 @@ func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra
 		defer func() { _ = c.Close() }()
 		ctx, cancel := flags.WaitContext(cmd)
 		defer cancel()
-		var job api.AppView
+		var job api.JobView
 		if onlyDrivers {
 			job, err = jobWithDriver(ctx, c, args[0], "hearth wait")
 		} else {
@@ -94,7 +94,7 @@ func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra
 	return cmd
 }
 
-func kindOf(job api.AppView) string {
+func kindOf(job api.JobView) string {
 	if job.ClusterDriver != nil {
 		return driverWorkload().kind
 	}
@@ -103,7 +103,7 @@ func kindOf(job api.AppView) string {
 
 // awaitJob blocks until an active job has terminated, and returns its last view. In cluster mode it waits for the
 // driver, because an application ends with each attempt. The streams must be serialized.
-func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job api.AppView) (api.AppView, error) {
+func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job api.JobView) (api.JobView, error) {
 	id, untilTerminal := string(job.ID), &workFlags{wait: true}
 	if job.ClusterDriver == nil {
 		stop := appWorkload().reportStalls(ctx, c, s, id)
@@ -156,14 +156,14 @@ func driverExit(w io.Writer, v api.DriverView) error {
 }
 
 // appExit reports an unsuccessful application on w and returns its exit code as an error.
-func appExit(w io.Writer, v api.AppView) error {
-	if v.State != model.AppFinished {
+func appExit(w io.Writer, v api.JobView) error {
+	if v.State != model.JobFinished {
 		_, _ = fmt.Fprintf(w, "hearth: application %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
 	}
 	switch {
-	case v.State == model.AppKilled: // regardless of the driver's exit code
+	case v.State == model.JobKilled: // regardless of the driver's exit code
 		return cmdutil.Exit(cmdutil.ExitKilled)
-	case v.State != model.AppFinished && v.ExitCode <= 0: // the driver reported no exit code
+	case v.State != model.JobFinished && v.ExitCode <= 0: // the driver reported no exit code
 		return cmdutil.Exit(cmdutil.ExitFault)
 	}
 	return cmdutil.Exit(v.ExitCode)

@@ -24,8 +24,8 @@ type fakeWaiter struct {
 	err    error
 }
 
-func (p *fakeWaiter) WaitApp(ctx context.Context, app model.AppID, after uint64) (api.AppView, error) {
-	v := api.AppView{ID: app, State: model.AppWaiting, ChangeIndex: after + 1}
+func (p *fakeWaiter) WaitJob(ctx context.Context, app model.JobID, after uint64) (api.JobView, error) {
+	v := api.JobView{ID: app, State: model.JobWaiting, ChangeIndex: after + 1}
 	wait := time.Hour
 	if p.placed > 0 {
 		wait = max(0, p.placed-time.Since(p.began))
@@ -38,11 +38,11 @@ func (p *fakeWaiter) WaitApp(ctx context.Context, app model.AppID, after uint64)
 	}
 	select {
 	case <-ctx.Done():
-		return api.AppView{}, ctx.Err()
+		return api.JobView{}, ctx.Err()
 	case <-time.After(wait):
 	}
 	if p.placed > 0 && time.Since(p.began) >= p.placed {
-		v.State, v.StartedAt = model.AppRunning, "2026-11-30T12:00:00.000Z"
+		v.State, v.StartedAt = model.JobRunning, "2026-11-30T12:00:00.000Z"
 	}
 	return v, nil
 }
@@ -121,15 +121,15 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 func TestAppExit_Codes(t *testing.T) {
 	for _, tc := range []struct {
 		name string
-		view api.AppView
+		view api.JobView
 		want int
 	}{
-		{"all succeeded", api.AppView{State: model.AppFinished}, 0},
-		{"executor failed", api.AppView{State: model.AppFailed, ExitCode: 7}, 7},
-		{"executor killed by signal", api.AppView{State: model.AppFailed, ExitCode: 137}, 137},
-		{"cluster fault", api.AppView{State: model.AppFailed}, 255},
-		{"client mode", api.AppView{State: model.AppUnknown, ExitCode: model.ExitUnknown}, 255},
-		{"killed by user", api.AppView{State: model.AppKilled, ExitCode: 143}, 130},
+		{"all succeeded", api.JobView{State: model.JobFinished}, 0},
+		{"executor failed", api.JobView{State: model.JobFailed, ExitCode: 7}, 7},
+		{"executor killed by signal", api.JobView{State: model.JobFailed, ExitCode: 137}, 137},
+		{"cluster fault", api.JobView{State: model.JobFailed}, 255},
+		{"client mode", api.JobView{State: model.JobUnknown, ExitCode: model.ExitUnknown}, 255},
+		{"killed by user", api.JobView{State: model.JobKilled, ExitCode: 143}, 130},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var errs bytes.Buffer
@@ -140,7 +140,7 @@ func TestAppExit_Codes(t *testing.T) {
 			if got != tc.want {
 				t.Errorf("got exit code %d, want %d", got, tc.want)
 			}
-			if printed := errs.Len() > 0; printed != (tc.view.State != model.AppFinished) {
+			if printed := errs.Len() > 0; printed != (tc.view.State != model.JobFinished) {
 				t.Errorf("stderr is %q", errs.String())
 			}
 		})

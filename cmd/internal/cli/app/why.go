@@ -87,7 +87,7 @@ For the name of a schedule, it explains the latest run, and adds:
 // explain resolves the argument of `hearth why`. For the name of a schedule, it also explains the next run.
 func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, error) {
 	id, _, _ := cutProcess(text)
-	if _, err := model.AppID(id).Number(); err == nil {
+	if _, err := model.JobID(id).Number(); err == nil {
 		return c.Why(ctx, id)
 	}
 	job, _, err := findJobOrParent(ctx, c, text, id)
@@ -113,7 +113,7 @@ func whyTable(w io.Writer, v api.Why) error {
 		_, err := fmt.Fprintln(w, whyText(v))
 		return err
 	}
-	if model.AppState(v.State).Terminal() {
+	if model.JobState(v.State).Terminal() {
 		_, err := fmt.Fprintln(w, v.Text)
 		for _, r := range v.Reasons {
 			_, _ = fmt.Fprintf(w, "\n%s  %s\n", r.Code, r.Text)
@@ -135,7 +135,7 @@ func whyTable(w io.Writer, v api.Why) error {
 // whyState formats the state with the executor count and the time spent waiting.
 func whyState(v api.Why) string {
 	out := v.State
-	if v.Kind == api.WhyApp && v.Wanted != model.TargetUnlimited && !model.AppState(v.State).Terminal() {
+	if v.Kind == api.WhyApp && v.Wanted != model.TargetUnlimited && !model.JobState(v.State).Terminal() {
 		if v.Wanted == 0 || v.Live > v.Wanted {
 			out += "  " + count(v.Live, "executor")
 		} else {

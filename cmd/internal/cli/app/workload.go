@@ -25,7 +25,7 @@ const (
 
 // waiter is the part of client.Client needed to watch a workload.
 type waiter interface {
-	WaitApp(ctx context.Context, app model.AppID, after uint64) (api.AppView, error)
+	WaitJob(ctx context.Context, app model.JobID, after uint64) (api.JobView, error)
 	WaitDriver(ctx context.Context, id model.DriverID, after uint64) (api.DriverView, error)
 	Why(ctx context.Context, id string) (api.Why, error)
 }
@@ -54,24 +54,24 @@ type progress struct {
 	spark     bool // it is a Spark driver that nobody has killed
 }
 
-func appWorkload() workload[api.AppView] {
-	return workload[api.AppView]{
+func appWorkload() workload[api.JobView] {
+	return workload[api.JobView]{
 		kind: "application", unplaced: "WAITING", exit: appExit,
-		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.AppView, error) {
-			return c.WaitApp(ctx, model.AppID(id), after)
+		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.JobView, error) {
+			return c.WaitJob(ctx, model.JobID(id), after)
 		},
-		progress: func(v api.AppView) progress {
+		progress: func(v api.JobView) progress {
 			return progress{
 				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal,
-				executors: v.Executors, evicted: evicted(v), job: v.Job != nil, serial: v.Target == 1,
-				gang: v.Job != nil && v.Job.Gang,
+				executors: v.Executors, evicted: evicted(v), job: v.Batch != nil, serial: v.Target == 1,
+				gang: v.Batch != nil && v.Batch.Gang,
 			}
 		},
 	}
 }
 
 // evicted counts the terminated executors whose records the masters no longer keep.
-func evicted(v api.AppView) int {
+func evicted(v api.JobView) int {
 	n := 0
 	for _, count := range v.EndedExecutors {
 		n += count
@@ -182,7 +182,7 @@ func (f *workFlags) startAndWait(
 	if err != nil {
 		return faultCode(wait, err)
 	}
-	if model.IsDriver(model.AppID(id)) {
+	if model.IsDriver(model.JobID(id)) {
 		return driverWorkload().attend(ctx, cmd, c, serialized(s), f, id)
 	}
 	return appWorkload().attend(ctx, cmd, c, serialized(s), f, id)

@@ -95,5 +95,5 @@ func namesUnknownWork(err error) bool {
 	if !errors.As(err, &rejected) {
 		return false
 	}
-	return rejected.Reason == model.RejectUnknownApp || rejected.Reason == model.RejectUnknownDriver
+	return rejected.Reason == model.RejectUnknownJob || rejected.Reason == model.RejectUnknownDriver
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // IsLongRunning reports whether job, a merged view, is an active service or supervised driver that is not being killed.
-func IsLongRunning(job api.AppView) bool {
+func IsLongRunning(job api.JobView) bool {
 	if d := job.ClusterDriver; d != nil {
 		return d.Supervise && !d.Terminal && d.State != model.DriverKilling
 	}

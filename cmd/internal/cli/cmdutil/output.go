@@ -162,8 +162,8 @@ func OrDash(s string) string {
 }
 
 // AppsTable prints one row for each job.
-func AppsTable(w io.Writer, jobs []api.AppView) error {
-	scheduled := slices.ContainsFunc(jobs, func(j api.AppView) bool { return j.ScheduledTime != "" })
+func AppsTable(w io.Writer, jobs []api.JobView) error {
+	scheduled := slices.ContainsFunc(jobs, func(j api.JobView) bool { return j.ScheduledTime != "" })
 	t := NewJobTable(w, scheduled, "JOB", "NAME", "USER", "STATE", "KIND", "CORES", "USED", "MEMORY", "USED",
 		"RUNNING", "LIVE", "SUBMITTED", "DUE", "REASON")
 	for _, j := range jobs {

@@ -72,10 +72,10 @@ func (c *Session) WorkOf(ctx context.Context, user string) (list []Work, err err
 func (c *Session) KillWork(ctx context.Context, w Work, reason string) (err error) {
 	switch {
 	case w.Stopping:
-	case model.IsDriver(model.AppID(w.ID)):
+	case model.IsDriver(model.JobID(w.ID)):
 		err = c.KillDriver(ctx, model.DriverID(w.ID), reason)
 	default:
-		err = c.KillApp(ctx, model.AppID(w.ID), reason)
+		err = c.KillJob(ctx, model.JobID(w.ID), reason)
 	}
 	if errors.Is(err, model.ErrEnded) {
 		return nil

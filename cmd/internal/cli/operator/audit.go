@@ -83,7 +83,7 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	req := api.AuditRequest{SinceMs: since, Principal: f.principal, App: model.AppID(f.app), Limit: f.lines}
+	req := api.AuditRequest{SinceMs: since, Principal: f.principal, App: model.JobID(f.app), Limit: f.lines}
 	resp, err := f.newest(cmd, c, req)
 	if err != nil {
 		return err

@@ -83,11 +83,11 @@ schedules whose last run failed or was skipped, and these alarms:
 // detailsFrom ignores errors. A job may have ended since it was listed, and status must work on a failing cluster.
 func detailsFrom(ctx context.Context, c *cmdutil.Session) attention.Details {
 	return attention.Details{
-		Why: func(id model.AppID) api.Why {
+		Why: func(id model.JobID) api.Why {
 			why, _ := c.Why(ctx, string(id))
 			return why
 		},
-		Job: func(id model.AppID) api.AppView {
+		Job: func(id model.JobID) api.JobView {
 			job, _ := c.App(ctx, api.AppRequest{ID: string(id), Merge: true})
 			return job
 		},
