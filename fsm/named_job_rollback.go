@@ -6,7 +6,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file adapts named jobs to a restore or a quorum recovery; see rollback.go.
+// This file adapts named jobs to a restore or a quorum recovery; see snapshot_rollback.go.
 
 // rollBackSchedules keeps the due times that have run since old from running again, and undoes no pause. now is the
 // state that old replaces, or nil in a quorum recovery. If now does not tell what has run, the leader records the due

@@ -52,7 +52,7 @@ type state struct {
 	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
 	allocated    index[model.Amount]         // by model.Scope; kept while countsAllocated
-	holds        index[model.Amount]         // by worker id, 0, owner; see holds.go
+	holds        index[model.Amount]         // by worker id, 0, owner; see preempt_holds.go
 	victims      index[model.Amount]         // by worker id
 	gangPorts    index[struct{}]             // (port, number) of the gang jobs that have executors
 	byReq        index[uint64]               // requestKey -> app number, after the cached result is evicted
@@ -68,25 +68,25 @@ type state struct {
 	waiting      index[struct{}]             // the queue, by number
 	endedDrivers index[uint64]               // (ended tick, number) -> number
 	byDriver     index[uint64]               // (driver, application) -> active application
-	driverApps   index[model.JobID]          // see driver_apps.go
+	driverApps   index[model.JobID]          // see job_children.go
 	idleDrivers  index[uint64]               // subset of endedDrivers whose processes have all exited
 	lingering    index[uint64]               // (driver, application) -> terminal application that is Unfinished
-	unfinished   index[model.JobID]          // see unfinished.go
+	unfinished   index[model.JobID]          // see job_unfinished.go
 	seq          uint64                      // last sequence number of a request or audit line
 	submissions  index[*model.HistoryRecord] // the history records that hold a submission, by digest
 	// Audit indexes.
 	auditByQuota  index[uint64] // (auditQuotaKey, sequence number) -> sequence number
 	auditCounts   index[int]    // by auditQuotaKey
 	auditExpiring index[int64]  // sequence number -> wall clock, for the lines that expire
-	// See indexes.go.
+	// See store_deadlines.go.
 	deadlines index[struct{}]
-	backlogs  index[int] // by user; see admission.go
+	backlogs  index[int] // by user; see job_admission.go
 	sums      sums
 	// See named_job_index.go.
 	namedJobIndex index[model.JobKey]
 	outlines      index[model.Submission] // of the schedules, by namedJobKey
 
-	stores // see charges.go
+	stores // see store_charges.go
 }
 
 func newState() *state {

@@ -7,7 +7,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file maintains NamedJob.Runs, and reports the runs that fail, succeed or are skipped to events.go.
+// This file maintains NamedJob.Runs, and reports the runs that fail, succeed or are skipped to named_job_events.go.
 
 // run is what a named job needs to know of an application or a driver.
 type run struct {

@@ -10,7 +10,7 @@ import (
 
 // This file implements gang jobs. An attempt places all indexes atomically. The first member that
 // fails, is lost or is killed aborts it, and the others are killed. No index waits until all have
-// exited, so model.Wanted keeps attempts from overlapping. The retry rules of job.go then apply once,
+// exited, so model.Wanted keeps attempts from overlapping. The retry rules of job_batch.go then apply once,
 // to the culprit, and all indexes share the result. Every *model.Job here must be writable.
 
 // startGang records the addresses of an attempt whose last member has just been placed.
