@@ -41,7 +41,7 @@ type JobSpecView struct {
 	MinExecutors int               `json:"min_executors"`
 	Prefer       map[string]string `json:"prefer,omitempty"` // not in a list
 	// Driver is the owning cluster-mode driver, if any.
-	Driver model.DriverID `json:"driver"`
+	Driver model.JobID `json:"driver"`
 	// DriverAddr is the host:port of the driver, if there is one.
 	DriverAddr string `json:"driver_addr"`
 	// UIURL is where to open a Spark driver's web UI, if it has one. With TLS or required tokens, that is

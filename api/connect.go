@@ -1,6 +1,9 @@
 package api
 
-import "github.com/hearthd/hearth/model"
+import (
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
+)
 
 // StartConnectServerRequest starts the caller's Spark Connect server. The zero value keeps a server that
 // is already there.
@@ -27,8 +30,8 @@ type ConnectServerView struct {
 	User string `json:"user"`
 	Own  bool   `json:"own"` // it is the caller's
 	// Driver and the fields up to Properties describe the server's driver. They are empty without one.
-	Driver      model.DriverID    `json:"driver"`
-	State       model.DriverState `json:"state"`
+	Driver      model.JobID       `json:"driver"`
+	State       driverstate.State `json:"state"`
 	Queue       string            `json:"queue"`
 	SubmittedAt string            `json:"submitted_at"`
 	// Properties are the user's saved ones, as sorted and redacted NAME=VALUE, or Hidden.

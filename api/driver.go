@@ -5,17 +5,18 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // DriverView is one driver in cluster mode; Attempts is filled by `hearth driver
 // status ID` only.
 type DriverView struct {
 	Version    int               `json:"version"`
-	ID         model.DriverID    `json:"id"`
+	ID         model.JobID       `json:"id"`
 	Name       string            `json:"name"`
 	User       string            `json:"user"`
 	Queue      string            `json:"queue"`
-	State      model.DriverState `json:"state"`
+	State      driverstate.State `json:"state"`
 	Active     bool              `json:"active"`
 	Terminal   bool              `json:"terminal"`
 	Reason     string            `json:"reason"`
@@ -51,6 +52,23 @@ type DriverView struct {
 	HistoryURL string `json:"history_url"`
 	// Used is that of the running attempt, without the executors.
 	Used UsedView `json:"used"`
+}
+
+// JobState returns the state of the driver's job. It is JobUnknown for a state that a later release has added.
+func (v DriverView) JobState() model.JobState {
+	switch v.State {
+	case driverstate.Submitted, driverstate.Relaunching:
+		return model.JobWaiting
+	case driverstate.Running, driverstate.Killing:
+		return model.JobRunning
+	case driverstate.Finished:
+		return model.JobFinished
+	case driverstate.Killed:
+		return model.JobKilled
+	case driverstate.Failed, driverstate.Error:
+		return model.JobFailed
+	}
+	return model.JobUnknown
 }
 
 // Counts holds numbers of named resources, such as GPUs.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // HistoryRequest filters the history. Zero fields match everything.
@@ -27,18 +28,27 @@ func (r HistoryRequest) Validate() error {
 		final := slices.DeleteFunc(model.JobStates(), func(s model.JobState) bool { return !s.Terminal() })
 		return fmt.Errorf("%w: state %.64q: must be one of %v", model.ErrInvalid, r.State, final)
 	}
-	if r.State != "" && !model.JobState(r.State).Terminal() && !model.DriverState(r.State).Terminal() {
-		final := slices.DeleteFunc(model.DriverStates(), func(s model.DriverState) bool { return !s.Terminal() })
+	if r.State != "" && !model.JobState(r.State).Terminal() && !driverstate.State(r.State).Terminal() {
+		final := slices.DeleteFunc(driverstate.All(), func(s driverstate.State) bool { return !s.Terminal() })
 		return fmt.Errorf("%w: state %.64q: must be one of %v",
-			model.ErrInvalid, r.State, append(final, model.DriverState(model.JobUnknown)))
+			model.ErrInvalid, r.State, append(final, driverstate.State(model.JobUnknown)))
 	}
 	return nil
+}
+
+// StateOf returns the state that the response shows for rec. Without Merge, a driver has Standalone's state, which
+// tells ERROR from FAILED.
+func (r HistoryRequest) StateOf(rec *model.HistoryRecord) string {
+	if rec.Errored && !r.Merge {
+		return string(driverstate.Error)
+	}
+	return string(rec.Outcome())
 }
 
 // Matches reports whether rec passes the filters.
 func (r HistoryRequest) Matches(rec *model.HistoryRecord) bool {
 	passes := func(filter, value string) bool { return filter == "" || filter == value }
-	sameFields := passes(r.User, rec.User) && passes(r.Queue, rec.Queue) && passes(r.State, rec.Outcome())
+	sameFields := passes(r.User, rec.User) && passes(r.Queue, rec.Queue) && passes(r.State, r.StateOf(rec))
 	return sameFields && strings.Contains(rec.Name, r.Name) && rec.EndedWall >= r.SinceMs
 }
 
@@ -57,7 +67,7 @@ type HistoryView struct {
 	OldestAt string `json:"oldest_at"`
 }
 
-// HistoryRecordView is one terminated application or driver.
+// HistoryRecordView is one terminated job.
 type HistoryRecordView struct {
 	ID          string        `json:"id"`
 	Name        string        `json:"name"`
@@ -76,7 +86,7 @@ type HistoryRecordView struct {
 	Kind        model.Kind    `json:"kind"`
 	HistoryURL  string        `json:"history_url"` // as in JobView and DriverView
 	// Driver is the cluster-mode driver that submitted an application, if any.
-	Driver model.DriverID `json:"driver,omitempty"`
+	Driver model.JobID `json:"driver,omitempty"`
 	// Apps lists the applications that HistoryRequest.Merge has added to a driver, the latest first. It has at
 	// most MaxListedApps, but the totals count all.
 	Apps []model.JobID `json:"apps,omitempty"`

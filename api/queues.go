@@ -49,7 +49,7 @@ type LoadView struct {
 	// WantsAll instead. It names at most model.MaxResourceNames resources, plus those that workers offer.
 	Waiting  AmountView `json:"waiting"`
 	WantsAll bool       `json:"wants_all"`
-	// RunningWorkloads and WaitingWorkloads count the workloads that have a process, or wait for a first one.
+	// RunningWorkloads and WaitingWorkloads count the jobs that have a process, or wait for a first one.
 	RunningWorkloads int `json:"running_workloads"`
 	WaitingWorkloads int `json:"waiting_workloads"`
 }

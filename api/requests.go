@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Request and response types of the client API. Package rpc/convert maps them to protobuf.
@@ -133,8 +134,8 @@ type WaitJobRequest struct {
 
 // SubmitDriverResponse identifies a newly submitted cluster-mode driver.
 type SubmitDriverResponse struct {
-	Driver     model.DriverID
-	Key        model.Secret // see Driver.Key
+	Driver     model.JobID
+	Key        model.Secret // see model.Job.Key
 	Sizing     string       // what the leader has chosen for the executors of a Spark driver; may be empty
 	Index      uint64
 	LeaderAddr string
@@ -144,7 +145,7 @@ type SubmitDriverResponse struct {
 type DriversRequest struct {
 	Ended bool              // include terminated drivers
 	User  string            // only this user's, unless it is empty
-	State model.DriverState // only those in this state, unless it is empty
+	State driverstate.State // only those in this state, unless it is empty
 	Page
 }
 
@@ -163,7 +164,7 @@ type DriverRequest struct {
 
 // WaitDriverRequest is a blocking query for one driver.
 type WaitDriverRequest struct {
-	ID    model.DriverID
+	ID    model.JobID
 	After uint64 // last ChangeIndex the caller has seen
 }
 

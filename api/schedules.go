@@ -11,7 +11,7 @@ import (
 
 // SetScheduleRequest creates the caller's schedule with the submission's name, or updates it.
 type SetScheduleRequest struct {
-	Submission model.Submission
+	Submission model.JobSpec
 	Cron       string // five fields, or a descriptor such as @daily
 	TimeZone   string // an IANA name; empty means UTC
 }
@@ -119,7 +119,7 @@ type ScheduleView struct {
 	Runs     []RunView `json:"runs"` // the latest first
 }
 
-// Ownership returns the schedule's owner.
+// Ownership is OwnershipOf for the schedule.
 func (v ScheduleView) Ownership() Ownership { return Ownership{User: v.User, Queue: v.Queue} }
 
 // RunView is one model.Run.
@@ -142,7 +142,7 @@ type RunView struct {
 
 // RunResponse identifies the job that a rerun, or a run of a schedule, has started.
 type RunResponse struct {
-	ID     model.JobID `json:"id"` // or a DriverID
+	ID     model.JobID `json:"id"`
 	Index  uint64      `json:"-"`
 	Sizing string      `json:"-"` // as in SubmitDriverResponse
 }

@@ -57,29 +57,25 @@ type SubmittedFile struct {
 }
 
 // SubmissionViewOf describes a valid submission. The result may share maps with s.
-func SubmissionViewOf(s model.Submission) SubmissionView {
-	p := s.Process()
+func SubmissionViewOf(s model.JobSpec) SubmissionView {
 	v := SubmissionView{
-		Version: ViewVersion, Kind: s.Kind(), Name: s.Name(), Queue: s.QueueName(), ProcessView: ProcessViewOf(p),
-		Command: model.Redact(p.Command.Argv), Env: model.Redact(p.Command.Env), Dir: p.Command.Dir,
-		Files: submittedFiles(p), Secrets: nonNil(p.Secrets), SparkProperties: redactedProperties(p.SparkProperties),
-		PythonLock: s.PythonLock, EnforceMemory: p.EnforceMemory,
-		Resources: map[string]int{}, Prefer: map[string]string{},
+		Version: ViewVersion, Kind: s.Kind, Name: s.Name, User: s.User, Queue: s.QueueName(),
+		ProcessView: ProcessViewOf(&s.ProcessSpec),
+
+		Command: model.Redact(s.Command.Argv), Env: model.Redact(s.Command.Env), Dir: s.Command.Dir,
+		Files: submittedFiles(&s.ProcessSpec), Secrets: nonNil(s.Secrets),
+		SparkProperties: redactedProperties(s.SparkProperties), PythonLock: s.PythonLock,
+
+		Cores: s.Profile.Cores, MemoryMiB: s.Profile.HeapMiB(), Resources: map[string]int{},
+		EnforceMemory: s.EnforceMemory, Spark: s.SparkSubmit, Supervise: s.Supervise,
+
+		Executors: s.Executors, Completions: s.Completions, Retries: s.Retries,
+		MinExecutors: s.MinExecutors, CoresMax: s.CoresMax, Prefer: nonNil(s.Prefer),
 	}
-	if p.Python != nil {
-		v.Requirements, v.PythonVersion = p.Python.Requirements, p.Python.Version
+	if s.Python != nil {
+		v.Requirements, v.PythonVersion = s.Python.Requirements, s.Python.Version
 	}
-	var profile model.Profile
-	if d := s.Driver; d != nil {
-		profile, v.User, v.Spark, v.Supervise = d.Profile(), d.User, d.Spark, d.Supervise
-	} else {
-		a := s.App
-		profile, v.User, v.Prefer = a.Profile, a.User, nonNil(a.Prefer)
-		v.Executors, v.Completions, v.Retries = a.Executors, a.Completions, a.Retries
-		v.MinExecutors, v.CoresMax = a.MinExecutors, a.CoresMax
-	}
-	v.Cores, v.MemoryMiB = profile.Cores, profile.HeapMiB()
-	maps.Copy(v.Resources, profile.Resources)
+	maps.Copy(v.Resources, s.Profile.Resources)
 	return v
 }
 

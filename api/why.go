@@ -2,7 +2,7 @@ package api
 
 import "github.com/hearthd/hearth/model"
 
-// Why explains why an application or driver is waiting or has failed, most important reason first. It is
+// Why explains why a job is waiting or has failed, most important reason first. It is
 // computed on demand from the responding master's state and never stored.
 type Why struct {
 	Version   int       `json:"version"`
@@ -64,7 +64,7 @@ type WhyReason struct {
 	LeftMs int64 `json:"left_ms"`
 }
 
-// WhyHolder is an application or driver that blocks another one.
+// WhyHolder is a job that blocks another one.
 type WhyHolder struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
@@ -107,7 +107,7 @@ const (
 	WhyBusy WhyCode = "BUSY"
 	// WhyLeftOver means the free cores are too fragmented for one executor.
 	WhyLeftOver WhyCode = "LEFT_OVER"
-	// WhyAhead means other applications or drivers are ahead in the queue.
+	// WhyAhead means other jobs are ahead in the queue.
 	WhyAhead WhyCode = "AHEAD"
 	// WhyGang means there is not enough capacity for the whole gang.
 	WhyGang WhyCode = "GANG"
@@ -147,7 +147,7 @@ const (
 	WhyNext WhyCode = "NEXT"
 	// WhyFirstFailure names the process that failed first, and its host.
 	WhyFirstFailure WhyCode = "FIRST_FAILURE"
-	// WhyCrashing names the latest failure of a supervised driver that runs again; see model.Driver.Crashing.
+	// WhyCrashing names the latest failure of a supervised driver that runs again; see model.Job.Crashing.
 	WhyCrashing WhyCode = "CRASHING"
 	// WhyTaskFailed names a Spark executor in which a task failed, and its host.
 	WhyTaskFailed WhyCode = "TASK_FAILED"

@@ -36,7 +36,7 @@ type Config struct {
 	Gateway bool
 	// Driver and Attempt identify the cluster-mode driver that this process belongs to, if any (see
 	// DriverFromEnv). Applications it registers terminate with that attempt.
-	Driver  model.DriverID
+	Driver  model.JobID
 	Attempt int
 }
 

@@ -12,16 +12,16 @@ import (
 
 // DriverFromEnv returns the cluster-mode driver attempt identified by the environment variables
 // that a worker sets. id is empty if there is none.
-func DriverFromEnv(env []string) (id model.DriverID, attempt int) {
+func DriverFromEnv(env []string) (id model.JobID, attempt int) {
 	for _, kv := range env {
 		if v, ok := strings.CutPrefix(kv, "HEARTH_DRIVER_ID="); ok {
-			id = model.DriverID(v)
+			id = model.JobID(v)
 		}
 		if v, ok := strings.CutPrefix(kv, "HEARTH_DRIVER_ATTEMPT="); ok {
 			attempt, _ = strconv.Atoi(v) // 0 on error, rejected below
 		}
 	}
-	if _, err := id.Number(); err != nil || attempt < 1 {
+	if !model.ValidDriverID(id) || attempt < 1 {
 		return "", 0
 	}
 	return id, attempt
@@ -37,14 +37,14 @@ func (c *Client) owned(spec model.JobSpec) model.JobSpec {
 
 // SubmitDriver queues a cluster-mode driver under a new request ID. It does not wait for the driver
 // to start.
-func (c *Client) SubmitDriver(ctx context.Context, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
+func (c *Client) SubmitDriver(ctx context.Context, spec model.JobSpec) (api.SubmitDriverResponse, error) {
 	return c.SubmitDriverWithID(ctx, c.NewRequestID(), spec)
 }
 
 // SubmitDriverWithID queues a driver. Calls with the same request ID return the same driver, even
 // from different clients.
 func (c *Client) SubmitDriverWithID(
-	ctx context.Context, requestID string, spec model.DriverSpec,
+	ctx context.Context, requestID string, spec model.JobSpec,
 ) (api.SubmitDriverResponse, error) {
 	var out api.SubmitDriverResponse
 	err := c.mutate(ctx, "submit driver "+spec.Name, requestID,
@@ -61,7 +61,7 @@ func (c *Client) SubmitDriverWithID(
 }
 
 // KillDriver kills a driver. A launched driver becomes terminal when its process exits.
-func (c *Client) KillDriver(ctx context.Context, id model.DriverID, reason string) error {
+func (c *Client) KillDriver(ctx context.Context, id model.JobID, reason string) error {
 	return c.mutate(ctx, "kill driver "+string(id), c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
 			return m.KillDriver(ctx, info, id, reason)
@@ -81,7 +81,7 @@ func (c *Client) Drivers(ctx context.Context, req api.DriversRequest) (api.Drive
 	out, err := readPages(ctx, c, "list drivers", &req.Page,
 		func(ctx context.Context, m rpc.MasterClient) (api.DriversResponse, error) { return m.Drivers(ctx, req) },
 		func(v *api.DriversResponse) (*[]api.DriverView, string) { return &v.Drivers, v.NextPageToken })
-	out.Drivers = withoutRepeats(out.Drivers, func(d *api.DriverView) model.DriverID { return d.ID })
+	out.Drivers = withoutRepeats(out.Drivers, func(d *api.DriverView) model.JobID { return d.ID })
 	return out, err
 }
 
@@ -95,7 +95,7 @@ func (c *Client) Driver(ctx context.Context, id string) (api.DriverView, error) 
 }
 
 // WaitDriver blocks until the driver's ChangeIndex exceeds after or the driver terminates.
-func (c *Client) WaitDriver(ctx context.Context, id model.DriverID, after uint64) (api.DriverView, error) {
+func (c *Client) WaitDriver(ctx context.Context, id model.JobID, after uint64) (api.DriverView, error) {
 	return waitView(ctx, c, "wait for driver ", string(id), c.DriverFromLeader,
 		func(ctx context.Context, m rpc.MasterClient) (api.DriverView, bool, error) {
 			v, err := m.WaitDriver(ctx, api.WaitDriverRequest{ID: id, After: after})

@@ -162,7 +162,7 @@ func ExampleClient_SetSchedule() {
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"printenv", model.EnvScheduledTime}}},
 	}
 	set, err := c.SetSchedule(ctx, api.SetScheduleRequest{
-		Submission: model.Submission{App: &spec}, Cron: "0 2 1 1 *", TimeZone: "Europe/Berlin",
+		Submission: spec, Cron: "0 2 1 1 *", TimeZone: "Europe/Berlin",
 	})
 	if err != nil {
 		panic(err)

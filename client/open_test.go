@@ -68,3 +68,11 @@ func TestDriverSession_GivesUpOnExpiredCertificate(t *testing.T) {
 		}
 	})
 }
+
+func TestDriverFromEnv_NeedsTheIDOfADriver(t *testing.T) {
+	for id, want := range map[string]bool{"driver-20261130061500-0003": true, "app-20261130061500-0003": false, "driver-3": false} {
+		if got, _ := DriverFromEnv([]string{"HEARTH_DRIVER_ID=" + id, "HEARTH_DRIVER_ATTEMPT=1"}); (got != "") != want {
+			t.Errorf("%s: got %q, want an ID: %t", id, got, want)
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 // readFunc makes one attempt at a read.
 type readFunc[V any] func(context.Context, rpc.MasterClient) (V, error)
 
-// lookupFunc makes a strongly consistent read of one application or driver.
+// lookupFunc makes a strongly consistent read of one job.
 type lookupFunc[V any] func(ctx context.Context, id string) (V, error)
 
 // read retries fn at any master. what describes the operation in errors.

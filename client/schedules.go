@@ -14,7 +14,7 @@ func (c *Client) SetSchedule(ctx context.Context, req api.SetScheduleRequest) (a
 	if err := req.Submission.Validate(); err != nil {
 		return api.SetScheduleResponse{}, err
 	}
-	out, err := write(ctx, c, "schedule "+req.Submission.Name(), c.NewRequestID(),
+	out, err := write(ctx, c, "schedule "+req.Submission.Name, c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.SetScheduleResponse, error) {
 			return m.SetSchedule(ctx, info, req)
 		})

@@ -23,9 +23,9 @@ func (c *Client) Rerun(ctx context.Context, id model.JobID) (api.RunResponse, er
 // ReadSubmission returns what was submitted for a job or a schedule. It has the names of secrets, not their values.
 // Only its authenticated owner with the role submitter gets it whole. For others, likely passwords are masked, and
 // embedded files are empty. It needs a leader.
-func (c *Client) ReadSubmission(ctx context.Context, req api.SubmissionRequest) (model.Submission, error) {
+func (c *Client) ReadSubmission(ctx context.Context, req api.SubmissionRequest) (model.JobSpec, error) {
 	const what = "read the submission"
-	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (model.Submission, error) {
+	return readLeader(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (model.JobSpec, error) {
 		return m.ReadSubmission(ctx, rpc.CallInfo{Principal: c.cfg.Principal}, req)
 	})
 }

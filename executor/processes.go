@@ -28,10 +28,10 @@ import (
 // descendants become direct children as their parents die.
 type processes struct {
 	logger hclog.Logger
-	// owner is Config.OwnsProcess: every child of this process belongs to a task.
-	owner bool
-	null  *os.File      // standard input of all tasks
-	stop  chan struct{} // closed to stop the sweeper
+	// ownsProcess is Config.OwnsProcess: every child of this process belongs to a task.
+	ownsProcess bool
+	null        *os.File      // standard input of all tasks
+	stop        chan struct{} // closed to stop the sweeper
 	// orphans is the main thread's children file in /proc, or nil if the kernel lacks it.
 	orphans *os.File
 	// leavesOrphans is set once a task's background process has outlasted its grace.
@@ -60,8 +60,8 @@ type process struct {
 	killed    bool // sent SIGKILL
 }
 
-func newProcesses(logger hclog.Logger, owner bool) (*processes, error) {
-	if owner {
+func newProcesses(logger hclog.Logger, ownsProcess bool) (*processes, error) {
+	if ownsProcess {
 		if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 			return nil, fmt.Errorf("become child subreaper: %w", err)
 		}
@@ -71,7 +71,8 @@ func newProcesses(logger hclog.Logger, owner bool) (*processes, error) {
 		return nil, fmt.Errorf("open task stdin: %w", err)
 	}
 	ps := &processes{
-		logger: logger, owner: owner, null: null, stop: make(chan struct{}), leaders: make(map[int]*process),
+		logger: logger, ownsProcess: ownsProcess, null: null,
+		stop: make(chan struct{}), leaders: make(map[int]*process),
 	}
 	if orphans, err := os.Open(proc.ChildrenFile(os.Getpid(), os.Getpid())); err == nil {
 		ps.orphans = orphans
@@ -173,7 +174,7 @@ func (p *process) inGrace() bool {
 // meanwhile, so that the child does not block.
 func (ps *processes) awaitGroup(p *process, out *outputs) {
 	for p.inGrace() {
-		if ps.owner && ps.noOrphans() {
+		if ps.ownsProcess && ps.noOrphans() {
 			return
 		}
 		// Scan twice: one scan can miss the child of a member that forks and exits during it.
@@ -201,7 +202,7 @@ func (ps *processes) awaitBackground(p *process, out *outputs) (warning string) 
 		grace = repeatedBackgroundGrace
 	}
 	deadline := time.Now().Add(grace)
-	for ps.owner && !ps.noOrphans() && !p.wasSignalled() {
+	for ps.ownsProcess && !ps.noOrphans() && !p.wasSignalled() {
 		due := !time.Now().Before(deadline)
 		left := ps.liveOrphansOf(p)
 		if len(left) == 0 {
@@ -266,7 +267,7 @@ type exitInfo struct {
 func (ps *processes) cleanUp(p *process) (b exitInfo) {
 	p.killGroup()
 	// Any orphan could belong to this task. Usually there are none, and that check needs no lock.
-	orphans := ps.owner && !ps.noOrphans()
+	orphans := ps.ownsProcess && !ps.noOrphans()
 	backoff := retry.New(time.Millisecond, 20*time.Millisecond)
 	for round := 0; orphans && ps.killOrphansOf(p) > 0; round++ {
 		if round == maxCleanupRounds {
@@ -296,7 +297,7 @@ func (ps *processes) killOrphansOf(p *process) int {
 
 // sweep reaps dead orphans. If no task is running, it also kills the live ones.
 func (ps *processes) sweep() int {
-	if !ps.owner {
+	if !ps.ownsProcess {
 		return 0
 	}
 	ps.mu.Lock()

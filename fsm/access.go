@@ -73,7 +73,7 @@ func (t *tx) operatorToken() (model.TokenID, bool) {
 // secret of a running Spark application is derived.
 func (t *tx) dropExpired() bool {
 	inUse := map[model.TokenID]bool{}
-	for _, a := range t.apps.collect(nil) {
+	for _, a := range t.jobs.collect(nil) {
 		if inSparkIndex(a) {
 			inUse[model.TokenID(a.Credential)] = true
 		}
@@ -143,44 +143,11 @@ func (t *tx) callerName(c *replogv1.Command) string {
 	return model.QualifiedName(c.GetPrincipal(), t.verified(c))
 }
 
-// authorizeKill checks that the caller may kill a. A driver attempt may kill only the applications
-// that it registered.
-func (t *tx) authorizeKill(c *replogv1.Command, a *model.Job) (Result, bool) {
-	if ref, is := callingAttempt(c); is && ref != a.Spec.Driver.Ref(a.Spec.Attempt) {
-		return reject(model.RejectNotOwner,
-			"application %s was not registered by %s; a driver may kill only its own applications", a.ID, ref), false
-	}
-	if t.mayKill(c, a.Principal, a.Verified, a.Spec.QueueName()) {
-		return Result{}, true
-	}
-	return reject(model.RejectNotOwner,
-		"application %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
-		a.ID, a.Principal, t.callerName(c), a.Principal), false
-}
-
-// authorizeDriverKill checks that the caller may kill a driver, and the applications that end with it. They can be
-// in other queues than the driver.
-func (t *tx) authorizeDriverKill(c *replogv1.Command, d *model.Driver) (Result, bool) {
-	if !t.mayKill(c, d.Principal, d.Verified, d.Spec.QueueName()) {
-		return reject(model.RejectNotOwner,
-			"driver %s in queue %s belongs to %s; %s is in no group that may kill it: ask %[3]s or an operator",
-			d.ID, d.Spec.QueueName(), d.Principal, t.callerName(c)), false
-	}
-	for _, a := range t.appsOf(d) {
-		if !t.mayKill(c, d.Principal, d.Verified, a.Spec.QueueName()) {
-			return reject(model.RejectNotOwner,
-				"killing %s also kills %s in queue %s; %s is in no group that may kill that: ask %s or an operator",
-				d.ID, a.ID, a.Spec.QueueName(), t.callerName(c), d.Principal), false
-		}
-	}
-	return Result{}, true
-}
-
 // verified reports whether the command's principal is authenticated. A driver's credential is only as
 // good as the name that submitted the driver.
 func (t *tx) verified(c *replogv1.Command) bool {
 	if ref, is := callingAttempt(c); is {
-		d, ok := t.findDriver(model.DriverID(ref.Job))
+		d, ok := t.findJob(ref.Job)
 		return ok && d.Verified
 	}
 	return c.GetCredential() != ""

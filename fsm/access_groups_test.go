@@ -14,13 +14,13 @@ func TestGroups_KillNeedsGrantAndUsersOwnCredential(t *testing.T) {
 	for _, grant := range []string{"group.oncall.user.etl", "group.oncall.queue.default"} {
 		w := newWorld(t).withWorkers(1, 4)
 		app := w.must(asSubmitter("etl", "certificate", regApp(serviceSpec(1)))).Job
-		driver := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Driver
-		own := w.must(asSubmitter("bob", "certificate", submitDriver(driverOf(true)))).Driver
+		driver := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Job
+		own := w.must(asSubmitter("bob", "certificate", submitDriver(driverOf(true)))).Job
 		w.launch(driver, "w1")
 		w.launch(own, "w1")
 		denied := func(user, credential string) {
 			t.Helper()
-			w.rejected(asSubmitter(user, credential, killApp(app)), model.RejectNotOwner)
+			w.rejected(asSubmitter(user, credential, killJob(app)), model.RejectNotOwner)
 			w.rejected(asSubmitter(user, credential, killExecs(app, 0)), model.RejectNotOwner)
 			w.rejected(asSubmitter(user, credential, killDriver(driver)), model.RejectNotOwner)
 		}
@@ -32,10 +32,10 @@ func TestGroups_KillNeedsGrantAndUsersOwnCredential(t *testing.T) {
 		denied("bob", "")
 		denied("bob", own.Ref(1).String())
 
-		child := driverSpec()
+		child := taskSpec()
 		child.Driver, child.Attempt = driver, 1
 		w.rejected(asSubmitter("bob", "certificate", regApp(child)), model.RejectNotOwner)
-		w.must(asSubmitter("bob", "certificate", killApp(app)))
+		w.must(asSubmitter("bob", "certificate", killJob(app)))
 		w.must(asSubmitter("bob", "certificate", killDriver(driver)))
 	}
 }
@@ -82,20 +82,20 @@ func TestGroups_KillStaysInGrantedQueue(t *testing.T) {
 	w, driver, spec := newWorld(t).withWorkers(1, 4), driverOf(true), sparkSpec()
 	w.must(settingPairs("queue.adhoc.users", "etl", "group.oncall.member.bob", "true"))
 	w.must(setting("group.oncall.queue.adhoc", "kill"))
-	driver.Spark, spec.Queue = true, "adhoc"
-	id := w.must(asSubmitter("etl", "certificate", submitDriver(driver))).Driver
+	driver.SparkSubmit, spec.Queue = true, "adhoc"
+	id := w.must(asSubmitter("etl", "certificate", submitDriver(driver))).Job
 	w.launch(id, "w1")
 	app := w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec))).Job
-	w.rejected(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner)
+	w.rejected(asSubmitter("bob", "certificate", killJob(app)), model.RejectNotOwner)
 	w.must(setting("group.oncall.queue.default", "kill"))
-	w.must(asSubmitter("bob", "certificate", killApp(app)))
+	w.must(asSubmitter("bob", "certificate", killJob(app)))
 }
 
 func TestGroups_KillOfDriverNeedsTheQueuesOfItsApplications(t *testing.T) {
 	t.Parallel()
 	w, spec := newWorld(t).withWorkers(1, 4), serviceSpec(1)
 	w.must(settingPairs("queue.prod.users", "etl", "group.oncall.member.bob", "true", "group.oncall.queue.default", "kill"))
-	id := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Driver
+	id := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Job
 	w.launch(id, "w1")
 	spec.Queue, spec.Driver, spec.Attempt = "prod", id, 1
 	w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec)))
@@ -109,16 +109,16 @@ func TestGroups_KillGrantDoesNotKillAnApplicationWithoutItsDriver(t *testing.T) 
 	t.Parallel()
 	w, spec := newWorld(t).withWorkers(1, 4), serviceSpec(1)
 	w.must(settingPairs("queue.dev.users", "etl", "group.oncall.member.bob", "true", "group.oncall.queue.dev", "kill"))
-	id := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Driver
+	id := w.must(asSubmitter("etl", "certificate", submitDriver(driverOf(true)))).Job
 	w.launch(id, "w1")
 	spec.Queue, spec.Driver, spec.Attempt = "dev", id, 1
 	register := func() model.JobID { return w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec))).Job }
 	app := register()
-	w.refused(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner, "hearth kill "+string(id))
+	w.refused(asSubmitter("bob", "certificate", killJob(app)), model.RejectNotOwner, "hearth kill "+string(id))
 	w.must(setting("group.oncall.queue.default", "kill"))
-	w.refused(asSubmitter("bob", "certificate", killApp(app)), model.RejectNotOwner, "hearth kill "+string(id))
-	w.must(asSubmitter("etl", "certificate", killApp(app)))
-	w.must(asSubmitter("etl", id.Ref(1).String(), killApp(register())))
+	w.refused(asSubmitter("bob", "certificate", killJob(app)), model.RejectNotOwner, "hearth kill "+string(id))
+	w.must(asSubmitter("etl", "certificate", killJob(app)))
+	w.must(asSubmitter("etl", id.Ref(1).String(), killJob(register())))
 	register()
 	w.must(asSubmitter("bob", "certificate", killDriver(id)))
 }
@@ -129,8 +129,8 @@ func TestGroups_KillGrantStartsNothing(t *testing.T) {
 		w := newWorld(t).withWorkers(1, 4)
 		w.must(settingPairs("group.oncall.member.bob", "true", grant, "kill"))
 		w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
-		ended := w.endedJob("ann", model.Submission{App: new(jobSpecOf(1, 1))})
-		service := w.submitJob("ann", model.Submission{App: new(serviceSpec(1))})
+		ended := w.endedJob("ann", batchSpec(1, 1))
+		service := w.submitJob("ann", serviceSpec(1))
 		for _, c := range []*replogv1.Command{
 			rerunIn(w.v(), ended), killExecs(service, 0), w.runNightly(0),
 			changeSchedule(model.SchedulePause, 0, 0), changeSchedule(model.ScheduleResume, 0, 0),
@@ -145,6 +145,6 @@ func TestGroups_KillGrantStartsNothing(t *testing.T) {
 		if bobs.Principal != "bob" || len(bobs.Replaces) > 0 {
 			t.Errorf("Bob's job belongs to %s and replaces %v, want his own that replaces nothing", bobs.Principal, bobs.Replaces)
 		}
-		w.must(asSubmitter("bob", "certificate", killApp(service)))
+		w.must(asSubmitter("bob", "certificate", killJob(service)))
 	}
 }

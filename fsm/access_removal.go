@@ -34,15 +34,11 @@ func (t *tx) removeUser(c *replogv1.Command, p *replogv1.RemoveUser) Result {
 // generation that follows. The history keeps its compact records, so that an operator can see what has run.
 func (t *tx) endGeneration(c *replogv1.Command, user string, next int64) {
 	reason := model.RemovedReason(user)
-	for _, d := range t.drivers.collect(nil) {
-		if d.Principal == user && !d.State.Terminal() && d.State != model.DriverKilling {
-			t.stopDriver(c, d, reason)
-		}
-	}
-	for _, a := range t.apps.collect(nil) {
-		if a.Principal == user && !a.State.Terminal() {
-			t.endApp(a, model.JobKilled, exitKilled, reason)
-			t.auditLine(c, "kill app", string(a.ID))
+	for _, class := range []class{classDrivers, classApps} {
+		for _, j := range t.jobs.collect(class.prefix()) {
+			if j.Principal == user && !j.Stopped() {
+				t.kill(c, j, reason)
+			}
 		}
 	}
 	t.removeConnectProperties(c, user)
@@ -50,8 +46,9 @@ func (t *tx) endGeneration(c *replogv1.Command, user string, next int64) {
 	// makeRoom evicts the jobs that were active, once their processes have exited.
 	for _, owner := range [][]byte{ownerPrefix(user, true), ownerPrefix(user, false)} {
 		t.pastSubmissions.clearOwner(owner, t.dropSubmission)
-		t.pastApps.clearOwner(owner, t.evictApp)
-		t.pastDrivers.clearOwner(owner, t.evictDriver)
+		for class := range classes {
+			t.pastJobs[class].clearOwner(owner, t.evictJob)
+		}
 	}
 
 	t.removals.remove([]byte(user))
@@ -121,7 +118,7 @@ func (c *checker) checkRemovals() {
 // Removals visits the latest removal of each user until visit returns false.
 func (v *View) Removals(visit func(*model.Removal) bool) { v.s.removals.walk(nil, visit) }
 
-// Generation returns that of a user's latest removal, or 0.
+// Generation returns the generation that a user's latest removal has started, or 0 if the user was never removed.
 func (v *View) Generation(user string) int64 {
 	if r, ok := v.s.removals.get([]byte(user)); ok {
 		return r.Generation
@@ -132,7 +129,7 @@ func (v *View) Generation(user string) int64 {
 // LastGeneration returns that of the latest removal of any user, or 0.
 func (v *View) LastGeneration() int64 { return v.s.meta.lastGeneration }
 
-// RemovedSince reports whether user was removed after they submitted an application or driver.
+// RemovedSince reports whether user was removed after they submitted a job.
 func (v *View) RemovedSince(user string, work model.JobID) bool {
 	r, ok := v.s.removals.get([]byte(user))
 	return ok && r.Covers(work)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func removeUser(name string) *replogv1.Command {
@@ -15,7 +16,7 @@ func removeUser(name string) *replogv1.Command {
 // belongings is a user's running service and supervised driver.
 type belongings struct {
 	app    model.JobID
-	driver model.DriverID
+	driver model.JobID
 }
 
 // equip gives a user a token, a secret, saved properties and running work.
@@ -25,7 +26,7 @@ func (w *world) equip(user string) (b belongings) {
 	w.must(createToken(user, model.RoleSubmitter, 0))
 	as(setSecret(user, "db", "1", ""))
 	as(startConnect(user, true, "1"))
-	b.app, b.driver = as(regApp(serviceSpec(1))).Job, as(submitDriver(driverOf(true))).Driver
+	b.app, b.driver = as(regApp(serviceSpec(1))).Job, as(submitDriver(driverOf(true))).Job
 	w.placed(b.app, "w1", 1)
 	w.launch(b.driver, "w1")
 	return b
@@ -39,7 +40,7 @@ func (w *world) wantRemoved(user string, b belongings, want bool) {
 	for what, got := range map[string]bool{
 		"token": !hasToken, "secret": !hasSecret, "Spark Connect server": !hasServer,
 		"application":      w.app(b.app).State == model.JobKilled && w.v().RemovedSince(user, b.app),
-		"driver":           w.driver(b.driver).State == model.DriverKilling && w.v().RemovedSince(user, b.driver.Owner()),
+		"driver":           driverstate.Of(w.driver(b.driver)) == driverstate.Killing && w.v().RemovedSince(user, b.driver),
 		"first generation": w.v().Generation(user) != 0,
 	} {
 		if got != want {
@@ -77,7 +78,7 @@ func TestRemoveUser_RejectsRequestsInFlight(t *testing.T) {
 			w.rejected(asSubmitter("ann", credential, c), model.RejectNotOwner)
 		}
 	}
-	driver := w.must(asSubmitter("ann", string(tokenID("new")), submitDriver(driverOf(true)))).Driver
+	driver := w.must(asSubmitter("ann", string(tokenID("new")), submitDriver(driverOf(true)))).Job
 	w.launch(driver, "w1")
 	w.must(asSubmitter("ann", driver.Ref(1).String(), regApp(serviceSpec(1))))
 }

@@ -113,12 +113,12 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 
 // checkStoredSecrets checks that the owner still has the secrets of a submission that was admitted earlier. Unlike
 // admitSecrets, it names a missing one: that name has been a secret's, so it is no misplaced value.
-func (t *tx) checkStoredSecrets(owner model.JobKey, s model.Submission) (Result, bool) {
-	secrets := s.Process().Secrets
+func (t *tx) checkStoredSecrets(key model.JobKey, s model.JobSpec) (Result, bool) {
+	secrets := s.Secrets
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
-		if _, ok := t.secrets.get(secretKey(owner.QualifiedOwner(), secrets[target])); !ok {
+		if _, ok := t.secrets.get(secretKey(key.QualifiedOwner(), secrets[target])); !ok {
 			return reject(model.RejectInvalid, "the secret %q for %s has been deleted; "+
-				"%s must create it again with `hearth secret set %[1]s`", secrets[target], target, owner.Owner), false
+				"%s must create it again with `hearth secret set %[1]s`", secrets[target], target, key.Owner), false
 		}
 	}
 	return Result{}, true
@@ -140,11 +140,11 @@ func (t *tx) inheritSecretProperties(spec *model.JobSpec) {
 
 // admitAppSecrets also keeps a cluster-mode driver from reaching more of its owner's secrets through an
 // application.
-func (t *tx) admitAppSecrets(c *replogv1.Command, spec *model.JobSpec) (Result, bool) {
+func (t *tx) admitAppSecrets(spec *model.JobSpec) (Result, bool) {
 	if len(spec.Secrets) == 0 {
 		return Result{}, true
 	}
-	d, inCluster := t.findDriver(spec.Driver)
+	d, inCluster := t.findJob(spec.Driver)
 	for _, target := range slices.Sorted(maps.Keys(spec.Secrets)) {
 		switch {
 		case inCluster && !slices.Contains(slices.Sorted(maps.Values(d.Spec.Secrets)), spec.Secrets[target]):
@@ -157,7 +157,7 @@ func (t *tx) admitAppSecrets(c *replogv1.Command, spec *model.JobSpec) (Result, 
 				target), false
 		}
 	}
-	return t.admitSecrets(c, spec.Secrets)
+	return Result{}, true
 }
 
 // auditSecrets records which secrets a workload gets. A line for each launch would let one job array

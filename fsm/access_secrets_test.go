@@ -40,7 +40,7 @@ func TestSecrets_OnlyForOwnerAndTheirDriver(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
 	w.do(setSecret("ann", "db", "1", ""), setSecret("ann", "s3", "2", ""), setSecret("anna", "db", "3", ""))
-	driver, app := driverOf(true), driverSpec()
+	driver, app := driverOf(true), taskSpec()
 	driver.Secrets, app.Secrets = map[string]string{"A": "db"}, map[string]string{"B": "s3"}
 	for user, credential := range map[string]string{"bob": "certificate", "ann": ""} {
 		w.rejected(asSubmitter(user, credential, submitDriver(driver)), model.RejectInvalid)
@@ -48,7 +48,7 @@ func TestSecrets_OnlyForOwnerAndTheirDriver(t *testing.T) {
 		w.rejected(asSubmitter(user, credential, deleteSecrets("ann", "db", false)), model.RejectNotOwner)
 	}
 	w.must(asSubmitter("ann", "certificate", regApp(app)))
-	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Driver
+	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Job
 	w.launch(id, "w1")
 	w.rejected(asSubmitter("ann", id.Ref(1).String(), regApp(app)), model.RejectInvalid)
 	app.Secrets["B"] = "db"
@@ -100,8 +100,8 @@ func TestSecrets_ExecutorsInheritDriversProperties(t *testing.T) {
 	t.Parallel()
 	w, driver := newWorld(t).withWorkers(1, 4), driverOf(true)
 	w.must(setSecret("ann", "db", "1", ""))
-	driver.Spark, driver.Secrets = true, map[string]string{"A": "db", "spark.db": "db"}
-	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Driver
+	driver.SparkSubmit, driver.Secrets = true, map[string]string{"A": "db", "spark.db": "db"}
+	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Job
 	w.launch(id, "w1")
 	got := w.app(w.must(asSubmitter("ann", id.Ref(1).String(), regApp(sparkSpec()))).Job).Spec
 	if model.FormatSecrets(got.Secrets) != "spark.db=db" || got.Require[model.CapabilitySecrets] == "" {

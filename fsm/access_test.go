@@ -121,14 +121,14 @@ func TestToken_FirstOperatorOnlyOnce(t *testing.T) {
 func TestKillJob_OwnerOnly(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job // owned by ann
+	app := w.must(regApp(taskSpec())).Job // owned by ann
 	w.placed(app, "w1", 1)
-	w.rejected(ownOnly(killApp(app), "bob"), model.RejectNotOwner)
+	w.rejected(ownOnly(killJob(app), "bob"), model.RejectNotOwner)
 	w.rejected(ownOnly(killExecs(app, 0), "bob"), model.RejectNotOwner)
 	w.must(ownOnly(killExecs(app, 0), "ann"))
-	w.must(ownOnly(killApp(app), "ann"))
-	other := w.must(regApp(driverSpec())).Job
-	c := killApp(other)
+	w.must(ownOnly(killJob(app), "ann"))
+	other := w.must(regApp(taskSpec())).Job
+	c := killJob(other)
 	c.Principal = "operator"
 	w.must(c)
 }
@@ -182,7 +182,7 @@ func TestAudit_DenialsDoNotEvictChanges(t *testing.T) {
 func TestAudit_RecordsCaller(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	c := regApp(driverSpec())
+	c := regApp(taskSpec())
 	c.From, c.Credential = "192.0.2.7", "token-0123456789ab"
 	app := w.must(c).Job
 	want := model.AuditLine{
@@ -268,10 +268,10 @@ func TestRegisterWorker_CertificateAdmitsOneLiveWorker(t *testing.T) {
 func TestOwnership_NeedsTheVerifiedName(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(as(regApp(driverSpec()), "ann", "token-1")).Job
-	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Driver
+	app := w.must(as(regApp(taskSpec()), "ann", "token-1")).Job
+	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Job
 	w.launch(driver, "w1")
-	for _, c := range []*replogv1.Command{regApp(ofDriver(driver, 1)), killExecs(app), killApp(app), killDriver(driver)} {
+	for _, c := range []*replogv1.Command{regApp(ofDriver(driver, 1)), killExecs(app), killJob(app), killDriver(driver)} {
 		w.rejected(as(c, "bob", "token-2"), model.RejectNotOwner)
 		w.rejected(as(c, "ann", ""), model.RejectNotOwner)
 		w.must(as(c, "ann", "token-3"))
@@ -279,5 +279,5 @@ func TestOwnership_NeedsTheVerifiedName(t *testing.T) {
 	if rec, _ := w.v().HistoryRecord(app); !rec.AsJob().Verified {
 		t.Error("the history forgot that the owner is verified")
 	}
-	w.must(as(killApp(w.must(as(regApp(driverSpec()), "ann", "")).Job), "ann", "token-1"))
+	w.must(as(killJob(w.must(as(regApp(taskSpec()), "ann", "")).Job), "ann", "token-1"))
 }

@@ -40,7 +40,7 @@ func (w *world) applied(entry []byte) {
 // BenchmarkApplyPlacements applies entries of 64 placements to a cluster of 1,000 workers.
 func BenchmarkApplyPlacements(b *testing.B) {
 	w := benchWorld(b, 1000, 64)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.index = w.v().Index()
 	var ps []*replogv1.Placement
 	for i := range 64 {
@@ -56,9 +56,9 @@ func BenchmarkApplyPlacements(b *testing.B) {
 		n += 64
 		if n%(64*16) == 0 {
 			b.StopTimer()
-			w.must(killApp(app))
+			w.must(killJob(app))
 			w = benchWorld(b, 1000, 64)
-			app = w.must(regApp(driverSpec())).Job
+			app = w.must(regApp(taskSpec())).Job
 			b.StartTimer()
 		}
 	}
@@ -68,7 +68,7 @@ func BenchmarkApplyPlacements(b *testing.B) {
 // BenchmarkApplyReports applies entries with one executor report from each of 64 workers.
 func BenchmarkApplyReports(b *testing.B) {
 	w := benchWorld(b, 64, 64)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	for i := range 64 {
 		w.placed(app, fmt.Sprintf("w%d", i), 1)
 	}
@@ -101,7 +101,7 @@ func BenchmarkApplyRegistrations(b *testing.B) {
 		b.StopTimer()
 		cmds := make([]*replogv1.Command, 64)
 		for i := range cmds {
-			cmds[i] = withID(regApp(driverSpec()), fmt.Sprintf("r%d", n+i), w.index)
+			cmds[i] = withID(regApp(taskSpec()), fmt.Sprintf("r%d", n+i), w.index)
 		}
 		entry := encoded(b, cmds...)
 		b.StartTimer()
@@ -114,11 +114,11 @@ func BenchmarkApplyRegistrations(b *testing.B) {
 // BenchmarkView takes a view and looks up one application and one worker.
 func BenchmarkView(b *testing.B) {
 	w := benchWorld(b, 1000, 64)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	b.ReportAllocs()
 	for b.Loop() {
 		v := w.v()
-		if _, ok := v.App(app); !ok {
+		if _, ok := v.Job(app); !ok {
 			b.Fatal("the application not found")
 		}
 		if _, ok := v.Worker("w500"); !ok {
@@ -146,7 +146,7 @@ func BenchmarkApplyPlaced(b *testing.B) {
 	const batch = 64
 	w := benchWorld(b, 2, 1<<14)
 	w.index = w.v().Index()
-	spec := jobSpecOf(1, 1)
+	spec := batchSpec(1, 1)
 	spec.Command.Env = []string{"P=" + strings.Repeat("x", 200)}
 	b.ReportAllocs()
 	seq, n := uint64(0), 0
@@ -184,8 +184,8 @@ func BenchmarkApplyPlaced(b *testing.B) {
 		}
 		n += batch
 	}
-	if left := w.v().CountExecutors(); left != 0 || w.v().CountActive() != 0 {
-		b.Fatalf("%d executors of %d applications have not ended", left, w.v().CountActive())
+	if left := w.v().CountExecutors(); left != 0 || w.v().CountActiveApps() != 0 {
+		b.Fatalf("%d executors of %d applications have not ended", left, w.v().CountActiveApps())
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(n), "ns/executor")
 }
@@ -204,7 +204,7 @@ func BenchmarkFailingJob(b *testing.B) {
 			w := benchWorld(b, tc.workers, tc.perRound)
 			w.endApps(tc.history)
 			for b.Loop() {
-				j := jobRig{w, w.must(regApp(jobSpec(tc.indexes, tc.retries))).Job}
+				j := batchRig{w, w.must(regApp(arraySpec(tc.indexes, tc.retries))).Job}
 				for n := 0; !w.app(j.id).State.Terminal(); n++ {
 					j.failRound(fmt.Sprintf("w%d", n%tc.workers), tc.perRound)
 				}

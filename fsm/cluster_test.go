@@ -133,10 +133,10 @@ func TestEncodeBatch_RejectsInvalid(t *testing.T) {
 	if _, err := EncodeBatch([]*replogv1.Command{{}}); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("a command without a kind: %v, want ErrInvalid", err)
 	}
-	if _, err := EncodeBatch([]*replogv1.Command{killApp("\xff")}); !errors.Is(err, model.ErrInvalid) {
+	if _, err := EncodeBatch([]*replogv1.Command{killJob("\xff")}); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("text that is not UTF-8: %v, want ErrInvalid", err)
 	}
-	if _, err := EncodeBatch([]*replogv1.Command{killApp(model.JobID(make([]byte, MaxEntryBytes)))}); !errors.Is(err, model.ErrTooLarge) {
+	if _, err := EncodeBatch([]*replogv1.Command{killJob(model.JobID(make([]byte, MaxEntryBytes)))}); !errors.Is(err, model.ErrTooLarge) {
 		t.Errorf("a batch that is too big: %v, want ErrTooLarge", err)
 	}
 }
@@ -146,7 +146,7 @@ func TestInitCluster_RebuildsUserUsage(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.must(setting(model.SettingUserCores, "4"))
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	w.must(initCluster("c1")) // the state is checked after each entry
 	w.must(setting(model.SettingUserCores, "1"))

@@ -44,9 +44,7 @@ func commandRequest(c *replogv1.Command) string {
 	return requestKey(c.GetRequestId(), c.GetPrincipal(), c.GetCredential())
 }
 
-func appRequest(a *model.Job) string { return requestKey(a.RequestID, a.Principal, a.Credential) }
-
-func driverRequest(d *model.Driver) string { return requestKey(d.RequestID, d.Principal, d.Credential) }
+func jobRequest(a *model.Job) string { return requestKey(a.RequestID, a.Principal, a.Credential) }
 
 // deduplicate returns the cached result of a retried command, or rejects a request that is too old
 // to check. done is false if the command must be applied.
@@ -60,13 +58,8 @@ func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
 		return r.decode(), true
 	}
 	if n, ok := t.byReq.get(key); ok {
-		if a, found := t.apps.get(numKey(n)); found {
+		if a, found := t.jobs.get(numKey(n)); found {
 			return Result{Index: a.ChangeIndex, Job: a.ID, Token: a.Token, Repeated: true}, true
-		}
-	}
-	if n, ok := t.driverReq.get(key); ok {
-		if d, found := t.drivers.get(numKey(n)); found {
-			return Result{Index: d.ChangeIndex, Driver: d.ID, Repeated: true}, true
 		}
 	}
 	switch evictedThrough := t.evictedThrough(requestOwner(string(key))); {
@@ -133,26 +126,21 @@ func (t *tx) evictResult(r *cachedResult) {
 	t.indexByRequest(r)
 }
 
-// indexByRequest indexes the application or driver that r created, so that retries are still
+// indexByRequest indexes the job that r created, so that retries are still
 // deduplicated after r is evicted.
 func (t *tx) indexByRequest(r *cachedResult) {
-	res := r.decode()
-	if res.Job != "" {
-		if a, ok := t.findApp(res.Job); ok && appRequest(a) == r.id {
-			t.byReq.put([]byte(r.id), a.Number)
-		}
-	}
-	if res.Driver != "" {
-		if d, ok := t.findDriver(res.Driver); ok && driverRequest(d) == r.id {
-			t.driverReq.put([]byte(r.id), d.Number)
-		}
+	if j, ok := t.findJob(r.decode().Job); ok && jobRequest(j) == r.id {
+		t.byReq.put([]byte(r.id), rowOf(j))
 	}
 }
 
 // encodeResult encodes the response to a repeated request, without its messages. It drops the
 // placement results if they exceed MaxCachedResultBytes.
 func encodeResult(res Result) []byte {
-	p := &replogv1.Result{Index: res.Index, Job: string(res.Job), Token: res.Token.Reveal(), Driver: string(res.Driver)}
+	p := &replogv1.Result{Index: res.Index, Job: string(res.Job), Token: res.Token.Reveal()}
+	if model.IsDriver(res.Job) {
+		p.Job, p.Driver = "", p.Job
+	}
 	for _, v := range res.Placements {
 		result := &replogv1.PlacementResult{Rejection: string(v.Rejection), Executor: int32(v.Executor)}
 		p.Placements = append(p.Placements, result)
@@ -173,8 +161,8 @@ func (r *cachedResult) decode() Result {
 		return Result{Index: r.index, Repeated: true}
 	}
 	res := Result{
-		Index: p.GetIndex(), Job: model.JobID(p.GetJob()), Token: model.Secret(p.GetToken()),
-		Driver: model.DriverID(p.GetDriver()), Repeated: true,
+		Index: p.GetIndex(), Job: model.JobID(p.GetJob() + p.GetDriver()), Token: model.Secret(p.GetToken()),
+		Repeated: true,
 	}
 	for _, v := range p.GetPlacements() {
 		res.Placements = append(res.Placements, PlacementResult{

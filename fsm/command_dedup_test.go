@@ -13,19 +13,19 @@ import (
 func TestDedup_ReturnsFirstResult(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	first := w.must(withID(regApp(driverSpec()), "r1", 0))
-	again := w.must(withID(regApp(driverSpec()), "r1", 0))
+	first := w.must(withID(regApp(taskSpec()), "r1", 0))
+	again := w.must(withID(regApp(taskSpec()), "r1", 0))
 	want := first
 	want.Repeated = true
 	if diff := cmp.Diff(want, again); diff != "" {
 		t.Errorf("second result (-want +got):\n%s", diff)
 	}
 	// Twice in one entry, as after a failover.
-	res := w.do(withID(regApp(driverSpec()), "r2", 1), withID(regApp(driverSpec()), "r2", 1))
+	res := w.do(withID(regApp(taskSpec()), "r2", 1), withID(regApp(taskSpec()), "r2", 1))
 	if res[0].Job != res[1].Job || res[0].Repeated || !res[1].Repeated {
 		t.Errorf("twice in one entry: %+v", res)
 	}
-	if got := w.v().CountActive(); got != 2 {
+	if got := w.v().CountActiveApps(); got != 2 {
 		t.Errorf("%d applications, want 2", got)
 	}
 }
@@ -48,9 +48,9 @@ func TestDedup_Eviction(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.f.check = false
-	driver := w.must(withID(submitDriver(driverOf(false)), "driver", 0)).Driver
-	app := w.must(withID(regApp(driverSpec()), "app", 0)).Job
-	w.must(withID(killApp(app), "kill", 0))
+	driver := w.must(withID(submitDriver(driverOf(false)), "driver", 0)).Job
+	app := w.must(withID(regApp(taskSpec()), "app", 0)).Job
+	w.must(withID(killJob(app), "kill", 0))
 	const each = 1024
 	for i := range model.MaxCachedResults / each {
 		cmds := make([]*replogv1.Command, each)
@@ -64,17 +64,17 @@ func TestDedup_Eviction(t *testing.T) {
 	if got := w.v().s.meta.evictedThrough; got != 3 {
 		t.Errorf("evictedThrough = %d, want 3", got)
 	}
-	if res := w.must(withID(regApp(driverSpec()), "app", 0)); res.Job != app || !res.Repeated {
+	if res := w.must(withID(regApp(taskSpec()), "app", 0)); res.Job != app || !res.Repeated {
 		t.Errorf("retried registration = %+v, want application %s", res, app)
 	}
-	if res := w.must(withID(submitDriver(driverOf(false)), "driver", 0)); res.Driver != driver || !res.Repeated {
+	if res := w.must(withID(submitDriver(driverOf(false)), "driver", 0)); res.Job != driver || !res.Repeated {
 		t.Errorf("retried submission = %+v, want driver %s", res, driver)
 	}
-	w.rejected(as(withID(regApp(driverSpec()), "app", 0), "bob", "token-2"), model.RejectRequestExpired)
+	w.rejected(as(withID(regApp(taskSpec()), "app", 0), "bob", "token-2"), model.RejectRequestExpired)
 	w.rejected(as(withID(submitDriver(driverOf(false)), "driver", 0), "bob", "token-2"), model.RejectRequestExpired)
-	w.rejected(withID(killApp(app), "kill", 0), model.RejectRequestExpired)
-	w.rejected(withID(killApp(app), "other", 2), model.RejectRequestExpired)
-	w.must(withID(killApp(app), "other", 3))
+	w.rejected(withID(killJob(app), "kill", 0), model.RejectRequestExpired)
+	w.rejected(withID(killJob(app), "other", 2), model.RejectRequestExpired)
+	w.must(withID(killJob(app), "other", 3))
 	if res := w.must(sentBy("user0", withID(regMaster("m9", "a:1"), "r0-5", 0))); !res.Repeated {
 		t.Error("cached request with an old base was applied again")
 	}
@@ -92,7 +92,7 @@ func TestDedup_AFloodExpiresOnlyItsSendersRequests(t *testing.T) {
 	w := newWorld(t)
 	w.f.check = false
 	request := func(user, id string, base uint64) *replogv1.Command {
-		return as(withID(settle(), id, base), user, "token")
+		return as(withID(expireJobs(), id, base), user, "token")
 	}
 	w.must(request("ann", "first", 0))
 	w.must(request("bob", "first", 0))
@@ -127,7 +127,7 @@ func TestDedup_AUsersDriversHaveOneShare(t *testing.T) {
 func TestDedup_TruncatesLargeResults(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 64)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	var ps []*replogv1.Placement
 	for range 40 {
 		ps = append(ps, placement(app, "w1", 9, 1))
@@ -151,9 +151,9 @@ func as(c *replogv1.Command, principal, credential string) *replogv1.Command {
 
 func TestDedup_ScopedToCaller(t *testing.T) {
 	t.Parallel()
-	request := func() *replogv1.Command { return withID(regApp(driverSpec()), "r1", 0) }
+	request := func() *replogv1.Command { return withID(regApp(taskSpec()), "r1", 0) }
 	w := newWorld(t).withWorkers(1, 8)
-	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Driver
+	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Job
 	w.launch(driver, "w1")
 	first := w.must(as(request(), "ann", "token-1")).Job
 	for _, caller := range [][2]string{{"bob", "token-2"}, {"ann", ""}, {"ann", driver.Ref(1).String()}} {

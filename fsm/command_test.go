@@ -44,7 +44,7 @@ func TestCommands_Complete(t *testing.T) {
 			}
 			sample, ok := all[name]
 			if !ok {
-				t.Fatal("has no sample in samples_test.go")
+				t.Fatal("has no sample in command_test.go")
 			}
 			if set := sample.ProtoReflect().WhichOneof(fd.ContainingOneof()); set == nil || set.Name() != fd.Name() {
 				t.Fatal("its sample is of another kind")
@@ -142,20 +142,18 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 	}
 }
 
-const sampleDriver = model.DriverID("driver-20261201044001-0001")
+const sampleDriver = model.JobID("driver-20261201044001-0001")
 
 const sampleApp = model.JobID("app-20261201044001-0001")
 
 // samples returns a fully populated command of each kind, by name. They are the source of the
 // golden encodings and the FuzzApply seeds.
 func samples() map[string]*replogv1.Command {
-	submit := submitDriver(fullDriverSpec())
-	submit.GetSubmitDriver().Key = "0123456789"
 	env := func(c *replogv1.Command) *replogv1.Command {
 		c.Proposer, c.Wall, c.Tick, c.Principal = "master-1", startWall+90_000, 91_000, "ann"
 		return c
 	}
-	spec := jobSpecOf(3, 9)
+	spec := batchSpec(3, 9)
 	spec.CoresMax, spec.MaxRuntimeMs = 12, 60_000
 	spec.Profile.Resources = map[string]int{"gpu": 1}
 	spec.Command.Dir, spec.Disconnect = "/srv", model.DisconnectSingleton
@@ -190,7 +188,7 @@ func samples() map[string]*replogv1.Command {
 		"stop_drained":    stopDrained("w1", 9, "replaced", model.ExecutorRef{Job: sampleApp, Executor: 2}),
 		"submit_job":      regApp(spec),
 		"finish_app":      finish(sampleApp, model.JobFailed, 3),
-		"kill_job":        killApp(sampleApp),
+		"kill_job":        killJob(sampleApp),
 		"set_targets":     t,
 		"exclude_worker":  excludeWorker("w1", "ann", true),
 		"note_app":        noteApp(sampleApp, "it is left alone"),
@@ -201,7 +199,7 @@ func samples() map[string]*replogv1.Command {
 		"revoke_token": revokeToken(hashOf("ann")),
 		"record_audit": recordAudit(&model.AuditLine{
 			Wall: startWall, Principal: "eve",
-			Credential: "token-0123456789ab", From: "192.0.2.7", Action: "KillJob",
+			Credential: "token-0123456789ab", From: "192.0.2.7", Action: "KillApp",
 			Object: string(sampleApp), Outcome: model.AuditRefused, Reason: "needs role submitter", Count: 7,
 		}),
 		"place_executors":   place(p, placement(sampleApp, "w2", 1, 1)),
@@ -209,8 +207,8 @@ func samples() map[string]*replogv1.Command {
 		"report_executors":  report("w1", 1, 3, stateReport(sampleApp, 0, model.ExecutorRunning), rep),
 		"confirm_executors": confirm(sampleApp, 0, 1, 2),
 		"expire_executors":  expire(sampleApp, 1, 7),
-		"expire_jobs":       settle(string(sampleApp)),
-		"submit_driver":     submit,
+		"expire_jobs":       expireJobs(sampleApp),
+		"submit_driver":     submitDriverWithKey(fullDriverSpec(), "0123456789"),
 		"place_drivers":     placeDrivers(fullPlacement(sampleDriver, "w1", 1)),
 		"kill_driver":       killDriver(sampleDriver),
 		"kill_drivers":      killDrivers(),
@@ -227,8 +225,10 @@ func samples() map[string]*replogv1.Command {
 	})
 	out["start_user_server"] = startConnect("ann", true, "1")
 	out["start_user_server"].GetStartUserServer().HistoryOf = string(sampleApp)
-	out["rerun"] = rerunWith(sampleApp, model.Submission{App: new(jobSpecOf(1, 1)), Driver: new(fullDriverSpec()), PythonLock: lockHead})
-	out["check_named_job"] = settleJob("copies", 1, 2)
+	out["rerun"] = rerunWith(sampleApp, fullDriverSpec())
+	both := out["rerun"].GetRerun().GetSubmission()
+	both.App, both.PythonLock = codec.SpecToProto(batchSpec(1, 1)), lockHead
+	out["check_named_job"] = checkNamedJob("copies", 1, 2)
 	out["check_named_job"].GetCheckNamedJob().Blocked = "no worker is large enough"
 	out["raise_feature_level"] = raiseLevel(2)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
@@ -246,7 +246,7 @@ func populatedWorld(t testing.TB) *world {
 	w.must(initCluster("c1"))
 	w.must(regMaster("m1", "a:1"))
 	w.withWorkers(3, 8)
-	app := w.must(withID(regApp(driverSpec()), "register-1", 0)).Job
+	app := w.must(withID(regApp(taskSpec()), "register-1", 0)).Job
 	if app != sampleApp {
 		t.Fatalf("the sample application is %s, the samples say %s", app, sampleApp)
 	}
@@ -256,20 +256,20 @@ func populatedWorld(t testing.TB) *world {
 	w.report1("w1", stateReport(app, 0, model.ExecutorLaunching), stateReport(app, 2, model.ExecutorLaunching))
 	w.must(confirm(app, 2))
 	w.report1("w1", ended(app, 4, model.ExecutorFailed, model.CauseStart, 127, 0))
-	copies := w.must(withID(regApp(jobSpecOf(2, 2)), "register-2", 0)).Job
+	copies := w.must(withID(regApp(batchSpec(2, 2)), "register-2", 0)).Job
 	id := w.placed(copies, "w1", 1)
 	w.report1("w1", ended(copies, id, model.ExecutorExited, model.CauseClean, 0, 0))
-	over := w.must(regApp(driverSpec())).Job
+	over := w.must(regApp(taskSpec())).Job
 	w.placed(over, "w2", 1)
-	w.must(killApp(over))
+	w.must(killJob(over))
 	w.must(leave("w3", 1))
-	d := w.must(submitDriver(driverOf(true))).Driver
+	d := w.must(submitDriver(driverOf(true))).Job
 	if d != sampleDriver {
 		t.Fatalf("the sample driver is %s, the samples say %s", d, sampleDriver)
 	}
 	w.must(placeDrivers(driverPlacement(d, "w1", 1)))
 	w.must(submitDriver(fullDriverSpec()))
-	w.must(killDriver(w.must(submitDriver(driverOf(false))).Driver))
+	w.must(killDriver(w.must(submitDriver(driverOf(false))).Job))
 	w.must(createToken("ann", model.RoleSubmitter, 0))
 	w.must(createToken("op", model.RoleOperator, 60_000))
 	w.must(recordAudit(&model.AuditLine{Action: "KillJob", Outcome: model.AuditRefused, Count: 3}))

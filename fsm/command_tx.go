@@ -32,7 +32,7 @@ type tx struct {
 
 	masters   tableTx[model.Master]
 	workers   tableTx[model.Worker]
-	apps      tableTx[model.Job]
+	jobs      tableTx[model.Job]
 	executors tableTx[model.Executor]
 	requests  tableTx[cachedResult]
 	audit     tableTx[model.AuditLine]
@@ -40,41 +40,37 @@ type tx struct {
 	tokens    tableTx[model.Token]
 	secrets   tableTx[model.StoredSecret]
 	removals  tableTx[model.Removal]
-	drivers   tableTx[model.Driver]
 	history   tableTx[model.HistoryRecord]
 	ledger    tableTx[model.UsageRecord]
 	namedJobs tableTx[model.NamedJob]
 
-	byWorker, gangPorts               indexTx[struct{}]
-	usage                             indexTx[*model.Usage]
-	ownUsage                          map[model.WorkerID]*model.Usage
-	allocated, holds, victims         indexTx[model.Amount]
-	byReq, spark                      indexTx[uint64]
-	ended                             indexTx[uint64]
-	idle                              indexTx[uint64]
-	gone                              indexTx[string]
-	reqOrder                          indexTx[string]
-	auditByQuota                      indexTx[uint64]
-	auditCounts                       indexTx[int]
-	auditExpiring                     indexTx[int64]
-	driverReq, endedDrivers, byDriver indexTx[uint64]
-	idleDrivers, lingering            indexTx[uint64]
-	driverApps, unfinished            indexTx[model.JobID]
-	waiting                           indexTx[struct{}]
-	historyOrder                      indexTx[*model.HistoryRecord]
-	submissions                       indexTx[*model.HistoryRecord]
-	ledgerDays                        indexTx[int]
-	deadlines                         indexTx[struct{}]
-	backlogs                          indexTx[int]
-	sums                              sums
-	seq                               uint64
+	byWorker, gangPorts       indexTx[struct{}]
+	usage                     indexTx[*model.Usage]
+	ownUsage                  map[model.WorkerID]*model.Usage
+	allocated, holds, victims indexTx[model.Amount]
+	byReq, spark              indexTx[uint64]
+	gone                      indexTx[string]
+	reqOrder                  indexTx[string]
+	auditByQuota              indexTx[uint64]
+	auditCounts               indexTx[int]
+	auditExpiring             indexTx[int64]
+	driverApps                indexTx[model.JobID]
+	historyOrder              indexTx[*model.HistoryRecord]
+	submissions               indexTx[*model.HistoryRecord]
+	ledgerDays                indexTx[int]
+	deadlines                 indexTx[struct{}]
+	backlogs                  indexTx[int]
+	sums                      sums
+	seq                       uint64
 
 	namedJobIndex   indexTx[model.JobKey]
-	outlines        indexTx[model.Submission]
+	outlines        indexTx[*model.JobSpec]
 	editedNamedJobs map[model.JobKey]bool // by the current command; they are neither indexed nor charged
 
+	jobIndexesTx
 	storesTx
-	edited edited
+	// editedJobs lists the rows whose charges may be out of date. It may have duplicates.
+	editedJobs []uint64
 
 	changes      []Change
 	terminations []Termination
@@ -87,33 +83,31 @@ func begin(s *state, index, batch uint64) *tx {
 	t := &tx{
 		base: s, index: index, tick: s.tick, batch: batch, meta: s.meta, hash: s.hash, seq: s.seq, sums: s.sums,
 		byWorker: s.byWorker.begin(), usage: s.usage.begin(), allocated: s.allocated.begin(), gone: s.gone.begin(),
-		byReq: s.byReq.begin(), spark: s.spark.begin(), ended: s.ended.begin(), idle: s.idle.begin(),
-		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
-		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), backlogs: s.backlogs.begin(),
+		byReq: s.byReq.begin(), spark: s.spark.begin(),
+
+		reqOrder: s.reqOrder.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
 		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
 		submissions: s.submissions.begin(), storesTx: s.beginStores(),
 		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
 		auditExpiring: s.auditExpiring.begin(), driverApps: s.driverApps.begin(),
-		idleDrivers: s.idleDrivers.begin(), lingering: s.lingering.begin(), unfinished: s.unfinished.begin(),
+		jobIndexesTx:  s.beginJobIndexes(),
 		namedJobIndex: s.namedJobIndex.begin(), outlines: s.outlines.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
-	t.apps = s.apps.begin(t, cloneApp, t.hasher.app)
+	t.jobs = s.jobs.begin(t, cloneJob, t.hasher.job)
 	t.executors = s.executors.begin(t, (*model.Executor).Clone, t.hasher.executor)
 	t.requests = s.requests.begin(t, nil, t.hasher.request)
 	t.audit = s.audit.begin(t, nil, t.hasher.auditLine)
 	t.tokens = s.tokens.begin(t, (*model.Token).Clone, t.hasher.token)
-	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
 	t.servers = s.servers.begin(t, nil, t.hasher.userServer)
 	t.secrets = s.secrets.begin(t, nil, t.hasher.secret)
 	t.removals = s.removals.begin(t, nil, t.hasher.removal)
 	t.history = s.history.begin(t, nil, t.hasher.history)
 	t.ledger = s.ledger.begin(t, cloneUsageRecord, t.hasher.usageRecord)
 	t.namedJobs = s.namedJobs.begin(t, (*model.NamedJob).Clone, t.hasher.namedJob)
-	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
-	t.executors.reindex = t.indexExecutor
+	t.workers.reindex, t.jobs.reindex, t.executors.reindex = t.indexWorker, t.indexJobDeadlines, t.indexExecutor
 	return t
 }
 
@@ -123,9 +117,9 @@ func cloneWorker(w *model.Worker) *model.Worker {
 	return &c
 }
 
-// cloneApp copies only the fields that change often. Callers must clone Profiles, Targets and
+// cloneJob copies only the fields that change often. Callers must clone Profiles, Targets and
 // FinishedCount before modifying them. Finished is clipped so that an append reallocates it.
-func cloneApp(a *model.Job) *model.Job {
+func cloneJob(a *model.Job) *model.Job {
 	c := *a
 	c.Live = maps.Clone(a.Live)
 	c.Failures, c.Excluded = slices.Clone(a.Failures), slices.Clone(a.Excluded)
@@ -139,21 +133,21 @@ func (t *tx) commit() *state {
 	next := &state{
 		namedJobIndex: t.namedJobIndex.commit(), outlines: t.outlines.commit(),
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
-		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
+		masters: t.masters.commit(), workers: t.workers.commit(), jobs: t.jobs.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
-		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(),
+		tokens: t.tokens.commit(), history: t.history.commit(),
 		servers: t.servers.commit(), namedJobs: t.namedJobs.commit(),
 		secrets: t.secrets.commit(), removals: t.removals.commit(),
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), allocated: t.allocated.commit(), gone: t.gone.commit(),
-		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
-		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
-		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), backlogs: t.backlogs.commit(),
+		byReq: t.byReq.commit(), spark: t.spark.commit(),
+
+		reqOrder: t.reqOrder.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
 		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
 		submissions: t.submissions.commit(), stores: t.commitStores(),
 		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
 		auditExpiring: t.auditExpiring.commit(), driverApps: t.driverApps.commit(),
-		idleDrivers: t.idleDrivers.commit(), lingering: t.lingering.commit(), unfinished: t.unfinished.commit(),
+		jobIndexes: t.commitJobIndexes(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums
@@ -245,11 +239,11 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 	case *replogv1.Command_StopDrained:
 		return t.stopDrained(c, k.StopDrained)
 	case *replogv1.Command_SubmitJob:
-		return t.registerApp(c, k.SubmitJob)
+		return t.submitJob(c, k.SubmitJob)
 	case *replogv1.Command_FinishApp:
 		return t.finishApp(c, k.FinishApp)
 	case *replogv1.Command_KillJob:
-		return t.killApp(c, k.KillJob)
+		return t.killJob(c, k.KillJob)
 	case *replogv1.Command_SetTargets:
 		return t.setTargets(c, k.SetTargets)
 	case *replogv1.Command_NoteApp:
@@ -277,7 +271,7 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 	case *replogv1.Command_ExpireExecutors:
 		return t.expireExecutors(k.ExpireExecutors)
 	case *replogv1.Command_ExpireJobs:
-		return t.expireJobs(k.ExpireJobs)
+		return t.expireJobs(c, k.ExpireJobs)
 	case *replogv1.Command_Preempt:
 		return t.preempt(k.Preempt)
 	case *replogv1.Command_PlaceDrivers:
@@ -289,11 +283,11 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 	case *replogv1.Command_Rerun:
 		return t.rerun(c, k.Rerun)
 	case *replogv1.Command_KillDriver:
-		return t.killDriver(c, k.KillDriver)
+		return t.killJob(c, &replogv1.KillJob{Job: k.KillDriver.GetDriver(), Reason: k.KillDriver.GetReason()})
 	case *replogv1.Command_KillDrivers:
 		return t.killDrivers(c, k.KillDrivers)
 	case *replogv1.Command_ExpireDrivers:
-		return t.expireDrivers(c, k.ExpireDrivers)
+		return t.expireJobs(c, &replogv1.ExpireJobs{Jobs: k.ExpireDrivers.GetDrivers()})
 	case *replogv1.Command_SetSchedule:
 		return t.setSchedule(c, k.SetSchedule)
 	case *replogv1.Command_ChangeSchedule:
@@ -309,4 +303,19 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 
 func reject(r model.Rejection, format string, args ...any) Result {
 	return Result{Rejection: r, Text: model.TrimReason(fmt.Sprintf(format, args...))}
+}
+
+func (t *tx) changed(c Change) {
+	c.Index = t.index
+	t.changes = append(t.changes, c)
+}
+
+// expect preallocates the change list.
+func (t *tx) expect(changes int) { t.changes = slices.Grow(t.changes, changes) }
+
+// changedOnce records a change to a singleton record, at most once per batch.
+func (t *tx) changedOnce(kind ChangeKind) {
+	if !slices.ContainsFunc(t.changes, func(c Change) bool { return c.Kind == kind }) {
+		t.changed(Change{Kind: kind})
+	}
 }

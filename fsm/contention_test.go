@@ -38,8 +38,8 @@ func (s *sharing) whyPreempts(id model.JobID) bool {
 func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
 	t.Parallel()
 	gpuDriver := driverOf(false)
-	gpuDriver.Resources = map[string]int{"gpu": 2}
-	small, bothGPUs, muchMemory := serviceSpec(1), sized(jobSpecOf(1, 1), 512, 2), sized(jobSpecOf(1, 1), 14<<10, 0)
+	gpuDriver.Profile.Resources = map[string]int{"gpu": 2}
+	small, bothGPUs, muchMemory := serviceSpec(1), sized(batchSpec(1, 1), 512, 2), sized(batchSpec(1, 1), 14<<10, 0)
 	type work struct {
 		user, queue string
 		spec        model.JobSpec
@@ -52,11 +52,11 @@ func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
 	}{
 		"job":                   {1, nil, regApp(bothGPUs), 1},
 		"driver":                {1, nil, submitDriver(gpuDriver), 1},
-		"gang":                  {2, nil, regApp(gangOf(sized(jobSpecOf(2, 2), 512, 2))), 2},
+		"gang":                  {2, nil, regApp(gangOf(sized(batchSpec(2, 2), 512, 2))), 2},
 		"Spark":                 {2, nil, regApp(sized(sparkSpec(), 512, 1)), 4},
-		"array":                 {2, nil, regApp(sized(jobSpecOf(9, 9), 512, 2)), 2},
+		"array":                 {2, nil, regApp(sized(batchSpec(9, 9), 512, 2)), 2},
 		"memory":                {1, nil, regApp(muchMemory), 1},
-		"array with memory":     {2, nil, regApp(sized(jobSpecOf(9, 9), 14<<10, 0)), 2},
+		"array with memory":     {2, nil, regApp(sized(batchSpec(9, 9), 14<<10, 0)), 2},
 		"second job":            {1, []work{{"ben", "", small}}, regApp(bothGPUs), 1},
 		"second job for memory": {1, []work{{"ben", "", small}}, regApp(muchMemory), 1},
 		"second driver":         {1, []work{{"ben", "", small}}, submitDriver(gpuDriver), 1},
@@ -87,7 +87,7 @@ func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
 			submitted := s.must(fromUser("ben", tc.claim))
 			id := submitted.Job
 			if id == "" {
-				id = submitted.Driver.Owner()
+				id = submitted.Job
 			}
 			if got := s.whyPreempts(id); got != (tc.want > 0) {
 				t.Errorf("why announces a preemption: %t", got)
@@ -121,7 +121,7 @@ func TestPreemption_TwoUsersTakeTurnsOnIdleGPUs(t *testing.T) {
 	s := occupied(t, 1)
 	var jobs []model.JobID
 	for _, user := range []string{"ben", "cy"} {
-		id := s.must(fromUser(user, regApp(sized(jobSpecOf(1, 1), 512, 2)))).Job
+		id := s.must(fromUser(user, regApp(sized(batchSpec(1, 1), 512, 2)))).Job
 		jobs, s.runMs[id] = append(jobs, id), 20_000
 	}
 	s.seconds(90)
@@ -137,7 +137,7 @@ func TestPreemption_PlacementIgnoresWhatAClaimIgnores(t *testing.T) {
 	t.Parallel()
 	s := occupied(t, 3)
 	s.f.check = false // for speed
-	array := s.must(fromUser("ben", regApp(sized(jobSpecOf(6, 60), 512, 1)))).Job
+	array := s.must(fromUser("ben", regApp(sized(batchSpec(6, 60), 512, 1)))).Job
 	s.runMs[array] = 20_000
 	s.seconds(150)
 	if done := s.app(array).Completed; done < 30 || s.victims != 6 {

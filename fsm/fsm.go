@@ -53,7 +53,6 @@ type Result struct {
 	Index      uint64          // log index at which the command was applied
 	Job        model.JobID
 	Token      model.Secret
-	Driver     model.DriverID
 	Placements []PlacementResult
 	// Repeated is set if the command was a duplicate and had no effect.
 	Repeated bool
@@ -86,12 +85,11 @@ const (
 	ChangeSettings
 	ChangeCluster
 	ChangeToken
-	ChangeDriver   // App is the driver's id
 	ChangeNamedJob // one for any number of records
 )
 
 // Change names one record that an entry added, changed or removed. For an
-// executor both App and Executor are set, and Worker is where it runs.
+// executor both Job and Executor are set, and Worker is where it runs.
 type Change struct {
 	Kind     ChangeKind
 	Worker   model.WorkerID

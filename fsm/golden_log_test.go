@@ -40,7 +40,7 @@ func TestApply_GoldenLog(t *testing.T) { // not parallel: it writes the files th
 	wantGoldenHashes(t, got)
 	for _, kind := range []model.Kind{model.KindBatch, model.KindService, model.KindTasks, model.KindSpark, model.KindDriver} {
 		if !kinds[kind] {
-			t.Errorf("no workload of kind %s runs and terminates in the golden log", kind)
+			t.Errorf("no job of kind %s runs and terminates in the golden log", kind)
 		}
 	}
 }
@@ -176,19 +176,19 @@ func scriptedLog(t *testing.T) (log []byte) {
 // scriptReservation preempts a whole gang, a driver and a stopping executor for a reservation.
 func scriptReservation(w *world) {
 	w.withWorkers(1, 4).must(setting(model.SettingPolicy, "fair"))
-	gang, killed := w.must(regApp(gangOf(jobSpecOf(2, 2)))).Job, w.must(regApp(serviceSpec(1))).Job
+	gang, killed := w.must(regApp(gangOf(batchSpec(2, 2)))).Job, w.must(regApp(serviceSpec(1))).Job
 	member := placement(gang, "w1", 1, 1)
 	member.Gang = 1
 	w.must(place(member, member, placement(killed, "w1", 1, 1)))
-	d := w.must(submitDriver(driverOf(true))).Driver
-	w.claimed(model.Claim{Claimant: d.Owner(), Reserve: true})
-	w.must(placeDrivers(&replogv1.DriverPlacement{Driver: string(d), Worker: "w1", Incarnation: 1, Secret: secret}))
+	d := w.must(submitDriver(driverOf(true))).Job
+	w.claimed(model.Claim{Claimant: d, Reserve: true})
+	w.must(placeDrivers(driverPlacement(d, "w1", 1)))
 	bens := w.must(fromUser("ben", regApp(serviceSpec(4)))).Job
 	for _, reserve := range []bool{true, false, true} {
 		w.claimed(model.Claim{Claimant: bens, Reserve: reserve, Release: !reserve})
 	}
-	w.must(killApp(killed))
-	for _, c := range []model.Claim{takes(bens, 1, killed, 0), takes(bens, 1, d.Owner(), 1), takes(bens, 1, gang, 0, 1)} {
+	w.must(killJob(killed))
+	for _, c := range []model.Claim{takes(bens, 1, killed, 0), takes(bens, 1, d, 1), takes(bens, 1, gang, 0, 1)} {
 		w.claimed(c)
 		for _, v := range c.Victims {
 			w.report1("w1", ended(v.Ref.Job, int(v.Ref.Executor), model.ExecutorKilled, model.CauseKill, -1, 15))
@@ -204,18 +204,18 @@ func scriptPreemption(w *world) {
 	w.claimed(c)
 	w.report1("w1", ended(anns, 0, model.ExecutorKilled, model.CauseKill, -1, 15))
 	w.must(place(placement(bens, "w1", 1, 1), placement(bens, "w1", 1, 1), placement(anns, "w1", 1, 2)))
-	d := w.must(fromUser("cy", submitDriver(driverOf(false)))).Driver
+	d := w.must(fromUser("cy", submitDriver(driverOf(false)))).Job
 	w.must(setting("queue.default.preemptible", "false"))
-	w.must(claims(takes(d.Owner(), 1, bens, 1))) // exempt
+	w.must(claims(takes(d, 1, bens, 1))) // exempt
 	w.must(setting("queue.default.preemptible", "true"))
-	w.must(claims(takes(d.Owner(), 1, bens, 0, 1))) // one victim too many
-	w.claimed(takes(d.Owner(), 1, bens, 1))
+	w.must(claims(takes(d, 1, bens, 0, 1))) // one victim too many
+	w.claimed(takes(d, 1, bens, 1))
 	w.after(10 * rigMinute).must(expireDrivers(d))
 }
 
 func scriptOperations(w *world) {
 	w.withWorkers(1, 4).must(regMaster("m1", "a:1"))
-	job := w.endedJob("cy", model.Submission{App: new(jobSpecOf(1, 1))})
+	job := w.endedJob("cy", batchSpec(1, 1))
 	w.killJob(w.must(rerunIn(w.v(), job)).Job)
 	w.must(removeMaster("m1"))
 	w.must(createToken("ann", model.RoleSubmitter, 0))
@@ -224,22 +224,22 @@ func scriptOperations(w *world) {
 	w.must(deleteSecrets("ann", "db", false))
 	w.must(startConnect("bob", false, ""))
 	w.must(startConnect("bob", false, ""))
-	w.must(killDriver(w.must(startConnect("bob", true, "1")).Driver))
-	app := w.must(withID(regApp(driverSpec()), "request-1", 0)).Job
-	w.must(withID(regApp(driverSpec()), "request-1", 0))
+	w.must(killDriver(w.must(startConnect("bob", true, "1")).Job))
+	app := w.must(withID(regApp(taskSpec()), "request-1", 0)).Job
+	w.must(withID(regApp(taskSpec()), "request-1", 0))
 	w.must(confirm(app, int32(w.placed(app, "w1", 1))))
 	w.must(drain(model.Drain{}, "w1"))
 	w.must(stopDrained("w1", w.index, "replaced", model.ExecutorRef{Job: app}))
 	w.must(targets(app, 0, 3))
 	w.must(noteApp(app, "quarantined"))
 	w.must(excludeWorker("w1", "", false))
-	w.must(settleJob("copies"))
+	w.must(checkNamedJob("copies"))
 	w.must(raiseLevel(2))
 	w.must(removeUser("ann"))
 }
 
 func scriptGang(w *world) {
-	j := jobRig{w, w.withWorkers(2, 4).must(regApp(gangSpec(2, 1))).Job}
+	j := batchRig{w, w.withWorkers(2, 4).must(regApp(gangSpec(2, 1))).Job}
 	j.startGang("w1", "w2")
 	j.exit(0, model.CauseApp)
 	j.exit(1, model.CauseKill)

@@ -14,7 +14,7 @@ import (
 // the FSM. Later commands continue the work.
 const maxExpiredRecords = 1024
 
-// historyKey is the kind and number of an application or driver. It is nil for a malformed ID.
+// historyKey is the kind and number of a job. It is nil for a malformed ID.
 func historyKey(id model.JobID) []byte {
 	n, err := id.Number()
 	if err != nil {
@@ -27,7 +27,7 @@ func historyOrderKey(rec *model.HistoryRecord) []byte {
 	return append(numKey(uint64(rec.EndedTick)), historyKey(rec.ID)...)
 }
 
-// addAllocated adds what terminated processes were allocated, multiplied by time, to their owner's totals.
+// addAllocated adds what terminated processes were allocated, multiplied by time, to their job's totals.
 func addAllocated(coreMs, memoryMiBMs *int64, finished []*model.Executor) {
 	sum := model.UsageSums{CoreMs: *coreMs, MemoryMiBMs: *memoryMiBMs}
 	for _, e := range finished {
@@ -36,39 +36,72 @@ func addAllocated(coreMs, memoryMiBMs *int64, finished []*model.Executor) {
 	*coreMs, *memoryMiBMs = sum.CoreMs, sum.MemoryMiBMs
 }
 
-// raisePeaks updates the footprint of a writable application after a placement.
-func raisePeaks(a *model.Job) {
-	executors := a.Stopping
-	for _, n := range a.Live {
+// raisePeaks updates the footprint of a writable job after a placement.
+func raisePeaks(j *model.Job) {
+	f := &j.Footprint
+	f.PeakCores, f.PeakMemoryMiB = max(f.PeakCores, j.CoresGranted), max(f.PeakMemoryMiB, j.MemoryGrantedMiB)
+	if j.IsDriver() {
+		return // an attempt is no executor
+	}
+	executors := j.Stopping
+	for _, n := range j.Live {
 		executors += n
 	}
-	f := &a.Footprint
 	f.PeakExecutors = max(f.PeakExecutors, executors)
-	f.PeakCores, f.PeakMemoryMiB = max(f.PeakCores, a.CoresGranted), max(f.PeakMemoryMiB, a.MemoryGrantedMiB)
 }
 
-// recordApp adds a terminated application to the history, or updates it after a late executor exit.
-func (t *tx) recordApp(a *model.Job) {
-	others := maps.Clone(a.FinishedCount)
-	for _, e := range a.Finished[:max(0, len(a.Finished)-1)] {
-		others[e.Cause]++
+// recordJob adds a terminated job to the history, or updates its record after a late exit of a process.
+func (t *tx) recordJob(j *model.Job) {
+	if j.HistoryOf != "" {
+		return
 	}
-	s, rerunnable := appSubmission(a)
-	t.recordHistory(a.Finished, s, rerunnable, model.HistoryRecord{
-		ID: a.ID, Name: a.Spec.Name, User: a.Spec.User, Principal: a.Principal, Verified: a.Verified,
-		Kind: a.Spec.Kind, Queue: a.Spec.QueueName(), Driver: a.Spec.Driver,
-		State: string(a.State), Reason: a.Reason, ExitCode: a.ExitCode,
-		Cores: a.Spec.Profile.Cores, MemoryMiB: a.Spec.Profile.MemoryMiB,
-		Completed: a.Completed, Completions: a.Spec.Completions,
-		CoreMs: a.EvictedCoreMs, MemoryMiBMs: a.EvictedMemoryMiBMs, FinishedCount: others, NextExecutor: a.NextExecutor,
-		Footprint: a.Footprint, EventLogApp: a.EventLogApp(), EventLog: eventLogOf(a),
-		SubmittedWall: a.SubmittedWall, StartedWall: a.StartedWall, EndedWall: a.EndedWall, EndedTick: a.EndedTick,
-	})
+	rec := t.historyRecordOf(j)
+	if old, ok := t.history.get(historyKey(rec.ID)); ok {
+		rec.SubmissionDigest, rec.Submission = old.SubmissionDigest, old.Submission
+		rec.ScheduledTime = old.ScheduledTime
+		t.replaceHistoryRecord(old, rec)
+		return
+	}
+	if rerunnable(j) {
+		t.attachSubmission(rec, submissionOf(j))
+	}
+	t.addHistoryRecord(rec)
+	t.expireHistory()
+	t.limitSubmissions(ownerOfRecord(rec))
 }
 
-// eventLogOf returns nil if the application has no event log.
+// historyRecordOf returns the record of a terminated job, without its submission.
+func (t *tx) historyRecordOf(j *model.Job) *model.HistoryRecord {
+	rec := &model.HistoryRecord{
+		ID: j.ID, Name: j.Spec.Name, User: j.Spec.User, Principal: j.Principal, Verified: j.Verified,
+		Kind: j.Spec.Kind, Queue: j.Spec.QueueName(), Driver: j.Spec.Driver, Key: j.Key,
+		State: j.State, Errored: j.Errored, ExitCode: j.ExitCode,
+		Reason: model.TrimText(t.reasonOf(j), model.MaxHistoryReasonBytes),
+		Cores:  j.Spec.Profile.Cores, MemoryMiB: j.Spec.Profile.MemoryMiB,
+		Completed: j.Completed, Completions: j.Spec.Completions,
+		CoreMs: j.EvictedCoreMs, MemoryMiBMs: j.EvictedMemoryMiBMs,
+		FinishedCount: maps.Clone(j.FinishedCount), NextExecutor: j.NextExecutor,
+		Footprint: j.Footprint, EventLogApp: j.EventLogApp(), EventLog: eventLogOf(j),
+		SubmittedWall: j.SubmittedWall, StartedWall: j.StartedWall, EndedWall: j.EndedWall, EndedTick: j.EndedTick,
+		ChangeIndex: t.index,
+	}
+	addAllocated(&rec.CoreMs, &rec.MemoryMiBMs, j.Finished)
+	if n := len(j.Finished); n > 0 {
+		for _, e := range j.Finished[:n-1] {
+			rec.FinishedCount[e.Cause]++
+		}
+		rec.Last = j.Finished[n-1].Clone()
+		rec.Last.Reason, rec.Last.Secret, rec.Last.Resources = "", "", nil
+	}
+	if j.IsDriver() { // Last has the number of its attempts
+		rec.FinishedCount, rec.NextExecutor = nil, 0
+	}
+	return rec
+}
+
+// eventLogOf returns nil unless the job is an application with an event log.
 func eventLogOf(a *model.Job) *model.EventLog {
-	if a.EventLogApp() == "" {
+	if a.EventLogApp() != a.ID {
 		return nil
 	}
 	log := &model.EventLog{Attempt: a.Spec.Attempt}
@@ -83,44 +116,6 @@ func eventLogOf(a *model.Job) *model.EventLog {
 		log.Dir = model.TrimText(dir, model.MaxEventLogDirBytes)
 	}
 	return log
-}
-
-func (t *tx) recordDriver(d *model.Driver) {
-	if d.HistoryOf != "" {
-		return
-	}
-	s, rerunnable := driverSubmission(d)
-	t.recordHistory(d.Finished, s, rerunnable, model.HistoryRecord{
-		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User,
-		Principal: d.Principal, Verified: d.Verified, Key: d.Key,
-		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
-		State: string(d.State), Reason: JobReason(d, t.latestAppOf(d)), ExitCode: d.ExitCode,
-		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
-		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs, Footprint: d.Footprint, EventLogApp: d.EventLogApp,
-		SubmittedWall: d.SubmittedWall, StartedWall: d.StartedWall, EndedWall: d.EndedWall, EndedTick: d.EndedTick,
-	})
-}
-
-// recordHistory completes rec from the retained processes and stores it, with s if the job is rerunnable.
-func (t *tx) recordHistory(finished []*model.Executor, s model.Submission, rerunnable bool, rec model.HistoryRecord) {
-	addAllocated(&rec.CoreMs, &rec.MemoryMiBMs, finished)
-	rec.Reason, rec.ChangeIndex = model.TrimText(rec.Reason, model.MaxHistoryReasonBytes), t.index
-	if len(finished) > 0 {
-		rec.Last = finished[len(finished)-1].Clone()
-		rec.Last.Reason, rec.Last.Secret, rec.Last.Resources = "", "", nil
-	}
-	if old, ok := t.history.get(historyKey(rec.ID)); ok {
-		rec.SubmissionDigest, rec.Submission = old.SubmissionDigest, old.Submission
-		rec.ScheduledTime = old.ScheduledTime
-		t.replaceHistoryRecord(old, &rec)
-		return
-	}
-	if rerunnable {
-		t.attachSubmission(&rec, s)
-	}
-	t.addHistoryRecord(&rec)
-	t.expireHistory()
-	t.limitSubmissions(ownerOfRecord(&rec))
 }
 
 // replaceHistoryRecord requires that both records have the same historyOrderKey.
@@ -182,10 +177,10 @@ func (t *tx) evictHistoryRecord(rec *model.HistoryRecord) {
 	t.indexDriverApp(rec.MergedInto(), rec.ID)
 }
 
-// findAppOrEvicted is like findApp, but falls back to the history. The result is read-only.
-func (t *tx) findAppOrEvicted(id model.JobID) (*model.Job, bool) {
-	if a, ok := t.findApp(id); ok || model.IsDriver(id) {
-		return a, ok
+// findJobOrEvicted is like findJob, but falls back to the history. The result is read-only.
+func (t *tx) findJobOrEvicted(id model.JobID) (*model.Job, bool) {
+	if j, ok := t.findJob(id); ok {
+		return j, true
 	}
 	if rec, ok := t.history.get(historyKey(id)); ok && rec.ID == id {
 		return rec.AsJob(), true
@@ -193,18 +188,7 @@ func (t *tx) findAppOrEvicted(id model.JobID) (*model.Job, bool) {
 	return nil, false
 }
 
-// findDriverOrEvicted is like findDriver, but falls back to the history. The result is read-only.
-func (t *tx) findDriverOrEvicted(id model.DriverID) (*model.Driver, bool) {
-	if d, ok := t.findDriver(id); ok || !model.IsDriver(id.Owner()) {
-		return d, ok
-	}
-	if rec, ok := t.history.get(historyKey(id.Owner())); ok && rec.ID == id.Owner() {
-		return rec.AsDriver(), true
-	}
-	return nil, false
-}
-
-// HistoryRecord looks up a terminated application or driver in the history.
+// HistoryRecord looks up a terminated job in the history.
 func (v *View) HistoryRecord(id model.JobID) (*model.HistoryRecord, bool) {
 	if rec, ok := v.s.history.get(historyKey(id)); ok && rec.ID == id {
 		return rec, true
@@ -262,12 +246,13 @@ func (v *View) Expired(id model.JobID) bool {
 	if _, kept := v.s.history.get(historyKey(id)); kept || err != nil || n == 0 {
 		return false
 	}
-	if model.IsDriver(id) {
-		_, kept := v.s.drivers.get(numKey(n))
-		return !kept && n <= v.s.meta.lastDriver
+	if _, kept := v.s.jobs.get(numKey(rowOfID(id))); kept {
+		return false
 	}
-	_, kept := v.s.apps.get(numKey(n))
-	return !kept && n < v.s.meta.nextApp
+	if model.IsDriver(id) {
+		return n <= v.s.meta.lastDriver
+	}
+	return n < v.s.meta.nextApp
 }
 
 func (b *builder) addHistoryRecord(rec *model.HistoryRecord) error {
@@ -284,10 +269,8 @@ func (c *checker) checkHistory() {
 		c.bad("%d records, %d of them indexed", c.s.history.n, c.s.historyOrder.n)
 	}
 	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool {
-		driverEnded := rec.Kind == model.KindDriver && model.DriverState(rec.State).Terminal()
-		terminal := model.JobState(rec.State).Terminal() || driverEnded
 		indexed, _ := c.s.historyOrder.tree.get(historyOrderKey(rec))
-		if indexed != rec || historyKey(rec.ID) == nil || !terminal || rec.EndedTick < 0 {
+		if indexed != rec || historyKey(rec.ID) == nil || !rec.State.Terminal() || rec.EndedTick < 0 {
 			c.bad("record %q: id, state %q, tick or index entry is not valid", rec.ID, rec.State)
 		}
 		if u := rec.Footprint.Sums(rec.CoreMs, rec.MemoryMiBMs); !validUsage(u) {

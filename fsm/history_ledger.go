@@ -97,12 +97,8 @@ func (v *View) Ledger(firstDay, tick, wall int64, soFar SumsSoFar, visit func(mo
 		return true
 	})
 	v.AllExecutors(func(e *model.Executor) bool {
-		var who model.Tenant
-		if a, ok := v.App(e.Job); ok {
-			who = a.Tenant()
-		} else if d, ok := v.Driver(model.DriverID(e.Job)); ok {
-			who = d.Tenant()
-		}
+		j, _ := v.Job(e.Job)
+		who := j.Tenant()
 		cpuMs, usedMemoryMiBMs := soFar(e)
 		for day, part := range dailyUsage(e, e.UsageUntil(tick, cpuMs, usedMemoryMiBMs), firstDay, tick, wall) {
 			visit(model.UsageRecord{Day: day, Queue: who.Queue, User: who.User, UsageSums: part})

@@ -32,7 +32,7 @@ func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.after(DayMs - (startWall+w.tick)%DayMs - 300)
-	app := w.must(regApp(jobSpecOf(1, 1))).Job
+	app := w.must(regApp(batchSpec(1, 1))).Job
 	id := w.placed(app, "w1", 1)
 	w.after(300 + DayMs + 40)
 	want := []model.UsageRecord{usedBy("ann", startDay, 300), usedBy("ann", startDay+1, DayMs), usedBy("ann", startDay+2, 40)}
@@ -47,13 +47,13 @@ func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {
 	check("after the exit")
 
 	before := w.v()
-	driver := w.must(submitDriver(driverOf(false))).Driver
+	driver := w.must(submitDriver(driverOf(false))).Job
 	w.launch(driver, "w1")
-	w.after(5).report1("w1", ended(driver.Owner(), 1, model.ExecutorFailed, model.CauseApp, 7, 0))
+	w.after(5).report1("w1", ended(driver, 1, model.ExecutorFailed, model.CauseApp, 7, 0))
 	if err := before.s.checkInvariants(); err != nil {
 		t.Errorf("an earlier view has changed: %v", err)
 	}
-	w.after(model.DefaultHistoryRetentionMs + 1).must(settle())
+	w.after(model.DefaultHistoryRetentionMs + 1).must(expireJobs())
 	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {
 func TestLedger_KeepsTheLatestDays(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
-	app := w.must(regApp(jobSpecOf(1, 2))).Job
+	app := w.must(regApp(batchSpec(1, 2))).Job
 	for _, days := range []int64{1_000_000, 3} {
 		id := w.placed(app, "w1", 1)
 		w.after(days*DayMs).report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
@@ -78,7 +78,7 @@ func TestLedger_KeepsTheLatestDays(t *testing.T) {
 func TestLedger_SurvivesWrongClocks(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
-	app := w.must(regApp(jobSpecOf(1, 9))).Job
+	app := w.must(regApp(batchSpec(1, 9))).Job
 	const right, future = startWall, startWall + 9000*DayMs
 	for _, walls := range [][2]int64{{right, right + 1000}, {future, right}, {right, future}, {future, future}, {1, 1}} {
 		inc := w.worker("w1").Incarnation
@@ -122,7 +122,7 @@ func TestLedger_SpreadsUseOverDays(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.after(DayMs - (startWall+w.tick)%DayMs - 100)
-	app := w.must(regApp(jobSpecOf(1, 1))).Job
+	app := w.must(regApp(batchSpec(1, 1))).Job
 	id := w.placed(app, "w1", 1)
 	w.after(300)
 	want := []model.UsageRecord{usedBy("ann", startDay, 100), usedBy("ann", startDay+1, 200)}
@@ -169,7 +169,7 @@ func TestLedger_CountsEveryKindOfExit(t *testing.T) {
 			w.report1("w1", killed)
 		}, whole},
 		"after its application": {func(w *world, app model.JobID, killed exit) {
-			w.must(killApp(app))
+			w.must(killJob(app))
 			w.report1("w1", killed)
 		}, whole},
 		"out of memory": {func(w *world, app model.JobID, _ exit) {
@@ -195,14 +195,14 @@ func TestLedger_CountsEveryKindOfExit(t *testing.T) {
 		"negative":                  {func(w *world, _ model.JobID, killed exit) { w.report1("w1", measured(killed, -7, math.MinInt64)) }, onlyCPU},
 	} {
 		w := newCluster(t, "prod").withWorkers(1, 8)
-		app := w.must(regApp(jobSpecOf(1, 1))).Job
+		app := w.must(regApp(batchSpec(1, 1))).Job
 		id := w.placed(app, "w1", 1)
 		tc.end(w.after(ms), app, measured(ended(app, id, model.ExecutorKilled, model.CauseKill, -1, 15), cpuMs, usedMiBMs))
 		if got := w.ledger(0); len(got) != 1 || got[0].UsageSums != tc.want {
 			t.Errorf("%s: got ledger %+v, want %+v", name, got, tc.want)
 		}
 		if !w.app(app).State.Terminal() {
-			w.must(killApp(app))
+			w.must(killJob(app))
 		}
 		if rec, _ := w.v().HistoryRecord(app); rec.Footprint.Sums(rec.CoreMs, rec.MemoryMiBMs) != tc.want {
 			t.Errorf("%s: got footprint %+v, want %+v", name, rec.Footprint, tc.want)
@@ -224,7 +224,7 @@ func TestLedger_ImpossibleReportsAreNotMeasured(t *testing.T) {
 		"the largest memory":          {10, 5, math.MaxInt64, false},
 	} {
 		w := newCluster(t, "prod").withWorkers(1, 8)
-		app := w.must(regApp(jobSpecOf(1, 1))).Job
+		app := w.must(regApp(batchSpec(1, 1))).Job
 		rep := measured(ended(app, w.placed(app, "w1", 1), model.ExecutorExited, model.CauseClean, 0, 0), tc.cpuMs, tc.usedMiBMs)
 		rep.MaxRssMib = math.MaxInt64
 		w.after(tc.ms).report1("w1", rep)

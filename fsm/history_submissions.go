@@ -13,24 +13,13 @@ import (
 // only the latest holds the bytes, and the others find them by digest. So a schedule that runs every minute needs
 // the space of one submission.
 
-// appSubmission returns the submission of a batch job or a service that a user has started. It shares a's spec.
-func appSubmission(a *model.Job) (model.Submission, bool) {
-	return model.Submission{App: &a.Spec, PythonLock: a.PythonLock}, !a.Spec.Kind.HasDriver() && a.Spec.Driver == ""
-}
+// rerunnable reports whether a user has submitted j, and the masters can start it again.
+func rerunnable(j *model.Job) bool { return j.Spec.Repeatable() && !j.IsUserServer() }
 
-// driverSubmission returns the submission of a driver other than a server that Hearth manages. It shares d's spec.
-func driverSubmission(d *model.Driver) (model.Submission, bool) {
-	return model.Submission{Driver: &d.Spec, PythonLock: d.PythonLock}, !d.IsUserServer()
-}
-
-// withScheduledTime returns a shallow copy of s with another due time.
-func withScheduledTime(s model.Submission, due string) model.Submission {
-	if s.Driver != nil {
-		s.Driver = new(*s.Driver)
-	} else {
-		s.App = new(*s.App)
-	}
-	s.Process().ScheduledTime = due
+// submissionOf returns what it takes to run j again. The result shares its maps and slices with j.
+func submissionOf(j *model.Job) model.JobSpec {
+	s := j.Spec
+	s.PythonLock = j.PythonLock
 	return s
 }
 
@@ -43,14 +32,11 @@ func submissionDigest(rec *model.HistoryRecord) []byte {
 }
 
 // attachSubmission adds s to a record that is about to enter the history.
-func (t *tx) attachSubmission(rec *model.HistoryRecord, s model.Submission) {
+func (t *tx) attachSubmission(rec *model.HistoryRecord, s model.JobSpec) {
 	if t.removedSince(rec.Principal, rec.ID) {
 		return // a driver exits after the removal that has killed it
 	}
-	rec.ScheduledTime = s.Process().ScheduledTime
-	if rec.ScheduledTime != "" {
-		s = withScheduledTime(s, "")
-	}
+	rec.ScheduledTime, s.ScheduledTime = s.ScheduledTime, ""
 	rec.Submission = codec.EncodeSubmission(s)
 	rec.SubmissionDigest = submissionDigest(rec)
 	holder, shared := t.submissions.get(rec.SubmissionDigest)
@@ -96,38 +82,41 @@ func (t *tx) limitSubmissions(owner []byte) {
 
 // Submission returns what was submitted for an active or terminated job. The caller may modify it. id is that of a
 // driver, or of an application on its own. The error is a *model.RejectedError that says why there is none.
-func (v *View) Submission(id model.JobID) (model.Submission, error) {
+func (v *View) Submission(id model.JobID) (model.JobSpec, error) {
 	s, res := v.readOnly().findSubmission(id)
 	return s, res.Err()
 }
 
 // findSubmission is View.Submission.
-func (t *tx) findSubmission(id model.JobID) (model.Submission, Result) {
-	job, ok := t.findJobRecord(id)
+func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
+	j, ok := t.findJobOrEvicted(id)
 	if !ok {
-		return model.Submission{}, unknownJob(id)
+		return model.JobSpec{}, notOnRecord(id)
 	}
-	none := func(format string, args ...any) (model.Submission, Result) {
-		return model.Submission{}, reject(model.RejectInvalid, "%s %s", id, fmt.Sprintf(format, args...))
+	none := func(format string, args ...any) (model.JobSpec, Result) {
+		return model.JobSpec{}, reject(model.RejectInvalid, "%s %s", id, fmt.Sprintf(format, args...))
 	}
+	_, full := t.findJob(id)
+	rec, _ := t.history.get(historyKey(id))
+	recordedServer := !full && j.IsDriver() && len(rec.SubmissionDigest) == 0
 	switch {
-	case t.removedSince(job.key.Owner, id):
-		return none("has no submission any more, because %s", model.RemovedReason(job.key.Owner))
-	case job.driver != "":
-		return none("was started by the program of %s, not submitted; use that driver's ID", job.driver)
-	case job.kind == model.KindSpark:
+	case t.removedSince(j.Principal, id):
+		return none("has no submission any more, because %s", model.RemovedReason(j.Principal))
+	case j.Spec.Driver != "":
+		return none("was started by the program of %s, not submitted; use that driver's ID", j.Spec.Driver)
+	case j.Spec.Kind == model.KindSpark:
 		return none("ran in client mode, so the masters never had its program; " +
 			"start the program again, or submit it with `hearth spark submit`")
-	case job.kind.HasDriver():
+	case j.Spec.Kind.HasDriver():
 		return none("was driven by `hearth run` outside the cluster, so the masters never had its tasks; " +
 			"run that command again")
-	case job.server:
+	case j.IsUserServer() || recordedServer:
 		return none("is a Spark Connect or History Server, which Hearth starts on demand; " +
 			"connect to it or open its page")
-	case job.full != nil:
-		return job.full.Clone(), Result{}
+	case full:
+		return submissionOf(j).Clone(), Result{}
 	}
-	holder, kept := t.submissions.get(job.record.SubmissionDigest)
+	holder, kept := t.submissions.get(rec.SubmissionDigest)
 	if !kept {
 		return none("has no submission any more, because newer ones needed the space: "+
 			"the history keeps %d MiB of them for each user and %d MiB in all; submit the job again",
@@ -137,60 +126,18 @@ func (t *tx) findSubmission(id model.JobID) (model.Submission, Result) {
 	if err != nil {
 		return none("has a submission that is no longer valid; submit the job again: %v", err)
 	}
-	s.Process().ScheduledTime = job.record.ScheduledTime
+	s.ScheduledTime = rec.ScheduledTime
 	return s, Result{}
 }
 
-func unknownJob(id model.JobID) Result {
+func notOnRecord(id model.JobID) Result {
 	return reject(model.RejectUnknownJob, "job %.64q not found; `hearth history` lists the jobs on record", id)
-}
-
-// jobRecord is an application or a driver, from its full record or else from the history.
-type jobRecord struct {
-	key      model.JobKey
-	kind     model.Kind
-	driver   model.DriverID // that has registered the application
-	terminal bool
-	server   bool // a Spark Connect or History Server
-	// Exactly one of these is set.
-	full   *model.Submission
-	record *model.HistoryRecord
-}
-
-func (t *tx) findJobRecord(id model.JobID) (jobRecord, bool) {
-	if a, ok := t.findApp(id); ok {
-		s, _ := appSubmission(a)
-		return jobRecord{
-			key: a.JobKey(), kind: a.Spec.Kind, driver: a.Spec.Driver,
-			terminal: a.State.Terminal(), full: &s,
-		}, true
-	}
-	if d, ok := t.findDriver(model.DriverID(id)); ok {
-		s, byUser := driverSubmission(d)
-		return jobRecord{
-			key: d.JobKey(), kind: model.KindDriver,
-			terminal: d.State.Terminal(), server: !byUser, full: &s,
-		}, true
-	}
-	rec, ok := t.history.get(historyKey(id))
-	if !ok || rec.ID != id {
-		return jobRecord{}, false
-	}
-	return jobRecord{
-		key: rec.JobKey(), kind: rec.Kind, driver: rec.Driver,
-		terminal: true, server: rec.Kind == model.KindDriver && len(rec.SubmissionDigest) == 0, record: rec,
-	}, true
 }
 
 // HasSubmission reports whether Submission would succeed. It decodes nothing, so a list can call it for each job.
 func (v *View) HasSubmission(id model.JobID) bool {
-	if a, ok := v.App(id); ok {
-		_, byUser := appSubmission(a)
-		return byUser && !v.RemovedSince(a.Principal, id)
-	}
-	if d, ok := v.Driver(model.DriverID(id)); ok {
-		_, byUser := driverSubmission(d)
-		return byUser && !v.RemovedSince(d.Principal, id)
+	if j, ok := v.Job(id); ok {
+		return rerunnable(j) && !v.RemovedSince(j.Principal, id)
 	}
 	rec, ok := v.HistoryRecord(id)
 	if !ok {

@@ -16,8 +16,8 @@ import (
 func (w *world) endApps(n int) (ids []model.JobID) {
 	w.t.Helper()
 	for range n {
-		id := w.after(1).must(regApp(driverSpec())).Job
-		w.must(killApp(id))
+		id := w.after(1).must(regApp(taskSpec())).Job
+		w.must(killJob(id))
 		ids = append(ids, id)
 	}
 	return ids
@@ -46,22 +46,22 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false // the snapshot below checks the invariants
-	app := w.must(regApp(jobSpecOf(1, 1))).Job
+	app := w.must(regApp(batchSpec(1, 1))).Job
 	w.runExecutors(app, 1)
-	driver := w.must(submitDriver(driverOf(false))).Driver
+	driver := w.must(submitDriver(driverOf(false))).Job
 	w.launch(driver, "w1")
-	w.after(3000).report1("w1", ended(driver.Owner(), 1, model.ExecutorFailed, model.CauseApp, 7, 0))
+	w.after(3000).report1("w1", ended(driver, 1, model.ExecutorFailed, model.CauseApp, 7, 0))
 	killed := w.endApps(model.MaxEndedApps + 1)[0]
 	for range model.MaxEndedDrivers {
-		w.must(killDriver(w.after(1).must(submitDriver(driverOf(false))).Driver))
+		w.must(killDriver(w.after(1).must(submitDriver(driverOf(false))).Job))
 	}
 	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		t.Fatal(err)
 	}
 
 	for id, want := range map[model.JobID][]any{
-		app:            {"FINISHED", 0, "ann", int64(1000), int64(512_000), model.WorkerID("w1"), model.Secret("")},
-		driver.Owner(): {"FAILED", 7, "ann", int64(3000), int64(1_536_000), model.WorkerID("w1"), model.Secret("")},
+		app:    {model.JobFinished, 0, "ann", int64(1000), int64(512_000), model.WorkerID("w1"), model.Secret("")},
+		driver: {model.JobFailed, 7, "ann", int64(3000), int64(1_536_000), model.WorkerID("w1"), model.Secret("")},
 	} {
 		j, ok := w.v().HistoryRecord(id)
 		if _, full := w.v().Executor(model.ExecutorRef{Job: id, Executor: j.Last.ID}); full || !ok {
@@ -71,11 +71,11 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 			t.Errorf("%s (-want +got):\n%s", id, diff)
 		}
 	}
-	w.rejected(killApp(app), model.RejectJobEnded)
-	w.rejected(killDriver(driver), model.RejectDriverEnded)
-	w.rejected(killApp(driver.Owner()), model.RejectUnknownJob)
-	w.rejected(ownOnly(killApp(killed), "eve"), model.RejectNotOwner)
-	if !w.must(killApp(killed)).Repeated {
+	w.rejected(killJob(app), model.RejectJobEnded)
+	w.rejected(killDriver(driver), model.RejectJobEnded)
+	w.rejected(killJob(driver), model.RejectJobEnded)
+	w.rejected(ownOnly(killJob(killed), "eve"), model.RejectNotOwner)
+	if !w.must(killJob(killed)).Repeated {
 		t.Error("a second kill was not reported as repeated")
 	}
 }
@@ -85,10 +85,10 @@ func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false
 	const runs = model.MaxFinishedExecutorsEnded + 5
-	app := w.must(regApp(jobSpecOf(1, runs+1))).Job
+	app := w.must(regApp(batchSpec(1, runs+1))).Job
 	w.runExecutors(app, runs)
 	last := w.placed(app, "w1", 1)
-	kill := killApp(app)
+	kill := killJob(app)
 	kill.GetKillJob().Reason = strings.Repeat("x", model.MaxReasonBytes)
 	w.must(kill)
 	w.after(500).report1("w1", ended(app, last, model.ExecutorKilled, model.CauseKill, -1, 15))
@@ -109,20 +109,20 @@ func TestFootprint_ReachesTheHistory(t *testing.T) {
 		rep.CpuMs, rep.MaxRssMib = cpuMs, rssMiB
 		w.report1("w1", rep)
 	}
-	app := w.must(regApp(jobSpecOf(2, 3))).Job
+	app := w.must(regApp(batchSpec(2, 3))).Job
 	first, second := w.placed(app, "w1", 1), w.placed(app, "w1", 1)
 	exit(app, first, 700, 300)
 	exit(app, second, -5, -5)
 	late := w.placed(app, "w1", 1)
-	w.must(killApp(app))
+	w.must(killJob(app))
 	exit(app, late, 50, 200)
-	driver := w.must(submitDriver(driverOf(false))).Driver
+	driver := w.must(submitDriver(driverOf(false))).Job
 	w.launch(driver, "w1")
-	exit(driver.Owner(), 1, 9, 80)
+	exit(driver, 1, 9, 80)
 
 	for id, want := range map[model.JobID]model.Footprint{
-		app:            {PeakExecutors: 2, PeakCores: 2, PeakMemoryMiB: 1024, CPUMs: 750, MaxRSSMiB: 300, MaxRSSAllocatedMiB: 512},
-		driver.Owner(): {PeakCores: 1, PeakMemoryMiB: 512, CPUMs: 9, MaxRSSMiB: 80, MaxRSSAllocatedMiB: 512},
+		app:    {PeakExecutors: 2, PeakCores: 2, PeakMemoryMiB: 1024, CPUMs: 750, MaxRSSMiB: 300, MaxRSSAllocatedMiB: 512},
+		driver: {PeakCores: 1, PeakMemoryMiB: 512, CPUMs: 9, MaxRSSMiB: 80, MaxRSSAllocatedMiB: 512},
 	} {
 		if rec, _ := w.v().HistoryRecord(id); rec.Footprint != want {
 			t.Errorf("%s: got %+v, want %+v", id, rec.Footprint, want)
@@ -135,10 +135,10 @@ func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	ids := w.endApps(4)
 	w.wantHistory(ids[2], ids[:2]...)
-	w.after(model.DefaultHistoryRetentionMs - 3).must(settle())
+	w.after(model.DefaultHistoryRetentionMs - 3).must(expireJobs())
 	w.wantHistory("", ids...)
-	w.after(1).rejected(killApp("app-20261201044001-9999"), model.RejectUnknownJob) // changes nothing
-	w.must(settle())
+	w.after(1).rejected(killJob("app-20261201044001-9999"), model.RejectUnknownJob) // changes nothing
+	w.must(expireJobs())
 	w.wantHistory("", ids[1:]...)
 	w.wantHistory(ids[0])
 

@@ -11,51 +11,35 @@ import (
 // A submission needs access to its queue, and room in its user's two quotas: the number of waiting jobs, and the
 // size of all active work. Only a user's commands are checked, so a relaunch cannot be refused.
 
-// admitApp checks a new application, whose queue is already resolved.
-func (t *tx) admitApp(a *model.Job) (Result, bool) {
-	tenant := a.Tenant()
-	d, ofDriver := t.findDriver(a.Spec.Driver)
+// admitJob checks a new job, whose queue is already resolved.
+func (t *tx) admitJob(j *model.Job) (Result, bool) {
+	tenant := j.Tenant()
+	// Others must be able to read the past work of a user who has lost access to its queue.
+	hasAccess := j.HistoryOf != "" && t.meta.settings.HasQueue(tenant.Queue)
+	d, ofDriver := t.findJob(j.Spec.Driver)
 	if ofDriver {
 		// Without TLS, a driver's process reports the worker's account rather than its owner.
 		tenant.User = d.Tenant().User
+		hasAccess = tenant == d.Tenant()
 	}
-	if !ofDriver || tenant != d.Tenant() {
-		if res, ok := t.checkQueue(tenant); !ok {
-			return res, false
-		}
+	if res, ok := t.checkQueue(tenant); !ok && !hasAccess {
+		return res, false
 	}
 	// A driver that has started must not fail because its owner has queued more drivers.
 	if ofDriver && !t.hasOpenApp(d) {
-		return t.checkSize(ownerOfApp(a), appBytes(a), admittedWork)
+		return t.checkSize(ownerOfJob(j), jobBytes(j), admittedWork)
 	}
-	// The jobs that a scheduled driver submits inherit its ScheduledTime, but there can be any number of them.
-	isRun := a.Spec.ScheduledTime != "" && !ofDriver
-	replaced := t.replacedBy(&a.Spec.ProcessSpec, a.JobKey())
-	return t.checkQuota(a.Tenant().User, ownerOfApp(a), appBytes(a), replaced, isRun)
+	return t.checkQuota(j)
 }
 
 // hasOpenApp reports whether d has an active application other than a stopped SparkContext.
-func (t *tx) hasOpenApp(d *model.Driver) (found bool) {
-	t.byDriver.walkPrefix(numKey(d.Number), func(_ string, n uint64) bool {
-		a, ok := t.apps.get(numKey(n))
+func (t *tx) hasOpenApp(d *model.Job) (found bool) {
+	t.activeChildren.walkPrefix(jobKey(d), func(_ string, n uint64) bool {
+		a, ok := t.jobs.get(numKey(n))
 		found = ok && !a.ContextStopped
 		return !found
 	})
 	return found
-}
-
-func (t *tx) admitDriver(d *model.Driver) (Result, bool) {
-	// Others must be able to read the past work of a user who has lost access to its queue.
-	exempt := d.HistoryOf != "" && t.meta.settings.HasQueue(d.Tenant().Queue)
-	if res, ok := t.checkQueue(d.Tenant()); !ok && !exempt {
-		return res, false
-	}
-	return t.checkDriverQuota(d)
-}
-
-func (t *tx) checkDriverQuota(d *model.Driver) (Result, bool) {
-	replaced := t.replacedBy(&d.Spec.ProcessSpec, d.JobKey())
-	return t.checkQuota(d.Tenant().User, ownerOfDriver(d), driverBytes(d), replaced, d.Spec.ScheduledTime != "")
 }
 
 // checkQueue rejects a submission to a queue that does not exist or does not list the user.
@@ -79,7 +63,7 @@ func (t *tx) checkQueue(tenant model.Tenant) (Result, bool) {
 		tenant.User, tenant.Queue, other), false
 }
 
-// checkQueuesKept rejects settings that lack the queue of a schedule, or of an active application or driver.
+// checkQueuesKept rejects settings that lack the queue of a schedule, or of an active job.
 func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 	const examples = 3
 	for _, q := range t.meta.settings.Queues {
@@ -94,13 +78,7 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 			}
 		}
 		var ids []string
-		t.drivers.walk(nil, func(d *model.Driver) bool {
-			if !d.State.Terminal() && d.Spec.Queue == q.Name {
-				ids = append(ids, string(d.ID))
-			}
-			return true
-		})
-		t.apps.walk(nil, func(a *model.Job) bool {
+		t.jobs.walk(nil, func(a *model.Job) bool {
 			if !a.State.Terminal() && a.Spec.Queue == q.Name {
 				ids = append(ids, string(a.ID))
 			}
@@ -116,42 +94,40 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 	return Result{}, true
 }
 
-// inBacklog reports whether a is active and has no executor. The cluster's capacity bounds the others.
+// inBacklog reports whether a job is active and has no process. The cluster's capacity bounds the others.
 func inBacklog(a *model.Job) bool { return !a.State.Terminal() && a.CoresGranted == 0 }
 
 const quotaFix = "or ask an operator to raise the limit with `hearth settings set`"
 
-// checkQuota rejects a new job of the given size if it would exceed a quota of its user. owner is the user's
-// ownerPrefix. replaced lists the jobs that the new one replaces, and isRun is set for the run of a schedule.
-func (t *tx) checkQuota(user string, owner []byte, bytes int64, replaced []model.JobID, isRun bool) (Result, bool) {
+// checkQuota rejects a new job if it would exceed a quota of its user.
+func (t *tx) checkQuota(j *model.Job) (Result, bool) {
+	var replaced []model.JobID
+	if j.Spec.Replace {
+		replaced = t.unfinishedJobs(j.JobKey())
+	}
+	user := j.Tenant().User
 	waiting, _ := t.backlogs.get([]byte(user))
 	waiting -= t.countWaiting(user, replaced)
 	if limit := t.meta.settings.UserWaiting; limit > 0 && waiting >= limit {
 		return reject(model.RejectQuota, "user %q has %d waiting applications and drivers, and the limit is %s=%d: "+
 			"wait for some to start, kill some, %s", user, waiting, model.SettingUserWaiting, limit, quotaFix), false
 	}
+	// The jobs that a scheduled driver submits inherit its ScheduledTime, but there can be any number of them.
+	isRun := j.Spec.ScheduledTime != "" && j.Spec.Driver == ""
 	if len(replaced) > 0 || isRun {
-		return t.checkSize(owner, bytes, admittedWork)
+		return t.checkSize(ownerOfJob(j), jobBytes(j), admittedWork)
 	}
-	return t.checkSize(owner, bytes, newWork)
+	return t.checkSize(ownerOfJob(j), jobBytes(j), newWork)
 }
 
 // countWaiting counts the jobs, and the applications of those that are drivers, that are in a user's backlog.
-func (t *tx) countWaiting(user string, jobs []model.JobID) (n int) {
-	var apps []*model.Job
-	for _, id := range jobs {
-		if a, ok := t.findApp(id); ok {
-			apps = append(apps, a)
-		} else if d, ok := t.findDriver(model.DriverID(id)); ok {
-			if d.State.Queued() && d.Tenant().User == user {
+func (t *tx) countWaiting(user string, ids []model.JobID) (n int) {
+	for _, id := range ids {
+		j, _ := t.findJob(id)
+		for _, part := range append(t.appsOf(j), j) {
+			if inBacklog(part) && part.Tenant().User == user {
 				n++
 			}
-			apps = append(apps, t.appsOf(d)...)
-		}
-	}
-	for _, a := range apps {
-		if inBacklog(a) && a.Tenant().User == user {
-			n++
 		}
 	}
 	return n
@@ -187,46 +163,25 @@ func (t *tx) checkSize(owner []byte, bytes int64, g growth) (Result, bool) {
 		model.FormatMemory(limitMiB), quotaFix), false
 }
 
-// countWaitingApp adds a to its user's backlog, or removes it if by is -1. It ignores an application
-// that is not in the backlog, so call it before a leaves it.
-func (t *tx) countWaitingApp(a *model.Job, by int) {
-	if inBacklog(a) {
-		t.addBacklog(a.Tenant().User, by)
+// countWaitingJob adds j to its user's backlog, or removes it if by is -1. It ignores a job that is not inBacklog.
+func (t *tx) countWaitingJob(j *model.Job, by int) {
+	if !inBacklog(j) {
+		return
 	}
-}
-
-// enqueue adds a driver to the queue and to its owner's backlog.
-func (t *tx) enqueue(d *model.Driver) {
-	t.waiting.put(numKey(d.Number), struct{}{})
-	t.addBacklog(d.Tenant().User, 1)
-}
-
-func (t *tx) dequeue(d *model.Driver) {
-	t.waiting.remove(numKey(d.Number))
-	t.addBacklog(d.Tenant().User, -1)
-}
-
-// addBacklog changes the number of a user's applications without executors and queued drivers.
-func (t *tx) addBacklog(user string, by int) {
-	if n, _ := t.backlogs.get([]byte(user)); n+by == 0 {
-		t.backlogs.remove([]byte(user))
+	user := []byte(j.Tenant().User)
+	if n, _ := t.backlogs.get(user); n+by == 0 {
+		t.backlogs.remove(user)
 	} else {
-		t.backlogs.put([]byte(user), n+by)
+		t.backlogs.put(user, n+by)
 	}
 }
 
 // checkBacklogs verifies the backlog index against a full scan.
 func (c *checker) checkBacklogs() {
 	want := map[string]int{}
-	c.s.apps.walk(nil, func(a *model.Job) bool {
+	c.s.jobs.walk(nil, func(a *model.Job) bool {
 		if inBacklog(a) {
 			want[a.Tenant().User]++
-		}
-		return true
-	})
-	c.s.drivers.walk(nil, func(d *model.Driver) bool {
-		if d.State.Queued() {
-			want[d.Tenant().User]++
 		}
 		return true
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // refused asserts that c is rejected without effect, with a message that contains every text.
@@ -56,7 +57,7 @@ func TestAdmission_DriverKeepsItsQueueButGainsNoOther(t *testing.T) {
 	w.must(settingPairs("queue.etl.users", "ann", "queue.prod.users", "bob", "queue.default.users", "bob"))
 	spec := driverOf(false)
 	spec.Queue = "etl"
-	id := w.must(submitDriver(spec)).Driver
+	id := w.must(submitDriver(spec)).Job
 	w.launch(id, "w1")
 	w.must(setting("queue.etl.users", "bob"))
 	app := ofDriver(id, 1)
@@ -79,8 +80,8 @@ func TestSetSettings_KeepsAQueueWithWork(t *testing.T) {
 
 	a := w.must(regApp(app)).Job
 	w.refused(remove(), model.RejectQueueInUse, string(a), "hearth kill")
-	w.must(killApp(a))
-	d := w.must(submitDriver(driver)).Driver
+	w.must(killJob(a))
+	d := w.must(submitDriver(driver)).Job
 	w.refused(remove(), model.RejectQueueInUse, string(d))
 	w.must(killDriver(d))
 
@@ -112,7 +113,7 @@ func TestQuota_CountsWaitingWork(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
 	w.must(setting(model.SettingUserWaiting, "2"))
-	app, driver := w.must(regApp(serviceSpec(1))).Job, w.must(submitDriver(driverOf(true))).Driver
+	app, driver := w.must(regApp(serviceSpec(1))).Job, w.must(submitDriver(driverOf(true))).Job
 	full := func() {
 		t.Helper()
 		w.refused(regApp(serviceSpec(1)), model.RejectQuota, `"ann"`, "user_waiting=2")
@@ -126,8 +127,8 @@ func TestQuota_CountsWaitingWork(t *testing.T) {
 	w.must(sentBy("bob", regApp(serviceSpec(1))))
 
 	w.running(app, "w1")
-	w.must(killApp(w.must(regApp(serviceSpec(1))).Job))
-	w.must(killDriver(w.must(submitDriver(driverOf(false))).Driver))
+	w.must(killJob(w.must(regApp(serviceSpec(1))).Job))
+	w.must(killDriver(w.must(submitDriver(driverOf(false))).Job))
 	w.launch(driver, "w1")
 	w.must(regApp(serviceSpec(1)))
 	w.must(regApp(serviceSpec(1)))
@@ -136,9 +137,9 @@ func TestQuota_CountsWaitingWork(t *testing.T) {
 	// A running driver gets one application, and its relaunch, beyond the quota.
 	w.must(regApp(ofDriver(driver, 1)))
 	w.refused(regApp(ofDriver(driver, 1)), model.RejectQuota)
-	w.report1("w1", ended(driver.Owner(), 1, model.ExecutorFailed, model.CauseApp, 1, 0))
-	if got := w.driver(driver).State; got != model.DriverRelaunching {
-		t.Errorf("driver is %s, want %s", got, model.DriverRelaunching)
+	w.report1("w1", ended(driver, 1, model.ExecutorFailed, model.CauseApp, 1, 0))
+	if got := driverstate.Of(w.driver(driver)); got != driverstate.Relaunching {
+		t.Errorf("driver is %s, want %s", got, driverstate.Relaunching)
 	}
 }
 
@@ -166,6 +167,6 @@ func TestQuota_CountsAnApplicationThatLostItsExecutors(t *testing.T) {
 	w.running(app, "w1")
 	w.report1("w1", ended(app, 0, model.ExecutorExited, model.CauseClean, 0, 0))
 	w.refused(regApp(serviceSpec(1)), model.RejectQuota)
-	w.must(killApp(app))
+	w.must(killJob(app))
 	w.must(regApp(serviceSpec(1)))
 }

@@ -18,7 +18,7 @@ import (
 // idle, and his own service fills the others.
 type stalled struct {
 	*sharing
-	idle   model.DriverID
+	idle   model.JobID
 	visits int // of workers
 }
 
@@ -32,7 +32,7 @@ func newStalled(tb testing.TB, workers int) *stalled {
 	}
 	b.must(fromUser("ben", regApp(serviceSpec(workers*4/5))))
 	b.pass()
-	b.idle = b.must(submitDriver(driverOf(false))).Driver
+	b.idle = b.must(submitDriver(driverOf(false))).Job
 	b.pass()
 	return b
 }
@@ -75,15 +75,15 @@ var backlogReaders = []struct {
 }{{"wave", (*stalled).wave}, {"pass", (*stalled).withheldPass}, {"yield", (*stalled).yield}, {"why", (*stalled).why}}
 
 var backlogKinds = map[string]func(i int) *replogv1.Command{
-	"jobs":  func(int) *replogv1.Command { return regApp(jobSpecOf(1, 1)) },
-	"gangs": func(int) *replogv1.Command { return regApp(gangOf(jobSpecOf(2, 2))) },
+	"jobs":  func(int) *replogv1.Command { return regApp(batchSpec(1, 1)) },
+	"gangs": func(int) *replogv1.Command { return regApp(gangOf(batchSpec(2, 2))) },
 	"drivers": func(int) *replogv1.Command {
 		d := driverOf(false)
-		d.Spark, d.ExecutorProfile = true, model.Profile{Cores: 1, MemoryMiB: 512}
+		d.SparkSubmit, d.ExecutorProfile = true, model.Profile{Cores: 1, MemoryMiB: 512}
 		return submitDriver(d)
 	},
 	"missing label": func(int) *replogv1.Command {
-		spec := jobSpecOf(1, 1)
+		spec := batchSpec(1, 1)
 		spec.Require = map[string]string{"zone": "z"}
 		return regApp(spec)
 	},
@@ -143,7 +143,7 @@ func cpuTime(b *testing.B) time.Duration {
 func BenchmarkBacklog(b *testing.B) {
 	distinct := func(cores int) func(int) *replogv1.Command {
 		return func(i int) *replogv1.Command {
-			spec := jobSpecOf(1, 1)
+			spec := batchSpec(1, 1)
 			spec.Profile = model.Profile{Cores: cores, MemoryMiB: int64(512 + i)}
 			return regApp(spec)
 		}

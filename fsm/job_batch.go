@@ -7,7 +7,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file implements jobs: applications that run each index until it succeeds or has no retry
+// This file implements batch jobs: applications that run each index until it succeeds or has no retry
 // left. A retry delay holds back only the index that has failed. The scheduler does not know about
 // indexes: it places executors, and the FSM gives each one an index.
 // Every *model.Job here must be writable.
@@ -63,17 +63,17 @@ func (t *tx) handleBatchExit(a *model.Job, e *model.Executor) {
 	switch total := a.Spec.Completions; {
 	case j.Failed >= maxUnstarted && j.Failed < total && e.Cause == model.CauseStart && t.startedNowhere(a):
 		reason := fmt.Sprintf("%d indexes failed and none has started; index %s", j.Failed, j.FirstFailure)
-		t.endApp(a, model.JobFailed, a.ExitCode, reason)
+		t.endJob(a, failed(a.ExitCode, reason))
 	case a.Completed+j.Failed < total:
 		t.steer(a)
 	case j.Failed == 0:
-		t.endApp(a, model.JobFinished, 0, fmt.Sprintf("all %d completions succeeded", total))
+		t.endJob(a, succeeded(fmt.Sprintf("all %d completions succeeded", total)))
 	case total == 1:
-		t.endApp(a, model.JobFailed, a.ExitCode, j.FirstFailure)
+		t.endJob(a, failed(a.ExitCode, j.FirstFailure))
 	default:
 		listed := j.FailedIndexes[:min(len(j.FailedIndexes), reasonIndexes)]
-		t.endApp(a, model.JobFailed, a.ExitCode, fmt.Sprintf("%d of %d indexes failed (%s); index %s",
-			j.Failed, total, model.FormatIndexes(listed, j.Failed), j.FirstFailure))
+		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("%d of %d indexes failed (%s); index %s",
+			j.Failed, total, model.FormatIndexes(listed, j.Failed), j.FirstFailure)))
 	}
 }
 
@@ -242,7 +242,7 @@ func (t *tx) avoidedUntil(a *model.Job, w model.WorkerID) int64 {
 		failed = max(failed, x.FailedTick, x.RetryTick)
 	}
 	elsewhere := false
-	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	t.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		elsewhere = e.Worker != w
 		return !elsewhere
 	})
@@ -276,7 +276,7 @@ func (c *checker) checkBatch(a *model.Job) {
 	for _, x := range slices.Concat(j.Waiting, j.Delayed) {
 		open = append(open, x.Index)
 	}
-	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	c.s.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		if e.Batch == nil {
 			c.bad("executor %s: has no index", e.Ref())
 		} else {

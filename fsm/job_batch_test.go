@@ -11,26 +11,27 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func jobSpec(indexes, retries int) model.JobSpec {
-	s := jobSpecOf(indexes, indexes)
+// arraySpec returns a batch job that runs all of its indexes concurrently.
+func arraySpec(indexes, retries int) model.JobSpec {
+	s := batchSpec(indexes, indexes)
 	s.Retries = retries
 	return s
 }
 
-// jobRig drives one job.
-type jobRig struct {
+// batchRig drives one batch job.
+type batchRig struct {
 	*world
 	id model.JobID
 }
 
-func newJob(t *testing.T, workers int, spec model.JobSpec) jobRig {
+func newBatchRig(t *testing.T, workers int, spec model.JobSpec) batchRig {
 	t.Helper()
 	w := newWorld(t).withWorkers(workers, 8)
-	return jobRig{w, w.must(regApp(spec)).Job}
+	return batchRig{w, w.must(regApp(spec)).Job}
 }
 
 // start places an executor and checks its index.
-func (j jobRig) start(worker string, index int) int {
+func (j batchRig) start(worker string, index int) int {
 	j.t.Helper()
 	id := j.placed(j.id, worker, 1)
 	if got := j.executor(j.id, model.ExecutorID(id)).Batch.Index; got != index {
@@ -39,7 +40,7 @@ func (j jobRig) start(worker string, index int) int {
 	return id
 }
 
-func (j jobRig) exit(id int, cause model.Cause) {
+func (j batchRig) exit(id int, cause model.Cause) {
 	j.t.Helper()
 	r := ended(j.id, id, model.ExecutorFailed, cause, 7, 0)
 	if cause == model.CauseClean {
@@ -48,7 +49,7 @@ func (j jobRig) exit(id int, cause model.Cause) {
 	j.report1(string(j.executor(j.id, model.ExecutorID(id)).Worker), r)
 }
 
-func (j jobRig) wantExcluded(want ...model.WorkerID) {
+func (j batchRig) wantExcluded(want ...model.WorkerID) {
 	j.t.Helper()
 	var got []model.WorkerID
 	for _, w := range []model.WorkerID{"w1", "w2", "w3"} {
@@ -61,7 +62,7 @@ func (j jobRig) wantExcluded(want ...model.WorkerID) {
 	}
 }
 
-func (j jobRig) wantEnd(state model.JobState, code int, reason string) {
+func (j batchRig) wantEnd(state model.JobState, code int, reason string) {
 	j.t.Helper()
 	if a := j.app(j.id); a.State != state || a.ExitCode != code || !strings.Contains(a.Reason, reason) {
 		j.t.Errorf("job is %s with code %d (%s), want %s with %d (%s)", a.State, a.ExitCode, a.Reason, state, code, reason)
@@ -70,7 +71,7 @@ func (j jobRig) wantEnd(state model.JobState, code int, reason string) {
 
 func TestJob_RetryInheritsIndexOnAnotherWorker(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 2, jobSpec(3, 1))
+	j := newBatchRig(t, 2, arraySpec(3, 1))
 	j.exit(j.start("w1", 0), model.CauseClean)
 	j.exit(j.start("w1", 1), model.CauseApp)
 	last := j.start("w1", 2) // without a backoff
@@ -87,7 +88,7 @@ func TestJob_RetryInheritsIndexOnAnotherWorker(t *testing.T) {
 
 func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 1, jobSpec(2, 1))
+	j := newBatchRig(t, 1, arraySpec(2, 1))
 	j.exit(j.start("w1", 0), model.CauseApp)
 	j.exit(j.start("w1", 1), model.CauseClean)
 	j.wantExcluded()
@@ -95,7 +96,7 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
 
 	// Without retries, the index has failed for good before the next one starts.
-	j = newJob(t, 1, jobSpec(2, 0))
+	j = newBatchRig(t, 1, arraySpec(2, 0))
 	j.exit(j.start("w1", 0), model.CauseApp)
 	j.exit(j.start("w1", 1), model.CauseClean)
 	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
@@ -104,7 +105,7 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {
 	t.Parallel()
 	const total = model.MaxFinishedExecutorsEnded + 5
-	j := newJob(t, 1, jobSpec(total, 0))
+	j := newBatchRig(t, 1, arraySpec(total, 0))
 	j.exit(j.start("w1", 0), model.CauseApp)
 	for i := 1; i < total; i++ {
 		j.exit(j.start("w1", i), model.CauseClean)
@@ -118,7 +119,7 @@ func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {
 
 func TestJob_LossAndKillUseNoRetry(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 2, jobSpec(1, 0))
+	j := newBatchRig(t, 2, arraySpec(1, 0))
 	j.start("w1", 0)
 	j.must(leave("w1", 1))
 	id := j.start("w2", 0)
@@ -133,7 +134,7 @@ func TestJob_LossAndKillUseNoRetry(t *testing.T) {
 
 func TestJob_StartFailureTriesEveryWorker(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 3, jobSpec(1, 0))
+	j := newBatchRig(t, 3, arraySpec(1, 0))
 	j.exit(j.start("w1", 0), model.CauseStart)
 	j.exit(j.start("w2", 0), model.CauseStart)
 	j.wantExcluded("w1", "w2")
@@ -143,7 +144,7 @@ func TestJob_StartFailureTriesEveryWorker(t *testing.T) {
 
 func TestJob_RetryWaitIsBounded(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 2, jobSpec(2, 1))
+	j := newBatchRig(t, 2, arraySpec(2, 1))
 	other := j.start("w2", 0)
 	j.exit(j.start("w1", 1), model.CauseApp)
 	j.after(model.RetryWaitMs)
@@ -154,7 +155,7 @@ func TestJob_RetryWaitIsBounded(t *testing.T) {
 
 func TestJob_ExcludesRepeatOffender(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 2, jobSpec(100, 0))
+	j := newBatchRig(t, 2, arraySpec(100, 0))
 	slow := j.start("w1", 0)
 	for i := 1; i <= 3; i++ {
 		j.wantExcluded()
@@ -171,7 +172,7 @@ func TestJob_ExcludesRepeatOffender(t *testing.T) {
 
 func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 1, jobSpec(1, 0))
+	j := newBatchRig(t, 1, arraySpec(1, 0))
 	crash := func(app model.JobID, id int) {
 		r := ended(app, id, model.ExecutorLost, model.CauseInfra, -1, 0)
 		r.ReasonCode, r.Reason = string(model.ReasonSupervisorCrashed), "the supervisor crashed"
@@ -191,7 +192,7 @@ func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
 
 // failRound places up to n executors on worker in one entry and fails them in the next. It returns
 // their indexes.
-func (j jobRig) failRound(worker string, n int) (indexes []int) {
+func (j batchRig) failRound(worker string, n int) (indexes []int) {
 	j.t.Helper()
 	var reports []*replogv1.ExecutorReport
 	for _, p := range j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.id, worker, 1, 1)}, n)...)).Placements {
@@ -210,7 +211,7 @@ func TestJob_FullRetryListAvoidsTheFailingWorker(t *testing.T) {
 	const perRound = 32
 	w := newWorld(t).withWorkers(2, perRound)
 	w.f.check = false
-	j := jobRig{w, w.must(regApp(jobSpec(3*model.MaxWaitingRetries, 1))).Job}
+	j := batchRig{w, w.must(regApp(arraySpec(3*model.MaxWaitingRetries, 1))).Job}
 	j.start("w2", 0)
 	for range model.MaxWaitingRetries/perRound + 4 {
 		var reports []*replogv1.ExecutorReport
@@ -232,7 +233,7 @@ func TestJob_WaitingRetriesAreBounded(t *testing.T) {
 	const total, perRound = model.MaxWaitingRetries + 200, 32
 	w := newWorld(t).withWorkers(1, perRound)
 	w.f.check = false // the snapshot below checks the invariants
-	j := jobRig{w, w.must(regApp(jobSpec(total, 1))).Job}
+	j := batchRig{w, w.must(regApp(arraySpec(total, 1))).Job}
 	attempts := make([]int, total)
 	for range 2*total/perRound + 2 {
 		for _, index := range j.failRound("w1", perRound) {
@@ -261,7 +262,7 @@ func newRigWithBusyWorker(t *testing.T, workers, cores int, job func(*model.Exec
 		}
 		return job(e)
 	})
-	hog = r.must(regApp(jobSpec(cores, 0))).Job
+	hog = r.must(regApp(arraySpec(cores, 0))).Job
 	for range cores {
 		r.placed(hog, "w"+strconv.Itoa(workers), 1)
 	}
@@ -270,13 +271,13 @@ func newRigWithBusyWorker(t *testing.T, workers, cores int, job func(*model.Exec
 
 func TestJob_UnstartableCommandDoesNotWaitForBusyWorkers(t *testing.T) {
 	t.Parallel()
-	serial := jobSpec(50, 3)
+	serial := arraySpec(50, 3)
 	serial.Executors = 1
-	for name, spec := range map[string]model.JobSpec{"single": jobSpec(1, 0), "gang": gangSpec(2, 3), "array": jobSpec(50, 3), "serial": serial} {
+	for name, spec := range map[string]model.JobSpec{"single": arraySpec(1, 0), "gang": gangSpec(2, 3), "array": arraySpec(50, 3), "serial": serial} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRigWithBusyWorker(t, 3, 2, func(*model.Executor) behavior { return behavior{missing: true} })
-			j := jobRig{r.world, r.must(regApp(spec)).Job}
+			j := batchRig{r.world, r.must(regApp(spec)).Job}
 			r.until("the job ends", 2*model.RetryWaitMs, func() bool { return r.app(j.id).State.Terminal() })
 			j.wantEnd(model.JobFailed, 1, "failed to start on 2 workers")
 		})
@@ -286,21 +287,21 @@ func TestJob_UnstartableCommandDoesNotWaitForBusyWorkers(t *testing.T) {
 func TestJob_OutwaitsOneBrokenWorker(t *testing.T) {
 	t.Parallel()
 	r := newRigWithBusyWorker(t, 2, 1, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w1", after: 1000} })
-	j := jobRig{r.world, r.must(regApp(jobSpec(3, 0))).Job}
+	j := batchRig{r.world, r.must(regApp(arraySpec(3, 0))).Job}
 	r.until("the job ends", 2*rigMinute, func() bool { return r.app(j.id).State.Terminal() })
 	j.wantEnd(model.JobFinished, 0, "all 3")
 }
 
 func TestJob_KeepsWaitingIfAnotherIndexHasStarted(t *testing.T) {
 	t.Parallel()
-	for name, onW3 := range map[string]func(jobRig, int){
-		"is launching": func(jobRig, int) {},
-		"succeeded":    func(j jobRig, id int) { j.exit(id, model.CauseClean) },
-		"failed":       func(j jobRig, id int) { j.exit(id, model.CauseApp) },
+	for name, onW3 := range map[string]func(batchRig, int){
+		"is launching": func(batchRig, int) {},
+		"succeeded":    func(j batchRig, id int) { j.exit(id, model.CauseClean) },
+		"failed":       func(j batchRig, id int) { j.exit(id, model.CauseApp) },
 	} {
-		j := newJob(t, 3, jobSpec(2, 0))
+		j := newBatchRig(t, 3, arraySpec(2, 0))
 		onW3(j, j.start("w3", 0))
-		j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.must(regApp(jobSpec(8, 0))).Job, "w3", 1, 1)}, 8)...)) // fills w3
+		j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.must(regApp(arraySpec(8, 0))).Job, "w3", 1, 1)}, 8)...)) // fills w3
 		j.exit(j.start("w1", 1), model.CauseStart)
 		j.exit(j.start("w2", 1), model.CauseStart)
 		j.after(model.ExclusionMs)
@@ -314,7 +315,7 @@ func TestJob_KeepsWaitingIfAnotherIndexHasStarted(t *testing.T) {
 // All workers became free together, and the scheduler chose one on which the job had failed.
 func TestJob_TriesAFreeWorkerBeforeGivingUp(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 3, jobSpec(1, 0))
+	j := newBatchRig(t, 3, arraySpec(1, 0))
 	j.exit(j.start("w1", 0), model.CauseStart)
 	j.exit(j.start("w2", 0), model.CauseStart)
 	j.after(model.RetryWaitMs)
@@ -328,7 +329,7 @@ func TestJob_UnstartableArrayFailsEarly(t *testing.T) {
 	t.Parallel()
 	for _, workers := range []int{1, 3} {
 		r := newRig(t, workers, 4, func(*model.Executor) behavior { return behavior{missing: true} })
-		j := jobRig{r.world, r.must(regApp(jobSpec(500, 3))).Job}
+		j := batchRig{r.world, r.must(regApp(arraySpec(500, 3))).Job}
 		r.until("the job ends", 3000, func() bool { return r.app(j.id).State.Terminal() })
 		j.wantEnd(model.JobFailed, 1, "none has started")
 	}
@@ -338,7 +339,7 @@ func TestJob_ArrayThatHasStartedTriesEveryIndex(t *testing.T) {
 	t.Parallel()
 	for _, runsMs := range []int64{100, 3000} {
 		r := newRig(t, 1, 2, func(e *model.Executor) behavior { return behavior{missing: e.ID > 0, after: runsMs, code: 1} })
-		j := jobRig{r.world, r.must(regApp(jobSpec(20, 0))).Job}
+		j := batchRig{r.world, r.must(regApp(arraySpec(20, 0))).Job}
 		r.until("the job ends", 5000, func() bool { return r.app(j.id).State.Terminal() })
 		j.wantEnd(model.JobFailed, 1, "20 of 20 indexes failed")
 	}

@@ -11,9 +11,9 @@ import (
 
 // This file implements the executor failure policy. All times are cluster clock ticks.
 
-// handleExit applies the failure policy to an active application after executor e exits. before is
+// handleExecutorExit applies the failure policy to an active application after executor e exits. before is
 // e's last non-terminal state.
-func (t *tx) handleExit(a *model.Job, e *model.Executor, before model.ExecutorState) {
+func (t *tx) handleExecutorExit(a *model.Job, e *model.Executor, before model.ExecutorState) {
 	refused := e.ReasonCode == model.ReasonOwnerRefused && t.refusedEverywhere(a)
 	if refused || t.hasBadRequirements(a, e) {
 		t.failApp(a, exitCodeOf(e), describe(e))
@@ -29,7 +29,7 @@ func (t *tx) handleExit(a *model.Job, e *model.Executor, before model.ExecutorSt
 		return
 	}
 	// stableSince visits every executor. Only an exit that may count as a failure needs it, once per
-	// tick. For the others, the leader settles the application when a failure expires.
+	// tick. For the others, the leader proposes ExpireJobs when a failure expires.
 	var stable int64
 	mayCount := e.Cause == model.CauseApp || e.Cause == model.CauseStart || e.ReasonCode.Suspect()
 	if n := len(a.Failures); mayCount && n > 0 && a.Failures[n-1].Tick < t.tick {
@@ -63,7 +63,7 @@ func (t *tx) handleExit(a *model.Job, e *model.Executor, before model.ExecutorSt
 // retries nor supervision extend it.
 const maxFilledVolumes = 3
 
-// fillsVolumes reports whether the exit of e, which is among finished, must fail its owner.
+// fillsVolumes reports whether the exit of e, which is among finished, must fail its job.
 func fillsVolumes(e *model.Executor, finished []*model.Executor) (reason string, often bool) {
 	if e.ReasonCode != model.ReasonFilledVolume {
 		return "", false
@@ -124,13 +124,10 @@ func (t *tx) countFailure(a *model.Job, e *model.Executor) {
 	if started == 0 {
 		started = e.PlacedTick
 	}
-	a.Failures = append(a.Failures, model.Failure{
+	addFailure(a, model.Failure{
 		Worker: e.Worker, Tick: t.tick, Cause: e.Cause,
 		Quick: e.Cause == model.CauseStart || t.tick-started < policy.QuickExitMs,
 	})
-	if n := len(a.Failures) - model.MaxFailuresKept; n > 0 {
-		a.Failures = slices.Delete(a.Failures, 0, n)
-	}
 	t.exclude(a, e)
 	var last int64
 	a.Backoff, last = backoff(a.Failures[policy.Immediate:], policy.BackoffMaxMs)
@@ -143,6 +140,13 @@ func (t *tx) countFailure(a *model.Job, e *model.Executor) {
 		t.failApp(a, a.ExitCode,
 			fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
 				len(a.Failures), max(model.FailureWindowMs, t.tick-a.Failures[0].Tick+59999)/60000, e.ID, describe(e)))
+	}
+}
+
+func addFailure(j *model.Job, f model.Failure) {
+	j.Failures = append(j.Failures, f)
+	if n := len(j.Failures) - model.MaxFailuresKept; n > 0 {
+		j.Failures = slices.Delete(j.Failures, 0, n)
 	}
 }
 
@@ -292,7 +296,7 @@ func backoff(failures []model.Failure, maxMs int64) (pause, since int64) {
 
 func (t *tx) anyRunning(a *model.Job) bool {
 	found, registers := false, a.Spec.Policy().Ready == model.ReadyOnRegistration
-	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	t.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		mayStillRegister := registers && e.State.Live()
 		found = e.State == model.ExecutorRunning || mayStillRegister
 		return !found
@@ -319,7 +323,7 @@ func stableSince(a *model.Job, tick int64, executors func(prefix []byte, visit f
 		return 0
 	}
 	var since int64
-	executors(numKey(a.Number), func(e *model.Executor) bool {
+	executors(jobKey(a), func(e *model.Executor) bool {
 		if e.State == model.ExecutorRunning {
 			since = max(since, stableAt(a, e, tick))
 		}

@@ -6,12 +6,13 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func TestFailurePolicy_ExponentialBackoff(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(6, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	for i, want := range []int64{1000, 2000, 4000, 8000, 16000, 30000, 30000} {
 		w.fails(app, []string{"w1", "w2", "w3", "w4", "w5", "w6"}[i%6], model.CauseApp)
 		a := w.app(app)
@@ -50,7 +51,7 @@ func TestFailurePolicy_ExcludesWorker(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(2, 8)
-			app := w.must(regApp(driverSpec())).Job
+			app := w.must(regApp(taskSpec())).Job
 			for range tc.needed {
 				id := w.placed(app, "w1", 1)
 				w.report1("w1", stateReport(app, id, model.ExecutorLaunching))
@@ -77,7 +78,7 @@ func TestFailurePolicy_ExcludesWorker(t *testing.T) {
 			if w.v().At(w.tick).Excluded(w.app(app))["w1"] {
 				t.Error("still excluded after ten minutes")
 			}
-			w.must(settle(string(app)))
+			w.must(expireJobs(app))
 			if a := w.app(app); len(a.Excluded) != 0 || len(a.Failures) != 0 {
 				t.Errorf("after settling: %v, %v; want nothing left", a.Excluded, a.Failures)
 			}
@@ -102,7 +103,7 @@ func TestFailurePolicy_FailureLimit(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(5, 64)
-			app := w.must(regApp(driverSpec())).Job
+			app := w.must(regApp(taskSpec())).Job
 			ids := make([]int, model.FailuresLimit)
 			if tc.running {
 				id := w.placed(app, "w1", 1)
@@ -134,7 +135,7 @@ func TestFailurePolicy_FailureLimit(t *testing.T) {
 func TestFailurePolicy_IgnoresLossesAndKills(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	for range 2 * model.FailuresLimit {
 		id := w.placed(app, "w1", 1)
 		w.report1("w1", ended(app, id, model.ExecutorLost, model.CauseInfra, -1, 0))
@@ -150,7 +151,7 @@ func TestFailurePolicy_IgnoresLossesAndKills(t *testing.T) {
 func TestFailurePolicy_StableRunResetsOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(3, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.fails(app, "w1", model.CauseApp)
 	w.after(1000)
 	w.fails(app, "w2", model.CauseApp)
@@ -165,14 +166,14 @@ func TestFailurePolicy_StableRunResetsOnce(t *testing.T) {
 	if due := w.v().Due(w.tick); len(due) != 1 {
 		t.Error("not due when the run has become stable")
 	}
-	w.must(settle(string(app)))
+	w.must(expireJobs(app))
 	if a := w.app(app); len(a.Failures) != 0 || a.Backoff != 0 {
 		t.Fatalf("failures %v, backoff %d after a stable run", a.Failures, a.Backoff)
 	}
 	// Later failures count even though the stable executor is still running.
 	for i := range model.QuickFailuresLimit {
 		w.after(model.BackoffMaxMs)
-		w.must(settle(string(app)))
+		w.must(expireJobs(app))
 		w.fails(app, "w1", model.CauseApp)
 		if got := len(w.app(app).Failures); got != i+1 {
 			t.Fatalf("%d failures counted, want %d", got, i+1)
@@ -213,7 +214,7 @@ func TestFailurePolicy_CleanExitDelay(t *testing.T) {
 func TestCompletions_FinishApp(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	spec := jobSpec(4, 1)
+	spec := arraySpec(4, 1)
 	spec.Executors = 3
 	app := w.must(regApp(spec)).Job
 	ids := []int{w.placed(app, "w1", 1), w.placed(app, "w1", 1), w.placed(app, "w1", 1)}
@@ -254,7 +255,7 @@ func TestJob_ExitCode(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(jobSpec(2, 0))).Job
+			app := w.must(regApp(arraySpec(2, 0))).Job
 			w.placed(app, "w1", 1)
 			w.placed(app, "w1", 1)
 			for id, code := range tc.codes {
@@ -290,7 +291,7 @@ func (w *world) runsFor(app model.JobID, worker string, ms int64) {
 // failures returns the number of unexpired failures.
 func (w *world) failures(app model.JobID) int {
 	w.t.Helper()
-	w.must(settle(string(app)))
+	w.must(expireJobs(app))
 	return len(w.app(app).Failures)
 }
 
@@ -400,21 +401,21 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 func TestSupervision_DocumentedThresholds(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	id := w.must(submitDriver(driverOf(true))).Driver
+	id := w.must(submitDriver(driverOf(true))).Job
 	for i, pause := range []int64{1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000, 60_000} {
 		w.launch(id, "w1")
 		d := w.driver(id)
-		w.report1("w1", ended(d.ID.Owner(), d.Attempt, model.ExecutorFailed, model.CauseApp, 3, 0))
+		w.report1("w1", ended(d.ID, d.Attempt, model.ExecutorFailed, model.CauseApp, 3, 0))
 		d = w.driver(id)
-		if d.State != model.DriverRelaunching || d.BackoffUntil-w.tick != pause || d.Attempt != i+1 {
-			t.Fatalf("after failure %d: %s for %d ms with attempt %d, want RELAUNCHING for %d ms", i+1, d.State, d.BackoffUntil-w.tick, d.Attempt, pause)
+		if driverstate.Of(d) != driverstate.Relaunching || d.BackoffUntil-w.tick != pause || d.Attempt != i+1 {
+			t.Fatalf("after failure %d: %s for %d ms with attempt %d, want RELAUNCHING for %d ms", i+1, driverstate.Of(d), d.BackoffUntil-w.tick, d.Attempt, pause)
 		}
 		w.after(pause)
 	}
 	w.launch(id, "w1")
 	d := w.driver(id)
-	w.report1("w1", ended(d.ID.Owner(), d.Attempt, model.ExecutorFailed, model.CauseApp, 3, 0))
-	wants(t, "after ten failures within ten minutes", w.driver(id).State, model.DriverRelaunching)
+	w.report1("w1", ended(d.ID, d.Attempt, model.ExecutorFailed, model.CauseApp, 3, 0))
+	wants(t, "after ten failures within ten minutes", driverstate.Of(w.driver(id)), driverstate.Relaunching)
 	wants(t, "relaunch delay after an unconfirmed exit", int64(model.DriverUnconfirmedExitMs), 6000)
 }
 
@@ -436,7 +437,7 @@ func TestHistory_DocumentedLimits(t *testing.T) {
 func newTaskWorld(t *testing.T) (*world, model.JobID) {
 	t.Helper()
 	w := newWorld(t).withWorkers(2, 64)
-	return w, w.must(regApp(driverSpec())).Job
+	return w, w.must(regApp(taskSpec())).Job
 }
 
 func TestFailurePolicy_TaskCrashesDoNotCount(t *testing.T) {
@@ -506,7 +507,7 @@ func TestFailurePolicy_OwnerRefused(t *testing.T) {
 		r.ReasonCode = string(model.ReasonOwnerRefused)
 		return r
 	}
-	for _, spec := range []model.JobSpec{jobSpec(4, 3), serviceSpec(2), sparkSpec()} {
+	for _, spec := range []model.JobSpec{arraySpec(4, 3), serviceSpec(2), sparkSpec()} {
 		w := newWorld(t).withWorkers(2, 4)
 		app := w.must(regApp(spec)).Job
 		for _, worker := range []string{"w1", "w2"} {
@@ -516,16 +517,16 @@ func TestFailurePolicy_OwnerRefused(t *testing.T) {
 			}
 		}
 	}
-	for workers, want := range map[int]model.DriverState{1: model.DriverError, 2: model.DriverRelaunching} {
+	for workers, want := range map[int]driverstate.State{1: driverstate.Error, 2: driverstate.Relaunching} {
 		w := newWorld(t).withWorkers(workers, 4)
-		d := w.must(submitDriver(driverOf(true))).Driver
+		d := w.must(submitDriver(driverOf(true))).Job
 		w.must(placeDrivers(driverPlacement(d, "w1", 1)))
-		w.report1("w1", refusal(d.Owner(), 1))
+		w.report1("w1", refusal(d, 1))
 		w.driverIs(d, want, 1)
 		if workers == 2 {
 			w.after(model.BackoffFirstMs).must(placeDrivers(driverPlacement(d, "w2", 1)))
-			w.report1("w2", refusal(d.Owner(), 2))
-			w.driverIs(d, model.DriverError, 2)
+			w.report1("w2", refusal(d, 2))
+			w.driverIs(d, driverstate.Error, 2)
 		}
 	}
 }
@@ -535,10 +536,10 @@ func TestRestarts_EndOnlyAtMaxFailures(t *testing.T) {
 	for limit, want := range map[int]int{0: 100, 30: 30} {
 		w, driver, service := newWorld(t).withWorkers(1, 8), driverOf(true), serviceSpec(1)
 		driver.MaxFailures, service.MaxFailures = limit, limit
-		id, app := w.must(submitDriver(driver)).Driver, w.must(regApp(service)).Job
+		id, app := w.must(submitDriver(driver)).Job, w.must(regApp(service)).Job
 		for n := 1; n <= want; n++ {
 			w.launch(id, "w1")
-			w.report1("w1", ended(id.Owner(), n, model.ExecutorFailed, model.CauseApp, 3, 0))
+			w.report1("w1", ended(id, n, model.ExecutorFailed, model.CauseApp, 3, 0))
 			w.report1("w1", ended(app, w.placed(app, "w1", 1), model.ExecutorFailed, model.CauseApp, 3, 0))
 			wants(t, "the driver has ended", w.driver(id).State.Terminal(), n == limit)
 			wants(t, "the service has ended", w.app(app).State.Terminal(), n == limit)
@@ -554,13 +555,13 @@ func TestFailurePolicy_ThirdFilledVolumeIsFinal(t *testing.T) {
 		r.ReasonCode = string(model.ReasonFilledVolume)
 		return r
 	}
-	for _, spec := range []model.JobSpec{jobSpecOf(1, 100), serviceSpec(2), driverSpec(), sparkSpec()} {
+	for _, spec := range []model.JobSpec{batchSpec(1, 100), serviceSpec(2), taskSpec(), sparkSpec()} {
 		w := newWorld(t).withWorkers(1, 8)
-		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Driver
+		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Job
 		for n := 1; n <= 3; n++ {
 			w.after(2 * model.FailureWindowMs).must(placeDrivers(driverPlacement(d, "w1", 1)))
-			w.report1("w1", filled(app, w.placed(app, "w1", 1)), filled(d.Owner(), n))
-			if a, d := w.app(app).State, w.driver(d).State; (a == model.JobFailed) != (n == 3) || (d == model.DriverFailed) != (n == 3) {
+			w.report1("w1", filled(app, w.placed(app, "w1", 1)), filled(d, n))
+			if a, d := w.app(app).State, driverstate.Of(w.driver(d)); (a == model.JobFailed) != (n == 3) || (d == driverstate.Failed) != (n == 3) {
 				t.Errorf("after %d times, a %s is %s and a driver %s, want FAILED only after 3", n, spec.Kind, a, d)
 			}
 		}
@@ -574,12 +575,12 @@ func TestFailurePolicy_FewHostOOMKillsAreFree(t *testing.T) {
 		r.ReasonCode = string(model.ReasonHostOutOfMemory)
 		return r
 	}
-	for _, spec := range []model.JobSpec{jobSpec(1, 0), serviceSpec(2), sparkSpec()} {
+	for _, spec := range []model.JobSpec{arraySpec(1, 0), serviceSpec(2), sparkSpec()} {
 		w := newWorld(t).withWorkers(1, 8)
-		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Driver
+		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Job
 		for n := 1; n <= model.MaxCrashes; n++ {
 			w.after(2 * model.FailureWindowMs).must(placeDrivers(driverPlacement(d, "w1", 1)))
-			w.report1("w1", killed(app, w.placed(app, "w1", 1)), killed(d.Owner(), n))
+			w.report1("w1", killed(app, w.placed(app, "w1", 1)), killed(d, n))
 			ofApp, ofDriver := w.app(app).State == model.JobFailed || len(w.app(app).Failures) > 0, len(w.driver(d).Failures) > 0
 			if want := n == model.MaxCrashes; ofApp != want || ofDriver != want {
 				t.Errorf("kill %d counts for a %s: %t, and for a driver: %t; want %t", n, spec.Kind, ofApp, ofDriver, want)
@@ -592,11 +593,11 @@ func TestTaskFailure_OutlivesTheKillAndOmitsTheDriversWorker(t *testing.T) {
 	t.Parallel()
 	const reason = "exit code 1: a task failed in executor 0 on node2"
 	w := newWorld(t).withWorkers(1, 8)
-	app, d := w.must(regApp(sparkSpec())).Job, w.must(submitDriver(driverOf(false))).Driver
+	app, d := w.must(regApp(sparkSpec())).Job, w.must(submitDriver(driverOf(false))).Job
 	w.must(placeDrivers(driverPlacement(d, "w1", 1)))
 	for _, r := range []*replogv1.ExecutorReport{
 		ended(app, w.placed(app, "w1", 1), model.ExecutorKilled, model.CauseKill, 143, 0),
-		ended(d.Owner(), 1, model.ExecutorFailed, model.CauseApp, 1, 0),
+		ended(d, 1, model.ExecutorFailed, model.CauseApp, 1, 0),
 	} {
 		r.ReasonCode, r.Reason = string(model.ReasonTaskFailed), reason
 		w.report1("w1", r)

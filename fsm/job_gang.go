@@ -16,7 +16,7 @@ import (
 // startGang records the addresses of an attempt whose last member has just been placed.
 func (t *tx) startGang(a *model.Job) {
 	hosts := make([]string, 0, a.Spec.Completions)
-	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	t.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		w, _ := t.findWorker(e.Worker)
 		hosts = append(hosts, hostOf(w.Offer.GRPCAddr))
 		return true
@@ -37,7 +37,7 @@ func hostOf(addr string) string {
 }
 
 func gangPortKey(a *model.Job) []byte {
-	return append(numKey(uint64(a.Gang().Port)), numKey(a.Number)...)
+	return append(numKey(uint64(a.Gang().Port)), jobKey(a)...)
 }
 
 // freeGangPort returns a port that no gang with executors has, unless all are taken. It skips a's
@@ -71,11 +71,11 @@ func (t *tx) restartGangs() {
 		case !ok || a.State.Terminal() || !a.Gang().Aborted:
 		case a.Live[model.ProfileDefault] > 0:
 			reason := fmt.Sprintf("stopped with rank %d of its gang", a.Gang().Rank(a.Gang().Culprit))
-			for _, e := range t.executors.collect(numKey(a.Number)) {
+			for _, e := range t.executors.collect(jobKey(a)) {
 				t.killProcess(e.Ref(), reason)
 			}
 		case a.Stopping == 0 || t.failsWhileStuck(a):
-			t.restartGang(t.editApp(a.Number))
+			t.restartGang(t.editJob(a))
 		}
 	}
 	t.abortedGangs = nil
@@ -84,14 +84,14 @@ func (t *tx) restartGangs() {
 // failsWhileStuck reports whether an aborted attempt has only STUCK members and no retry left. They may
 // never exit, and only a restart has to wait for them.
 func (t *tx) failsWhileStuck(a *model.Job) (stuck bool) {
-	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	t.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		stuck = e.State == model.ExecutorStuck
 		return stuck
 	})
 	if !stuck || exitedCulprit(a) == nil {
 		return false
 	}
-	trial := cloneApp(a)
+	trial := cloneJob(a)
 	t.retryIndex(trial, exitedCulprit(a))
 	return trial.Batch.Failed > 0
 }
@@ -103,7 +103,7 @@ func (t *tx) restartGang(a *model.Job) {
 	j.Gang.Aborted, a.Completed = false, 0
 	t.retryIndex(a, e)
 	if j.Failed > 0 {
-		t.endApp(a, model.JobFailed, a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Batch.Index, describe(e)))
+		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Batch.Index, describe(e))))
 		return
 	}
 	ranks := &j.Waiting
@@ -131,7 +131,7 @@ func exitedCulprit(a *model.Job) *model.Executor {
 func (c *checker) checkGangJob(a *model.Job) {
 	g, size, live := a.Gang(), a.Spec.Completions, a.Live[model.ProfileDefault]
 	hasCulprit := exitedCulprit(a) != nil
-	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	c.s.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		hasCulprit = hasCulprit || e.ID == g.Culprit
 		if len(g.Hosts) != size || e.Batch == nil || e.Batch.Index != g.Rank(e.ID) {
 			c.bad("executor %s: is not a rank of its gang's latest attempt", e.Ref())

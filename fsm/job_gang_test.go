@@ -12,12 +12,12 @@ import (
 )
 
 func gangSpec(size, retries int) model.JobSpec {
-	s := jobSpec(size, retries)
+	s := arraySpec(size, retries)
 	s.MinExecutors = size
 	return s
 }
 
-func (j jobRig) placeGang(workers ...string) error {
+func (j batchRig) placeGang(workers ...string) error {
 	j.t.Helper()
 	var members []*replogv1.Placement
 	for _, w := range workers {
@@ -28,7 +28,7 @@ func (j jobRig) placeGang(workers ...string) error {
 	return j.must(place(members...)).Placements[0].Err()
 }
 
-func (j jobRig) startGang(workers ...string) *model.Gang {
+func (j batchRig) startGang(workers ...string) *model.Gang {
 	j.t.Helper()
 	if err := j.placeGang(workers...); err != nil {
 		j.t.Fatal(err)
@@ -39,26 +39,26 @@ func (j jobRig) startGang(workers ...string) *model.Gang {
 // Rank 0 has succeeded, the fault ends ranks 1 and 2, and rank 3 is slow to exit.
 func TestGang_RestartsTogether(t *testing.T) {
 	t.Parallel()
-	loseW2 := func(j jobRig) { j.must(mark("w2", 1, j.worker("w2").ReportSeq, model.WorkerDead)) }
+	loseW2 := func(j batchRig) { j.must(mark("w2", 1, j.worker("w2").ReportSeq, model.WorkerDead)) }
 	for name, tc := range map[string]struct {
-		fault   func(j jobRig)
+		fault   func(j batchRig)
 		retries int
 	}{
-		"two failures":                  {func(j jobRig) { j.exit(1, model.CauseApp); j.exit(2, model.CauseApp) }, 1},
-		"failure to start":              {func(j jobRig) { j.exit(1, model.CauseStart); j.exit(2, model.CauseApp) }, 0},
-		"lost worker":                   {func(j jobRig) { loseW2(j); j.exit(2, model.CauseApp) }, 0},
-		"a peer notices the loss first": {func(j jobRig) { j.exit(2, model.CauseApp); loseW2(j) }, 0},
-		"killed member exits with 0": {func(j jobRig) {
+		"two failures":                  {func(j batchRig) { j.exit(1, model.CauseApp); j.exit(2, model.CauseApp) }, 1},
+		"failure to start":              {func(j batchRig) { j.exit(1, model.CauseStart); j.exit(2, model.CauseApp) }, 0},
+		"lost worker":                   {func(j batchRig) { loseW2(j); j.exit(2, model.CauseApp) }, 0},
+		"a peer notices the loss first": {func(j batchRig) { j.exit(2, model.CauseApp); loseW2(j) }, 0},
+		"killed member exits with 0": {func(j batchRig) {
 			j.must(killExecs(j.id, 1))
 			j.exit(2, model.CauseApp)
 			j.exit(1, model.CauseClean)
 		}, 0},
-		"drain": {func(j jobRig) {
+		"drain": {func(j batchRig) {
 			j.must(drain(model.Drain{}, "w2"))
 			j.exit(2, model.CauseApp)
 			j.exit(1, model.CauseKill)
 		}, 0},
-		"restore that skips executor IDs": {func(j jobRig) {
+		"restore that skips executor IDs": {func(j batchRig) {
 			j.exit(1, model.CauseApp)
 			j.install(j.v().Restored(j.v(), Rollback{Wall: startWall + 3000}))
 			j.exit(2, model.CauseKill)
@@ -66,7 +66,7 @@ func TestGang_RestartsTogether(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			j := newJob(t, 3, gangSpec(4, 1))
+			j := newBatchRig(t, 3, gangSpec(4, 1))
 			j.startGang("w1", "w2", "w3", "w3")
 			j.exit(0, model.CauseClean)
 			tc.fault(j)
@@ -96,7 +96,7 @@ func TestGang_RestartsTogether(t *testing.T) {
 // A worker reports a clean exit only for a process that it has not signalled.
 func TestGang_SuccessOutranksLateAbort(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 2, gangSpec(2, 0))
+	j := newBatchRig(t, 2, gangSpec(2, 0))
 	j.startGang("w1", "w2")
 	j.must(killExecs(j.id, 1))
 	j.exit(0, model.CauseClean)
@@ -107,7 +107,7 @@ func TestGang_SuccessOutranksLateAbort(t *testing.T) {
 // The largest gang has more members than an application retains.
 func TestGang_FailsWithItsFirstFailure(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 0, gangSpec(model.MaxGang, 0))
+	j := newBatchRig(t, 0, gangSpec(model.MaxGang, 0))
 	big := regWorker("w1", 1, model.MaxGang)
 	big.GetRegisterWorker().Offer.MemoryMib, big.GetRegisterWorker().Offer.GrpcAddr = 1<<21, "[fd00::1]:7073"
 	j.must(big)
@@ -125,8 +125,8 @@ func TestGang_FailsWithItsFirstFailure(t *testing.T) {
 
 func TestGang_PortsDiffer(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 1, gangSpec(1, 1))
-	other := jobRig{j.world, j.must(regApp(gangSpec(2, 0))).Job}
+	j := newBatchRig(t, 1, gangSpec(1, 1))
+	other := batchRig{j.world, j.must(regApp(gangSpec(2, 0))).Job}
 	first, second := j.startGang("w1").Port, other.startGang("w1", "w1").Port
 	j.exit(0, model.CauseApp)
 	if third := j.startGang("w1").Port; first == second || third == first || third == second {
@@ -136,7 +136,7 @@ func TestGang_PortsDiffer(t *testing.T) {
 
 func TestGang_SkipsAPortInUse(t *testing.T) {
 	t.Parallel()
-	j := newJob(t, 1, gangSpec(1, 0))
+	j := newBatchRig(t, 1, gangSpec(1, 0))
 	taken, other := j.startGang("w1").Port, j.app(j.must(regApp(gangSpec(1, 0))).Job)
 	batch := begin(j.v().s, j.index+1, rollbackBatch)
 	for batch.wall = range model.GangPorts {
@@ -150,10 +150,10 @@ func TestGang_PortSearchDoesNotVisitOtherGangs(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 32)
 	var allocations []float64
 	for range 32 {
-		j := jobRig{w, w.must(regApp(gangSpec(1, 0))).Job}
+		j := batchRig{w, w.must(regApp(gangSpec(1, 0))).Job}
 		j.startGang("w1")
 		batch := begin(w.v().s, w.index+1, rollbackBatch)
-		a := batch.editApp(j.app(j.id).Number)
+		a := batch.editJob(j.app(j.id))
 		allocations = append(allocations, testing.AllocsPerRun(10, func() { batch.freeGangPort(a) }))
 	}
 	if first, last := allocations[0], allocations[31]; last > first {
@@ -165,7 +165,7 @@ func TestGang_StuckMemberDelaysOnlyARestart(t *testing.T) {
 	t.Parallel()
 	for retries, want := range []model.JobState{model.JobFailed, model.JobRunning} {
 		for _, stuckFirst := range []bool{false, true} {
-			j := newJob(t, 1, gangSpec(3, retries))
+			j := newBatchRig(t, 1, gangSpec(3, retries))
 			j.startGang("w1", "w1", "w1")
 			j.exit(0, model.CauseApp)
 			reports := []*replogv1.ExecutorReport{ended(j.id, 1, model.ExecutorKilled, model.CauseKill, -1, 9), stateReport(j.id, 2, model.ExecutorStuck)}
@@ -197,7 +197,7 @@ func TestGang_IsNeitherPreemptedNorResized(t *testing.T) {
 func TestGang_RetriesAvoidTheFailingWorker(t *testing.T) {
 	t.Parallel()
 	for _, indexes := range []int{2, 4} {
-		spec := jobSpec(indexes, 1)
+		spec := arraySpec(indexes, 1)
 		spec.MinExecutors = 2
 		r := newRig(t, 2, 8, func(e *model.Executor) behavior {
 			if e.Worker == "w2" {
@@ -205,7 +205,7 @@ func TestGang_RetriesAvoidTheFailingWorker(t *testing.T) {
 			}
 			return behavior{after: 1000}
 		})
-		j := jobRig{r.world, r.must(regApp(spec)).Job}
+		j := batchRig{r.world, r.must(regApp(spec)).Job}
 		r.until("the job ends", 5000, func() bool { return r.app(j.id).State.Terminal() })
 		j.wantEnd(model.JobFinished, 0, "succeeded")
 	}
@@ -231,7 +231,7 @@ func TestGang_RandomFaults(t *testing.T) {
 			return behavior{after: int64(g.num("runs", 3, 9) * rigStep), term: int64(g.num("stops", 0, 2) * rigStep)}
 		})
 		spec := gangSpec(g.num("size", 1, 4), g.num("retries", 0, 2))
-		j, crashes := jobRig{r.world, r.must(regApp(spec)).Job}, 0
+		j, crashes := batchRig{r.world, r.must(regApp(spec)).Job}, 0
 		for range 10 {
 			r.step()
 			worker := fmt.Sprint("w", g.num("worker", 1, 3))

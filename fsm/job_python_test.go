@@ -18,17 +18,17 @@ func (w *world) proposesLock(owner model.JobID, id int, lock string) {
 func TestPython_RelaunchAndExecutorsGetDriversFirstLock(t *testing.T) {
 	t.Parallel()
 	w, driver := newWorld(t).withWorkers(1, 8), driverOf(true)
-	driver.Spark, driver.Python = true, model.NewPython("lib", "")
-	id := w.must(submitDriver(driver)).Driver
+	driver.SparkSubmit, driver.Python = true, model.NewPython("lib", "")
+	id := w.must(submitDriver(driver)).Job
 	w.launch(id, "w1")
-	w.proposesLock(id.Owner(), 1, lockHead+"lib==1\n")
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorFailed, model.CauseApp, 1, 0))
+	w.proposesLock(id, 1, lockHead+"lib==1\n")
+	w.report1("w1", ended(id, 1, model.ExecutorFailed, model.CauseApp, 1, 0))
 	w.after(model.BackoffFirstMs).launch(id, "w1")
-	w.proposesLock(id.Owner(), 2, lockHead+"lib==2\n")
+	w.proposesLock(id, 2, lockHead+"lib==2\n")
 	spec := sparkSpec()
 	spec.Driver, spec.Attempt = id, 2
 	app := w.must(regApp(spec)).Job
-	for _, owner := range []model.JobID{id.Owner(), app} {
+	for _, owner := range []model.JobID{id, app} {
 		if python, lock := w.v().Python(owner); python == nil || lock != lockHead+"lib==1\n" {
 			t.Errorf("%s: got %+v and the lock %q, want lib==1", owner, python, lock)
 		}
@@ -57,14 +57,14 @@ func TestPython_LockNamesNoURLOrOption(t *testing.T) {
 	t.Parallel()
 	w, driver := newWorld(t).withWorkers(1, 8), driverOf(true)
 	driver.Python = model.NewPython("lib", "")
-	id := w.must(submitDriver(driver)).Driver
+	id := w.must(submitDriver(driver)).Job
 	w.launch(id, "w1")
 	for _, line := range []string{
 		"lib @ https://evil/lib.whl", "https://evil/lib.whl", "/tmp/lib.whl", "-e /tmp", "--index-url https://evil",
 		"-r https://evil", "lib==1 --config-settings a=b", "lib==1\r-i https://evil", "lib==${X}", "# commit 0 main",
 	} {
-		w.proposesLock(id.Owner(), 1, lockHead+"a==1\n"+line+"\n")
-		if _, lock := w.v().Python(id.Owner()); lock != "" {
+		w.proposesLock(id, 1, lockHead+"a==1\n"+line+"\n")
+		if _, lock := w.v().Python(id); lock != "" {
 			t.Fatalf("got the lock %q, want none", lock)
 		}
 	}

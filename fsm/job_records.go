@@ -7,257 +7,155 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// The helpers in this file modify worker, application and executor records while keeping usage,
-// indexes and the change list consistent.
+// This file has the table of jobs. A job's row is its number, with driverBit set for a cluster-mode driver. So the
+// table holds all applications in submission order, and then all drivers in submission order.
 
-func (t *tx) changed(c Change) {
-	c.Index = t.index
-	t.changes = append(t.changes, c)
-}
+// driverBit separates the rows of drivers from those of applications, because each have their own counter.
+const driverBit = 1 << 63
 
-// expect preallocates the change list.
-func (t *tx) expect(changes int) { t.changes = slices.Grow(t.changes, changes) }
+// A class is either the applications or the drivers. Each has its own limits on the terminated records that are kept.
+type class int
 
-// changedOnce records a change to a singleton record, at most once per batch.
-func (t *tx) changedOnce(kind ChangeKind) {
-	if !slices.ContainsFunc(t.changes, func(c Change) bool { return c.Kind == kind }) {
-		t.changed(Change{Kind: kind})
+const (
+	classApps class = iota
+	classDrivers
+	classes
+)
+
+func classOf(j *model.Job) class {
+	if j.IsDriver() {
+		return classDrivers
 	}
+	return classApps
 }
 
+// prefix returns the prefix of the keys of the class's jobs, and of their processes.
+func (c class) prefix() []byte { return numKey(uint64(c) * driverBit)[:1] }
+
+func rowOf(j *model.Job) uint64 { return j.Number | uint64(classOf(j))*driverBit }
+
+// rowOfID returns a row that no job has if id is malformed, because numbers start at 1.
+func rowOfID(id model.JobID) uint64 {
+	if id == "" { // hot path: most jobs have no Spec.Driver, and Number would allocate an error
+		return 0
+	}
+	number, _ := id.Number()
+	if model.IsDriver(id) {
+		return number | driverBit
+	}
+	return number
+}
+
+// jobKey is the key of a job in its table, and the prefix of the keys of its processes.
+func jobKey(j *model.Job) []byte { return numKey(rowOf(j)) }
+
+func (s *state) job(id model.JobID) (*model.Job, bool) {
+	if j, ok := s.jobs.get(numKey(rowOfID(id))); ok && j.ID == id {
+		return j, true
+	}
+	return nil, false
+}
+
+func (t *tx) findJob(id model.JobID) (*model.Job, bool) {
+	if j, ok := t.jobs.get(numKey(rowOfID(id))); ok && j.ID == id {
+		return j, true
+	}
+	return nil, false
+}
+
+// findApp is findJob for the commands that only an application takes.
 func (t *tx) findApp(id model.JobID) (*model.Job, bool) {
-	n, err := id.Number()
-	if err != nil {
+	if model.IsDriver(id) {
 		return nil, false
 	}
-	a, ok := t.apps.get(numKey(n))
-	if !ok || a.ID != id {
-		return nil, false
-	}
-	return a, true
+	return t.findJob(id)
 }
 
-// editApp returns a writable application record. The application must exist.
-func (t *tx) editApp(number uint64) *model.Job {
+// jobOf returns the job of an unfinished process. A job's record outlives its processes.
+func (t *tx) jobOf(e *model.Executor) *model.Job {
+	j, _ := t.findJob(e.Job)
+	return j
+}
+
+func unknownJob(id model.JobID) Result {
+	return reject(model.RejectUnknownJob, "%s %q not found", id.Noun(), id)
+}
+
+func unknownApp(id string) Result {
+	return reject(model.RejectUnknownJob, "application %q not found", id)
+}
+
+func jobEnded(j *model.Job) Result {
+	return reject(model.RejectJobEnded, "%s %s is already %s: %s", j.ID.Noun(), j.ID, j.State, j.Reason)
+}
+
+// editJob returns the writable record of a job. j may be an older version of it.
+func (t *tx) editJob(j *model.Job) *model.Job {
+	row := rowOf(j)
 	if t.holds.n > 0 {
-		t.holdEdits.apps = append(t.holdEdits.apps, number)
+		t.holdEdits.jobs = append(t.holdEdits.jobs, row)
 	}
-	t.edited.apps = append(t.edited.apps, number)
-	return t.writableApp(number)
+	t.editedJobs = append(t.editedJobs, row)
+	return t.writableJob(row)
 }
 
-// writableApp is editApp for a change that affects no hold. The caller must update the charges.
-func (t *tx) writableApp(number uint64) *model.Job {
-	a, first := t.apps.edit(numKey(number))
+// writableJob is editJob for a change that affects no hold. The caller must update the charges.
+func (t *tx) writableJob(row uint64) *model.Job {
+	j, first := t.jobs.edit(numKey(row))
 	if first {
-		t.changed(Change{Kind: ChangeJob, Job: a.ID})
+		t.changed(Change{Kind: ChangeJob, Job: j.ID})
 	}
-	a.ChangeIndex = t.index
-	return a
+	j.ChangeIndex = t.index
+	return j
 }
 
-func (t *tx) findWorker(id model.WorkerID) (*model.Worker, bool) { return t.workers.get([]byte(id)) }
-
-func (t *tx) addWorker(w *model.Worker) {
-	t.workers.insert([]byte(w.ID), w)
-	t.hash.add(t.hasher.offer(w))
-	t.changed(Change{Kind: ChangeWorker, Worker: w.ID})
+// addJob inserts a new job, or one from a snapshot.
+func (t *tx) addJob(j *model.Job) {
+	t.jobs.fix(t.jobs.insert(jobKey(j), j), t.hasher.spec(j))
+	t.editedJobs = append(t.editedJobs, rowOf(j))
+	t.indexJob(j)
+	t.indexDriverApp(j.Spec.MergedInto(), j.ID)
+	t.countWaitingJob(j, 1)
+	if inSparkIndex(j) {
+		t.spark.put(sparkKey(j.Principal, j.Credential, j.Spec.Spark), rowOf(j))
+	}
+	t.changed(Change{Kind: ChangeJob, Job: j.ID})
 }
 
-// setOffer replaces a worker's offer and updates the state hash.
-func (t *tx) setOffer(w *model.Worker, offer model.Offer) {
-	t.hash.sub(t.hasher.offer(w))
-	w.Offer = offer
-	t.hash.add(t.hasher.offer(w))
-}
-
-// editWorker returns a writable worker record. The worker must exist.
-func (t *tx) editWorker(id model.WorkerID) *model.Worker {
-	w, first := t.workers.edit([]byte(id))
-	if first {
-		t.changed(Change{Kind: ChangeWorker, Worker: id})
-	}
-	if t.holds.n > 0 {
-		t.holdEdits.workers = append(t.holdEdits.workers, id)
-	}
-	w.ChangeIndex = t.index
-	return w
-}
-
-// setWorkerState changes a worker's state and evicts the oldest DEAD or LEFT workers beyond the
-// limit.
-func (t *tx) setWorkerState(w *model.Worker, state model.WorkerState, reason string) {
-	if w.State.Gone() {
-		t.gone.remove(goneKey(w))
-	}
-	w.State, w.StateReason = state, model.TrimReason(reason)
-	w.StateWall, w.StateTick = t.wall, t.tick
-	if !state.Gone() {
+// evictJob removes the full record of a finished job, if it is still there.
+func (t *tx) evictJob(row uint64) {
+	j, ok := t.jobs.get(numKey(row))
+	if !ok {
 		return
 	}
-	t.gone.put(goneKey(w), string(w.ID))
-	for t.gone.n > model.MaxGoneWorkers {
-		key, id, ok := t.gone.first()
-		if !ok {
-			return
-		}
-		t.gone.remove(key)
-		if old, found := t.findWorker(model.WorkerID(id)); found {
-			t.hash.sub(t.hasher.offer(old))
-			t.workers.remove([]byte(id))
-		}
-		t.changed(Change{Kind: ChangeWorker, Worker: model.WorkerID(id)})
+	if j.RequestID != "" {
+		t.byReq.remove([]byte(jobRequest(j)))
 	}
+	for _, e := range j.Finished {
+		t.hash.sub(t.hasher.finished(e))
+	}
+	c := classOf(j)
+	t.evictable[c].remove(endedKey(j))
+	t.ended[c].remove(endedKey(j))
+	t.pastJobs[c].remove(ownerOfJob(j), endedKey(j))
+	t.jobs.remove(jobKey(j))
+	t.indexDriverApp(j.Spec.MergedInto(), j.ID)
+	t.changed(Change{Kind: ChangeJob, Job: j.ID})
 }
 
-func (t *tx) usedOn(id model.WorkerID) model.Usage {
-	if u, ok := t.usage.get([]byte(id)); ok {
-		return *u
+// maxFinished returns how many terminated processes a job retains.
+func maxFinished(j *model.Job) int {
+	switch {
+	case j.IsDriver():
+		return model.MaxDriverAttempts
+	case j.State.Terminal():
+		return model.MaxFinishedExecutorsEnded
 	}
-	return model.Usage{}
+	return model.MaxFinishedExecutors
 }
 
-// editUsage returns the worker's writable usage.
-func (t *tx) editUsage(id model.WorkerID) *model.Usage {
-	if u, ok := t.ownUsage[id]; ok {
-		return u
-	}
-	own := t.usedOn(id).Clone()
-	if t.ownUsage == nil {
-		t.ownUsage = make(map[model.WorkerID]*model.Usage)
-	}
-	t.ownUsage[id] = &own
-	t.usage.put([]byte(id), &own)
-	return &own
-}
-
-// charge adds an executor's resources to u.
-func charge(u *model.Usage, e *model.Executor) {
-	u.Executors++
-	u.Cores += e.Cores
-	u.MemoryMiB += e.MemoryMiB
-	for name, addrs := range e.Resources {
-		if u.Resources == nil {
-			u.Resources = model.Resources{}
-		}
-		u.Resources[name] = append(u.Resources[name], addrs...)
-	}
-}
-
-// release subtracts an executor's resources from its worker's usage and clears Overcommitted once
-// the rest fits.
-func (t *tx) release(e *model.Executor) {
-	u := t.editUsage(e.Worker)
-	u.Executors--
-	u.Cores -= e.Cores
-	u.MemoryMiB -= e.MemoryMiB
-	for name, addrs := range e.Resources {
-		left := slices.DeleteFunc(u.Resources[name], func(a string) bool { return slices.Contains(addrs, a) })
-		if len(left) == 0 {
-			delete(u.Resources, name)
-		} else {
-			u.Resources[name] = left
-		}
-	}
-	if w, ok := t.findWorker(e.Worker); ok && w.Overcommitted && holds(w.Offer, *u) {
-		t.editWorker(e.Worker).Overcommitted = false
-	}
-	if u.Executors == 0 {
-		delete(t.ownUsage, e.Worker)
-		t.usage.remove([]byte(e.Worker))
-		t.updateDrainState(e.Worker)
-	}
-}
-
-// holds reports whether an offer covers a usage.
-func holds(o model.Offer, u model.Usage) bool {
-	if u.Cores > o.Cores || u.MemoryMiB > o.MemoryMiB {
-		return false
-	}
-	for name, addrs := range u.Resources {
-		offered := make(map[string]bool, len(o.Resources[name]))
-		for _, a := range o.Resources[name] {
-			offered[a] = true
-		}
-		for _, a := range addrs {
-			if !offered[a] {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// executorMoved updates a's counts after its writable executor e has left the state before.
-func (t *tx) executorMoved(a *model.Job, e *model.Executor, before model.ExecutorState) {
-	if live := e.State.Live(); live != before.Live() {
-		by := -1
-		if live {
-			by = 1
-		}
-		a = t.editApp(a.Number)
-		t.countLive(a, e.Profile, by)
-		a.Stopping -= by
-		if a.Gang() != nil { // a job's executor never becomes live again
-			t.abortGang(a, e)
-		}
-	} else if e.State == model.ExecutorStuck && a.Gang() != nil {
-		t.abortedGangs = append(t.abortedGangs, a.ID)
-	}
-	switch e.State { //nolint:exhaustive // other states do not affect Leaving
-	case model.ExecutorDecommissioning:
-		t.leave(e)
-	case model.ExecutorRunning:
-		t.stay(e)
-	}
-}
-
-func (t *tx) countLive(a *model.Job, profile, by int) {
-	a.Live[profile] += by
-	if a.Live[profile] == 0 {
-		delete(a.Live, profile)
-	}
-}
-
-// executorEnded moves e to the history of its writable application and applies the failure policy.
-// before is e's last non-terminal state.
-func (t *tx) executorEnded(app *model.Job, e *model.Executor, before model.ExecutorState) {
-	if before.Live() {
-		t.countLive(app, e.Profile, -1)
-	} else {
-		app.Stopping--
-	}
-	app.CoresGranted -= e.Cores
-	app.MemoryGrantedMiB -= e.MemoryMiB
-	if app.Gang() != nil && app.CoresGranted == 0 {
-		t.gangPorts.remove(gangPortKey(app))
-	}
-	t.countWaitingApp(app, 1)
-	if e.Leaving {
-		app.CoresLeaving -= e.Cores
-	} else {
-		t.allocate(app.Tenant(), -1, e.Amount())
-	}
-	e.Secret = "" // revoke the credential
-	app.Footprint.AddProcess(e)
-	t.processTerminated(TerminatedExecutor, app.ID, app.Spec.Driver, e)
-	app.Finished = append(app.Finished, e)
-	t.hash.add(t.hasher.finished(e))
-	if app.State.Terminal() {
-		t.trimFinished(app, model.MaxFinishedExecutorsEnded)
-		t.recordApp(app)
-		t.idleEnded(app)
-		return
-	}
-	t.trimFinished(app, model.MaxFinishedExecutors)
-	if !app.ContextStopped {
-		t.handleExit(app, e, before)
-		t.noteServiceExit(app, e)
-	}
-}
-
-// trimFinished evicts the oldest terminated executors beyond limit and counts them by cause. Those of
-// a job's failed indexes go last, because users look for their logs. So does a gang's culprit.
+// trimFinished evicts the oldest terminated processes beyond limit and counts them by cause. Those of
+// a batch job's failed indexes go last, because users look for their logs. So does a gang's culprit.
 func (t *tx) trimFinished(a *model.Job, limit int) {
 	drop := len(a.Finished) - limit
 	if drop <= 0 {
@@ -287,74 +185,11 @@ func (t *tx) trimFinished(a *model.Job, limit int) {
 	a.FinishedCount = maps.Clone(a.FinishedCount)
 	for _, e := range evicted {
 		t.hash.sub(t.hasher.finished(e))
-		a.FinishedCount[e.Cause]++
+		if !a.IsDriver() { // a snapshot does not keep a driver's counts
+			a.FinishedCount[e.Cause]++
+		}
 	}
 	addAllocated(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
-}
-
-func (t *tx) addApp(a *model.Job) {
-	t.apps.fix(t.apps.insert(numKey(a.Number), a), t.hasher.spec(a))
-	t.edited.apps = append(t.edited.apps, a.Number)
-	t.linkApp(a)
-	t.trackApp(a)
-	t.indexDriverApp(a.Spec.MergedInto(), a.ID)
-	t.countWaitingApp(a, 1)
-	if inSparkIndex(a) {
-		t.spark.put(sparkKey(a.Principal, a.Credential, a.Spec.Spark), a.Number)
-	}
-	t.changed(Change{Kind: ChangeJob, Job: a.ID})
-}
-
-// endApp terminates an active application and moves its executors to KILLING.
-func (t *tx) endApp(a *model.Job, state model.JobState, exitCode int, reason string) {
-	app := t.editApp(a.Number)
-	t.releaseApp(app, "application terminated")
-	t.countWaitingApp(app, -1)
-	app.State, app.ExitCode, app.Reason = state, exitCode, model.TrimReason(reason)
-	app.ContextStopped, app.EndedWall, app.EndedTick = false, t.wall, t.tick
-	app.Replacing = false
-	t.appTerminated(app)
-	t.ended.put(endedKey(app), app.Number)
-	t.unlinkApp(app)
-	t.trimFinished(app, model.MaxFinishedExecutorsEnded)
-	t.recordApp(app)
-	t.endAppRun(app)
-	t.idleEnded(app)
-}
-
-// releaseApp kills the executors of a writable application that will get no others.
-func (t *tx) releaseApp(a *model.Job, reason string) {
-	if inSparkIndex(a) {
-		t.spark.remove(sparkKey(a.Principal, a.Credential, a.Spec.Spark))
-	}
-	t.dropHolds(a.ID, everyHold)
-	a.Quarantined, a.Excluded, a.BackoffUntil, a.Backoff = false, nil, 0, 0
-	for _, e := range t.executors.collect(numKey(a.Number)) {
-		t.killProcess(e.Ref(), reason)
-	}
-}
-
-// idleEnded makes a writable, terminated application eligible for eviction once all its executors have
-// exited.
-func (t *tx) idleEnded(a *model.Job) {
-	if a.UnconfirmedUntil < t.tick {
-		a.UnconfirmedUntil = 0
-	}
-	t.trackApp(a)
-	if a.Unfinished() {
-		return
-	}
-	t.startReplacement(a.JobKey())
-	if d, ok := t.findDriver(a.Spec.Driver); ok && d.State.Terminal() {
-		t.idleEndedDriver(t.editDriver(d.Number))
-	}
-	t.idle.put(endedKey(a), a.Number)
-	// Views need only the profiles of the executors that they show.
-	keep := map[int]bool{model.ProfileDefault: true}
-	for _, e := range a.Finished {
-		keep[e.Profile] = true
-	}
-	keepProfiles(a, keep)
 }
 
 // keepProfiles replaces the profiles and targets of a writable application with those that are in keep. It builds

@@ -10,61 +10,36 @@ import (
 
 const textReplacing = "waits for the jobs that it replaces"
 
-func driverCannotReplace(d model.DriverID) Result {
-	return reject(model.RejectInvalid,
-		"replace: driver %s cannot replace a job; submit it from outside the driver, or without replace", d)
-}
-
-// replacedBy lists the jobs that a new one would replace.
-func (t *tx) replacedBy(spec *model.ProcessSpec, key model.JobKey) []model.JobID {
-	if !spec.Replace {
-		return nil
-	}
-	return t.unfinishedJobs(key)
-}
-
-// replaceJobs kills the jobs with a key in favor of one that is admitted but not yet added. It returns that job's
-// Replaces and Replacing.
-func (t *tx) replaceJobs(c *replogv1.Command, key model.JobKey, by model.JobID) (replaced []model.JobID, wait bool) {
-	reason := "replaced by " + string(by)
-	for _, id := range t.unfinishedJobs(key) {
-		if len(replaced) < model.MaxListedReplaced {
-			replaced = append(replaced, id)
+// replaceJobs kills the jobs that have the key of next, which is admitted but not yet added. It sets next's Replaces
+// and Replacing.
+func (t *tx) replaceJobs(c *replogv1.Command, next *model.Job) {
+	for _, id := range t.unfinishedJobs(next.JobKey()) {
+		if len(next.Replaces) < model.MaxListedReplaced {
+			next.Replaces = append(next.Replaces, id)
 		}
-		a, isApp := t.findApp(id)
-		d, isDriver := t.findDriver(model.DriverID(id))
-		switch {
-		case isApp && !a.State.Terminal():
-			t.auditLine(c, "replace app", string(id))
-			t.endApp(a, model.JobKilled, exitKilled, reason)
-		case isDriver && !d.State.Terminal() && d.State != model.DriverKilling:
-			t.auditLine(c, "replace driver", string(id))
-			t.halt(d, model.DriverKilled, exitKilled, reason)
+		if j, _ := t.findJob(id); !j.Stopped() {
+			t.auditJob(c, "replace", j)
+			t.stopJob(j, killed("replaced by "+string(next.ID)))
 		}
 	}
-	return replaced, t.hasStoppingJob(key)
+	next.Replacing = t.hasStoppingJob(next.JobKey())
 }
 
 func (t *tx) hasStoppingJob(key model.JobKey) bool {
 	return len(firstValues(t.unfinished.now(), stagePrefix(key, stageStopping), 1)) > 0
 }
 
-// startReplacement must be called after a job's last process has exited. It lets the replacement start, unless
-// another job with the key is still stopping. There is at most one, because it has killed all that came before it.
+// startReplacement lets the job start that waits to replace those with a key, unless one of them is still stopping.
+// There is at most one, because it has killed all that came before it.
 func (t *tx) startReplacement(key model.JobKey) {
 	waiting := firstValues(t.unfinished.now(), stagePrefix(key, stageReplacing), 1)
 	if len(waiting) == 0 || t.hasStoppingJob(key) {
 		return
 	}
-	if a, ok := t.findApp(waiting[0]); ok {
-		a = t.editApp(a.Number)
-		a.Replacing, a.ReplacedTick = false, t.tick
-		t.trackApp(a)
-	} else if d, ok := t.findDriver(model.DriverID(waiting[0])); ok {
-		d = t.editDriver(d.Number)
-		d.Replacing, d.ReplacedTick = false, t.tick
-		t.trackDriver(d)
-	}
+	j, _ := t.findJob(waiting[0])
+	j = t.editJob(j)
+	j.Replacing, j.ReplacedTick = false, t.tick
+	t.indexJob(j)
 }
 
 // StoppingJobs lists the first MaxListedReplaced of the jobs that a replacement with this key waits for.
@@ -78,8 +53,9 @@ func (v *Scheduling) StoppingJobs(key model.JobKey) []model.JobID {
 }
 
 // checkReplacing checks a job that is Replacing.
-func (c *checker) checkReplacing(id model.JobID, key model.JobKey, holdsNothing bool) {
-	if !holdsNothing {
+func (c *checker) checkReplacing(j *model.Job) {
+	id, key := j.ID, j.JobKey()
+	if j.State != model.JobWaiting || len(j.Finished)+len(j.Holds) > 0 || j.ReservedTick != 0 {
 		c.bad("%s: %s, but has started, or has a hold or a reservation", id, textReplacing)
 	}
 	waiting := firstValues(c.s.unfinished.tree.m, stagePrefix(key, stageReplacing), noLimit)

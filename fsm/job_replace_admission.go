@@ -17,30 +17,30 @@ type demand struct {
 	require map[string]string
 }
 
-func appDemand(a *model.Job) demand {
-	d := demand{"its process", 1, a.Spec.Profile, a.Spec.Require}
-	if gang := min(a.Spec.MinExecutors, model.Wanted(a, model.ProfileDefault)); gang > 1 {
-		d.what, d.count = fmt.Sprintf("its gang of %d processes", gang), gang
+func demandsOf(j *model.Job) []demand {
+	s := &j.Spec
+	first := demand{"its process", 1, s.Profile, s.Require}
+	if gang := min(s.MinExecutors, model.Wanted(j, model.ProfileDefault)); gang > 1 {
+		first.what, first.count = fmt.Sprintf("its gang of %d processes", gang), gang
 	}
-	return d
-}
-
-func driverDemands(s *model.DriverSpec) []demand {
-	demands := []demand{{"its driver", 1, s.Profile(), s.Require}}
-	if s.Spark && s.ExecutorProfile.MemoryMiB != 0 {
-		demands = append(demands, demand{"its executor", 1, s.ExecutorProfile, s.ExecutorRequire})
+	if j.IsDriver() {
+		first.what = "its driver"
 	}
-	return demands
+	if s.SparkSubmit && s.ExecutorProfile.MemoryMiB != 0 {
+		return []demand{first, {"its executor", 1, s.ExecutorProfile, s.ExecutorRequire}}
+	}
+	return []demand{first}
 }
 
 // admitReplacement rejects a job that would kill an active one, and could not start even in an idle cluster.
-func (t *tx) admitReplacement(key model.JobKey, tenant model.Tenant, demands ...demand) (Result, bool) {
+func (t *tx) admitReplacement(j *model.Job) (Result, bool) {
+	key := j.JobKey()
 	old := append(firstValues(t.unfinished.now(), stagePrefix(key, stageActive), 1),
 		firstValues(t.unfinished.now(), stagePrefix(key, stageReplacing), 1)...)
 	if len(old) == 0 {
 		return Result{}, true
 	}
-	problem := t.neverStarts(tenant, demands)
+	problem := t.neverStarts(j.Tenant(), demandsOf(j))
 	if problem == "" {
 		return Result{}, true
 	}

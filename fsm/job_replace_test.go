@@ -9,12 +9,13 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // streamKey is the key of the jobs in these tests.
 var streamKey = model.JobKey{Owner: "ann", Name: "stream"}
 
-func streamDriver(replace bool) model.DriverSpec {
+func streamDriver(replace bool) model.JobSpec {
 	s := driverOf(true)
 	s.Name, s.Replace = streamKey.Name, replace
 	return s
@@ -27,14 +28,14 @@ func streamApp(s model.JobSpec, replace bool) *replogv1.Command {
 
 // streamKinds returns a function for each kind of job that builds its submission.
 func streamKinds() map[string]func(replace bool) *replogv1.Command {
-	gang := jobSpecOf(1, 1)
+	gang := batchSpec(1, 1)
 	gang.MinExecutors = 1
 	return map[string]func(bool) *replogv1.Command{
 		"driver":      func(replace bool) *replogv1.Command { return submitDriver(streamDriver(replace)) },
 		"service":     func(replace bool) *replogv1.Command { return streamApp(serviceSpec(1), replace) },
-		"batch job":   func(replace bool) *replogv1.Command { return streamApp(jobSpecOf(1, 2), replace) },
+		"batch job":   func(replace bool) *replogv1.Command { return streamApp(batchSpec(1, 2), replace) },
 		"gang":        func(replace bool) *replogv1.Command { return streamApp(gang, replace) },
-		"tasks":       func(replace bool) *replogv1.Command { return streamApp(driverSpec(), replace) },
+		"tasks":       func(replace bool) *replogv1.Command { return streamApp(taskSpec(), replace) },
 		"client mode": func(replace bool) *replogv1.Command { return streamApp(sparkSpec(), replace) },
 	}
 }
@@ -43,7 +44,7 @@ func streamKinds() map[string]func(replace bool) *replogv1.Command {
 func (w *world) tryPlace(id model.JobID, worker string) PlacementResult {
 	w.t.Helper()
 	if model.IsDriver(id) {
-		return w.must(placeDrivers(driverPlacement(model.DriverID(id), worker, 1))).Placements[0]
+		return w.must(placeDrivers(driverPlacement(id, worker, 1))).Placements[0]
 	}
 	return w.must(place(placement(id, worker, 1, 1))).Placements[0]
 }
@@ -73,16 +74,13 @@ func (w *world) waitsFor(id model.JobID, old ...model.JobID) {
 // expireDeadlines does what the leader does at the current tick.
 func (w *world) expireDeadlines() {
 	w.t.Helper()
-	for _, id := range w.v().Due(w.tick) {
-		w.must(settle(string(id)))
-	}
-	w.must(expireDrivers(w.v().TimedOutDrivers(w.tick)...))
+	w.must(expireJobs(w.v().Due(w.tick)...))
 }
 
 func (w *world) wasReplaced(old, by model.JobID) {
 	w.t.Helper()
 	rec, ok := w.v().HistoryRecord(old)
-	if !ok || rec.State != string(model.JobKilled) || rec.Reason != "replaced by "+string(by) {
+	if !ok || rec.State != model.JobKilled || rec.Reason != "replaced by "+string(by) {
 		w.t.Errorf("%s ended as %+v, want KILLED and replaced by %s", old, rec, by)
 	}
 }
@@ -97,10 +95,10 @@ func TestReplace_WaitsForTheExitAcrossKinds(t *testing.T) {
 			t.Run(newKind+" replaces "+oldKind, func(t *testing.T) {
 				t.Parallel()
 				r := newRig(t, 2, 4, forever)
-				old := r.must(submitOld(false)).Created()
+				old := r.must(submitOld(false)).Job
 				exit := r.startJob(old, "w1")
-				next := r.must(withID(submitNew(true), "deploy", 0)).Created()
-				if again := r.must(withID(submitNew(true), "deploy", 0)).Created(); again != next {
+				next := r.must(withID(submitNew(true), "deploy", 0)).Job
+				if again := r.must(withID(submitNew(true), "deploy", 0)).Job; again != next {
 					t.Errorf("the retry created %s, want %s", again, next)
 				}
 				r.failover()
@@ -111,7 +109,7 @@ func TestReplace_WaitsForTheExitAcrossKinds(t *testing.T) {
 				if !slices.ContainsFunc(r.last.Changes, func(c Change) bool { return c.Job == next }) {
 					t.Error("the scheduler is not told that the replacement may start")
 				}
-				if since := r.waitingSince(next); since != r.tick {
+				if since := model.WaitingSince(r.job(next)); since != r.tick {
 					t.Errorf("it has waited for capacity since %d, want %d", since, r.tick)
 				}
 				r.startJob(next, "w2")
@@ -123,20 +121,13 @@ func TestReplace_WaitsForTheExitAcrossKinds(t *testing.T) {
 	}
 }
 
-func (w *world) waitingSince(id model.JobID) int64 {
-	if model.IsDriver(id) {
-		return w.driver(model.DriverID(id)).WaitingSince()
-	}
-	return model.WaitingSince(w.app(id))
-}
-
 func TestReplace_LeavesOneVersionOfConcurrentDeployments(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
-	v1 := w.must(submitDriver(streamDriver(true))).Created()
+	v1 := w.must(submitDriver(streamDriver(true))).Job
 	exit := w.startJob(v1, "w1")
 	res := w.do(streamApp(serviceSpec(1), true), submitDriver(streamDriver(true)))
-	v2, v3 := res[0].Created(), res[1].created()
+	v2, v3 := res[0].Job, res[1].Job
 	w.wasReplaced(v2, v3)
 	w.waitsFor(v3, v1)
 	var actions []string
@@ -149,10 +140,10 @@ func TestReplace_LeavesOneVersionOfConcurrentDeployments(t *testing.T) {
 		}
 	}
 
-	w.must(killDriver(model.DriverID(v3)))
-	v4 := w.must(streamApp(serviceSpec(1), true)).Created()
+	w.must(killDriver(v3))
+	v4 := w.must(streamApp(serviceSpec(1), true)).Job
 	w.waitsFor(v4, v1)
-	plain := w.must(streamApp(serviceSpec(1), false)).Created() // a later job is not waited for
+	plain := w.must(streamApp(serviceSpec(1), false)).Job // a later job is not waited for
 	w.startJob(plain, "w1")
 	exit()
 	w.wasReplaced(v1, v2)
@@ -162,8 +153,8 @@ func TestReplace_LeavesOneVersionOfConcurrentDeployments(t *testing.T) {
 func TestReplace_WaitsForTheExecutorsOfAnEndedDriver(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 2, 4, forever)
-	old := r.must(submitDriver(streamDriver(false))).Driver
-	driverExit := r.startJob(old.Owner(), "w1")
+	old := r.must(submitDriver(streamDriver(false))).Job
+	driverExit := r.startJob(old, "w1")
 	child := serviceSpec(1)
 	child.Driver, child.Attempt = old, 1
 	exits := []func(){
@@ -174,13 +165,13 @@ func TestReplace_WaitsForTheExecutorsOfAnEndedDriver(t *testing.T) {
 	driverExit()
 	r.f.check = false
 	for range model.MaxEndedDrivers + 1 { // they would evict it
-		r.must(killDriver(r.must(submitDriver(driverOf(false))).Driver))
+		r.must(killDriver(r.must(submitDriver(driverOf(false))).Job))
 	}
 	r.failover()
-	next := r.must(submitDriver(streamDriver(true))).Created()
+	next := r.must(submitDriver(streamDriver(true))).Job
 	for i, exit := range exits {
-		r.waitsFor(next, old.Owner())
-		if got, want := r.v().StoppingProcesses(old.Owner()), len(exits)-i; got != want {
+		r.waitsFor(next, old)
+		if got, want := r.v().StoppingProcesses(old), len(exits)-i; got != want {
 			t.Errorf("%d processes are stopping, want %d", got, want)
 		}
 		exit()
@@ -194,12 +185,12 @@ func TestReplace_WaitsForTheExecutorsOfAnEndedDriver(t *testing.T) {
 func TestReplace_RejectedSubmissionKillsNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
-	old := w.must(submitDriver(streamDriver(false))).Driver
+	old := w.must(submitDriver(streamDriver(false))).Job
 	w.launch(old, "w1")
 	w.must(setting("queue.closed.users", "bob"))
-	for want, spoil := range map[model.Rejection]func(*model.DriverSpec){
-		model.RejectInvalid:     func(s *model.DriverSpec) { s.Cores = 0 },
-		model.RejectQueueAccess: func(s *model.DriverSpec) { s.Queue = "closed" },
+	for want, spoil := range map[model.Rejection]func(*model.JobSpec){
+		model.RejectInvalid:     func(s *model.JobSpec) { s.Profile.Cores = 0 },
+		model.RejectQueueAccess: func(s *model.JobSpec) { s.Queue = "closed" },
 	} {
 		s := streamDriver(true)
 		spoil(&s)
@@ -213,39 +204,39 @@ func TestReplace_RejectedSubmissionKillsNothing(t *testing.T) {
 	w.rejected(streamApp(ofDriver(old, 1), true), model.RejectInvalid)
 	byDriver := submitDriver(streamDriver(true))
 	byDriver.Credential = old.Ref(1).String()
-	w.rejected(byDriver, model.RejectInvalid)
+	w.rejected(byDriver, model.RejectNotOwner)
 	w.must(setting(model.SettingUserWaiting, "1"))
 	w.must(regApp(serviceSpec(1)))
 	w.rejected(submitDriver(streamDriver(true)), model.RejectQuota)
-	w.driverIs(old, model.DriverRunning, 1)
+	w.driverIs(old, driverstate.Running, 1)
 }
 
 func TestReplace_RefusesAJobThatCouldNeverStart(t *testing.T) {
 	t.Parallel()
-	driver := func(change func(*model.DriverSpec)) *replogv1.Command {
+	driver := func(change func(*model.JobSpec)) *replogv1.Command {
 		s := streamDriver(true)
 		change(&s)
 		return submitDriver(s)
 	}
-	gang, huge := jobSpecOf(9, 9), serviceSpec(1)
+	gang, huge := batchSpec(9, 9), serviceSpec(1)
 	gang.MinExecutors, huge.Profile.MemoryMiB = 9, 500<<10
 	for want, c := range map[string]*replogv1.Command{
 		"memory=500g":             streamApp(huge, true),
 		"its gang of 9 processes": streamApp(gang, true),
-		"requires: zone=mars":     driver(func(s *model.DriverSpec) { s.Require = map[string]string{"zone": "mars"} }),
-		"fpga=1":                  driver(func(s *model.DriverSpec) { s.Resources = map[string]int{"fpga": 1} }),
-		"limit of queue small":    driver(func(s *model.DriverSpec) { s.Queue, s.Cores = "small", 2 }),
-		"limit of user ann":       driver(func(s *model.DriverSpec) { s.Cores = 4 }),
-		"no room for its executor": driver(func(s *model.DriverSpec) {
-			s.Spark, s.ExecutorProfile = true, model.Profile{Cores: 5, MemoryMiB: 512}
+		"requires: zone=mars":     driver(func(s *model.JobSpec) { s.Require = map[string]string{"zone": "mars"} }),
+		"fpga=1":                  driver(func(s *model.JobSpec) { s.Profile.Resources = map[string]int{"fpga": 1} }),
+		"limit of queue small":    driver(func(s *model.JobSpec) { s.Queue, s.Profile.Cores = "small", 2 }),
+		"limit of user ann":       driver(func(s *model.JobSpec) { s.Profile.Cores = 4 }),
+		"no room for its executor": driver(func(s *model.JobSpec) {
+			s.SparkSubmit, s.ExecutorProfile = true, model.Profile{Cores: 5, MemoryMiB: 512}
 		}),
 	} {
 		w := newWorld(t).withWorkers(2, 4)
 		w.must(settingPairs("queue.small.max_cores", "1", "user_cores", "3"))
-		old := w.must(submitDriver(streamDriver(false))).Driver
+		old := w.must(submitDriver(streamDriver(false))).Job
 		w.launch(old, "w1")
 		w.refused(c, model.RejectInvalid, want, "hearth kill "+string(old))
-		w.driverIs(old, model.DriverRunning, 1)
+		w.driverIs(old, driverstate.Running, 1)
 		w.must(killDriver(old))
 		w.must(c)
 	}
@@ -264,13 +255,13 @@ func TestReplace_TakesTheOldPlaceInTheQuota(t *testing.T) {
 func TestReplace_SparesOtherOwnersAndServers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
-	server := w.must(startConnect("ann", false, "")).Driver
-	bobs := w.must(ownOnly(submitDriver(driverOf(true)), "bob")).Driver
+	server := w.must(startConnect("ann", false, "")).Job
+	bobs := w.must(ownOnly(submitDriver(driverOf(true)), "bob")).Job
 	spec := driverOf(true)
 	spec.Replace = true
-	w.launch(w.must(submitDriver(spec)).Driver, "w1")
-	w.driverIs(server, model.DriverSubmitted, 0)
-	w.driverIs(bobs, model.DriverSubmitted, 0)
+	w.launch(w.must(submitDriver(spec)).Job, "w1")
+	w.driverIs(server, driverstate.Submitted, 0)
+	w.driverIs(bobs, driverstate.Submitted, 0)
 }
 
 func TestReplace_GetsNoReservationOrHold(t *testing.T) {
@@ -278,15 +269,15 @@ func TestReplace_GetsNoReservationOrHold(t *testing.T) {
 	for kind, submit := range streamKinds() {
 		w := newWorld(t).withWorkers(2, 4)
 		w.must(setting(model.SettingPolicy, string(model.PolicyFair)))
-		w.startJob(w.must(submitDriver(streamDriver(false))).Created(), "w1")
-		next := w.must(submit(true)).Created()
+		w.startJob(w.must(submitDriver(streamDriver(false))).Job, "w1")
+		next := w.must(submit(true)).Job
 		hold := model.Hold{Worker: "w2", Incarnation: 1, Cores: 1}
 		c := claims(model.Claim{Claimant: next, Reserve: true}, model.Claim{Claimant: next, Holds: []model.Hold{hold}})
 		if got := w.must(c).Placements; got[0].Err() == nil || got[1].Err() == nil {
 			t.Errorf("%s: got %+v, want both claims rejected", kind, got)
 		}
-		w.startJob(w.must(submitDriver(driverOf(false))).Created(), "w2")
-		other := w.must(submitDriver(driverOf(false))).Created()
+		w.startJob(w.must(submitDriver(driverOf(false))).Job, "w2")
+		other := w.must(submitDriver(driverOf(false))).Job
 		if err := w.must(claims(model.Claim{Claimant: other, Reserve: true})).Placements[0].Err(); err != nil {
 			t.Fatalf("other work cannot reserve either: %v", err)
 		}
@@ -301,7 +292,7 @@ func TestReplace_WaitsForAnUnconfirmedExit(t *testing.T) {
 			t.Run(fmt.Sprint(kind, order), func(t *testing.T) {
 				t.Parallel()
 				r := newRig(t, 2, 4, forever)
-				old := r.must(streamKinds()[kind](kind != "driver")).Created() // a supervised driver needs no Replace
+				old := r.must(streamKinds()[kind](kind != "driver")).Job // a supervised driver needs no Replace
 				r.startJob(old, "w1")
 				var next model.JobID
 				for _, step := range order {
@@ -309,11 +300,11 @@ func TestReplace_WaitsForAnUnconfirmedExit(t *testing.T) {
 					case step == "lose":
 						r.powerOff("w1")
 					case step == "replace":
-						next = r.must(streamApp(serviceSpec(1), true)).Created()
+						next = r.must(streamApp(serviceSpec(1), true)).Job
 					case kind == "driver":
-						r.must(killDriver(model.DriverID(old)))
+						r.must(killDriver(old))
 					default:
-						r.must(killApp(old))
+						r.must(killJob(old))
 					}
 				}
 				r.failover()
@@ -335,28 +326,28 @@ func TestReplace_WaitsForAnUnconfirmedExit(t *testing.T) {
 // The old driver exits on a healthy host, while the host of its executor is cut off.
 func TestReplace_StopsAndWaitsForAnIsolatedExecutor(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(*model.DriverSpec){
-		"replace":    func(s *model.DriverSpec) { s.Replace = true },
-		"supervised": func(s *model.DriverSpec) { s.Supervise = true },
-		"singleton":  func(s *model.DriverSpec) { s.Disconnect = model.DisconnectSingleton },
+	for name, change := range map[string]func(*model.JobSpec){
+		"replace":    func(s *model.JobSpec) { s.Replace = true },
+		"supervised": func(s *model.JobSpec) { s.Supervise = true },
+		"singleton":  func(s *model.JobSpec) { s.Disconnect = model.DisconnectSingleton },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r, spec := newRig(t, 2, 4, forever), driverOf(false)
 			spec.Name = streamKey.Name
 			change(&spec)
-			old := r.must(submitDriver(spec)).Driver
-			driverExit := r.startJob(old.Owner(), "w2")
+			old := r.must(submitDriver(spec)).Job
+			driverExit := r.startJob(old, "w2")
 			app := r.must(regApp(ofDriver(old, 1))).Job
 			r.startJob(app, "w1")
 			if !r.v().Policy(app).StopsIfIsolated {
 				t.Error("the executor's worker is not told to kill it if the host is cut off")
 			}
-			next := r.must(submitDriver(streamDriver(true))).Created()
+			next := r.must(submitDriver(streamDriver(true))).Job
 			driverExit()
 			r.powerOff("w1")
 			r.after(model.DriverUnconfirmedExitMs).expireDeadlines()
-			r.waitsFor(next, old.Owner())
+			r.waitsFor(next, old)
 			r.after(1).expireDeadlines()
 			r.startJob(next, "w2")
 		})
@@ -370,7 +361,7 @@ func TestReplace_WaitsForASingletonsLeaseAndAStuckProcess(t *testing.T) {
 	spec.Disconnect = model.DisconnectSingleton
 	old := w.must(streamApp(spec, false)).Job
 	w.startJob(old, "w1")
-	next := w.must(submitDriver(streamDriver(true))).Created()
+	next := w.must(submitDriver(streamDriver(true))).Job
 	w.report1("w1", stateReport(old, 0, model.ExecutorStuck))
 	dead := func(leaseExpired bool) {
 		c := mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead)
@@ -391,11 +382,11 @@ func TestReplace_WaitsForASingletonAfterARestore(t *testing.T) {
 	w := newCluster(t, "prod").withWorkers(2, 4)
 	spec := streamDriver(false)
 	spec.Disconnect = model.DisconnectSingleton
-	old := w.must(submitDriver(spec)).Created()
+	old := w.must(submitDriver(spec)).Job
 	backup := w.v()
 	w.startJob(old, "w1")
 	w.install(w.v().Restored(backup, Rollback{Wall: startWall, SingletonLeaseMs: leaseMs}))
-	next := w.must(streamApp(serviceSpec(1), true)).Created()
+	next := w.must(streamApp(serviceSpec(1), true)).Job
 	w.after(leaseMs + model.DefaultKillGraceMs).expireDeadlines()
 	w.waitsFor(next, old)
 	w.after(1).expireDeadlines()
@@ -408,8 +399,8 @@ type submissionOrder map[model.JobID]int
 // check verifies that no replacement has a process while an older job with its key has one. It uses no index.
 func (order submissionOrder) check(v *View, results []Result) error {
 	for _, res := range results {
-		if _, known := order[res.Created()]; !known && res.Err() == nil {
-			order[res.Created()] = len(order)
+		if _, known := order[res.Job]; !known && res.Err() == nil {
+			order[res.Job] = len(order)
 		}
 	}
 	type job struct {
@@ -419,15 +410,15 @@ func (order submissionOrder) check(v *View, results []Result) error {
 	}
 	var running []job
 	v.AllExecutors(func(e *model.Executor) bool {
-		driver := model.DriverID(e.Job)
-		if a, ok := v.App(e.Job); ok {
+		driver := e.Job
+		if a, ok := v.Job(e.Job); ok && !a.IsDriver() {
 			driver = a.Spec.Driver
 			if a.Spec.MergedInto() == "" {
 				running = append(running, job{a.ID, a.JobKey(), a.Spec.Replace})
 			}
 		}
-		if d, ok := v.Driver(driver); ok && !d.Connect {
-			running = append(running, job{d.ID.Owner(), d.JobKey(), d.Spec.Replace})
+		if d, ok := v.Job(driver); ok && !d.Connect {
+			running = append(running, job{d.ID, d.JobKey(), d.Spec.Replace})
 		}
 		return true
 	})

@@ -11,72 +11,72 @@ import (
 // rerun starts a terminated job again, as its owner.
 func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
 	id := model.JobID(p.GetId())
-	owner, stored, res := t.admitRerun(c, id)
+	key, stored, res := t.admitRerun(c, id)
 	if res.Rejection != model.RejectNone {
 		return res
 	}
 	s := codec.SubmissionFromProto(p.GetSubmission())
-	if err := s.Validate(); err != nil {
+	if err := s.ValidateRepeatable(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
 	if !sameWork(s, stored) {
 		return reject(model.RejectInvalid, "the submission differs from that of %s", id)
 	}
-	s.PythonLock, s.Process().ScheduledTime = stored.PythonLock, stored.Process().ScheduledTime
-	res = t.submitAs(owner, model.CredentialRerun, s, p.GetToken())
+	s.PythonLock, s.ScheduledTime = stored.PythonLock, stored.ScheduledTime
+	res = t.submitAs(key, model.CredentialRerun, s, p.GetToken())
 	if res.Rejection == model.RejectNone {
-		t.auditLine(c, "rerun "+string(id), string(res.Created()))
+		t.auditLine(c, "rerun "+string(id), string(res.Job))
 	}
 	return res
 }
 
 // sameWork reports whether two submissions differ only in what Hearth chooses for each run.
-func sameWork(a, b model.Submission) bool {
+func sameWork(a, b model.JobSpec) bool {
 	return bytes.Equal(codec.EncodeSubmission(a.WithoutRunValues()), codec.EncodeSubmission(b.WithoutRunValues()))
 }
 
-// admitRerun checks that the caller may rerun a job now, and returns its owner and submission. It changes nothing.
-func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (owner model.JobKey, s model.Submission, res Result) {
-	job, found := t.findJobRecord(id)
+// admitRerun checks that the caller may rerun a job now, and returns its key and submission. It changes nothing.
+func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (key model.JobKey, s model.JobSpec, res Result) {
+	j, found := t.findJobOrEvicted(id)
 	_, isDriver := callingAttempt(c)
 	switch {
 	case !found:
-		return owner, s, unknownJob(id)
+		return key, s, notOnRecord(id)
 	case isDriver:
-		return owner, s, reject(model.RejectNotOwner, "a driver's credential cannot rerun a job: use an access token")
-	case !t.mayManage(c, job.key.Owner, job.key.Verified):
-		return owner, s, reject(model.RejectNotOwner,
+		return key, s, reject(model.RejectNotOwner, "a driver's credential cannot rerun a job: use an access token")
+	case !t.mayManage(c, j.Principal, j.Verified):
+		return key, s, reject(model.RejectNotOwner,
 			"%s belongs to %s; %s may not rerun it, because it would run as its owner: ask %[2]s or an operator",
-			id, job.key.Owner, t.callerName(c))
+			id, j.Principal, t.callerName(c))
 	}
+	key = j.JobKey()
 	s, res = t.findSubmission(id)
-	if res.Rejection == model.RejectNone && !job.terminal {
+	if res.Rejection == model.RejectNone && !j.State.Terminal() {
 		res = reject(model.RejectJobActive,
 			"%s is still active; wait for it to end, or stop it with `hearth kill --wait %[1]s`", id)
 	}
 	if res.Rejection == model.RejectNone {
-		res, _ = t.checkStoredSecrets(job.key, s)
+		res, _ = t.checkStoredSecrets(key, s)
 	}
 	if res.Rejection == model.RejectNone {
-		res = t.checkRerunOverlap(job.key, s)
+		res = t.checkRerunOverlap(key, s)
 	}
-	return job.key, s, res
+	return key, s, res
 }
 
 // checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time.
-func (t *tx) checkRerunOverlap(owner model.JobKey, s model.Submission) Result {
-	active := t.unfinishedJobs(owner)
-	_, scheduled := t.findSchedule(owner)
-	supervised := s.Driver != nil && s.Driver.Supervise
+func (t *tx) checkRerunOverlap(key model.JobKey, s model.JobSpec) Result {
+	active := t.unfinishedJobs(key)
+	_, scheduled := t.findSchedule(key)
 	switch {
 	case len(active) == 0:
 	case scheduled:
 		return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s still runs; "+
-			"wait for it to end, or stop it with `hearth kill --wait %[2]s`", owner.Name, active[0])
-	case s.Process().Replace: // it starts only after the others have exited
-	case supervised, s.Kind() == model.KindService:
+			"wait for it to end, or stop it with `hearth kill --wait %[2]s`", key.Name, active[0])
+	case s.Replace: // it starts only after the others have exited
+	case s.LongRunning():
 		return reject(model.RejectJobActive, "%q still runs as %s, and a rerun would start a second copy; "+
-			"stop it first with `hearth kill --wait %[2]s`", owner.Name, active[0])
+			"stop it first with `hearth kill --wait %[2]s`", key.Name, active[0])
 	}
 	return Result{}
 }
@@ -89,7 +89,7 @@ func (v *View) Applied(c *replogv1.Command) bool {
 
 // CheckRerun returns the owner and the submission of a job, or the *model.RejectedError with which the FSM would
 // refuse to rerun it for c's caller. The caller may modify the submission.
-func (v *View) CheckRerun(c *replogv1.Command, id model.JobID) (model.JobKey, model.Submission, error) {
-	owner, s, res := v.readOnly().admitRerun(c, id)
-	return owner, s, res.Err()
+func (v *View) CheckRerun(c *replogv1.Command, id model.JobID) (model.JobKey, model.JobSpec, error) {
+	key, s, res := v.readOnly().admitRerun(c, id)
+	return key, s, res.Err()
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // checkSingletons checks that no entry gives a singleton more processes than its target. One state
@@ -87,15 +88,15 @@ func TestSingleton_UnacknowledgedDriverIsKilledFirst(t *testing.T) {
 	w := newWorld(t).withWorkers(2, 4)
 	spec := driverOf(true)
 	spec.Disconnect = model.DisconnectSingleton
-	id := w.must(submitDriver(spec)).Driver
+	id := w.must(submitDriver(spec)).Job
 	w.offerDriver(id, "w1")
-	w.must(expire(id.Owner(), 1, w.executor(id.Owner(), 1).ChangeIndex))
-	w.checkState(id.Owner(), 1, model.ExecutorKilling)
-	w.driverRejected(id, "w2", model.RejectTransition)
+	w.must(expire(id, 1, w.executor(id, 1).ChangeIndex))
+	w.checkState(id, 1, model.ExecutorKilling)
+	w.driverRejected(id, "w2", model.RejectOverTarget)
 
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
-	w.checkState(id.Owner(), 1, model.ExecutorLost)
-	if d := w.driverIs(id, model.DriverRelaunching, 1); len(d.Failures) > 0 {
+	w.report1("w1", ended(id, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	w.checkState(id, 1, model.ExecutorLost)
+	if d := w.driverIs(id, driverstate.Relaunching, 1); len(d.Failures) > 0 {
 		t.Errorf("failures = %v, want none", d.Failures)
 	}
 	w.launch(id, "w2")

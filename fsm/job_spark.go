@@ -13,12 +13,12 @@ import (
 // until the driver's exit ends it in endAppsOf.
 
 // sparkDriverOf returns the cluster-mode Spark driver of a Spark application, if it has one.
-func (t *tx) sparkDriverOf(spec *model.JobSpec) (*model.Driver, bool) {
+func (t *tx) sparkDriverOf(spec *model.JobSpec) (*model.Job, bool) {
 	if spec.Spark == nil || spec.Driver == "" {
 		return nil, false
 	}
-	d, ok := t.findDriver(spec.Driver)
-	return d, ok && d.Spec.Spark
+	d, ok := t.findJob(spec.Driver)
+	return d, ok && d.Spec.SparkSubmit
 }
 
 // inSparkIndex reports whether gateways serve the application.
@@ -26,8 +26,8 @@ func inSparkIndex(a *model.Job) bool { return a.Spec.Spark != nil && a.NeedsSess
 
 // stopContext releases everything that an active application holds, but leaves its outcome open.
 func (t *tx) stopContext(a *model.Job, reason string) {
-	app := t.editApp(a.Number)
-	t.releaseApp(app, reason)
+	app := t.editJob(a)
+	t.releaseJob(app, reason)
 	app.ContextStopped = true
 	app.Reason = model.TrimReason(fmt.Sprintf("%s; waiting for driver %s to exit", reason, app.Spec.Driver))
 }
@@ -37,7 +37,7 @@ func (t *tx) stopContext(a *model.Job, reason string) {
 func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
 	d, ok := t.sparkDriverOf(&a.Spec)
 	if !ok || t.hasLaterContext(d, a) {
-		t.endApp(a, model.JobFailed, exitCode, reason)
+		t.endJob(a, failed(exitCode, reason))
 		return
 	}
 	t.stopContext(a, reason)
@@ -46,15 +46,23 @@ func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
 	}
 }
 
-// killContext kills a Spark application together with its driver d.
-func (t *tx) killContext(c *replogv1.Command, d *model.Driver, a *model.Job, reason string) {
+// killContext kills an active Spark application together with its driver d.
+func (t *tx) killContext(c *replogv1.Command, d, a *model.Job, reason string) Result {
+	if res, ok := t.checkKillAccess(c, d); !ok {
+		return res
+	}
+	if d.Killing && a.ContextStopped {
+		return Result{Job: a.ID, Repeated: true}
+	}
 	t.stopContext(a, reason)
-	if d.State != model.DriverKilling {
-		t.stopDriver(c, d, reason)
+	if !d.Killing {
+		t.kill(c, d, reason)
 	}
 	if e, ok := t.findProcess(d.Ref()); ok && e.Cause == model.CauseNone {
 		t.editProcess(e).Cause = model.CauseKill
 	}
+	t.auditJob(c, "kill", a)
+	return Result{Job: a.ID}
 }
 
 // lostItsContext reports whether e is a driver attempt that failApp or killContext is stopping. Its
@@ -65,27 +73,26 @@ func lostItsContext(e *model.Executor) bool {
 }
 
 // endStoppedContexts ends the applications that wait for d's exit, because d starts another one.
-func (t *tx) endStoppedContexts(d *model.Driver) {
+func (t *tx) endStoppedContexts(d *model.Job) {
 	for _, a := range t.appsOf(d) {
 		if a.ContextStopped {
-			t.endApp(a, model.JobFinished, model.ExitUnknown,
-				"the SparkContext was stopped, and the driver started another")
+			t.endJob(a, ending{
+				state: model.JobFinished, exitCode: model.ExitUnknown,
+				reason: "the SparkContext was stopped, and the driver started another",
+			})
 		}
 	}
 }
 
 // hasLaterContext reports whether d has registered a Spark application after a. That one gets d's outcome.
-func (t *tx) hasLaterContext(d *model.Driver, a *model.Job) bool {
+func (t *tx) hasLaterContext(d, a *model.Job) bool {
 	later := func(b *model.Job) bool { return b.Spec.Spark != nil && b.Number > a.Number }
 	return slices.ContainsFunc(t.appsOf(d), later)
 }
 
 // OverheadMiB returns the part of an active process's memory that is model.Overhead.
 func (v *View) OverheadMiB(e *model.Executor) int64 {
-	if d, ok := v.Driver(model.DriverID(e.Job)); ok {
-		return d.Spec.Overhead.MiB()
-	}
-	if a, ok := v.App(e.Job); ok {
+	if a, ok := v.Job(e.Job); ok {
 		return a.Profiles[e.Profile].Overhead.MiB()
 	}
 	return 0

@@ -8,10 +8,11 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func sparkSpec() model.JobSpec {
-	spec := driverSpec()
+	spec := taskSpec()
 	spec.Kind, spec.Spark = model.KindSpark, &model.SparkSpec{MainClass: "Executor", Identity: "digest"}
 	return spec
 }
@@ -33,7 +34,7 @@ func TestSubmitJob_SparkIdentityMatchesOwnActiveApp(t *testing.T) {
 	if got := w.must(namesake).Job; got == first.Job {
 		t.Errorf("another credential with the same name got %s", got)
 	}
-	w.must(killApp(first.Job))
+	w.must(killJob(first.Job))
 	if got := w.must(regApp(sparkSpec())).Job; got == first.Job {
 		t.Errorf("registration after the end: got the terminated %s", got)
 	}
@@ -63,18 +64,18 @@ func TestFailurePolicy_SparkBackoffAndRetries(t *testing.T) {
 }
 
 // withSparkDriver returns a running Spark driver, and its application with executor 0.
-func withSparkDriver(t *testing.T, supervise bool) (*world, model.DriverID, model.JobID) {
+func withSparkDriver(t *testing.T, supervise bool) (*world, model.JobID, model.JobID) {
 	t.Helper()
 	w, spec := newWorld(t).withWorkers(1, 8), driverOf(supervise)
-	spec.Spark = true
-	id := w.must(submitDriver(spec)).Driver
+	spec.SparkSubmit = true
+	id := w.must(submitDriver(spec)).Job
 	w.launch(id, "w1")
 	app := w.must(regApp(contextOf(id, "first"))).Job
 	w.placed(app, "w1", 1)
 	return w, id, app
 }
 
-func contextOf(id model.DriverID, identity string) model.JobSpec {
+func contextOf(id model.JobID, identity string) model.JobSpec {
 	spec := sparkSpec()
 	spec.Driver, spec.Attempt, spec.Spark.Identity = id, 1, identity
 	return spec
@@ -108,7 +109,7 @@ func TestFinishApp_SparkDriverDecidesOutcome(t *testing.T) {
 		if _, err := ReadSnapshot(bytes.NewReader(w.snapshot())); err != nil {
 			t.Fatal(err)
 		}
-		w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, tc.code, 0))
+		w.report1("w1", ended(id, 1, model.ExecutorExited, model.CauseClean, tc.code, 0))
 		w.wantOutcome(app, tc.want, tc.code)
 	}
 }
@@ -131,13 +132,13 @@ func TestFailApp_FailsSparkDriver(t *testing.T) {
 	} {
 		w, id, app := withSparkDriver(t, false)
 		fail(w, app)
-		if e := w.executor(id.Owner(), 1); e.State != model.ExecutorKilling {
+		if e := w.executor(id, 1); e.State != model.ExecutorKilling {
 			t.Fatalf("%s: the driver's attempt is %s, want KILLING", want, e.State)
 		}
-		w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, 143, 0))
+		w.report1("w1", ended(id, 1, model.ExecutorKilled, model.CauseKill, 143, 0))
 		w.wantOutcome(app, model.JobFailed, 143)
-		if d, _ := w.v().Driver(id); d.State != model.DriverFailed || d.ExitCode != 143 || !strings.Contains(d.Reason, want) {
-			t.Errorf("the driver is %s with exit code %d (%s), want FAILED with 143 and %q", d.State, d.ExitCode, d.Reason, want)
+		if d, _ := w.v().Job(id); driverstate.Of(d) != driverstate.Failed || d.ExitCode != 143 || !strings.Contains(d.Reason, want) {
+			t.Errorf("the driver is %s with exit code %d (%s), want FAILED with 143 and %q", driverstate.Of(d), d.ExitCode, d.Reason, want)
 		}
 	}
 }
@@ -157,13 +158,13 @@ func TestFinishApp_OnlyLastSparkContextWaits(t *testing.T) {
 func TestKillJob_KillsSparkDriver(t *testing.T) {
 	t.Parallel()
 	w, id, app := withSparkDriver(t, true)
-	w.must(killApp(app))
-	w.driverIs(id, model.DriverKilling, 1)
-	if got := w.executor(app, 0).State; got != model.ExecutorKilling || !w.must(killApp(app)).Repeated {
+	w.must(killJob(app))
+	w.driverIs(id, driverstate.Killing, 1)
+	if got := w.executor(app, 0).State; got != model.ExecutorKilling || !w.must(killJob(app)).Repeated {
 		t.Errorf("the executor is %s; want KILLING, and that a second kill changes nothing", got)
 	}
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, 143, 0))
-	w.driverIs(id, model.DriverKilled, 1)
+	w.report1("w1", ended(id, 1, model.ExecutorKilled, model.CauseKill, 143, 0))
+	w.driverIs(id, driverstate.Killed, 1)
 	w.wantOutcome(app, model.JobKilled, exitKilled)
 }
 
@@ -175,20 +176,20 @@ func TestSparkOverhead_SettingAppliesAtSubmission(t *testing.T) {
 		w.must(setting(model.SettingPolicy, settings[0]))
 		w.must(setting(model.SettingSparkOverhead, settings[1]))
 		spec, driver := sparkSpec(), driverOf(false)
-		spec.Profile, driver.ExecutorProfile, driver.MemoryMiB, driver.Overhead = p, p, p.MemoryMiB, p.Overhead
-		app, d := w.must(regApp(spec)).Job, w.driver(w.must(submitDriver(driver)).Driver)
+		spec.Profile, driver.ExecutorProfile, driver.Profile.MemoryMiB, driver.Profile.Overhead = p, p, p.MemoryMiB, p.Overhead
+		app, d := w.must(regApp(spec)).Job, w.driver(w.must(submitDriver(driver)).Job)
 		for _, next := range []string{"on", "off", "auto"} { // Spark repeats its profiles
 			c := targets(app, 1, 1)
 			c.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: 1, Profile: codec.ProfileToProto(p)}}
 			w.must(c)
 			w.must(setting(model.SettingSparkOverhead, next))
 		}
-		for _, got := range []model.Profile{w.app(app).Profiles[0], w.app(app).Profiles[1], d.Spec.Profile(), d.Spec.ExecutorProfile} {
+		for _, got := range []model.Profile{w.app(app).Profiles[0], w.app(app).Profiles[1], d.Spec.Profile, d.Spec.ExecutorProfile} {
 			if got.MemoryMiB != want || got.HeapMiB() != 500 {
 				t.Errorf("%s: got %+v, want %d MiB with a heap of 500", settings, got, want)
 			}
 		}
-		for _, owner := range []model.JobID{app, d.ID.Owner()} {
+		for _, owner := range []model.JobID{app, d.ID} {
 			if got := w.v().OverheadMiB(&model.Executor{Job: owner}); got != want-500 {
 				t.Errorf("%s: %s has an overhead of %d MiB, want %d", settings, owner, got, want-500)
 			}

@@ -13,34 +13,34 @@ import (
 func TestSubmitJob_Basic(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	res := w.must(regApp(jobSpecOf(2, 5)))
+	res := w.must(regApp(batchSpec(2, 5)))
 	a := w.app(res.Job)
 	if want := model.AppIDFor(startWall+w.tick, 1); res.Job != want || res.Token != token {
 		t.Errorf("result = %+v, want id %s and the token", res, want)
 	}
-	if diff := cmp.Diff(jobSpecOf(2, 5), a.Spec); diff != "" {
+	if diff := cmp.Diff(batchSpec(2, 5), a.Spec); diff != "" {
 		t.Errorf("specification (-want +got):\n%s", diff)
 	}
 	if a.State != model.JobWaiting || a.Targets[0] != 2 || a.SubmittedTick != w.tick || a.Principal != "ann" {
 		t.Errorf("app = %+v, want WAITING with a target of 2", a)
 	}
-	if second := w.must(regApp(driverSpec())).Job; second <= res.Job {
+	if second := w.must(regApp(taskSpec())).Job; second <= res.Job {
 		t.Errorf("the second id %s does not follow %s", second, res.Job)
 	}
-	bad := driverSpec()
+	bad := taskSpec()
 	bad.Name = ""
 	w.rejected(regApp(bad), model.RejectInvalid)
-	c := regApp(driverSpec())
+	c := regApp(taskSpec())
 	c.GetSubmitJob().Token = ""
 	w.rejected(c, model.RejectInvalid)
-	lost := driverSpec()
+	lost := taskSpec()
 	lost.Queue = "none"
 	w.rejected(regApp(lost), model.RejectInvalid)
 	if text := w.do(regApp(lost))[0].Text; !strings.Contains(text, `unknown queue "none" (available: default); omit it to use default`) {
 		t.Errorf("an unknown queue is rejected with %q", text)
 	}
-	if got := w.v().AppByPrefix("app-"); len(got) != 2 || got[0] != res.Job {
-		t.Errorf("by prefix: %v, want both in order", got)
+	if got := appIDs(w.v()); len(got) != 2 || got[0] != res.Job {
+		t.Errorf("applications: %v, want both in order", got)
 	}
 }
 
@@ -58,15 +58,15 @@ func TestApp_TerminationKillsExecutors(t *testing.T) {
 		code  int
 		other func(model.JobID) *replogv1.Command
 	}{
-		{"finished by its driver", func(a model.JobID) *replogv1.Command { return finish(a, model.JobFinished, 0) }, model.JobFinished, 0, killApp},
-		{"failed by its driver", func(a model.JobID) *replogv1.Command { return finish(a, model.JobFailed, 7) }, model.JobFailed, 7, killApp},
-		{"failed by the leader", func(a model.JobID) *replogv1.Command { return byLeader(a, model.JobFailed) }, model.JobFailed, 255, killApp},
-		{"killed by a user", killApp, model.JobKilled, 130, func(a model.JobID) *replogv1.Command { return finish(a, model.JobFinished, 0) }},
+		{"finished by its driver", func(a model.JobID) *replogv1.Command { return finish(a, model.JobFinished, 0) }, model.JobFinished, 0, killJob},
+		{"failed by its driver", func(a model.JobID) *replogv1.Command { return finish(a, model.JobFailed, 7) }, model.JobFailed, 7, killJob},
+		{"failed by the leader", func(a model.JobID) *replogv1.Command { return byLeader(a, model.JobFailed) }, model.JobFailed, 255, killJob},
+		{"killed by a user", killJob, model.JobKilled, 130, func(a model.JobID) *replogv1.Command { return finish(a, model.JobFinished, 0) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(driverSpec())).Job
+			app := w.must(regApp(taskSpec())).Job
 			w.placed(app, "w1", 1)
 			w.placed(app, "w1", 1)
 			w.report1("w1", stateReport(app, 0, model.ExecutorLaunching))
@@ -102,7 +102,7 @@ func TestApp_TerminationKillsExecutors(t *testing.T) {
 func TestFinishApp_RequiresTokenOrLeader(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	for _, change := range []func(*replogv1.Command){
 		func(c *replogv1.Command) { c.GetFinishApp().Token = "guess" },
 		func(c *replogv1.Command) { c.GetFinishApp().Token = "" },
@@ -114,14 +114,14 @@ func TestFinishApp_RequiresTokenOrLeader(t *testing.T) {
 	}
 	w.rejected(finish("app-20261130061500-0042", model.JobFinished, 0), model.RejectUnknownJob)
 	w.rejected(finish(app, model.JobKilled, 0), model.RejectInvalid)
-	w.rejected(killApp("nonsense"), model.RejectUnknownJob)
+	w.rejected(killJob("nonsense"), model.RejectUnknownJob)
 }
 
 // Applications registered in one batch share their maps until one is modified.
 func TestSetTargets_CopyOnWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	res := w.do(regApp(driverSpec()), regApp(driverSpec()))
+	res := w.do(regApp(taskSpec()), regApp(taskSpec()))
 	before := w.app(res[1].Job).Targets[0]
 	c := targets(res[0].Job, 0, int32(before)+5)
 	c.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: 1, Profile: &replogv1.Profile{Cores: 2, MemoryMib: 64}}}
@@ -134,7 +134,7 @@ func TestSetTargets_CopyOnWrite(t *testing.T) {
 func TestSetTargets_Validation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.must(targets(app, 0, 3))
 	if got := w.app(app).Targets[0]; got != 3 {
 		t.Errorf("target = %d, want 3", got)
@@ -154,18 +154,18 @@ func TestSetTargets_Validation(t *testing.T) {
 	bad := targets(app, 0, 1)
 	bad.GetSetTargets().Token = "guess"
 	w.rejected(bad, model.RejectBadToken)
-	w.must(killApp(app))
+	w.must(killJob(app))
 	w.rejected(targets(app, 0, 1), model.RejectJobEnded)
 }
 
 func TestApp_MaxRuntime(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	spec := driverSpec()
+	spec := taskSpec()
 	spec.MaxRuntimeMs = 60_000
 	app := w.must(regApp(spec)).Job
 	w.placed(app, "w1", 1)
-	w.after(60_000).must(settle(string(app)))
+	w.after(60_000).must(expireJobs(app))
 	if got := w.app(app).State; got != model.JobRunning {
 		t.Fatalf("at the limit it is %s, want RUNNING", got)
 	}
@@ -176,7 +176,7 @@ func TestApp_MaxRuntime(t *testing.T) {
 	if due := w.v().Due(w.tick); len(due) != 1 || due[0] != app {
 		t.Errorf("due = %v, want the application", due)
 	}
-	w.must(settle(string(app), "nonsense"))
+	w.must(expireJobs(app, "nonsense"))
 	a := w.app(app)
 	if a.State != model.JobFailed || a.ExitCode != 124 || !strings.Contains(a.Reason, "longer than 1m0s") {
 		t.Errorf("app = %s, code %d, %q; want FAILED, 124 and the limit", a.State, a.ExitCode, a.Reason)
@@ -190,22 +190,22 @@ func TestApp_HistoryLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.f.check = false
-	held := w.must(withID(regApp(driverSpec()), "held", 0)).Job
+	held := w.must(withID(regApp(taskSpec()), "held", 0)).Job
 	w.placed(held, "w1", 1)
-	w.must(killApp(held))
+	w.must(killJob(held))
 	var ids []model.JobID
 	for range model.MaxEndedApps + 3 {
-		id := w.after(1).must(regApp(driverSpec())).Job
-		w.must(killApp(id))
+		id := w.after(1).must(regApp(taskSpec())).Job
+		w.must(killJob(id))
 		ids = append(ids, id)
 	}
-	if _, ok := w.v().App(ids[2]); ok {
+	if _, ok := w.v().Job(ids[2]); ok {
 		t.Error("old application was not evicted")
 	}
-	if _, ok := w.v().App(ids[3]); !ok {
+	if _, ok := w.v().Job(ids[3]); !ok {
 		t.Error("application within the limit was evicted")
 	}
-	if got := w.v().CountEnded(); got != model.MaxEndedApps+1 {
+	if got := w.v().CountEndedApps(); got != model.MaxEndedApps+1 {
 		t.Errorf("%d are kept, want %d and the one whose executor may still run", got, model.MaxEndedApps+1)
 	}
 	var newest model.JobID
@@ -215,7 +215,7 @@ func TestApp_HistoryLimit(t *testing.T) {
 	}
 	// Once its executor exits, it is the oldest evictable application.
 	w.report1("w1", ended(held, 0, model.ExecutorKilled, model.CauseKill, -1, 9))
-	if _, ok := w.v().App(held); ok {
+	if _, ok := w.v().Job(held); ok {
 		t.Error("the oldest is kept beyond the limit")
 	}
 	if err := w.v().CheckInvariants(); err != nil {
@@ -227,7 +227,7 @@ func TestExecutor_HistoryLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.f.check = false
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	const n = model.MaxFinishedExecutors + 10
 	for range n {
 		id := w.placed(app, "w1", 1)
@@ -237,7 +237,7 @@ func TestExecutor_HistoryLimit(t *testing.T) {
 	if len(a.Finished) != model.MaxFinishedExecutors || a.FinishedCount[model.CauseKill] != 10 || a.Finished[0].ID != 10 {
 		t.Errorf("%d kept from %d, %v counted; want %d from 10, 10 counted", len(a.Finished), a.Finished[0].ID, a.FinishedCount, model.MaxFinishedExecutors)
 	}
-	w.must(killApp(app))
+	w.must(killJob(app))
 	a = w.app(app)
 	if len(a.Finished) != model.MaxFinishedExecutorsEnded || a.FinishedCount[model.CauseKill] != n-model.MaxFinishedExecutorsEnded {
 		t.Errorf("after the end %d kept, %v counted", len(a.Finished), a.FinishedCount)
@@ -250,10 +250,10 @@ func TestExecutor_HistoryLimit(t *testing.T) {
 func TestAudit_RecordsMutations(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	w.must(killExecs(app, 0))
-	w.must(killApp(app))
+	w.must(killJob(app))
 	w.must(setting(model.SettingDefaultCores, "2"))
 	w.must(leave("w1", 1))
 	var got []string
@@ -275,9 +275,9 @@ func TestAudit_RecordsMutations(t *testing.T) {
 func TestNoteApp_SetAndClear(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	reason := func() string {
-		a, ok := w.v().App(app)
+		a, ok := w.v().Job(app)
 		if !ok {
 			t.Fatal("the application is gone")
 		}
@@ -319,7 +319,7 @@ func TestSetTargets_LimitsOnlyProfilesInUse(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.f.check = false
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	for id := range int32(model.MaxProfiles - 1) {
 		w.must(wantProfile(app, id+1, 1))
 	}

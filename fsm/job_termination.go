@@ -18,7 +18,7 @@ const (
 type Termination struct {
 	Kind     TerminationKind
 	App      model.JobID
-	Driver   model.DriverID   // also set for the applications and executors of a cluster-mode driver
+	Driver   model.JobID      // also set for the applications and executors of a cluster-mode driver
 	Executor model.ExecutorID // or the attempt number
 	Worker   model.WorkerID
 	State    string
@@ -32,27 +32,26 @@ type Termination struct {
 	RanMs      int64 // from RUNNING to the exit
 }
 
-// processTerminated reports an executor or a driver attempt. app is empty for an attempt.
-func (t *tx) processTerminated(kind TerminationKind, app model.JobID, driver model.DriverID, e *model.Executor) {
-	t.terminations = append(t.terminations, Termination{
-		Kind: kind, App: app, Driver: driver, Executor: e.ID, Worker: e.Worker,
-		State: string(e.State), Cause: e.Cause, ExitCode: e.ExitCode, Signal: e.Signal, Reason: e.Reason,
-		ReasonCode: e.ReasonCode, PlacedTick: e.PlacedTick, RanMs: ranMs(e),
-	})
+// termination begins the report about a job, or about one of its processes.
+func termination(j *model.Job, ofApp, ofDriver TerminationKind) Termination {
+	if j.IsDriver() {
+		return Termination{Kind: ofDriver, Driver: j.ID}
+	}
+	return Termination{Kind: ofApp, App: j.ID, Driver: j.Spec.Driver}
 }
 
-func (t *tx) appTerminated(a *model.Job) {
-	t.terminations = append(t.terminations, Termination{
-		Kind: TerminatedApp, App: a.ID, Driver: a.Spec.Driver,
-		State: string(a.State), ExitCode: a.ExitCode, Reason: a.Reason,
-	})
+func (t *tx) processTerminated(j *model.Job, e *model.Executor) {
+	out := termination(j, TerminatedExecutor, TerminatedAttempt)
+	out.Executor, out.Worker, out.PlacedTick, out.RanMs = e.ID, e.Worker, e.PlacedTick, ranMs(e)
+	out.State, out.ExitCode, out.Signal = string(e.State), e.ExitCode, e.Signal
+	out.Cause, out.Reason, out.ReasonCode = e.Cause, e.Reason, e.ReasonCode
+	t.terminations = append(t.terminations, out)
 }
 
-func (t *tx) driverTerminated(d *model.Driver) {
-	t.terminations = append(t.terminations, Termination{
-		Kind: TerminatedDriver, Driver: d.ID, Worker: d.Worker,
-		State: string(d.State), ExitCode: d.ExitCode, Reason: d.Reason,
-	})
+func (t *tx) jobTerminated(j *model.Job) {
+	out := termination(j, TerminatedApp, TerminatedDriver)
+	out.Worker, out.State, out.ExitCode, out.Reason = j.Worker, string(j.State), j.ExitCode, j.Reason
+	t.terminations = append(t.terminations, out)
 }
 
 // ranMs leaves out downloads and a slow launch. A process that was never RUNNING has failed at its start.

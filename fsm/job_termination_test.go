@@ -32,7 +32,7 @@ func TestTerminations_EveryExecutorCause(t *testing.T) {
 		"cannot start":       {exits(model.ExecutorFailed, model.CauseStart, -1, 0), "FAILED", model.CauseStart},
 		"worker fault":       {exits(model.ExecutorLost, model.CauseInfra, -1, 0), "LOST", model.CauseInfra},
 		"executor killed":    {after(func(app model.JobID) *replogv1.Command { return killExecs(app, 0) }), "KILLED", model.CauseKill},
-		"application killed": {after(killApp), "KILLED", model.CauseKill},
+		"application killed": {after(killJob), "KILLED", model.CauseKill},
 		"worker dead":        {func(w *world, _ model.JobID) { w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead)) }, "LOST", model.CauseInfra},
 		"worker left":        {func(w *world, _ model.JobID) { w.must(leave("w1", 1)) }, "LOST", model.CauseInfra},
 		"worker restarted":   {func(w *world, _ model.JobID) { w.must(regWorker("w1", 2, 4)) }, "LOST", model.CauseInfra},
@@ -40,7 +40,7 @@ func TestTerminations_EveryExecutorCause(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t).withWorkers(1, 4)
-			app := w.must(regApp(driverSpec())).Job
+			app := w.must(regApp(taskSpec())).Job
 			w.placed(app, "w1", 1)
 			tc.end(w, app)
 			want := []Termination{{Kind: TerminatedExecutor, App: app, Worker: "w1", State: tc.state, Cause: tc.cause}}
@@ -56,7 +56,7 @@ func checkTerminations(before, after *View, reported []Termination) error {
 	active := func(v *View) map[string]bool {
 		ids := make(map[string]bool)
 		v.ActiveApps(func(a *model.Job) bool { ids[string(a.ID)] = true; return true })
-		v.ActiveDrivers(func(d *model.Driver) bool { ids[string(d.ID)] = true; return true })
+		v.ActiveDrivers(func(d *model.Job) bool { ids[string(d.ID)] = true; return true })
 		v.AllExecutors(func(e *model.Executor) bool { ids[e.Ref().String()] = true; return true })
 		return ids
 	}

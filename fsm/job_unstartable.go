@@ -30,7 +30,7 @@ func (t *tx) unstartable(a *model.Job, placedUpTo int64) (failedOn map[model.Wor
 		}
 	}
 	mayStart := len(failedOn) == 0
-	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	t.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		mayStart = mayStart || e.PID != 0 || e.RunningTick != 0 || !failedOn[e.Worker]
 		return !mayStart
 	})
@@ -65,8 +65,8 @@ func (t *tx) failUnstartable(a *model.Job, e *model.Executor) bool {
 	if !failedAgain || t.fitsExcept(a, a.Spec.Profile, failedOn, t.usedOn) {
 		return false
 	}
-	t.endApp(a, model.JobFailed, exitCodeOf(e),
+	t.endJob(a, failed(exitCodeOf(e),
 		fmt.Sprintf("the command failed to start on %d workers and has started on none; last failure: %s",
-			len(failedOn), describe(e)))
+			len(failedOn), describe(e))))
 	return true
 }

@@ -25,7 +25,7 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 		if res, ok := t.admitSecrets(c, spec.Secrets); !ok {
 			return res
 		}
-		return Result{Driver: old.ID}
+		return Result{Job: old.ID}
 	}
 	if res, ok := t.admitConnectProperties(next); !ok {
 		return res
@@ -33,14 +33,14 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 	if spec.Replace {
 		return reject(model.RejectInvalid, "replace: a Spark Connect server cannot replace a job; remove the option")
 	}
-	res := t.submitDriverSpec(c, &model.Driver{Connect: true}, spec)
+	res := t.submit(c, &model.Job{Spec: spec, Connect: true})
 	if res.Rejection != model.RejectNone {
 		return res
 	}
-	next.Driver = res.Driver
+	next.Driver = res.Job
 	t.putUserServer(next)
 	if running {
-		t.stopDriver(c, old, "replaced by "+string(next.Driver))
+		t.kill(c, old, "replaced by "+string(next.Driver))
 	}
 	return res
 }
@@ -59,7 +59,7 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 	}
 	next := &model.UserServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
 	if old, running := t.serverDriver(next.Key()); running {
-		return Result{Driver: old.ID}
+		return Result{Job: old.ID}
 	}
 	if len(t.servers.collect(historyServersPrefix(next.Owner()))) >= model.MaxHistoryServers {
 		return tooManyHistoryServers(rec.Principal)
@@ -68,23 +68,24 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
-	res := t.queueDriver(c, &model.Driver{Principal: rec.Principal, Verified: rec.Verified, HistoryOf: app}, spec)
-	next.Driver = res.Driver
-	if res.Rejection == model.RejectNone {
-		t.putUserServer(next)
-		t.auditLine(c, "start History Server", string(app))
+	d := &model.Job{Spec: spec, Principal: rec.Principal, Verified: rec.Verified, HistoryOf: app}
+	if res, ok := t.admitAndAdd(c, d); !ok {
+		return res
 	}
-	return res
+	next.Driver = d.ID
+	t.putUserServer(next)
+	t.auditLine(c, "start History Server", string(app))
+	return Result{Job: d.ID}
 }
 
 // serverDriver returns the driver of a user's server, unless it is being killed.
-func (t *tx) serverDriver(key string) (*model.Driver, bool) {
+func (t *tx) serverDriver(key string) (*model.Job, bool) {
 	s, ok := t.servers.get([]byte(key))
 	if !ok {
 		return nil, false
 	}
-	d, ok := t.findDriver(s.Driver)
-	return d, ok && d.State != model.DriverKilling
+	d, ok := t.findJob(s.Driver)
+	return d, ok && !d.Killing
 }
 
 // admitConnectProperties bounds saved properties, which no quota covers once their driver has ended.
@@ -118,8 +119,11 @@ func (t *tx) putUserServer(s *model.UserServer) {
 	}
 }
 
-// releaseUserServer removes a terminated driver from its owner's record, if it is there.
-func (t *tx) releaseUserServer(d *model.Driver) {
+// releaseUserServer removes a job that ends from its owner's record, if it is there.
+func (t *tx) releaseUserServer(d *model.Job) {
+	if !d.IsUserServer() {
+		return
+	}
 	key := model.ServerKey(model.QualifiedName(d.Principal, d.Verified), d.HistoryOf)
 	if s, ok := t.servers.get([]byte(key)); ok && s.Driver == d.ID {
 		stopped := *s
@@ -150,7 +154,7 @@ func (b *builder) addUserServer(s *model.UserServer) error {
 // checkUserServers verifies that each record leads only to an active driver of its own user.
 func (c *checker) checkUserServers() {
 	c.s.servers.walk(nil, func(s *model.UserServer) bool {
-		d, ok := c.s.driver(s.Driver)
+		d, ok := c.s.job(s.Driver)
 		sameOwner := ok && d.Principal == s.User && d.Verified == s.Verified
 		switch {
 		case s.Driver == "" && len(s.Properties) > 0:
@@ -184,17 +188,17 @@ func tooManyHistoryServers(user string) Result {
 
 // CheckHistoryServer returns an error if the owner's limits leave no room for a History Server of rec. A waiting
 // page retries every second, and must not write a Raft entry each time.
-func (v *View) CheckHistoryServer(rec *model.HistoryRecord, spec model.DriverSpec) error {
+func (v *View) CheckHistoryServer(rec *model.HistoryRecord, spec model.JobSpec) error {
 	owner := model.QualifiedName(rec.Principal, rec.Verified)
 	if s, ok := v.UserServer(model.ServerKey(owner, rec.ID)); ok {
-		if d, ok := v.Driver(s.Driver); ok && d.State != model.DriverKilling {
+		if d, ok := v.Job(s.Driver); ok && !d.Killing {
 			return nil
 		}
 	}
 	if v.CountHistoryServers(owner) >= model.MaxHistoryServers {
 		return tooManyHistoryServers(rec.Principal).Err()
 	}
-	d := &model.Driver{Principal: rec.Principal, Verified: rec.Verified, Spec: spec}
-	res, _ := v.readOnly().checkDriverQuota(d)
+	d := &model.Job{Principal: rec.Principal, Verified: rec.Verified, Spec: spec}
+	res, _ := v.readOnly().checkQuota(d)
 	return res.Err()
 }

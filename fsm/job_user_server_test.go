@@ -8,18 +8,21 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // startConnect returns the command of an unverified user. It saves one property unless value is empty.
 func startConnect(user string, restart bool, value string) *replogv1.Command {
-	p := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(driverOf(true)), Restart: restart}
+	c := startUserServer(user, driverOf(true))
+	p := c.GetStartUserServer()
+	p.Restart = restart
 	if value != "" {
 		p.Properties = codec.UserServerToProto(&model.UserServer{Properties: map[string]string{"spark.a": value}}).GetProperties()
 	}
-	return &replogv1.Command{Principal: user, Kind: &replogv1.Command_StartUserServer{StartUserServer: p}}
+	return c
 }
 
-func (w *world) connectIs(user string, driver model.DriverID, value string) {
+func (w *world) connectIs(user string, driver model.JobID, value string) {
 	w.t.Helper()
 	s, ok := w.v().UserServer(model.QualifiedName(user, false))
 	if ok != (driver != "" || value != "") || ok && (s.Driver != driver || s.Properties["spark.a"] != value) {
@@ -33,34 +36,34 @@ func TestConnect_OneServerPerUser(t *testing.T) {
 	verified := startConnect("ann", false, "")
 	verified.Credential = "certificate"
 	res := w.do(startConnect("ann", false, ""), startConnect("ann", false, "stale"), startConnect("bob", false, ""), verified)
-	if res[0].Driver != res[1].Driver || w.v().CountActiveDrivers() != 3 {
+	if res[0].Job != res[1].Job || w.v().CountActiveDrivers() != 3 {
 		t.Fatalf("got %+v, want one driver each for ann, bob and the verified ann", res)
 	}
-	w.connectIs("ann", res[0].Driver, "")
-	w.must(killDriver(res[0].Driver))
+	w.connectIs("ann", res[0].Job, "")
+	w.must(killDriver(res[0].Job))
 	w.connectIs("ann", "", "")
 }
 
 func TestConnect_RestartReplacesAtomically(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
-	old := w.must(startConnect("ann", false, "")).Driver
+	old := w.must(startConnect("ann", false, "")).Job
 	w.launch(old, "w1")
 
 	bad := startConnect("ann", true, "1")
 	bad.GetStartUserServer().Spec.Queue = "missing"
 	w.rejected(bad, model.RejectInvalid)
 	w.rejected(startConnect("ann", true, strings.Repeat("x", model.MaxConnectPropertyBytes)), model.RejectInvalid)
-	w.driverIs(old, model.DriverRunning, 1)
+	w.driverIs(old, driverstate.Running, 1)
 
-	next := w.must(startConnect("ann", true, "1")).Driver
-	w.driverIs(old, model.DriverKilling, 1)
-	w.report1("w1", ended(old.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	next := w.must(startConnect("ann", true, "1")).Job
+	w.driverIs(old, driverstate.Killing, 1)
+	w.report1("w1", ended(old, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
 	w.connectIs("ann", next, "1")
 
 	w.launch(next, "w1")
 	w.must(killDriver(next))
-	last := w.must(startConnect("ann", false, "1")).Driver
+	last := w.must(startConnect("ann", false, "1")).Job
 	if last == next {
 		t.Fatal("got the server that is being killed")
 	}
@@ -93,7 +96,7 @@ func TestConnect_RevokingLastTokenRemovesProperties(t *testing.T) {
 	w.must(createToken("bob", model.RoleSubmitter, 0))
 	start := startConnect("ann", true, "1")
 	start.Credential = string(tokenID("old"))
-	driver, ann := w.must(start).Driver, model.QualifiedName("ann", true)
+	driver, ann := w.must(start).Job, model.QualifiedName("ann", true)
 	w.tick += 60_000
 
 	w.must(revokeToken(hashOf("old")))
@@ -120,7 +123,5 @@ func TestConnect_RunningServerDoesNotExcuseAMissingSecret(t *testing.T) {
 	w.must(startConnect("ann", false, ""))
 	spec := driverOf(true)
 	spec.Secrets = map[string]string{"PASSWORD": "hunter2"}
-	again := startConnect("ann", false, "")
-	again.GetStartUserServer().Spec = codec.DriverSpecToProto(spec)
-	w.rejected(again, model.RejectInvalid)
+	w.rejected(startUserServer("ann", spec), model.RejectInvalid)
 }

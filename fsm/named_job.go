@@ -54,34 +54,16 @@ func (t *tx) removeNamedJobsOf(user string) {
 
 // submitAs admits a valid submission as if its owner had sent it. via takes the place of the owner's credential in
 // the audit log. token is used for an application.
-func (t *tx) submitAs(owner model.JobKey, via string, s model.Submission, token string) Result {
-	c := &replogv1.Command{Principal: owner.Owner, Wall: t.wall, OwnOnly: true}
-	if owner.Verified {
+func (t *tx) submitAs(key model.JobKey, via string, s model.JobSpec, token string) Result {
+	c := &replogv1.Command{Principal: key.Owner, Wall: t.wall, OwnOnly: true}
+	if key.Verified {
 		c.Credential = via
 	} else {
 		c.From = via // without either, the lines would count as the masters' own
 	}
-	if s.Driver != nil {
-		res := t.submitDriverSpec(c, &model.Driver{}, *s.Driver)
-		if d, ok := t.findDriver(res.Driver); ok {
-			t.editDriver(d.Number).PythonLock = s.PythonLock
-		}
-		return res
-	}
-	res := t.registerAppSpec(c, *s.App, token)
-	if a, ok := t.findApp(res.Job); ok {
-		t.editApp(a.Number).PythonLock = s.PythonLock
-	}
+	res := t.submit(c, &model.Job{Spec: s, Token: model.Secret(token)})
 	res.Token = "" // the caller may not be the owner
 	return res
-}
-
-// Created returns the ID of the application or driver that the command has created.
-func (r Result) Created() model.JobID {
-	if r.Driver != "" {
-		return r.Driver.Owner()
-	}
-	return r.Job
 }
 
 // NamedJob looks up a named job.

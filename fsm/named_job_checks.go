@@ -72,19 +72,19 @@ func (t *tx) awaitStability(j *model.NamedJob, ms int64) {
 func (t *tx) checkStability(j *model.NamedJob) {
 	runs := t.longRunningRuns(j)
 	if inOutage(j) && t.scaledToZero(runs) {
-		t.recoverNamedJob(j, runs[0].entry(), "it was scaled to zero")
+		t.recoverNamedJob(j, entryOf(runs[0]), "it was scaled to zero")
 		return
 	}
 	var longestMs int64
 	for _, r := range runs {
-		t.executors.walk(r.processPrefix(), func(e *model.Executor) bool {
+		t.executors.walk(jobKey(r), func(e *model.Executor) bool {
 			if e.State == model.ExecutorRunning {
 				longestMs = max(longestMs, t.tick-e.RunningTick)
 			}
 			return longestMs < model.CrashingStableMs
 		})
 		if longestMs >= model.CrashingStableMs {
-			t.recoverNamedJob(j, r.entry(), "it has run for five minutes without a failure")
+			t.recoverNamedJob(j, entryOf(r), "it has run for five minutes without a failure")
 			return
 		}
 	}
@@ -92,9 +92,9 @@ func (t *tx) checkStability(j *model.NamedJob) {
 }
 
 // scaledToZero reports whether there are runs, and all of them are services with a target of 0.
-func (t *tx) scaledToZero(runs []run) bool {
+func (t *tx) scaledToZero(runs []*model.Job) bool {
 	for _, r := range runs {
-		if a, ok := t.findApp(r.id); !ok || a.Targets[model.ProfileDefault] != 0 {
+		if r.Targets[model.ProfileDefault] != 0 {
 			return false
 		}
 	}
@@ -103,7 +103,7 @@ func (t *tx) scaledToZero(runs []run) bool {
 
 // longRunningRuns returns the active runs that can be down, and that recover by being stable. A scheduled job has
 // none: if it never ends it skips a due time, and it recovers by succeeding.
-func (t *tx) longRunningRuns(j *model.NamedJob) (runs []run) {
+func (t *tx) longRunningRuns(j *model.NamedJob) (runs []*model.Job) {
 	if j.Schedule != nil {
 		return nil
 	}
@@ -111,11 +111,8 @@ func (t *tx) longRunningRuns(j *model.NamedJob) (runs []run) {
 		if entry.State != model.RunActive {
 			continue
 		}
-		if a, ok := t.findApp(entry.ID); ok && a.Spec.Kind == model.KindService {
-			runs = append(runs, runOfApp(a))
-		}
-		if d, ok := t.findDriver(model.DriverID(entry.ID)); ok && d.Spec.Supervise {
-			runs = append(runs, runOfDriver(d))
+		if r, ok := t.findJob(entry.ID); ok && r.Spec.LongRunning() {
+			runs = append(runs, r)
 		}
 	}
 	return runs

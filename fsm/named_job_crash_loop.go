@@ -11,40 +11,37 @@ import (
 // This file detects a supervised driver or a service that keeps failing, and raises model.EventCrashing.
 
 // slowCrashWindowMs is the time in which model.CrashingFailures for each process make a crash loop, even if the
-// processes run for too long to satisfy model.Driver.Crashing.
+// processes run for too long to satisfy model.Job.Crashing.
 const slowCrashWindowMs = 60 * 60 * 1000
 
-// noteServiceExit looks for a crash loop after executor e of a has exited.
-func (t *tx) noteServiceExit(a *model.Job, e *model.Executor) {
-	if a.Spec.Kind == model.KindService && !a.State.Terminal() && e.Crashed() {
-		looping := a.Crashing(t.tick) || t.crashLoops(a.JobKey(), a.Finished, a.Targets[model.ProfileDefault])
-		t.noteCrash(runOfApp(a), looping, e.StateTick-e.PlacedTick, fmt.Sprintf("executor %d: %s", e.ID, describe(e)))
+// noteProcessExit looks for a crash loop after process e of r has exited.
+func (t *tx) noteProcessExit(r *model.Job, e *model.Executor) {
+	if !r.Spec.LongRunning() || r.State.Terminal() || !e.Crashed() {
+		return
 	}
-}
-
-// noteAttemptExit looks for a crash loop after attempt e of d has exited.
-func (t *tx) noteAttemptExit(d *model.Driver, e *model.Executor) {
-	if d.State == model.DriverRelaunching && e.Crashed() {
-		looping := d.Crashing(t.tick) || t.crashLoops(d.JobKey(), d.Finished, 1)
-		t.noteCrash(runOfDriver(d), looping, e.StateTick-e.PlacedTick, JobReason(d, t.latestAppOf(d)))
+	reason := fmt.Sprintf("executor %d: %s", e.ID, describe(e))
+	if r.IsDriver() {
+		reason = t.reasonOf(r)
 	}
+	looping := r.Crashing(t.tick) || t.crashLoops(r.JobKey(), r.Finished, r.Targets[model.ProfileDefault])
+	t.noteCrash(r, looping, e.StateTick-e.PlacedTick, reason)
 }
 
 // noteAppFailure looks for a supervised driver that stays alive while one application after another fails.
 func (t *tx) noteAppFailure(a *model.Job) {
-	d, ok := t.findDriver(a.Spec.MergedInto())
+	d, ok := t.findJob(a.Spec.MergedInto())
 	if !ok || !d.Spec.Supervise {
 		return
 	}
-	if _, alive := t.findProcess(d.Ref()); !alive || d.State != model.DriverRunning {
+	if _, alive := t.findProcess(d.Ref()); !alive || d.Killing {
 		return // the application ends because its driver does
 	}
 	reason := fmt.Sprintf("application %s failed: %s", a.ID, a.Reason)
-	t.noteCrash(runOfDriver(d), t.appsKeepFailing(d), t.tick-a.SubmittedTick, reason)
+	t.noteCrash(d, t.appsKeepFailing(d), t.tick-a.SubmittedTick, reason)
 }
 
 // appsKeepFailing reports whether the latest applications of d to terminate have all failed recently.
-func (t *tx) appsKeepFailing(d *model.Driver) bool {
+func (t *tx) appsKeepFailing(d *model.Job) bool {
 	failures, since, prefix := 0, t.crashWindowStart(d.JobKey()), string(driverAppsPrefix(d.ID))
 	t.driverApps.now().Descend(afterDriverApps(d.ID), func(key string, id model.JobID) bool {
 		if !strings.HasPrefix(key, prefix) {
@@ -54,7 +51,7 @@ func (t *tx) appsKeepFailing(d *model.Driver) bool {
 		if !ended {
 			return true
 		}
-		if !isFailure(model.JobState(rec.State)) || rec.EndedTick < since {
+		if !isFailure(rec.State) || rec.EndedTick < since {
 			return false
 		}
 		failures++
@@ -88,8 +85,8 @@ func (t *tx) crashLoops(key model.JobKey, finished []*model.Executor, processes 
 
 // noteCrash handles the failure of a process or application of r that had run for ranMs. It reports a crash loop if
 // looping is set. Any failure postpones the recovery of a job that is in trouble.
-func (t *tx) noteCrash(r run, looping bool, ranMs int64, reason string) {
-	old, exists := t.findNamedJob(r.key)
+func (t *tx) noteCrash(r *model.Job, looping bool, ranMs int64, reason string) {
+	old, exists := t.findNamedJob(r.JobKey())
 	inTrouble := exists && old.Trouble != ""
 	if !looping && !inTrouble {
 		return
@@ -102,7 +99,7 @@ func (t *tx) noteCrash(r run, looping bool, ranMs int64, reason string) {
 		t.awaitStability(j, model.CrashingStableMs)
 		return
 	}
-	if entryIndex(j, r.id) < 0 {
+	if entryIndex(j, r.ID) < 0 {
 		appendRun(j, newEntry(j, r))
 	}
 	t.reportFailure(j, r, model.EventCrashing, reason)

@@ -15,33 +15,33 @@ func (t *tx) stayedUp(e *model.Executor) bool {
 	return e.RunningTick > 0 && t.tick-e.RunningTick >= model.UpMs
 }
 
-// watchDowntime must be called when r may be left without a process. A downtime that is already being timed goes on,
-// unless restart is set.
-func (t *tx) watchDowntime(r run, restart bool) {
-	if !r.longRunning {
+// watchDowntime starts to time the downtime of r, which may be left without a process. A downtime that is already
+// being timed goes on, unless restart is set.
+func (t *tx) watchDowntime(r *model.Job, restart bool) {
+	if !r.Spec.LongRunning() {
 		return
 	}
-	j, ok := t.findNamedJob(r.key)
-	if !ok || entryIndex(j, r.id) < 0 {
+	j, ok := t.findNamedJob(r.JobKey())
+	if !ok || entryIndex(j, r.ID) < 0 {
 		return
 	}
 	if restart || j.DownTick == 0 {
-		t.editNamedJob(r.key).DownTick = t.tick + model.DownMs
+		t.editNamedJob(r.JobKey()).DownTick = t.tick + model.DownMs
 	}
 }
 
 // checkDowntime reports a job as down if it should run, and none of its processes has stayed up.
 func (t *tx) checkDowntime(j *model.NamedJob) {
 	j.DownTick = 0
-	var down run
+	var down *model.Job
 	var reason string
 	for _, r := range t.longRunningRuns(j) {
-		why, wanted := t.whyDown(r.id)
+		why, wanted := whyDown(r)
 		if !wanted {
 			continue
 		}
 		up := false
-		t.executors.walk(r.processPrefix(), func(e *model.Executor) bool {
+		t.executors.walk(jobKey(r), func(e *model.Executor) bool {
 			up = t.stayedUp(e)
 			return !up
 		})
@@ -50,9 +50,11 @@ func (t *tx) checkDowntime(j *model.NamedJob) {
 		}
 		down, reason = r, why
 	}
-	reported := inOutage(j) && j.LastFailureWall > down.submittedWall
-	if down.id == "" || reported {
+	if down == nil {
 		return
+	}
+	if inOutage(j) && j.LastFailureWall > down.SubmittedWall {
+		return // already reported
 	}
 	t.reportFailure(j, down, model.EventDown, "no process has stayed up in ten minutes; "+reason)
 }
@@ -63,21 +65,17 @@ func inOutage(j *model.NamedJob) bool {
 }
 
 // whyDown says what has last happened to an active service or driver, and whether it should have a process.
-func (t *tx) whyDown(id model.JobID) (reason string, wanted bool) {
-	var replacing bool
-	if a, ok := t.findApp(id); ok {
-		reason, replacing, wanted = a.Reason, a.Replacing, a.Targets[model.ProfileDefault] != 0
-		if n := len(a.Finished); n > 0 && !a.Quarantined {
-			reason = fmt.Sprintf("executor %d: %s", a.Finished[n-1].ID, describeAttemptExit(a.Finished[n-1]))
-		}
-	} else if d, ok := t.findDriver(model.DriverID(id)); ok {
-		replacing, wanted = d.Replacing, d.State != model.DriverKilling
-		if n := len(d.Finished); n > 0 {
-			reason = fmt.Sprintf("attempt %d: %s", d.Finished[n-1].ID, describeAttemptExit(d.Finished[n-1]))
-		}
-	}
-	if replacing {
+func whyDown(r *model.Job) (reason string, wanted bool) {
+	wanted = r.Targets[model.ProfileDefault] != 0 && !r.Killing
+	switch {
+	case r.Replacing:
 		return "it " + textReplacing, wanted
+	case len(r.Finished) == 0 || r.Quarantined:
+		return cmp.Or(r.Reason, "it has not started, and hearth why shows the cause"), wanted
 	}
-	return cmp.Or(reason, "it has not started, and hearth why shows the cause"), wanted
+	last, noun := r.Finished[len(r.Finished)-1], "executor"
+	if r.IsDriver() {
+		noun = "attempt"
+	}
+	return fmt.Sprintf("%s %d: %s", noun, last.ID, describeAttemptExit(last)), wanted
 }

@@ -23,13 +23,13 @@ import (
 // A run with model.Run.Extra neither starts nor ends trouble. Its failure is an event that no recovery follows.
 
 // reportFailure reports that r, which j lists, has failed, keeps crashing or is down.
-func (t *tx) reportFailure(j *model.NamedJob, r run, kind model.EventKind, reason string) {
+func (t *tx) reportFailure(j *model.NamedJob, r *model.Job, kind model.EventKind, reason string) {
 	e := model.JobEvent{
-		Kind: kind, Webhook: r.spec.Notify, Run: r.id, Reason: reason, ScheduledTime: r.spec.ScheduledTime,
+		Kind: kind, Webhook: r.Spec.Notify, Run: r.ID, Reason: reason, ScheduledTime: r.Spec.ScheduledTime,
 	}
-	if !j.Runs[entryIndex(j, r.id)].Extra {
+	if !j.Runs[entryIndex(j, r.ID)].Extra {
 		streamStillFails := j.Trouble != "" && j.LongRunningTrouble
-		j.LastFailureWall, j.LongRunningTrouble = t.wall, r.longRunning || streamStillFails
+		j.LastFailureWall, j.LongRunningTrouble = t.wall, r.Spec.LongRunning() || streamStillFails
 		t.reportTrouble(j, e)
 		return
 	}

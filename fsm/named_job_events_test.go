@@ -14,7 +14,7 @@ const rigHour = 60 * rigMinute
 
 func annsJob(name string) model.JobKey { return model.JobKey{Owner: "ann", Name: name} }
 
-func settleJob(name string, delivered ...uint64) *replogv1.Command {
+func checkNamedJob(name string, delivered ...uint64) *replogv1.Command {
 	p := &replogv1.CheckNamedJob{Key: codec.JobKeyToProto(annsJob(name)), Delivered: delivered}
 	return &replogv1.Command{Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: p}}
 }
@@ -41,10 +41,10 @@ func (r *eventRig) job() *model.NamedJob {
 	return j
 }
 
-func (r *eventRig) submit(supervise bool) model.DriverID {
+func (r *eventRig) submit(supervise bool) model.JobID {
 	spec := driverOf(supervise)
 	spec.Name, spec.Notify = "etl", "oncall"
-	return r.must(submitDriver(spec)).Driver
+	return r.must(submitDriver(spec)).Job
 }
 
 func (r *eventRig) register(spec model.JobSpec) model.JobID {
@@ -52,8 +52,8 @@ func (r *eventRig) register(spec model.JobSpec) model.JobID {
 	return r.must(regApp(spec)).Job
 }
 
-func (r *eventRig) exit(id model.DriverID, code int) {
-	r.report1("w1", ended(id.Owner(), r.driver(id).Attempt, model.ExecutorExited, model.CauseClean, code, 0))
+func (r *eventRig) exit(id model.JobID, code int) {
+	r.report1("w1", ended(id, r.driver(id).Attempt, model.ExecutorExited, model.CauseClean, code, 0))
 }
 
 // runOnce runs a driver that exits with code.
@@ -63,18 +63,18 @@ func (r *eventRig) runOnce(code int) {
 	r.exit(id, code)
 }
 
-// pass lets time pass, and does what the leader does: it settles the job when that is due, and delivers its events.
+// pass lets time pass, and does what the leader does: it checks the job when that is due, and delivers its events.
 func (r *eventRig) pass(ms int64) {
 	end := r.tick + ms
 	for next, ok := r.v().NextCheckTick(); ok && next <= end; next, ok = r.v().NextCheckTick() {
 		r.tick = max(r.tick, next)
-		r.must(settleJob(r.v().NamedJobsToCheck(r.tick, 1)[0].Name))
+		r.must(checkNamedJob(r.v().NamedJobsToCheck(r.tick, 1)[0].Name))
 	}
 	r.tick = end
 	for j := range r.v().NamedJobsWithEvents {
 		for _, e := range j.Events {
 			r.heard = append(r.heard, e)
-			r.must(settleJob(j.Key.Name, e.Number))
+			r.must(checkNamedJob(j.Key.Name, e.Number))
 		}
 	}
 }
@@ -96,7 +96,7 @@ func (r *eventRig) hears(want string) []model.JobEvent {
 }
 
 // crash lets a supervised driver fail n times, each after ms.
-func (r *eventRig) crash(id model.DriverID, n int, ms int64) {
+func (r *eventRig) crash(id model.JobID, n int, ms int64) {
 	for range n {
 		r.launch(id, "w1")
 		r.pass(ms)
@@ -107,14 +107,14 @@ func (r *eventRig) crash(id model.DriverID, n int, ms int64) {
 
 func TestEvents_EachWayToEnd(t *testing.T) {
 	t.Parallel()
-	running := func(r *eventRig, supervise bool) model.DriverID {
+	running := func(r *eventRig, supervise bool) model.JobID {
 		id := r.submit(supervise)
 		r.launch(id, "w1")
 		return id
 	}
-	killedBy := func(r *eventRig, id model.DriverID, c *replogv1.Command) {
+	killedBy := func(r *eventRig, id model.JobID, c *replogv1.Command) {
 		r.must(c)
-		r.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+		r.report1("w1", ended(id, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
 	}
 	for name, tc := range map[string]struct {
 		end           func(r *eventRig)
@@ -139,17 +139,17 @@ func TestEvents_EachWayToEnd(t *testing.T) {
 		"max_failures": {func(r *eventRig) {
 			spec := driverOf(true)
 			spec.Name, spec.Notify, spec.MaxFailures = "etl", "oncall", 3
-			r.crash(r.must(submitDriver(spec)).Driver, 3, 1000)
+			r.crash(r.must(submitDriver(spec)).Job, 3, 1000)
 		}, "FAILED", "failed"},
 		"max_runtime": {func(r *eventRig) {
 			spec := serviceSpec(1)
 			spec.MaxRuntimeMs = 1000
 			id := r.register(spec)
-			r.after(2000).must(settle(string(id)))
+			r.after(2000).must(expireJobs(id))
 		}, "FAILED", "failed"},
-		"batch job fails":      {func(r *eventRig) { r.fails(r.register(jobSpecOf(1, 1)), "w1", model.CauseApp) }, "FAILED", "failed"},
-		"user kills a service": {func(r *eventRig) { r.must(killApp(r.register(serviceSpec(1)))) }, "KILLED", ""},
-		"client is lost":       {func(r *eventRig) { r.must(finish(r.register(driverSpec()), model.JobUnknown, 255)) }, "UNKNOWN", "failed"},
+		"batch job fails":      {func(r *eventRig) { r.fails(r.register(batchSpec(1, 1)), "w1", model.CauseApp) }, "FAILED", "failed"},
+		"user kills a service": {func(r *eventRig) { r.must(killJob(r.register(serviceSpec(1)))) }, "KILLED", ""},
+		"client is lost":       {func(r *eventRig) { r.must(finish(r.register(taskSpec()), model.JobUnknown, 255)) }, "UNKNOWN", "failed"},
 		"driver fails with its application": {func(r *eventRig) {
 			id := running(r, false)
 			r.register(ofDriver(id, 1))
@@ -259,7 +259,7 @@ func TestEvents_DriverOutlivesItsFailingApplications(t *testing.T) {
 func TestEvents_ReasonHoldsNoCredential(t *testing.T) {
 	t.Parallel()
 	r := newEventRig(t)
-	c := finish(r.register(driverSpec()), model.JobFailed, 1)
+	c := finish(r.register(taskSpec()), model.JobFailed, 1)
 	c.GetFinishApp().Reason = "GET https://ann:hunter2@s3.example.org/in?X-Amz-Id=hunter3&x=hunter4 failed with --password hunter5"
 	r.must(c)
 	if got := r.hears("failed")[0].Reason; strings.Contains(got, "hunter") || !strings.Contains(got, "s3.example.org/in?") {
@@ -290,7 +290,7 @@ func TestEvents_Restore(t *testing.T) {
 	pending, lost := r.job().Events[0], r.submit(true)
 	r.install(r.v().Restored(backup, Rollback{Wall: startWall + r.tick, Tick: r.tick + rigMinute}))
 	got := r.hears("recovered failed")
-	if got[0] != pending || got[1].Run != lost.Owner() || !strings.Contains(got[1].Reason, "restored") {
+	if got[0] != pending || got[1].Run != lost || !strings.Contains(got[1].Reason, "restored") {
 		t.Errorf("got %+v, want %+v and the loss of %s", got, pending, lost)
 	}
 	rebuilt := &eventRig{world: newCluster(t, "rebuilt")}
@@ -303,21 +303,21 @@ func TestEvents_Restore(t *testing.T) {
 func TestRuns_OnlySomeJobsGetARecord(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
-	w.must(regApp(jobSpecOf(1, 1)))
+	w.must(regApp(batchSpec(1, 1)))
 	w.must(submitDriver(driverOf(false)))
-	server := w.must(startConnect("ann", false, "")).Driver
+	server := w.must(startConnect("ann", false, "")).Job
 	for range model.CrashingFailures {
 		w.after(rigMinute).launch(server, "w1")
-		w.report1("w1", ended(server.Owner(), w.driver(server).Attempt, model.ExecutorFailed, model.CauseApp, 1, 0))
+		w.report1("w1", ended(server, w.driver(server).Attempt, model.ExecutorFailed, model.CauseApp, 1, 0))
 	}
 	w.after(rigMinute).launch(server, "w1")
 	w.must(startConnect("ann", true, ""))
-	w.report1("w1", ended(server.Owner(), w.driver(server).Attempt, model.ExecutorExited, model.CauseClean, 0, 0))
+	w.report1("w1", ended(server, w.driver(server).Attempt, model.ExecutorExited, model.CauseClean, 0, 0))
 	for j := range w.v().NamedJobs {
 		t.Errorf("got the record %+v, want none", j)
 	}
 	w.must(regApp(serviceSpec(1)))
-	batch := w.must(regApp(jobSpecOf(1, 1))).Job
+	batch := w.must(regApp(batchSpec(1, 1))).Job
 	w.placed(batch, "w1", 1)
 	if j, _ := w.v().NamedJob(annsJob("copies")); len(j.Runs) != 2 || j.Runs[1].ID != batch || j.Runs[1].StartedWall == 0 {
 		t.Errorf("got %+v, want the service and the later batch job, which has started", j.Runs)
@@ -327,15 +327,15 @@ func TestRuns_OnlySomeJobsGetARecord(t *testing.T) {
 func TestRuns_ActiveRunWithoutAnEntryIsStillReported(t *testing.T) {
 	t.Parallel()
 	r := newEventRig(t)
-	first := r.register(driverSpec())
+	first := r.register(taskSpec())
 	for range model.MaxRuns {
-		r.must(killApp(r.register(driverSpec())))
+		r.must(killJob(r.register(taskSpec())))
 	}
 	if got := r.job().Runs[0].ID; got != first {
 		t.Fatalf("the oldest entry is %s, want the active %s", got, first)
 	}
 	for range model.MaxRuns {
-		r.register(driverSpec())
+		r.register(taskSpec())
 	}
 	r.must(finish(first, model.JobFailed, 1))
 	r.hears("failed")
@@ -367,11 +367,11 @@ func TestNamedJobs_ExpireOnlyWhenNothingIsPending(t *testing.T) {
 	t.Parallel()
 	r := newEventRig(t)
 	exists := func() bool {
-		r.after(model.DefaultHistoryRetentionMs + 1).must(settle())
+		r.after(model.DefaultHistoryRetentionMs + 1).must(expireJobs())
 		_, ok := r.v().NamedJob(annsJob("etl"))
 		return ok
 	}
-	id := r.register(driverSpec())
+	id := r.register(taskSpec())
 	active := exists()
 	r.must(finish(id, model.JobFailed, 1))
 	pending := exists()
@@ -388,7 +388,7 @@ func TestNamedJobs_UniqueNamesAreBoundedWithADeadReceiver(t *testing.T) {
 	fail := func(user string, names int) {
 		var cmds []*replogv1.Command
 		for i := range names {
-			spec := driverSpec()
+			spec := taskSpec()
 			spec.Name, spec.User, spec.Notify = fmt.Sprint(i), user, "oncall"
 			id := model.AppIDFor(startWall+r.tick, r.v().s.meta.nextApp+uint64(i))
 			cmds = append(cmds, ownOnly(regApp(spec), user), finish(id, model.JobFailed, 1))
@@ -437,12 +437,12 @@ func TestNamedJobs_EndWithTheirOwner(t *testing.T) {
 
 func TestEvents_Down(t *testing.T) {
 	t.Parallel()
-	lose := func(r *eventRig, id model.DriverID) {
-		report := ended(id.Owner(), r.driver(id).Attempt, model.ExecutorFailed, model.CauseInfra, -1, 0)
+	lose := func(r *eventRig, id model.JobID) {
+		report := ended(id, r.driver(id).Attempt, model.ExecutorFailed, model.CauseInfra, -1, 0)
 		report.Reason = "cannot fetch secrets"
 		r.report1("w1", report)
 	}
-	stable := func(r *eventRig) model.DriverID {
+	stable := func(r *eventRig) model.JobID {
 		id := r.submit(true)
 		r.launch(id, "w1")
 		r.pass(rigHour)
@@ -450,15 +450,15 @@ func TestEvents_Down(t *testing.T) {
 	}
 	// Each function returns ten minutes after the outage has begun.
 	for name, tc := range map[string]struct {
-		outage func(r *eventRig) model.DriverID
+		outage func(r *eventRig) model.JobID
 		reason string
 	}{
-		"never starts": {func(r *eventRig) model.DriverID {
+		"never starts": {func(r *eventRig) model.JobID {
 			id := r.submit(true)
 			r.pass(model.DownMs)
 			return id
 		}, "it has not started"},
-		"fits nowhere after a loss": {func(r *eventRig) model.DriverID {
+		"fits nowhere after a loss": {func(r *eventRig) model.JobID {
 			id := stable(r)
 			lose(r, id)
 			r.pass(model.DownMs - 1)
@@ -466,7 +466,7 @@ func TestEvents_Down(t *testing.T) {
 			r.pass(1)
 			return id
 		}, "attempt 1: "},
-		"loses each attempt": {func(r *eventRig) model.DriverID {
+		"loses each attempt": {func(r *eventRig) model.JobID {
 			id := r.submit(true)
 			for range model.DownMs / 30_000 {
 				r.launch(id, "w1")
@@ -481,7 +481,7 @@ func TestEvents_Down(t *testing.T) {
 			t.Parallel()
 			r := newEventRig(t)
 			id := tc.outage(r)
-			if e := r.hears("down")[0]; e.Run != id.Owner() || !strings.Contains(e.Reason, tc.reason) {
+			if e := r.hears("down")[0]; e.Run != id || !strings.Contains(e.Reason, tc.reason) {
 				t.Errorf("got %+v, want %s and %q", e, id, tc.reason)
 			}
 			r.pass(2 * model.QuietMs)
@@ -568,7 +568,7 @@ func TestEvents_JobRecoversAfterDroppingNotify(t *testing.T) {
 		r.runOnce(1)
 		spec := driverOf(supervise)
 		spec.Name = "etl"
-		id := r.must(submitDriver(spec)).Driver
+		id := r.must(submitDriver(spec)).Job
 		r.launch(id, "w1")
 		if supervise {
 			r.pass(model.CrashingStableMs)
@@ -583,9 +583,9 @@ func TestEvents_JobRecoversAfterDroppingNotify(t *testing.T) {
 
 func TestRuns_DriversJobCannotTouchASchedule(t *testing.T) {
 	t.Parallel()
-	w, forged := newEventRig(t), jobSpecOf(1, 1)
+	w, forged := newEventRig(t), batchSpec(1, 1)
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
-	id := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Driver
+	id := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Job
 	w.launch(id, "w1")
 	forged.Name = "nightly"
 	w.must(asSubmitter("ann", id.Ref(1).String(), regApp(forged)))
@@ -602,7 +602,7 @@ func TestRuns_KeepTheirQueue(t *testing.T) {
 	w.must(w.runNightly(1))
 	w.must(w.runNightly(2))
 	w.must(setting("queue.prod.exists", "true"))
-	moved.Driver.Queue = "prod"
+	moved.Queue = "prod"
 	w.must(setSchedule(moved, dueAt(3), dueAt(3)))
 	w.must(w.runNightly(3))
 	var queues []string

@@ -208,7 +208,7 @@ func (c *checker) checkNamedJob(j *model.NamedJob) {
 		if entry.State != model.RunActive {
 			continue
 		}
-		if r, ok := c.s.activeRun(entry.ID); !ok || r.key != j.Key {
+		if r, ok := c.s.activeJob(entry.ID); !ok || r.JobKey() != j.Key {
 			c.bad("named job %v: %q is not an active job with that name", j.Key, entry.ID)
 		}
 	}

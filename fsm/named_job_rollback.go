@@ -49,21 +49,16 @@ func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.JobID) {
 	const reason = "the run had already ended when an operator restored a backup"
 	later, known := now.NamedJob(was.Key)
 	for _, entry := range was.Runs {
-		_, continues := now.s.activeRun(entry.ID)
+		_, continues := now.s.activeJob(entry.ID)
 		final := known && isFinalIn(later, entry.ID)
 		if continues && !final && !now.isBeingKilled(entry.ID) {
 			continue
 		}
-		a, isApp := t.findApp(entry.ID)
-		d, isDriver := t.findDriver(model.DriverID(entry.ID))
-		switch {
-		case isApp && !a.State.Terminal() && a.Spec.ScheduledTime != "":
-			t.endApp(a, model.JobKilled, exitKilled, reason)
-		case isDriver && !d.State.Terminal() && d.Spec.ScheduledTime != "":
-			t.halt(d, model.DriverKilled, exitKilled, reason)
-		default:
+		r, ok := t.findJob(entry.ID)
+		if !ok || r.State.Terminal() || r.Spec.ScheduledTime == "" {
 			continue
 		}
+		t.stopJob(r, killed(reason))
 		ended = append(ended, entry.ID)
 		if j := t.editNamedJob(was.Key); final {
 			j.Runs[entryIndex(j, entry.ID)] = later.Runs[entryIndex(later, entry.ID)]
@@ -78,8 +73,8 @@ func (t *tx) runsAfterRestore(backup *View, current []model.Run, ended []model.J
 	runs := slices.Clone(current)
 	for i := range runs {
 		entry := &runs[i]
-		if r, active := backup.s.activeRun(entry.ID); active && !slices.Contains(ended, entry.ID) {
-			entry.State, entry.Reason, entry.StartedWall, entry.EndedWall = model.RunActive, "", r.startedWall, 0
+		if r, active := backup.s.activeJob(entry.ID); active && !slices.Contains(ended, entry.ID) {
+			entry.State, entry.Reason, entry.StartedWall, entry.EndedWall = model.RunActive, "", r.StartedWall, 0
 		} else if entry.State == model.RunActive {
 			entry.State, entry.Reason = model.RunState(model.JobKilled), "killed"
 			entry.EndedWall = t.wall
@@ -116,8 +111,8 @@ func (t *tx) keepEventsOf(now, backup *View) {
 func (t *tx) reportLostRuns(now, backup *View) {
 	for later := range now.NamedJobs {
 		for _, entry := range later.Runs {
-			r, active := now.s.activeRun(entry.ID)
-			if _, kept := backup.s.activeRun(entry.ID); active && !kept && !now.isBeingKilled(entry.ID) {
+			r, active := now.s.activeJob(entry.ID)
+			if _, kept := backup.s.activeJob(entry.ID); active && !kept && !now.isBeingKilled(entry.ID) {
 				t.endRun(r, model.JobUnknown, "lost: an operator restored a backup that does not have the job")
 			}
 		}
@@ -125,6 +120,6 @@ func (t *tx) reportLostRuns(now, backup *View) {
 }
 
 func (v *View) isBeingKilled(id model.JobID) bool {
-	d, ok := v.Driver(model.DriverID(id))
-	return ok && d.State == model.DriverKilling
+	j, ok := v.Job(id)
+	return ok && j.Killing
 }

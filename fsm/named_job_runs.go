@@ -8,96 +8,65 @@ import (
 )
 
 // This file maintains NamedJob.Runs, and reports the runs that fail, succeed or are skipped to named_job_events.go.
+// In the files about named jobs, j is the named job and r is the job that is one of its runs.
 
-// run is what a named job needs to know of an application or a driver.
-type run struct {
-	id    model.JobID
-	key   model.JobKey
-	queue string
-	spec  *model.ProcessSpec
-	// ignored is set for work that is not a run, whatever its name:
-	//   - an application that a cluster-mode driver registers, which must not affect the owner's other jobs
-	//   - a Spark application in client mode, whose driver never reports whether it has succeeded
-	//   - a Spark Connect or History Server
-	ignored bool
-	// longRunning is set for a supervised driver and a service.
-	longRunning bool
-
-	submittedWall, startedWall int64
+// isRun reports whether a job counts as a run of its name. These do not:
+//   - an application that a cluster-mode driver registers, which must not affect the owner's other jobs
+//   - a Spark application in client mode, whose driver never reports whether it has succeeded
+//   - a Spark Connect or History Server
+func isRun(j *model.Job) bool {
+	return j.Spec.Driver == "" && j.Spec.Kind != model.KindSpark && !j.IsUserServer()
 }
 
-func runOfApp(a *model.Job) run {
-	return run{
-		id: a.ID, key: a.JobKey(), queue: a.Spec.QueueName(), spec: &a.Spec.ProcessSpec,
-		ignored: a.Spec.Driver != "" || a.Spec.Kind == model.KindSpark, longRunning: a.Spec.Kind == model.KindService,
-		submittedWall: a.SubmittedWall, startedWall: a.StartedWall,
-	}
+// activeJob looks up a job that has not terminated.
+func (s *state) activeJob(id model.JobID) (*model.Job, bool) {
+	j, ok := s.job(id)
+	return j, ok && !j.State.Terminal()
 }
 
-func runOfDriver(d *model.Driver) run {
-	return run{
-		id: d.ID.Owner(), key: d.JobKey(), queue: d.Spec.QueueName(), spec: &d.Spec.ProcessSpec,
-		ignored: d.IsUserServer(), longRunning: d.Spec.Supervise,
-		submittedWall: d.SubmittedWall, startedWall: d.StartedWall,
-	}
-}
-
-// activeRun looks up an application or driver that has not terminated.
-func (s *state) activeRun(id model.JobID) (run, bool) {
-	if a, ok := s.app(id); ok {
-		return runOfApp(a), !a.State.Terminal()
-	}
-	if d, ok := s.driver(model.DriverID(id)); ok {
-		return runOfDriver(d), !d.State.Terminal()
-	}
-	return run{}, false
-}
-
-func (r run) entry() model.Run {
+// entryOf returns the entry of an active run.
+func entryOf(r *model.Job) model.Run {
 	return model.Run{
-		ID: r.id, State: model.RunActive, Queue: r.queue, SubmittedWall: r.submittedWall, StartedWall: r.startedWall,
-		ScheduledTime: r.spec.ScheduledTime,
+		ID: r.ID, State: model.RunActive, Queue: r.Spec.QueueName(), ScheduledTime: r.Spec.ScheduledTime,
+		SubmittedWall: r.SubmittedWall, StartedWall: r.StartedWall,
 	}
 }
-
-// processPrefix is the prefix of the keys of r's processes.
-func (r run) processPrefix() []byte { return processKey(model.ExecutorRef{Job: r.id})[:8] }
 
 // entryIndex returns the position of a job in j.Runs, or -1.
 func entryIndex(j *model.NamedJob, id model.JobID) int {
 	return slices.IndexFunc(j.Runs, func(entry model.Run) bool { return entry.ID == id })
 }
 
-// editNamedJobOf returns the writable record that r belongs to. There is none if r is ignored or its owner was removed.
+// editNamedJobOf returns the writable record that r belongs to. There is none unless r isRun, or if its owner was removed.
 // A missing record is created if r is long-running or notifies a webhook. That can also happen after the submission:
 // with more than MaxRuns active runs, some have no entry that would keep the record from expiring.
-func (t *tx) editNamedJobOf(r run) (*model.NamedJob, bool) {
-	_, exists := t.findNamedJob(r.key)
-	wanted := exists || r.longRunning || r.spec.Notify != ""
-	if r.ignored || !wanted {
+func (t *tx) editNamedJobOf(r *model.Job) (*model.NamedJob, bool) {
+	_, exists := t.findNamedJob(r.JobKey())
+	wanted := exists || r.Spec.LongRunning() || r.Spec.Notify != ""
+	if !isRun(r) || !wanted {
 		return nil, false
 	}
-	if t.removedSince(r.key.Owner, r.id) {
+	if t.removedSince(r.JobKey().Owner, r.ID) {
 		return nil, false
 	}
-	j := t.editNamedJob(r.key)
+	j := t.editNamedJob(r.JobKey())
 	if !exists {
-		j.Queue, j.Notify = r.queue, r.spec.Notify
+		j.Queue, j.Notify = r.Spec.QueueName(), r.Spec.Notify
 	}
 	return j, true
 }
 
 // beginRun appends the entry of a new job to Runs. It does nothing if editNamedJobOf finds no record for r.
-func (t *tx) beginRun(r run) {
+func (t *tx) beginRun(r *model.Job) {
 	j, ok := t.editNamedJobOf(r)
 	if !ok {
 		return
 	}
 	if j.Schedule == nil {
-		j.Queue, j.Notify = r.queue, r.spec.Notify
+		j.Queue, j.Notify = r.Spec.QueueName(), r.Spec.Notify
 	}
 	appendRun(j, newEntry(j, r))
-	if r.longRunning {
+	if r.Spec.LongRunning() {
 		t.awaitStability(j, model.CrashingStableMs)
 		t.watchDowntime(r, true)
 	}
@@ -105,57 +74,50 @@ func (t *tx) beginRun(r run) {
 
 // newEntry returns the entry for a run that j does not list. Under the name of a schedule, only a rerun of the latest
 // due time is not extra. startRun corrects that for the runs that the schedule starts itself.
-func newEntry(j *model.NamedJob, r run) model.Run {
-	entry, latest := r.entry(), j.LatestRunIndex()
+func newEntry(j *model.NamedJob, r *model.Job) model.Run {
+	entry, latest := entryOf(r), j.LatestRunIndex()
 	redoesLatest := entry.ScheduledTime != "" && latest >= 0 && j.Runs[latest].ScheduledTime == entry.ScheduledTime
 	entry.Extra = j.Schedule != nil && !redoesLatest
 	return entry
 }
 
 // runStarted records the first placement of a job.
-func (t *tx) runStarted(r run) {
-	if j, ok := t.findNamedJob(r.key); ok && entryIndex(j, r.id) >= 0 {
-		t.editNamedJob(r.key).Runs[entryIndex(j, r.id)].StartedWall = r.startedWall
+func (t *tx) runStarted(r *model.Job) {
+	if j, ok := t.findNamedJob(r.JobKey()); ok && entryIndex(j, r.ID) >= 0 {
+		t.editNamedJob(r.JobKey()).Runs[entryIndex(j, r.ID)].StartedWall = r.StartedWall
 	}
 }
 
-// endAppRun records the outcome of an application that has just terminated.
-func (t *tx) endAppRun(a *model.Job) {
-	t.endRun(runOfApp(a), a.State, a.Reason)
-	if isFailure(a.State) {
-		t.noteAppFailure(a)
+// runOutcome returns the outcome of the run of an active job that is about to get a final state. A user's kill of a
+// running driver passes through Killing. Any other, such as that at the deadline of a drain, fails the run.
+func runOutcome(r *model.Job, final model.JobState) model.JobState {
+	unrequested := r.IsDriver() && r.State == model.JobRunning && !r.Killing
+	if final == model.JobKilled && unrequested {
+		return model.JobFailed
+	}
+	return final
+}
+
+// recordOutcome tells its named job that r has just terminated. After a restore, the entry may already be final.
+func (t *tx) recordOutcome(r *model.Job, outcome model.JobState) {
+	if j, ok := t.findNamedJob(r.JobKey()); !ok || !isFinalIn(j, r.ID) {
+		t.endRun(r, outcome, t.reasonOf(r))
+	}
+	if isFailure(r.State) {
+		t.noteAppFailure(r)
 	}
 }
 
 func isFailure(s model.JobState) bool { return s == model.JobFailed || s == model.JobUnknown }
-
-// endDriverRun is like endAppRun. was is the driver's previous state.
-func (t *tx) endDriverRun(d *model.Driver, was model.DriverState) {
-	if t.hasOutcome(runOfDriver(d)) {
-		return
-	}
-	state := d.State.JobState()
-	// A user's kill passes through KILLING. Any other, such as that at the deadline of a drain, fails the run.
-	if d.State == model.DriverKilled && was == model.DriverRunning {
-		state = model.JobFailed
-	}
-	t.endRun(runOfDriver(d), state, JobReason(d, t.latestAppOf(d)))
-}
-
-// hasOutcome reports whether a run's entry is final. That precedes the job's termination only after a restore.
-func (t *tx) hasOutcome(r run) bool {
-	j, ok := t.findNamedJob(r.key)
-	return ok && isFinalIn(j, r.id)
-}
 
 func isFinalIn(j *model.NamedJob, id model.JobID) bool {
 	i := entryIndex(j, id)
 	return i >= 0 && j.Runs[i].State != model.RunActive
 }
 
-func (t *tx) endRun(r run, state model.JobState, reason string) {
-	old, exists := t.findNamedJob(r.key)
-	listed := exists && entryIndex(old, r.id) >= 0
+func (t *tx) endRun(r *model.Job, state model.JobState, reason string) {
+	old, exists := t.findNamedJob(r.JobKey())
+	listed := exists && entryIndex(old, r.ID) >= 0
 	succeeded := exists && state == model.JobFinished
 	if !listed && !succeeded && !isFailure(state) {
 		return // there is no entry to complete, and nothing to report
@@ -167,11 +129,11 @@ func (t *tx) endRun(r run, state model.JobState, reason string) {
 	if !listed {
 		appendRun(j, newEntry(j, r))
 	}
-	i := entryIndex(j, r.id)
+	i := entryIndex(j, r.ID)
 	entry := &j.Runs[i]
 	entry.State, entry.EndedWall = model.RunState(state), t.wall
 	entry.Reason = model.TrimText(reason, model.MaxHistoryReasonBytes)
-	if !r.longRunning && len(t.longRunningRuns(j)) > 0 {
+	if !r.Spec.LongRunning() && len(t.longRunningRuns(j)) > 0 {
 		entry.Extra = true
 	}
 	if isFailure(state) {
@@ -184,22 +146,22 @@ func (t *tx) endRun(r run, state model.JobState, reason string) {
 	if !t.successRecovers(j, r, j.Runs[i+1:]) {
 		return
 	}
-	if r.longRunning && j.Schedule == nil {
-		t.recoverNamedJob(j, r.entry(), "it has exited with code 0, and is not restarted")
+	if r.Spec.LongRunning() && j.Schedule == nil {
+		t.recoverNamedJob(j, entryOf(r), "it has exited with code 0, and is not restarted")
 	} else {
-		t.recoverNamedJob(j, r.entry(), "the run succeeded")
+		t.recoverNamedJob(j, entryOf(r), "the run succeeded")
 	}
 }
 
 // successRecovers reports whether the success of r, which is not extra, ends the trouble of its job. later holds the
 // entries that were made while r was active.
-func (t *tx) successRecovers(j *model.NamedJob, r run, later []model.Run) bool {
+func (t *tx) successRecovers(j *model.NamedJob, r *model.Job, later []model.Run) bool {
 	outdated := slices.ContainsFunc(later, func(entry model.Run) bool {
 		noRun := entry.State == model.RunSkipped || entry.State == model.RunMissed
 		failed := isFailure(model.JobState(entry.State)) && !entry.Extra
 		return noRun || failed
 	})
-	standsIn := j.Schedule == nil && j.LongRunningTrouble && !r.longRunning
+	standsIn := j.Schedule == nil && j.LongRunningTrouble && !r.Spec.LongRunning()
 	// A long-running run that is still active recovers by being stable.
 	return !outdated && !standsIn && len(t.longRunningRuns(j)) == 0
 }

@@ -29,8 +29,8 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	if p.GetCron() == "" || len(p.GetCron())+len(p.GetTimeZone()) > maxCronBytes {
 		return reject(model.RejectInvalid, "a cron expression and its time zone must have 1 to %d bytes", maxCronBytes)
 	}
-	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name()}
-	if res, ok := t.admitSecrets(c, s.Process().Secrets); !ok {
+	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name}
+	if res, ok := t.admitSecrets(c, s.Secrets); !ok {
 		return res
 	}
 	if refusals := t.refusals(key, s); len(refusals) > 0 {
@@ -57,13 +57,13 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 		return res
 	}
 	j := t.editNamedJob(key)
-	j.Queue, j.Notify = s.QueueName(), s.Process().Notify
+	j.Queue, j.Notify = s.QueueName(), s.Notify
 	j.Schedule = cmp.Or(j.Schedule, &model.Schedule{})
 	if j.Schedule.Cron != p.GetCron() || j.Schedule.TimeZone != p.GetTimeZone() {
 		j.Schedule.SinceWall = max(j.Schedule.SinceWall, t.wall)
 	}
 	j.Schedule.Cron, j.Schedule.TimeZone = p.GetCron(), p.GetTimeZone()
-	j.Schedule.Kind, j.Schedule.Submission = s.Kind(), encoded
+	j.Schedule.Kind, j.Schedule.Submission = s.Kind, encoded
 	t.outlines.put(namedJobKey(key), outline)
 	j.Schedule.SubmitIndex, j.Schedule.SubmittedWall = t.index, t.wall
 	t.advance(j, p.GetAdvance())
@@ -71,23 +71,21 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	return Result{}
 }
 
-func checkSchedulable(c *replogv1.Command, s model.Submission) (Result, bool) {
+func checkSchedulable(c *replogv1.Command, s model.JobSpec) (Result, bool) {
 	if _, isDriver := callingAttempt(c); isDriver {
 		return reject(model.RejectNotOwner, "a driver's credential cannot schedule a job: use a token"), false
 	}
-	if err := s.Validate(); err != nil {
+	if err := s.ValidateRepeatable(); err != nil {
 		return reject(model.RejectInvalid, "%v", err), false
 	}
 	var problem string
 	switch {
-	case s.Name() == "":
+	case s.Name == "":
 		problem = "a schedule needs a name: give --name"
-	case s.Kind() == model.KindService:
+	case s.Kind == model.KindService:
 		problem = "a service never ends, so it cannot be scheduled: omit --service or --schedule"
-	case s.Process().Replace:
+	case s.Replace:
 		problem = "a schedule cannot replace: omit --replace, because submitting the name again updates the schedule"
-	case s.App != nil && s.App.Driver != "":
-		problem = "a scheduled job cannot belong to a driver"
 	default:
 		return Result{}, true
 	}
@@ -95,25 +93,21 @@ func checkSchedulable(c *replogv1.Command, s model.Submission) (Result, bool) {
 }
 
 // refusals lists the lasting reasons for which the FSM would not admit a schedule's submission.
-func (t *tx) refusals(owner model.JobKey, s model.Submission) (refusals []Result) {
+func (t *tx) refusals(key model.JobKey, s model.JobSpec) (refusals []Result) {
 	add := func(res Result, ok bool) {
 		if !ok {
 			refusals = append(refusals, res)
 		}
 	}
-	if s.Driver != nil {
-		add(t.checkQueue((&model.Driver{Principal: owner.Owner, Spec: *s.Driver}).Tenant()))
-	} else {
-		add(t.checkQueue((&model.Job{Principal: owner.Owner, Verified: owner.Verified, Spec: *s.App}).Tenant()))
-	}
-	add(t.checkStoredSecrets(owner, s))
-	add(t.admitNotify(s.Process().Notify))
+	add(t.checkQueue((&model.Job{Principal: key.Owner, Spec: s}).Tenant()))
+	add(t.checkStoredSecrets(key, s))
+	add(t.admitNotify(s.Notify))
 	return refusals
 }
 
 // Refusals says why a schedule's submission would not be admitted: for its queue, its secrets or its webhook.
-func (v *View) Refusals(owner model.JobKey, s model.Submission) (reasons []string) {
-	for _, res := range v.readOnly().refusals(owner, s) {
+func (v *View) Refusals(key model.JobKey, s model.JobSpec) (reasons []string) {
+	for _, res := range v.readOnly().refusals(key, s) {
 		reasons = append(reasons, res.Text)
 	}
 	return reasons
@@ -121,7 +115,7 @@ func (v *View) Refusals(owner model.JobKey, s model.Submission) (reasons []strin
 
 // checkScheduleQuota checks the size of a new or changed schedule, and the number of its owner's schedules. They are
 // counted apart from the waiting jobs, or they could leave no room for their own runs.
-func (t *tx) checkScheduleQuota(key model.JobKey, s model.EncodedSubmission, outline model.Submission) (Result, bool) {
+func (t *tx) checkScheduleQuota(key model.JobKey, s model.EncodedSubmission, outline *model.JobSpec) (Result, bool) {
 	owner, next := ownerPrefix(key.Owner, key.Verified), &model.NamedJob{Key: key}
 	if j, ok := t.findNamedJob(key); ok {
 		next = j.Clone()
@@ -225,7 +219,7 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	}
 	res = t.startRun(j.Key, p)
 	if res.Rejection == model.RejectNone {
-		t.auditLine(c, "run schedule", string(res.Created()))
+		t.auditLine(c, "run schedule", string(res.Job))
 	}
 	return res
 }
@@ -271,7 +265,7 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		t.recordNoRun(j, entry)
 		return Result{}
 	}
-	if i := entryIndex(j, res.Created()); i >= 0 {
+	if i := entryIndex(j, res.Job); i >= 0 {
 		j.Runs[i].Due, j.Runs[i].DueCount = entry.Due, 1
 	}
 	return res
@@ -286,15 +280,15 @@ func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
 	if res, ok := checkSchedulable(nil, s); !ok {
 		return res
 	}
-	if s.Name() != key.Name {
-		return reject(model.RejectInvalid, "schedule %s cannot start a job with the name %s", key.Name, s.Name())
+	if s.Name != key.Name {
+		return reject(model.RejectInvalid, "schedule %s cannot start a job with the name %s", key.Name, s.Name)
 	}
 	if res, ok := t.checkStoredSecrets(key, s); !ok {
 		return res
 	}
 	res := t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
-	if j, _ := t.findNamedJob(key); res.Rejection == model.RejectNone && entryIndex(j, res.Created()) >= 0 {
-		t.editNamedJob(key).Runs[entryIndex(j, res.Created())].Extra = false // it has the latest due time
+	if j, _ := t.findNamedJob(key); res.Rejection == model.RejectNone && entryIndex(j, res.Job) >= 0 {
+		t.editNamedJob(key).Runs[entryIndex(j, res.Job)].Extra = false // it has the latest due time
 	}
 	return res
 }
@@ -376,7 +370,8 @@ func addHandled(s *model.Schedule, add model.Span) {
 
 // keepPythonLock gives a schedule the first lock that one of its runs has resolved, so that later runs have the same
 // libraries. The requirements differ if the schedule was submitted again in the meantime.
-func (t *tx) keepPythonLock(key model.JobKey, spec *model.ProcessSpec, lock string) {
+func (t *tx) keepPythonLock(r *model.Job, lock string) {
+	key, spec := r.JobKey(), &r.Spec
 	j, ok := t.findSchedule(key)
 	if !ok || spec.ScheduledTime == "" {
 		return
@@ -385,7 +380,7 @@ func (t *tx) keepPythonLock(key model.JobKey, spec *model.ProcessSpec, lock stri
 	if err != nil || s.PythonLock != "" {
 		return
 	}
-	if python := s.Process().Python; python != nil && *python == *spec.Python {
+	if python := s.Python; python != nil && *python == *spec.Python {
 		s.PythonLock = lock
 		t.editNamedJob(key).Schedule.Submission = codec.EncodeSubmission(s)
 	}
@@ -408,7 +403,7 @@ func (c *checker) checkSchedule(j *model.NamedJob) {
 		c.bad("schedule %v: %q at index %d, next due at %d, with %d spans",
 			j.Key, s.Cron, s.SubmitIndex, s.NextDueWall, len(s.Handled))
 	}
-	if submission, err := codec.DecodeSubmission(s.Submission); err != nil || submission.Name() != j.Key.Name {
+	if submission, err := codec.DecodeSubmission(s.Submission); err != nil || submission.Name != j.Key.Name {
 		c.bad("schedule %v: the submission is invalid or has another name", j.Key)
 	}
 	for i := 1; i < len(s.Handled); i++ {

@@ -18,13 +18,13 @@ func nightlyKey() model.JobKey { return model.JobKey{Owner: "ann", Verified: tru
 
 func dueAt(hour int) int64 { return startWall + int64(hour)*3_600_000 }
 
-func nightlyDriver() model.Submission {
+func nightlyDriver() model.JobSpec {
 	spec := driverOf(false)
 	spec.Name = "nightly"
-	return model.Submission{Driver: &spec}
+	return spec
 }
 
-func setSchedule(s model.Submission, from, next int64) *replogv1.Command {
+func setSchedule(s model.JobSpec, from, next int64) *replogv1.Command {
 	set := &replogv1.SetSchedule{
 		Submission: codec.SubmissionToProto(s), Cron: "@hourly", TimeZone: "UTC", Advance: &replogv1.Advance{FromWall: from, NextDueWall: next},
 	}
@@ -39,8 +39,8 @@ func changeSchedule(action model.ScheduleAction, from, next int64) *replogv1.Com
 }
 
 // runSchedule returns the leader's command for a due time, or a user's if hour is 0.
-func runSchedule(s model.Submission, version uint64, hour int) *replogv1.Command {
-	s.Process().ScheduledTime = "2026-12-01T02:00:00Z"
+func runSchedule(s model.JobSpec, version uint64, hour int) *replogv1.Command {
+	s.ScheduledTime = "2026-12-01T02:00:00Z"
 	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(nightlyKey()), Submission: codec.SubmissionToProto(s), SubmitIndex: version, Token: "token"}
 	if hour > 0 {
 		run.DueWall, run.Advance = dueAt(hour), &replogv1.Advance{FromWall: dueAt(hour), NextDueWall: dueAt(hour + 1)}
@@ -77,7 +77,7 @@ func (w *world) nightlyRunsAre(want ...string) {
 func TestSchedule_DueTimeHasOneRunOrOneReason(t *testing.T) {
 	t.Parallel()
 	w, s := newWorld(t), nightlyDriver()
-	s.Driver.Secrets = map[string]string{"PASSWORD": "db"}
+	s.Secrets = map[string]string{"PASSWORD": "db"}
 	w.must(setSecret("ann", "db", "1", ""))
 	w.must(setSchedule(s, 0, dueAt(1)))
 	outdated := w.runNightly(1)
@@ -87,7 +87,7 @@ func TestSchedule_DueTimeHasOneRunOrOneReason(t *testing.T) {
 	w.rejected(w.runNightly(1), model.RejectTransition)
 	w.must(changeSchedule(model.ScheduleResume, dueAt(1), dueAt(1)))
 
-	id := w.must(w.runNightly(1)).Driver
+	id := w.must(w.runNightly(1)).Job
 	if got := w.driver(id).JobKey(); got != nightlyKey() {
 		t.Errorf("the run is the job %v, want %v", got, nightlyKey())
 	}
@@ -113,17 +113,17 @@ func TestSchedule_SubmissionIsChecked(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
 	w.must(setting("queue.prod.users", "bob"))
-	for want, change := range map[string]func(*model.DriverSpec){
-		"omit --replace":         func(s *model.DriverSpec) { s.Replace = true },
-		"may not submit to":      func(s *model.DriverSpec) { s.Queue = "prod" },
-		"there is no webhook":    func(s *model.DriverSpec) { s.Notify = "oncall" },
-		"no secret of that name": func(s *model.DriverSpec) { s.Secrets = map[string]string{"PASSWORD": "db"} },
+	for want, change := range map[string]func(*model.JobSpec){
+		"omit --replace":         func(s *model.JobSpec) { s.Replace = true },
+		"may not submit to":      func(s *model.JobSpec) { s.Queue = "prod" },
+		"there is no webhook":    func(s *model.JobSpec) { s.Notify = "oncall" },
+		"no secret of that name": func(s *model.JobSpec) { s.Secrets = map[string]string{"PASSWORD": "db"} },
 	} {
 		s := nightlyDriver()
-		change(s.Driver)
+		change(&s)
 		w.rejectedWithText(setSchedule(s, 0, dueAt(1)), want)
 	}
-	w.rejectedWithText(setSchedule(model.Submission{App: new(serviceSpec(1))}, 0, dueAt(1)), "a service never ends")
+	w.rejectedWithText(setSchedule(serviceSpec(1), 0, dueAt(1)), "a service never ends")
 	w.must(asSubmitter("ann", "", setSchedule(nightlyDriver(), 0, dueAt(1))))
 	w.rejectedWithText(setSchedule(nightlyDriver(), 0, dueAt(1)), "both would run; first delete it with `hearth schedule delete NAME`")
 	w = newWorld(t)
@@ -135,7 +135,7 @@ func TestSchedule_NeedsTheOwnersOwnCredential(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
-	driver := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Driver
+	driver := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Job
 	w.launch(driver, "w1")
 	w.rejected(asSubmitter("ann", driver.Ref(1).String(), setSchedule(nightlyDriver(), dueAt(1), dueAt(1))), model.RejectNotOwner)
 	for _, c := range []*replogv1.Command{w.runNightly(0), changeSchedule(model.SchedulePause, 0, 0), changeSchedule(model.ScheduleDelete, 0, 0)} {
@@ -154,42 +154,42 @@ func TestSchedule_CountsAgainstLimitsAndKeepsItsQueue(t *testing.T) {
 	t.Parallel()
 	w, s, other := newWorld(t), nightlyDriver(), nightlyDriver()
 	w.must(settingPairs("user_waiting", "1", "user_waiting_size", "1MiB", "queue.etl.exists", "true"))
-	s.Driver.Queue, other.Driver.Name = "etl", "other"
+	s.Queue, other.Name = "etl", "other"
 	w.must(setSchedule(s, 0, dueAt(1)))
 	w.refused(setSchedule(other, 0, dueAt(1)), model.RejectQuota, "1 schedules", "user_waiting=1")
 	w.refused(setting("queue.etl.exists", "false"), model.RejectQueueInUse, "schedule nightly of ann")
-	waiting := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Driver
+	waiting := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Job
 	w.must(w.runNightly(1))
 	w.must(killDriver(waiting))
 	w.must(w.runNightly(2))
 	w.nightlyRunsAre("SKIPPED 1 x1", "ACTIVE 2 x1")
 
 	w.must(setting("user_waiting", "0"))
-	other.Driver.Command.Env = []string{"A=" + strings.Repeat("a", 110<<10)}
+	other.Command.Env = []string{"A=" + strings.Repeat("a", 110<<10)}
 	for i := range 6 {
-		other.Driver.Name = fmt.Sprint("other", i)
+		other.Name = fmt.Sprint("other", i)
 		w.must(setSchedule(other, 0, dueAt(1)))
 	}
-	other.Driver.Name = "last"
+	other.Name = "last"
 	w.refused(setSchedule(other, 0, dueAt(1)), model.RejectQuota, "user_waiting_size")
 }
 
 func TestSchedule_KeepsFirstPythonLockUntilSubmittedAgain(t *testing.T) {
 	t.Parallel()
 	w, s := newWorld(t).withWorkers(1, 8), nightlyDriver()
-	s.Driver.Python = model.NewPython("lib", "")
+	s.Python = model.NewPython("lib", "")
 	w.must(setSchedule(s, 0, dueAt(1)))
 	for i, want := range []string{"lib==0\n", "lib==0\n", "lib==2\n"} {
-		id := w.must(w.runNightly(i + 1)).Driver
+		id := w.must(w.runNightly(i + 1)).Job
 		if i == 1 { // the active run must not bring its lock back
 			w.must(setSchedule(s, dueAt(3), dueAt(3)))
 		}
 		w.launch(id, "w1")
-		w.proposesLock(id.Owner(), 1, fmt.Sprintf("%slib==%d\n", lockHead, i))
+		w.proposesLock(id, 1, fmt.Sprintf("%slib==%d\n", lockHead, i))
 		if got := w.driver(id).PythonLock; got != lockHead+want {
 			t.Errorf("run %d has the lock %q, want %q", i, got, want)
 		}
-		w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
+		w.report1("w1", ended(id, 1, model.ExecutorExited, model.CauseClean, 0, 0))
 	}
 }
 
@@ -197,7 +197,7 @@ func TestSchedule_ApplicationsHaveTheirDriversTime(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
-	id := w.must(w.runNightly(1)).Driver
+	id := w.must(w.runNightly(1)).Job
 	w.launch(id, "w1")
 	app := w.must(asSubmitter("ann", id.Ref(1).String(), regApp(ofDriver(id, 1)))).Job
 	if got, want := w.app(app).Spec.ScheduledTime, w.driver(id).Spec.ScheduledTime; got != want || want == "" {
@@ -209,7 +209,7 @@ func TestSchedule_RestoreDoesNotRepeatDueTimes(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod")
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
-	first := w.must(w.runNightly(1)).Driver
+	first := w.must(w.runNightly(1)).Job
 	backup := w.v()
 	w.must(killDriver(first))
 	w.must(w.runNightly(2))
@@ -243,10 +243,10 @@ func TestSchedule_RestoreUndoesNoPauseOrDeletion(t *testing.T) {
 }
 
 // nightlyKinds returns a scheduled driver and a scheduled batch job.
-func nightlyKinds() []model.Submission {
-	job := jobSpecOf(1, 1)
+func nightlyKinds() []model.JobSpec {
+	job := batchSpec(1, 1)
 	job.Name = "nightly"
-	return []model.Submission{nightlyDriver(), {App: &job}}
+	return []model.JobSpec{nightlyDriver(), job}
 }
 
 func TestSchedule_RestoreDoesNotReviveARunThatHasEnded(t *testing.T) {
@@ -255,7 +255,7 @@ func TestSchedule_RestoreDoesNotReviveARunThatHasEnded(t *testing.T) {
 		for _, deleted := range []bool{false, true} {
 			w := newCluster(t, "prod").withWorkers(1, 4)
 			w.must(setSchedule(s, 0, dueAt(1)))
-			id := w.must(w.runNightly(1)).Created()
+			id := w.must(w.runNightly(1)).Job
 			process := int(w.tryPlace(id, "w1").Executor)
 			w.report1("w1", stateReport(id, process, model.ExecutorRunning))
 			backup := w.v()
@@ -269,7 +269,8 @@ func TestSchedule_RestoreDoesNotReviveARunThatHasEnded(t *testing.T) {
 			}
 			w.must(regWorker("w1", 2, 4)) // it no longer has the process
 			w.nightlyRunsAre("FINISHED 1 x1")
-			if _, active := w.v().s.activeRun(id); active || w.nightly().Trouble != "" {
+			j, ok := w.v().Job(id)
+			if active := ok && !j.State.Terminal(); active || w.nightly().Trouble != "" {
 				t.Errorf("%s: active = %t, and the trouble is %q, want neither", id, active, w.nightly().Trouble)
 			}
 		}
@@ -282,11 +283,11 @@ func TestSchedule_NextRunWaitsForAnUnconfirmedExit(t *testing.T) {
 	for _, s := range nightlyKinds() {
 		r := newRig(t, 2, 4, forever)
 		r.must(setSchedule(s, 0, dueAt(1)))
-		id := r.must(r.runNightly(1)).Created()
+		id := r.must(r.runNightly(1)).Job
 		r.startJob(id, "w1")
 		r.powerOff("w1")
-		if s.App != nil {
-			r.must(killApp(id))
+		if !s.IsDriver() {
+			r.must(killJob(id))
 		}
 		r.after(model.DriverUnconfirmedExitMs).expireDeadlines()
 		r.refused(r.runNightly(0), model.RejectJobActive, string(id))
@@ -300,7 +301,7 @@ func TestSchedule_NumberPerUserIsBounded(t *testing.T) {
 	w, s := newWorld(t), nightlyDriver()
 	var all []*replogv1.Command
 	for i := range maxSchedulesPerUser {
-		s.Driver.Name = fmt.Sprint("job", i)
+		s.Name = fmt.Sprint("job", i)
 		all = append(all, setSchedule(s, 0, dueAt(1)))
 	}
 	for batch := range slices.Chunk(all, 250) {
@@ -313,12 +314,12 @@ func TestSchedule_NumberPerUserIsBounded(t *testing.T) {
 func TestOutline_FollowsTheScheduleWithoutDecoding(t *testing.T) {
 	w, s := newWorld(t), nightlyDriver()
 	for i, file := range []string{"old.jar", "new.jar"} {
-		s.Driver.Artifacts = []model.Artifact{{Name: file, URL: "https://example.org/a", SHA256: strings.Repeat("ab", 32)}}
+		s.Artifacts = []model.Artifact{{Name: file, URL: "https://example.org/a", SHA256: strings.Repeat("ab", 32)}}
 		w.must(setSchedule(s, int64(i)*dueAt(1), dueAt(1)))
 		v, j := w.v(), w.nightly()
 		allocs := testing.AllocsPerRun(10, func() {
-			if got := v.Outline(j); got.Driver.Artifacts[0].Name != file {
-				t.Errorf("got %+v, want the file %s", got.Driver, file)
+			if got := v.Outline(j); got.Artifacts[0].Name != file {
+				t.Errorf("got %+v, want the file %s", got, file)
 			}
 		})
 		if allocs > 0 {

@@ -74,12 +74,7 @@ func (t *tx) webhookUsers(name string) (users []string) {
 			users = append(users, fmt.Sprintf("schedule %s of %s", j.Key.Name, j.Key.Owner))
 		}
 	}
-	for _, d := range t.drivers.collect(nil) {
-		if d.Spec.Notify == name && !d.State.Terminal() {
-			users = append(users, fmt.Sprintf("%s (%s)", d.Spec.Name, d.ID))
-		}
-	}
-	for _, a := range t.apps.collect(nil) {
+	for _, a := range t.jobs.collect(nil) {
 		if a.Spec.Notify == name && !a.State.Terminal() {
 			users = append(users, fmt.Sprintf("%s (%s)", a.Spec.Name, a.ID))
 		}

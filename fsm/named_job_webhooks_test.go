@@ -20,7 +20,7 @@ func (w *world) rejectedWithText(c *replogv1.Command, want string) {
 
 func TestWebhooks_SubmissionNeedsOneThatExists(t *testing.T) {
 	t.Parallel()
-	w, driver, app := newWorld(t), driverOf(true), driverSpec()
+	w, driver, app := newWorld(t), driverOf(true), taskSpec()
 	driver.Notify, app.Notify = "oncall", "oncall"
 	wantRejected := func(text string) {
 		t.Helper()
@@ -37,10 +37,10 @@ func TestWebhooks_SubmissionNeedsOneThatExists(t *testing.T) {
 
 func TestWebhooks_ApplicationLeavesNotifyingToItsDriver(t *testing.T) {
 	t.Parallel()
-	w, driver, app := newWorld(t).withWorkers(1, 4), driverOf(true), driverSpec()
+	w, driver, app := newWorld(t).withWorkers(1, 4), driverOf(true), taskSpec()
 	driver.Notify, app.Notify = "oncall", "oncall"
 	w.must(setWebhook("oncall"))
-	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Driver
+	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Job
 	w.launch(id, "w1")
 	if got := w.app(w.must(asSubmitter("ann", id.Ref(1).String(), regApp(app))).Job).Spec.Notify; got != "" {
 		t.Errorf("the application notifies %q, want only its driver to notify", got)
@@ -49,10 +49,10 @@ func TestWebhooks_ApplicationLeavesNotifyingToItsDriver(t *testing.T) {
 
 func TestWebhooks_DeletionIsRefusedWhileJobsNotify(t *testing.T) {
 	t.Parallel()
-	w, driver, app := newWorld(t), driverOf(true), driverSpec()
+	w, driver, app := newWorld(t), driverOf(true), taskSpec()
 	driver.Notify, app.Notify = "a", "b"
 	w.do(setWebhook("a"), setWebhook("b"), setWebhook("c"))
-	driverID, appID := w.must(submitDriver(driver)).Driver, w.must(regApp(app)).Job
+	driverID, appID := w.must(submitDriver(driver)).Job, w.must(regApp(app)).Job
 	w.rejectedWithText(deleteSecrets(model.WebhookOwner, "a", false), string(driverID))
 	w.rejectedWithText(deleteSecrets(model.WebhookOwner, "b", false), string(appID))
 	w.rejected(asSubmitter("ann", "certificate", deleteSecrets(model.WebhookOwner, "c", false)), model.RejectNotOwner)

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
@@ -25,36 +24,26 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 			w.after(int64(rapid.SampledFrom([]int{1, 1000, 31_000}).Draw(rt, "pass")))
 			w.do(gen{rt, w.v()}.batch(w.tick, w.index)...)
 			if rapid.IntRange(0, 3).Draw(rt, "driver") == 0 {
-				w.do(submitDriver(model.DriverSpec{
-					Name: "d", Cores: rapid.IntRange(1, 2).Draw(rt, "driver cores"), MemoryMiB: 64,
+				w.do(submitDriver(model.JobSpec{
+					Kind: model.KindDriver, Profile: model.Profile{Cores: rapid.IntRange(1, 2).Draw(rt, "driver cores"), MemoryMiB: 64},
+					Name:        "d",
 					Supervise:   rapid.Bool().Draw(rt, "supervise"),
 					ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 				}))
 			}
-			pass := scheduler.NewIndex().Pass(w.v().At(w.v().Tick()), scheduler.Changes{}, scheduler.Options{})
-			ds := make([]*replogv1.DriverPlacement, 0, len(pass.Drivers))
-			for _, p := range pass.Drivers {
-				p.Secret = secret
-				ds = append(ds, codec.DriverPlacementToProto(p))
-			}
-			for i, v := range w.must(placeDrivers(ds...)).Placements {
+			drivers, plan := splitPlan(scheduler.NewIndex().Pass(w.v().At(w.v().Tick()), scheduler.Changes{}, scheduler.Options{}))
+			for i, v := range w.must(placeDrivers(withSecrets(drivers)...)).Placements {
 				if v.Rejection != model.RejectNone {
-					rt.Fatalf("driver %+v rejected: %s %s", pass.Drivers[i], v.Rejection, v.Text)
+					rt.Fatalf("driver %+v rejected: %s %s", drivers[i], v.Rejection, v.Text)
 				}
 			}
-			plan := pass.Executors
-			ps := make([]*replogv1.Placement, 0, len(plan))
 			steered := make(map[model.JobID]int) // position of the first placement
 			for i, p := range slices.Backward(plan) {
 				if j := w.app(p.Job).Batch; j != nil && len(j.Waiting)+len(j.Suspects) > 0 {
 					steered[p.Job] = i
 				}
 			}
-			for _, p := range plan {
-				p.Secret = secret
-				ps = append(ps, codec.PlacementToProto(p))
-			}
-			for i, v := range w.must(place(ps...)).Placements {
+			for i, v := range w.must(place(withSecrets(plan)...)).Placements {
 				if first, ok := steered[plan[i].Job]; ok && i > first && v.Rejection == model.RejectBlocked {
 					continue
 				}
@@ -65,7 +54,7 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 			if len(steered) > 0 {
 				continue // an exclusion may have been released
 			}
-			if again := scheduler.NewIndex().Pass(w.v().At(w.v().Tick()), scheduler.Changes{}, scheduler.Options{}).Executors; len(again) != 0 {
+			if _, again := splitPlan(scheduler.NewIndex().Pass(w.v().At(w.v().Tick()), scheduler.Changes{}, scheduler.Options{})); len(again) != 0 {
 				rt.Fatalf("after the plan there is still something to place: %+v", again)
 			}
 		}
@@ -85,7 +74,7 @@ func (p *passes) apply(cmds ...*replogv1.Command) []Result {
 	out := p.do(cmds...)
 	for _, c := range p.last.Changes {
 		if c.Job != "" {
-			p.changed.Apps = append(p.changed.Apps, c.Job)
+			p.changed.Jobs = append(p.changed.Jobs, c.Job)
 		}
 		if c.Worker != "" {
 			p.changed.Workers = append(p.changed.Workers, c.Worker)
@@ -102,26 +91,15 @@ func (p *passes) plan() (cmds []*replogv1.Command, names []string) {
 	}
 	plan := p.index.Pass(view, p.changed, scheduler.Options{})
 	p.changed, p.wakeAt = scheduler.Changes{}, view.NextWake()
-	var ds []*replogv1.DriverPlacement
-	for _, x := range plan.Drivers {
-		names = append(names, fmt.Sprintf("%s on %s in incarnation %d with %v", x.Driver, x.Worker, x.Incarnation, x.Resources))
-		x.Secret = secret
-		ds = append(ds, codec.DriverPlacementToProto(x))
+	drivers, executors := splitPlan(plan)
+	for _, x := range drivers {
+		names = append(names, fmt.Sprintf("%s on %s in incarnation %d with %v", x.Job, x.Worker, x.Incarnation, x.Resources))
 	}
-	var ps []*replogv1.Placement
-	for _, x := range plan.Executors {
+	for _, x := range executors {
 		names = append(names, fmt.Sprintf("%d cores of profile %d of %s on %s in incarnation %d with %v",
 			x.Cores, x.Profile, x.Job, x.Worker, x.Incarnation, x.Resources))
-		x.Secret = secret
-		ps = append(ps, codec.PlacementToProto(x))
 	}
-	if len(ds) > 0 {
-		cmds = append(cmds, placeDrivers(ds...))
-	}
-	if len(ps) > 0 {
-		cmds = append(cmds, place(ps...))
-	}
-	return cmds, names
+	return placePlan(plan), names
 }
 
 // commit applies a plan and returns the rejected placements with their reasons.

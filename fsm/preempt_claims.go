@@ -42,28 +42,31 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 	case len(c.Holds) == 0:
 		return model.RejectInvalid, "it has no holds"
 	}
-	o := t.holder(c.Claimant)
-	if r, why := t.checkHolds(&o, c.Holds); r != model.RejectNone {
+	j, ok := t.findJob(c.Claimant)
+	if !ok {
+		return model.RejectUnknownJob, "not found"
+	}
+	if r, why := t.checkHolds(j, c.Holds); r != model.RejectNone {
 		return r, why
 	}
 	victims, r, why := t.findVictims(c.Victims)
 	if r != model.RejectNone {
 		return r, why
 	}
-	if why := t.checkCapacity(&o, c.Holds, victims); why != "" {
+	if why := t.checkCapacity(j, c.Holds, victims); why != "" {
 		return model.RejectDoesNotFit, why
 	}
-	stopped := slices.Concat(victims...)
-	crossQueue := t.preemptsPeerQueue(o.tenant.Queue, stopped)
+	stopped, tenant := slices.Concat(victims...), j.Tenant()
+	crossQueue := t.preemptsPeerQueue(tenant.Queue, stopped)
 	for i := range c.Holds {
 		c.Holds[i].CrossQueue = crossQueue
 	}
-	t.addHolds(o.id, c.Holds...)
+	t.addHolds(j, c.Holds...)
 	for _, v := range stopped {
-		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", o.id, o.tenant.User, o.tenant.Queue))
-		if v.returned > 0 { // dropStaleHolds drops it if the owner no longer wants it
+		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", j.ID, tenant.User, tenant.Queue))
+		if v.returned > 0 { // dropStaleHolds drops it if its job no longer wants it
 			smaller := model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned}
-			t.addHolds(v.Job, smaller)
+			t.addHolds(t.jobOf(v.Executor), smaller)
 		}
 	}
 	return model.RejectNone, ""
@@ -81,62 +84,48 @@ func (t *tx) preemptsPeerQueue(queue string, victims []victim) bool {
 
 // reserve starts or ends a reservation. The FSM only stores it; package fairshare gives it a meaning.
 func (t *tx) reserve(c model.Claim) (model.Rejection, string) {
-	var tick *int64
-	if a, ok := t.findApp(c.Claimant); ok && !a.State.Terminal() && !a.Replacing {
-		tick = &t.editApp(a.Number).ReservedTick
-	} else if d, ok := t.findDriver(model.DriverID(c.Claimant)); ok && d.State.Queued() && !d.Replacing {
-		tick = &t.editDriver(d.Number).ReservedTick
-	} else {
+	j, ok := t.findJob(c.Claimant)
+	placedDriver := ok && j.IsDriver() && !j.Queued()
+	if !ok || j.State.Terminal() || j.Replacing || placedDriver {
 		return model.RejectUnknownJob, "not found, or not waiting for capacity"
 	}
+	j = t.editJob(j)
 	if c.Release {
-		*tick = 0
-	} else if *tick == 0 {
-		*tick = t.tick
+		j.ReservedTick = 0
+	} else if j.ReservedTick == 0 {
+		j.ReservedTick = t.tick
 	}
 	return model.RejectNone, ""
 }
 
 // checkHolds checks that the claimant wants the holds, and that their workers could run it.
-func (t *tx) checkHolds(o *holder, holds []model.Hold) (model.Rejection, string) {
+func (t *tx) checkHolds(a *model.Job, holds []model.Hold) (model.Rejection, string) {
 	s, profile, cores := t.meta.settings, holds[0].Profile, 0
-	size, known := o.profiles[profile]
+	size, known := a.Profiles[profile]
 	if !known {
-		return model.RejectUnknownJob, fmt.Sprintf("not found, or has no profile %d", profile)
+		return model.RejectUnknownJob, fmt.Sprintf("it has no profile %d", profile)
 	}
 	for _, h := range holds {
 		cores += h.Cores
 		switch w, ok := t.findWorker(h.Worker); {
 		case h.Profile != profile || !coresMatch(h.Cores, size):
 			return model.RejectInvalid, fmt.Sprintf("a hold of %d cores does not match profile %d", h.Cores, profile)
-		case !ok || !holdable(w, h, o.require):
+		case !ok || !holdable(w, h, a.Spec.Require):
 			return model.RejectWorkerNotAlive,
 				fmt.Sprintf("worker %s is not schedulable, has restarted or lacks labels", h.Worker)
 		}
 	}
-	if d, ok := t.findDriver(model.DriverID(o.id)); ok {
-		overShare, _, _ := t.overDriverShare(d)
-		atMaxDrivers := s.MaxDrivers > 0 && t.admittedDrivers() >= s.MaxDrivers
-		switch {
-		case d.Blocked(t.tick):
-			return model.RejectBlocked, "it is backing off, or " + textReplacing
-		case !d.State.Queued() || len(d.Holds)+len(holds) > 1 || overShare || atMaxDrivers:
-			return model.RejectOverTarget, "it needs no further hold, or would exceed max_drivers or driver_share"
-		}
-		return model.RejectNone, ""
-	}
-	a, _ := t.findApp(o.id)
 	onExcludedWorker := func(h model.Hold) bool { return excluded(a, h.Worker, t.tick) }
 	switch {
-	case a.Quarantined || blocked(a, t.tick) || slices.ContainsFunc(holds, onExcludedWorker):
-		return model.RejectBlocked, "it is quarantined, backing off or excluded from the worker"
+	case a.Quarantined || a.Blocked(t.tick) || slices.ContainsFunc(holds, onExcludedWorker):
+		return model.RejectBlocked, "it is quarantined, backs off, is excluded from the worker, or " + textReplacing
 	case len(holds) > model.Unmet(a, profile) || cores > model.UnheldCores(a, *s):
-		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more executors with %d cores",
+		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more processes with %d cores",
 			len(holds), cores)
 	case profile == model.ProfileDefault && model.HoldCount(a, profile)+len(holds) < model.GangNeeds(a):
 		return model.RejectGang, fmt.Sprintf("its gang needs %d holds", model.GangNeeds(a))
 	}
-	return model.RejectNone, ""
+	return t.overDriverLimits(a)
 }
 
 // findVictims looks up the victims of a claim, and checks that none is exempt. It returns them in units that
@@ -150,20 +139,19 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 			return nil, model.RejectUnknownExecutor, fmt.Sprintf("victim %s has exited or is listed twice", v.Ref)
 		}
 		seen[v.Ref] = true
-		o := t.holder(e.Job)
-		if !e.Claimable() || t.meta.settings.Queue(o.tenant.Queue).Protected {
+		a := t.jobOf(e)
+		if !e.Claimable() || t.meta.settings.Queue(a.Tenant().Queue).Protected {
 			return nil, model.RejectDoesNotFit,
 				fmt.Sprintf("victim %s is already leaving, or exempt from preemption", v.Ref)
 		}
 		n := v.ReturnedCores
-		canShrink := o.profiles[e.Profile].Cores <= 0 && e.State.Live()
+		canShrink := a.Profiles[e.Profile].Cores <= 0 && e.State.Live()
 		cannotReturn := n > 0 && !canShrink
 		if n < 0 || n >= e.Cores || cannotReturn {
 			return nil, model.RejectInvalid, fmt.Sprintf("victim %s cannot shrink to %d cores", v.Ref, n)
 		}
-		found := victim{e, o.tenant, v.ReturnedCores}
-		a, ok := t.findApp(e.Job)
-		inGang := ok && a.Spec.MinExecutors > 1 && e.Profile == model.ProfileDefault && e.State.Live()
+		found := victim{e, a.Tenant(), v.ReturnedCores}
+		inGang := a.Spec.MinExecutors > 1 && e.Profile == model.ProfileDefault && e.State.Live()
 		if !inGang {
 			units = append(units, []victim{found})
 			continue
@@ -188,7 +176,8 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 
 // checkCapacity returns "" if the holds fit on their workers and within the claimant's limits, and would
 // not with fewer victims. Otherwise it says why.
-func (t *tx) checkCapacity(o *holder, holds []model.Hold, units [][]victim) string {
+func (t *tx) checkCapacity(j *model.Job, holds []model.Hold, units [][]victim) string {
+	claimant := j.Tenant()
 	onWorker, inScope := make(map[model.WorkerID]model.Amount), make(map[model.Scope]model.Amount)
 	add := func(tenant model.Tenant, w model.WorkerID, n int, amount model.Amount) {
 		onWorker[w] = onWorker[w].Plus(n, amount)
@@ -196,14 +185,14 @@ func (t *tx) checkCapacity(o *holder, holds []model.Hold, units [][]victim) stri
 			inScope[a] = inScope[a].Plus(n, amount)
 		}
 	}
-	s, queue, user := t.meta.settings, model.QueueScope(o.tenant.Queue), model.UserScope(o.tenant.User)
+	s, queue, user := t.meta.settings, model.QueueScope(claimant.Queue), model.UserScope(claimant.User)
 	fits := func(w model.WorkerID) bool {
 		return t.room(w).Covers(onWorker[w]) &&
-			s.Queue(o.tenant.Queue).Limit().Allows(t.allocatedTo(queue), inScope[queue]) &&
-			s.UserLimit(o.tenant.User).Allows(t.allocatedTo(user), inScope[user])
+			s.Queue(claimant.Queue).Limit().Allows(t.allocatedTo(queue), inScope[queue]) &&
+			s.UserLimit(claimant.User).Allows(t.allocatedTo(user), inScope[user])
 	}
 	for _, h := range holds {
-		add(o.tenant, h.Worker, 1, o.amount(h))
+		add(claimant, h.Worker, 1, heldAmount(j, h))
 	}
 	addAll := func(n int, victims []victim) {
 		for _, v := range victims {
@@ -221,7 +210,7 @@ func (t *tx) checkCapacity(o *holder, holds []model.Hold, units [][]victim) stri
 	}
 	for _, v := range victims {
 		if v.returned > 0 {
-			add(v.tenant, v.Worker, 1, t.holder(v.Job).profiles[v.Profile].Amount(v.returned))
+			add(v.tenant, v.Worker, 1, t.jobOf(v.Executor).Profiles[v.Profile].Amount(v.returned))
 		}
 	}
 	if slices.ContainsFunc(holds, func(h model.Hold) bool { return !fits(h.Worker) }) {
@@ -242,17 +231,18 @@ func (t *tx) evict(e *model.Executor, reason string) {
 	default:
 		e = t.moveProcess(e, model.ExecutorKilling, reason)
 	}
-	if d, ok := t.findDriver(model.DriverID(e.Job)); ok {
-		t.allocateAttempt(d, -1, e)
+	if j := t.jobOf(e); j.IsDriver() {
+		t.allocate(j, -1, e.Amount()) // see countsAgainstLimits
+	} else {
+		t.leave(e)
 	}
-	t.leave(e)
 	t.countDraining(e, -1) // until it has a PreemptTick, a DECOMMISSIONING executor counts as draining
 	e.PreemptTick = t.tick + t.meta.settings.PreemptGraceMs
 	t.countVictim(e, 1)
 }
 
-// preemptedExit overrides how a victim exited, so that its owner is not blamed. Only the success of a
-// job's index stands, and the cause of an earlier kill.
+// preemptedExit overrides how a victim exited, so that its job is not blamed. Only the success of a
+// batch job's index stands, and the cause of an earlier kill.
 func preemptedExit(e *model.Executor, how exitStatus) exitStatus {
 	indexSucceeded := e.Batch != nil && how.cause == model.CauseClean
 	if indexSucceeded || e.Cause != model.CauseNone {
@@ -265,9 +255,9 @@ func preemptedExit(e *model.Executor, how exitStatus) exitStatus {
 	return how
 }
 
-// expirePreemption kills the application's victims whose grace has passed, and ends its expired holds.
+// expirePreemption kills the job's victims whose grace has passed, and ends its expired holds.
 func (t *tx) expirePreemption(a *model.Job) {
-	for _, e := range t.executors.collect(numKey(a.Number)) {
+	for _, e := range t.executors.collect(jobKey(a)) {
 		if inGrace(e) && e.PreemptTick <= t.tick {
 			t.killProcess(e.Ref(), "")
 		}

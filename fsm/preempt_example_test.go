@@ -11,7 +11,7 @@ import (
 func TestPreemption_ExampleOfTheDesignNotes(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
-	array := s.must(fromUser("ann", regApp(jobSpecOf(8, 100)))).Job
+	array := s.must(fromUser("ann", regApp(batchSpec(8, 100)))).Job
 	s.expect(2, "ann", 8)
 
 	service := serviceSpec(3)
@@ -53,7 +53,7 @@ func TestPreemption_TakesVictimsWithTheWantedGPUsFirst(t *testing.T) {
 	for i := range 3 { // too small for ben, but with their GPUs his share is that of his cores
 		s.must(regWorker(fmt.Sprint("w", i+2), 1, 1))
 	}
-	job := sized(jobSpecOf(1, 1), 512, 2)
+	job := sized(batchSpec(1, 1), 512, 2)
 	job.Profile.Cores = 2
 	s.must(fromUser("ben", regApp(job)))
 	s.expect(120, "ben", 2)

@@ -8,30 +8,11 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// A hold is stored in its owner's record. Two derived indexes give each worker's totals: holds by
-// (worker, owner), and victims by worker. On every worker, used - victims + holds <= offer.
+// A hold is stored in its job's record. Two derived indexes give each worker's totals: holds by
+// (worker, job), and victims by worker. On every worker, used - victims + holds <= offer.
 
-// holder is an application or a driver, as the owner of holds. Its slice is replaced, never modified.
-type holder struct {
-	id       model.JobID
-	tenant   model.Tenant
-	holds    []model.Hold
-	profiles map[int]model.Profile
-	require  map[string]string
-}
-
-func (o *holder) amount(h model.Hold) model.Amount { return o.profiles[h.Profile].Amount(h.Cores) }
-
-func (t *tx) holder(id model.JobID) holder {
-	if a, ok := t.findApp(id); ok {
-		return holder{id, a.Tenant(), a.Holds, a.Profiles, a.Spec.Require}
-	}
-	d, ok := t.findDriver(model.DriverID(id))
-	if !ok { // in a stale claim or a corrupt snapshot
-		return holder{id: id}
-	}
-	profiles := map[int]model.Profile{model.ProfileDefault: d.Spec.Profile()}
-	return holder{id, d.Tenant(), d.Holds, profiles, d.Spec.Require}
+func heldAmount(j *model.Job, h model.Hold) model.Amount {
+	return j.Profiles[h.Profile].Amount(h.Cores)
 }
 
 func addAmount(x *indexTx[model.Amount], key []byte, n int, amount model.Amount) {
@@ -44,8 +25,8 @@ func addAmount(x *indexTx[model.Amount], key []byte, n int, amount model.Amount)
 	}
 }
 
-func (t *tx) indexHold(o *holder, h model.Hold, n int) {
-	addAmount(&t.holds, byWorkerKey(h.Worker, []byte(o.id)), n, o.amount(h))
+func (t *tx) indexHold(j *model.Job, h model.Hold, n int) {
+	addAmount(&t.holds, byWorkerKey(h.Worker, []byte(j.ID)), n, heldAmount(j, h))
 }
 
 // countVictim adds e to its worker's victims, or removes it. A STUCK victim may never exit, so nobody
@@ -59,69 +40,53 @@ func (t *tx) countVictim(e *model.Executor, n int) {
 // recountHolds rebuilds both indexes from the records.
 func (t *tx) recountHolds() {
 	t.holds, t.victims = newIndex[model.Amount]().begin(), newIndex[model.Amount]().begin()
-	index := func(id model.JobID, holds []model.Hold) bool {
-		for _, h := range holds {
-			o := t.holder(id)
-			t.indexHold(&o, h, 1)
+	t.jobs.walk(nil, func(j *model.Job) bool {
+		for _, h := range j.Holds {
+			t.indexHold(j, h, 1)
 		}
 		return true
-	}
-	t.apps.walk(nil, func(a *model.Job) bool { return index(a.ID, a.Holds) })
-	t.drivers.walk(nil, func(d *model.Driver) bool { return index(d.ID.Owner(), d.Holds) })
+	})
 	t.executors.walk(nil, func(e *model.Executor) bool { t.countVictim(e, 1); return true })
 }
 
-func (t *tx) chargeHold(o *holder, h model.Hold, n int) {
-	if model.IsDriver(o.id) {
-		t.allocateDriver(o.tenant, n, o.amount(h))
-	} else {
-		t.allocate(o.tenant, n, o.amount(h))
-	}
-	t.indexHold(o, h, n)
+func (t *tx) chargeHold(j *model.Job, h model.Hold, n int) {
+	t.allocate(j, n, heldAmount(j, h))
+	t.indexHold(j, h, n)
 	if _, ok := t.findWorker(h.Worker); ok {
 		t.editWorker(h.Worker) // the scheduler must read its free capacity again
 	}
 }
 
-func (t *tx) storeHolds(id model.JobID, holds []model.Hold) {
-	if a, ok := t.findApp(id); ok {
-		t.editApp(a.Number).Holds = holds
-	} else if d, ok := t.findDriver(model.DriverID(id)); ok {
-		t.editDriver(d.Number).Holds = holds
-	}
-}
-
-// addHolds gives an application or driver holds that outlast victims which are marked now.
-func (t *tx) addHolds(id model.JobID, holds ...model.Hold) {
-	o, s := t.holder(id), t.meta.settings
-	all := slices.Clip(o.holds)
+// addHolds gives a job holds that outlast victims which are marked now. Job.Holds is replaced, never modified.
+func (t *tx) addHolds(j *model.Job, holds ...model.Hold) {
+	j, s := t.editJob(j), t.meta.settings
+	j.Holds = slices.Clip(j.Holds)
 	for _, h := range holds {
 		h.UntilTick = t.tick + s.PreemptGraceMs + s.KillGraceMs + model.HoldSlackMs
-		t.chargeHold(&o, h, 1)
-		all = append(all, h)
+		t.chargeHold(j, h, 1)
+		j.Holds = append(j.Holds, h)
 	}
-	t.storeHolds(id, all)
 }
 
 // dropHolds ends the holds that drop selects. It is called for each hold, newest first.
 func (t *tx) dropHolds(id model.JobID, drop func(i int, h model.Hold) bool) {
-	o := t.holder(id)
-	kept := o.holds
-	for i, h := range slices.Backward(o.holds) {
+	j, _ := t.findJob(id)
+	kept := j.Holds
+	for i, h := range slices.Backward(j.Holds) {
 		if !drop(i, h) {
 			continue
 		}
-		if len(kept) == len(o.holds) { // an owner may have thousands, and most calls drop none
+		if len(kept) == len(j.Holds) { // a job may have thousands, and most calls drop none
 			kept = slices.Clone(kept)
 		}
 		kept = slices.Delete(kept, i, i+1)
-		t.chargeHold(&o, h, -1)
+		t.chargeHold(j, h, -1)
 	}
 	if len(kept) == 0 {
 		kept = nil
 	}
-	if len(kept) < len(o.holds) {
-		t.storeHolds(id, kept)
+	if len(kept) < len(j.Holds) {
+		t.editJob(j).Holds = kept
 	}
 }
 
@@ -145,7 +110,7 @@ func holdable(w *model.Worker, h model.Hold, require map[string]string) bool {
 // holdEdits lists the records that a command has edited while holds existed. It may have duplicates.
 type holdEdits struct {
 	workers []model.WorkerID
-	apps    []uint64
+	jobs    []uint64 // rows
 }
 
 // dropStaleHolds ends the holds that a command has made useless or impossible. It looks only at the records
@@ -163,25 +128,25 @@ func (t *tx) dropStaleHolds() {
 	for _, worker := range slices.Compact(t.holdEdits.workers) {
 		w, known := t.findWorker(worker)
 		for _, id := range holdersOn(t.holds.now(), workerPrefix(worker)) {
-			require := t.holder(id).require
+			j, _ := t.findJob(id)
 			t.dropHolds(id, func(_ int, h model.Hold) bool {
 				if h.Worker != worker {
 					return false
 				}
-				return !known || !holdable(w, h, require) || t.room(worker).Overdrawn()
+				return !known || !holdable(w, h, j.Spec.Require) || t.room(worker).Overdrawn()
 			})
 		}
 	}
-	slices.Sort(t.holdEdits.apps)
-	for _, number := range slices.Compact(t.holdEdits.apps) {
-		if a, ok := t.apps.get(numKey(number)); ok && len(a.Holds) > 0 {
+	slices.Sort(t.holdEdits.jobs)
+	for _, row := range slices.Compact(t.holdEdits.jobs) {
+		if a, ok := t.jobs.get(numKey(row)); ok && len(a.Holds) > 0 {
 			t.trimHolds(a)
 		}
 	}
 	t.holdEdits = holdEdits{}
 }
 
-// trimHolds ends the holds that a writable application no longer wants or may not use.
+// trimHolds ends the holds that a writable job no longer wants or may not use.
 func (t *tx) trimHolds(a *model.Job) {
 	t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return a.Quarantined || excluded(a, h.Worker, t.tick) })
 	unmet := make(map[int]int, len(a.Profiles))
@@ -199,7 +164,7 @@ func (t *tx) trimHolds(a *model.Job) {
 
 type amounts = *ordered[model.Amount]
 
-// holdersOn returns the owners of the holds whose keys have a prefix, sorted by ID.
+// holdersOn returns the jobs with holds whose keys have a prefix, sorted by ID.
 func holdersOn(holds amounts, prefix []byte) []model.JobID {
 	var ids []model.JobID
 	walkPrefix(holds, prefix, func(key string, _ model.Amount) bool {
@@ -268,19 +233,18 @@ func (s *state) usedOrHeld(w *model.Worker) model.Usage {
 	return withHolds(s.holds.tree.m, s.victims.tree.m, w, s.used(w.ID))
 }
 
-// holdKey returns the deadline key of the first of the holds to expire.
-func holdKey(kind byte, holds []model.Hold, number uint64) []byte {
+// firstExpiry returns the tick at which the first of the holds expires.
+func firstExpiry(holds []model.Hold) int64 {
 	first := holds[0].UntilTick
 	for _, h := range holds {
 		first = min(first, h.UntilTick)
 	}
-	return limitKey(kind, first, number)
+	return first
 }
 
 // graceKey returns the deadline key of a victim, which makes its application due at PreemptTick.
 func graceKey(e *model.Executor) []byte {
-	app, _ := e.Job.Number()
-	return binary.BigEndian.AppendUint64(limitKey(dueApp, e.PreemptTick-1, uint64(e.ID)), app)
+	return binary.BigEndian.AppendUint64(deadlineKey(e.PreemptTick-1, uint64(e.ID)), rowOfID(e.Job))
 }
 
 func (t *tx) indexExecutor(e *model.Executor, by int) {
@@ -289,7 +253,7 @@ func (t *tx) indexExecutor(e *model.Executor, by int) {
 	}
 }
 
-// Holders returns the applications and drivers that have holds, sorted by ID.
+// Holders returns the jobs that have holds, sorted by ID.
 func (v *Scheduling) Holders() []model.JobID { return holdersOn(v.s.holds.tree.m, nil) }
 
 // Room returns the capacity of a worker that is free or being freed by preemption, and is not held.
@@ -317,14 +281,12 @@ func (c *checker) checkHolds() {
 		c.bad("the index of holds or of victims differs from the records")
 	}
 	for _, id := range holdersOn(want.holds.now(), nil) {
-		o := want.holder(id)
-		a, isApp := c.s.app(id)
-		d, isDriver := c.s.driver(model.DriverID(id))
-		for _, h := range o.holds {
+		j, _ := c.s.job(id)
+		for _, h := range j.Holds {
 			switch w, ok := c.s.worker(h.Worker); {
-			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, o.require), want.room(w.ID).Overdrawn():
+			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, j.Spec.Require), want.room(w.ID).Overdrawn():
 				c.bad("%s: hold %+v is disabled, or its worker cannot honor it", id, h)
-			case isApp && model.Unmet(a, h.Profile) < 0, isDriver && !d.State.Queued(), isDriver && len(d.Holds) > 1:
+			case model.Unmet(j, h.Profile) < 0:
 				c.bad("%s: hold %+v exceeds its demand", id, h)
 			}
 		}

@@ -63,13 +63,13 @@ func (s *sharing) arrive() {
 	}
 	if s.rnd.IntN(6) == 0 {
 		d := driverOf(true)
-		d.Queue, d.Cores, d.Resources = queue, pickOf(s, 1, 2), size.Resources
-		d.Spark, d.ExecutorProfile = true, size
+		d.Queue, d.Profile.Cores, d.Profile.Resources = queue, pickOf(s, 1, 2), size.Resources
+		d.SparkSubmit, d.ExecutorProfile = true, size
 		s.must(fromUser(user, submitDriver(d)))
 		return
 	}
 	n := 1 + s.rnd.IntN(10)
-	spec := pickOf(s, sparkSpec(), sparkSpec(), serviceSpec(n), jobSpecOf(n, 20))
+	spec := pickOf(s, sparkSpec(), sparkSpec(), serviceSpec(n), batchSpec(n, 20))
 	spec.Queue, spec.Profile = queue, size
 	if spec.Spark != nil {
 		spec.Spark.Identity, spec.CoresMax = fmt.Sprint(len(s.apps)), pickOf(s, 0, 0, 6)
@@ -89,7 +89,7 @@ func (s *sharing) disturb() {
 	case k < 6 || len(s.apps) == 0:
 		s.arrive()
 	case k == 6:
-		s.do(killApp(pickOf(s, s.apps...)))
+		s.do(killJob(pickOf(s, s.apps...)))
 	case k == 7:
 		s.do(targets(pickOf(s, s.apps...), 0, s.rnd.Int32N(6)))
 	case k == 8:
@@ -121,10 +121,10 @@ func (s *sharing) second() (active bool) {
 		return true
 	})
 	for _, id := range s.v().Due(s.tick) {
-		s.must(settle(string(id)))
+		s.must(expireJobs(id))
 	}
 	out := s.pass()
-	for len(out.Drivers)+len(out.Executors) > 0 {
+	for len(out) > 0 {
 		out = s.pass()
 	}
 	s.checkHoldsWait()
@@ -143,7 +143,7 @@ func (s *sharing) second() (active bool) {
 }
 
 // pass commits one incremental pass, which must equal a full one and be accepted.
-func (s *sharing) pass() scheduler.Outcome {
+func (s *sharing) pass() []model.Placement {
 	v, changed := s.v().At(s.tick), *s.changes
 	changed.All = s.wakeAt > 0 && s.wakeAt <= s.tick
 	*s.changes, s.wakeAt = scheduler.Changes{}, v.NextWake()
@@ -152,20 +152,11 @@ func (s *sharing) pass() scheduler.Outcome {
 	if want := full.Pass(scheduler.NewIndex(), v, changed, scheduler.Options{}); !reflect.DeepEqual(out, want) {
 		s.t.Fatalf("the incremental pass gave %+v, a full one %+v", out, want)
 	}
-	var drivers []*replogv1.DriverPlacement
-	var executors []*replogv1.Placement
-	for _, p := range out.Drivers {
-		p.Secret = secret
-		drivers = append(drivers, codec.DriverPlacementToProto(p))
-	}
-	for _, p := range out.Executors {
-		p.Secret = secret
-		executors = append(executors, codec.PlacementToProto(p))
-	}
-	if len(drivers)+len(executors) == 0 {
+	cmds := placePlan(out)
+	if len(cmds) == 0 {
 		return out
 	}
-	for _, res := range s.do(placeDrivers(drivers...), place(executors...)) {
+	for _, res := range s.do(cmds...) {
 		for _, p := range res.Placements {
 			if p.Err() != nil {
 				s.t.Fatalf("a placement of %+v was rejected: %v", out, p.Err())
@@ -176,11 +167,8 @@ func (s *sharing) pass() scheduler.Outcome {
 }
 
 func (s *sharing) holdsOf(id model.JobID) (model.Tenant, []model.Hold) {
-	if a, ok := s.v().App(id); ok {
-		return a.Tenant(), a.Holds
-	}
-	d := s.driver(model.DriverID(id))
-	return d.Tenant(), d.Holds
+	j := s.job(id)
+	return j.Tenant(), j.Holds
 }
 
 // checkHoldsWait checks that a hold remains only while a victim on its worker, or on one of its gang, runs.
@@ -191,8 +179,7 @@ func (s *sharing) checkHoldsWait() {
 	}
 	for _, id := range s.v().At(s.tick).Holders() {
 		_, holds := s.holdsOf(id)
-		a, isApp := s.v().App(id)
-		gang := isApp && model.GangNeeds(a) > 0 && slices.ContainsFunc(holds, stopping)
+		gang := model.GangNeeds(s.job(id)) > 0 && slices.ContainsFunc(holds, stopping)
 		if !gang && slices.ContainsFunc(holds, func(h model.Hold) bool { return !stopping(h) }) {
 			s.t.Fatalf("%s was not placed on its holds %+v", id, holds)
 		}
@@ -203,13 +190,15 @@ func (s *sharing) checkHoldsWait() {
 func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 	v, set := s.v().At(s.tick), s.v().Settings()
 	claimant, _ := s.holdsOf(c.Claimant)
-	reserved := fairshare.OwnerOf(before, c.Claimant).ReservedTick
+	waiter, _ := before.Job(c.Claimant)
+	reserved := waiter.ReservedTick
 	for _, taken := range c.Victims {
 		ref := taken.Ref
 		e, _ := (&View{s: before.s}).Executor(ref)
 		victim, _ := s.holdsOf(ref.Job)
 		from, to := set.Queue(victim.Queue), set.Queue(claimant.Queue)
-		a, isApp := v.App(ref.Job)
+		a := s.job(ref.Job)
+		isApp := !a.IsDriver()
 		whole := isApp && a.Spec.MinExecutors > 1 && len(a.Live) == 0
 		limited := to.Limit() != model.Limit{} || set.UserCores > 0
 		capped := from.Name == to.Name && to.Limit() != model.Limit{} || victim == claimant && limited
@@ -258,10 +247,8 @@ func (s *sharing) checkShares(c model.Claim, before *Scheduling, claimant, victi
 // idleFor returns the resources for which a claim needed no victim.
 func idleFor(c model.Claim, before, after *Scheduling) scheduler.Ignored {
 	var size model.Profile
-	if a, ok := after.App(c.Claimant); ok {
-		size = a.Profiles[model.ProfileDefault]
-	} else if d, ok := after.Driver(model.DriverID(c.Claimant)); ok {
-		size = d.Spec.Profile()
+	if j, ok := after.Job(c.Claimant); ok {
+		size = j.Profiles[model.ProfileDefault]
 	}
 	idle, held := scheduler.Ignored{Memory: true, Named: []string{"gpu"}}, map[model.WorkerID]int{}
 	for _, h := range c.Holds {
@@ -275,15 +262,15 @@ func idleFor(c model.Claim, before, after *Scheduling) scheduler.Ignored {
 	return idle
 }
 
-// checkSettled checks that preemption has penalized nobody, and that no claim with one victim remains.
-func (s *sharing) checkSettled() {
+// checkQuiescent checks that preemption has penalized nobody, and that no claim with one victim remains.
+func (s *sharing) checkQuiescent() {
 	v := s.v().At(s.tick)
 	trial := fairshare.NewTrial(v)
 	v.ActiveApps(func(a *model.Job) bool {
 		if len(a.Failures)+len(a.Excluded) > 0 || a.BackoffUntil > 0 || a.Batch != nil && a.Batch.Failed+len(a.Batch.Suspects) > 0 {
 			s.t.Fatalf("%s was penalized: %+v", a.ID, a)
 		}
-		d := fairshare.AppDemand(a, model.ProfileDefault, v.Settings())
+		d := fairshare.DemandOf(a, model.ProfileDefault, v.Settings())
 		v.HoldingExecutors(func(e *model.Executor) bool {
 			holds := []model.Hold{{Worker: e.Worker, Cores: max(d.Size.Cores, 1)}}
 			if f := trial.Weigh(&d, holds, []*model.Executor{e}); d.MaxProcesses > 0 && d.GangSize == 1 && f.Problem == "" && len(f.UnneededVictims) == 0 {
@@ -319,7 +306,7 @@ func TestPreemption_InvariantsAndTermination(t *testing.T) {
 					t.Fatalf("preemption has not stopped after %d victims", s.victims)
 				}
 			}
-			s.checkSettled()
+			s.checkQuiescent()
 			victims += s.victims
 		})
 	}
@@ -354,7 +341,7 @@ func TestPreemption_Claimants(t *testing.T) {
 	t.Parallel()
 	sparkDriver := func(executorCores int) *replogv1.Command {
 		d := driverOf(false)
-		d.Spark, d.ExecutorProfile = true, model.Profile{Cores: executorCores, MemoryMiB: 512}
+		d.SparkSubmit, d.ExecutorProfile = true, model.Profile{Cores: executorCores, MemoryMiB: 512}
 		return submitDriver(d)
 	}
 	gang := func(n int) *replogv1.Command {
@@ -377,7 +364,7 @@ func TestPreemption_Claimants(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w, _, bens := contended(t, serviceSpec(4))
-			w.must(killApp(bens))
+			w.must(killJob(bens))
 			for i, c := range tc.submit {
 				w.must(fromUser(fmt.Sprint("user", i), c))
 			}
@@ -402,17 +389,17 @@ func BenchmarkPreemptionWave(b *testing.B) {
 	r := newRig(b, 0, 0, forever)
 	r.f.check = false
 	r.withWorkers(1000, 16).must(setting(model.SettingPolicy, "fair"))
-	r.must(regApp(driverSpec()))
+	r.must(regApp(taskSpec()))
 	for range 16 {
 		var ps []*replogv1.Placement
-		for _, p := range r.index.Pass(r.v().At(r.tick), scheduler.Changes{All: true}, scheduler.Options{MaxPlacements: 1000}).Executors {
+		for _, p := range r.index.Pass(r.v().At(r.tick), scheduler.Changes{All: true}, scheduler.Options{MaxPlacements: 1000}) {
 			p.Secret = secret
 			ps = append(ps, codec.PlacementToProto(p))
 		}
 		r.must(place(ps...))
 	}
 	for i := range 20 {
-		r.must(fromUser(fmt.Sprint("user", i), regApp(driverSpec())))
+		r.must(fromUser(fmt.Sprint("user", i), regApp(taskSpec())))
 	}
 	var p preempt.Planner
 	p.Pass(r.index, r.v().At(r.tick), scheduler.Changes{All: true}, scheduler.Options{})

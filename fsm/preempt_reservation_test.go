@@ -17,7 +17,7 @@ import (
 
 // submit submits a job of one process, which succeeds after some seconds unless they are 0.
 func (s *sharing) submit(user string, cores int, seconds int64) model.JobID {
-	spec := jobSpecOf(1, 1)
+	spec := batchSpec(1, 1)
 	spec.Profile.Cores = cores
 	id := s.must(fromUser(user, regApp(spec))).Job
 	s.runMs[id] = seconds * 1000
@@ -25,16 +25,13 @@ func (s *sharing) submit(user string, cores int, seconds int64) model.JobID {
 }
 
 func (s *sharing) finished(id model.JobID) bool {
-	if d, ok := s.v().Driver(model.DriverID(id)); ok {
-		return d.State.Terminal()
-	}
-	a, ok := s.v().App(id)
-	return !ok || a.State.Terminal()
+	j, ok := s.v().Job(id)
+	return !ok || j.State.Terminal()
 }
 
-// submitAny submits a driver, job, singleton or gang that fits on the idle cluster and runs for 3 to 12 s.
+// submitAny submits a driver, batch job, singleton or gang that fits on the idle cluster and runs for 3 to 12 s.
 func (s *sharing) submitAny(t model.Tenant, workers int, cores ...int) (id model.JobID) {
-	spec := jobSpecOf(1, 1)
+	spec := batchSpec(1, 1)
 	spec.Queue, spec.Profile = t.Queue, model.Profile{Cores: pickOf(s, cores...), MemoryMiB: pickOf[int64](s, 512, 512, 4096)}
 	spec.Profile.MemoryMiB *= int64(spec.Profile.Cores)
 	if s.rnd.IntN(4) == 0 {
@@ -47,8 +44,8 @@ func (s *sharing) submitAny(t model.Tenant, workers int, cores ...int) (id model
 	case 0:
 		d := driverOf(false)
 		d.Queue, d.Require = spec.Queue, spec.Require
-		d.Cores, d.MemoryMiB, d.Resources = spec.Profile.Cores, spec.Profile.MemoryMiB, spec.Profile.Resources
-		id = s.must(fromUser(t.User, submitDriver(d))).Driver.Owner()
+		d.Profile.Cores, d.Profile.MemoryMiB, d.Profile.Resources = spec.Profile.Cores, spec.Profile.MemoryMiB, spec.Profile.Resources
+		id = s.must(fromUser(t.User, submitDriver(d))).Job
 	case 1:
 		spec.Executors, spec.Completions, spec.MinExecutors = workers, workers, workers
 	case 2:
@@ -115,7 +112,7 @@ func lent(t *testing.T, old model.JobSpec) (s *sharing, anns, bens model.JobID) 
 
 func TestReservation_OneThatIsStuckDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
-	for delayMs, old := range map[int64]model.JobSpec{0: serviceSpec(1), 1800_000: jobSpecOf(1, 1)} {
+	for delayMs, old := range map[int64]model.JobSpec{0: serviceSpec(1), 1800_000: batchSpec(1, 1)} {
 		s, _, _ := lent(t, old)
 		s.submit("cy", 1, 0)
 		dees := s.submit("dee", 7, 0)
@@ -147,7 +144,7 @@ func TestReservation_ServicesDoNotCreepAboveAShare(t *testing.T) {
 	s := fairCluster(t, 4, 4)
 	s.f.check = false
 	for range 4 {
-		s.runMs[s.must(regApp(jobSpecOf(4, 10_000))).Job] = 4000
+		s.runMs[s.must(regApp(batchSpec(4, 10_000))).Job] = 4000
 		s.second()
 	}
 	wide := serviceSpec(1)
@@ -162,14 +159,14 @@ func TestReservation_ServicesDoNotCreepAboveAShare(t *testing.T) {
 
 func TestReservation_LaterWorkOfItsUserDoesNotExposeIt(t *testing.T) {
 	t.Parallel()
-	s, anns, _ := lent(t, jobSpecOf(1, 1))
-	s.must(killApp(anns))
+	s, anns, _ := lent(t, batchSpec(1, 1))
+	s.must(killJob(anns))
 	s.expect(15, "ben", 8)
 	other := regWorker("w2", 1, 4)
 	other.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
 	s.must(other)
 	s.submit("ben", 4, 0)
-	small := jobSpecOf(1, 1)
+	small := batchSpec(1, 1)
 	small.Require = map[string]string{"zone": "a"}
 	s.must(fromUser("cy", regApp(small)))
 	s.expect(20, "ben", 12)
@@ -184,19 +181,19 @@ func TestReservation_SharesDoNotUndoItsClaim(t *testing.T) {
 	s.expect(2, "ann", 1)
 	s.must(elsewhere)
 	s.must(setting("queue.x.weight", "1"))
-	s.must(fromUser("dee", regApp(inQueue(inZone(withCores(jobSpecOf(1, 1), 2), "b"), "x"))))
-	s.must(fromUser("ben", regApp(inZone(withCores(jobSpecOf(1, 1), 2), "b")))) // older work, which is more than Cy asks for
+	s.must(fromUser("dee", regApp(inQueue(inZone(withCores(batchSpec(1, 1), 2), "b"), "x"))))
+	s.must(fromUser("ben", regApp(inZone(withCores(batchSpec(1, 1), 2), "b")))) // older work, which is more than Cy asks for
 	s.expect(2, "ben", 2)
 	s.submit("ben", 8, 0)
 	s.expect(7, "ben", 2)
-	s.must(fromUser("dee", regApp(inQueue(inZone(jobSpecOf(1, 1), "a"), "x")))) // a borrower
+	s.must(fromUser("dee", regApp(inQueue(inZone(batchSpec(1, 1), "a"), "x")))) // a borrower
 	s.expect(2, "dee", 3)
-	s.must(killApp(anns))
+	s.must(killJob(anns))
 	s.expect(15, "ben", 10)
 
-	cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).Job
+	cys := s.must(fromUser("cy", regApp(inZone(batchSpec(1, 1), "a")))).Job
 	s.expect(30, "ben", 10)
-	why := explain.New(s.v().At(s.tick), explain.Options{}).App(s.app(cys))
+	why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.app(cys))
 	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has preempted another queue for its reservation") {
 		t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
 	}
@@ -223,8 +220,8 @@ func TestReservation_WhichClaimsShieldAnExecutor(t *testing.T) {
 			elsewhere.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
 			s.must(elsewhere)
 			s.must(settingPairs("queue.x.weight", "1", "queue.low.priority", "-1"))
-			s.must(fromUser("ben", regApp(inZone(withCores(jobSpecOf(1, 1), 2), "b")))) // older work
-			dees := s.must(fromUser("dee", regApp(inQueue(inZone(withCores(jobSpecOf(1, 1), tc.workerCores), "a"), tc.deesQueue)))).Job
+			s.must(fromUser("ben", regApp(inZone(withCores(batchSpec(1, 1), 2), "b")))) // older work
+			dees := s.must(fromUser("dee", regApp(inQueue(inZone(withCores(batchSpec(1, 1), tc.workerCores), "a"), tc.deesQueue)))).Job
 			s.expect(2, "dee", tc.workerCores)
 
 			bens := s.must(fromUser("ben", regApp(inZone(withCores(serviceSpec(1), tc.profileCores), "a")))).Job
@@ -233,16 +230,16 @@ func TestReservation_WhichClaimsShieldAnExecutor(t *testing.T) {
 				Claimant: bens, Victims: []model.Victim{{Ref: model.ExecutorRef{Job: dees}}},
 				Holds: []model.Hold{{Worker: "w1", Incarnation: 1, Cores: tc.workerCores}},
 			})
-			s.must(killApp(dees))
+			s.must(killJob(dees))
 			s.expect(15, "ben", 2+tc.workerCores)
 
-			cys := s.must(fromUser("cy", regApp(inZone(jobSpecOf(1, 1), "a")))).Job
+			cys := s.must(fromUser("cy", regApp(inZone(batchSpec(1, 1), "a")))).Job
 			if !tc.shielded {
 				s.expect(30, "cy", 1)
 				return
 			}
 			s.expect(30, "cy", 0)
-			why := explain.New(s.v().At(s.tick), explain.Options{}).App(s.app(cys))
+			why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.app(cys))
 			if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "for its reservation") {
 				t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
 			}
@@ -263,11 +260,11 @@ func TestReservation_PreemptingOwnBorrowersStillYieldsAShare(t *testing.T) {
 		s.must(fromUser("ann", regApp(withCores(serviceSpec(1), 2))))
 		s.expect(10, "ann", 8)
 		borrower := s.submit("ann", 1, 0)
-		s.must(killApp(pair[0]))
+		s.must(killJob(pair[0]))
 		s.expect(15, "ann", 8)
-		s.must(killApp(pair[1]))
+		s.must(killJob(pair[1]))
 		s.expect(30, "ann", 8)
-		s.must(killApp(borrower))
+		s.must(killJob(borrower))
 	}
 	if s.victims != 4 {
 		t.Fatalf("Ann's services preempted %d borrowers, want 4", s.victims)
@@ -292,13 +289,13 @@ func TestReservation_WorkStartsAgainAfterAHigherPriorityPreemptsIt(t *testing.T)
 	submit("ann", "default", "b", 1, serviceSpec(1))
 	submit("ben", "default", "b", 1, serviceSpec(1))
 	for _, seconds := range []int64{7, 11, 13, 17, 19, 23, 29, 31} {
-		s.runMs[submit("cy", "x", "a", 1, jobSpecOf(1, 100_000))] = seconds * 1000
+		s.runMs[submit("cy", "x", "a", 1, batchSpec(1, 100_000))] = seconds * 1000
 	}
 	s.expect(3, "cy", 8)
-	submit("ben", "default", "a", 6, jobSpecOf(1, 20))
+	submit("ben", "default", "a", 6, batchSpec(1, 20))
 	s.expect(90, "ben", 7)
 
-	urgent := submit("ops", "urgent", "a", 4, jobSpecOf(1, 1))
+	urgent := submit("ops", "urgent", "a", 4, batchSpec(1, 1))
 	s.runMs[urgent] = 10_000
 	for !s.finished(urgent) {
 		s.second()
@@ -320,7 +317,7 @@ func TestReservation_ABacklogOfSmallJobsStillYieldsAShare(t *testing.T) {
 	}
 	for _, id := range first {
 		s.expect(10, "ann", 8)
-		s.must(killApp(id))
+		s.must(killJob(id))
 	}
 	s.expect(10, "ann", 8)
 	s.must(fromUser("ben", regApp(serviceSpec(8))))
@@ -339,15 +336,15 @@ func TestReservation_EndsWithItsDemand(t *testing.T) {
 // The first driver never ends, so the second must not wait for ever beside idle cores.
 func TestReservation_WithholdsFromDriversForALimitedTime(t *testing.T) {
 	t.Parallel()
-	s, anns, _ := lent(t, jobSpecOf(1, 1))
+	s, anns, _ := lent(t, batchSpec(1, 1))
 	s.expect(20, "ben", 0)
 	s.must(fromUser("cy", submitDriver(driverOf(false))))
 	s.expect(2, "cy", 1)
 	s.runMs[anns] = 1
 	s.second()
-	second := s.must(fromUser("cy", submitDriver(driverOf(false)))).Driver
+	second := s.must(fromUser("cy", submitDriver(driverOf(false)))).Job
 	s.expect(10, "cy", 1)
-	if why := explain.New(s.v().At(s.tick), explain.Options{}).Driver(s.driver(second)); why.Reasons[0].Code != api.WhyWithheld {
+	if why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.driver(second)); why.Reasons[0].Code != api.WhyWithheld {
 		t.Errorf("the second driver waits for %+v, want WITHHELD", why.Reasons)
 	}
 	s.expect(15, "cy", 2)
@@ -355,7 +352,7 @@ func TestReservation_WithholdsFromDriversForALimitedTime(t *testing.T) {
 
 func TestPreemption_SharesStopOnlyGangsThatNeverEnd(t *testing.T) {
 	t.Parallel()
-	for want, spec := range []model.JobSpec{jobSpecOf(2, 2), serviceSpec(2)} {
+	for want, spec := range []model.JobSpec{batchSpec(2, 2), serviceSpec(2)} {
 		s := fairCluster(t, 1, 4)
 		for range 2 {
 			s.must(regApp(gangOf(spec)))
@@ -376,14 +373,14 @@ func TestReservation_ExpiresIfItsOwnUserBlocksIt(t *testing.T) {
 	s.expect(2, "ben", 4)
 	s.tick += 1800_000
 	s.expect(3, "ben", 4)
-	s.must(killApp(blocker))
+	s.must(killJob(blocker))
 	s.expect(30, "ben", 4)
 }
 
 func TestReservation_OldArraysEarnNoExtraTurns(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 4)
-	array := jobSpecOf(1, 1000)
+	array := batchSpec(1, 1000)
 	array.Profile.Cores = 4
 	for _, user := range []string{"ann", "ben", "cy"} {
 		s.runMs[s.must(fromUser(user, regApp(array))).Job] = 10_000
@@ -426,11 +423,11 @@ func TestYield_IdleDriverGoesBeforeABusyOne(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 3)
 	s.must(setting("queue.urgent.priority", "10"))
-	idle := s.must(fromUser("ann", submitDriver(driverOf(false)))).Driver
+	idle := s.must(fromUser("ann", submitDriver(driverOf(false)))).Job
 	s.must(fromUser("ben", submitDriver(driverOf(false))))
 	s.submit("ben", 1, 0)
 	s.expect(2, "ben", 2)
-	job := jobSpecOf(1, 1)
+	job := batchSpec(1, 1)
 	job.Queue, job.Profile.Cores = "urgent", 2
 	urgent := s.must(fromUser("cy", regApp(job))).Job
 	without := func(gone []model.ExecutorRef) preempt.View { return s.v().At(s.tick).Without(gone) }
@@ -446,7 +443,7 @@ func TestReservation_StreamOfClaimsDoesNotStarveIt(t *testing.T) {
 	s.f.check = false // for speed
 	s.rnd = rand.New(slowExits{})
 	anns := s.submit("ann", 1, 0)
-	gang := gangOf(jobSpecOf(4, 4))
+	gang := gangOf(batchSpec(4, 4))
 	gang.Profile.Cores = 16
 	s.must(fromUser("ben", regApp(gang)))
 	s.expect(10, "ben", 0)

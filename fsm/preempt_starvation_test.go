@@ -10,6 +10,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/preempt"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func fairCluster(t *testing.T, workers, cores int) *sharing {
@@ -119,12 +120,12 @@ func gangOf(spec model.JobSpec) model.JobSpec {
 func TestPreemption_NothingShieldsFromAHigherPriority(t *testing.T) {
 	t.Parallel()
 	singleton, driver := serviceSpec(4), driverOf(true)
-	singleton.Disconnect, driver.Cores = model.DisconnectSingleton, 4
+	singleton.Disconnect, driver.Profile.Cores = model.DisconnectSingleton, 4
 	for name, tc := range map[string]struct {
 		submit *replogv1.Command
 		keeps  int
 	}{
-		"gang job": {regApp(gangOf(jobSpecOf(4, 4))), 0}, "gang service": {regApp(gangOf(serviceSpec(4))), 0},
+		"gang job": {regApp(gangOf(batchSpec(4, 4))), 0}, "gang service": {regApp(gangOf(serviceSpec(4))), 0},
 		"singleton": {regApp(singleton), 3}, "singleton gang": {regApp(gangOf(singleton)), 0}, "driver": {submitDriver(driver), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -134,13 +135,13 @@ func TestPreemption_NothingShieldsFromAHigherPriority(t *testing.T) {
 			s.must(fromUser("ann", tc.submit))
 			s.expect(2, "ann", 4)
 			urgent := driverOf(false)
-			urgent.Queue, urgent.Spark, urgent.ExecutorProfile = "urgent", true, model.Profile{Cores: 1, MemoryMiB: 512}
-			bens := s.must(fromUser("ben", submitDriver(urgent))).Driver
+			urgent.Queue, urgent.SparkSubmit, urgent.ExecutorProfile = "urgent", true, model.Profile{Cores: 1, MemoryMiB: 512}
+			bens := s.must(fromUser("ben", submitDriver(urgent))).Job
 			s.expect(20, "ben", 1)
 			s.expect(10, "ann", tc.keeps)
-			s.runMs[bens.Owner()] = 1
+			s.runMs[bens] = 1
 			s.expect(3, "ann", 4)
-			s.checkSettled()
+			s.checkQuiescent()
 		})
 	}
 }
@@ -163,14 +164,14 @@ func TestPreemption_UnsupervisedDriverDoesNotRunAgain(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 1)
 	s.must(setting("queue.urgent.priority", "10"))
-	anns := s.must(fromUser("ann", submitDriver(driverOf(false)))).Driver
+	anns := s.must(fromUser("ann", submitDriver(driverOf(false)))).Job
 	s.expect(2, "ann", 1)
 	urgent := serviceSpec(1)
 	urgent.Queue = "urgent"
 	s.must(fromUser("ben", regApp(urgent)))
 	s.expect(20, "ben", 1)
-	if d := s.driver(anns); d.State != model.DriverError || !strings.Contains(d.Reason, "preempted for") {
-		t.Errorf("the driver is %s: %s; want ERROR with the claimant", d.State, d.Reason)
+	if d := s.driver(anns); driverstate.Of(d) != driverstate.Error || !strings.Contains(d.Reason, "preempted for") {
+		t.Errorf("the driver is %s: %s; want ERROR with the claimant", driverstate.Of(d), d.Reason)
 	}
 }
 
@@ -179,11 +180,11 @@ func TestPreemption_UsesCapacityThatIsBeingFreed(t *testing.T) {
 	for _, workers := range []int{1, 2, 8} {
 		s := fairCluster(t, workers, 8/workers)
 		service := s.must(regApp(serviceSpec(4))).Job
-		s.must(regApp(jobSpecOf(4, 4)))
+		s.must(regApp(batchSpec(4, 4)))
 		s.expect(2, "ann", 8)
 		s.must(fromUser("ben", regApp(serviceSpec(4))))
 		s.expect(5, "ben", 0)
-		s.must(killApp(service))
+		s.must(killJob(service))
 		s.expect(15, "ben", 4)
 		if s.victims > 0 {
 			t.Errorf("on %d workers, %d running executors were preempted, want none", workers, s.victims)
@@ -205,7 +206,7 @@ func TestPreemption_TakesAStoppingProcessRegardlessOfShares(t *testing.T) {
 	s.expect(2, "cy", 1)
 	s.submit("ben", 1, 0)
 	s.expect(5, "ben", 0)
-	s.must(killApp(cys))
+	s.must(killJob(cys))
 	wave, _ := s.planner.Plan(s.after(1000).v().At(s.tick), preempt.Options{})
 	if len(wave) != 1 || len(wave[0].Victims) != 1 || wave[0].Victims[0].Ref.Job != cys {
 		t.Errorf("claims = %+v, want one that takes only the process of %s", wave, cys)
@@ -223,7 +224,7 @@ func gangWave(tb testing.TB, workers, members, cores int) func() []model.Claim {
 		s.must(regApp(serviceSpec(workers)))
 		s.pass()
 	}
-	gang := gangOf(jobSpecOf(members, members))
+	gang := gangOf(batchSpec(members, members))
 	gang.Queue, gang.Profile.Cores = "urgent", cores
 	s.must(fromUser("ben", regApp(gang)))
 	s.pass()

@@ -148,7 +148,7 @@ func TestPreempt_VictimHasGraceAndCapacityIsHeld(t *testing.T) {
 	if diff := cmp.Diff([]model.JobID{anns}, w.after(10_000).v().Due(w.tick)); diff != "" {
 		t.Fatalf("due after the grace (-want +got):\n%s", diff)
 	}
-	w.must(settle(string(anns)))
+	w.must(expireJobs(anns))
 	if got := w.executor(anns, 3).State; got != model.ExecutorKilling {
 		t.Fatalf("the victim is %s after its grace, want KILLING", got)
 	}
@@ -167,7 +167,7 @@ func TestPreempt_VictimHasGraceAndCapacityIsHeld(t *testing.T) {
 
 func TestPreempt_UndrainDoesNotReviveVictim(t *testing.T) {
 	t.Parallel()
-	w, anns, bens := contended(t, driverSpec())
+	w, anns, bens := contended(t, taskSpec())
 	w.must(confirm(anns, 3))
 	w.claimed(takes(bens, 1, anns, 3))
 	w.must(drain(model.Drain{IdleOnly: true}, "w1"))
@@ -179,7 +179,7 @@ func TestPreempt_UndrainDoesNotReviveVictim(t *testing.T) {
 
 func TestPreempt_JobKeepsItsRetriesAndSuccesses(t *testing.T) {
 	t.Parallel()
-	w, anns, bens := contended(t, jobSpecOf(4, 4))
+	w, anns, bens := contended(t, batchSpec(4, 4))
 	w.claimed(takes(bens, 2, anns, 2, 3))
 	w.report1("w1", ended(anns, 2, model.ExecutorExited, model.CauseClean, 0, 0), ended(anns, 3, model.ExecutorFailed, model.CauseApp, 1, 0))
 	a := w.app(anns)
@@ -192,13 +192,13 @@ func TestPreempt_HoldEnds(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(w *world, anns, bens model.JobID){
 		"target lowered":  func(w *world, _, bens model.JobID) { w.must(targets(bens, 0, 0)) },
-		"claimant killed": func(w *world, _, bens model.JobID) { w.must(killApp(bens)) },
+		"claimant killed": func(w *world, _, bens model.JobID) { w.must(killJob(bens)) },
 		"worker drained":  func(w *world, _, _ model.JobID) { w.must(drain(model.Drain{}, "w1")) },
 		"policy changed":  func(w *world, _, _ model.JobID) { w.must(setting(model.SettingPolicy, "fifo")) },
 		"victim is stuck": func(w *world, anns, _ model.JobID) { w.report1("w1", stateReport(anns, 3, model.ExecutorStuck)) },
 		"expired": func(w *world, _, bens model.JobID) {
 			w.tick = w.app(bens).Holds[0].UntilTick + 1
-			w.must(settle(string(w.v().Due(w.tick)[0])))
+			w.must(expireJobs(w.v().Due(w.tick)[0]))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestPreempt_HoldEnds(t *testing.T) {
 }
 
 // A batch may have a report from every worker, so a command must not revisit what earlier ones edited.
-func TestPreempt_CommandSettlesOnlyItsOwnRecords(t *testing.T) {
+func TestPreempt_CommandReviewsOnlyItsOwnRecords(t *testing.T) {
 	w, anns, bens := contended(t, serviceSpec(4))
 	w.claimed(takes(bens, 1, anns, 3))
 	batch := begin(w.v().s, w.index+1, rollbackBatch)
@@ -221,7 +221,7 @@ func TestPreempt_CommandSettlesOnlyItsOwnRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := testing.AllocsPerRun(10, batch.dropStaleHolds); n > 0 {
-		t.Errorf("settling a later command that edits nothing made %v allocations, want 0", n)
+		t.Errorf("reviewing the holds after a command that edits nothing made %v allocations, want 0", n)
 	}
 }
 
@@ -242,13 +242,13 @@ func TestPreempt_DriverHoldCountsAndExpires(t *testing.T) {
 	t.Parallel()
 	w, anns, _ := contended(t, serviceSpec(4))
 	w.must(setting(model.SettingMaxDrivers, "1"))
-	first, second := w.must(fromUser("ben", submitDriver(driverOf(false)))).Driver, w.must(fromUser("cy", submitDriver(driverOf(false)))).Driver
-	w.claimed(takes(first.Owner(), 1, anns, 3))
-	if got := w.must(claims(takes(second.Owner(), 1, anns, 2))).Placements[0]; got.Rejection != model.RejectOverTarget {
+	first, second := w.must(fromUser("ben", submitDriver(driverOf(false)))).Job, w.must(fromUser("cy", submitDriver(driverOf(false)))).Job
+	w.claimed(takes(first, 1, anns, 3))
+	if got := w.must(claims(takes(second, 1, anns, 2))).Placements[0]; got.Rejection != model.RejectOverTarget {
 		t.Errorf("a claim beyond max_drivers: got %q, want a rejection", got.Rejection)
 	}
 	w.mayPlace(second)
 	w.tick = w.driver(first).Holds[0].UntilTick + 1
-	w.must(expireDrivers(w.v().TimedOutDrivers(w.tick)...))
+	w.must(expireJobs(w.v().Due(w.tick)...))
 	w.mayPlace(first, second)
 }

@@ -1,28 +1,22 @@
 package fsm
 
-import "github.com/hearthd/hearth/model"
+import (
+	"encoding/binary"
 
-// This file implements the lifecycle of a process: an executor or a driver attempt. Both are Executor
-// records in one table, so workers, sessions and deadlines treat them alike. Only the accounting of
-// their owner, and its reaction to an exit, differ.
+	"github.com/hearthd/hearth/model"
+)
 
-// attemptBit separates attempt keys from executor keys.
-const attemptBit = 1 << 63
+// This file implements the lifecycle of a process: an executor or a driver attempt. Both are Executor records in one
+// table, so workers, sessions and deadlines treat them alike. job_end.go has what follows their exit.
 
-// processKey returns the key of a process in the executor table. No record has the key of a
-// malformed ID, because numbers start at 1.
+// processKey returns the key of a process in the executor table. It begins with the jobKey of its job.
 func processKey(ref model.ExecutorRef) []byte {
-	owner, _ := ref.Job.Number()
-	if model.IsDriver(ref.Job) {
-		owner |= attemptBit
-	}
-	return executorKey(owner, ref.Executor)
+	k := binary.BigEndian.AppendUint64(make([]byte, 0, 12), rowOfID(ref.Job))
+	return binary.BigEndian.AppendUint32(k, uint32(ref.Executor))
 }
 
 // refOf builds a reference from the fields of a command.
-func refOf(owner string, id int32) model.ExecutorRef {
-	return model.ExecutorRef{Job: model.JobID(owner), Executor: model.ExecutorID(id)}
-}
+func refOf(job string, id int32) model.ExecutorRef { return model.JobID(job).Ref(int(id)) }
 
 // findProcess finds an unfinished process.
 func (t *tx) findProcess(ref model.ExecutorRef) (*model.Executor, bool) {
@@ -30,16 +24,13 @@ func (t *tx) findProcess(ref model.ExecutorRef) (*model.Executor, bool) {
 	return e, ok && e.Ref() == ref
 }
 
-// policyOf returns the policy of e's owner.
+// policyOf returns the policy of e's job.
 func (t *tx) policyOf(e *model.Executor) model.Policy {
-	if a, ok := t.findApp(e.Job); ok {
-		if d, ok := t.findDriver(a.Spec.Driver); ok {
-			return a.Spec.PolicyUnder(d)
-		}
-		return a.Spec.Policy()
+	j := t.jobOf(e)
+	if d, ok := t.findJob(j.Spec.Driver); ok {
+		return j.Spec.PolicyUnder(d)
 	}
-	d, _ := t.findDriver(model.DriverID(e.Job)) // an owner outlives its unfinished processes
-	return d.Spec.Policy()
+	return j.Spec.Policy()
 }
 
 // editProcess returns the writable record of an unfinished process. e may be an older version of it.
@@ -87,10 +78,52 @@ func (t *tx) moveProcess(e *model.Executor, state model.ExecutorState, reason st
 	if state == model.ExecutorRunning && e.RunningTick == 0 {
 		e.RunningTick = t.tick
 	}
-	if a, ok := t.findApp(e.Job); ok {
-		t.executorMoved(a, e, before)
-	}
+	t.processMoved(t.jobOf(e), e, before)
 	return e
+}
+
+// processMoved updates j's counts after its writable process e has left the state before.
+func (t *tx) processMoved(j *model.Job, e *model.Executor, before model.ExecutorState) {
+	if live := e.State.Live(); live != before.Live() {
+		by := -1
+		if live {
+			by = 1
+		}
+		j = t.editCounts(j)
+		t.countLive(j, e.Profile, by)
+		j.Stopping -= by
+		if j.Gang() != nil { // a batch job's executor never becomes live again
+			t.abortGang(j, e)
+		}
+	} else if e.State == model.ExecutorStuck && j.Gang() != nil {
+		t.abortedGangs = append(t.abortedGangs, j.ID)
+	}
+	switch e.State { //nolint:exhaustive // other states do not affect Leaving
+	case model.ExecutorDecommissioning:
+		t.leave(e)
+	case model.ExecutorRunning:
+		t.stay(e)
+	}
+}
+
+func (t *tx) countLive(j *model.Job, profile, by int) {
+	j.Live[profile] += by
+	if j.Live[profile] == 0 {
+		delete(j.Live, profile)
+	}
+}
+
+// editCounts is editJob for a change to Live and Stopping. A driver's counts are not stored, so they are no change.
+func (t *tx) editCounts(j *model.Job) *model.Job {
+	if !j.IsDriver() {
+		return t.editJob(j)
+	}
+	j, first := t.jobs.edit(jobKey(j))
+	if first {
+		t.changed(Change{Kind: ChangeJob, Job: j.ID})
+	}
+	t.editedJobs = append(t.editedJobs, rowOf(j))
+	return j
 }
 
 // killProcess moves a process to KILLING and returns its writable record. It does nothing and returns
@@ -132,10 +165,11 @@ const (
 	neverStartedIfPlaced
 )
 
-// endProcess terminates a process, releases its resources and hands its record to its owner.
-func (t *tx) endProcess(e *model.Executor, how exitStatus) {
+// removeProcess releases the resources of a process on its worker, and removes it from the table. It returns the
+// writable record with its final state.
+func (t *tx) removeProcess(e *model.Executor, how exitStatus) *model.Executor {
 	e = t.editProcess(e)
-	before, key := e.State, processKey(e.Ref())
+	key := processKey(e.Ref())
 	if e.PreemptTick > 0 {
 		t.countVictim(e, -1)
 		how = preemptedExit(e, how)
@@ -154,18 +188,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 	if how.reason != "" {
 		e.Reason = model.TrimReason(how.reason)
 	}
-	if how.known == mayStillRun && t.policyOf(e).StopsIfIsolated {
-		t.markUnconfirmed(e.Job, t.tick+model.DriverUnconfirmedExitMs)
-	}
-	if a, ok := t.findApp(e.Job); ok {
-		t.recordUsage(a.Tenant(), e)
-		t.watchDowntime(runOfApp(a), t.stayedUp(e))
-		t.executorEnded(t.editApp(a.Number), e, before)
-	} else if d, ok := t.findDriver(model.DriverID(e.Job)); ok {
-		t.recordUsage(d.Tenant(), e)
-		t.watchDowntime(runOfDriver(d), t.stayedUp(e))
-		t.attemptEnded(t.editDriver(d.Number), e, before, how.known)
-	}
+	return e
 }
 
 // loseProcess marks a process LOST without counting a failure.

@@ -27,19 +27,15 @@ func (t *tx) killExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Resul
 // mayKillExecutors authorizes and validates a kill. Only the leader may kill a driver attempt, if it
 // did not start in time.
 func (t *tx) mayKillExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Result {
-	if owner := model.JobID(p.GetJob()); model.IsDriver(owner) {
-		if _, ok := t.findDriver(model.DriverID(owner)); !ok {
-			return reject(model.RejectUnknownDriver, "driver %q not found", owner)
-		}
-		if c.GetRequestId() != "" || !p.GetFailedToStart() {
-			return reject(model.RejectInvalid,
-				"cannot kill a single attempt of driver %s; kill the driver instead", owner)
-		}
+	a, ok := t.findJob(model.JobID(p.GetJob()))
+	byLeader := c.GetRequestId() == "" && p.GetFailedToStart()
+	switch {
+	case !ok:
+		return unknownJob(model.JobID(p.GetJob()))
+	case a.IsDriver() && byLeader:
 		return Result{}
-	}
-	a, ok := t.findApp(model.JobID(p.GetJob()))
-	if !ok {
-		return reject(model.RejectUnknownJob, "application %q not found", p.GetJob())
+	case a.IsDriver():
+		return reject(model.RejectInvalid, "cannot kill a single attempt of driver %s; kill the driver instead", a.ID)
 	}
 	if !t.mayManage(c, a.Principal, a.Verified) {
 		return reject(model.RejectNotOwner, "application %s belongs to %s; %s may not kill single executors, because "+
@@ -87,10 +83,10 @@ func (t *tx) reportExecutors(p *replogv1.ReportExecutors) Result {
 func (t *tx) confirmExecutors(p *replogv1.ConfirmExecutors) Result {
 	a, ok := t.findApp(model.JobID(p.GetApp()))
 	if !ok {
-		return reject(model.RejectUnknownJob, "application %q not found", p.GetApp())
+		return unknownApp(p.GetApp())
 	}
 	if a.State.Terminal() {
-		return reject(model.RejectJobEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
+		return jobEnded(a)
 	}
 	for _, id := range p.GetExecutors() {
 		if e, ok := t.findProcess(refOf(p.GetApp(), id)); ok && e.State.CanBecome(model.ExecutorRunning) {

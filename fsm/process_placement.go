@@ -31,71 +31,76 @@ func (t *tx) placeExecutors(p *replogv1.PlaceExecutors) Result {
 	return res
 }
 
-// place places one executor. together is the number of gang members still to be placed, including
+// place places one executor or driver attempt. together is the number of gang members still to be placed, including
 // this one.
 func (t *tx) place(p model.Placement, together int) PlacementResult {
 	rejectPlacement := func(r model.Rejection, format string, args ...any) PlacementResult {
 		return PlacementResult{Rejection: r, Text: model.TrimReason(fmt.Sprintf(format, args...))}
 	}
-	a, ok := t.findApp(p.Job)
+	j, ok := t.findJob(p.Job)
 	if !ok {
-		return rejectPlacement(model.RejectUnknownJob, "application %q not found", p.Job)
+		return rejectPlacement(model.RejectUnknownJob, "%s %q not found", p.Job.Noun(), p.Job)
 	}
 	w, ok := t.findWorker(p.Worker)
 	if !ok {
 		return rejectPlacement(model.RejectUnknownWorker, "worker %q is not registered", p.Worker)
 	}
-	if r, why := t.checkApp(a, p, together); r != model.RejectNone {
-		return rejectPlacement(r, "application %s: %s", a.ID, why)
+	if r, why := t.checkDemand(j, p, together); r != model.RejectNone {
+		return rejectPlacement(r, "%s %s: %s", j.ID.Noun(), j.ID, why)
 	}
-	if !model.HasLabels(w, a.Spec.Require) {
-		return rejectPlacement(model.RejectDoesNotFit, "worker %s lacks labels required by application %s", w.ID, a.ID)
+	if !model.HasLabels(w, j.Spec.Require) {
+		return rejectPlacement(model.RejectDoesNotFit,
+			"worker %s lacks labels required by %s %s", w.ID, j.ID.Noun(), j.ID)
 	}
-	hold := holdFor(a.Holds, p)
-	if r, why := checkWorker(w, t.usedFor(w, hold >= 0), a.Profiles[p.Profile], p); r != model.RejectNone {
+	hold := holdFor(j.Holds, p)
+	if r, why := checkWorker(w, t.usedFor(w, hold >= 0), j.Profiles[p.Profile], p); r != model.RejectNone {
 		return rejectPlacement(r, "worker %s: %s", w.ID, why)
 	}
-	app := t.editApp(a.Number)
+	j = t.editJob(j)
 	claimed := false
 	if hold >= 0 {
-		claimed = app.ReservedTick != 0 && app.Holds[hold].CrossQueue
-		t.dropHolds(a.ID, func(i int, _ model.Hold) bool { return i == hold })
+		claimed = j.ReservedTick != 0 && j.Holds[hold].CrossQueue && !j.IsDriver()
+		t.dropHolds(j.ID, func(i int, _ model.Hold) bool { return i == hold })
 	}
 	e := &model.Executor{
-		Job: app.ID, ID: app.NextExecutor, Profile: p.Profile,
+		Job: j.ID, ID: j.NextExecutor, Profile: p.Profile,
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources,
-		Secret: p.Secret, ReservedTick: app.ReservedTick, Claimed: claimed,
+		Secret: p.Secret, ReservedTick: j.ReservedTick, Claimed: claimed,
 	}
 	if together == 1 {
-		app.ReservedTick = 0
+		j.ReservedTick = 0
 	}
-	app.NextExecutor++
-	t.countWaitingApp(app, -1)
-	if app.State == model.JobWaiting {
-		app.State, app.StartedWall = model.JobRunning, t.wall
-		t.runStarted(runOfApp(app))
+	j.NextExecutor++
+	t.countWaitingJob(j, -1)
+	j.State = model.JobRunning
+	if j.StartedWall == 0 {
+		j.StartedWall = t.wall
+		t.runStarted(j)
 	}
-	if app.Batch != nil {
-		e.Batch = t.takeIndex(app, w.ID)
+	if j.IsDriver() {
+		t.beginAttempt(j, e, w)
+	}
+	if j.Batch != nil {
+		e.Batch = t.takeIndex(j, w.ID)
 	}
 	t.placeProcess(e, w)
-	app.Live[e.Profile]++
-	app.CoresGranted += e.Cores
-	app.MemoryGrantedMiB += e.MemoryMiB
-	t.allocate(app.Tenant(), 1, e.Amount())
-	raisePeaks(app)
-	if app.Gang() != nil && together == 1 {
-		t.startGang(app)
+	j.Live[e.Profile]++
+	j.CoresGranted += e.Cores
+	j.MemoryGrantedMiB += e.MemoryMiB
+	t.allocate(j, 1, e.Amount())
+	raisePeaks(j)
+	if j.Gang() != nil && together == 1 {
+		t.startGang(j)
 	}
 	// A gang is validated as a whole, so its exclusions must not change between its placements.
-	if app.Batch != nil && together == 1 {
-		t.steer(app)
+	if j.Batch != nil && together == 1 {
+		t.steer(j)
 	}
 	return PlacementResult{Executor: e.ID}
 }
 
-// checkApp validates a placement against the application's state and limits.
-func (t *tx) checkApp(a *model.Job, p model.Placement, together int) (model.Rejection, string) {
+// checkDemand validates a placement against the job's state and limits.
+func (t *tx) checkDemand(a *model.Job, p model.Placement, together int) (model.Rejection, string) {
 	prof, known := a.Profiles[p.Profile]
 	held := holdFor(a.Holds, p) >= 0 // the exclusions and limits were checked for the hold
 	switch {
@@ -110,12 +115,12 @@ func (t *tx) checkApp(a *model.Job, p model.Placement, together int) (model.Reje
 		return model.RejectInvalid, fmt.Sprintf("the secret has %d bytes, want 1 to %d", len(p.Secret), maxTokenBytes)
 	case a.Replacing:
 		return model.RejectBlocked, textReplacing
-	case blocked(a, t.tick):
+	case t.tick < a.BackoffUntil:
 		return model.RejectBlocked, fmt.Sprintf("backing off for %d ms", a.BackoffUntil-t.tick)
 	case !held && excluded(a, p.Worker, t.tick):
 		return model.RejectBlocked, fmt.Sprintf("excluded from worker %s after failures", p.Worker)
 	case a.Live[p.Profile] >= model.Wanted(a, p.Profile), !held && model.Unmet(a, p.Profile) <= 0:
-		return model.RejectOverTarget, fmt.Sprintf("has %d executors of profile %d; the target is %d",
+		return model.RejectOverTarget, fmt.Sprintf("has %d processes of profile %d; the target is %d",
 			a.Live[p.Profile], p.Profile, model.Wanted(a, p.Profile))
 	case a.NextExecutor >= maxExecutorID:
 		return model.RejectOverTarget, "executor IDs exhausted"
@@ -125,6 +130,9 @@ func (t *tx) checkApp(a *model.Job, p model.Placement, together int) (model.Reje
 			a.CoresGranted, p.Cores, model.CoresLimit(a, s))
 	}
 	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); !held && r != model.RejectNone {
+		return r, why
+	}
+	if r, why := t.overDriverLimits(a); !held && r != model.RejectNone {
 		return r, why
 	}
 	if need := model.GangNeeds(a); p.Profile == model.ProfileDefault && need > together {
@@ -244,7 +252,7 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		case !model.HasLabels(w, a.Spec.Require):
 			return model.RejectDoesNotFit, fmt.Sprintf("worker %s lacks required labels", w.ID)
 		}
-		if r, why := t.checkApp(plan, p, len(gang)-i); r != model.RejectNone {
+		if r, why := t.checkDemand(plan, p, len(gang)-i); r != model.RejectNone {
 			return r, why
 		}
 		sum = sum.Plus(1, a.Profiles[p.Profile].Amount(p.Cores))

@@ -15,17 +15,17 @@ func TestPlaceExecutors_IndependentResults(t *testing.T) {
 	}
 	w := newWorld(t).withWorkers(3, 4)
 	w.must(mark("w3", 1, 0, model.WorkerUnreachable))
-	small := driverSpec()
+	small := taskSpec()
 	small.CoresMax, small.Executors = 3, 2
 	app := w.must(regApp(small)).Job
-	gspec := driverSpec()
+	gspec := taskSpec()
 	gspec.Profile.Resources = map[string]int{"gpu": 1}
 	gapp := w.must(regApp(gspec)).Job
-	free := driverSpec()
+	free := taskSpec()
 	free.Profile.Cores = 0
 	fapp := w.must(regApp(free)).Job
-	over := w.must(regApp(driverSpec())).Job
-	w.must(killApp(over))
+	over := w.must(regApp(taskSpec())).Job
+	w.must(killJob(over))
 
 	other := func(p *replogv1.Placement, change func(*replogv1.Placement)) *replogv1.Placement {
 		change(p)
@@ -79,7 +79,7 @@ func TestPlaceExecutors_LimitCountsKilling(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	w.must(setting(model.SettingDefaultCores, "2"))
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	w.placed(app, "w1", 1)
 	w.must(killExecs(app, 0))
@@ -93,7 +93,7 @@ func TestPlaceExecutors_LimitCountsKilling(t *testing.T) {
 func TestReport_DeduplicatedBySequence(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	w.rejected(report("w9", 1, 1), model.RejectUnknownWorker)
 	w.rejected(report("w1", 2, 1), model.RejectIncarnation)
@@ -116,7 +116,7 @@ func TestReport_DeduplicatedBySequence(t *testing.T) {
 func TestExecutor_RunningRequiresConfirm(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	copies := w.must(regApp(serviceSpec(2))).Job
 	w.placed(app, "w1", 1)
 	w.placed(app, "w1", 1)
@@ -145,7 +145,7 @@ func TestExecutor_RunningRequiresConfirm(t *testing.T) {
 func TestKillExecutors_ChargedUntilExit(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	spec := driverSpec()
+	spec := taskSpec()
 	spec.Executors = 1
 	app := w.must(regApp(spec)).Job
 	w.placed(app, "w1", 1)
@@ -171,7 +171,7 @@ func TestKillExecutors_ChargedUntilExit(t *testing.T) {
 func TestKillExecutors_StartTimeoutIsFailure(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	w.must(lateExecs(app, 0))
 	w.report1("w1", ended(app, 0, model.ExecutorKilled, model.CauseKill, -1, 15))
@@ -187,7 +187,7 @@ func TestKillExecutors_StartTimeoutIsFailure(t *testing.T) {
 func TestExpireExecutors_ChecksChangeIndex(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	seen := w.executor(app, 0).ChangeIndex
 	w.report1("w1", stateReport(app, 0, model.ExecutorLaunching))
@@ -237,7 +237,7 @@ func TestReport_ExitCause(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(driverSpec())).Job
+			app := w.must(regApp(taskSpec())).Job
 			w.placed(app, "w1", 1)
 			if tc.killing {
 				w.must(killExecs(app, 0))
@@ -253,7 +253,7 @@ func TestReport_ExitCause(t *testing.T) {
 func TestApply_ChangesAreUnique(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.must(place(placement(app, "w1", 1, 1), placement(app, "w1", 1, 1)))
 	seen := map[Change]int{}
 	for _, c := range w.last.Changes {
@@ -277,7 +277,7 @@ func TestApply_ChangesAreUnique(t *testing.T) {
 func TestReport_ExitRecordsPID(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	end := ended(app, 0, model.ExecutorFailed, model.CauseApp, 4, 0)
 	end.Pid = 4711
@@ -310,7 +310,7 @@ func TestPlaceExecutors_GangIsAtomic(t *testing.T) {
 	w := newWorld(t)
 	w.must(regWorker("w1", 1, 4))
 	w.must(regWorker("w2", 1, 1))
-	s := driverSpec()
+	s := taskSpec()
 	s.Executors, s.MinExecutors, s.Profile.Cores = 4, 3, 1
 	app := w.must(regApp(s)).Job
 	at := func(worker string) *replogv1.Placement { return placement(app, worker, 1, 1) }
@@ -342,7 +342,7 @@ func TestPlaceExecutors_EnforcesCaps(t *testing.T) {
 	w.must(regWorker("w1", 1, 6))
 	w.must(setting("queue.a.max_cores", "2"))
 	w.must(setting(model.SettingUserCores, "3"))
-	s := driverSpec()
+	s := taskSpec()
 	s.User, s.Queue, s.Profile.Cores, s.Executors = "ann", "a", 1, model.TargetUnlimited
 	first := w.must(regApp(s)).Job
 	s.Queue = ""
@@ -366,7 +366,7 @@ func TestPlaceExecutors_EnforcesLabels(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.must(regWorker("w1", 1, 4))
-	s := driverSpec()
+	s := taskSpec()
 	s.Profile.Cores, s.Require = 1, map[string]string{"zone": "elsewhere"}
 	app := w.must(regApp(s)).Job
 	if got := w.rejections(placement(app, "w1", 1, 1)); got[0] != model.RejectDoesNotFit {

@@ -28,16 +28,16 @@ func (g gen) app() model.JobID {
 	var ids []model.JobID
 	g.v.ActiveApps(func(a *model.Job) bool { ids = append(ids, a.ID); return true })
 	if len(ids) == 0 || g.num("any application", 0, 9) == 0 {
-		ids = append(g.v.AppByPrefix(""), "app-20261201044001-9999")
+		ids = append(appIDs(g.v), "app-20261201044001-9999")
 	}
 	return rapid.SampledFrom(ids).Draw(g.rt, "app")
 }
 
 // driver draws a cluster-mode driver that is active, mostly, and its latest attempt.
-func (g gen) driver() (model.DriverID, int) {
-	var all []*model.Driver
-	g.v.ActiveDrivers(func(d *model.Driver) bool { all = append(all, d); return true })
-	d := rapid.SampledFrom(append(all, &model.Driver{ID: sampleDriver, Attempt: 1})).Draw(g.rt, "driver")
+func (g gen) driver() (model.JobID, int) {
+	var all []*model.Job
+	g.v.ActiveDrivers(func(d *model.Job) bool { all = append(all, d); return true })
+	d := rapid.SampledFrom(append(all, &model.Job{ID: sampleDriver, Attempt: 1})).Draw(g.rt, "driver")
 	return d.ID, d.Attempt
 }
 
@@ -58,7 +58,7 @@ func (g gen) driverCommand() *replogv1.Command {
 	case 0, 1, 2, 3:
 		s := driverOf(rapid.Bool().Draw(g.rt, "supervise"))
 		s.Disconnect, s.MaxRuntimeMs = g.disconnect(), int64(g.num("runtime", 0, 1)*20_000)
-		s.Spark, s.KillGraceMs = g.num("Spark driver", 0, 2) > 0, int64(g.num("grace", 0, 1)*30_000)
+		s.SparkSubmit, s.KillGraceMs = g.num("Spark driver", 0, 2) > 0, int64(g.num("grace", 0, 1)*30_000)
 		s.Notify = g.notify()
 		g.mayReplace(&s.Name, &s.ProcessSpec)
 		if kind := g.num("Connect server", 0, 11); kind > 7 {
@@ -68,7 +68,7 @@ func (g gen) driverCommand() *replogv1.Command {
 	case 12, 13:
 		return killDriver(id)
 	case 14:
-		return expireDrivers(append(g.v.TimedOutDrivers(maxTick), id)...)
+		return expireJobs(append(g.v.Due(maxTick), id)...)
 	case 15:
 		return killDrivers()
 	case 16, 17, 18, 19, 20, 21:
@@ -96,7 +96,7 @@ func (g gen) contextCommand() *replogv1.Command {
 	}
 	app := rapid.SampledFrom(apps).Draw(g.rt, "context")
 	if action == 2 {
-		return killApp(app)
+		return killJob(app)
 	}
 	return finish(app, model.JobFinished, model.ExitUnknown)
 }
@@ -164,7 +164,7 @@ func (g gen) reportOf(app model.JobID, id int) *replogv1.ExecutorReport {
 
 func (g gen) spec() model.JobSpec {
 	if rapid.Bool().Draw(g.rt, "driver") {
-		s := driverSpec()
+		s := taskSpec()
 		s.CoresMax, s.Executors = g.num("max", 0, 6), g.num("target", -1, 4)
 		s.Profile.Cores = g.num("cores", 0, 2)
 		s.MaxRuntimeMs = int64(g.num("runtime", 0, 1) * 20_000)
@@ -199,7 +199,7 @@ func (g gen) placements() []*replogv1.Placement {
 		id, inc := g.worker()
 		app := g.app()
 		p := placement(app, id, inc, g.num("cores", 0, 2))
-		a, known := g.v.App(app)
+		a, known := g.v.Job(app)
 		if known && a.Spec.Profile.Cores > 0 && g.num("right size", 0, 9) > 0 {
 			p.Cores = int32(a.Spec.Profile.Cores)
 		}
@@ -296,7 +296,7 @@ func (g gen) command() *replogv1.Command {
 		if g.num("named job", 0, 2) == 0 {
 			return g.namedJobCommand()
 		}
-		return settle(string(g.app()), string(g.app()))
+		return expireJobs(g.app(), g.app())
 	case 11, 12, 13, 14:
 		return g.driverCommand()
 	default:
@@ -304,12 +304,12 @@ func (g gen) command() *replogv1.Command {
 	}
 }
 
-// namedJobCommand creates a webhook, or settles a job with the numbers of events that may be pending.
+// namedJobCommand creates a webhook, or checks a named job with the numbers of events that may be pending.
 func (g gen) namedJobCommand() *replogv1.Command {
 	if g.notify() == "" {
 		return setWebhook("oncall")
 	}
-	return settleJob(g.pick("name", "driver", "copies", "job"), uint64(g.num("delivered", 0, 5)))
+	return checkNamedJob(g.pick("name", "driver", "copies", "job"), uint64(g.num("delivered", 0, 5)))
 }
 
 // notify returns the webhook, once it exists.
@@ -348,12 +348,12 @@ func (g gen) rare() *replogv1.Command {
 			Outcome: g.pick("outcome", model.AuditOK, model.AuditRefused), Count: int64(g.num("count", -1, 3)),
 		})
 	case 11:
-		return ownOnly(killApp(g.app()), g.pick("principal", "ann", "bob"))
+		return ownOnly(killJob(g.app()), g.pick("principal", "ann", "bob"))
 	case 0:
 		if g.num("rerun", 0, 1) == 1 {
 			return rerunIn(g.v, g.app())
 		}
-		return killApp(g.app())
+		return killJob(g.app())
 	case 1:
 		return finish(g.app(), rapid.SampledFrom(model.JobStates()).Draw(g.rt, "end"), g.num("code", 0, 2))
 	case 2:

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
@@ -100,11 +99,7 @@ func (r *rig) step() {
 		if !r.v().HasDeadlines() { // the leader would have skipped the check
 			r.t.Fatalf("%v are due but HasDeadlines() = false", due)
 		}
-		names := make([]string, 0, len(due))
-		for _, id := range due {
-			names = append(names, string(id))
-		}
-		r.must(settle(names...))
+		r.must(expireJobs(due...))
 	}
 	r.plan()
 }
@@ -113,23 +108,7 @@ func (r *rig) step() {
 func (r *rig) plan() {
 	r.t.Helper()
 	plan := r.index.Pass(r.v().At(r.tick), scheduler.Changes{All: true}, scheduler.Options{})
-	var cmds []*replogv1.Command
-	if len(plan.Drivers) > 0 {
-		ps := make([]*replogv1.DriverPlacement, 0, len(plan.Drivers))
-		for _, p := range plan.Drivers {
-			p.Secret = secret
-			ps = append(ps, codec.DriverPlacementToProto(p))
-		}
-		cmds = append(cmds, placeDrivers(ps...))
-	}
-	if len(plan.Executors) > 0 {
-		ps := make([]*replogv1.Placement, 0, len(plan.Executors))
-		for _, p := range plan.Executors {
-			p.Secret = secret
-			ps = append(ps, codec.PlacementToProto(p))
-		}
-		cmds = append(cmds, place(ps...))
-	}
+	cmds := placePlan(plan)
 	if len(cmds) == 0 {
 		return
 	}

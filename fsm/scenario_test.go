@@ -7,6 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const rigMinute = 60_000
@@ -143,7 +144,7 @@ func TestFailurePolicy_NoReplacementAtShutdown(t *testing.T) {
 	t.Parallel()
 	for run := range 100 {
 		r := newRig(t, 2, 8, forever)
-		app := r.must(regApp(driverSpec())).Job
+		app := r.must(regApp(taskSpec())).Job
 		r.must(targets(app, model.ProfileDefault, 8))
 		r.plan()
 		r.run(2000, nil)
@@ -199,9 +200,9 @@ func TestFailover_UsageReturnsToZero(t *testing.T) {
 	t.Parallel()
 	for _, order := range []string{"driver first", "application first", "together"} {
 		r := newRig(t, 2, 4, forever)
-		driver := r.must(submitDriver(driverOf(false))).Driver
+		driver := r.must(submitDriver(driverOf(false))).Job
 		app := r.must(regApp(serviceSpec(2))).Job
-		r.until("all run", 5000, func() bool { return r.runs(app, 2) && r.driver(driver).State == model.DriverRunning })
+		r.until("all run", 5000, func() bool { return r.runs(app, 2) && driverstate.Of(r.driver(driver)) == driverstate.Running })
 		r.failover()
 		r.balanced()
 		if order != "application first" {
@@ -210,7 +211,7 @@ func TestFailover_UsageReturnsToZero(t *testing.T) {
 		if order == "driver first" {
 			r.run(2000, r.balanced)
 		}
-		r.must(killApp(app))
+		r.must(killJob(app))
 		if order == "application first" {
 			r.run(2000, r.balanced)
 			r.must(killDriver(driver))
@@ -228,8 +229,8 @@ func TestFailover_UsageReturnsToZero(t *testing.T) {
 func TestFailover_KeepsDriverUsage(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, 4, forever)
-	driver := r.must(submitDriver(driverOf(false))).Driver
-	r.until("the driver runs", 5000, func() bool { return r.driver(driver).State == model.DriverRunning })
+	driver := r.must(submitDriver(driverOf(false))).Job
+	r.until("the driver runs", 5000, func() bool { return driverstate.Of(r.driver(driver)) == driverstate.Running })
 	r.failover()
 	app := r.must(regApp(serviceSpec(4))).Job
 	r.run(10_000, r.balanced)
@@ -248,13 +249,13 @@ func TestDriverShare_PreventsDeadlock(t *testing.T) {
 func TestDriverHeadroom_ThreeJobsOnTwoCoresFinish(t *testing.T) {
 	t.Parallel()
 	spec := driverOf(false)
-	spec.Spark, spec.ExecutorProfile = true, driverSpec().Profile
+	spec.SparkSubmit, spec.ExecutorProfile = true, taskSpec().Profile
 	runPrograms(t, spec, 3, 2, 1)
 }
 
 // runPrograms runs drivers that each need one executor on a worker with the given cores. It checks
 // that they all finish, and never hold more than most cores.
-func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most int, setup ...*replogv1.Command) {
+func runPrograms(t *testing.T, program model.JobSpec, programs, cores, most int, setup ...*replogv1.Command) {
 	t.Helper()
 	const works = 5000
 	ends := make(map[model.JobID]bool) // drivers whose work is done
@@ -267,9 +268,9 @@ func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most i
 	for _, c := range setup {
 		r.must(c)
 	}
-	drivers := make(map[model.DriverID]model.JobID)
+	drivers := make(map[model.JobID]model.JobID)
 	for range programs {
-		drivers[r.must(submitDriver(program)).Driver] = ""
+		drivers[r.must(submitDriver(program)).Job] = ""
 	}
 	idle := int64(0)
 	each := func() {
@@ -296,14 +297,14 @@ func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most i
 			rec := r.driver(d)
 			p := r.procs[d.Ref(rec.Attempt)]
 			switch {
-			case p == nil || ends[d.Owner()]:
+			case p == nil || ends[d]:
 			case app == "":
-				spec := driverSpec()
+				spec := taskSpec()
 				spec.Executors = 1
 				drivers[d] = r.must(regApp(spec)).Job
 			case r.app(app).FinishedCount[model.CauseClean]+len(r.app(app).Finished) > 0:
 				r.must(finish(app, model.JobFinished, 0))
-				p.behavior.after, ends[d.Owner()] = 1, true // the program exits
+				p.behavior.after, ends[d] = 1, true // the program exits
 			}
 		}
 	}
@@ -318,7 +319,7 @@ func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most i
 		each()
 	}
 	for d, app := range drivers {
-		if s := r.driver(d).State; s != model.DriverFinished || r.app(app).State != model.JobFinished {
+		if s := driverstate.Of(r.driver(d)); s != driverstate.Finished || r.app(app).State != model.JobFinished {
 			t.Errorf("%s is %s and %s is %s, want both FINISHED", d, s, app, r.app(app).State)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // example is an example of docs/scheduling.md. Each worker has 16 GiB and two GPUs.
@@ -40,7 +39,7 @@ func (r *exampleRun) add(name string, submit *replogv1.Command) {
 	r.names = append(r.names, name)
 	r.ids[name] = res.Job
 	if res.Job == "" {
-		r.ids[name] = res.Driver.Owner()
+		r.ids[name] = res.Job
 	}
 }
 
@@ -48,14 +47,14 @@ func submits(name string, spec model.JobSpec) event {
 	return func(r *exampleRun) { r.add(name, regApp(spec)) }
 }
 
-func submitsDriver(name string, spec model.DriverSpec) event {
+func submitsDriver(name string, spec model.JobSpec) event {
 	return func(r *exampleRun) { r.add(name, submitDriver(spec)) }
 }
 
 // registers submits an application of a running driver.
 func registers(name, driver string, spec model.JobSpec) event {
 	return func(r *exampleRun) {
-		spec.Driver, spec.Attempt = model.DriverID(r.ids[driver]), 1
+		spec.Driver, spec.Attempt = r.ids[driver], 1
 		r.add(name, regApp(spec))
 	}
 }
@@ -69,17 +68,17 @@ func withCores(spec model.JobSpec, cores int) model.JobSpec {
 	return spec
 }
 
-func jobWith(cores int) model.JobSpec { return withCores(jobSpecOf(1, 1), cores) }
+func batchWith(cores int) model.JobSpec { return withCores(batchSpec(1, 1), cores) }
 
-func driverWith(cores int) model.DriverSpec {
+func driverWith(cores int) model.JobSpec {
 	d := driverOf(false)
-	d.Cores = cores
+	d.Profile.Cores = cores
 	return d
 }
 
-func sparkDriverWith(cores, executorCores int) model.DriverSpec {
+func sparkDriverWith(cores, executorCores int) model.JobSpec {
 	d := driverWith(cores)
-	d.Spark = true
+	d.SparkSubmit = true
 	d.ExecutorProfile = model.Profile{Cores: executorCores, MemoryMiB: 512}
 	return d
 }
@@ -96,11 +95,11 @@ func (r *exampleRun) state() string {
 	var parts []string
 	for _, name := range r.names {
 		id := r.ids[name]
-		switch {
+		switch j, _ := r.v().Job(id); {
 		case r.finished(id):
 		case running[id] > 0:
 			parts = append(parts, fmt.Sprint(name, ":", running[id]))
-		case fairshare.OwnerOf(r.v().At(r.tick), id).ReservedTick > 0:
+		case j.ReservedTick > 0:
 			parts = append(parts, name+":reserved")
 		default:
 			parts = append(parts, name+":waits")
@@ -146,7 +145,7 @@ func TestScheduling_DocumentedExamples(t *testing.T) {
 
 func shareExamples() map[string]example {
 	eight := serviceSpec(8)
-	bothGPUs := sized(jobSpecOf(1, 1), 512, 2)
+	bothGPUs := sized(batchSpec(1, 1), 512, 2)
 	largeExecutors := func(count int, outcome string) example {
 		return example{1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", sized(eight, 512, 0))),
@@ -187,7 +186,7 @@ func shareExamples() map[string]example {
 		"Resources that nobody else wants/contested memory": largeExecutors(5, "ann:5 bob:3"),
 		"Resources that nobody else wants/partly free memory": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", sized(eight, 1<<10, 0))),
-			atMinute(1, "ann:8 bob:reserved", submits("bob", sized(jobSpecOf(1, 1), 12<<10, 0))),
+			atMinute(1, "ann:8 bob:reserved", submits("bob", sized(batchSpec(1, 1), 12<<10, 0))),
 		}},
 	}
 }
@@ -205,7 +204,7 @@ func preemptionExamples() map[string]example {
 		}},
 		"Who may preempt whom/a large process": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", eight)),
-			atMinute(1, "ann:8 bob:reserved", submits("bob", jobWith(5))),
+			atMinute(1, "ann:8 bob:reserved", submits("bob", batchWith(5))),
 		}},
 		"Who may preempt whom/a higher priority": {1, 8, priorities, []moment{
 			atMinute(0, "ann:8", submits("ann", eight)),
@@ -229,15 +228,15 @@ func preemptionExamples() map[string]example {
 		"Which processes are chosen/a gang is spared": {1, 8, "", []moment{
 			atMinute(0, "ann1:4", submits("ann1", serviceSpec(4))),
 			atMinute(1, "ann1:4 ann2:4", submits("ann2", gangOf(serviceSpec(4)))),
-			atMinute(2, "ann1:3 ann2:4 bob:1", submits("bob", jobWith(1))),
+			atMinute(2, "ann1:3 ann2:4 bob:1", submits("bob", batchWith(1))),
 		}},
 		"Which processes are chosen/queue at its limit": {4, 4, "queue.default.max_cores=4", []moment{
 			atMinute(0, "ann:4", submits("ann", eight)),
-			atMinute(1, "ann:2 bob:2", submits("bob", jobWith(2))),
+			atMinute(1, "ann:2 bob:2", submits("bob", batchWith(2))),
 		}},
 		"What a victim loses/unset cores": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", withCores(serviceSpec(1), 0))),
-			atMinute(1, "ann:6 bob:2", submits("bob", jobWith(2))),
+			atMinute(1, "ann:6 bob:2", submits("bob", batchWith(2))),
 		}},
 	}
 }
@@ -246,29 +245,29 @@ func reservationExamples() map[string]example {
 	olderWork := func(cores int, outcome string) example {
 		return example{1, 16, "", []moment{
 			atMinute(0, "ann1:4 cy1:6 cy2:6",
-				submits("ann1", gangOf(jobSpecOf(4, 4))), submits("cy1", jobWith(6)), submits("cy2", jobWith(6))),
-			atMinute(1, "ann1:4 cy1:6 cy2:6 ann2:reserved", submits("ann2", jobWith(cores))),
+				submits("ann1", gangOf(batchSpec(4, 4))), submits("cy1", batchWith(6)), submits("cy2", batchWith(6))),
+			atMinute(1, "ann1:4 cy1:6 cy2:6 ann2:reserved", submits("ann2", batchWith(cores))),
 			atMinute(2, "ann1:4 cy2:6 ann2:reserved bob:6", succeeds("cy1"), submits("bob", serviceSpec(6))),
 			atMinute(3, outcome, succeeds("cy2")),
 		}}
 	}
 	return map[string]example{
 		"Reservations": {1, 8, "", []moment{
-			atMinute(0, "ann:4", submits("ann", jobWith(4))),
-			atMinute(1, "ann:4 bob:reserved", submits("bob", jobWith(8))),
-			atMinute(2, "ann:4 bob:reserved cy:4", submits("cy", jobWith(4))),
+			atMinute(0, "ann:4", submits("ann", batchWith(4))),
+			atMinute(1, "ann:4 bob:reserved", submits("bob", batchWith(8))),
+			atMinute(2, "ann:4 bob:reserved cy:4", submits("cy", batchWith(4))),
 			atMinute(10, "bob:8 cy:reserved", succeeds("ann")),
 			atMinute(20, "cy:4", succeeds("bob")),
 		}},
 		"Reservations/own borrowers": {1, 8, "", []moment{
-			atMinute(0, "ann:4 bob1:reserved", submits("ann", jobWith(4)), submits("bob1", jobWith(8))),
-			atMinute(2, "ann:4 bob1:reserved bob2:4", submits("bob2", jobWith(4))),
+			atMinute(0, "ann:4 bob1:reserved", submits("ann", batchWith(4)), submits("bob1", batchWith(8))),
+			atMinute(2, "ann:4 bob1:reserved bob2:4", submits("bob2", batchWith(4))),
 			atMinute(10, "bob1:8 bob2:reserved", succeeds("ann")),
 		}},
 		"A waiter who already runs work/8 cores": olderWork(8, "ann1:4 ann2:8 bob:4"),
 		"A waiter who already runs work/9 cores": olderWork(9, "ann1:4 ann2:reserved bob:6"),
 		"Borrowers that cannot be preempted": {1, 8, "", []moment{
-			atMinute(0, "ann:4 bob:reserved", submits("ann", jobWith(4)), submits("bob", jobWith(8))),
+			atMinute(0, "ann:4 bob:reserved", submits("ann", batchWith(4)), submits("bob", batchWith(8))),
 			atMinute(10, "ann:4 bob:reserved cy:1", submitsDriver("cy", driverWith(1))),
 			atMinute(15, "bob:reserved cy:1", succeeds("ann")),
 			atMinute(16, "bob:reserved cy:1 dee:reserved", submitsDriver("dee", driverWith(1))),
@@ -283,8 +282,8 @@ func reservationExamples() map[string]example {
 }
 
 func turnExamples() map[string]example {
-	all := jobWith(8)
-	bothGPUs := sized(jobSpecOf(1, 1), 512, 2)
+	all := batchWith(8)
+	bothGPUs := sized(batchSpec(1, 1), 512, 2)
 	return map[string]example{
 		"Users take turns": {1, 8, "", []moment{
 			atMinute(0, "dee:8", submits("dee", all)),
@@ -299,11 +298,11 @@ func turnExamples() map[string]example {
 			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
 		}},
 		"When the next turn begins/behind a limit": {1, 8, "user_cores=6", []moment{
-			atMinute(0, "ann1:4 ann2:reserved", submits("ann1", jobWith(4)), submits("ann2", jobWith(4))),
-			atMinute(1, "ann1:4 ann2:reserved cy:reserved", submits("cy", jobWith(6))),
+			atMinute(0, "ann1:4 ann2:reserved", submits("ann1", batchWith(4)), submits("ann2", batchWith(4))),
+			atMinute(1, "ann1:4 ann2:reserved cy:reserved", submits("cy", batchWith(6))),
 		}},
 		"When the next turn begins/behind a job": {1, 8, "", []moment{
-			atMinute(0, "ann:1 bob:reserved", submits("ann", jobWith(1)), submits("bob", all)),
+			atMinute(0, "ann:1 bob:reserved", submits("ann", batchWith(1)), submits("bob", all)),
 			atMinute(1, "ann:1 bob:reserved cy:waits", submits("cy", all)),
 			atMinute(29, "ann:1 bob:reserved cy:waits"),
 			atMinute(30, "ann:1 bob:reserved cy:reserved"),
@@ -318,13 +317,13 @@ func turnExamples() map[string]example {
 func reservationLimitExamples() map[string]example {
 	blocked := func(rest ...moment) example {
 		return example{1, 8, "", append([]moment{
-			atMinute(0, "ann1:1 ann2:reserved", submits("ann1", jobWith(1)), submits("ann2", jobWith(8))),
-			atMinute(5, "ann1:1 ann2:reserved bob:4", submits("bob", jobWith(4))),
+			atMinute(0, "ann1:1 ann2:reserved", submits("ann1", batchWith(1)), submits("ann2", batchWith(8))),
+			atMinute(5, "ann1:1 ann2:reserved bob:4", submits("bob", batchWith(4))),
 		}, rest...)}
 	}
 	service := func(cores int, outcome string) example {
 		return example{1, 8, "", []moment{
-			atMinute(0, outcome, submits("ann", jobWith(6)), submits("bob", withCores(serviceSpec(1), cores))),
+			atMinute(0, outcome, submits("ann", batchWith(6)), submits("bob", withCores(serviceSpec(1), cores))),
 		}}
 	}
 	return map[string]example{
@@ -343,27 +342,27 @@ func driverReservationExamples() map[string]example {
 	protected.Queue = "safe"
 	return map[string]example{
 		"Reservations of users with drivers/application of a driver": {1, 8, "", []moment{
-			atMinute(0, "ann1:1 bob:4", submitsDriver("ann1", driverWith(1)), submits("bob", jobWith(4))),
-			atMinute(1, "ann1:1 bob:4 ann2:reserved", submits("ann2", jobWith(8))),
-			atMinute(2, "ann1:1 bob:4 ann2:reserved ann3:reserved", registers("ann3", "ann1", jobWith(6))),
-			atMinute(3, "ann1:1 bob:4 ann2:reserved ann3:reserved cy:3", submits("cy", jobWith(3))),
+			atMinute(0, "ann1:1 bob:4", submitsDriver("ann1", driverWith(1)), submits("bob", batchWith(4))),
+			atMinute(1, "ann1:1 bob:4 ann2:reserved", submits("ann2", batchWith(8))),
+			atMinute(2, "ann1:1 bob:4 ann2:reserved ann3:reserved", registers("ann3", "ann1", batchWith(6))),
+			atMinute(3, "ann1:1 bob:4 ann2:reserved ann3:reserved cy:3", submits("cy", batchWith(3))),
 			atMinute(4, "ann1:1 ann2:reserved ann3:6 cy:reserved", succeeds("bob")),
 		}},
 		"Reservations of users with drivers/second driver": {1, 4, "", []moment{
-			atMinute(0, "ann1:1 bob:2", submitsDriver("ann1", driverWith(1)), submits("bob", jobWith(2))),
+			atMinute(0, "ann1:1 bob:2", submitsDriver("ann1", driverWith(1)), submits("bob", batchWith(2))),
 			atMinute(1, "ann1:1 bob:2 ann2:reserved", submitsDriver("ann2", driverWith(3))),
-			atMinute(2, "ann1:1 bob:2 ann2:reserved ann3:1", registers("ann3", "ann1", jobWith(1))),
+			atMinute(2, "ann1:1 bob:2 ann2:reserved ann3:1", registers("ann3", "ann1", batchWith(1))),
 			atMinute(3, "ann1:1 ann2:reserved ann3:1", succeeds("bob")),
 		}},
 		"Borrowers that cannot be preempted/executors of a driver": {1, 8, "queue.safe.preemptible=false", []moment{
-			atMinute(0, "ann:4 bob:reserved", submits("ann", jobWith(4)), submits("bob", jobWith(8))),
+			atMinute(0, "ann:4 bob:reserved", submits("ann", batchWith(4)), submits("bob", batchWith(8))),
 			atMinute(10, "ann:4 bob:reserved cy1:1", submitsDriver("cy1", protected)),
 			atMinute(11, "bob:reserved cy1:1", succeeds("ann")),
-			atMinute(12, "bob:reserved cy1:1 cy2:2", registers("cy2", "cy1", jobWith(2))),
+			atMinute(12, "bob:reserved cy1:1 cy2:2", registers("cy2", "cy1", batchWith(2))),
 		}},
 		"Borrowers that cannot be preempted/waiter with older work": {1, 8, "", []moment{
-			atMinute(0, "bob1:1 ann:4", submits("bob1", jobWith(1)), submits("ann", jobWith(4))),
-			atMinute(1, "bob1:1 ann:4 bob2:reserved", submits("bob2", jobWith(7))),
+			atMinute(0, "bob1:1 ann:4", submits("bob1", batchWith(1)), submits("ann", batchWith(4))),
+			atMinute(1, "bob1:1 ann:4 bob2:reserved", submits("bob2", batchWith(7))),
 			atMinute(10, "bob1:1 ann:4 bob2:reserved cy:1", submitsDriver("cy", driverWith(1))),
 			atMinute(11, "bob1:1 bob2:reserved cy:1", succeeds("ann")),
 			atMinute(12, "bob1:1 bob2:reserved cy:1 dee:1", submitsDriver("dee", driverWith(1))),

@@ -19,7 +19,7 @@ import (
 const (
 	snapshotMagic  = "HEARTHSN"
 	snapshotFormat = 1
-	// maxFrameBytes bounds one frame. The largest record is an application, which is built from
+	// maxFrameBytes bounds one frame. The largest record is a job, which is built from
 	// entries of at most MaxEntryBytes.
 	maxFrameBytes = 16 << 20
 )
@@ -91,8 +91,8 @@ func workerToProto(w *model.Worker) *replogv1.Worker {
 	return p
 }
 
-// appToProto omits terminated executors, which are written as separate records.
-func appToProto(a *model.Job) *replogv1.Job {
+// jobToProto omits terminated executors, which are written as separate records.
+func jobToProto(a *model.Job) *replogv1.Job {
 	p := codec.JobStatusToProto(a)
 	p.Spec = codec.SpecToProto(a.Spec)
 	return p
@@ -153,14 +153,14 @@ func (f *frameWriter) records(s *state) {
 	s.workers.walk(nil, func(w *model.Worker) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Worker{Worker: workerToProto(w)}})
 	})
-	s.apps.walk(nil, func(a *model.Job) bool {
-		f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Job{Job: appToProto(a)}})
+	s.jobs.walk(classApps.prefix(), func(a *model.Job) bool {
+		f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Job{Job: jobToProto(a)}})
 		for _, e := range a.Finished {
 			f.executor(e)
 		}
 		return f.err == nil
 	})
-	s.drivers.walk(nil, func(d *model.Driver) bool {
+	s.jobs.walk(classDrivers.prefix(), func(d *model.Job) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Driver{Driver: codec.DriverToProto(d)}})
 	})
 	s.executors.walk(nil, f.executor)

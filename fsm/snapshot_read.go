@@ -75,7 +75,6 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	}
 	b.t.recountAllocated()
 	b.t.recountHolds()
-	b.t.trackDrivers()
 	s := b.t.commit()
 	if h := s.hash.bytes(); !bytes.Equal(h[:], trailer.GetStateHash()) {
 		return nil, snapshotErrorf("state hash mismatch: stored %x, computed %x", trailer.GetStateHash(), h)
@@ -224,7 +223,7 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 			t.gone.put(goneKey(w), string(w.ID))
 		}
 	case *replogv1.SnapshotRecord_Job:
-		return b.addApp(codec.JobFromProto(k.Job))
+		return b.addJob(codec.JobFromProto(k.Job))
 	case *replogv1.SnapshotRecord_Executor:
 		return b.addExecutor(codec.ExecutorFromProto(k.Executor))
 	case *replogv1.SnapshotRecord_Request:
@@ -232,7 +231,7 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 	case *replogv1.SnapshotRecord_Audit:
 		t.insertAudit(codec.AuditFromProto(k.Audit))
 	case *replogv1.SnapshotRecord_Driver:
-		return b.addDriver(codec.DriverFromProto(k.Driver))
+		return b.addJob(codec.DriverFromProto(k.Driver))
 	case *replogv1.SnapshotRecord_Token:
 		return b.addToken(k.Token)
 	case *replogv1.SnapshotRecord_Secret:
@@ -253,61 +252,37 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 	return nil
 }
 
-func (b *builder) addApp(a *model.Job) error {
-	if _, ok := b.t.apps.get(numKey(a.Number)); ok {
-		return fmt.Errorf("application %q %w", a.ID, errTwice)
+func (b *builder) addJob(j *model.Job) error {
+	if _, ok := b.t.jobs.get(jobKey(j)); ok {
+		return fmt.Errorf("job %q %w", j.ID, errTwice)
 	}
-	b.t.addApp(a)
-	if a.Gang() != nil && a.CoresGranted > 0 {
-		b.t.gangPorts.put(gangPortKey(a), struct{}{})
+	b.t.addJob(j)
+	if j.Gang() != nil && j.CoresGranted > 0 {
+		b.t.gangPorts.put(gangPortKey(j), struct{}{})
 	}
-	if a.RequestID != "" {
-		b.t.byReq.put([]byte(appRequest(a)), a.Number) // removed if addRequest finds a cached result
-	}
-	if a.State.Terminal() {
-		b.t.ended.put(endedKey(a), a.Number)
-		if !a.Unfinished() {
-			b.t.idle.put(endedKey(a), a.Number)
-		}
+	if j.RequestID != "" {
+		b.t.byReq.put([]byte(jobRequest(j)), rowOf(j)) // removed if addRequest finds a cached result
 	}
 	return nil
 }
 
-func (b *builder) addDriver(d *model.Driver) error {
-	if _, ok := b.t.drivers.get(numKey(d.Number)); ok {
-		return fmt.Errorf("driver %q %w", d.ID, errTwice)
-	}
-	b.t.drivers.insert(numKey(d.Number), d)
-	b.t.edited.drivers = append(b.t.edited.drivers, d.Number)
-	if d.RequestID != "" {
-		b.t.driverReq.put([]byte(driverRequest(d)), d.Number)
-	}
-	if d.State.Queued() {
-		b.t.enqueue(d)
-	}
-	if d.State.Terminal() {
-		b.t.endedDrivers.put(endedDriverKey(d), d.Number)
-	}
-	return nil
-}
-
-// addExecutor adds an executor or an unfinished attempt. Its owner must precede it in the snapshot.
+// addExecutor adds a process. Its job must precede it in the snapshot.
 func (b *builder) addExecutor(e *model.Executor) error {
-	a, ofApp := b.t.findApp(e.Job)
-	_, ofDriver := b.t.findDriver(model.DriverID(e.Job))
+	j, ok := b.t.findJob(e.Job)
 	switch {
-	case !ofApp && !ofDriver, e.ID < 0:
-		return fmt.Errorf("executor %s: not preceded by its application or driver", e.Ref())
-	case ofDriver && e.ID < 1, ofDriver && e.State.Terminal():
-		return fmt.Errorf("attempt %s: terminal, or not numbered from 1", e.Ref())
+	case !ok, e.ID < 0:
+		return fmt.Errorf("executor %s: not preceded by its job", e.Ref())
 	case e.State.Terminal():
-		own, _ := b.t.apps.edit(numKey(a.Number))
+		own, _ := b.t.jobs.edit(jobKey(j))
 		own.Finished = append(own.Finished, e)
 		b.t.hash.add(b.t.hasher.finished(e))
 		return nil
 	}
 	if _, twice := b.t.findProcess(e.Ref()); twice {
 		return fmt.Errorf("executor %s %w", e.Ref(), errTwice)
+	}
+	if j.IsDriver() && !e.State.Live() { // its record has no counts
+		j.Live, j.Stopping = map[int]int{}, 1
 	}
 	b.t.insertProcess(e)
 	return nil
@@ -338,6 +313,5 @@ func (b *builder) addRequest(p *replogv1.CachedResult) error {
 	}
 	b.t.addResult(&cachedResult{id: p.GetRequestId(), index: p.GetIndex(), result: p.GetResult()})
 	b.t.byReq.remove([]byte(p.GetRequestId()))
-	b.t.driverReq.remove([]byte(p.GetRequestId()))
 	return nil
 }

@@ -15,7 +15,7 @@ func nightOf(day int) string { return fmt.Sprintf("2026-12-%02dT02:00:00+09:00",
 func scheduledETL(due string) *replogv1.Submission {
 	spec := driverOf(false)
 	spec.Name, spec.Notify, spec.ScheduledTime = "etl", "oncall", due
-	return codec.SubmissionToProto(model.Submission{Driver: &spec})
+	return codec.SubmissionToProto(spec)
 }
 
 // schedule gives "etl" a schedule whose first due time is that of night 1.
@@ -24,23 +24,23 @@ func (r *eventRig) schedule() {
 	r.must(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})
 }
 
-func (r *eventRig) runSchedule(day int, p *replogv1.RunSchedule) model.DriverID {
+func (r *eventRig) runSchedule(day int, p *replogv1.RunSchedule) model.JobID {
 	p.Key, p.Submission, p.SubmitIndex = codec.JobKeyToProto(annsJob("etl")), scheduledETL(nightOf(day)), r.job().Schedule.SubmitIndex
-	return r.must(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_RunSchedule{RunSchedule: p}}).Driver
+	return r.must(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_RunSchedule{RunSchedule: p}}).Job
 }
 
 // night lets a day pass, and starts or skips the run of the next due time.
-func (r *eventRig) night(day int) model.DriverID {
+func (r *eventRig) night(day int) model.JobID {
 	r.pass(24 * rigHour)
 	advance := &replogv1.Advance{FromWall: dueAt(24 * day), NextDueWall: dueAt(24 * (day + 1))}
 	return r.runSchedule(day, &replogv1.RunSchedule{DueWall: dueAt(24 * day), Advance: advance})
 }
 
-func (r *eventRig) rerun(id model.DriverID) model.DriverID {
-	return r.must(rerunIn(r.v(), id.Owner())).Driver
+func (r *eventRig) rerun(id model.JobID) model.JobID {
+	return r.must(rerunIn(r.v(), id)).Job
 }
 
-func (r *eventRig) end(id model.DriverID, code int) model.DriverID {
+func (r *eventRig) end(id model.JobID, code int) model.JobID {
 	r.launch(id, "w1")
 	r.exit(id, code)
 	return id
@@ -55,10 +55,10 @@ func (r *eventRig) troubleIs(want model.EventKind) {
 
 func TestRecovery_NeedsTheLatestDueTime(t *testing.T) {
 	t.Parallel()
-	for name, repair := range map[string]func(r *eventRig, third model.DriverID) (model.DriverID, int){
-		"rerun":      func(r *eventRig, third model.DriverID) (model.DriverID, int) { return r.rerun(third), 3 },
-		"next night": func(r *eventRig, _ model.DriverID) (model.DriverID, int) { return r.night(4), 4 },
-		"run now": func(r *eventRig, _ model.DriverID) (model.DriverID, int) {
+	for name, repair := range map[string]func(r *eventRig, third model.JobID) (model.JobID, int){
+		"rerun":      func(r *eventRig, third model.JobID) (model.JobID, int) { return r.rerun(third), 3 },
+		"next night": func(r *eventRig, _ model.JobID) (model.JobID, int) { return r.night(4), 4 },
+		"run now": func(r *eventRig, _ model.JobID) (model.JobID, int) {
 			return r.runSchedule(4, &replogv1.RunSchedule{}), 4
 		},
 	} {
@@ -78,12 +78,12 @@ func TestRecovery_NeedsTheLatestDueTime(t *testing.T) {
 			r.runOnce(0)
 			r.hears("")
 			r.troubleIs(model.EventFailed)
-			if j := r.job(); j.LastSuccessWall != 0 || j.LatestRuns(2)[0].ID != third.Owner() {
+			if j := r.job(); j.LastSuccessWall != 0 || j.LatestRuns(2)[0].ID != third {
 				t.Errorf("got a success at %d and the runs %+v, want none and the third night", j.LastSuccessWall, j.LatestRuns(2))
 			}
 			id, day := repair(r, third)
 			r.end(id, 0)
-			if e := r.hears("recovered")[0]; e.Run != id.Owner() || e.ScheduledTime != nightOf(day) {
+			if e := r.hears("recovered")[0]; e.Run != id || e.ScheduledTime != nightOf(day) {
 				t.Errorf("got %+v, want %s and %s", e, id, nightOf(day))
 			}
 		})
@@ -155,7 +155,7 @@ func TestRecovery_BackfillAfterAFailedStreamIsNone(t *testing.T) {
 	spec.Name, spec.Notify, spec.MaxFailures = "etl", "oncall", 1
 	submit := submitDriver(spec)
 	submit.Principal = "ann"
-	r.end(r.must(submit).Driver, 1)
+	r.end(r.must(submit).Job, 1)
 	r.runOnce(1)
 	r.runOnce(0)
 	r.hears("failed")

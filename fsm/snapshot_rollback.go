@@ -170,32 +170,18 @@ func beginRollback(old, now *View, r Rollback) *tx {
 	t.meta.lastDriver = max(t.meta.lastDriver, now.s.meta.lastDriver) + gap
 	t.meta.droppedEvents = now.s.meta.droppedEvents
 	t.meta.lastEvent = max(t.meta.lastEvent, now.s.meta.lastEvent) + gap
-	old.ActiveApps(func(a *model.Job) bool {
-		later, ok := now.App(a.ID)
+	for j := range old.ActiveJobs {
+		later, ok := now.Job(j.ID)
 		if !ok {
-			later = a
+			later = j
 		}
-		own := t.editApp(a.Number)
-		own.NextExecutor = model.ExecutorID(skip(int64(a.NextExecutor), int64(later.NextExecutor)))
-		if a.Spec.Policy().Singleton {
-			t.markUnconfirmed(a.ID, singletonsGone)
+		own := t.editJob(j)
+		own.NextExecutor = model.ExecutorID(skip(int64(j.NextExecutor), int64(later.NextExecutor)))
+		if j.Spec.Policy().Singleton {
+			own.UnconfirmedUntil = max(own.UnconfirmedUntil, singletonsGone)
 			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
 		}
-		return true
-	})
-	old.ActiveDrivers(func(d *model.Driver) bool {
-		later, ok := now.Driver(d.ID)
-		if !ok {
-			later = d
-		}
-		own := t.editDriver(d.Number)
-		own.MinAttempt = int(skip(int64(d.NextAttempt()), int64(later.NextAttempt())))
-		if d.Spec.Policy().Singleton {
-			t.markUnconfirmed(d.ID.Owner(), singletonsGone)
-			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
-		}
-		return true
-	})
+	}
 	return t
 }
 

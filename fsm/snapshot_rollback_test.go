@@ -35,7 +35,7 @@ func TestRestored_DoesNotReuseIDs(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(2, 8)
 	app := w.must(regApp(serviceSpec(4))).Job
-	driver := w.must(submitDriver(driverOf(true))).Driver
+	driver := w.must(submitDriver(driverOf(true))).Job
 	backup := w.v()
 	var lastExecutor, lastAttempt int
 	var lastApp, lastDriver, lastIndex uint64
@@ -44,15 +44,15 @@ func TestRestored_DoesNotReuseIDs(t *testing.T) {
 		executor := w.placed(app, "w1", 1)
 		w.launch(driver, "w2")
 		attempt := w.driver(driver).Attempt
-		newApp := w.app(w.must(regApp(driverSpec())).Job).Number
-		newDriver := w.driver(w.must(submitDriver(driverOf(false))).Driver).Number
+		newApp := w.app(w.must(regApp(taskSpec())).Job).Number
+		newDriver := w.driver(w.must(submitDriver(driverOf(false))).Job).Number
 		if round > 0 && (executor <= lastExecutor || attempt <= lastAttempt || newApp <= lastApp || newDriver <= lastDriver || w.v().Index() <= lastIndex) {
 			t.Fatalf("round %d: got executor %d, attempt %d, application %d, driver %d; the previous were %d, %d, %d, %d",
 				round, executor, attempt, newApp, newDriver, lastExecutor, lastAttempt, lastApp, lastDriver)
 		}
 		lastExecutor, lastAttempt, lastApp, lastDriver, lastIndex = executor, attempt, newApp, newDriver, w.v().Index()
 		w.install(w.v().Restored(backup, Rollback{Wall: startWall}))
-		if got := w.v().CountActive(); got != 1 || w.v().CountExecutors() != 0 {
+		if got := w.v().CountActiveApps(); got != 1 || w.v().CountExecutors() != 0 {
 			t.Fatalf("restored %d applications and %d executors, want 1 and 0", got, w.v().CountExecutors())
 		}
 	}
@@ -75,9 +75,9 @@ func TestRestored_DelaysSingletons(t *testing.T) {
 	t.Parallel()
 	const lease = 10_000
 	w := newCluster(t, "prod").withWorkers(1, 4)
-	spec, driverSpec := serviceSpec(1), driverOf(true)
-	spec.Disconnect, driverSpec.Disconnect = model.DisconnectSingleton, model.DisconnectSingleton
-	app, driver := w.must(regApp(spec)).Job, w.must(submitDriver(driverSpec)).Driver
+	spec, taskSpec := serviceSpec(1), driverOf(true)
+	spec.Disconnect, taskSpec.Disconnect = model.DisconnectSingleton, model.DisconnectSingleton
+	app, driver := w.must(regApp(spec)).Job, w.must(submitDriver(taskSpec)).Job
 	w.launch(driver, "w1")
 	w.install(w.v().Restored(w.v(), Rollback{Wall: startWall, Tick: w.tick + 60_000, SingletonLeaseMs: lease}))
 	w.must(regWorker("w1", 1, 4)) // without the driver's process

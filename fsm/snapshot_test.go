@@ -75,7 +75,7 @@ func TestSnapshot_RoundTrip(t *testing.T) {
 	// Both replicas must stay equal after further commands.
 	r := &world{t: t, f: f, index: w.index, tick: w.tick}
 	for _, x := range []*world{w, r} {
-		x.after(5000).do(killApp(sampleApp), withID(regApp(driverSpec()), "register-1", 0), regApp(driverSpec()))
+		x.after(5000).do(killJob(sampleApp), withID(regApp(taskSpec()), "register-1", 0), regApp(taskSpec()))
 	}
 	sameState(t, w.v(), r.v())
 }
@@ -86,7 +86,7 @@ func TestSnapshot_IsolatedFromApply(t *testing.T) {
 	want := w.snapshot()
 	sn, view := w.f.Snapshot(), w.v()
 	before := dump(view)
-	w.after(1000).do(killApp(sampleApp), leave("w1", 1), removeMaster("m1"))
+	w.after(1000).do(killJob(sampleApp), leave("w1", 1), removeMaster("m1"))
 	var got bytes.Buffer
 	if _, err := sn.WriteTo(&got); err != nil {
 		t.Fatal(err)
@@ -206,7 +206,7 @@ func TestRestore_GoldenSnapshots(t *testing.T) {
 			if v.HashString() != hash {
 				t.Errorf("hash = %s, want %s", v.HashString(), hash)
 			}
-			if a, ok := v.App(sampleApp); !ok || a.Spec.Name != "job" || len(a.Finished) != 1 {
+			if a, ok := v.Job(sampleApp); !ok || a.Spec.Name != "job" || len(a.Finished) != 1 {
 				t.Errorf("application %s = %+v, want it with one ended executor", sampleApp, a)
 			}
 		})

@@ -27,7 +27,7 @@ type meta struct {
 	wallClock        wallClock
 }
 
-// state is one immutable version of the replicated state.
+// state is one immutable version of the replicated state. DESIGN.md explains the tables and the indexes.
 type state struct {
 	index uint64
 	tick  int64
@@ -36,55 +36,46 @@ type state struct {
 
 	masters   table[model.Master]        // by id
 	workers   table[model.Worker]        // by id
-	apps      table[model.Job]           // by number
-	executors table[model.Executor]      // unfinished ones, by (app number, id)
+	jobs      table[model.Job]           // by jobKey
+	executors table[model.Executor]      // the processes that have not exited, by processKey
 	requests  table[cachedResult]        // by requestKey
 	audit     table[model.AuditLine]     // by sequence number
 	servers   table[model.UserServer]    // by owner
 	tokens    table[model.Token]         // by id
 	secrets   table[model.StoredSecret]  // by secretKey
 	removals  table[model.Removal]       // by user
-	drivers   table[model.Driver]        // by number
 	history   table[model.HistoryRecord] // the history, by historyKey
 	ledger    table[model.UsageRecord]   // by ledgerKey
 	namedJobs table[model.NamedJob]      // by namedJobKey
 
-	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
+	jobIndexes // see job_indexes.go
+
+	byWorker     index[struct{}]             // worker id, 0, processKey
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
 	allocated    index[model.Amount]         // by model.Scope; kept while countsAllocated
-	holds        index[model.Amount]         // by worker id, 0, owner; see preempt_holds.go
+	holds        index[model.Amount]         // by worker id, 0, job id; see preempt_holds.go
 	victims      index[model.Amount]         // by worker id
 	gangPorts    index[struct{}]             // (port, number) of the gang jobs that have executors
-	byReq        index[uint64]               // requestKey -> app number, after the cached result is evicted
-	spark        index[uint64]               // sparkKey -> application number; see inSparkIndex
-	ended        index[uint64]               // (ended tick, number) -> number
-	idle         index[uint64]               // subset of ended whose executors have all exited
+	byReq        index[uint64]               // requestKey -> row, after the cached result is evicted
+	spark        index[uint64]               // sparkKey -> row; see inSparkIndex
 	gone         index[string]               // (state tick, id) -> worker id
 	reqOrder     index[string]               // sequence number -> requestKey
 	historyOrder index[*model.HistoryRecord] // by historyOrderKey
-	ledgerDays   index[int]                  // day -> number of ledger records
-	// Driver indexes.
-	driverReq    index[uint64]               // requestKey -> driver number, after the cached result is evicted
-	waiting      index[struct{}]             // the queue, by number
-	endedDrivers index[uint64]               // (ended tick, number) -> number
-	byDriver     index[uint64]               // (driver, application) -> active application
-	driverApps   index[model.JobID]          // see job_children.go
-	idleDrivers  index[uint64]               // subset of endedDrivers whose processes have all exited
-	lingering    index[uint64]               // (driver, application) -> terminal application that is Unfinished
-	unfinished   index[model.JobID]          // see job_unfinished.go
-	seq          uint64                      // last sequence number of a request or audit line
 	submissions  index[*model.HistoryRecord] // the history records that hold a submission, by digest
+	driverApps   index[model.JobID]          // see job_children.go
+	ledgerDays   index[int]                  // day -> number of ledger records
+	backlogs     index[int]                  // by user; see job_admission.go
+	seq          uint64                      // last sequence number of a request or audit line
 	// Audit indexes.
 	auditByQuota  index[uint64] // (auditQuotaKey, sequence number) -> sequence number
 	auditCounts   index[int]    // by auditQuotaKey
 	auditExpiring index[int64]  // sequence number -> wall clock, for the lines that expire
 	// See store_deadlines.go.
 	deadlines index[struct{}]
-	backlogs  index[int] // by user; see job_admission.go
 	sums      sums
 	// See named_job_index.go.
 	namedJobIndex index[model.JobKey]
-	outlines      index[model.Submission] // of the schedules, by namedJobKey
+	outlines      index[*model.JobSpec] // of the schedules, by namedJobKey
 
 	stores // see store_charges.go
 }
@@ -95,7 +86,7 @@ func newState() *state {
 		meta:         meta{settings: &settings, featureLevel: BaseFeatureLevel, nextApp: 1},
 		masters:      newTable[model.Master](),
 		workers:      newTable[model.Worker](),
-		apps:         newTable[model.Job](),
+		jobs:         newTable[model.Job](),
 		executors:    newTable[model.Executor](),
 		requests:     newTable[cachedResult](),
 		audit:        newTable[model.AuditLine](),
@@ -103,7 +94,6 @@ func newState() *state {
 		tokens:       newTable[model.Token](),
 		secrets:      newTable[model.StoredSecret](),
 		removals:     newTable[model.Removal](),
-		drivers:      newTable[model.Driver](),
 		history:      newTable[model.HistoryRecord](),
 		historyOrder: newIndex[*model.HistoryRecord](),
 		ledger:       newTable[model.UsageRecord](),
@@ -116,16 +106,12 @@ func newState() *state {
 		victims:      newIndex[model.Amount](),
 		byReq:        newIndex[uint64](),
 		spark:        newIndex[uint64](),
-		ended:        newIndex[uint64](),
-		idle:         newIndex[uint64](),
 		gone:         newIndex[string](),
 		reqOrder:     newIndex[string](),
-		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](),
-		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](), driverApps: newIndex[model.JobID](),
-		idleDrivers: newIndex[uint64](), lingering: newIndex[uint64](), unfinished: newIndex[model.JobID](),
+		jobIndexes:   newJobIndexes(), driverApps: newIndex[model.JobID](),
 		deadlines: newIndex[struct{}](), backlogs: newIndex[int](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
-		namedJobIndex: newIndex[model.JobKey](), outlines: newIndex[model.Submission](),
+		namedJobIndex: newIndex[model.JobKey](), outlines: newIndex[*model.JobSpec](),
 		submissions: newIndex[*model.HistoryRecord](), stores: newStores(),
 	}
 	s.hash = new(hasher).meta(&s.meta)
@@ -133,12 +119,6 @@ func newState() *state {
 }
 
 func numKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
-
-func executorKey(app uint64, id model.ExecutorID) []byte {
-	k := make([]byte, 0, 12)
-	k = binary.BigEndian.AppendUint64(k, app)
-	return binary.BigEndian.AppendUint32(k, uint32(id))
-}
 
 // sparkKey includes the caller because a repeated registration returns the session token. The principal
 // alone may be a name that another client has declared.
@@ -149,30 +129,12 @@ func sparkKey(principal, credential string, s *model.SparkSpec) []byte {
 // workerPrefix appends a NUL terminator so that a prefix scan for "w1" does not match "w11".
 func workerPrefix(w model.WorkerID) []byte { return append([]byte(w), 0) }
 
-func byWorkerKey(w model.WorkerID, executor []byte) []byte {
-	return append(workerPrefix(w), executor...)
-}
-
-func endedKey(a *model.Job) []byte {
-	k := make([]byte, 0, 16)
-	k = binary.BigEndian.AppendUint64(k, uint64(a.EndedTick))
-	return binary.BigEndian.AppendUint64(k, a.Number)
+func byWorkerKey(w model.WorkerID, suffix []byte) []byte {
+	return append(workerPrefix(w), suffix...)
 }
 
 func goneKey(w *model.Worker) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, uint64(w.StateTick)), w.ID...)
-}
-
-func (s *state) app(id model.JobID) (*model.Job, bool) {
-	n, err := id.Number()
-	if err != nil {
-		return nil, false
-	}
-	a, ok := s.apps.get(numKey(n))
-	if !ok || a.ID != id {
-		return nil, false
-	}
-	return a, true
 }
 
 func (s *state) worker(id model.WorkerID) (*model.Worker, bool) { return s.workers.get([]byte(id)) }
@@ -185,7 +147,7 @@ func (s *state) used(id model.WorkerID) model.Usage {
 	return *u
 }
 
-// walkWorker visits the unfinished executors on a worker, by app and id.
+// walkWorker visits the unfinished processes on a worker, by processKey.
 func (s *state) walkWorker(id model.WorkerID, visit func(*model.Executor) bool) {
 	prefix := workerPrefix(id)
 	s.byWorker.tree.walkPrefix(prefix, func(k string, _ struct{}) bool {

@@ -104,9 +104,12 @@ func (h *hasher) offer(w *model.Worker) Hash {
 	return h.sum(tagOffer, &replogv1.Worker{Id: string(w.ID), Offer: codec.OfferToProto(w.Offer)})
 }
 
-// app excludes the spec and the terminated executors, which are large and immutable and are hashed
+// job excludes the spec and the terminated executors, which are large and immutable and are hashed
 // separately.
-func (h *hasher) app(a *model.Job) Hash {
+func (h *hasher) job(a *model.Job) Hash {
+	if a.IsDriver() {
+		return h.driver(a)
+	}
 	p := codec.JobStatusToProto(a)
 	p.Reason = ""
 	if p.GetBatch() != nil {
@@ -116,12 +119,20 @@ func (h *hasher) app(a *model.Job) Hash {
 }
 
 func (h *hasher) spec(a *model.Job) Hash {
+	if a.IsDriver() {
+		return Hash{} // part of its record
+	}
 	return h.sum(tagSpec, &replogv1.Job{Id: string(a.ID), Spec: codec.SpecToProto(a.Spec)})
 }
 
 func (h *hasher) executor(e *model.Executor) Hash { return h.process(tagExecutor, e) }
 
-func (h *hasher) finished(e *model.Executor) Hash { return h.process(tagFinished, e) }
+func (h *hasher) finished(e *model.Executor) Hash {
+	if model.IsDriver(e.Job) {
+		return Hash{} // part of its record
+	}
+	return h.process(tagFinished, e)
+}
 
 func (h *hasher) process(tag tableTag, e *model.Executor) Hash {
 	p := codec.ExecutorToProto(e)
@@ -156,7 +167,7 @@ func (h *hasher) namedJob(j *model.NamedJob) Hash {
 	return h.sum(tagNamedJob, p)
 }
 
-func (h *hasher) driver(d *model.Driver) Hash {
+func (h *hasher) driver(d *model.Job) Hash {
 	p := codec.DriverToProto(d)
 	p.Reason = ""
 	for _, e := range p.GetFinished() {

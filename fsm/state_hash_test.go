@@ -34,14 +34,14 @@ func TestHasher_GoldenHashes(t *testing.T) {
 		{"master", h.master(&model.Master{ID: "m1", RaftAddr: "m1:7071"}), "75c2ed48e13e5f1475c6beec4ae0a9ac"},
 		{"worker", h.worker(worker), "8e8e28dd1f58c9773dacaf1ac058853c"},
 		{"offer", h.offer(worker), "8136c96415fe4b67f3a128ea2d9f4e60"},
-		{"app", h.app(app), "f899003eac6caebb260332bbe74bd4f8"},
+		{"app", h.job(app), "f899003eac6caebb260332bbe74bd4f8"},
 		{"spec", h.spec(app), "ef37758d2aced1537a5762bbd2612aef"},
 		{"executor", h.executor(executor), "1951a219b72d5899f14dbeb14bb2c0b6"},
 		{"finished", h.finished(executor), "17f80cf190ebb672cb61c0d5f854b477"},
 		{"request", h.request(&cachedResult{id: "r1", index: 7, result: result}), "dc902d8dcb5235ef4ee142399a0f2b48"},
 		{"audit", h.auditLine(&model.AuditLine{Index: 7, Principal: "ann"}), "d70c513df7954a862ada0f3c1b43f326"},
 		{"token", h.token(&model.Token{Role: model.RoleOperator}), "d86aac5ec46f550460c1d19ab2a9e3b5"},
-		{"driver", h.driver(&model.Driver{ID: "d1", Number: 1}), "1dec81a54efe24f9143a666e057293c4"},
+		{"driver", h.driver(&model.Job{ID: "d1", Number: 1}), "1dec81a54efe24f9143a666e057293c4"},
 	} {
 		if got := tc.got.String(); got != tc.want {
 			t.Errorf("%s hash = %s, want %s", tc.record, got, tc.want)

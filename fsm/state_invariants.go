@@ -37,10 +37,10 @@ func (s *state) checkInvariants() error {
 	c.checkAllocated()
 	c.checkHolds()
 	c.checkDerived()
-	c.checkApps()
+	c.s.jobs.walk(nil, func(j *model.Job) bool { c.checkJob(j); return true })
 	c.checkExecutors()
-	c.checkDrivers()
-	c.checkUnfinished()
+	c.checkJobIndexes()
+	c.checkAllDriverApps()
 	c.checkUserServers()
 	c.checkSecrets()
 	c.checkRemovals()
@@ -144,29 +144,24 @@ func sameUsage(a, b model.Usage) bool {
 	return true
 }
 
-func (c *checker) checkApps() {
-	c.s.apps.walk(nil, func(a *model.Job) bool {
-		c.checkApp(a)
-		return true
-	})
-}
-
-func (c *checker) checkApp(a *model.Job) {
-	n, err := a.ID.Number()
-	numberMatches := err == nil && !model.IsDriver(a.ID) && n == a.Number
-	if !numberMatches || a.Number >= c.s.meta.nextApp || a.Number == 0 {
-		c.bad("application %q has number %d; the next is %d", a.ID, a.Number, c.s.meta.nextApp)
+func (c *checker) checkJob(a *model.Job) {
+	last := c.s.meta.nextApp - 1
+	if a.IsDriver() {
+		last = c.s.meta.lastDriver
+	}
+	if rowOfID(a.ID) != rowOf(a) || a.Number > last || a.Number == 0 {
+		c.bad("job %q has number %d and kind %q; the last number is %d", a.ID, a.Number, a.Spec.Kind, last)
 	}
 	if !slices.Contains(model.JobStates(), a.State) {
-		c.bad("application %s: state %q", a.ID, a.State)
+		c.bad("job %s: state %q", a.ID, a.State)
 	}
 	live := map[int]int{}
 	var stopping, draining, cores, leaving int
 	var memoryMiB int64
-	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+	c.s.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		cores += e.Cores
 		memoryMiB += e.MemoryMiB
-		if e.Leaving {
+		if e.Leaving && !a.IsDriver() {
 			leaving += e.Cores
 		}
 		if isDraining(e) {
@@ -180,47 +175,52 @@ func (c *checker) checkApp(a *model.Job) {
 		return true
 	})
 	if memoryMiB != a.MemoryGrantedMiB {
-		c.bad("application %s: counts %d MiB; recomputed %d", a.ID, a.MemoryGrantedMiB, memoryMiB)
+		c.bad("job %s: counts %d MiB; recomputed %d", a.ID, a.MemoryGrantedMiB, memoryMiB)
 	}
 	if draining != a.Draining {
-		c.bad("application %s: counts %d draining executors; recomputed %d", a.ID, a.Draining, draining)
+		c.bad("job %s: counts %d draining executors; recomputed %d", a.ID, a.Draining, draining)
 	}
 	if stopping != a.Stopping {
-		c.bad("application %s: counts %d stopping executors; recomputed %d", a.ID, a.Stopping, stopping)
+		c.bad("job %s: counts %d stopping executors; recomputed %d", a.ID, a.Stopping, stopping)
 	}
 	if !maps.Equal(live, a.Live) || cores != a.CoresGranted || leaving != a.CoresLeaving {
-		c.bad("application %s: counts live %v and %d cores (%d leaving); recomputed %v, %d and %d",
+		c.bad("job %s: counts live %v and %d cores (%d leaving); recomputed %v, %d and %d",
 			a.ID, a.Live, a.CoresGranted, a.CoresLeaving, live, cores, leaving)
 	}
 	if a.State.Terminal() && len(live) > 0 {
-		c.bad("application %s: is %s with live executors %v", a.ID, a.State, live)
+		c.bad("job %s: is %s with live executors %v", a.ID, a.State, live)
 	}
 	hadExecutors := cores > 0 || len(a.Finished) > 0
-	if a.State == model.JobWaiting && hadExecutors {
-		c.bad("application %s: is %s but has had executors", a.ID, a.State)
+	if a.State == model.JobWaiting && hadExecutors && !a.IsDriver() {
+		c.bad("job %s: is %s but has had executors", a.ID, a.State)
 	}
 	if a.EndedTick < 0 || len(a.Failures) > model.MaxFailuresKept || profilesInUse(a.Targets) > model.MaxProfiles {
-		c.bad("application %s: %d failures, %d profiles, ended at tick %d",
+		c.bad("job %s: %d failures, %d profiles, ended at tick %d",
 			a.ID, len(a.Failures), len(a.Profiles), a.EndedTick)
 	}
 	c.checkFinished(a)
 	c.checkBatch(a)
+	if a.Replacing {
+		c.checkReplacing(a)
+	}
+	if a.IsDriver() {
+		c.checkDriver(a)
+	} else {
+		c.checkApp(a)
+	}
 }
 
 func (c *checker) checkFinished(a *model.Job) {
-	limit := model.MaxFinishedExecutors
-	if a.State.Terminal() {
-		limit = model.MaxFinishedExecutorsEnded
-	}
+	limit := maxFinished(a)
 	if len(a.Finished) > limit {
-		c.bad("application %s: keeps %d ended executors, the limit is %d", a.ID, len(a.Finished), limit)
+		c.bad("job %s: keeps %d ended executors, the limit is %d", a.ID, len(a.Finished), limit)
 	}
 	seen := make(map[model.ExecutorID]bool, len(a.Finished))
 	for _, e := range a.Finished {
-		_, alive := c.s.executors.get(executorKey(a.Number, e.ID))
+		_, alive := c.s.executors.get(processKey(e.Ref()))
 		badID := seen[e.ID] || e.Job != a.ID || e.ID < 0 || e.ID >= a.NextExecutor
 		if alive || badID || !e.State.Terminal() {
-			c.bad("application %s: terminated executor %s in state %s is inconsistent", a.ID, e.Ref(), e.State)
+			c.bad("job %s: terminated executor %s in state %s is inconsistent", a.ID, e.Ref(), e.State)
 		}
 		seen[e.ID] = true
 	}
@@ -229,16 +229,12 @@ func (c *checker) checkFinished(a *model.Job) {
 func (c *checker) checkExecutors() {
 	c.s.executors.tree.walk(func(key string, en *entry[model.Executor]) bool {
 		k, e := []byte(key), en.rec
-		if model.IsDriver(e.Job) {
-			c.checkAttempt(k, e)
-			return true
-		}
-		a, ok := c.s.app(e.Job)
+		a, ok := c.s.job(e.Job)
 		switch {
 		case !ok:
-			c.bad("executor %s: its application does not exist", e.Ref())
+			c.bad("executor %s: its job does not exist", e.Ref())
 			return true
-		case !bytes.Equal(k, executorKey(a.Number, e.ID)) || e.ID < 0 || e.ID >= a.NextExecutor:
+		case !bytes.Equal(k, processKey(e.Ref())) || e.ID < 0 || e.ID >= a.NextExecutor:
 			c.bad("executor %s: invalid key or ID; the next ID is %d", e.Ref(), a.NextExecutor)
 		case !slices.Contains(model.ExecutorStates(), e.State) || e.State.Terminal():
 			c.bad("executor %s: state %q in the active table", e.Ref(), e.State)
@@ -252,7 +248,7 @@ func (c *checker) checkExecutors() {
 			c.bad("executor %s: is %s with leaving=%t", e.Ref(), e.State, e.Leaving)
 		}
 		replaceable := e.PreemptTick == 0 || model.Unmet(a, e.Profile) > 0
-		if e.Leaving && a.Spec.Policy().Singleton && replaceable {
+		if e.Leaving && !a.IsDriver() && a.Spec.Policy().Singleton && replaceable {
 			c.bad("executor %s: is a singleton, but its cores are released for replacements", e.Ref())
 		}
 		if e.Cores < 1 || e.MemoryMiB < 0 {
@@ -293,34 +289,16 @@ func (c *checker) checkRequests() {
 }
 
 func (c *checker) checkIndexes() {
-	var ended, idle, reqs, gone, spark int
-	c.s.apps.walk(nil, func(a *model.Job) bool {
-		if _, cached := c.s.requests.get([]byte(appRequest(a))); !cached && a.RequestID != "" {
+	var reqs, gone, spark int
+	c.s.jobs.walk(nil, func(a *model.Job) bool {
+		if _, cached := c.s.requests.get([]byte(jobRequest(a))); !cached && a.RequestID != "" {
 			reqs++
-			if n, ok := c.s.byReq.tree.get([]byte(appRequest(a))); !ok || n != a.Number {
-				c.bad("application %s: missing from the request index", a.ID)
+			if n, ok := c.s.byReq.tree.get([]byte(jobRequest(a))); !ok || n != rowOf(a) {
+				c.bad("job %s: missing from the request index", a.ID)
 			}
 		}
-		cannotWait := a.State.Terminal() || a.Spec.Driver == "" || len(a.Live) > 0
-		if a.ContextStopped && cannotWait {
-			c.bad("application %s: waits for driver %q, but is %s with live executors %v",
-				a.ID, a.Spec.Driver, a.State, a.Live)
-		}
-		if !a.State.Terminal() {
-			if inSparkIndex(a) {
-				spark++
-			}
-			return true
-		}
-		ended++
-		if _, ok := c.s.ended.tree.get(endedKey(a)); !ok {
-			c.bad("application %s: missing from the ended index", a.ID)
-		}
-		if !a.Unfinished() {
-			idle++
-			if _, ok := c.s.idle.tree.get(endedKey(a)); !ok {
-				c.bad("application %s: missing from the idle index", a.ID)
-			}
+		if inSparkIndex(a) {
+			spark++
 		}
 		return true
 	})
@@ -333,12 +311,9 @@ func (c *checker) checkIndexes() {
 		}
 		return true
 	})
-	got := [5]int{c.s.ended.n, c.s.idle.n, c.s.byReq.n, c.s.gone.n, c.s.spark.n}
-	if want := [5]int{ended, idle, reqs, gone, spark}; got != want {
-		c.bad("indexes have %v entries, want %v (ended, idle, by request, gone, Spark)", got, want)
-	}
-	if idle > model.MaxEndedApps {
-		c.bad("%d ended applications without executors, the limit is %d", idle, model.MaxEndedApps)
+	got := [3]int{c.s.byReq.n, c.s.gone.n, c.s.spark.n}
+	if want := [3]int{reqs, gone, spark}; got != want {
+		c.bad("indexes have %v entries, want %v (by request, gone, Spark)", got, want)
 	}
 }
 
@@ -352,8 +327,8 @@ func (s *state) recomputeHash() Hash {
 		h.add(hr.offer(w))
 		return true
 	})
-	s.apps.walk(nil, func(a *model.Job) bool {
-		h.add(hr.app(a))
+	s.jobs.walk(nil, func(a *model.Job) bool {
+		h.add(hr.job(a))
 		h.add(hr.spec(a))
 		for _, e := range a.Finished {
 			h.add(hr.finished(e))
@@ -368,137 +343,47 @@ func (s *state) recomputeHash() Hash {
 	s.removals.walk(nil, func(r *model.Removal) bool { h.add(hr.removal(r)); return true })
 	s.namedJobs.walk(nil, func(j *model.NamedJob) bool { h.add(hr.namedJob(j)); return true })
 	s.tokens.walk(nil, func(t *model.Token) bool { h.add(hr.token(t)); return true })
-	s.drivers.walk(nil, func(d *model.Driver) bool { h.add(hr.driver(d)); return true })
 	s.history.walk(nil, func(j *model.HistoryRecord) bool { h.add(hr.history(j)); return true })
 	s.ledger.walk(nil, func(r *model.UsageRecord) bool { h.add(hr.usageRecord(r)); return true })
 	return h
 }
 
-// checkDrivers checks drivers, their attempts and their indexes.
-func (c *checker) checkDrivers() {
-	var ended, waiting, reqs, running int
-	c.s.drivers.walk(nil, func(d *model.Driver) bool {
-		e, present := c.s.executors.get(attemptKey(d))
-		c.checkDriver(d, e, present)
-		if _, cached := c.s.requests.get([]byte(driverRequest(d))); !cached && d.RequestID != "" {
-			reqs++
-			if n, ok := c.s.driverReq.tree.get([]byte(driverRequest(d))); !ok || n != d.Number {
-				c.bad("driver %s: missing from the request index", d.ID)
-			}
-		}
-		if present {
-			running++
-		}
-		switch {
-		case d.State.Queued():
-			waiting++
-			if _, ok := c.s.waiting.tree.get(numKey(d.Number)); !ok {
-				c.bad("driver %s: is missing from the queue", d.ID)
-			}
-		case d.State.Terminal():
-			ended++
-			if _, ok := c.s.endedDrivers.tree.get(endedDriverKey(d)); !ok {
-				c.bad("driver %s: missing from the ended index", d.ID)
-			}
-		}
-		return true
-	})
-	got := [3]int{c.s.endedDrivers.n, c.s.waiting.n, c.s.driverReq.n}
-	if want := [3]int{ended, waiting, reqs}; got != want {
-		c.bad("driver indexes have %v entries, want %v (ended, waiting, by request)", got, want)
+// checkApp checks how an application depends on the driver that has registered it.
+func (c *checker) checkApp(a *model.Job) {
+	cannotWait := a.State.Terminal() || a.Spec.Driver == "" || len(a.Live) > 0
+	if a.ContextStopped && cannotWait {
+		c.bad("application %s: waits for driver %q, but is %s with live executors %v",
+			a.ID, a.Spec.Driver, a.State, a.Live)
 	}
-	if idle := c.s.idleDrivers.n; idle > model.MaxEndedDrivers {
-		c.bad("%d ended drivers without processes, the limit is %d", idle, model.MaxEndedDrivers)
-	}
-	if running != c.s.placedDrivers() {
-		c.bad("%d drivers have a process, %d have a worker", running, c.s.placedDrivers())
-	}
-	c.checkDriverApps()
-	c.checkAllDriverApps()
-}
-
-func (c *checker) checkDriver(d *model.Driver, e *model.Executor, present bool) {
-	if n, err := d.ID.Number(); err != nil || n != d.Number || d.Number == 0 || d.Number > c.s.meta.lastDriver {
-		c.bad("driver %q has number %d; the last is %d", d.ID, d.Number, c.s.meta.lastDriver)
-	}
-	if !slices.Contains(model.DriverStates(), d.State) {
-		c.bad("driver %s: state %q", d.ID, d.State)
-	}
-	if holds := d.State == model.DriverRunning || d.State == model.DriverKilling; holds != present {
-		c.bad("driver %s: is %s, but attempt %d has active=%t", d.ID, d.State, d.Attempt, present)
-	}
-	if d.State == model.DriverSubmitted != (d.Attempt == 0 && !d.State.Terminal()) || d.Attempt < 0 {
-		c.bad("driver %s: is %s after %d attempts", d.ID, d.State, d.Attempt)
-	}
-	missedKill := present && d.State == model.DriverKilling && e.State.Live()
-	elsewhere := present && e.Worker != d.Worker
-	if elsewhere || missedKill {
-		c.bad("driver %s: is %s on worker %s, its attempt is %s on %s", d.ID, d.State, d.Worker, e.State, e.Worker)
-	}
-	if len(d.Failures) > model.MaxFailuresKept || len(d.Finished) > model.MaxDriverAttempts || d.EndedTick < 0 {
-		c.bad("driver %s: %d failures, keeps %d attempts, ended at %d",
-			d.ID, len(d.Failures), len(d.Finished), d.EndedTick)
-	}
-	last := model.ExecutorID(0)
-	for _, old := range d.Finished {
-		outOfOrder := old.ID <= last || int(old.ID) > d.Attempt
-		stillActive := present && old.ID == e.ID
-		if old.Job != d.ID.Owner() || outOfOrder || !old.State.Terminal() || stillActive {
-			c.bad("driver %s: terminated attempt %s in state %s is inconsistent", d.ID, old.Ref(), old.State)
-		}
-		last = old.ID
-	}
-	active := 0
-	c.s.executors.walk(attemptsPrefix(d.Number), func(*model.Executor) bool { active++; return true })
-	wrongAttempt := active == 1 && !present
-	if active > 1 || wrongAttempt {
-		c.bad("driver %s: %d active processes at attempt %d", d.ID, active, d.Attempt)
-	}
-}
-
-// checkAttempt checks a driver's record in the executor table.
-func (c *checker) checkAttempt(k []byte, e *model.Executor) {
-	d, ok := c.s.driver(model.DriverID(e.Job))
-	switch {
-	case !ok:
-		c.bad("attempt %s: its driver does not exist", e.Ref())
+	if a.Spec.Driver == "" || a.State.Terminal() {
 		return
-	case !bytes.Equal(k, attemptKey(d)) || int(e.ID) != d.Attempt:
-		c.bad("attempt %s: invalid key or number; the latest attempt is %d", e.Ref(), d.Attempt)
-	case !slices.Contains(model.ExecutorStates(), e.State) || e.State.Terminal():
-		c.bad("attempt %s: state %q in the active table", e.Ref(), e.State)
 	}
-	if e.Cores < 1 || e.MemoryMiB < 1 {
-		c.bad("attempt %s: holds %d cores and %d MiB", e.Ref(), e.Cores, e.MemoryMiB)
-	}
-	if w, found := c.s.worker(e.Worker); found && e.Incarnation > w.Incarnation {
-		c.bad("attempt %s: incarnation %d is ahead of its worker's %d", e.Ref(), e.Incarnation, w.Incarnation)
-	}
-	if _, found := c.s.byWorker.tree.get(byWorkerKey(e.Worker, k)); !found {
-		c.bad("attempt %s: is missing from the index of worker %s", e.Ref(), e.Worker)
+	if d, ok := c.s.job(a.Spec.Driver); !ok || d.State != model.JobRunning || a.Spec.Attempt != d.Attempt {
+		c.bad("application %s: is %s but attempt %d of driver %s has terminated",
+			a.ID, a.State, a.Spec.Attempt, a.Spec.Driver)
 	}
 }
 
-// checkDriverApps checks the byDriver index.
-func (c *checker) checkDriverApps() {
-	linked := 0
-	c.s.apps.walk(nil, func(a *model.Job) bool {
-		n, err := a.Spec.Driver.Number()
-		if err != nil || a.State.Terminal() {
-			return true
-		}
-		linked++
-		if _, ok := c.s.byDriver.tree.get(byDriverKey(n, a.Number)); !ok {
-			c.bad("application %s: missing from the index of driver %s", a.ID, a.Spec.Driver)
-		}
-		if d, ok := c.s.driver(a.Spec.Driver); !ok || d.State.Terminal() || a.Spec.Attempt != d.Attempt {
-			c.bad("application %s: is %s but attempt %d of driver %s has terminated",
-				a.ID, a.State, a.Spec.Attempt, a.Spec.Driver)
-		}
-		return true
-	})
-	if linked != c.s.byDriver.n {
-		c.bad("%d applications of drivers, %d in their index", linked, c.s.byDriver.n)
+// checkDriver checks that a driver has at most one process, which is its latest attempt and decides its state.
+func (c *checker) checkDriver(d *model.Job) {
+	e, present := c.s.executors.get(processKey(d.Ref()))
+	processes := d.Live[model.ProfileDefault] + d.Stopping
+	running := d.State == model.JobRunning
+	if running != present || present != (processes > 0) || processes > 1 {
+		c.bad("driver %s: is %s with %d processes, and attempt %d has active=%t",
+			d.ID, d.State, processes, d.Attempt, present)
+	}
+	if d.Attempt < 0 || model.ExecutorID(d.Attempt) >= d.NextExecutor || d.Targets[model.ProfileDefault] != 1 {
+		c.bad("driver %s: attempt %d, next attempt %d, targets %v", d.ID, d.Attempt, d.NextExecutor, d.Targets)
+	}
+	if present && e.Worker != d.Worker {
+		c.bad("driver %s: is on worker %s, but its attempt is on %s", d.ID, d.Worker, e.Worker)
+	}
+	if d.Killing && d.Stopping == 0 {
+		c.bad("driver %s: is being killed, but has no process that is stopping", d.ID)
+	}
+	if d.Errored && d.State != model.JobFailed {
+		c.bad("driver %s: has an error, but is %s", d.ID, d.State)
 	}
 }
 

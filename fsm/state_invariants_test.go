@@ -11,8 +11,15 @@ import (
 // Each case corrupts the state directly and expects the checker to report it.
 func TestInvariants_DetectViolations(t *testing.T) {
 	t.Parallel()
+	edit := func(t *tx, id model.JobID) *model.Job {
+		j, _ := t.findJob(id)
+		return t.editJob(j)
+	}
 	app := func(change func(*model.Job)) func(*tx) {
-		return func(t *tx) { change(t.editApp(1)) }
+		return func(t *tx) { change(edit(t, sampleApp)) }
+	}
+	driver := func(change func(*model.Job)) func(*tx) {
+		return func(t *tx) { change(edit(t, sampleDriver)) }
 	}
 	worker := func(id model.WorkerID, change func(*model.Worker)) func(*tx) {
 		return func(t *tx) { change(t.editWorker(id)) }
@@ -40,18 +47,17 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"an application miscounts its draining executors", app(func(a *model.Job) { a.Draining++ }), "draining executors"},
 		{"an application miscounts its stopping executors", app(func(a *model.Job) { a.Stopping++ }), "stopping executors"},
 		{"a singleton is replaced before it stops", func(t *tx) {
-			a, _ := t.findApp(sampleApp)
-			t.editApp(a.Number).Spec.Disconnect = model.DisconnectSingleton
+			edit(t, sampleApp).Spec.Disconnect = model.DisconnectSingleton
 			t.moveProcess(editExecutor(t, 0), model.ExecutorDecommissioning, "")
 		}, "is a singleton"},
 		{"an application miscounts its memory", app(func(a *model.Job) { a.MemoryGrantedMiB-- }), "MiB; recomputed"},
 		{"an application miscounts its cores", app(func(a *model.Job) { a.CoresGranted-- }), "counts live"},
 		{"an ended application has live executors", app(func(a *model.Job) { a.State = model.JobKilled }), "with live executors"},
 		{"a waiting application has had executors", app(func(a *model.Job) { a.State = model.JobWaiting }), "is WAITING but"},
-		{"application number ahead of counter", func(t *tx) { t.meta.nextApp = 1 }, "the next is 1"},
+		{"application number ahead of counter", func(t *tx) { t.meta.nextApp = 1 }, "the last number is 0"},
 		{"an ended executor appears twice", app(func(a *model.Job) { a.Finished = append(a.Finished, a.Finished[0]) }), "is inconsistent"},
 		{"an executor that was never placed", app(func(a *model.Job) { a.NextExecutor = 0 }), "the next ID is 0"},
-		{"an executor of no application", func(t *tx) { t.apps.remove(numKey(1)) }, "its application does not exist"},
+		{"an executor of no application", func(t *tx) { t.jobs.remove(numKey(1)) }, "its job does not exist"},
 		{"an executor on no worker", func(t *tx) { t.workers.remove([]byte("w1")) }, "does not exist"},
 		{"terminal executor in active table", executor(func(e *model.Executor) { e.State = model.ExecutorLost }), "in the active table"},
 		{"an executor of a profile that is not known", executor(func(e *model.Executor) { e.Profile = 5 }), "profile 5"},
@@ -65,9 +71,24 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"request with future index", func(t *tx) { t.cacheResult(withID(killDrivers(), "r9", 0), Result{}); t.index = 2 }, "applied at index"},
 		{"application missing from request index", func(t *tx) { t.requests.remove([]byte(requestKey("register-1", "ann", ""))) }, "missing from the request index"},
 		{"application missing from ended index", func(t *tx) {
-			k, _, _ := t.ended.first()
-			t.ended.remove(k)
-		}, "missing from the ended index"},
+			k, _, _ := t.ended[classApps].first()
+			t.ended[classApps].remove(k)
+		}, "the index of ended jobs differs"},
+		{"driver missing from ended index", func(t *tx) {
+			k, _, _ := t.ended[classDrivers].first()
+			t.ended[classDrivers].remove(k)
+		}, "the index of ended jobs differs"},
+		{"driver missing from the queue", func(t *tx) {
+			k, _, _ := t.queued.first()
+			t.queued.remove(k)
+		}, "the index of queued drivers differs"},
+		{"driver number ahead of counter", func(t *tx) { t.meta.lastDriver = 0 }, `kind "driver"; the last number is 0`},
+		{"a driver miscounts its cores", driver(func(d *model.Job) { d.CoresGranted++ }), "counts live"},
+		{"a waiting driver has a process", driver(func(d *model.Job) { d.State = model.JobWaiting }), "is WAITING with 1 processes"},
+		{"a driver wants two processes", driver(func(d *model.Job) { d.Targets[model.ProfileDefault] = 2 }), "targets map[0:2]"},
+		{"a driver is not where its attempt is", driver(func(d *model.Job) { d.Worker = "w2" }), "but its attempt is on w1"},
+		{"a killed driver's process is live", driver(func(d *model.Job) { d.Killing = true }), "has no process that is stopping"},
+		{"a running driver has an error", driver(func(d *model.Job) { d.Errored = true }), "has an error, but is RUNNING"},
 		{"worker missing from gone index", func(t *tx) {
 			k, _, _ := t.gone.first()
 			t.gone.remove(k)

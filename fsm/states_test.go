@@ -1,9 +1,11 @@
 package fsm
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // statePath holds the steps that enter and leave a state. leave is nil for a final state.
@@ -17,8 +19,8 @@ type statePath struct {
 
 const theWorker = "w1"
 
-func theApp(w *world) model.JobID       { return w.v().AppByPrefix("")[0] }
-func theDriver(w *world) model.DriverID { return w.v().DriverByPrefix("")[0] }
+func theApp(w *world) model.JobID    { return appIDs(w.v())[0] }
+func theDriver(w *world) model.JobID { return driverIDs(w.v())[0] }
 func steps(list ...func(*world)) func(*world) {
 	return func(w *world) {
 		for _, step := range list {
@@ -27,11 +29,11 @@ func steps(list ...func(*world)) func(*world) {
 	}
 }
 
-func registered(w *world)  { w.must(regApp(jobSpecOf(1, 1))) }
+func registered(w *world)  { w.must(regApp(batchSpec(1, 1))) }
 func serves(w *world)      { w.must(regApp(serviceSpec(1))) } // no completions, so a drain migrates it
 func placedOne(w *world)   { w.placed(theApp(w), theWorker, 1) }
 func finished(w *world)    { exits(0, model.ExecutorExited, model.CauseClean)(w) }
-func isKilled(w *world)    { w.must(killApp(theApp(w))) }
+func isKilled(w *world)    { w.must(killJob(theApp(w))) }
 func drains(w *world)      { w.must(drain(model.Drain{Reason: "a new kernel"}, theWorker)) }
 func undrained(w *world)   { w.must(undrain(theWorker)) }
 func comesBack(w *world)   { w.must(regWorker(theWorker, w.worker(theWorker).Incarnation+1, 4)) }
@@ -52,7 +54,7 @@ func exits(code int, state model.ExecutorState, cause model.Cause) func(*world) 
 func driverExits(code int, state model.ExecutorState, cause model.Cause) func(*world) {
 	return func(w *world) {
 		d := w.driver(theDriver(w))
-		w.report1(theWorker, ended(d.ID.Owner(), d.Attempt, state, cause, code, 0))
+		w.report1(theWorker, ended(d.ID, d.Attempt, state, cause, code, 0))
 	}
 }
 
@@ -76,7 +78,7 @@ func TestStates_App(t *testing.T) {
 		model.JobRunning:  {steps(registered, placedOne), finished},
 		model.JobFinished: {steps(registered, placedOne, finished), nil},
 		model.JobFailed: {func(w *world) {
-			w.must(regApp(jobSpec(1, 0)))
+			w.must(regApp(arraySpec(1, 0)))
 			placedOne(w)
 			exits(3, model.ExecutorFailed, model.CauseApp)(w)
 		}, nil},
@@ -141,25 +143,33 @@ func TestStates_Worker(t *testing.T) {
 func TestStates_Driver(t *testing.T) {
 	t.Parallel()
 	failed := driverExits(3, model.ExecutorFailed, model.CauseApp)
-	paths := map[model.DriverState]statePath{
-		model.DriverSubmitted:   {submitted, launched},
-		model.DriverRunning:     {steps(submitted, launched), killsDriver},
-		model.DriverRelaunching: {steps(supervised, launched, failed), killsDriver},
-		model.DriverKilling:     {steps(submitted, launched, killsDriver), driverExits(-1, model.ExecutorKilled, model.CauseKill)},
-		model.DriverFinished:    {steps(submitted, launched, driverExits(0, model.ExecutorExited, model.CauseClean)), nil},
-		model.DriverFailed:      {steps(submitted, launched, failed), nil},
-		model.DriverKilled:      {steps(submitted, killsDriver), nil},
-		model.DriverError:       {steps(submitted, launched, marks(model.WorkerDead)), nil},
+	paths := map[driverstate.State]statePath{
+		driverstate.Submitted:   {submitted, launched},
+		driverstate.Running:     {steps(submitted, launched), killsDriver},
+		driverstate.Relaunching: {steps(supervised, launched, failed), killsDriver},
+		driverstate.Killing:     {steps(submitted, launched, killsDriver), driverExits(-1, model.ExecutorKilled, model.CauseKill)},
+		driverstate.Finished:    {steps(submitted, launched, driverExits(0, model.ExecutorExited, model.CauseClean)), nil},
+		driverstate.Failed:      {steps(submitted, launched, failed), nil},
+		driverstate.Killed:      {steps(submitted, killsDriver), nil},
+		driverstate.Error:       {steps(submitted, launched, marks(model.WorkerDead)), nil},
 	}
-	eachState(t, model.DriverStates(), paths, model.DriverState.Terminal,
-		func(w *world) model.DriverState { return w.driver(theDriver(w)).State },
+	next := map[driverstate.State][]driverstate.State{
+		driverstate.Submitted: {driverstate.Running, driverstate.Failed, driverstate.Killed},
+		driverstate.Running: {
+			driverstate.Relaunching, driverstate.Killing, driverstate.Finished, driverstate.Failed, driverstate.Killed, driverstate.Error,
+		},
+		driverstate.Relaunching: {driverstate.Running, driverstate.Failed, driverstate.Killed},
+		driverstate.Killing:     {driverstate.Finished, driverstate.Failed, driverstate.Killed},
+	}
+	eachState(t, driverstate.All(), paths, driverstate.State.Terminal,
+		func(w *world) driverstate.State { return driverstate.Of(w.driver(theDriver(w))) },
 		func(w *world) int {
 			n := 0
-			count := func(*model.Driver) bool { n++; return true }
+			count := func(*model.Job) bool { n++; return true }
 			w.v().ActiveDrivers(count)
 			w.v().EndedDrivers(count)
 			return n
-		}, model.DriverState.CanBecome)
+		}, func(from, to driverstate.State) bool { return slices.Contains(next[from], to) })
 }
 
 // eachState checks that every state is reachable, is listed exactly once and, unless final, can be

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // stoppedReports returns what a worker reports for a process that it has signalled: each way that a
@@ -18,47 +19,47 @@ func stoppedReports(owner model.JobID, id int, state model.ExecutorState, cause 
 }
 
 type driverOutcome struct {
-	Driver   model.DriverState
+	Driver   driverstate.State
 	App      model.JobState
 	ExitCode int // of the application
 }
 
 func TestStop_DriverOutcomeIgnoresTheExitCode(t *testing.T) {
 	t.Parallel()
-	killed := driverOutcome{model.DriverKilled, model.JobKilled, 130}
-	moved := driverOutcome{model.DriverRelaunching, model.JobKilled, 130}
-	timedOut := driverOutcome{model.DriverFailed, model.JobFailed, 124}
-	lost := driverOutcome{model.DriverError, model.JobFailed, 255}
+	killed := driverOutcome{driverstate.Killed, model.JobKilled, 130}
+	moved := driverOutcome{driverstate.Relaunching, model.JobKilled, 130}
+	timedOut := driverOutcome{driverstate.Failed, model.JobFailed, 124}
+	lost := driverOutcome{driverstate.Error, model.JobFailed, 255}
 	for name, tc := range map[string]struct {
-		stop                     func(w *world, id model.DriverID, app model.JobID)
+		stop                     func(w *world, id model.JobID, app model.JobID)
 		byWorker                 bool
 		unsupervised, supervised driverOutcome
 	}{
 		"kill": {
-			stop:         func(w *world, id model.DriverID, _ model.JobID) { w.must(killDriver(id)) },
+			stop:         func(w *world, id model.JobID, _ model.JobID) { w.must(killDriver(id)) },
 			unsupervised: killed, supervised: killed,
 		},
 		"kill of its application": {
-			stop:         func(w *world, _ model.DriverID, app model.JobID) { w.must(killApp(app)) },
+			stop:         func(w *world, _ model.JobID, app model.JobID) { w.must(killJob(app)) },
 			unsupervised: killed, supervised: killed,
 		},
 		"kill of all drivers": {
-			stop:         func(w *world, _ model.DriverID, _ model.JobID) { w.must(killDrivers()) },
+			stop:         func(w *world, _ model.JobID, _ model.JobID) { w.must(killDrivers()) },
 			unsupervised: killed, supervised: killed,
 		},
 		"max runtime": {
-			stop:         func(w *world, id model.DriverID, _ model.JobID) { w.after(61_000).must(expireDrivers(id)) },
+			stop:         func(w *world, id model.JobID, _ model.JobID) { w.after(61_000).must(expireJobs(id)) },
 			unsupervised: timedOut, supervised: timedOut,
 		},
 		"drain": {
-			stop: func(w *world, id model.DriverID, _ model.JobID) {
+			stop: func(w *world, id model.JobID, _ model.JobID) {
 				index := w.must(drain(model.Drain{DeadlineTick: 1000}, "w1")).Index
 				w.after(1000).must(stopDrained("w1", index, "deadline", id.Ref(1)))
 			},
 			unsupervised: killed, supervised: moved,
 		},
 		"worker shutdown": {
-			stop: func(*world, model.DriverID, model.JobID) {}, byWorker: true,
+			stop: func(*world, model.JobID, model.JobID) {}, byWorker: true,
 			unsupervised: lost, supervised: moved,
 		},
 	} {
@@ -69,8 +70,8 @@ func TestStop_DriverOutcomeIgnoresTheExitCode(t *testing.T) {
 		for supervise, want := range map[bool]driverOutcome{false: tc.unsupervised, true: tc.supervised} {
 			for _, report := range stoppedReports("", 1, state, cause) {
 				w, spec := newWorld(t).withWorkers(1, 8), driverOf(supervise)
-				spec.Spark, spec.MaxRuntimeMs = true, 60_000
-				id := w.must(submitDriver(spec)).Driver
+				spec.SparkSubmit, spec.MaxRuntimeMs = true, 60_000
+				id := w.must(submitDriver(spec)).Job
 				w.launch(id, "w1")
 				context := sparkSpec()
 				context.Driver, context.Attempt = id, 1
@@ -79,7 +80,7 @@ func TestStop_DriverOutcomeIgnoresTheExitCode(t *testing.T) {
 				report.Job = string(id)
 				w.report1("w1", report)
 				what := fmt.Sprintf("%s, supervise=%t, code %d, signal %d", name, supervise, report.GetExitCode(), report.GetSignal())
-				wants(t, what, driverOutcome{w.driver(id).State, w.app(app).State, w.app(app).ExitCode}, want)
+				wants(t, what, driverOutcome{driverstate.Of(w.driver(id)), w.app(app).State, w.app(app).ExitCode}, want)
 				wants(t, what+": failures", len(w.driver(id).Failures), 0)
 			}
 		}
@@ -90,16 +91,16 @@ func TestStop_DriverOutcomeIgnoresTheExitCode(t *testing.T) {
 func TestStop_DriverThatExitsAfterLosingItsContextHasNotFinished(t *testing.T) {
 	t.Parallel()
 	w, id, app := withSparkDriver(t, false)
-	w.must(killApp(app))
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
-	wants(t, "killed", w.driver(id).State, model.DriverKilled)
+	w.must(killJob(app))
+	w.report1("w1", ended(id, 1, model.ExecutorExited, model.CauseClean, 0, 0))
+	wants(t, "killed", driverstate.Of(w.driver(id)), driverstate.Killed)
 
 	w, id, app = withSparkDriver(t, false)
 	timeout := finish(app, model.JobFailed, 255)
 	timeout.Principal, timeout.GetFinishApp().Token = principalMaster, ""
 	w.must(timeout)
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
-	wants(t, "failed", w.driver(id).State, model.DriverFailed)
+	w.report1("w1", ended(id, 1, model.ExecutorExited, model.CauseClean, 0, 0))
+	wants(t, "failed", driverstate.Of(w.driver(id)), driverstate.Failed)
 }
 
 func TestStop_JobIndexIsNotCompleted(t *testing.T) {
@@ -120,7 +121,7 @@ func TestStop_JobIndexIsNotCompleted(t *testing.T) {
 	} {
 		for i := range stoppedReports("", 0, "", "") {
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(jobSpecOf(1, 1))).Job
+			app := w.must(regApp(batchSpec(1, 1))).Job
 			w.running(app, "w1")
 			report := stop(w, app)[i]
 			w.report1("w1", report)
@@ -136,10 +137,10 @@ func TestDriver_KeepsItsFailureCountWhenItFails(t *testing.T) {
 	t.Parallel()
 	w, spec := newWorld(t).withWorkers(1, 8), driverOf(true)
 	spec.MaxFailures = 3
-	id := w.must(submitDriver(spec)).Driver
+	id := w.must(submitDriver(spec)).Job
 	for attempt := 1; attempt <= 3; attempt++ {
 		w.after(60_000).launch(id, "w1")
-		w.report1("w1", ended(id.Owner(), attempt, model.ExecutorFailed, model.CauseApp, 3, 0))
+		w.report1("w1", ended(id, attempt, model.ExecutorFailed, model.CauseApp, 3, 0))
 	}
-	wants(t, "failures", len(w.driverIs(id, model.DriverFailed, 3).Failures), 3)
+	wants(t, "failures", len(w.driverIs(id, driverstate.Failed, 3).Failures), 3)
 }

@@ -18,7 +18,7 @@ import (
 func charges(v *View) [7]load {
 	s := v.s
 	return [...]load{
-		s.active.total, s.finished.total, s.pastApps.total, s.pastDrivers.total,
+		s.active.total, s.finished.total, s.pastJobs[classApps].total, s.pastJobs[classDrivers].total,
 		s.inactiveNamedJobs.total, s.pastSubmissions.total, s.pastRecords.total,
 	}
 }
@@ -87,15 +87,15 @@ func withEmptyArgs(i, n int) model.JobSpec {
 	return s
 }
 
-func withProperties(properties map[string]string) model.DriverSpec {
+func withProperties(properties map[string]string) model.JobSpec {
 	s := driverOf(false)
-	s.Spark, s.SparkProperties = true, properties
+	s.SparkSubmit, s.SparkProperties = true, properties
 	return s
 }
 
-func scheduleOf(s model.DriverSpec, i int) *replogv1.Command {
+func scheduleOf(s model.JobSpec, i int) *replogv1.Command {
 	s.Name = fmt.Sprint("schedule", i)
-	return setSchedule(model.Submission{Driver: &s}, 0, dueAt(1))
+	return setSchedule(s, 0, dueAt(1))
 }
 
 // shape is a way to grow the state. add adds the record number i, and returns the result of its last command.
@@ -109,7 +109,7 @@ func shapes() []shape {
 		return shape{name, func(w *world, i int) Result { return w.do(command(i))[0] }}
 	}
 	return []shape{
-		of("small jobs", func(int) *replogv1.Command { return regApp(jobSpecOf(1, 1)) }),
+		of("small batch jobs", func(int) *replogv1.Command { return regApp(batchSpec(1, 1)) }),
 		of("small drivers", func(int) *replogv1.Command { return submitDriver(driverOf(false)) }),
 		of("services with long names", func(i int) *replogv1.Command {
 			s := serviceSpec(0)
@@ -118,7 +118,7 @@ func shapes() []shape {
 		}),
 		of("empty arguments", func(i int) *replogv1.Command { return regApp(withEmptyArgs(i, 5000)) }),
 		of("labels", func(int) *replogv1.Command {
-			s := jobSpecOf(1, 1)
+			s := batchSpec(1, 1)
 			s.Require, s.Prefer = pairsOf(model.MaxLabels, longName, longName(0)), pairsOf(model.MaxLabels, shortName, "")
 			return regApp(s)
 		}),
@@ -230,7 +230,7 @@ func TestQuota_JobsOfAScheduledDriverLeaveTheReserve(t *testing.T) {
 	w.must(w.runNightly(1))
 	scheduled := model.DriverIDFor(startWall+w.tick, 1)
 	w.launch(scheduled, "w1")
-	child := jobSpecOf(1, 1)
+	child := batchSpec(1, 1)
 	child.Driver, child.Attempt = scheduled, 1
 	w.fill(shape{"jobs of a driver", func(w *world, _ int) Result {
 		return w.do(asSubmitter("ann", "certificate", regApp(child)))[0]
@@ -243,7 +243,7 @@ func TestQuota_StoresAPythonLockAboveTheLimitAndChargesIt(t *testing.T) {
 	t.Parallel()
 	w, spec := uncheckedWorld(t).withWorkers(1, 8), driverOf(false)
 	spec.Python = model.NewPython("lib", "")
-	id := w.must(submitDriver(spec)).Driver
+	id := w.must(submitDriver(spec)).Job
 	w.launch(id, "w1")
 	for range 5 {
 		large := serviceSpec(0)
@@ -252,7 +252,7 @@ func TestQuota_StoresAPythonLockAboveTheLimitAndChargesIt(t *testing.T) {
 	}
 	w.must(setting(model.SettingUserWaitingSize, "1m"))
 	before, lock := chargedBytes(w.v()), lockHead+strings.Repeat("lib==1\n", 1000)
-	w.proposesLock(id.Owner(), 1, lock)
+	w.proposesLock(id, 1, lock)
 	if grown := chargedBytes(w.v()) - before; w.driver(id).PythonLock != lock || grown < int64(len(lock)) {
 		t.Errorf("%d bytes are stored and %d are charged, want %d", len(w.driver(id).PythonLock), grown, len(lock))
 	}
@@ -265,7 +265,7 @@ func TestQuota_AdmitsHonestUse(t *testing.T) {
 	for i := range 100 {
 		w.must(scheduleOf(withProperties(pairsOf(30, shortName, "value")), i))
 	}
-	array := jobSpecOf(1000, model.MaxExecutors)
+	array := batchSpec(1000, model.MaxExecutors)
 	array.Command.Argv = strings.Fields("/usr/bin/python3 train.py --input s3://bucket/some/path --epochs 10 --seed 1")
 	for range w.v().Settings().UserWaiting {
 		w.must(asSubmitter("ann", "certificate", regApp(array)))
@@ -278,11 +278,11 @@ func TestEndedApps_DropProfilesAndDisplaceTheirOwnersOldest(t *testing.T) {
 	w := uncheckedWorld(t)
 	anns := w.must(regApp(serviceSpec(0))).Job
 	w.must(addProfiles(anns, 1, 10))
-	w.must(killApp(anns))
+	w.must(killJob(anns))
 	var bobs []model.JobID
 	for i := range 4 {
 		id := w.after(1).must(sentBy("bob", regApp(withEmptyArgs(i, 150_000)))).Job
-		w.must(killApp(id))
+		w.must(killJob(id))
 		bobs = append(bobs, id)
 	}
 	w.restore()
@@ -290,7 +290,7 @@ func TestEndedApps_DropProfilesAndDisplaceTheirOwnersOldest(t *testing.T) {
 		t.Errorf("the terminated application has %d profiles, want 1", got)
 	}
 	for i, id := range bobs {
-		_, full := w.v().App(id)
+		_, full := w.v().Job(id)
 		if _, recorded := w.v().HistoryRecord(id); full != (i > 0) || !recorded {
 			t.Errorf("application %d has a full record: %t, and one in the history: %t", i, full, recorded)
 		}
@@ -302,10 +302,11 @@ func TestEndedDrivers_DisplaceTheirOwnersOldest(t *testing.T) {
 	w, spec := uncheckedWorld(t), driverOf(false)
 	spec.Files = []model.File{{Name: "a", Data: make([]byte, 250<<10)}}
 	for range model.MaxUserEndedDriverBytes/(250<<10) + 1 {
-		w.must(killDriver(w.after(1).must(submitDriver(spec)).Driver))
+		w.must(killDriver(w.after(1).must(submitDriver(spec)).Job))
 	}
-	if got := w.v().s.pastDrivers.total; got.bytes > model.MaxUserEndedDriverBytes || got.records != w.v().s.drivers.n || got.records < 10 {
-		t.Errorf("%d drivers are kept and %+v are charged, want as many as fit in %d bytes", w.v().s.drivers.n, got, model.MaxUserEndedDriverBytes)
+	kept := len(driverIDs(w.v()))
+	if got := w.v().s.pastJobs[classDrivers].total; got.bytes > model.MaxUserEndedDriverBytes || got.records != kept || got.records < 10 {
+		t.Errorf("%d drivers are kept and %+v are charged, want as many as fit in %d bytes", kept, got, model.MaxUserEndedDriverBytes)
 	}
 }
 
@@ -327,7 +328,7 @@ func TestFinishedExecutors_DisplaceThoseOfTheirOwnersLargestApplication(t *testi
 	const each, fit = 500, model.MaxUserFinishedBytes / processBytes
 	w := uncheckedWorld(t).withWorkers(1, 4)
 	run := func(user string, n int) model.JobID {
-		id := w.must(sentBy(user, regApp(driverSpec()))).Job
+		id := w.must(sentBy(user, regApp(taskSpec()))).Job
 		w.churn(id, n)
 		return id
 	}
@@ -368,14 +369,14 @@ func TestRemoveUser_FreesTheUsersRecords(t *testing.T) {
 	b := w.equip("ann")
 	w.must(addProfiles(b.app, 1, 10))
 	w.must(scheduleOf(driverOf(false), 0))
-	waiting := w.submitJob("ann", model.Submission{App: new(serviceSpec(0))})
-	past := w.endedJob("ann", model.Submission{App: new(jobSpecOf(1, 1))})
-	w.endedJob("ann", model.Submission{Driver: new(driverOf(false))})
+	waiting := w.submitJob("ann", serviceSpec(0))
+	past := w.endedJob("ann", batchSpec(1, 1))
+	w.endedJob("ann", driverOf(false))
 	w.must(removeUser("ann"))
 	w.report1("w1", ended(b.app, 0, model.ExecutorKilled, model.CauseKill, -1, 15),
-		ended(b.driver.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
-	if s := w.v().s; chargedBytes(w.v()) != s.pastRecords.total.bytes || s.apps.n+s.drivers.n+s.outlines.n != 0 {
-		t.Errorf("%v remain, with %d applications, %d drivers and %d outlines", charges(w.v()), s.apps.n, s.drivers.n, s.outlines.n)
+		ended(b.driver, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	if s := w.v().s; chargedBytes(w.v()) != s.pastRecords.total.bytes || s.jobs.n+s.outlines.n != 0 {
+		t.Errorf("%v remain, with %d jobs and %d outlines", charges(w.v()), s.jobs.n, s.outlines.n)
 	}
 	for _, id := range []model.JobID{b.app, waiting, past} {
 		if _, ok := w.v().HistoryRecord(id); !ok {
@@ -402,8 +403,8 @@ func (w *world) submitAndKill(user string, n int) (apps, drivers []model.JobID) 
 	for i := range uint64(n) {
 		app := model.AppIDFor(startWall+w.tick, w.v().s.meta.nextApp+i)
 		driver := model.DriverIDFor(startWall+w.tick, w.v().s.meta.lastDriver+1+i)
-		cmds = append(cmds, sentBy(user, regApp(jobSpecOf(1, 1))), killApp(app), sentBy(user, submitDriver(driverOf(false))), killDriver(driver))
-		apps, drivers = append(apps, app), append(drivers, driver.Owner())
+		cmds = append(cmds, sentBy(user, regApp(batchSpec(1, 1))), killJob(app), sentBy(user, submitDriver(driverOf(false))), killDriver(driver))
+		apps, drivers = append(apps, app), append(drivers, driver)
 	}
 	for _, res := range w.do(cmds...) {
 		if res.Err() != nil {
@@ -414,9 +415,8 @@ func (w *world) submitAndKill(user string, n int) (apps, drivers []model.JobID) 
 }
 
 func (w *world) hasFullRecord(id model.JobID) bool {
-	_, isApp := w.v().App(id)
-	_, isDriver := w.v().Driver(model.DriverID(id))
-	return isApp || isDriver
+	_, ok := w.v().Job(id)
+	return ok
 }
 
 func TestHistory_ALoopDisplacesOnlyItsOwnersRecords(t *testing.T) {
@@ -449,8 +449,7 @@ func TestHistory_OneOwnerMayHaveAllRecordsWhateverTheirSize(t *testing.T) {
 	tx := begin(newState(), 1, rollbackBatch)
 	name := strings.Repeat("a", 1<<20) // longer than a valid one, so that few records suffice
 	for i := range uint64(200) {
-		rec := model.HistoryRecord{ID: model.AppIDFor(startWall, i+1), Principal: "bob", Name: name}
-		tx.recordHistory(nil, model.Submission{}, false, rec)
+		tx.recordJob(&model.Job{ID: model.AppIDFor(startWall, i+1), Principal: "bob", Spec: model.JobSpec{Name: name, Kind: model.KindTasks}})
 	}
 	if tx.history.n != 200 {
 		t.Errorf("got %d records, want 200", tx.history.n)
@@ -480,7 +479,7 @@ func TestHistory_OwnersWithEqualSharesLoseTheOldestRecord(t *testing.T) {
 	w.must(setting(model.SettingHistoryMaxRecords, "2"))
 	var ids []model.JobID
 	for _, user := range []string{"bob", "cy", "ann", "di"} {
-		ids = append(ids, w.after(1).endedJob(user, model.Submission{App: new(jobSpecOf(1, 1))}))
+		ids = append(ids, w.after(1).endedJob(user, batchSpec(1, 1)))
 	}
 	w.wantHistory("", ids[2:]...)
 }
@@ -504,7 +503,7 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 		var cmds []*replogv1.Command
 		w.after(1)
 		for i := range uint64(n) {
-			kill := killApp(model.AppIDFor(startWall+w.tick, w.v().s.meta.nextApp+i))
+			kill := killJob(model.AppIDFor(startWall+w.tick, w.v().s.meta.nextApp+i))
 			kill.GetKillJob().Reason, spec.User = strings.Repeat("x", model.MaxReasonBytes), longName(requests)
 			cmds = append(cmds, own(regApp(spec)), own(kill))
 		}
@@ -521,11 +520,11 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 	measure("history, submissions, named jobs, cached results and audit lines")
 	for i := range model.MaxEndedApps {
 		end(withEmptyArgs(i, 10_000), 1)
-		w.must(killDriver(w.must(submitDriver(withProperties(pairsOf(2000+i, shortName, "")))).Driver))
+		w.must(killDriver(w.must(submitDriver(withProperties(pairsOf(2000+i, shortName, "")))).Job))
 	}
 	measure("terminated applications and drivers")
 	for range 20 {
-		w.churn(w.must(regApp(driverSpec())).Job, 500)
+		w.churn(w.must(regApp(taskSpec())).Job, 500)
 	}
 	measure("terminated executors")
 	w.fill(shapes()[len(shapes())-1])

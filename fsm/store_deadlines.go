@@ -13,26 +13,38 @@ import (
 
 // sums holds cluster-wide totals.
 type sums struct {
-	offered     model.Amount // by schedulable workers
-	driverCores int          // cores of the drivers that are placed or have a hold
-	heldDrivers int          // drivers that have a hold
+	offered       model.Amount // by schedulable workers
+	placedDrivers int          // drivers that have a process
+	heldDrivers   int          // drivers that have a hold
+	driverCores   int          // cores of both
 }
 
-// Key prefixes in the deadline index. Runtime limit keys continue with the deadline tick. Most keys
-// end with the record number.
+// addDriver adds a job to the totals if it is a driver, or removes it if by is -1.
+func (s *sums) addDriver(j *model.Job, by int) {
+	switch {
+	case !j.IsDriver():
+		return
+	case j.State == model.JobRunning:
+		s.placedDrivers += by
+	case len(j.Holds) > 0:
+		s.heldDrivers += by
+	default:
+		return
+	}
+	s.driverCores += by * j.Spec.Profile.Cores
+}
+
+// Key prefixes in the deadline index.
 const (
-	dueApp        = 'a'
-	dueDriver     = 'd'
-	dueFailures   = 'f' // application with failures or exclusions that will expire
-	dueExclusions = 'w' // worker with exclusions; its ID follows
+	dueJob        = 'j' // the tick of a deadline and the job's row follow
+	dueFailures   = 'f' // a job that hasExpiringFailures; its row follows
+	dueExclusions = 'w' // a worker with exclusions; its ID follows
 )
 
-func limitKey(kind byte, at int64, number uint64) []byte {
-	k := append(make([]byte, 0, 17), kind)
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(k, uint64(at)), number)
+func deadlineKey(at int64, row uint64) []byte {
+	k := append(make([]byte, 0, 17), dueJob)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(k, uint64(at)), row)
 }
-
-func failuresKey(number uint64) []byte { return append([]byte{dueFailures}, numKey(number)...) }
 
 // numberIn returns the record number at the end of a key.
 func numberIn(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
@@ -46,38 +58,26 @@ func (t *tx) indexWorker(w *model.Worker, by int) {
 	}
 }
 
-func (t *tx) indexDriver(d *model.Driver, by int) {
-	t.sums.driverCores += by * driverCores(d)
-	if len(d.Holds) > 0 {
-		t.sums.heldDrivers += by
-		t.indexDeadline(holdKey(dueDriver, d.Holds, d.Number), by)
+func (t *tx) indexJobDeadlines(j *model.Job, by int) {
+	t.sums.addDriver(j, by)
+	due := func(tick int64) { t.indexDeadline(deadlineKey(tick, rowOf(j)), by) }
+	if j.State.Terminal() && j.UnconfirmedUntil > 0 {
+		due(j.UnconfirmedUntil)
 	}
-	if d.Spec.MaxRuntimeMs > 0 && !d.State.Terminal() && d.State != model.DriverKilling {
-		t.indexDeadline(limitKey(dueDriver, d.SubmittedTick+d.Spec.MaxRuntimeMs, d.Number), by)
-	}
-	if d.State.Terminal() && d.UnconfirmedUntil > 0 {
-		t.indexDeadline(limitKey(dueDriver, d.UnconfirmedUntil, d.Number), by)
-	}
-}
-
-func (t *tx) indexApp(a *model.Job, by int) {
-	if a.State.Terminal() {
-		if a.UnconfirmedUntil > 0 {
-			t.indexDeadline(limitKey(dueApp, a.UnconfirmedUntil, a.Number), by)
-		}
+	if j.Stopped() {
 		return
 	}
-	if a.Spec.MaxRuntimeMs > 0 {
-		t.indexDeadline(limitKey(dueApp, a.SubmittedTick+a.Spec.MaxRuntimeMs, a.Number), by)
+	if j.Spec.MaxRuntimeMs > 0 {
+		due(j.SubmittedTick + j.Spec.MaxRuntimeMs)
 	}
-	if len(a.Holds) > 0 {
-		t.indexDeadline(holdKey(dueApp, a.Holds, a.Number), by)
+	if len(j.Holds) > 0 {
+		due(firstExpiry(j.Holds))
 	}
-	if tick := a.Batch.NextRetryTick(); tick > 0 {
-		t.indexDeadline(limitKey(dueApp, tick, a.Number), by)
+	if tick := j.Batch.NextRetryTick(); tick > 0 {
+		due(tick)
 	}
-	if len(a.Excluded) > 0 || len(a.Failures) > 0 {
-		t.indexDeadline(failuresKey(a.Number), by)
+	if hasExpiringFailures(j) {
+		t.indexDeadline(append([]byte{dueFailures}, jobKey(j)...), by)
 	}
 }
 
@@ -92,10 +92,9 @@ func (t *tx) indexDeadline(key []byte, by int) {
 // sumsNow returns the totals including the batch's uncommitted changes.
 func (t *tx) sumsNow() sums {
 	now := t.sums
-	for _, e := range t.drivers.dirty {
+	for _, e := range t.jobs.dirty {
 		if !e.gone {
-			now.driverCores += driverCores(e.rec)
-			now.heldDrivers += len(e.rec.Holds)
+			now.addDriver(e.rec, 1)
 		}
 	}
 	for _, e := range t.workers.dirty {
@@ -106,31 +105,30 @@ func (t *tx) sumsNow() sums {
 	return now
 }
 
-// overdue returns the sorted numbers of the records of one kind whose deadline is before tick.
-func (s *state) overdue(kind byte, tick int64) []uint64 {
+// overdue returns the rows of the jobs with a deadline before tick.
+func (s *state) overdue(tick int64) []uint64 {
 	var out []uint64
-	s.deadlines.tree.walkPrefix([]byte{kind}, func(key string, _ struct{}) bool {
+	s.deadlines.tree.walkPrefix([]byte{dueJob}, func(key string, _ struct{}) bool {
 		if int64(binary.BigEndian.Uint64([]byte(key[1:9]))) >= tick {
 			return false
 		}
 		out = append(out, numberIn(key))
 		return true
 	})
-	slices.Sort(out)
 	return out
 }
 
-// HasDeadlines reports whether Due or TimedOutDrivers could return a result at some later tick
+// HasDeadlines reports whether Due could return a result at some later tick
 // without a state change.
 func (v *View) HasDeadlines() bool { return v.s.deadlines.n > 0 }
 
-// Due returns the applications that ExpireJobs would change at tick, in registration order: those
+// Due returns the jobs that ExpireJobs would change at tick, in the order of their rows: those
 // with an expired runtime limit, exclusion, failure, hold, preemption grace or UnconfirmedUntil.
 func (v *View) Due(tick int64) []model.JobID {
-	due := v.s.overdue(dueApp, tick)
+	due := v.s.overdue(tick)
 	v.s.deadlines.tree.walkPrefix([]byte{dueFailures}, func(key string, _ struct{}) bool {
 		n := numberIn(key)
-		if a, ok := v.s.apps.get(numKey(n)); ok && appDue(a, tick, stableSince(a, tick, v.s.executors.walk)) {
+		if a, ok := v.s.jobs.get(numKey(n)); ok && failuresDue(a, tick, stableSince(a, tick, v.s.executors.walk)) {
 			due = append(due, n)
 		}
 		return true
@@ -138,20 +136,8 @@ func (v *View) Due(tick int64) []model.JobID {
 	slices.Sort(due)
 	var out []model.JobID
 	for _, n := range slices.Compact(due) {
-		if a, ok := v.s.apps.get(numKey(n)); ok {
+		if a, ok := v.s.jobs.get(numKey(n)); ok {
 			out = append(out, a.ID)
-		}
-	}
-	return out
-}
-
-// TimedOutDrivers returns the drivers that have exceeded their maximum runtime at tick and are not
-// yet being killed, and those whose hold or UnconfirmedUntil has expired.
-func (v *View) TimedOutDrivers(tick int64) []model.DriverID {
-	var out []model.DriverID
-	for _, n := range v.s.overdue(dueDriver, tick) {
-		if d, ok := v.s.drivers.get(numKey(n)); ok {
-			out = append(out, d.ID)
 		}
 	}
 	return out
@@ -159,103 +145,17 @@ func (v *View) TimedOutDrivers(tick int64) []model.DriverID {
 
 // checkDerived verifies the totals and the deadline index against a full scan.
 func (c *checker) checkDerived() {
-	want, due := sums{}, map[string]bool{}
-	c.s.workers.walk(nil, func(w *model.Worker) bool {
-		if len(w.Exclusions) > 0 {
-			due[string(exclusionsKey(w.ID))] = true
-		}
-		if w.Schedulable() {
-			want.offered = want.offered.Plus(1, w.Offer.Amount())
-		}
-		return true
-	})
-	c.s.drivers.walk(nil, func(d *model.Driver) bool {
-		want.driverCores += driverCores(d)
-		if len(d.Holds) > 0 {
-			want.heldDrivers++
-			due[string(holdKey(dueDriver, d.Holds, d.Number))] = true
-		}
-		if d.Spec.MaxRuntimeMs > 0 && !d.State.Terminal() && d.State != model.DriverKilling {
-			due[string(limitKey(dueDriver, d.SubmittedTick+d.Spec.MaxRuntimeMs, d.Number))] = true
-		}
-		if d.State.Terminal() && d.UnconfirmedUntil > 0 {
-			due[string(limitKey(dueDriver, d.UnconfirmedUntil, d.Number))] = true
-		}
-		return true
-	})
-	c.s.apps.walk(nil, func(a *model.Job) bool {
-		if a.State.Terminal() {
-			if a.UnconfirmedUntil > 0 {
-				due[string(limitKey(dueApp, a.UnconfirmedUntil, a.Number))] = true
-			}
-			return true
-		}
-		if a.Spec.MaxRuntimeMs > 0 {
-			due[string(limitKey(dueApp, a.SubmittedTick+a.Spec.MaxRuntimeMs, a.Number))] = true
-		}
-		if len(a.Holds) > 0 {
-			due[string(holdKey(dueApp, a.Holds, a.Number))] = true
-		}
-		if tick := a.Batch.NextRetryTick(); tick > 0 {
-			due[string(limitKey(dueApp, tick, a.Number))] = true
-		}
-		if len(a.Excluded)+len(a.Failures) > 0 {
-			due[string(failuresKey(a.Number))] = true
-		}
-		return true
-	})
-	c.s.executors.walk(nil, func(e *model.Executor) bool {
-		if inGrace(e) {
-			due[string(graceKey(e))] = true
-		}
-		return true
-	})
-	driversDiffer := c.s.sums.driverCores != want.driverCores || c.s.sums.heldDrivers != want.heldDrivers
-	if driversDiffer || !c.s.sums.offered.Equal(want.offered) {
-		c.bad("totals are %+v, recomputed %+v", c.s.sums, want)
+	want := begin(c.s, c.s.index, 0)
+	want.sums, want.deadlines = sums{}, newIndex[struct{}]().begin()
+	c.s.workers.walk(nil, func(w *model.Worker) bool { want.indexWorker(w, 1); return true })
+	c.s.jobs.walk(nil, func(j *model.Job) bool { want.indexJobDeadlines(j, 1); return true })
+	c.s.executors.walk(nil, func(e *model.Executor) bool { want.indexExecutor(e, 1); return true })
+	got := c.s.sums
+	sameDrivers := got.placedDrivers == want.sums.placedDrivers && got.heldDrivers == want.sums.heldDrivers
+	if !sameDrivers || got.driverCores != want.sums.driverCores || !got.offered.Equal(want.sums.offered) {
+		c.bad("totals are %+v, recomputed %+v", got, want.sums)
 	}
-	if c.s.deadlines.n != len(due) {
-		c.bad("deadline index has %d entries, want %d", c.s.deadlines.n, len(due))
+	if !sameEntries(c.s.deadlines, &want.deadlines) {
+		c.bad("the deadline index differs from the records")
 	}
-	c.s.deadlines.tree.walk(func(key string, _ struct{}) bool {
-		if !due[key] {
-			c.bad("deadline index has stale entry %x", key)
-		}
-		return true
-	})
-}
-
-// driverCores returns the driver's cores if it is placed or has a hold, and 0 otherwise.
-func driverCores(d *model.Driver) int {
-	waitsWithoutHold := d.State.Queued() && len(d.Holds) == 0
-	if d.State.Terminal() || waitsWithoutHold {
-		return 0
-	}
-	return d.Spec.Cores
-}
-
-// maxDriverCores returns driver_share of the offered cores, rounded down, possibly to zero. The
-// caller must handle an unset share.
-func maxDriverCores(s *model.Settings, offered int) int {
-	return int(int64(offered) * int64(s.DriverShareMilli) / 1000)
-}
-
-// admittedDrivers counts the drivers that max_drivers limits: those that are placed or have a hold.
-func (t *tx) admittedDrivers() int {
-	n := t.drivers.n - t.endedDrivers.n - t.waiting.n
-	if t.holds.n > 0 {
-		n += t.sumsNow().heldDrivers
-	}
-	return n
-}
-
-// overDriverShare reports whether placing d would exceed driver_share. It also returns the current
-// usage and the limit.
-func (t *tx) overDriverShare(d *model.Driver) (over bool, cores, most int) {
-	if t.meta.settings.DriverShareMilli == 0 {
-		return false, 0, 0
-	}
-	now := t.sumsNow()
-	cores, most = now.driverCores, maxDriverCores(t.meta.settings, now.offered.Cores)
-	return cores+d.Spec.Cores > most, cores, most
 }

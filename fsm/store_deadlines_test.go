@@ -13,11 +13,11 @@ func TestPlaceDrivers_ShareWithinBatch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
 	w.must(setting(model.SettingDriverShare, "0.5"))
-	var ids []model.DriverID
+	var ids []model.JobID
 	for range 5 {
-		ids = append(ids, w.must(submitDriver(driverOf(false))).Driver)
+		ids = append(ids, w.must(submitDriver(driverOf(false))).Job)
 	}
-	var ps []*replogv1.DriverPlacement
+	var ps []*replogv1.Placement
 	for i, id := range ids {
 		ps = append(ps, driverPlacement(id, fmt.Sprintf("w%d", i%2+1), 1))
 	}
@@ -43,7 +43,7 @@ func BenchmarkDue(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		w := benchWorld(b, 1, 4)
 		for i := range n {
-			spec := jobSpecOf(1, 1)
+			spec := batchSpec(1, 1)
 			if i < 10 {
 				spec.MaxRuntimeMs = 1 << 40
 			}
@@ -55,7 +55,7 @@ func BenchmarkDue(b *testing.B) {
 			"scan": func() int {
 				found := 0
 				v.ActiveApps(func(a *model.Job) bool {
-					if appDue(a, w.tick, 0) {
+					if a.Overtime(w.tick) || retryDue(a, w.tick) || failuresDue(a, w.tick, 0) {
 						found++
 					}
 					return true
@@ -77,7 +77,7 @@ func BenchmarkDue(b *testing.B) {
 func TestView_NoDeadlinesByDefault(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
-	w.must(regApp(jobSpecOf(2, 5)))
+	w.must(regApp(batchSpec(2, 5)))
 	if w.v().HasDeadlines() {
 		t.Error("HasDeadlines() = true without limits or failures")
 	}

@@ -18,31 +18,26 @@ func countsAllocated(s *model.Settings) bool {
 // driversPart names the part of a scope that drivers hold.
 func driversPart(a model.Scope) model.Scope { return "d" + a }
 
-// allocate adds n times amount to the tenant's scopes. n may be negative.
-func (t *tx) allocate(tenant model.Tenant, n int, amount model.Amount) {
+// countsAgainstLimits reports whether an unfinished process is in the allocated index. An executor that is Leaving is
+// not, so that there is room for its replacement. A drained driver is replaced only after its exit, so an attempt
+// counts until it is preempted.
+func countsAgainstLimits(e *model.Executor) bool {
+	if model.IsDriver(e.Job) {
+		return e.PreemptTick == 0
+	}
+	return !e.Leaving
+}
+
+// allocate adds n times amount to the scopes of a job's tenant. n may be negative.
+func (t *tx) allocate(j *model.Job, n int, amount model.Amount) {
 	if !countsAllocated(t.meta.settings) {
 		return
 	}
-	for _, a := range tenant.Scopes() {
+	for _, a := range j.Tenant().Scopes() {
 		t.addAllocated(a, n, amount)
-	}
-}
-
-// allocateAttempt is like allocate for the process of a driver. A victim no longer counts.
-func (t *tx) allocateAttempt(d *model.Driver, n int, e *model.Executor) {
-	if e.PreemptTick == 0 {
-		t.allocateDriver(d.Tenant(), n, e.Amount())
-	}
-}
-
-// allocateDriver is like allocate for the process or the hold of a driver.
-func (t *tx) allocateDriver(tenant model.Tenant, n int, amount model.Amount) {
-	if !countsAllocated(t.meta.settings) {
-		return
-	}
-	for _, a := range tenant.Scopes() {
-		t.addAllocated(a, n, amount)
-		t.addAllocated(driversPart(a), n, amount)
+		if j.IsDriver() {
+			t.addAllocated(driversPart(a), n, amount)
+		}
 	}
 }
 
@@ -72,22 +67,14 @@ func (t *tx) recountAllocated() {
 		return
 	}
 	t.executors.walk(nil, func(e *model.Executor) bool {
-		if a, ok := t.findApp(e.Job); ok && !e.Leaving {
-			t.allocate(a.Tenant(), 1, e.Amount())
-		} else if d, ok := t.findDriver(model.DriverID(e.Job)); ok {
-			t.allocateAttempt(d, 1, e)
+		if j, ok := t.findJob(e.Job); ok && countsAgainstLimits(e) {
+			t.allocate(j, 1, e.Amount())
 		}
 		return true
 	})
-	t.apps.walk(nil, func(a *model.Job) bool {
-		for _, h := range a.Holds {
-			t.allocate(a.Tenant(), 1, a.Profiles[h.Profile].Amount(h.Cores))
-		}
-		return true
-	})
-	t.drivers.walk(nil, func(d *model.Driver) bool {
-		for _, h := range d.Holds {
-			t.allocateDriver(d.Tenant(), 1, d.Spec.Profile().Amount(h.Cores))
+	t.jobs.walk(nil, func(j *model.Job) bool {
+		for _, h := range j.Holds {
+			t.allocate(j, 1, heldAmount(j, h))
 		}
 		return true
 	})

@@ -18,11 +18,11 @@ func TestLimits_CountDriversAndExecutors(t *testing.T) {
 	} {
 		w := newWorld(t)
 		w.must(regWorker("w1", 1, 8))
-		first, second := w.must(submitDriver(driverOf(false))).Driver, w.must(submitDriver(driverOf(false))).Driver
+		first, second := w.must(submitDriver(driverOf(false))).Job, w.must(submitDriver(driverOf(false))).Job
 		w.launch(first, "w1")
 		w.must(setting(name, value))
 
-		spec := driverSpec()
+		spec := taskSpec()
 		spec.User, spec.Profile.Cores, spec.Executors = "ann", 1, model.TargetUnlimited
 		app := w.must(regApp(spec)).Job
 		got := w.rejections(placement(app, "w1", 1, 1), placement(app, "w1", 1, 1))
@@ -30,7 +30,7 @@ func TestLimits_CountDriversAndExecutors(t *testing.T) {
 			t.Errorf("%s: rejections are %q, want only the second", name, got)
 		}
 		w.driverRejected(second, "w1", model.RejectOverCores)
-		w.report1("w1", ended(first.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
+		w.report1("w1", ended(first, 1, model.ExecutorExited, model.CauseClean, 0, 0))
 		w.launch(second, "w1")
 	}
 }

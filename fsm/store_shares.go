@@ -179,6 +179,6 @@ func sameShares[V any](a shares[V], b *sharesTx[V]) bool {
 	entries, others := a.entries.tree.m, b.entries.now()
 	sameEntry := slices.Equal(entries.Keys(), others.Keys()) &&
 		slices.EqualFunc(entries.Values(), others.Values(), sameSize)
-	sameOwners := sameEntries(a.owners.tree.m, b.owners.now()) && sameEntries(a.ranks.tree.m, b.ranks.now())
+	sameOwners := sameEntries(a.owners, &b.owners) && sameEntries(a.ranks, &b.ranks)
 	return a.total == b.total && sameEntry && sameOwners
 }

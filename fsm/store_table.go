@@ -225,6 +225,17 @@ func (x *indexTx[V]) remove(key []byte) {
 	}
 }
 
+// setIf puts an entry if present is set, and otherwise removes it. It leaves an entry alone that is already there,
+// because a write copies nodes even if it changes nothing.
+func (x *indexTx[V]) setIf(present bool, key []byte, v V) {
+	switch _, indexed := x.get(key); {
+	case present && !indexed:
+		x.put(key, v)
+	case !present && indexed:
+		x.remove(key)
+	}
+}
+
 // walkPrefix visits the keys that begin with prefix, in order, until visit
 // returns false. The index must not be changed meanwhile.
 func (x *indexTx[V]) walkPrefix(prefix []byte, visit func(key string, v V) bool) {

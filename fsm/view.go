@@ -3,7 +3,6 @@ package fsm
 import (
 	"crypto/subtle"
 	"slices"
-	"strings"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -63,59 +62,81 @@ func (v *View) CountWorkers() int { return v.s.workers.n }
 // Usage returns the resources allocated on a worker.
 func (v *View) Usage(id model.WorkerID) model.Usage { return v.s.used(id) }
 
-// App looks up an application, including retained terminated ones.
-func (v *View) App(id model.JobID) (*model.Job, bool) { return v.s.app(id) }
+// Job looks up a job, including retained terminated ones.
+func (v *View) Job(id model.JobID) (*model.Job, bool) { return v.s.job(id) }
 
-// ActiveApps visits the active applications in registration order until visit returns false.
-func (v *View) ActiveApps(visit func(*model.Job) bool) {
-	v.s.apps.walk(nil, func(a *model.Job) bool { return a.State.Terminal() || visit(a) })
+// JobOrEvicted is like Job, but falls back to the fields that the history has kept.
+func (v *View) JobOrEvicted(id model.JobID) (*model.Job, bool) {
+	if j, ok := v.Job(id); ok {
+		return j, true
+	}
+	if rec, ok := v.HistoryRecord(id); ok {
+		return rec.AsJob(), true
+	}
+	return nil, false
+}
+
+// Jobs visits all jobs that have a full record until visit returns false: the applications in submission order, and
+// then the drivers in submission order.
+func (v *View) Jobs(visit func(*model.Job) bool) { v.s.jobs.walk(nil, visit) }
+
+// ActiveJobs is like Jobs for the active ones.
+func (v *View) ActiveJobs(visit func(*model.Job) bool) { v.s.activeJobs(nil, visit) }
+
+// ActiveApps is like ActiveJobs, but does not touch the drivers.
+func (v *View) ActiveApps(visit func(*model.Job) bool) { v.s.activeJobs(classApps.prefix(), visit) }
+
+// ActiveDrivers is like ActiveJobs, but does not touch the applications.
+func (v *View) ActiveDrivers(visit func(*model.Job) bool) {
+	v.s.activeJobs(classDrivers.prefix(), visit)
+}
+
+func (s *state) activeJobs(prefix []byte, visit func(*model.Job) bool) {
+	s.jobs.walk(prefix, func(j *model.Job) bool { return j.State.Terminal() || visit(j) })
 }
 
 // SparkApps visits the Spark applications that have a SparkContext until visit returns false.
 func (v *View) SparkApps(visit func(*model.Job) bool) {
 	v.s.spark.tree.walk(func(_ string, number uint64) bool {
-		a, ok := v.s.apps.get(numKey(number))
+		a, ok := v.s.jobs.get(numKey(number))
 		return !ok || visit(a)
 	})
 }
 
-// CountActive counts the active applications.
-func (v *View) CountActive() int { return v.s.apps.n - v.s.ended.n }
-
-// EndedApps visits the retained terminated applications, newest first, until visit returns false.
-func (v *View) EndedApps(visit func(*model.Job) bool) {
-	v.s.ended.tree.reverse(func(_ string, n uint64) bool {
-		a, found := v.s.apps.get(numKey(n))
-		return !found || visit(a)
-	})
+// CountActiveApps counts the active applications.
+func (v *View) CountActiveApps() int {
+	return v.s.jobs.n - v.CountActiveDrivers() - v.CountEndedApps() - v.CountEndedDrivers()
 }
 
-// CountEnded counts the retained terminated applications.
-func (v *View) CountEnded() int { return v.s.ended.n }
+// CountActiveDrivers counts the active drivers.
+func (v *View) CountActiveDrivers() int { return v.CountQueuedDrivers() + v.PlacedDrivers() }
 
-// AppByPrefix lists the applications whose ids begin with prefix, in order of
-// registration.
-func (v *View) AppByPrefix(prefix string) []model.JobID {
-	var out []model.JobID
-	v.s.apps.walk(nil, func(a *model.Job) bool {
-		if strings.HasPrefix(string(a.ID), prefix) {
-			out = append(out, a.ID)
-		}
-		return true
+// CountEndedApps counts the retained terminated applications.
+func (v *View) CountEndedApps() int { return v.s.ended[classApps].n }
+
+// CountEndedDrivers counts the retained terminated drivers.
+func (v *View) CountEndedDrivers() int { return v.s.ended[classDrivers].n }
+
+// EndedApps visits the retained terminated applications, newest first, until visit returns false.
+func (v *View) EndedApps(visit func(*model.Job) bool) { v.s.endedJobs(classApps, visit) }
+
+// EndedDrivers is like EndedApps for the drivers.
+func (v *View) EndedDrivers(visit func(*model.Job) bool) { v.s.endedJobs(classDrivers, visit) }
+
+func (s *state) endedJobs(c class, visit func(*model.Job) bool) {
+	s.ended[c].tree.reverse(func(_ string, row uint64) bool {
+		j, found := s.jobs.get(numKey(row))
+		return !found || visit(j)
 	})
-	return out
 }
 
 // Executor looks up an executor or driver attempt, including retained terminated ones.
 func (v *View) Executor(ref model.ExecutorRef) (*model.Executor, bool) {
-	if model.IsDriver(ref.Job) {
-		return v.s.attempt(ref)
-	}
-	a, ok := v.s.app(ref.Job)
+	a, ok := v.s.job(ref.Job)
 	if !ok || ref.Executor < 0 {
 		return nil, false
 	}
-	if e, live := v.s.executors.get(executorKey(a.Number, ref.Executor)); live {
+	if e, live := v.s.executors.get(processKey(ref)); live {
 		return e, true
 	}
 	for _, e := range slices.Backward(a.Finished) {
@@ -126,38 +147,31 @@ func (v *View) Executor(ref model.ExecutorRef) (*model.Executor, bool) {
 	return nil, false
 }
 
-// Policy returns the policy of an application or cluster-mode driver, or the zero Policy if it is
-// unknown.
-func (v *View) Policy(owner model.JobID) model.Policy {
-	if a, ok := v.s.app(owner); ok {
-		if d, ok := v.s.driver(a.Spec.Driver); ok {
-			return a.Spec.PolicyUnder(d)
-		}
-		return a.Spec.Policy()
+// Policy returns the policy of a job, or the zero Policy if it is unknown.
+func (v *View) Policy(id model.JobID) model.Policy {
+	j, ok := v.s.job(id)
+	if !ok {
+		return model.Policy{}
 	}
-	if d, ok := v.s.driver(model.DriverID(owner)); ok {
-		return d.Spec.Policy()
+	if d, ok := v.s.job(j.Spec.Driver); ok {
+		return j.Spec.PolicyUnder(d)
 	}
-	return model.Policy{}
+	return j.Spec.Policy()
 }
 
-// VerifiedOwner returns the authenticated user who submitted an application or cluster-mode driver. It
-// returns "" if the name is unverified or the workload is unknown.
+// VerifiedOwner returns the authenticated user who submitted a job. It returns "" if the name is unverified or the
+// job is unknown.
 func (v *View) VerifiedOwner(id model.JobID) string {
-	if a, ok := v.s.app(id); ok && a.Verified {
-		return a.Principal
-	}
-	if d, ok := v.s.driver(model.DriverID(id)); ok && d.Verified {
-		return d.Principal
+	if j, ok := v.s.job(id); ok && j.Verified {
+		return j.Principal
 	}
 	return ""
 }
 
-// Executors visits an application's unfinished executors by id until visit
-// returns false.
-func (v *View) Executors(app model.JobID, visit func(*model.Executor) bool) {
-	if a, ok := v.s.app(app); ok {
-		v.s.executors.walk(numKey(a.Number), visit)
+// Executors visits a job's unfinished executors, or the attempt of a driver, by ID until visit returns false.
+func (v *View) Executors(id model.JobID, visit func(*model.Executor) bool) {
+	if j, ok := v.s.job(id); ok {
+		v.s.executors.walk(jobKey(j), visit)
 	}
 }
 
@@ -166,7 +180,7 @@ func (v *View) WorkerExecutors(worker model.WorkerID, visit func(*model.Executor
 	v.s.walkWorker(worker, visit)
 }
 
-// AllExecutors visits the non-terminal executors and then the driver attempts, ordered by owner and
+// AllExecutors visits the non-terminal executors and then the driver attempts, ordered by job and
 // ID, until visit returns false.
 func (v *View) AllExecutors(visit func(*model.Executor) bool) { v.s.executors.walk(nil, visit) }
 
@@ -174,7 +188,7 @@ func (v *View) AllExecutors(visit func(*model.Executor) bool) { v.s.executors.wa
 func (v *View) CountProcesses() int { return v.s.executors.n }
 
 // CountExecutors counts the non-terminal executors, excluding driver attempts.
-func (v *View) CountExecutors() int { return v.s.executors.n - v.s.placedDrivers() }
+func (v *View) CountExecutors() int { return v.s.executors.n - v.s.sums.placedDrivers }
 
 // Audit returns the newest audit lines, newest first; limit ≤ 0 means all.
 func (v *View) Audit(limit int) []model.AuditLine {
@@ -229,79 +243,42 @@ func (v *View) CheckInvariants() error { return v.s.checkInvariants() }
 // At returns the scheduler's view at tick, which should be at least v.Tick().
 func (v *View) At(tick int64) *Scheduling { return &Scheduling{s: v.s, tick: tick} }
 
-// Driver looks up a driver, including retained terminated ones.
-func (v *View) Driver(id model.DriverID) (*model.Driver, bool) { return v.s.driver(id) }
-
-// ActiveDrivers visits the active drivers in submission order until visit returns false.
-func (v *View) ActiveDrivers(visit func(*model.Driver) bool) {
-	v.s.drivers.walk(nil, func(d *model.Driver) bool { return d.State.Terminal() || visit(d) })
-}
-
-// CountActiveDrivers counts the active drivers.
-func (v *View) CountActiveDrivers() int { return v.s.drivers.n - v.s.endedDrivers.n }
-
-// CountEndedDrivers counts the retained terminated drivers.
-func (v *View) CountEndedDrivers() int { return v.s.endedDrivers.n }
-
-// EndedDrivers visits the retained terminated drivers, newest first, until visit returns false.
-func (v *View) EndedDrivers(visit func(*model.Driver) bool) {
-	v.s.endedDrivers.tree.reverse(func(_ string, n uint64) bool {
-		d, found := v.s.drivers.get(numKey(n))
-		return !found || visit(d)
-	})
-}
-
 // QueuedDrivers visits the queued drivers in order, including those in backoff, until visit returns
 // false.
-func (v *View) QueuedDrivers(visit func(*model.Driver) bool) { v.s.queuedDrivers(visit) }
+func (v *View) QueuedDrivers(visit func(*model.Job) bool) { v.s.queuedDrivers(visit) }
 
 // CountQueuedDrivers counts the queued drivers.
-func (v *View) CountQueuedDrivers() int { return v.s.waiting.n }
+func (v *View) CountQueuedDrivers() int { return v.s.queued.n }
 
 // PlacedDrivers counts the drivers that are assigned to a worker and so count against max_drivers.
-func (v *View) PlacedDrivers() int { return v.s.placedDrivers() }
+func (v *View) PlacedDrivers() int { return v.s.sums.placedDrivers }
 
 // DriverCursor returns the worker of the latest driver placement. The worker may no longer exist.
 func (v *View) DriverCursor() model.WorkerID { return v.s.meta.driverCursor }
 
-// DriverByPrefix lists the drivers whose ids begin with prefix, in order of
-// submission.
-func (v *View) DriverByPrefix(prefix string) []model.DriverID {
-	var out []model.DriverID
-	v.s.drivers.walk(nil, func(d *model.Driver) bool {
-		if strings.HasPrefix(string(d.ID), prefix) {
-			out = append(out, d.ID)
-		}
-		return true
-	})
-	return out
-}
-
 // DriverApps visits a driver's active applications in registration order until visit returns false.
-func (v *View) DriverApps(id model.DriverID, visit func(*model.Job) bool) {
-	d, ok := v.s.driver(id)
+func (v *View) DriverApps(id model.JobID, visit func(*model.Job) bool) {
+	d, ok := v.s.job(id)
 	if !ok {
 		return
 	}
-	v.s.byDriver.tree.walkPrefix(numKey(d.Number), func(_ string, n uint64) bool {
-		a, found := v.s.apps.get(numKey(n))
+	v.s.activeChildren.tree.walkPrefix(jobKey(d), func(_ string, n uint64) bool {
+		a, found := v.s.jobs.get(numKey(n))
 		return !found || visit(a)
 	})
 }
 
 // Attempt finds the unfinished process of a driver, if it has one.
-func (v *View) Attempt(d *model.Driver) (*model.Executor, bool) {
-	return v.s.executors.get(attemptKey(d))
+func (v *View) Attempt(d *model.Job) (*model.Executor, bool) {
+	if !d.IsDriver() {
+		return nil, false
+	}
+	return v.s.executors.get(processKey(d.Ref()))
 }
 
-func (s *state) queuedDrivers(visit func(*model.Driver) bool) {
-	s.waiting.tree.walk(func(k string, _ struct{}) bool {
-		d, ok := s.drivers.get([]byte(k))
+func (s *state) queuedDrivers(visit func(*model.Job) bool) {
+	s.queued.tree.walk(func(k string, _ struct{}) bool {
+		d, ok := s.jobs.get([]byte(k))
 		return !ok || visit(d)
 	})
 }
-
-func (s *state) placedDrivers() int { return s.drivers.n - s.endedDrivers.n - s.waiting.n }
-
-// AttemptAt looks up a current or retained driver attempt.
-func (v *View) AttemptAt(ref model.ExecutorRef) (*model.Executor, bool) { return v.s.attempt(ref) }

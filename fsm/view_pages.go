@@ -23,12 +23,23 @@ const NumberKeyBytes = 8
 
 // ActiveAppsFrom is like ActiveApps.
 func (v *View) ActiveAppsFrom(from string) iter.Seq2[string, *model.Job] {
-	return v.s.apps.from(from, func(a *model.Job) bool { return !a.State.Terminal() })
+	return v.s.activeFrom(classApps, from)
 }
 
 // ActiveDriversFrom is like ActiveDrivers.
-func (v *View) ActiveDriversFrom(from string) iter.Seq2[string, *model.Driver] {
-	return v.s.drivers.from(from, func(d *model.Driver) bool { return !d.State.Terminal() })
+func (v *View) ActiveDriversFrom(from string) iter.Seq2[string, *model.Job] {
+	return v.s.activeFrom(classDrivers, from)
+}
+
+func (s *state) activeFrom(c class, from string) iter.Seq2[string, *model.Job] {
+	return func(yield func(string, *model.Job) bool) {
+		s.jobs.tree.m.Ascend(max(from, string(c.prefix())), func(key string, e *entry[model.Job]) bool {
+			if classOf(e.rec) != c {
+				return false
+			}
+			return e.rec.State.Terminal() || yield(key, e.rec)
+		})
+	}
 }
 
 // SchedulesFrom is like Schedules.
@@ -59,13 +70,13 @@ func (v *View) HistoryFrom(from string) iter.Seq2[string, *model.HistoryRecord] 
 
 // QueuePosition returns the 1-based place of a driver in QueuedDrivers, or 0 if it is not queued. It takes
 // O(log² n).
-func (v *View) QueuePosition(d *model.Driver) int {
-	if !d.State.Queued() {
+func (v *View) QueuePosition(d *model.Job) int {
+	if !d.Queued() {
 		return 0
 	}
-	own := string(numKey(d.Number))
-	return sort.Search(v.s.waiting.n, func(i int) bool {
-		key, _, _ := v.s.waiting.tree.m.untyped().GetAt(i)
+	own := string(jobKey(d))
+	return sort.Search(v.s.queued.n, func(i int) bool {
+		key, _, _ := v.s.queued.tree.m.untyped().GetAt(i)
 		return key > own
 	})
 }

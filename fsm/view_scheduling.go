@@ -38,14 +38,14 @@ func (v *Scheduling) ActiveApps(visit func(a *model.Job) bool) { (&View{s: v.s})
 
 // ActiveApp looks up an active application.
 func (v *Scheduling) ActiveApp(id model.JobID) (*model.Job, bool) {
-	a, ok := v.s.app(id)
-	return a, ok && !a.State.Terminal()
+	a, ok := v.s.activeJob(id)
+	return a, ok && !a.IsDriver()
 }
 
 // AppBlocked reports whether the application is in backoff.
 func (v *Scheduling) AppBlocked(app model.JobID) bool {
-	a, ok := v.s.app(app)
-	return ok && blocked(a, v.tick)
+	a, ok := v.s.job(app)
+	return ok && v.tick < a.BackoffUntil
 }
 
 // Allocated returns the total of a scope. It is zero unless the settings have a queue, a user limit or
@@ -69,27 +69,21 @@ func (v *Scheduling) DriverCores() (cores, most int) {
 	return v.s.sums.driverCores, maxDriverCores(v.s.meta.settings, v.s.sums.offered.Cores)
 }
 
-// NextWake returns the next tick at which a backoff or exclusion expires, or 0 if there
-// is none.
-func (v *Scheduling) NextWake() int64 {
-	next := v.nextDriverWake()
-	v.ActiveApps(func(a *model.Job) bool {
-		next = sooner(next, v.nextWake(a))
+// NextWake returns the next tick at which a backoff or exclusion expires, or 0 if there is none.
+func (v *Scheduling) NextWake() (next int64) {
+	v.s.activeJobs(nil, func(j *model.Job) bool {
+		next = sooner(next, v.nextWake(j))
 		return true
 	})
 	return next
 }
 
-// NextWakeOf is like NextWake for one application or driver.
+// NextWakeOf is like NextWake for one job.
 func (v *Scheduling) NextWakeOf(id model.JobID) int64 {
-	if d, ok := v.s.driver(model.DriverID(id)); ok && d.State.Queued() && d.BackoffUntil > v.tick {
-		return d.BackoffUntil
+	if j, ok := v.s.activeJob(id); ok {
+		return v.nextWake(j)
 	}
-	a, ok := v.ActiveApp(id)
-	if !ok {
-		return 0
-	}
-	return v.nextWake(a)
+	return 0
 }
 
 func (v *Scheduling) nextWake(a *model.Job) int64 {
@@ -116,8 +110,6 @@ func sooner(a, b int64) int64 {
 	return a
 }
 
-func blocked(a *model.Job, tick int64) bool { return tick < a.BackoffUntil }
-
 func excluded(a *model.Job, w model.WorkerID, tick int64) bool {
 	for _, x := range a.Excluded {
 		if x.Worker == w && tick < x.UntilTick {
@@ -129,30 +121,30 @@ func excluded(a *model.Job, w model.WorkerID, tick int64) bool {
 
 // WaitingDrivers visits the queued drivers that are not blocked and have no hold, in submission order,
 // until visit returns false.
-func (v *Scheduling) WaitingDrivers(visit func(*model.Driver) bool) {
-	v.s.queuedDrivers(func(d *model.Driver) bool { return d.Blocked(v.tick) || len(d.Holds) > 0 || visit(d) })
+func (v *Scheduling) WaitingDrivers(visit func(*model.Job) bool) {
+	v.s.queuedDrivers(func(d *model.Job) bool { return d.Blocked(v.tick) || len(d.Holds) > 0 || visit(d) })
 }
 
 // WaitingDriver looks up a queued driver that is not blocked and has no hold.
-func (v *Scheduling) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
-	d, ok := v.s.driver(id)
-	return d, ok && d.State.Queued() && !d.Blocked(v.tick) && len(d.Holds) == 0
+func (v *Scheduling) WaitingDriver(id model.JobID) (*model.Job, bool) {
+	d, ok := v.s.job(id)
+	return d, ok && d.Queued() && !d.Blocked(v.tick) && len(d.Holds) == 0
 }
 
 // PlacedDrivers counts the drivers that have a worker or a hold.
-func (v *Scheduling) PlacedDrivers() int { return v.s.placedDrivers() + v.s.sums.heldDrivers }
+func (v *Scheduling) PlacedDrivers() int { return v.s.sums.placedDrivers + v.s.sums.heldDrivers }
 
 // HoldingDrivers visits the drivers that have a worker now, in submission order, until visit returns
 // false. Those with a hold follow, as if they were placed. It does not scan the other drivers.
-func (v *Scheduling) HoldingDrivers(visit func(*model.Driver) bool) {
+func (v *Scheduling) HoldingDrivers(visit func(*model.Job) bool) {
 	more := true
-	v.s.executors.walk(numKey(attemptBit)[:1], func(e *model.Executor) bool {
-		d, ok := v.s.driver(model.DriverID(e.Job))
+	v.s.executors.walk(classDrivers.prefix(), func(e *model.Executor) bool {
+		d, ok := v.s.job(e.Job)
 		more = !ok || visit(d)
 		return more
 	})
 	for _, id := range v.Holders() {
-		if d, ok := v.s.driver(model.DriverID(id)); ok && more {
+		if d, ok := v.s.job(id); ok && d.IsDriver() && more {
 			placed := *d
 			placed.Worker = d.Holds[0].Worker
 			more = visit(&placed)
@@ -162,18 +154,6 @@ func (v *Scheduling) HoldingDrivers(visit func(*model.Driver) bool) {
 
 // DriverCursor returns the worker of the latest driver placement.
 func (v *Scheduling) DriverCursor() model.WorkerID { return v.s.meta.driverCursor }
-
-// nextDriverWake returns the next tick at which a driver's backoff expires, or 0.
-func (v *Scheduling) nextDriverWake() int64 {
-	var next int64
-	v.s.queuedDrivers(func(d *model.Driver) bool {
-		if d.BackoffUntil > v.tick {
-			next = sooner(next, d.BackoffUntil)
-		}
-		return true
-	})
-	return next
-}
 
 // The following methods implement explain.View.
 
@@ -192,17 +172,14 @@ func (v *Scheduling) HoldingExecutors(visit func(*model.Executor) bool) {
 	v.s.executors.walk(nil, visit)
 }
 
-// ExecutorsOf visits the unfinished executors of one application, by id, until
+// ExecutorsOf visits the unfinished processes of one job, by id, until
 // visit returns false.
 func (v *Scheduling) ExecutorsOf(app model.JobID, visit func(*model.Executor) bool) {
 	(&View{s: v.s}).Executors(app, visit)
 }
 
-// App looks up an application, including retained terminated ones.
-func (v *Scheduling) App(id model.JobID) (*model.Job, bool) { return v.s.app(id) }
-
-// Driver looks up a driver, including retained terminated ones.
-func (v *Scheduling) Driver(id model.DriverID) (*model.Driver, bool) { return v.s.driver(id) }
+// Job is View.Job.
+func (v *Scheduling) Job(id model.JobID) (*model.Job, bool) { return v.s.job(id) }
 
 // Worker is View.Worker.
 func (v *Scheduling) Worker(id model.WorkerID) (*model.Worker, bool) { return v.s.worker(id) }
@@ -216,15 +193,15 @@ func (v *Scheduling) HistoryRecord(id model.JobID) (*model.HistoryRecord, bool) 
 }
 
 // DriverApps is View.DriverApps.
-func (v *Scheduling) DriverApps(id model.DriverID, visit func(*model.Job) bool) {
+func (v *Scheduling) DriverApps(id model.JobID, visit func(*model.Job) bool) {
 	(&View{s: v.s}).DriverApps(id, visit)
 }
 
 // Attempt finds the unfinished process of a driver, if it has one.
-func (v *Scheduling) Attempt(d *model.Driver) (*model.Executor, bool) {
+func (v *Scheduling) Attempt(d *model.Job) (*model.Executor, bool) {
 	return (&View{s: v.s}).Attempt(d)
 }
 
 // QueuedDrivers visits the queued drivers in order, including those in backoff, until visit returns
 // false.
-func (v *Scheduling) QueuedDrivers(visit func(*model.Driver) bool) { v.s.queuedDrivers(visit) }
+func (v *Scheduling) QueuedDrivers(visit func(*model.Job) bool) { v.s.queuedDrivers(visit) }

@@ -20,7 +20,7 @@ func (v *Scheduling) Without(processes []model.ExecutorRef) *Scheduling {
 		}
 	}
 	for _, ref := range processes {
-		v.DriverApps(model.DriverID(ref.Job), func(a *model.Job) bool {
+		v.DriverApps(ref.Job, func(a *model.Job) bool {
 			v.ExecutorsOf(a.ID, func(e *model.Executor) bool { end(e.Ref()); return true })
 			return true
 		})

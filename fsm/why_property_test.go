@@ -97,7 +97,7 @@ func (c *whyCheck) workerBlocked(id model.WorkerID) bool { return id == c.unresp
 
 // nextPass returns what the leader places in this state. A leader learns of withheld workers and uncontested
 // resources from its search for claims, once a second. Here that search has just run.
-func (c *whyCheck) nextPass(v *Scheduling) scheduler.Outcome {
+func (c *whyCheck) nextPass(v *Scheduling) []model.Placement {
 	var leader preempt.Planner
 	if v.Settings().Preempts() {
 		search := preempt.NewSearch(v, preempt.Options{WorkerBlocked: c.workerBlocked})
@@ -109,10 +109,10 @@ func (c *whyCheck) nextPass(v *Scheduling) scheduler.Outcome {
 }
 
 // check fails if the next pass places work for which `hearth why` gives a blocking reason. It returns the pass.
-func (c *whyCheck) check() scheduler.Outcome {
+func (c *whyCheck) check() []model.Placement {
 	v := c.v().At(c.tick)
 	pass := c.nextPass(v)
-	if len(pass.Drivers)+len(pass.Executors) == 0 {
+	if len(pass) == 0 {
 		return pass
 	}
 	x := explain.New(v, explain.Options{WorkerBlocked: c.workerBlocked})
@@ -121,19 +121,20 @@ func (c *whyCheck) check() scheduler.Outcome {
 			c.reached[string(r.Code)]++
 		}
 	}
-	for _, p := range pass.Drivers {
+	drivers, executors := splitPlan(pass)
+	for _, p := range drivers {
 		c.reached["driver"]++
-		c.checkDriver(x.Driver(c.driver(p.Driver)), p)
+		c.checkDriver(x.Job(c.driver(p.Job)), p)
 	}
-	for _, p := range pass.Executors {
+	for _, p := range executors {
 		a := c.app(p.Job)
 		c.countExecutor(a, p)
-		c.checkExecutor(x.App(a), a, p)
+		c.checkExecutor(x.Job(a), a, p)
 	}
 	return pass
 }
 
-func (c *whyCheck) checkDriver(why api.Why, p model.DriverPlacement) {
+func (c *whyCheck) checkDriver(why api.Why, p model.Placement) {
 	for _, r := range why.Reasons {
 		// A driver starts even if its executors will fit nowhere. That reason blocks only its application.
 		aboutExecutors := r.Code == api.WhyNeverFits && strings.HasPrefix(r.Text, "its application ")
@@ -180,18 +181,10 @@ func fillsHold(a *model.Job, p model.Placement) bool {
 }
 
 // commit applies the placements of a pass.
-func (c *whyCheck) commit(pass scheduler.Outcome) {
-	var drivers []*replogv1.DriverPlacement
-	for _, p := range pass.Drivers {
-		p.Secret = secret
-		drivers = append(drivers, codec.DriverPlacementToProto(p))
+func (c *whyCheck) commit(pass []model.Placement) {
+	if cmds := placePlan(pass); len(cmds) > 0 {
+		c.do(cmds...)
 	}
-	var executors []*replogv1.Placement
-	for _, p := range pass.Executors {
-		p.Secret = secret
-		executors = append(executors, codec.PlacementToProto(p))
-	}
-	c.do(placeDrivers(drivers...), place(executors...))
 }
 
 // whyGen changes a cluster at random. The FSM rejects some of the changes, which does no harm.
@@ -201,7 +194,7 @@ type whyGen struct {
 	workers   []string
 	leader    preempt.Planner
 	submitted int
-	work      []model.JobID // applications and drivers, oldest first
+	work      []model.JobID // oldest first
 }
 
 func oneOf[T any](g *whyGen, name string, from ...T) T {
@@ -272,7 +265,7 @@ func (g *whyGen) labels() map[string]string {
 // submit sends a command as a random user.
 func (g *whyGen) submit(c *replogv1.Command) {
 	if res := g.do(fromUser(oneOf(g, "user", "ann", "ben", "cy"), c))[0]; res.Err() == nil {
-		g.work = append(g.work, cmp.Or(res.Job, res.Driver.Owner()))
+		g.work = append(g.work, cmp.Or(res.Job, res.Job))
 	}
 }
 
@@ -285,7 +278,7 @@ func (g *whyGen) queue() string {
 
 func (g *whyGen) submitApp() {
 	n := oneOf(g, "executors", 1, 4, 2, 3, 8)
-	spec := oneOf(g, "kind", serviceSpec(n), sparkSpec(), jobSpecOf(n, n), jobSpecOf(n, 20))
+	spec := oneOf(g, "kind", serviceSpec(n), sparkSpec(), batchSpec(n, n), batchSpec(n, 20))
 	spec.Queue, spec.Profile, spec.Require = g.queue(), g.profile(), g.labels()
 	switch {
 	case spec.Spark != nil:
@@ -304,10 +297,10 @@ func (g *whyGen) submitApp() {
 
 func (g *whyGen) submitDriver() {
 	spec, size := driverOf(rapid.Bool().Draw(g.rt, "supervise")), g.profile()
-	spec.Cores, spec.MemoryMiB, spec.Resources = max(size.Cores, 1), size.MemoryMiB, size.Resources
+	spec.Profile.Cores, spec.Profile.MemoryMiB, spec.Profile.Resources = max(size.Cores, 1), size.MemoryMiB, size.Resources
 	spec.Queue, spec.Require = g.queue(), g.labels()
 	if !g.oneIn(3, "not Spark") {
-		spec.Spark, spec.ExecutorProfile, spec.ExecutorRequire = true, g.profile(), g.labels()
+		spec.SparkSubmit, spec.ExecutorProfile, spec.ExecutorRequire = true, g.profile(), g.labels()
 		spec.ExecutorProfile.Cores *= 2 // large executors make headroom scarce
 	}
 	spec.Replace = g.oneIn(10, "replace")
@@ -330,7 +323,7 @@ func (g *whyGen) changeApp() {
 		c.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: 1, Profile: codec.ProfileToProto(g.profile())}}
 		g.do(c)
 	case "kill":
-		g.do(killApp(app))
+		g.do(killJob(app))
 	case "resize":
 		g.do(targets(app, 0, target))
 	}
@@ -394,7 +387,7 @@ func (g *whyGen) passTime() {
 		}
 	}
 	for _, id := range g.v().Due(g.tick) {
-		g.do(settle(string(id)))
+		g.do(expireJobs(id))
 	}
 }
 
@@ -417,9 +410,9 @@ func (g *whyGen) makeRoom() {
 	const most = 6
 	for ; len(g.work) > most; g.work = g.work[1:] {
 		if id := g.work[0]; model.IsDriver(id) {
-			g.do(killDriver(model.DriverID(id)))
+			g.do(killDriver(id))
 		} else {
-			g.do(killApp(id))
+			g.do(killJob(id))
 		}
 	}
 }
@@ -490,7 +483,7 @@ func TestWhy_NeverBlocksWorkThatIsPlaced(t *testing.T) {
 }
 
 // checkWhy runs the comparison on one state, and returns the pass.
-func checkWhy(t *testing.T, w *world) scheduler.Outcome {
+func checkWhy(t *testing.T, w *world) []model.Placement {
 	t.Helper()
 	return (&whyCheck{world: w, failure: t, reached: make(map[string]int)}).check()
 }
@@ -506,7 +499,8 @@ func TestWhy_GangOnHoldsLacksNoCapacity(t *testing.T) {
 	for _, victim := range []int{2, 3} {
 		w.report1("w1", ended(anns, victim, model.ExecutorKilled, model.CauseKill, -1, 15))
 	}
-	wants(t, "executors placed", len(checkWhy(t, w).Executors), 2)
+	_, executors := splitPlan(checkWhy(t, w))
+	wants(t, "executors placed", len(executors), 2)
 }
 
 // On 8 cores, a running driver of 1 core keeps room for an executor of 6. That bars a Spark driver of 2 cores,
@@ -514,16 +508,17 @@ func TestWhy_GangOnHoldsLacksNoCapacity(t *testing.T) {
 func TestWhy_DriverAheadTakesTheHeadroom(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	submit := func(cores, executorCores int) model.DriverID {
+	submit := func(cores, executorCores int) model.JobID {
 		spec := driverOf(false)
-		spec.Cores = cores
+		spec.Profile.Cores = cores
 		if executorCores > 0 {
-			spec.Spark, spec.ExecutorProfile = true, model.Profile{Cores: executorCores, MemoryMiB: 512}
+			spec.SparkSubmit, spec.ExecutorProfile = true, model.Profile{Cores: executorCores, MemoryMiB: 512}
 		}
-		return w.must(submitDriver(spec)).Driver
+		return w.must(submitDriver(spec)).Job
 	}
 	w.launch(submit(1, 6), "w1")
 	submit(2, 0)
 	submit(2, 1)
-	wants(t, "drivers placed", len(checkWhy(t, w).Drivers), 2)
+	drivers, _ := splitPlan(checkWhy(t, w))
+	wants(t, "drivers placed", len(drivers), 2)
 }

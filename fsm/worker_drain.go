@@ -139,10 +139,10 @@ func (t *tx) recommission(id model.WorkerID) {
 	var copies []*model.Job
 	back := make(map[model.JobID]int) // cores
 	for _, e := range t.unfinishedOn(id) {
-		a, ok := t.findApp(e.Job)
-		if !ok || !isDraining(e) {
+		if !isDraining(e) {
 			continue
 		}
+		a := t.jobOf(e)
 		rule := a.Spec.Policy().Drain
 		full := model.Unmet(a, e.Profile) <= 0 || t.overLimits(a, e.Amount())
 		released := rule == model.DrainRelease && full
@@ -184,7 +184,7 @@ func (t *tx) overLimits(a *model.Job, more model.Amount) bool {
 func (t *tx) trimExecutors(
 	a *model.Job, reason string, tooMany func(now *model.Job, e *model.Executor, ended int) bool,
 ) (ended int) {
-	for _, e := range slices.Backward(t.executors.collect(numKey(a.Number))) {
+	for _, e := range slices.Backward(t.executors.collect(jobKey(a))) {
 		if now, ok := t.findApp(a.ID); ok && e.State.Live() && tooMany(now, e, ended) {
 			// A KILLING executor normally counts against limits until it exits. One displaced by a
 			// drain does not.
@@ -202,35 +202,26 @@ func isDraining(e *model.Executor) bool {
 
 // countDraining adds n to the Draining count of e's application, if e is draining.
 func (t *tx) countDraining(e *model.Executor, n int) {
-	if !isDraining(e) {
-		return
-	}
-	if a, ok := t.findApp(e.Job); ok {
-		t.editApp(a.Number).Draining += n
+	if isDraining(e) {
+		t.editJob(t.jobOf(e)).Draining += n
 	}
 }
 
-// leave marks e as Leaving, which exempts it from core limits.
+// leave marks an application's executor as Leaving, which exempts it from core limits.
 func (t *tx) leave(e *model.Executor) {
-	if e.Leaving {
-		return
-	}
-	if a, ok := t.findApp(e.Job); ok {
-		e.Leaving = true
-		t.editApp(a.Number).CoresLeaving += e.Cores
-		t.allocate(a.Tenant(), -1, e.Amount())
+	if !e.Leaving {
+		a := t.editJob(t.jobOf(e))
+		e.Leaving, a.CoresLeaving = true, a.CoresLeaving+e.Cores
+		t.allocate(a, -1, e.Amount())
 	}
 }
 
 // stay is the reverse of leave.
 func (t *tx) stay(e *model.Executor) {
-	if !e.Leaving {
-		return
-	}
-	if a, ok := t.findApp(e.Job); ok {
-		e.Leaving = false
-		t.editApp(a.Number).CoresLeaving -= e.Cores
-		t.allocate(a.Tenant(), 1, e.Amount())
+	if e.Leaving {
+		a := t.editJob(t.jobOf(e))
+		e.Leaving, a.CoresLeaving = false, a.CoresLeaving-e.Cores
+		t.allocate(a, 1, e.Amount())
 	}
 }
 

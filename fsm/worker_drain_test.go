@@ -7,6 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // drain builds a DrainWorkers command. d.DeadlineTick is relative to now.
@@ -94,7 +95,7 @@ func TestDrain_SurvivesRestartAndSnapshot(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	id := w.running(app, "w1")
 	w.must(drain(model.Drain{Reason: "why"}, "w1"))
 	seq := w.worker("w1").ReportSeq
@@ -138,7 +139,7 @@ func TestDrain_PendingBatchAndSingletonExecutors(t *testing.T) {
 	w.withWorkers(2, 8)
 	server := w.must(regApp(serviceSpec(3))).Job
 	placed := w.placed(server, "w1", 1)
-	batch := w.must(regApp(jobSpecOf(2, 5))).Job
+	batch := w.must(regApp(batchSpec(2, 5))).Job
 	piece := w.running(batch, "w1")
 	spec := serviceSpec(1)
 	spec.Disconnect = model.DisconnectSingleton
@@ -196,9 +197,9 @@ func TestUndrain_RestoresExecutors(t *testing.T) {
 	spec.CoresMax = 2
 	copies := w.must(regApp(spec)).Job
 	a, b := w.running(copies, "w1"), w.running(copies, "w1")
-	jobSpec := driverSpec()
-	jobSpec.Executors = 1
-	job := w.must(regApp(jobSpec)).Job
+	arraySpec := taskSpec()
+	arraySpec.Executors = 1
+	job := w.must(regApp(arraySpec)).Job
 	task := w.running(job, "w1")
 
 	w.must(drain(model.Drain{}, "w1"))
@@ -226,7 +227,7 @@ func TestUndrain_RespectsCaps(t *testing.T) {
 	t.Parallel()
 	for name, value := range map[string]string{"queue.default.max_cores": "2", model.SettingUserCores: "2"} {
 		copies := serviceSpec(2)
-		job := driverSpec()
+		job := taskSpec()
 		job.User = copies.User
 		for left, spec := range map[model.ExecutorState]model.JobSpec{model.ExecutorKilling: copies, model.ExecutorDecommissioning: job} {
 			w := newWorld(t)
@@ -305,27 +306,28 @@ func TestDrain_MovesOnlySupervisedDrivers(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	spec := model.DriverSpec{
-		Name: "d", User: "ann", Cores: 1, MemoryMiB: 512,
+	spec := model.JobSpec{
+		Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
+		Name: "d", User: "ann",
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"/bin/true"}}},
 	}
-	plain := w.must(withID(submitDriver(spec), "plain", 0)).Driver
+	plain := w.must(withID(submitDriver(spec), "plain", 0)).Job
 	spec.Supervise = true
-	supervised := w.must(withID(submitDriver(spec), "supervised", 0)).Driver
+	supervised := w.must(withID(submitDriver(spec), "supervised", 0)).Job
 	w.must(placeDrivers(driverPlacement(plain, "w1", 1), driverPlacement(supervised, "w1", 1)))
-	w.report1("w1", stateReport(plain.Owner(), 1, model.ExecutorRunning), stateReport(supervised.Owner(), 1, model.ExecutorRunning))
+	w.report1("w1", stateReport(plain, 1, model.ExecutorRunning), stateReport(supervised, 1, model.ExecutorRunning))
 
 	w.must(drain(model.Drain{}, "w1"))
-	w.checkState(plain.Owner(), 1, model.ExecutorRunning)
-	w.checkState(supervised.Owner(), 1, model.ExecutorKilling)
-	w.report1("w1", ended(supervised.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
-	if d, ok := w.v().Driver(supervised); !ok || d.State != model.DriverRelaunching || d.BackoffUntil > w.tick {
+	w.checkState(plain, 1, model.ExecutorRunning)
+	w.checkState(supervised, 1, model.ExecutorKilling)
+	w.report1("w1", ended(supervised, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	if d, ok := w.v().Job(supervised); !ok || driverstate.Of(d) != driverstate.Relaunching || d.BackoffUntil > w.tick {
 		t.Errorf("supervised driver = %+v, want RELAUNCHING without backoff", d)
 	}
 	w.checkWorkerState("w1", model.WorkerDraining)
 	w.must(stopDrained("w1", w.worker("w1").Drain.Index, "the deadline", plain.Ref(1)))
-	w.report1("w1", ended(plain.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
-	if d, ok := w.v().Driver(plain); !ok || d.State != model.DriverKilled {
+	w.report1("w1", ended(plain, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	if d, ok := w.v().Job(plain); !ok || driverstate.Of(d) != driverstate.Killed {
 		t.Errorf("the other driver is %+v, want KILLED", d)
 	}
 	w.checkWorkerState("w1", model.WorkerDrained)
@@ -336,7 +338,7 @@ func TestRegisterWorker_RemovedAddressBlocksPlacement(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(1, 8) // with gpu 0 and 1
-	spec := driverSpec()
+	spec := taskSpec()
 	spec.Profile.Resources = map[string]int{"gpu": 1}
 	app := w.must(regApp(spec)).Job
 	with := func(address string, incarnation uint64) *replogv1.Placement {
@@ -368,7 +370,7 @@ func TestUndrain_DoesNotRestoreSparkExecutors(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(1, 8)
-	spec := driverSpec()
+	spec := taskSpec()
 	spec.Kind, spec.Spark = model.KindSpark, &model.SparkSpec{MainClass: "Backend", Identity: "one"}
 	app := w.must(regApp(spec)).Job
 	id := w.running(app, "w1")
@@ -411,7 +413,7 @@ func TestDrain_OnlyDrainedSparkWantsPeer(t *testing.T) {
 
 	w.must(drain(model.Drain{}, "w1"))
 	tasks := w.app(anns).Clone()
-	tasks.Spec = driverSpec()
+	tasks.Spec = taskSpec()
 	if got := model.Wanted(tasks, model.ProfileDefault); got != 0 {
 		t.Errorf("a drained task runner wants %d executors, want 0", got)
 	}

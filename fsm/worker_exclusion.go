@@ -57,7 +57,7 @@ func (v *Scheduling) HasWorkerExclusions() bool {
 	return false
 }
 
-// Excluded returns the workers that the application must not use for now. Work with the same exclusions
+// Excluded returns the workers that the job must not use for now. Work with the same exclusions
 // gets the same set, which must not be modified.
 func (v *Scheduling) Excluded(a *model.Job) map[model.WorkerID]bool {
 	var own []byte
@@ -66,21 +66,11 @@ func (v *Scheduling) Excluded(a *model.Job) map[model.WorkerID]bool {
 			own = append(append(own, x.Worker...), 0)
 		}
 	}
-	key := barredKey{own: string(own), user: model.AppUser(a), ofUser: true}
+	key := barredKey{own: string(own), user: a.Tenant().User, ofUser: true}
 	if len(v.barredSet(barredKey{user: key.user, ofUser: true}, nil)) == 0 || !v.appCanSpare(key, a) {
 		key = barredKey{own: key.own}
 	}
 	return v.barredSet(key, a)
-}
-
-// DriverExcluded is like Excluded for a driver.
-func (v *Scheduling) DriverExcluded(d *model.Driver) map[model.WorkerID]bool {
-	key := barredKey{user: d.Tenant().User, ofUser: true}
-	all := v.barredSet(key, nil)
-	if len(all) == 0 || !v.canSpare(key, all, 1, d.Spec.Profile(), d.Spec.Require) {
-		return nil
-	}
-	return all
 }
 
 // barredKey names a set of excluded workers.

@@ -61,7 +61,7 @@ func TestWorker_GoneLosesExecutors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(2, 8)
-			app := w.must(regApp(driverSpec())).Job
+			app := w.must(regApp(taskSpec())).Job
 			w.placed(app, "w1", 1)
 			w.placed(app, "w1", 1)
 			w.placed(app, "w2", 1)
@@ -89,7 +89,7 @@ func TestRegisterWorker_ReconcilesInventory(t *testing.T) {
 	// Executor 0 is PLACED, 1 LAUNCHING, 2 RUNNING, 3 KILLING.
 	set := func(t *testing.T) (*world, model.JobID) {
 		w := newWorld(t).withWorkers(1, 8)
-		app := w.must(regApp(driverSpec())).Job
+		app := w.must(regApp(taskSpec())).Job
 		for range 4 {
 			w.placed(app, "w1", 1)
 		}
@@ -148,7 +148,7 @@ func TestRegisterWorker_IgnoresUnknownExecutor(t *testing.T) {
 func TestRegisterWorker_ReducedOffer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	for range 3 {
 		w.placed(app, "w1", 1)
 	}
@@ -175,7 +175,7 @@ func TestRegisterWorker_ReducedOffer(t *testing.T) {
 func TestRegisterWorker_ChangedAddresses(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 4)
-	spec := driverSpec()
+	spec := taskSpec()
 	spec.Profile.Resources = map[string]int{"gpu": 1}
 	app := w.must(regApp(spec)).Job
 	p := placement(app, "w1", 1, 1)
@@ -232,7 +232,7 @@ func restart(id string, inc, seq uint64, window int64) *replogv1.Command {
 func TestMarkWorker_RestartGracePeriod(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	id := w.placed(app, "w1", 1)
 	w.rejected(restart("w1", 1, 0, 0), model.RejectInvalid)
 	w.rejected(restart("w1", 1, 0, model.MaxRestartMs+1), model.RejectInvalid)
@@ -285,7 +285,7 @@ func TestMarkWorker_ProcessGoneKeepsSingletons(t *testing.T) {
 	w := newWorld(t).withWorkers(2, 8)
 	single := serviceSpec(1)
 	single.Disconnect = model.DisconnectSingleton
-	one, many := w.must(regApp(single)).Job, w.must(regApp(driverSpec())).Job
+	one, many := w.must(regApp(single)).Job, w.must(regApp(taskSpec())).Job
 	w.placed(one, "w1", 1)
 	w.placed(many, "w1", 1)
 	w.placed(many, "w2", 1)
@@ -335,7 +335,7 @@ func TestMarkWorker_SingletonsFollowTheLease(t *testing.T) {
 			w := newWorld(t).withWorkers(1, 8)
 			spec := serviceSpec(1)
 			spec.Disconnect = model.DisconnectSingleton
-			singleton, ordinary := w.must(regApp(spec)).Job, w.must(regApp(driverSpec())).Job
+			singleton, ordinary := w.must(regApp(spec)).Job, w.must(regApp(taskSpec())).Job
 			w.placed(singleton, "w1", 1)
 			w.placed(ordinary, "w1", 1)
 			w.must(mark("w1", 1, 0, from))
@@ -359,7 +359,7 @@ func TestMarkWorker_SingletonsFollowTheLease(t *testing.T) {
 func TestRegisterWorker_LostLaunchIsNotResent(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(driverSpec())).Job
+	app := w.must(regApp(taskSpec())).Job
 	ordered := model.ExecutorID(w.placed(app, "w1", 1))
 	running := model.ExecutorID(w.placed(app, "w1", 1))
 	w.report1("w1", stateReport(app, int(running), model.ExecutorRunning))

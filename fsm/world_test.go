@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"go.uber.org/goleak"
 )
 
@@ -71,13 +72,13 @@ func (w *world) do(cmds ...*replogv1.Command) []Result {
 	if err != nil {
 		w.t.Fatalf("apply %v: %v", cmds, err)
 	}
-	if got := out.Results[0]; got.Rejection != predicted.Rejection || got.Created() != predicted.created() {
+	if got := out.Results[0]; got.Rejection != predicted.Rejection || got.Job != predicted.Job {
 		w.t.Fatalf("apply %v: got %+v, but its dry run gave %+v", cmds[0], got, predicted)
 	}
 	w.last = out
 	for _, c := range out.Changes {
 		if w.changes != nil {
-			w.changes.Apps, w.changes.Workers = append(w.changes.Apps, c.Job), append(w.changes.Workers, c.Worker)
+			w.changes.Jobs, w.changes.Workers = append(w.changes.Jobs, c.Job), append(w.changes.Workers, c.Worker)
 		}
 	}
 	return out.Results
@@ -109,10 +110,40 @@ func (w *world) rejected(c *replogv1.Command, want model.Rejection) {
 	}
 }
 
+// job finds a job of any kind.
+func (w *world) job(id model.JobID) *model.Job {
+	w.t.Helper()
+	j, ok := w.v().Job(id)
+	if !ok {
+		w.t.Fatalf("job %s not found", id)
+	}
+	return j
+}
+
+// appIDs lists the applications that have a full record, in submission order.
+func appIDs(v *View) (ids []model.JobID) {
+	for j := range v.Jobs {
+		if !j.IsDriver() {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids
+}
+
+// driverIDs is like appIDs for the drivers.
+func driverIDs(v *View) (ids []model.JobID) {
+	for j := range v.Jobs {
+		if j.IsDriver() {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids
+}
+
 func (w *world) app(id model.JobID) *model.Job {
 	w.t.Helper()
-	a, ok := w.v().App(id)
-	if !ok {
+	a, ok := w.v().Job(id)
+	if !ok || a.IsDriver() {
 		w.t.Fatalf("application %s not found", id)
 	}
 	return a
@@ -173,14 +204,14 @@ func leave(id string, inc uint64) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_LeaveWorker{LeaveWorker: &replogv1.LeaveWorker{Id: id, Incarnation: inc}}}
 }
 
-func driverSpec() model.JobSpec {
+func taskSpec() model.JobSpec {
 	return model.JobSpec{
 		Name: "job", User: "ann", Kind: model.KindTasks, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
 		Executors: model.TargetUnlimited, DriverAddr: "127.0.0.1:4000",
 	}
 }
 
-func jobSpecOf(executors, completions int) model.JobSpec {
+func batchSpec(executors, completions int) model.JobSpec {
 	s := serviceSpec(executors)
 	s.Kind, s.Completions = model.KindBatch, completions
 	return s
@@ -212,7 +243,7 @@ func noteApp(app model.JobID, reason string) *replogv1.Command {
 	return &replogv1.Command{Principal: principalMaster, Kind: &replogv1.Command_NoteApp{NoteApp: &replogv1.NoteApp{App: string(app), Reason: reason}}}
 }
 
-func killApp(app model.JobID) *replogv1.Command {
+func killJob(app model.JobID) *replogv1.Command {
 	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(app), Reason: "by ann"}}}
 }
 
@@ -224,6 +255,37 @@ func placement(app model.JobID, worker string, inc uint64, cores int) *replogv1.
 
 func place(ps ...*replogv1.Placement) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: &replogv1.PlaceExecutors{Placements: ps}}}
+}
+
+// withSecrets converts the placements of a plan, and gives each a secret as the leader does.
+func withSecrets(planned []model.Placement) []*replogv1.Placement {
+	out := make([]*replogv1.Placement, 0, len(planned))
+	for _, p := range planned {
+		p.Secret = secret
+		out = append(out, codec.PlacementToProto(p))
+	}
+	return out
+}
+
+// splitPlan separates the drivers, which come first in a plan, from the executors.
+func splitPlan(plan []model.Placement) (drivers, executors []model.Placement) {
+	n := 0
+	for n < len(plan) && model.IsDriver(plan[n].Job) {
+		n++
+	}
+	return plan[:n], plan[n:]
+}
+
+// placePlan returns the commands that apply the placements of a pass, drivers first.
+func placePlan(plan []model.Placement) (cmds []*replogv1.Command) {
+	drivers, executors := splitPlan(plan)
+	if len(drivers) > 0 {
+		cmds = append(cmds, placeDrivers(withSecrets(drivers)...))
+	}
+	if len(executors) > 0 {
+		cmds = append(cmds, place(withSecrets(executors)...))
+	}
+	return cmds
 }
 
 // lateExecs builds a KillExecutors command for a start timeout.
@@ -263,8 +325,12 @@ func expire(app model.JobID, id int32, at uint64) *replogv1.Command {
 	}}}
 }
 
-func settle(apps ...string) *replogv1.Command {
-	return &replogv1.Command{Kind: &replogv1.Command_ExpireJobs{ExpireJobs: &replogv1.ExpireJobs{Jobs: apps}}}
+func expireJobs(ids ...model.JobID) *replogv1.Command {
+	p := &replogv1.ExpireJobs{}
+	for _, id := range ids {
+		p.Jobs = append(p.Jobs, string(id))
+	}
+	return &replogv1.Command{Kind: &replogv1.Command_ExpireJobs{ExpireJobs: p}}
 }
 
 func claims(list ...model.Claim) *replogv1.Command {
@@ -379,17 +445,18 @@ func (w *world) fails(app model.JobID, worker string, cause model.Cause) {
 	w.report1(worker, ended(app, id, model.ExecutorFailed, cause, 3, 0))
 }
 
-func driverOf(supervise bool) model.DriverSpec {
-	return model.DriverSpec{
-		Name: "driver", User: "ann", Cores: 1, MemoryMiB: 512, Supervise: supervise,
+func driverOf(supervise bool) model.JobSpec {
+	return model.JobSpec{
+		Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
+		Name: "driver", User: "ann", Supervise: supervise,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"./driver", "--fast"}}},
 	}
 }
 
 // fullDriverSpec returns a spec with every field set.
-func fullDriverSpec() model.DriverSpec {
+func fullDriverSpec() model.JobSpec {
 	s := driverOf(true)
-	s.Resources = map[string]int{"gpu": 1}
+	s.Profile.Resources = map[string]int{"gpu": 1}
 	s.Command.Env, s.Command.Dir = []string{"A=b"}, "/srv"
 	s.Files = []model.File{{Name: "conf/job.hcl", Mode: 0o600, Data: []byte("x")}}
 	s.Artifacts = []model.Artifact{{URL: "https://example.org/driver", SHA256: strings.Repeat("ab", 32), Name: "driver", Executable: true}}
@@ -397,25 +464,43 @@ func fullDriverSpec() model.DriverSpec {
 	return s
 }
 
-func submitDriver(s model.DriverSpec) *replogv1.Command {
+func submitDriver(s model.JobSpec) *replogv1.Command {
 	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SubmitDriver{SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(s)}}}
 }
 
-func driverPlacement(d model.DriverID, worker string, inc uint64) *replogv1.DriverPlacement {
-	return codec.DriverPlacementToProto(model.DriverPlacement{Driver: d, Worker: model.WorkerID(worker), Incarnation: inc, Secret: secret})
+// submitDriverWithKey is like submitDriver, but has the key that a Spark gateway adds.
+func submitDriverWithKey(s model.JobSpec, key string) *replogv1.Command {
+	c := submitDriver(s)
+	c.GetSubmitDriver().Key = key
+	return c
 }
 
-func fullPlacement(d model.DriverID, worker string, inc uint64) *replogv1.DriverPlacement {
+// startUserServer returns the command of an unverified user.
+func startUserServer(user string, s model.JobSpec) *replogv1.Command {
+	p := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(s)}
+	return &replogv1.Command{Principal: user, Kind: &replogv1.Command_StartUserServer{StartUserServer: p}}
+}
+
+// driverPlacement has the size of driverOf. PlaceDrivers ignores that, and uses the size in the driver's spec.
+func driverPlacement(d model.JobID, worker string, inc uint64) *replogv1.Placement {
+	return placement(d, worker, inc, 1)
+}
+
+func fullPlacement(d model.JobID, worker string, inc uint64) *replogv1.Placement {
 	p := driverPlacement(d, worker, inc)
 	p.Resources = []*replogv1.ResourceAddresses{{Name: "gpu", Addresses: []string{"1"}}}
 	return p
 }
 
-func placeDrivers(ps ...*replogv1.DriverPlacement) *replogv1.Command {
-	return &replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: &replogv1.PlaceDrivers{Placements: ps}}}
+func placeDrivers(ps ...*replogv1.Placement) *replogv1.Command {
+	list := make([]*replogv1.DriverPlacement, 0, len(ps))
+	for _, p := range ps {
+		list = append(list, codec.DriverPlacementToProto(codec.PlacementFromProto(p)))
+	}
+	return &replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: &replogv1.PlaceDrivers{Placements: list}}}
 }
 
-func killDriver(d model.DriverID) *replogv1.Command {
+func killDriver(d model.JobID) *replogv1.Command {
 	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{Driver: string(d), Reason: "by ann"}}}
 }
 
@@ -423,7 +508,7 @@ func killDrivers() *replogv1.Command {
 	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_KillDrivers{KillDrivers: &replogv1.KillDrivers{Reason: "by ann"}}}
 }
 
-func expireDrivers(ids ...model.DriverID) *replogv1.Command {
+func expireDrivers(ids ...model.JobID) *replogv1.Command {
 	p := &replogv1.ExpireDrivers{}
 	for _, id := range ids {
 		p.Drivers = append(p.Drivers, string(id))
@@ -431,34 +516,34 @@ func expireDrivers(ids ...model.DriverID) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_ExpireDrivers{ExpireDrivers: p}}
 }
 
-func (w *world) driver(id model.DriverID) *model.Driver {
+func (w *world) driver(id model.JobID) *model.Job {
 	w.t.Helper()
-	d, ok := w.v().Driver(id)
-	if !ok {
+	d, ok := w.v().Job(id)
+	if !ok || !d.IsDriver() {
 		w.t.Fatalf("driver %s not found", id)
 	}
 	return d
 }
 
 // driverIs asserts the driver's state and attempt number.
-func (w *world) driverIs(id model.DriverID, state model.DriverState, attempt int) *model.Driver {
+func (w *world) driverIs(id model.JobID, state driverstate.State, attempt int) *model.Job {
 	w.t.Helper()
 	d := w.driver(id)
-	if d.State != state || d.Attempt != attempt {
-		w.t.Fatalf("driver %s is %s after %d attempts (%s), want %s after %d", id, d.State, d.Attempt, d.Reason, state, attempt)
+	if driverstate.Of(d) != state || d.Attempt != attempt {
+		w.t.Fatalf("driver %s is %s after %d attempts (%s), want %s after %d", id, driverstate.Of(d), d.Attempt, d.Reason, state, attempt)
 	}
 	return d
 }
 
 // launch places a driver and reports it RUNNING.
-func (w *world) launch(id model.DriverID, worker string) {
+func (w *world) launch(id model.JobID, worker string) {
 	w.t.Helper()
 	w.offerDriver(id, worker)
-	w.report1(worker, stateReport(id.Owner(), w.driver(id).Attempt, model.ExecutorRunning))
+	w.report1(worker, stateReport(id, w.driver(id).Attempt, model.ExecutorRunning))
 }
 
 // offerDriver places a driver.
-func (w *world) offerDriver(id model.DriverID, worker string) {
+func (w *world) offerDriver(id model.JobID, worker string) {
 	w.t.Helper()
 	inc := w.worker(model.WorkerID(worker)).Incarnation
 	if v := w.must(placeDrivers(driverPlacement(id, worker, inc))).Placements[0]; v.Err() != nil {
@@ -467,7 +552,7 @@ func (w *world) offerDriver(id model.DriverID, worker string) {
 }
 
 // driverRejected asserts that placing the driver is rejected.
-func (w *world) driverRejected(id model.DriverID, worker string, want model.Rejection) {
+func (w *world) driverRejected(id model.JobID, worker string, want model.Rejection) {
 	w.t.Helper()
 	inc := w.worker(model.WorkerID(worker)).Incarnation
 	if v := w.must(placeDrivers(driverPlacement(id, worker, inc))).Placements[0]; v.Rejection != want {
@@ -475,20 +560,20 @@ func (w *world) driverRejected(id model.DriverID, worker string, want model.Reje
 	}
 }
 
-func withDriver(cores ...int) func(t *testing.T, supervise bool) (*world, model.DriverID) {
-	return func(t *testing.T, supervise bool) (*world, model.DriverID) {
+func withDriver(cores ...int) func(t *testing.T, supervise bool) (*world, model.JobID) {
+	return func(t *testing.T, supervise bool) (*world, model.JobID) {
 		t.Helper()
 		w := newWorld(t)
 		w.withWorkers(2, append(cores, 4)[0])
-		return w, w.must(submitDriver(driverOf(supervise))).Driver
+		return w, w.must(submitDriver(driverOf(supervise))).Job
 	}
 }
 
 // mayPlace fails unless these drivers may be placed now, in this order.
-func (w *world) mayPlace(want ...model.DriverID) {
+func (w *world) mayPlace(want ...model.JobID) {
 	w.t.Helper()
-	var got []model.DriverID
-	w.v().At(w.tick).WaitingDrivers(func(d *model.Driver) bool {
+	var got []model.JobID
+	w.v().At(w.tick).WaitingDrivers(func(d *model.Job) bool {
 		got = append(got, d.ID)
 		return true
 	})
@@ -498,8 +583,8 @@ func (w *world) mayPlace(want ...model.DriverID) {
 }
 
 // ofDriver returns the spec of an application owned by a driver attempt.
-func ofDriver(id model.DriverID, attempt int) model.JobSpec {
-	s := driverSpec()
+func ofDriver(id model.JobID, attempt int) model.JobSpec {
+	s := taskSpec()
 	s.Driver, s.Attempt = id, attempt
 	return s
 }

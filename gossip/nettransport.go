@@ -170,7 +170,7 @@ func (w *netTransport) track(conn net.Conn) net.Conn {
 	if w.down {
 		return nil
 	}
-	s := &stream{Conn: conn, owner: w}
+	s := &stream{Conn: conn, transport: w}
 	w.open[s] = struct{}{}
 	return s
 }
@@ -178,8 +178,8 @@ func (w *netTransport) track(conn net.Conn) net.Conn {
 // stream deregisters itself when it is closed.
 type stream struct {
 	net.Conn
-	owner *netTransport
-	once  sync.Once
+	transport *netTransport
+	once      sync.Once
 }
 
 // Close closes the connection; calling it again does nothing.
@@ -187,9 +187,9 @@ func (s *stream) Close() error {
 	err := error(nil)
 	s.once.Do(func() {
 		err = s.Conn.Close()
-		s.owner.mu.Lock()
-		defer s.owner.mu.Unlock()
-		delete(s.owner.open, s)
+		s.transport.mu.Lock()
+		defer s.transport.mu.Unlock()
+		delete(s.transport.open, s)
 	})
 	return err
 }

@@ -54,7 +54,7 @@ func TestCluster_SurvivesLeaderShutdown(t *testing.T) {
 			c.Until("standby has both applications", testTimeout, func() error {
 				v := m.View()
 				for _, id := range []model.JobID{first.Job, second.Job} {
-					if _, ok := v.App(id); !ok {
+					if _, ok := v.Job(id); !ok {
 						return fmt.Errorf("%s lacks %s", m.ID(), id)
 					}
 				}
@@ -135,7 +135,7 @@ func TestSimServe_RestartsAfterStuckTransfer(t *testing.T) {
 		first.Master, first.Parts = again, again.Parts
 		c.Settled(30 * time.Second)
 		c.Agree()
-		if got := again.Parts.FSM.View().CountActive(); got != len(acked)+1 {
+		if got := again.Parts.FSM.View().CountActiveApps(); got != len(acked)+1 {
 			t.Errorf("got %d applications, want %d", got, len(acked)+1)
 		}
 		if n := restarts.Load(); n != 1 {

@@ -121,7 +121,7 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		Dial: m.deps.dial, Connect: m.localClient, Log: m.log.Named("spark"),
 		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(), Limited: m.limited,
 		Apps: func() []*model.Job { return endpoint.SparkApps(m.fsm.View()) },
-		App:  func(id model.JobID) (*model.Job, bool) { return m.fsm.View().App(id) },
+		App:  func(id model.JobID) (*model.Job, bool) { return m.fsm.View().Job(id) },
 		Site: func(t model.Tenant) sizing.Site { return endpoint.SizingSite(m.fsm.View(), t) },
 
 		ChoosesSize: func() bool { return endpoint.ChoosesExecutorSize(m.fsm.View()) },

@@ -92,8 +92,8 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	s := startSecuredWeb(ctx, t)
 	ui := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
 	defer ui.Close()
-	driver, err := s.client.SubmitDriver(ctx, model.DriverSpec{
-		Name: "d", Cores: 1, MemoryMiB: 64,
+	driver, err := s.client.SubmitDriver(ctx, model.JobSpec{
+		Name: "d", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	})
 	if err != nil {
@@ -108,7 +108,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	}
 	standbyHas := func(state model.JobState) {
 		eventually(t, "the standby applies the change", func() error {
-			if a, ok := s.standby.Parts.FSM.View().App(app.Job); !ok || a.State != state {
+			if a, ok := s.standby.Parts.FSM.View().Job(app.Job); !ok || a.State != state {
 				return fmt.Errorf("the application is not %s", state)
 			}
 			return nil

@@ -10,13 +10,16 @@ const (
 	CrashingStableMs = 5 * 60 * 1000
 )
 
-// crashing reports whether a supervised driver or a service keeps failing: three of its processes have failed
+// Crashing reports whether a supervised driver or a service keeps failing: three of its processes have failed
 // without a stable run in between. A stable run is five minutes without a failure, so that also clears it. Kills,
-// drains and lost workers do not count. finished holds the terminated processes, oldest first.
-// pauseMs is the longest retry delay, during which nothing can fail.
-func crashing(finished []*Executor, tick, pauseMs int64) bool {
+// drains and lost workers do not count.
+func (j *Job) Crashing(tick int64) bool {
+	if !j.Spec.LongRunning() {
+		return false
+	}
+	pauseMs := j.Spec.Policy().Failure.DelayMaxMs // nothing can fail during a retry delay
 	failures, next := 0, tick
-	for _, e := range slices.Backward(finished) {
+	for _, e := range slices.Backward(j.Finished) {
 		if next-e.StateTick >= CrashingStableMs+pauseMs {
 			return false
 		}
@@ -30,17 +33,6 @@ func crashing(finished []*Executor, tick, pauseMs int64) bool {
 		next = e.StateTick
 	}
 	return false
-}
-
-// Crashing reports whether the attempts of d keep failing; see crashing.
-func (d *Driver) Crashing(tick int64) bool {
-	_, pauseMs := d.Spec.retryDelays()
-	return crashing(d.Finished, tick, pauseMs)
-}
-
-// Crashing reports whether a is a service that keeps failing; see crashing.
-func (a *Job) Crashing(tick int64) bool {
-	return a.Spec.Kind == KindService && crashing(a.Finished, tick, 0)
 }
 
 // Crashed reports whether a terminated process failed by itself, could not start, or ran its host out of memory.

@@ -21,15 +21,18 @@ func TestCrashing_ThreeFailuresWithoutAStableRun(t *testing.T) {
 		"lost workers":              {[]*Executor{exit(CauseInfra, 0, 1), exit(CauseInfra, 1, 2), exit(CauseInfra, 2, 3)}, 3, false},
 		"old copies that fail once": {[]*Executor{exit(CauseApp, 0, 60), exit(CauseApp, 0, 60), exit(CauseApp, 0, 60)}, 60, false},
 	} {
-		if got := crashing(tc.finished, tc.nowMinute*minute, 0); got != tc.want {
-			t.Errorf("%s: got %t, want %t", name, got, tc.want)
+		for _, spec := range []JobSpec{{Kind: KindService}, {Kind: KindDriver, Supervise: true}} {
+			j := Job{Spec: spec, Finished: tc.finished}
+			if got := j.Crashing(tc.nowMinute * minute); got != tc.want {
+				t.Errorf("%s, %s: got %t, want %t", name, spec.Kind, got, tc.want)
+			}
 		}
 	}
 }
 
 func TestCrashing_ARetryDelayIsNoStableRun(t *testing.T) {
 	const pause = ScheduledRetryMaxMs
-	d := &Driver{Spec: DriverSpec{Supervise: true}}
+	d := &Job{Spec: JobSpec{Kind: KindDriver, Supervise: true}}
 	d.Spec.ScheduledTime = "2027-03-01T02:00:00Z"
 	for try := range int64(CrashingFailures) {
 		d.Finished = append(d.Finished, &Executor{Cause: CauseApp, PlacedTick: try * pause, StateTick: try*pause + 1})

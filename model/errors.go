@@ -79,8 +79,6 @@ const (
 	RejectTokenExists     Rejection = "TOKEN_EXISTS"
 	RejectUnknownSecret   Rejection = "UNKNOWN_SECRET"
 	RejectTooMany         Rejection = "TOO_MANY"
-	RejectUnknownDriver   Rejection = "UNKNOWN_DRIVER"
-	RejectDriverEnded     Rejection = "DRIVER_ENDED"
 	RejectAttempt         Rejection = "STALE_ATTEMPT"
 	RejectGang            Rejection = "GANG"
 	RejectQuota           Rejection = "QUOTA"
@@ -121,9 +119,9 @@ func (e *RejectedError) Unwrap() error {
 	case RejectRequestExpired:
 		return ErrRequestExpired
 	case RejectUnknownJob, RejectUnknownWorker, RejectUnknownExecutor, RejectUnknownMaster,
-		RejectUnknownToken, RejectUnknownDriver, RejectUnknownSecret, RejectUnknownSchedule:
+		RejectUnknownToken, RejectUnknownSecret, RejectUnknownSchedule:
 		return ErrNotFound
-	case RejectJobEnded, RejectDriverEnded:
+	case RejectJobEnded:
 		return ErrEnded
 	case RejectBadToken:
 		return ErrUnauthenticated

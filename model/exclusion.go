@@ -21,7 +21,7 @@ type WorkerExclusion struct {
 	// Failures, Users and Latest are the evidence. Any viewer can read it, so it has no failure reason.
 	Failures  int
 	Users     int
-	Latest    JobID // or a DriverID
+	Latest    JobID
 	SinceTick int64 // placement of the first process that failed
 	UntilTick int64 // 0 while the leader awaits the outcome of the work that is already there
 }

@@ -21,20 +21,20 @@ const (
 	MaxSubmissionBytes     = 64 << 20
 )
 
-// HistoryRecord is the compact record of a terminated application or cluster-mode driver. It outlives the App
-// or Driver record.
+// HistoryRecord is the compact record of a terminated job. It outlives the Job record.
 type HistoryRecord struct {
-	ID        JobID // or a DriverID
+	ID        JobID
 	Name      string
 	User      string
 	Principal string
 	Verified  bool // see Job.Verified
 	Kind      Kind
 	Queue     string
-	Driver    DriverID // the cluster-mode driver that registered the application, if any
-	Key       Secret   // see Driver.Key
-	State     string   // an JobState or a DriverState
-	Reason    string   `size:"256"`
+	Driver    JobID  // the cluster-mode driver that registered the application, if any
+	Key       Secret // see Job.Key
+	State     JobState
+	Errored   bool   // see Job.Errored
+	Reason    string `size:"256"`
 	ExitCode  int
 	// Cores and MemoryMiB are the request of one executor, or of the driver.
 	Cores       int
@@ -46,11 +46,11 @@ type HistoryRecord struct {
 	MemoryMiBMs int64
 	Footprint   Footprint
 	// Last is the executor or attempt that exited last, or nil. FinishedCount counts the other
-	// executors by cause. With NextExecutor they locate the logs.
+	// processes by cause. With NextExecutor they locate the logs.
 	Last          *Executor
 	FinishedCount map[Cause]int
 	NextExecutor  ExecutorID
-	// EventLogApp is Job.EventLogApp or Driver.EventLogApp.
+	// EventLogApp is Job.EventLogApp.
 	EventLogApp JobID
 	// EventLog is set for an application that wrote one.
 	EventLog *EventLog
@@ -68,59 +68,42 @@ type HistoryRecord struct {
 	ChangeIndex   uint64
 }
 
-// MergedInto is Kind.MergedInto for the record. It returns "" for that of a driver.
-func (rec *HistoryRecord) MergedInto() DriverID { return rec.Kind.MergedInto(rec.Driver) }
+// MergedInto is Kind.MergedInto for the record.
+func (rec *HistoryRecord) MergedInto() JobID { return rec.Kind.MergedInto(rec.Driver) }
 
-// Outcome is Job.Outcome for the record. For that of a driver, it returns State.
-func (rec *HistoryRecord) Outcome() string { return string(JobState(rec.State).outcome(rec.ExitCode)) }
+// Outcome is Job.Outcome for the record.
+func (rec *HistoryRecord) Outcome() JobState { return rec.State.outcome(rec.ExitCode) }
 
-// AsJob returns the fields of the application that rec has kept.
+// AsJob returns the fields of the job that rec has kept.
 func (rec *HistoryRecord) AsJob() *Job {
-	return &Job{
-		ID: rec.ID, Principal: rec.Principal, Verified: rec.Verified,
-		State: JobState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
+	j := &Job{
+		ID: rec.ID, Key: rec.Key, Principal: rec.Principal, Verified: rec.Verified,
+		State: rec.State, Errored: rec.Errored, Reason: rec.Reason, ExitCode: rec.ExitCode,
 		Spec: JobSpec{
 			Name: rec.Name, User: rec.User, Kind: rec.Kind, Queue: rec.Queue, Driver: rec.Driver,
 			Profile: Profile{Cores: rec.Cores, MemoryMiB: rec.MemoryMiB}, Completions: rec.Completions,
 			ProcessSpec: ProcessSpec{ScheduledTime: rec.ScheduledTime},
 		},
 		Completed: rec.Completed, Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
-		Finished: rec.finished(), FinishedCount: rec.FinishedCount, NextExecutor: rec.NextExecutor,
-		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
-	}
-}
-
-// AsDriver returns the fields of the driver that rec has kept.
-func (rec *HistoryRecord) AsDriver() *Driver {
-	d := &Driver{
-		ID: DriverID(rec.ID), Key: rec.Key, Principal: rec.Principal, Verified: rec.Verified,
-		State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
-		Spec: DriverSpec{
-			Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB,
-			ProcessSpec: ProcessSpec{ScheduledTime: rec.ScheduledTime},
-		},
-		Finished: rec.finished(), Footprint: rec.Footprint, EventLogApp: rec.EventLogApp, ChangeIndex: rec.ChangeIndex,
+		FinishedCount: rec.FinishedCount, NextExecutor: rec.NextExecutor,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 	}
 	if rec.Last != nil {
-		d.Attempt, d.Worker = int(rec.Last.ID), rec.Last.Worker
+		j.Finished = []*Executor{rec.Last}
 	}
-	return d
+	if j.IsDriver() && rec.Last != nil {
+		j.Attempt, j.Worker, j.LatestEventLog = int(rec.Last.ID), rec.Last.Worker, rec.EventLogApp
+	}
+	return j
 }
 
-func (rec *HistoryRecord) finished() []*Executor {
-	if rec.Last == nil {
-		return nil
+// EventLogApp returns the application that has the job's Spark event log: the job itself, or the latest application
+// of a driver. It returns "" if there is no event log.
+func (j *Job) EventLogApp() JobID {
+	if j.Spec.Spark != nil && j.Spec.Spark.EventLogDir != "" {
+		return j.ID
 	}
-	return []*Executor{rec.Last}
-}
-
-// EventLogApp returns the application's ID if it writes a Spark event log, and otherwise "".
-func (a *Job) EventLogApp() JobID {
-	if a.Spec.Spark != nil && a.Spec.Spark.EventLogDir != "" {
-		return a.ID
-	}
-	return ""
+	return j.LatestEventLog
 }
 
 // EventLogDir is the subdirectory of a cluster-mode driver's directory that has its event log by default.

@@ -15,15 +15,46 @@ type MasterID string
 // WorkerID names a worker; generated once and kept in its data directory.
 type WorkerID string
 
-// JobID names an application: "app-20261130061500-0003". The last part is a
-// counter held in the replicated state and never reused.
+// JobID names a job: "app-20261130061500-0003" for an application, and "driver-20261130061500-0003" for a
+// cluster-mode driver. The last part is a counter held in the replicated state and never reused. As in Spark
+// Standalone, each prefix has its own counter.
 type JobID string
+
+// The prefixes of job IDs.
+const (
+	appPrefix    = "app"
+	driverPrefix = "driver"
+)
+
+// IsDriver reports whether an ID has the prefix of a cluster-mode driver.
+func IsDriver(id JobID) bool { return strings.HasPrefix(string(id), driverPrefix+"-") }
+
+// ValidDriverID reports whether id is the well-formed ID of a cluster-mode driver.
+func ValidDriverID(id JobID) bool {
+	if !IsDriver(id) {
+		return false
+	}
+	_, err := id.Number()
+	return err == nil
+}
+
+// Noun returns "driver" or "application", for messages.
+func (id JobID) Noun() string {
+	if IsDriver(id) {
+		return "driver"
+	}
+	return "application"
+}
+
+// Ref returns the ID of one of the job's executors or attempts.
+func (id JobID) Ref(process int) ExecutorRef {
+	return ExecutorRef{Job: id, Executor: ExecutorID(process)}
+}
 
 // ExecutorID numbers the executors of an application from 0. IDs are never reused.
 type ExecutorID int
 
-// ExecutorRef identifies an executor or a driver attempt. For an attempt, App is the driver ID and
-// Executor is the attempt number.
+// ExecutorRef identifies an executor or a driver attempt. For an attempt, Executor is the attempt number.
 type ExecutorRef struct {
 	Job      JobID
 	Executor ExecutorID
@@ -60,7 +91,12 @@ func ParseExecutorRef(s string) (ExecutorRef, error) {
 // AppIDFor builds the id of the application with this number. wallMs is
 // the proposer's wall clock in ms since 1970; it is shown in UTC.
 func AppIDFor(wallMs int64, number uint64) JobID {
-	return JobID(stampedID("app", wallMs, number))
+	return JobID(stampedID(appPrefix, wallMs, number))
+}
+
+// DriverIDFor is like AppIDFor for a cluster-mode driver.
+func DriverIDFor(wallMs int64, number uint64) JobID {
+	return JobID(stampedID(driverPrefix, wallMs, number))
 }
 
 // stampedID is "kind-YYYYMMDDhhmmss-N" with at least four digits of N.
@@ -74,17 +110,17 @@ func stampedID(kind string, wallMs int64, number uint64) string {
 	return string(strconv.AppendUint(b, number, 10))
 }
 
-// Number returns the counter part of the id, which may be that of a driver.
-func (a JobID) Number() (uint64, error) {
-	kind, rest, _ := strings.Cut(string(a), "-") // hot path: avoid allocating
+// Number returns the counter part of the id.
+func (id JobID) Number() (uint64, error) {
+	kind, rest, _ := strings.Cut(string(id), "-") // hot path: avoid allocating
 	stamp, number, ok := strings.Cut(rest, "-")
-	knownKind := kind == "app" || kind == driverPrefix
+	knownKind := kind == appPrefix || kind == driverPrefix
 	if !ok || !knownKind || len(stamp) != 14 || strings.Contains(number, "-") {
-		return 0, fmt.Errorf("application id %q: want app-YYYYMMDDhhmmss-N", string(a))
+		return 0, fmt.Errorf("application id %q: want app-YYYYMMDDhhmmss-N", string(id))
 	}
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("application id %q: %q is not a number", string(a), number)
+		return 0, fmt.Errorf("application id %q: %q is not a number", string(id), number)
 	}
 	return n, nil
 }

@@ -1,14 +1,12 @@
 package model
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 )
 
-// ProfileDefault is the profile every application has.
+// ProfileDefault is the profile that every job has.
 const ProfileDefault = 0
 
 // TargetUnlimited requests as many executors as fit.
@@ -36,7 +34,7 @@ const ExitDriverLost = 255
 // seen to exit. A driver stops its SparkContext even if its program has failed.
 const ExitUnknown = -1
 
-// Outcome returns the state that Hearth shows for an application. It differs from State if the SparkContext was
+// Outcome returns the state that Hearth shows for a job. It differs from State if the SparkContext was
 // stopped and the exit code is unknown. Standalone calls that FINISHED, and so do the records and Spark's endpoints,
 // but the program may have crashed.
 func (a *Job) Outcome() JobState { return a.State.outcome(a.ExitCode) }
@@ -56,29 +54,30 @@ func FormatExitCode(code int) string {
 	return strconv.Itoa(code)
 }
 
-// JobSpec describes an application. It is immutable after registration.
+// JobSpec describes a job. It is immutable after submission. Validate rejects the fields that Kind does not use.
 type JobSpec struct {
 	ProcessSpec
 	Name string
 	User string
-	Kind Kind // never KindDriver
+	Kind Kind
+	// Queue is the scheduling queue. Empty means QueueDefault, or the queue of Driver.
+	Queue string
+	// Profile is the resource request of each process. That of a cluster-mode driver must have cores.
+	Profile Profile
+	// PythonLock pins the libraries that an earlier run has resolved. Only a rerun or a schedule has one. The FSM
+	// moves it to Job.PythonLock, so it is empty in Job.Spec.
+	PythonLock string
+
+	// The following fields are for applications.
+
 	// CoresMax limits the total cores of all executors. Zero uses the cluster default.
 	CoresMax int
-	Profile  Profile
-	// Executors is the initial target of the default profile, or
-	// TargetUnlimited.
+	// Executors is the initial target of the default profile, or TargetUnlimited.
 	Executors int
-	// Completions is the number of indexes of a job.
+	// Completions is the number of indexes of a batch job.
 	Completions int
-	// Retries is how often a job runs a failed index again.
+	// Retries is how often a batch job runs a failed index again.
 	Retries int
-	// DriverAddr is the host:port where executors reach the driver, if there is one.
-	DriverAddr string
-	// DriverCert is the SHA-256 fingerprint, in lower-case hex, of the certificate that the driver
-	// presents to its executors. Empty means no TLS.
-	DriverCert string
-	// Queue is the scheduling queue. Empty means QueueDefault.
-	Queue string
 	// MinExecutors is the gang size for the default profile, capped at the current target. The
 	// executors needed to reach it are placed atomically. Values below 2 disable gang scheduling.
 	// See also Policy.Gang.
@@ -86,12 +85,29 @@ type JobSpec struct {
 	// Prefer lists labels that break ties in the worker selection policy. Workers with more matches
 	// come first.
 	Prefer map[string]string
+	// DriverAddr is the host:port where executors reach the driver, if there is one.
+	DriverAddr string
+	// DriverCert is the SHA-256 fingerprint, in lower-case hex, of the certificate that the driver
+	// presents to its executors. Empty means no TLS.
+	DriverCert string
 	// Driver and Attempt identify the cluster-mode driver attempt that registered the application,
 	// which terminates with that attempt. Driver is empty in client mode.
-	Driver  DriverID
+	Driver  JobID
 	Attempt int
 	// Spark is set for KindSpark.
 	Spark *SparkSpec
+
+	// The following fields are for cluster-mode drivers.
+
+	// Supervise relaunches the driver if it fails or its worker is lost.
+	Supervise bool
+	// SparkSubmit marks a driver whose command is spark-submit. The worker takes that program from the
+	// Spark installation that Require selects. Profile.MemoryMiB is then not a limit.
+	SparkSubmit bool
+	// ExecutorProfile and ExecutorRequire describe the executors that a Spark driver is expected to
+	// request; see Settings.DriverHeadroom. A profile without memory means that it needs none.
+	ExecutorProfile Profile
+	ExecutorRequire map[string]string
 }
 
 // Clone returns a deep copy.
@@ -100,8 +116,15 @@ func (s JobSpec) Clone() JobSpec {
 	s.ProcessSpec = s.clone()
 	s.Prefer = maps.Clone(s.Prefer)
 	s.Spark = s.Spark.Clone()
+	s.ExecutorProfile, s.ExecutorRequire = s.ExecutorProfile.Clone(), maps.Clone(s.ExecutorRequire)
 	return s
 }
+
+// IsDriver reports whether the spec is that of a cluster-mode driver.
+func (s *JobSpec) IsDriver() bool { return s.Kind == KindDriver }
+
+// LongRunning reports whether the job is meant to run for ever: it is a service or a supervised driver.
+func (s *JobSpec) LongRunning() bool { return s.Kind == KindService || s.Supervise }
 
 // Exclusion bars an application from a worker until a given tick.
 type Exclusion struct {
@@ -109,7 +132,7 @@ type Exclusion struct {
 	UntilTick int64
 }
 
-// Failure is an executor failure within the application's failure window.
+// Failure is the failure of a process that counts against its job.
 type Failure struct {
 	Worker WorkerID
 	Tick   int64
@@ -117,87 +140,134 @@ type Failure struct {
 	Quick  bool  // exited within QuickExitMs of launch
 }
 
-// Job is the replicated record of an application.
+// Job is the replicated record of anything that a user submits. It is either a cluster-mode driver, whose processes
+// are its attempts, or an application, whose processes are executors. Spec.Policy says how they are treated.
+//
+// A driver's program can register applications. Each has a record of its own, whose Spec.Driver names the driver.
+// Views show a driver and its Spark applications as one job; see Kind.MergedInto.
 type Job struct {
 	ID        JobID
-	Number    uint64
-	RequestID string // deduplicates retried registrations while the record exists
+	Number    uint64 // the counter part of ID, and the job's place in its queue
+	RequestID string // deduplicates retried submissions while the record exists
 	Principal string
-	Token     Secret  // authenticates the driver session
-	Spec      JobSpec `size:"0"` // immutable, so the FSM measures it only once
-	State     JobState
-	Reason    string `size:"0"` // human-readable reason for termination or quarantine
-	// Quarantined is set while the leader skips the application because handling it panicked.
-	Quarantined bool
-	// ContextStopped is set for the application of a cluster-mode Spark driver whose SparkContext is
-	// gone. It gets no more executors, and stays active until the driver's exit decides its outcome.
-	ContextStopped bool
-	ExitCode       int // overall exit code, returned by submit --wait; may be ExitUnknown
-
-	Profiles map[int]Profile
-	Targets  map[int]int
-
-	NextExecutor ExecutorID
-	Completed    int            // indexes that have succeeded
-	Batch        *BatchProgress // nil unless the application is a job
-	// CoresGranted is the sum over executors that still hold cores.
-	CoresGranted int
-	// MemoryGrantedMiB is the memory of the same executors.
-	MemoryGrantedMiB int64
-	// CoresLeaving is the part of CoresGranted held by executors marked Leaving.
-	CoresLeaving int
-	// Live counts executors per profile that count against the target.
-	Live map[int]int
-	// Stopping counts the executors that are no longer live but may still run.
-	Stopping int
-	// Draining counts those of them that are DECOMMISSIONING because of a drain, and not preempted.
-	Draining int
-	// Holds is the capacity that preemption is freeing for the application.
-	Holds []Hold
-	// ReservedTick is when the application got its reservation, or 0. Its next placement ends that.
-	ReservedTick int64
-
-	Failures []Failure // in the window, oldest first, at most MaxFailuresKept
-	Excluded []Exclusion
-	// BackoffUntil is the tick before which no executors are placed. Backoff is the last delay in
-	// ms; a stable run resets it to 0.
-	BackoffUntil int64
-	Backoff      int64
-
-	// Finished holds the retained terminated executors, oldest first. FinishedCount counts the
-	// evicted ones by cause.
-	Finished      []*Executor `size:"0"` // the FSM charges a fixed size for each
-	FinishedCount map[Cause]int
-	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted executors used; see HistoryRecord.CoreMs.
-	EvictedCoreMs      int64
-	EvictedMemoryMiBMs int64
-	Footprint          Footprint
-
-	SubmittedWall int64
-	SubmittedTick int64
-	StartedWall   int64 // first executor placed
-	EndedWall     int64
-	EndedTick     int64
-	ChangeIndex   uint64
-	// Credential authenticated the registration; see AuditLine.
+	// Credential authenticated the submission; see AuditLine.
 	Credential string
 	// Verified is set if Principal is an authenticated name, and not one that the client declared. An
 	// application inherits it from the cluster-mode driver whose credential registered it.
 	Verified bool
-
+	Spec     JobSpec `size:"0"` // immutable, so the FSM measures it only once
+	State    JobState
+	Reason   string `size:"0"` // human-readable reason for State, or for the quarantine
+	ExitCode int    // overall exit code, returned by submit --wait; may be ExitUnknown
 	// PythonLock pins the versions of Spec.Python. It is empty until a worker has resolved them.
 	PythonLock string
+
+	// Profiles and Targets say how many processes of which size the job wants. A driver wants one.
+	Profiles map[int]Profile
+	Targets  map[int]int
+
+	// NextExecutor is the ID of the next process. Executors count from 0 and attempts from 1. A restore skips far
+	// ahead, because workers may still run processes that the restored state does not know.
+	NextExecutor ExecutorID
+	// Live counts, per profile, the processes that count against the target. Stopping counts the others that have
+	// not exited. Together they are the job's records in the process table, and CoresGranted and MemoryGrantedMiB
+	// are the sums over those records. So a job can be terminal and still hold cores.
+	Live             map[int]int
+	Stopping         int
+	CoresGranted     int
+	MemoryGrantedMiB int64
+	// Holds is the capacity that preemption is freeing for the job.
+	Holds []Hold
+	// ReservedTick is when the job got its reservation, or 0. Its next placement ends that.
+	ReservedTick int64
+
+	// Failures holds the latest MaxFailuresKept failures, oldest first. Those of an application expire.
+	Failures []Failure
+	// BackoffUntil is the tick before which no process is placed. Backoff is the last delay in ms.
+	BackoffUntil int64
+	Backoff      int64
+
+	// Finished holds the retained terminated processes, oldest first. FinishedCount counts the
+	// evicted ones by cause.
+	Finished      []*Executor `size:"0"` // the FSM charges a fixed size for each
+	FinishedCount map[Cause]int
+	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted processes used; see HistoryRecord.CoreMs.
+	EvictedCoreMs      int64
+	EvictedMemoryMiBMs int64
+	Footprint          Footprint
+
 	// Replaces lists the jobs that Spec.Replace has stopped or waited for, at most MaxListedReplaced. Replacing is
-	// set while they still have processes, and nothing is placed until then. ReplacedTick is when that wait ended.
+	// set while one of the owner's jobs with the same name may still have a process, and ReplacedTick is when that
+	// wait ended. A job that is Replacing has never had a process, and has neither a hold nor a reservation.
 	Replaces     []JobID
 	Replacing    bool
 	ReplacedTick int64
-	// UnconfirmedUntil is the tick until which a process may still run although it has no active record, or 0. By
-	// then, a worker that is cut off has killed it. The leader clears it once the application has terminated.
+	// UnconfirmedUntil is the tick until which a process of the job may still run although it has no record, or 0.
+	// That happens when the leader gives up on a worker that it cannot reach. Such a worker kills the process by
+	// this tick, so a replacement or the next scheduled run waits for it. The leader clears the field once the job
+	// has terminated and the tick has passed. Until then the job is Unfinished, and its record is not evicted.
 	UnconfirmedUntil int64
+
+	SubmittedWall int64
+	SubmittedTick int64
+	StartedWall   int64 // first process placed
+	EndedWall     int64
+	EndedTick     int64
+	ChangeIndex   uint64
+
+	// The following fields are for applications.
+
+	Token Secret // authenticates the driver session
+	// Quarantined is set while the leader skips the application because handling it panicked.
+	Quarantined bool
+	// ContextStopped is set for the application of a cluster-mode Spark driver whose SparkContext is gone. A program
+	// stops its SparkContext even if it has failed, so the application stays active until the driver's exit decides
+	// its outcome. It has no live executors and gets no others.
+	ContextStopped bool
+	Completed      int            // indexes that have succeeded
+	Batch          *BatchProgress // nil unless the application is a batch job
+	// CoresLeaving is the part of CoresGranted held by executors marked Leaving.
+	CoresLeaving int
+	// Draining counts the executors that are DECOMMISSIONING because of a drain, and not preempted.
+	Draining int
+	Excluded []Exclusion
+
+	// The following fields are for cluster-mode drivers.
+
+	// Attempt is the number of the latest launch, and Worker is where it was placed. The number is a fencing token:
+	// only that attempt may register applications. A driver is RUNNING exactly while that attempt has not exited,
+	// and it is WAITING again between two attempts.
+	Attempt int
+	Worker  WorkerID
+	// Killing is set from the kill of a RUNNING driver until its process has exited. Unlike an application, a driver
+	// does not terminate at the kill, because its program may still succeed first. Meanwhile ExitCode and Reason
+	// are those that the driver gets if it does not.
+	Killing bool
+	// Errored is set if the driver is FAILED although its program has not failed: it could not be started, or it
+	// was lost or preempted.
+	Errored bool
+	// Key is the secret part of the SubmissionID. It is empty unless a Spark gateway submitted the driver.
+	Key Secret
+	// LatestEventLog is the latest of the driver's applications with an event log, if any.
+	LatestEventLog JobID
+	// HistoryOf is set if the driver is the History Server of that application. It then has no right to call
+	// the masters, and gets no HistoryRecord.
+	HistoryOf JobID
+	// Connect is set if the driver is its owner's Spark Connect server, or has been.
+	Connect bool
 }
 
-// Unfinished reports whether the application is active, or may still have a process.
+// IsDriver reports whether the job is a cluster-mode driver. Any other job is an application.
+func (j *Job) IsDriver() bool { return j.Spec.IsDriver() }
+
+// Stopped reports whether the job has terminated or is being killed. It then gets no further process.
+func (j *Job) Stopped() bool { return j.State.Terminal() || j.Killing }
+
+// Blocked reports whether the job may not get a process at tick, because it backs off or waits for the jobs that
+// it replaces.
+func (j *Job) Blocked(tick int64) bool { return j.Replacing || tick < j.BackoffUntil }
+
+// Unfinished reports whether the job is active, or may still have a process of its own.
 func (a *Job) Unfinished() bool {
 	return !a.State.Terminal() || a.CoresGranted > 0 || a.UnconfirmedUntil > 0
 }
@@ -223,86 +293,6 @@ func (a *Job) NeedsSession() bool {
 	return a.Spec.Kind.HasDriver() && !a.State.Terminal() && !a.ContextStopped
 }
 
-// Executor is the replicated record of an executor.
-type Executor struct {
-	Job         JobID
-	ID          ExecutorID
-	Profile     int
-	Worker      WorkerID
-	Incarnation uint64 // of the worker when the executor was placed
-	Cores       int
-	MemoryMiB   int64
-	Resources   Resources
-	State       ExecutorState
-	Reason      string `size:"0"` // the FSM charges for the longest, where it keeps one
-	ReasonCode  ReasonCode
-	Cause       Cause // set on exit, or earlier if the executor is killed for failing to start
-	ExitCode    int   // of the process; -1 while unknown
-	Signal      int   // terminating signal, or 0
-	PID         int
-	Progress    uint64 // see ExecutorReport.Progress
-	// Secret authenticates the executor to its driver.
-	Secret Secret
-	// Leaving is set when a drain or preemption displaces the executor. It no longer counts against
-	// limits, and its exit does not count as a failure.
-	Leaving bool
-	// PreemptTick is the end of a preempted executor's grace, on the cluster clock. It is 0 for others.
-	PreemptTick int64
-	// ReservedTick is that of its owner when the process was placed.
-	ReservedTick int64
-	// Claimed is set if the executor had a reservation, and was placed on a hold with CrossQueue.
-	Claimed bool
-	// CPUMs, MaxRSSMiB and UsedMemoryMiBMs are what the process and its children used. They are 0 until it has
-	// exited, and if they were not measured.
-	CPUMs           int64
-	MaxRSSMiB       int64
-	UsedMemoryMiBMs int64
-	// Batch is the index that the executor runs, or nil if its application is not a job.
-	Batch *BatchIndex
-
-	PlacedTick  int64
-	LaunchTick  int64 // process started; 0 = not yet
-	RunningTick int64
-	StateTick   int64
-	PlacedWall  int64
-	EndedWall   int64
-	ChangeIndex uint64
-}
-
-// Ref returns the executor's cluster-wide ID.
-func (e *Executor) Ref() ExecutorRef { return ExecutorRef{Job: e.Job, Executor: e.ID} }
-
-// Failure returns a human-readable description of how the executor failed.
-func (e *Executor) Failure() string {
-	switch {
-	case e.ReasonCode == ReasonSupervisorCrashed:
-		return e.Reason
-	case e.Cause == CauseStart:
-		return describeExit("process", "could not be started", e.Reason)
-	case e.Signal > 0:
-		return describeExit("", fmt.Sprintf("signal %d", e.Signal), e.Reason)
-	}
-	return describeExit("", fmt.Sprintf("exit code %d", e.ExitCode), e.Reason)
-}
-
-// describeExit combines an exit status with its reason. It omits the status if the reason already
-// includes it.
-func describeExit(subject, how, reason string) string {
-	if strings.Contains(reason, how) {
-		return reason
-	}
-	if subject != "" {
-		how = subject + " " + how
-	}
-	if reason != "" {
-		how += " (" + reason + ")"
-	}
-	return how
-}
-
-// Clone returns a copy; Resources are shared because they never change.
-func (e *Executor) Clone() *Executor { c := *e; return &c }
-
 // SelectionPolicy orders candidate workers, like spark.deploy.workerSelectionPolicy.
 type SelectionPolicy string
 
@@ -320,8 +310,8 @@ func SelectionPolicies() []SelectionPolicy {
 	return []SelectionPolicy{CoresFreeDesc, CoresFreeAsc, MemoryFreeDesc, MemoryFreeAsc, ByWorkerID}
 }
 
-// Placement is a scheduling decision to start one executor on a worker. The FSM assigns the
-// executor ID.
+// Placement is a scheduling decision to start one executor or driver attempt on a worker. The FSM
+// assigns its ID.
 type Placement struct {
 	Job         JobID
 	Profile     int
@@ -335,8 +325,8 @@ type Placement struct {
 	Gang uint32
 }
 
-// Overtime reports whether the application has exceeded its maximum runtime at the given cluster
-// time. Runtime is measured from registration.
-func (a *Job) Overtime(tick int64) bool {
-	return a.Spec.MaxRuntimeMs > 0 && tick-a.SubmittedTick > a.Spec.MaxRuntimeMs
+// Overtime reports whether the job has exceeded its maximum runtime at the given cluster time. Runtime is measured
+// from submission.
+func (j *Job) Overtime(tick int64) bool {
+	return j.Spec.MaxRuntimeMs > 0 && tick-j.SubmittedTick > j.Spec.MaxRuntimeMs
 }

@@ -4,7 +4,7 @@ package model
 // do differently for it.
 type Kind string
 
-// Kinds of workload. A driver has a Driver record, and the others have an App record.
+// Kinds of job. A job of any kind but KindDriver is an application.
 const (
 	// KindBatch runs a command once per index, until each has succeeded or has no retry left.
 	KindBatch Kind = "job"
@@ -17,7 +17,7 @@ const (
 	KindSpark Kind = "spark"
 	// KindDriver is a cluster-mode driver: a process on a worker that registers applications.
 	KindDriver Kind = "driver"
-	// kindGangBatch is a job whose gang covers all of its indexes. Its spec and views say KindBatch.
+	// kindGangBatch is a batch job whose gang covers all of its indexes. Its spec and views say KindBatch.
 	kindGangBatch Kind = "gang job"
 )
 
@@ -59,15 +59,15 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 			Immediate: 1,
 		},
 	},
-	KindDriver: { // if supervised; see DriverSpec.Policy
+	KindDriver: { // if supervised; see JobSpec.Policy
 		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitIsRelaunched,
 		Replace: ReplaceAfterExit, Drain: DrainRelaunch, Stop: StopFence,
 		Failure: FailurePolicy{StableRunMs: DriverStableMs, BackoffMaxMs: DriverBackoffMaxMs},
 	},
 }
 
-// Policy returns the policy of the kind, or the zero Policy if the kind is unknown. The Policy methods
-// of the specs add the options of one workload.
+// Policy returns the policy of the kind, or the zero Policy if the kind is unknown. JobSpec.Policy
+// adds the options of one job.
 func (k Kind) Policy() Policy { return policies[k] }
 
 // HasDriver reports whether workloads of this kind have a driver session.
@@ -75,7 +75,7 @@ func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
 
 // MergedInto returns the cluster-mode driver whose job includes an application of this kind, or "" if the
 // application is a job of its own. registeredBy is its JobSpec.Driver.
-func (k Kind) MergedInto(registeredBy DriverID) DriverID {
+func (k Kind) MergedInto(registeredBy JobID) JobID {
 	if registeredBy == "" || !k.Policy().MergesWithDriver {
 		return ""
 	}
@@ -83,9 +83,9 @@ func (k Kind) MergedInto(registeredBy DriverID) DriverID {
 }
 
 // MergedInto is Kind.MergedInto for the application.
-func (s *JobSpec) MergedInto() DriverID { return s.Kind.MergedInto(s.Driver) }
+func (s *JobSpec) MergedInto() JobID { return s.Kind.MergedInto(s.Driver) }
 
-// Policy returns the policy of the application.
+// Policy returns the policy of the job.
 func (s *JobSpec) Policy() Policy {
 	p := s.Kind.Policy()
 	allAtOnce := s.Executors >= s.Completions || s.Executors == TargetUnlimited
@@ -97,8 +97,11 @@ func (s *JobSpec) Policy() Policy {
 		p.Replace = ReplaceAfterExit
 	}
 	p.StopsIfIsolated = s.hasSuccessor() && !p.Singleton
-	if s.Kind == KindBatch {
+	if s.Kind == KindBatch || s.IsDriver() {
 		p.Failure.DelayFirstMs, p.Failure.DelayMaxMs = s.retryDelays()
+	}
+	if s.IsDriver() && !s.Supervise { // it runs only once, so it is not stopped in favor of another attempt
+		p.Exit, p.Drain, p.Stop = ExitEndsDriver, DrainWait, StopSignal
 	}
 	if s.MaxFailures > 0 {
 		p.Failure.Limit = s.MaxFailures
@@ -112,7 +115,7 @@ func (s *JobSpec) Policy() Policy {
 // PolicyUnder returns the policy of an application that the cluster-mode driver d has registered. If a worker that
 // is cut off would kill d, it also kills the application's processes. A Spark executor that is cut off from its
 // driver would otherwise go on with its tasks, and write beside the next version.
-func (s *JobSpec) PolicyUnder(d *Driver) Policy {
+func (s *JobSpec) PolicyUnder(d *Job) Policy {
 	p, driver := s.Policy(), d.Spec.Policy()
 	driverIsFenced := driver.StopsIfIsolated || driver.Singleton
 	if driverIsFenced && !d.IsUserServer() {
@@ -121,22 +124,8 @@ func (s *JobSpec) PolicyUnder(d *Driver) Policy {
 	return p
 }
 
-// Policy returns the policy of the driver. One that is not supervised runs only once, so it is not
-// stopped in favor of another attempt.
-func (s *DriverSpec) Policy() Policy {
-	p := KindDriver.Policy()
-	p.Singleton, p.Failure.Limit = s.Disconnect.Singleton(), s.MaxFailures
-	p.Failure.DelayFirstMs, p.Failure.DelayMaxMs = s.retryDelays()
-	hasSuccessor := s.Supervise || s.hasSuccessor()
-	p.StopsIfIsolated = hasSuccessor && !p.Singleton
-	if !s.Supervise {
-		p.Exit, p.Drain, p.Stop = ExitEndsDriver, DrainWait, StopSignal
-	}
-	return p
-}
-
-// hasSuccessor reports whether a later job with the same name must not overlap with this one.
-func (s *ProcessSpec) hasSuccessor() bool { return s.Replace || s.ScheduledTime != "" }
+// hasSuccessor reports whether a later attempt, or a later job with the same name, must not overlap with this one.
+func (s *JobSpec) hasSuccessor() bool { return s.Supervise || s.Replace || s.ScheduledTime != "" }
 
 // retryDelays returns FailurePolicy.DelayFirstMs and DelayMaxMs.
 func (s *ProcessSpec) retryDelays() (firstMs, maxMs int64) {

@@ -99,7 +99,7 @@ func TestClusterIdentity_Accepts(t *testing.T) {
 	}
 }
 
-func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
+func TestJobSpec_ValidateReportsAllErrors(t *testing.T) {
 	t.Parallel()
 	err := model.JobSpec{
 		Kind: model.KindService, CoresMax: -1, Executors: 1, Retries: 2,
@@ -130,6 +130,70 @@ func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 	}
 	if err := big.Validate(); !errors.Is(err, model.ErrTooLarge) {
 		t.Errorf("got %v, want too large", err)
+	}
+}
+
+// validSpecs returns a minimal valid spec of each kind.
+func validSpecs() map[model.Kind]model.JobSpec {
+	command := model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}}
+	specs := map[model.Kind]model.JobSpec{
+		model.KindBatch:   {ProcessSpec: command, Executors: 1, Completions: 1},
+		model.KindService: {ProcessSpec: command, Executors: 1},
+		model.KindTasks:   {DriverAddr: "host:4000"},
+		model.KindSpark:   {DriverAddr: "host:4000", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "one"}},
+		model.KindDriver:  {ProcessSpec: command},
+	}
+	for kind, s := range specs {
+		s.Name, s.Kind, s.Profile = "job", kind, model.Profile{Cores: 1, MemoryMiB: 512}
+		specs[kind] = s
+	}
+	return specs
+}
+
+// wantFieldsRejected checks that a valid spec becomes invalid with each change, and that the error names the field.
+func wantFieldsRejected(t *testing.T, valid model.JobSpec, changes map[string]func(*model.JobSpec)) {
+	t.Helper()
+	if err := valid.Validate(); err != nil {
+		t.Fatalf("kind %s: %v", valid.Kind, err)
+	}
+	for field, change := range changes {
+		s := valid.Clone()
+		change(&s)
+		if err := s.Validate(); !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), field) {
+			t.Errorf("kind %s with %s: got %v, want an error that names the field", s.Kind, field, err)
+		}
+	}
+}
+
+func TestJobSpec_DriverRejectsTheFieldsOfApplications(t *testing.T) {
+	t.Parallel()
+	wantFieldsRejected(t, validSpecs()[model.KindDriver], map[string]func(*model.JobSpec){
+		"cores_max":     func(s *model.JobSpec) { s.CoresMax = 1 },
+		"executors":     func(s *model.JobSpec) { s.Executors = 1 },
+		"completions":   func(s *model.JobSpec) { s.Completions = 1 },
+		"retries":       func(s *model.JobSpec) { s.Retries = 1 },
+		"min_executors": func(s *model.JobSpec) { s.MinExecutors = 1 },
+		"prefer":        func(s *model.JobSpec) { s.Prefer = map[string]string{"zone": "a"} },
+		"driver_addr":   func(s *model.JobSpec) { s.DriverAddr = "host:4000" },
+		"driver_cert":   func(s *model.JobSpec) { s.DriverCert = strings.Repeat("ab", 32) },
+		"driver,":       func(s *model.JobSpec) { s.Driver, s.Attempt = "driver-20261130061500-0003", 1 },
+		"attempt":       func(s *model.JobSpec) { s.Attempt = 1 },
+		"spark":         func(s *model.JobSpec) { s.Spark = validSpecs()[model.KindSpark].Spark },
+	})
+}
+
+func TestJobSpec_ApplicationRejectsTheFieldsOfDrivers(t *testing.T) {
+	t.Parallel()
+	for _, valid := range validSpecs() {
+		if valid.IsDriver() {
+			continue
+		}
+		wantFieldsRejected(t, valid, map[string]func(*model.JobSpec){
+			"supervise":        func(s *model.JobSpec) { s.Supervise = true },
+			"spark_submit":     func(s *model.JobSpec) { s.SparkSubmit = true },
+			"executor_profile": func(s *model.JobSpec) { s.ExecutorProfile = s.Profile },
+			"executor_require": func(s *model.JobSpec) { s.ExecutorRequire = map[string]string{"zone": "a"} },
+		})
 	}
 }
 

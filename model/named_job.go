@@ -14,7 +14,7 @@ const (
 	MaxRuns = 30
 	// MaxHandledSpans bounds Schedule.Handled. Each outage or pause starts a new span.
 	MaxHandledSpans = 32
-	// MaxListedReplaced is the number of jobs that Job.Replaces and Driver.Replaces list.
+	// MaxListedReplaced is the number of jobs that Job.Replaces lists.
 	MaxListedReplaced = 10
 	// MaxPendingEvents bounds NamedJob.Events, and MaxNotices bounds NamedJob.Notices.
 	MaxPendingEvents = 10
@@ -39,7 +39,7 @@ const (
 
 // JobKey identifies a job across its runs.
 type JobKey struct {
-	// Owner is the principal that submitted the job. Verified is as in App.
+	// Owner is the principal that submitted the job. Verified is as in Job.
 	Owner    string
 	Verified bool
 	Name     string
@@ -48,13 +48,10 @@ type JobKey struct {
 // QualifiedOwner returns the owner's QualifiedName, under which the masters keep secrets and uploads.
 func (k JobKey) QualifiedOwner() string { return QualifiedName(k.Owner, k.Verified) }
 
-// JobKey returns the application's owner and name.
+// JobKey returns the job's owner and name.
 func (a *Job) JobKey() JobKey { return JobKey{a.Principal, a.Verified, a.Spec.Name} }
 
-// JobKey returns the driver's owner and name.
-func (d *Driver) JobKey() JobKey { return JobKey{d.Principal, d.Verified, d.Spec.Name} }
-
-// JobKey returns the owner and name of the recorded application or driver.
+// JobKey returns the owner and name of the recorded job.
 func (rec *HistoryRecord) JobKey() JobKey { return JobKey{rec.Principal, rec.Verified, rec.Name} }
 
 // ReplacingReason says what a job that is Replacing waits for. stopping must not be empty.
@@ -205,7 +202,7 @@ const (
 
 // Run is one run of a named job, or consecutive due times that have no run for the same reason.
 type Run struct {
-	ID     JobID // or a DriverID; empty if nothing was started
+	ID     JobID // empty if nothing was started
 	State  RunState
 	Reason string `size:"256"` // at most MaxHistoryReasonBytes
 	// Queue is the queue that the run had. It decides who may read Reason.
@@ -220,7 +217,7 @@ type Run struct {
 	// Extra marks a run whose outcome says nothing about the health of the named job. That is a rerun of any due
 	// time but the latest, or a one-off job under the name of a schedule, a supervised driver or a service.
 	Extra bool
-	// SubmittedWall is when the entry was made. The others are as in App.
+	// SubmittedWall is when the entry was made. The others are as in Job.
 	SubmittedWall int64
 	StartedWall   int64
 	EndedWall     int64
@@ -251,7 +248,7 @@ type JobEvent struct {
 	Number  uint64
 	Kind    EventKind
 	Webhook string
-	Run     JobID  // or a DriverID; may be empty
+	Run     JobID  // may be empty
 	Reason  string `size:"1024"`
 	Wall    int64
 	// ScheduledTime is that of the run, if it has one. For EventSkipped it is the first due time, in UTC.

@@ -9,7 +9,7 @@ import (
 )
 
 // ProcessSpec describes the processes of a workload: the executors of an application, or the attempts
-// of a cluster-mode driver. Both specs embed it, and the launch request carries it to the worker.
+// of a cluster-mode driver. JobSpec embeds it, and the launch request carries it to the worker.
 type ProcessSpec struct {
 	// Command has no Argv for an application with a driver, whose executors the worker provides.
 	Command Command

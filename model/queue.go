@@ -114,9 +114,6 @@ func ValidQueueName(name string) error {
 // QueueName returns the application's queue, or QueueDefault.
 func (s JobSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
 
-// QueueName returns the driver's queue, or QueueDefault.
-func (s DriverSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
-
 // Queue returns the named queue. An unconfigured queue, such as the default, has priority 0, weight 1
 // and no limits.
 func (s Settings) Queue(name string) Queue {

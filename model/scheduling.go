@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"math"
 )
 
@@ -44,9 +43,9 @@ func Wanted(a *Job, profile int) int {
 }
 
 // CoresLimit returns the limit on the application's total cores, including those of KILLING
-// executors, or 0 for no limit.
+// executors, or 0 for no limit. A driver has none.
 func CoresLimit(a *Job, s Settings) int {
-	if a.Spec.CoresMax > 0 {
+	if a.Spec.CoresMax > 0 || a.IsDriver() {
 		return a.Spec.CoresMax
 	}
 	return s.DefaultCores
@@ -66,10 +65,6 @@ func CoresLeft(a *Job, s Settings) int {
 	return limit - CoresCounted(a)
 }
 
-// AppUser returns the user for per-user limits: the submitting principal if known, otherwise the
-// user in the spec.
-func AppUser(a *Job) string { return cmp.Or(a.Principal, a.Spec.User) }
-
 // GangNeeds returns the number of default-profile executors that must be placed atomically to
 // complete the gang, or 0 if there is no such constraint.
 func GangNeeds(a *Job) int {
@@ -85,13 +80,13 @@ func StartsOnHolds(a *Job, profile int) bool {
 	return profile == ProfileDefault && HoldCount(a, profile) > 0 && GangNeeds(a) > 0
 }
 
-// WaitingSince returns the latest of these ticks: the application's submission, the exit of the jobs
-// that it has replaced, and its latest executor exit.
-func WaitingSince(a *Job) int64 {
-	if n := len(a.Finished); n > 0 {
-		return max(a.SubmittedTick, a.Finished[n-1].StateTick)
+// WaitingSince returns the latest of these ticks: the job's submission, the exit of the jobs that it has replaced,
+// and the latest exit of one of its processes.
+func WaitingSince(j *Job) int64 {
+	if n := len(j.Finished); n > 0 {
+		return max(j.SubmittedTick, j.Finished[n-1].StateTick)
 	}
-	return max(a.SubmittedTick, a.ReplacedTick)
+	return max(j.SubmittedTick, j.ReplacedTick)
 }
 
 // ExcludedAt returns the workers that the application must not use at a tick, or nil if it has no

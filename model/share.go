@@ -122,7 +122,7 @@ func UserScope(user string) Scope { return Scope("u" + user) }
 // MemberScope returns the scope of a user in one queue.
 func MemberScope(t Tenant) Scope { return Scope("m" + t.Queue + "/" + t.User) }
 
-// Tenant is a user in a queue. Every application and driver has one.
+// Tenant is a user in a queue. Every job has one.
 type Tenant struct {
 	Queue string
 	User  string
@@ -133,11 +133,8 @@ func (t Tenant) Scopes() [3]Scope {
 	return [3]Scope{QueueScope(t.Queue), UserScope(t.User), MemberScope(t)}
 }
 
-// Tenant returns the application's queue and AppUser.
-func (a *Job) Tenant() Tenant { return Tenant{a.Spec.QueueName(), AppUser(a)} }
-
-// Tenant returns the driver's queue and owner.
-func (d *Driver) Tenant() Tenant { return Tenant{d.Spec.QueueName(), cmp.Or(d.Principal, d.Spec.User)} }
+// Tenant returns the job's queue and its user: the submitting principal if known, otherwise the user in the spec.
+func (j *Job) Tenant() Tenant { return Tenant{j.Spec.QueueName(), cmp.Or(j.Principal, j.Spec.User)} }
 
 // Limit caps a scope. Zero fields mean no limit.
 type Limit struct {
@@ -182,7 +179,7 @@ const HoldSlackMs = 30_000
 // Claim is a scheduling decision to preempt executors for one executor, one gang or one driver. The
 // FSM applies it atomically and sets UntilTick and CrossQueue.
 type Claim struct {
-	Claimant JobID // or DriverID.Owner
+	Claimant JobID
 	Holds    []Hold
 	Victims  []Victim
 	// With Reserve or Release, the claim only starts or ends the reservation of the claimant.

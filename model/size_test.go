@@ -50,7 +50,7 @@ func TestSizeOf_KnowsEveryFieldOfTheRecords(t *testing.T) {
 			t.Errorf("%s: SizeOf does not measure the kind %s", path, kind)
 		}
 	}
-	for _, record := range []any{Job{}, JobSpec{}, Driver{}, NamedJob{}, Submission{}, HistoryRecord{}} {
+	for _, record := range []any{Job{}, JobSpec{}, NamedJob{}, HistoryRecord{}} {
 		visit(reflect.TypeOf(record).Name(), reflect.TypeOf(record))
 	}
 }

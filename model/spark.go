@@ -214,15 +214,15 @@ var submissionPattern = regexp.MustCompile(`(` + driverPrefix + `-\d+-\d+)-(\d+)
 // SubmissionID returns the name by which Spark's clients know a driver on a secured cluster. They
 // cannot send a token with a status or kill request, so the name itself authorizes those two. key
 // must be decimal, because Airflow finds the name with the pattern driver-[0-9-]+.
-func SubmissionID(id DriverID, key Secret) Secret { return Secret(string(id) + "-" + key.Reveal()) }
+func SubmissionID(id JobID, key Secret) Secret { return Secret(string(id) + "-" + key.Reveal()) }
 
 // ParseSubmissionID splits a SubmissionID without verifying it. ok is false for any other text.
-func ParseSubmissionID(text Secret) (id DriverID, key Secret, ok bool) {
+func ParseSubmissionID(text Secret) (id JobID, key Secret, ok bool) {
 	m := submissionPattern.FindStringSubmatch(text.Reveal())
 	if m == nil || m[0] != text.Reveal() {
 		return "", "", false
 	}
-	return DriverID(m[1]), Secret(m[2]), true
+	return JobID(m[1]), Secret(m[2]), true
 }
 
 // WithoutSubmissionKeys replaces each SubmissionID in text with the ID of its driver.

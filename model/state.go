@@ -2,10 +2,10 @@ package model
 
 import "slices"
 
-// JobState is the state of an application.
+// JobState is the state of a job.
 type JobState string
 
-// Application states. WAITING and RUNNING are active, the rest are final.
+// Job states. WAITING and RUNNING are active, the rest are final.
 const (
 	JobWaiting  JobState = "WAITING"
 	JobRunning  JobState = "RUNNING"
@@ -16,7 +16,7 @@ const (
 	JobUnknown JobState = "UNKNOWN"
 )
 
-// JobStates lists all application states in lifecycle order.
+// JobStates lists all job states in lifecycle order.
 func JobStates() []JobState {
 	return []JobState{JobWaiting, JobRunning, JobFinished, JobFailed, JobKilled, JobUnknown}
 }

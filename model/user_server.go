@@ -20,7 +20,7 @@ type UserServer struct {
 	User     string
 	Verified bool
 	// Driver is the active driver that runs the server, or empty.
-	Driver DriverID
+	Driver JobID
 	// Properties are the user's own Spark properties. They also apply to the next driver.
 	Properties map[string]string
 	// HistoryOf is that of the driver.

@@ -33,9 +33,17 @@ func (s JobSpec) Validate() error {
 	}
 	s.validatePlace(bad)
 	s.validateBatch(bad)
-	errs = append(errs, s.Profile.validate()...)
-	errs = append(errs, s.validate(s.Kind == KindSpark)...)
+	errs = append(errs, s.validate(s.Kind == KindSpark || s.SparkSubmit)...)
+	if s.PythonLock != "" {
+		errs = append(errs, CheckPythonLock(s.PythonLock))
+	}
+	if !s.IsDriver() {
+		errs = append(errs, s.Profile.validate()...)
+		s.rejectDriverFields(bad)
+	}
 	switch s.Kind {
+	case KindDriver:
+		errs = append(errs, s.validateDriver()...)
 	case KindTasks:
 		if s.DriverAddr == "" {
 			bad("driver_addr: must be the host:port where executors reach the driver")
@@ -50,40 +58,82 @@ func (s JobSpec) Validate() error {
 	case KindSpark:
 		s.validateSparkKind(bad)
 	default:
-		bad("kind %q: must be %q, %q, %q or %q", s.Kind, KindBatch, KindService, KindTasks, KindSpark)
+		bad("kind %q: must be %q, %q, %q, %q or %q", s.Kind, KindBatch, KindService, KindTasks, KindSpark, KindDriver)
 	}
 	if s.Spark != nil && s.Kind != KindSpark {
 		bad("spark: supported only for kind %q", KindSpark)
 	}
 	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + s.Spark.bytes() + s.bytes()
 	if n > MaxSpecBytes {
-		errs = append(errs, fmt.Errorf("%w: application spec is %d bytes including files; the limit is %d",
-			ErrTooLarge, n, MaxSpecBytes))
+		errs = append(errs, fmt.Errorf("%w: the spec is %d bytes including files; the limit is %d: "+
+			"use artifacts for large files", ErrTooLarge, n, MaxSpecBytes))
 	}
 	return errors.Join(errs...)
 }
 
+func (s JobSpec) validateDriver() (errs []error) {
+	bad := appendInvalid(&errs)
+	if cores := s.Profile.Cores; cores < 1 || cores > MaxCores {
+		bad("driver cores %d: must be between 1 and %d", cores, MaxCores)
+	}
+	if mib := s.Profile.MemoryMiB; mib < 1 || mib > MaxMemoryMiB {
+		bad("driver memory_mib %d: must be between 1 and %d", mib, MaxMemoryMiB)
+	}
+	if len(s.Command.Argv) == 0 {
+		bad("command: must not be empty")
+	}
+	if s.MaxFailures != 0 && !s.Supervise {
+		bad("max_failures: a driver is restarted only if it is supervised; add supervise")
+	}
+	if s.RetryDelayMs != 0 && !s.Supervise {
+		bad("retry delay: a driver is restarted only if it is supervised; " +
+			"add --supervise, and --max-failures to limit its tries")
+	}
+	if s.Executors != 0 || s.MinExecutors != 0 || s.CoresMax != 0 || len(s.Prefer) > 0 {
+		bad("executors, min_executors, cores_max and prefer: a driver is one process; " +
+			"set them for the applications that it registers")
+	}
+	if s.Driver != "" || s.DriverAddr != "" || s.DriverCert != "" {
+		bad("driver, driver_addr and driver_cert: a driver has no driver of its own; omit them")
+	}
+	validateLabels(bad, "executor_require", s.ExecutorRequire)
+	if s.ExecutorProfile.MemoryMiB != 0 {
+		errs = append(errs, s.ExecutorProfile.validate()...)
+	}
+	errs = append(errs, s.Profile.Overhead.validate(s.Profile.MemoryMiB)...)
+	resources := Profile{MemoryMiB: 1, Resources: s.Profile.Resources} // the rest is validated above
+	return append(errs, resources.validate()...)
+}
+
+func (s JobSpec) rejectDriverFields(bad func(string, ...any)) {
+	describesExecutors := s.ExecutorProfile.MemoryMiB != 0 || s.ExecutorProfile.Cores != 0 ||
+		len(s.ExecutorProfile.Resources) > 0 || len(s.ExecutorRequire) > 0
+	if s.Supervise || s.SparkSubmit || describesExecutors {
+		bad("supervise, spark_submit, executor_profile and executor_require: supported only for kind %q", KindDriver)
+	}
+}
+
 func (s JobSpec) validateBatch(bad func(string, ...any)) {
-	job := s.Kind == KindBatch
+	batch := s.Kind == KindBatch
 	switch {
-	case job && s.Completions < 1:
+	case batch && s.Completions < 1:
 		bad("completions %d: a job needs at least one", s.Completions)
-	case !job && s.Completions != 0:
+	case !batch && s.Completions != 0:
 		bad("completions %d: supported only for jobs, not for services or applications with a driver", s.Completions)
-	case !job && s.Retries != 0:
+	case !batch && s.Retries != 0:
 		bad("retries %d: supported only for jobs", s.Retries)
 	case s.Retries < 0 || s.Retries > MaxRetries:
 		bad("retries %d: must be between 0 and %d", s.Retries, MaxRetries)
-	case job && s.Retries == 0 && s.RetryDelayMs != 0:
+	case batch && s.Retries == 0 && s.RetryDelayMs != 0:
 		bad("retry delay: has no effect on a job without retries; add --retries")
-	case !job && s.RetryDelayMs != 0:
+	case !batch && !s.IsDriver() && s.RetryDelayMs != 0:
 		bad("retry delay: supported only for jobs and supervised drivers; remove --retry-delay")
 	}
 }
 
 // validatePlace validates the queue, gang size and preferred labels.
 func (s JobSpec) validatePlace(bad func(string, ...any)) {
-	if s.MaxFailures != 0 && s.Kind != KindService {
+	if s.MaxFailures != 0 && s.Kind != KindService && !s.IsDriver() {
 		bad("max_failures: applies to services and supervised drivers; for a job, set retries")
 	}
 	validateQueue(bad, s.Queue)
@@ -125,8 +175,7 @@ func (s JobSpec) validAttempt() bool {
 	if s.Driver == "" {
 		return s.Attempt == 0
 	}
-	_, err := s.Driver.Number()
-	return err == nil && s.Attempt >= 1
+	return ValidDriverID(s.Driver) && s.Attempt >= 1
 }
 
 func (s JobSpec) validateCommandKind(bad func(string, ...any)) {

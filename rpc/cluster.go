@@ -34,7 +34,7 @@ type ClusterService interface {
 	Status(ctx context.Context) (api.ClusterView, error)
 	// Apps lists one page of applications. Terminated ones follow the active ones, newest first.
 	Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error)
-	// History lists one page of terminated applications and drivers, the latest termination first.
+	// History lists one page of terminated jobs, the latest termination first.
 	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
 	// App returns one application and its executors. It falls back to the history.
 	App(ctx context.Context, req api.AppRequest) (api.JobView, error)

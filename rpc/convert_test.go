@@ -129,8 +129,6 @@ func roundTripOneof[M any, W proto.Message](toWire func(M) W, fromWire func(W) (
 func TestConvert_RoundTrip(t *testing.T) {
 	t.Parallel()
 	for name, run := range map[string]func(*testing.T){
-		"application spec":       roundTrip(convert.JobSpecToProto, convert.JobSpecFromProto),
-		"driver spec":            roundTrip(convert.DriverSpecToProto, convert.DriverSpecFromProto),
 		"start Connect server":   roundTrip(convert.StartConnectServerRequestToProto, convert.StartConnectServerRequestFromProto),
 		"Connect servers":        roundTrip(convert.ConnectServersViewToProto, convert.ConnectServersViewFromProto),
 		"driver view":            roundTrip(convert.DriverViewToProto, convert.DriverViewFromProto),
@@ -182,6 +180,28 @@ func TestConvert_RoundTrip(t *testing.T) {
 	} {
 		t.Run(name, run)
 	}
+}
+
+// Each of the two messages carries all fields of a JobSpec that its kinds use, and neither carries PythonLock.
+func TestConvert_SpecRoundTrip(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		var all model.JobSpec
+		fill(rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1)), reflect.ValueOf(&all).Elem())
+		app := all
+		app.PythonLock, app.Supervise, app.SparkSubmit = "", false, false
+		app.ExecutorProfile, app.ExecutorRequire = model.Profile{}, nil
+		if diff := cmp.Diff(app, convert.JobSpecFromProto(overWire(t, convert.JobSpecToProto(all)))); diff != "" {
+			t.Fatalf("an application's spec changed on the wire (-want +got):\n%s", diff)
+		}
+		driver := model.JobSpec{
+			ProcessSpec: all.ProcessSpec, Name: all.Name, User: all.User, Kind: model.KindDriver, Queue: all.Queue, Profile: all.Profile,
+			Supervise: true, SparkSubmit: true, ExecutorProfile: all.ExecutorProfile, ExecutorRequire: all.ExecutorRequire,
+		}
+		if diff := cmp.Diff(driver, convert.DriverSpecFromProto(overWire(t, convert.DriverSpecToProto(all)))); diff != "" {
+			t.Fatalf("a driver's spec changed on the wire (-want +got):\n%s", diff)
+		}
+	})
 }
 
 func TestConvert_HashReportLength(t *testing.T) {

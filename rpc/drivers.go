@@ -13,10 +13,10 @@ import (
 // DriversService manages cluster-mode drivers.
 type DriversService interface {
 	// SubmitDriver queues a driver without waiting for it to start. Leader only.
-	SubmitDriver(ctx context.Context, call CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error)
+	SubmitDriver(ctx context.Context, call CallInfo, spec model.JobSpec) (api.SubmitDriverResponse, error)
 	// KillDriver kills a driver. A launched driver becomes terminal when its process exits. Leader
 	// only.
-	KillDriver(ctx context.Context, call CallInfo, id model.DriverID, reason string) error
+	KillDriver(ctx context.Context, call CallInfo, id model.JobID, reason string) error
 	// KillDrivers kills all drivers. Leader only.
 	KillDrivers(ctx context.Context, call CallInfo, reason string) error
 	// Drivers lists the drivers in the local replica, with terminated ones newest first.
@@ -35,7 +35,7 @@ type DriversService interface {
 	ConnectServers(ctx context.Context, page api.Page) (api.ConnectServersView, error)
 	// StartHistoryServer returns the driver of an application's History Server, which it queues if necessary. The
 	// calling master has authorized the viewer. Leader only.
-	StartHistoryServer(ctx context.Context, app model.JobID, viewer string) (model.DriverID, error)
+	StartHistoryServer(ctx context.Context, app model.JobID, viewer string) (model.JobID, error)
 	// ReadEventLog streams the archived event log for a History Server that the calling worker is launching.
 	// credential is the launch request's Secret.
 	ReadEventLog(
@@ -63,7 +63,7 @@ func (s *driversServer) SubmitDriver(
 }
 
 func (s *driversServer) KillDriver(ctx context.Context, in *pb.KillDriverRequest) (*pb.Empty, error) {
-	return &pb.Empty{}, s.svc.KillDriver(ctx, callInfo(ctx), model.DriverID(in.GetId()), in.GetReason())
+	return &pb.Empty{}, s.svc.KillDriver(ctx, callInfo(ctx), model.JobID(in.GetId()), in.GetReason())
 }
 
 func (s *driversServer) KillDrivers(ctx context.Context, in *pb.KillDriversRequest) (*pb.Empty, error) {
@@ -109,14 +109,14 @@ func DriversClient(c *Conn) DriversService {
 }
 
 func (c *driversClient) SubmitDriver(
-	ctx context.Context, call CallInfo, spec model.DriverSpec,
+	ctx context.Context, call CallInfo, spec model.JobSpec,
 ) (api.SubmitDriverResponse, error) {
 	in := &pb.SubmitDriverRequest{Spec: convert.DriverSpecToProto(spec)}
 	out, err := callWrite(withCall(ctx, call), c.pb.SubmitDriver, in)
 	return convert.SubmitDriverResponseFromProto(out), err
 }
 
-func (c *driversClient) KillDriver(ctx context.Context, call CallInfo, id model.DriverID, reason string) error {
+func (c *driversClient) KillDriver(ctx context.Context, call CallInfo, id model.JobID, reason string) error {
 	in := &pb.KillDriverRequest{Id: string(id), Reason: reason}
 	_, err := callWrite(withCall(ctx, call), c.pb.KillDriver, in)
 	return err

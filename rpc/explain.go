@@ -10,9 +10,9 @@ import (
 
 // ExplainService explains scheduling delays and shares from the local replica.
 type ExplainService interface {
-	// Why explains why an application or driver is waiting. id may be a unique prefix.
+	// Why explains why a job is waiting. id may be a unique prefix.
 	Why(ctx context.Context, id string) (api.Why, error)
-	// Waiting lists the waiting applications and drivers.
+	// Waiting lists the waiting jobs.
 	Waiting(ctx context.Context, page api.Page) (api.WaitingView, error)
 	// Queues returns the shares and the demand of all queues and users.
 	Queues(ctx context.Context) (api.QueuesView, error)

@@ -278,11 +278,11 @@ func (f *fakeServices) Audit(context.Context, api.AuditRequest) (api.AuditRespon
 
 func (f *fakeServices) RecordAudit(context.Context, wire.RecordAuditRequest) error { return nil }
 
-func (f *fakeServices) SubmitDriver(context.Context, CallInfo, model.DriverSpec) (api.SubmitDriverResponse, error) {
+func (f *fakeServices) SubmitDriver(context.Context, CallInfo, model.JobSpec) (api.SubmitDriverResponse, error) {
 	return api.SubmitDriverResponse{Driver: "driver-20261130061500-0001"}, nil
 }
 
-func (f *fakeServices) KillDriver(context.Context, CallInfo, model.DriverID, string) error {
+func (f *fakeServices) KillDriver(context.Context, CallInfo, model.JobID, string) error {
 	return nil
 }
 
@@ -340,8 +340,8 @@ func (fakeSubmissions) Rerun(context.Context, CallInfo, model.JobID) (api.RunRes
 	return api.RunResponse{}, nil
 }
 
-func (fakeSubmissions) ReadSubmission(context.Context, CallInfo, api.SubmissionRequest) (model.Submission, error) {
-	return model.Submission{}, nil
+func (fakeSubmissions) ReadSubmission(context.Context, CallInfo, api.SubmissionRequest) (model.JobSpec, error) {
+	return model.JobSpec{}, nil
 }
 
 type fakeWebhooks struct{}
@@ -520,7 +520,7 @@ func (f *fakeServices) StartConnectServer(context.Context, CallInfo, api.StartCo
 	return api.SubmitDriverResponse{}, nil
 }
 
-func (f *fakeServices) StartHistoryServer(context.Context, model.JobID, string) (model.DriverID, error) {
+func (f *fakeServices) StartHistoryServer(context.Context, model.JobID, string) (model.JobID, error) {
 	return "", nil
 }
 

@@ -28,9 +28,9 @@ func (s *driversServer) ReadEventLog(in *pb.ReadEventLogRequest, ss grpc.ServerS
 
 func (c *driversClient) StartHistoryServer(
 	ctx context.Context, app model.JobID, viewer string,
-) (model.DriverID, error) {
+) (model.JobID, error) {
 	out, err := callRead(ctx, c.pb.StartHistoryServer, &pb.StartHistoryServerRequest{App: string(app), Viewer: viewer})
-	return model.DriverID(out.GetDriver()), err
+	return model.JobID(out.GetDriver()), err
 }
 
 func (c *driversClient) ReadEventLog(

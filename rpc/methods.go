@@ -75,7 +75,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		operator       = auth.Rule{Certs: users, MinRole: model.RoleOperator}
 		viewer         = auth.Rule{Certs: users, MinRole: model.RoleViewer}
 		viewerOrDriver = auth.Rule{Certs: users, MinRole: model.RoleViewer, Drivers: true}
-		// The FSM restricts submitters to their own applications and drivers.
+		// The FSM restricts submitters to their own jobs.
 		submitter         = auth.Rule{Certs: users, MinRole: model.RoleSubmitter}
 		submitterOrDriver = auth.Rule{Certs: users, MinRole: model.RoleSubmitter, Drivers: true}
 		// The service verifies a Spark submission ID.

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -32,7 +33,10 @@ func (s *schedulesServer) SetSchedule(ctx context.Context, in *pb.SetScheduleReq
 	req := api.SetScheduleRequest{
 		Submission: submissionFromProto(in.GetSubmission()), Cron: in.GetCron(), TimeZone: in.GetTimeZone(),
 	}
-	if err := req.Submission.Validate(); err != nil {
+	if hasApp := in.GetSubmission().GetApp() != nil; hasApp == req.Submission.IsDriver() {
+		return nil, fmt.Errorf("%w: a submission must have either an application or a driver", model.ErrInvalid)
+	}
+	if err := req.Submission.ValidateRepeatable(); err != nil {
 		return nil, err
 	}
 	out, err := s.svc.SetSchedule(ctx, callInfo(ctx), req)

@@ -14,28 +14,22 @@ type SubmissionService interface {
 	// Rerun starts a terminated job again, as its owner. Leader only.
 	Rerun(ctx context.Context, call CallInfo, id model.JobID) (api.RunResponse, error)
 	// ReadSubmission returns what was submitted for a job or a schedule. Leader only.
-	ReadSubmission(ctx context.Context, call CallInfo, req api.SubmissionRequest) (model.Submission, error)
+	ReadSubmission(ctx context.Context, call CallInfo, req api.SubmissionRequest) (model.JobSpec, error)
 }
 
-func submissionToProto(s model.Submission) *pb.Submission {
-	out := &pb.Submission{PythonLock: s.PythonLock}
-	if s.App != nil {
-		out.App = convert.JobSpecToProto(*s.App)
+func submissionToProto(s model.JobSpec) *pb.Submission {
+	if s.IsDriver() {
+		return &pb.Submission{Driver: convert.DriverSpecToProto(s), PythonLock: s.PythonLock}
 	}
-	if s.Driver != nil {
-		out.Driver = convert.DriverSpecToProto(*s.Driver)
-	}
-	return out
+	return &pb.Submission{App: convert.JobSpecToProto(s), PythonLock: s.PythonLock}
 }
 
-func submissionFromProto(in *pb.Submission) model.Submission {
-	s := model.Submission{PythonLock: in.GetPythonLock()}
-	if in.GetApp() != nil {
-		s.App = new(convert.JobSpecFromProto(in.GetApp()))
-	}
+func submissionFromProto(in *pb.Submission) model.JobSpec {
+	s := convert.JobSpecFromProto(in.GetApp())
 	if in.GetDriver() != nil {
-		s.Driver = new(convert.DriverSpecFromProto(in.GetDriver()))
+		s = convert.DriverSpecFromProto(in.GetDriver())
 	}
+	s.PythonLock = in.GetPythonLock()
 	return s
 }
 
@@ -70,7 +64,7 @@ func (c *submissionsClient) Rerun(ctx context.Context, call CallInfo, id model.J
 
 func (c *submissionsClient) ReadSubmission(
 	ctx context.Context, call CallInfo, req api.SubmissionRequest,
-) (model.Submission, error) {
+) (model.JobSpec, error) {
 	out, err := callRead(withCall(ctx, call), c.pb.ReadSubmission, convert.SubmissionRequestToProto(req))
 	return submissionFromProto(out), err
 }

@@ -84,11 +84,11 @@ func BenchmarkWaiting(b *testing.B) {
 					c.app(fmt.Sprint("a", i), 0, model.Profile{Cores: 17, MemoryMiB: 1024})
 				}
 				ix := NewIndex()
-				ix.Plan(c, Changes{}, Options{})
+				ix.Pass(c, Changes{}, Options{})
 				b.ReportAllocs()
 				before := cpuTime(b)
 				for b.Loop() {
-					ix.Plan(c, changes, Options{})
+					ix.Pass(c, changes, Options{})
 				}
 				b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N), "cpu-ns/op")
 			})

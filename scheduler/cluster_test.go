@@ -17,8 +17,8 @@ type cluster struct {
 	running  map[model.JobID][]model.Placement // in order of executor id
 	blocked  map[model.JobID]bool
 
-	waiting        []*model.Driver
-	holding        []*model.Driver
+	waiting        []*model.Job
+	holding        []*model.Job
 	placedDrivers  int
 	cursor         model.WorkerID
 	driverCores    int
@@ -109,7 +109,7 @@ func (c *cluster) Allocated(scope model.Scope) model.Amount {
 func (c *cluster) AllocatedToDrivers(scope model.Scope) (sum model.Amount) {
 	for _, d := range c.holding {
 		if charged(d.Tenant(), scope) {
-			sum = sum.Plus(1, d.Spec.Profile().Amount(d.Spec.Cores))
+			sum = sum.Plus(1, d.Spec.Profile.Amount(d.Spec.Profile.Cores))
 		}
 	}
 	return sum
@@ -128,7 +128,7 @@ func (c *cluster) Offered() (sum model.Amount) {
 	return sum
 }
 
-func (c *cluster) WaitingDrivers(f func(*model.Driver) bool) {
+func (c *cluster) WaitingDrivers(f func(*model.Job) bool) {
 	for _, d := range c.waiting {
 		if !f(d) {
 			return
@@ -136,7 +136,7 @@ func (c *cluster) WaitingDrivers(f func(*model.Driver) bool) {
 	}
 }
 
-func (c *cluster) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
+func (c *cluster) WaitingDriver(id model.JobID) (*model.Job, bool) {
 	for _, d := range c.waiting {
 		if d.ID == id {
 			return d, true
@@ -147,15 +147,13 @@ func (c *cluster) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
 
 func (c *cluster) PlacedDrivers() int { return c.placedDrivers }
 
-func (c *cluster) HoldingDrivers(f func(*model.Driver) bool) { slices.Values(c.holding)(f) }
+func (c *cluster) HoldingDrivers(f func(*model.Job) bool) { slices.Values(c.holding)(f) }
 
 func (c *cluster) DriverCursor() model.WorkerID { return c.cursor }
 
 func (c *cluster) DriverCores() (cores, most int) { return c.driverCores, c.maxDriverCores }
 
 func (c *cluster) AppBlocked(app model.JobID) bool { return c.blocked[app] }
-
-func (c *cluster) DriverExcluded(*model.Driver) map[model.WorkerID]bool { return nil }
 
 func (c *cluster) HasWorkerExclusions() bool { return false }
 

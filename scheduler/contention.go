@@ -33,7 +33,7 @@ type Uncontested struct{ Queues, Users Ignored }
 
 // FindUncontested returns the resources that no rival can take from another: on every worker, all running and
 // waiting work would run out of cores first, or only one rival's work would use them up. It takes
-// O(applications + drivers + the cluster's cores) for each resource, plus O(workers) for each size that fits on
+// O(jobs + the cluster's cores) for each resource, plus O(workers) for each size that fits on
 // few of them.
 //
 // The result depends on what work asks for, and not on what it holds. A preemption therefore never changes it,
@@ -89,22 +89,19 @@ func requestsOf(v View) (requests []request) {
 		}
 		requests[at].count += count
 	}
-	v.ActiveApps(func(a *model.Job) bool {
-		for _, id := range slices.Sorted(maps.Keys(a.Profiles)) {
-			add(a.Tenant(), a.Profiles[id], processesOf(a, id))
+	addJob := func(j *model.Job) bool {
+		for _, id := range slices.Sorted(maps.Keys(j.Profiles)) {
+			add(j.Tenant(), j.Profiles[id], processesOf(j, id))
 		}
 		return true
-	})
-	addDriver := func(d *model.Driver) bool {
-		add(d.Tenant(), d.Spec.Profile(), 1)
-		return true
 	}
-	v.WaitingDrivers(addDriver)
-	v.HoldingDrivers(addDriver)
+	v.ActiveApps(addJob)
+	v.WaitingDrivers(addJob)
+	v.HoldingDrivers(addJob)
 	return requests
 }
 
-// processesOf returns how many executors of a profile run or are wanted. Unlike model.Wanted, it does not
+// processesOf returns how many processes of a profile run or are wanted. Unlike model.Wanted, it does not
 // drop while a victim stops.
 func processesOf(a *model.Job, profile int) int {
 	target := a.Targets[profile]

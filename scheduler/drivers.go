@@ -14,7 +14,7 @@ import (
 // driverQueue buckets waiting drivers by resource request. If the first driver in a bucket does not
 // fit, a pass skips the whole bucket.
 type driverQueue struct {
-	claims map[model.DriverID]*driverClaim
+	claims map[model.JobID]*driverClaim
 	sizes  map[driverSize]*driverBucket
 	order  driverOrder // scratch for a pass
 	mark   uint64      // generation, incremented by each full read
@@ -24,7 +24,7 @@ type driverQueue struct {
 
 // driverClaim is the queue entry of a waiting driver.
 type driverClaim struct {
-	driver *model.Driver
+	driver *model.Job
 	bucket *driverBucket
 	mark   uint64
 }
@@ -51,22 +51,22 @@ func sizeOf(p model.Profile, require map[string]string) processSize {
 // driverBucket holds the waiting drivers of one size in submission order. A relaunched driver keeps
 // its position.
 type driverBucket struct {
-	waiting []*model.Driver
+	waiting []*model.Job
 	pos     int // next driver to place in this pass
 }
 
 func newDriverQueue(byTenant bool) *driverQueue {
 	return &driverQueue{
-		claims: make(map[model.DriverID]*driverClaim), sizes: make(map[driverSize]*driverBucket), byTenant: byTenant,
+		claims: make(map[model.JobID]*driverClaim), sizes: make(map[driverSize]*driverBucket), byTenant: byTenant,
 	}
 }
 
-func compareDrivers(a, b *model.Driver) int {
+func compareDrivers(a, b *model.Job) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), strings.Compare(string(a.ID), string(b.ID)))
 }
 
 // set adds or updates a waiting driver.
-func (q *driverQueue) set(d *model.Driver) {
+func (q *driverQueue) set(d *model.Job) {
 	if c := q.claims[d.ID]; c != nil {
 		c.driver, c.mark = d, q.mark
 		if i, found := c.bucket.find(d); found { // the spec is immutable, so the bucket is unchanged
@@ -75,9 +75,9 @@ func (q *driverQueue) set(d *model.Driver) {
 		return
 	}
 	size := driverSize{
-		driver:   sizeOf(d.Spec.Profile(), d.Spec.Require),
+		driver:   sizeOf(d.Spec.Profile, d.Spec.Require),
 		executor: sizeOf(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire),
-		spark:    d.Spec.Spark,
+		spark:    d.Spec.SparkSubmit,
 	}
 	if q.byTenant {
 		size.tenant = d.Tenant()
@@ -93,7 +93,7 @@ func (q *driverQueue) set(d *model.Driver) {
 }
 
 // find returns d's position or insertion point, with a fast path for the newest driver.
-func (l *driverBucket) find(d *model.Driver) (int, bool) {
+func (l *driverBucket) find(d *model.Job) (int, bool) {
 	if n := len(l.waiting); n == 0 || compareDrivers(l.waiting[n-1], d) < 0 {
 		return n, false
 	}
@@ -101,7 +101,7 @@ func (l *driverBucket) find(d *model.Driver) (int, bool) {
 }
 
 // remove deletes a driver if it is queued.
-func (q *driverQueue) remove(id model.DriverID) {
+func (q *driverQueue) remove(id model.JobID) {
 	c := q.claims[id]
 	if c == nil {
 		return
@@ -121,7 +121,7 @@ func (q *driverQueue) remove(id model.DriverID) {
 // readAll synchronizes the queue with v.
 func (q *driverQueue) readAll(v View) {
 	q.mark++
-	v.WaitingDrivers(func(d *model.Driver) bool {
+	v.WaitingDrivers(func(d *model.Job) bool {
 		q.set(d)
 		return true
 	})
@@ -133,7 +133,7 @@ func (q *driverQueue) readAll(v View) {
 }
 
 // read refreshes one driver from v.
-func (q *driverQueue) read(v View, id model.DriverID) {
+func (q *driverQueue) read(v View, id model.JobID) {
 	if d, ok := v.WaitingDriver(id); ok {
 		q.set(d)
 	} else {
@@ -175,7 +175,7 @@ func (o *driverOrder) Pop() any {
 	return l
 }
 
-func (l *driverBucket) front() *model.Driver { return l.waiting[l.pos] }
+func (l *driverBucket) front() *model.Job { return l.waiting[l.pos] }
 
 // served advances past the next driver.
 func (o *driverOrder) served() {
@@ -190,7 +190,7 @@ func (o *driverOrder) served() {
 
 // driverPass is the state of driver placement in one pass.
 type driverPass struct {
-	placed []model.DriverPlacement
+	placed []model.Placement
 	after  model.WorkerID // of the latest placement
 	// count and cores are what max_drivers and driver_share still allow.
 	count, cores int
@@ -229,10 +229,10 @@ func (ps *pass) serveDriver(order *driverOrder) {
 // With SpreadOutDrivers, workers are tried round-robin by ID, starting after the last one used.
 // Otherwise the first fit by ID wins. Spark shuffles the workers instead, which is not
 // deterministic.
-func (ps *pass) workerFor(d *model.Driver) (at int32, ok bool) {
+func (ps *pass) workerFor(d *model.Job) (at int32, ok bool) {
 	p, s, state := ps.ix.pool, &ps.ix.settings, &ps.drivers
-	prof := d.Spec.Profile()
-	needsHeadroom := s.DriverHeadroom && d.Spec.Spark
+	prof := d.Spec.Profile
+	needsHeadroom := s.DriverHeadroom && d.Spec.SparkSubmit
 	if state.count <= 0 || state.cores < prof.Cores {
 		return 0, false
 	}
@@ -247,7 +247,7 @@ func (ps *pass) workerFor(d *model.Driver) (at int32, ok bool) {
 	if s.SpreadOutDrivers {
 		from = p.firstAfter(state.after)
 	}
-	excluded := ps.opt.barred(d.ID.Owner(), ps.view.DriverExcluded(d))
+	excluded := ps.opt.barred(d.ID, ps.view.Excluded(d))
 	at, ok = p.firstFit(&prof, d.Spec.Require, from, excluded, ps.opt.WorkerBlocked)
 	if !ok || !needsHeadroom {
 		return at, ok
@@ -264,8 +264,8 @@ func (ps *pass) workerFor(d *model.Driver) (at int32, ok bool) {
 }
 
 // placeDriver charges a driver to a slot on which it fits, and records its placement.
-func (ps *pass) placeDriver(d *model.Driver, at int32) {
-	ix, state, prof := ps.ix, &ps.drivers, d.Spec.Profile()
+func (ps *pass) placeDriver(d *model.Job, at int32) {
+	ix, state, prof := ps.ix, &ps.drivers, d.Spec.Profile
 	addrs, _ := ix.pool.charge(at, prof.Cores, &prof)
 	ix.pool.reindex(at)
 	w, amount := ix.pool.slots[at].worker, prof.Amount(prof.Cores)
@@ -278,10 +278,12 @@ func (ps *pass) placeDriver(d *model.Driver, at int32) {
 	state.after = w.ID
 	state.count--
 	state.cores -= prof.Cores
-	state.placed = append(state.placed,
-		model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation, Resources: addrs})
+	state.placed = append(state.placed, model.Placement{
+		Job: d.ID, Worker: w.ID, Incarnation: w.Incarnation,
+		Cores: prof.Cores, MemoryMiB: prof.MemoryMiB, Resources: addrs,
+	})
 	ix.workers = append(ix.workers, w.ID)
-	ix.placed = append(ix.placed, d.ID)
+	ix.jobs = append(ix.jobs, d.ID)
 }
 
 // firstAfter returns the position in p.ids of the first worker with an ID greater than id.

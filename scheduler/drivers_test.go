@@ -14,31 +14,32 @@ import (
 )
 
 // equalDrivers returns n identical drivers, d1 to dn.
-func equalDrivers(n, cores int, memoryMiB int64) []*model.Driver {
-	var out []*model.Driver
+func equalDrivers(n, cores int, memoryMiB int64) []*model.Job {
+	var out []*model.Job
 	for i := range n {
 		out = append(out, driver(fmt.Sprintf("d%d", i+1), cores, memoryMiB, nil))
 	}
 	return out
 }
 
-func driver(id string, cores int, memoryMiB int64, resources map[string]int) *model.Driver {
-	return &model.Driver{ID: model.DriverID(id), Spec: model.DriverSpec{Cores: cores, MemoryMiB: memoryMiB, Resources: resources}}
+func driver(id string, cores int, memoryMiB int64, resources map[string]int) *model.Job {
+	size := model.Profile{Cores: cores, MemoryMiB: memoryMiB, Resources: resources}
+	return &model.Job{ID: model.JobID(id), Spec: model.JobSpec{Kind: model.KindDriver, Profile: size}}
 }
 
 // settle applies driver placements as the FSM would.
-func (c *cluster) settle(placed []model.DriverPlacement) {
+func (c *cluster) settle(placed []model.Placement) {
 	for _, p := range placed {
-		i := slices.IndexFunc(c.waiting, func(d *model.Driver) bool { return d.ID == p.Driver })
+		i := slices.IndexFunc(c.waiting, func(d *model.Job) bool { return d.ID == p.Job })
 		d := c.waiting[i]
 		c.waiting = slices.Delete(slices.Clone(c.waiting), i, i+1)
 		c.placedDrivers++
-		c.holding = append(c.holding, &model.Driver{ID: d.ID, Spec: d.Spec, Worker: p.Worker})
+		c.holding = append(c.holding, &model.Job{ID: d.ID, Spec: d.Spec, Worker: p.Worker})
 		c.cursor = p.Worker
-		c.driverCores += d.Spec.Cores
+		c.driverCores += d.Spec.Profile.Cores
 		u := c.used[p.Worker].Clone()
-		u.Cores += d.Spec.Cores
-		u.MemoryMiB += d.Spec.MemoryMiB
+		u.Cores += p.Cores
+		u.MemoryMiB += p.MemoryMiB
 		for name, addrs := range p.Resources {
 			if u.Resources == nil {
 				u.Resources = model.Resources{}
@@ -49,10 +50,10 @@ func (c *cluster) settle(placed []model.DriverPlacement) {
 	}
 }
 
-func showDrivers(placed []model.DriverPlacement) string {
+func showDrivers(placed []model.Placement) string {
 	var out []string
 	for _, p := range placed {
-		out = append(out, string(p.Driver)+" "+string(p.Worker))
+		out = append(out, string(p.Job)+" "+string(p.Worker))
 	}
 	return strings.Join(out, ", ")
 }
@@ -61,7 +62,7 @@ func TestDrivers_RoundRobin(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name    string
-		waiting []*model.Driver
+		waiting []*model.Job
 		after   model.WorkerID
 		packed  bool
 		max     int
@@ -74,12 +75,12 @@ func TestDrivers_RoundRobin(t *testing.T) {
 		{name: "cursor worker removed", waiting: equalDrivers(2, 1, 1), after: "w1x", want: "d1 w2, d2 w3"},
 		{name: "wraps around", waiting: equalDrivers(1, 1, 1), after: "w3", want: "d1 w1"},
 		{name: "first fit without spread-out", waiting: equalDrivers(3, 5, 1), after: "w2", packed: true, want: "d1 w1, d2 w1, d3 w2"},
-		{name: "a driver that does not fit is skipped", waiting: append([]*model.Driver{driver("big", 11, 1, nil)}, equalDrivers(1, 1, 1)...), want: "d1 w1"},
+		{name: "a driver that does not fit is skipped", waiting: append([]*model.Job{driver("big", 11, 1, nil)}, equalDrivers(1, 1, 1)...), want: "d1 w1"},
 		{name: "no more than the limit", waiting: equalDrivers(3, 1, 1), max: 4, placed: 2, want: "d1 w1, d2 w2"},
 		{name: "none above the limit", waiting: equalDrivers(3, 1, 1), max: 2, placed: 5},
 		{
 			name:    "a driver above the share of cores is skipped",
-			waiting: append([]*model.Driver{driver("big", 3, 1, nil)}, equalDrivers(3, 1, 1)...),
+			waiting: append([]*model.Job{driver("big", 3, 1, nil)}, equalDrivers(3, 1, 1)...),
 			cores:   [2]int{2, 4}, want: "d1 w1, d2 w2",
 		},
 		{name: "a share below one core leaves room for none", waiting: equalDrivers(2, 1, 1), cores: [2]int{1, 0}},
@@ -94,7 +95,7 @@ func TestDrivers_RoundRobin(t *testing.T) {
 			if tc.cores != [2]int{} {
 				c.settings.DriverShareMilli = 1
 			}
-			got := NewIndex().Pass(c, Changes{}, Options{}).Drivers
+			got := driversIn(NewIndex().Pass(c, Changes{}, Options{}))
 			if diff := cmp.Diff(tc.want, showDrivers(got)); diff != "" {
 				t.Errorf("placed (-want +got):\n%s", diff)
 			}
@@ -109,13 +110,13 @@ func TestDrivers_LimitCountsPlaced(t *testing.T) {
 	c.equalWorkers(1, 10, 512)
 	c.waiting, c.settings.MaxDrivers = equalDrivers(3, 1, 1), 4
 	ix := NewIndex()
-	placed := ix.Pass(c, Changes{}, Options{}).Drivers
+	placed := driversIn(ix.Pass(c, Changes{}, Options{}))
 	if len(placed) != 3 {
 		t.Fatalf("placed %s, want three", showDrivers(placed))
 	}
 	c.settle(placed)
-	c.waiting = []*model.Driver{driver("d4", 1, 1, nil), driver("d5", 1, 1, nil), driver("d6", 1, 1, nil)}
-	placed = ix.Pass(c, Changes{Apps: []model.JobID{"d4", "d5", "d6"}}, Options{}).Drivers
+	c.waiting = []*model.Job{driver("d4", 1, 1, nil), driver("d5", 1, 1, nil), driver("d6", 1, 1, nil)}
+	placed = driversIn(ix.Pass(c, Changes{Jobs: []model.JobID{"d4", "d5", "d6"}}, Options{}))
 	if diff := cmp.Diff("d4 w1", showDrivers(placed)); diff != "" {
 		t.Errorf("placed (-want +got):\n%s", diff)
 	}
@@ -128,7 +129,7 @@ func TestDrivers_PlacedBeforeExecutors(t *testing.T) {
 	c.app("a", 0, model.Profile{MemoryMiB: 1024})
 	c.waiting = equalDrivers(1, 2, 1024)
 	out := NewIndex().Pass(c, Changes{}, Options{})
-	if diff := cmp.Diff("d1 w1; a w1=2", showDrivers(out.Drivers)+"; "+show(out.Executors)); diff != "" {
+	if diff := cmp.Diff("d1 w1; a w1=2", showDrivers(driversIn(out))+"; "+show(executorsIn(out))); diff != "" {
 		t.Errorf("placed (-want +got):\n%s", diff)
 	}
 }
@@ -138,17 +139,17 @@ func TestDrivers_DistinctAddresses(t *testing.T) {
 	need := map[string]int{"gpu": 3}
 	c := newCluster()
 	c.app("a", 0, model.Profile{Cores: 1, MemoryMiB: 1, Resources: need})
-	c.waiting = []*model.Driver{driver("d1", 1, 1, need)}
+	c.waiting = []*model.Job{driver("d1", 1, 1, need)}
 	ix := NewIndex()
-	if out := ix.Pass(c, Changes{}, Options{}); len(out.Drivers) != 0 {
-		t.Fatalf("without a worker %s was placed", showDrivers(out.Drivers))
+	if out := ix.Pass(c, Changes{}, Options{}); len(driversIn(out)) != 0 {
+		t.Fatalf("without a worker %s was placed", showDrivers(driversIn(out)))
 	}
 	c.worker("w1", 8, 4096, 6)
 	out := ix.Pass(c, Changes{Workers: []model.WorkerID{"w1"}}, Options{})
-	if len(out.Drivers) != 1 || len(out.Executors) != 1 {
-		t.Fatalf("placed %s and %s, want one of each", showDrivers(out.Drivers), show(out.Executors))
+	if len(driversIn(out)) != 1 || len(executorsIn(out)) != 1 {
+		t.Fatalf("placed %s and %s, want one of each", showDrivers(driversIn(out)), show(executorsIn(out)))
 	}
-	got := append(slices.Clone(out.Drivers[0].Resources["gpu"]), out.Executors[0].Resources["gpu"]...)
+	got := append(slices.Clone(driversIn(out)[0].Resources["gpu"]), executorsIn(out)[0].Resources["gpu"]...)
 	if diff := cmp.Diff([]string{"0", "1", "2", "3", "4", "5"}, got); diff != "" {
 		t.Errorf("addresses (-want +got):\n%s", diff)
 	}
@@ -162,7 +163,7 @@ func TestDrivers_RequiredLabels(t *testing.T) {
 	c.waiting = equalDrivers(3, 1, 1)
 	c.waiting[0].Spec.Require = map[string]string{"zone": "b"}
 	c.waiting[1].Spec.Require = map[string]string{"zone": "a"}
-	got := NewIndex().Pass(c, Changes{}, Options{}).Drivers
+	got := driversIn(NewIndex().Pass(c, Changes{}, Options{}))
 	if diff := cmp.Diff("d2 w3, d3 w1", showDrivers(got)); diff != "" {
 		t.Errorf("placed (-want +got):\n%s", diff)
 	}
@@ -175,7 +176,7 @@ func TestDrivers_MatchReference(t *testing.T) {
 		c.apps = nil
 		drawDrivers(t, c)
 		opt := drawOptions(t, c)
-		got := NewIndex().Pass(c, Changes{}, opt).Drivers
+		got := driversIn(NewIndex().Pass(c, Changes{}, opt))
 		if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt)), showDrivers(got)); diff != "" {
 			t.Fatalf("placed (-naive +got):\n%s", diff)
 		}
@@ -196,12 +197,12 @@ func drawDrivers(t *rapid.T, c *cluster) {
 	for i := range rapid.IntRange(0, 8).Draw(t, "drivers") {
 		d := driver(fmt.Sprint("d", i), rapid.IntRange(1, 6).Draw(t, "cores"), rapid.Int64Range(0, 6).Draw(t, "memory")*256, nil)
 		if rapid.IntRange(0, 3).Draw(t, "wantsGPU") == 0 {
-			d.Spec.Resources = map[string]int{"gpu": rapid.IntRange(1, 2).Draw(t, "gpu")}
+			d.Spec.Profile.Resources = map[string]int{"gpu": rapid.IntRange(1, 2).Draw(t, "gpu")}
 		}
 		d.Spec.Require = drawLabels(t, "require")
 		d.Spec.Queue, d.Spec.User = drawTenant(t)
 		if rapid.IntRange(0, 2).Draw(t, "spark") == 0 {
-			d.Spec.Spark, d.Spec.ExecutorProfile = true, drawSize(t, 3)
+			d.Spec.SparkSubmit, d.Spec.ExecutorProfile = true, drawSize(t, 3)
 		}
 		c.waiting = append(c.waiting, d)
 	}
@@ -218,7 +219,7 @@ func TestDrivers_IncrementalMatchesReference(t *testing.T) {
 		changed, next := Changes{}, 100
 		for range rapid.IntRange(1, 8).Draw(t, "passes") {
 			opt := drawOptions(t, c)
-			got := ix.Pass(c, changed, opt).Drivers
+			got := driversIn(ix.Pass(c, changed, opt))
 			if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt)), showDrivers(got)); diff != "" {
 				t.Fatalf("placed (-naive +got):\n%s", diff)
 			}
@@ -228,14 +229,14 @@ func TestDrivers_IncrementalMatchesReference(t *testing.T) {
 			changed = Changes{All: rapid.IntRange(0, 4).Draw(t, "all") == 0}
 			if len(c.waiting) > 0 && rapid.Bool().Draw(t, "goes") {
 				i := rapid.IntRange(0, len(c.waiting)-1).Draw(t, "who")
-				changed.Apps = append(changed.Apps, c.waiting[i].ID.Owner())
+				changed.Jobs = append(changed.Jobs, c.waiting[i].ID)
 				c.waiting = slices.Delete(slices.Clone(c.waiting), i, i+1)
 			}
 			for range rapid.IntRange(0, 3).Draw(t, "come") {
 				d := driver(fmt.Sprint("d", next), rapid.IntRange(1, 6).Draw(t, "cores"), 256, nil)
 				next++
 				c.waiting = append(c.waiting, d)
-				changed.Apps = append(changed.Apps, d.ID.Owner())
+				changed.Jobs = append(changed.Jobs, d.ID)
 			}
 			slices.SortFunc(c.waiting, compareDrivers)
 			if len(c.workers) > 0 && rapid.Bool().Draw(t, "frees") {

@@ -39,8 +39,8 @@ func NewHeadroom(workers []*model.Worker) *Headroom {
 }
 
 // Add records a placed driver of any kind. Its worker need not be one of the Headroom's.
-func (h *Headroom) Add(spec *model.DriverSpec, worker model.WorkerID) {
-	h.allocated[worker] = plus(h.allocated[worker], spec.Profile())
+func (h *Headroom) Add(spec *model.JobSpec, worker model.WorkerID) {
+	h.allocated[worker] = plus(h.allocated[worker], spec.Profile)
 	if r := h.roomOf(spec); r != nil && !r.wanted {
 		r.wanted = true
 		h.wanted = append(h.wanted, r)
@@ -50,7 +50,7 @@ func (h *Headroom) Add(spec *model.DriverSpec, worker model.WorkerID) {
 // Barred returns the workers on which a Spark driver would take the last room for its own executors
 // or for those of an added driver. all is true if its own executors have no room already. Executors
 // that fit on no idle worker are ignored, since no driver is the cause.
-func (h *Headroom) Barred(spec *model.DriverSpec) (workers map[model.WorkerID]bool, all bool) {
+func (h *Headroom) Barred(spec *model.JobSpec) (workers map[model.WorkerID]bool, all bool) {
 	rooms := h.wanted
 	if own := h.roomOf(spec); own != nil {
 		h.search(own)
@@ -61,7 +61,7 @@ func (h *Headroom) Barred(spec *model.DriverSpec) (workers map[model.WorkerID]bo
 	}
 	for _, r := range rooms {
 		h.search(r)
-		takesLastRoom := len(r.spots) == 1 && !h.fits(r.spots[0], plus(r.profile, spec.Profile()))
+		takesLastRoom := len(r.spots) == 1 && !h.fits(r.spots[0], plus(r.profile, spec.Profile))
 		if takesLastRoom {
 			if workers == nil {
 				workers = make(map[model.WorkerID]bool)
@@ -73,7 +73,7 @@ func (h *Headroom) Barred(spec *model.DriverSpec) (workers map[model.WorkerID]bo
 }
 
 // roomOf returns the room for a driver's executors, or nil if it declares none.
-func (h *Headroom) roomOf(spec *model.DriverSpec) *room {
+func (h *Headroom) roomOf(spec *model.JobSpec) *room {
 	if spec.ExecutorProfile.MemoryMiB == 0 {
 		return nil
 	}
@@ -122,7 +122,7 @@ func plus(a, b model.Profile) model.Profile {
 }
 
 // headroom returns the headroom that remains after the placed drivers and those of this pass.
-func (p *Pool) headroom(v View, q *driverQueue, planned []model.DriverPlacement) *Headroom {
+func (p *Pool) headroom(v View, q *driverQueue, planned []model.Placement) *Headroom {
 	workers := make([]*model.Worker, 0, len(p.slots))
 	for i := range p.slots {
 		if s := &p.slots[i]; !s.gone {
@@ -130,12 +130,12 @@ func (p *Pool) headroom(v View, q *driverQueue, planned []model.DriverPlacement)
 		}
 	}
 	h := NewHeadroom(workers)
-	v.HoldingDrivers(func(d *model.Driver) bool {
+	v.HoldingDrivers(func(d *model.Job) bool {
 		h.Add(&d.Spec, d.Worker)
 		return true
 	})
 	for _, d := range planned {
-		h.Add(&q.claims[d.Driver].driver.Spec, d.Worker)
+		h.Add(&q.claims[d.Job].driver.Spec, d.Worker)
 	}
 	return h
 }

@@ -12,10 +12,10 @@ import (
 )
 
 // sparkDrivers returns one-core Spark drivers, d1 to dn, whose executors have the given cores.
-func sparkDrivers(executorCores ...int) []*model.Driver {
+func sparkDrivers(executorCores ...int) []*model.Job {
 	out := equalDrivers(len(executorCores), 1, 1)
 	for i, d := range out {
-		d.Spec.Spark, d.Spec.ExecutorProfile = true, model.Profile{Cores: executorCores[i], MemoryMiB: 1}
+		d.Spec.SparkSubmit, d.Spec.ExecutorProfile = true, model.Profile{Cores: executorCores[i], MemoryMiB: 1}
 	}
 	return out
 }
@@ -25,7 +25,7 @@ func TestHeadroom_Placement(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		workers []int // cores
-		waiting []*model.Driver
+		waiting []*model.Job
 		off     bool
 		want    string
 	}{
@@ -45,7 +45,7 @@ func TestHeadroom_Placement(t *testing.T) {
 			c.worker(fmt.Sprint("w", i+1), cores, 512, 0)
 		}
 		c.waiting, c.settings.DriverHeadroom = tc.waiting, !tc.off
-		if got := showDrivers(NewIndex().Pass(c, Changes{}, Options{}).Drivers); got != tc.want {
+		if got := showDrivers(driversIn(NewIndex().Pass(c, Changes{}, Options{}))); got != tc.want {
 			t.Errorf("%s: placed %q, want %q", tc.name, got, tc.want)
 		}
 	}
@@ -67,10 +67,10 @@ func TestHeadroom_DriversNeverStarveEachOther(t *testing.T) {
 			for i := range rapid.IntRange(0, 4).Draw(t, "drivers") {
 				p := drawSize(t, 2)
 				d := driver(fmt.Sprint("d", round, i), p.Cores, p.MemoryMiB, p.Resources)
-				d.Spec.Spark, d.Spec.ExecutorProfile, d.Spec.ExecutorRequire = true, drawSize(t, 4), drawLabels(t, "require")
+				d.Spec.SparkSubmit, d.Spec.ExecutorProfile, d.Spec.ExecutorRequire = true, drawSize(t, 4), drawLabels(t, "require")
 				c.waiting = append(c.waiting, d)
 			}
-			got := ix.Pass(c, Changes{All: true}, Options{}).Drivers
+			got := driversIn(ix.Pass(c, Changes{All: true}, Options{}))
 			if diff := cmp.Diff(showDrivers(naiveDrivers(c, Options{})), showDrivers(got)); diff != "" {
 				t.Fatalf("placed (-naive +got):\n%s", diff)
 			}
@@ -82,7 +82,7 @@ func TestHeadroom_DriversNeverStarveEachOther(t *testing.T) {
 			}
 			if len(c.holding) > 0 { // the drivers of one worker exit
 				w := rapid.SampledFrom(c.holding).Draw(t, "exits").Worker
-				c.holding = slices.DeleteFunc(c.holding, func(d *model.Driver) bool { return d.Worker == w })
+				c.holding = slices.DeleteFunc(c.holding, func(d *model.Job) bool { return d.Worker == w })
 				delete(c.used, w)
 			}
 		}
@@ -99,28 +99,28 @@ func drawSize(t *rapid.T, most int) model.Profile {
 
 // naiveHeadroom is the reference implementation of driver_headroom. It reports whether next may
 // follow the planned placements.
-func naiveHeadroom(c *cluster, planned []model.DriverPlacement, next model.DriverPlacement) bool {
+func naiveHeadroom(c *cluster, planned []model.Placement, next model.Placement) bool {
 	after := slices.Clone(c.holding)
 	for _, p := range append(slices.Clone(planned), next) {
-		d, _ := c.WaitingDriver(p.Driver)
-		after = append(after, &model.Driver{Spec: d.Spec, Worker: p.Worker})
+		d, _ := c.WaitingDriver(p.Job)
+		after = append(after, &model.Job{Spec: d.Spec, Worker: p.Worker})
 	}
 	before, d := after[:len(after)-1], after[len(after)-1]
-	if !c.settings.DriverHeadroom || !d.Spec.Spark {
+	if !c.settings.DriverHeadroom || !d.Spec.SparkSubmit {
 		return true
 	}
-	starved := func(other *model.Driver) bool { return naiveRoom(c, other, before) && !naiveRoom(c, other, after) }
+	starved := func(other *model.Job) bool { return naiveRoom(c, other, before) && !naiveRoom(c, other, after) }
 	return naiveRoom(c, d, after) == naiveRoom(c, d, nil) && !slices.ContainsFunc(before, starved)
 }
 
 // naiveRoom reports whether an executor of d fits on some worker beside the drivers.
-func naiveRoom(c *cluster, d *model.Driver, drivers []*model.Driver) bool {
+func naiveRoom(c *cluster, d *model.Job, drivers []*model.Job) bool {
 	return slices.ContainsFunc(c.workers, func(w *model.Worker) bool {
 		p := d.Spec.ExecutorProfile
 		cores, memory, gpus := p.Cores, p.MemoryMiB, p.Resources["gpu"]
 		for _, other := range drivers {
 			if other.Worker == w.ID {
-				cores, memory, gpus = cores+other.Spec.Cores, memory+other.Spec.MemoryMiB, gpus+other.Spec.Resources["gpu"]
+				cores, memory, gpus = cores+other.Spec.Profile.Cores, memory+other.Spec.Profile.MemoryMiB, gpus+other.Spec.Profile.Resources["gpu"]
 			}
 		}
 		return c.schedulable(w) && model.HasLabels(w, d.Spec.ExecutorRequire) &&

@@ -1,10 +1,12 @@
 package scheduler
 
 import (
+	"slices"
+
 	"github.com/hearthd/hearth/model"
 )
 
-// Index is an incremental scheduler. It caches workers, applications and drivers between passes, so
+// Index is an incremental scheduler. It caches workers and waiting jobs between passes, so
 // the cost of a pass is proportional to the changes and placements instead of the cluster size.
 //
 // Each pass rereads the records listed in Changes and those used by the previous plan, so it does
@@ -21,27 +23,22 @@ type Index struct {
 	// excluding is View.HasWorkerExclusions. Each tenant then has its own buckets.
 	excluding bool
 
-	read    bool // the first full read is done
+	read bool // the first full read is done
+	// workers and jobs are those that the previous plan has used.
 	workers []model.WorkerID
-	apps    []model.JobID
-	placed  []model.DriverID
+	jobs    []model.JobID
 }
 
 // NewIndex returns an Index that reads the whole view at its first Plan.
 func NewIndex() *Index { return new(Index) }
 
-// Outcome is the result of a pass.
-type Outcome struct {
-	// Drivers are placed before executors.
-	Drivers []model.DriverPlacement
-	// Executors are in the order in which the FSM should assign IDs. Secrets are left empty.
-	Executors []model.Placement
-}
-
 // Pass schedules waiting drivers and then applications, like Spark's Master.schedule. Under
 // model.PolicyFair it does so for each tenant, and the tenants take turns. Work that cannot be placed
 // does not block later work. v should not be older than the view of the previous call.
-func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
+//
+// The plan has the drivers first, and then the executors in the order in which the FSM should assign
+// their IDs. Secrets are left empty.
+func (ix *Index) Pass(v View, changed Changes, opt Options) (plan []model.Placement) {
 	settings := v.Settings()
 	if v.HasWorkerExclusions() != ix.excluding {
 		ix.excluding = !ix.excluding
@@ -53,12 +50,12 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 	} else {
 		ix.readChanges(v, changed)
 	}
-	ix.workers, ix.apps, ix.placed = ix.workers[:0], ix.apps[:0], ix.placed[:0]
+	ix.workers, ix.jobs = ix.workers[:0], ix.jobs[:0]
 	ix.passes++
 	ix.queue.begin()
 	ix.drivers.begin()
 	if len(ix.queue.groups) == 0 && len(ix.drivers.claims) == 0 {
-		return Outcome{} // common case: no demand
+		return nil // common case: no demand
 	}
 	if ix.pool == nil {
 		ix.pool = NewPool(settings.WorkerSelectionPolicy)
@@ -69,7 +66,7 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 	ps := &pass{ix: ix, view: v, opt: opt}
 	ps.beginDrivers()
 	ps.run()
-	return Outcome{Drivers: ps.drivers.placed, Executors: ps.placed}
+	return slices.Insert(ps.placed, 0, ps.drivers.placed...)
 }
 
 // readAll synchronizes the index with v. An unchanged record costs only a comparison.
@@ -112,18 +109,15 @@ func (ix *Index) readChanges(v View, changed Changes) {
 			}
 		}
 	}
-	for _, ids := range [][]model.JobID{changed.Apps, ix.apps} {
+	for _, ids := range [][]model.JobID{changed.Jobs, ix.jobs} {
 		for _, id := range ids {
 			if a, ok := v.ActiveApp(id); ok {
 				ix.readApp(v, a)
 			} else {
 				ix.queue.remove(id)
-				ix.drivers.read(v, model.DriverID(id))
+				ix.drivers.read(v, id)
 			}
 		}
-	}
-	for _, id := range ix.placed {
-		ix.drivers.read(v, id)
 	}
 }
 

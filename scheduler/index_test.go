@@ -36,7 +36,7 @@ func (h *history) editWorker(i int) *model.Worker {
 func (h *history) editApp(i int) *model.Job {
 	a := h.apps[i].Clone()
 	h.apps[i] = a
-	h.changed.Apps = append(h.changed.Apps, a.ID)
+	h.changed.Jobs = append(h.changed.Jobs, a.ID)
 	return a
 }
 
@@ -56,7 +56,7 @@ func (h *history) randomEvent(t *rapid.T, n int) {
 	switch {
 	case what == "submit":
 		drawApp(t, h.cluster, fmt.Sprintf("later%d", n))
-		h.changed.Apps = append(h.changed.Apps, h.apps[len(h.apps)-1].ID)
+		h.changed.Jobs = append(h.changed.Jobs, h.apps[len(h.apps)-1].ID)
 	case what == "join":
 		id := fmt.Sprintf("w%d", rapid.IntRange(0, 99).Draw(t, "id"))
 		if !slices.ContainsFunc(h.workers, func(w *model.Worker) bool { return string(w.ID) == id }) {
@@ -145,9 +145,9 @@ func TestIndex_IncrementalMatchesReference(t *testing.T) {
 			want := h.rules()
 			h.changed.All = rapid.IntRange(0, 4).Draw(t, "all") == 0
 			if h.changed.All { // a full read must not depend on the lists
-				h.changed.Apps, h.changed.Workers = nil, nil
+				h.changed.Jobs, h.changed.Workers = nil, nil
 			}
-			got := ix.Plan(h, h.changed, h.options())
+			got := ix.Pass(h, h.changed, h.options())
 			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
 				t.Fatalf("pass %d, named %+v (-naive +got):\n%s", pass, h.changed, diff)
 			}
@@ -171,7 +171,7 @@ func TestIndex_WorkerWithRemovedAddress(t *testing.T) {
 	h, ix := newHistory(newCluster()), NewIndex()
 	pass := func(want string) {
 		t.Helper()
-		rules, got := h.rules(), ix.Plan(h, h.changed, h.options())
+		rules, got := h.rules(), ix.Pass(h, h.changed, h.options())
 		if show(rules) != want || show(got) != want {
 			t.Fatalf("reference plan %q, index plan %q, want %q", show(rules), show(got), want)
 		}
@@ -196,7 +196,7 @@ func TestIndex_WorkerWithRemovedAddress(t *testing.T) {
 	h.worker("w5", 4, 1024, 1) // gpu 1 is in use and gone
 	h.app("b", 1, model.Profile{MemoryMiB: 128, Resources: map[string]int{"gpu": 1}})
 	h.app("c", 1, model.Profile{MemoryMiB: 128})
-	h.changed = Changes{Apps: []model.JobID{"b", "c"}, Workers: []model.WorkerID{"w5"}}
+	h.changed = Changes{Jobs: []model.JobID{"b", "c"}, Workers: []model.WorkerID{"w5"}}
 	pass("")
 
 	endOne()

@@ -14,7 +14,7 @@ func (c *cluster) appOf(user, queue string, cores int, memoryMiB int64) *model.J
 	return a
 }
 
-func driversOf(drivers []*model.Driver, users ...string) []*model.Driver {
+func driversOf(drivers []*model.Job, users ...string) []*model.Job {
 	for i, d := range drivers {
 		d.Spec.User = users[min(i, len(users)-1)]
 	}
@@ -86,10 +86,10 @@ func TestPass_SharesAndLimits(t *testing.T) {
 		c.worker("w1", 9, 18, 0)
 		tc.build(c)
 		out, cores := NewIndex().Pass(c, Changes{}, Options{}), map[model.JobID][]int{}
-		for _, p := range out.Executors {
+		for _, p := range executorsIn(out) {
 			cores[p.Job] = append(cores[p.Job], p.Cores)
 		}
-		if got := fmt.Sprintf("%s; %v", showDrivers(out.Drivers), cores); got != tc.want {
+		if got := fmt.Sprintf("%s; %v", showDrivers(driversIn(out)), cores); got != tc.want {
 			t.Errorf("%s: placed %q, want %q", tc.name, got, tc.want)
 		}
 	}

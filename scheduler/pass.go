@@ -115,7 +115,7 @@ func (ps *pass) serve(w waiter) outcome {
 	if exceedsPlan && len(ps.placed) > 0 {
 		return passOver // the next pass places this profile whole
 	}
-	ps.ix.apps = append(ps.ix.apps, w.claim.app.ID)
+	ps.ix.jobs = append(ps.ix.jobs, w.claim.app.ID)
 	for _, s := range shares {
 		share := ps.ix.pool.share(&d, s)
 		for range share.Executors {
@@ -159,7 +159,7 @@ func (ps *pass) turn(g *group, w waiter) outcome {
 	if len(shares) == 0 {
 		return did
 	}
-	ps.ix.apps = append(ps.ix.apps, w.claim.app.ID)
+	ps.ix.jobs = append(ps.ix.jobs, w.claim.app.ID)
 	g.plan.demand = d
 	for _, s := range shares {
 		g.plan.shares = append(g.plan.shares, ps.ix.pool.share(&d, s))

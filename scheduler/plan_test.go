@@ -451,14 +451,14 @@ func TestPlan_ReplacesLostExecutors(t *testing.T) {
 	a.Targets[0] = 4
 	c.pass()
 	ix := NewIndex()
-	ix.Plan(c, Changes{}, Options{})
+	ix.Pass(c, Changes{}, Options{})
 	for _, lost := range []int{1, 3} {
-		names := Changes{Apps: []model.JobID{"a"}}
+		names := Changes{Jobs: []model.JobID{"a"}}
 		for _, p := range c.running["a"][:lost] {
 			names.Workers = append(names.Workers, p.Worker)
 		}
 		c.end("a", lost)
-		plan := ix.Plan(c, names, Options{})
+		plan := ix.Pass(c, names, Options{})
 		if len(plan) != lost {
 			t.Errorf("after %d were lost the plan is %s", lost, show(plan))
 		}
@@ -480,12 +480,12 @@ func TestIndex_SkipsUnplaceableBucket(t *testing.T) {
 	asked := 0
 	opt := Options{SkipApp: func(model.JobID) bool { asked++; return false }}
 	ix := NewIndex()
-	ix.Plan(c, Changes{}, opt)
+	ix.Pass(c, Changes{}, opt)
 	if asked != 1 {
 		t.Errorf("the first pass looked at %d applications, want 1", asked)
 	}
 	asked = 0
-	ix.Plan(c, Changes{Workers: []model.WorkerID{"w1"}}, opt)
+	ix.Pass(c, Changes{Workers: []model.WorkerID{"w1"}}, opt)
 	if asked != 1 {
 		t.Errorf("a pass after a change of one worker looked at %d applications, want 1", asked)
 	}

@@ -145,10 +145,10 @@ func TestPlan_MatchesReference(t *testing.T) {
 		}
 		opt := drawOptions(t, c)
 		got := NewIndex().Pass(c, Changes{}, opt)
-		if diff := cmp.Diff(naivePlan(c, opt), got.Executors, cmpopts.EquateEmpty()); diff != "" {
+		if diff := cmp.Diff(naivePlan(c, opt), executorsIn(got), cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("plan (-naive +got):\n%s", diff)
 		}
-		if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt)), showDrivers(got.Drivers)); diff != "" {
+		if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt)), showDrivers(driversIn(got))); diff != "" {
 			t.Fatalf("drivers (-naive +got):\n%s", diff)
 		}
 	})
@@ -163,14 +163,14 @@ func TestPlan_RespectsLimits(t *testing.T) {
 		opt := drawOptions(t, c)
 		opt.MaxPlacements = rapid.SampledFrom([]int{0, 1, 2, 5}).Draw(t, "maxPlacements")
 		out := NewIndex().Pass(c, Changes{}, opt)
-		for i, p := range out.Drivers {
-			d, _ := c.WaitingDriver(p.Driver)
-			if !c.withinLimits(d.Tenant(), d.Spec.Profile().Amount(d.Spec.Cores)) {
+		for i, p := range driversIn(out) {
+			d, _ := c.WaitingDriver(p.Job)
+			if !c.withinLimits(d.Tenant(), d.Spec.Profile.Amount(d.Spec.Profile.Cores)) {
 				t.Fatalf("driver %s exceeds a limit of %+v", d.ID, d.Tenant())
 			}
-			c.settle(out.Drivers[i : i+1])
+			c.settle(driversIn(out)[i : i+1])
 		}
-		plan := out.Executors
+		plan := executorsIn(out)
 		if most := opt.MaxPlacements + len(c.workers)*12; opt.MaxPlacements > 0 && len(plan) > most {
 			t.Fatalf("%d placements, the bound is %d", len(plan), opt.MaxPlacements)
 		}

@@ -15,7 +15,7 @@ import (
 func naivePlan(c *cluster, opt Options) []model.Placement { return naivePass(c, opt).plan }
 
 // naiveDrivers is like naivePlan for the drivers.
-func naiveDrivers(c *cluster, opt Options) []model.DriverPlacement { return naivePass(c, opt).drivers }
+func naiveDrivers(c *cluster, opt Options) []model.Placement { return naivePass(c, opt).drivers }
 
 func naivePass(c *cluster, opt Options) *naive {
 	n := &naive{
@@ -36,7 +36,7 @@ func naivePass(c *cluster, opt Options) *naive {
 type naive struct {
 	c        *cluster
 	opt      Options
-	drivers  []model.DriverPlacement
+	drivers  []model.Placement
 	plan     []model.Placement
 	gangs    uint32
 	promised map[model.Tenant][]model.Placement // pending placements of each group's first waiter
@@ -45,7 +45,7 @@ type naive struct {
 
 // naiveTurn is one profile of one application, or a driver.
 type naiveTurn struct {
-	driver  *model.Driver
+	driver  *model.Job
 	app     *model.Job
 	profile int
 }
@@ -75,8 +75,8 @@ func (n *naive) held(scope model.Scope) (all, drivers model.Amount) {
 		}
 	}
 	for _, p := range n.drivers {
-		if d, _ := n.c.WaitingDriver(p.Driver); charged(d.Tenant(), scope) {
-			size := d.Spec.Profile().Amount(d.Spec.Cores)
+		if d, _ := n.c.WaitingDriver(p.Job); charged(d.Tenant(), scope) {
+			size := d.Spec.Profile.Amount(d.Spec.Profile.Cores)
 			all, drivers = all.Plus(1, size), drivers.Plus(1, size)
 		}
 	}
@@ -432,8 +432,8 @@ func (n *naive) sort(workers []*model.Worker, prefer map[string]string) {
 }
 
 // driverAllowed applies all limits to a driver.
-func (n *naive) driverAllowed(d *model.Driver) bool {
-	c, cores := n.c, n.c.driverCores+d.Spec.Cores
+func (n *naive) driverAllowed(d *model.Job) bool {
+	c, cores := n.c, n.c.driverCores+d.Spec.Profile.Cores
 	for _, p := range driversAsPlan(c, n.drivers) {
 		cores += p.Cores
 	}
@@ -441,17 +441,17 @@ func (n *naive) driverAllowed(d *model.Driver) bool {
 		c.settings.DriverShareMilli > 0 && cores > c.maxDriverCores {
 		return false
 	}
-	if e := d.Spec.ExecutorProfile; c.settings.DriverHeadroom && d.Spec.Spark {
-		if cores, memory := n.left(d.Tenant(), true); d.Spec.Cores+e.Cores > cores || d.Spec.MemoryMiB+e.MemoryMiB > memory {
+	if e := d.Spec.ExecutorProfile; c.settings.DriverHeadroom && d.Spec.SparkSubmit {
+		if cores, memory := n.left(d.Tenant(), true); d.Spec.Profile.Cores+e.Cores > cores || d.Spec.Profile.MemoryMiB+e.MemoryMiB > memory {
 			return false
 		}
 	}
 	cores, memory := n.left(d.Tenant(), false)
-	return d.Spec.Cores <= cores && d.Spec.MemoryMiB <= memory
+	return d.Spec.Profile.Cores <= cores && d.Spec.Profile.MemoryMiB <= memory
 }
 
 // placeDriver places a driver if it may start.
-func (n *naive) placeDriver(d *model.Driver) {
+func (n *naive) placeDriver(d *model.Job) {
 	if !n.driverAllowed(d) {
 		return
 	}
@@ -470,12 +470,12 @@ func (n *naive) placeDriver(d *model.Driver) {
 	for _, w := range append(order, wrapped...) {
 		free, memory, addrs := n.free(w)
 		ok := c.schedulable(w) && (n.opt.WorkerBlocked == nil || !n.opt.WorkerBlocked(w.ID)) &&
-			free >= d.Spec.Cores && memory >= d.Spec.MemoryMiB
+			free >= d.Spec.Profile.Cores && memory >= d.Spec.Profile.MemoryMiB
 		for label, value := range d.Spec.Require {
 			ok = ok && w.Offer.Labels[label] == value
 		}
-		p := model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation}
-		for name, need := range d.Spec.Resources {
+		p := model.Placement{Job: d.ID, Worker: w.ID, Incarnation: w.Incarnation}
+		for name, need := range d.Spec.Profile.Resources {
 			if ok = ok && len(addrs[name]) >= need; ok {
 				p.Resources = model.Resources{name: addrs[name][:need]}
 			}
@@ -487,12 +487,12 @@ func (n *naive) placeDriver(d *model.Driver) {
 	}
 }
 
-// driversAsPlan converts driver placements to ownerless placements for resource accounting.
-func driversAsPlan(c *cluster, placed []model.DriverPlacement) []model.Placement {
+// driversAsPlan converts driver placements to placements without a job, for resource accounting.
+func driversAsPlan(c *cluster, placed []model.Placement) []model.Placement {
 	var out []model.Placement
 	for _, p := range placed {
-		d := c.waiting[slices.IndexFunc(c.waiting, func(d *model.Driver) bool { return d.ID == p.Driver })]
-		out = append(out, model.Placement{Worker: p.Worker, Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources})
+		d := c.waiting[slices.IndexFunc(c.waiting, func(d *model.Job) bool { return d.ID == p.Job })]
+		out = append(out, model.Placement{Worker: p.Worker, Cores: d.Spec.Profile.Cores, MemoryMiB: d.Spec.Profile.MemoryMiB, Resources: p.Resources})
 	}
 	return out
 }

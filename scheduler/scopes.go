@@ -75,7 +75,7 @@ func (as scopes) allow(more model.Amount) bool {
 }
 
 // leaveRoom reports whether LeavesRoom holds for all limits.
-func (as scopes) leaveRoom(spec *model.DriverSpec) bool {
+func (as scopes) leaveRoom(spec *model.JobSpec) bool {
 	for _, a := range as {
 		if !LeavesRoom(a.limit, a.drivers, spec) {
 			return false
@@ -87,11 +87,14 @@ func (as scopes) leaveRoom(spec *model.DriverSpec) bool {
 // LeavesRoom is the rule of driver_headroom for a queue or user: one executor of a Spark driver must
 // be within the limit beside that driver and those that are placed. Otherwise all of them could wait
 // forever. The first driver always passes, since waiting would not help it.
-func LeavesRoom(limit model.Limit, drivers model.Amount, spec *model.DriverSpec) bool {
+func LeavesRoom(limit model.Limit, drivers model.Amount, spec *model.JobSpec) bool {
 	executor := spec.ExecutorProfile
 	if drivers.Cores == 0 || executor.MemoryMiB == 0 {
 		return true
 	}
-	both := model.Amount{Cores: spec.Cores + max(executor.Cores, 1), MemoryMiB: spec.MemoryMiB + executor.MemoryMiB}
+	both := model.Amount{
+		Cores:     spec.Profile.Cores + max(executor.Cores, 1),
+		MemoryMiB: spec.Profile.MemoryMiB + executor.MemoryMiB,
+	}
 	return limit.Allows(drivers, both)
 }

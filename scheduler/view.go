@@ -19,12 +19,10 @@ type View interface {
 	ActiveApp(id model.JobID) (*model.Job, bool)
 	// AppBlocked reports whether the application is in backoff.
 	AppBlocked(app model.JobID) bool
-	// Excluded returns the workers that the application must not use for now. The set may be nil.
+	// Excluded returns the workers that the job must not use for now. The set may be nil.
 	// Work with the same exclusions should get the same set; see SetID.
-	Excluded(a *model.Job) map[model.WorkerID]bool
-	// DriverExcluded is like Excluded for a driver.
-	DriverExcluded(d *model.Driver) map[model.WorkerID]bool
-	// HasWorkerExclusions reports whether those two may return workers that exclude a whole user.
+	Excluded(j *model.Job) map[model.WorkerID]bool
+	// HasWorkerExclusions reports whether Excluded may return workers that exclude a whole user.
 	HasWorkerExclusions() bool
 	// Allocated returns the total of a scope. It may be zero if the settings have no queue, no user
 	// limit and not model.PolicyFair.
@@ -36,13 +34,13 @@ type View interface {
 
 	// WaitingDrivers visits the drivers that may be placed now, in the order of
 	// their queue, until f returns false.
-	WaitingDrivers(f func(d *model.Driver) bool)
+	WaitingDrivers(f func(d *model.Job) bool)
 	// WaitingDriver looks up a driver that may be placed now.
-	WaitingDriver(id model.DriverID) (d *model.Driver, ok bool)
+	WaitingDriver(id model.JobID) (d *model.Job, ok bool)
 	// PlacedDrivers counts the drivers that are placed.
 	PlacedDrivers() int
 	// HoldingDrivers visits the drivers that are placed until f returns false.
-	HoldingDrivers(f func(d *model.Driver) bool)
+	HoldingDrivers(f func(d *model.Job) bool)
 	// DriverCursor returns the worker of the latest driver placement. The worker may no longer
 	// exist.
 	DriverCursor() model.WorkerID
@@ -64,8 +62,8 @@ type Options struct {
 	// SkipApp, if set, is called before a pass processes an application and reports whether to skip
 	// it.
 	SkipApp func(model.JobID) bool
-	// Withhold, if set, returns barred plus the workers that reservations withhold from an application or
-	// driver. It must not modify barred.
+	// Withhold, if set, returns barred plus the workers that reservations withhold from a job.
+	// It must not modify barred.
 	Withhold func(id model.JobID, barred map[model.WorkerID]bool) map[model.WorkerID]bool
 	// Uncontested lists the resources that the shares of model.PolicyFair leave out.
 	Uncontested Uncontested
@@ -84,7 +82,6 @@ type Changes struct {
 	// All forces a full read.
 	All     bool
 	Workers []model.WorkerID
-	// Apps lists applications whose record, executors or AppBlocked result changed. It also lists
-	// changed drivers, as DriverID.Owner.
-	Apps []model.JobID
+	// Jobs lists the jobs whose record or processes changed, or whose backoff has ended.
+	Jobs []model.JobID
 }

@@ -15,13 +15,10 @@ import (
 // call like the equivalent RPC, and blocks until the leader has committed it. token is as for
 // [Gate.Admit].
 type Actions interface {
-	// Submit registers an application. Calls with the same requestID, unless it is empty, return the
-	// same application.
+	// Submit submits a job. Calls with the same requestID, unless it is empty, return the same job.
 	Submit(r *http.Request, token, requestID string, spec model.JobSpec) (model.JobID, error)
-	// SubmitDriver is like Submit for a cluster-mode driver.
-	SubmitDriver(r *http.Request, token, requestID string, spec model.DriverSpec) (model.DriverID, error)
+	// KillJob takes a full ID. That of an application does not stand for its cluster-mode driver.
 	KillJob(r *http.Request, token string, id model.JobID) error
-	KillDriver(r *http.Request, token string, id model.DriverID) error
 	// Rerun starts a terminated job again, and returns the new job. The leader resolves job, where a name selects
 	// the latest run. requestID is as for Submit.
 	Rerun(r *http.Request, token, requestID, job string) (model.JobID, error)
@@ -103,11 +100,7 @@ func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	record := model.JobID(id)
-	if model.IsDriver(record) {
-		return h.killJob(w, r)
-	}
-	if err := h.cfg.Actions.KillJob(r, h.tokenOf(r), record); err != nil {
+	if err := h.cfg.Actions.KillJob(r, h.tokenOf(r), model.JobID(id)); err != nil {
 		return err
 	}
 	http.Redirect(w, r, jobPath(id), http.StatusSeeOther)
@@ -132,9 +125,6 @@ func (h *Handler) kill(r *http.Request, id string) (model.JobID, error) {
 	job, err := h.findJob(r, id)
 	if err != nil {
 		return "", err
-	}
-	if job.ClusterDriver != nil {
-		return job.ID, h.cfg.Actions.KillDriver(r, h.tokenOf(r), job.ClusterDriver.ID)
 	}
 	return job.ID, h.cfg.Actions.KillJob(r, h.tokenOf(r), job.ID)
 }

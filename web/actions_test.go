@@ -22,7 +22,7 @@ type fakeActions struct {
 	calls  []string
 	err    error
 	spec   model.JobSpec // of the last submission
-	driver model.DriverSpec
+	driver model.JobSpec
 
 	schedule  api.SetScheduleRequest
 	requestID string // of the last schedule, run or rerun
@@ -34,21 +34,19 @@ func (k *fakeActions) record(token string, what any) error {
 }
 
 func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.JobSpec) (model.JobID, error) {
+	if spec.IsDriver() {
+		k.driver = spec
+		return "driver-1", k.record(token, "submit driver")
+	}
 	k.spec = spec
 	return someApp, k.record(token, "submit")
 }
 
-func (k *fakeActions) SubmitDriver(_ *http.Request, token, _ string, spec model.DriverSpec) (model.DriverID, error) {
-	k.driver = spec
-	return "driver-1", k.record(token, "submit driver")
-}
-
 func (k *fakeActions) KillJob(_ *http.Request, token string, id model.JobID) error {
+	if model.IsDriver(id) {
+		return k.record(token, "driver "+id)
+	}
 	return k.record(token, "app "+id)
-}
-
-func (k *fakeActions) KillDriver(_ *http.Request, token string, id model.DriverID) error {
-	return k.record(token, "driver "+id)
 }
 
 func (k *fakeActions) Rerun(_ *http.Request, token, requestID, job string) (model.JobID, error) {

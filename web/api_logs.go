@@ -108,11 +108,11 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 	wake, stop := h.cfg.Source.Watch()
 	defer stop()
 	for {
-		owner, err := findCaughtUp(h, r, string(ref.Job), h.record)
-		if err != nil || owner.Terminal || !readerOf(r).Sees(owner.Ownership()) { // ReadLog denies other users
+		job, err := findCaughtUp(h, r, string(ref.Job), h.record)
+		if err != nil || job.Terminal || !readerOf(r).Sees(job.Ownership()) { // ReadLog denies other users
 			return err
 		}
-		if slices.ContainsFunc(owner.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {
+		if slices.ContainsFunc(job.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {
 			return nil
 		}
 		if !pause(r, wake, nil) {

@@ -66,24 +66,23 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 }
 
 // scheduledJobOf converts the job of a schedule like one that is submitted directly.
-func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.Submission, warning string, _ error) {
+func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.JobSpec, warning string, _ error) {
 	app, driver := in.GetApp(), in.GetDriver()
 	switch {
 	case (app == nil) == (driver == nil):
-		return model.Submission{}, "", invalid("set either app or driver; send a body such as %s", exampleSchedule)
+		return model.JobSpec{}, "", invalid("set either app or driver; send a body such as %s", exampleSchedule)
 	case in.GetCron() == "":
-		return model.Submission{}, "", invalid("cron: must not be empty; send a body such as %s", exampleSchedule)
+		return model.JobSpec{}, "", invalid("cron: must not be empty; send a body such as %s", exampleSchedule)
 	case app.GetRequestId() != "" || driver.GetRequestId() != "":
-		return model.Submission{}, "", invalid("request_id: applies to the whole request; move it next to cron")
+		return model.JobSpec{}, "", invalid("request_id: applies to the whole request; move it next to cron")
 	case app.GetName() == "" && givenName(driver) == "":
-		return model.Submission{}, "", invalid("name: a schedule is identified by the name of its job; " +
+		return model.JobSpec{}, "", invalid("name: a schedule is identified by the name of its job; " +
 			"set name in app or driver")
 	case app != nil:
 		spec, err := specOf(app)
-		return model.Submission{App: &spec}, model.SecretHint(spec.Command.Env, nil), err
+		return spec, model.SecretHint(spec.Command.Env, nil), err
 	}
-	spec, warning, err := h.driverSpec(driver)
-	return model.Submission{Driver: &spec}, warning, err
+	return h.driverSpec(driver)
 }
 
 func (h *Handler) v1RunSchedule(w http.ResponseWriter, r *http.Request) error {

@@ -120,7 +120,7 @@ func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id, err := h.cfg.Actions.SubmitDriver(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
+	id, err := h.cfg.Actions.Submit(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
 	if err != nil {
 		return err
 	}
@@ -129,10 +129,10 @@ func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 }
 
 // driverSpec calls driverSpecOf with the cluster's current masters and defaults.
-func (h *Handler) driverSpec(in *apiv1.SubmitDriverRequest) (_ model.DriverSpec, warning string, _ error) {
+func (h *Handler) driverSpec(in *apiv1.SubmitDriverRequest) (_ model.JobSpec, warning string, _ error) {
 	s, err := h.cfg.Cache.Snapshot()
 	if err != nil {
-		return model.DriverSpec{}, "", err
+		return model.JobSpec{}, "", err
 	}
 	return driverSpecOf(in, s.Cluster, s.SparkDefaults)
 }
@@ -190,7 +190,7 @@ func (h *Handler) v1KillDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillDriver(r, h.tokenOf(r), driver.ID); err != nil {
+	if err := h.cfg.Actions.KillJob(r, h.tokenOf(r), driver.ID); err != nil {
 		return err
 	}
 	return writeJSON(w, &apiv1.DriverRef{Id: string(driver.ID)})

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func body(text string) func(*http.Request) {
@@ -154,7 +155,7 @@ func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
 		"GET /v1/apps/" + fresh, "POST /v1/apps/" + fresh + "/kill", "GET /v1/drivers/" + driver, "POST /v1/drivers/" + driver + "/kill",
 	} {
 		s := newFake()
-		s.behindDrivers = []api.DriverView{fakeDriver(9, "fresh", model.DriverSubmitted, 0, "", "")}
+		s.behindDrivers = []api.DriverView{fakeDriver(9, "fresh", driverstate.Submitted, 0, "", "")}
 		s.behind = []api.JobView{fakeApp(9, "fresh", model.JobWaiting, "", "")}
 		method, path, _ := strings.Cut(target, " ")
 		if w := request(handlerOf(s), method, path); w.Code != http.StatusOK {

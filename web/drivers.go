@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // DriversView is the response of /v1/drivers.
@@ -30,7 +30,7 @@ func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, _ *Snapshot)
 		q := r.URL.Query()
 		list, err := h.cfg.Source.Drivers(readerOf(r), api.DriversRequest{
 			Ended: q.Get("ended") == "1", User: q.Get("user"),
-			State: model.DriverState(strings.ToUpper(q.Get("state"))), Page: page,
+			State: driverstate.State(strings.ToUpper(q.Get("state"))), Page: page,
 		})
 		return DriversView{
 			Version: api.ViewVersion, Staleness: list.Staleness, Drivers: list.Drivers,

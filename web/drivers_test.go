@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const (
@@ -23,7 +24,7 @@ func fakeWithDrivers() *fakeSource {
 	s.snap.Cluster.Apps[0].Driver, s.snap.Cluster.Apps[0].Kind = nightly, model.KindTasks
 	s.snap.Ended[0].Driver, s.snap.Ended[0].Kind = nightly, model.KindTasks
 	why := fakeWhy(patient, "patient", true)
-	why.Kind, why.State = api.WhyDriver, string(model.DriverSubmitted)
+	why.Kind, why.State = api.WhyDriver, string(driverstate.Submitted)
 	s.waiting = []api.Why{why}
 	return s
 }

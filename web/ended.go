@@ -24,7 +24,7 @@ type endedCache struct {
 type endedKey struct {
 	user       string
 	role       model.Role
-	onlyDriver model.DriverID
+	onlyDriver model.JobID
 }
 
 type endedEntry struct {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // fakeSource is an in-memory Source.
@@ -26,7 +27,7 @@ type fakeSource struct {
 	mergeLists    bool // Snapshot lists drivers as jobs
 	account       Account
 	schedules     []api.ScheduleView
-	submission    *model.Submission // of every job and schedule
+	submission    *model.JobSpec // of every job and schedule
 	waiting       []api.Why
 	history       api.HistoryView
 	historyAsked  api.HistoryRequest
@@ -76,10 +77,10 @@ func newFake() *fakeSource {
 			Alarms: []api.AlarmView{{Kind: api.AlarmMasterStuck, Subject: "master-cccccccccccc", Since: at(time.Minute), Text: "its log does not advance"}},
 		},
 		Drivers: []api.DriverView{
-			fakeDriver(1, "nightly", model.DriverRunning, 2, at(20*time.Minute), ""),
-			fakeDriver(2, "patient", model.DriverSubmitted, 0, at(75*time.Second), ""),
+			fakeDriver(1, "nightly", driverstate.Running, 2, at(20*time.Minute), ""),
+			fakeDriver(2, "patient", driverstate.Submitted, 0, at(75*time.Second), ""),
 		},
-		EndedDrivers: []api.DriverView{fakeDriver(0, "yesterday", model.DriverError, 1, at(2*time.Hour), at(time.Hour))},
+		EndedDrivers: []api.DriverView{fakeDriver(0, "yesterday", driverstate.Error, 1, at(2*time.Hour), at(time.Hour))},
 		Ended:        []api.JobView{fakeApp(0, "done", model.JobFailed, at(time.Hour), at(59*time.Minute))},
 		Executors:    map[model.ExecutorState]int{model.ExecutorRunning: 2, model.ExecutorLaunching: 1, model.ExecutorKilling: 1},
 		Causes:       map[model.Cause]int{model.CauseApp: 3, model.CauseClean: 2},
@@ -126,9 +127,9 @@ func fakeApp(n int, name string, state model.JobState, submitted, ended string) 
 	}
 }
 
-func fakeDriver(n int, name string, state model.DriverState, attempt int, submitted, ended string) api.DriverView {
+func fakeDriver(n int, name string, state driverstate.State, attempt int, submitted, ended string) api.DriverView {
 	d := api.DriverView{
-		Version: api.ViewVersion, ID: model.DriverID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada", Queue: "batch",
+		Version: api.ViewVersion, ID: model.JobID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada", Queue: "batch",
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Attempt: attempt, Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1},
 		Supervise: n != 2, Command: []string{"/opt/nightly", "--day", "7"}, MainClass: "/opt/nightly",
 		SubmittedAt: submitted, EndedAt: ended, Apps: []model.JobID{},
@@ -154,12 +155,12 @@ func (s *fakeSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 // merged returns the job of a driver, with its attempts and the executors of the applications that name it.
 func (s *fakeSource) merged(d api.DriverView) api.JobView {
 	job := api.JobView{
-		ID: d.ID.Owner(), Name: d.Name, User: d.User, Kind: model.KindDriver, State: d.State.JobState(), Active: d.Active, Terminal: d.Terminal,
+		ID: d.ID, Name: d.Name, User: d.User, Kind: model.KindDriver, State: d.JobState(), Active: d.Active, Terminal: d.Terminal,
 		Reason: d.Reason, SubmittedAt: d.SubmittedAt, StartedAt: d.StartedAt, EndedAt: d.EndedAt, HistoryURL: d.HistoryURL,
 		Footprint: d.Footprint, CoreMs: d.CoreMs, Used: d.Used, ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: d.Queue, Driver: d.ID},
 	}
 	if d.Attempts == nil && d.Attempt > 0 {
-		d.Attempts = s.executors(d.ID.Owner())[:d.Attempt]
+		d.Attempts = s.executors(d.ID)[:d.Attempt]
 		job.Allocated = api.AmountView{Cores: d.Cores, MemoryMiB: d.MemoryMiB}
 	}
 	d.Apps = []model.JobID{}

@@ -114,7 +114,7 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 		Name: hostile, User: hostile, Queue: hostile, Cron: hostile, TimeZone: hostile, Notify: hostile, Problems: []string{hostile},
 		Runs: []api.RunView{{State: model.RunSkipped, Reason: hostile}},
 	}}
-	s.submission = &model.Submission{App: &model.JobSpec{Name: hostile, ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{hostile}}}}}
+	s.submission = &model.JobSpec{Name: hostile, ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{hostile}}}}
 	h := handlerOf(s)
 	param := url.QueryEscape(hostile)
 	for _, target := range []string{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func TestJobsPage_OneRowForEachJob(t *testing.T) {
@@ -59,7 +60,7 @@ func TestJobPage_ShowsReasonOnce(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	d := &s.snap.EndedDrivers[0]
-	d.State, d.Reason = model.DriverFailed, "exit 3 on alpha"
+	d.State, d.Reason = driverstate.Failed, "exit 3 on alpha"
 	page := get(t, handlerOf(s), endedDriver)
 	wants(t, page, `"reason">exit 3 on alpha<`)
 	lacks(t, page, `"note">exit 3`)

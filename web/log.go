@@ -34,14 +34,14 @@ type logPart struct {
 // logRequestOf parses the path and ?offset= of a log request.
 func (h *Handler) logRequestOf(r *http.Request) (api.LogRequest, error) {
 	given := r.PathValue("app")
-	owner, err := h.cfg.Source.Resolve(readerOf(r), given)
+	id, err := h.cfg.Source.Resolve(readerOf(r), given)
 	if _, malformed := model.JobID(given).Number(); malformed == nil && errors.Is(err, model.ErrNotFound) {
-		owner, err = model.JobID(given), nil // the archive may have outlived the history
+		id, err = model.JobID(given), nil // the archive may have outlived the history
 	}
 	if err != nil {
 		return api.LogRequest{}, err
 	}
-	ref, err := model.ParseExecutorRef(string(owner) + "/" + r.PathValue("executor"))
+	ref, err := model.ParseExecutorRef(string(id) + "/" + r.PathValue("executor"))
 	if err != nil {
 		return api.LogRequest{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Node is a master's local, unreplicated status. Leader-only fields are zero on standbys.
@@ -176,7 +177,7 @@ func clusterGauges() []gauge {
 		family("hearth_drivers", "Cluster-mode drivers by state, including retained terminated ones.",
 			[]string{"state"},
 			func(s *Snapshot, _ Node, set func(float64, ...string)) {
-				each(set, model.DriverStates(), s.totals().Drivers)
+				each(set, driverstate.All(), s.totals().Drivers)
 			}),
 		single("hearth_drivers_waiting", "Cluster-mode drivers waiting for a launch or relaunch.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Waiting) }),

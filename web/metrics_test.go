@@ -20,6 +20,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
@@ -185,7 +186,7 @@ func TestMetrics_StableAcrossRoles(t *testing.T) {
 
 func TestMetrics_MatchSnapshot(t *testing.T) {
 	s := newFake()
-	s.snap.Drivers = append(s.snap.Drivers, fakeDriver(3, "again", model.DriverRelaunching, 1, "", ""))
+	s.snap.Drivers = append(s.snap.Drivers, fakeDriver(3, "again", driverstate.Relaunching, 1, "", ""))
 	reg, _, _ := masterRegistry(s, follower)
 	families := gather(t, reg)
 	for _, tc := range []struct {

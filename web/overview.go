@@ -109,10 +109,10 @@ func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clus
 // reasonFor returns the reason of a shared item as who may see it. details must be those of who. Access to a driver
 // is not enough for the operator's reason, which may quote an application in another queue.
 func reasonFor(who api.Reader, item attention.Item, details attention.Details) string {
-	owner := api.Ownership{User: item.User, Queue: item.Queue}
+	job := api.Ownership{User: item.User, Queue: item.Queue}
 	quotesOneQueue := item.Kind == attention.ScheduleFailing
-	if item.Reason == "" || quotesOneQueue || who.Owns(owner) || !who.Sees(owner) {
-		return who.Reason(owner, item.Reason)
+	if item.Reason == "" || quotesOneQueue || who.Owns(job) || !who.Sees(job) {
+		return who.Reason(job, item.Reason)
 	}
 	id := model.JobID(item.Subject)
 	if item.Kind == attention.JobCrashing {
@@ -138,7 +138,7 @@ func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
 		if job.User != own.User {
 			continue
 		}
-		if job.ID == account.ConnectServer.Owner() {
+		if job.ID == account.ConnectServer {
 			notebook = append(notebook, s.jobFor(who, *job))
 			continue
 		}

@@ -48,7 +48,7 @@ func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 	other, server := fakeApp(7, "bob's job", model.JobRunning, "", ""), fakeApp(8, "connect", model.JobRunning, "", "")
 	other.User, server.ID, server.UIURL = "bob", "driver-20261130120000-0008", "http://driver:4040"
 	*apps = append(*apps, other, server)
-	s.account = Account{Limit: model.Limit{Cores: 40}, ConnectServer: model.DriverID(server.ID)}
+	s.account = Account{Limit: model.Limit{Cores: 40}, ConnectServer: server.ID}
 	s.waiting = []api.Why{fakeWhy("app-20261130120000-0002", "waiting for memory", true)}
 	s.history.Records[0].Reason = "no such table"
 	s.snap.Queues.Queues[1].Users[0].Load = api.LoadView{
@@ -213,7 +213,7 @@ func TestOverview_GrantOnTheDriversQueueHidesItsApplication(t *testing.T) {
 	d := api.DriverView{ID: someDriver, User: "ada", Queue: "a", HistoryURL: "link"}
 	job := api.JobView{User: "ada", HistoryURL: "link", ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: "a", UIURL: "link"}}
 	for want, queues := range map[string][]string{"linklinklinklink": nil, "": {"b"}} {
-		s := &Snapshot{Ended: []api.JobView{job}, EndedDrivers: []api.DriverView{d}, OtherQueues: map[model.DriverID][]string{d.ID: queues}}
+		s := &Snapshot{Ended: []api.JobView{job}, EndedDrivers: []api.DriverView{d}, OtherQueues: map[model.JobID][]string{d.ID: queues}}
 		s = s.visibleTo(vera)
 		row := s.Ended[0]
 		if got := row.UIURL + row.HistoryURL + row.ClusterDriver.HistoryURL + s.EndedDrivers[0].HistoryURL; got != want {

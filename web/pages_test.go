@@ -6,6 +6,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const endedDriver = "/apps/driver-20261130120000-0000"
@@ -33,7 +34,7 @@ func TestPages_LinkOnlyWhatTheViewerMayOpen(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Apps[0].UIURL = "http://driver:4040"
 	s.snap.Ended[0].HistoryURL, s.snap.EndedDrivers[0].HistoryURL = "http://past/", "http://past/"
-	s.snap.EndedDrivers[0].State = model.DriverFailed
+	s.snap.EndedDrivers[0].State = driverstate.Failed
 	groups := model.Settings{Groups: []model.Group{{Members: []string{"gina"}, Queues: []model.Grant{{Name: "batch", Kill: true}}}}}
 	for user, check := range map[string]func(*testing.T, string, ...string){"gina": wants, "bob": lacks} {
 		h := handlerOf(s, func(c *Config) {

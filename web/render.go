@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // frame is the input of the layout template.
@@ -246,13 +247,13 @@ func tone(state string) string {
 		return "good"
 	case string(model.JobWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
 		string(model.WorkerRestarting),
-		string(model.DriverSubmitted), string(model.DriverRelaunching), string(model.RunActive):
+		string(driverstate.Submitted), string(driverstate.Relaunching), string(model.RunActive):
 		return "busy"
-	case string(model.WorkerUnreachable), string(model.DriverKilling), stateStopping, string(model.ExecutorStuck),
+	case string(model.WorkerUnreachable), string(driverstate.Killing), stateStopping, string(model.ExecutorStuck),
 		string(model.WorkerDraining), string(model.WorkerDrained), string(model.ExecutorDecommissioning),
 		string(model.JobUnknown), string(model.RunSkipped), string(model.RunMissed):
 		return "warn"
-	case string(model.WorkerDead), string(model.JobFailed), string(model.ExecutorLost), string(model.DriverError):
+	case string(model.WorkerDead), string(model.JobFailed), string(model.ExecutorLost), string(driverstate.Error):
 		return "bad"
 	case string(model.JobFinished), string(model.ExecutorExited):
 		return "done"

@@ -39,12 +39,12 @@ func scheduleFake() *fakeSource {
 		},
 		{Name: "idle", User: "bob", Kind: model.KindBatch, Cron: "@hourly", Paused: true, Runs: []api.RunView{{State: model.RunSkipped}}},
 	}
-	s.submission = &model.Submission{App: &model.JobSpec{
+	s.submission = &model.JobSpec{
 		Name: "done", Kind: model.KindBatch, ProcessSpec: model.ProcessSpec{
 			Command: model.Command{Argv: []string{"load", "--private-flag"}, Env: []string{"DAY=7", "PGPASSWORD=hunter2"}},
 			Secrets: map[string]string{"B": "db", "A": "key"}, Files: []model.File{{Name: "etl.py", Data: []byte("content")}},
 		},
-	}}
+	}
 	return s
 }
 
@@ -183,7 +183,7 @@ func TestJobPage_Rerun(t *testing.T) {
 	wants(t, page(), `action="/apps/`+doneApp+`/rerun" data-confirm="Run done again, as ada?"`)
 	job.Name = "sorting"
 	wants(t, page(), someApp+" has the same name")
-	job.Evicted, s.submission.App.Replace = true, true
+	job.Evicted, s.submission.Replace = true, true
 	wants(t, page(), "replaces the running version, "+someApp)
 
 	k := &fakeActions{}
@@ -225,7 +225,7 @@ func TestSetSchedule_BothKinds(t *testing.T) {
 		wants(t, w.Header().Get("Hearth-Warning"), "PGPASSWORD")
 		wants(t, strings.Join(w.Header().Values("Hearth-Warning"), "\n"), "hearth kill "+string(someApp))
 		job := k.schedule.Submission
-		got := []any{k.schedule.Cron, k.schedule.TimeZone, job.Kind(), job.Name(), job.Process().Notify, k.requestID != ""}
+		got := []any{k.schedule.Cron, k.schedule.TimeZone, job.Kind, job.Name, job.Notify, k.requestID != ""}
 		if diff := cmp.Diff([]any{"0 2 * * *", "Asia/Tokyo", kind, "n", "data", true}, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", field, diff)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // SnapshotCache shares one recent Snapshot between all requests. It is safe for concurrent use;
@@ -176,7 +177,7 @@ func (s *Snapshot) worker(id string) (api.WorkerView, error) {
 type Totals struct {
 	Workers         map[model.WorkerState]int
 	Apps            map[model.JobState]int    // includes retained terminated applications
-	Drivers         map[model.DriverState]int // includes retained terminated drivers
+	Drivers         map[driverstate.State]int // includes retained terminated drivers
 	Waiting         int                       // queued drivers
 	Cores           int                       // core and memory totals exclude DEAD and LEFT workers
 	CoresAllocated  int
@@ -214,7 +215,7 @@ func (s *Snapshot) sumUp() Totals {
 	t := Totals{
 		Workers: make(map[model.WorkerState]int),
 		Apps:    make(map[model.JobState]int),
-		Drivers: make(map[model.DriverState]int),
+		Drivers: make(map[driverstate.State]int),
 	}
 	for _, w := range s.Cluster.Workers {
 		t.Workers[w.State]++

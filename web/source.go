@@ -41,7 +41,7 @@ type Source interface {
 	AllSchedules(who api.Reader, user string) []api.ScheduleView
 	// UsageReport sums what past and current processes were allocated and what they used.
 	UsageReport(ctx context.Context, req api.UsageRequest) (api.UsageView, error)
-	// History lists one page of terminated applications and drivers.
+	// History lists one page of terminated jobs.
 	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
 	// Schedules lists one page of schedules, each with its latest api.MaxListedRuns runs.
 	Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error)
@@ -76,7 +76,7 @@ type Source interface {
 type Account struct {
 	Limit model.Limit
 	// ConnectServer is the active driver that runs the user's Spark Connect server, or empty.
-	ConnectServer model.DriverID
+	ConnectServer model.JobID
 }
 
 // Snapshot is a consistent, immutable view of the replicated state.
@@ -96,7 +96,7 @@ type Snapshot struct {
 	EndedDrivers []api.DriverView
 	// OtherQueues lists, by driver, the queues of its applications that differ from its own. A grant on the
 	// driver's queue does not cover them.
-	OtherQueues map[model.DriverID][]string
+	OtherQueues map[model.JobID][]string
 	// Executors counts non-terminal executors by state. Causes counts retained terminated executors
 	// by cause.
 	Executors map[model.ExecutorState]int

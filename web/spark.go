@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // These types mirror Spark Standalone's /json (JsonProtocol, 3.3 to 4.x), so that existing
@@ -84,7 +85,7 @@ type sparkApp struct {
 
 // sparkDriver is a cluster-mode driver. Spark encodes its starttime as a string.
 type sparkDriver struct {
-	ID         model.DriverID     `json:"id"`
+	ID         model.JobID        `json:"id"`
 	StartTime  string             `json:"starttime"` // submission time in Unix milliseconds
 	State      string             `json:"state"`
 	Cores      int                `json:"cores"`
@@ -269,8 +270,8 @@ func sparkDriverOf(d api.DriverView) sparkDriver {
 		Resources: sparkRequirements(d.Resources), SubmitDate: sparkDate(begun),
 		Worker: "None", MainClass: d.MainClass,
 	}
-	if d.State == model.DriverKilling {
-		x.State = string(model.DriverRunning)
+	if d.State == driverstate.Killing {
+		x.State = string(driverstate.Running)
 	}
 	if d.Worker != "" && !d.State.Queued() {
 		x.Worker = string(d.Worker)

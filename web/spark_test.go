@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func decoded(t *testing.T, h http.Handler, target string) map[string]any {
@@ -90,7 +91,7 @@ func TestSparkJSON_SingleField(t *testing.T) {
 func TestSparkJSON_Drivers(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	for state, n := range map[model.DriverState]int{model.DriverRelaunching: 3, model.DriverKilling: 4} {
+	for state, n := range map[driverstate.State]int{driverstate.Relaunching: 3, driverstate.Killing: 4} {
 		s.snap.Drivers = append(s.snap.Drivers, fakeDriver(n, "more", state, 1, "", ""))
 	}
 	slices.SortFunc(s.snap.Drivers, func(a, b api.DriverView) int { return cmp.Compare(a.ID, b.ID) })

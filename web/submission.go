@@ -29,8 +29,8 @@ func (h *Handler) writeSubmission(w http.ResponseWriter, r *http.Request, req ap
 
 // shownSubmission returns a submission for a page, or nil if there is none that the viewer may read. It does not ask
 // for what would be refused, because each refusal is audited.
-func (h *Handler) shownSubmission(r *http.Request, owner api.Ownership, req api.SubmissionRequest) *api.SubmissionView {
-	if !readerOf(r).Owns(owner) {
+func (h *Handler) shownSubmission(r *http.Request, job api.Ownership, req api.SubmissionRequest) *api.SubmissionView {
+	if !readerOf(r).Owns(job) {
 		return nil
 	}
 	v, err := h.cfg.Source.Submission(readerOf(r), req)

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/spark/submit"
 )
 
 const (
@@ -21,35 +23,18 @@ const (
 	anonymousUser = "http"
 )
 
-// checkName keeps a default name, such as python, from making one job of unrelated ones.
-func checkName(name string, replace bool, notify string) error {
-	switch {
-	case name != "":
-	case replace:
-		return invalid("replace: kills your other jobs with the same name, so it needs one; set name")
-	case notify != "":
-		return invalid("notify: reports failures and recoveries by the job's name, so it needs one; set name")
-	}
-	return nil
-}
-
 // specOf converts a request to a valid spec, with the defaults of `hearth submit`. The error lists
 // all invalid fields.
 func specOf(in *apiv1.SubmitRequest) (model.JobSpec, error) {
 	if len(in.GetCommand()) == 0 {
 		return model.JobSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
 	}
-	if err := checkName(in.GetName(), in.GetReplace(), in.GetNotify()); err != nil {
+	if err := checkName(in.GetName(), in); err != nil {
 		return model.JobSpec{}, err
 	}
-	process, profile, err := processOf(in, config.DefaultSubmitMemory)
-	process.Command.Dir = in.GetChdir()
-	spec := model.JobSpec{
-		Kind: model.KindService, User: anonymousUser,
-		Name:        cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
-		ProcessSpec: process, Profile: profile, Queue: in.GetQueue(), Prefer: in.GetPrefer(),
-		CoresMax: int(in.GetMaxCores()), MinExecutors: int(in.GetMinExecutors()),
-	}
+	spec, err := commonSpecOf(in, config.DefaultSubmitMemory)
+	spec.Kind, spec.Command.Dir, spec.Prefer = model.KindService, in.GetChdir(), in.GetPrefer()
+	spec.CoresMax, spec.MinExecutors = int(in.GetMaxCores()), int(in.GetMinExecutors())
 	if spec.CoresMax > 0 && spec.CoresMax < spec.Profile.Cores {
 		err = errors.Join(err, invalid("max_cores %d: must be at least cores (%d)", spec.CoresMax, spec.Profile.Cores))
 	}
@@ -78,7 +63,7 @@ func checkCounts(counts map[string]*int32) error {
 	return errors.Join(errs...)
 }
 
-// setTarget sets the number of executors, and makes spec a job unless it is a service.
+// setTarget sets the number of executors, and makes spec a batch job unless it is a service.
 func setTarget(spec *model.JobSpec, in *apiv1.SubmitRequest) error {
 	spec.Executors = int(cmp.Or(in.GetExecutors(), in.GetCompletions(), 1))
 	switch {
@@ -100,8 +85,10 @@ func setTarget(spec *model.JobSpec, in *apiv1.SubmitRequest) error {
 	return nil
 }
 
-// processFields are the fields that the requests for applications and drivers share.
-type processFields interface {
+// commonFields are the fields that both bodies of a submission have.
+type commonFields interface {
+	GetName() string
+	GetQueue() string
 	GetCommand() []string
 	GetRequire() map[string]string
 	GetDisconnect() string
@@ -122,8 +109,20 @@ type processFields interface {
 	GetNotify() string
 }
 
-// processOf parses in. The error lists all invalid fields.
-func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model.Profile, error) {
+// checkName keeps a default name, such as python, from making one job of unrelated ones.
+func checkName(name string, in commonFields) error {
+	switch {
+	case name != "":
+	case in.GetReplace():
+		return invalid("replace: kills your other jobs with the same name, so it needs one; set name")
+	case in.GetNotify() != "":
+		return invalid("notify: reports failures and recoveries by the job's name, so it needs one; set name")
+	}
+	return nil
+}
+
+// commonSpecOf returns a spec that lacks its kind. The error lists all invalid fields.
+func commonSpecOf(in commonFields, defaultMemory string) (model.JobSpec, error) {
 	var errs []error
 	memory, err := model.ParseMemory(cmp.Or(in.GetMemory(), defaultMemory))
 	if err != nil || memory < 1 {
@@ -171,5 +170,39 @@ func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model
 	for _, name := range slices.Sorted(maps.Keys(in.GetFiles())) {
 		p.Files = append(p.Files, model.File{Name: name, Mode: 0o644, Data: []byte(in.GetFiles()[name])})
 	}
-	return p, profile, errors.Join(errs...)
+	spec := model.JobSpec{
+		Name: in.GetName(), User: anonymousUser, Queue: in.GetQueue(), ProcessSpec: p, Profile: profile,
+	}
+	if spec.Name == "" && len(p.Command.Argv) > 0 {
+		spec.Name = model.ProgramName(p.Command.Argv[0], "command")
+	}
+	return spec, errors.Join(errs...)
+}
+
+// addCommonProperties is the counterpart of commonSpecOf for a Spark driver, whose spec comes from its properties.
+// It adds those of the fields that are set.
+func addCommonProperties(props map[string]string, in commonFields) {
+	for key, value := range map[string]string{
+		"spark.app.name": in.GetName(), "spark.driver.memory": in.GetMemory(), submit.QueueProperty: in.GetQueue(),
+		submit.MaxRuntimeProperty: in.GetMaxRuntime(), submit.KillGraceProperty: in.GetKillGrace(),
+		submit.DisconnectProperty: in.GetDisconnect(), submit.NotifyProperty: in.GetNotify(),
+		model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
+		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()), submit.RetryDelayProperty: in.GetRetryDelay(),
+	} {
+		if value != "" {
+			props[key] = value
+		}
+	}
+	if n := in.GetCores(); n != 0 {
+		props["spark.driver.cores"] = strconv.Itoa(int(n))
+	}
+	if n := in.GetMaxFailures(); n != 0 {
+		props[submit.MaxFailuresProperty] = strconv.Itoa(int(n))
+	}
+	if in.GetReplace() {
+		props[submit.ReplaceProperty] = "true"
+	}
+	for name, amount := range in.GetResources() {
+		props["spark.driver.resource."+name+".amount"] = strconv.Itoa(int(amount))
+	}
 }

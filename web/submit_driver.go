@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
@@ -19,26 +18,22 @@ import (
 // `hearth spark submit`. warning names the Spark settings that have no effect.
 func driverSpecOf(
 	in *apiv1.SubmitDriverRequest, cluster api.ClusterView, defaults map[string]string,
-) (spec model.DriverSpec, warning string, err error) {
+) (spec model.JobSpec, warning string, err error) {
 	if (len(in.GetCommand()) == 0) == (in.GetSpark() == nil) {
 		return spec, "", invalid(`set either command or spark; `+
 			`send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
 	}
-	if err := checkName(givenName(in), in.GetReplace(), in.GetNotify()); err != nil {
+	if err := checkName(givenName(in), in); err != nil {
 		return spec, "", err
 	}
-	process, profile, err := processOf(in, config.DefaultDriverMemory)
+	spec, err = commonSpecOf(in, config.DefaultDriverMemory)
 	if err := errors.Join(checkCounts(map[string]*int32{"cores": in.Cores}), err); err != nil {
-		return spec, "", err
+		return model.JobSpec{}, "", err
 	}
 	if in.GetSpark() != nil {
-		return sparkSpecOf(in, process.Files, cluster, defaults)
+		return sparkSpecOf(in, spec.Files, cluster, defaults)
 	}
-	spec = model.DriverSpec{
-		Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")), User: anonymousUser,
-		ProcessSpec: process, Cores: profile.Cores, MemoryMiB: profile.MemoryMiB, Resources: profile.Resources,
-		Queue: in.GetQueue(), Supervise: in.GetSupervise(),
-	}
+	spec.Kind, spec.Supervise = model.KindDriver, in.GetSupervise()
 	return spec, model.SecretHint(spec.Command.Env, nil), spec.Validate()
 }
 
@@ -49,11 +44,11 @@ func givenName(in *apiv1.SubmitDriverRequest) string {
 
 func sparkSpecOf(
 	in *apiv1.SubmitDriverRequest, files []model.File, cluster api.ClusterView, defaults map[string]string,
-) (model.DriverSpec, string, error) {
+) (model.JobSpec, string, error) {
 	app := in.GetSpark()
 	for _, key := range slices.Sorted(maps.Keys(app.GetConf())) {
 		if !strings.HasPrefix(key, "spark.") {
-			return model.DriverSpec{}, "", invalid("spark.conf %.64q: a name must start with spark.", key)
+			return model.JobSpec{}, "", invalid("spark.conf %.64q: a name must start with spark.", key)
 		}
 	}
 	req := submit.Request{
@@ -82,31 +77,9 @@ func sparkSpecOf(
 func sparkProperties(in *apiv1.SubmitDriverRequest) map[string]string {
 	props := map[string]string{}
 	maps.Copy(props, in.GetSpark().GetConf())
-	for key, value := range map[string]string{
-		"spark.app.name": in.GetName(), "spark.driver.memory": in.GetMemory(), submit.QueueProperty: in.GetQueue(),
-		submit.MaxRuntimeProperty: in.GetMaxRuntime(), submit.KillGraceProperty: in.GetKillGrace(),
-		submit.DisconnectProperty: in.GetDisconnect(), submit.NotifyProperty: in.GetNotify(),
-		model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
-		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()), submit.RetryDelayProperty: in.GetRetryDelay(),
-	} {
-		if value != "" {
-			props[key] = value
-		}
-	}
-	if in.Cores != nil {
-		props["spark.driver.cores"] = strconv.Itoa(int(in.GetCores()))
-	}
-	if n := in.GetMaxFailures(); n != 0 {
-		props[submit.MaxFailuresProperty] = strconv.Itoa(int(n))
-	}
+	addCommonProperties(props, in)
 	if in.GetSupervise() {
 		props["spark.driver.supervise"] = "true"
-	}
-	if in.GetReplace() {
-		props[submit.ReplaceProperty] = "true"
-	}
-	for name, amount := range in.GetResources() {
-		props["spark.driver.resource."+name+".amount"] = strconv.Itoa(int(amount))
 	}
 	return props
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // postDriver submits a driver to a cluster with an open Spark port.
-func postDriver(t *testing.T, fields string) (model.DriverSpec, http.Header) {
+func postDriver(t *testing.T, fields string) (model.JobSpec, http.Header) {
 	t.Helper()
 	k, s := &fakeActions{}, newFake()
 	s.snap.Cluster.Masters[0].SparkAddr = "m1:7077"
@@ -27,8 +27,9 @@ func postDriver(t *testing.T, fields string) (model.DriverSpec, http.Header) {
 func TestSubmitDriver_AllFields(t *testing.T) {
 	const fields = `"name": "n", "cores": 2, "memory": "2g", "resources": {"gpu": 1}, "env": {"A": "1"}, "files": {"a.py": "pass"},
 		"queue": "q", "require": {"a": "b"}, "supervise": true, "max_runtime": "1m", "kill_grace": "30s", "disconnect": "singleton", `
-	want := model.DriverSpec{
-		Name: "n", User: "http", Cores: 2, MemoryMiB: 2048, Resources: map[string]int{"gpu": 1},
+	want := model.JobSpec{
+		Kind: model.KindDriver, Profile: model.Profile{Cores: 2, MemoryMiB: 2048, Resources: map[string]int{"gpu": 1}},
+		Name: "n", User: "http",
 		Queue: "q", Supervise: true,
 		ProcessSpec: model.ProcessSpec{
 			Command:      model.Command{Argv: []string{"python3", "a.py"}, Env: []string{"A=1"}},
@@ -43,8 +44,8 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 	}
 
 	got, header := postDriver(t, fields+`"spark": {"resource": "a.py", "args": ["x"], "conf": {"spark.driver.cores": "9", "spark.a": "{{A}}"}}`)
-	want.Spark, want.Require[model.SparkLabelAny] = true, model.SparkLabelValue
-	want.MemoryMiB, want.Overhead.BaseMiB = 2048+384, 384
+	want.SparkSubmit, want.Require[model.SparkLabelAny] = true, model.SparkLabelValue
+	want.Profile.MemoryMiB, want.Profile.Overhead.BaseMiB = 2048+384, 384
 	want.ExecutorProfile = model.Profile{Cores: 1, MemoryMiB: 1024 + 384, Overhead: model.Overhead{BaseMiB: 384}, Resources: map[string]int{}}
 	want.ExecutorRequire = map[string]string{model.SparkLabelAny: model.SparkLabelValue}
 	properties := cmpopts.IgnoreFields(model.ProcessSpec{}, "SparkProperties")
@@ -61,7 +62,7 @@ func TestSubmitDriver_Defaults(t *testing.T) {
 		`"command": ["/bin/job"]`: 1024,
 		`"spark": {"resource": "file:/job", "conf": {"spark.driver.memory": "2g"}}`: 2048,
 	} {
-		if got, _ := postDriver(t, fields); got.Name != "job" || got.Cores != 1 || got.Profile().HeapMiB() != memory {
+		if got, _ := postDriver(t, fields); got.Name != "job" || got.Profile.Cores != 1 || got.Profile.HeapMiB() != memory {
 			t.Errorf("%s: got %+v, want job with 1 core and %d MiB", fields, got, memory)
 		}
 	}

@@ -31,7 +31,7 @@ func TestSubmit_Requirements(t *testing.T) {
 func TestSubmit_SparkDefaults(t *testing.T) {
 	spec, _, err := driverSpecOf(&apiv1.SubmitDriverRequest{Spark: &apiv1.SparkApplication{Resource: "file:/etl.py"}, Memory: "2g"},
 		api.ClusterView{Masters: []api.MasterView{{SparkAddr: "master:7077"}}}, map[string]string{"spark.driver.cores": "3", "spark.driver.memory": "5g"})
-	if err != nil || spec.Cores != 3 || spec.Profile().HeapMiB() != 2048 {
-		t.Errorf("got %+v, %v; want 3 cores and 2g", spec.Profile(), err)
+	if err != nil || spec.Profile.Cores != 3 || spec.Profile.HeapMiB() != 2048 {
+		t.Errorf("got %+v, %v; want 3 cores and 2g", spec.Profile, err)
 	}
 }

@@ -46,7 +46,7 @@ type ArchiveLimits struct {
 	ExecutorTail, DriverTail int64
 }
 
-// Tail returns the limit for a stream (an api.LogStream) of the processes of an application or driver.
+// Tail returns the limit for a stream (an api.LogStream) of the processes of a job.
 func (l ArchiveLimits) Tail(id model.JobID, stream string) int64 {
 	if stream == "events" {
 		return MaxEventLogBytes

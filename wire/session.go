@@ -173,7 +173,7 @@ type KillRequest struct {
 	Ref     model.ExecutorRef
 	GraceMs int64
 	Reason  string
-	// Overtime is set if the application or driver exceeded MaxRuntimeMs. The worker then retains
+	// Overtime is set if the job exceeded MaxRuntimeMs. The worker then retains
 	// the output as it does for a failure.
 	Overtime bool
 	// Decommission spares a Spark executor that runs with spark.decommission.enabled, which exits by

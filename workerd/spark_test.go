@@ -264,13 +264,14 @@ func TestSparkDriver_AdvertisesHostThatSparkAccepts(t *testing.T) {
 	r.start()
 	t.Cleanup(r.stop)
 	s := leader.welcomed(3)
-	spec := model.DriverSpec{
-		Spark: true,
+	spec := model.JobSpec{
+		Kind:        model.KindDriver,
+		SparkSubmit: true,
 		ProcessSpec: model.ProcessSpec{
 			Command: model.Command{Argv: []string{"spark-submit", "grep spark.driver.host.*127.0.0.1 " + sparkconf.DriverFile}},
 		},
 	}
-	o := s.launch(model.DriverID("driver-20261130061500-0001").Ref(1))
+	o := s.launch(model.JobID("driver-20261130061500-0001").Ref(1))
 	o.Spec = wire.LaunchSpec{ProcessSpec: spec.ProcessSpec, Kind: model.KindDriver, Spark: &model.SparkSpec{}}
 	s.send(wire.WorkerDown{Launch: o})
 	s.reported(o.Ref, model.ExecutorExited)

@@ -26,7 +26,7 @@ const (
 
 // ScheduleWarnings returns what the owner should know about a schedule that the masters have just accepted. job is
 // its submission, and defaultGraceMs is the cluster's kill grace. The CLI and the HTTP API both report the result.
-func ScheduleWarnings(v api.ScheduleView, job model.Submission, defaultGraceMs int64, now time.Time) []string {
+func ScheduleWarnings(v api.ScheduleView, job model.JobSpec, defaultGraceMs int64, now time.Time) []string {
 	var warnings []string
 	for _, problem := range v.Problems {
 		warnings = append(warnings, "its runs cannot start on the current cluster: "+problem)
@@ -37,29 +37,28 @@ func ScheduleWarnings(v api.ScheduleView, job model.Submission, defaultGraceMs i
 	}
 	warnings = append(warnings, times.Warnings()...)
 
-	p := job.Process()
 	first, second := times.ShortestGap(now)
 	gap := second.Sub(first)
 	// The limit counts from the submission of a run, so it includes retries and the wait for cores.
-	graceMs := cmp.Or(p.KillGraceMs, defaultGraceMs)
-	if gap > 0 && p.MaxRuntimeMs > 0 && p.MaxRuntimeMs >= gap.Milliseconds()-graceMs {
+	graceMs := cmp.Or(job.KillGraceMs, defaultGraceMs)
+	if gap > 0 && job.MaxRuntimeMs > 0 && job.MaxRuntimeMs >= gap.Milliseconds()-graceMs {
 		const layout = "Mon 2006-01-02 15:04"
 		warnings = append(warnings, fmt.Sprintf("a run that hangs makes the schedule skip the next one: "+
 			"--max-runtime %s and the kill grace of %s do not end within the %s from %s to %s; "+
-			"set a shorter --max-runtime", model.FormatMs(p.MaxRuntimeMs), model.FormatMs(graceMs), gap,
+			"set a shorter --max-runtime", model.FormatMs(job.MaxRuntimeMs), model.FormatMs(graceMs), gap,
 			first.Format(layout), second.Format(layout)))
 	}
 
-	if word := unexpandedWord(p.Command.Argv); word != "" {
+	if word := unexpandedWord(job.Command.Argv); word != "" {
 		warnings = append(warnings, fmt.Sprintf("no shell runs the command, so it gets the literal text %.64q; "+
 			"read %s in your program, or run the command with sh -c '...'", word, model.EnvScheduledTime))
 	}
-	texts := slices.Concat(p.Command.Argv, p.Command.Env, slices.Sorted(maps.Values(p.SparkProperties)))
-	texts = append(texts, p.Command.Dir)
-	for _, file := range p.Files {
+	texts := slices.Concat(job.Command.Argv, job.Command.Env, slices.Sorted(maps.Values(job.SparkProperties)))
+	texts = append(texts, job.Command.Dir)
+	for _, file := range job.Files {
 		texts = append(texts, file.Name)
 	}
-	for _, artifact := range p.Artifacts {
+	for _, artifact := range job.Artifacts {
 		texts = append(texts, artifact.Name)
 	}
 	age := max(minDateAge, 3*min(gap, maxDateAge/3))

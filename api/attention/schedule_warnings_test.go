@@ -12,7 +12,7 @@ import (
 // warningsOf submits a schedule on Thursday, 31 December 2026.
 func warningsOf(cron, zone string, p model.ProcessSpec) string {
 	now := time.Date(2026, time.December, 31, 12, 0, 0, 0, time.UTC)
-	job := model.Submission{App: &model.JobSpec{ProcessSpec: p}}
+	job := model.JobSpec{ProcessSpec: p}
 	return strings.Join(ScheduleWarnings(api.ScheduleView{Cron: cron, TimeZone: zone}, job, 10_000, now), "\n")
 }
 

@@ -210,8 +210,8 @@ func newTarWriter(at time.Time) *tarWriter {
 	return t
 }
 
-func (t *tarWriter) dir(name string, mode int64, owner int) {
-	t.add(tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, Uid: owner, Gid: owner}, nil)
+func (t *tarWriter) dir(name string, mode int64, uid int) {
+	t.add(tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, Uid: uid, Gid: uid}, nil)
 }
 
 func (t *tarWriter) file(name string, mode int64, data []byte) {

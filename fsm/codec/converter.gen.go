@@ -106,82 +106,21 @@ func ClusterToProto(source model.ClusterIdentity) *v1.ClusterIdentity {
 	return &replogv1ClusterIdentity
 }
 
-func DriverFromProto(source *v1.Driver) *model.Driver {
-	var pModelDriver *model.Driver
+func DriverPlacementFromProto(source *v1.DriverPlacement) model.Placement {
+	var modelPlacement model.Placement
 	if source != nil {
-		var modelDriver model.Driver
-		modelDriver.ID = model.DriverID((*source).Id)
-		modelDriver.Number = (*source).Number
-		modelDriver.RequestID = (*source).RequestId
-		modelDriver.Principal = (*source).Principal
-		modelDriver.Spec = DriverSpecFromProto((*source).Spec)
-		modelDriver.State = model.DriverState((*source).State)
-		modelDriver.Reason = (*source).Reason
-		modelDriver.ExitCode = decodeInt32((*source).ExitCode)
-		modelDriver.Key = model.Secret((*source).Key)
-		modelDriver.Attempt = decodeInt32((*source).Attempt)
-		modelDriver.MinAttempt = decodeInt32((*source).MinAttempt)
-		modelDriver.Worker = model.WorkerID((*source).Worker)
-		modelDriver.Failures = (*source).Failures
-		modelDriver.BackoffUntil = (*source).BackoffUntil
-		modelDriver.Backoff = (*source).Backoff
-		if (*source).Finished != nil {
-			modelDriver.Finished = make([]*model.Executor, len((*source).Finished))
-			for i := 0; i < len((*source).Finished); i++ {
-				modelDriver.Finished[i] = ExecutorFromProto((*source).Finished[i])
-			}
-		}
-		modelDriver.EvictedCoreMs = (*source).EvictedCoreMs
-		modelDriver.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
-		modelDriver.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
-		if (*source).Holds != nil {
-			modelDriver.Holds = make([]model.Hold, len((*source).Holds))
-			for j := 0; j < len((*source).Holds); j++ {
-				modelDriver.Holds[j] = pReplogv1HoldToModelHold((*source).Holds[j])
-			}
-		}
-		modelDriver.ReservedTick = (*source).ReservedTick
-		modelDriver.EventLogApp = model.JobID((*source).EventLogApp)
-		modelDriver.HistoryOf = model.JobID((*source).HistoryOf)
-		modelDriver.Connect = (*source).Connect
-		modelDriver.SubmittedWall = (*source).SubmittedWall
-		modelDriver.SubmittedTick = (*source).SubmittedTick
-		modelDriver.StartedWall = (*source).StartedWall
-		modelDriver.EndedWall = (*source).EndedWall
-		modelDriver.EndedTick = (*source).EndedTick
-		modelDriver.ChangeIndex = (*source).ChangeIndex
-		modelDriver.Credential = (*source).Credential
-		modelDriver.Verified = (*source).Verified
-		modelDriver.PythonLock = (*source).PythonLock
-		if (*source).Replaces != nil {
-			modelDriver.Replaces = make([]model.JobID, len((*source).Replaces))
-			for k := 0; k < len((*source).Replaces); k++ {
-				modelDriver.Replaces[k] = model.JobID((*source).Replaces[k])
-			}
-		}
-		modelDriver.Replacing = (*source).Replacing
-		modelDriver.ReplacedTick = (*source).ReplacedTick
-		modelDriver.UnconfirmedUntil = (*source).UnconfirmedUntil
-		pModelDriver = &modelDriver
+		modelPlacement.Job = model.JobID((*source).Driver)
+		modelPlacement.Worker = model.WorkerID((*source).Worker)
+		modelPlacement.Incarnation = (*source).Incarnation
+		modelPlacement.Resources = decodeResources((*source).Resources)
+		modelPlacement.Secret = model.Secret((*source).Secret)
 	}
-	return pModelDriver
+	return modelPlacement
 }
 
-func DriverPlacementFromProto(source *v1.DriverPlacement) model.DriverPlacement {
-	var modelDriverPlacement model.DriverPlacement
-	if source != nil {
-		modelDriverPlacement.Driver = model.DriverID((*source).Driver)
-		modelDriverPlacement.Worker = model.WorkerID((*source).Worker)
-		modelDriverPlacement.Incarnation = (*source).Incarnation
-		modelDriverPlacement.Resources = decodeResources((*source).Resources)
-		modelDriverPlacement.Secret = model.Secret((*source).Secret)
-	}
-	return modelDriverPlacement
-}
-
-func DriverPlacementToProto(source model.DriverPlacement) *v1.DriverPlacement {
+func DriverPlacementToProto(source model.Placement) *v1.DriverPlacement {
 	var replogv1DriverPlacement v1.DriverPlacement
-	replogv1DriverPlacement.Driver = string(source.Driver)
+	replogv1DriverPlacement.Driver = string(source.Job)
 	replogv1DriverPlacement.Worker = string(source.Worker)
 	replogv1DriverPlacement.Incarnation = source.Incarnation
 	replogv1DriverPlacement.Resources = encodeResources(source.Resources)
@@ -189,110 +128,35 @@ func DriverPlacementToProto(source model.DriverPlacement) *v1.DriverPlacement {
 	return &replogv1DriverPlacement
 }
 
-func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
-	var modelDriverSpec model.DriverSpec
+func DriverSpecFromProto(source *v1.DriverSpec) model.JobSpec {
+	var modelJobSpec model.JobSpec
 	if source != nil {
-		modelDriverSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
-		modelDriverSpec.Name = (*source).Name
-		modelDriverSpec.User = (*source).User
-		modelDriverSpec.Queue = (*source).Queue
-		var pInt32 *int32
-		if (*source).Profile != nil {
-			pInt32 = &(*source).Profile.Cores
-		}
-		if pInt32 != nil {
-			modelDriverSpec.Cores = decodeInt32(*pInt32)
-		}
-		var pInt64 *int64
-		if (*source).Profile != nil {
-			pInt64 = &(*source).Profile.MemoryMib
-		}
-		if pInt64 != nil {
-			modelDriverSpec.MemoryMiB = *pInt64
-		}
-		modelDriverSpec.Overhead = profileOverhead((*source).Profile)
-		modelDriverSpec.Resources = profileResources((*source).Profile)
-		modelDriverSpec.Supervise = (*source).Supervise
-		modelDriverSpec.Spark = (*source).Spark
-		modelDriverSpec.ExecutorProfile = ProfileFromProto((*source).ExecutorProfile)
-		modelDriverSpec.ExecutorRequire = decodeLabels((*source).ExecutorRequire)
+		modelJobSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
+		modelJobSpec.Name = (*source).Name
+		modelJobSpec.User = (*source).User
+		modelJobSpec.Kind = driverKind()
+		modelJobSpec.Queue = (*source).Queue
+		modelJobSpec.Profile = ProfileFromProto((*source).Profile)
+		modelJobSpec.Supervise = (*source).Supervise
+		modelJobSpec.SparkSubmit = (*source).Spark
+		modelJobSpec.ExecutorProfile = ProfileFromProto((*source).ExecutorProfile)
+		modelJobSpec.ExecutorRequire = decodeLabels((*source).ExecutorRequire)
 	}
-	return modelDriverSpec
+	return modelJobSpec
 }
 
-func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
+func DriverSpecToProto(source model.JobSpec) *v1.DriverSpec {
 	var replogv1DriverSpec v1.DriverSpec
 	replogv1DriverSpec.Name = source.Name
 	replogv1DriverSpec.User = source.User
-	replogv1DriverSpec.Profile = ProfileToProto(source.Profile())
+	replogv1DriverSpec.Profile = ProfileToProto(source.Profile)
 	replogv1DriverSpec.Supervise = source.Supervise
 	replogv1DriverSpec.ProcessSpec = modelProcessSpecToPReplogv1ProcessSpec(source.ProcessSpec)
-	replogv1DriverSpec.Spark = source.Spark
+	replogv1DriverSpec.Spark = source.SparkSubmit
 	replogv1DriverSpec.Queue = source.Queue
 	replogv1DriverSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)
 	replogv1DriverSpec.ExecutorRequire = encodeLabels(source.ExecutorRequire)
 	return &replogv1DriverSpec
-}
-
-func DriverToProto(source *model.Driver) *v1.Driver {
-	var pReplogv1Driver *v1.Driver
-	if source != nil {
-		var replogv1Driver v1.Driver
-		replogv1Driver.Id = string((*source).ID)
-		replogv1Driver.Number = (*source).Number
-		replogv1Driver.RequestId = (*source).RequestID
-		replogv1Driver.Principal = (*source).Principal
-		replogv1Driver.Spec = DriverSpecToProto((*source).Spec)
-		replogv1Driver.State = string((*source).State)
-		replogv1Driver.Reason = (*source).Reason
-		replogv1Driver.ExitCode = encodeInt32((*source).ExitCode)
-		replogv1Driver.Attempt = encodeInt32((*source).Attempt)
-		replogv1Driver.Worker = string((*source).Worker)
-		replogv1Driver.Failures = (*source).Failures
-		replogv1Driver.BackoffUntil = (*source).BackoffUntil
-		replogv1Driver.Backoff = (*source).Backoff
-		if (*source).Finished != nil {
-			replogv1Driver.Finished = make([]*v1.Executor, len((*source).Finished))
-			for i := 0; i < len((*source).Finished); i++ {
-				replogv1Driver.Finished[i] = ExecutorToProto((*source).Finished[i])
-			}
-		}
-		replogv1Driver.SubmittedWall = (*source).SubmittedWall
-		replogv1Driver.SubmittedTick = (*source).SubmittedTick
-		replogv1Driver.StartedWall = (*source).StartedWall
-		replogv1Driver.EndedWall = (*source).EndedWall
-		replogv1Driver.EndedTick = (*source).EndedTick
-		replogv1Driver.ChangeIndex = (*source).ChangeIndex
-		replogv1Driver.MinAttempt = encodeInt32((*source).MinAttempt)
-		replogv1Driver.Key = string((*source).Key)
-		replogv1Driver.EvictedCoreMs = (*source).EvictedCoreMs
-		replogv1Driver.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
-		if (*source).Holds != nil {
-			replogv1Driver.Holds = make([]*v1.Hold, len((*source).Holds))
-			for j := 0; j < len((*source).Holds); j++ {
-				replogv1Driver.Holds[j] = modelHoldToPReplogv1Hold((*source).Holds[j])
-			}
-		}
-		replogv1Driver.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
-		replogv1Driver.Credential = (*source).Credential
-		replogv1Driver.Verified = (*source).Verified
-		replogv1Driver.EventLogApp = modelJobIDToString((*source).EventLogApp)
-		replogv1Driver.ReservedTick = (*source).ReservedTick
-		replogv1Driver.PythonLock = (*source).PythonLock
-		replogv1Driver.HistoryOf = modelJobIDToString((*source).HistoryOf)
-		if (*source).Replaces != nil {
-			replogv1Driver.Replaces = make([]string, len((*source).Replaces))
-			for k := 0; k < len((*source).Replaces); k++ {
-				replogv1Driver.Replaces[k] = modelJobIDToString((*source).Replaces[k])
-			}
-		}
-		replogv1Driver.Replacing = (*source).Replacing
-		replogv1Driver.ReplacedTick = (*source).ReplacedTick
-		replogv1Driver.UnconfirmedUntil = (*source).UnconfirmedUntil
-		replogv1Driver.Connect = (*source).Connect
-		pReplogv1Driver = &replogv1Driver
-	}
-	return pReplogv1Driver
 }
 
 func ExecutorFromProto(source *v1.Executor) *model.Executor {
@@ -340,7 +204,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	var pReplogv1Executor *v1.Executor
 	if source != nil {
 		var replogv1Executor v1.Executor
-		replogv1Executor.Job = modelJobIDToString((*source).Job)
+		replogv1Executor.Job = string((*source).Job)
 		replogv1Executor.Id = encodeInt32(int((*source).ID))
 		replogv1Executor.Profile = encodeInt32((*source).Profile)
 		replogv1Executor.Worker = string((*source).Worker)
@@ -377,88 +241,6 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	return pReplogv1Executor
 }
 
-func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
-	var pModelHistoryRecord *model.HistoryRecord
-	if source != nil {
-		var modelHistoryRecord model.HistoryRecord
-		modelHistoryRecord.ID = model.JobID((*source).Id)
-		modelHistoryRecord.Name = (*source).Name
-		modelHistoryRecord.User = (*source).User
-		modelHistoryRecord.Principal = (*source).Principal
-		modelHistoryRecord.Verified = (*source).Verified
-		modelHistoryRecord.Kind = model.Kind((*source).Kind)
-		modelHistoryRecord.Queue = (*source).Queue
-		modelHistoryRecord.Driver = model.DriverID((*source).Driver)
-		modelHistoryRecord.Key = model.Secret((*source).Key)
-		modelHistoryRecord.State = (*source).State
-		modelHistoryRecord.Reason = (*source).Reason
-		modelHistoryRecord.ExitCode = decodeInt32((*source).ExitCode)
-		modelHistoryRecord.Cores = decodeInt32((*source).Cores)
-		modelHistoryRecord.MemoryMiB = (*source).MemoryMib
-		modelHistoryRecord.Completed = decodeInt32((*source).Completed)
-		modelHistoryRecord.Completions = decodeInt32((*source).Completions)
-		modelHistoryRecord.CoreMs = (*source).CoreMs
-		modelHistoryRecord.MemoryMiBMs = (*source).MemoryMibMs
-		modelHistoryRecord.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
-		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
-		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
-		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
-		modelHistoryRecord.EventLogApp = model.JobID((*source).EventLogApp)
-		modelHistoryRecord.EventLog = pReplogv1EventLogToPModelEventLog((*source).EventLog)
-		modelHistoryRecord.SubmissionDigest = (*source).SubmissionDigest
-		modelHistoryRecord.Submission = decodeStoredSubmission((*source).Submission)
-		modelHistoryRecord.ScheduledTime = (*source).ScheduledTime
-		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
-		modelHistoryRecord.StartedWall = (*source).StartedWall
-		modelHistoryRecord.EndedWall = (*source).EndedWall
-		modelHistoryRecord.EndedTick = (*source).EndedTick
-		modelHistoryRecord.ChangeIndex = (*source).ChangeIndex
-		pModelHistoryRecord = &modelHistoryRecord
-	}
-	return pModelHistoryRecord
-}
-
-func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
-	var pReplogv1HistoryRecord *v1.HistoryRecord
-	if source != nil {
-		var replogv1HistoryRecord v1.HistoryRecord
-		replogv1HistoryRecord.Id = modelJobIDToString((*source).ID)
-		replogv1HistoryRecord.Name = (*source).Name
-		replogv1HistoryRecord.User = (*source).User
-		replogv1HistoryRecord.Principal = (*source).Principal
-		replogv1HistoryRecord.Kind = string((*source).Kind)
-		replogv1HistoryRecord.Queue = (*source).Queue
-		replogv1HistoryRecord.Driver = string((*source).Driver)
-		replogv1HistoryRecord.State = (*source).State
-		replogv1HistoryRecord.Reason = (*source).Reason
-		replogv1HistoryRecord.ExitCode = encodeInt32((*source).ExitCode)
-		replogv1HistoryRecord.Cores = encodeInt32((*source).Cores)
-		replogv1HistoryRecord.MemoryMib = (*source).MemoryMiB
-		replogv1HistoryRecord.Completed = encodeInt32((*source).Completed)
-		replogv1HistoryRecord.Completions = encodeInt32((*source).Completions)
-		replogv1HistoryRecord.CoreMs = (*source).CoreMs
-		replogv1HistoryRecord.MemoryMibMs = (*source).MemoryMiBMs
-		replogv1HistoryRecord.Last = ExecutorToProto((*source).Last)
-		replogv1HistoryRecord.SubmittedWall = (*source).SubmittedWall
-		replogv1HistoryRecord.StartedWall = (*source).StartedWall
-		replogv1HistoryRecord.EndedWall = (*source).EndedWall
-		replogv1HistoryRecord.EndedTick = (*source).EndedTick
-		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
-		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
-		replogv1HistoryRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
-		replogv1HistoryRecord.Key = string((*source).Key)
-		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
-		replogv1HistoryRecord.Verified = (*source).Verified
-		replogv1HistoryRecord.EventLogApp = modelJobIDToString((*source).EventLogApp)
-		replogv1HistoryRecord.EventLog = pModelEventLogToPReplogv1EventLog((*source).EventLog)
-		replogv1HistoryRecord.Submission = encodeStoredSubmission((*source).Submission)
-		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
-		replogv1HistoryRecord.ScheduledTime = (*source).ScheduledTime
-		pReplogv1HistoryRecord = &replogv1HistoryRecord
-	}
-	return pReplogv1HistoryRecord
-}
-
 func JobFromProto(source *v1.Job) *model.Job {
 	var pModelJob *model.Job
 	if source != nil {
@@ -467,24 +249,20 @@ func JobFromProto(source *v1.Job) *model.Job {
 		modelJob.Number = (*source).Number
 		modelJob.RequestID = (*source).RequestId
 		modelJob.Principal = (*source).Principal
-		modelJob.Token = model.Secret((*source).Token)
+		modelJob.Credential = (*source).Credential
+		modelJob.Verified = (*source).Verified
 		modelJob.Spec = SpecFromProto((*source).Spec)
 		modelJob.State = model.JobState((*source).State)
 		modelJob.Reason = (*source).Reason
-		modelJob.Quarantined = (*source).Quarantined
-		modelJob.ContextStopped = (*source).ContextStopped
 		modelJob.ExitCode = decodeInt32((*source).ExitCode)
+		modelJob.PythonLock = (*source).PythonLock
 		modelJob.Profiles = decodeProfiles((*source).Profiles)
 		modelJob.Targets = decodeProfileCounts((*source).Targets)
 		modelJob.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
-		modelJob.Completed = decodeInt32((*source).Completed)
-		modelJob.Batch = pReplogv1BatchProgressToPModelBatchProgress((*source).Batch)
-		modelJob.CoresGranted = decodeInt32((*source).CoresGranted)
-		modelJob.MemoryGrantedMiB = (*source).MemoryGrantedMib
-		modelJob.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelJob.Live = decodeProfileCounts((*source).Live)
 		modelJob.Stopping = decodeInt32((*source).Stopping)
-		modelJob.Draining = decodeInt32((*source).Draining)
+		modelJob.CoresGranted = decodeInt32((*source).CoresGranted)
+		modelJob.MemoryGrantedMiB = (*source).MemoryGrantedMib
 		if (*source).Holds != nil {
 			modelJob.Holds = make([]model.Hold, len((*source).Holds))
 			for i := 0; i < len((*source).Holds); i++ {
@@ -498,36 +276,40 @@ func JobFromProto(source *v1.Job) *model.Job {
 				modelJob.Failures[j] = pReplogv1FailureToModelFailure((*source).Failures[j])
 			}
 		}
-		if (*source).Excluded != nil {
-			modelJob.Excluded = make([]model.Exclusion, len((*source).Excluded))
-			for k := 0; k < len((*source).Excluded); k++ {
-				modelJob.Excluded[k] = pReplogv1ExclusionToModelExclusion((*source).Excluded[k])
-			}
-		}
 		modelJob.BackoffUntil = (*source).BackoffUntil
 		modelJob.Backoff = (*source).Backoff
 		modelJob.FinishedCount = decodeCauseCounts((*source).FinishedCount)
 		modelJob.EvictedCoreMs = (*source).EvictedCoreMs
 		modelJob.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
 		modelJob.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
+		if (*source).Replaces != nil {
+			modelJob.Replaces = make([]model.JobID, len((*source).Replaces))
+			for k := 0; k < len((*source).Replaces); k++ {
+				modelJob.Replaces[k] = model.JobID((*source).Replaces[k])
+			}
+		}
+		modelJob.Replacing = (*source).Replacing
+		modelJob.ReplacedTick = (*source).ReplacedTick
+		modelJob.UnconfirmedUntil = (*source).UnconfirmedUntil
 		modelJob.SubmittedWall = (*source).SubmittedWall
 		modelJob.SubmittedTick = (*source).SubmittedTick
 		modelJob.StartedWall = (*source).StartedWall
 		modelJob.EndedWall = (*source).EndedWall
 		modelJob.EndedTick = (*source).EndedTick
 		modelJob.ChangeIndex = (*source).ChangeIndex
-		modelJob.Credential = (*source).Credential
-		modelJob.Verified = (*source).Verified
-		modelJob.PythonLock = (*source).PythonLock
-		if (*source).Replaces != nil {
-			modelJob.Replaces = make([]model.JobID, len((*source).Replaces))
-			for l := 0; l < len((*source).Replaces); l++ {
-				modelJob.Replaces[l] = model.JobID((*source).Replaces[l])
+		modelJob.Token = model.Secret((*source).Token)
+		modelJob.Quarantined = (*source).Quarantined
+		modelJob.ContextStopped = (*source).ContextStopped
+		modelJob.Completed = decodeInt32((*source).Completed)
+		modelJob.Batch = pReplogv1BatchProgressToPModelBatchProgress((*source).Batch)
+		modelJob.CoresLeaving = decodeInt32((*source).CoresLeaving)
+		modelJob.Draining = decodeInt32((*source).Draining)
+		if (*source).Excluded != nil {
+			modelJob.Excluded = make([]model.Exclusion, len((*source).Excluded))
+			for l := 0; l < len((*source).Excluded); l++ {
+				modelJob.Excluded[l] = pReplogv1ExclusionToModelExclusion((*source).Excluded[l])
 			}
 		}
-		modelJob.Replacing = (*source).Replacing
-		modelJob.ReplacedTick = (*source).ReplacedTick
-		modelJob.UnconfirmedUntil = (*source).UnconfirmedUntil
 		pModelJob = &modelJob
 	}
 	return pModelJob
@@ -565,7 +347,7 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.ExitCode = encodeInt32((*source).ExitCode)
 		replogv1Job.Profiles = encodeProfiles((*source).Profiles)
 		replogv1Job.Targets = encodeProfileCounts((*source).Targets)
-		replogv1Job.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		replogv1Job.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
 		replogv1Job.Completed = encodeInt32((*source).Completed)
 		replogv1Job.CoresGranted = encodeInt32((*source).CoresGranted)
 		replogv1Job.Live = encodeProfileCounts((*source).Live)
@@ -1027,17 +809,17 @@ func SpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Name = (*source).Name
 		modelJobSpec.User = (*source).User
 		modelJobSpec.Kind = model.Kind((*source).Kind)
-		modelJobSpec.CoresMax = decodeInt32((*source).CoresMax)
+		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.Profile = ProfileFromProto((*source).Profile)
+		modelJobSpec.CoresMax = decodeInt32((*source).CoresMax)
 		modelJobSpec.Executors = decodeInt32((*source).Executors)
 		modelJobSpec.Completions = decodeInt32((*source).Completions)
 		modelJobSpec.Retries = decodeInt32((*source).Retries)
-		modelJobSpec.DriverAddr = (*source).DriverAddr
-		modelJobSpec.DriverCert = (*source).DriverCert
-		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.MinExecutors = decodeInt32((*source).MinExecutors)
 		modelJobSpec.Prefer = decodeLabels((*source).Prefer)
-		modelJobSpec.Driver = model.DriverID((*source).Driver)
+		modelJobSpec.DriverAddr = (*source).DriverAddr
+		modelJobSpec.DriverCert = (*source).DriverCert
+		modelJobSpec.Driver = model.JobID((*source).Driver)
 		modelJobSpec.Attempt = decodeInt32((*source).DriverAttempt)
 		modelJobSpec.Spark = pReplogv1SparkSpecToPModelSparkSpec((*source).Spark)
 	}
@@ -1060,7 +842,7 @@ func SpecToProto(source model.JobSpec) *v1.JobSpec {
 	replogv1JobSpec.MinExecutors = encodeInt32(source.MinExecutors)
 	replogv1JobSpec.Prefer = encodeLabels(source.Prefer)
 	replogv1JobSpec.Retries = encodeInt32(source.Retries)
-	replogv1JobSpec.Driver = string(source.Driver)
+	replogv1JobSpec.Driver = modelJobIDToString(source.Driver)
 	replogv1JobSpec.DriverAttempt = encodeInt32(source.Attempt)
 	replogv1JobSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
 	return &replogv1JobSpec
@@ -1171,7 +953,7 @@ func UserServerFromProto(source *v1.UserServer) *model.UserServer {
 		var modelUserServer model.UserServer
 		modelUserServer.User = (*source).User
 		modelUserServer.Verified = (*source).Verified
-		modelUserServer.Driver = model.DriverID((*source).Driver)
+		modelUserServer.Driver = model.JobID((*source).Driver)
 		modelUserServer.Properties = decodeLabels((*source).Properties)
 		modelUserServer.HistoryOf = model.JobID((*source).HistoryOf)
 		pModelUserServer = &modelUserServer
@@ -1185,7 +967,7 @@ func UserServerToProto(source *model.UserServer) *v1.UserServer {
 		var replogv1UserServer v1.UserServer
 		replogv1UserServer.User = (*source).User
 		replogv1UserServer.Verified = (*source).Verified
-		replogv1UserServer.Driver = string((*source).Driver)
+		replogv1UserServer.Driver = modelJobIDToString((*source).Driver)
 		replogv1UserServer.Properties = encodeLabels((*source).Properties)
 		replogv1UserServer.HistoryOf = modelJobIDToString((*source).HistoryOf)
 		pReplogv1UserServer = &replogv1UserServer
@@ -1286,6 +1068,204 @@ func WorkerStatusToProto(source *model.Worker) *v1.Worker {
 		pReplogv1Worker = &replogv1Worker
 	}
 	return pReplogv1Worker
+}
+
+func driverFromProto(source *v1.Driver) *model.Job {
+	var pModelJob *model.Job
+	if source != nil {
+		var modelJob model.Job
+		modelJob.ID = model.JobID((*source).Id)
+		modelJob.Number = (*source).Number
+		modelJob.RequestID = (*source).RequestId
+		modelJob.Principal = (*source).Principal
+		modelJob.Credential = (*source).Credential
+		modelJob.Verified = (*source).Verified
+		modelJob.Spec = DriverSpecFromProto((*source).Spec)
+		modelJob.Reason = (*source).Reason
+		modelJob.ExitCode = decodeInt32((*source).ExitCode)
+		modelJob.PythonLock = (*source).PythonLock
+		if (*source).Holds != nil {
+			modelJob.Holds = make([]model.Hold, len((*source).Holds))
+			for i := 0; i < len((*source).Holds); i++ {
+				modelJob.Holds[i] = pReplogv1HoldToModelHold((*source).Holds[i])
+			}
+		}
+		modelJob.ReservedTick = (*source).ReservedTick
+		modelJob.BackoffUntil = (*source).BackoffUntil
+		modelJob.Backoff = (*source).Backoff
+		if (*source).Finished != nil {
+			modelJob.Finished = make([]*model.Executor, len((*source).Finished))
+			for j := 0; j < len((*source).Finished); j++ {
+				modelJob.Finished[j] = ExecutorFromProto((*source).Finished[j])
+			}
+		}
+		modelJob.EvictedCoreMs = (*source).EvictedCoreMs
+		modelJob.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
+		modelJob.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
+		if (*source).Replaces != nil {
+			modelJob.Replaces = make([]model.JobID, len((*source).Replaces))
+			for k := 0; k < len((*source).Replaces); k++ {
+				modelJob.Replaces[k] = model.JobID((*source).Replaces[k])
+			}
+		}
+		modelJob.Replacing = (*source).Replacing
+		modelJob.ReplacedTick = (*source).ReplacedTick
+		modelJob.UnconfirmedUntil = (*source).UnconfirmedUntil
+		modelJob.SubmittedWall = (*source).SubmittedWall
+		modelJob.SubmittedTick = (*source).SubmittedTick
+		modelJob.StartedWall = (*source).StartedWall
+		modelJob.EndedWall = (*source).EndedWall
+		modelJob.EndedTick = (*source).EndedTick
+		modelJob.ChangeIndex = (*source).ChangeIndex
+		modelJob.Attempt = decodeInt32((*source).Attempt)
+		modelJob.Worker = model.WorkerID((*source).Worker)
+		modelJob.Key = model.Secret((*source).Key)
+		modelJob.LatestEventLog = model.JobID((*source).EventLogApp)
+		modelJob.HistoryOf = model.JobID((*source).HistoryOf)
+		modelJob.Connect = (*source).Connect
+		pModelJob = &modelJob
+	}
+	return pModelJob
+}
+
+func driverToProto(source *model.Job) *v1.Driver {
+	var pReplogv1Driver *v1.Driver
+	if source != nil {
+		var replogv1Driver v1.Driver
+		replogv1Driver.Id = modelJobIDToString((*source).ID)
+		replogv1Driver.Number = (*source).Number
+		replogv1Driver.RequestId = (*source).RequestID
+		replogv1Driver.Principal = (*source).Principal
+		replogv1Driver.Spec = DriverSpecToProto((*source).Spec)
+		replogv1Driver.Reason = (*source).Reason
+		replogv1Driver.ExitCode = encodeInt32((*source).ExitCode)
+		replogv1Driver.Attempt = encodeInt32((*source).Attempt)
+		replogv1Driver.Worker = string((*source).Worker)
+		replogv1Driver.BackoffUntil = (*source).BackoffUntil
+		replogv1Driver.Backoff = (*source).Backoff
+		if (*source).Finished != nil {
+			replogv1Driver.Finished = make([]*v1.Executor, len((*source).Finished))
+			for i := 0; i < len((*source).Finished); i++ {
+				replogv1Driver.Finished[i] = ExecutorToProto((*source).Finished[i])
+			}
+		}
+		replogv1Driver.SubmittedWall = (*source).SubmittedWall
+		replogv1Driver.SubmittedTick = (*source).SubmittedTick
+		replogv1Driver.StartedWall = (*source).StartedWall
+		replogv1Driver.EndedWall = (*source).EndedWall
+		replogv1Driver.EndedTick = (*source).EndedTick
+		replogv1Driver.ChangeIndex = (*source).ChangeIndex
+		replogv1Driver.Key = string((*source).Key)
+		replogv1Driver.EvictedCoreMs = (*source).EvictedCoreMs
+		replogv1Driver.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
+		if (*source).Holds != nil {
+			replogv1Driver.Holds = make([]*v1.Hold, len((*source).Holds))
+			for j := 0; j < len((*source).Holds); j++ {
+				replogv1Driver.Holds[j] = modelHoldToPReplogv1Hold((*source).Holds[j])
+			}
+		}
+		replogv1Driver.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
+		replogv1Driver.Credential = (*source).Credential
+		replogv1Driver.Verified = (*source).Verified
+		replogv1Driver.EventLogApp = modelJobIDToString((*source).LatestEventLog)
+		replogv1Driver.ReservedTick = (*source).ReservedTick
+		replogv1Driver.PythonLock = (*source).PythonLock
+		replogv1Driver.HistoryOf = modelJobIDToString((*source).HistoryOf)
+		if (*source).Replaces != nil {
+			replogv1Driver.Replaces = make([]string, len((*source).Replaces))
+			for k := 0; k < len((*source).Replaces); k++ {
+				replogv1Driver.Replaces[k] = modelJobIDToString((*source).Replaces[k])
+			}
+		}
+		replogv1Driver.Replacing = (*source).Replacing
+		replogv1Driver.ReplacedTick = (*source).ReplacedTick
+		replogv1Driver.UnconfirmedUntil = (*source).UnconfirmedUntil
+		replogv1Driver.Connect = (*source).Connect
+		pReplogv1Driver = &replogv1Driver
+	}
+	return pReplogv1Driver
+}
+
+func historyRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
+	var pModelHistoryRecord *model.HistoryRecord
+	if source != nil {
+		var modelHistoryRecord model.HistoryRecord
+		modelHistoryRecord.ID = model.JobID((*source).Id)
+		modelHistoryRecord.Name = (*source).Name
+		modelHistoryRecord.User = (*source).User
+		modelHistoryRecord.Principal = (*source).Principal
+		modelHistoryRecord.Verified = (*source).Verified
+		modelHistoryRecord.Kind = model.Kind((*source).Kind)
+		modelHistoryRecord.Queue = (*source).Queue
+		modelHistoryRecord.Driver = model.JobID((*source).Driver)
+		modelHistoryRecord.Key = model.Secret((*source).Key)
+		modelHistoryRecord.State = model.JobState((*source).State)
+		modelHistoryRecord.Reason = (*source).Reason
+		modelHistoryRecord.ExitCode = decodeInt32((*source).ExitCode)
+		modelHistoryRecord.Cores = decodeInt32((*source).Cores)
+		modelHistoryRecord.MemoryMiB = (*source).MemoryMib
+		modelHistoryRecord.Completed = decodeInt32((*source).Completed)
+		modelHistoryRecord.Completions = decodeInt32((*source).Completions)
+		modelHistoryRecord.CoreMs = (*source).CoreMs
+		modelHistoryRecord.MemoryMiBMs = (*source).MemoryMibMs
+		modelHistoryRecord.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
+		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
+		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
+		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
+		modelHistoryRecord.EventLogApp = model.JobID((*source).EventLogApp)
+		modelHistoryRecord.EventLog = pReplogv1EventLogToPModelEventLog((*source).EventLog)
+		modelHistoryRecord.SubmissionDigest = (*source).SubmissionDigest
+		modelHistoryRecord.Submission = decodeStoredSubmission((*source).Submission)
+		modelHistoryRecord.ScheduledTime = (*source).ScheduledTime
+		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
+		modelHistoryRecord.StartedWall = (*source).StartedWall
+		modelHistoryRecord.EndedWall = (*source).EndedWall
+		modelHistoryRecord.EndedTick = (*source).EndedTick
+		modelHistoryRecord.ChangeIndex = (*source).ChangeIndex
+		pModelHistoryRecord = &modelHistoryRecord
+	}
+	return pModelHistoryRecord
+}
+
+func historyRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
+	var pReplogv1HistoryRecord *v1.HistoryRecord
+	if source != nil {
+		var replogv1HistoryRecord v1.HistoryRecord
+		replogv1HistoryRecord.Id = modelJobIDToString((*source).ID)
+		replogv1HistoryRecord.Name = (*source).Name
+		replogv1HistoryRecord.User = (*source).User
+		replogv1HistoryRecord.Principal = (*source).Principal
+		replogv1HistoryRecord.Kind = string((*source).Kind)
+		replogv1HistoryRecord.Queue = (*source).Queue
+		replogv1HistoryRecord.Driver = modelJobIDToString((*source).Driver)
+		replogv1HistoryRecord.State = string((*source).State)
+		replogv1HistoryRecord.Reason = (*source).Reason
+		replogv1HistoryRecord.ExitCode = encodeInt32((*source).ExitCode)
+		replogv1HistoryRecord.Cores = encodeInt32((*source).Cores)
+		replogv1HistoryRecord.MemoryMib = (*source).MemoryMiB
+		replogv1HistoryRecord.Completed = encodeInt32((*source).Completed)
+		replogv1HistoryRecord.Completions = encodeInt32((*source).Completions)
+		replogv1HistoryRecord.CoreMs = (*source).CoreMs
+		replogv1HistoryRecord.MemoryMibMs = (*source).MemoryMiBMs
+		replogv1HistoryRecord.Last = ExecutorToProto((*source).Last)
+		replogv1HistoryRecord.SubmittedWall = (*source).SubmittedWall
+		replogv1HistoryRecord.StartedWall = (*source).StartedWall
+		replogv1HistoryRecord.EndedWall = (*source).EndedWall
+		replogv1HistoryRecord.EndedTick = (*source).EndedTick
+		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
+		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
+		replogv1HistoryRecord.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
+		replogv1HistoryRecord.Key = string((*source).Key)
+		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
+		replogv1HistoryRecord.Verified = (*source).Verified
+		replogv1HistoryRecord.EventLogApp = modelJobIDToString((*source).EventLogApp)
+		replogv1HistoryRecord.EventLog = pModelEventLogToPReplogv1EventLog((*source).EventLog)
+		replogv1HistoryRecord.Submission = encodeStoredSubmission((*source).Submission)
+		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
+		replogv1HistoryRecord.ScheduledTime = (*source).ScheduledTime
+		pReplogv1HistoryRecord = &replogv1HistoryRecord
+	}
+	return pReplogv1HistoryRecord
 }
 
 func modelArtifactToPReplogv1Artifact(source model.Artifact) *v1.Artifact {

@@ -45,12 +45,13 @@ type Converter interface {
 	// goverter:map Attempt DriverAttempt
 	SpecToProto(model.JobSpec) *replogv1.JobSpec
 	// goverter:map DriverAttempt Attempt
+	// goverter:ignore PythonLock Supervise SparkSubmit ExecutorProfile ExecutorRequire
 	SpecFromProto(*replogv1.JobSpec) model.JobSpec
 
 	// JobStatusToProto omits the spec and terminated executors, which are hashed separately.
 	// goverter:ignore Spec Finished
 	JobStatusToProto(*model.Job) *replogv1.Job
-	// goverter:ignore Finished
+	// goverter:ignore Finished Attempt Worker Killing Errored Key LatestEventLog HistoryOf Connect
 	JobFromProto(*replogv1.Job) *model.Job
 
 	ExecutorToProto(*model.Executor) *replogv1.Executor
@@ -66,18 +67,25 @@ type Converter interface {
 	ReportFromProto(*replogv1.ExecutorReport) model.ExecutorReport
 	ReportsToProto([]model.ExecutorReport) []*replogv1.ExecutorReport
 
-	DriverSpecToProto(model.DriverSpec) *replogv1.DriverSpec
-	// goverter:map Profile.Cores Cores
-	// goverter:map Profile.MemoryMib MemoryMiB
-	// goverter:map Profile Overhead | profileOverhead
-	// goverter:map Profile Resources | profileResources
-	DriverSpecFromProto(*replogv1.DriverSpec) model.DriverSpec
+	// goverter:map SparkSubmit Spark
+	DriverSpecToProto(model.JobSpec) *replogv1.DriverSpec
+	// goverter:ignoreMissing
+	// goverter:ignore Spark
+	// goverter:map Spark SparkSubmit
+	// goverter:map Kind | driverKind
+	DriverSpecFromProto(*replogv1.DriverSpec) model.JobSpec
 
-	DriverToProto(*model.Driver) *replogv1.Driver
-	DriverFromProto(*replogv1.Driver) *model.Driver
+	// goverter:ignore State Failures MinAttempt
+	// goverter:map LatestEventLog EventLogApp
+	driverToProto(*model.Job) *replogv1.Driver
+	// goverter:ignoreMissing
+	// goverter:ignore State Failures
+	// goverter:map EventLogApp LatestEventLog
+	driverFromProto(*replogv1.Driver) *model.Job
 
-	HistoryRecordToProto(*model.HistoryRecord) *replogv1.HistoryRecord
-	HistoryRecordFromProto(*replogv1.HistoryRecord) *model.HistoryRecord
+	historyRecordToProto(*model.HistoryRecord) *replogv1.HistoryRecord
+	// goverter:ignore Errored
+	historyRecordFromProto(*replogv1.HistoryRecord) *model.HistoryRecord
 
 	// goverter:autoMap UsageSums
 	UsageRecordToProto(*model.UsageRecord) *replogv1.UsageRecord
@@ -87,8 +95,11 @@ type Converter interface {
 	ClaimToProto(model.Claim) *replogv1.Claim
 	ClaimFromProto(*replogv1.Claim) model.Claim
 
-	DriverPlacementToProto(model.DriverPlacement) *replogv1.DriverPlacement
-	DriverPlacementFromProto(*replogv1.DriverPlacement) model.DriverPlacement
+	// goverter:map Job Driver
+	DriverPlacementToProto(model.Placement) *replogv1.DriverPlacement
+	// goverter:ignoreMissing
+	// goverter:map Driver Job
+	DriverPlacementFromProto(*replogv1.DriverPlacement) model.Placement
 
 	// goverter:map Principal | ValidUTF8
 	// goverter:map Credential | ValidUTF8

@@ -15,6 +15,8 @@ import (
 // ValidUTF8 replaces invalid UTF-8 in free text, which protobuf would fail to encode.
 func ValidUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
+func driverKind() model.Kind { return model.KindDriver }
+
 func not(b bool) bool { return !b }
 
 // emptyMaster stands in for a missing message, so that the command fails validation.
@@ -58,19 +60,13 @@ func ProfileFromProto(p *replogv1.Profile) model.Profile {
 	return model.Profile{
 		Cores:     int(p.GetCores()),
 		MemoryMiB: p.GetMemoryMib(),
-		Overhead:  profileOverhead(p),
-		Resources: profileResources(p),
+		Overhead: model.Overhead{
+			BaseMiB: p.GetBaseOverheadMib(), OffHeapMiB: p.GetOffHeapMib(), PySparkMiB: p.GetPysparkMib(),
+		},
+		Resources: mapOrNil(p.GetResources(), func(r *replogv1.ResourceAmount) (string, int) {
+			return r.GetName(), int(r.GetAmount())
+		}),
 	}
-}
-
-func profileOverhead(p *replogv1.Profile) model.Overhead {
-	return model.Overhead{BaseMiB: p.GetBaseOverheadMib(), OffHeapMiB: p.GetOffHeapMib(), PySparkMiB: p.GetPysparkMib()}
-}
-
-func profileResources(p *replogv1.Profile) map[string]int {
-	return mapOrNil(p.GetResources(), func(r *replogv1.ResourceAmount) (string, int) {
-		return r.GetName(), int(r.GetAmount())
-	})
 }
 
 func encodeResources(m model.Resources) []*replogv1.ResourceAddresses {

@@ -73,16 +73,16 @@ func Check(dir string) error {
 	return check(dir, info.Mode().Perm(), int(stat.Uid), int(stat.Gid), os.Geteuid())
 }
 
-func check(dir string, mode fs.FileMode, owner, group, self int) error {
+func check(dir string, mode fs.FileMode, uid, gid, self int) error {
 	switch {
-	case owner != self && owner != 0:
+	case uid != self && uid != 0:
 		return fmt.Errorf("directory %s: must be owned by the current user (%d), not %d: chown %d %s",
-			dir, self, owner, self, dir)
+			dir, self, uid, self, dir)
 	case mode&otherWrite != 0:
 		return fmt.Errorf("directory %s: must not be world-writable (mode %04o): chmod 700 %s", dir, mode, dir)
-	case mode&groupWrite != 0 && group != owner:
+	case mode&groupWrite != 0 && gid != uid:
 		return fmt.Errorf("directory %s: must not be writable by the group %d (mode %04o): chmod 700 %s",
-			dir, group, mode, dir)
+			dir, gid, mode, dir)
 	}
 	return nil
 }

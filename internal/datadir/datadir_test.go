@@ -39,10 +39,10 @@ func TestPrepare_IgnoresUmask(t *testing.T) {
 func TestCheck_RejectsWritableByOthers(t *testing.T) {
 	const me, friend = 1000, 1001
 	for _, test := range []struct {
-		name         string
-		mode         fs.FileMode
-		owner, group int
-		want         string // "" = accepted
+		name     string
+		mode     fs.FileMode
+		uid, gid int
+		want     string // "" = accepted
 	}{
 		{"private", 0o700, me, me, ""},
 		{"readable by all", 0o755, me, friend, ""},
@@ -54,7 +54,7 @@ func TestCheck_RejectsWritableByOthers(t *testing.T) {
 		{"owned by another user", 0o700, friend, me, "chown 1000 /data"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			err := check("/data", test.mode, test.owner, test.group, me)
+			err := check("/data", test.mode, test.uid, test.gid, me)
 			if test.want == "" {
 				if err != nil {
 					t.Errorf("got error %v, want none", err)

@@ -222,7 +222,7 @@ func path(pid int, file string) string { return "/proc/" + strconv.Itoa(pid) + "
 // Signal sends sig to the process. If it has been reaped or its PID was reused, nothing is sent
 // and the error satisfies IsGone.
 func (id ID) Signal(sig unix.Signal) error {
-	// The pidfd pins the current owner of the PID while its start time is checked.
+	// The pidfd pins the process that now has the PID while its start time is checked.
 	fd, err := unix.PidfdOpen(id.PID, 0)
 	if err != nil && !errors.Is(err, unix.ENOSYS) {
 		return fmt.Errorf("open process %d: %w", id.PID, err)

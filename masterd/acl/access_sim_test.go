@@ -51,7 +51,7 @@ func TestSimAudit_AggregatesDeniedCalls(t *testing.T) {
 				object = fmt.Sprintf("app-%d", i)
 			}
 			m.Access.Note(model.AuditLine{
-				Principal: "eve", From: "192.0.2.7", Action: "kill app", Object: object,
+				Principal: "eve", From: "192.0.2.7", Action: "kill job", Object: object,
 				Outcome: model.AuditRefused, Reason: "no token", Count: 1,
 			})
 			if i%1000 == 0 {
@@ -96,7 +96,7 @@ func TestSimAudit_DenialReplicatesPromptly(t *testing.T) {
 		})
 		l := c.Master(0).View().Audit(1)[0]
 		// A master does not read the request of an unauthenticated caller.
-		if l.Action != "kill app" || l.Object != "" || l.From == "" || !strings.Contains(l.Reason, "token") {
+		if l.Action != "kill job" || l.Object != "" || l.From == "" || !strings.Contains(l.Reason, "token") {
 			t.Errorf("unexpected audit event %+v", l)
 		}
 	})

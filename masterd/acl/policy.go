@@ -13,6 +13,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Limits on lookups of credentials that a standby does not know.
@@ -143,7 +144,7 @@ func (a *Policy) DriverSecret(name string) (string, bool) {
 	if err != nil {
 		return "", false
 	}
-	e, ok := a.View().AttemptAt(ref)
+	e, ok := a.View().Executor(ref)
 	if !ok || e.Secret == "" {
 		return "", false
 	}
@@ -164,9 +165,9 @@ func (a *Policy) Driver(_ context.Context, name string) (owner string, verified 
 
 // attemptOwner returns the driver's submitter if the attempt is the latest and has not terminated.
 func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
-	d, ok := v.Driver(model.DriverID(ref.Job))
+	d, ok := v.Job(ref.Job)
 	switch {
-	case !ok:
+	case !ok || !d.IsDriver():
 		return "", fmt.Errorf("%w: driver %s is not known to this master", model.ErrUnauthenticated, ref.Job)
 	case d.HistoryOf != "": // it reads an untrusted file
 		return "", fmt.Errorf("%w: driver %s is a History Server, which cannot act for its owner",
@@ -175,7 +176,7 @@ func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
 		return "", fmt.Errorf("%w: driver %s was killed: %s",
 			model.ErrUnauthenticated, d.ID, model.RemovedReason(d.Principal))
 	case d.State.Terminal():
-		return "", fmt.Errorf("%w: driver %s is %s: %s", model.ErrUnauthenticated, d.ID, d.State, d.Reason)
+		return "", fmt.Errorf("%w: driver %s is %s: %s", model.ErrUnauthenticated, d.ID, driverstate.Of(d), d.Reason)
 	case ref != d.Ref():
 		return "", fmt.Errorf("%w: attempt %d of driver %s has ended: superseded by attempt %d",
 			model.ErrUnauthenticated, ref.Executor, d.ID, d.Attempt)

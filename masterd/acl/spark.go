@@ -26,9 +26,10 @@ func (a *Policy) ownSparkSecret(v *fsm.View, credential string) model.Secret {
 	if t, ok := v.TokenByID(model.TokenID(credential)); ok && t.Role.Includes(model.RoleSubmitter) {
 		return model.NewSparkSecret(a.SparkKey, credential, t.Hash[:])
 	}
-	if ref, err := model.ParseExecutorRef(credential); err == nil {
+	// An application's executor also has a secret, but it is not a credential.
+	if ref, err := model.ParseExecutorRef(credential); err == nil && model.IsDriver(ref.Job) {
 		removed := v.RemovedSince(v.VerifiedOwner(ref.Job), ref.Job)
-		if e, ok := v.AttemptAt(ref); ok && e.Secret != "" && !removed {
+		if e, ok := v.Executor(ref); ok && e.Secret != "" && !removed {
 			return model.NewSparkSecret(a.SparkKey, credential, []byte(e.Secret))
 		}
 	}
@@ -51,8 +52,8 @@ func (a *Policy) SparkSecret(credential string) model.Secret {
 // never the shared secret.
 func (a *Policy) LaunchSparkSecret(ref model.ExecutorRef) model.Secret {
 	credential := ref.String()
-	if app, ok := a.View().App(ref.Job); ok {
-		credential = app.Credential
+	if j, ok := a.View().Job(ref.Job); ok && !j.IsDriver() { // a driver must not get its submitter's secret
+		credential = j.Credential
 	}
 	switch secret := a.SparkSecret(credential); {
 	case secret == "" && a.SparkAuthenticates():
@@ -103,8 +104,8 @@ func (a *Policy) eachSparkSecret(ctx context.Context, v *fsm.View, visit func(st
 		return more
 	}
 	v.Tokens(func(t *model.Token) bool { return t.Expired(tick) || try(string(t.ID)) })
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		hasSparkSecret := d.Spec.Spark && !d.State.Queued()
+	v.ActiveDrivers(func(d *model.Job) bool {
+		hasSparkSecret := d.Spec.SparkSubmit && !d.Queued()
 		if !more || !hasSparkSecret {
 			return more
 		}

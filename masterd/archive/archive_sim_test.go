@@ -240,7 +240,7 @@ func TestSimArchive_OnlyItsWorkerWritesForEvictedExecutor(t *testing.T) {
 		}
 		r.Kill(r.ref.Job)
 		r.StopWorker(r.w)
-		for kept := true; kept; _, kept = r.View().App(r.ref.Job) {
+		for kept := true; kept; _, kept = r.View().Job(r.ref.Job) {
 			r.Kill(r.Submit(testcluster.Sleepers(fmt.Sprint("later-", r.View().Index()), 1)))
 		}
 		if rec, _ := r.View().HistoryRecord(r.ref.Job); rec.Last.ID == r.ref.Executor {

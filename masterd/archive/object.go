@@ -53,7 +53,7 @@ func (o object) process() model.ExecutorRef {
 // sure, because a process between its first and its last may have run on another worker.
 func (o object) mayContain(id model.ExecutorID) bool { return o.firstID <= id && id <= o.lastID }
 
-// shardPattern matches the name of a shard, and captures the ID of its application or driver.
+// shardPattern matches the name of a shard, and captures the ID of its job.
 const shardPattern = `((?:app|driver)-\d{14}-\d+)(?:\.\d{1,7})?`
 
 // shardName matches the result of shardOf.

@@ -163,7 +163,7 @@ func TestSweep_RetriesAFailedDeletion(t *testing.T) {
 func TestArchiveLogs_PacksEachShardByItself(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
-		s, app := c.masters[0], c.state.Submit(teststate.DriverSpec()).Owner()
+		s, app := c.masters[0], c.state.Submit(teststate.DriverSpec())
 		batch := wire.LogBatch{Worker: teststate.Worker}
 		for _, id := range []model.ExecutorID{processesPerShard - 1, processesPerShard} {
 			ref := model.ExecutorRef{Job: app, Executor: id}

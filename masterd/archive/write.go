@@ -88,30 +88,17 @@ func authenticateWorker(ctx context.Context, view *fsm.View, id model.WorkerID) 
 // authorizePiece reports whether a worker may archive a piece of output, which it may only for a process that
 // was placed on it. It also returns the object.ownerHash for that output.
 func authorizePiece(view *fsm.View, worker model.WorkerID, piece wire.LogPiece) (ownerHash string, ok bool) {
-	owner, known := ownerOf(view, piece.Ref.Job)
+	job, known := view.JobOrEvicted(piece.Ref.Job)
 	if !known {
 		return "", false
 	}
+	ownerHash = nameHash(job.JobKey().QualifiedOwner())
 	if process, recorded := view.Executor(piece.Ref); recorded {
-		return nameHash(owner), process.Worker == worker
+		return ownerHash, process.Worker == worker
 	}
 	// The record of the process is evicted. The ticket from its launch request still shows where it was placed.
 	ticket := wire.LogTicket(view.TicketKey(), worker, piece.Ref)
-	return nameHash(owner), hmac.Equal([]byte(piece.Ticket), []byte(ticket))
-}
-
-// ownerOf returns the user who submitted an application or a driver, whether it is live or in the history.
-func ownerOf(view *fsm.View, id model.JobID) (owner string, known bool) {
-	if app, ok := view.App(id); ok {
-		return model.QualifiedName(app.Principal, app.Verified), true
-	}
-	if driver, ok := view.Driver(model.DriverID(id)); ok {
-		return model.QualifiedName(driver.Principal, driver.Verified), true
-	}
-	if record, ok := view.HistoryRecord(id); ok {
-		return model.QualifiedName(record.Principal, record.Verified), true
-	}
-	return "", false
+	return ownerHash, hmac.Equal([]byte(piece.Ticket), []byte(ticket))
 }
 
 // encodeBatch turns a batch into objects, shard by shard, because a pack must not span two shards. It

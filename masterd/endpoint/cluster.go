@@ -45,6 +45,9 @@ var _ rpc.ClusterService = (*ClusterService)(nil)
 func (s *ClusterService) SubmitJob(
 	ctx context.Context, call rpc.CallInfo, spec model.JobSpec,
 ) (api.SubmitJobResponse, error) {
+	if spec.IsDriver() { // the credential of a driver may call SubmitJob, but not SubmitDriver
+		return api.SubmitJobResponse{}, fmt.Errorf("%w: kind %q: use SubmitDriver", model.ErrInvalid, spec.Kind)
+	}
 	if err := spec.Validate(); err != nil {
 		return api.SubmitJobResponse{}, err
 	}
@@ -101,6 +104,9 @@ func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req a
 
 // KillJob terminates an application as KILLED.
 func (s *ClusterService) KillJob(ctx context.Context, call rpc.CallInfo, app model.JobID, reason string) error {
+	if model.IsDriver(app) { // the credential of a driver may call KillJob, but not KillDriver
+		return model.RejectUnknownJob.Err(fmt.Sprintf("application %.64q not found", app))
+	}
 	kill := &replogv1.KillJob{Job: string(app), Reason: killReason(call, reason)}
 	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: kill}})
 	return err
@@ -162,28 +168,11 @@ func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.JobVi
 	if req.Merge {
 		return s.Views.describeJob(v, readerOf(ctx), req.ID)
 	}
-	a, err := findApp(v, req.ID)
+	a, err := findRecordByPrefix(v, nounApp, req.ID)
 	if err != nil {
 		return api.JobView{}, err
 	}
 	return s.Views.appDetail(v, a, readerOf(ctx)), nil
-}
-
-// findApp resolves a full ID or a unique prefix. Only a full ID matches in the history.
-func findApp(v *fsm.View, id string) (*model.Job, error) {
-	a, err := appOrEvicted(v, model.JobID(id))
-	if err == nil || id == "" {
-		return a, err
-	}
-	ids := v.AppByPrefix(id)
-	switch {
-	case len(ids) == 0:
-		return nil, err
-	case len(ids) > 1:
-		return nil, fmt.Errorf("%w: prefix %q matches %d applications, including %s and %s: use a longer prefix",
-			model.ErrInvalid, id, len(ids), ids[0], ids[1])
-	}
-	return appOrEvicted(v, ids[0])
 }
 
 // Workers lists workers from this replica.
@@ -196,7 +185,7 @@ func (s *ClusterService) Workers(context.Context) (api.WorkersResponse, error) {
 func (s *ClusterService) WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error) {
 	return awaitChange(ctx, s.Hub, req.Job, func() (api.JobView, bool, error) {
 		v := s.View()
-		a, err := appOrEvicted(v, req.Job)
+		a, err := findRecord(v, nounApp, req.Job)
 		if err != nil {
 			return api.JobView{}, false, err
 		}
@@ -207,12 +196,11 @@ func (s *ClusterService) WaitJob(ctx context.Context, req api.WaitJobRequest) (a
 	})
 }
 
-// awaitChange calls check now and after each change of an application or driver, until it is done or
-// fails.
+// awaitChange calls check now and after each change of a job, until it is done or fails.
 func awaitChange[T any](
 	ctx context.Context, hub *watch.Hub, id model.JobID, check func() (result T, done bool, err error),
 ) (T, error) {
-	wake, unwatch := hub.WatchApp(id)
+	wake, unwatch := hub.WatchJob(id)
 	defer unwatch()
 	for {
 		result, done, err := check()

@@ -84,7 +84,7 @@ func TestSubmitJob_ChecksTheRequestID(t *testing.T) {
 		if _, err := register("r-3", base+1000, testcluster.Sleepers("early", 1)); !errors.Is(err, model.ErrRequestExpired) {
 			t.Errorf("a base that does not exist: got %v", err)
 		}
-		if a, ok := m.View().App(apps[0]); !ok || a.Principal != "ann" || a.RequestID != "r-1" {
+		if a, ok := m.View().Job(apps[0]); !ok || a.Principal != "ann" || a.RequestID != "r-1" {
 			t.Errorf("the state has %+v", a)
 		}
 	})

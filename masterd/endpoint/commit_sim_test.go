@@ -30,12 +30,12 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 		m, ctx := startOne(t, c)
 		cluster, schedules := m.Services.Cluster, *m.Services.Schedules.(*endpoint.ScheduleService)
 		prepare, prepared := schedules.Prepare, 0
-		schedules.Prepare = func(ctx context.Context, key model.JobKey, s model.Submission) (string, error) {
+		schedules.Prepare = func(ctx context.Context, key model.JobKey, s *model.JobSpec) (string, error) {
 			prepared++
 			return prepare(ctx, key, s)
 		}
 		etl := api.ScheduleRef{User: "ann", Name: "etl"}
-		set := api.SetScheduleRequest{Cron: "@yearly", Submission: model.Submission{App: new(batch("etl"))}}
+		set := api.SetScheduleRequest{Cron: "@yearly", Submission: batch("etl")}
 		_, setErr := schedules.SetSchedule(ctx, callOf("ann", "set"), set)
 		run, runErr := schedules.RunSchedule(ctx, callOf("ann", "run"), etl)
 		own, ownErr := cluster.SubmitJob(ctx, callOf("bob", "own"), batch("own"))
@@ -111,6 +111,34 @@ func TestSimCommit_LeaderWithoutQuorumDoesNotRefuse(t *testing.T) {
 		err := m.Services.Cluster.KillJob(t.Context(), callOf("ann", "kill"), "app-20261130061500-0001", "")
 		if !errors.Is(err, model.ErrNotLeader) {
 			t.Errorf("got %v, want ErrNotLeader: another leader may know the application", err)
+		}
+	})
+}
+
+// A driver's credential may submit and kill applications, so those calls must not reach drivers.
+func TestSimCommit_CallsKeepApplicationsAndDriversApart(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		m, ctx := startOne(t, c)
+		cluster, drivers := m.Services.Cluster, m.Services.Submitted
+		spec := batch("etl")
+		spec.Kind, spec.Executors, spec.Completions = model.KindDriver, 0, 0
+		driver, driverErr := drivers.SubmitDriver(ctx, callOf("ann", "driver"), spec)
+		app, appErr := cluster.SubmitJob(ctx, callOf("ann", "app"), batch("app"))
+		if err := errors.Join(driverErr, appErr); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := cluster.SubmitJob(ctx, callOf("ann", "other"), spec); !errors.Is(err, model.ErrInvalid) {
+			t.Errorf("SubmitJob of a driver: got %v, want ErrInvalid", err)
+		}
+		_, readApp := cluster.App(ctx, api.AppRequest{ID: string(driver.Driver)})
+		_, readDriver := drivers.Driver(ctx, api.DriverRequest{ID: string(app.Job)})
+		for call, err := range map[string]error{
+			"App": readApp, "KillJob": cluster.KillJob(ctx, callOf("ann", "kill-1"), driver.Driver, ""),
+			"Driver": readDriver, "KillDriver": drivers.KillDriver(ctx, callOf("ann", "kill-2"), app.Job, ""),
+		} {
+			if !errors.Is(err, model.ErrNotFound) {
+				t.Errorf("%s with an ID of the other kind: got %v, want ErrNotFound", call, err)
+			}
 		}
 	})
 }

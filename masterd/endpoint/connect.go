@@ -13,6 +13,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // StartConnectServer submits the caller's Spark Connect server with the caller's saved properties.
@@ -47,10 +48,10 @@ func (s *DriversService) StartConnectServer(
 		Properties: codec.UserServerToProto(&model.UserServer{Properties: props}).GetProperties(),
 	}}
 	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: start})
-	if hadServer && saved.Driver == res.Driver { // it is still running, with the size that it has
+	if hadServer && saved.Driver == res.Job { // it is still running, with the size that it has
 		sizing = ""
 	}
-	return api.SubmitDriverResponse{Driver: res.Driver, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
+	return api.SubmitDriverResponse{Driver: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
 }
 
 // ConnectServers lists one page of the Spark Connect servers in this replica.
@@ -67,8 +68,8 @@ func (s *DriversService) ConnectServers(ctx context.Context, page api.Page) (out
 func connectServerView(v *fsm.View, caller auth.Caller, server *model.UserServer) api.ConnectServerView {
 	own := server.Owner() == caller.QualifiedName()
 	view := api.ConnectServerView{User: server.User, Own: own, Driver: server.Driver}
-	if d, ok := v.Driver(server.Driver); ok {
-		view.State = d.State
+	if d, ok := v.Job(server.Driver); ok {
+		view.State = driverstate.Of(d)
 		view.Queue = d.Spec.QueueName()
 		view.SubmittedAt = model.RFC3339(d.SubmittedWall)
 	}

@@ -28,9 +28,9 @@ type DriversService struct {
 	Hub       *watch.Hub
 	Uploads   Uploads
 	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
-	ConnectSpec func(user string, properties map[string]string) (model.DriverSpec, error)
+	ConnectSpec func(user string, properties map[string]string) (model.JobSpec, error)
 	// HistorySpec returns the driver of an application's History Server.
-	HistorySpec func(*model.HistoryRecord) (model.DriverSpec, error)
+	HistorySpec func(*model.HistoryRecord) (model.JobSpec, error)
 	Cluster     *ClusterService
 	CatchUp     func(context.Context) error
 }
@@ -39,7 +39,7 @@ var _ rpc.DriversService = (*DriversService)(nil)
 
 // SubmitDriver queues a driver for placement.
 func (s *DriversService) SubmitDriver(
-	ctx context.Context, call rpc.CallInfo, spec model.DriverSpec,
+	ctx context.Context, call rpc.CallInfo, spec model.JobSpec,
 ) (api.SubmitDriverResponse, error) {
 	spec.User, spec.ScheduledTime, spec.TimeZone = userOf(call, spec.User), "", "" // only a schedule sets them
 	spec.RequireCapabilities()
@@ -63,9 +63,9 @@ func (s *DriversService) SubmitDriver(
 	if err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
-	resp := api.SubmitDriverResponse{Driver: res.Driver, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}
+	resp := api.SubmitDriverResponse{Driver: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}
 	// A repeated request gets the key of the first one.
-	if d, err := driverOrEvicted(s.View(), res.Driver); err == nil && forSpark {
+	if d, ok := s.View().JobOrEvicted(res.Job); ok && forSpark {
 		resp.Key = d.Key
 	}
 	return resp, nil
@@ -73,8 +73,8 @@ func (s *DriversService) SubmitDriver(
 
 // bySubmissionID returns the driver id if submission is its model.SubmissionID. The error does not
 // reveal whether the driver exists.
-func bySubmissionID(v *fsm.View, submission model.Secret, id model.DriverID) (*model.Driver, error) {
-	if d, err := driverOrEvicted(v, id); err == nil && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
+func bySubmissionID(v *fsm.View, submission model.Secret, id model.JobID) (*model.Job, error) {
+	if d, ok := v.JobOrEvicted(id); ok && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
 		return d, nil
 	}
 	return nil, fmt.Errorf("%w: unknown submission ID for driver %.64q: use the whole ID that spark-submit printed",
@@ -82,8 +82,8 @@ func bySubmissionID(v *fsm.View, submission model.Secret, id model.DriverID) (*m
 }
 
 // KillDriver kills a driver.
-func (s *DriversService) KillDriver(ctx context.Context, call rpc.CallInfo, id model.DriverID, reason string) error {
-	id = model.DriverID(model.WithoutSubmissionKeys(string(id)))
+func (s *DriversService) KillDriver(ctx context.Context, call rpc.CallInfo, id model.JobID, reason string) error {
+	id = model.JobID(model.WithoutSubmissionKeys(string(id)))
 	if submission := auth.CallerOf(ctx).Submission; submission != "" {
 		if !s.Leader.Leading() { // a new leader may not have applied the driver yet
 			return s.Leader.NotLeader()
@@ -91,6 +91,9 @@ func (s *DriversService) KillDriver(ctx context.Context, call rpc.CallInfo, id m
 		if _, err := bySubmissionID(s.View(), submission, id); err != nil {
 			return err
 		}
+	}
+	if !model.IsDriver(id) {
+		return model.RejectUnknownJob.Err(fmt.Sprintf("driver %.64q not found", id))
 	}
 	kill := &replogv1.KillDriver{Driver: string(id), Reason: killReason(call, reason)}
 	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: kill}})
@@ -122,14 +125,14 @@ func (s *DriversService) Driver(ctx context.Context, req api.DriverRequest) (api
 	}
 	v := s.View()
 	if submission := auth.CallerOf(ctx).Submission; submission != "" {
-		d, err := bySubmissionID(v, submission, model.DriverID(req.ID))
+		d, err := bySubmissionID(v, submission, model.JobID(req.ID))
 		if err != nil {
 			return api.DriverView{}, err
 		}
 		// The holder sees the cause of a failure, as the owner would.
 		return s.Views.driverDetail(v, d, api.Reader{Role: model.RoleOperator}), nil
 	}
-	d, err := findDriver(v, req.ID)
+	d, err := findRecordByPrefix(v, nounDriver, model.WithoutSubmissionKeys(req.ID))
 	if err != nil {
 		return api.DriverView{}, err
 	}
@@ -138,9 +141,9 @@ func (s *DriversService) Driver(ctx context.Context, req api.DriverRequest) (api
 
 // WaitDriver blocks until the driver changes or terminates.
 func (s *DriversService) WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error) {
-	return awaitChange(ctx, s.Hub, req.ID.Owner(), func() (api.DriverView, bool, error) {
+	return awaitChange(ctx, s.Hub, req.ID, func() (api.DriverView, bool, error) {
 		v := s.View()
-		d, err := driverOrEvicted(v, req.ID)
+		d, err := findRecord(v, nounDriver, req.ID)
 		if err != nil {
 			return api.DriverView{}, false, err
 		}

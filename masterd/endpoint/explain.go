@@ -40,17 +40,9 @@ func (vs *Views) Why(v *fsm.View, who api.Reader, id string) (api.Why, error) {
 	if err != nil {
 		return api.Why{}, err
 	}
-	out := explainJob(vs.explainer(v, who), j)
+	out := vs.explainer(v, who).Job(j)
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
 	return out, nil
-}
-
-// explainJob explains whichever part of a job is waiting or has failed.
-func explainJob(x *explain.Explainer, j job) api.Why {
-	if j.driver != nil {
-		return x.Driver(j.driver)
-	}
-	return x.App(j.app)
 }
 
 // waiting orders all waiting jobs, but explains only those of one page.

@@ -38,13 +38,7 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 			}
 			return req.Matches(rec)
 		},
-		row: func(rec *model.HistoryRecord) api.HistoryRecordView {
-			row := s.Views.historyRecordView(v, rec, who)
-			if req.Merge && rec.Kind == model.KindDriver {
-				mergeApps(v, rec, &row)
-			}
-			return row
-		},
+		row: func(rec *model.HistoryRecord) api.HistoryRecordView { return s.Views.historyRow(v, req, rec, who) },
 	}.page(req.Page)
 	return out, err
 }
@@ -55,17 +49,16 @@ func jobMatches(v *fsm.View, req api.HistoryRequest, rec *model.HistoryRecord) b
 	if rec.Kind != model.KindDriver {
 		return req.Matches(rec) && jobID(v, rec.ID, rec.MergedInto()) == rec.ID
 	}
-	asJob := *rec
-	asJob.State = string(recordedJobState(rec))
-	if req.Matches(&asJob) {
+	if req.Matches(rec) {
 		return true
 	}
 	if req.Name == "" {
 		return false
 	}
-	return slices.ContainsFunc(v.AppsOfDriver(model.DriverID(rec.ID)), func(id model.JobID) bool {
-		asJob.Name = appName(v, id)
-		return req.Matches(&asJob)
+	renamed := *rec
+	return slices.ContainsFunc(v.AppsOfDriver(rec.ID), func(id model.JobID) bool {
+		renamed.Name = appName(v, id)
+		return req.Matches(&renamed)
 	})
 }
 
@@ -74,7 +67,7 @@ func appName(v *fsm.View, id model.JobID) string {
 	if rec, ok := v.HistoryRecord(id); ok {
 		return rec.Name
 	}
-	if a, ok := v.App(id); ok {
+	if a, ok := v.Job(id); ok {
 		return a.Spec.Name
 	}
 	return ""
@@ -82,8 +75,7 @@ func appName(v *fsm.View, id model.JobID) string {
 
 // mergeApps turns the row of a driver into that of its job.
 func mergeApps(v *fsm.View, driver *model.HistoryRecord, row *api.HistoryRecordView) {
-	row.State = string(recordedJobState(driver))
-	apps := v.AppsOfDriver(model.DriverID(driver.ID))
+	apps := v.AppsOfDriver(driver.ID)
 	if len(apps) == 0 {
 		return
 	}
@@ -103,10 +95,12 @@ func mergeApps(v *fsm.View, driver *model.HistoryRecord, row *api.HistoryRecordV
 	}
 }
 
-func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
+func (vs *Views) historyRow(
+	v *fsm.View, req api.HistoryRequest, rec *model.HistoryRecord, who api.Reader,
+) api.HistoryRecordView {
 	view := api.HistoryRecordView{
 		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind, Driver: rec.Driver,
-		State: rec.Outcome(), Reason: who.Reason(api.RecordOwnership(rec), rec.Reason), ExitCode: rec.ExitCode,
+		State: req.StateOf(rec), Reason: who.Reason(api.RecordOwnership(rec), rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall),
 		StartedAt:   model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
 		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),
@@ -118,6 +112,9 @@ func (vs *Views) historyRecordView(v *fsm.View, rec *model.HistoryRecord, who ap
 	if rec.StartedWall > 0 {
 		view.ElapsedMs = max(0, rec.EndedWall-rec.StartedWall)
 	}
+	if req.Merge && rec.Kind == model.KindDriver {
+		mergeApps(v, rec, &view)
+	}
 	return view
 }
 
@@ -128,44 +125,6 @@ func (vs *Views) appHistoryURL(v *fsm.View, a *model.Job) string {
 		return vs.historyURL(v, rec.EventLogApp)
 	}
 	return vs.historyURL(v, a.EventLogApp())
-}
-
-// appOrEvicted looks up an application by its full ID, and falls back to the history.
-func appOrEvicted(v *fsm.View, id model.JobID) (*model.Job, error) {
-	if a, ok := v.App(id); ok {
-		return a, nil
-	}
-	if rec, ok := v.HistoryRecord(id); ok && !model.IsDriver(id) {
-		return rec.AsJob(), nil
-	}
-	why := whyUnknown(v, id, !model.IsDriver(id))
-	return nil, model.RejectUnknownJob.Err(fmt.Sprintf("application %.64q not found: %s", id, why))
-}
-
-// driverOrEvicted is like appOrEvicted for a driver.
-func driverOrEvicted(v *fsm.View, id model.DriverID) (*model.Driver, error) {
-	if d, ok := v.Driver(id); ok {
-		return d, nil
-	}
-	isDriver := model.IsDriver(id.Owner())
-	if rec, ok := v.HistoryRecord(id.Owner()); ok && isDriver {
-		return rec.AsDriver(), nil
-	}
-	why := whyUnknown(v, id.Owner(), isDriver)
-	return nil, model.RejectUnknownDriver.Err(fmt.Sprintf("driver %.64q not found: %s", id, why))
-}
-
-// whyUnknown explains a failed lookup. rightKind is false if id is of the other kind of workload.
-func whyUnknown(v *fsm.View, id model.JobID, rightKind bool) string {
-	switch _, err := id.Number(); {
-	case err != nil || !rightKind:
-		return "no active or recent one has this ID or prefix; older ones need the full ID from `hearth history`"
-	case !v.Expired(id):
-		return "it never existed in this cluster"
-	}
-	return fmt.Sprintf("its record has expired, or was lost in a restore or recovery; "+
-		"the history keeps records for %s (history_retention), and at most %d (history_max_records)",
-		model.FormatMs(v.Settings().HistoryRetentionMs), v.Settings().HistoryMaxRecords)
 }
 
 // executorOrLast looks up an executor or attempt, and falls back to the last one of a record in the history.

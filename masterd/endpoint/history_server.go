@@ -69,7 +69,7 @@ func (s *WebSource) SparkHistory(who api.Reader, app model.JobID) (*model.Histor
 // StartHistoryServer submits an application's History Server unless it has one.
 func (s *DriversService) StartHistoryServer(
 	ctx context.Context, app model.JobID, viewer string,
-) (model.DriverID, error) {
+) (model.JobID, error) {
 	if !s.Leader.Leading() {
 		return "", s.Leader.NotLeader()
 	}
@@ -88,7 +88,7 @@ func (s *DriversService) StartHistoryServer(
 		StartUserServer: &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(spec), HistoryOf: string(app)},
 	}
 	res, err := s.Committer.commitStamped(ctx, &replogv1.Command{Principal: viewer, Kind: start})
-	return res.Driver, err
+	return res.Job, err
 }
 
 // ReadEventLog streams an archived event log to the worker that is launching its History Server.
@@ -101,11 +101,11 @@ func (s *DriversService) ReadEventLog(
 		}
 	}
 	v := s.View()
-	d, isDriver := v.Driver(model.DriverID(server.Job))
-	if _, ok := launchingWorker(ctx, v, server, credential); !ok || !isDriver {
+	if _, ok := launchingWorker(ctx, v, server, credential); !ok || !model.IsDriver(server.Job) {
 		return fmt.Errorf("%w: only the worker that is launching %s may read its event log",
 			model.ErrUnauthenticated, server)
 	}
+	d, _ := v.Job(server.Job) // launchingWorker has found its process
 	rec, ok := v.HistoryRecord(d.HistoryOf)
 	if !ok || !rec.EventLog.Archived() {
 		return errNoHistoryUI

@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // This file lists jobs, applications and drivers: the active ones in submission order, and then the terminated ones,
@@ -39,15 +40,10 @@ func (vs *Views) apps(v *fsm.View, who api.Reader, req api.AppsRequest) (out api
 		kind = listJobs
 	}
 	out.Staleness = vs.staleness(v)
-	out.Apps, out.NextPageToken, err = list[job, api.JobView]{
+	out.Apps, out.NextPageToken, err = list[*model.Job, api.JobView]{
 		name: string(kind), from: kind.records(v, req.Ended),
-		matches: func(j job) bool {
-			if d := j.driver; d != nil {
-				return passes(req.User, d.Spec.User) && passes(req.State, d.State.JobState())
-			}
-			return passes(req.User, j.app.Spec.User) && passes(req.State, j.app.Outcome())
-		},
-		row: func(j job) api.JobView { return vs.jobRow(v, j, who) },
+		matches: func(j *model.Job) bool { return passes(req.User, j.Spec.User) && passes(req.State, j.Outcome()) },
+		row:     func(j *model.Job) api.JobView { return vs.jobRow(v, j, who) },
 	}.page(req.Page)
 	return out, err
 }
@@ -55,26 +51,28 @@ func (vs *Views) apps(v *fsm.View, who api.Reader, req api.AppsRequest) (out api
 // drivers returns one page of drivers.
 func (vs *Views) drivers(v *fsm.View, who api.Reader, req api.DriversRequest) (out api.DriversResponse, err error) {
 	out.Staleness = vs.staleness(v)
-	out.Drivers, out.NextPageToken, err = list[job, api.DriverView]{
+	out.Drivers, out.NextPageToken, err = list[*model.Job, api.DriverView]{
 		name: string(listDrivers), from: listDrivers.records(v, req.Ended),
-		matches: func(j job) bool { return passes(req.User, j.driver.Spec.User) && passes(req.State, j.driver.State) },
-		row:     func(j job) api.DriverView { return vs.driverView(v, j.driver, who).Row() },
+		matches: func(d *model.Job) bool {
+			return passes(req.User, d.Spec.User) && passes(req.State, driverstate.Of(d))
+		},
+		row: func(d *model.Job) api.DriverView { return vs.driverView(v, d, who).Row() },
 	}.page(req.Page)
 	return out, err
 }
 
-// jobRow describes a job or an application for a list.
-func (vs *Views) jobRow(v *fsm.View, j job, who api.Reader) api.JobView {
-	if j.driver == nil {
-		return vs.appView(v, j.app, who).Row()
+// jobRow describes a job for a list. A driver's row includes its applications.
+func (vs *Views) jobRow(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
+	if !j.IsDriver() {
+		return vs.appView(v, j, who).Row()
 	}
-	return vs.mergedView(v, j.driver, vs.driverView(v, j.driver, who).Row(), who).Row()
+	return vs.mergedView(v, j, vs.driverView(v, j, who).Row(), who).Row()
 }
 
 // records returns list.from.
-func (l listing) records(v *fsm.View, withEnded bool) func(string) iter.Seq2[string, job] {
-	return func(from string) iter.Seq2[string, job] {
-		return func(yield func(string, job) bool) {
+func (l listing) records(v *fsm.View, withEnded bool) func(string) iter.Seq2[string, *model.Job] {
+	return func(from string) iter.Seq2[string, *model.Job] {
+		return func(yield func(string, *model.Job) bool) {
 			if from < endedPrefix {
 				for key, j := range l.active(v, from) {
 					if !yield(key, j) {
@@ -90,7 +88,7 @@ func (l listing) records(v *fsm.View, withEnded bool) func(string) iter.Seq2[str
 }
 
 // active merges the active applications and drivers by the time of their submission.
-func (l listing) active(v *fsm.View, from string) iter.Seq2[string, job] {
+func (l listing) active(v *fsm.View, from string) iter.Seq2[string, *model.Job] {
 	from = strings.TrimPrefix(from, activePrefix)
 	split := min(len(from), fsm.NumberKeyBytes)
 	fromApp, fromDriver := from[:split], from[split:]
@@ -101,7 +99,7 @@ func (l listing) active(v *fsm.View, from string) iter.Seq2[string, job] {
 		fromApp = exhausted
 	case listJobs:
 	}
-	return func(yield func(string, job) bool) {
+	return func(yield func(string, *model.Job) bool) {
 		nextDriver, stop := iter.Pull2(v.ActiveDriversFrom(fromDriver))
 		defer stop()
 		driverKey, d, hasDriver := nextDriver()
@@ -110,18 +108,18 @@ func (l listing) active(v *fsm.View, from string) iter.Seq2[string, job] {
 				continue
 			}
 			for ; hasDriver && d.SubmittedTick < a.SubmittedTick; driverKey, d, hasDriver = nextDriver() {
-				if !yield(activePrefix+appKey+driverKey, job{driver: d}) {
+				if !yield(activePrefix+appKey+driverKey, d) {
 					return
 				}
 			}
 			if !hasDriver {
 				driverKey = exhausted
 			}
-			if !yield(activePrefix+appKey+driverKey, job{app: a}) {
+			if !yield(activePrefix+appKey+driverKey, a) {
 				return
 			}
 		}
-		for hasDriver && yield(activePrefix+exhausted+driverKey, job{driver: d}) {
+		for hasDriver && yield(activePrefix+exhausted+driverKey, d) {
 			driverKey, d, hasDriver = nextDriver()
 		}
 	}
@@ -129,36 +127,36 @@ func (l listing) active(v *fsm.View, from string) iter.Seq2[string, job] {
 
 // ended iterates over the terminated records that are retained in full, of which there are a few hundred at most.
 // It leaves out History Servers, as the history does.
-func (l listing) ended(v *fsm.View, from string) iter.Seq2[string, job] {
-	jobs := map[string]job{}
-	add := func(id model.JobID, endedTick int64, j job) {
-		number, _ := id.Number() // the FSM has assigned it
+func (l listing) ended(v *fsm.View, from string) iter.Seq2[string, *model.Job] {
+	jobs := map[string]*model.Job{}
+	add := func(j *model.Job, endedTick int64) {
+		number, _ := j.ID.Number() // the FSM has assigned it
 		key := binary.BigEndian.AppendUint64([]byte(endedPrefix), ^uint64(endedTick))
-		key = binary.BigEndian.AppendUint64(append(key, ^id[0]), ^number)
+		key = binary.BigEndian.AppendUint64(append(key, ^j.ID[0]), ^number)
 		jobs[string(key)] = j
 	}
 	for d := range v.EndedDrivers {
 		if l != listApps && d.HistoryOf == "" {
-			add(d.ID.Owner(), d.EndedTick, job{driver: d})
+			add(d, d.EndedTick)
 		}
 	}
 	for a := range v.EndedApps {
 		id := jobID(v, a.ID, a.Spec.MergedInto())
-		_, fullDriver := v.Driver(a.Spec.Driver)
+		_, fullDriver := v.Job(a.Spec.Driver)
 		switch {
 		case l == listDrivers:
 		case l == listApps || id == a.ID:
-			add(a.ID, a.EndedTick, job{app: a})
+			add(a, a.EndedTick)
 		case !fullDriver:
 			rec, _ := v.HistoryRecord(id)
-			add(id, rec.EndedTick, job{driver: rec.AsDriver()})
+			add(rec.AsJob(), rec.EndedTick)
 		}
 	}
 	return inKeyOrder(jobs)(from)
 }
 
 // jobRows describes all of jobs.
-func (vs *Views) jobRows(v *fsm.View, jobs iter.Seq2[string, job], who api.Reader) []api.JobView {
+func (vs *Views) jobRows(v *fsm.View, jobs iter.Seq2[string, *model.Job], who api.Reader) []api.JobView {
 	rows := []api.JobView{}
 	for _, j := range jobs {
 		rows = append(rows, vs.jobRow(v, j, who))
@@ -183,13 +181,11 @@ func (vs *Views) addJobs(v *fsm.View, who api.Reader, status *api.ClusterView) {
 }
 
 // outline has the fields of an active job that attention.Shortlist reads. Its Target is only zero or not.
-func (vs *Views) outline(v *fsm.View, j job) (view api.JobView) {
-	apps := []*model.Job{j.app}
-	if d := j.driver; d != nil {
-		apps = activeApps(v, d.ID)
-		view.State, view.Crashing = d.State.JobState(), d.Spec.Supervise && vs.crashing(v, d.Crashing)
-	} else {
-		view.State, view.Crashing = j.app.State, vs.crashing(v, j.app.Crashing)
+func (vs *Views) outline(v *fsm.View, j *model.Job) api.JobView {
+	view := api.JobView{State: j.State, Crashing: vs.crashing(v, j)}
+	apps := []*model.Job{j}
+	if j.IsDriver() {
+		apps = activeApps(v, j.ID)
 	}
 	for _, a := range apps {
 		for _, n := range a.Live {

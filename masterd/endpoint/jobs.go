@@ -16,46 +16,40 @@ import (
 
 // mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
 // terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones.
-func (vs *Views) mergedView(v *fsm.View, d *model.Driver, driver api.DriverView, who api.Reader) api.JobView {
-	// The latest application supplies what a driver lacks, such as the size of executors and the Spark UI.
-	view := api.JobView{JobSpecView: api.SpecViewOf(&model.JobSpec{})}
-	active := activeApps(v, d.ID)
-	latest := latestApp(v, active, driver.Apps)
-	if latest != nil {
-		view = vs.appView(v, latest, who)
-		if latest.Spec.Name != d.Spec.Name {
-			view.AppName = latest.Spec.Name
-		}
-		if view.Terminal {
-			view.UIURL = ""
-		}
-	}
-	require := maps.Clone(view.Require) // the application knows its exact Spark release
-	maps.Copy(require, driver.Require)
-	view.Version, view.Kind, view.ClusterDriver = api.ViewVersion, model.KindDriver, &driver
-	view.ID, view.Driver, view.Name = d.ID.Owner(), d.ID, driver.Name
-	view.User, view.Queue, view.ProcessView = driver.User, driver.Queue, driver.ProcessView
-	view.Require = require
-	view.State, view.Active, view.Terminal = d.State.JobState(), driver.Active, driver.Terminal
-	view.Reason, view.ExitCode, view.Failures = jobReason(v, d, latest), driver.ExitCode, driver.Failures
-	view.SubmittedAt, view.StartedAt, view.EndedAt = driver.SubmittedAt, driver.StartedAt, driver.EndedAt
-	view.HistoryURL = cmp.Or(driver.HistoryURL, view.HistoryURL)
-	view.ChangeIndex = max(driver.ChangeIndex, view.ChangeIndex)
-	view.Evicted = driver.Evicted
-	view.Rerunnable = driver.Terminal && v.HasSubmission(d.ID.Owner())
-	view.Scheduled = v.Scheduled(d.JobKey())
-	view.Replaces, view.Replacing, view.Stopping = d.Replaces, d.Replacing, v.StoppingProcesses(view.ID)
-	if d.Replacing {
-		view.Reason = driver.Reason
-	}
-	view.Crashing = driver.Active && d.Spec.Supervise && vs.crashing(v, d.Crashing)
+func (vs *Views) mergedView(v *fsm.View, d *model.Job, driver api.DriverView, who api.Reader) api.JobView {
+	view := vs.jobView(v, d)
+	view.Driver, view.ClusterDriver, view.HistoryURL = d.ID, &driver, driver.HistoryURL
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
+	active := activeApps(v, d.ID)
+	if latest := latestApp(v, active, driver.Apps); latest != nil { // a driver that is Replacing has none
+		view.Reason = jobReason(v, d, latest)
+		addLatestApp(&view, vs.appView(v, latest, who))
+	}
 	vs.sumActive(v, d, active, &view, who)
 	return who.Job(view)
 }
 
+// addLatestApp adds what a driver lacks to the view of its job, such as the size of executors and the Spark UI.
+func addLatestApp(job *api.JobView, app api.JobView) {
+	if app.Name != job.Name {
+		job.AppName = app.Name
+	}
+	job.ExecutorCores, job.MemoryMiB, job.Overhead = app.ExecutorCores, app.MemoryMiB, app.Overhead
+	job.CoresMax, job.MinExecutors, job.Prefer = app.CoresMax, app.MinExecutors, app.Prefer
+	job.DriverAddr, job.Sizing = app.DriverAddr, app.Sizing
+	if !app.Terminal {
+		job.UIURL = app.UIURL
+	}
+	job.HistoryURL = cmp.Or(job.HistoryURL, app.HistoryURL)
+	job.ChangeIndex = max(job.ChangeIndex, app.ChangeIndex)
+
+	require := maps.Clone(app.Require) // the application knows its exact Spark release
+	maps.Copy(require, job.Require)
+	job.Require = require
+}
+
 // activeApps returns the active applications of a driver's job, oldest first.
-func activeApps(v *fsm.View, driver model.DriverID) (apps []*model.Job) {
+func activeApps(v *fsm.View, driver model.JobID) (apps []*model.Job) {
 	v.DriverApps(driver, func(a *model.Job) bool {
 		if a.Spec.MergedInto() == driver {
 			apps = append(apps, a)
@@ -71,21 +65,17 @@ func latestApp(v *fsm.View, active []*model.Job, onRecord []model.JobID) (latest
 		return active[len(active)-1]
 	}
 	if len(onRecord) > 0 {
-		latest, _ = appOrEvicted(v, onRecord[len(onRecord)-1]) // nil only if it has no record
+		latest, _ = v.JobOrEvicted(onRecord[len(onRecord)-1]) // nil only if it has no record
 	}
 	return latest
 }
 
 // jobReason is fsm.JobReason. Once either record is evicted, only the history has that reason, shortened.
-func jobReason(v *fsm.View, d *model.Driver, latest *model.Job) string {
-	if latest == nil {
-		return d.Reason
-	}
-	_, fullDriver := v.Driver(d.ID)
-	if _, fullApp := v.App(latest.ID); fullApp && fullDriver {
+func jobReason(v *fsm.View, d, latest *model.Job) string {
+	if !isEvicted(v, d) && !isEvicted(v, latest) {
 		return fsm.JobReason(d, latest)
 	}
-	rec, ok := v.HistoryRecord(d.ID.Owner())
+	rec, ok := v.HistoryRecord(d.ID)
 	if ok && rec.Reason != model.TrimText(d.Reason, model.MaxHistoryReasonBytes) {
 		return rec.Reason
 	}
@@ -96,10 +86,8 @@ func jobReason(v *fsm.View, d *model.Driver, latest *model.Job) string {
 func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.JobID) model.Footprint {
 	parts := make([]model.Footprint, 0, len(apps))
 	for _, id := range apps {
-		if a, ok := v.App(id); ok {
+		if a, ok := v.JobOrEvicted(id); ok {
 			parts = append(parts, a.Footprint)
-		} else if rec, ok := v.HistoryRecord(id); ok {
-			parts = append(parts, rec.Footprint)
 		}
 	}
 	return model.JobFootprint(driver, parts...)
@@ -107,15 +95,15 @@ func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.JobID) model
 
 // sumActive sets the fields of a merged view that count the processes that are active now. That includes the
 // executors of a terminated application, until they have exited.
-func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.Job, view *api.JobView, who api.Reader) {
+func (vs *Views) sumActive(v *fsm.View, d *model.Job, active []*model.Job, view *api.JobView, who api.Reader) {
 	var allocated model.Amount
 	if _, placed := v.Attempt(d); placed {
-		allocated = d.Spec.Profile().Amount(d.Spec.Cores)
+		allocated = d.Spec.Profile.Amount(d.Spec.Profile.Cores)
 	}
 	view.Used, view.Live, view.Running, view.Target = view.ClusterDriver.Used, 0, 0, 0
 	var stopping []*model.Job
 	for _, id := range view.ClusterDriver.Apps {
-		if a, ok := v.App(id); ok && a.State.Terminal() && a.CoresGranted > 0 {
+		if a, ok := v.Job(id); ok && a.State.Terminal() && a.CoresGranted > 0 {
 			stopping = append(stopping, a)
 		}
 	}
@@ -137,13 +125,6 @@ func (vs *Views) sumActive(v *fsm.View, d *model.Driver, active []*model.Job, vi
 	view.Allocated, view.Cores = api.AmountView(allocated), allocated.Cores
 }
 
-// crashing calls the Crashing method of a driver or an application at the current cluster time, which a standby
-// estimates.
-func (vs *Views) crashing(v *fsm.View, crashingAt func(tick int64) bool) bool {
-	// The state's own tick is never later, so the first test spares most calls the second.
-	return crashingAt(v.Tick()) && crashingAt(vs.tick(v))
-}
-
 // maxJobExecutors is the number of executors beyond which a job's view lists only the unfinished ones of
 // active applications.
 const maxJobExecutors = model.MaxFinishedExecutors
@@ -155,17 +136,17 @@ func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.JobVie
 	if err != nil {
 		return api.JobView{}, err
 	}
-	if j.app != nil {
-		return vs.appDetail(v, j.app, who), nil
+	if !j.IsDriver() {
+		return vs.appDetail(v, j, who), nil
 	}
-	driver := vs.driverDetail(v, j.driver, who)
-	view := vs.mergedView(v, j.driver, driver, who)
+	driver := vs.driverDetail(v, j, who)
+	view := vs.mergedView(v, j, driver, who)
 	view.CoreMs, view.MemoryMiBMs = driver.CoreMs, driver.MemoryMiBMs
 	view.EndedExecutors = map[model.Cause]int{}
 	var executors [][]api.ExecutorView // of each application, the latest first
 	listed := 0
 	for _, app := range slices.Backward(driver.Apps) {
-		a, err := appOrEvicted(v, app)
+		a, err := findRecord(v, nounApp, app)
 		if err != nil {
 			return api.JobView{}, err
 		}

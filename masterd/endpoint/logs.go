@@ -26,7 +26,7 @@ func (s *ClusterService) readLogAs(ctx context.Context, who api.Reader, req api.
 	if req.Stream != api.LogStdout && req.Stream != api.LogStderr {
 		who.Groups = nil // Spark's event log contains the environment
 	}
-	wake, unwatch := s.Hub.WatchApp(req.Ref.Job)
+	wake, unwatch := s.Hub.WatchJob(req.Ref.Job)
 	defer unwatch()
 	for {
 		v := s.View()
@@ -77,12 +77,14 @@ func wasPlaced(v *fsm.View, ref model.ExecutorRef) bool {
 	if _, recorded := executorOrLast(v, ref); recorded {
 		return true
 	}
-	// Its own record is gone, but IDs are assigned in order.
-	var next model.ExecutorID
-	if a, err := appOrEvicted(v, ref.Job); err == nil {
-		next = a.NextExecutor
-	} else if d, err := driverOrEvicted(v, model.DriverID(ref.Job)); err == nil {
-		next = d.Ref().Executor
+	j, ok := v.JobOrEvicted(ref.Job)
+	if !ok {
+		return false
+	}
+	// The record of the process is gone, but IDs are assigned in order.
+	next := j.NextExecutor
+	if j.IsDriver() { // the history keeps only the number of its latest attempt
+		next = j.Ref().Executor
 	}
 	return ref.Executor >= 0 && ref.Executor < next
 }
@@ -195,18 +197,6 @@ func (s *ClusterService) readFromWorkers(ctx context.Context, v *fsm.View, req a
 // maxLogSearch is the number of workers that searchLog asks.
 const maxLogSearch = 256
 
-// finishedProcesses returns the retained records of an application's terminated executors, or of a driver's
-// terminated attempts.
-func finishedProcesses(v *fsm.View, id model.JobID) []*model.Executor {
-	if a, err := appOrEvicted(v, id); err == nil {
-		return a.Finished
-	}
-	if d, err := driverOrEvicted(v, model.DriverID(id)); err == nil {
-		return d.Finished
-	}
-	return nil
-}
-
 // searchLog reads the log of an executor or attempt whose record was evicted. Unless the archive knows its worker,
 // it asks the workers of the other executors or attempts, and then the rest.
 func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, req api.LogRequest, send sendFunc) error {
@@ -220,7 +210,8 @@ func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, req api.Log
 		}
 		return len(workers) < maxLogSearch
 	}
-	for _, e := range finishedProcesses(v, req.Ref.Job) {
+	j, _ := v.JobOrEvicted(req.Ref.Job) // wasPlaced has found it
+	for _, e := range j.Finished {
 		if w, ok := v.Worker(e.Worker); ok {
 			add(w)
 		}

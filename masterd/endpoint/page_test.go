@@ -61,7 +61,7 @@ func (r listRig) kill(id model.JobID) {
 func (r listRig) submitMixed(n int) (ids []model.JobID) {
 	for i := range n {
 		if i%5 < 2 {
-			ids = append(ids, r.Submit(teststate.DriverSpec()).Owner())
+			ids = append(ids, r.Submit(teststate.DriverSpec()))
 		} else {
 			ids = append(ids, r.register(batchJob("job", 1, 64)))
 		}
@@ -126,7 +126,7 @@ func TestPages_MissNoJobWhileJobsComeAndGo(t *testing.T) {
 	_, token := r.jobPage(api.Page{PageSize: 3})
 	r.kill(ids[0])
 	r.kill(ids[3]) // the token points to it
-	later := r.Submit(teststate.DriverSpec()).Owner()
+	later := r.Submit(teststate.DriverSpec())
 	got, _ := r.jobPage(api.Page{PageToken: token})
 	if diff := cmp.Diff(slices.Concat(ids[4:], []model.JobID{later, ids[3], ids[0]}), got); diff != "" {
 		t.Errorf("the second page (-want +got):\n%s", diff)
@@ -166,10 +166,10 @@ func TestPages_RejectBadRequests(t *testing.T) {
 func TestPages_BulkyJobsStayWithinBytes(t *testing.T) {
 	const drivers = 80
 	r := newListRig(t)
-	var last model.DriverID
+	var last model.JobID
 	for i := range drivers {
 		spec := teststate.DriverSpec()
-		spec.Require, spec.Resources = longNames(i, "v"), longNames(i, 1)
+		spec.Require, spec.Profile.Resources = longNames(i, "v"), longNames(i, 1)
 		spec.Command.Argv = []string{strings.Repeat("x", 30<<10)}
 		last = r.Submit(spec)
 	}
@@ -182,8 +182,8 @@ func TestPages_BulkyJobsStayWithinBytes(t *testing.T) {
 	if err != nil || len(first.Drivers)+len(second.Drivers) != drivers || second.Drivers[0].QueuePosition != len(first.Drivers)+1 {
 		t.Errorf("got %d and %d drivers and %v, want %d in queue order", len(first.Drivers), len(second.Drivers), err, drivers)
 	}
-	d, _ := v.Driver(last)
-	if size := jsonBytes(t, r.views.jobRow(v, job{driver: d}, r.who)); size > 20<<10 {
+	d, _ := v.Job(last)
+	if size := jsonBytes(t, r.views.jobRow(v, d, r.who)); size > 20<<10 {
 		t.Errorf("a row has %d bytes, want little more than its resources", size)
 	}
 	if one, err := r.views.describeJob(v, r.who, string(last)); err != nil || len(one.Require) < model.MaxLabels || len(one.ClusterDriver.Command) != 1 {

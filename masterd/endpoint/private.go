@@ -13,24 +13,18 @@ import (
 // readerOf returns the authenticated caller of an RPC.
 func readerOf(ctx context.Context) api.Reader { return auth.CallerOf(ctx).Reader() }
 
-// ownerOf returns the owner of an application or driver, or the zero value if it is unknown.
-func ownerOf(v *fsm.View, id model.JobID) api.Ownership {
-	if a, ok := v.App(id); ok {
-		return api.OwnershipOf(a)
-	}
-	if d, ok := v.Driver(model.DriverID(id)); ok {
-		return api.DriverOwner(d)
-	}
-	if j, ok := v.HistoryRecord(id); ok {
-		return api.RecordOwnership(j)
+// ownershipOf is api.OwnershipOf for a full ID. It returns the zero value if the job is unknown.
+func ownershipOf(v *fsm.View, id model.JobID) api.Ownership {
+	if j, ok := v.JobOrEvicted(id); ok {
+		return api.OwnershipOf(j)
 	}
 	return api.Ownership{}
 }
 
-// authorizeRead admits only those with read access to an application or driver, and audits a
-// denial. what is "logs" or "Spark UI".
+// authorizeRead admits only those with read access to a job, and audits a denial.
+// what is "logs" or "Spark UI".
 func (vs *Views) authorizeRead(v *fsm.View, who api.Reader, what string, id model.JobID) error {
-	err := who.Check("the "+what+" of "+string(id), ownerOf(v, id))
+	err := who.Check("the "+what+" of "+string(id), ownershipOf(v, id))
 	if err != nil {
 		vs.auditDenial(who, "read "+what, string(id), err)
 	}

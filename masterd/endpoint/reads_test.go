@@ -28,8 +28,8 @@ func TestFindJob_CommonNameDescribesFewJobs(t *testing.T) {
 		t.Errorf("got %v, want a search that stops at 1000 jobs", err)
 	}
 	j, err := findLatestJob(v, ann, "etl")
-	if err != nil || j.app.Number != maxMatches+500 {
-		t.Errorf("latest job: got %+v, %v, want number %d", j.app, err, maxMatches+500)
+	if err != nil || j.Number != maxMatches+500 {
+		t.Errorf("latest job: got %+v, %v, want number %d", j, err, maxMatches+500)
 	}
 	// Each description allocates, and Bob needs none for the history of Ann.
 	if got := testing.AllocsPerRun(1, func() { jobsNamed(v, bob, "etl") }); got > maxMatches {

@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -12,42 +13,81 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// job is what a user has submitted: a cluster-mode driver with its applications, or an application on its own.
-// Exactly one field is set. The record may be rebuilt from the history.
-type job struct {
-	driver *model.Driver
-	app    *model.Job
+// The results of model.JobID.Noun. A request that is only for applications, or only for drivers, passes one of them
+// to findRecord.
+const (
+	nounApp    = "application"
+	nounDriver = "driver"
+)
+
+// findRecord looks up a job by its full ID, and falls back to the history. It does not find a job with another noun.
+// The error wraps model.ErrNotFound.
+func findRecord(v *fsm.View, noun string, id model.JobID) (*model.Job, error) {
+	if j, ok := v.JobOrEvicted(id); ok && id.Noun() == noun {
+		return j, nil
+	}
+	var why string
+	switch _, err := id.Number(); {
+	case err != nil || id.Noun() != noun:
+		why = "no active or recent one has this ID or prefix; older ones need the full ID from `hearth history`"
+	case !v.Expired(id):
+		why = "it never existed in this cluster"
+	default:
+		why = fmt.Sprintf("its record has expired, or was lost in a restore or recovery; "+
+			"the history keeps records for %s (history_retention), and at most %d (history_max_records)",
+			model.FormatMs(v.Settings().HistoryRetentionMs), v.Settings().HistoryMaxRecords)
+	}
+	return nil, model.RejectUnknownJob.Err(fmt.Sprintf("%s %.64q not found: %s", noun, id, why))
+}
+
+// findRecordByPrefix is like findRecord, but also accepts a unique prefix. Only a full ID matches in the history.
+func findRecordByPrefix(v *fsm.View, noun, prefix string) (*model.Job, error) {
+	exact, err := findRecord(v, noun, model.JobID(prefix))
+	if err == nil || prefix == "" {
+		return exact, err
+	}
+	var found []*model.Job
+	for j := range v.Jobs {
+		if j.ID.Noun() == noun && strings.HasPrefix(string(j.ID), prefix) {
+			found = append(found, j)
+		}
+	}
+	switch {
+	case len(found) == 0:
+		return nil, err
+	case len(found) > 1:
+		return nil, fmt.Errorf("%w: prefix %q matches %d %ss, including %s and %s: use a longer prefix",
+			model.ErrInvalid, prefix, len(found), noun, found[0].ID, found[1].ID)
+	}
+	return found[0], nil
 }
 
 // jobID returns the ID of the job that an application belongs to. driver is its MergedInto, and may be empty.
 // An application that has outlived all records of its driver is a job on its own.
-func jobID(v *fsm.View, app model.JobID, driver model.DriverID) model.JobID {
+func jobID(v *fsm.View, app model.JobID, driver model.JobID) model.JobID {
 	if driver == "" {
 		return app
 	}
-	if _, full := v.Driver(driver); full {
-		return driver.Owner()
+	if _, full := v.Job(driver); full {
+		return driver
 	}
-	if _, inHistory := v.HistoryRecord(driver.Owner()); inHistory {
-		return driver.Owner()
+	if _, inHistory := v.HistoryRecord(driver); inHistory {
+		return driver
 	}
 	return app
 }
 
-// jobOf looks up the job that a driver or an application belongs to, by its full ID.
-func jobOf(v *fsm.View, id model.JobID) (job, error) {
-	if !model.IsDriver(id) {
-		a, err := appOrEvicted(v, id)
-		if err != nil {
-			return job{}, err
-		}
-		id = jobID(v, a.ID, a.Spec.MergedInto())
-		if id == a.ID {
-			return job{app: a}, nil
-		}
+// jobOf returns the job that users see for a full ID: the cluster-mode driver of an application that is merged into
+// it, and otherwise the job with that ID. The record may be rebuilt from the history.
+func jobOf(v *fsm.View, id model.JobID) (*model.Job, error) {
+	j, err := findRecord(v, id.Noun(), id)
+	if err != nil {
+		return nil, err
 	}
-	d, err := driverOrEvicted(v, model.DriverID(id))
-	return job{driver: d}, err
+	if driver, ok := v.JobOrEvicted(j.Spec.MergedInto()); ok {
+		return driver, nil
+	}
+	return j, nil
 }
 
 var (
@@ -68,7 +108,7 @@ var (
 //
 // Errors wrap model.ErrNotFound, or model.ErrInvalid if several jobs match or the prefix is too short. The history
 // is scanned only for a prefix that no recent job has, or a name that no active job has.
-func findJob(v *fsm.View, who api.Reader, text string) (job, error) {
+func findJob(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
 	id := model.JobID(model.WithoutSubmissionKeys(text))
 	j, notFound := jobOf(v, id)
 	if notFound == nil || id == "" || fullID.MatchString(string(id)) {
@@ -76,93 +116,52 @@ func findJob(v *fsm.View, who api.Reader, text string) (job, error) {
 	}
 	if idPrefix.MatchString(string(id)) {
 		if byPrefix := jobsWithPrefix(v, string(id)); len(byPrefix) > 0 {
-			return onlyJob(v, byPrefix, fmt.Sprintf("prefix %.64q", id), "use a longer prefix")
+			return onlyJob(byPrefix, fmt.Sprintf("prefix %.64q", id), "use a longer prefix")
 		}
 	}
 	named := jobsNamed(v, who, text)
-	_, noSchedule := findSchedule(v, who, api.ScheduleRef{Name: text})
-	switch scheduled := noSchedule == nil; {
-	case scheduled && len(named) == 0:
-		return job{}, model.RejectUnknownJob.Err(fmt.Sprintf("schedule %.64q has no run on record: "+
+	schedule, _ := findSchedule(v, who, api.ScheduleRef{Name: text}) // nil if there is none
+	switch {
+	case schedule != nil && len(named) == 0:
+		return nil, model.RejectUnknownJob.Err(fmt.Sprintf("schedule %.64q has no run on record: "+
 			"`hearth schedule show` says when it is due, and `hearth schedule run` starts it now", text))
-	case scheduled && named[0].state.Terminal(): // then all are
-		return jobOf(v, slices.MinFunc(named, latestFirst).id)
+	case schedule != nil && named[0].State.Terminal(): // jobsNamed does not mix active and terminated jobs
+		return slices.MinFunc(named, latestFirst), nil
 	case len(named) > 0:
-		return onlyJob(v, named, fmt.Sprintf("name %.64q", text), "use an ID")
+		return onlyJob(named, fmt.Sprintf("name %.64q", text), "use an ID")
 	}
 	if strings.HasPrefix("app-", text) || strings.HasPrefix("driver-", text) {
-		return job{}, fmt.Errorf("%w: ID prefix %q is too short, and none of your jobs has this name: "+
+		return nil, fmt.Errorf("%w: ID prefix %q is too short, and none of your jobs has this name: "+
 			"include at least one digit", model.ErrInvalid, text)
 	}
 	if _, err := id.Number(); err == nil {
-		return job{}, notFound
+		return nil, notFound
 	}
-	return job{}, model.RejectUnknownJob.Err(fmt.Sprintf("job %.64q not found: no job has this ID or prefix, "+
+	return nil, model.RejectUnknownJob.Err(fmt.Sprintf("job %.64q not found: no job has this ID or prefix, "+
 		"and none of yours has this name; `hearth apps --all --user USER` lists the IDs of a user's jobs", id))
-}
-
-// jobSummary is what it takes to choose between jobs.
-type jobSummary struct {
-	id        model.JobID
-	owner     api.Ownership
-	state     model.JobState
-	submitted int64
-	replace   bool // it was submitted with ProcessSpec.Replace; only a full record tells
-	killing   bool // it is a driver that is KILLING
-}
-
-// summarize describes a job that is known to exist.
-func summarize(v *fsm.View, id model.JobID) jobSummary {
-	if a, ok := v.App(id); ok {
-		return jobSummary{
-			id: id, owner: api.OwnershipOf(a), state: a.Outcome(), submitted: a.SubmittedWall, replace: a.Spec.Replace,
-		}
-	}
-	if d, ok := v.Driver(model.DriverID(id)); ok {
-		return jobSummary{
-			id: id, owner: api.DriverOwner(d), state: d.State.JobState(), submitted: d.SubmittedWall,
-			replace: d.Spec.Replace, killing: d.State == model.DriverKilling,
-		}
-	}
-	rec, _ := v.HistoryRecord(id)
-	return jobSummary{id: id, owner: api.RecordOwnership(rec), state: recordedJobState(rec), submitted: rec.SubmittedWall}
-}
-
-func recordedJobState(rec *model.HistoryRecord) model.JobState {
-	if rec.Kind == model.KindDriver {
-		return model.DriverState(rec.State).JobState()
-	}
-	return model.JobState(rec.Outcome())
 }
 
 // maxMatches is the number of jobs from which a search of the history looks only for later submissions. A job
 // that runs every minute has many more records, and describing them all would take far longer than the scan.
 const maxMatches = 1000
 
-// jobSearch collects the jobs with a driver or an application that matches.
+// jobSearch collects the jobs that match, or that have a merged application that does.
 type jobSearch struct {
 	v       *fsm.View
 	matches func(id model.JobID, name string) bool
 	ofUser  func(user string) bool
-	found   map[model.JobID]jobSummary
+	found   map[model.JobID]*model.Job
 	latest  int64 // the latest submission in found
 }
 
 // searchRecent starts a search with the full records.
 func searchRecent(v *fsm.View, ofUser func(string) bool, matches func(id model.JobID, name string) bool) *jobSearch {
-	s := &jobSearch{v: v, matches: matches, ofUser: ofUser, found: map[model.JobID]jobSummary{}}
-	visit := func(id model.JobID, name string, driver model.DriverID) bool {
-		if matches(id, name) {
-			s.add(id, driver)
+	s := &jobSearch{v: v, matches: matches, ofUser: ofUser, found: map[model.JobID]*model.Job{}}
+	for j := range v.Jobs {
+		if matches(j.ID, j.Spec.Name) {
+			s.add(j.ID, j.Spec.MergedInto())
 		}
-		return true
 	}
-	visitApp := func(a *model.Job) bool { return visit(a.ID, a.Spec.Name, a.Spec.MergedInto()) }
-	visitDriver := func(d *model.Driver) bool { return visit(d.ID.Owner(), d.Spec.Name, "") }
-	v.ActiveApps(visitApp)
-	v.EndedApps(visitApp)
-	v.ActiveDrivers(visitDriver)
-	v.EndedDrivers(visitDriver)
 	return s
 }
 
@@ -181,19 +180,20 @@ func (s *jobSearch) addHistory() {
 	})
 }
 
-// add adds the job of a driver or an application, if it is of the right user.
-func (s *jobSearch) add(id model.JobID, driver model.DriverID) {
-	if _, known := s.found[driver.Owner()]; known {
+// add adds the job that id belongs to, if it is of the right user. driver is the MergedInto of id.
+func (s *jobSearch) add(id model.JobID, driver model.JobID) {
+	if _, known := s.found[driver]; known {
 		return
 	}
-	j := summarize(s.v, jobID(s.v, id, driver))
-	if s.ofUser(j.owner.User) {
-		s.found[j.id], s.latest = j, max(s.latest, j.submitted)
+	j, _ := s.v.JobOrEvicted(jobID(s.v, id, driver)) // the search has just visited id
+	if s.ofUser(j.Spec.User) {
+		s.found[j.ID] = j
+		s.latest = max(s.latest, j.SubmittedWall)
 	}
 }
 
 // jobsWithPrefix turns to the history only if no active or recent job matches.
-func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
+func jobsWithPrefix(v *fsm.View, prefix string) []*model.Job {
 	anyUser := func(string) bool { return true }
 	s := searchRecent(v, anyUser, func(id model.JobID, _ string) bool { return strings.HasPrefix(string(id), prefix) })
 	if len(s.found) == 0 {
@@ -211,7 +211,7 @@ func jobsWithPrefix(v *fsm.View, prefix string) []jobSummary {
 //
 // An operator gets only their own jobs too, so that `hearth kill etl` cannot hit a stranger. Without authentication a
 // browser has no user name, so all jobs count.
-func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
+func jobsNamed(v *fsm.View, who api.Reader, name string) []*model.Job {
 	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
 	own := func(user string) bool { return ownsAll || user == who.Principal }
 	s := searchRecent(v, own, func(_ model.JobID, other string) bool { return other == name })
@@ -220,8 +220,8 @@ func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
 		return running
 	}
 	if recent := slices.Concat(killing, ended); len(recent) > 0 {
-		if newest := slices.MinFunc(recent, latestFirst); newest.replace {
-			return []jobSummary{newest}
+		if newest := slices.MinFunc(recent, latestFirst); newest.Spec.Replace { // only a full record tells
+			return []*model.Job{newest}
 		}
 	}
 	if len(killing) > 0 {
@@ -232,12 +232,12 @@ func jobsNamed(v *fsm.View, who api.Reader, name string) []jobSummary {
 	return ended
 }
 
-func (s *jobSearch) byState() (running, killing, ended []jobSummary) {
+func (s *jobSearch) byState() (running, killing, ended []*model.Job) {
 	for _, j := range s.found {
 		switch {
-		case j.state.Terminal():
+		case j.State.Terminal():
 			ended = append(ended, j)
-		case j.killing:
+		case j.Killing:
 			killing = append(killing, j)
 		default:
 			running = append(running, j)
@@ -246,18 +246,22 @@ func (s *jobSearch) byState() (running, killing, ended []jobSummary) {
 	return running, killing, ended
 }
 
+func latestFirst(a, b *model.Job) int {
+	return cmp.Or(cmp.Compare(b.SubmittedWall, a.SubmittedWall), cmp.Compare(b.ID, a.ID))
+}
+
 // maxAmbiguous bounds the jobs that an error lists.
 const maxAmbiguous = 5
 
 // onlyJob returns the job in found, or an error that lists the latest of several.
-func onlyJob(v *fsm.View, found []jobSummary, what, fix string) (job, error) {
+func onlyJob(found []*model.Job, what, fix string) (*model.Job, error) {
 	if len(found) == 1 {
-		return jobOf(v, found[0].id)
+		return found[0], nil
 	}
 	slices.SortFunc(found, latestFirst)
 	var list []string
 	for _, j := range found[:min(len(found), maxAmbiguous)] {
-		list = append(list, fmt.Sprintf("%s (%s, submitted %s)", j.id, j.state, model.RFC3339(j.submitted)))
+		list = append(list, fmt.Sprintf("%s (%s, submitted %s)", j.ID, j.Outcome(), model.RFC3339(j.SubmittedWall)))
 	}
 	atLeast := ""
 	if len(found) >= maxMatches {
@@ -266,6 +270,6 @@ func onlyJob(v *fsm.View, found []jobSummary, what, fix string) (job, error) {
 	if older := len(found) - len(list); older > 0 {
 		list = append(list, fmt.Sprintf("and %s%d older ones", atLeast, older))
 	}
-	return job{}, fmt.Errorf("%w: %s matches %s%d jobs: %s; %s",
+	return nil, fmt.Errorf("%w: %s matches %s%d jobs: %s; %s",
 		model.ErrInvalid, what, atLeast, len(found), strings.Join(list, ", "), fix)
 }

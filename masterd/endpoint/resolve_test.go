@@ -25,12 +25,12 @@ func TestFindJob_ScansOnlyForWhatCanBeginAnID(t *testing.T) {
 func TestOtherQueues_ListsThoseOfADriversApplications(t *testing.T) {
 	state := teststate.New(t)
 	apps := []model.JobID{state.FinishedSparkApp()}
-	queue := ownerOf(state.View(), apps[0]).Queue
+	queue := ownershipOf(state.View(), apps[0]).Queue
 	got := otherQueues(state.View(), &web.Snapshot{
 		Drivers: []api.DriverView{{ID: "same", Queue: queue, Apps: apps}, {ID: "active", Queue: "a", Apps: apps}},
 		Ended:   []api.JobView{{ClusterDriver: &api.DriverView{ID: "evicted", Queue: "a", Apps: apps, Evicted: true}}},
 	})
-	if diff := cmp.Diff(map[model.DriverID][]string{"active": {queue}, "evicted": {queue}}, got); diff != "" {
+	if diff := cmp.Diff(map[model.JobID][]string{"active": {queue}, "evicted": {queue}}, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

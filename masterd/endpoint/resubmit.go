@@ -24,44 +24,42 @@ type Resubmitter struct {
 //
 // An error that wraps model.ErrNotFound names the missing files. One that wraps model.ErrInvalid or
 // model.ErrTooLarge is permanent too. After any other, a retry may succeed.
-func (r Resubmitter) Prepare(ctx context.Context, owner model.JobKey, s model.Submission) (sizing string, err error) {
-	sizing, err = adapt(SizingSite, r.View(), owner, s)
+func (r Resubmitter) Prepare(ctx context.Context, key model.JobKey, s *model.JobSpec) (sizing string, err error) {
+	sizing, err = adapt(SizingSite, r.View(), key, s)
 	if err != nil {
 		return "", err
 	}
-	if err := s.Validate(); err != nil {
+	if err := s.ValidateRepeatable(); err != nil {
 		return "", err
 	}
-	return sizing, r.CheckFiles(ctx, owner, s)
+	return sizing, r.CheckFiles(ctx, key, s.Artifacts)
 }
 
 // adapt is the part of Prepare that changes the submission.
-func adapt(siteOf siteFunc, v *fsm.View, owner model.JobKey, s model.Submission) (sizing string, err error) {
-	s.Process().RequireCapabilities()
-	spec := s.Driver
-	if spec == nil || !spec.Spark {
+func adapt(siteOf siteFunc, v *fsm.View, key model.JobKey, s *model.JobSpec) (sizing string, err error) {
+	s.RequireCapabilities()
+	if !s.SparkSubmit {
 		return "", nil
 	}
-	submit.Refresh(spec, sparkAddrs(v), SparkWorkers(v))
-	return sizeExecutorsOn(siteOf, v, spec, cmp.Or(owner.Owner, spec.User))
+	submit.Refresh(s, sparkAddrs(v), SparkWorkers(v))
+	return sizeExecutorsOn(siteOf, v, s, cmp.Or(key.Owner, s.User))
 }
 
 // maxNamedFiles bounds the missing files that an error lists.
 const maxNamedFiles = 10
 
 // CheckFiles is the part of Prepare that concerns uploaded files.
-func (r Resubmitter) CheckFiles(ctx context.Context, owner model.JobKey, s model.Submission) error {
-	artifacts := s.Process().Artifacts
+func (r Resubmitter) CheckFiles(ctx context.Context, key model.JobKey, artifacts []model.Artifact) error {
 	if len(artifacts) == 0 {
 		return nil
 	}
-	err := r.Uploads.Check(ctx, owner.QualifiedOwner(), artifacts)
+	err := r.Uploads.Check(ctx, key.QualifiedOwner(), artifacts)
 	if !errors.Is(err, model.ErrNotFound) {
 		return err
 	}
 	var missing []string // Check stops at the first
 	for _, a := range artifacts {
-		err := r.Uploads.Check(ctx, owner.QualifiedOwner(), []model.Artifact{a})
+		err := r.Uploads.Check(ctx, key.QualifiedOwner(), []model.Artifact{a})
 		if errors.Is(err, model.ErrNotFound) {
 			missing = append(missing, strconv.Quote(a.Name))
 		} else if err != nil {

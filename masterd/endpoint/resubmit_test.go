@@ -31,27 +31,27 @@ func TestResubmitter_NamesEachMissingFileOfTheOwner(t *testing.T) {
 	for _, name := range []string{"a.jar", "b.jar", "c.jar"} {
 		p.Artifacts = append(p.Artifacts, model.Artifact{Name: name})
 	}
-	s, owner := model.Submission{App: &model.JobSpec{ProcessSpec: p}}, model.JobKey{Owner: "ann", Verified: true}
+	key := model.JobKey{Owner: "ann", Verified: true}
 	uploads := uploadErrors{"ann/a.jar": model.ErrNotFound, "bob/b.jar": model.ErrNotFound, "ann/c.jar": model.ErrNotFound}
-	err := Resubmitter{Uploads: uploads}.CheckFiles(t.Context(), owner, s)
+	err := Resubmitter{Uploads: uploads}.CheckFiles(t.Context(), key, p.Artifacts)
 	if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), `"a.jar", "c.jar";`) {
 		t.Errorf("got %v, want ErrNotFound for a.jar and c.jar", err)
 	}
 	uploads["ann/c.jar"] = model.ErrUnavailable
-	if err := (Resubmitter{Uploads: uploads}).CheckFiles(t.Context(), owner, s); errors.Is(err, model.ErrNotFound) {
+	if err := (Resubmitter{Uploads: uploads}).CheckFiles(t.Context(), key, p.Artifacts); errors.Is(err, model.ErrNotFound) {
 		t.Errorf("got %v, want an error that a retry may fix", err)
 	}
 }
 
 func TestResubmitter_PreparingTwiceChangesNothing(t *testing.T) {
 	v := withQueuedDrivers(t, 0)
-	spec := model.DriverSpec{Name: "etl", Cores: 1, MemoryMiB: 1024, Spark: true, ExecutorProfile: model.Profile{Cores: 1, MemoryMiB: 1024}}
-	spec.Command.Argv, spec.SparkProperties = []string{"spark-submit"}, map[string]string{"spark.executor.memory": "3g"}
-	var runs []model.Submission
-	s := model.Submission{Driver: &spec}
+	size := model.Profile{Cores: 1, MemoryMiB: 1024}
+	s := model.JobSpec{Name: "etl", Kind: model.KindDriver, Profile: size, SparkSubmit: true, ExecutorProfile: size}
+	s.Command.Argv, s.SparkProperties = []string{"spark-submit"}, map[string]string{"spark.executor.memory": "3g"}
+	var runs []model.JobSpec
 	for range 2 {
 		s = s.Clone()
-		if _, err := (Resubmitter{View: func() *fsm.View { return v }}).Prepare(t.Context(), model.JobKey{Owner: "ann"}, s); err != nil {
+		if _, err := (Resubmitter{View: func() *fsm.View { return v }}).Prepare(t.Context(), model.JobKey{Owner: "ann"}, &s); err != nil {
 			t.Fatal(err)
 		}
 		runs = append(runs, s)
@@ -59,7 +59,7 @@ func TestResubmitter_PreparingTwiceChangesNothing(t *testing.T) {
 	if diff := cmp.Diff(runs[0], runs[1]); diff != "" {
 		t.Errorf("(-first +second):\n%s", diff)
 	}
-	if got := s.Driver.SparkProperties; got["spark.executor.memory"] != "3g" || got["spark.executor.cores"] == "" {
+	if got := s.SparkProperties; got["spark.executor.memory"] != "3g" || got["spark.executor.cores"] == "" {
 		t.Errorf("got %v, want the owner's heap and default cores", got)
 	}
 }

@@ -82,9 +82,9 @@ func (c scheduleChecker) problemsFor(who api.Reader, j *model.NamedJob) []string
 // problems says why a schedule's job would be refused or would wait for ever. It looks for files on this master only.
 func (c scheduleChecker) problems(j *model.NamedJob) []string {
 	s := c.v.Outline(j)
-	problems := c.v.Refusals(j.Key, s)
+	problems := c.v.Refusals(j.Key, *s)
 	var missing []string
-	for _, a := range s.Process().Artifacts {
+	for _, a := range s.Artifacts {
 		if a.Uploaded() && !c.hasUpload(model.Upload{Owner: j.Key.QualifiedOwner(), SHA256: a.SHA256}) {
 			missing = append(missing, strconv.Quote(a.Name))
 		}
@@ -109,16 +109,16 @@ func (c scheduleChecker) obstacles(j *model.NamedJob) []string {
 func (c scheduleChecker) findObstacles(j *model.NamedJob) []string {
 	s, err := codec.DecodeSubmission(j.Schedule.Submission)
 	if err == nil {
-		_, err = adapt(idleSite, c.v, j.Key, s)
+		_, err = adapt(idleSite, c.v, j.Key, &s)
 	}
 	if err != nil {
 		return []string{err.Error()}
 	}
-	if s.App != nil {
-		return c.explainer().AppObstacles(j.Key.Owner, *s.App)
+	if !s.IsDriver() {
+		return c.explainer().AppObstacles(j.Key.Owner, s)
 	}
 	// A property that is missing or invalid sets no limit.
-	coresMax, _ := strconv.Atoi(s.Driver.SparkProperties[sizing.CoresMaxProperty])
-	minExecutors, _ := strconv.Atoi(s.Driver.SparkProperties[sizing.GangProperty])
-	return c.explainer().DriverObstacles(j.Key.Owner, *s.Driver, coresMax, minExecutors)
+	coresMax, _ := strconv.Atoi(s.SparkProperties[sizing.CoresMaxProperty])
+	minExecutors, _ := strconv.Atoi(s.SparkProperties[sizing.GangProperty])
+	return c.explainer().DriverObstacles(j.Key.Owner, s, coresMax, minExecutors)
 }

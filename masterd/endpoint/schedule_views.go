@@ -159,8 +159,8 @@ func completeRuns(view api.ScheduleView, who api.Reader, j *model.NamedJob, now 
 	entries := j.LatestRuns(len(view.Runs))
 	for i := range view.Runs {
 		run, r := &view.Runs[i], &entries[len(entries)-1-i]
-		owner := api.Ownership{User: j.Key.Owner, Queue: r.Queue} // the schedule may have moved to other readers since
-		run.Reason = who.Reason(owner, r.Reason)
+		// The run's own queue decides, because the schedule may have moved to other readers since.
+		run.Reason = who.Reason(api.Ownership{User: j.Key.Owner, Queue: r.Queue}, r.Reason)
 		if r.StartedWall != 0 {
 			run.ElapsedMs = max(0, cmp.Or(r.EndedWall, now)-r.StartedWall)
 		}

@@ -59,7 +59,7 @@ func (s *ScheduleService) commit(
 func (s *ScheduleService) SetSchedule(
 	ctx context.Context, call rpc.CallInfo, req api.SetScheduleRequest,
 ) (api.SetScheduleResponse, error) {
-	key := model.JobKey{Owner: call.Principal, Verified: call.Credential != "", Name: req.Submission.Name()}
+	key := model.JobKey{Owner: call.Principal, Verified: call.Credential != "", Name: req.Submission.Name}
 	submission, err := s.checkSubmission(ctx, call, key, req.Submission)
 	if err != nil {
 		return api.SetScheduleResponse{}, err
@@ -95,10 +95,7 @@ func (s *ScheduleService) SetSchedule(
 func activeRuns(v *fsm.View, key model.JobKey) (active []model.JobID) {
 	unfinished := v.UnfinishedJobs(key) // the active ones come first
 	for _, id := range unfinished[:min(len(unfinished), api.MaxListedRuns)] {
-		if a, ok := v.App(id); ok && !a.State.Terminal() {
-			active = append(active, id)
-		}
-		if d, ok := v.Driver(model.DriverID(id)); ok && !d.State.Terminal() && d.State != model.DriverKilling {
+		if j, ok := v.Job(id); ok && !j.Stopped() {
 			active = append(active, id)
 		}
 	}
@@ -107,17 +104,11 @@ func activeRuns(v *fsm.View, key model.JobKey) (active []model.JobID) {
 
 // checkSubmission returns what a schedule stores, after it has prepared a copy as for a run.
 func (s *ScheduleService) checkSubmission(
-	ctx context.Context, call rpc.CallInfo, key model.JobKey, given model.Submission,
+	ctx context.Context, call rpc.CallInfo, key model.JobKey, spec model.JobSpec,
 ) (*replogv1.Submission, error) {
-	own := codec.SubmissionFromProto(codec.SubmissionToProto(given))
-	own.PythonLock, own.Process().ScheduledTime = "", ""
-	if own.Driver != nil {
-		own.Driver.User = userOf(call, own.Driver.User)
-	} else {
-		own.App.User = userOf(call, own.App.User)
-	}
-	stored := codec.SubmissionToProto(own)
-	_, err := s.Prepare(ctx, key, codec.SubmissionFromProto(stored))
+	spec.User, spec.PythonLock, spec.ScheduledTime = userOf(call, spec.User), "", ""
+	stored := codec.SubmissionToProto(spec)
+	_, err := s.Prepare(ctx, key, new(spec.Clone()))
 	return stored, err
 }
 
@@ -211,7 +202,7 @@ func (s *ScheduleService) RunSchedule(
 	if err != nil {
 		return api.RunResponse{}, err
 	}
-	return api.RunResponse{ID: res.Created(), Index: res.Index, Sizing: sizing}, nil
+	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing}, nil
 }
 
 // Schedules implements rpc.ScheduleService.

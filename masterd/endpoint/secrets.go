@@ -193,7 +193,8 @@ func (s *SecretService) ProcessSecrets(
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 	}
-	owner, targets := secretsOf(v, ref.Job)
+	j, _ := v.Job(ref.Job) // launchingWorker has found its process
+	owner, targets := model.QualifiedName(j.Principal, j.Verified), j.Spec.Secrets
 	values := map[string]model.Secret{}
 	for _, name := range targets {
 		secret, ok := v.Secret(owner, name)
@@ -229,14 +230,4 @@ func launchingWorker(
 	}
 	name := auth.CertificateOf(ctx)
 	return e.Worker, name == "" || w.Certificate == name
-}
-
-func secretsOf(v *fsm.View, id model.JobID) (owner string, targets map[string]string) {
-	if a, ok := v.App(id); ok {
-		return model.QualifiedName(a.Principal, a.Verified), a.Spec.Secrets
-	}
-	if d, ok := v.Driver(model.DriverID(id)); ok {
-		return model.QualifiedName(d.Principal, d.Verified), d.Spec.Secrets
-	}
-	return "", nil
 }

@@ -8,15 +8,15 @@ import (
 )
 
 // sizeExecutors is submit.SizeExecutors for the current cluster.
-func sizeExecutors(v *fsm.View, spec *model.DriverSpec, user string) (summary string, err error) {
+func sizeExecutors(v *fsm.View, spec *model.JobSpec, user string) (summary string, err error) {
 	return sizeExecutorsOn(SizingSite, v, spec, user)
 }
 
 // siteFunc is SizingSite or idleSite.
 type siteFunc func(*fsm.View, model.Tenant) sizing.Site
 
-func sizeExecutorsOn(siteOf siteFunc, v *fsm.View, spec *model.DriverSpec, user string) (summary string, err error) {
-	if !spec.Spark || !ChoosesExecutorSize(v) {
+func sizeExecutorsOn(siteOf siteFunc, v *fsm.View, spec *model.JobSpec, user string) (summary string, err error) {
+	if !spec.SparkSubmit || !ChoosesExecutorSize(v) {
 		return "", nil
 	}
 	return submit.SizeExecutors(spec, siteOf(v, model.Tenant{Queue: spec.QueueName(), User: user}))
@@ -29,8 +29,8 @@ func ChoosesExecutorSize(v *fsm.View) bool { return v.Settings().Policy == model
 func SizingSite(v *fsm.View, t model.Tenant) sizing.Site {
 	site := sizing.NewSite(v.Settings(), t)
 	onWorker := map[model.WorkerID]model.Amount{}
-	v.At(v.Tick()).HoldingDrivers(func(d *model.Driver) bool {
-		held := d.Spec.Profile().Amount(d.Spec.Cores)
+	v.At(v.Tick()).HoldingDrivers(func(d *model.Job) bool {
+		held := d.Spec.Profile.Amount(d.Spec.Profile.Cores)
 		onWorker[d.Worker] = onWorker[d.Worker].Plus(1, held)
 		if d.Tenant().Queue == t.Queue {
 			site.QueueLimit.Drivers = site.QueueLimit.Drivers.Plus(1, held)

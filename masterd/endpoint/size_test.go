@@ -18,7 +18,7 @@ func withQueuedDrivers(t *testing.T, n int) *fsm.View {
 	t.Helper()
 	settings := model.DefaultSettings()
 	settings.Policy = model.PolicyFair
-	spec := model.DriverSpec{Name: "driver", User: "ann", Cores: 1, MemoryMiB: 64}
+	spec := model.JobSpec{Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Name: "driver", User: "ann"}
 	spec.Command.Argv = []string{"true"}
 	f, c := fsm.New(), command.InitCluster(model.ClusterIdentity{ID: "test", Epoch: 1, EpochID: 7}, settings)
 	for i := range uint64(n + 1) {

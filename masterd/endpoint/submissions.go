@@ -1,7 +1,6 @@
 package endpoint
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -39,74 +38,74 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 		if err != nil {
 			return api.RunResponse{}, err
 		}
-		owner, submission, err := v.CheckRerun(cmd, j.id())
+		key, submission, err := v.CheckRerun(cmd, j.ID)
 		if err != nil {
 			return api.RunResponse{}, err
 		}
-		sizing, err = s.Resubmitter.Prepare(ctx, owner, submission)
+		sizing, err = s.Resubmitter.Prepare(ctx, key, &submission)
 		if err != nil {
 			return api.RunResponse{}, err
 		}
-		rerun.Id, rerun.Submission = string(j.id()), codec.SubmissionToProto(submission)
+		rerun.Id, rerun.Submission = string(j.ID), codec.SubmissionToProto(submission)
 	}
 	res, err := s.Committer.commit(ctx, call, cmd)
 	if err != nil {
 		return api.RunResponse{}, err
 	}
-	return api.RunResponse{ID: res.Created(), Index: res.Index, Sizing: sizing}, nil
+	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing}, nil
 }
 
 // ReadSubmission is Views.Submission for the caller.
 func (s *SubmissionService) ReadSubmission(
 	ctx context.Context, _ rpc.CallInfo, req api.SubmissionRequest,
-) (model.Submission, error) {
+) (model.JobSpec, error) {
 	return s.Views.Submission(readerOf(ctx), req)
 }
 
 // Submission returns what was submitted for a job or a schedule, from this replica. A job's name selects its latest
 // run. The error wraps model.ErrRejected unless who is the owner or an operator. Only an owner who may submit gets it
 // unmasked.
-func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.Submission, error) {
+func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.JobSpec, error) {
 	v := vs.View()
 	if (req.Job == "") == (req.Schedule.Name == "") {
-		return model.Submission{}, fmt.Errorf("%w: name either a job or a schedule", model.ErrInvalid)
+		return model.JobSpec{}, fmt.Errorf("%w: name either a job or a schedule", model.ErrInvalid)
 	}
 	if req.Job == "" {
 		return vs.scheduleSubmission(v, who, req.Schedule)
 	}
 	j, err := findLatestJob(v, who, req.Job)
 	if err != nil {
-		return model.Submission{}, err
+		return model.JobSpec{}, err
 	}
-	read := func() (model.Submission, error) { return v.Submission(j.id()) }
-	return vs.readSubmission(who, ownerOf(v, j.id()), string(j.id()), read)
+	read := func() (model.JobSpec, error) { return v.Submission(j.ID) }
+	return vs.readSubmission(who, api.OwnershipOf(j), string(j.ID), read)
 }
 
-func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.ScheduleRef) (model.Submission, error) {
+func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.ScheduleRef) (model.JobSpec, error) {
 	j, err := findSchedule(v, who, ref)
 	if err != nil {
-		return model.Submission{}, err
+		return model.JobSpec{}, err
 	}
-	read := func() (model.Submission, error) { return codec.DecodeSubmission(j.Schedule.Submission) }
+	read := func() (model.JobSpec, error) { return codec.DecodeSubmission(j.Schedule.Submission) }
 	return vs.readSubmission(who, api.Ownership{User: j.Key.Owner}, "schedule "+j.Key.Owner+"/"+ref.Name, read)
 }
 
 // readSubmission admits only the owner and operators, and audits everyone but the owner. A group's read access is not
 // enough, because environments and properties may hold passwords that masking misses.
 func (vs *Views) readSubmission(
-	who api.Reader, owner api.Ownership, object string, read func() (model.Submission, error),
-) (model.Submission, error) {
-	if !who.Owns(owner) {
+	who api.Reader, job api.Ownership, object string, read func() (model.JobSpec, error),
+) (model.JobSpec, error) {
+	if !who.Owns(job) {
 		err := fmt.Errorf("%w: only the owner (%q) and operators may read the submission of %s: ask one of them",
-			model.ErrRejected, owner.User, object)
+			model.ErrRejected, job.User, object)
 		vs.auditDenial(who, "read submission", object, err)
-		return model.Submission{}, err
+		return model.JobSpec{}, err
 	}
 	s, err := read()
 	switch {
 	case err != nil:
-		return model.Submission{}, err
-	case who.Principal != owner.User || who.Unverified:
+		return model.JobSpec{}, err
+	case who.Principal != job.User || who.Unverified:
 		vs.auditRead(who, "read submission", object)
 	case who.Role.Includes(model.RoleSubmitter):
 		return s, nil
@@ -115,17 +114,16 @@ func (vs *Views) readSubmission(
 }
 
 // masked returns a copy of s that has no more than its api.SubmissionView shows.
-func masked(s model.Submission) model.Submission {
+func masked(s model.JobSpec) model.JobSpec {
 	s = s.Clone()
-	v, p := api.SubmissionViewOf(s), s.Process()
-	p.Command.Argv, p.Command.Env, p.SparkProperties = v.Command, v.Env, v.SparkProperties
-	p.Files, p.Artifacts = slices.Clone(p.Files), slices.Clone(p.Artifacts)
-	for i := range p.Files {
-		p.Files[i].Data = nil
+	v := api.SubmissionViewOf(s)
+	s.Command.Argv, s.Command.Env, s.SparkProperties = v.Command, v.Env, v.SparkProperties
+	for i := range s.Files {
+		s.Files[i].Data = nil
 	}
-	for i, a := range p.Artifacts {
+	for i, a := range s.Artifacts {
 		if !a.Uploaded() {
-			p.Artifacts[i].URL = model.RedactURL(a.URL)
+			s.Artifacts[i].URL = model.RedactURL(a.URL)
 		}
 	}
 	return s
@@ -133,7 +131,7 @@ func masked(s model.Submission) model.Submission {
 
 // findLatestJob is like findJob, but a name that several jobs have selects the one that was submitted last.
 // The name of a schedule passes over backfills, so that it selects the run whose success would be a recovery.
-func findLatestJob(v *fsm.View, who api.Reader, text string) (job, error) {
+func findLatestJob(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
 	if schedule, err := findSchedule(v, who, api.ScheduleRef{Name: text}); err == nil && !fullID.MatchString(text) {
 		for _, run := range slices.Backward(schedule.Runs) {
 			if run.ID != "" && !run.Extra {
@@ -147,18 +145,7 @@ func findLatestJob(v *fsm.View, who api.Reader, text string) (job, error) {
 	}
 	named := jobsNamed(v, who, text)
 	if len(named) == 0 {
-		return job{}, err
+		return nil, err
 	}
-	return jobOf(v, slices.MinFunc(named, latestFirst).id)
-}
-
-func latestFirst(a, b jobSummary) int {
-	return cmp.Or(cmp.Compare(b.submitted, a.submitted), cmp.Compare(b.id, a.id))
-}
-
-func (j job) id() model.JobID {
-	if j.driver != nil {
-		return j.driver.ID.Owner()
-	}
-	return j.app.ID
+	return slices.MinFunc(named, latestFirst), nil
 }

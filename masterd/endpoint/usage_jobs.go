@@ -32,9 +32,9 @@ type usagePart struct {
 	peakMiB, peakAllocatedMiB int64
 }
 
-func (j *jobUsage) add(owner model.JobID, u model.UsageSums, peakMiB, allocatedMiB int64) {
+func (j *jobUsage) add(id model.JobID, u model.UsageSums, peakMiB, allocatedMiB int64) {
 	part := &j.executors
-	if model.IsDriver(owner) {
+	if model.IsDriver(id) {
 		part = &j.driver
 	}
 	part.Add(u)
@@ -130,7 +130,7 @@ func (q usageQuery) rankJobs(since int64) (rows []api.UsageRow, total model.Usag
 // or driver reveals limits that were lower in the past.
 func (q usageQuery) mayHaveExpired() bool {
 	atLimit := q.tick > q.v.Settings().HistoryRetentionMs || q.v.HistoryFull()
-	return atLimit || q.v.Expired(model.AppIDFor(q.wall, 1)) || q.v.Expired(model.DriverIDFor(q.wall, 1).Owner())
+	return atLimit || q.v.Expired(model.AppIDFor(q.wall, 1)) || q.v.Expired(model.DriverIDFor(q.wall, 1))
 }
 
 // jobTally collects the usage of all jobs after the time since.
@@ -140,13 +140,13 @@ type jobTally struct {
 	byID  map[model.JobID]*jobUsage
 }
 
-// addTerminated adds the processes that have terminated. Only their owner's sums remain, so those are spread evenly
-// from the owner's first placement to its latest exit.
+// addTerminated adds the processes that have terminated. Only the sums of each record remain, so those are spread
+// evenly from the record's first placement to its latest exit.
 func (t jobTally) addTerminated() {
-	add := func(owner model.JobID, f *model.Footprint, coreMs, memoryMiBMs, from, to int64) {
+	add := func(id model.JobID, f *model.Footprint, coreMs, memoryMiBMs, from, to int64) {
 		if to > t.since {
 			u := t.cut(f.Sums(coreMs, memoryMiBMs), from, to)
-			t.jobOf(owner).add(owner, u, f.MaxRSSMiB, f.MaxRSSAllocatedMiB)
+			t.jobOf(id).add(id, u, f.MaxRSSMiB, f.MaxRSSAllocatedMiB)
 		}
 	}
 	t.v.History("", func(rec *model.HistoryRecord) bool {
@@ -155,24 +155,15 @@ func (t jobTally) addTerminated() {
 		}
 		return !t.cancelled()
 	})
-	addActive := func(id model.JobID, f *model.Footprint, u model.UsageSums, from int64, finished []*model.Executor) {
-		for _, e := range finished {
+	for j := range t.v.ActiveJobs {
+		u := model.UsageSums{CoreMs: j.EvictedCoreMs, MemoryMiBMs: j.EvictedMemoryMiBMs}
+		for _, e := range j.Finished {
 			u.Add(e.FinalUsage())
 		}
-		if n := len(finished); n > 0 {
-			add(id, f, u.CoreMs, u.MemoryMiBMs, from, finished[n-1].EndedWall)
+		if n := len(j.Finished); n > 0 {
+			add(j.ID, &j.Footprint, u.CoreMs, u.MemoryMiBMs, j.StartedWall, j.Finished[n-1].EndedWall)
 		}
 	}
-	t.v.ActiveApps(func(a *model.Job) bool {
-		evicted := model.UsageSums{CoreMs: a.EvictedCoreMs, MemoryMiBMs: a.EvictedMemoryMiBMs}
-		addActive(a.ID, &a.Footprint, evicted, a.StartedWall, a.Finished)
-		return true
-	})
-	t.v.ActiveDrivers(func(d *model.Driver) bool {
-		evicted := model.UsageSums{CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs}
-		addActive(d.ID.Owner(), &d.Footprint, evicted, d.StartedWall, d.Finished)
-		return true
-	})
 }
 
 // addUnfinished adds the processes that still run. Their peak memory is not known, so the latest sample stands in.
@@ -197,7 +188,7 @@ func (t jobTally) cut(u model.UsageSums, from, to int64) model.UsageSums {
 	return u.Between(t.since-from, to-from, to-from)
 }
 
-// jobOf returns the entry of the job that an application or driver belongs to, and creates it if there is none.
+// jobOf returns the entry of the job that a record belongs to, and creates it if there is none.
 // An application whose driver's record has expired is a job of its own.
 func (t jobTally) jobOf(id model.JobID) *jobUsage {
 	if j := t.byID[id]; j != nil {
@@ -205,10 +196,10 @@ func (t jobTally) jobOf(id model.JobID) *jobUsage {
 	}
 	j, driver := t.describe(id)
 	if driver != "" {
-		if known := t.byID[driver.Owner()]; known != nil {
+		if known := t.byID[driver]; known != nil {
 			return known
 		}
-		if d, _ := t.describe(driver.Owner()); d != nil {
+		if d, _ := t.describe(driver); d != nil {
 			j = d
 		}
 	}
@@ -217,16 +208,13 @@ func (t jobTally) jobOf(id model.JobID) *jobUsage {
 }
 
 // describe returns an entry without usage, and the MergedInto of an application. It returns nil for an unknown ID.
-func (t jobTally) describe(id model.JobID) (*jobUsage, model.DriverID) {
+func (t jobTally) describe(id model.JobID) (*jobUsage, model.JobID) {
 	if rec, ok := t.v.HistoryRecord(id); ok {
 		tenant := model.Tenant{Queue: rec.Queue, User: cmp.Or(rec.Principal, rec.User)}
-		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: recordedJobState(rec)}, rec.MergedInto()
+		return &jobUsage{id: id, name: rec.Name, tenant: tenant, state: rec.Outcome()}, rec.MergedInto()
 	}
-	if a, ok := t.v.App(id); ok {
-		return &jobUsage{id: id, name: a.Spec.Name, tenant: a.Tenant(), state: a.Outcome()}, a.Spec.MergedInto()
-	}
-	if d, ok := t.v.Driver(model.DriverID(id)); ok {
-		return &jobUsage{id: id, name: d.Spec.Name, tenant: d.Tenant(), state: d.State.JobState()}, ""
+	if j, ok := t.v.Job(id); ok {
+		return &jobUsage{id: id, name: j.Spec.Name, tenant: j.Tenant(), state: j.Outcome()}, j.Spec.MergedInto()
 	}
 	return nil, ""
 }

@@ -132,7 +132,7 @@ func TestUsage_RanksJobsByWaste(t *testing.T) {
 
 	// A supervised driver loses its first attempt. Each attempt has an application, and the second still runs.
 	spec := teststate.DriverSpec()
-	spec.Name, spec.Supervise, spec.MemoryMiB = "stream", true, 1024
+	spec.Name, spec.Supervise, spec.Profile.MemoryMiB = "stream", true, 1024
 	driver := r.Submit(spec)
 	for attempt := 1; attempt <= 2; attempt++ {
 		process := r.Place(driver)
@@ -161,7 +161,7 @@ func TestUsage_RanksJobsByWaste(t *testing.T) {
 	if diff := cmp.Diff(want, describeRows(got.Rows...)); diff != "" {
 		t.Fatalf("(-want +got):\n%s", diff)
 	}
-	if id := got.Rows[0].Job.ID; id != driver.Owner() || got.Ranking.GiBPerCore != 1 || got.Rows[4].Job.WasteCoreHours != nil {
+	if id := got.Rows[0].Job.ID; id != driver || got.Ranking.GiBPerCore != 1 || got.Rows[4].Job.WasteCoreHours != nil {
 		t.Errorf("got ID %s and ranking %+v, want the driver's ID, 1 GiB per core, and no waste for the unmeasured job", id, got.Ranking)
 	}
 	if ledger := r.usage(api.UsageRequest{ByUser: true}, time.Minute); !cmp.Equal(ledger.Total, got.Total) {
@@ -239,7 +239,7 @@ func TestUsage_FiltersByUserBeforeTheLimit(t *testing.T) {
 func TestJobs_RowsNameOnlyTheLatestApplications(t *testing.T) {
 	r := newUsageRig(t)
 	spec := teststate.DriverSpec()
-	register := func(driver model.DriverID) model.JobID {
+	register := func(driver model.JobID) model.JobID {
 		app := model.JobSpec{
 			Name: "inner", User: teststate.Owner, Kind: model.KindTasks, DriverAddr: "driver:1", Executors: 1,
 			Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Driver: driver, Attempt: 1,

@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/scheduler/preempt"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/web"
 )
 
@@ -298,34 +298,64 @@ func labels(m map[string]string) map[string]string {
 	return m
 }
 
+// jobView has the fields that applications and drivers take from their own record in the same way. It hides nothing.
+func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
+	view := api.JobView{
+		Version: api.ViewVersion, ID: j.ID, Name: j.Spec.Name, User: j.Spec.User, Kind: j.Spec.Kind,
+		State: j.Outcome(), Active: !j.State.Terminal(), Terminal: j.State.Terminal(),
+		Reason: currentReason(v, j), ExitCode: j.ExitCode, Failures: len(j.Failures),
+		SubmittedAt: model.RFC3339(j.SubmittedWall),
+		StartedAt:   model.RFC3339(j.StartedWall), EndedAt: model.RFC3339(j.EndedWall),
+		JobSpecView: api.SpecViewOf(&j.Spec), Footprint: api.FootprintView(j.Footprint), ChangeIndex: j.ChangeIndex,
+		Replaces: j.Replaces, Replacing: j.Replacing, Stopping: v.StoppingProcesses(j.ID),
+	}
+	view.Scheduled = j.Spec.Driver == "" && v.Scheduled(j.JobKey())
+	view.Crashing = view.Active && vs.crashing(v, j)
+	view.Rerunnable = view.Terminal && v.HasSubmission(j.ID)
+	if isEvicted(v, j) {
+		view.Evicted, view.Disconnect = true, ""
+	}
+	return view
+}
+
+// currentReason returns a job's reason. While the job waits for those that it replaces, the reason names them.
+func currentReason(v *fsm.View, j *model.Job) string {
+	if j.Replacing && !j.Quarantined {
+		return model.ReplacingReason(v.StoppingJobs(j.JobKey()))
+	}
+	return j.Reason
+}
+
+// crashing is Job.Crashing at the current cluster time, which a standby estimates.
+func (vs *Views) crashing(v *fsm.View, j *model.Job) bool {
+	// The state's own tick is never later, so the first test spares most calls the second.
+	return j.Crashing(v.Tick()) && j.Crashing(vs.tick(v))
+}
+
+// isEvicted reports whether j was rebuilt from the history.
+func isEvicted(v *fsm.View, j *model.Job) bool {
+	if !j.State.Terminal() {
+		return false
+	}
+	_, full := v.Job(j.ID)
+	return !full
+}
+
 // appView describes an application without its executors.
 func (vs *Views) appView(v *fsm.View, a *model.Job, who api.Reader) api.JobView {
-	av := api.JobView{
-		Version: api.ViewVersion,
-		ID:      a.ID, Name: a.Spec.Name, User: a.Spec.User, Kind: a.Spec.Kind,
-		State: a.Outcome(), Active: !a.State.Terminal(), Terminal: a.State.Terminal(),
-		Reason: a.Reason, ExitCode: a.ExitCode,
-		Cores: a.CoresGranted, CoresMax: a.Spec.CoresMax,
-		MemoryMiB: a.Spec.Profile.MemoryMiB, Overhead: api.OverheadView(a.Spec.Profile.Overhead),
-		ExecutorCores: a.Spec.Profile.Cores,
-		Completed:     a.Completed, Completions: a.Spec.Completions, Failures: len(a.Failures),
-		SubmittedAt: model.RFC3339(a.SubmittedWall),
-		StartedAt:   model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
-		JobSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
-		ChangeIndex: a.ChangeIndex, Used: vs.Stats.Sums().App(a),
-	}
+	av := vs.jobView(v, a)
+	av.Cores, av.CoresMax, av.Used = a.CoresGranted, a.Spec.CoresMax, vs.Stats.Sums().App(a)
+	av.ExecutorCores, av.MemoryMiB = a.Spec.Profile.Cores, a.Spec.Profile.MemoryMiB
+	av.Overhead = api.OverheadView(a.Spec.Profile.Overhead)
+	av.Completed, av.Completions = a.Completed, a.Spec.Completions
 	switch {
 	case av.UIURL != "" && vs.ProxyURL != "":
 		av.UIURL = vs.ProxyURL + web.ProxyPath(a.ID) + "/"
 	case vs.TLS || vs.TokensRequired:
 		av.UIURL = "" // the owner has chosen it, and could lure viewers to a server of their own
 	}
-	av.Replaces, av.Replacing, av.Stopping = a.Replaces, a.Replacing, v.StoppingProcesses(a.ID)
-	if a.Replacing && !a.Quarantined {
-		av.Reason = model.ReplacingReason(v.StoppingJobs(a.JobKey()))
-	}
 	if av.Terminal {
-		av.HistoryURL, av.Rerunnable = vs.appHistoryURL(v, a), v.HasSubmission(a.ID)
+		av.HistoryURL = vs.appHistoryURL(v, a)
 	}
 	if j := a.Batch; j != nil {
 		av.Batch = &api.BatchView{
@@ -342,8 +372,6 @@ func (vs *Views) appView(v *fsm.View, a *model.Job, who api.Reader) api.JobView 
 		}
 		av.Target += t
 	}
-	av.Scheduled = a.Spec.Driver == "" && v.Scheduled(a.JobKey())
-	av.Crashing = av.Active && vs.crashing(v, a.Crashing)
 	av.Allocated = api.AmountView{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB}
 	v.Executors(a.ID, func(e *model.Executor) bool {
 		for name, addresses := range e.Resources {
@@ -360,28 +388,33 @@ func (vs *Views) appView(v *fsm.View, a *model.Job, who api.Reader) api.JobView 
 	return who.Job(av)
 }
 
-// appDetail describes an application with its executors, sorted by ID.
+// appDetail describes an application with its executors.
 func (vs *Views) appDetail(v *fsm.View, a *model.Job, who api.Reader) api.JobView {
 	av := vs.appView(v, a, who)
-	av.Executors = []api.ExecutorView{}
+	av.Executors = vs.processViews(v, a)
 	av.EndedExecutors = make(map[model.Cause]int)
 	countExits(av.EndedExecutors, a)
-	for _, e := range a.Finished {
-		av.Executors = append(av.Executors, executorView(e))
-	}
-	v.Executors(a.ID, func(e *model.Executor) bool {
-		av.Executors = append(av.Executors, vs.activeExecutorView(e))
-		return true
-	})
-	slices.SortFunc(av.Executors, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
-	nameWorkers(v, av.Executors)
-	if j, ok := v.HistoryRecord(a.ID); ok {
-		av.CoreMs, av.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
-	}
-	if _, full := v.App(a.ID); !full {
-		av.Evicted, av.Disconnect = true, ""
+	if rec, ok := v.HistoryRecord(a.ID); ok {
+		av.CoreMs, av.MemoryMiBMs = rec.CoreMs, rec.MemoryMiBMs
 	}
 	return who.Job(av)
+}
+
+// processViews describes the executors or attempts that a job has on record, sorted by ID.
+func (vs *Views) processViews(v *fsm.View, j *model.Job) []api.ExecutorView {
+	views := []api.ExecutorView{}
+	add := func(e *model.Executor) bool {
+		view := vs.executorView(e)
+		view.WorkerName = workerName(v, e.Worker)
+		views = append(views, view)
+		return true
+	}
+	for _, e := range j.Finished {
+		add(e)
+	}
+	v.Executors(j.ID, add)
+	slices.SortFunc(views, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
+	return views
 }
 
 // workerName returns a worker's display name, or "" if it is no longer known.
@@ -392,27 +425,14 @@ func workerName(v *fsm.View, id model.WorkerID) string {
 	return ""
 }
 
-func nameWorkers(v *fsm.View, list []api.ExecutorView) {
-	for i := range list {
-		list[i].WorkerName = workerName(v, list[i].Worker)
-	}
-}
-
-// activeExecutorView is executorView with what the process uses.
-func (vs *Views) activeExecutorView(e *model.Executor) api.ExecutorView {
-	view := executorView(e)
-	view.Used = vs.Stats.Sums().Executor(e)
-	return view
-}
-
-func executorView(e *model.Executor) api.ExecutorView {
+func (vs *Views) executorView(e *model.Executor) api.ExecutorView {
 	view := api.ExecutorView{
 		App: e.Job, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
 		Active: !e.State.Terminal(), Terminal: e.State.Terminal(),
 		Cause: e.Cause, Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: emptyIfNil(e.Resources),
 		PlacedAt: model.RFC3339(e.PlacedWall), EndedAt: model.RFC3339(e.EndedWall),
-		CPUMs: e.CPUMs, MaxRSSMiB: e.MaxRSSMiB,
+		CPUMs: e.CPUMs, MaxRSSMiB: e.MaxRSSMiB, Used: vs.Stats.Sums().Executor(e),
 	}
 	if e.Batch != nil {
 		view.JobIndex = e.Batch.Index
@@ -441,14 +461,14 @@ func drainView(w *model.Worker, tick int64) *api.DrainView {
 }
 
 // driverView describes a driver without its command, attempts or older applications.
-func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
+func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.DriverView {
 	view := api.DriverView{
 		Version: api.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
-		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(),
-		Reason: d.Reason, ExitCode: d.ExitCode,
+		State: driverstate.Of(d), Active: !d.State.Terminal(), Terminal: d.State.Terminal(),
+		Reason: currentReason(v, d), ExitCode: d.ExitCode,
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
-		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
-		Overhead: api.OverheadView(d.Spec.Overhead), Resources: d.Spec.Resources,
+		Cores: d.Spec.Profile.Cores, MemoryMiB: d.Spec.Profile.MemoryMiB,
+		Overhead: api.OverheadView(d.Spec.Profile.Overhead), Resources: d.Spec.Profile.Resources,
 		Supervise: d.Spec.Supervise, ProcessView: api.ProcessViewOf(&d.Spec.ProcessSpec), Failures: len(d.Failures),
 		MainClass:     model.RedactText(model.TrimText(api.MainClass(d.Spec.Command.Argv), model.MaxNameBytes)),
 		QueuePosition: v.QueuePosition(d),
@@ -460,58 +480,30 @@ func (vs *Views) driverView(v *fsm.View, d *model.Driver, who api.Reader) api.Dr
 	if view.Resources == nil {
 		view.Resources = map[string]int{}
 	}
-	if view.Terminal && seesApp(v, who, d.EventLogApp) {
-		view.HistoryURL = vs.historyURL(v, d.EventLogApp)
+	if view.Terminal && seesApp(v, who, d.LatestEventLog) {
+		view.HistoryURL = vs.historyURL(v, d.LatestEventLog)
 	}
-	if d.Replacing {
-		view.Reason = model.ReplacingReason(v.StoppingJobs(d.JobKey()))
-	}
-	if d.State.Queued() && d.BackoffUntil > v.Tick() {
+	if d.Queued() && d.BackoffUntil > v.Tick() {
 		view.BackoffLeftMs = max(0, d.BackoffUntil-vs.tick(v))
 	}
 	if e, ok := v.Attempt(d); ok {
 		view.Used = vs.Stats.Sums().Executor(e)
 	}
-	if _, full := v.Driver(d.ID); !full {
+	if isEvicted(v, d) {
 		view.Evicted, view.Disconnect = true, ""
 	}
 	return who.Driver(view)
 }
 
 // driverDetail describes a driver with its command, attempts and all applications.
-func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
+func (vs *Views) driverDetail(v *fsm.View, d *model.Job, who api.Reader) api.DriverView {
 	view := vs.driverView(v, d, who)
 	view.Command = model.Redact(d.Spec.Command.Argv)
-	view.Apps, view.Attempts = v.AppsOfDriver(d.ID), []api.ExecutorView{}
-	for _, e := range d.Finished {
-		view.Attempts = append(view.Attempts, executorView(e))
-	}
-	if e, ok := v.Attempt(d); ok {
-		view.Attempts = append(view.Attempts, vs.activeExecutorView(e))
-	}
-	nameWorkers(v, view.Attempts)
-	if j, ok := v.HistoryRecord(d.ID.Owner()); ok {
-		view.CoreMs, view.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
+	view.Apps, view.Attempts = v.AppsOfDriver(d.ID), vs.processViews(v, d)
+	if rec, ok := v.HistoryRecord(d.ID); ok {
+		view.CoreMs, view.MemoryMiBMs = rec.CoreMs, rec.MemoryMiBMs
 	}
 	return who.Driver(view)
-}
-
-// findDriver is like findApp for a driver. It also accepts the ID as Spark prints it.
-func findDriver(v *fsm.View, id string) (*model.Driver, error) {
-	id = model.WithoutSubmissionKeys(id)
-	d, err := driverOrEvicted(v, model.DriverID(id))
-	if err == nil || id == "" {
-		return d, err
-	}
-	ids := v.DriverByPrefix(id)
-	switch {
-	case len(ids) == 0:
-		return nil, err
-	case len(ids) > 1:
-		return nil, fmt.Errorf("%w: prefix %q matches %d drivers, including %s and %s: use a longer prefix",
-			model.ErrInvalid, id, len(ids), ids[0], ids[1])
-	}
-	return driverOrEvicted(v, ids[0])
 }
 
 // NodeStats returns the metrics of this master process.

@@ -71,7 +71,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		return add(a)
 	})
 	for _, j := range listDrivers.records(v, true)("") {
-		d := s.Views.driverView(v, j.driver, who).Row()
+		d := s.Views.driverView(v, j, who).Row()
 		if d.Terminal {
 			snap.EndedDrivers = append(snap.EndedDrivers, d)
 		} else {
@@ -93,15 +93,15 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 }
 
 // otherQueues returns web.Snapshot.OtherQueues.
-func otherQueues(v *fsm.View, snap *web.Snapshot) map[model.DriverID][]string {
-	queues := map[model.DriverID][]string{}
+func otherQueues(v *fsm.View, snap *web.Snapshot) map[model.JobID][]string {
+	queues := map[model.JobID][]string{}
 	add := func(d *api.DriverView) {
 		apps := slices.Clone(d.Apps)
 		for _, a := range activeApps(v, d.ID) { // a row also draws on those that are too old for d.Apps
 			apps = append(apps, a.ID)
 		}
 		for _, app := range apps {
-			if q := ownerOf(v, app).Queue; q != d.Queue && !slices.Contains(queues[d.ID], q) {
+			if q := ownershipOf(v, app).Queue; q != d.Queue && !slices.Contains(queues[d.ID], q) {
 				queues[d.ID] = append(queues[d.ID], q)
 			}
 		}
@@ -131,22 +131,22 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.JobID, error) {
 	if err != nil {
 		return "", err
 	}
-	if j.app != nil {
-		return j.app.ID, nil
+	if !j.IsDriver() {
+		return j.ID, nil
 	}
 	prefix := model.WithoutSubmissionKeys(id)
-	if _, err := appOrEvicted(v, model.JobID(prefix)); err == nil {
+	if _, err := findRecord(v, nounApp, model.JobID(prefix)); err == nil {
 		return model.JobID(prefix), nil
 	}
-	apps := slices.DeleteFunc(v.AppsOfDriver(j.driver.ID), func(app model.JobID) bool {
+	apps := slices.DeleteFunc(v.AppsOfDriver(j.ID), func(app model.JobID) bool {
 		return !strings.HasPrefix(string(app), prefix)
 	})
 	switch {
 	case len(apps) == 0 || !idPrefix.MatchString(prefix):
-		return j.driver.ID.Owner(), nil
+		return j.ID, nil
 	case len(apps) > 1:
 		return "", fmt.Errorf("%w: prefix %q matches %d applications of %s, including %s and %s: use a longer prefix",
-			model.ErrInvalid, prefix, len(apps), j.driver.ID, apps[0], apps[1])
+			model.ErrInvalid, prefix, len(apps), j.ID, apps[0], apps[1])
 	}
 	return apps[0], nil
 }
@@ -154,7 +154,7 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.JobID, error) {
 // AppRecord describes one application without its driver.
 func (s *WebSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, error) {
 	v := s.View()
-	a, err := appOrEvicted(v, id)
+	a, err := findRecord(v, nounApp, id)
 	if err != nil {
 		return api.JobView{}, err
 	}
@@ -164,7 +164,7 @@ func (s *WebSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, erro
 // SparkDriver implements web.ProxyConfig.Driver. The caller must not modify the spec.
 func (s *WebSource) SparkDriver(who api.Reader, id model.JobID) (model.JobSpec, model.Secret, error) {
 	v := s.View()
-	a, ok := v.App(id)
+	a, ok := v.Job(id)
 	if !ok || a.State.Terminal() || a.Spec.Kind != model.KindSpark {
 		return model.JobSpec{}, "", fmt.Errorf("%w: no active Spark application %.64q", model.ErrNotFound, id)
 	}
@@ -181,11 +181,11 @@ func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 	if err != nil {
 		return api.DriverView{}, err
 	}
-	if j.driver == nil {
+	if !j.IsDriver() {
 		return api.DriverView{}, fmt.Errorf("%w: job %s has no cluster-mode driver: use /v1/apps/%[2]s",
-			model.ErrNotFound, j.app.ID)
+			model.ErrNotFound, j.ID)
 	}
-	return s.Views.driverDetail(v, j.driver, who), nil
+	return s.Views.driverDetail(v, j, who), nil
 }
 
 // Apps lists one page of jobs.
@@ -222,13 +222,10 @@ func withWebUser(who api.Reader, ref api.ScheduleRef) api.ScheduleRef {
 // ScheduleOwner implements web.Source.
 func (s *WebSource) ScheduleOwner(id model.JobID) string {
 	j, err := jobOf(s.View(), id)
-	switch {
-	case err != nil:
+	if err != nil {
 		return ""
-	case j.driver != nil:
-		return j.driver.Principal
 	}
-	return j.app.Principal
+	return j.Principal
 }
 
 // Submission describes what was submitted for a job or a schedule.
@@ -256,7 +253,7 @@ func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorVi
 	v := s.View()
 	out := []api.ExecutorView{}
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
-		out = append(out, who.Executor(ownerOf(v, e.Job), s.Views.activeExecutorView(e)))
+		out = append(out, who.Executor(ownershipOf(v, e.Job), s.Views.executorView(e)))
 		return true
 	})
 	slices.Reverse(out)
@@ -302,7 +299,7 @@ func (s *WebSource) Explainer(who api.Reader) func(model.JobID) api.Why {
 		if err != nil {
 			return api.Why{}
 		}
-		return explainJob(x, j)
+		return x.Job(j)
 	}
 }
 

@@ -69,15 +69,16 @@ func decodeFrom(t *testing.T, c *testcluster.Cluster, url string, v any) {
 
 // testDrivers has a failed driver, a running one with an application, and an unschedulable one.
 type testDrivers struct {
-	failed, running, waiting model.DriverID
+	failed, running, waiting model.JobID
 	app                      model.JobID
 }
 
 func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcluster.FakeWorker) testDrivers {
 	t.Helper()
-	submit := func(name string, cores int, supervise bool) model.DriverID {
-		resp, err := c.SubmitDriver(ctx, model.DriverSpec{
-			Name: name, User: "ada", Cores: cores, MemoryMiB: 64, Supervise: supervise,
+	submit := func(name string, cores int, supervise bool) model.JobID {
+		resp, err := c.SubmitDriver(ctx, model.JobSpec{
+			Kind: model.KindDriver, Profile: model.Profile{Cores: cores, MemoryMiB: 64},
+			Name: name, User: "ada", Supervise: supervise,
 			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"/opt/" + name, "now"}}},
 		})
 		if err != nil {
@@ -131,7 +132,7 @@ func TestHTTP_Drivers(t *testing.T) {
 			"/apps": {
 				"1–3 of 3", `<tr id="` + string(d.waiting) + `" data-v="WAITING 0 0"`, `<tr id="` + string(d.failed) + `" data-v="FAILED 0 0"`,
 			},
-			"/apps/" + string(d.running): {web.LogPath(d.app, 0, "stdout"), web.LogPath(d.running.Owner(), 1, "stdout"), "/workers/worker-a"},
+			"/apps/" + string(d.running): {web.LogPath(d.app, 0, "stdout"), web.LogPath(d.running, 1, "stdout"), "/workers/worker-a"},
 			"/apps/" + string(d.waiting): {"never fits", string(api.WhyNeverFits), "position 1 in the queue"},
 			"/apps/" + string(d.failed):  {"exit 3", "Exit code"},
 			"/workers/worker-a":          {string(d.running) + `">running<`, string(d.app) + `">running<`},
@@ -312,7 +313,7 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 		w.Report(model.ExecutorReport{Ref: model.ExecutorRef{Job: d.app}, State: model.ExecutorKilled, Cause: model.CauseKill})
 		evictTerminated(t, c)
 		wantText("/v1/apps/"+app, `"evicted": true`)
-		if _, full := c.View().App(d.app); full {
+		if _, full := c.View().Job(d.app); full {
 			t.Error("the application still has its full record")
 		}
 		wantJob(app) // every prefix now matches a recent job
@@ -327,7 +328,9 @@ func evictTerminated(t *testing.T, c *testcluster.Cluster) {
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
 		filler.Name = fmt.Sprint("filler ", i)
 		c.Kill(c.Submit(filler))
-		resp, err := cl.SubmitDriver(t.Context(), model.DriverSpec{Name: filler.Name, User: "ada", Cores: 99, MemoryMiB: 64, ProcessSpec: filler.ProcessSpec})
+		resp, err := cl.SubmitDriver(t.Context(), model.JobSpec{
+			Name: filler.Name, User: "ada", Kind: model.KindDriver, Profile: model.Profile{Cores: 99, MemoryMiB: 64}, ProcessSpec: filler.ProcessSpec,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

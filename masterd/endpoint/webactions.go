@@ -27,10 +27,15 @@ type WebActions struct {
 
 var _ web.Actions = WebActions{}
 
-// Submit registers an application.
+// Submit submits a job.
 func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.JobSpec) (id model.JobID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
+		if spec.IsDriver() {
+			resp, err := master.SubmitDriver(ctx, call, spec)
+			id = resp.Driver
+			return err
+		}
 		resp, err := master.SubmitJob(ctx, call, spec)
 		id = resp.Job
 		return err
@@ -38,30 +43,13 @@ func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.
 	return id, err
 }
 
-// SubmitDriver submits a cluster-mode driver.
-func (k WebActions) SubmitDriver(
-	r *http.Request, token, requestID string, spec model.DriverSpec,
-) (id model.DriverID, err error) {
-	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
-		call.RequestID = cmp.Or(requestID, call.RequestID)
-		resp, err := master.SubmitDriver(ctx, call, spec)
-		id = resp.Driver
-		return err
-	})
-	return id, err
-}
-
-// KillJob kills an application.
+// KillJob kills the job with a full ID.
 func (k WebActions) KillJob(r *http.Request, token string, id model.JobID) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		if model.IsDriver(id) {
+			return master.KillDriver(ctx, call, id, "")
+		}
 		return master.KillJob(ctx, call, id, "")
-	})
-}
-
-// KillDriver kills a cluster-mode driver.
-func (k WebActions) KillDriver(r *http.Request, token string, id model.DriverID) error {
-	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
-		return master.KillDriver(ctx, call, id, "")
 	})
 }
 

@@ -178,7 +178,7 @@ func TestSimWebhooks_URLIsKeptLikeSecret(t *testing.T) {
 		}
 
 		spec := failingJob("nightly")
-		_, err = cl.SetSchedule(t.Context(), api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "@daily"})
+		_, err = cl.SetSchedule(t.Context(), api.SetScheduleRequest{Submission: spec, Cron: "@daily"})
 		check(err)
 		if err := cl.DeleteWebhook(t.Context(), "oncall"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), "schedule nightly") {
 			t.Errorf("delete the webhook of a schedule: got %v, want ErrConflict with its name", err)
@@ -204,7 +204,7 @@ func TestSimWebhooks_OwnerHearsThatScheduleCannotStart(t *testing.T) {
 		}
 		spec := failingJob("nightly")
 		spec.Profile.MemoryMiB = 32768
-		resp, err := c.Client().SetSchedule(t.Context(), api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "@daily"})
+		resp, err := c.Client().SetSchedule(t.Context(), api.SetScheduleRequest{Submission: spec, Cron: "@daily"})
 		if err != nil || len(resp.Schedule.Problems) > 0 {
 			t.Fatalf("got the problems %q and the error %v, want none", resp.Schedule.Problems, err)
 		}

@@ -138,10 +138,7 @@ func (d *deadlines) check(ctx context.Context, v *fsm.View) error {
 		cmds = append(cmds, expireExecutorsCommand(part))
 	}
 	for part := range slices.Chunk(v.Due(now), command.MaxBatch) {
-		cmds = append(cmds, command.ExpireJobs(part))
-	}
-	for part := range slices.Chunk(v.TimedOutDrivers(now), command.MaxBatch) {
-		cmds = append(cmds, command.ExpireDrivers(part))
+		cmds = append(cmds, command.Expire(part)...)
 	}
 	if len(cmds) == 0 {
 		return nil

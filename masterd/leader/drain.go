@@ -107,7 +107,7 @@ func (r replacements) replaced(e *model.Executor) bool {
 	if e.State != model.ExecutorDecommissioning {
 		return false
 	}
-	a, ok := r.v.App(e.Job)
+	a, ok := r.v.Job(e.Job)
 	if !ok || a.Spec.Policy().Drain != model.DrainReplace {
 		return false
 	}

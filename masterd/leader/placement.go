@@ -77,7 +77,7 @@ func (p *planner) changed(view *fsm.Scheduling, now int64, what scheduler.Change
 		p.wakeAt = view.NextWake()
 		return scheduler.Changes{All: true}
 	}
-	for _, id := range what.Apps {
+	for _, id := range what.Jobs {
 		at := view.NextWakeOf(id)
 		earliest := p.wakeAt == 0 || at < p.wakeAt
 		if at > 0 && earliest {
@@ -107,7 +107,7 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 		what = scheduler.Changes{
 			All:     what.All || more.All,
 			Workers: slices.Concat(what.Workers, more.Workers),
-			Apps:    slices.Concat(what.Apps, more.Apps),
+			Jobs:    slices.Concat(what.Jobs, more.Jobs),
 		}
 		state, now = p.view(), p.node.ClusterTick()
 	}
@@ -127,8 +127,8 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 	if p.wakeAt > now {
 		next = min(next, time.Duration(p.wakeAt-now)*time.Millisecond)
 	}
-	p.outliers.Admit(state, &plan)
-	if len(plan.Drivers)+len(plan.Executors) > 0 {
+	plan = p.outliers.Admit(state, plan)
+	if len(plan) > 0 {
 		next, err = p.place(ctx, plan)
 		if err != nil {
 			return 0, err
@@ -139,15 +139,12 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 }
 
 // place proposes a plan and returns the longest wait before the next pass.
-func (p *planner) place(ctx context.Context, plan scheduler.Outcome) (time.Duration, error) {
-	for i := range plan.Drivers {
-		plan.Drivers[i].Secret = model.Secret(command.NewSecret())
-	}
-	for i := range plan.Executors {
-		plan.Executors[i].Secret = model.Secret(command.NewSecret())
+func (p *planner) place(ctx context.Context, plan []model.Placement) (time.Duration, error) {
+	for i := range plan {
+		plan[i].Secret = model.Secret(command.NewSecret())
 	}
 	// Use one proposal, so that no other command lands between drivers and executors.
-	results, err := p.propose(ctx, append(driverPlacements(plan.Drivers), placements(plan.Executors)...))
+	results, err := p.propose(ctx, placements(plan))
 	if len(results) == 0 || p.count(results) > 0 {
 		return watch.Tick, err
 	}
@@ -210,7 +207,7 @@ func placements(plan []model.Placement) []*replogv1.Command {
 				n = begin // the gang gets its own command
 			}
 		}
-		cmds = append(cmds, command.PlaceExecutors(plan[:n]))
+		cmds = append(cmds, command.Place(plan[:n])...)
 		plan = plan[n:]
 	}
 	return cmds
@@ -233,22 +230,9 @@ func gangBegin(plan []model.Placement, n int) int {
 	return begin
 }
 
-// driverPlacements splits driver placements into commands.
-func driverPlacements(plan []model.DriverPlacement) []*replogv1.Command {
-	var cmds []*replogv1.Command
-	for chunk := range slices.Chunk(plan, maxPlacementsCmd) {
-		place := &replogv1.PlaceDrivers{}
-		for _, p := range chunk {
-			place.Placements = append(place.Placements, codec.DriverPlacementToProto(p))
-		}
-		cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: place}})
-	}
-	return cmds
-}
-
 // plan runs the scheduler, skipping quarantined applications. After a panic it quarantines the
 // application being scheduled and retries with a fresh index.
-func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan scheduler.Outcome, err error) {
+func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan []model.Placement, err error) {
 	for {
 		v := &shieldedView{Scheduling: view, q: p.quarantine}
 		opt := scheduler.Options{
@@ -266,7 +250,7 @@ func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan sc
 		p.index = scheduler.NewIndex()
 		changed = scheduler.Changes{All: true}
 		if v.at == "" || !p.quarantine.isolate(v.at, err) {
-			return scheduler.Outcome{}, err
+			return nil, err
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/scheduler/fairshare"
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
@@ -52,7 +51,8 @@ func (p *planner) preempt(ctx context.Context) (time.Duration, error) {
 			}
 			for _, victim := range wave[i].Victims {
 				if e, _ := state.Executor(victim.Ref); e.State.Live() {
-					p.metrics.Preempted(fairshare.OwnerOf(view, e.Job).Tenant.Queue)
+					job, _ := state.Job(e.Job)
+					p.metrics.Preempted(job.Spec.QueueName())
 				}
 			}
 		}

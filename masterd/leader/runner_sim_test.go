@@ -371,7 +371,7 @@ func TestSimLeader_PartitionedSendsNoRequests(t *testing.T) {
 		c.Net.Heal()
 		c.Agree()
 		for _, m := range c.Masters() {
-			if n := m.View().CountActive(); n != 1 {
+			if n := m.View().CountActiveApps(); n != 1 {
 				t.Errorf("%s has %d applications, want 1", m.Host, n)
 			}
 		}

@@ -37,7 +37,7 @@ func TestCluster_MasterRejoinsAtNewAddress(t *testing.T) {
 			t.Fatalf("returned as %s, want %s", back.ID(), old)
 		}
 		c.Until("the returned master has the state", testTimeout, func() error {
-			if _, ok := back.View().App(resp.Job); !ok {
+			if _, ok := back.View().Job(resp.Job); !ok {
 				return errors.New("application is missing")
 			}
 			return nil

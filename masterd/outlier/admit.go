@@ -5,7 +5,6 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler"
 )
 
 const (
@@ -21,15 +20,13 @@ const (
 // one process, and one with an incomplete streak only as many applications as would complete it.
 //
 // The next Decide excludes those workers, so the next pass places the removed work elsewhere.
-func (d *Detector) Admit(v *fsm.View, plan *scheduler.Outcome) {
+// It reuses the plan's array for the result.
+func (d *Detector) Admit(v *fsm.View, plan []model.Placement) []model.Placement {
 	if len(d.streaks) == 0 {
-		return
+		return plan
 	}
 	a := admission{Detector: d, view: v, admitted: make(map[*streak][]model.JobID)}
-	plan.Drivers = slices.DeleteFunc(plan.Drivers, func(p model.DriverPlacement) bool {
-		return !a.admit(p.Driver.Owner(), p.Worker)
-	})
-	plan.Executors = slices.DeleteFunc(plan.Executors, func(p model.Placement) bool {
+	return slices.DeleteFunc(plan, func(p model.Placement) bool {
 		return !a.admit(p.Job, p.Worker) && !neededByGang(v, p)
 	})
 }
@@ -37,8 +34,8 @@ func (d *Detector) Admit(v *fsm.View, plan *scheduler.Outcome) {
 // neededByGang reports whether p is one of several executors that must start together. It must then stay in
 // the plan, or the FSM would reject the others too.
 func neededByGang(v *fsm.View, p model.Placement) bool {
-	app, ok := v.App(p.Job)
-	return ok && p.Gang != 0 && model.GangNeeds(app) > 1
+	job, ok := v.Job(p.Job)
+	return ok && p.Gang != 0 && model.GangNeeds(job) > 1
 }
 
 // admission is the state of one call of Admit.
@@ -50,15 +47,18 @@ type admission struct {
 	admitted map[*streak][]model.JobID
 }
 
-// admit reports whether the plan may place one process of an application or driver on a worker. If a trial is
+// admit reports whether the plan may place one process of a job on a worker. If a trial is
 // due there, this process becomes the trial.
-func (a admission) admit(app model.JobID, id model.WorkerID) bool {
+func (a admission) admit(job model.JobID, id model.WorkerID) bool {
 	if len(a.streaks[id]) == 0 {
 		return true // nothing has failed there lately
 	}
 	a.toReview[id] = true
-	toPlace, _ := findWork(a.view, app) // it exists, because the plan was made from this view
-	userStreak := a.streaks[id][toPlace.userScope()]
+	toPlace, ok := a.view.Job(job)
+	if !ok {
+		return true // the FSM rejects the placement
+	}
+	userStreak := a.streaks[id][userScope(toPlace)]
 	allUsersStreak := a.allUsersStreak(id)
 
 	// The scheduler places work on a worker that its user avoids only if no other worker could run it. Such a
@@ -74,10 +74,10 @@ func (a admission) admit(app model.JobID, id model.WorkerID) bool {
 		a.beginAllUsersTrial(allUsersStreak, toPlace, id)
 		return true
 	case userStreak.trialIsDue():
-		a.beginTrial(userStreak, app)
+		a.beginTrial(userStreak, job)
 		return true
 	case userStreak != nil: // it is neither complete nor paused
-		return a.admitWithinLimit(userStreak, app, id)
+		return a.admitWithinLimit(userStreak, job, id)
 	}
 	// The user has no streak here. If all users avoid the worker, this placement is a last resort too.
 	return true
@@ -91,41 +91,41 @@ func (a admission) planHasTrial(s *streak) bool {
 
 // admitWithinLimit reports whether a worker on which a user has an incomplete streak may get a process of one
 // of that user's applications. It may unless the applications in flight could complete the streak already.
-func (a admission) admitWithinLimit(s *streak, app model.JobID, id model.WorkerID) bool {
+func (a admission) admitWithinLimit(s *streak, job model.JobID, id model.WorkerID) bool {
 	admitted := a.admitted[s]
-	if slices.Contains(admitted, app) {
+	if slices.Contains(admitted, job) {
 		return true // an application counts once, however many executors it has
 	}
 	// The first application is always within the limit, or Decide would have paused the streak.
 	if len(admitted) > 0 && len(admitted) >= a.placementsLeft(a.view, id, s) {
 		return false
 	}
-	a.admitted[s] = append(admitted, app)
+	a.admitted[s] = append(admitted, job)
 	return true
 }
 
 // beginAllUsersTrial makes a process of toPlace the trial of a worker that excludes all users. It also excludes
 // that work's user for twice as long as the others. The next trial is then another user's, so one user's broken
 // jobs cannot keep a repaired worker out of service.
-func (a admission) beginAllUsersTrial(allUsersStreak *streak, toPlace work, id model.WorkerID) {
-	a.beginTrial(allUsersStreak, toPlace.id)
-	userStreak := a.findOrStartStreak(id, toPlace.userScope(), a.now)
+func (a admission) beginAllUsersTrial(allUsersStreak *streak, toPlace *model.Job, id model.WorkerID) {
+	a.beginTrial(allUsersStreak, toPlace.ID)
+	userStreak := a.findOrStartStreak(id, userScope(toPlace), a.now)
 	if userStreak == nil {
 		return // the worker has no room for another exclusion
 	}
-	a.beginTrial(userStreak, toPlace.id)
+	a.beginTrial(userStreak, toPlace.ID)
 	othersWaitMs := allUsersStreak.UntilTick - a.now
 	userStreak.UntilTick = a.now + 2*othersWaitMs
 }
 
-// beginTrial makes a process of app the trial of a streak. It renews the exclusion right away, with a longer
+// beginTrial makes a process of job the trial of a streak. It renews the exclusion right away, with a longer
 // wait, as if the trial had failed. Only a success then needs to be noticed, and a trial that is killed, or
 // whose leader fails, leaves nothing to clean up.
-func (a admission) beginTrial(s *streak, app model.JobID) {
+func (a admission) beginTrial(s *streak, job model.JobID) {
 	s.Trials++
 	s.OnTrial = false
 	s.UntilTick = a.now + waitAfterTrials(s.Trials)
-	a.admitted[s] = append(a.admitted[s], app)
+	a.admitted[s] = append(a.admitted[s], job)
 }
 
 // waitAfterTrials returns how many ms an exclusion lasts after that many trials have failed.

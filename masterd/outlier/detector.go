@@ -187,7 +187,7 @@ func (d *Detector) placementsLeft(v *fsm.View, id model.WorkerID, s *streak) int
 	// A process that is older than the longest work.quickExitMs, which is Spark's, has already succeeded.
 	undecided := workPlacedSince(v, id, s.User, max(s.SinceTick, d.now-model.SparkQuickExitMs))
 	for _, failure := range s.recentFailures {
-		delete(undecided, failure.app) // it is in s.Failures already
+		delete(undecided, failure.job) // it is in s.Failures already
 	}
 	return d.limitOf(s) - s.Failures - len(undecided)
 }

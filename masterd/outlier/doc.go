@@ -6,7 +6,7 @@
 //
 // Terms:
 //
-//   - Work is an application or a cluster-mode driver. A tick is a time on the cluster clock, in ms.
+//   - A tick is a time on the cluster clock, in ms.
 //   - A failure is a process that cannot start, or exits with an error within seconds. A success is one
 //     that exits with code 0, or outlives those seconds. A later crash is neither.
 //   - A streak is one user's failures in a row on one worker. It is complete at that user's limit, usually

@@ -34,15 +34,15 @@ func (d *Detector) observeTermination(v *fsm.View, t fsm.Termination) {
 	if !failed && !usefulSuccess {
 		return
 	}
-	w, ok := findWork(v, cmp.Or(t.App, t.Driver.Owner()))
+	j, ok := v.Job(cmp.Or(t.App, t.Driver))
 	if !ok {
 		return
 	}
 	switch {
 	case !failed:
-		d.recordSuccess(w, t.Worker, t.PlacedTick)
-	case t.Cause == model.CauseStart || t.RanMs < w.quickExitMs:
-		d.recordFailure(v, w, t.Worker, t.PlacedTick)
+		d.recordSuccess(j, t.Worker, t.PlacedTick)
+	case t.Cause == model.CauseStart || t.RanMs < quickExitMs(j):
+		d.recordFailure(v, j, t.Worker, t.PlacedTick)
 	}
 }
 
@@ -56,69 +56,68 @@ func (d *Detector) observeSurvivors(v *fsm.View) (someTooYoung bool) {
 		if e.State != model.ExecutorRunning || countedEarlier {
 			continue
 		}
-		w, _ := findWork(v, e.Job) // work is not evicted while it has a running process
-		succeedsAt := e.RunningTick + w.quickExitMs
+		j, _ := v.Job(e.Job) // a job is not evicted while it has a running process
+		succeedsAt := e.RunningTick + quickExitMs(j)
 		switch {
 		case succeedsAt > d.now:
 			someTooYoung = true
 		case succeedsAt > d.lastScanTick:
-			d.recordSuccess(w, e.Worker, e.PlacedTick)
+			d.recordSuccess(j, e.Worker, e.PlacedTick)
 		}
 	}
 	return someTooYoung
 }
 
-// recordFailure adds a failed process of w to its user's streak on the worker, unless the failure tells
+// recordFailure adds a failed process of j to its user's streak on the worker, unless the failure tells
 // nothing new. If the user now fails on most workers, it ends the user's streaks instead.
-func (d *Detector) recordFailure(v *fsm.View, w work, id model.WorkerID, placedTick int64) {
-	if isRestartAfterFailure(v, w, placedTick) {
+func (d *Detector) recordFailure(v *fsm.View, j *model.Job, id model.WorkerID, placedTick int64) {
+	if isRestartAfterFailure(j, placedTick) {
 		return // a crash loop would begin and end exclusions with each restart, and flood the Raft log
 	}
 	const oneProcess = 1
 	thisWorker := map[model.WorkerID]bool{id: true}
-	couldRunElsewhere := v.At(d.now).FitsExcept(oneProcess, w.profile, w.spec.Require, thisWorker)
+	couldRunElsewhere := v.At(d.now).FitsExcept(oneProcess, j.Spec.Profile, j.Spec.Require, thisWorker)
 	if !couldRunElsewhere {
 		return // there is no worker to compare this one with
 	}
-	s := d.findOrStartStreak(id, w.userScope(), placedTick)
+	s := d.findOrStartStreak(id, userScope(j), placedTick)
 	if s == nil {
 		return
 	}
 	// An application counts once, however many of its executors fail, because the FSM already keeps it off a
 	// worker on which it fails. It does not do that for a driver, so each attempt of a driver counts.
-	alreadyCounted := slices.ContainsFunc(s.recentFailures, func(p process) bool { return p.app == w.id })
-	if alreadyCounted && !model.IsDriver(w.id) {
+	alreadyCounted := slices.ContainsFunc(s.recentFailures, func(p process) bool { return p.job == j.ID })
+	if alreadyCounted && !j.IsDriver() {
 		return
 	}
-	s.addFailure(w.process(placedTick), d.now)
-	s.workerKind = w.workerKind()
+	s.addFailure(processOf(j, placedTick), d.now)
+	s.workerKind = workerKind(j)
 	d.toReview[id] = true
 
-	user := d.users[w.user]
+	user := d.users[j.Tenant().User]
 	user.lastFailureTick = d.now
-	if failsOnMostWorkers(v, user, w) {
+	if failsOnMostWorkers(v, user, j) {
 		user.failsEverywhere = true
 		d.blameUser(user)
 	}
 }
 
-// isRestartAfterFailure reports whether w is an application that had already failed, on any worker, when the
+// isRestartAfterFailure reports whether j is an application that had already failed, on any worker, when the
 // process was placed.
-func isRestartAfterFailure(v *fsm.View, w work, placedTick int64) bool {
-	app, ok := v.App(w.id)
-	return ok && len(app.Failures) > 0 && app.Failures[0].Tick < placedTick
+func isRestartAfterFailure(j *model.Job, placedTick int64) bool {
+	return !j.IsDriver() && len(j.Failures) > 0 && j.Failures[0].Tick < placedTick
 }
 
-// failsOnMostWorkers reports whether a user's work, such as w, fails on so many workers that the work must be
+// failsOnMostWorkers reports whether a user's work, such as j, fails on so many workers that the work must be
 // broken and not the workers. It compares the failing workers, where the user has a streak and no success
-// elsewhere, with the untried ones, which could run w and have no streak of the user.
+// elsewhere, with the untried ones, which could run j and have no streak of the user.
 //
 // The failing ones must outnumber the untried ones. Even then, the user first gets the chance to succeed on an
 // untried one. With two broken workers of three, the work would otherwise never reach the third.
 //
 // In a large, idle cluster the user would then avoid nearly every worker before being blamed. So
 // manyFailingWorkers are enough, if they are over a quarter of the failing and untried ones together.
-func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
+func failsOnMostWorkers(v *fsm.View, user *userRecord, j *model.Job) bool {
 	failing := 0
 	for _, s := range user.streaks {
 		if !s.userSucceededElsewhere() {
@@ -130,11 +129,11 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 	}
 
 	hasRoom := func(worker *model.Worker, used model.Usage) bool {
-		free := model.FreeOf(worker.Offer, used)
-		return model.Fits(free, max(1, w.profile.Cores), w.profile.MemoryMiB, w.profile.Resources)
+		size := j.Spec.Profile
+		return model.Fits(model.FreeOf(worker.Offer, used), max(1, size.Cores), size.MemoryMiB, size.Resources)
 	}
 	hasJustStartedWork := func(worker *model.Worker) bool {
-		return len(workPlacedSince(v, worker.ID, w.user, v.Tick()-w.quickExitMs)) > 0
+		return len(workPlacedSince(v, worker.ID, j.Tenant().User, v.Tick()-quickExitMs(j))) > 0
 	}
 	untried := 0
 	successMayFollow := false // an untried worker has room for the user's next job, or has just started one
@@ -142,7 +141,7 @@ func failsOnMostWorkers(v *fsm.View, user *userRecord, w work) bool {
 		if user.streaks[worker.ID] != nil {
 			continue
 		}
-		couldRunIt := model.HasLabels(worker, w.spec.Require) && hasRoom(worker, model.Usage{})
+		couldRunIt := model.HasLabels(worker, j.Spec.Require) && hasRoom(worker, model.Usage{})
 		if !couldRunIt {
 			continue
 		}
@@ -177,14 +176,14 @@ func (d *Detector) blameUser(user *userRecord) {
 	}
 }
 
-// recordSuccess applies a successful process of w. It speaks for the worker on which it ran, and against the
+// recordSuccess applies a successful process of j. It speaks for the worker on which it ran, and against the
 // other workers on which the same user has streaks from work that needs the same kind of worker.
 //
 // It affects only the streaks that began before the process was placed. An older process may have started
 // while the worker was still healthy, or before the user broke something.
-func (d *Detector) recordSuccess(w work, id model.WorkerID, placedTick int64) {
-	d.creditWorker(w, id, placedTick) // ends the user's streak here, so the loop below meets only other workers
-	user := d.users[w.user]
+func (d *Detector) recordSuccess(j *model.Job, id model.WorkerID, placedTick int64) {
+	d.creditWorker(j, id, placedTick) // ends the user's streak here, so the loop below meets only other workers
+	user := d.users[j.Tenant().User]
 	if user == nil {
 		return
 	}
@@ -194,20 +193,20 @@ func (d *Detector) recordSuccess(w work, id model.WorkerID, placedTick int64) {
 		user.failsEverywhere = false
 		d.blameUser(user)
 	}
-	kind := w.workerKind()
+	kind := workerKind(j)
 	for other, s := range user.streaks {
 		sameKind := s.workerKind == "" || s.workerKind == kind
 		if !s.Confirmed && placedTick >= s.SinceTick && sameKind {
-			s.addSuccessElsewhere(w.process(placedTick))
+			s.addSuccessElsewhere(processOf(j, placedTick))
 			d.toReview[other] = true
 		}
 	}
 }
 
-// creditWorker applies a success of w to the streaks on the worker where it ran. The worker evidently can run
-// work, so the streak of w's user ends, and so does the all-users streak. Other users keep their streaks,
+// creditWorker applies a success of j to the streaks on the worker where it ran. The worker evidently can run
+// work, so the streak of j's user ends, and so does the all-users streak. Other users keep their streaks,
 // because the fault may hit only their work, but their failures so far no longer count against everyone.
-func (d *Detector) creditWorker(w work, id model.WorkerID, placedTick int64) {
+func (d *Detector) creditWorker(j *model.Job, id model.WorkerID, placedTick int64) {
 	for _, s := range d.streaks[id] {
 		if placedTick < s.SinceTick {
 			continue // the process may have started before the worker broke
@@ -215,10 +214,10 @@ func (d *Detector) creditWorker(w work, id model.WorkerID, placedTick int64) {
 		switch {
 		case s.AllUsers:
 			d.endStreak(id, s)
-		case s.User == w.user:
+		case s.User == j.Tenant().User:
 			// A success before any trial came too soon for a repair, so the failures were probably the work's own.
 			if s.Trials == 0 {
-				d.users[w.user].countOwnFailures(s.Failures)
+				d.users[j.Tenant().User].countOwnFailures(s.Failures)
 			}
 			d.endStreak(id, s)
 		default:

@@ -36,7 +36,7 @@ func (r *rig) wantJobs(user string, spec model.JobSpec, outcomes ...outcome) {
 	for _, want := range outcomes {
 		id := r.submit(user, spec)
 		r.awaitIdle()
-		app, _ := r.View().App(id)
+		app, _ := r.View().Job(id)
 		e := app.Finished[0]
 		got := outcome{Succeeded: e.Cause == model.CauseClean, OnW3: e.Worker == r.sick.ID()}
 		if got != want {

@@ -68,7 +68,7 @@ func (r *rig) submit(user string, spec model.JobSpec) model.JobID {
 
 func (r *rig) awaitIdle() {
 	r.Until("all work ends", 5*time.Minute, func() error {
-		if n := r.View().CountActive() + r.View().CountActiveDrivers(); n > 0 {
+		if n := r.View().CountActiveApps() + r.View().CountActiveDrivers(); n > 0 {
 			return fmt.Errorf("%d are active", n)
 		}
 		return nil
@@ -85,7 +85,7 @@ func (r *rig) failures(n, users int, burst bool, spec model.JobSpec) (failed int
 	}
 	r.awaitIdle()
 	for _, id := range apps {
-		if rec, _ := r.View().HistoryRecord(id); rec.State != string(model.JobFinished) {
+		if rec, _ := r.View().HistoryRecord(id); rec.State != model.JobFinished {
 			failed++
 		}
 	}
@@ -136,7 +136,7 @@ func TestSimSickWorker_CountsEveryKindOfWork(t *testing.T) {
 				r.sick.ReplaceCommands(strings.Fields(symptom)...)
 				array := job("sleep", "1")
 				array.Executors, array.Completions, array.Retries = 3, 3, 3
-				driver := model.DriverSpec{Name: "driver", Cores: 1, MemoryMiB: 64, ProcessSpec: array.ProcessSpec}
+				driver := model.JobSpec{Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Name: "driver", ProcessSpec: array.ProcessSpec}
 				for range 15 {
 					if _, err := r.as("ann").SubmitDriver(t.Context(), driver); err != nil {
 						t.Fatal(err)
@@ -172,7 +172,7 @@ func TestSimSickWorker_IsTriedWithOneJobAcrossFailover(t *testing.T) {
 		array.Executors, array.Completions, array.Retries = 12, 12, 1
 		id := r.submit("user0", array)
 		failed := r.failures(12, 3, true, job("sleep", "1"))
-		if a, _ := r.View().App(id); failed != 0 || a.NextExecutor != 13 || !r.record().SetAside() {
+		if a, _ := r.View().Job(id); failed != 0 || a.NextExecutor != 13 || !r.record().SetAside() {
 			t.Errorf("trial: %d launches, %d later failures, worker %q; want 13, none and set aside", a.NextExecutor, failed, r.record().Health())
 		}
 		r.sick.ReplaceCommands()

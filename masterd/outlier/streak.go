@@ -76,7 +76,7 @@ func (s *streak) addFailure(failure process, now int64) {
 	s.recentFailures = appendRecent(s.recentFailures, failure)
 	s.Failures++
 	s.failuresSinceAnySuccess++
-	s.Latest = failure.app
+	s.Latest = failure.job
 	s.SinceTick = min(s.SinceTick, failure.placedTick)
 	s.lastFailureTick = now
 }

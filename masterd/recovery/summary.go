@@ -46,7 +46,7 @@ func summarize(v *fsm.View) Summary {
 	return Summary{
 		Cluster: v.Cluster().ID, Epoch: v.Cluster().Epoch, Index: v.Index(), FeatureLevel: v.FeatureLevel(),
 		LastEvent: strings.TrimSpace(last.Action + " " + last.Object), LastEventAt: model.RFC3339(last.Wall),
-		Workers: v.CountWorkers(), ActiveApps: v.CountActive(), EndedApps: v.CountEnded(),
+		Workers: v.CountWorkers(), ActiveApps: v.CountActiveApps(), EndedApps: v.CountEndedApps(),
 		ActiveDrivers: v.CountActiveDrivers(), Executors: v.CountExecutors(), UsageDays: v.CountLedgerDays(),
 		Schedules: schedules,
 	}

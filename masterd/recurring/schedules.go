@@ -31,9 +31,9 @@ const (
 	unconfirmedExitGrace = 2 * model.DriverUnconfirmedExitMs * time.Millisecond
 )
 
-// Preparer adapts an owner's stored submission, in place, for a new run, and says which size it has chosen for Spark
+// Preparer adapts a job's stored spec, in place, for a new run, and says which size it has chosen for Spark
 // executors. It may block. An error that wraps model.ErrInvalid, model.ErrTooLarge or model.ErrNotFound is permanent.
-type Preparer func(ctx context.Context, owner model.JobKey, s model.Submission) (sizing string, err error)
+type Preparer func(ctx context.Context, key model.JobKey, s *model.JobSpec) (sizing string, err error)
 
 // starter is the loop's state for schedules. Each attempt to advance a schedule has its own goroutine, so that
 // one that waits for its files delays no other.
@@ -228,8 +228,8 @@ func (t Timetable) PrepareRun(
 	defer cancel()
 	s, err := codec.DecodeSubmission(t.schedule.Submission)
 	if err == nil {
-		s.Process().ScheduledTime, s.Process().TimeZone = t.Format(wall), t.schedule.TimeZone
-		sizing, err = prepare(ctx, t.job.Key, s)
+		s.ScheduledTime, s.TimeZone = t.Format(wall), t.schedule.TimeZone
+		sizing, err = prepare(ctx, t.job.Key, &s)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w: the masters have not copied the job's uploaded files in time", model.ErrUnavailable)

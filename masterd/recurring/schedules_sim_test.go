@@ -23,7 +23,7 @@ import (
 func everyMinute(name string) api.SetScheduleRequest {
 	spec := testcluster.Sleepers(name, 1)
 	spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, 1, []string{"sleep", "2"}
-	return api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "* * * * *", TimeZone: "Asia/Kathmandu"}
+	return api.SetScheduleRequest{Submission: spec, Cron: "* * * * *", TimeZone: "Asia/Kathmandu"}
 }
 
 func noError(c *testcluster.Cluster, err error) {
@@ -111,7 +111,7 @@ func TestSimSchedule_KeepsItsUploadsAndSaysWhatARestoreLacks(t *testing.T) {
 		file, err := client.HashFile(path)
 		noError(c, err)
 		req := everyMinute("etl")
-		req.Cron, req.Submission.App.Artifacts = "@weekly", []model.Artifact{file.Artifact("etl.py")}
+		req.Cron, req.Submission.Artifacts = "@weekly", []model.Artifact{file.Artifact("etl.py")}
 		if _, err := cl.SetSchedule(ctx, req); !errors.Is(err, model.ErrNotFound) {
 			c.Fatalf("without the upload: got %v, want ErrNotFound", err)
 		}
@@ -132,7 +132,7 @@ func TestSimSchedule_KeepsItsUploadsAndSaysWhatARestoreLacks(t *testing.T) {
 				c.Fatalf("run: got %v, want a missing file: %t", err, want)
 			}
 			if !want {
-				if a, ok := c.View().App(run.ID); !ok || a.Spec.ScheduledTime == "" || a.Spec.TimeZone != "Asia/Kathmandu" {
+				if a, ok := c.View().Job(run.ID); !ok || a.Spec.ScheduledTime == "" || a.Spec.TimeZone != "Asia/Kathmandu" {
 					c.Fatalf("run: got %+v and %v, want a job with a scheduled time", a, err)
 				}
 				noError(c, cl.KillJob(ctx, run.ID, ""))

@@ -45,7 +45,7 @@ func withScheduleRig(t *testing.T, start string, test func(t *testing.T, r *sche
 	t.Helper()
 	leaktest.Bubble(t, func(t *testing.T) {
 		r := &scheduleRig{t: t, fsm: fsm.New(), hub: watch.NewHub(), stopLeader: func() {}}
-		r.prepare = func(context.Context, model.JobKey, model.Submission) (string, error) { return "", nil }
+		r.prepare = func(context.Context, model.JobKey, *model.JobSpec) (string, error) { return "", nil }
 		r.propose = func(cmd *replogv1.Command) (fsm.Result, error) { return r.apply(cmd), nil }
 		r.observe = func(_, _ *fsm.View, _ *replogv1.Command, _ fsm.Result) {}
 		at, err := time.Parse(time.RFC3339, start)
@@ -139,7 +139,7 @@ func (r *scheduleRig) submit(name, expr, zone string) {
 		Name: name, Kind: model.KindBatch, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
-	set := &replogv1.SetSchedule{Submission: codec.SubmissionToProto(model.Submission{App: &spec}), Cron: expr, TimeZone: zone, Advance: advance}
+	set := &replogv1.SetSchedule{Submission: codec.SubmissionToProto(spec), Cron: expr, TimeZone: zone, Advance: advance}
 	r.must(&replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})
 }
 
@@ -215,7 +215,7 @@ func TestSchedules_UpdateAccountsForThePendingDueTime(t *testing.T) {
 func TestSchedules_RetriesOnlyTransientProblemsAndDelaysNoOther(t *testing.T) {
 	withScheduleRig(t, "2027-01-01T00:30:00Z", func(t *testing.T, r *scheduleRig) {
 		recovers := time.Now().Add(32 * time.Minute)
-		r.prepare = func(ctx context.Context, key model.JobKey, _ model.Submission) (string, error) {
+		r.prepare = func(ctx context.Context, key model.JobKey, _ *model.JobSpec) (string, error) {
 			switch {
 			case key.Name == "gone":
 				return "", fmt.Errorf("%w: app.jar", model.ErrNotFound)

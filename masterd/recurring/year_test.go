@@ -191,7 +191,7 @@ func (y *year) observeCommand(before, after *fsm.View, cmd *replogv1.Command, re
 		}
 		var started *model.Job
 		if codec.JobKeyFromProto(cmd.GetRunSchedule().GetKey()) == j.Key {
-			started, _ = after.App(res.Job)
+			started, _ = after.Job(res.Job)
 		}
 		if err := s.follow(old, j, started); err != nil && !y.t.Failed() {
 			y.t.Errorf("%q in %s at %s: %v", s.expr, s.zone, model.RFC3339(y.now()), err)

@@ -17,7 +17,7 @@ func TestSimEnforceMemory_WaitsForCapableWorker(t *testing.T) {
 		c.StartFakeWorker("unprivileged")
 		spec := testcluster.Sleepers("limited", 1)
 		spec.EnforceMemory = true
-		driver := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, ProcessSpec: spec.ProcessSpec}
+		driver := model.JobSpec{Name: "d", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, ProcessSpec: spec.ProcessSpec}
 		app, appErr := c.Client().SubmitJob(t.Context(), spec)
 		submitted, err := c.Client().SubmitDriver(t.Context(), driver)
 		if err := errors.Join(appErr, err); err != nil {
@@ -36,7 +36,7 @@ func TestSimEnforceMemory_WaitsForCapableWorker(t *testing.T) {
 			t.Errorf("got only %s, want the executor and the driver", a.Launch.Ref)
 		}
 
-		driver.Spark = true
+		driver.SparkSubmit = true
 		if _, err := c.Client().SubmitDriver(t.Context(), driver); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("Spark driver: got %v, want %v", err, model.ErrInvalid)
 		}

@@ -61,12 +61,12 @@ type driverSession struct {
 }
 
 func (s *driverSession) serve(ctx context.Context) error {
-	a, ok := s.m.View().App(s.hello.App)
+	a, ok := s.m.View().Job(s.hello.App)
 	switch {
-	case !ok && s.m.View().CountActive()+s.m.View().CountEnded() == 0:
+	case !ok && s.m.View().CountActiveApps()+s.m.View().CountEndedApps() == 0:
 		return fmt.Errorf("%w: the cluster is empty; application %s waits for a snapshot to be restored",
 			model.ErrUnavailable, s.hello.App)
-	case !ok:
+	case !ok || a.IsDriver(): // a cluster-mode driver has no session, and its empty Token would match an empty one
 		return fmt.Errorf("%w: application %s", model.ErrNotFound, s.hello.App)
 	case !a.Token.Is(s.hello.Token):
 		return fmt.Errorf("%w: wrong session token for application %s", model.ErrUnauthenticated, s.hello.App)
@@ -309,7 +309,7 @@ func (s *driverSession) sync(touched []model.ExecutorRef, all bool) (done bool, 
 
 // sendIfEnded sends the application's final state, if it has one.
 func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
-	a, ok := v.App(s.hello.App)
+	a, ok := v.Job(s.hello.App)
 	if ok && a.NeedsSession() {
 		return false, nil
 	}

@@ -64,7 +64,7 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 	}
 	// The gateway reports a kill before the exit, unless the whole application is ending.
 	killing := d.State == model.ExecutorKilling && d.Cause == model.CauseNone
-	if a, ok := v.App(s.hello.App); ok && a.NeedsSession() && killing {
+	if a, ok := v.Job(s.hello.App); ok && a.NeedsSession() && killing {
 		d.Cause = model.CauseKill
 	}
 }
@@ -93,7 +93,7 @@ func (s *workerSession) announceStop(ctx context.Context) error {
 // recentExits returns the terminated executors that the previous gateway may not have reported to a
 // Spark driver. It also records the workers of older ones, which can still hold shuffle files.
 func (s *driverSession) recentExits(v *fsm.View) (exits []wire.DriverExecutor) {
-	a, ok := v.App(s.hello.App)
+	a, ok := v.Job(s.hello.App)
 	if !ok || !s.spark {
 		return nil
 	}

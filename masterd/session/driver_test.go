@@ -105,3 +105,20 @@ func TestDriverSession_ProposesOnlyConfirmationsWithAnEffect(t *testing.T) {
 		t.Errorf("proposed confirmations (-want +got):\n%s", diff)
 	}
 }
+
+// A cluster-mode driver has no token, so an empty one must not get past the check.
+func TestDriverSession_RejectsClusterModeDriver(t *testing.T) {
+	m := newTestManager(t)
+	spec := model.JobSpec{Name: "job", Kind: model.KindService, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64}}
+	spec.Command.Argv = []string{"true"}
+	app := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: command.NewSecret()} // so that the cluster is not empty
+	commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: app}})
+	spec.Kind, spec.Executors = model.KindDriver, 0
+	submit := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}
+	driver := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: submit}}).Job
+
+	s := &driverSession{m: m, hello: wire.DriverHello{App: driver}}
+	if err := s.serve(t.Context()); !errors.Is(err, model.ErrNotFound) {
+		t.Errorf("got %v, want ErrNotFound", err)
+	}
+}

@@ -29,7 +29,7 @@ func placeGang(c *testcluster.Cluster) (workers [2]*testcluster.FakeWorker, laun
 func TestSimGang_EveryLeaderSendsTheSameEnvironment(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		workers, launches := placeGang(c)
-		a, _ := c.View().App(launches[0].Ref.Job)
+		a, _ := c.View().Job(launches[0].Ref.Job)
 		first, second := c.Addr(string(workers[0].ID)), c.Addr(string(workers[1].ID))
 		want := &wire.Gang{Attempt: 1, Hosts: []string{first, second}, Port: a.Gang().Port}
 		if l := launches[1]; l.Index != 1 || l.Spec.Completions != 2 || !cmp.Equal(l.Spec.Gang, want) {

@@ -33,7 +33,7 @@ func (m *Manager) checkDrivers() []lostDriver {
 		if s.session != nil && now-s.lastHeartbeat <= timeout {
 			continue
 		}
-		a, ok := v.App(app)
+		a, ok := v.Job(app)
 		if !ok || !a.NeedsSession() {
 			if s.session == nil {
 				s.probe = stopped(s.probe)

@@ -198,7 +198,7 @@ func (m *Manager) detachDriver(s *driverState, gen uint64) {
 	}
 	s.session = nil
 	s.detached.Fire()
-	a, ok := m.View().App(s.app)
+	a, ok := m.View().Job(s.app)
 	if !ok || a.State.Terminal() || a.Spec.Policy().Session == model.SessionGateway || m.ctx.Err() != nil {
 		return
 	}

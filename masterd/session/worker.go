@@ -33,7 +33,7 @@ func (m *Manager) WorkerSession(ctx context.Context, stream rpc.WorkerSessionStr
 			m: m, stream: stream, hello: *hello.Hello, cancel: cancel, reported: hello.Hello.ReportSeq,
 			out:     make(chan []wire.WorkerDown, sessionOutbound),
 			reports: make(chan wire.WorkerReport, sessionReports),
-			apps:    make(map[model.JobID]int),
+			jobs:    make(map[model.JobID]int),
 			open:    make(map[model.ExecutorRef]sentRequests),
 		}
 		return ws.serve(ctx)
@@ -42,7 +42,7 @@ func (m *Manager) WorkerSession(ctx context.Context, stream rpc.WorkerSessionStr
 
 // workerSession is the leader's side of a worker session. Launch and kill requests are
 // level-triggered: the session compares the replicated state with what it has sent. syncLoop owns
-// apps, open, scan, purging and mustPoll.
+// jobs, open, scan, purging and mustPoll.
 type workerSession struct {
 	m       *Manager
 	stream  rpc.WorkerSessionStream
@@ -60,13 +60,13 @@ type workerSession struct {
 
 	// open holds the worker's unfinished executors as of the last sync.
 	open map[model.ExecutorRef]sentRequests
-	// apps holds the applications that still need an AppEnded notice, with their counts in open.
-	apps map[model.JobID]int
+	// jobs holds the jobs that still need an AppEnded notice, with their counts in open.
+	jobs map[model.JobID]int
 	scan uint64 // number of the last full scan
 	// purging is the generation of the latest removal of a user that this session has told the worker to purge.
 	purging int64
-	// mustPoll is set while a request may need resending, or an application
-	// with no executors here may terminate.
+	// mustPoll is set while a request may need resending, or a job
+	// with no processes here may terminate.
 	mustPoll bool
 }
 
@@ -168,10 +168,10 @@ func (s *workerSession) register(ctx context.Context) (reregister string, err er
 		return "", fmt.Errorf("register worker %s: %w", s.hello.Worker, err)
 	}
 	for _, r := range s.hello.Inventory {
-		s.apps[r.Ref.Job] = 0
+		s.jobs[r.Ref.Job] = 0
 	}
 	for _, a := range s.hello.Apps {
-		s.apps[a] = 0
+		s.jobs[a] = 0
 	}
 	return "", nil
 }
@@ -313,7 +313,7 @@ func (s *workerSession) killOrphans(ctx context.Context, reports []model.Executo
 			continue
 		}
 		reason := "unknown to the cluster"
-		if a, ok := v.App(r.Ref.Job); ok && a.State.Terminal() {
+		if j, ok := v.Job(r.Ref.Job); ok && !j.IsDriver() && j.State.Terminal() {
 			reason = "application terminated"
 		} else if ok || model.IsDriver(r.Ref.Job) {
 			reason = "abandoned by the cluster"
@@ -412,13 +412,13 @@ func (o *syncPass) purge() {
 	o.list = append(o.list, wire.WorkerDown{Purge: req})
 }
 
-// diffAll checks all the worker's unfinished executors and tracked applications.
+// diffAll checks all the worker's unfinished executors and tracked jobs.
 func (o *syncPass) diffAll() {
 	s := o.s
 	s.mustPoll = false
 	s.scan++
-	for id := range s.apps {
-		s.apps[id] = 0
+	for id := range s.jobs {
+		s.jobs[id] = 0
 	}
 	o.v.WorkerExecutors(s.hello.Worker, func(e *model.Executor) bool {
 		o.request(e)
@@ -429,12 +429,12 @@ func (o *syncPass) diffAll() {
 			delete(s.open, ref)
 		}
 	}
-	for id := range s.apps {
+	for id := range s.jobs {
 		o.notifyIfEnded(id)
 	}
 }
 
-// diff checks the given executors, and the applications of those that have terminated.
+// diff checks the given executors, and the jobs of those that have terminated.
 func (o *syncPass) diff(refs []model.ExecutorRef) {
 	s := o.s
 	for _, ref := range refs {
@@ -445,9 +445,9 @@ func (o *syncPass) diff(refs []model.ExecutorRef) {
 		}
 		if _, was := s.open[ref]; was {
 			delete(s.open, ref)
-			s.apps[ref.Job]--
+			s.jobs[ref.Job]--
 		}
-		if _, known := s.apps[ref.Job]; known {
+		if _, known := s.jobs[ref.Job]; known {
 			o.notifyIfEnded(ref.Job)
 		}
 	}
@@ -458,7 +458,7 @@ func (o *syncPass) request(e *model.Executor) {
 	s, ref := o.s, e.Ref()
 	had, known := s.open[ref]
 	if !known || had.scan != s.scan {
-		s.apps[ref.Job]++
+		s.jobs[ref.Job]++
 		had.scan = s.scan
 	}
 	if e.State == model.ExecutorPlaced || e.State == model.ExecutorKilling {
@@ -518,19 +518,17 @@ func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
 	o.list = append(o.list, wire.WorkerDown{Kill: kill})
 }
 
-// notifyIfEnded adds an AppEnded notice, once per session, when an application has terminated and
-// has no executors left on the worker.
+// notifyIfEnded adds an AppEnded notice, once per session, when a job has terminated and
+// has no processes left on the worker.
 func (o *syncPass) notifyIfEnded(id model.JobID) {
-	if o.s.apps[id] > 0 {
+	if o.s.jobs[id] > 0 {
 		return
 	}
-	a, ok := o.v.App(id)
-	appActive := ok && !a.State.Terminal()
-	if appActive || driverActive(o.v, id) {
-		o.s.mustPoll = true // the worker watch does not fire when the application terminates
+	if j, ok := o.v.Job(id); ok && !j.State.Terminal() {
+		o.s.mustPoll = true // the worker watch does not fire when the job terminates
 		return
 	}
-	delete(o.s.apps, id)
+	delete(o.s.jobs, id)
 	o.list = append(o.list, wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: o.fence, App: id}})
 }
 
@@ -630,53 +628,46 @@ func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason st
 	}
 }
 
-// overtime reports whether the process is being killed because its application or driver exceeded
-// its maximum runtime. The worker then retains its output as that of a failure. Other kills do not
-// qualify: their output would displace that of the executor that actually failed.
+// overtime reports whether the process is being killed because its job exceeded its maximum runtime. The worker then
+// retains its output as that of a failure. Other kills do not qualify: their output would displace that of the
+// executor that actually failed.
 func overtime(v *fsm.View, ref model.ExecutorRef) bool {
-	if d, ok := v.Driver(model.DriverID(ref.Job)); ok {
-		if d.Ref() != ref {
-			return false // an earlier attempt
-		}
-		beingKilled := d.State == model.DriverKilling && d.Overtime(v.Tick())
-		wasKilled := d.State == model.DriverFailed && d.Overtime(d.EndedTick)
-		return beingKilled || wasKilled
+	j, ok := v.Job(ref.Job)
+	switch {
+	case !ok:
+		return false
+	case j.IsDriver() && j.Ref() != ref:
+		return false // an earlier attempt
+	case j.Killing:
+		return j.Overtime(v.Tick())
 	}
-	a, ok := v.App(ref.Job)
-	return ok && a.State == model.JobFailed && a.Overtime(a.EndedTick)
+	return j.State == model.JobFailed && !j.Errored && j.Overtime(j.EndedTick)
 }
 
-// launchSpec returns the spec for the processes of an application or a cluster-mode driver. Its kill
-// grace is set even if owner is unknown.
-func launchSpec(v *fsm.View, owner model.JobID) (spec wire.LaunchSpec, found bool) {
-	if d, ok := v.Driver(model.DriverID(owner)); ok {
-		spec = wire.LaunchSpec{ProcessSpec: d.Spec.ProcessSpec, Kind: model.KindDriver}
-		found = true
-		if d.Spec.Spark {
-			spec.Spark = &model.SparkSpec{}
-		}
-		if d.HistoryOf != "" {
-			rec, kept := v.HistoryRecord(d.HistoryOf)
-			spec.NeedsEventLog = kept && rec.EventLog.Archived()
-		}
-	} else if a, ok := v.App(owner); ok {
-		spec, found = wire.LaunchSpec{
-			ProcessSpec: a.Spec.ProcessSpec, Kind: a.Spec.Kind, Completions: a.Spec.Completions,
-			DriverAddr: a.Spec.DriverAddr, DriverCert: a.Spec.DriverCert, Spark: a.Spec.Spark,
-		}, true
-		if g := a.Gang(); g != nil {
-			spec.Gang = &wire.Gang{Attempt: g.Attempt, Hosts: g.Hosts, Port: g.Port}
-		}
+// launchSpec returns the spec for the processes of a job. Its kill grace is set even if the job is unknown.
+func launchSpec(v *fsm.View, id model.JobID) (spec wire.LaunchSpec, found bool) {
+	j, ok := v.Job(id)
+	if !ok {
+		spec.KillGraceMs = v.Settings().KillGraceMs
+		return spec, false
 	}
-	spec.Python, spec.PythonLock = v.Python(owner)
+	spec = wire.LaunchSpec{
+		ProcessSpec: j.Spec.ProcessSpec, Kind: j.Spec.Kind, Completions: j.Spec.Completions,
+		DriverAddr: j.Spec.DriverAddr, DriverCert: j.Spec.DriverCert, Spark: j.Spec.Spark,
+	}
+	spec.Python, spec.PythonLock = v.Python(id)
 	spec.KillGraceMs = cmp.Or(spec.KillGraceMs, v.Settings().KillGraceMs)
-	return spec, found
-}
-
-// driverActive reports whether owner is a cluster-mode driver that has not terminated.
-func driverActive(v *fsm.View, owner model.JobID) bool {
-	d, ok := v.Driver(model.DriverID(owner))
-	return ok && !d.State.Terminal()
+	if g := j.Gang(); g != nil {
+		spec.Gang = &wire.Gang{Attempt: g.Attempt, Hosts: g.Hosts, Port: g.Port}
+	}
+	if j.Spec.SparkSubmit {
+		spec.Spark = &model.SparkSpec{}
+	}
+	if j.HistoryOf != "" {
+		rec, kept := v.HistoryRecord(j.HistoryOf)
+		spec.NeedsEventLog = kept && rec.EventLog.Archived()
+	}
+	return spec, true
 }
 
 // masterAddrs lists the gRPC addresses of all masters in the state.

@@ -46,11 +46,11 @@ func TestWorkerSession_RequestsFollowViewOrder(t *testing.T) {
 	s := &workerSession{
 		m: m, hello: wire.WorkerHello{Worker: workerID, Incarnation: 1},
 		out:  make(chan []wire.WorkerDown),
-		apps: make(map[model.JobID]int),
+		jobs: make(map[model.JobID]int),
 		open: make(map[model.ExecutorRef]sentRequests),
 	}
 	for n := range ended {
-		s.apps[model.JobID(fmt.Sprintf("app-20261130061500-%04d", 100+n))] = 0
+		s.jobs[model.JobID(fmt.Sprintf("app-20261130061500-%04d", 100+n))] = 0
 	}
 	done := make(chan error, 2)
 	go func() { done <- s.sync(ctx, nil, true) }()
@@ -102,7 +102,7 @@ func runSparkExecutor(t *testing.T) (*Manager, *workerSession) {
 	commit(t, m, command.ReportExecutors(workerID, wire.WorkerReport{
 		Incarnation: 1, Seq: 1, Executors: []model.ExecutorReport{running(model.ExecutorRef{Job: app})},
 	}))
-	return m, &workerSession{m: m, hello: wire.WorkerHello{Worker: workerID}, apps: map[model.JobID]int{}, open: map[model.ExecutorRef]sentRequests{}}
+	return m, &workerSession{m: m, hello: wire.WorkerHello{Worker: workerID}, jobs: map[model.JobID]int{}, open: map[model.ExecutorRef]sentRequests{}}
 }
 
 // The setting preempt_grace may be longer than the grace of a drain.
@@ -130,8 +130,8 @@ func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
 	}{{0, 0, true}, {sparkDecommissionGrace - 1, 0, true}, {sparkDecommissionGrace, 1, false}, {time.Hour, 0, false}} {
 		o := syncPass{s: s, v: m.View(), worker: workerOf(t, m), now: start.Add(step.after)}
 		o.diffAll()
-		if len(o.list) != step.requests || s.unsettled != step.polling || len(o.list) > 0 && !o.list[0].Kill.Decommission {
-			t.Errorf("got requests %+v and polling %v, want %+v", o.list, s.unsettled, step)
+		if len(o.list) != step.requests || s.mustPoll != step.polling || len(o.list) > 0 && !o.list[0].Kill.Decommission {
+			t.Errorf("got requests %+v and polling %v, want %+v", o.list, s.mustPoll, step)
 		}
 	}
 }

@@ -64,22 +64,13 @@ func allocationAt(v *fsm.View) allocation {
 		return true
 	})
 	queues, users := make(holdings), make(holdings)
-	hold := func(t model.Tenant, cores int, memoryMiB int64) {
-		queues.add(t.Queue, cores, memoryMiB)
-		users.add(cmp.Or(t.User, "unknown"), cores, memoryMiB)
+	for j := range v.ActiveJobs {
+		if j.CoresGranted > 0 {
+			t := j.Tenant()
+			queues.add(t.Queue, j.CoresGranted, j.MemoryGrantedMiB)
+			users.add(cmp.Or(t.User, "unknown"), j.CoresGranted, j.MemoryGrantedMiB)
+		}
 	}
-	v.ActiveApps(func(app *model.Job) bool {
-		if app.CoresGranted > 0 {
-			hold(app.Tenant(), app.CoresGranted, app.MemoryGrantedMiB)
-		}
-		return true
-	})
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		if !d.State.Queued() {
-			hold(d.Tenant(), d.Spec.Cores, d.Spec.MemoryMiB)
-		}
-		return true
-	})
 	a.queues, a.users = queues.largest(), users.largest()
 	return a
 }

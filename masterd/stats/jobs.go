@@ -140,18 +140,13 @@ func (s *Store) recordJobs(v *fsm.View, sums map[model.JobID]*jobSum, now time.T
 	}
 }
 
-// activeJobs visits the active cluster-mode drivers, and the active applications that are jobs of their own.
+// activeJobs visits the active jobs, except for the applications that are shown as part of their driver.
 func activeJobs(v *fsm.View, visit func(id model.JobID, submittedMs int64)) {
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		visit(d.ID.Owner(), d.SubmittedWall)
-		return true
-	})
-	v.ActiveApps(func(a *model.Job) bool {
-		if a.Spec.MergedInto() == "" {
-			visit(a.ID, a.SubmittedWall)
+	for j := range v.ActiveJobs {
+		if j.Spec.MergedInto() == "" {
+			visit(j.ID, j.SubmittedWall)
 		}
-		return true
-	})
+	}
 }
 
 // sweep coarsens the series of jobs that have ended. It deletes those without a history record, and those of
@@ -191,11 +186,11 @@ func (s *Store) sweep() {
 // JobSeries returns the life of a job in at most 240 points, oldest first. id is that of the cluster-mode driver,
 // if there is one. It returns nil if the job has had no sample.
 func (s *Store) JobSeries(id model.JobID) []api.Point {
-	submittedMs := submittedAt(s.deps.View(), id)
+	job, known := s.deps.View().JobOrEvicted(id)
 	s.seriesMu.Lock()
 	defer s.seriesMu.Unlock()
 	j := s.jobs[id]
-	if j == nil || j.SubmittedMs != submittedMs {
+	if !known || j == nil || j.SubmittedMs != job.SubmittedWall {
 		return nil
 	}
 	points := make([]api.Point, len(j.Buckets))
@@ -203,18 +198,4 @@ func (s *Store) JobSeries(id model.JobID) []api.Point {
 		points[i] = j.Buckets[i].point(j.StartMs + int64(i)*j.StepMs)
 	}
 	return joinGaps(points, j.StartMs+int64(len(points))*j.StepMs)
-}
-
-// submittedAt returns when a job was submitted, or -1 if it is unknown.
-func submittedAt(v *fsm.View, id model.JobID) int64 {
-	if a, ok := v.App(id); ok {
-		return a.SubmittedWall
-	}
-	if d, ok := v.Driver(model.DriverID(id)); ok {
-		return d.SubmittedWall
-	}
-	if rec, ok := v.HistoryRecord(id); ok {
-		return rec.SubmittedWall
-	}
-	return -1
 }

@@ -158,7 +158,8 @@ func (s *Store) mergePage(data []byte) error {
 		}
 	}
 	for id, theirs := range p.Jobs {
-		if theirs.StepMs < finestStepMs || theirs.SubmittedMs != submittedAt(v, id) {
+		job, known := v.JobOrEvicted(id)
+		if !known || theirs.SubmittedMs != job.SubmittedWall || theirs.StepMs < finestStepMs {
 			continue
 		}
 		ours := s.jobs[id]

@@ -38,7 +38,7 @@ type Sums struct {
 	silence  string        // why a worker has no fresh sample
 	samples  map[model.WorkerID]*sample
 	overdue  map[model.WorkerID]bool // workers that have had the time to send a sample, and have none
-	owners   map[model.JobID]*sum    // applications and drivers
+	jobs     map[model.JobID]*sum    // for a driver, without its applications
 	workers  map[model.WorkerID]*sum
 	tenants  map[model.Tenant]*sum
 	queues   map[string]*sum
@@ -141,7 +141,7 @@ func (s *Sums) App(a *model.Job) api.UsedView {
 	if a.CoresGranted == 0 {
 		return api.UsedView{}
 	}
-	return viewOf(s.owners[a.ID], a.CoresGranted)
+	return viewOf(s.jobs[a.ID], a.CoresGranted)
 }
 
 // viewOf describes processes that are now allocated some cores. total is nil if the interval had none.
@@ -201,22 +201,23 @@ func sumUp(
 ) (*Sums, map[model.JobID]*jobSum) {
 	s := &Sums{
 		tick: tick, interval: interval, silence: silence, samples: samples,
-		owners: make(map[model.JobID]*sum), workers: make(map[model.WorkerID]*sum, len(samples)),
+		jobs: make(map[model.JobID]*sum), workers: make(map[model.WorkerID]*sum, len(samples)),
 		tenants: make(map[model.Tenant]*sum), queues: make(map[string]*sum),
 	}
-	jobs := make(map[model.JobID]*jobSum)
+	merged := make(map[model.JobID]*jobSum)
 	var (
-		id            model.JobID
-		owner, tenant *sum
-		job           *jobSum
+		id          model.JobID
+		own, tenant *sum
+		job         *jobSum
 	)
 	v.AllExecutors(func(e *model.Executor) bool {
-		if e.Job != id { // the processes of one owner are adjacent
-			jobID, t := placeOf(v, e.Job)
-			id, owner, tenant, job = e.Job, entry(s.owners, e.Job), entry(s.tenants, t), entry(jobs, jobID)
+		if e.Job != id { // the processes of one job are adjacent
+			j, _ := v.Job(e.Job) // a job with a process is never evicted
+			id, own, tenant = j.ID, entry(s.jobs, j.ID), entry(s.tenants, j.Tenant())
+			job = entry(merged, cmp.Or(j.Spec.MergedInto(), j.ID))
 		}
 		one := s.measure(e)
-		for _, total := range []*sum{owner, tenant, &job.sum, entry(s.workers, e.Worker)} {
+		for _, total := range []*sum{own, tenant, &job.sum, entry(s.workers, e.Worker)} {
 			total.add(&one)
 		}
 		job.cores += int64(e.Cores)
@@ -228,7 +229,7 @@ func sumUp(
 		entry(s.queues, t.Queue).add(total)
 		s.cluster.add(total)
 	}
-	return s, jobs
+	return s, merged
 }
 
 // overdueWorkers returns the workers without a sample, except those that have only just joined or come back.
@@ -240,18 +241,6 @@ func (s *Sums) overdueWorkers(v *fsm.View) map[model.WorkerID]bool {
 		}
 	}
 	return overdue
-}
-
-// placeOf returns the job that an application or driver belongs to, and its queue and user.
-func placeOf(v *fsm.View, owner model.JobID) (job model.JobID, t model.Tenant) {
-	if model.IsDriver(owner) {
-		if d, ok := v.Driver(model.DriverID(owner)); ok {
-			return owner, d.Tenant()
-		}
-	} else if a, ok := v.App(owner); ok {
-		return cmp.Or(a.Spec.MergedInto().Owner(), owner), a.Tenant()
-	}
-	return owner, model.Tenant{}
 }
 
 // entry returns m[key], which it creates if necessary.

@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
-func TestSums_AddUpByOwnerWorkerQueueAndUser(t *testing.T) {
+func TestSums_AddUpByJobWorkerQueueAndUser(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c", "w1", "w2", "idle")
 		s := w.store("m1", "")
@@ -27,7 +27,7 @@ func TestSums_AddUpByOwnerWorkerQueueAndUser(t *testing.T) {
 		s.Report("idle", w.sample("idle", model.Used{}))
 		s.update(t.Context())
 
-		attempt, _ := w.fsm.View().AttemptAt(driver.Ref(1))
+		attempt, _ := w.fsm.View().Executor(driver.Ref(1))
 		equal(t, "driver", s.Sums().Executor(attempt), view(500, 1200, 1, ""))
 		equal(t, "application", w.appUsed(s, app), view(750, 1300, 3, ""))
 		equal(t, "waiting application", w.appUsed(s, waiting), api.UsedView{})
@@ -41,7 +41,7 @@ func TestSums_AddUpByOwnerWorkerQueueAndUser(t *testing.T) {
 		equal(t, "queue", queues[0].Load.Used, view(1500, 2600, 6, ""))
 		equal(t, "bob", queues[0].Users[0].Load.Used, view(250, 100, 2, ""))
 		equal(t, "eve", queues[0].Users[1].Load.Used, view(0, 0, 0, ""))
-		equal(t, "job", s.JobSeries(driver.Owner()), []api.Point{{
+		equal(t, "job", s.JobSeries(driver), []api.Point{{
 			StartMs:   time.Now().UnixMilli(),
 			Cores:     api.Gauge{Allocated: 3, Used: 1.25, Peak: 1.25},
 			MemoryMiB: api.Gauge{Allocated: 2500, Used: 2500, Peak: 2500},
@@ -65,7 +65,7 @@ func TestSeries_ServiceOfADriverHasItsOwn(t *testing.T) {
 		}, "w1")
 		s.Report("w1", w.sample("w1", used(500, 100, 1)))
 		s.update(t.Context())
-		for _, job := range []model.JobID{driver.Owner(), service} {
+		for _, job := range []model.JobID{driver, service} {
 			equal(t, string(job), s.JobSeries(job)[0].Cores, api.Gauge{Allocated: 1, Used: .5, Peak: .5})
 		}
 	})

@@ -117,7 +117,7 @@ func sleeper() model.ProcessSpec {
 }
 
 // app registers a service and places one executor of 1 core and 1,000 MiB on each of the workers.
-func (w *world) app(user string, driver model.DriverID, workers ...model.WorkerID) model.JobID {
+func (w *world) app(user string, driver model.JobID, workers ...model.WorkerID) model.JobID {
 	w.t.Helper()
 	spec := model.JobSpec{
 		Name: "app", Kind: model.KindService, Executors: max(1, len(workers)),
@@ -144,31 +144,31 @@ func (w *world) register(user string, spec model.JobSpec, workers ...model.Worke
 	for part := range slices.Chunk(plan, 64) {
 		w.apply(command.PlaceExecutors(part))
 	}
-	if a, _ := w.fsm.View().App(id); a.CoresGranted != len(workers) {
+	if a, _ := w.fsm.View().Job(id); a.CoresGranted != len(workers) {
 		w.t.Fatalf("placed %d of %d executors", a.CoresGranted, len(workers))
 	}
 	return id
 }
 
 // driver places a cluster-mode driver of 1 core and 500 MiB.
-func (w *world) driver(user string, worker model.WorkerID) model.DriverID {
+func (w *world) driver(user string, worker model.WorkerID) model.JobID {
 	w.t.Helper()
-	spec := model.DriverSpec{Name: "driver", Cores: 1, MemoryMiB: 500, ProcessSpec: sleeper()}
+	spec := model.JobSpec{Name: "driver", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 500}, ProcessSpec: sleeper()}
 	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_SubmitDriver{
 		SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)},
-	}}).Driver
-	place := model.DriverPlacement{Driver: id, Worker: worker, Incarnation: 1, Secret: model.Secret(command.NewSecret())}
+	}}).Job
+	place := model.Placement{Job: id, Worker: worker, Incarnation: 1, Secret: model.Secret(command.NewSecret())}
 	w.apply(&replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{
 		PlaceDrivers: &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(place)}},
 	}})
 	return id
 }
 
-// setState reports a state for all processes of an application or driver.
-func (w *world) setState(owner model.JobID, state model.ExecutorState) {
+// setState reports a state for all processes of a job.
+func (w *world) setState(id model.JobID, state model.ExecutorState) {
 	w.t.Helper()
 	for e := range w.fsm.View().AllExecutors {
-		if e.Job == owner {
+		if e.Job == id {
 			w.reports[e.Worker]++
 			w.apply(command.ReportExecutors(e.Worker, wire.WorkerReport{
 				Incarnation: 1, Seq: w.reports[e.Worker],
@@ -195,7 +195,7 @@ func (w *world) sample(worker model.WorkerID, each model.Used) wire.WorkerStats 
 }
 
 func (w *world) appUsed(s *Store, id model.JobID) api.UsedView {
-	a, _ := w.fsm.View().App(id)
+	a, _ := w.fsm.View().Job(id)
 	return s.Sums().App(a)
 }
 

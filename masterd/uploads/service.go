@@ -106,12 +106,8 @@ func (s *Service) Download(
 	v := s.View()
 	var keys []model.Upload
 	if e, ok := v.Executor(ref); ok && !e.State.Terminal() && e.Secret.Is(secret) && calledBy(ctx, v, e.Worker) {
-		if a, ok := v.App(ref.Job); ok {
-			keys = keysOf(model.QualifiedName(a.Principal, a.Verified), a.Spec.Artifacts)
-		}
-		if d, ok := v.Driver(model.DriverID(ref.Job)); ok {
-			keys = keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts)
-		}
+		j, _ := v.Job(ref.Job) // View.Executor has found it
+		keys = keysOf(j.JobKey().QualifiedOwner(), j.Spec.Artifacts)
 	}
 	for _, key := range keys {
 		if key.SHA256 == sha256 {
@@ -367,23 +363,19 @@ func (s *Service) sweep(ctx context.Context) {
 	}
 }
 
-// referenced lists the files of the schedules, and of the active applications and drivers.
+// referenced lists the files of the schedules and of the active jobs.
 func (s *Service) referenced() []model.Upload {
 	v, set := s.View(), map[model.Upload]bool{}
-	add := func(keys []model.Upload) bool {
+	add := func(keys []model.Upload) {
 		for _, key := range keys {
 			set[key] = true
 		}
-		return true
 	}
-	v.ActiveApps(func(a *model.Job) bool {
-		return add(keysOf(model.QualifiedName(a.Principal, a.Verified), a.Spec.Artifacts))
-	})
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		return add(keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts))
-	})
+	for j := range v.ActiveJobs {
+		add(keysOf(j.JobKey().QualifiedOwner(), j.Spec.Artifacts))
+	}
 	for j := range v.Schedules {
-		add(keysOf(j.Key.QualifiedOwner(), v.Outline(j).Process().Artifacts))
+		add(keysOf(j.Key.QualifiedOwner(), v.Outline(j).Artifacts))
 	}
 	return slices.Collect(maps.Keys(set))
 }

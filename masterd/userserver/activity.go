@@ -19,9 +19,9 @@ const activityLifetime = 5 * time.Second
 // yield. The zero value is ready for concurrent use.
 type activityTracker struct {
 	mu       sync.Mutex
-	reports  map[model.DriverID]activityReport
-	asked    map[model.ExecutorRef]time.Time  // when each process was first asked to yield
-	requests map[model.DriverID]connect.Yield // for the next heartbeats
+	reports  map[model.JobID]activityReport
+	asked    map[model.ExecutorRef]time.Time // when each process was first asked to yield
+	requests map[model.JobID]connect.Yield   // for the next heartbeats
 }
 
 type activityReport struct {
@@ -30,27 +30,27 @@ type activityReport struct {
 }
 
 // report records what a server has just said about its use.
-func (a *activityTracker) report(id model.DriverID, activity connect.Activity) {
+func (a *activityTracker) report(id model.JobID, activity connect.Activity) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.reports == nil {
-		a.reports = map[model.DriverID]activityReport{}
+		a.reports = map[model.JobID]activityReport{}
 	}
 	a.reports[id] = activityReport{Activity: activity, at: time.Now()}
 }
 
 // of returns a server's latest report. Without one it returns the zero value, which means busy.
-func (a *activityTracker) of(id model.DriverID) connect.Activity {
+func (a *activityTracker) of(id model.JobID) connect.Activity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.reports[id].Activity
 }
 
 // nextRound drops what has expired, and takes the requests to yield for one round of heartbeats.
-func (a *activityTracker) nextRound() map[model.DriverID]connect.Yield {
+func (a *activityTracker) nextRound() map[model.JobID]connect.Yield {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.reports, func(_ model.DriverID, r activityReport) bool {
+	maps.DeleteFunc(a.reports, func(_ model.JobID, r activityReport) bool {
 		return time.Since(r.at) > activityLifetime
 	})
 	maps.DeleteFunc(a.asked, func(_ model.ExecutorRef, at time.Time) bool {
@@ -70,7 +70,7 @@ func (a *activityTracker) ask(p preempt.Idle, reason string, minIdle time.Durati
 		a.asked = map[model.ExecutorRef]time.Time{}
 	}
 	if a.requests == nil {
-		a.requests = map[model.DriverID]connect.Yield{}
+		a.requests = map[model.JobID]connect.Yield{}
 	}
 	a.asked[p.Process] = cmp.Or(a.asked[p.Process], time.Now())
 	request := connect.Yield{Reason: reason, After: minIdle}

@@ -15,13 +15,14 @@ import (
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/connect"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // ConnectSpec returns the driver of a user's Spark Connect server, given the user's own Spark properties.
 // The error wraps model.ErrInvalid if Spark Connect is off.
-func (m *Manager) ConnectSpec(user string, properties map[string]string) (model.DriverSpec, error) {
+func (m *Manager) ConnectSpec(user string, properties map[string]string) (model.JobSpec, error) {
 	if !m.cfg.ServesConnect {
-		return model.DriverSpec{}, fmt.Errorf("%w: Spark Connect is off on the leader at %s: "+
+		return model.JobSpec{}, fmt.Errorf("%w: Spark Connect is off on the leader at %s: "+
 			"set spark.connect_port on all masters", model.ErrInvalid, m.deps.Addr)
 	}
 	return m.cfg.Connect.Spec(user, properties, m.deps.Site())
@@ -54,7 +55,7 @@ func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
 	}, err
 }
 
-func (c connectCluster) Current(caller connect.Caller) model.DriverID {
+func (c connectCluster) Current(caller connect.Caller) model.JobID {
 	if d, ok := serverDriver(c.deps.View(), caller.Owner()); ok {
 		return d.ID
 	}
@@ -68,7 +69,7 @@ func (c connectCluster) Properties(caller connect.Caller) map[string]string {
 	return nil
 }
 
-func (c connectCluster) Start(ctx context.Context, caller connect.Caller) (model.DriverID, error) {
+func (c connectCluster) Start(ctx context.Context, caller connect.Caller) (model.JobID, error) {
 	leader, err := c.deps.Client(caller.Token, caller.User)
 	if err != nil {
 		return "", err
@@ -83,20 +84,20 @@ func (c connectCluster) Start(ctx context.Context, caller connect.Caller) (model
 func (c connectCluster) CatchUp(ctx context.Context) error { return c.deps.Access.CatchUp(ctx) }
 
 // Server returns a result without an address or a failure for as long as calls should wait.
-func (c connectCluster) Server(id model.DriverID) connect.Server {
+func (c connectCluster) Server(id model.JobID) connect.Server {
 	v := c.deps.View()
-	d, ok := v.Driver(id)
+	d, ok := v.Job(id)
 	if !ok {
 		return connect.Server{}
 	}
 	if failedOrKilled(d) {
-		return connect.Server{Failure: cmp.Or(d.Reason, string(d.State))}
+		return connect.Server{Failure: cmp.Or(d.Reason, string(driverstate.Of(d)))}
 	}
-	if d.State == model.DriverKilling || c.strandedReason(v, d) != "" {
+	if d.Killing || c.strandedReason(v, d) != "" {
 		return connect.Server{} // calls wait for its replacement
 	}
-	if d.State.Queued() {
-		return connect.Server{Age: time.Duration(c.msSince(d.WaitingSince())) * time.Millisecond}
+	if d.Queued() {
+		return connect.Server{Age: time.Duration(c.msSince(model.WaitingSince(d))) * time.Millisecond}
 	}
 	attempt, running := v.Attempt(d)
 	worker, known := v.Worker(d.Worker)
@@ -122,18 +123,18 @@ func (c connectCluster) Server(id model.DriverID) connect.Server {
 	}
 }
 
-func (c connectCluster) Why(caller connect.Caller, id model.DriverID) string {
+func (c connectCluster) Why(caller connect.Caller, id model.JobID) string {
 	who := api.Reader{Principal: caller.User, Role: model.RoleSubmitter}
 	why, _ := c.deps.Why(c.deps.View(), who, string(id)) // empty on error
 	return why.Text
 }
 
-func (c connectCluster) Report(id model.DriverID, activity connect.Activity) {
+func (c connectCluster) Report(id model.JobID, activity connect.Activity) {
 	c.activity.report(id, activity)
 }
 
 // connectApp returns the application that a Spark Connect server has registered, or nil.
-func connectApp(v *fsm.View, id model.DriverID) (app *model.Job) {
+func connectApp(v *fsm.View, id model.JobID) (app *model.Job) {
 	v.DriverApps(id, func(a *model.Job) bool {
 		if a.Spec.Spark != nil && a.Spec.Spark.ConnectPort != 0 {
 			app = a
@@ -145,6 +146,6 @@ func connectApp(v *fsm.View, id model.DriverID) (app *model.Job) {
 
 // readyForCalls reports whether a Spark Connect server has registered its application, and no longer waits
 // for its first executor. app is the result of connectApp.
-func readyForCalls(d *model.Driver, app *model.Job) bool {
+func readyForCalls(d, app *model.Job) bool {
 	return app != nil && !connect.AwaitsFirstExecutor(d, app)
 }

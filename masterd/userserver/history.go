@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/spark/connect"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/web"
 )
 
@@ -30,15 +31,15 @@ const (
 type historyServers struct {
 	// clients maps the model.ExecutorRef of a running server to its *connect.HistoryClient.
 	clients sync.Map
-	// awaited maps a model.JobID to the model.DriverID that the last request for its UI found or started.
+	// awaited maps an application's ID to the ID of the driver that the last request for its UI found or started.
 	awaited sync.Map
 }
 
 // HistorySpec returns the driver of a finished application's History Server. The error wraps
 // model.ErrInvalid if this master starts none.
-func (m *Manager) HistorySpec(rec *model.HistoryRecord) (model.DriverSpec, error) {
+func (m *Manager) HistorySpec(rec *model.HistoryRecord) (model.JobSpec, error) {
 	if !m.cfg.ServesHistory {
-		return model.DriverSpec{}, fmt.Errorf("%w: the leader at %s starts no History Servers: "+
+		return model.JobSpec{}, fmt.Errorf("%w: the leader at %s starts no History Servers: "+
 			"set spark.port and spark.reverse_proxy on all masters", model.ErrInvalid, m.deps.Addr)
 	}
 	return m.cfg.History.Spec(rec, m.deps.Site())
@@ -58,7 +59,7 @@ func (m *Manager) HistoryUI(ctx context.Context, who api.Reader, app model.JobID
 		return nil, m.startHistoryServer(ctx, v, who, app)
 	}
 	m.history.awaited.Store(app, d.ID)
-	if d.State.Queued() {
+	if d.Queued() {
 		why, _ := m.deps.Why(v, who, string(d.ID)) // empty on error
 		return nil, web.WaitingError("Its History Server is waiting for a worker: " + why.Text)
 	}
@@ -72,10 +73,10 @@ func (m *Manager) HistoryUI(ctx context.Context, who api.Reader, app model.JobID
 // previous server once, so that a waiting page does not restart it forever.
 func (m *Manager) startHistoryServer(ctx context.Context, v *fsm.View, who api.Reader, app model.JobID) error {
 	if id, ok := m.history.awaited.LoadAndDelete(app); ok {
-		if d, ok := v.Driver(id.(model.DriverID)); ok && failedOrKilled(d) {
+		if d, ok := v.Job(id.(model.JobID)); ok && failedOrKilled(d) {
 			return fmt.Errorf(
 				"%w: the History Server of %s has stopped: %s (see `hearth logs %s`; reload to start another)",
-				model.ErrEnded, app, cmp.Or(d.Reason, string(d.State)), d.ID)
+				model.ErrEnded, app, cmp.Or(d.Reason, string(driverstate.Of(d))), d.ID)
 		}
 	}
 	conn, err := m.deps.Conn(m.deps.Addr)
@@ -98,7 +99,7 @@ func (m *Manager) startHistoryServer(ctx context.Context, v *fsm.View, who api.R
 }
 
 // historyClient returns the client of a History Server, or nil until the server has printed its port.
-func (m *Manager) historyClient(ctx context.Context, v *fsm.View, d *model.Driver) *connect.HistoryClient {
+func (m *Manager) historyClient(ctx context.Context, v *fsm.View, d *model.Job) *connect.HistoryClient {
 	if client, ok := m.history.clients.Load(d.Ref()); ok {
 		return client.(*connect.HistoryClient)
 	}
@@ -118,7 +119,7 @@ func (m *Manager) historyClient(ctx context.Context, v *fsm.View, d *model.Drive
 
 // stdoutTail returns the end of a server's stdout. After an error it returns what it has read, because its
 // callers poll.
-func (m *Manager) stdoutTail(ctx context.Context, d *model.Driver) (stdout []byte) {
+func (m *Manager) stdoutTail(ctx context.Context, d *model.Job) (stdout []byte) {
 	ctx, cancel := context.WithTimeout(ctx, historyCallTimeout)
 	defer cancel()
 	req := api.LogRequest{Ref: d.Ref(), Stream: api.LogStdout, Offset: -historyStdoutBytes}
@@ -157,7 +158,7 @@ func (m *Manager) WatchHistoryServers(ctx context.Context) error {
 }
 
 // historyActivity asks a History Server how long it has been idle. One that does not respond counts as busy.
-func (m *Manager) historyActivity(ctx context.Context, v *fsm.View, d *model.Driver) connect.Activity {
+func (m *Manager) historyActivity(ctx context.Context, v *fsm.View, d *model.Job) connect.Activity {
 	ctx, cancel := context.WithTimeout(ctx, historyCallTimeout)
 	defer cancel()
 	if client := m.historyClient(ctx, v, d); client != nil {
@@ -171,13 +172,13 @@ func (m *Manager) historyActivity(ctx context.Context, v *fsm.View, d *model.Dri
 // prune forgets the servers that have ended.
 func (h *historyServers) prune(v *fsm.View) {
 	for ref, client := range h.clients.Range {
-		if e, ok := v.AttemptAt(ref.(model.ExecutorRef)); !ok || e.State.Terminal() {
+		if e, ok := v.Executor(ref.(model.ExecutorRef)); !ok || e.State.Terminal() {
 			h.clients.Delete(ref)
 			client.(*connect.HistoryClient).Close()
 		}
 	}
 	for app, id := range h.awaited.Range {
-		if _, ok := v.Driver(id.(model.DriverID)); !ok {
+		if _, ok := v.Job(id.(model.JobID)); !ok {
 			h.awaited.CompareAndDelete(app, id)
 		}
 	}

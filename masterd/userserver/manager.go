@@ -74,7 +74,7 @@ type Deps struct {
 	Leader Leader
 	Access Access
 	Source Source
-	// Why explains what a driver or application is waiting for, like `hearth why`.
+	// Why explains what a job is waiting for, like `hearth why`.
 	Why func(v *fsm.View, who api.Reader, id string) (api.Why, error)
 	// Site returns the part of the cluster's state that a server's spec depends on.
 	Site func() connect.Site
@@ -103,9 +103,9 @@ func New(cfg Config, deps Deps) *Manager { return &Manager{cfg: cfg, deps: deps}
 func (m *Manager) msSince(tick int64) int64 { return m.deps.Node.ClusterTick() - tick }
 
 // serverDrivers returns the drivers of all user servers that are not being killed.
-func serverDrivers(v *fsm.View) (drivers []*model.Driver) {
+func serverDrivers(v *fsm.View) (drivers []*model.Job) {
 	v.UserServers(func(s *model.UserServer) bool {
-		if d, ok := v.Driver(s.Driver); ok && d.State != model.DriverKilling {
+		if d, ok := v.Job(s.Driver); ok && !d.Killing {
 			drivers = append(drivers, d)
 		}
 		return true
@@ -114,29 +114,29 @@ func serverDrivers(v *fsm.View) (drivers []*model.Driver) {
 }
 
 // serverDriver returns the driver of the server with a model.ServerKey, unless it is being killed.
-func serverDriver(v *fsm.View, key string) (*model.Driver, bool) {
+func serverDriver(v *fsm.View, key string) (*model.Job, bool) {
 	s, ok := v.UserServer(key)
 	if !ok {
 		return nil, false
 	}
-	d, ok := v.Driver(s.Driver)
-	if !ok || d.State == model.DriverKilling {
+	d, ok := v.Job(s.Driver)
+	if !ok || d.Killing {
 		return nil, false
 	}
 	return d, true
 }
 
-func isHistoryServer(d *model.Driver) bool { return d.HistoryOf != "" }
+func isHistoryServer(d *model.Job) bool { return d.HistoryOf != "" }
 
 // failedOrKilled reports whether a server has stopped for a reason that its user must see, and so must not be
 // replaced silently. A lost worker and a retirement by the leader are not such reasons.
-func failedOrKilled(d *model.Driver) bool {
-	lostWorker := d.State == model.DriverError && d.ExitCode == model.ExitDriverLost
+func failedOrKilled(d *model.Job) bool {
+	lostWorker := d.Errored && d.ExitCode == model.ExitDriverLost
 	retired := strings.HasPrefix(d.Reason, retiredPrefix)
-	if lostWorker || retired || d.State == model.DriverFinished {
+	if lostWorker || retired || d.State == model.JobFinished {
 		return false
 	}
-	return d.State == model.DriverKilling || d.State.Terminal()
+	return d.Stopped()
 }
 
 // anyWorker reports whether a worker that is neither DEAD nor LEFT matches.

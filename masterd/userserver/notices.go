@@ -13,11 +13,11 @@ import (
 // Notices returns what the next heartbeat asks of each server: to exit once it is not in use, to fail jobs
 // that can never run, or to yield to waiting work. Only the leader asks, because another master's replica
 // may be stale.
-func (c connectCluster) Notices() map[model.DriverID]connect.Notice {
+func (c connectCluster) Notices() map[model.JobID]connect.Notice {
 	leading := c.deps.Leader.Leading()
 	v := c.deps.View()
 	yields := c.activity.nextRound()
-	notices := map[model.DriverID]connect.Notice{}
+	notices := map[model.JobID]connect.Notice{}
 	for _, d := range serverDrivers(v) {
 		var n connect.Notice
 		if app := connectApp(v, d.ID); leading && app != nil {
@@ -34,7 +34,7 @@ func (c connectCluster) Notices() map[model.DriverID]connect.Notice {
 
 // noExecutorReason returns why a Spark Connect server would get no executor even if all other work ended,
 // or "". It returns "" until the server has waited for the start timeout, so that a worker can come back.
-func (m *Manager) noExecutorReason(v *fsm.View, d *model.Driver, app *model.Job) string {
+func (m *Manager) noExecutorReason(v *fsm.View, d, app *model.Job) string {
 	wanted := 0
 	for profile := range app.Profiles {
 		wanted += model.Wanted(app, profile)
@@ -55,8 +55,9 @@ func (m *Manager) noExecutorReason(v *fsm.View, d *model.Driver, app *model.Job)
 
 // overLimitWithServer reports whether the server and the executor that it waits for together exceed a limit
 // of their user or queue.
-func overLimitWithServer(d *model.Driver, why api.Why) bool {
-	server := map[string]int64{api.ResourceCores: int64(d.Spec.Cores), api.ResourceMemory: d.Spec.MemoryMiB}
+func overLimitWithServer(d *model.Job, why api.Why) bool {
+	size := d.Spec.Profile
+	server := map[string]int64{api.ResourceCores: int64(size.Cores), api.ResourceMemory: size.MemoryMiB}
 	return slices.ContainsFunc(why.Reasons, func(r api.WhyReason) bool {
 		isLimit := r.Code == api.WhyUserCap || r.Code == api.WhyQueueCap
 		return isLimit && server[r.Resource]+r.Need > r.Limit
@@ -64,13 +65,13 @@ func overLimitWithServer(d *model.Driver, why api.Why) bool {
 }
 
 // executorFits reports whether an executor would fit on a worker in service if only the server were running.
-func executorFits(v *fsm.View, d *model.Driver, app *model.Job) bool {
+func executorFits(v *fsm.View, d, app *model.Job) bool {
 	return anyWorker(v, func(w *model.Worker) bool {
 		cores := max(app.Spec.Profile.Cores, 1)
 		memory := app.Spec.Profile.MemoryMiB
 		if w.ID == d.Worker {
-			cores += d.Spec.Cores
-			memory += d.Spec.MemoryMiB
+			cores += d.Spec.Profile.Cores
+			memory += d.Spec.Profile.MemoryMiB
 		}
 		largeEnough := cores <= w.Offer.Cores && memory <= w.Offer.MemoryMiB
 		return largeEnough && w.Drain == nil && model.HasLabels(w, app.Spec.Require)

@@ -61,24 +61,24 @@ func (m *Manager) Retire(ctx context.Context) error {
 	return nil
 }
 
-func retireCommand(id model.DriverID, reason string) *replogv1.Command {
+func retireCommand(id model.JobID, reason string) *replogv1.Command {
 	kill := &replogv1.KillDriver{Driver: string(id), Reason: retiredPrefix + reason}
 	return &replogv1.Command{Principal: "master", Kind: &replogv1.Command_KillDriver{KillDriver: kill}}
 }
 
 // strandedReason returns why the leader should kill a server now, without asking it, or "".
-func (m *Manager) strandedReason(v *fsm.View, d *model.Driver) string {
+func (m *Manager) strandedReason(v *fsm.View, d *model.Job) string {
 	if isHistoryServer(d) {
 		return m.historyStrandedReason(v, d)
 	}
 	return m.connectStrandedReason(v, d)
 }
 
-func (m *Manager) connectStrandedReason(v *fsm.View, d *model.Driver) string {
-	if d.State.Queued() {
+func (m *Manager) connectStrandedReason(v *fsm.View, d *model.Job) string {
+	if d.Queued() {
 		queueTimeout := m.cfg.Connect.StartTimeout + m.cfg.Connect.IdleTimeout
 		switch {
-		case m.msSince(d.WaitingSince()) > queueTimeout.Milliseconds():
+		case m.msSince(model.WaitingSince(d)) > queueTimeout.Milliseconds():
 			return "it was not placed within the start and idle timeouts"
 		case !offered(v, d.Spec.Require) && m.replacementNeedsOtherWorkers(v, d):
 			return reasonNoRelease
@@ -100,10 +100,10 @@ func (m *Manager) connectStrandedReason(v *fsm.View, d *model.Driver) string {
 	return ""
 }
 
-func (m *Manager) historyStrandedReason(v *fsm.View, d *model.Driver) string {
-	if d.State.Queued() {
+func (m *Manager) historyStrandedReason(v *fsm.View, d *model.Job) string {
+	if d.Queued() {
 		switch {
-		case m.msSince(d.WaitingSince()) > historyQueueTimeout.Milliseconds():
+		case m.msSince(model.WaitingSince(d)) > historyQueueTimeout.Milliseconds():
 			return "it was not placed within " + historyQueueTimeout.String()
 		case !offered(v, d.Spec.Require):
 			return reasonNoRelease
@@ -120,7 +120,7 @@ func (m *Manager) historyStrandedReason(v *fsm.View, d *model.Driver) string {
 
 // replacementNeedsOtherWorkers reports whether a new Spark Connect server of the same user would require
 // other worker labels than d. If it would not, replacing a queued server does not help.
-func (m *Manager) replacementNeedsOtherWorkers(v *fsm.View, d *model.Driver) bool {
+func (m *Manager) replacementNeedsOtherWorkers(v *fsm.View, d *model.Job) bool {
 	s, ok := v.UserServer(model.QualifiedName(d.Principal, d.Verified))
 	if !ok {
 		return false
@@ -130,7 +130,7 @@ func (m *Manager) replacementNeedsOtherWorkers(v *fsm.View, d *model.Driver) boo
 }
 
 // leaveReason returns why a placed server should make way for a new one, or "". app may be nil.
-func leaveReason(v *fsm.View, d *model.Driver, app *model.Job) string {
+func leaveReason(v *fsm.View, d, app *model.Job) string {
 	w, ok := v.Worker(d.Worker)
 	if !ok {
 		return ""

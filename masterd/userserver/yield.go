@@ -35,16 +35,16 @@ func (m *Manager) yieldAfter(process model.ExecutorRef) time.Duration {
 
 // askToYield asks the idle processes whose resources the next waiting work needs to yield. History Servers
 // and abandoned servers are not asked: it returns them, each with the reason for killing it.
-func (m *Manager) askToYield(v *fsm.View) map[model.DriverID]string {
+func (m *Manager) askToYield(v *fsm.View) map[model.JobID]string {
 	y := m.Yield(v)
 	if y == nil {
 		return nil
 	}
 	waiter, chosen := y.Next()
 	reason := "it was idle, and yielded to " + string(waiter)
-	kills := map[model.DriverID]string{}
+	kills := map[model.JobID]string{}
 	for _, p := range chosen {
-		d, _ := v.Driver(p.Driver)
+		d, _ := v.Job(p.Driver)
 		if isHistoryServer(d) || m.abandoned(v, d) {
 			kills[d.ID] = reason
 		} else {
@@ -56,7 +56,7 @@ func (m *Manager) askToYield(v *fsm.View) map[model.DriverID]string {
 
 // abandoned reports whether d is a placed Spark Connect server that has never been ready for a call, so that
 // calls gave up on it long ago. Such a server gets no heartbeats, and cannot report that it is idle.
-func (m *Manager) abandoned(v *fsm.View, d *model.Driver) bool {
+func (m *Manager) abandoned(v *fsm.View, d *model.Job) bool {
 	attempt, placed := v.Attempt(d)
 	if !placed || isHistoryServer(d) || readyForCalls(d, connectApp(v, d.ID)) {
 		return false
@@ -131,7 +131,7 @@ type yieldCandidate struct {
 }
 
 // yieldCandidates returns the processes of an idle server that may yield: the server and its surplus executors.
-func (m *Manager) yieldCandidates(v *fsm.View, d *model.Driver, activity connect.Activity) (out []yieldCandidate) {
+func (m *Manager) yieldCandidates(v *fsm.View, d *model.Job, activity connect.Activity) (out []yieldCandidate) {
 	add := func(process model.ExecutorRef, loss, lossWithSessions yieldLoss) {
 		c := yieldCandidate{Idle: preempt.Idle{Process: process, Driver: d.ID}, loss: loss, idleFor: activity.Idle}
 		if activity.Sessions {
@@ -155,7 +155,7 @@ func (m *Manager) yieldCandidates(v *fsm.View, d *model.Driver, activity connect
 
 // surplusExecutors returns the live executors that a server has beyond the number that it asks for. If one of
 // the others yielded, the scheduler would replace it.
-func surplusExecutors(v *fsm.View, d *model.Driver) (surplus []model.ExecutorRef) {
+func surplusExecutors(v *fsm.View, d *model.Job) (surplus []model.ExecutorRef) {
 	app := connectApp(v, d.ID)
 	if app == nil {
 		return nil

@@ -19,7 +19,7 @@ type Hub struct {
 	mu      sync.Mutex
 	workers map[model.WorkerID]map[*ExecutorWatch]struct{}
 	drivers map[model.JobID]map[*ExecutorWatch]struct{}
-	apps    map[model.JobID]map[Notifier]struct{}
+	jobs    map[model.JobID]map[Notifier]struct{}
 	any     map[Notifier]struct{}
 	masters map[Notifier]struct{}
 	named   map[Notifier]struct{}
@@ -35,11 +35,11 @@ type ExecutorWatch struct {
 	all  bool                // a full scan is needed
 }
 
-// RecordWatch collects the IDs of changed applications and workers.
+// RecordWatch collects the IDs of changed jobs and workers.
 type RecordWatch struct {
 	Notifier
 	mu      sync.Mutex
-	apps    map[model.JobID]struct{}
+	jobs    map[model.JobID]struct{}
 	workers map[model.WorkerID]struct{}
 	all     bool // a full scan is needed
 }
@@ -56,7 +56,7 @@ func NewHub() *Hub {
 	return &Hub{
 		workers: make(map[model.WorkerID]map[*ExecutorWatch]struct{}),
 		drivers: make(map[model.JobID]map[*ExecutorWatch]struct{}),
-		apps:    make(map[model.JobID]map[Notifier]struct{}),
+		jobs:    make(map[model.JobID]map[Notifier]struct{}),
 		any:     make(map[Notifier]struct{}),
 		masters: make(map[Notifier]struct{}),
 		named:   make(map[Notifier]struct{}),
@@ -103,7 +103,7 @@ func (h *Hub) Publish(_ uint64, changes []fsm.Change) {
 		for w := range h.drivers[c.Job] {
 			w.add(c)
 		}
-		for p := range h.apps[c.Job] {
+		for p := range h.jobs[c.Job] {
 			p.Notify()
 		}
 	}
@@ -126,7 +126,7 @@ func (h *Hub) wakeAllLocked() {
 			w.addAll()
 		}
 	}
-	for _, m := range h.apps {
+	for _, m := range h.jobs {
 		for p := range m {
 			p.Notify()
 		}
@@ -169,7 +169,7 @@ func (r *RecordWatch) add(changes []fsm.Change) {
 	r.all = r.all || changes == nil
 	for _, c := range changes {
 		if c.Job != "" {
-			r.apps[c.Job] = struct{}{}
+			r.jobs[c.Job] = struct{}{}
 		}
 		if c.Worker != "" {
 			r.workers[c.Worker] = struct{}{}
@@ -184,9 +184,9 @@ func (r *RecordWatch) Drain() scheduler.Changes {
 	defer r.mu.Unlock()
 	out := scheduler.Changes{All: r.all}
 	if !r.all {
-		out.Apps, out.Workers = slices.Sorted(maps.Keys(r.apps)), slices.Sorted(maps.Keys(r.workers))
+		out.Jobs, out.Workers = slices.Sorted(maps.Keys(r.jobs)), slices.Sorted(maps.Keys(r.workers))
 	}
-	clear(r.apps)
+	clear(r.jobs)
 	clear(r.workers)
 	r.all = false
 	return out
@@ -245,17 +245,17 @@ func (h *Hub) WatchExecutors(id model.JobID) (*ExecutorWatch, func()) {
 	return w, subscribe(h, h.drivers, id, w)
 }
 
-// WatchApp notifies when the application or one of its executors changes.
-func (h *Hub) WatchApp(id model.JobID) (Notifier, func()) {
+// WatchJob notifies when a job or one of its processes changes.
+func (h *Hub) WatchJob(id model.JobID) (Notifier, func()) {
 	p := NewNotifier()
-	return p, subscribe(h, h.apps, id, p)
+	return p, subscribe(h, h.jobs, id, p)
 }
 
-// WatchRecords watches all applications and workers. The first Drain requests a full scan.
+// WatchRecords watches all jobs and workers. The first Drain requests a full scan.
 func (h *Hub) WatchRecords() (*RecordWatch, func()) {
 	r := &RecordWatch{
 		Notifier: NewNotifier(), all: true,
-		apps: make(map[model.JobID]struct{}), workers: make(map[model.WorkerID]struct{}),
+		jobs: make(map[model.JobID]struct{}), workers: make(map[model.WorkerID]struct{}),
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

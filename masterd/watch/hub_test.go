@@ -84,10 +84,10 @@ func TestHub_WatchRecords(t *testing.T) {
 	})
 	<-r.Notifier
 	got := r.Drain()
-	if got.All || len(got.Apps) != 2 || got.Apps[0] != "app-1" || len(got.Workers) != 2 || got.Workers[0] != "worker-a" {
+	if got.All || len(got.Jobs) != 2 || got.Jobs[0] != "app-1" || len(got.Workers) != 2 || got.Workers[0] != "worker-a" {
 		t.Errorf("got %+v", got)
 	}
-	if got := r.Drain(); got.All || len(got.Apps)+len(got.Workers) != 0 {
+	if got := r.Drain(); got.All || len(got.Jobs)+len(got.Workers) != 0 {
 		t.Errorf("second Drain = %+v, want empty", got)
 	}
 }

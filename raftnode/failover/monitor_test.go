@@ -39,14 +39,14 @@ func TestRankCandidates_NewestLogThenID(t *testing.T) {
 func TestTimings_ScaleWithElectionTimeout(t *testing.T) {
 	lan := timings{
 		ask: 100 * time.Millisecond, step: 15 * time.Millisecond, grace: 5 * time.Millisecond,
-		retry: 40 * time.Millisecond, settle: 200 * time.Millisecond,
+		retry: 40 * time.Millisecond, election: 200 * time.Millisecond,
 	}
 	for timeout, want := range map[time.Duration]timings{
 		50 * time.Millisecond: lan,
 		time.Second:           lan,
 		2 * time.Second: {
 			ask: 200 * time.Millisecond, step: 30 * time.Millisecond, grace: 10 * time.Millisecond,
-			retry: 80 * time.Millisecond, settle: 400 * time.Millisecond,
+			retry: 80 * time.Millisecond, election: 400 * time.Millisecond,
 		},
 	} {
 		got := timingsFor(timeout)

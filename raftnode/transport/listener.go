@@ -253,7 +253,7 @@ func (s *handshakeStream) track(conn net.Conn, inbound bool) *trackedConn {
 	if s.closed {
 		return nil
 	}
-	tracked := &trackedConn{Conn: conn, owner: s, inbound: inbound}
+	tracked := &trackedConn{Conn: conn, stream: s, inbound: inbound}
 	s.conns[tracked] = struct{}{}
 	return tracked
 }
@@ -323,16 +323,16 @@ func (s *handshakeStream) notifyLocked(peer model.MasterID, opened bool) {
 // trackedConn deregisters itself when it is closed.
 type trackedConn struct {
 	net.Conn
-	owner   *handshakeStream
+	stream  *handshakeStream
 	inbound bool
-	peer    model.MasterID // set after the handshake; guarded by owner.mu
+	peer    model.MasterID // set after the handshake; guarded by stream.mu
 }
 
 // Read reports a locally closed connection as io.EOF, so that Raft does not log an error.
 func (c *trackedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil && c.inbound {
-		c.owner.unlink(c)
+		c.stream.unlink(c)
 	}
 	if errors.Is(err, net.ErrClosed) {
 		return n, io.EOF
@@ -341,7 +341,7 @@ func (c *trackedConn) Read(p []byte) (int, error) {
 }
 
 func (c *trackedConn) Close() error {
-	c.owner.untrack(c)
+	c.stream.untrack(c)
 	return c.Conn.Close()
 }
 

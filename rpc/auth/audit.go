@@ -63,6 +63,8 @@ func objectOf(req any) string {
 	switch r := req.(type) {
 	case *pb.ChangeGossipKeysRequest:
 		return strings.TrimSpace(r.GetAction() + " " + r.GetId())
+	case interface{ GetJob() string }:
+		return r.GetJob()
 	case interface{ GetApp() string }:
 		return r.GetApp()
 	case interface{ GetId() string }:

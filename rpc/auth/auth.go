@@ -94,9 +94,9 @@ type Caller struct {
 	// ExpiresInMs is the remaining lifetime of a token that expires soon, and otherwise 0.
 	ExpiresInMs int64
 
-	driver          model.DriverID // the cluster-mode driver whose credential this is, if any
-	unverifiedOwner bool           // that driver was submitted under an unverified name
-	groups          api.Groups     // set for users
+	driver          model.JobID // the cluster-mode driver whose credential this is, if any
+	unverifiedOwner bool        // that driver was submitted under an unverified name
+	groups          api.Groups  // set for users
 }
 
 func (c Caller) verified() bool {
@@ -321,7 +321,7 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 		return c, err
 	}
 	c.Principal, c.Role = owner, model.RoleSubmitter
-	c.driver, c.unverifiedOwner = model.DriverID(ref.Job), !verified
+	c.driver, c.unverifiedOwner = ref.Job, !verified
 	if !r.Drivers {
 		return c, fmt.Errorf("%w: %s is not allowed for drivers in cluster mode (%s, submitted by %s): "+
 			"use a client certificate and token (--env HEARTH_TLS_DIR=DIR)",

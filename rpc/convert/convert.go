@@ -27,6 +27,7 @@ type Converters interface {
 	// goverter:map Attempt DriverAttempt
 	JobSpecToProto(model.JobSpec) *pb.JobSpec
 	// goverter:map DriverAttempt Attempt
+	// goverter:ignore PythonLock Supervise SparkSubmit ExecutorProfile ExecutorRequire
 	JobSpecFromProto(*pb.JobSpec) model.JobSpec
 	ClusterIdentityToProto(model.ClusterIdentity) *pb.ClusterIdentity
 	ClusterIdentityFromProto(*pb.ClusterIdentity) model.ClusterIdentity
@@ -158,8 +159,15 @@ type Converters interface {
 
 	// Drivers service.
 
-	DriverSpecToProto(model.DriverSpec) *pb.DriverSpec
-	DriverSpecFromProto(*pb.DriverSpec) model.DriverSpec
+	// goverter:autoMap Profile
+	// goverter:map SparkSubmit Spark
+	DriverSpecToProto(model.JobSpec) *pb.DriverSpec
+	// goverter:map . Profile
+	// goverter:map Spark SparkSubmit
+	// goverter:map Kind | driverKind
+	// goverter:ignore PythonLock CoresMax Executors Completions Retries MinExecutors Prefer
+	// goverter:ignore DriverAddr DriverCert Driver Attempt Spark
+	DriverSpecFromProto(*pb.DriverSpec) model.JobSpec
 	SubmitDriverResponseToProto(api.SubmitDriverResponse) *pb.SubmitDriverResponse
 	SubmitDriverResponseFromProto(*pb.SubmitDriverResponse) api.SubmitDriverResponse
 	StartConnectServerRequestToProto(api.StartConnectServerRequest) *pb.StartConnectServerRequest
@@ -304,6 +312,8 @@ type Converters interface {
 	// goverter:map RuntimeUs RuntimeMicro
 	TaskResultFromProto(*pb.TaskResult) wire.TaskResult
 }
+
+func driverKind() model.Kind { return model.KindDriver }
 
 // goverter applies the encode and decode functions wherever their types occur.
 

@@ -7,6 +7,7 @@ import (
 	api "github.com/hearthd/hearth/api"
 	model "github.com/hearthd/hearth/model"
 	v1 "github.com/hearthd/hearth/proto/cluster/v1"
+	driverstate "github.com/hearthd/hearth/spark/driverstate"
 	wire "github.com/hearthd/hearth/wire"
 )
 
@@ -583,46 +584,39 @@ func DriverRequestToProto(source api.DriverRequest) *v1.DriverRequest {
 	return &clusterv1DriverRequest
 }
 
-func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
-	var modelDriverSpec model.DriverSpec
+func DriverSpecFromProto(source *v1.DriverSpec) model.JobSpec {
+	var modelJobSpec model.JobSpec
 	if source != nil {
-		modelDriverSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
-		modelDriverSpec.Name = (*source).Name
-		modelDriverSpec.User = (*source).User
-		modelDriverSpec.Queue = (*source).Queue
-		modelDriverSpec.Cores = decodeInt((*source).Cores)
-		modelDriverSpec.MemoryMiB = (*source).MemoryMib
-		modelDriverSpec.Overhead = pClusterv1OverheadToModelOverhead((*source).Overhead)
-		if (*source).Resources != nil {
-			modelDriverSpec.Resources = make(map[string]int, len((*source).Resources))
-			for key, value := range (*source).Resources {
-				modelDriverSpec.Resources[key] = decodeInt(value)
-			}
-		}
-		modelDriverSpec.Supervise = (*source).Supervise
-		modelDriverSpec.Spark = (*source).Spark
-		modelDriverSpec.ExecutorProfile = pClusterv1ProfileToModelProfile((*source).ExecutorProfile)
-		modelDriverSpec.ExecutorRequire = (*source).ExecutorRequire
+		modelJobSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
+		modelJobSpec.Name = (*source).Name
+		modelJobSpec.User = (*source).User
+		modelJobSpec.Kind = driverKind()
+		modelJobSpec.Queue = (*source).Queue
+		modelJobSpec.Profile = clusterv1DriverSpecToModelProfile((*source))
+		modelJobSpec.Supervise = (*source).Supervise
+		modelJobSpec.SparkSubmit = (*source).Spark
+		modelJobSpec.ExecutorProfile = pClusterv1ProfileToModelProfile((*source).ExecutorProfile)
+		modelJobSpec.ExecutorRequire = (*source).ExecutorRequire
 	}
-	return modelDriverSpec
+	return modelJobSpec
 }
 
-func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
+func DriverSpecToProto(source model.JobSpec) *v1.DriverSpec {
 	var clusterv1DriverSpec v1.DriverSpec
 	clusterv1DriverSpec.Name = source.Name
 	clusterv1DriverSpec.User = source.User
-	clusterv1DriverSpec.Cores = encodeInt(source.Cores)
+	clusterv1DriverSpec.Cores = encodeInt(source.Profile.Cores)
 	clusterv1DriverSpec.Supervise = source.Supervise
 	clusterv1DriverSpec.ProcessSpec = modelProcessSpecToPClusterv1ProcessSpec(source.ProcessSpec)
-	clusterv1DriverSpec.MemoryMib = source.MemoryMiB
-	clusterv1DriverSpec.Overhead = modelOverheadToPClusterv1Overhead(source.Overhead)
-	if source.Resources != nil {
-		clusterv1DriverSpec.Resources = make(map[string]int64, len(source.Resources))
-		for key, value := range source.Resources {
+	clusterv1DriverSpec.MemoryMib = source.Profile.MemoryMiB
+	clusterv1DriverSpec.Overhead = modelOverheadToPClusterv1Overhead(source.Profile.Overhead)
+	if source.Profile.Resources != nil {
+		clusterv1DriverSpec.Resources = make(map[string]int64, len(source.Profile.Resources))
+		for key, value := range source.Profile.Resources {
 			clusterv1DriverSpec.Resources[key] = encodeInt(value)
 		}
 	}
-	clusterv1DriverSpec.Spark = source.Spark
+	clusterv1DriverSpec.Spark = source.SparkSubmit
 	clusterv1DriverSpec.Queue = source.Queue
 	clusterv1DriverSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
 	clusterv1DriverSpec.ExecutorRequire = source.ExecutorRequire
@@ -633,11 +627,11 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 	var apiDriverView api.DriverView
 	if source != nil {
 		apiDriverView.Version = decodeInt((*source).Version)
-		apiDriverView.ID = model.DriverID((*source).Id)
+		apiDriverView.ID = model.JobID((*source).Id)
 		apiDriverView.Name = (*source).Name
 		apiDriverView.User = (*source).User
 		apiDriverView.Queue = (*source).Queue
-		apiDriverView.State = model.DriverState((*source).State)
+		apiDriverView.State = driverstate.State((*source).State)
 		apiDriverView.Active = (*source).Active
 		apiDriverView.Terminal = (*source).Terminal
 		apiDriverView.Reason = (*source).Reason
@@ -685,7 +679,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	var clusterv1DriverView v1.DriverView
 	clusterv1DriverView.Version = encodeInt(source.Version)
-	clusterv1DriverView.Id = string(source.ID)
+	clusterv1DriverView.Id = modelJobIDToString(source.ID)
 	clusterv1DriverView.Name = source.Name
 	clusterv1DriverView.User = source.User
 	clusterv1DriverView.State = string(source.State)
@@ -717,7 +711,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	if source.Apps != nil {
 		clusterv1DriverView.Apps = make([]string, len(source.Apps))
 		for j := 0; j < len(source.Apps); j++ {
-			clusterv1DriverView.Apps[j] = string(source.Apps[j])
+			clusterv1DriverView.Apps[j] = modelJobIDToString(source.Apps[j])
 		}
 	}
 	clusterv1DriverView.ChangeIndex = source.ChangeIndex
@@ -756,7 +750,7 @@ func DriversRequestFromProto(source *v1.DriversRequest) api.DriversRequest {
 	if source != nil {
 		apiDriversRequest.Ended = (*source).Ended
 		apiDriversRequest.User = (*source).User
-		apiDriversRequest.State = model.DriverState((*source).State)
+		apiDriversRequest.State = driverstate.State((*source).State)
 		apiDriversRequest.Page = clusterv1DriversRequestToApiPage((*source))
 	}
 	return apiDriversRequest
@@ -969,7 +963,7 @@ func ExecutorRefFromProto(source *v1.ExecutorRef) model.ExecutorRef {
 
 func ExecutorRefToProto(source model.ExecutorRef) *v1.ExecutorRef {
 	var clusterv1ExecutorRef v1.ExecutorRef
-	clusterv1ExecutorRef.Job = string(source.Job)
+	clusterv1ExecutorRef.Job = modelJobIDToString(source.Job)
 	clusterv1ExecutorRef.Executor = encodeExecutorID(source.Executor)
 	return &clusterv1ExecutorRef
 }
@@ -1037,7 +1031,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 
 func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	var clusterv1ExecutorView v1.ExecutorView
-	clusterv1ExecutorView.App = string(source.App)
+	clusterv1ExecutorView.App = modelJobIDToString(source.App)
 	clusterv1ExecutorView.Executor = encodeExecutorID(source.ID)
 	clusterv1ExecutorView.Profile = encodeInt(source.Profile)
 	clusterv1ExecutorView.Worker = string(source.Worker)
@@ -1105,7 +1099,7 @@ func FinishAppRequestFromProto(source *v1.FinishAppRequest) api.FinishAppRequest
 
 func FinishAppRequestToProto(source api.FinishAppRequest) *v1.FinishAppRequest {
 	var clusterv1FinishAppRequest v1.FinishAppRequest
-	clusterv1FinishAppRequest.App = string(source.App)
+	clusterv1FinishAppRequest.App = modelJobIDToString(source.App)
 	clusterv1FinishAppRequest.Token = encodeSecret(source.Token)
 	clusterv1FinishAppRequest.State = string(source.State)
 	clusterv1FinishAppRequest.Reason = source.Reason
@@ -1285,17 +1279,17 @@ func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Name = (*source).Name
 		modelJobSpec.User = (*source).User
 		modelJobSpec.Kind = model.Kind((*source).Kind)
-		modelJobSpec.CoresMax = decodeInt((*source).CoresMax)
+		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.Profile = pClusterv1ProfileToModelProfile((*source).Profile)
+		modelJobSpec.CoresMax = decodeInt((*source).CoresMax)
 		modelJobSpec.Executors = decodeInt((*source).Executors)
 		modelJobSpec.Completions = decodeInt((*source).Completions)
 		modelJobSpec.Retries = decodeInt((*source).Retries)
-		modelJobSpec.DriverAddr = (*source).DriverAddr
-		modelJobSpec.DriverCert = (*source).DriverCert
-		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.MinExecutors = decodeInt((*source).MinExecutors)
 		modelJobSpec.Prefer = (*source).Prefer
-		modelJobSpec.Driver = model.DriverID((*source).Driver)
+		modelJobSpec.DriverAddr = (*source).DriverAddr
+		modelJobSpec.DriverCert = (*source).DriverCert
+		modelJobSpec.Driver = model.JobID((*source).Driver)
 		modelJobSpec.Attempt = decodeInt((*source).DriverAttempt)
 		modelJobSpec.Spark = pClusterv1SparkSpecToPModelSparkSpec((*source).Spark)
 	}
@@ -1317,7 +1311,7 @@ func JobSpecToProto(source model.JobSpec) *v1.JobSpec {
 	clusterv1JobSpec.Queue = source.Queue
 	clusterv1JobSpec.MinExecutors = encodeInt(source.MinExecutors)
 	clusterv1JobSpec.Prefer = source.Prefer
-	clusterv1JobSpec.Driver = string(source.Driver)
+	clusterv1JobSpec.Driver = modelJobIDToString(source.Driver)
 	clusterv1JobSpec.DriverAttempt = encodeInt(source.Attempt)
 	clusterv1JobSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
 	clusterv1JobSpec.Retries = encodeInt(source.Retries)
@@ -1331,7 +1325,7 @@ func JobSpecViewFromProto(source *v1.JobSpecView) api.JobSpecView {
 		apiJobSpecView.Queue = (*source).Queue
 		apiJobSpecView.MinExecutors = decodeInt((*source).MinExecutors)
 		apiJobSpecView.Prefer = viewLabels((*source).Prefer)
-		apiJobSpecView.Driver = model.DriverID((*source).Driver)
+		apiJobSpecView.Driver = model.JobID((*source).Driver)
 		apiJobSpecView.DriverAddr = (*source).DriverAddr
 		apiJobSpecView.UIURL = (*source).UiUrl
 		apiJobSpecView.Sizing = (*source).Sizing
@@ -2377,7 +2371,7 @@ func SubmissionRequestToProto(source api.SubmissionRequest) *v1.SubmissionReques
 func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) api.SubmitDriverResponse {
 	var apiSubmitDriverResponse api.SubmitDriverResponse
 	if source != nil {
-		apiSubmitDriverResponse.Driver = model.DriverID((*source).Driver)
+		apiSubmitDriverResponse.Driver = model.JobID((*source).Driver)
 		apiSubmitDriverResponse.Key = model.Secret((*source).Key)
 		apiSubmitDriverResponse.Sizing = (*source).Sizing
 		apiSubmitDriverResponse.Index = (*source).Index
@@ -2388,7 +2382,7 @@ func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) api.SubmitDr
 
 func SubmitDriverResponseToProto(source api.SubmitDriverResponse) *v1.SubmitDriverResponse {
 	var clusterv1SubmitDriverResponse v1.SubmitDriverResponse
-	clusterv1SubmitDriverResponse.Driver = string(source.Driver)
+	clusterv1SubmitDriverResponse.Driver = modelJobIDToString(source.Driver)
 	clusterv1SubmitDriverResponse.Index = source.Index
 	clusterv1SubmitDriverResponse.LeaderAddr = source.LeaderAddr
 	clusterv1SubmitDriverResponse.Key = encodeSecret(source.Key)
@@ -2548,7 +2542,7 @@ func UsageViewToProto(source api.UsageView) *v1.UsageView {
 func WaitDriverRequestFromProto(source *v1.WaitDriverRequest) api.WaitDriverRequest {
 	var apiWaitDriverRequest api.WaitDriverRequest
 	if source != nil {
-		apiWaitDriverRequest.ID = model.DriverID((*source).Id)
+		apiWaitDriverRequest.ID = model.JobID((*source).Id)
 		apiWaitDriverRequest.After = (*source).After
 	}
 	return apiWaitDriverRequest
@@ -2556,7 +2550,7 @@ func WaitDriverRequestFromProto(source *v1.WaitDriverRequest) api.WaitDriverRequ
 
 func WaitDriverRequestToProto(source api.WaitDriverRequest) *v1.WaitDriverRequest {
 	var clusterv1WaitDriverRequest v1.WaitDriverRequest
-	clusterv1WaitDriverRequest.Id = string(source.ID)
+	clusterv1WaitDriverRequest.Id = modelJobIDToString(source.ID)
 	clusterv1WaitDriverRequest.After = source.After
 	return &clusterv1WaitDriverRequest
 }
@@ -3150,10 +3144,10 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 	if source.Apps != nil {
 		clusterv1HistoryRecordView.Apps = make([]string, len(source.Apps))
 		for i := 0; i < len(source.Apps); i++ {
-			clusterv1HistoryRecordView.Apps[i] = string(source.Apps[i])
+			clusterv1HistoryRecordView.Apps[i] = modelJobIDToString(source.Apps[i])
 		}
 	}
-	clusterv1HistoryRecordView.Driver = string(source.Driver)
+	clusterv1HistoryRecordView.Driver = modelJobIDToString(source.Driver)
 	clusterv1HistoryRecordView.DriverCores = encodeInt(source.DriverCores)
 	clusterv1HistoryRecordView.DriverMemoryMib = source.DriverMemoryMiB
 	clusterv1HistoryRecordView.DriverCoreMs = source.DriverCoreMs
@@ -3168,7 +3162,7 @@ func apiJobSpecViewToPClusterv1JobSpecView(source api.JobSpecView) *v1.JobSpecVi
 	clusterv1JobSpecView.Queue = source.Queue
 	clusterv1JobSpecView.MinExecutors = encodeInt(source.MinExecutors)
 	clusterv1JobSpecView.Prefer = source.Prefer
-	clusterv1JobSpecView.Driver = string(source.Driver)
+	clusterv1JobSpecView.Driver = modelJobIDToString(source.Driver)
 	clusterv1JobSpecView.DriverAddr = source.DriverAddr
 	clusterv1JobSpecView.UiUrl = source.UIURL
 	clusterv1JobSpecView.Sizing = source.Sizing
@@ -3299,6 +3293,20 @@ func clusterv1AppsRequestToApiPage(source v1.AppsRequest) api.Page {
 	apiPage.PageSize = decodeInt(source.PageSize)
 	apiPage.PageToken = source.PageToken
 	return apiPage
+}
+
+func clusterv1DriverSpecToModelProfile(source v1.DriverSpec) model.Profile {
+	var modelProfile model.Profile
+	modelProfile.Cores = decodeInt(source.Cores)
+	modelProfile.MemoryMiB = source.MemoryMib
+	modelProfile.Overhead = pClusterv1OverheadToModelOverhead(source.Overhead)
+	if source.Resources != nil {
+		modelProfile.Resources = make(map[string]int, len(source.Resources))
+		for key, value := range source.Resources {
+			modelProfile.Resources[key] = decodeInt(value)
+		}
+	}
+	return modelProfile
 }
 
 func clusterv1DriversRequestToApiPage(source v1.DriversRequest) api.Page {
@@ -3565,7 +3573,7 @@ func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView
 	if source != nil {
 		var clusterv1DriverView v1.DriverView
 		clusterv1DriverView.Version = encodeInt((*source).Version)
-		clusterv1DriverView.Id = string((*source).ID)
+		clusterv1DriverView.Id = modelJobIDToString((*source).ID)
 		clusterv1DriverView.Name = (*source).Name
 		clusterv1DriverView.User = (*source).User
 		clusterv1DriverView.State = string((*source).State)
@@ -3597,7 +3605,7 @@ func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView
 		if (*source).Apps != nil {
 			clusterv1DriverView.Apps = make([]string, len((*source).Apps))
 			for j := 0; j < len((*source).Apps); j++ {
-				clusterv1DriverView.Apps[j] = string((*source).Apps[j])
+				clusterv1DriverView.Apps[j] = modelJobIDToString((*source).Apps[j])
 			}
 		}
 		clusterv1DriverView.ChangeIndex = (*source).ChangeIndex
@@ -3732,8 +3740,8 @@ func pClusterv1ConnectServerViewToApiConnectServerView(source *v1.ConnectServerV
 	if source != nil {
 		apiConnectServerView.User = (*source).User
 		apiConnectServerView.Own = (*source).Own
-		apiConnectServerView.Driver = model.DriverID((*source).Driver)
-		apiConnectServerView.State = model.DriverState((*source).State)
+		apiConnectServerView.Driver = model.JobID((*source).Driver)
+		apiConnectServerView.State = driverstate.State((*source).State)
 		apiConnectServerView.Queue = (*source).Queue
 		apiConnectServerView.SubmittedAt = (*source).SubmittedAt
 		apiConnectServerView.Properties = (*source).Properties
@@ -3756,11 +3764,11 @@ func pClusterv1DriverViewToPApiDriverView(source *v1.DriverView) *api.DriverView
 	if source != nil {
 		var apiDriverView api.DriverView
 		apiDriverView.Version = decodeInt((*source).Version)
-		apiDriverView.ID = model.DriverID((*source).Id)
+		apiDriverView.ID = model.JobID((*source).Id)
 		apiDriverView.Name = (*source).Name
 		apiDriverView.User = (*source).User
 		apiDriverView.Queue = (*source).Queue
-		apiDriverView.State = model.DriverState((*source).State)
+		apiDriverView.State = driverstate.State((*source).State)
 		apiDriverView.Active = (*source).Active
 		apiDriverView.Terminal = (*source).Terminal
 		apiDriverView.Reason = (*source).Reason
@@ -3974,7 +3982,7 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 		apiHistoryRecordView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 		apiHistoryRecordView.Kind = model.Kind((*source).Kind)
 		apiHistoryRecordView.HistoryURL = (*source).HistoryUrl
-		apiHistoryRecordView.Driver = model.DriverID((*source).Driver)
+		apiHistoryRecordView.Driver = model.JobID((*source).Driver)
 		if (*source).Apps != nil {
 			apiHistoryRecordView.Apps = make([]model.JobID, len((*source).Apps))
 			for i := 0; i < len((*source).Apps); i++ {
@@ -4404,7 +4412,7 @@ func pWireExecutorHelloToPClusterv1ExecutorHello(source *wire.ExecutorHello) *v1
 	var pClusterv1ExecutorHello *v1.ExecutorHello
 	if source != nil {
 		var clusterv1ExecutorHello v1.ExecutorHello
-		clusterv1ExecutorHello.App = string((*source).App)
+		clusterv1ExecutorHello.App = modelJobIDToString((*source).App)
 		clusterv1ExecutorHello.Executor = encodeExecutorID((*source).Executor)
 		clusterv1ExecutorHello.Secret = encodeSecret((*source).Secret)
 		clusterv1ExecutorHello.Cores = encodeInt((*source).Cores)

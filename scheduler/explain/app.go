@@ -9,7 +9,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // want is the demand of a profile that is below its target.
@@ -19,7 +18,7 @@ type want struct {
 	live, wanted int
 }
 
-// wants returns the application's unmet demand, sorted by profile.
+// wants returns a job's unmet demand, sorted by profile.
 func wants(a *model.Job) []want {
 	var out []want
 	for id, p := range a.Profiles {
@@ -57,34 +56,8 @@ func (x *Explainer) waits(a *model.Job) bool {
 	return false
 }
 
-// App explains one application. The fields Version and Staleness are left to
-// the caller.
-func (x *Explainer) App(a *model.Job) api.Why { return withHeapRemedy(x.app(a), a) }
-
-func (x *Explainer) app(a *model.Job) api.Why {
-	out := api.Why{
-		ID: string(a.ID), Kind: api.WhyApp, Name: a.Spec.Name, State: string(a.Outcome()),
-		User: a.Spec.User, Queue: a.Spec.QueueName(),
-		Reasons: []api.WhyReason{}, Cores: a.CoresGranted, SubmittedAt: model.RFC3339(a.SubmittedWall),
-	}
-	stopped := *a
-	stopped.Stopping, stopped.Replacing = 0, false
-	out.Wanted, out.Live = totals(&stopped)
-	if a.State.Terminal() {
-		remarks := slices.Concat(
-			x.strandedOutput(a), x.appPortInUse(a), x.appFailures(a), x.appBorrowedMemory(a), x.idleCores(a.ID))
-		out = finish(out, remarks)
-		reason := x.opt.Reader.Reason(api.OwnershipOf(a), a.Reason)
-		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
-		return out
-	}
-	if a.ContextStopped {
-		out.Text = fmt.Sprintf("needs no more executors; the exit of driver %s decides its outcome", a.Spec.Driver)
-		return out
-	}
-	if a.Replacing {
-		return x.replacing(out, a.JobKey(), a.SubmittedTick)
-	}
+// activeApp completes out for an application that runs or waits.
+func (x *Explainer) activeApp(a *model.Job, out api.Why) api.Why {
 	var reasons []api.WhyReason
 	out.Waiting = x.waits(a)
 	if out.Waiting {
@@ -117,29 +90,29 @@ func (x *Explainer) app(a *model.Job) api.Why {
 		reasons = append(reasons, x.sparkRelease(a.Spec.Require)...)
 	}
 	reasons = append(reasons, x.borrowing(a)...)
-	reasons = append(reasons, x.appPortInUse(a)...)
+	reasons = append(reasons, x.portInUse(a)...)
 	if out.Waiting {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
 	} else if a.Spec.Kind == model.KindSpark {
 		reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
 	}
-	return finish(out, append(reasons, x.appBorrowedMemory(a)...))
+	return finish(out, append(reasons, x.borrowedMemory(a)...))
 }
 
-// replacing completes out for a job that has waited since a tick for the jobs that it replaces.
-func (x *Explainer) replacing(out api.Why, key model.JobKey, since int64) api.Why {
-	out.Waiting, out.AgeMs = true, max(0, x.v.Tick()-since)
+// replacing completes out for a job that waits for the jobs that it replaces.
+func (x *Explainer) replacing(j *model.Job, out api.Why) api.Why {
+	out.Waiting, out.AgeMs = true, max(0, x.v.Tick()-j.SubmittedTick)
 	var reasons []api.WhyReason
 	if x.opt.NoLeader {
 		reasons = append(reasons, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
-	old := x.v.StoppingJobs(key)
+	old := x.v.StoppingJobs(j.JobKey())
 	reasons = append(reasons, api.WhyReason{Code: api.WhyReplacing, Text: model.ReplacingReason(old)})
 	// The workers matter if a process is STUCK or its host is cut off.
-	if d, ok := x.v.Driver(model.DriverID(old[0])); ok {
-		reasons = append(reasons, x.process(d)...)
-	} else if a, ok := x.v.App(old[0]); ok {
-		reasons = append(reasons, x.ending(a)...)
+	if first, ok := x.v.Job(old[0]); ok && first.IsDriver() {
+		reasons = append(reasons, x.process(first)...)
+	} else if ok {
+		reasons = append(reasons, x.ending(first)...)
 	}
 	return finish(out, reasons)
 }
@@ -266,12 +239,12 @@ func (x *Explainer) overall(a *model.Job) []api.WhyReason {
 
 // avoided explains the application's worker exclusions.
 func (x *Explainer) avoided(a *model.Job) []api.WhyReason {
-	c := x.appRequester(a)
+	c := x.requesterOf(a)
 	if len(c.barred) == 0 {
 		return nil
 	}
 	var at []int
-	n := needOf(a, &wants(a)[0])
+	n := needOf(a, wants(a)[0].profile)
 	f := x.fit(n)
 	for _, i := range f.eligible {
 		if c.barred[x.workers[i].rec.ID] {
@@ -284,7 +257,7 @@ func (x *Explainer) avoided(a *model.Job) []api.WhyReason {
 	return x.exclusions(c, at, len(f.eligible))
 }
 
-// delayedRetries explains the indexes of a job that wait for the end of their retry delay.
+// delayedRetries explains the indexes of a batch job that wait for the end of their retry delay.
 func (x *Explainer) delayedRetries(a *model.Job) api.WhyReason {
 	left := max(0, a.Batch.NextRetryTick()-x.v.Tick())
 	text := "waits for its next try"
@@ -330,7 +303,7 @@ func (x *Explainer) lastFailure(a *model.Job) string {
 func (x *Explainer) full(a *model.Job) []api.WhyReason {
 	for _, w := range wants(a) {
 		if w.capped(model.CoresLeft(a, x.settings)) {
-			n := needOf(a, &w)
+			n := needOf(a, w.profile)
 			reasons := x.limits(a, &n)
 			for i := range reasons {
 				reasons[i].Never = false // the application has all that it may have
@@ -343,20 +316,19 @@ func (x *Explainer) full(a *model.Job) []api.WhyReason {
 
 // profile explains why a profile cannot get another executor.
 func (x *Explainer) profile(a *model.Job, w *want) []api.WhyReason {
-	n := needOf(a, w)
+	n := needOf(a, w.profile)
 	out := x.limits(a, &n)
 	if len(out) == 0 {
-		room, reasons := x.place(&n, x.appRequester(a))
+		room, reasons := x.place(&n, x.requesterOf(a))
 		out = reasons
 		if room {
-			out = x.next(string(a.ID), x.waiting().ahead(string(a.ID), "application"), reasons)
+			out = x.next(a.ID, x.waitingApps().ahead(a.ID), reasons)
 		} else if anyWithNever(reasons, false) {
-			out = append(reasons, x.waiting().ahead(string(a.ID), "application")...)
+			out = append(reasons, x.waitingApps().ahead(a.ID)...)
 		}
 	}
 	if len(a.Holds) == 0 {
-		d := fairshare.AppDemand(a, w.profile, x.settings)
-		out = append(out, x.preemption(&d, x.waitingSince(a), out)...)
+		out = append(out, x.preemption(a, w.profile, x.waitingSince(a), out)...)
 	}
 	for i := range out {
 		out[i].Profile = w.profile

@@ -11,16 +11,13 @@ import (
 	"github.com/hearthd/hearth/scheduler"
 )
 
-// requester is the application or driver that needs a worker.
+// requester is a job that needs a worker, and the workers that it must not use. The zero requester may use any.
 type requester struct {
-	app    *model.Job // nil for a driver
-	user   string
+	job    *model.Job
 	barred map[model.WorkerID]bool
 }
 
-func (x *Explainer) appRequester(a *model.Job) requester {
-	return requester{a, model.AppUser(a), x.v.Excluded(a)}
-}
+func (x *Explainer) requesterOf(j *model.Job) requester { return requester{j, x.v.Excluded(j)} }
 
 // place reports whether n fits now and explains the result.
 func (x *Explainer) place(n *need, c requester) (room bool, reasons []api.WhyReason) {
@@ -48,13 +45,13 @@ type exclusionsKey struct {
 // own failures, so only those of a user are cached.
 func (f *fitting) without(c requester) *fitting {
 	fresh := &fitting{need: f.need, labelled: f.labelled, eligible: f.eligible}
-	if c.app != nil && len(c.app.Excluded) > 0 {
+	if len(c.job.Excluded) > 0 {
 		return fresh
 	}
 	if f.excluding == nil {
 		f.excluding = make(map[exclusionsKey]*fitting)
 	}
-	key := exclusionsKey{c.user, scheduler.IDOf(c.barred)}
+	key := exclusionsKey{c.job.Tenant().User, scheduler.IDOf(c.barred)}
 	f.excluding[key] = cmp.Or(f.excluding[key], fresh)
 	return f.excluding[key]
 }
@@ -203,10 +200,11 @@ func (x *Explainer) withdrawn(f *fitting) (out []api.WhyReason) {
 
 // exclusions explains the workers that exclude the requester's user, and then the application's own exclusions.
 func (x *Explainer) exclusions(c requester, at []int, of int) (out []api.WhyReason) {
+	user := c.job.Tenant().User
 	var own []int
 	for _, i := range at {
 		w := x.workers[i].rec
-		if k := slices.IndexFunc(w.Exclusions, func(e model.WorkerExclusion) bool { return e.Bars(c.user) }); k < 0 {
+		if k := slices.IndexFunc(w.Exclusions, func(e model.WorkerExclusion) bool { return e.Bars(user) }); k < 0 {
 			own = append(own, i)
 		} else if len(out) < maxNamed {
 			r := api.WhyReason{
@@ -221,7 +219,7 @@ func (x *Explainer) exclusions(c requester, at []int, of int) (out []api.WhyReas
 		}
 	}
 	if len(own) > 0 {
-		out = append(out, x.excluded(c.app, own, of))
+		out = append(out, x.excluded(c.job, own, of))
 	}
 	return out
 }

@@ -1,4 +1,4 @@
-// Package explain computes why applications and drivers are waiting or have failed. It implements
+// Package explain computes why jobs are waiting or have failed. It implements
 // `hearth why`, `hearth queue` and the shares and demand of `hearth queues`.
 //
 // Explanations use the scheduler's own rules (model.Fits, model.Wanted, model.CoresLimit) and the

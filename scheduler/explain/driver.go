@@ -7,75 +7,28 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// waitingDrivers returns the driver queue, building it on first use.
-func (x *Explainer) waitingDrivers() *waitQueue {
-	if x.driverQueue != nil {
-		return x.driverQueue
-	}
-	x.driverQueue = newWaitQueue()
-	x.v.QueuedDrivers(func(d *model.Driver) bool {
-		x.drivers = append(x.drivers, d)
-		return true
-	})
-	if x.fair() {
-		sortByTenant(x, x.drivers, (*model.Driver).Tenant)
-	}
-	for _, d := range x.drivers {
-		h := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: 1}
-		x.driverQueue.add(h, !d.Blocked(x.v.Tick()))
-	}
-	return x.driverQueue
-}
-
-// Driver explains the job that a cluster-mode driver leads. It waits while the driver or one of its
-// applications does. The fields Version and Staleness are left to the caller.
-func (x *Explainer) Driver(d *model.Driver) api.Why {
-	why := x.driver(d)
-	if !advisesOnHeap(why) {
-		return why
-	}
-	return withHeapRemedy(why, x.appsOfAttempt(d)...)
-}
-
-func (x *Explainer) driver(d *model.Driver) api.Why {
-	out := api.Why{
-		ID: string(d.ID), Kind: api.WhyDriver, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
-		State: string(d.State.JobState()), Reasons: []api.WhyReason{}, Wanted: 1,
-		SubmittedAt: model.RFC3339(d.SubmittedWall),
-	}
-	switch {
-	case d.State.Terminal():
-		out = finish(out, x.terminatedDriver(d))
-		reason := x.opt.Reader.Reason(api.DriverOwner(d), d.Reason)
-		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
-		return out
-	case d.Replacing:
-		return x.replacing(out, d.JobKey(), d.SubmittedTick)
-	case d.State.Queued():
-		out.Waiting = true
-		out.AgeMs = max(0, x.v.Tick()-d.WaitingSince())
-		reasons := x.queued(d)
-		demand := fairshare.DriverDemand(d)
-		reasons = slices.Concat(reasons, x.preemption(&demand, d.WaitingSince(), reasons), x.oversizedExecutors(d))
-		return finish(out, x.withYield(d.ID.Owner(), reasons))
-	}
-	return x.placedDriver(d, out)
+// queuedDriver completes out for a driver that waits for a process.
+func (x *Explainer) queuedDriver(d *model.Job, out api.Why) api.Why {
+	since := model.WaitingSince(d)
+	out.Waiting, out.AgeMs = true, max(0, x.v.Tick()-since)
+	reasons := x.queued(d)
+	reasons = slices.Concat(reasons, x.preemption(d, model.ProfileDefault, since, reasons), x.oversizedExecutors(d))
+	return finish(out, x.withYield(d.ID, reasons))
 }
 
 // placedDriver completes out for a driver that has a process. If it has applications, Wanted and Live count their
 // executors.
-func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
-	out.Wanted, out.Cores = 0, d.Spec.Cores
+func (x *Explainer) placedDriver(d *model.Job, out api.Why) api.Why {
+	out.Wanted, out.Cores = 0, d.Spec.Profile.Cores
 	var waiting, others []api.WhyReason
 	hasApps := false
 	x.v.DriverApps(d.ID, func(a *model.Job) bool {
 		if a.Spec.MergedInto() == "" {
 			return true
 		}
-		app := x.App(a)
+		app := x.Job(a)
 		hasApps = true
 		out.Live += app.Live
 		out.Cores += app.Cores
@@ -97,11 +50,11 @@ func (x *Explainer) placedDriver(d *model.Driver, out api.Why) api.Why {
 	if !hasApps {
 		out.Wanted, out.Live, others = 1, 1, x.oversizedExecutors(d)
 	}
-	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others, x.driverBorrowedMemory(d)))
+	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others, x.borrowedMemory(d)))
 }
 
 // crashes names the latest failure of a supervised driver that has not been stable since.
-func (x *Explainer) crashes(d *model.Driver) []api.WhyReason {
+func (x *Explainer) crashes(d *model.Job) []api.WhyReason {
 	var last *model.Executor
 	for _, e := range d.Finished {
 		if e.Crashed() {
@@ -117,13 +70,13 @@ func (x *Explainer) crashes(d *model.Driver) []api.WhyReason {
 	} else if x.v.Tick()-last.StateTick >= model.CrashingStableMs+d.Spec.Policy().Failure.DelayMaxMs {
 		return nil
 	}
-	reason := x.opt.Reader.Reason(api.DriverOwner(d), last.Failure())
+	reason := x.opt.Reader.Reason(api.OwnershipOf(d), last.Failure())
 	what += fmt.Sprintf(" in attempt %d: %s", last.ID, reason)
 	return []api.WhyReason{x.processReason(api.WhyCrashing, last, what)}
 }
 
 // process reports a placed driver that is starting or terminating.
-func (x *Explainer) process(d *model.Driver) []api.WhyReason {
+func (x *Explainer) process(d *model.Job) []api.WhyReason {
 	e, ok := x.v.Attempt(d)
 	if !ok {
 		return nil
@@ -145,13 +98,13 @@ func (x *Explainer) process(d *model.Driver) []api.WhyReason {
 	return []api.WhyReason{at}
 }
 
-func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
+func (x *Explainer) queued(d *model.Job) []api.WhyReason {
 	var out []api.WhyReason
 	if x.opt.NoLeader {
 		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
-		reason := x.opt.Reader.Reason(api.DriverOwner(d), d.Reason)
+		reason := x.opt.Reader.Reason(api.OwnershipOf(d), d.Reason)
 		when := "relaunching in " + seconds(left)
 		if d.Spec.Policy().Failure.DelayFirstMs > 0 {
 			when = "waits for its next try in " + seconds(left) + x.clockTime(left)
@@ -164,8 +117,8 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 	if len(out) > 0 {
 		return out
 	}
-	ahead := x.waitingDrivers().ahead(string(d.ID), "driver")
-	n := needOfDriver(d)
+	ahead := x.waitingDrivers().ahead(d.ID)
+	n := needOf(d, model.ProfileDefault)
 	if reasons := x.tenantLimits(d.Tenant(), &n); len(reasons) > 0 {
 		return reasons
 	}
@@ -175,9 +128,9 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 	if reasons := x.driverLimits(&n); len(reasons) > 0 {
 		return append(reasons, ahead...)
 	}
-	room, out := x.place(&n, requester{user: d.Tenant().User, barred: x.v.DriverExcluded(d)})
+	room, out := x.place(&n, x.requesterOf(d))
 	switch headroom := x.driverHeadroom(d, &n); {
-	case room && x.placedNext(string(d.ID)):
+	case room && x.placedNext(d.ID):
 		// Headroom need not bar it: a driver that is placed earlier in the pass may take the room in question.
 		return out
 	case len(headroom) > 0 && headroom[0].Never:
@@ -187,7 +140,7 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 	case len(headroom) > 0:
 		return slices.Concat(headroom, out, ahead)
 	case room:
-		return x.next(string(d.ID), ahead, out)
+		return x.next(d.ID, ahead, out)
 	case anyWithNever(out, false):
 		return append(out, ahead...)
 	}

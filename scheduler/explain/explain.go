@@ -1,6 +1,9 @@
 package explain
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
@@ -9,7 +12,7 @@ import (
 
 // Size limits of an explanation.
 const (
-	// maxReasons bounds the reasons given for one application or driver.
+	// maxReasons bounds the reasons given for one job.
 	maxReasons = 32
 	// maxNamed bounds the workers named and the holders listed in one reason.
 	maxNamed = 5
@@ -23,9 +26,11 @@ type View interface {
 	PresentWorkers(f func(w *model.Worker, used model.Usage) bool)
 
 	// DriverApps visits the active applications of a driver.
-	DriverApps(id model.DriverID, f func(*model.Job) bool)
+	DriverApps(id model.JobID, f func(*model.Job) bool)
+	// Attempt returns the current process of a driver, if any.
+	Attempt(d *model.Job) (*model.Executor, bool)
 	// QueuedDrivers visits the queued drivers in order, including those in backoff.
-	QueuedDrivers(f func(*model.Driver) bool)
+	QueuedDrivers(f func(*model.Job) bool)
 	// StoppingJobs lists the jobs that a replacement with this key waits for.
 	StoppingJobs(key model.JobKey) []model.JobID
 
@@ -33,7 +38,7 @@ type View interface {
 	Worker(id model.WorkerID) (*model.Worker, bool)
 	// EndedApps visits the terminated applications that are retained in full.
 	EndedApps(f func(*model.Job) bool)
-	// HistoryRecord looks up a terminated application or driver.
+	// HistoryRecord looks up a terminated job.
 	HistoryRecord(id model.JobID) (*model.HistoryRecord, bool)
 }
 
@@ -62,17 +67,15 @@ type Explainer struct {
 	workers   []worker // sorted by ID
 	sizes     map[string]*fitting
 	allocated map[model.WorkerID][]holding // built lazily
-	queue     *waitQueue                   // application queue; built lazily
-	apps      []*model.Job                 // waiting applications
 	shares    map[string][]api.WhyHolder   // top holders by name of the limit
 	releases  map[string]string            // text of WhySparkRelease, by required labels
-	planned   map[string]bool              // IDs that a pass would place now; built lazily
+	planned   map[model.JobID]bool         // IDs that a pass would place now; built lazily
 
 	yields int // explanations that have named idle processes
 
+	appQueue    *waitQueue // built lazily
 	driverQueue *waitQueue // built lazily
-	drivers     []*model.Driver
-	headroom    *headroom // built lazily
+	headroom    *headroom  // built lazily
 
 	ignored      *scheduler.Uncontested // built lazily
 	search       *preempt.Search        // built lazily
@@ -103,6 +106,51 @@ func New(v View, opt Options) *Explainer {
 		return true
 	})
 	return x
+}
+
+// Job explains a job. A cluster-mode driver waits while it or one of its applications does. The fields Version
+// and Staleness are left to the caller.
+func (x *Explainer) Job(j *model.Job) api.Why {
+	why := x.job(j)
+	if !advisesOnHeap(why) {
+		return why
+	}
+	if j.IsDriver() {
+		return withHeapRemedy(why, x.appsOfAttempt(j)...)
+	}
+	return withHeapRemedy(why, j)
+}
+
+func (x *Explainer) job(j *model.Job) api.Why {
+	out := api.Why{
+		ID: string(j.ID), Kind: api.WhyApp, Name: j.Spec.Name, State: string(j.Outcome()),
+		User: j.Spec.User, Queue: j.Spec.QueueName(),
+		Reasons: []api.WhyReason{}, Cores: j.CoresGranted, SubmittedAt: model.RFC3339(j.SubmittedWall),
+	}
+	if j.IsDriver() {
+		out.Kind, out.Wanted = api.WhyDriver, 1
+	} else {
+		stopped := *j
+		stopped.Stopping, stopped.Replacing = 0, false
+		out.Wanted, out.Live = totals(&stopped)
+	}
+	switch {
+	case j.State.Terminal():
+		out = finish(out, x.terminated(j))
+		reason := x.opt.Reader.Reason(api.OwnershipOf(j), j.Reason)
+		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
+		return out
+	case j.ContextStopped:
+		out.Text = fmt.Sprintf("needs no more executors; the exit of driver %s decides its outcome", j.Spec.Driver)
+		return out
+	case j.Replacing:
+		return x.replacing(j, out)
+	case j.Queued():
+		return x.queuedDriver(j, out)
+	case j.IsDriver():
+		return x.placedDriver(j, out)
+	}
+	return x.activeApp(j, out)
 }
 
 // unavailable returns the reason w accepts no placements, or "".

@@ -38,7 +38,7 @@ var cases = []struct {
 	{"crashing driver", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
-		d.State, d.Worker = model.DriverRunning, "w1"
+		d.State, d.Worker, d.Spec.Supervise = model.JobRunning, "w1", true
 		for attempt := range model.ExecutorID(3) {
 			d.Finished = append(d.Finished, &model.Executor{
 				Job: "driver-1", ID: attempt + 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, PlacedTick: s.tick - 1000, StateTick: s.tick,
@@ -49,7 +49,7 @@ var cases = []struct {
 	{"driver that has just failed once", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
-		d.State, d.Worker = model.DriverRunning, "w1"
+		d.State, d.Worker = model.JobRunning, "w1"
 		d.Finished = []*model.Executor{{Job: "driver-1", ID: 1, Worker: "w1", Cause: model.CauseApp, ExitCode: 3, StateTick: s.tick}}
 		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
 	}, false, []string{"CRASHING the driver on w1 failed in attempt 1: exit code 3; see `hearth logs driver-1/1`"}},
@@ -385,13 +385,13 @@ var cases = []struct {
 	}, false, []string{"CORES_MAX 2 of 2 cores allocated, limited by the application's core limit"}},
 	{"driver backoff", func(s *state) (string, Options) {
 		d := s.driver("driver-1", 1, 512)
-		d.State, d.BackoffUntil, d.Reason = model.DriverRelaunching, s.tick+2000, "exit code 1"
+		d.State, d.BackoffUntil, d.Reason = model.JobWaiting, s.tick+2000, "exit code 1"
 		return "driver-1", Options{}
 	}, false, []string{"BACKOFF relaunching in 2s: exit code 1"}},
 	{"too many drivers", func(s *state) (string, Options) {
 		s.settings.MaxDrivers = 1
 		s.worker("w1", 8, 8192, 0)
-		s.driver("driver-1", 1, 512).State = model.DriverRunning
+		s.driver("driver-1", 1, 512).State = model.JobRunning
 		s.driver("driver-2", 1, 512)
 		s.driver("driver-3", 1, 512)
 		return "driver-3", Options{}
@@ -399,7 +399,7 @@ var cases = []struct {
 	{"driver share", func(s *state) (string, Options) {
 		s.settings.DriverShareMilli = 250
 		s.worker("w1", 8, 8192, 0)
-		s.driver("driver-1", 2, 512).State = model.DriverRunning
+		s.driver("driver-1", 2, 512).State = model.JobRunning
 		s.driver("driver-2", 1, 512)
 		return "driver-2", Options{}
 	}, false, []string{"DRIVER_SHARE drivers use 2 of the 2 cores allowed by driver_share 0.25; this driver needs 1"}},
@@ -448,8 +448,8 @@ var cases = []struct {
 	{"driver terminating", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
-		d.State = model.DriverKilling
-		s.executors = append(s.executors, &model.Executor{Job: d.ID.Owner(), ID: 1, Worker: "w1", Cores: 1, State: model.ExecutorStuck})
+		d.State, d.Killing = model.JobRunning, true
+		s.executors = append(s.executors, &model.Executor{Job: d.ID, ID: 1, Worker: "w1", Cores: 1, State: model.ExecutorStuck})
 		return "driver-1", Options{}
 	}, false, []string{"ENDING driver is terminating on w1 (STUCK)"}},
 }
@@ -460,18 +460,11 @@ const noHeadroom = "DRIVER_HEADROOM starting the driver on w1 would leave no roo
 func explain(t *testing.T, s *state, id string, opt Options) api.Why {
 	t.Helper()
 	opt.Reader.Role = model.RoleOperator
-	if model.IsDriver(model.JobID(id)) {
-		d, ok := s.Driver(model.DriverID(id))
-		if !ok {
-			t.Fatalf("no driver %s", id)
-		}
-		return New(s, opt).Driver(d)
-	}
-	a, ok := s.App(model.JobID(id))
+	j, ok := s.Job(model.JobID(id))
 	if !ok {
-		t.Fatalf("no application %s", id)
+		t.Fatalf("no job %s", id)
 	}
-	return New(s, opt).App(a)
+	return New(s, opt).Job(j)
 }
 
 func TestExplain_ReasonTexts(t *testing.T) {
@@ -545,7 +538,7 @@ func TestExplain_CoversAllCodes(t *testing.T) {
 	a.Finished = []*model.Executor{{Cause: model.CauseApp, Reason: diagnose.PortInUse}, {ReasonCode: model.ReasonTaskFailed, Reason: diagnose.StrandedOutput}}
 	a.Footprint.MaxBorrowedMiB = 1 << 20
 	s.history = map[model.JobID]*model.HistoryRecord{a.ID: idleRecord()}
-	for _, r := range New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).App(a).Reasons {
+	for _, r := range New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(a).Reasons {
 		delete(missing, r.Code)
 	}
 	if len(missing) > 0 {
@@ -569,15 +562,15 @@ func TestExplain_DriverWaitsWithItsApplication(t *testing.T) {
 	s.sparkDriver("driver-1", "w1")
 	s.executors[0].State = model.ExecutorRunning
 	a := s.app("app-1", 1, 8, 512)
-	if got := New(s, Options{}).Driver(s.drivers[0]); got.Waiting {
+	if got := New(s, Options{}).Job(s.drivers[0]); got.Waiting {
 		t.Errorf("without an application: got %+v", got)
 	}
 	a.Spec.Driver, a.Spec.Kind = "driver-1", model.KindService
-	if got := New(s, Options{}).Driver(s.drivers[0]); got.Waiting {
+	if got := New(s, Options{}).Job(s.drivers[0]); got.Waiting {
 		t.Errorf("with a service, which is a job of its own: got %+v", got)
 	}
 	a.Spec.Kind = model.KindTasks
-	got, app := New(s, Options{}).Driver(s.drivers[0]), New(s, Options{}).App(a)
+	got, app := New(s, Options{}).Job(s.drivers[0]), New(s, Options{}).Job(a)
 	if !got.Waiting || !got.Never || got.AgeMs != app.AgeMs || got.Text != "application app-1: "+app.Text {
 		t.Errorf("got %+v, want the reasons of %+v", got, app)
 	}

@@ -19,7 +19,7 @@ type state struct {
 	workers   []*model.Worker
 	apps      []*model.Job
 	executors []*model.Executor
-	drivers   []*model.Driver
+	drivers   []*model.Job
 	stopping  []model.JobID // the jobs that any replacement waits for
 	history   map[model.JobID]*model.HistoryRecord
 }
@@ -73,8 +73,8 @@ func (s *state) SchedulableWorker(id model.WorkerID) (*model.Worker, model.Usage
 	return nil, model.Usage{}, false
 }
 
-func (s *state) App(id model.JobID) (*model.Job, bool) {
-	for _, a := range s.apps {
+func (s *state) Job(id model.JobID) (*model.Job, bool) {
+	for _, a := range slices.Concat(s.apps, s.drivers) {
 		if a.ID == id {
 			return a, true
 		}
@@ -91,16 +91,14 @@ func (s *state) ActiveApps(f func(*model.Job) bool) {
 }
 
 func (s *state) ActiveApp(id model.JobID) (*model.Job, bool) {
-	a, ok := s.App(id)
-	return a, ok && !a.State.Terminal()
+	a, ok := s.Job(id)
+	return a, ok && !a.IsDriver() && !a.State.Terminal()
 }
 
 func (s *state) AppBlocked(id model.JobID) bool {
-	a, _ := s.App(id)
+	a, _ := s.Job(id)
 	return a.BackoffUntil > s.tick
 }
-
-func (s *state) DriverExcluded(*model.Driver) map[model.WorkerID]bool { return nil }
 
 func (s *state) HasWorkerExclusions() bool { return false }
 
@@ -111,7 +109,7 @@ func (s *state) Excluded(a *model.Job) map[model.WorkerID]bool {
 func (s *state) Allocated(scope model.Scope) model.Amount {
 	sum := s.AllocatedToDrivers(scope)
 	for _, e := range s.executors {
-		if a, ok := s.App(e.Job); ok && !e.Leaving && charged(a.Tenant(), scope) {
+		if a, ok := s.Job(e.Job); ok && !a.IsDriver() && !e.Leaving && charged(a.Tenant(), scope) {
 			sum = sum.Plus(1, e.Amount())
 		}
 	}
@@ -120,7 +118,7 @@ func (s *state) Allocated(scope model.Scope) model.Amount {
 
 func (s *state) AllocatedToDrivers(scope model.Scope) (sum model.Amount) {
 	for _, e := range s.executors {
-		if d, ok := s.Driver(model.DriverID(e.Job)); ok && charged(d.Tenant(), scope) {
+		if d, ok := s.Job(e.Job); ok && d.IsDriver() && charged(d.Tenant(), scope) {
 			sum = sum.Plus(1, e.Amount())
 		}
 	}
@@ -170,31 +168,22 @@ func (s *state) Room(id model.WorkerID) model.Amount {
 	return room
 }
 
-func (s *state) Driver(id model.DriverID) (*model.Driver, bool) {
-	for _, d := range s.drivers {
-		if d.ID == id {
-			return d, true
-		}
-	}
-	return nil, false
-}
-
-func (s *state) DriverApps(id model.DriverID, f func(*model.Job) bool) {
+func (s *state) DriverApps(id model.JobID, f func(*model.Job) bool) {
 	s.ActiveApps(func(a *model.Job) bool { return a.Spec.Driver != id || f(a) })
 }
 
-func (s *state) Attempt(d *model.Driver) (*model.Executor, bool) {
+func (s *state) Attempt(d *model.Job) (*model.Executor, bool) {
 	for _, e := range s.executors {
-		if e.Job == d.ID.Owner() {
+		if e.Job == d.ID {
 			return e, true
 		}
 	}
 	return nil, false
 }
 
-func (s *state) QueuedDrivers(f func(*model.Driver) bool) {
+func (s *state) QueuedDrivers(f func(*model.Job) bool) {
 	for _, d := range s.drivers {
-		if d.State.Queued() && !f(d) {
+		if d.Queued() && !f(d) {
 			return
 		}
 	}
@@ -202,14 +191,14 @@ func (s *state) QueuedDrivers(f func(*model.Driver) bool) {
 
 func (s *state) StoppingJobs(model.JobKey) []model.JobID { return s.stopping }
 
-func (s *state) WaitingDrivers(f func(*model.Driver) bool) {
-	s.QueuedDrivers(func(d *model.Driver) bool { return d.BackoffUntil > s.tick || f(d) })
+func (s *state) WaitingDrivers(f func(*model.Job) bool) {
+	s.QueuedDrivers(func(d *model.Job) bool { return d.BackoffUntil > s.tick || f(d) })
 }
 
-func (s *state) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
+func (s *state) WaitingDriver(id model.JobID) (*model.Job, bool) {
 	for _, d := range s.drivers {
 		if d.ID == id {
-			return d, d.State.Queued() && d.BackoffUntil <= s.tick
+			return d, d.Queued() && d.BackoffUntil <= s.tick
 		}
 	}
 	return nil, false
@@ -218,14 +207,14 @@ func (s *state) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
 func (s *state) PlacedDrivers() int {
 	n := 0
 	for _, d := range s.drivers {
-		if d.State == model.DriverRunning || d.State == model.DriverKilling {
+		if d.State == model.JobRunning {
 			n++
 		}
 	}
 	return n
 }
 
-func (s *state) HoldingDrivers(f func(*model.Driver) bool) {
+func (s *state) HoldingDrivers(f func(*model.Job) bool) {
 	for _, d := range s.drivers {
 		if d.Worker != "" && !f(d) {
 			return
@@ -237,8 +226,8 @@ func (s *state) DriverCursor() model.WorkerID { return "" }
 
 func (s *state) DriverCores() (cores, most int) {
 	for _, d := range s.drivers {
-		if d.State == model.DriverRunning {
-			cores += d.Spec.Cores
+		if d.State == model.JobRunning && !d.Killing {
+			cores += d.Spec.Profile.Cores
 		}
 	}
 	for _, w := range s.workers {
@@ -314,10 +303,12 @@ func (s *state) run(a *model.Job, worker string, cores int, st model.ExecutorSta
 }
 
 // driver adds a queued driver.
-func (s *state) driver(id string, cores int, memoryMiB int64) *model.Driver {
-	d := &model.Driver{
-		ID: model.DriverID(id), Number: uint64(len(s.drivers)) + 1, State: model.DriverSubmitted, SubmittedTick: s.tick - 5000,
-		Spec: model.DriverSpec{Name: "name of " + id, User: "ben", Cores: cores, MemoryMiB: memoryMiB},
+func (s *state) driver(id string, cores int, memoryMiB int64) *model.Job {
+	p := model.Profile{Cores: cores, MemoryMiB: memoryMiB}
+	d := &model.Job{
+		ID: model.JobID(id), Number: uint64(len(s.drivers)) + 1, State: model.JobWaiting, SubmittedTick: s.tick - 5000,
+		Spec:     model.JobSpec{Kind: model.KindDriver, Profile: p, Name: "name of " + id, User: "ben"},
+		Profiles: map[int]model.Profile{0: p}, Targets: map[int]int{0: 1}, Live: map[int]int{},
 	}
 	s.drivers = append(s.drivers, d)
 	return d
@@ -327,9 +318,9 @@ func (s *state) driver(id string, cores int, memoryMiB int64) *model.Driver {
 // worker, or is queued if that is empty.
 func (s *state) sparkDriver(id string, worker model.WorkerID) {
 	d := s.driver(id, 1, 512)
-	d.Spec.Spark, d.Spec.ExecutorProfile = true, d.Spec.Profile()
+	d.Spec.SparkSubmit, d.Spec.ExecutorProfile = true, d.Spec.Profile
 	if worker != "" {
-		d.State, d.Worker = model.DriverRunning, worker
-		s.executors = append(s.executors, &model.Executor{Job: d.ID.Owner(), Worker: worker, Cores: 1, MemoryMiB: 512})
+		d.State, d.Worker = model.JobRunning, worker
+		s.executors = append(s.executors, &model.Executor{Job: d.ID, Worker: worker, Cores: 1, MemoryMiB: 512})
 	}
 }

@@ -24,25 +24,20 @@ type need struct {
 	profile   int
 }
 
-func needOf(a *model.Job, w *want) need {
+func needOf(j *model.Job, profile int) need {
+	size := j.Profiles[profile]
 	n := need{
-		cores: max(w.size.Cores, 1), memoryMiB: w.size.MemoryMiB,
-		overhead: w.size.Overhead, resources: w.size.Resources,
-		require: a.Spec.Require, what: "executor", oneEach: w.size.Cores == 0,
-		spark: a.Spec.Kind == model.KindSpark, profile: w.profile,
+		cores: max(size.Cores, 1), memoryMiB: size.MemoryMiB, overhead: size.Overhead, resources: size.Resources,
+		require: j.Spec.Require, what: "executor", oneEach: size.Cores == 0,
+		spark: j.Spec.Kind == model.KindSpark || j.Spec.SparkSubmit, profile: profile,
 	}
-	if w.profile == model.ProfileDefault {
-		n.gang = model.GangNeeds(a)
+	if j.IsDriver() {
+		n.what = "driver"
+	}
+	if profile == model.ProfileDefault {
+		n.gang = model.GangNeeds(j)
 	}
 	return n
-}
-
-func needOfDriver(d *model.Driver) need {
-	return need{
-		cores: max(d.Spec.Cores, 1), memoryMiB: d.Spec.MemoryMiB,
-		overhead: d.Spec.Overhead, resources: d.Spec.Resources,
-		require: d.Spec.Require, what: "driver", spark: d.Spec.Spark,
-	}
 }
 
 // names lists the resources that are needed, cores and memory first.

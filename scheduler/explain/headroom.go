@@ -34,18 +34,17 @@ func (x *Explainer) newHeadroom() *headroom {
 		alone:   scheduler.NewHeadroom(all),
 		reasons: make(map[string][]api.WhyReason),
 	}
-	x.v.HoldingDrivers(func(d *model.Driver) bool {
+	x.v.HoldingDrivers(func(d *model.Job) bool {
 		h.now.Add(&d.Spec, d.Worker)
-		holder := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: int64(d.Spec.Cores)}
-		h.holders = append(h.holders, holder)
+		h.holders = append(h.holders, holderOf(d, int64(d.Spec.Profile.Cores)))
 		return true
 	})
 	return h
 }
 
 // driverHeadroom returns a reason if driver_headroom keeps a driver with request n from starting.
-func (x *Explainer) driverHeadroom(d *model.Driver, n *need) []api.WhyReason {
-	if !x.settings.DriverHeadroom || !d.Spec.Spark {
+func (x *Explainer) driverHeadroom(d *model.Job, n *need) []api.WhyReason {
+	if !x.settings.DriverHeadroom || !d.Spec.SparkSubmit {
 		return nil
 	}
 	if x.headroom == nil {
@@ -61,7 +60,7 @@ func (x *Explainer) driverHeadroom(d *model.Driver, n *need) []api.WhyReason {
 	return slices.Clone(reasons)
 }
 
-func (x *Explainer) lackOfHeadroom(d *model.Driver, n, executor *need) []api.WhyReason {
+func (x *Explainer) lackOfHeadroom(d *model.Job, n, executor *need) []api.WhyReason {
 	h, eligible := x.headroom, x.fit(*n).eligible
 	barred, _ := h.alone.Barred(&d.Spec)
 	if len(eligible) > 0 && !slices.ContainsFunc(eligible, func(i int) bool { return !barred[x.workers[i].rec.ID] }) {
@@ -103,7 +102,7 @@ func (x *Explainer) lackOfHeadroom(d *model.Driver, n, executor *need) []api.Why
 	return []api.WhyReason{r}
 }
 
-func needOfExecutors(d *model.Driver) need {
+func needOfExecutors(d *model.Job) need {
 	p := d.Spec.ExecutorProfile
 	return need{
 		cores: max(p.Cores, 1), memoryMiB: p.MemoryMiB, overhead: p.Overhead, resources: p.Resources,
@@ -112,8 +111,8 @@ func needOfExecutors(d *model.Driver) need {
 }
 
 // oversizedExecutors warns a driver without an application if its declared executors fit on no worker.
-func (x *Explainer) oversizedExecutors(d *model.Driver) []api.WhyReason {
-	if f := x.fit(needOfExecutors(d)); d.Spec.Spark && f.labelled > 0 && len(f.eligible) == 0 {
+func (x *Explainer) oversizedExecutors(d *model.Job) []api.WhyReason {
+	if f := x.fit(needOfExecutors(d)); d.Spec.SparkSubmit && f.labelled > 0 && len(f.eligible) == 0 {
 		r := x.tooLarge(f)[0]
 		r.Text = "its application " + r.Text
 		return []api.WhyReason{r}

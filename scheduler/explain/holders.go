@@ -9,10 +9,15 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// holding is one executor's or driver's allocation on a worker.
+// holding is one process's allocation on a worker.
 type holding struct {
 	id   string
 	free model.Free // allocated amounts, as a Free so that amountOf applies
+}
+
+// holderOf names a job that holds or wants an amount.
+func holderOf(j *model.Job, amount int64) api.WhyHolder {
+	return api.WhyHolder{ID: string(j.ID), Name: j.Spec.Name, User: j.Spec.User, Amount: amount}
 }
 
 // holdings returns the allocations by worker, building the map on first use.
@@ -57,10 +62,8 @@ func (x *Explainer) holders(resource string, at []int) (list []api.WhyHolder, mo
 		list, more = list[:maxNamed], len(list)-maxNamed
 	}
 	for i := range list {
-		if a, ok := x.v.App(model.JobID(list[i].ID)); ok {
-			list[i].Name, list[i].User = a.Spec.Name, a.Spec.User
-		} else if d, ok := x.v.Driver(model.DriverID(list[i].ID)); ok {
-			list[i].Name, list[i].User = d.Spec.Name, d.Spec.User
+		if j, ok := x.v.Job(model.JobID(list[i].ID)); ok {
+			list[i].Name, list[i].User = j.Spec.Name, j.Spec.User
 		}
 	}
 	return list, more

@@ -65,8 +65,8 @@ func (x *Explainer) tenantLimits(t model.Tenant, n *need) (out []api.WhyReason) 
 }
 
 // limitHeadroom explains a Spark driver that scheduler.LeavesRoom holds back.
-func (x *Explainer) limitHeadroom(d *model.Driver) (out []api.WhyReason) {
-	if !x.settings.DriverHeadroom || !d.Spec.Spark {
+func (x *Explainer) limitHeadroom(d *model.Job) (out []api.WhyReason) {
+	if !x.settings.DriverHeadroom || !d.Spec.SparkSubmit {
 		return nil
 	}
 	check := func(scope model.Scope, most model.Limit, of string) {
@@ -124,28 +124,23 @@ func (l *limit) number(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// holdersWithin returns the applications and drivers that use the most of a user's or queue's limit.
+// holdersWithin returns the jobs that use the most of a user's or queue's limit.
 func (x *Explainer) holdersWithin(l *limit) []api.WhyHolder {
 	if list, known := x.shares[l.name]; known {
 		return list
 	}
 	list := []api.WhyHolder{}
-	add := func(t model.Tenant, h api.WhyHolder, cores int, memoryMiB int64) bool {
-		h.Amount = amountOf(model.Free{Cores: cores, MemoryMiB: memoryMiB}, l.resource)
-		if scopes := t.Scopes(); h.Amount > 0 && slices.Contains(scopes[:], l.scope) {
+	add := func(j *model.Job, cores int, memoryMiB int64) bool {
+		h := holderOf(j, amountOf(model.Free{Cores: cores, MemoryMiB: memoryMiB}, l.resource))
+		if scopes := j.Tenant().Scopes(); h.Amount > 0 && slices.Contains(scopes[:], l.scope) {
 			h.Percent = int(100 * h.Amount / l.most)
 			list = append(list, h)
 		}
 		return true
 	}
-	x.v.ActiveApps(func(a *model.Job) bool {
-		h := api.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
-		return add(a.Tenant(), h, model.CoresCounted(a), a.MemoryGrantedMiB)
-	})
-	x.v.HoldingDrivers(func(d *model.Driver) bool {
-		h := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User}
-		return add(d.Tenant(), h, d.Spec.Cores, d.Spec.MemoryMiB)
-	})
+	x.v.ActiveApps(func(a *model.Job) bool { return add(a, model.CoresCounted(a), a.MemoryGrantedMiB) })
+	// These include the drivers that have only a hold, and so have not been granted anything.
+	x.v.HoldingDrivers(func(d *model.Job) bool { return add(d, d.Spec.Profile.Cores, d.Spec.Profile.MemoryMiB) })
 	slices.SortFunc(list, func(a, b api.WhyHolder) int {
 		return cmp.Or(cmp.Compare(b.Amount, a.Amount), strings.Compare(a.ID, b.ID))
 	})

@@ -16,7 +16,7 @@ type load struct {
 	// usable is what the user could add to used if there were no limits on users and queues.
 	usable        model.Amount
 	wantsAll      bool
-	running, idle int // workloads with a process, and those without that want one
+	running, idle int // jobs with a process, and those without that want one
 	fairShare     float64
 }
 
@@ -33,7 +33,7 @@ type census struct {
 }
 
 // Queues returns the shares and the demand of all queues and users, sorted by name. It reads each
-// worker, workload and executor once. The fields Version and Staleness are left to the caller.
+// worker, job and process once. The fields Version and Staleness are left to the caller.
 func Queues(v View) api.QueuesView {
 	c := &census{
 		v: v, settings: v.Settings(), queues: make(map[string]map[string]*load),
@@ -68,21 +68,21 @@ func (c *census) load(t model.Tenant) *load {
 
 // addUse counts the placed drivers and the executors that are not Leaving.
 func (c *census) addUse() {
-	c.v.HoldingDrivers(func(d *model.Driver) bool {
+	c.v.HoldingDrivers(func(d *model.Job) bool {
 		l := c.load(d.Tenant())
-		l.used = l.used.Plus(1, d.Spec.Profile().Amount(d.Spec.Cores))
+		l.used = l.used.Plus(1, d.Spec.Profile.Amount(d.Spec.Profile.Cores))
 		l.running++
 		return true
 	})
-	var owner model.JobID
+	var id model.JobID
 	var l *load
 	c.v.HoldingExecutors(func(e *model.Executor) bool {
 		if e.Leaving || model.IsDriver(e.Job) {
 			return true
 		}
-		if e.Job != owner {
-			owner, l = e.Job, nil
-			if a, ok := c.v.App(owner); ok && c.counts(a) {
+		if e.Job != id {
+			id, l = e.Job, nil
+			if a, ok := c.v.Job(id); ok && c.counts(a) {
 				l = c.load(a.Tenant())
 			}
 		}
@@ -133,11 +133,11 @@ func (c *census) addQueuedDrivers() {
 	if most := c.settings.MaxDrivers; most > 0 {
 		slots = most - c.v.PlacedDrivers()
 	}
-	c.v.QueuedDrivers(func(d *model.Driver) bool {
+	c.v.QueuedDrivers(func(d *model.Job) bool {
 		if d.Replacing { // it asks for nothing yet, like an application
 			return true
 		}
-		l, n := c.load(d.Tenant()), needOfDriver(d)
+		l, n := c.load(d.Tenant()), needOf(d, model.ProfileDefault)
 		c.addWaiting(l, n.size())
 		l.idle++
 		if d.BackoffUntil <= c.v.Tick() && slots > 0 {
@@ -157,7 +157,7 @@ func (c *census) addApp(a *model.Job) {
 	}
 	left := model.CoresLeft(a, c.settings)
 	for _, w := range unmet {
-		n := needOf(a, &w)
+		n := needOf(a, w.profile)
 		if left < n.cores*max(n.gang, 1) {
 			continue
 		}

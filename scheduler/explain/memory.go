@@ -10,51 +10,39 @@ import (
 // minBorrowedMiB is the smallest excess that is worth advice. A JVM's own overhead varies by about as much.
 const minBorrowedMiB = 128
 
-// appBorrowedMemory reports the executor that uses, or has used, the most memory beyond its allocation.
-func (x *Explainer) appBorrowedMemory(a *model.Job) []api.WhyReason {
-	most := borrower{who: "an executor", allocatedMiB: a.Spec.Profile.MemoryMiB, mib: a.Footprint.MaxBorrowedMiB}
-	setting := "--memory "
-	if a.Spec.Kind == model.KindSpark {
-		setting = "spark.executor.memory="
+// borrowedMemory reports the process of a job that uses, or has used, the most memory beyond its allocation.
+func (x *Explainer) borrowedMemory(j *model.Job) []api.WhyReason {
+	if j.HistoryOf != "" { // its user does not choose its size
+		return nil
 	}
+	most := borrower{allocatedMiB: j.Spec.Profile.MemoryMiB, mib: j.Footprint.MaxBorrowedMiB}
 	if x.opt.UsedMemoryMiB != nil {
-		x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
+		x.v.ExecutorsOf(j.ID, func(e *model.Executor) bool {
 			if b := x.borrowerOf(e); b.mib > most.mib && b.notable() {
 				most = b
 			}
 			return true
 		})
 	}
-	if e := most.running; e != nil {
-		most.who = fmt.Sprintf("executor %d", e.ID)
-		if e.Profile != 0 { // Spark's settings size only the default profile
-			setting = fmt.Sprintf("resource profile %d with a memory of ", e.Profile)
-		}
+	who := "an executor"
+	if j.IsDriver() {
+		who = "the driver"
+	} else if most.running != nil {
+		who = fmt.Sprintf("executor %d", most.running.ID)
 	}
-	return most.remark(setting)
-}
-
-// driverBorrowedMemory is appBorrowedMemory for the attempts of a driver.
-func (x *Explainer) driverBorrowedMemory(d *model.Driver) []api.WhyReason {
-	if d.HistoryOf != "" { // its user does not choose its size
-		return nil
+	switch e := most.running; {
+	case e != nil && e.Profile != model.ProfileDefault: // Spark's settings size only the default profile
+		return most.remark(who, fmt.Sprintf("resource profile %d with a memory of ", e.Profile))
+	case j.Spec.Kind == model.KindSpark:
+		return most.remark(who, "spark.executor.memory=")
+	case j.Spec.SparkSubmit || j.LatestEventLog != "": // the history keeps only the latter
+		return most.remark(who, "spark.driver.memory=")
 	}
-	most := borrower{allocatedMiB: d.Spec.MemoryMiB, mib: d.Footprint.MaxBorrowedMiB}
-	if e, ok := x.v.Attempt(d); ok && x.opt.UsedMemoryMiB != nil {
-		if b := x.borrowerOf(e); b.mib > most.mib {
-			most = b
-		}
-	}
-	most.who = "the driver"
-	if d.Spec.Spark || d.EventLogApp != "" { // the history keeps only the latter
-		return most.remark("spark.driver.memory=")
-	}
-	return most.remark("--memory ")
+	return most.remark(who, "--memory ")
 }
 
 // borrower is a process that may have used more memory than its allocation.
 type borrower struct {
-	who          string
 	allocatedMiB int64
 	mib          int64           // beyond the allocation
 	running      *model.Executor // nil if it has exited
@@ -67,8 +55,8 @@ func (x *Explainer) borrowerOf(e *model.Executor) borrower {
 
 func (b borrower) notable() bool { return b.mib >= max(minBorrowedMiB, b.allocatedMiB/10) }
 
-// remark says what b risks, and which value of setting avoids it.
-func (b borrower) remark(setting string) []api.WhyReason {
+// remark says what b risks, and which value of setting avoids it. who names the process.
+func (b borrower) remark(who, setting string) []api.WhyReason {
 	if !b.notable() {
 		return nil
 	}
@@ -81,7 +69,7 @@ func (b borrower) remark(setting string) []api.WhyReason {
 	}
 	text := fmt.Sprintf("%s %s beyond its allocation of %d MiB, "+
 		"and would be killed if its host ran short; %s%s would guarantee it",
-		b.who, what, b.allocatedMiB, setting, enough)
+		who, what, b.allocatedMiB, setting, enough)
 	return []api.WhyReason{{
 		Code: api.WhyBorrowedMemory, Resource: api.ResourceMemory, Need: peakMiB, Have: b.allocatedMiB, Text: text,
 	}}

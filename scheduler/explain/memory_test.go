@@ -11,17 +11,17 @@ import (
 
 // viewsOf returns the explanations that must cover a: its own, and its driver's if they are one job. Otherwise it
 // checks that the driver's has no remark on resources.
-func viewsOf(t *testing.T, x *Explainer, a *model.Job, d *model.Driver) []api.Why {
+func viewsOf(t *testing.T, x *Explainer, a *model.Job, d *model.Job) []api.Why {
 	t.Helper()
 	if a.Spec.MergedInto() != "" {
-		return []api.Why{x.App(a), x.Driver(d)}
+		return []api.Why{x.Job(a), x.Job(d)}
 	}
-	for _, r := range x.Driver(d).Reasons {
+	for _, r := range x.Job(d).Reasons {
 		if r.Code == api.WhyBorrowedMemory || r.Code == api.WhyIdleCores {
 			t.Errorf("%s: got %q, which is about another job", d.ID, r.Text)
 		}
 	}
-	return []api.Why{x.App(a)}
+	return []api.Why{x.Job(a)}
 }
 
 func TestOutcome_BorrowedMemory(t *testing.T) {
@@ -37,9 +37,9 @@ func TestOutcome_BorrowedMemory(t *testing.T) {
 	} {
 		s := newState()
 		d := s.driver("driver-1", 1, 512)
-		d.State = model.DriverFinished
+		d.State = model.JobFinished
 		rec := &model.HistoryRecord{
-			ID: "app-1", Driver: "driver-1", Kind: tc.kind, State: string(model.JobFinished), MemoryMiB: 1408,
+			ID: "app-1", Driver: "driver-1", Kind: tc.kind, State: model.JobFinished, MemoryMiB: 1408,
 			Footprint: model.Footprint{MaxBorrowedMiB: tc.borrowedMiB},
 		}
 		s.apps = []*model.Job{rec.AsJob()}
@@ -56,8 +56,8 @@ func TestOutcome_BorrowedMemory(t *testing.T) {
 func TestOutcome_DriverBorrowedMemory(t *testing.T) {
 	s := newState()
 	d := s.driver("driver-1", 1, 1408)
-	d.State, d.Spec.Spark, d.Footprint.MaxBorrowedMiB = model.DriverFinished, true, 600
-	if got := join(New(s, Options{}).Driver(d).Reasons); !strings.Contains(got, "spark.driver.memory=2g") {
+	d.State, d.Spec.SparkSubmit, d.Footprint.MaxBorrowedMiB = model.JobFinished, true, 600
+	if got := join(New(s, Options{}).Job(d).Reasons); !strings.Contains(got, "spark.driver.memory=2g") {
 		t.Errorf("got %q, want the driver's setting", got)
 	}
 }
@@ -108,11 +108,11 @@ func TestExplain_MemoryOfARunningDriver(t *testing.T) {
 	s.worker("w1", 2, 8192, 0)
 	s.sparkDriver("driver-1", "w1")
 	x := New(s, Options{UsedMemoryMiB: func(*model.Executor) int64 { return 900 }})
-	if got := x.Driver(s.drivers[0]).Text; !strings.Contains(got, "the driver uses 900 MiB") || !strings.Contains(got, "spark.driver.memory=1g") {
+	if got := x.Job(s.drivers[0]).Text; !strings.Contains(got, "the driver uses 900 MiB") || !strings.Contains(got, "spark.driver.memory=1g") {
 		t.Errorf("got %q, want the driver's memory and its setting", got)
 	}
 	s.drivers[0].HistoryOf = "app-1"
-	if got := x.Driver(s.drivers[0]).Text; strings.Contains(got, "beyond") {
+	if got := x.Job(s.drivers[0]).Text; strings.Contains(got, "beyond") {
 		t.Errorf("got %q for a History Server, want no advice", got)
 	}
 }

@@ -11,16 +11,22 @@ import (
 // reason for which the job would wait even if nothing else ran. It depends only on the settings, and on the workers'
 // states and offers.
 
+// unsubmitted returns the record that a job with target processes would have.
+func (x *Explainer) unsubmitted(principal string, spec model.JobSpec, target int) *model.Job {
+	spec.Profile = x.settings.Allocation(spec.Profile)
+	return &model.Job{
+		Principal: principal, Spec: spec, State: model.JobWaiting,
+		Profiles: map[int]model.Profile{model.ProfileDefault: spec.Profile},
+		Targets:  map[int]int{model.ProfileDefault: target},
+	}
+}
+
 // AppObstacles returns the obstacles of an application that a principal would submit.
 func (x *Explainer) AppObstacles(principal string, spec model.JobSpec) []string {
-	a := &model.Job{
-		Principal: principal, Spec: spec, State: model.JobWaiting,
-		Profiles: map[int]model.Profile{model.ProfileDefault: x.settings.Allocation(spec.Profile)},
-		Targets:  map[int]int{model.ProfileDefault: spec.Executors},
-	}
+	a := x.unsubmitted(principal, spec, spec.Executors)
 	var reasons []api.WhyReason
 	for _, w := range wants(a) {
-		n := needOf(a, &w)
+		n := needOf(a, w.profile)
 		reasons = slices.Concat(reasons, x.unplaceable(n), onlyNever(x.limits(a, &n)))
 	}
 	return textsOf(reasons)
@@ -28,17 +34,15 @@ func (x *Explainer) AppObstacles(principal string, spec model.JobSpec) []string 
 
 // DriverObstacles returns the obstacles of a driver that a principal would submit, including those of its Spark
 // executors. coresMax and minExecutors are as in the model.JobSpec that the driver will register.
-func (x *Explainer) DriverObstacles(principal string, spec model.DriverSpec, coresMax, minExecutors int) []string {
-	allocated := x.settings.Allocation(spec.Profile())
-	spec.MemoryMiB, spec.Overhead = allocated.MemoryMiB, allocated.Overhead
+func (x *Explainer) DriverObstacles(principal string, spec model.JobSpec, coresMax, minExecutors int) []string {
 	spec.ExecutorProfile = x.settings.Allocation(spec.ExecutorProfile)
-	d := &model.Driver{Principal: principal, Spec: spec}
-	n := needOfDriver(d)
+	d := x.unsubmitted(principal, spec, 1)
+	n := needOf(d, model.ProfileDefault)
 	reasons := slices.Concat(x.unplaceable(n), onlyNever(x.tenantLimits(d.Tenant(), &n)))
 	if len(reasons) == 0 {
 		reasons = onlyNever(x.driverLimits(&n))
 	}
-	if len(reasons) > 0 || !spec.Spark || spec.ExecutorProfile.MemoryMiB == 0 {
+	if len(reasons) > 0 || !spec.SparkSubmit || spec.ExecutorProfile.MemoryMiB == 0 {
 		return textsOf(reasons)
 	}
 

@@ -8,10 +8,10 @@ import (
 )
 
 func TestDriverObstacles(t *testing.T) {
-	type spec = model.DriverSpec
+	type spec = model.JobSpec
 	for want, change := range map[string]func(*state, *spec){
 		"":                                     func(*state, *spec) {},
-		"needs 16 GiB per driver":              func(_ *state, d *spec) { d.MemoryMiB = 16384 },
+		"needs 16 GiB per driver":              func(_ *state, d *spec) { d.Profile.MemoryMiB = 16384 },
 		"lower spark.executor.cores":           func(_ *state, d *spec) { d.ExecutorProfile.Cores = 8 },
 		"needs 1 gpu per executor":             func(_ *state, d *spec) { d.ExecutorProfile.Resources = map[string]int{"gpu": 1} },
 		"needs Spark 4.1, but":                 func(_ *state, d *spec) { d.Require = labelsOf("4.1") },
@@ -20,14 +20,15 @@ func TestDriverObstacles(t *testing.T) {
 		"3 cores per driver with one executor": func(s *state, _ *spec) { s.settings.UserCores = 2 },
 		"no workers are registered":            func(s *state, _ *spec) { s.workers = nil },
 		"unavailable: 1 DRAINING (big)": func(s *state, d *spec) {
-			s.worker("big", 4, 65536, 0).State, d.MemoryMiB = model.WorkerDraining, 16384
+			s.worker("big", 4, 65536, 0).State, d.Profile.MemoryMiB = model.WorkerDraining, 16384
 			d.Require = nil
 		},
 	} {
 		s, busy := sparkState()
 		s.run(busy, "w1", 4, model.ExecutorRunning) // a full cluster is no obstacle
 		s.run(busy, "w2", 4, model.ExecutorRunning)
-		d := spec{Spark: true, Cores: 1, MemoryMiB: 1024, ExecutorProfile: model.Profile{Cores: 2, MemoryMiB: 1024}}
+		d := spec{Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 1024}, SparkSubmit: true}
+		d.ExecutorProfile = model.Profile{Cores: 2, MemoryMiB: 1024}
 		d.Require = labelsOf("3.5")
 		change(s, &d)
 		got := strings.Join(New(s, Options{}).DriverObstacles("ann", d, 0, 0), "\n")

@@ -12,18 +12,27 @@ import (
 
 // This file explains work that has run. Workers find causes and remedies, which arrive in the reasons of processes.
 
-// terminatedDriver explains the last attempt of a driver, together with its applications. If an earlier attempt
-// failed, it names that one, because the driver's reason already describes the last.
-func (x *Explainer) terminatedDriver(d *model.Driver) []api.WhyReason {
-	apps := x.appsOfAttempt(d)
-	return slices.Concat(x.strandedOutput(apps...), x.driverPortInUse(d), x.appPortInUse(apps...),
-		x.attemptOutcome(d, apps), x.endingExecutors(d, apps))
+// terminated explains a job that has terminated. For a driver it explains the last attempt, together with its
+// applications. If an earlier attempt failed, it names that one, because the driver's reason already describes
+// the last.
+func (x *Explainer) terminated(j *model.Job) []api.WhyReason {
+	if !j.IsDriver() {
+		return slices.Concat(x.strandedOutput(j), x.portInUse(j), x.appFailures(j), x.resourceUse(j))
+	}
+	apps := x.appsOfAttempt(j)
+	return slices.Concat(x.strandedOutput(apps...), x.portInUse(j), x.portInUse(apps...),
+		x.attemptOutcome(j, apps), x.endingExecutors(j, apps))
+}
+
+// resourceUse reports a terminated job that has used more memory than it asked for, or far fewer cores.
+func (x *Explainer) resourceUse(j *model.Job) []api.WhyReason {
+	return slices.Concat(x.borrowedMemory(j), x.idleCores(j.ID))
 }
 
 // attemptOutcome explains a driver's failure, or else its use of resources.
-func (x *Explainer) attemptOutcome(d *model.Driver, apps []*model.Job) (out []api.WhyReason) {
-	if d.State != model.DriverFinished {
-		if _, retained := x.v.Driver(d.ID); !retained || !x.opt.Reader.Sees(api.DriverOwner(d)) {
+func (x *Explainer) attemptOutcome(d *model.Job, apps []*model.Job) (out []api.WhyReason) {
+	if d.State != model.JobFinished {
+		if _, retained := x.v.Job(d.ID); !retained || !x.opt.Reader.Sees(api.OwnershipOf(d)) {
 			return nil
 		}
 		if first := x.earlierFailure(d); first != nil {
@@ -32,17 +41,17 @@ func (x *Explainer) attemptOutcome(d *model.Driver, apps []*model.Job) (out []ap
 		return x.failures(d.Reason, attemptOf(d, d.Attempt), apps...)
 	}
 	for _, a := range apps {
-		out = slices.Concat(out, x.appBorrowedMemory(a), x.idleCores(a.ID))
+		out = append(out, x.resourceUse(a)...)
 	}
 	// The history's only link from a driver to an application.
-	if rec, ok := x.v.HistoryRecord(d.EventLogApp); ok && len(apps) == 0 {
-		out = slices.Concat(x.appBorrowedMemory(rec.AsJob()), x.idleCores(rec.ID))
+	if rec, ok := x.v.HistoryRecord(d.LatestEventLog); ok && len(apps) == 0 {
+		out = x.resourceUse(rec.AsJob())
 	}
-	return slices.Concat(out, x.driverBorrowedMemory(d), x.idleCores(d.ID.Owner()))
+	return append(out, x.resourceUse(d)...)
 }
 
 // earlierFailure locates the first failure of a supervised driver, unless that ended its last attempt.
-func (x *Explainer) earlierFailure(d *model.Driver) []api.WhyReason {
+func (x *Explainer) earlierFailure(d *model.Job) []api.WhyReason {
 	i := slices.IndexFunc(d.Finished, func(e *model.Executor) bool {
 		return e.Cause == model.CauseApp || e.Cause == model.CauseStart
 	})
@@ -59,7 +68,7 @@ func (x *Explainer) earlierFailure(d *model.Driver) []api.WhyReason {
 }
 
 // attemptOf returns a terminated attempt, or nil.
-func attemptOf(d *model.Driver, attempt int) *model.Executor {
+func attemptOf(d *model.Job, attempt int) *model.Executor {
 	if i := slices.IndexFunc(d.Finished, func(e *model.Executor) bool { return int(e.ID) == attempt }); i >= 0 {
 		return d.Finished[i]
 	}
@@ -68,13 +77,13 @@ func attemptOf(d *model.Driver, attempt int) *model.Executor {
 
 // appFailures explains the failures in an application, unless it is known to have succeeded.
 func (x *Explainer) appFailures(a *model.Job) []api.WhyReason {
-	_, retained := x.v.App(a.ID)
+	_, retained := x.v.Job(a.ID)
 	succeeded := a.Outcome() == model.JobFinished
 	if !retained || succeeded || !x.opt.Reader.Sees(api.OwnershipOf(a)) {
 		return nil
 	}
 	var attempt *model.Executor
-	if d, ok := x.v.Driver(a.Spec.MergedInto()); ok {
+	if d, ok := x.v.Job(a.Spec.MergedInto()); ok {
 		attempt = attemptOf(d, a.Spec.Attempt)
 	}
 	return x.failures(a.Reason, attempt, a)
@@ -171,7 +180,7 @@ const minIdleCoreMs = 60_000
 // idleCores reports finished work that used less than half of its cores.
 func (x *Explainer) idleCores(id model.JobID) []api.WhyReason {
 	rec, ok := x.v.HistoryRecord(id)
-	if !ok || rec.State != string(model.JobFinished) || rec.Last == nil {
+	if !ok || rec.State != model.JobFinished || rec.Last == nil {
 		return nil
 	}
 	used := rec.Footprint
@@ -180,7 +189,7 @@ func (x *Explainer) idleCores(id model.JobID) []api.WhyReason {
 		return nil
 	}
 	who, remedy := "its executors", "lower --cores"
-	a, retained := x.v.App(id)
+	a, retained := x.v.Job(id)
 	dynamic := retained && a.Spec.Executors == 0 // how Spark registers with dynamic allocation
 	switch {
 	case rec.Kind == model.KindSpark && used.PeakExecutors == 1:

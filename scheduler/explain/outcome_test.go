@@ -37,7 +37,7 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 			survived(j)
 			j.drivers, j.app.State, j.app.ExitCode = nil, model.JobFinished, model.ExitUnknown
 		}, `^executor 3 .*no heap`},
-		"success": {func(j job) { j.app.State, j.drivers[0].State = model.JobFinished, model.DriverFinished }, `^$`},
+		"success": {func(j job) { j.app.State, j.drivers[0].State = model.JobFinished, model.JobFinished }, `^$`},
 		"running": {func(j job) { j.drivers = nil; j.run(j.app, "w2", 1, model.ExecutorRunning) }, `executor 3 .*no heap`},
 		"retried index": {func(j job) {
 			j.app.Batch, j.executor.Batch = &model.BatchProgress{Failed: 1, FailedIndexes: []int{1}}, &model.BatchIndex{}
@@ -46,16 +46,16 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 		s := newState()
 		s.worker("w2", 4, 8192, 0).Offer.Hostname = "node2"
 		a, d := s.app("app-1", 1, 1, 512), s.driver("driver-1", 1, 512)
-		d.State, d.Attempt, d.Reason = model.DriverFailed, 1, "exit code 1: bug"
+		d.State, d.Attempt, d.Reason = model.JobFailed, 1, "exit code 1: bug"
 		a.State, a.Reason, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.JobFailed, d.Reason, model.KindSpark, d.ID, 1
 		a.Finished = []*model.Executor{{Job: a.ID, ID: 3, Worker: "w2", Cause: model.CauseApp, Reason: "exit code 52: no heap", StateTick: 10, EndedWall: 1}}
-		d.Finished = []*model.Executor{{Job: d.ID.Owner(), ID: 1, Worker: "w1", Cause: model.CauseApp, Reason: d.Reason, StateTick: 20, EndedWall: 2}}
+		d.Finished = []*model.Executor{{Job: d.ID, ID: 1, Worker: "w1", Cause: model.CauseApp, Reason: d.Reason, StateTick: 20, EndedWall: 2}}
 		tc.change(job{s, a, a.Finished[0], d.Finished[0]})
 		for role, want := range map[model.Role]string{model.RoleOperator: tc.want, model.RoleSubmitter: `^$`} {
 			x := New(s, Options{Reader: api.Reader{Principal: "stranger", Role: role}})
-			whys := []api.Why{x.App(a)}
+			whys := []api.Why{x.Job(a)}
 			if s.drivers != nil {
-				whys = append(whys, x.Driver(d))
+				whys = append(whys, x.Job(d))
 			}
 			for _, why := range whys {
 				if got := join(why.Reasons); !regexp.MustCompile(want).MatchString(got) {
@@ -69,12 +69,12 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 func TestOutcome_NamesTheFirstFailedAttempt(t *testing.T) {
 	s := newState()
 	d := s.driver("driver-1", 1, 512)
-	d.State, d.Attempt, d.Reason = model.DriverFailed, 4, "failed 3 times"
+	d.State, d.Attempt, d.Reason = model.JobFailed, 4, "failed 3 times"
 	for i, cause := range []model.Cause{model.CauseKill, model.CauseApp, model.CauseApp, model.CauseApp} {
-		e := &model.Executor{Job: d.ID.Owner(), ID: model.ExecutorID(i + 1), Worker: "w1", Cause: cause, Reason: "exit code 3"}
+		e := &model.Executor{Job: d.ID, ID: model.ExecutorID(i + 1), Worker: "w1", Cause: cause, Reason: "exit code 3"}
 		d.Finished = append(d.Finished, e)
 	}
-	got := join(New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Driver(d).Reasons)
+	got := join(New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(d).Reasons)
 	if want := `^the driver on w1 failed first, in attempt 2 of 4, .*hearth logs driver-1/2`; !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -98,8 +98,8 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 		s := newState()
 		a, d := s.app("app-1", 2, tc.cores, tc.heapMiB+384), s.driver("driver-1", 1, 512)
 		a.Profiles[0] = model.Profile{Overhead: model.Overhead{BaseMiB: 384}}
-		d.State, d.Attempt, d.Reason = model.DriverFailed, 1, "exit code 1: "+seen.String()
-		d.Finished = []*model.Executor{{Job: d.ID.Owner(), ID: 1, Cause: model.CauseApp, ReasonCode: model.ReasonTaskFailed}}
+		d.State, d.Attempt, d.Reason = model.JobFailed, 1, "exit code 1: "+seen.String()
+		d.Finished = []*model.Executor{{Job: d.ID, ID: 1, Cause: model.CauseApp, ReasonCode: model.ReasonTaskFailed}}
 		a.State, a.Reason, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.JobFailed, d.Reason, model.KindSpark, d.ID, 1
 		for id, reason := range []string{heap.String(), heap.String() + ": OutOfMemoryError: GC overhead limit exceeded"} {
 			a.Finished = append(a.Finished, &model.Executor{
@@ -108,7 +108,7 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 			})
 		}
 		x := New(s, Options{Reader: api.Reader{Role: model.RoleOperator}})
-		for _, why := range []api.Why{x.App(a), x.Driver(d)} {
+		for _, why := range []api.Why{x.Job(a), x.Job(d)} {
 			got := why.Text + "\n" + join(why.Reasons)
 			oneFirst := strings.Count(got, "first") == 1 && strings.Contains(got, "executor 0 on w1 failed first")
 			if !oneFirst || !strings.Contains(got, "out of heap memory; "+tc.want) {
@@ -120,7 +120,7 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 
 func idleRecord() *model.HistoryRecord {
 	return &model.HistoryRecord{
-		ID: "app-1", Driver: "driver-1", Kind: model.KindSpark, State: string(model.JobFinished), Last: &model.Executor{}, CoreMs: 800_000,
+		ID: "app-1", Driver: "driver-1", Kind: model.KindSpark, State: model.JobFinished, Last: &model.Executor{}, CoreMs: 800_000,
 		Footprint: model.Footprint{PeakCores: 8, CPUMs: 80_000, MeasuredCoreMs: 800_000},
 	}
 }
@@ -139,11 +139,11 @@ func TestOutcome_IdleCores(t *testing.T) {
 		"not measured": {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs, r.Footprint.CPUMs = 0, 0 }, ""},
 		"lost process": {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs = 100_000 }, ""},
 		"lost, idle":   {func(r *model.HistoryRecord) { r.Footprint.MeasuredCoreMs = 400_000 }, "left 80 %"},
-		"failed":       {func(r *model.HistoryRecord) { r.State = string(model.JobFailed) }, ""},
+		"failed":       {func(r *model.HistoryRecord) { r.State = model.JobFailed }, ""},
 	} {
 		s := newState()
 		d := s.driver("driver-1", 1, 512)
-		d.State = model.DriverFinished
+		d.State = model.JobFinished
 		rec := idleRecord()
 		tc.change(rec)
 		s.apps, s.history = []*model.Job{rec.AsJob()}, map[model.JobID]*model.HistoryRecord{rec.ID: rec}
@@ -175,12 +175,12 @@ func TestOutcome_NamesStrandedOutput(t *testing.T) {
 				t.Errorf("%s, which is %s, for the %s: got %q, want %q", why.ID, why.State, role, got, pattern)
 			}
 		}
-		wantMatch(x.App(a), forApp)
-		wantMatch(x.Driver(d), forDriver)
+		wantMatch(x.Job(a), forApp)
+		wantMatch(x.Job(d), forDriver)
 	}
-	d.State = model.DriverRunning
+	d.State = model.JobRunning
 	want(model.RoleOperator, stranded+"$", stranded+"$")
-	a.State, d.State = model.JobFinished, model.DriverFinished
+	a.State, d.State = model.JobFinished, model.JobFinished
 	want(model.RoleOperator, "^"+stranded+"$", "^"+stranded+"; other workers have yet to report")
 	want(model.RoleSubmitter, "^$", "^other workers have yet to report")
 }

@@ -11,34 +11,25 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// appPortInUse explains the executors that could not listen on a fixed port. It also applies to an application that
+// portInUse explains the processes that could not listen on a fixed port. It also applies to an application that
 // has succeeded or still runs, because that has had fewer executors than it wanted.
-func (x *Explainer) appPortInUse(apps ...*model.Job) (out []api.WhyReason) {
-	for _, a := range apps {
-		failures := portFailures(a.Finished)
-		if len(failures) == 0 || !x.opt.Reader.Sees(api.OwnershipOf(a)) {
+func (x *Explainer) portInUse(jobs ...*model.Job) (out []api.WhyReason) {
+	for _, j := range jobs {
+		failures := portFailures(j.Finished)
+		if len(failures) == 0 || !x.opt.Reader.Sees(api.OwnershipOf(j)) {
 			continue
 		}
 		remedy := anotherPort
-		if a.Spec.Kind == model.KindSpark {
+		if j.Spec.Kind == model.KindSpark {
 			remedy = x.onePerHost(failures[0])
 		}
-		options := javaOptions(&a.Spec.ProcessSpec)
-		if a.Spec.Spark != nil {
-			options = append(options, a.Spec.Spark.JavaOpts...)
+		options := javaOptions(&j.Spec.ProcessSpec)
+		if j.Spec.Spark != nil {
+			options = append(options, j.Spec.Spark.JavaOpts...)
 		}
 		out = append(out, x.portReason(failures, options, remedy))
 	}
 	return out
-}
-
-// driverPortInUse is appPortInUse for the attempts of a driver.
-func (x *Explainer) driverPortInUse(d *model.Driver) []api.WhyReason {
-	failures := portFailures(d.Finished)
-	if len(failures) == 0 || !x.opt.Reader.Sees(api.DriverOwner(d)) {
-		return nil
-	}
-	return []api.WhyReason{x.portReason(failures, javaOptions(&d.Spec.ProcessSpec), anotherPort)}
 }
 
 const anotherPort = "jobs on a host share its ports, so choose another, or port 0 for any free one"

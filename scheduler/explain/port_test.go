@@ -12,14 +12,12 @@ import (
 func TestPortInUse_NamesPortAndCoresInEveryState(t *testing.T) {
 	const want = "executor 1 on w1 and 1 more failed because port 9405 was in use; executors on a host share its ports, " +
 		"so set spark.executor.cores=8 for one executor per host (5 also does"
-	for app, driver := range map[model.JobState]model.DriverState{
-		model.JobRunning: model.DriverRunning, model.JobFinished: model.DriverFinished, model.JobFailed: model.DriverFailed,
-	} {
+	for _, state := range []model.JobState{model.JobRunning, model.JobFinished, model.JobFailed} {
 		s := newState()
 		s.worker("w1", 8, 8192, 0)
 		a, d := s.app("app-1", 1, 4, 512), s.driver("driver-1", 1, 512)
-		d.State, d.Attempt = driver, 1
-		a.State, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = app, model.KindSpark, d.ID, 1
+		d.State, d.Attempt = state, 1
+		a.State, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = state, model.KindSpark, d.ID, 1
 		a.Spec.Spark = &model.SparkSpec{JavaOpts: []string{"-javaagent:/opt/exporter.jar=9405:jmx.yaml"}}
 		for id := range model.ExecutorID(2) {
 			a.Finished = append(a.Finished, &model.Executor{
@@ -28,9 +26,9 @@ func TestPortInUse_NamesPortAndCoresInEveryState(t *testing.T) {
 		}
 		for role, sees := range map[model.Role]bool{model.RoleOperator: true, model.RoleSubmitter: false} {
 			x := New(s, Options{Reader: api.Reader{Principal: "stranger", Role: role}})
-			for _, why := range []api.Why{x.App(a), x.Driver(d)} {
+			for _, why := range []api.Why{x.Job(a), x.Job(d)} {
 				if got := join(why.Reasons); strings.Contains(got, want) != sees {
-					t.Errorf("%s, %s for the %s: got %q, want %q: %t", why.ID, app, role, got, want, sees)
+					t.Errorf("%s, %s for the %s: got %q, want %q: %t", why.ID, state, role, got, want, sees)
 				}
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
-// stopping explains the holds of an application or driver.
+// stopping explains the holds of a job.
 func (x *Explainer) stopping(holds []model.Hold) []api.WhyReason {
 	if len(holds) == 0 {
 		return nil
@@ -65,8 +65,9 @@ type prospect struct {
 }
 
 // preemption says when preemption will free the capacity that the reasons show as taken, or why it
-// cannot. since is when the demand began to wait. The leader's own time starts later after a failover.
-func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.WhyReason) []api.WhyReason {
+// cannot. since is when the profile began to wait. The leader's own time starts later after a failover.
+func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons []api.WhyReason) []api.WhyReason {
+	d := new(fairshare.DemandOf(j, profile, x.settings))
 	var holders []model.JobID
 	for _, r := range reasons {
 		if r.Code == api.WhyDriverHeadroom {
@@ -79,8 +80,8 @@ func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.W
 		}
 	}
 	rival := slices.ContainsFunc(holders, func(id model.JobID) bool {
-		a, ok := x.v.App(id)
-		return ok && a.Tenant() != d.Tenant
+		holder, ok := x.v.Job(id)
+		return ok && !holder.IsDriver() && holder.Tenant() != d.Tenant
 	})
 	no := func(text string) []api.WhyReason { return []api.WhyReason{{Code: api.WhyNoPreemption, Text: text}} }
 	switch {
@@ -96,7 +97,7 @@ func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.W
 	case d.MaxProcesses == 0:
 		return nil // its own limit or quarantine is among the reasons
 	}
-	p := x.prospectOf(d)
+	p := x.prospectOf(j, d)
 	if !p.ok {
 		return append(x.reserved(d), no("cannot preempt: "+x.obstacles(d, holders))...)
 	}
@@ -118,24 +119,15 @@ func (x *Explainer) beginSearch() {
 	}
 }
 
-func (x *Explainer) prospectOf(d *fairshare.Demand) prospect {
+func (x *Explainer) prospectOf(j *model.Job, d *fairshare.Demand) prospect {
 	x.review()
 	x.beginSearch()
-	a, isApp := x.v.App(d.Claimant)
-	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.GangSize, d.ReservedTick, isApp)
-	if isApp {
-		key += fmt.Sprint(a.Excluded)
-	}
+	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.GangSize, d.ReservedTick, j.IsDriver(), j.Excluded)
 	p, known := x.prospects[key]
-	if known {
-		return p
+	if !known {
+		p.victims, p.ok = x.search.For(j, d.Profile)
+		x.prospects[key] = p
 	}
-	if isApp {
-		p.victims, p.ok = x.search.ForApp(a, d.Profile)
-	} else if driver, ok := x.v.Driver(model.DriverID(d.Claimant)); ok {
-		p.victims, p.ok = x.search.ForDriver(driver)
-	}
-	x.prospects[key] = p
 	return p
 }
 
@@ -151,8 +143,8 @@ func (x *Explainer) obstacles(d *fairshare.Demand, holders []model.JobID) string
 }
 
 func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
-	a, ok := x.v.App(holder)
-	if !ok {
+	a, ok := x.v.Job(holder)
+	if !ok || a.IsDriver() {
 		return "drivers yield only to a higher priority"
 	}
 	t, q := d.Tenant, x.settings.Queue(a.Spec.QueueName())
@@ -175,7 +167,7 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
 	}
 	gainer, loser := "queue "+t.Queue, "queue "+q.Name
 	if q.Name == t.Queue {
-		gainer, loser = "user "+t.User, "user "+model.AppUser(a)
+		gainer, loser = "user "+t.User, "user "+a.Tenant().User
 	}
 	if x.strandsDrivers(d, a) {
 		return fmt.Sprintf("the drivers of %s need their last executor", loser)

@@ -10,31 +10,38 @@ import (
 	"github.com/hearthd/hearth/scheduler"
 )
 
-// waitQueue holds waiting applications or drivers in scheduling order.
+// waitQueue holds either the waiting applications or the queued drivers, in scheduling order.
 type waitQueue struct {
+	jobs []*model.Job
 	// before maps each ID to the number of schedulable entries ahead of it. Entries in backoff or
 	// quarantine do not count.
-	before map[string]int
+	before map[model.JobID]int
 	first  []api.WhyHolder // first few schedulable entries
-	n      int
 }
 
-func newWaitQueue() *waitQueue { return &waitQueue{before: make(map[string]int)} }
-
-// add appends an entry. ready is whether it is schedulable.
-func (l *waitQueue) add(h api.WhyHolder, ready bool) {
-	l.before[h.ID] = l.n
-	if !ready {
-		return
+// newWaitQueue returns the queue of jobs, which must be in scheduling order.
+func (x *Explainer) newWaitQueue(jobs []*model.Job) *waitQueue {
+	l := &waitQueue{jobs: jobs, before: make(map[model.JobID]int)}
+	schedulable := 0
+	for _, j := range jobs {
+		l.before[j.ID] = schedulable
+		if j.Quarantined || j.Blocked(x.v.Tick()) {
+			continue
+		}
+		schedulable++
+		if len(l.first) < maxNamed {
+			missing := 0
+			for _, w := range wants(j) {
+				missing += w.wanted - w.live
+			}
+			l.first = append(l.first, holderOf(j, int64(missing)))
+		}
 	}
-	l.n++
-	if len(l.first) < maxNamed {
-		l.first = append(l.first, h)
-	}
+	return l
 }
 
-// ahead reports the entries ahead of id. kind is "application" or "driver".
-func (l *waitQueue) ahead(id, kind string) []api.WhyReason {
+// ahead reports the entries ahead of id.
+func (l *waitQueue) ahead(id model.JobID) []api.WhyReason {
 	n := l.before[id]
 	if n == 0 {
 		return nil
@@ -48,33 +55,40 @@ func (l *waitQueue) ahead(id, kind string) []api.WhyReason {
 	if n > len(ids) {
 		more = fmt.Sprintf(" and %d more", n-len(ids))
 	}
-	r.Text = fmt.Sprintf("%s ahead in the queue (%s%s)", isAre(n, kind), joinIDs(ids), more)
+	r.Text = fmt.Sprintf("%s ahead in the queue (%s%s)", isAre(n, id.Noun()), joinIDs(ids), more)
 	return []api.WhyReason{r}
 }
 
-// waiting returns the application queue, building it on first use.
-func (x *Explainer) waiting() *waitQueue {
-	if x.queue != nil {
-		return x.queue
+// waitingApps returns the application queue, building it on first use.
+func (x *Explainer) waitingApps() *waitQueue {
+	if x.appQueue != nil {
+		return x.appQueue
 	}
-	x.queue = newWaitQueue()
+	var apps []*model.Job
 	x.v.ActiveApps(func(a *model.Job) bool {
 		if a.Replacing || x.waits(a) {
-			x.apps = append(x.apps, a)
+			apps = append(apps, a)
 		}
 		return true
 	})
 	if x.fair() || len(x.settings.Queues) > 0 {
-		sortByTenant(x, x.apps, (*model.Job).Tenant)
+		sortByTenant(x, apps, (*model.Job).Tenant)
 	}
-	for _, a := range x.apps {
-		h := api.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
-		for _, w := range wants(a) {
-			h.Amount += int64(w.wanted - w.live)
-		}
-		x.queue.add(h, !a.Replacing && !a.Quarantined && !x.v.AppBlocked(a.ID))
+	x.appQueue = x.newWaitQueue(apps)
+	return x.appQueue
+}
+
+// waitingDrivers returns the driver queue, building it on first use.
+func (x *Explainer) waitingDrivers() *waitQueue {
+	if x.driverQueue != nil {
+		return x.driverQueue
 	}
-	return x.queue
+	drivers := slices.Collect(x.v.QueuedDrivers)
+	if x.fair() {
+		sortByTenant(x, drivers, (*model.Job).Tenant)
+	}
+	x.driverQueue = x.newWaitQueue(drivers)
+	return x.driverQueue
 }
 
 func (x *Explainer) fair() bool { return x.settings.Policy == model.PolicyFair }
@@ -128,21 +142,14 @@ func sortByTenant[T any](x *Explainer, list []T, tenant func(T) model.Tenant) {
 func (x *Explainer) WaitingIDs() []model.JobID {
 	var ids []model.JobID
 	tenants := make(map[model.JobID]model.Tenant)
-	add := func(id model.JobID, t model.Tenant) {
-		if _, listed := tenants[id]; !listed {
-			ids, tenants[id] = append(ids, id), t
+	for _, j := range slices.Concat(x.waitingDrivers().jobs, x.waitingApps().jobs) {
+		id := j.ID
+		if d, merged := x.v.Job(j.Spec.MergedInto()); merged {
+			id = d.ID
 		}
-	}
-	x.waitingDrivers()
-	for _, d := range x.drivers {
-		add(d.ID.Owner(), d.Tenant())
-	}
-	x.waiting()
-	for _, a := range x.apps {
-		if d, merged := x.v.Driver(a.Spec.MergedInto()); merged {
-			add(d.ID.Owner(), a.Tenant())
-		} else {
-			add(a.ID, a.Tenant())
+		if _, listed := tenants[id]; !listed {
+			ids = append(ids, id)
+			tenants[id] = j.Tenant()
 		}
 	}
 	if x.fair() {
@@ -162,10 +169,8 @@ func (x *Explainer) Waiting() []api.Why {
 
 // WaitingJob explains the job with the given 1-based position in WaitingIDs.
 func (x *Explainer) WaitingJob(id model.JobID, position int) (why api.Why) {
-	if d, ok := x.v.Driver(model.DriverID(id)); ok {
-		why = x.Driver(d)
-	} else if a, ok := x.v.App(id); ok {
-		why = x.App(a)
+	if j, ok := x.v.Job(id); ok {
+		why = x.Job(j)
 	}
 	why.Position = position
 	return why
@@ -173,11 +178,11 @@ func (x *Explainer) WaitingJob(id model.JobID, position int) (why api.Why) {
 
 // next explains a request that fits now. A dry run of the scheduler determines whether it would be
 // placed or lose the capacity to other work.
-func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason {
+func (x *Explainer) next(id model.JobID, ahead, room []api.WhyReason) []api.WhyReason {
 	if x.placedNext(id) {
 		return room
 	}
-	if against := x.closed.AgainstPlacements(x.v, model.JobID(id)); len(against) > 0 {
+	if against := x.closed.AgainstPlacements(x.v, id); len(against) > 0 {
 		h := x.waiter(against[0].For)
 		return append([]api.WhyReason{{
 			Code: api.WhyWithheld, Holders: []api.WhyHolder{h},
@@ -192,8 +197,8 @@ func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason
 	return room
 }
 
-// placedNext reports whether the next pass places a driver, or any executor of an application.
-func (x *Explainer) placedNext(id string) bool {
+// placedNext reports whether the next pass places any process of a job.
+func (x *Explainer) placedNext(id model.JobID) bool {
 	if x.planned == nil {
 		x.plan()
 	}
@@ -202,15 +207,11 @@ func (x *Explainer) placedNext(id string) bool {
 
 // plan runs the scheduler without applying the result.
 func (x *Explainer) plan() {
-	x.planned = make(map[string]bool)
+	x.planned = make(map[model.JobID]bool)
 	x.review()
 	opt := x.closed.Restrict(x.v, scheduler.Options{WorkerBlocked: x.opt.WorkerBlocked, Uncontested: x.uncontested()})
-	out := scheduler.NewIndex().Pass(unquarantined{x.v}, scheduler.Changes{}, opt)
-	for _, p := range out.Drivers {
-		x.planned[string(p.Driver)] = true
-	}
-	for _, p := range out.Executors {
-		x.planned[string(p.Job)] = true
+	for _, p := range scheduler.NewIndex().Pass(unquarantined{x.v}, scheduler.Changes{}, opt) {
+		x.planned[p.Job] = true
 	}
 }
 

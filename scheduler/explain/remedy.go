@@ -24,9 +24,6 @@ func advisesOnHeap(why api.Why) bool {
 
 // withHeapRemedy replaces the general remedy for a full heap with the one that fits the executors of apps.
 func withHeapRemedy(why api.Why, apps ...*model.Job) api.Why {
-	if !advisesOnHeap(why) {
-		return why
-	}
 	for _, a := range apps {
 		i := slices.IndexFunc(a.Finished, func(e *model.Executor) bool {
 			return strings.Contains(e.Reason, diagnose.HeapRemedy)
@@ -56,8 +53,8 @@ func heapRemedy(cores int, heapMiB int64) string {
 
 func lostItsDriver(e *model.Executor) bool { return strings.Contains(e.Reason, diagnose.DriverLost) }
 
-// appsOfAttempt returns the applications of a job's latest attempt that are retained in full.
-func (x *Explainer) appsOfAttempt(d *model.Driver) (apps []*model.Job) {
+// appsOfAttempt returns the applications of a driver's latest attempt that are retained in full.
+func (x *Explainer) appsOfAttempt(d *model.Job) (apps []*model.Job) {
 	add := func(a *model.Job) bool {
 		if a.Spec.MergedInto() == d.ID && a.Spec.Attempt == d.Attempt {
 			apps = append(apps, a)

@@ -23,7 +23,7 @@ func Removable(v View, workers iter.Seq[*model.Worker]) map[string]bool {
 		}
 		return true
 	}
-	v.QueuedDrivers(func(d *model.Driver) bool { return hold(d.Holds) })
+	v.QueuedDrivers(func(d *model.Job) bool { return hold(d.Holds) })
 	v.ActiveApps(func(a *model.Job) bool {
 		if a.Spec.Kind == model.KindSpark && !a.ContextStopped {
 			anywhere = anywhere || len(a.FinishedCount) > 0 // evicted executors may have run on any host

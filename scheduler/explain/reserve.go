@@ -22,12 +22,10 @@ func (x *Explainer) review() {
 	}
 }
 
+// waiter names a job that has a reservation.
 func (x *Explainer) waiter(id model.JobID) api.WhyHolder {
-	if a, ok := x.v.App(id); ok {
-		return api.WhyHolder{ID: string(id), Name: a.Spec.Name, User: a.Tenant().User}
-	}
-	d, _ := x.v.Driver(model.DriverID(id))
-	return api.WhyHolder{ID: string(id), Name: d.Spec.Name, User: d.Tenant().User}
+	j, _ := x.v.Job(id)
+	return api.WhyHolder{ID: string(id), Name: j.Spec.Name, User: j.Tenant().User}
 }
 
 // reserved explains a reservation to its waiter.
@@ -49,9 +47,10 @@ func (x *Explainer) borrowing(a *model.Job) []api.WhyReason {
 		return nil
 	}
 	x.review()
+	queue := x.settings.Queue(a.Spec.QueueName())
 	for i := range x.reservations {
 		r, n := &x.reservations[i], 0
-		if fairshare.OwnerOf(x.v, a.ID).Exempt(x.settings.Queue(r.Tenant.Queue).Priority) {
+		if fairshare.Exempt(a, queue, x.settings.Queue(r.Tenant.Queue).Priority) {
 			continue
 		}
 		x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {

@@ -140,7 +140,7 @@ func TestExplain_Spark(t *testing.T) {
 func TestExplain_SparkDriverTooLarge(t *testing.T) {
 	t.Parallel()
 	s, _ := sparkState()
-	s.driver("driver-1", 1, 16384).Spec.Spark = true
+	s.driver("driver-1", 1, 16384).Spec.SparkSubmit = true
 	want := "needs 16 GiB per driver; the largest worker offers 8 GiB: lower spark.driver.memory"
 	if got := explain(t, s, "driver-1", Options{}).Text; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -29,7 +29,7 @@ func (x *Explainer) strandedOutput(apps ...*model.Job) (out []api.WhyReason) {
 
 // endingExecutors says that a terminated driver's explanation is incomplete. Workers find stranded output when an
 // executor exits, which can be after the driver.
-func (x *Explainer) endingExecutors(d *model.Driver, apps []*model.Job) []api.WhyReason {
+func (x *Explainer) endingExecutors(d *model.Job, apps []*model.Job) []api.WhyReason {
 	n := 0
 	for _, a := range apps {
 		x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {

@@ -91,7 +91,7 @@ func (tr *Trial) subtotalsByStart() map[model.Scope][]subtotal {
 			amount:      process.Amount(),
 			hasExecutor: !model.IsDriver(process.Job),
 		}
-		for _, scope := range tr.Owner(process.Job).Tenant.Scopes() {
+		for _, scope := range tr.Job(process.Job).Tenant().Scopes() {
 			byScope[scope] = append(byScope[scope], alone)
 		}
 		return true

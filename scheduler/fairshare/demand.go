@@ -2,9 +2,8 @@ package fairshare
 
 import "github.com/hearthd/hearth/model"
 
-// Demand is what a waiting driver, or one profile of an application, may claim.
+// Demand is what one profile of a job may claim.
 type Demand struct {
-	// Claimant is the ID of the application, or DriverID.Owner of the driver.
 	Claimant model.JobID
 	Tenant   model.Tenant
 	Profile  int
@@ -48,60 +47,39 @@ func cooldownMs(backoffMs int64) int64 {
 	return min(factor*beyondFirstMs, model.FailureWindowMs)
 }
 
-// AppDemand returns what an application may claim for one of its profiles. Holds count like
-// executors: an application that wants 10, runs 2 and has holds for 3 may claim 5.
-func AppDemand(app *model.Job, profile int, settings model.Settings) Demand {
+// DemandOf returns what a job may claim for one of its profiles. Holds count like processes: an
+// application that wants 10, runs 2 and has holds for 3 may claim 5. For a driver, the caller must also
+// apply max_drivers, driver_share and driver_headroom.
+func DemandOf(job *model.Job, profile int, settings model.Settings) Demand {
 	d := Demand{
-		Claimant:      app.ID,
-		Tenant:        app.Tenant(),
+		Claimant:      job.ID,
+		Tenant:        job.Tenant(),
 		Profile:       profile,
-		Size:          app.Profiles[profile],
-		Require:       app.Spec.Require,
-		MaxProcesses:  model.Unmet(app, profile),
-		MaxTotalCores: model.UnheldCores(app, settings),
+		Size:          job.Profiles[profile],
+		Require:       job.Spec.Require,
+		MaxProcesses:  model.Unmet(job, profile),
+		MaxTotalCores: model.UnheldCores(job, settings),
 		GangSize:      1,
 	}
 	gangIncomplete := false
 	if profile == model.ProfileDefault { // other profiles have no gang
-		missing := model.GangNeeds(app)
+		missing := model.GangNeeds(job)
 		gangIncomplete = missing > 0
-		d.GangSize = max(missing-model.HoldCount(app, profile), 1)
+		d.GangSize = max(missing-model.HoldCount(job, profile), 1)
 	}
-	if n := len(app.Failures); n > 0 {
-		d.NotBefore = app.Failures[n-1].Tick + cooldownMs(app.Backoff)
+	if n := len(job.Failures); n > 0 {
+		d.NotBefore = job.Failures[n-1].Tick + cooldownMs(job.Backoff)
 	}
 	atCoreLimit := d.MaxTotalCores < d.GangSize*d.MinCores()
-	if app.Quarantined || d.MaxProcesses < 0 || atCoreLimit {
+	if job.Quarantined || d.MaxProcesses < 0 || atCoreLimit {
 		d.MaxProcesses = 0
 	}
-	if d.MaxProcesses == 0 || len(app.Holds) > 0 {
+	if d.MaxProcesses == 0 || len(job.Holds) > 0 {
 		return d // it may not claim, or is about to start on its holds
 	}
-	if len(app.Live) == 0 || gangIncomplete {
+	if len(job.Live) == 0 || gangIncomplete {
 		d.CannotRun = true
-		d.ReservedTick = app.ReservedTick
-	}
-	return d
-}
-
-// DriverDemand returns what a driver may claim: one process while it is queued and has no hold, and
-// otherwise nothing. The caller must apply max_drivers, driver_share and driver_headroom.
-func DriverDemand(driver *model.Driver) Demand {
-	d := Demand{
-		Claimant:      driver.ID.Owner(),
-		Tenant:        driver.Tenant(),
-		Size:          driver.Spec.Profile(),
-		Require:       driver.Spec.Require,
-		MaxTotalCores: driver.Spec.Cores,
-		GangSize:      1,
-	}
-	if n := len(driver.Failures); n > 0 {
-		d.NotBefore = driver.Failures[n-1] + cooldownMs(driver.Backoff)
-	}
-	if driver.State.Queued() && len(driver.Holds) == 0 {
-		d.MaxProcesses = 1
-		d.CannotRun = true
-		d.ReservedTick = driver.ReservedTick
+		d.ReservedTick = job.ReservedTick
 	}
 	return d
 }

@@ -20,7 +20,7 @@
 //     split: a smaller executor replaces it on the cores that the claimant does not need.
 //   - A gang is the executors of an application that can run only together, or not at all.
 //   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
-//   - A Demand is what a claimant wants. An Owner is an application or driver, and not a user.
+//   - A Demand is what a claimant wants.
 //   - A Trial is a what-if copy of the cluster, and an Effect is what one claim would change in it.
 //     To weigh a claim is to compute its Effect, which says whether it fits and is fair.
 //   - A tick is a reading of the cluster's clock, in ms.

@@ -38,7 +38,7 @@ type Effect struct {
 	earlier     *Effect
 	allocations map[model.Scope]model.Amount    // after the claim
 	rooms       map[model.WorkerID]model.Amount // after the claim
-	liveVictims map[appProfile]int              // see CountLiveVictims
+	liveVictims map[jobProfile]int              // see CountLiveVictims
 }
 
 // Replacement is the hold for the smaller executor that replaces a split victim.
@@ -47,13 +47,13 @@ type Replacement struct {
 	Hold   model.Hold
 }
 
-// appProfile identifies the executors of one application that have the same profile.
-type appProfile struct {
-	app     model.JobID
+// jobProfile identifies the processes of one job that have the same profile.
+type jobProfile struct {
+	job     model.JobID
 	profile int
 }
 
-func appProfileOf(e *model.Executor) appProfile { return appProfile{app: e.Job, profile: e.Profile} }
+func jobProfileOf(e *model.Executor) jobProfile { return jobProfile{job: e.Job, profile: e.Profile} }
 
 // allocated returns what a scope holds after the claim.
 func (ef *Effect) allocated(scope model.Scope) model.Amount {
@@ -78,12 +78,11 @@ func (ef *Effect) Room(worker model.WorkerID) model.Amount {
 	return readThrough(ef.rooms, worker, ef.trial.Room)
 }
 
-// CountLiveVictims returns how many live executors with the given profile the claim takes from an
-// application.
-func (ef *Effect) CountLiveVictims(app model.JobID, profile int) int {
-	n, ok := ef.liveVictims[appProfile{app: app, profile: profile}]
+// CountLiveVictims returns how many live processes with the given profile the claim takes from a job.
+func (ef *Effect) CountLiveVictims(job model.JobID, profile int) int {
+	n, ok := ef.liveVictims[jobProfile{job: job, profile: profile}]
 	if !ok && ef.earlier != nil {
-		return ef.earlier.CountLiveVictims(app, profile)
+		return ef.earlier.CountLiveVictims(job, profile)
 	}
 	return n
 }
@@ -123,11 +122,11 @@ func (ef *Effect) restore(victims []*model.Executor) { ef.chargeProcesses(add, v
 // chargeProcesses subtracts processes from all totals of the effect, or adds them back.
 func (ef *Effect) chargeProcesses(sign int, processes []*model.Executor) {
 	for _, process := range processes {
-		tenant := ef.trial.Owner(process.Job).Tenant
+		tenant := ef.trial.Job(process.Job).Tenant()
 		ef.charge(tenant, process.Worker, sign, process.Amount())
 		if process.State.Live() {
 			// Subtracting a process makes one more victim, hence the opposite sign.
-			ef.liveVictims[appProfileOf(process)] = ef.CountLiveVictims(process.Job, process.Profile) - sign
+			ef.liveVictims[jobProfileOf(process)] = ef.CountLiveVictims(process.Job, process.Profile) - sign
 			continue
 		}
 		for _, scope := range tenant.Scopes() {

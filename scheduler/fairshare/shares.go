@@ -56,40 +56,41 @@ type amountByScope func(model.Scope) model.Amount
 // effect includes all victims, so this judges what the victim's tenant loses in total.
 func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	tr := ef.trial
-	owner := tr.Owner(victim.Job)
+	job := tr.Job(victim.Job)
+	tenant := job.Tenant()
 
 	// A reservation may take from its borrowers what it needs in order to start, even above its share.
 	reservationNeedsIt := gained.isMinClaim && d.LendsTo(victim)
-	if reservationNeedsIt && tr.mayTakeFromBorrower(d, owner.Tenant, ef.allocatedAndStaying) {
+	if reservationNeedsIt && tr.mayTakeFromBorrower(d, tenant, ef.allocatedAndStaying) {
 		return true
 	}
 
 	// A process that is already stopping loses only the part of its kill grace that exceeds the cluster's.
 	if !victim.State.Live() {
-		losesNothing := owner.KillGraceMs <= tr.settings.KillGraceMs
+		losesNothing := job.Spec.KillGraceMs <= tr.settings.KillGraceMs
 		if gained.isMinClaim && losesNothing {
 			return true
 		}
-		return tr.sharesAllow(d.Tenant, gained, owner.Tenant, ef.allocated)
+		return tr.sharesAllow(d.Tenant, gained, tenant, ef.allocated)
 	}
 
-	if !tr.sharesAllow(d.Tenant, gained, owner.Tenant, ef.allocatedAndStaying) {
+	if !tr.sharesAllow(d.Tenant, gained, tenant, ef.allocatedAndStaying) {
 		return false
 	}
 
 	// The shares allow it, but three kinds of victim have more protection.
-	app, isApp := tr.App(victim.Job)
-	hasHigherPriority := tr.settings.Queue(d.Tenant.Queue).Priority > owner.Queue.Priority
+	hasHigherPriority := tr.settings.Queue(d.Tenant.Queue).Priority > tr.settings.Queue(tenant.Queue).Priority
 	switch {
-	case !isApp:
+	case job.IsDriver():
 		// A driver loses all of its work, so it yields to let other work start, but not to let it grow.
 		return d.CannotRun && gained.isMinClaim
-	case app.Batch != nil && ef.breaksGang(app, victim):
-		// Every member would lose its work, and a job ends by itself. Only a higher priority need not wait.
+	case job.Batch != nil && ef.breaksGang(job, victim):
+		// Every member would lose its work, and a batch job ends by itself. Only a higher priority
+		// need not wait.
 		return hasHigherPriority
-	case Shielded(app, victim):
+	case Shielded(job, victim):
 		return hasHigherPriority
-	case victim.ReservedTick == 0, Splits(app, victim.Profile):
+	case victim.ReservedTick == 0, Splits(job, victim.Profile):
 		return true
 	}
 
@@ -97,7 +98,7 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	// Suppose that Ben got 8 cores that way, and later starts 4 more. Counting those would let Cy stop the large
 	// process for 1 core, and the wait for the reservation would have been in vain.
 	olderWork := func(scope model.Scope) model.Amount { return tr.startedBy(scope, victim.ReservedTick-1).amount }
-	return tr.sharesAllow(d.Tenant, gained, owner.Tenant, olderWork)
+	return tr.sharesAllow(d.Tenant, gained, tenant, olderWork)
 }
 
 // Shielded reports whether shares may not preempt an executor, because it has preempted another queue for its

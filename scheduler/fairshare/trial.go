@@ -10,10 +10,8 @@ import (
 // State is the part of the cluster that the rules read.
 type State interface {
 	scheduler.View
-	// App looks up an application.
-	App(model.JobID) (*model.Job, bool)
-	// Driver looks up a driver, including retained terminated ones.
-	Driver(id model.DriverID) (*model.Driver, bool)
+	// Job looks up a job, including retained terminated ones.
+	Job(id model.JobID) (*model.Job, bool)
 	// HoldingExecutors visits all processes that have not exited, until f returns false.
 	HoldingExecutors(f func(*model.Executor) bool)
 	// Room returns the capacity of a worker that is free or being freed by preemption, and is not held.
@@ -42,10 +40,10 @@ type Trial struct {
 	allocated          map[model.Scope]model.Amount
 	allocatedToDrivers map[model.Scope]model.Amount
 	rooms              map[model.WorkerID]model.Amount
-	changedApps        map[model.JobID]*model.Job
+	jobs               map[model.JobID]*model.Job
 
 	claimed map[model.Scope]model.Amount // the holds that this trial has given to claimants
-	owners  map[model.JobID]Owner        // cache of OwnerOf
+	cloned  map[model.JobID]bool         // the jobs of which the trial has its own copy; see editJob
 	byStart map[model.Scope][]subtotal   // cache of subtotalsByStart
 }
 
@@ -62,9 +60,9 @@ func NewTrial(s State) *Trial {
 		allocated:          make(map[model.Scope]model.Amount),
 		allocatedToDrivers: make(map[model.Scope]model.Amount),
 		rooms:              make(map[model.WorkerID]model.Amount),
-		changedApps:        make(map[model.JobID]*model.Job),
+		jobs:               make(map[model.JobID]*model.Job),
 		claimed:            make(map[model.Scope]model.Amount),
-		owners:             make(map[model.JobID]Owner),
+		cloned:             make(map[model.JobID]bool),
 	}
 	s.HoldingExecutors(func(process *model.Executor) bool {
 		// Victims, and executors that a drain has displaced, no longer count as allocated.
@@ -73,7 +71,7 @@ func NewTrial(s State) *Trial {
 		if !killedButStillAllocated {
 			return true
 		}
-		for _, scope := range tr.Owner(process.Job).Tenant.Scopes() {
+		for _, scope := range tr.Job(process.Job).Tenant().Scopes() {
 			stopping := stoppingPart(scope)
 			tr.allocated[stopping] = tr.allocated[stopping].Plus(1, process.Amount())
 		}
@@ -114,13 +112,20 @@ func (tr *Trial) Room(worker model.WorkerID) model.Amount {
 	return readThrough(tr.rooms, worker, tr.state.Room)
 }
 
-// App returns an application with the holds and the executor counts that it has after the trial's
-// claims. The caller must not modify it.
-func (tr *Trial) App(id model.JobID) (*model.Job, bool) {
-	if app, ok := tr.changedApps[id]; ok {
-		return app, true
+// Job returns a job with the holds and the process counts that it has after the trial's claims. The
+// caller must not modify it. A job that has been evicted yields an empty record. That cannot happen to
+// the job of a process, but it can to one that a planner remembers from an older state.
+func (tr *Trial) Job(id model.JobID) *model.Job {
+	job, ok := tr.jobs[id]
+	if ok {
+		return job
 	}
-	return tr.state.App(id)
+	job, ok = tr.state.Job(id)
+	if !ok {
+		job = &model.Job{}
+	}
+	tr.jobs[id] = job
+	return job
 }
 
 // Apply records a claim in the trial, as the FSM will when it is committed, so that later claims see
@@ -134,7 +139,7 @@ func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor)
 		tr.recordVictim(victim)
 	}
 	for _, replacement := range effect.Replacements {
-		app := tr.editApp(replacement.Victim.Job)
+		app := tr.editJob(replacement.Victim.Job)
 		app.Holds = append(app.Holds, replacement.Hold)
 	}
 	tr.recordHolds(d, holds)
@@ -145,12 +150,12 @@ func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor)
 // or its application's counts. The application then wants a new executor, and may claim one.
 func (tr *Trial) recordVictim(victim *model.Executor) {
 	if model.IsDriver(victim.Job) {
-		for _, scope := range tr.Owner(victim.Job).Tenant.Scopes() {
+		for _, scope := range tr.Job(victim.Job).Tenant().Scopes() {
 			tr.allocatedToDrivers[scope] = tr.AllocatedToDrivers(scope).Plus(-1, victim.Amount())
 		}
 		return
 	}
-	app := tr.editApp(victim.Job)
+	app := tr.editJob(victim.Job)
 	app.CoresLeaving += victim.Cores // they no longer count against the application's core limit
 	if victim.State.Live() {
 		app.Live[victim.Profile]--
@@ -158,29 +163,27 @@ func (tr *Trial) recordVictim(victim *model.Executor) {
 	}
 }
 
-// recordHolds updates what an Effect does not track about the claimant: what its tenant has claimed,
-// and the total for drivers or the application's holds. The same demand is then not claimed twice.
+// recordHolds updates what an Effect does not track about the claimant: what its tenant has claimed, the
+// total for drivers, and the job's holds. The same demand is then not claimed twice.
 func (tr *Trial) recordHolds(d *Demand, holds []model.Hold) {
+	job := tr.editJob(d.Claimant)
+	job.Holds = append(job.Holds, holds...)
 	for _, hold := range holds {
+		amount := d.Size.Amount(hold.Cores)
 		for _, scope := range d.Tenant.Scopes() {
-			tr.claimed[scope] = tr.claimed[scope].Plus(1, d.Size.Amount(hold.Cores))
+			tr.claimed[scope] = tr.claimed[scope].Plus(1, amount)
+			if job.IsDriver() {
+				tr.allocatedToDrivers[scope] = tr.AllocatedToDrivers(scope).Plus(1, amount)
+			}
 		}
 	}
-	if model.IsDriver(d.Claimant) {
-		for _, scope := range d.Tenant.Scopes() {
-			tr.allocatedToDrivers[scope] = tr.AllocatedToDrivers(scope).Plus(1, d.Size.Amount(d.MaxTotalCores))
-		}
-		return
-	}
-	app := tr.editApp(d.Claimant)
-	app.Holds = append(app.Holds, holds...)
 }
 
-// editApp returns the trial's own copy of an application, because the state's records are immutable.
-func (tr *Trial) editApp(id model.JobID) *model.Job {
-	if tr.changedApps[id] == nil {
-		app, _ := tr.state.App(id)
-		tr.changedApps[id] = app.Clone()
+// editJob returns the trial's own copy of a job, because the state's records are immutable.
+func (tr *Trial) editJob(id model.JobID) *model.Job {
+	if !tr.cloned[id] {
+		tr.jobs[id] = tr.Job(id).Clone()
+		tr.cloned[id] = true
 	}
-	return tr.changedApps[id]
+	return tr.jobs[id]
 }

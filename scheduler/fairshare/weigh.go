@@ -31,7 +31,7 @@ func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, vict
 		earlier:     earlier,
 		allocations: make(map[model.Scope]model.Amount),
 		rooms:       make(map[model.WorkerID]model.Amount),
-		liveVictims: make(map[appProfile]int),
+		liveVictims: make(map[jobProfile]int),
 	}
 	for _, hold := range holds {
 		ef.charge(d.Tenant, hold.Worker, add, d.Size.Amount(hold.Cores))
@@ -59,7 +59,7 @@ func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, vict
 		ef.replaceSplitVictims(victims)
 	}
 
-	// Fairness comes last, because a replacement counts towards what its owner keeps. It is also judged
+	// Fairness comes last, because a replacement counts towards what its tenant keeps. It is also judged
 	// for a claim that does not fit yet, so that a search drops an unfair victim immediately.
 	for _, victim := range victims {
 		if !ef.mayStop(d, gained, victim) {
@@ -105,19 +105,19 @@ func (ef *Effect) gainOf(d *Demand, holds []model.Hold) gain {
 func (ef *Effect) groupVictimsByGang(victims []*model.Executor) (groups [][]*model.Executor, strandsMember bool) {
 	groupOfGang := make(map[model.JobID]int) // index in groups
 	for i, victim := range victims {
-		app, isApp := ef.trial.App(victim.Job)
-		if !isApp || !victim.State.Live() || !ef.breaksGang(app, victim) {
+		job := ef.trial.Job(victim.Job)
+		if !victim.State.Live() || !ef.breaksGang(job, victim) {
 			groups = append(groups, victims[i:i+1])
 			continue
 		}
-		keepsExecutor := ef.CountLiveVictims(victim.Job, victim.Profile) < app.Live[victim.Profile]
-		if keepsExecutor || len(app.Holds) > 0 {
+		keepsExecutor := ef.CountLiveVictims(victim.Job, victim.Profile) < job.Live[victim.Profile]
+		if keepsExecutor || len(job.Holds) > 0 {
 			return nil, true
 		}
-		if group, exists := groupOfGang[app.ID]; exists {
+		if group, exists := groupOfGang[job.ID]; exists {
 			groups[group] = append(groups[group], victim)
 		} else {
-			groupOfGang[app.ID] = len(groups)
+			groupOfGang[job.ID] = len(groups)
 			groups = append(groups, []*model.Executor{victim})
 		}
 	}
@@ -125,8 +125,8 @@ func (ef *Effect) groupVictimsByGang(victims []*model.Executor) (groups [][]*mod
 }
 
 // breaksGang reports whether the victim is a member of a gang that the claim takes below its minimum.
-func (ef *Effect) breaksGang(app *model.Job, victim *model.Executor) bool {
-	return model.BreaksGang(app, victim.Profile, ef.CountLiveVictims(victim.Job, victim.Profile))
+func (ef *Effect) breaksGang(job *model.Job, victim *model.Executor) bool {
+	return model.BreaksGang(job, victim.Profile, ef.CountLiveVictims(victim.Job, victim.Profile))
 }
 
 // findUnneededVictims sets UnneededVictims. It restores each group of victims in turn, and stops it again

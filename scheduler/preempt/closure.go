@@ -15,11 +15,12 @@ import (
 // Drivers of her priority are exempt, so she would never start if one of them always ran there. The
 // closure keeps new ones away. Executors that she can preempt still use the worker.
 type Closure struct {
-	// For is the application or driver that has the reservation.
+	// For is the job that has the reservation.
 	For model.JobID
 
-	waiter  fairshare.Owner // describes For
-	workers map[model.WorkerID]bool
+	priority     int   // of its queue
+	reservedTick int64 // when its reservation began
+	workers      map[model.WorkerID]bool
 	// barsAllClaims is set if only the holds of other work are in the way. A hold cannot be preempted
 	// either, so other work may then claim nothing on these workers, even if it is not exempt.
 	barsAllClaims bool
@@ -39,9 +40,8 @@ func (s *Search) closeWorkersFor(req *request) {
 	if hasOlderWork || s.blockedByLimit(req) {
 		return
 	}
-	waiter := s.trial.Owner(req.Claimant)
-	priority := waiter.Queue.Priority
-	stays := func(p *ownedProcess) bool {
+	priority := s.settings.Queue(req.Tenant.Queue).Priority
+	stays := func(p *jobProcess) bool {
 		return !p.preemptibleBy(req, priority) && !s.awaitsBorrower(req, priority, p)
 	}
 
@@ -59,8 +59,10 @@ func (s *Search) closeWorkersFor(req *request) {
 		waitsForHold = waitsForHold || s.v.Room(w.ID).Cores < unusedCores
 	}
 	if waitsForBorrower || waitsForHold {
-		closure := Closure{For: req.Claimant, waiter: waiter, workers: workers, barsAllClaims: !waitsForBorrower}
-		s.closed = append(s.closed, closure)
+		s.closed = append(s.closed, Closure{
+			For: req.Claimant, priority: priority, reservedTick: req.ReservedTick,
+			workers: workers, barsAllClaims: !waitsForBorrower,
+		})
 	}
 }
 
@@ -71,11 +73,11 @@ func (s *Search) closeWorkersFor(req *request) {
 // borrower started. If Ann reserves at 10:00 and Ben's driver starts at 10:10, the worker is closed until
 // 10:20. For a driver that starts then, it is closed until 10:40. The timeout keeps growing, so in the end
 // it outlasts any driver that does exit.
-func (s *Search) awaitsBorrower(req *request, priority int, p *ownedProcess) bool {
-	if !req.LendsTo(p.Executor) || !p.owner.Exempt(priority) {
+func (s *Search) awaitsBorrower(req *request, priority int, p *jobProcess) bool {
+	if !req.LendsTo(p.Executor) || !fairshare.Exempt(p.job, p.queue, priority) {
 		return false
 	}
-	if p.owner.Queue.Priority > priority {
+	if p.queue.Priority > priority {
 		return false // a closure does not keep a higher priority away
 	}
 	ranMs := s.v.Tick() - p.PlacedTick
@@ -83,46 +85,50 @@ func (s *Search) awaitsBorrower(req *request, priority int, p *ownedProcess) boo
 	return ranMs <= timeoutMs
 }
 
-// AgainstPlacements returns the closures that keep an application or driver off free capacity.
+// AgainstPlacements returns the closures that keep a job off free capacity.
 func (cs Closures) AgainstPlacements(v View, id model.JobID) Closures {
 	const forClaim = false
 	return cs.against(v, id, forClaim)
 }
 
-// againstClaims returns the closures on whose workers an application or driver may not claim.
+// againstClaims returns the closures on whose workers a job may not claim.
 func (cs Closures) againstClaims(v View, id model.JobID) Closures {
 	const forClaim = true
 	return cs.against(v, id, forClaim)
 }
 
-// against returns the closures that an application or driver must obey.
+// against returns the closures that a job must obey.
 func (cs Closures) against(v View, id model.JobID, forClaim bool) Closures {
 	if len(cs) == 0 {
 		return nil
 	}
-	owner := fairshare.OwnerOf(v, id)
-	driver, hasDriver := v.Driver(owner.Driver)
+	job, ok := v.Job(id)
+	if !ok {
+		return nil
+	}
+	queue := v.Settings().Queue(job.Spec.QueueName())
+	driver, hasDriver := v.Job(job.Spec.Driver)
 	mustObey := func(c Closure) bool {
 		switch {
-		case c.givesWayTo(owner):
+		case c.givesWayTo(queue.Priority, job.ReservedTick):
 			return false
 		case hasDriver && c.workers[driver.Worker]:
 			return false // the reservation waits for this application's driver, which needs executors to finish
 		case forClaim && c.barsAllClaims:
 			return true
 		}
-		return owner.Exempt(c.waiter.Queue.Priority) // work that can be preempted may still borrow
+		return fairshare.Exempt(job, queue, c.priority) // work that can be preempted may still borrow
 	}
 	return slices.DeleteFunc(slices.Clone(cs), func(c Closure) bool { return !mustObey(c) })
 }
 
 // givesWayTo reports whether work is at least as far ahead in line as the closure's reservation. It has a
 // higher priority, or the same priority and a reservation that is no newer. That includes the waiter itself.
-func (c *Closure) givesWayTo(other fairshare.Owner) bool {
-	if other.Queue.Priority != c.waiter.Queue.Priority {
-		return other.Queue.Priority > c.waiter.Queue.Priority
+func (c *Closure) givesWayTo(priority int, reservedTick int64) bool {
+	if priority != c.priority {
+		return priority > c.priority
 	}
-	return other.ReservedTick > 0 && other.ReservedTick <= c.waiter.ReservedTick
+	return reservedTick > 0 && reservedTick <= c.reservedTick
 }
 
 // Restrict returns the options for a scheduling pass that obeys the closures.

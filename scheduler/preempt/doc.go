@@ -12,7 +12,7 @@
 //     hold for each process that it will start, which keeps others from using the freed capacity.
 //   - The room of a worker is what is free or being freed by victims, minus the holds.
 //   - A wave is the claims of one call of Plan. A Search finds them, one request after another. A
-//     request is what one driver or one profile of an application wants.
+//     request is what one profile of a job wants.
 //   - A draft is a claim under construction. To weigh it is to ask fairshare whether it fits and is fair.
 //   - A gang is the executors of an application that can run only together, or not at all.
 //   - A victim with unset cores is split: a smaller executor replaces it on the cores that are left.

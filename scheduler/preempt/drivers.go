@@ -3,24 +3,25 @@ package preempt
 import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // claimedDrivers is the drivers that have a claim in this wave. The view does not show them as placed,
 // but they count towards max_drivers, driver_share and driver_headroom.
 type claimedDrivers struct {
-	list  []*model.Driver // copies, with the worker of their hold
+	list  []*model.Job // copies, with the worker of their hold
 	cores int
 }
 
 // exceedsDriverLimits reports whether starting a driver would exceed max_drivers or driver_share.
-func (s *Search) exceedsDriverLimits(driver *model.Driver) bool {
+func (s *Search) exceedsDriverLimits(driver *model.Job) bool {
 	maxDrivers := s.settings.MaxDrivers
 	if maxDrivers > 0 && s.v.PlacedDrivers()+len(s.claimedDrivers.list) >= maxDrivers {
 		return true
 	}
 	if s.settings.DriverShareMilli > 0 {
 		placedCores, maxCores := s.v.DriverCores()
-		return placedCores+s.claimedDrivers.cores+driver.Spec.Cores > maxCores
+		return placedCores+s.claimedDrivers.cores+driver.Spec.Profile.Cores > maxCores
 	}
 	return false
 }
@@ -28,7 +29,7 @@ func (s *Search) exceedsDriverLimits(driver *model.Driver) bool {
 // limitsLeaveRoomForExecutor reports whether the limits of a Spark driver's queue and user allow one of
 // its executors beside all of their drivers. If Ann is limited to 4 cores and her drivers run on 3, a
 // fourth driver would leave none for an executor, and all four would wait for ever.
-func (s *Search) limitsLeaveRoomForExecutor(tenant model.Tenant, driver *model.Driver) bool {
+func (s *Search) limitsLeaveRoomForExecutor(tenant model.Tenant, driver *model.Job) bool {
 	// The limits are in the order of Tenant.Scopes. The third scope, the user in the queue, has none.
 	limits := [3]model.Limit{s.settings.Queue(tenant.Queue).Limit(), s.settings.UserLimit(tenant.User)}
 	for i, scope := range tenant.Scopes() {
@@ -50,7 +51,7 @@ func (s *Search) headroomAt(priority int) *scheduler.Headroom {
 		workers[i] = s.workers[i].Worker
 	}
 	s.headrooms[priority] = scheduler.NewHeadroom(workers)
-	s.v.HoldingDrivers(func(driver *model.Driver) bool {
+	s.v.HoldingDrivers(func(driver *model.Job) bool {
 		s.addToHeadroom(priority, driver)
 		return true
 	})
@@ -62,19 +63,19 @@ func (s *Search) headroomAt(priority int) *scheduler.Headroom {
 
 // addToHeadroom counts a placed driver as being in the way of executors with the given priority, unless
 // they could preempt it.
-func (s *Search) addToHeadroom(priority int, driver *model.Driver) {
-	if s.trial.Owner(driver.ID.Owner()).Exempt(priority) {
+func (s *Search) addToHeadroom(priority int, driver *model.Job) {
+	if fairshare.Exempt(driver, s.queueOf(driver), priority) {
 		s.headrooms[priority].Add(&driver.Spec, driver.Worker)
 	}
 }
 
 // countAsPlaced records that a driver has claimed a hold on a worker. With max_drivers=1, a second
 // waiting driver then makes no claim in the same wave.
-func (s *Search) countAsPlaced(driver *model.Driver, worker model.WorkerID) {
+func (s *Search) countAsPlaced(driver *model.Job, worker model.WorkerID) {
 	placed := *driver
 	placed.Worker = worker
 	s.claimedDrivers.list = append(s.claimedDrivers.list, &placed)
-	s.claimedDrivers.cores += driver.Spec.Cores
+	s.claimedDrivers.cores += driver.Spec.Profile.Cores
 	for priority := range s.headrooms {
 		s.addToHeadroom(priority, &placed)
 	}

@@ -1,34 +1,33 @@
 package preempt
 
-import (
-	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler/fairshare"
-)
+import "github.com/hearthd/hearth/model"
 
 // worker is a schedulable worker, with what the search has computed about it.
 type worker struct {
 	*model.Worker
 	capacity  model.Amount
-	processes []ownedProcess // cache of processesOn
+	processes []jobProcess // cache of processesOn
 }
 
-// ownedProcess is a process together with its application or driver.
-type ownedProcess struct {
+// jobProcess is a process together with its job and that job's queue.
+type jobProcess struct {
 	*model.Executor
-	owner fairshare.Owner
+	job   *model.Job
+	queue model.Queue
 }
 
 // processesOn returns the processes on a worker, without the victims of earlier waves, which are about to
 // exit. A STUCK victim is included, because it may never exit.
-func (s *Search) processesOn(w *worker) []ownedProcess {
+func (s *Search) processesOn(w *worker) []jobProcess {
 	if w.processes != nil {
 		return w.processes
 	}
-	w.processes = []ownedProcess{}
+	w.processes = []jobProcess{}
 	s.v.WorkerExecutors(w.ID, func(process *model.Executor) bool {
 		isVictim := process.PreemptTick != 0
 		if !isVictim || process.State == model.ExecutorStuck {
-			w.processes = append(w.processes, ownedProcess{Executor: process, owner: s.trial.Owner(process.Job)})
+			job := s.trial.Job(process.Job)
+			w.processes = append(w.processes, jobProcess{Executor: process, job: job, queue: s.queueOf(job)})
 		}
 		return true
 	})
@@ -41,7 +40,7 @@ func (s *Search) processesOn(w *worker) []ownedProcess {
 // It returns the first workers that together fit the whole gang, or nil if all of them together do not.
 // For a gang of three executors with 4 cores, on workers where 8, 2 and 4 cores would be free, those are
 // the first and the third.
-func (s *Search) workersThatWouldFit(req *request, stays func(*ownedProcess) bool) (workers []*worker) {
+func (s *Search) workersThatWouldFit(req *request, stays func(*jobProcess) bool) (workers []*worker) {
 	size := req.MinProcess()
 	unplaced := req.GangSize
 	for i := range s.workers {

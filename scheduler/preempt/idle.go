@@ -16,7 +16,7 @@ import (
 type Idle struct {
 	// Process is the attempt of Driver, or one of its executors.
 	Process model.ExecutorRef
-	Driver  model.DriverID
+	Driver  model.JobID
 	// LeftMs is how much longer it must stay idle before it may yield. At 0 it is due.
 	LeftMs int64
 }
@@ -29,7 +29,7 @@ type Idle struct {
 type Yield struct {
 	idle        []Idle // by ascending LeftMs
 	dueCount    int    // how many at the front of idle may yield now
-	idleDrivers map[model.DriverID]bool
+	idleDrivers map[model.JobID]bool
 	viewWithout func([]model.ExecutorRef) View
 	opt         Options
 	searches    map[int]*Search // cache of searchWithoutFirst
@@ -40,7 +40,7 @@ type Yield struct {
 func NewYield(idle []Idle, viewWithout func([]model.ExecutorRef) View, opt Options) *Yield {
 	y := &Yield{
 		idle:        slices.Clone(idle),
-		idleDrivers: make(map[model.DriverID]bool),
+		idleDrivers: make(map[model.JobID]bool),
 		viewWithout: viewWithout,
 		opt:         opt,
 		searches:    make(map[int]*Search),
@@ -77,15 +77,10 @@ func (y *Yield) Next() (model.JobID, []Idle) {
 	}
 	var waiters []waiter
 	current := y.searchWithoutFirst(0)
-	current.v.WaitingDrivers(func(driver *model.Driver) bool {
-		waiters = append(waiters, waiter{id: driver.ID.Owner(), standing: current.trial.Standing(driver.Tenant())})
-		return true
-	})
-	current.v.ActiveApps(func(app *model.Job) bool {
-		if len(y.waitingProfiles(app)) > 0 {
-			waiters = append(waiters, waiter{id: app.ID, standing: current.trial.Standing(app.Tenant())})
+	visitContenders(current.v, func(job *model.Job) {
+		if len(y.waitingProfiles(job)) > 0 {
+			waiters = append(waiters, waiter{id: job.ID, standing: current.trial.Standing(job.Tenant())})
 		}
-		return true
 	})
 	slices.SortStableFunc(waiters, func(a, b waiter) int { return a.standing.Compare(b.standing) })
 	for _, w := range waiters {
@@ -96,7 +91,7 @@ func (y *Yield) Next() (model.JobID, []Idle) {
 	return "", nil
 }
 
-// For returns the processes that yield to an application or driver now, or else those that will if they
+// For returns the processes that yield to a job now, or else those that will if they
 // stay idle. The one with the greatest LeftMs is first, so it tells how long the work still has to wait.
 func (y *Yield) For(id model.JobID) []Idle {
 	if chosen := y.chooseDue(id); len(chosen) > 0 {
@@ -112,7 +107,7 @@ func (y *Yield) For(id model.JobID) []Idle {
 	return y.chooseNeeded(id, all, startsByPreemptingDrivers) // any way to start will do
 }
 
-// chooseDue returns the processes that should yield to an application or driver now. They do if that
+// chooseDue returns the processes that should yield to a job now. They do if that
 // improves its outlook: it can start at all, or without preempting processes that are doing work.
 func (y *Yield) chooseDue(id model.JobID) []Idle {
 	ifAllYield := y.outlookOf(id, y.searchWithoutFirst(y.dueCount))
@@ -167,22 +162,18 @@ func (y *Yield) searchWithout(gone []Idle) *Search {
 	return s
 }
 
-// outlookOf returns the outlook of an application or driver in a search. An application has that of its
-// best profile.
+// outlookOf returns the outlook of a job in a search, which is that of its best profile.
 func (y *Yield) outlookOf(id model.JobID, s *Search) outlook {
-	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
-		return outlookOfClaim(s.ForDriver(driver))
-	}
 	best := cannotStart
-	if app, ok := s.v.ActiveApp(id); ok && !s.v.AppBlocked(id) {
-		for _, profile := range y.waitingProfiles(app) {
-			best = max(best, outlookOfClaim(s.ForApp(app, profile)))
+	if job, ok := findContender(s.v, id); ok && job.BackoffUntil <= s.v.Tick() {
+		for _, profile := range y.waitingProfiles(job) {
+			best = max(best, outlookOfClaim(s.For(job, profile)))
 		}
 	}
 	return best
 }
 
-// outlookOfClaim classifies the result of Search.ForApp or Search.ForDriver.
+// outlookOfClaim classifies the result of Search.For.
 func outlookOfClaim(victims []*model.Executor, found bool) outlook {
 	isLiveDriver := func(victim *model.Executor) bool { return model.IsDriver(victim.Job) && victim.State.Live() }
 	switch {
@@ -196,26 +187,26 @@ func outlookOfClaim(victims []*model.Executor, found bool) outlook {
 	return startsOnFreeCapacity
 }
 
-// waitingProfiles returns the profiles of an application for whose executors idle processes should yield.
+// waitingProfiles returns the profiles of a job to which idle processes should yield.
 //
 // Nothing yields to the application of a server that is idle itself. Nor does anything yield to one that
 // already runs and has no upper bound, such as a Spark shell without spark.cores.max. It always wants more,
 // so it would stop every idle server.
-func (y *Yield) waitingProfiles(app *model.Job) []int {
-	if y.idleDrivers[app.Spec.Driver] {
+func (y *Yield) waitingProfiles(job *model.Job) []int {
+	if y.idleDrivers[job.Spec.Driver] {
 		return nil
 	}
-	profiles := slices.Sorted(maps.Keys(app.Profiles))
+	profiles := slices.Sorted(maps.Keys(job.Profiles))
 	return slices.DeleteFunc(profiles, func(profile int) bool {
-		if model.Unmet(app, profile) <= 0 {
+		if model.Unmet(job, profile) <= 0 {
 			return true
 		}
-		return len(app.Live) > 0 && y.wantsWholeCluster(app, profile)
+		return len(job.Live) > 0 && y.wantsWholeCluster(job, profile)
 	})
 }
 
-// wantsWholeCluster reports whether an application limits neither a profile's executors nor its cores.
-func (y *Yield) wantsWholeCluster(app *model.Job, profile int) bool {
-	return model.Wanted(app, profile) >= model.MaxExecutors &&
-		model.CoresLeft(app, y.searchWithoutFirst(0).settings) == math.MaxInt
+// wantsWholeCluster reports whether a job limits neither a profile's processes nor its cores.
+func (y *Yield) wantsWholeCluster(job *model.Job, profile int) bool {
+	return model.Wanted(job, profile) >= model.MaxExecutors &&
+		model.CoresLeft(job, y.searchWithoutFirst(0).settings) == math.MaxInt
 }

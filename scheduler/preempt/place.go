@@ -6,25 +6,25 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler"
 )
 
 // placeHolds returns a placement for each hold whose capacity is free now, because its victims have
-// exited. An ordinary pass over the same view may use the same capacity, so the caller must apply only
-// one of the two outcomes.
-func placeHolds(v View, workerBlocked func(model.WorkerID) bool) (out scheduler.Outcome) {
+// exited. As in any plan, the drivers come first. An ordinary pass over the same view may use the same
+// capacity, so the caller must apply only one of the two plans.
+func placeHolds(v View, workerBlocked func(model.WorkerID) bool) (plan []model.Placement) {
 	placer := holdPlacer{v: v, workerBlocked: workerBlocked, usage: make(map[model.WorkerID]model.Usage)}
 	for i, id := range v.Holders() {
-		if driver, ok := v.Driver(model.DriverID(id)); ok && driver.BackoffUntil <= v.Tick() {
-			if placement, fits := placer.placeDriver(driver); fits {
-				out.Drivers = append(out.Drivers, placement)
-			}
-		} else if app, ok := v.ActiveApp(id); ok && !v.AppBlocked(id) {
-			gangID := uint32(i + 1) // unique in the outcome; 0 would mean no gang
-			out.Executors = append(out.Executors, placer.placeApp(app, gangID)...)
+		job, ok := v.ActiveApp(id) // the leader's view hides quarantined applications only from this lookup
+		if model.IsDriver(id) {
+			job, ok = v.Job(id)
+		}
+		if ok && job.BackoffUntil <= v.Tick() {
+			gangID := uint32(i + 1) // unique in the plan; 0 would mean no gang
+			plan = append(plan, placer.place(job, gangID)...)
 		}
 	}
-	return out
+	slices.SortStableFunc(plan, func(a, b model.Placement) int { return driversFirst(a.Job, b.Job) })
+	return plan
 }
 
 // holdPlacer turns holds into placements, and remembers what those use so that no two get the same capacity.
@@ -34,39 +34,24 @@ type holdPlacer struct {
 	usage         map[model.WorkerID]model.Usage // overrides the view for workers that have placements
 }
 
-// placeDriver returns the placement for the only hold of a driver, if its capacity is free.
-func (p *holdPlacer) placeDriver(driver *model.Driver) (placement model.DriverPlacement, fits bool) {
-	hold := driver.Holds[0]
-	addresses, fits := p.allocate(hold, driver.Spec.Profile())
-	if !fits {
-		return model.DriverPlacement{}, false
-	}
-	return model.DriverPlacement{
-		Driver:      driver.ID,
-		Worker:      hold.Worker,
-		Incarnation: hold.Incarnation,
-		Resources:   addresses,
-	}, true
-}
-
-// placeApp returns the placements for the holds of an application whose capacity is free. A gang starts
+// place returns the placements for the holds of a job whose capacity is free. A gang starts
 // together or not at all: if it needs 4 executors and the victims of only 3 have exited, there are none.
-func (p *holdPlacer) placeApp(app *model.Job, gangID uint32) (placements []model.Placement) {
-	missingMembers := model.GangNeeds(app)
+func (p *holdPlacer) place(job *model.Job, gangID uint32) (placements []model.Placement) {
+	missingMembers := model.GangNeeds(job)
 	usageBefore := p.usage
 	if missingMembers > 0 {
 		p.usage = maps.Clone(usageBefore) // so that it can be undone
 	}
 	// The gang has the default profile, which sorts first.
 	byProfile := func(a, b model.Hold) int { return cmp.Compare(a.Profile, b.Profile) }
-	for _, hold := range slices.SortedStableFunc(slices.Values(app.Holds), byProfile) {
-		size := app.Profiles[hold.Profile]
+	for _, hold := range slices.SortedStableFunc(slices.Values(job.Holds), byProfile) {
+		size := job.Profiles[hold.Profile]
 		addresses, fits := p.allocate(hold, size)
 		if !fits {
 			continue
 		}
 		placement := model.Placement{
-			Job:         app.ID,
+			Job:         job.ID,
 			Profile:     hold.Profile,
 			Worker:      hold.Worker,
 			Incarnation: hold.Incarnation,

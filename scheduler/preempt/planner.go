@@ -13,16 +13,33 @@ type View interface {
 	fairshare.State
 	// Tick returns the view's cluster clock reading in ms.
 	Tick() int64
-	// Attempt returns the current process of a driver, if any.
-	Attempt(d *model.Driver) (*model.Executor, bool)
-	// ExecutorsOf visits one application's non-terminal executors in ID order, until f returns false.
-	ExecutorsOf(app model.JobID, f func(*model.Executor) bool)
+	// ExecutorsOf visits one job's non-terminal processes in ID order, until f returns false.
+	ExecutorsOf(id model.JobID, f func(*model.Executor) bool)
 	// WorkerExecutors visits the non-terminal processes on one worker, until f returns false.
 	WorkerExecutors(id model.WorkerID, f func(*model.Executor) bool)
-	// Holders returns the applications and drivers that have holds, sorted by ID.
+	// Holders returns the jobs that have holds, sorted by ID.
 	Holders() []model.JobID
 	// Usage returns what the processes on a worker use, without its holds.
 	Usage(id model.WorkerID) model.Usage
+}
+
+// findContender looks up a job that competes for capacity: an active application, or a driver that may be
+// placed now.
+func findContender(v View, id model.JobID) (*model.Job, bool) {
+	if model.IsDriver(id) {
+		return v.WaitingDriver(id)
+	}
+	return v.ActiveApp(id)
+}
+
+// visitContenders visits the jobs of findContender in the order of a scheduling pass: the drivers first.
+func visitContenders(v View, visit func(*model.Job)) {
+	visitAll := func(job *model.Job) bool {
+		visit(job)
+		return true
+	}
+	v.WaitingDrivers(visitAll)
+	v.ActiveApps(visitAll)
 }
 
 // Options configures one wave of claims.
@@ -57,20 +74,18 @@ type Planner struct {
 
 // Pass runs one scheduling pass with ix, and notes which work waits.
 //
-// Claimants go first. If the victims of any hold have exited, the outcome has only the placements on
+// Claimants go first. If the victims of any hold have exited, the plan has only the placements on
 // holds, and the caller should run another pass for the rest.
 func (p *Planner) Pass(
 	ix *scheduler.Index, v View, changed scheduler.Changes, opt scheduler.Options,
-) scheduler.Outcome {
+) []model.Placement {
 	p.observe(v, changed)
 	opt.Uncontested = p.Uncontested
-	out := ix.Pass(v, changed, p.Closed.Restrict(v, opt))
-	onHolds := placeHolds(v, opt.WorkerBlocked)
-	if len(onHolds.Drivers)+len(onHolds.Executors) > 0 {
-		out.Drivers = onHolds.Drivers
-		out.Executors = onHolds.Executors
+	plan := ix.Pass(v, changed, p.Closed.Restrict(v, opt))
+	if onHolds := placeHolds(v, opt.WorkerBlocked); len(onHolds) > 0 {
+		return onHolds
 	}
-	return out
+	return plan
 }
 
 // Plan returns one wave of claims for the work that has waited for preempt_after. The claims that

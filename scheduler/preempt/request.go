@@ -27,26 +27,29 @@ type request struct {
 	weighedMembers map[model.JobID]int
 }
 
-// appRequest returns the request for one profile of an application.
-func (s *Search) appRequest(app *model.Job, profile int) request {
-	return request{Demand: fairshare.AppDemand(app, profile, s.settings), barred: s.v.Excluded(app)}
+// requestOf returns the request for one profile of a job, regardless of the limits on drivers.
+func (s *Search) requestOf(job *model.Job, profile int) request {
+	return request{Demand: fairshare.DemandOf(job, profile, s.settings), barred: s.v.Excluded(job)}
 }
 
-// driverRequest returns the request of a waiting driver. It is the zero request if max_drivers,
-// driver_share or driver_headroom would keep the driver from starting, so that nothing is stopped in vain.
-func (s *Search) driverRequest(driver *model.Driver) request {
-	req := request{Demand: fairshare.DriverDemand(driver), barred: s.v.DriverExcluded(driver)}
-	if s.exceedsDriverLimits(driver) {
-		return request{}
-	}
-	if !s.settings.DriverHeadroom || !driver.Spec.Spark {
+// claimableRequest is requestOf with the limits on drivers. It returns the zero request if max_drivers,
+// driver_share or driver_headroom would keep a driver from starting, so that nothing is stopped in vain.
+func (s *Search) claimableRequest(job *model.Job, profile int) request {
+	req := s.requestOf(job, profile)
+	if !job.IsDriver() {
 		return req
 	}
-	if !s.limitsLeaveRoomForExecutor(req.Tenant, driver) {
+	if s.exceedsDriverLimits(job) {
+		return request{}
+	}
+	if !s.settings.DriverHeadroom || !job.Spec.SparkSubmit {
+		return req
+	}
+	if !s.limitsLeaveRoomForExecutor(req.Tenant, job) {
 		return request{}
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
-	noHeadroom, onAllWorkers := s.headroomAt(priority).Barred(&driver.Spec)
+	noHeadroom, onAllWorkers := s.headroomAt(priority).Barred(&job.Spec)
 	if onAllWorkers {
 		return request{}
 	}

@@ -18,31 +18,23 @@ type Reservation struct {
 	Stalled bool
 }
 
-// Reserved returns the applications and drivers that have a reservation. It visits all active
-// applications and waiting drivers.
+// Reserved returns the jobs that have a reservation. It visits all active applications and waiting drivers.
 func Reserved(v View) (ids []model.JobID) {
-	v.ActiveApps(func(app *model.Job) bool {
-		if app.ReservedTick > 0 {
-			ids = append(ids, app.ID)
+	visitContenders(v, func(job *model.Job) {
+		if job.ReservedTick > 0 {
+			ids = append(ids, job.ID)
 		}
-		return true
-	})
-	v.WaitingDrivers(func(driver *model.Driver) bool {
-		if driver.ReservedTick > 0 {
-			ids = append(ids, driver.ID.Owner())
-		}
-		return true
 	})
 	return ids
 }
 
-// Review checks the reservations of the given applications and drivers, and closes workers for those that
+// Review checks the reservations of the given jobs, and closes workers for those that
 // need it. It returns the reservations that go on, oldest first, and claims that release the others: their
 // work runs, has no demand, can no longer fit, or has been blocked by its own user for too long.
 //
 // Call it once, before any search. It sorts ids.
 func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []model.Claim) {
-	reservedTick := func(id model.JobID) int64 { return s.trial.Owner(id).ReservedTick }
+	reservedTick := func(id model.JobID) int64 { return s.trial.Job(id).ReservedTick }
 	slices.SortFunc(ids, func(a, b model.JobID) int {
 		return cmp.Or(cmp.Compare(reservedTick(a), reservedTick(b)), cmp.Compare(a, b))
 	})
@@ -57,7 +49,7 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 			continue
 		}
 		// An application with holds keeps its reservation until it is placed, so that its executors inherit it.
-		if app, isApp := s.v.App(id); isApp && len(app.Holds) > 0 {
+		if job := s.trial.Job(id); !job.IsDriver() && len(job.Holds) > 0 {
 			continue
 		}
 		releases = append(releases, model.Claim{Claimant: id, Release: true})
@@ -65,24 +57,20 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 	return waiting, releases
 }
 
-// reservableRequest returns the request of a driver, or of an application's first profile that lacks
-// executors, for which a reservation could succeed and is allowed. It returns false if there is none.
+// reservableRequest returns the request of a job's first profile that lacks processes, and for which a
+// reservation could succeed and is allowed. It returns false if there is none.
 func (s *Search) reservableRequest(id model.JobID) (*request, bool) {
-	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok {
-		// Not driverRequest: a driver keeps its place in line while max_drivers or the like holds it back.
-		req := &request{Demand: fairshare.DriverDemand(driver), barred: s.v.DriverExcluded(driver)}
-		return req, s.fitsEmptyCluster(req)
-	}
-	app, ok := s.v.ActiveApp(id)
+	job, ok := findContender(s.v, id)
 	if !ok {
 		return nil, false
 	}
-	for _, profile := range slices.Sorted(maps.Keys(app.Profiles)) {
-		req := s.appRequest(app, profile)
+	for _, profile := range slices.Sorted(maps.Keys(job.Profiles)) {
+		// Not claimableRequest: a driver keeps its place in line while max_drivers or the like holds it back.
+		req := s.requestOf(job, profile)
 		if req.MaxProcesses == 0 {
 			continue
 		}
-		if app.Spec.Kind == model.KindService && s.exceedsHalfOfCluster(req.MinClaim()) {
+		if job.Spec.Kind == model.KindService && s.exceedsHalfOfCluster(req.MinClaim()) {
 			continue // a service never ends, so it would keep more than its share for ever
 		}
 		if s.fitsEmptyCluster(&req) {
@@ -121,19 +109,19 @@ func (s *Search) borrowersOf(req *request) []*model.Executor {
 
 // preemptibleBy reports whether a reservation with the given priority can count on preempting the process:
 // it has a lower priority or is a borrower, and is not exempt.
-func (p *ownedProcess) preemptibleBy(req *request, priority int) bool {
-	if !p.Claimable() || p.owner.Exempt(priority) {
+func (p *jobProcess) preemptibleBy(req *request, priority int) bool {
+	if !p.Claimable() || fairshare.Exempt(p.job, p.queue, priority) {
 		return false
 	}
-	return p.owner.Queue.Priority < priority || req.LendsTo(p.Executor)
+	return p.queue.Priority < priority || req.LendsTo(p.Executor)
 }
 
 // blockedByLimit reports whether a limit would keep a reservation from starting even if all of its borrowers
 // were gone. An example is a reservation of 8 cores by Ann, who is limited to 10 and has 4 in older work.
 // For a driver, max_drivers, driver_share and driver_headroom count as limits too.
 func (s *Search) blockedByLimit(req *request) bool {
-	driver, isDriver := s.v.WaitingDriver(model.DriverID(req.Claimant))
-	if isDriver && s.driverRequest(driver).MaxProcesses == 0 {
+	driver, isDriver := s.v.WaitingDriver(req.Claimant)
+	if isDriver && s.claimableRequest(driver, req.Profile).MaxProcesses == 0 {
 		return true
 	}
 	olderWork := func(scope model.Scope) model.Amount { return s.trial.OlderWork(&req.Demand, scope) }
@@ -141,15 +129,15 @@ func (s *Search) blockedByLimit(req *request) bool {
 }
 
 // isStalled reports whether a reservation may wait for ever, in which case the next one need not wait for
-// its turn. Only jobs are expected to end by themselves. If Ben reserves a whole worker on which Ann runs
-// an older job, he just has to wait. If she runs a service or a Spark shell there, he is stalled.
+// its turn. Only batch jobs are expected to end by themselves. If Ben reserves a whole worker on which Ann runs
+// an older batch job, he just has to wait. If she runs a service or a Spark shell there, he is stalled.
 func (s *Search) isStalled(req *request) bool {
 	if s.blockedByLimit(req) {
 		return true
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
-	mayStayForEver := func(p *ownedProcess) bool {
-		return p.owner.Kind != model.KindBatch && !p.preemptibleBy(req, priority)
+	mayStayForEver := func(p *jobProcess) bool {
+		return p.job.Spec.Kind != model.KindBatch && !p.preemptibleBy(req, priority)
 	}
 	return s.workersThatWouldFit(req, mayStayForEver) == nil
 }
@@ -164,8 +152,8 @@ func (s *Search) blockedByOwnUserTooLong(req *request) bool {
 		return false
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
-	ownOlderExecutor := func(p *ownedProcess) bool {
-		isOwnExecutor := p.owner.Tenant.User == req.Tenant.User && p.owner.Kind != model.KindDriver
+	ownOlderExecutor := func(p *jobProcess) bool {
+		isOwnExecutor := p.job.Tenant().User == req.Tenant.User && !p.job.IsDriver()
 		return isOwnExecutor && !p.preemptibleBy(req, priority)
 	}
 	return s.workersThatWouldFit(req, ownOlderExecutor) == nil

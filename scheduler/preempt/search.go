@@ -38,7 +38,7 @@ type Search struct {
 	unions      unionCache
 }
 
-// NewSearch prepares a search. It visits every worker, application and process once.
+// NewSearch prepares a search. It visits every worker, job and process once.
 func NewSearch(v View, opt Options) *Search {
 	s := &Search{
 		v:           v,
@@ -63,20 +63,15 @@ func NewSearch(v View, opt Options) *Search {
 	return s
 }
 
-// ForApp returns the victims of the next claim for a profile of an application, regardless of how long
+// For returns the victims of the next claim for a profile of a job, regardless of how long
 // it has waited. It does not add the claim to the wave. ok is false if no claim is allowed.
-func (s *Search) ForApp(app *model.Job, profile int) (victims []*model.Executor, ok bool) {
-	req := s.appRequest(app, profile)
+func (s *Search) For(job *model.Job, profile int) (victims []*model.Executor, ok bool) {
+	req := s.claimableRequest(job, profile)
 	found, ok := s.find(&req)
 	return found.victims, ok
 }
 
-// ForDriver is ForApp for a waiting driver.
-func (s *Search) ForDriver(driver *model.Driver) (victims []*model.Executor, ok bool) {
-	req := s.driverRequest(driver)
-	found, ok := s.find(&req)
-	return found.victims, ok
-}
+func (s *Search) queueOf(job *model.Job) model.Queue { return s.settings.Queue(job.Spec.QueueName()) }
 
 // draft is a claim under construction. Its slices are replaced and never modified, so the search can try
 // an addition on a copy and fall back to the original.

@@ -11,7 +11,7 @@ import (
 // them with one comparison of shares.
 type victimTenant struct {
 	tenant model.Tenant
-	owners []model.JobID // its applications and drivers
+	jobs   []model.JobID
 	// smallestLoss is a lower bound for what the tenant loses with one victim.
 	smallestLoss model.Amount
 	standing     fairshare.Standing // as of the last call of tenantsToPreempt
@@ -19,11 +19,11 @@ type victimTenant struct {
 }
 
 // listVictimTenants returns the tenants that have processes in a preemptible queue. It reads their
-// applications and drivers, and not each executor.
+// jobs, and not each process.
 func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 	byTenant := make(map[model.Tenant]*victimTenant)
 	listed := make(map[model.JobID]bool)
-	// add notes that an application or driver has a process, and what its tenant would lose with it.
+	// add notes that a job has a process, and what its tenant would lose with it.
 	add := func(id model.JobID, tenant model.Tenant, cores int, memoryMiB int64) {
 		if s.settings.Queue(tenant.Queue).Protected {
 			return
@@ -37,7 +37,7 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 		}
 		if !listed[id] {
 			listed[id] = true
-			t.owners = append(t.owners, id)
+			t.jobs = append(t.jobs, id)
 		}
 		t.smallestLoss.Cores = min(t.smallestLoss.Cores, max(cores, 1))
 		t.smallestLoss.MemoryMiB = min(t.smallestLoss.MemoryMiB, memoryMiB)
@@ -53,14 +53,14 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 		}
 		return true
 	})
-	s.v.HoldingDrivers(func(driver *model.Driver) bool {
+	s.v.HoldingDrivers(func(driver *model.Job) bool {
 		// Pass the maximum, so that smallestLoss stays as it is. The bound is used only at equal priority,
 		// where a driver is exempt.
-		add(driver.ID.Owner(), driver.Tenant(), model.MaxCores, model.MaxMemoryMiB)
+		add(driver.ID, driver.Tenant(), model.MaxCores, model.MaxMemoryMiB)
 		return true
 	})
 	for _, process := range s.trial.Stopping {
-		add(process.Job, s.trial.Owner(process.Job).Tenant, process.Cores, process.MemoryMiB)
+		add(process.Job, s.trial.Job(process.Job).Tenant(), process.Cores, process.MemoryMiB)
 	}
 	return tenants
 }
@@ -90,13 +90,8 @@ func (s *Search) processesOf(t *victimTenant) []*model.Executor {
 		}
 		return true
 	}
-	for _, id := range t.owners {
-		driver, isDriver := s.v.Driver(model.DriverID(id))
-		if !isDriver {
-			s.v.ExecutorsOf(id, add)
-		} else if attempt, placed := s.v.Attempt(driver); placed {
-			add(attempt)
-		}
+	for _, id := range t.jobs {
+		s.v.ExecutorsOf(id, add)
 	}
 	noDemand := &fairshare.Demand{} // all requests share the list, so no request's resources may affect its order
 	s.sortVictims(t.processes, noDemand)

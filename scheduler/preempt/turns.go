@@ -26,10 +26,10 @@ type slot struct {
 	forDriverApp bool
 }
 
-// slotOf returns the slot that the reservation of an application or driver would take.
+// slotOf returns the slot that the reservation of a job would take.
 func (s *Search) slotOf(id model.JobID) slot {
-	owner := s.trial.Owner(id)
-	return slot{tenant: owner.Tenant, forDriverApp: owner.Driver != ""}
+	job := s.trial.Job(id)
+	return slot{tenant: job.Tenant(), forDriverApp: job.Spec.Driver != ""}
 }
 
 // turnGroup is equal for the demands whose reservations take turns: those with the same priority, labels
@@ -110,7 +110,7 @@ func (s *Search) applicants(due map[model.Tenant][]*wait, slotTaken map[slot]boo
 // at 9:05, the others count from 9:05, and Ben is next.
 func (p *Planner) sortApplicants(s *Search, applicants []*request) {
 	waitingSince := func(req *request) int64 {
-		return max(s.trial.Owner(req.Claimant).SubmittedTick, p.lastReservedTick[req.Tenant])
+		return max(s.trial.Job(req.Claimant).SubmittedTick, p.lastReservedTick[req.Tenant])
 	}
 	slices.SortFunc(applicants, func(a, b *request) int {
 		return cmp.Or(

@@ -105,7 +105,7 @@ func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*mode
 			if listed[process] || !s.canBeVictim(req, process) {
 				continue
 			}
-			if s.trial.Owner(process.Job).Tenant.Queue == queue && !slices.Contains(d.victims, process) {
+			if s.trial.Job(process.Job).Tenant().Queue == queue && !slices.Contains(d.victims, process) {
 				possible = append(possible, process)
 				listed[process] = true
 			}
@@ -142,7 +142,7 @@ func (s *Search) addVictims(
 // helps reports whether stopping a process would free something that a draft with the given effect lacks.
 func (s *Search) helps(req *request, effect *fairshare.Effect, process *model.Executor) bool {
 	if effect.Problem == fairshare.OverLimit {
-		tenant := s.trial.Owner(process.Job).Tenant
+		tenant := s.trial.Job(process.Job).Tenant()
 		if tenant.User == req.Tenant.User {
 			// A stopping process does not help, or users could exceed their own limit by killing
 			// processes that are slow to exit.
@@ -166,10 +166,10 @@ func (s *Search) helps(req *request, effect *fairshare.Effect, process *model.Ex
 func (s *Search) tryVictim(
 	req *request, d draft, effect *fairshare.Effect, victim *model.Executor,
 ) (next draft, nextEffect *fairshare.Effect, allowed bool) {
-	app, isApp := s.trial.App(victim.Job)
-	breaksGang := isApp && victim.State.Live() &&
-		model.BreaksGang(app, victim.Profile, effect.CountLiveVictims(victim.Job, victim.Profile)+1)
-	if breaksGang && req.weighedMembers[app.ID] > maxWeighedMembers {
+	job := s.trial.Job(victim.Job)
+	breaksGang := victim.State.Live() &&
+		model.BreaksGang(job, victim.Profile, effect.CountLiveVictims(victim.Job, victim.Profile)+1)
+	if breaksGang && req.weighedMembers[job.ID] > maxWeighedMembers {
 		return draft{}, nil, false
 	}
 	next = d.withVictim(victim)
@@ -178,7 +178,7 @@ func (s *Search) tryVictim(
 		if req.weighedMembers == nil {
 			req.weighedMembers = make(map[model.JobID]int)
 		}
-		req.weighedMembers[app.ID] += app.Live[victim.Profile]
+		req.weighedMembers[job.ID] += job.Live[victim.Profile]
 	}
 	next, nextEffect = s.weighAndPrune(req, next)
 	if nextEffect.Problem == fairshare.VictimExempt || nextEffect.Problem == fairshare.Unfair {
@@ -201,20 +201,20 @@ func (s *Search) restOfGang(req *request, d draft, victim *model.Executor) (memb
 
 // sortVictims puts the best victim for a demand first. Each comparison breaks the ties of those before it.
 func (s *Search) sortVictims(victims []*model.Executor, demand *fairshare.Demand) {
-	type appProfile struct {
-		app     model.JobID
+	type jobProfile struct {
+		job     model.JobID
 		profile int
 	}
-	ranks := make(map[appProfile]victimRank)
+	ranks := make(map[jobProfile]victimRank)
 	for _, victim := range victims {
-		key := appProfile{victim.Job, victim.Profile}
+		key := jobProfile{victim.Job, victim.Profile}
 		if _, known := ranks[key]; !known {
 			ranks[key] = s.rankOf(victim, demand)
 		}
 	}
 	slices.SortFunc(victims, func(a, b *model.Executor) int {
-		rankA := ranks[appProfile{a.Job, a.Profile}]
-		rankB := ranks[appProfile{b.Job, b.Profile}]
+		rankA := ranks[jobProfile{a.Job, a.Profile}]
+		rankB := ranks[jobProfile{b.Job, b.Profile}]
 		return cmp.Or(
 			trueFirst(!a.State.Live(), !b.State.Live()), // it is stopping anyway
 			trueFirst(rankA.hasWantedResource, rankB.hasWantedResource),
@@ -228,7 +228,7 @@ func (s *Search) sortVictims(victims []*model.Executor, demand *fairshare.Demand
 	})
 }
 
-// victimRank is what makes a process a good victim. It is the same for all executors of one application
+// victimRank is what makes a process a good victim. It is the same for all processes of one job
 // and profile, so it is computed once for them.
 type victimRank struct {
 	// hasWantedResource is set if it has a named resource that the claimant asks for. Suppose that Ben needs
@@ -242,11 +242,12 @@ type victimRank struct {
 
 // rankOf returns the rank of a process as a victim of a demand.
 func (s *Search) rankOf(victim *model.Executor, demand *fairshare.Demand) victimRank {
-	rank := victimRank{standing: s.trial.Standing(s.trial.Owner(victim.Job).Tenant)}
-	if app, ok := s.trial.App(victim.Job); ok {
-		rank.isExecutor = true
-		const onlyThisVictim = 1
-		rank.stopsAlone = !model.BreaksGang(app, victim.Profile, onlyThisVictim)
+	const onlyThisVictim = 1
+	job := s.trial.Job(victim.Job)
+	rank := victimRank{
+		isExecutor: !job.IsDriver(),
+		stopsAlone: !model.BreaksGang(job, victim.Profile, onlyThisVictim),
+		standing:   s.trial.Standing(job.Tenant()),
 	}
 	for name := range demand.Size.Resources {
 		if len(victim.Resources[name]) > 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// wait is the planner's note that an application or driver lacks capacity, and since when.
+// wait is the planner's note that a job lacks capacity, and since when.
 type wait struct {
 	id     model.JobID
 	number uint64 // in the order of submission
@@ -30,8 +30,10 @@ type wait struct {
 
 // compareWaits orders work as a scheduling pass does: drivers before applications, then by submission.
 func compareWaits(a, b *wait) int {
-	return cmp.Or(trueFirst(model.IsDriver(a.id), model.IsDriver(b.id)), cmp.Compare(a.number, b.number))
+	return cmp.Or(driversFirst(a.id, b.id), cmp.Compare(a.number, b.number))
 }
+
+func driversFirst(a, b model.JobID) int { return trueFirst(model.IsDriver(a), model.IsDriver(b)) }
 
 // trueFirst is a comparison function that orders true before false.
 func trueFirst(a, b bool) int {
@@ -58,11 +60,9 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 		p.observeAll(v, settings)
 		return
 	}
-	for _, id := range changed.Apps {
-		if app, ok := v.ActiveApp(id); ok {
-			p.observeApp(v, app, settings)
-		} else if driver, ok := v.WaitingDriver(model.DriverID(id)); ok {
-			p.noteWait(v, driver.Number, fairshare.DriverDemand(driver))
+	for _, id := range changed.Jobs {
+		if job, ok := findContender(v, id); ok {
+			p.observeJob(v, job, settings)
 		} else {
 			p.forgetWait(id)
 		}
@@ -77,14 +77,7 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 		p.lastReservedTick = make(map[model.Tenant]int64)
 	}
 	p.fullReads++
-	v.ActiveApps(func(app *model.Job) bool {
-		p.observeApp(v, app, settings)
-		return true
-	})
-	v.WaitingDrivers(func(driver *model.Driver) bool {
-		p.noteWait(v, driver.Number, fairshare.DriverDemand(driver))
-		return true
-	})
+	visitContenders(v, func(job *model.Job) { p.observeJob(v, job, settings) })
 	for id, w := range p.waits {
 		if w.seenInRead != p.fullReads {
 			p.forgetWait(id)
@@ -95,31 +88,31 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 	})
 }
 
-// observeApp notes that an application waits, or forgets that it did. It waits if it lacks executors of
+// observeJob notes that a job waits, or forgets that it did. It waits if it lacks processes of
 // any profile, and is not backing off after a failure.
 //
 // It also counts as waiting while it has a reservation, even if it wants nothing any more, because Plan
-// releases only the reservations of waits. With holds there is nothing to release: the application is
+// releases only the reservations of waits. With holds there is nothing to release: the job is
 // about to be placed, and that ends the reservation.
-func (p *Planner) observeApp(v View, app *model.Job, settings model.Settings) {
-	unusedReservation := app.ReservedTick > 0 && len(app.Holds) == 0
-	for profile := range app.Profiles {
-		demand := fairshare.AppDemand(app, profile, settings)
-		mayClaim := demand.MaxProcesses > 0 && app.BackoffUntil <= v.Tick()
+func (p *Planner) observeJob(v View, job *model.Job, settings model.Settings) {
+	unusedReservation := job.ReservedTick > 0 && len(job.Holds) == 0
+	for profile := range job.Profiles {
+		demand := fairshare.DemandOf(job, profile, settings)
+		mayClaim := demand.MaxProcesses > 0 && job.BackoffUntil <= v.Tick()
 		if !mayClaim && !unusedReservation {
 			continue
 		}
 		// One wait stands for all profiles, so it must not depend on which of them came first.
-		demand.CannotRun = len(app.Live) == 0 || model.GangNeeds(app) > 0
-		demand.ReservedTick = app.ReservedTick
-		p.noteWait(v, app.Number, demand)
+		demand.CannotRun = len(job.Live) == 0 || model.GangNeeds(job) > 0
+		demand.ReservedTick = job.ReservedTick
+		p.noteWait(v, job.Number, demand)
 		return
 	}
-	p.forgetWait(app.ID)
+	p.forgetWait(job.ID)
 }
 
 // noteWait starts the wait of a demand's claimant, or updates it without restarting its time. number is
-// that of the application or driver.
+// that of the job.
 func (p *Planner) noteWait(v View, number uint64, demand fairshare.Demand) {
 	w := p.waits[demand.Claimant]
 	if w == nil {
@@ -133,7 +126,7 @@ func (p *Planner) noteWait(v View, number uint64, demand fairshare.Demand) {
 	w.reservedTick = demand.ReservedTick
 }
 
-// forgetWait ends the wait of an application or driver, if it has one, and reopens the workers that
+// forgetWait ends the wait of a job, if it has one, and reopens the workers that
 // were closed for it.
 func (p *Planner) forgetWait(id model.JobID) {
 	w := p.waits[id]
@@ -148,7 +141,7 @@ func (p *Planner) forgetWait(id model.JobID) {
 	}
 }
 
-// withReservation returns the waiting applications and drivers that have a reservation, in no order.
+// withReservation returns the waiting jobs that have a reservation, in no order.
 func (p *Planner) withReservation() (ids []model.JobID) {
 	for _, w := range p.waits {
 		if w.reservedTick > 0 {

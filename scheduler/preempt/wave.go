@@ -117,26 +117,22 @@ func (s *Search) claimFromBacklog(b *backlog) (model.Claim, bool) {
 	return model.Claim{}, false
 }
 
-// claimFor finds the next claim of an application or driver, and adds it to the wave.
+// claimFor finds the next claim of a job, and adds it to the wave.
 func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
-	if driver, ok := s.v.WaitingDriver(model.DriverID(id)); ok && !s.hasClaim[id] {
-		req := s.driverRequest(driver)
-		found, ok := s.find(&req)
-		if !ok {
-			return model.Claim{}, false
-		}
-		s.countAsPlaced(driver, found.holds[0].Worker)
-		return s.accept(&req, found), true
-	}
-	if _, active := s.v.ActiveApp(id); !active || s.v.AppBlocked(id) {
+	if job, ok := findContender(s.v, id); !ok || job.BackoffUntil > s.v.Tick() {
 		return model.Claim{}, false
 	}
-	app, _ := s.trial.App(id) // with the holds that it has gained in this wave
-	for _, profile := range slices.Sorted(maps.Keys(app.Profiles)) {
-		req := s.appRequest(app, profile)
-		if found, ok := s.find(&req); ok {
-			return s.accept(&req, found), true
+	job := s.trial.Job(id) // with the holds that it has gained in this wave
+	for _, profile := range slices.Sorted(maps.Keys(job.Profiles)) {
+		req := s.claimableRequest(job, profile)
+		found, ok := s.find(&req)
+		if !ok {
+			continue
 		}
+		if job.IsDriver() {
+			s.countAsPlaced(job, found.holds[0].Worker)
+		}
+		return s.accept(&req, found), true
 	}
 	return model.Claim{}, false
 }

@@ -78,7 +78,7 @@ func (p *Proxy) sendHeartbeats(ctx context.Context) {
 }
 
 // heartbeat makes a call that ConnectServer.java intercepts. gRPC intercepts only methods that exist.
-func (p *Proxy) heartbeat(ctx context.Context, id model.DriverID, n Notice) error {
+func (p *Proxy) heartbeat(ctx context.Context, id model.JobID, n Notice) error {
 	server := p.cfg.Cluster.Server(id)
 	if server.Addr == "" {
 		return nil

@@ -36,10 +36,10 @@ type HistoryTemplate struct {
 
 // Spec returns the driver that runs the History Server of rec, which must have an event log. It takes no
 // property, file or secret from the application. It returns model.ErrUnavailable if no worker has Spark.
-func (t HistoryTemplate) Spec(rec *model.HistoryRecord, site Site) (model.DriverSpec, error) {
+func (t HistoryTemplate) Spec(rec *model.HistoryRecord, site Site) (model.JobSpec, error) {
 	offered := site.Workers.Matching(map[string]string{model.SparkLabelAny: model.SparkLabelValue})
 	if len(offered) == 0 {
-		return model.DriverSpec{}, fmt.Errorf("%w: no worker in service has Spark", model.ErrUnavailable)
+		return model.JobSpec{}, fmt.Errorf("%w: no worker in service has Spark", model.ErrUnavailable)
 	}
 	version, queue := rec.EventLog.Release, rec.Queue
 	if !slices.Contains(offered, version) {

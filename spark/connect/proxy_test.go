@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	testDriver = model.DriverID("driver-20261130061500-0001")
+	testDriver = model.JobID("driver-20261130061500-0001")
 	testSecret = "the attempt's secret"
 )
 
@@ -53,19 +53,19 @@ func (f *fakeCluster) Authenticate(r *http.Request) (Caller, error) {
 	return Caller{User: "ann", Token: model.Secret(r.Header.Get("Authorization"))}, nil
 }
 
-func (f *fakeCluster) Current(Caller) model.DriverID {
+func (f *fakeCluster) Current(Caller) model.JobID {
 	if f.started.Load() {
 		return testDriver
 	}
 	return ""
 }
 
-func (f *fakeCluster) Start(context.Context, Caller) (model.DriverID, error) {
+func (f *fakeCluster) Start(context.Context, Caller) (model.JobID, error) {
 	f.started.Store(true)
 	return testDriver, nil
 }
 
-func (f *fakeCluster) Server(id model.DriverID) Server {
+func (f *fakeCluster) Server(id model.JobID) Server {
 	return Server{Addr: f.addr, Attempt: id.Ref(1), Secret: testSecret}
 }
 
@@ -78,11 +78,11 @@ func (f *fakeCluster) CatchUp(context.Context) error {
 
 func (*fakeCluster) Properties(Caller) map[string]string { return nil }
 
-func (*fakeCluster) Why(Caller, model.DriverID) string { return "" }
+func (*fakeCluster) Why(Caller, model.JobID) string { return "" }
 
-func (*fakeCluster) Notices() map[model.DriverID]Notice { return nil }
+func (*fakeCluster) Notices() map[model.JobID]Notice { return nil }
 
-func (*fakeCluster) Report(model.DriverID, Activity) {}
+func (*fakeCluster) Report(model.JobID, Activity) {}
 
 // rig is a client and a proxy with TLS on a simulated network.
 type rig struct {

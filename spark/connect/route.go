@@ -22,7 +22,7 @@ const restartDelay = 2 * time.Second
 
 // failedStart is a failure that calls repeat, unless the user has changed the properties since.
 type failedStart struct {
-	driver     model.DriverID
+	driver     model.JobID
 	properties map[string]string
 }
 
@@ -32,21 +32,21 @@ type Cluster interface {
 	// it has a Token.
 	Authenticate(r *http.Request) (Caller, error)
 	// Current returns the driver of the caller's server, or "" if there is none or it is being killed.
-	Current(c Caller) model.DriverID
+	Current(c Caller) model.JobID
 	// Properties returns the caller's saved Spark properties, which must not be modified.
 	Properties(c Caller) map[string]string
 	// CatchUp waits until the local replica is as recent as the leader's.
 	CatchUp(ctx context.Context) error
 	// Start is Current on the leader, which submits a driver if necessary.
-	Start(ctx context.Context, c Caller) (model.DriverID, error)
+	Start(ctx context.Context, c Caller) (model.JobID, error)
 	// Server describes a driver that Current or Start has returned.
-	Server(id model.DriverID) Server
+	Server(id model.JobID) Server
 	// Why explains to the caller what a driver or its application is waiting for, or returns "".
-	Why(c Caller, id model.DriverID) string
+	Why(c Caller, id model.JobID) string
 	// Notices has an entry for every server. They are all empty unless this master leads.
-	Notices() map[model.DriverID]Notice
+	Notices() map[model.JobID]Notice
 	// Report receives a server's response to a heartbeat.
-	Report(id model.DriverID, a Activity)
+	Report(id model.JobID, a Activity)
 }
 
 // Caller is the user who makes a call.
@@ -79,7 +79,7 @@ type Server struct {
 // send waits until the caller's server accepts a connection, and sends the call to it.
 func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 	deadline := time.Now().Add(p.cfg.StartTimeout)
-	for id := model.DriverID(""); ; {
+	for id := model.JobID(""); ; {
 		var err error
 		id, err = p.follow(call, c, id)
 		if err != nil {
@@ -120,7 +120,7 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 // follow returns the driver to wait for, given the one that the call has waited for so far, if any. It
 // replaces a server that has stopped because it was idle or had to move,
 // but not one that has just failed or was killed.
-func (p *Proxy) follow(call *http.Request, c Caller, previous model.DriverID) (model.DriverID, error) {
+func (p *Proxy) follow(call *http.Request, c Caller, previous model.JobID) (model.JobID, error) {
 	cluster := p.cfg.Cluster
 	if id := cluster.Current(c); id != "" {
 		return id, nil
@@ -143,7 +143,7 @@ func (p *Proxy) follow(call *http.Request, c Caller, previous model.DriverID) (m
 }
 
 // recentFailure returns the driver that failed within restartDelay with the caller's current properties, or "".
-func (p *Proxy) recentFailure(c Caller) model.DriverID {
+func (p *Proxy) recentFailure(c Caller) model.JobID {
 	stored, _ := p.failed.Load(c.Owner())
 	if failed, ok := stored.(*failedStart); ok && maps.Equal(failed.properties, p.cfg.Cluster.Properties(c)) {
 		return failed.driver
@@ -151,7 +151,7 @@ func (p *Proxy) recentFailure(c Caller) model.DriverID {
 	return ""
 }
 
-func failure(id model.DriverID, s Server) error {
+func failure(id model.JobID, s Server) error {
 	return fmt.Errorf("your Spark Connect server %s has stopped: %s (see `hearth logs %[1]s`; "+
 		"`hearth spark connect restart` changes its properties)", id, s.Failure)
 }

@@ -80,7 +80,7 @@ func (t Template) Validate() error {
 
 // Spec returns the driver that runs a user's server. own holds that user's properties, which override the
 // template's. Errors wrap model.ErrInvalid or model.ErrTooLarge.
-func (t Template) Spec(user string, own map[string]string, site Site) (model.DriverSpec, error) {
+func (t Template) Spec(user string, own map[string]string, site Site) (model.JobSpec, error) {
 	props := map[string]string{}
 	maps.Copy(props, t.Properties)
 	if t.Version != "" {
@@ -88,7 +88,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 	}
 	maps.Copy(props, own)
 	if err := checkProperties(props); err != nil {
-		return model.DriverSpec{}, err
+		return model.JobSpec{}, err
 	}
 	all := t.defaultProperties(site.Settings.Policy)
 	all[submit.QueueProperty] = queueOf(user, site.Settings)
@@ -100,11 +100,11 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 	version := all[submit.VersionProperty]
 	switch {
 	case version == "":
-		return model.DriverSpec{}, fmt.Errorf("%w: no worker has Spark %s or later, which Spark Connect needs: "+
+		return model.JobSpec{}, fmt.Errorf("%w: no worker has Spark %s or later, which Spark Connect needs: "+
 			"add it with --spark-home",
 			model.ErrInvalid, oldestSeries)
 	case release.Compare(version, oldestSeries) < 0:
-		return model.DriverSpec{}, fmt.Errorf("%w: Spark version %.64q: Spark Connect needs %s or later",
+		return model.JobSpec{}, fmt.Errorf("%w: Spark version %.64q: Spark Connect needs %s or later",
 			model.ErrInvalid, version, oldestSeries)
 	}
 	env := map[string]string{}
@@ -122,7 +122,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 		Properties: all, Env: env, User: user,
 	}.WithShuffleService(site.Workers).Spec(site.Masters)
 	if err != nil {
-		return model.DriverSpec{}, err
+		return model.JobSpec{}, err
 	}
 	if spec.Python != nil {
 		spec.Python.Connect = true
@@ -132,7 +132,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 
 // AwaitsFirstExecutor reports whether a server's application has got none of its initial executors. It is
 // false for a server that asks for none: only a query makes that one request an executor.
-func AwaitsFirstExecutor(d *model.Driver, a *model.Job) bool {
+func AwaitsFirstExecutor(d, a *model.Job) bool {
 	if a.NextExecutor != 0 {
 		return false
 	}
@@ -152,13 +152,13 @@ func initialExecutors(props map[string]string) (most int) {
 }
 
 // checkSize rejects sizes with which Spark cannot run, before they replace a server that works.
-func checkSize(spec *model.DriverSpec, props map[string]string) error {
+func checkSize(spec *model.JobSpec, props map[string]string) error {
 	if most, _ := strconv.Atoi(props["spark.cores.max"]); most > 0 && most < spec.ExecutorProfile.Cores {
 		return fmt.Errorf("%w: spark.cores.max=%d: must be at least spark.executor.cores=%d, "+
 			"or no executor could start",
 			model.ErrInvalid, most, spec.ExecutorProfile.Cores)
 	}
-	name, heapMiB := "spark.driver.memory", spec.Profile().HeapMiB()
+	name, heapMiB := "spark.driver.memory", spec.Profile.HeapMiB()
 	if spec.ExecutorProfile.HeapMiB() < heapMiB {
 		name, heapMiB = "spark.executor.memory", spec.ExecutorProfile.HeapMiB()
 	}

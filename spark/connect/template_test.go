@@ -24,9 +24,9 @@ func siteWith(releases ...string) Site {
 func TestTemplate_UserOverridesOperator(t *testing.T) {
 	template := Template{Properties: map[string]string{"spark.driver.memory": "2g", "spark.executor.cores": "4"}}
 	spec, err := template.Spec("ann", map[string]string{"spark.driver.memory": "3g", "spark.pyspark.python": "/env/python"}, siteWith("4.0.1"))
-	if err != nil || spec.MemoryMiB != 3072+384 || spec.ExecutorProfile.Cores != 4 || spec.Supervise ||
+	if err != nil || spec.Profile.MemoryMiB != 3072+384 || spec.ExecutorProfile.Cores != 4 || spec.Supervise ||
 		!slices.Contains(spec.Command.Env, "PYSPARK_PYTHON=/env/python") {
-		t.Errorf("got %d MiB, executors %+v, supervise %t, %q, error %v", spec.MemoryMiB, spec.ExecutorProfile, spec.Supervise, spec.Command.Env, err)
+		t.Errorf("got %d MiB, executors %+v, supervise %t, %q, error %v", spec.Profile.MemoryMiB, spec.ExecutorProfile, spec.Supervise, spec.Command.Env, err)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestTemplate_TakesClusterDefaults(t *testing.T) {
 		t.Errorf("Connect server: got %v, %v", p, err)
 	}
 	spec, err = HistoryTemplate{}.Spec(&model.HistoryRecord{EventLog: &model.EventLog{}}, site)
-	if err != nil || spec.SparkProperties["spark.hadoop.a"] != "site" || spec.Cores != 1 {
+	if err != nil || spec.SparkProperties["spark.hadoop.a"] != "site" || spec.Profile.Cores != 1 {
 		t.Errorf("History Server: got %v, %v; want only the Hadoop property", spec.SparkProperties, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -87,7 +88,7 @@ func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 			Exception: status.Failure,
 		}
 		// Only an exception makes spark-submit exit with an error, and then it does not log the state.
-		if status.State == string(model.DriverKilled) && !p.sentKill {
+		if status.State == string(driverstate.Killed) && !p.sentKill {
 			out.Exception = fmt.Sprintf("the driver is %s: %s", status.State, status.KillReason)
 		}
 	case !errors.Is(err, model.ErrNotFound):

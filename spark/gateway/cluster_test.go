@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/submit"
@@ -25,23 +26,23 @@ type fakeDrivers struct {
 	submit.Cluster
 	err    error
 	killed bool
-	spec   model.DriverSpec
+	spec   model.JobSpec
 	tokens []string
 }
 
-func (f *fakeDrivers) SubmitDriverWithID(_ context.Context, _ string, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
+func (f *fakeDrivers) SubmitDriverWithID(_ context.Context, _ string, spec model.JobSpec) (api.SubmitDriverResponse, error) {
 	f.spec = spec
 	return api.SubmitDriverResponse{Driver: driverID}, f.err
 }
 
 func (f *fakeDrivers) DriverFromLeader(context.Context, string) (api.DriverView, error) {
 	if f.killed {
-		return api.DriverView{ID: driverID, State: model.DriverKilled, Reason: "killed by ann", Worker: "w1"}, f.err
+		return api.DriverView{ID: driverID, State: driverstate.Killed, Reason: "killed by ann", Worker: "w1"}, f.err
 	}
-	return api.DriverView{ID: driverID, State: model.DriverFailed, Reason: "exit code 3"}, f.err
+	return api.DriverView{ID: driverID, State: driverstate.Failed, Reason: "exit code 3"}, f.err
 }
 
-func (f *fakeDrivers) KillDriver(context.Context, model.DriverID, string) error { return f.err }
+func (f *fakeDrivers) KillDriver(context.Context, model.JobID, string) error { return f.err }
 
 func (f *fakeDrivers) Close() error { return nil }
 
@@ -110,8 +111,8 @@ func TestSubmitDriver_TranslatesDescription(t *testing.T) {
 	} {
 		askAll(t, f.service(), tc.request)
 		s := f.spec
-		if got := fmt.Sprintln(s.Name, s.User, s.Cores, s.Profile().HeapMiB(), s.Supervise,
-			s.Resources, s.Require, s.Command.Argv[3:], s.Command.Env); !strings.Contains(got, tc.want) {
+		if got := fmt.Sprintln(s.Name, s.User, s.Profile.Cores, s.Profile.HeapMiB(), s.Supervise,
+			s.Profile.Resources, s.Require, s.Command.Argv[3:], s.Command.Env); !strings.Contains(got, tc.want) {
 			t.Errorf("got %s, want %s in it", got, tc.want)
 		}
 	}
@@ -191,7 +192,7 @@ func TestSubmitDriver_TakesClusterDefaults(t *testing.T) {
 		return map[string]string{"spark.driver.cores": "3", "spark.driver.memory": "5g", "spark.jars": "s3a://b/site.jar", submit.VersionProperty: "3.4"}
 	}
 	askAll(t, s, sparktest.Content("4.3.0/RequestSubmitDriver")) // sets only the memory
-	got := fmt.Sprintln(f.spec.Cores, f.spec.Profile().HeapMiB(), f.spec.SparkProperties["spark.jars"], f.spec.Require)
+	got := fmt.Sprintln(f.spec.Profile.Cores, f.spec.Profile.HeapMiB(), f.spec.SparkProperties["spark.jars"], f.spec.Require)
 	if want := "3 600 s3a://b/site.jar map[spark/scala/2.13:true]\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -11,7 +11,7 @@
 //
 //   - disconnected: it has no connection to the driver, and dials every 2 s.
 //   - standby: it has a connection, and waits for the driver session on the leader.
-//   - owner: it holds the session, has announced itself to the driver, and relays events.
+//   - primary: it holds the session, has announced itself to the driver, and relays events.
 //   - orphaned: its connection has closed and the driver's port refuses new ones. It checks whether
 //     another gateway still serves the driver.
 //
@@ -24,19 +24,19 @@
 //	disconnected  dial fails otherwise                    -                           disconnected
 //	disconnected  the local replica shows the end         -                           stopped
 //	disconnected  the secret's token is revoked           end as FAILED               stopped
-//	standby       granted first, driver registered here   send RegisteredApplication  owner
+//	standby       granted first, driver registered here   send RegisteredApplication  primary
 //	standby       granted otherwise                       send MasterChanged, and:
-//	                the driver names this application     -                           owner
-//	                it names none, never disconnected     send RegisteredApplication  owner
+//	                the driver names this application     -                           primary
+//	                it names none, never disconnected     send RegisteredApplication  primary
 //	                otherwise it is another SparkContext  end as UNKNOWN              stopped
 //	standby       the connection closes                   withdraw the request        disconnected
-//	owner         an executor or worker changes           relay it                    owner
-//	owner         the session breaks                      request it again            standby
-//	owner         the connection closes                   dial, and:
+//	primary       an executor or worker changes           relay it                    primary
+//	primary       the session breaks                      request it again            standby
+//	primary       the connection closes                   dial, and:
 //	                the port refuses                      end as FAILED               stopped
 //	                any other result                      release the session         disconnected
 //	standby,      the application ends                    if KILLED or FAILED, send   stopped
-//	owner                                                 ApplicationRemoved
+//	primary                                               ApplicationRemoved
 //	any           the application only waits for the      -                           stopped
 //	              exit of its cluster-mode driver
 //	orphaned      the session is free twice, 4 s apart    end as UNKNOWN              stopped
@@ -52,14 +52,14 @@
 //
 // # Why it is safe
 //
-// Two owners do no harm. The leader serves one session at a time, but a gateway that is cut off from
+// Two primaries do no harm. The leader serves one session at a time, but a gateway that is cut off from
 // the leader takes up to 3 s to notice. It receives no new events in that time. The requests that it
 // forwards set absolute targets or name executors, and the FSM checks each against the application's
 // token. The driver follows the master that announced itself last. Every grant causes an announcement,
 // so if a delayed one overtakes, the driver merely sends its requests through a standby.
 //
-// A new owner needs nothing from the old one. Executors are replicated state, and every session starts
-// with a list of them. Executors talk only to the driver, so they work on while there is no owner.
+// A new primary needs nothing from the old one. Executors are replicated state, and every session starts
+// with a list of them. Executors talk only to the driver, so they work on while there is no primary.
 //
 // A connection controls only an application that has the connection's secret, and a link dials only
 // with its own application's. Revoking a token closes the connections of its secret.
@@ -73,7 +73,7 @@
 // this one is refused although the driver lives, the application ends wrongly.
 //
 // A crash is never recorded as a success. A connection's messages are handled in order, before its
-// close. So an owner that sees the close without UnregisterApplication records FAILED. Any other
+// close. So a primary that sees the close without UnregisterApplication records FAILED. Any other
 // gateway may have missed that message, and records UNKNOWN. The FSM keeps the first final state.
 //
 // An application does not outlive its driver. If no gateway holds the session for driver_timeout,

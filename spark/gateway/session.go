@@ -37,7 +37,7 @@ type role int
 
 const (
 	standby role = iota
-	owner
+	primary
 )
 
 // openSession starts competing for the application's session. Call stop to give it up.
@@ -94,7 +94,7 @@ func (s *session) take() []any {
 	return events
 }
 
-// serve runs the standby and owner states. It competes for the session and, while it holds it, relays
+// serve runs the standby and primary states. It competes for the session and, while it holds it, relays
 // the leader's events to the driver.
 // It returns the application's final state, or nil if c has closed or ctx is canceled.
 func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
@@ -111,7 +111,7 @@ func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 			return l.handleClose(ctx, s, state)
 		case <-relay.due:
 		case <-parallelism.due:
-			if state == owner {
+			if state == primary {
 				parallelism.update()
 			}
 		case <-s.ready:
@@ -122,22 +122,22 @@ func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 				return &e
 			case acquired:
 				state = l.announce(ctx, c, e.resumed)
-				if state == owner {
+				if state == primary {
 					parallelism.start()
 				}
 			case released:
 				state = standby
 			case wire.DriverExecutor:
-				if state == owner {
+				if state == primary {
 					relay.executorChanged(e)
 				}
 			case wire.DriverWorkerLost:
-				if state == owner {
+				if state == primary {
 					relay.workerLost(e)
 				}
 			}
 		}
-		if state == owner {
+		if state == primary {
 			relay.decommission()
 		}
 	}
@@ -153,7 +153,7 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 		}
 		if id == l.id {
 			l.log.Info("took over Spark driver", "driver", l.spec.DriverAddr)
-			return owner
+			return primary
 		}
 		// An unregistered driver on a new connection is a successor of the one that disconnected.
 		if id != "" || l.wasConnected {
@@ -173,10 +173,10 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 		}
 	}
 	l.log.Info("registered Spark application", "name", l.spec.Name, "driver", l.spec.DriverAddr)
-	return owner
+	return primary
 }
 
-// handleClose checks whether the driver has died. Only the owner can tell: UnregisterApplication
+// handleClose checks whether the driver has died. Only the primary can tell: UnregisterApplication
 // would have arrived on its connection.
 func (l *link) handleClose(ctx context.Context, s *session, state role) *wire.DriverEnded {
 	for _, event := range s.take() {
@@ -187,7 +187,7 @@ func (l *link) handleClose(ctx context.Context, s *session, state role) *wire.Dr
 			state = standby
 		}
 	}
-	if state != owner {
+	if state != primary {
 		return nil
 	}
 	const reason = "the driver exited without stopping its SparkContext"

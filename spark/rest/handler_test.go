@@ -23,6 +23,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/submit"
 	"github.com/hearthd/hearth/test/sparktest"
 )
@@ -38,10 +39,10 @@ type fakeCluster struct {
 	err    error
 	calls  []string
 	token  model.Secret
-	spec   model.DriverSpec
+	spec   model.JobSpec
 }
 
-func (c *fakeCluster) SubmitDriverWithID(_ context.Context, _ string, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
+func (c *fakeCluster) SubmitDriverWithID(_ context.Context, _ string, spec model.JobSpec) (api.SubmitDriverResponse, error) {
 	c.calls, c.spec = append(c.calls, "submit"), spec
 	return api.SubmitDriverResponse{Driver: driverID}, c.err
 }
@@ -51,7 +52,7 @@ func (c *fakeCluster) DriverFromLeader(context.Context, string) (api.DriverView,
 	return c.driver, c.err
 }
 
-func (c *fakeCluster) KillDriver(_ context.Context, id model.DriverID, _ string) error {
+func (c *fakeCluster) KillDriver(_ context.Context, id model.JobID, _ string) error {
 	c.calls = append(c.calls, "kill "+string(id))
 	return c.err
 }
@@ -117,7 +118,7 @@ func TestCreate_RequestOfSparkSubmit(t *testing.T) {
 	if diff := cmp.Diff(want, do(t, c.handler(), "POST create", string(body)).Body.String()); diff != "" {
 		t.Errorf("response (-want +got):\n%s", diff)
 	}
-	got := fmt.Sprint(c.spec.Name, " ", c.spec.Profile().HeapMiB(), c.spec.Require, c.spec.Command.Argv[3:])
+	got := fmt.Sprint(c.spec.Name, " ", c.spec.Profile.HeapMiB(), c.spec.Require, c.spec.Command.Argv[3:])
 	if want := "SumApp 600 map[spark/4.0:true] [--class SumApp file:/opt/sparkdemo0/app/sum.jar a1]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -130,7 +131,7 @@ func TestCreate_HandwrittenRequest(t *testing.T) {
 		w := do(t, c.handler(), "POST create", `{"action": "CreateSubmissionRequest", "appResource": "", "mainClass": "Pi",
 			"clientSparkVersion": "`+version+`", "appArgs": [10], "extra": 1, "environmentVariables": {"TZ": "UTC", "SPARK_USER": "ann"},
 			"sparkProperties": {"spark.jars": "local:///pi.jar", "spark.driver.cores": 2, "spark.driver.supervise": true}}`)
-		got := fmt.Sprint(c.spec.User, " ", c.spec.Cores, c.spec.Supervise, c.spec.Require, c.spec.Command.Argv[3:], c.spec.Command.Env)
+		got := fmt.Sprint(c.spec.User, " ", c.spec.Profile.Cores, c.spec.Supervise, c.spec.Require, c.spec.Command.Argv[3:], c.spec.Command.Env)
 		if want := "ann 2 true map[spark/any:true] [--class Pi spark-internal 10] [SPARK_USER=ann TZ=UTC]"; got != want {
 			t.Errorf("version %q: got %s, want %s", version, got, want)
 		}
@@ -157,10 +158,10 @@ func TestStatus_UsesSparkStates(t *testing.T) {
   "success" : true,
   "workerHostPort" : "10.0.0.5:7073",
   "workerId" : "w1"`
-	for state, want := range map[model.DriverState]string{
-		model.DriverRunning: running, model.DriverKilling: running,
-		model.DriverFinished: "\"FINISHED\",\n  \"serverSparkVersion",
-		model.DriverFailed:   "\"FAILED\",\n  \"message\" : \"Exception from the cluster:\\nexit code 3\"",
+	for state, want := range map[driverstate.State]string{
+		driverstate.Running: running, driverstate.Killing: running,
+		driverstate.Finished: "\"FINISHED\",\n  \"serverSparkVersion",
+		driverstate.Failed:   "\"FAILED\",\n  \"message\" : \"Exception from the cluster:\\nexit code 3\"",
 	} {
 		c := fakeCluster{driver: api.DriverView{ID: driverID, State: state, Worker: "w1", Reason: "exit code 3"}}
 		if got := do(t, c.handler(), "GET status/"+driverID+"/", "").Body.String(); !strings.Contains(got, want) {
@@ -181,6 +182,7 @@ func TestHandler_Responses(t *testing.T) {
 		{"POST kill/" + driverID, "", model.ErrEnded, 200, "has already finished", "kill " + driverID},
 		{"POST kill/" + driverID, "", model.ErrRejected, 403, "ErrorResponse", "kill " + driverID},
 		{"POST kill/driver-", "", nil, 200, `"success" : false`, ""},
+		{"POST kill/app-20261130065539-0007", "", nil, 200, `"success" : false`, ""},
 		{"POST kill", "", nil, 400, "ID is missing", ""},
 		{"GET kill/" + driverID, "", nil, 400, "Unknown request", ""},
 		{"POST killall", "", nil, 200, "KillAllSubmissionResponse", "kill all"},
@@ -200,7 +202,7 @@ func TestHandler_Responses(t *testing.T) {
 		{"POST create", minimal + `, "sparkProperties": {"spark.ssl.keyPassword": "x"}}`, nil, 200, "spark-env.sh", "submit"},
 		{"POST create", minimal + "}", model.ErrOutcomeUnknown, 503, "outcome unknown", "submit"},
 	} {
-		c := fakeCluster{err: tc.err, driver: api.DriverView{ID: driverID, State: model.DriverFinished}}
+		c := fakeCluster{err: tc.err, driver: api.DriverView{ID: driverID, State: driverstate.Finished}}
 		w := do(t, c.handler(), tc.request, tc.body)
 		body, calls := w.Body.String(), strings.Join(c.calls, ", ")
 		if w.Code != tc.code || !strings.Contains(body, tc.want) || calls != tc.call {

@@ -98,32 +98,33 @@ func (r Request) OwnSecret() model.Secret {
 // Spec returns the driver that runs the application. masters lists the host:port of every master's
 // Spark RPC port. The spec contains none of Spark's or Hearth's own credentials, because masters
 // store it unencrypted. Errors wrap model.ErrInvalid or model.ErrTooLarge.
-func (r Request) Spec(masters []string) (model.DriverSpec, error) {
+func (r Request) Spec(masters []string) (model.JobSpec, error) {
 	if len(masters) == 0 {
-		return model.DriverSpec{}, ErrNoSparkPort
+		return model.JobSpec{}, ErrNoSparkPort
 	}
 	if _, set := r.Properties[TokenProperty]; set {
-		return model.DriverSpec{}, fmt.Errorf("%w: %s: %w", model.ErrInvalid, TokenProperty, ErrTokenProperty)
+		return model.JobSpec{}, fmt.Errorf("%w: %s: %w", model.ErrInvalid, TokenProperty, ErrTokenProperty)
 	}
 	file := path.Base(model.RedactURL(r.Resource))
 	name := cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, file)
-	spec := model.DriverSpec{
-		Name:  model.PrintableName(name),
-		User:  model.PrintableName(r.User),
-		Queue: r.property(QueueProperty, ""),
-		Spark: true,
+	spec := model.JobSpec{
+		Name:        model.PrintableName(name),
+		User:        model.PrintableName(r.User),
+		Queue:       r.property(QueueProperty, ""),
+		Kind:        model.KindDriver,
+		SparkSubmit: true,
 	}
 	argv, argvErr := r.argv()
 	props := r.driverProperties()
 	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), r.readMaxRuntime(&spec),
 		r.readRecurring(&spec), r.readSecrets(&spec), checkNoCredentials(argv, props)); err != nil {
-		return model.DriverSpec{}, err
+		return model.JobSpec{}, err
 	}
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")
 	props["spark.submit.deployMode"] = "cluster"
 	// The workers' defaults must not contradict what is scheduled.
-	props["spark.driver.cores"] = strconv.Itoa(spec.Cores)
-	props["spark.driver.memory"] = fmt.Sprintf("%dm", spec.Profile().HeapMiB())
+	props["spark.driver.cores"] = strconv.Itoa(spec.Profile.Cores)
+	props["spark.driver.memory"] = fmt.Sprintf("%dm", spec.Profile.HeapMiB())
 	spec.Command = model.Command{Argv: argv, Env: r.driverEnv()}
 	spec.SparkProperties, spec.Files, spec.Artifacts = props, r.Files, r.Artifacts
 	spec.Python = model.PythonOf(r.Properties)
@@ -136,7 +137,7 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 
 // Refresh updates what a stored Spark driver has learned about the cluster: the masters' addresses, unless masters is
 // empty, and the workers' shuffle service, if Hearth has chosen to use it.
-func Refresh(spec *model.DriverSpec, masters []string, workers release.Workers) {
+func Refresh(spec *model.JobSpec, masters []string, workers release.Workers) {
 	r := Request{Properties: maps.Clone(spec.SparkProperties)}
 	if len(masters) > 0 && strings.HasPrefix(r.Properties["spark.master"], "spark://") {
 		r.Properties["spark.master"] = "spark://" + strings.Join(masters, ",")
@@ -171,7 +172,7 @@ func (r Request) argv() ([]string, error) {
 }
 
 // readSize sets the driver's size and supervision and the size of its executors, with Spark's defaults.
-func (r Request) readSize(spec *model.DriverSpec) error {
+func (r Request) readSize(spec *model.JobSpec) error {
 	var errs []error
 	bad := func(key, rule string) {
 		errs = append(errs, fmt.Errorf("%w: %s=%.64q: must be %s", model.ErrInvalid, key, r.Properties[key], rule))
@@ -202,9 +203,7 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 		errs = append(errs, err)
 		return p.WithOverhead(overhead)
 	}
-	driver := profile(driverPrefix)
-	spec.Cores, spec.Resources = driver.Cores, driver.Resources
-	spec.MemoryMiB, spec.Overhead = driver.MemoryMiB, driver.Overhead
+	spec.Profile = profile(driverPrefix)
 	spec.ExecutorProfile = profile(executorPrefix)
 	if r.property(MaxFailuresProperty, "") != "" {
 		spec.MaxFailures = count(MaxFailuresProperty, 0)
@@ -220,7 +219,7 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 
 // readPolicy sets the driver's disconnect policy, kill grace and retry delay. It also rejects unknown properties of
 // Hearth's, because a misspelled policy would silently allow overlapping attempts.
-func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
+func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty,
 		RetryDelayProperty, requireProperty, jvm.StreamingShuffleProperty,
@@ -256,7 +255,7 @@ func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 	return nil
 }
 
-func (r Request) readRecurring(spec *model.DriverSpec) (err error) {
+func (r Request) readRecurring(spec *model.JobSpec) (err error) {
 	spec.Notify = r.property(NotifyProperty, "")
 	spec.Replace, err = strconv.ParseBool(r.property(ReplaceProperty, "false"))
 	switch {
@@ -269,7 +268,7 @@ func (r Request) readRecurring(spec *model.DriverSpec) (err error) {
 	return nil
 }
 
-func needsName(spec *model.DriverSpec) bool { return spec.Replace || spec.Notify != "" }
+func needsName(spec *model.JobSpec) bool { return spec.Replace || spec.Notify != "" }
 
 // hasDefaultName reports whether the job has the name that spark-submit fills in when it is given none.
 func (r Request) hasDefaultName() bool {
@@ -278,7 +277,7 @@ func (r Request) hasDefaultName() bool {
 }
 
 // readSecrets must follow readLabels.
-func (r Request) readSecrets(spec *model.DriverSpec) (err error) {
+func (r Request) readSecrets(spec *model.JobSpec) (err error) {
 	spec.Secrets, err = model.ParseSecrets(r.Properties[model.SparkSecretsProperty])
 	if len(spec.Secrets) > 0 {
 		spec.RequireCapabilities()
@@ -315,7 +314,7 @@ func (r Request) referencedSecret(key string, secrets map[string]string) string 
 	return ""
 }
 
-func (r Request) readMaxRuntime(spec *model.DriverSpec) error {
+func (r Request) readMaxRuntime(spec *model.JobSpec) error {
 	limit, err := time.ParseDuration(r.property(MaxRuntimeProperty, "0"))
 	tooShort := limit != 0 && limit < time.Millisecond
 	if err != nil || tooShort {
@@ -332,7 +331,7 @@ func (r Request) property(key, fallback string) string {
 
 var versionPattern = regexp.MustCompile(`^\d+\.\d+(\.[\w.+-]+)?$`)
 
-func (r Request) readLabels(spec *model.DriverSpec) (err error) {
+func (r Request) readLabels(spec *model.JobSpec) (err error) {
 	spec.Require, err = config.ParseLabelList(requireProperty, r.Properties[requireProperty])
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func jar(props ...string) Request {
 	return r
 }
 
-func specOf(t *testing.T, r Request) model.DriverSpec {
+func specOf(t *testing.T, r Request) model.JobSpec {
 	t.Helper()
 	spec, err := r.Spec([]string{"m1:7077", "m2:7078"})
 	if err != nil {
@@ -39,9 +39,9 @@ func TestSpec_DescribesDriver(t *testing.T) {
 		"spark.hearth.driver.require=zone=a, disk=ssd", "spark.a:b= C:\\x y\né😀")
 	r.Args, r.Env, r.User, r.selected = []string{"--day", "1"}, map[string]string{"A": "b"}, "ann", "4.0"
 	r.Files = []model.File{{Name: "lib.py"}}
-	want := model.DriverSpec{
-		Name: "night ly", User: "ann", Spark: true, Cores: 2, MemoryMiB: 600 + 384, Overhead: model.Overhead{BaseMiB: 384}, Supervise: true,
-		Resources:       map[string]int{"gpu": 2},
+	want := model.JobSpec{
+		Name: "night ly", User: "ann", Kind: model.KindDriver, SparkSubmit: true, Supervise: true,
+		Profile:         model.Profile{Cores: 2, MemoryMiB: 600 + 384, Overhead: model.Overhead{BaseMiB: 384}, Resources: map[string]int{"gpu": 2}},
 		ExecutorProfile: model.Profile{Cores: 1, MemoryMiB: 1024 + 384, Overhead: model.Overhead{BaseMiB: 384}, Resources: map[string]int{}},
 		ExecutorRequire: map[string]string{"spark/4.0": "true"},
 		ProcessSpec: model.ProcessSpec{
@@ -288,7 +288,7 @@ func TestSpec_AddsOverheadBySparksFormula(t *testing.T) {
 		"spark.executor.pyspark.memory=4G spark.executor.memoryOverhead=4gb":        {1408, 9216},
 	} {
 		spec := specOf(t, jar(strings.Fields(props)...))
-		if got := [2]int64{spec.MemoryMiB, spec.ExecutorProfile.MemoryMiB}; got != want {
+		if got := [2]int64{spec.Profile.MemoryMiB, spec.ExecutorProfile.MemoryMiB}; got != want {
 			t.Errorf("%s: got %d MiB, want %d", props, got, want)
 		}
 	}

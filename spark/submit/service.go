@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const (
@@ -29,9 +30,9 @@ const ByteCost = 400 * time.Nanosecond
 
 // Cluster is the part of client.Client that a Service uses.
 type Cluster interface {
-	SubmitDriverWithID(ctx context.Context, requestID string, spec model.DriverSpec) (api.SubmitDriverResponse, error)
+	SubmitDriverWithID(ctx context.Context, requestID string, spec model.JobSpec) (api.SubmitDriverResponse, error)
 	DriverFromLeader(ctx context.Context, id string) (api.DriverView, error)
-	KillDriver(ctx context.Context, id model.DriverID, reason string) error
+	KillDriver(ctx context.Context, id model.JobID, reason string) error
 	KillDrivers(ctx context.Context, reason string) error
 	Close() error
 }
@@ -144,7 +145,7 @@ func (r Request) requestID(token model.Secret, sender string) (string, error) {
 // treat as a failed job. The error for an unknown driver wraps model.ErrNotFound.
 func (s Service) Status(ctx context.Context, token model.Secret, id string) (Status, error) {
 	var v api.DriverView
-	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.DriverID) (err error) {
+	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.JobID) (err error) {
 		v, err = c.DriverFromLeader(ctx, string(id))
 		if err == nil && v.ID != id { // Hearth accepts a prefix, but Spark does not
 			return fmt.Errorf("%w: driver %s", model.ErrNotFound, id)
@@ -156,13 +157,13 @@ func (s Service) Status(ctx context.Context, token model.Secret, id string) (Sta
 	}
 	status := Status{State: string(v.State)}
 	switch v.State {
-	case model.DriverRunning, model.DriverKilling: // Spark has no KILLING
-		status.State = string(model.DriverRunning)
-	case model.DriverFailed, model.DriverError:
+	case driverstate.Running, driverstate.Killing: // Spark has no KILLING
+		status.State = string(driverstate.Running)
+	case driverstate.Failed, driverstate.Error:
 		status.Failure = v.Reason
-	case model.DriverKilled:
+	case driverstate.Killed:
 		status.KillReason = v.Reason
-	case model.DriverSubmitted, model.DriverRelaunching, model.DriverFinished:
+	case driverstate.Submitted, driverstate.Relaunching, driverstate.Finished:
 	}
 	if v.Worker != "" && !v.State.Queued() {
 		status.Worker, status.WorkerAddr = v.Worker, s.WorkerAddr(v.Worker)
@@ -173,7 +174,7 @@ func (s Service) Status(ctx context.Context, token model.Secret, id string) (Sta
 // Kill asks the leader to kill a driver, and does not wait for it to exit. The error wraps
 // model.ErrNotFound or model.ErrEnded if there is nothing to kill.
 func (s Service) Kill(ctx context.Context, token model.Secret, id string) error {
-	return s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.DriverID) error {
+	return s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.JobID) error {
 		return c.KillDriver(ctx, id, killReason)
 	})
 }
@@ -187,17 +188,17 @@ func (s Service) KillAll(ctx context.Context, token model.Secret) error {
 // callFor is call for a request about one driver, which id names with or without its key. A token
 // takes precedence over the key, so that the audit log names its user.
 func (s Service) callFor(
-	ctx context.Context, token model.Secret, id string, f func(context.Context, Cluster, model.DriverID) error,
+	ctx context.Context, token model.Secret, id string, f func(context.Context, Cluster, model.JobID) error,
 ) error {
 	_, _, hasKey := model.ParseSubmissionID(model.Secret(id))
 	useKey := hasKey && token == ""
 	if useKey {
 		token = model.Secret(id)
 	}
-	driver := model.DriverID(model.WithoutSubmissionKeys(id))
+	driver := model.JobID(model.WithoutSubmissionKeys(id))
 	notFound := fmt.Errorf("%w: driver %.64q", model.ErrNotFound, driver)
 	err := s.call(ctx, token, "", func(ctx context.Context, c Cluster) error {
-		if _, err := driver.Number(); err != nil {
+		if !model.ValidDriverID(driver) {
 			return notFound
 		}
 		return f(ctx, c, driver)

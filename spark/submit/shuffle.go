@@ -29,7 +29,7 @@ func (r Request) WithShuffleService(workers release.Workers) Request {
 		}
 	}
 	delete(props, shuffleRequireProperty)
-	var spec model.DriverSpec
+	var spec model.JobSpec
 	get := func(name string) string { return r.property(name, "") }
 	// Spec reports an error in the labels.
 	if get(shuffleProperty) != "" || sparkconf.CustomEncryption(get) || r.readLabels(&spec) != nil {

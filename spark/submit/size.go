@@ -15,13 +15,13 @@ import (
 // SizeExecutors gives a Spark driver's executors the default size and dynamic allocation, unless its properties
 // decide. Call it only with model.PolicyFair. It returns a line for the submitter, or "" if it has chosen nothing.
 // Errors wrap model.ErrInvalid.
-func SizeExecutors(spec *model.DriverSpec, site sizing.Site) (summary string, err error) {
-	if !spec.Spark || spec.ExecutorProfile.MemoryMiB == 0 {
+func SizeExecutors(spec *model.JobSpec, site sizing.Site) (summary string, err error) {
+	if !spec.SparkSubmit || spec.ExecutorProfile.MemoryMiB == 0 {
 		return "", nil
 	}
 	r := Request{Properties: map[string]string{}}
 	maps.Copy(r.Properties, spec.SparkProperties)
-	size, defaults, err := r.chooseSize(site, spec.ExecutorRequire, spec.Profile().Amount(spec.Cores))
+	size, defaults, err := r.chooseSize(site, spec.ExecutorRequire, spec.Profile.Amount(spec.Profile.Cores))
 	if err != nil {
 		return "", err
 	}
@@ -34,7 +34,7 @@ func SizeExecutors(spec *model.DriverSpec, site sizing.Site) (summary string, er
 		}
 		r = r.WithShuffleService(workers)
 	}
-	var sized model.DriverSpec
+	var sized model.JobSpec
 	if err := r.readSize(&sized); err != nil {
 		return "", err
 	}
@@ -46,7 +46,7 @@ func SizeExecutors(spec *model.DriverSpec, site sizing.Site) (summary string, er
 // not among them: a file outlives the workers that it was written for, and would override SPARK_EXECUTOR_MEMORY.
 func SizeProperties(props map[string]string, site sizing.Site) (added map[string]string, summary string, err error) {
 	r := Request{Properties: props}
-	var spec model.DriverSpec
+	var spec model.JobSpec
 	if err := r.readLabels(&spec); err != nil {
 		return nil, "", err
 	}
@@ -81,7 +81,7 @@ func (r Request) chooseSize(
 
 // sizeRequest returns what the properties say about executors.
 func (r Request) sizeRequest() (sizing.Request, error) {
-	var spec model.DriverSpec
+	var spec model.JobSpec
 	if err := r.readSize(&spec); err != nil {
 		return sizing.Request{}, err
 	}

@@ -94,7 +94,7 @@ func TestRefresh_ChangesOnlyRunValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := model.Submission{Driver: &spec}.WithoutRunValues()
+	want := spec.WithoutRunValues()
 	for _, name := range []string{shufflePortProperty, shuffleRequireProperty} {
 		spec.SparkProperties[name] = "7337"
 	}
@@ -102,7 +102,7 @@ func TestRefresh_ChangesOnlyRunValues(t *testing.T) {
 	if _, err := SizeExecutors(&spec, largeSite()); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(want, model.Submission{Driver: &spec}.WithoutRunValues()); diff != "" {
+	if diff := cmp.Diff(want, spec.WithoutRunValues()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	Refresh(&spec, []string{"m1:7077", "m2:7077"}, nil)

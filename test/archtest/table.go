@@ -1,5 +1,10 @@
 package archtest
 
+import (
+	"maps"
+	"slices"
+)
+
 // ModulePath is the import path of this module.
 const ModulePath = "github.com/hearthd/hearth"
 
@@ -58,6 +63,8 @@ func HearthRules() Rules {
 		Layers: layers(),
 		Pairs: append(workDirPairs(), []Pair{
 			{"api", "model", "views show domain types"},
+			{"api", "spark/driverstate", "views show the states that Standalone has for a driver"},
+			{"spark/driverstate", "model", "the states derive from the job's record"},
 			{"model", "internal/safetext", "names and reasons are safe to display"},
 			{"wire", "model", "messages carry domain types"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
@@ -227,6 +234,7 @@ func layers() map[string]Layer {
 		"security/tlsconf":           {1, "TLS from files"},
 		"spark/auth":                 {1, "authentication and encryption of Spark RPC connections"},
 		"spark/connect":              {4, "per-user Spark Connect servers and their proxy"},
+		"spark/driverstate":          {0, "the states that Spark Standalone has for a cluster-mode driver"},
 		"spark/frame":                {0, "frames of the Spark RPC transport"},
 		"spark/gateway":              {5, "serves Spark drivers on a master, as a client of the leader"},
 		"spark/guard":                {1, "closes the UI and the file server of Spark drivers to strangers"},
@@ -331,7 +339,7 @@ func bans() []Ban {
 
 		{"scheduler/...", []string{"time", "math/rand/...", "crypto/rand"}, true, "the same view must give the same plan; the view carries flags, never times"},
 		{"scheduler/...", []string{"os/...", "net/...", "sync/...", "log/...", "github.com/hashicorp/go-hclog"}, true, "planning has no side effects"},
-		{"scheduler/...", []string{"spark/..."}, false, "it knows Spark only by the labels in model"},
+		{"scheduler/...", sparkExceptStates(), false, "it knows Spark only by the labels in model, and by the states that views show"},
 		{
 			"scheduler/...",
 			[]string{"fsm/...", "github.com/hashicorp/raft/...", "google.golang.org/grpc/..."},
@@ -364,6 +372,13 @@ func bans() []Ban {
 		{"cmd/internal/cli/...", []string{"fsm/...", "raftnode/...", "scheduler/..."}, true, "commands do not use master internals"},
 		{"cmd/hearth", []string{"fsm/...", "raftnode/...", "scheduler/..."}, true, "main only calls cli.Main"},
 	}
+}
+
+// sparkExceptStates lists the packages in spark other than spark/driverstate, which api imports.
+func sparkExceptStates() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(layers())), func(name string) bool {
+		return !matches("spark/...", name) || name == "spark/driverstate"
+	})
 }
 
 func exclusives() []Exclusive {

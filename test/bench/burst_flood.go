@@ -100,7 +100,7 @@ func (b *burst) floods(ctx context.Context) error {
 	err := b.as(ctx, flooder, func(ctx context.Context, c *client.Client) (err error) {
 		spec := waitingJob()
 		_, err = c.SetSchedule(ctx, api.SetScheduleRequest{
-			Submission: model.Submission{App: &spec}, Cron: "59 23 29 2 */7", TimeZone: "Europe/Berlin",
+			Submission: spec, Cron: "59 23 29 2 */7", TimeZone: "Europe/Berlin",
 		})
 		if err == nil {
 			st, err = c.Staleness(ctx)

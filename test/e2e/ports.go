@@ -21,13 +21,13 @@ func (n *Node) reservePorts(t testing.TB) {
 // Reservation holds a dead daemon's TCP ports, so that it can restart on them. It also works where
 // the test may not trace the daemon. See package testport.
 type Reservation struct {
-	owner testing.TB
-	held  map[string]bool
+	t    testing.TB
+	held map[string]bool
 }
 
 // NewReservation returns a Reservation that releases its ports when the test ends.
 func NewReservation(t testing.TB) *Reservation {
-	return &Reservation{owner: t, held: map[string]bool{}}
+	return &Reservation{t: t, held: map[string]bool{}}
 }
 
 // Keep reserves the ports of a stopped daemon.
@@ -44,7 +44,7 @@ func (r *Reservation) Keep(t testing.TB, n *Node) {
 func (r *Reservation) Hold(t testing.TB, addr string) {
 	t.Helper()
 	if !r.held[addr] {
-		testport.Reserve(r.owner, netip.MustParseAddrPort(addr))
+		testport.Reserve(r.t, netip.MustParseAddrPort(addr))
 		r.held[addr] = true
 	}
 }

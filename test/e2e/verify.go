@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e/history"
 )
 
@@ -166,7 +167,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 		return err.Error()
 	}
 	for _, x := range drivers.Drivers {
-		if d := derived[x.Worker]; x.State == model.DriverRunning {
+		if d := derived[x.Worker]; x.State == driverstate.Running {
 			derived[x.Worker] = account{d.Cores + x.Cores, d.MemoryMiB + x.MemoryMiB, d.Executors + 1}
 		}
 	}

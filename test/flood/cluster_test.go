@@ -232,7 +232,7 @@ func (u *user) app() (id string) {
 
 // driver is like app for a cluster-mode driver.
 func (u *user) driver() (id string) {
-	u.c.master.View().ActiveDrivers(func(d *model.Driver) bool {
+	u.c.master.View().ActiveDrivers(func(d *model.Job) bool {
 		if d.Spec.User == u.name {
 			id = string(d.ID)
 		}
@@ -241,7 +241,10 @@ func (u *user) driver() (id string) {
 	if id != "" {
 		return id
 	}
-	spec := model.DriverSpec{Name: u.c.unique(), Cores: 1, MemoryMiB: 64, ProcessSpec: testcluster.Sleepers("", 1).ProcessSpec}
+	spec := model.JobSpec{
+		Name: u.c.unique(), Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		ProcessSpec: testcluster.Sleepers("", 1).ProcessSpec,
+	}
 	resp, err := u.client.SubmitDriver(u.c.t.Context(), spec)
 	u.check(err)
 	return string(resp.Driver)
@@ -268,7 +271,7 @@ func (u *user) endedJob() model.JobID {
 // newSchedule schedules a largeJob and returns its name.
 func (u *user) newSchedule() string {
 	spec := u.largeJob()
-	_, err := u.client.SetSchedule(u.c.t.Context(), api.SetScheduleRequest{Submission: model.Submission{App: &spec}, Cron: "0 0 1 7 *"})
+	_, err := u.client.SetSchedule(u.c.t.Context(), api.SetScheduleRequest{Submission: spec, Cron: "0 0 1 7 *"})
 	u.check(err)
 	return spec.Name
 }
@@ -297,7 +300,7 @@ func (u *user) makeRoom() {
 	for _, name := range u.schedules() {
 		c.must(c.operator.ChangeSchedule(ctx, api.ScheduleRef{User: u.name, Name: name}, model.ScheduleDelete))
 	}
-	c.master.View().ActiveDrivers(func(d *model.Driver) bool {
+	c.master.View().ActiveDrivers(func(d *model.Job) bool {
 		if d.Spec.User == u.name {
 			c.must(c.operator.KillDriver(ctx, d.ID, ""))
 		}

@@ -192,7 +192,10 @@ func TestSimFlood_ManyJobs(t *testing.T) {
 					spec := testcluster.Sleepers(fmt.Sprint(n, strings.Repeat("<", 240)), 1) // JSON and HTML escape it
 					spec.Require = map[string]string{"label": spec.Name}                     // no two wait for the same reason
 					_, appErr := c.bob.client.SubmitJob(c.t.Context(), spec)
-					driver := model.DriverSpec{Name: spec.Name, Cores: 1, MemoryMiB: 64, ProcessSpec: spec.ProcessSpec}
+					driver := model.JobSpec{
+						Name: spec.Name, Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+						ProcessSpec: spec.ProcessSpec,
+					}
 					_, err := c.bob.client.SubmitDriver(c.t.Context(), driver)
 					if err := errors.Join(appErr, err); err != nil {
 						c.t.Error(err)
@@ -358,7 +361,7 @@ func (c *cluster) wantAllReadable() {
 
 func (c *cluster) wantShortRows(list entry, in input) {
 	v := c.master.View()
-	rows := v.CountActive() + v.CountActiveDrivers() + v.CountEnded() + v.CountEndedDrivers() + len(c.bob.schedules())
+	rows := v.CountActiveApps() + v.CountActiveDrivers() + v.CountEndedApps() + v.CountEndedDrivers() + len(c.bob.schedules())
 	size, err := c.send(list, list.request(c.bob))
 	if err != nil || size > listBytes+rows*maxRowBytes {
 		c.t.Errorf("%s: %s has %d KiB for %d rows (error %v), want at most %d KiB for each", in, list, size>>10, rows, err, maxRowBytes>>10)

@@ -38,7 +38,7 @@ type job struct {
 	*simulation
 	program
 	owner  caller
-	driver model.DriverID
+	driver model.JobID
 
 	// These belong to the current attempt.
 	attempt model.ExecutorRef
@@ -48,8 +48,11 @@ type job struct {
 	target  int
 }
 
-func (p program) spec(owner caller) model.DriverSpec {
-	spec := model.DriverSpec{Name: p.name, User: owner.name, Queue: p.queue, Cores: 1, MemoryMiB: 1024, Supervise: p.supervise}
+func (p program) spec(owner caller) model.JobSpec {
+	spec := model.JobSpec{
+		Name: p.name, Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 1024},
+		User: owner.name, Queue: p.queue, Supervise: p.supervise,
+	}
 	spec.Command, spec.Require, spec.Notify = anyCommand(), p.require, p.notify
 	if p.secret {
 		spec.Secrets = map[string]string{"PASSWORD": secretName}
@@ -68,7 +71,7 @@ func (s *simulation) submit(owner caller, p program) {
 		spec.Artifacts = []model.Artifact{s.upload(owner, p.name)}
 		cmd.Kind = &replogv1.Command_SubmitDriver{SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}}
 	}
-	s.jobs = append(s.jobs, &job{simulation: s, program: p, owner: owner, driver: s.master.call(owner, cmd).Driver})
+	s.jobs = append(s.jobs, &job{simulation: s, program: p, owner: owner, driver: s.master.call(owner, cmd).Job})
 }
 
 func (s *simulation) upload(owner caller, name string) model.Artifact {
@@ -85,9 +88,9 @@ func (s *simulation) upload(owner caller, name string) model.Artifact {
 // advance does what the driver would do now, and reports whether it has terminated.
 func (j *job) advance() (done bool) {
 	v := j.master.View()
-	d, _ := v.Driver(j.driver)
+	d, _ := v.Job(j.driver)
 	if d.State.Terminal() {
-		j.promises.terminated(j.driver.Owner(), string(d.State))
+		j.promises.terminated(d)
 		return true
 	}
 	e, placed := v.Attempt(d)
@@ -143,11 +146,8 @@ func (j *job) scale(target int) {
 	j.master.call(j.asDriver(), &replogv1.Command{Kind: &replogv1.Command_SetTargets{SetTargets: set}})
 }
 
-// active reports whether an application or driver has not terminated.
+// active reports whether a job has not terminated.
 func (m *master) active(id model.JobID) bool {
-	if d, ok := m.View().Driver(model.DriverID(id)); ok {
-		return !d.State.Terminal()
-	}
-	a, ok := m.View().App(id)
-	return ok && !a.State.Terminal()
+	j, ok := m.View().Job(id)
+	return ok && !j.State.Terminal()
 }

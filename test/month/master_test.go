@@ -8,14 +8,12 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/masterd/outlier"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
-	"github.com/hearthd/hearth/scheduler/fairshare"
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
@@ -84,11 +82,8 @@ func (m *master) call(from caller, cmd *replogv1.Command) fsm.Result {
 
 // schedule does what one pass of the leader's loops does; see masterd/leader. A full pass reads all records.
 func (m *master) schedule(full bool) {
-	if due := m.View().Due(m.tick()); len(due) > 0 {
-		m.commit(command.ExpireJobs(due))
-	}
-	if due := m.View().TimedOutDrivers(m.tick()); len(due) > 0 {
-		m.commit(command.ExpireDrivers(due))
+	for _, cmd := range command.Expire(m.View().Due(m.tick())) {
+		m.commit(cmd)
 	}
 	exits := m.exits
 	m.exits = nil
@@ -98,22 +93,16 @@ func (m *master) schedule(full bool) {
 	changed := m.changes.Drain()
 	changed.All = changed.All || full
 	plan := m.claims.Pass(m.index, m.View().At(m.tick()), changed, scheduler.Options{})
-	m.outliers.Admit(m.View(), &plan)
-	m.place(plan)
+	m.place(m.outliers.Admit(m.View(), plan))
 	m.preempt()
 }
 
-func (m *master) place(plan scheduler.Outcome) {
-	for _, p := range plan.Drivers {
-		p.Secret = model.Secret(command.NewSecret())
-		place := &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(p)}}
-		m.commit(&replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: place}})
+func (m *master) place(plan []model.Placement) {
+	for i := range plan {
+		plan[i].Secret = model.Secret(command.NewSecret())
 	}
-	for i := range plan.Executors {
-		plan.Executors[i].Secret = model.Secret(command.NewSecret())
-	}
-	if len(plan.Executors) > 0 {
-		m.commit(command.PlaceExecutors(plan.Executors))
+	for _, cmd := range command.Place(plan) {
+		m.commit(cmd)
 	}
 }
 
@@ -126,7 +115,8 @@ func (m *master) preempt() {
 	m.commit(command.Preempt(wave))
 	for _, claim := range wave {
 		for _, victim := range claim.Victims {
-			m.activity.Preempted(fairshare.OwnerOf(view, victim.Ref.Job).Tenant.Queue)
+			job, _ := view.Job(victim.Ref.Job)
+			m.activity.Preempted(job.Spec.QueueName())
 		}
 	}
 }

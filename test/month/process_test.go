@@ -41,7 +41,7 @@ func (w *worker) launch(e *model.Executor) {
 	request := &wire.LaunchRequest{Ref: ref, Owner: p.user, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Secret: e.Secret}
 	request.Spec.Kind, request.Spec.Command = model.KindBatch, anyCommand()
 	w.table.Launch(request)
-	if d, ok := w.master.View().Driver(model.DriverID(e.Job)); ok {
+	if d, ok := w.master.View().Job(e.Job); ok && d.IsDriver() {
 		w.download(p.user, d.Spec.Artifacts)
 	}
 	must(w.t, w.dir.CreateTemp(ref.String(), nil))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // retention is what docs/jobs.md and docs/logs.md promise for the history, uploads and logs. It does not
@@ -36,8 +37,9 @@ type promises struct {
 }
 
 type result struct {
-	state string
-	at    time.Time
+	state   model.JobState
+	errored bool
+	at      time.Time
 }
 
 type upload struct {
@@ -74,11 +76,11 @@ func (p *promises) broken(format string, args ...any) {
 }
 
 // terminated records the result of a driver, and of the applications that have ended by then.
-func (p *promises) terminated(id model.JobID, state string) {
-	p.results[id] = result{state, time.Now()}
+func (p *promises) terminated(d *model.Job) {
+	p.results[d.ID] = result{d.State, d.Errored, time.Now()}
 	for id := range p.apps {
-		if a, _ := p.master.View().App(id); a.State.Terminal() {
-			p.results[id] = result{string(a.State), time.UnixMilli(a.EndedWall)}
+		if a, _ := p.master.View().Job(id); a.State.Terminal() {
+			p.results[id] = result{a.State, a.Errored, time.UnixMilli(a.EndedWall)}
 			delete(p.apps, id)
 		}
 	}
@@ -137,7 +139,7 @@ func (p *promises) checkUploads() {
 	for d := range p.master.View().ActiveDrivers {
 		for _, a := range d.Spec.Artifacts {
 			if !p.uploads[a.SHA256].exists() {
-				p.broken("the upload of the %s driver %q is gone", d.State, d.Spec.Name)
+				p.broken("the upload of the %s driver %q is gone", driverstate.Of(d), d.Spec.Name)
 			}
 		}
 	}
@@ -148,7 +150,7 @@ func (p *promises) checkDaily(running []*process) {
 	v := p.master.View()
 	maps.DeleteFunc(p.results, func(_ model.JobID, r result) bool { return time.Since(r.at) > retention })
 	for id, want := range p.results {
-		if got, ok := v.HistoryRecord(id); !ok || got.State != want.state {
+		if got, ok := v.HistoryRecord(id); !ok || got.State != want.state || got.Errored != want.errored {
 			p.broken("history of %s, which terminated %s ago: got %+v, want %s", id, time.Since(want.at), got, want.state)
 		}
 	}

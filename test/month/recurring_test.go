@@ -57,7 +57,7 @@ func (n *namedJobs) schedule(owner caller, hours int, p program) {
 	spec := p.spec(owner)
 	spec.Artifacts = []model.Artifact{n.upload(owner, p.name)}
 	set := &replogv1.SetSchedule{
-		Submission: codec.SubmissionToProto(model.Submission{Driver: &spec}), Cron: fmt.Sprintf("0 */%d * * *", hours), TimeZone: "UTC",
+		Submission: codec.SubmissionToProto(spec), Cron: fmt.Sprintf("0 */%d * * *", hours), TimeZone: "UTC",
 		Advance: &replogv1.Advance{NextDueWall: time.Now().Add(time.Duration(hours) * time.Hour).UnixMilli()},
 	}
 	n.master.call(owner, &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})
@@ -86,7 +86,7 @@ func (n *namedJobs) Propose(_ context.Context, cmd *replogv1.Command) (fsm.Resul
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	res := n.master.commit(cmd)
-	if d, ok := n.master.View().Driver(res.Driver); ok {
+	if d, ok := n.master.View().Job(res.Job); ok && d.IsDriver() {
 		run := *n.programs[d.JobKey()]
 		run.driver = d.ID
 		n.jobs = append(n.jobs, &run)

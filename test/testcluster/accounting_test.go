@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
 )
@@ -189,7 +190,7 @@ func TestSimAccounting_RandomKillsLeakNothing(t *testing.T) {
 		}
 		c.Until("nothing is left", 30*time.Second, func() error {
 			v := c.View()
-			if n := v.CountActive(); n > 0 {
+			if n := v.CountActiveApps(); n > 0 {
 				return fmt.Errorf("%d applications are active", n)
 			}
 			for _, w := range c.Workers() {
@@ -209,7 +210,7 @@ func TestSimAccounting_UsageStaysInRange(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, 2, 4)
 		d := submitDriver(t, c, driverSpec(false, "", "sleep", "forever"))
-		awaitDriver(c, d, model.DriverRunning, 1, 10*time.Second)
+		awaitDriver(c, d, driverstate.Running, 1, 10*time.Second)
 		app := c.Submit(testcluster.Sleepers("work", 2))
 		c.Running(app, 2, 10*time.Second)
 		samples := 0

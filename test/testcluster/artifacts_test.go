@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
@@ -72,31 +73,31 @@ func TestSimClusterMode_SlowArtifact(t *testing.T) {
 		spec.Artifacts = webServer{size: 100_000, pieces: 100, sent: 100, pause: 5 * time.Second}.serve(t, c, "unwanted")
 		unwanted := submitDriver(t, c, spec)
 
-		awaitDriver(c, stalls, model.DriverError, 1, 90*time.Second) // includes one retry
-		if d, _ := c.View().Driver(stalls); !strings.Contains(d.Reason, "no data received for 10s") || !strings.Contains(d.Reason, "http://stalls/job") {
+		awaitDriver(c, stalls, driverstate.Error, 1, 90*time.Second) // includes one retry
+		if d, _ := c.View().Job(stalls); !strings.Contains(d.Reason, "no data received for 10s") || !strings.Contains(d.Reason, "http://stalls/job") {
 			t.Errorf("reason for the stalled download = %q", d.Reason)
 		}
 		time.Sleep(2 * time.Minute)
-		for _, id := range []model.DriverID{slow, unwanted} {
-			e, ok := c.View().AttemptAt(id.Ref(1))
+		for _, id := range []model.JobID{slow, unwanted} {
+			e, ok := c.View().Executor(id.Ref(1))
 			if !ok || e.State != model.ExecutorLaunching || !strings.HasPrefix(e.Reason, "fetching artifact job: ") {
 				t.Errorf("after two minutes %s: %+v", id, e)
 			}
 		}
 		killDriver(t, c, unwanted)
-		if took := awaitDriver(c, unwanted, model.DriverKilled, 1, 5*time.Second); took > 2*time.Second {
+		if took := awaitDriver(c, unwanted, driverstate.Killed, 1, 5*time.Second); took > 2*time.Second {
 			t.Errorf("killed only after %s", took)
 		}
-		awaitDriver(c, slow, model.DriverRunning, 1, 4*time.Minute)
-		if e, _ := c.View().AttemptAt(slow.Ref(1)); e.Reason != "" {
+		awaitDriver(c, slow, driverstate.Running, 1, 4*time.Minute)
+		if e, _ := c.View().Executor(slow.Ref(1)); e.Reason != "" {
 			t.Errorf("the running attempt still has reason %q", e.Reason)
 		}
 		if n := c.Starts(); n != 1 {
 			t.Errorf("%d processes were started, want one", n)
 		}
 		killDriver(t, c, slow)
-		awaitDriver(c, slow, model.DriverKilled, 1, 20*time.Second)
-		if d, _ := c.View().Driver(slow); len(d.Finished) != 1 {
+		awaitDriver(c, slow, driverstate.Killed, 1, 20*time.Second)
+		if d, _ := c.View().Job(slow); len(d.Finished) != 1 {
 			t.Errorf("%s", fmt.Sprint(d.Finished))
 		}
 	})

@@ -32,7 +32,7 @@ type observations struct {
 	faults   []string          // invariant violations seen so far
 	single   map[string]int    // running singleton processes by application
 	dials    map[string]int    // executor dials by host
-	alive    map[string]int    // running processes by application or driver
+	alive    map[string]int    // running processes by job
 	most     map[string]int    // peak of alive
 	launched int
 	// version is the latest process of replacedJob, and dueStarts counts processes by their due time.
@@ -105,7 +105,7 @@ func (c *Cluster) Starts() int {
 	return c.history.launched
 }
 
-// PeakProcesses returns the peak number of concurrent processes of an application or driver.
+// PeakProcesses returns the peak number of concurrent processes of a job.
 func (c *Cluster) PeakProcesses(app model.JobID) int {
 	c.history.mu.Lock()
 	defer c.history.mu.Unlock()
@@ -294,7 +294,7 @@ func (c *Cluster) checkSubmissions(m *Master) {
 	}
 	v.ActiveApps(note)
 	v.EndedApps(note)
-	full := v.CountEnded() >= model.MaxEndedApps
+	full := v.CountEndedApps() >= model.MaxEndedApps
 	c.history.mu.Lock()
 	defer c.history.mu.Unlock()
 	for _, s := range c.history.subs {

@@ -9,16 +9,17 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
 // awaitAttempt waits for a driver's current attempt to reach state. It polls every 50 µs to catch
 // short-lived states.
-func awaitAttempt(t *testing.T, c *testcluster.Cluster, id model.DriverID, state model.ExecutorState) {
+func awaitAttempt(t *testing.T, c *testcluster.Cluster, id model.JobID, state model.ExecutorState) {
 	t.Helper()
 	for limit := time.Now().Add(20 * time.Second); time.Now().Before(limit); time.Sleep(50 * time.Microsecond) {
 		v := c.View()
-		if d, ok := v.Driver(id); ok {
+		if d, ok := v.Job(id); ok {
 			if e, present := v.Attempt(d); present && e.State == state {
 				return
 			}
@@ -28,13 +29,13 @@ func awaitAttempt(t *testing.T, c *testcluster.Cluster, id model.DriverID, state
 }
 
 // ended checks a driver's final state and that its attempts never overlapped.
-func ended(t *testing.T, c *testcluster.Cluster, id model.DriverID, state model.DriverState, attempts, code int) {
+func ended(t *testing.T, c *testcluster.Cluster, id model.JobID, state driverstate.State, attempts, code int) {
 	t.Helper()
-	d, ok := c.View().Driver(id)
-	if !ok || d.State != state || d.Attempt != attempts || d.ExitCode != code || len(d.Finished) != attempts {
+	d, ok := c.View().Job(id)
+	if !ok || driverstate.Of(d) != state || d.Attempt != attempts || d.ExitCode != code || len(d.Finished) != attempts {
 		t.Errorf("%s is %+v, want %s with code %d after %d attempts", id, d, state, code, attempts)
 	}
-	if n := c.PeakProcesses(id.Owner()); n > 1 {
+	if n := c.PeakProcesses(id); n > 1 {
 		t.Errorf("%d attempts of %s overlapped", n, id)
 	}
 }
@@ -48,15 +49,15 @@ func TestSimClusterMode_FailoverInEachState(t *testing.T) {
 		// SUBMITTED: there is no worker yet. PLACED: the launch is not acknowledged yet.
 		placed := submitDriver(t, c, driverSpec(false, "", "sleep", "forever"))
 		newLeader(c)
-		awaitDriver(c, placed, model.DriverSubmitted, 0, time.Second)
+		awaitDriver(c, placed, driverstate.Submitted, 0, time.Second)
 		c.StartWorkers(2)
 		awaitAttempt(t, c, placed, model.ExecutorPlaced)
 		newLeader(c)
-		awaitDriver(c, placed, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, placed, driverstate.Running, 1, 20*time.Second)
 
 		// RELAUNCHING: this driver keeps failing for the rest of the test.
 		failing := submitDriver(t, c, driverSpec(true, "", "fail", "3"))
-		awaitDriver(c, failing, model.DriverRelaunching, 2, 20*time.Second)
+		awaitDriver(c, failing, driverstate.Relaunching, 2, 20*time.Second)
 		newLeader(c)
 
 		// LAUNCHING: the artifact is downloading.
@@ -67,42 +68,42 @@ func TestSimClusterMode_FailoverInEachState(t *testing.T) {
 		time.Sleep(8 * time.Second)
 		newLeader(c)
 		awaitAttempt(t, c, fetching, model.ExecutorLaunching)
-		awaitDriver(c, fetching, model.DriverRunning, 1, 30*time.Second)
+		awaitDriver(c, fetching, driverstate.Running, 1, 30*time.Second)
 
 		// RUNNING: nothing changes.
 		newLeader(c)
 		time.Sleep(5 * time.Second)
-		awaitDriver(c, placed, model.DriverRunning, 1, time.Second)
-		awaitDriver(c, fetching, model.DriverRunning, 1, time.Second)
+		awaitDriver(c, placed, driverstate.Running, 1, time.Second)
+		awaitDriver(c, fetching, driverstate.Running, 1, time.Second)
 
 		// KILLING: the driver ignores SIGTERM and survives for 10 s.
 		deaf := submitDriver(t, c, driverSpec(true, "", "deaf"))
-		awaitDriver(c, deaf, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, deaf, driverstate.Running, 1, 20*time.Second)
 		killDriver(t, c, deaf)
-		awaitDriver(c, deaf, model.DriverKilling, 1, time.Second)
+		awaitDriver(c, deaf, driverstate.Killing, 1, time.Second)
 		newLeader(c)
-		awaitDriver(c, deaf, model.DriverKilling, 1, 0)
-		awaitDriver(c, deaf, model.DriverKilled, 1, 20*time.Second)
-		ended(t, c, deaf, model.DriverKilled, 1, 130)
+		awaitDriver(c, deaf, driverstate.Killing, 1, 0)
+		awaitDriver(c, deaf, driverstate.Killed, 1, 20*time.Second)
+		ended(t, c, deaf, driverstate.Killed, 1, 130)
 
-		loseExitReport(t, c, driverSpec(false, "", "sleep", "8"), model.DriverFinished, 0)
-		loseExitReport(t, c, driverSpec(false, "", "brittle", "*", "8"), model.DriverFailed, 1)
+		loseExitReport(t, c, driverSpec(false, "", "sleep", "8"), driverstate.Finished, 0)
+		loseExitReport(t, c, driverSpec(false, "", "brittle", "*", "8"), driverstate.Failed, 1)
 
 		// The failing driver was relaunched exactly once per failure.
-		var d *model.Driver
+		var d *model.Job
 		c.Until("the failing driver is in backoff", time.Minute, func() error {
-			if d, _ = c.View().Driver(failing); d.State != model.DriverRelaunching || len(d.Failures) != d.Attempt || d.Attempt < 4 {
-				return fmt.Errorf("it is %s after %d failures of %d attempts", d.State, len(d.Failures), d.Attempt)
+			if d, _ = c.View().Job(failing); driverstate.Of(d) != driverstate.Relaunching || len(d.Failures) != d.Attempt || d.Attempt < 4 {
+				return fmt.Errorf("it is %s after %d failures of %d attempts", driverstate.Of(d), len(d.Failures), d.Attempt)
 			}
 			return nil
 		})
 		attempts := d.Attempt
 		killDriver(t, c, failing)
-		ended(t, c, failing, model.DriverKilled, attempts, 130)
-		for _, id := range []model.DriverID{placed, fetching} {
+		ended(t, c, failing, driverstate.Killed, attempts, 130)
+		for _, id := range []model.JobID{placed, fetching} {
 			killDriver(t, c, id)
-			awaitDriver(c, id, model.DriverKilled, 1, 20*time.Second)
-			ended(t, c, id, model.DriverKilled, 1, 130)
+			awaitDriver(c, id, driverstate.Killed, 1, 20*time.Second)
+			ended(t, c, id, driverstate.Killed, 1, 130)
 		}
 		if n := c.Starts(); n != 5+attempts {
 			t.Errorf("%d processes were started", n)
@@ -112,12 +113,12 @@ func TestSimClusterMode_FailoverInEachState(t *testing.T) {
 
 // loseExitReport partitions the leader just before a driver exits at 8 s, and kills it while the
 // exit report is uncommitted. The next leader must record the exit.
-func loseExitReport(t *testing.T, c *testcluster.Cluster, spec model.DriverSpec, state model.DriverState, code int) {
+func loseExitReport(t *testing.T, c *testcluster.Cluster, spec model.JobSpec, state driverstate.State, code int) {
 	t.Helper()
 	id := submitDriver(t, c, spec)
-	awaitDriver(c, id, model.DriverRunning, 1, 20*time.Second)
+	awaitDriver(c, id, driverstate.Running, 1, 20*time.Second)
 	leader := c.AwaitLeader(20 * time.Second)
-	e, ok := leader.View().AttemptAt(id.Ref(1))
+	e, ok := leader.View().Executor(id.Ref(1))
 	if !ok {
 		t.Fatalf("%s has no attempt", id)
 	}
@@ -134,7 +135,7 @@ func loseExitReport(t *testing.T, c *testcluster.Cluster, spec model.DriverSpec,
 		return nil
 	})
 	time.Sleep(10 * time.Millisecond) // let the report reach the leader
-	if d, ok := leader.View().Driver(id); !ok || d.State != model.DriverRunning {
+	if d, ok := leader.View().Job(id); !ok || driverstate.Of(d) != driverstate.Running {
 		t.Errorf("the exit was committed: %+v", d)
 	}
 	if _, leads := leader.Leading(); !leads {

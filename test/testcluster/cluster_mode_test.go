@@ -9,18 +9,20 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
 // driverSpec returns a spec for a one-core cluster-mode driver.
-func driverSpec(supervise bool, policy model.DisconnectPolicy, argv ...string) model.DriverSpec {
-	return model.DriverSpec{
-		Name: "driver", Cores: 1, MemoryMiB: 64, Supervise: supervise,
+func driverSpec(supervise bool, policy model.DisconnectPolicy, argv ...string) model.JobSpec {
+	return model.JobSpec{
+		Name: "driver", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		Supervise:   supervise,
 		ProcessSpec: model.ProcessSpec{Disconnect: policy, Command: model.Command{Argv: argv}},
 	}
 }
 
-func submitDriver(t *testing.T, c *testcluster.Cluster, spec model.DriverSpec) model.DriverID {
+func submitDriver(t *testing.T, c *testcluster.Cluster, spec model.JobSpec) model.JobID {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -31,7 +33,7 @@ func submitDriver(t *testing.T, c *testcluster.Cluster, spec model.DriverSpec) m
 	return reply.Driver
 }
 
-func killDriver(t *testing.T, c *testcluster.Cluster, id model.DriverID) {
+func killDriver(t *testing.T, c *testcluster.Cluster, id model.JobID) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -42,17 +44,17 @@ func killDriver(t *testing.T, c *testcluster.Cluster, id model.DriverID) {
 
 // awaitDriver waits for a driver to reach the given state and attempt. For RUNNING it also waits
 // for the process.
-func awaitDriver(c *testcluster.Cluster, id model.DriverID, state model.DriverState, attempt int, limit time.Duration) time.Duration {
+func awaitDriver(c *testcluster.Cluster, id model.JobID, state driverstate.State, attempt int, limit time.Duration) time.Duration {
 	return c.Until(fmt.Sprintf("%s is %s with attempt %d", id, state, attempt), limit, func() error {
 		v := c.View()
-		d, ok := v.Driver(id)
+		d, ok := v.Job(id)
 		if !ok {
 			return fmt.Errorf("it is not known")
 		}
-		if d.State != state || d.Attempt != attempt {
-			return fmt.Errorf("it is %s with attempt %d (%s)", d.State, d.Attempt, d.Reason)
+		if driverstate.Of(d) != state || d.Attempt != attempt {
+			return fmt.Errorf("it is %s with attempt %d (%s)", driverstate.Of(d), d.Attempt, d.Reason)
 		}
-		if e, present := v.Attempt(d); state == model.DriverRunning && (!present || e.State != model.ExecutorRunning) {
+		if e, present := v.Attempt(d); state == driverstate.Running && (!present || e.State != model.ExecutorRunning) {
 			return fmt.Errorf("its process is not RUNNING")
 		}
 		return nil
@@ -75,11 +77,11 @@ func TestSimClusterMode_LifecycleAcrossFailovers(t *testing.T) {
 		// Queued: unlike in Spark, the driver keeps its ID and stays queued under the new leader.
 		id := submitDriver(t, c, driverSpec(false, "", "sleep", "forever"))
 		newLeader(c)
-		awaitDriver(c, id, model.DriverSubmitted, 0, time.Second)
+		awaitDriver(c, id, driverstate.Submitted, 0, time.Second)
 
 		// Submitted during a failover: client retries create only one driver.
 		leader := c.AwaitLeader(20 * time.Second)
-		submitted := make(chan model.DriverID, 1)
+		submitted := make(chan model.JobID, 1)
 		cl := c.Client()
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -102,20 +104,20 @@ func TestSimClusterMode_LifecycleAcrossFailovers(t *testing.T) {
 		// Launching: the leader dies right after placement.
 		c.StartWorkers(2)
 		c.Until("it is placed", 20*time.Second, func() error {
-			if d, ok := c.View().Driver(id); !ok || d.Attempt == 0 {
+			if d, ok := c.View().Job(id); !ok || d.Attempt == 0 {
 				return fmt.Errorf("it is not")
 			}
 			return nil
 		})
 		newLeader(c)
-		awaitDriver(c, id, model.DriverRunning, 1, 20*time.Second)
-		awaitDriver(c, second, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, id, driverstate.Running, 1, 20*time.Second)
+		awaitDriver(c, second, driverstate.Running, 1, 20*time.Second)
 
 		// Running: nothing changes.
 		starts := c.Starts()
 		newLeader(c)
 		time.Sleep(5 * time.Second)
-		awaitDriver(c, id, model.DriverRunning, 1, time.Second)
+		awaitDriver(c, id, driverstate.Running, 1, time.Second)
 		if got := c.Starts(); got != starts {
 			t.Errorf("%d processes were started, %d before the failover", got, starts)
 		}
@@ -123,31 +125,31 @@ func TestSimClusterMode_LifecycleAcrossFailovers(t *testing.T) {
 		// Killed: the kill request survives the leader that accepted it.
 		killDriver(t, c, id)
 		newLeader(c)
-		awaitDriver(c, id, model.DriverKilled, 1, 20*time.Second)
+		awaitDriver(c, id, driverstate.Killed, 1, 20*time.Second)
 
 		// Relaunched: the failure count carries over.
 		failing := submitDriver(t, c, driverSpec(true, "", "fail", "3"))
 		for attempt := 2; attempt <= 3; attempt++ {
 			c.Until("it fails", time.Minute, func() error {
-				if d, ok := c.View().Driver(failing); !ok || d.Attempt < attempt {
+				if d, ok := c.View().Job(failing); !ok || d.Attempt < attempt {
 					return fmt.Errorf("attempt %d is not reached", attempt)
 				}
 				return nil
 			})
 			newLeader(c)
 		}
-		if d, ok := c.View().Driver(failing); !ok || len(d.Failures) < 2 || d.ExitCode != 3 {
+		if d, ok := c.View().Job(failing); !ok || len(d.Failures) < 2 || d.ExitCode != 3 {
 			t.Errorf("after failovers %+v", d)
 		}
 		killDriver(t, c, failing)
 		c.Until("it is killed for good", 20*time.Second, func() error {
-			if d, ok := c.View().Driver(failing); !ok || d.State != model.DriverKilled {
+			if d, ok := c.View().Job(failing); !ok || driverstate.Of(d) != driverstate.Killed {
 				return fmt.Errorf("it is not")
 			}
 			return nil
 		})
 		killDriver(t, c, second)
-		awaitDriver(c, second, model.DriverKilled, 1, 20*time.Second)
+		awaitDriver(c, second, driverstate.Killed, 1, 20*time.Second)
 	})
 }
 
@@ -160,11 +162,11 @@ func TestSimClusterMode_StaleAttemptIsIgnored(t *testing.T) {
 		c.Settled(20 * time.Second)
 		c.AwaitWorkers(2, 10*time.Second)
 		id := submitDriver(t, c, driverSpec(true, model.DisconnectSingleton, "sleep", "forever"))
-		awaitDriver(c, id, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, id, driverstate.Running, 1, 20*time.Second)
 		w := busyWorker(t, c)
 		c.Net.Isolate(w.Host)
 		cut := time.Now()
-		took := awaitDriver(c, id, model.DriverRunning, 2, relaunchLimit)
+		took := awaitDriver(c, id, driverstate.Running, 2, relaunchLimit)
 		if took < c.SingletonLease-time.Second*11/10 {
 			t.Errorf("launched again after %s, before %s", took, c.SingletonLease)
 		}
@@ -175,12 +177,12 @@ func TestSimClusterMode_StaleAttemptIsIgnored(t *testing.T) {
 		c.Net.Rejoin(w.Host)
 		c.AwaitWorkers(2, 30*time.Second)
 		time.Sleep(10 * time.Second)
-		awaitDriver(c, id, model.DriverRunning, 2, time.Second)
+		awaitDriver(c, id, driverstate.Running, 2, time.Second)
 		if runs := w.Runs(); len(runs) != 0 {
 			t.Errorf("the worker that came back runs %v", runs)
 		}
 		killDriver(t, c, id)
-		awaitDriver(c, id, model.DriverKilled, 2, 20*time.Second)
+		awaitDriver(c, id, driverstate.Killed, 2, 20*time.Second)
 	})
 }
 
@@ -193,14 +195,14 @@ func TestSimClusterMode_WorkerCrash(t *testing.T) {
 		c.AwaitWorkers(1, 10*time.Second)
 		supervised := submitDriver(t, c, driverSpec(true, "", "sleep", "forever"))
 		other := submitDriver(t, c, driverSpec(false, "", "sleep", "forever"))
-		awaitDriver(c, supervised, model.DriverRunning, 1, 20*time.Second)
-		awaitDriver(c, other, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, supervised, driverstate.Running, 1, 20*time.Second)
+		awaitDriver(c, other, driverstate.Running, 1, 20*time.Second)
 		c.StartWorkers(1)
 		c.AwaitWorkers(2, 10*time.Second)
 		c.KillWorker(c.Worker(0))
-		awaitDriver(c, supervised, model.DriverRunning, 2, 5*time.Second)
-		awaitDriver(c, other, model.DriverError, 1, time.Second)
+		awaitDriver(c, supervised, driverstate.Running, 2, 5*time.Second)
+		awaitDriver(c, other, driverstate.Error, 1, time.Second)
 		killDriver(t, c, supervised)
-		awaitDriver(c, supervised, model.DriverKilled, 2, 20*time.Second)
+		awaitDriver(c, supervised, driverstate.Killed, 2, 20*time.Second)
 	})
 }

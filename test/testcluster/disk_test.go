@@ -73,7 +73,7 @@ func TestSimFullDisk_WorkerKeepsExecutorsAndReturns(t *testing.T) {
 		spec.Kind, spec.Completions = model.KindBatch, 1
 		app := c.Submit(spec)
 		time.Sleep(15 * time.Second)
-		if a, _ := c.View().App(app); a.State.Terminal() || len(a.Failures) > 0 || len(a.Finished) > 1 {
+		if a, _ := c.View().Job(app); a.State.Terminal() || len(a.Failures) > 0 || len(a.Finished) > 1 {
 			t.Errorf("got %s with %d failures after %d launches, want a waiting application and at most one launch", a.State, len(a.Failures), len(a.Finished))
 		}
 		if why, err := c.Client().Why(t.Context(), string(app)); err != nil || !strings.Contains(fmt.Sprint(why.Reasons), "read-only file system") {
@@ -127,7 +127,7 @@ func TestSimHungDisk_WorkerKeepsExecutorsAndReturns(t *testing.T) {
 		if s, err := w.Status(t.Context()); err != nil || s.Ready {
 			t.Errorf("got ready %v, %v, want an unready worker", s.Ready, err)
 		}
-		if a, _ := c.View().App(app); len(a.Failures) > 0 || !slices.Equal(w.Runs(), running) {
+		if a, _ := c.View().Job(app); len(a.Failures) > 0 || !slices.Equal(w.Runs(), running) {
 			t.Errorf("got %d failures and processes %v, want none and %v", len(a.Failures), w.Runs(), running)
 		}
 

@@ -70,7 +70,7 @@ func TestSimDriver_SurvivesTenMinutesWithoutMasters(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if app, ok := leader.View().App(d.App()); !ok || app.State != model.JobRunning {
+			if app, ok := leader.View().Job(d.App()); !ok || app.State != model.JobRunning {
 				return fmt.Errorf("application there %v, %+v", ok, app)
 			}
 			return errors.Join(c.Attached(), c.IsRunning(d.App(), 8))
@@ -148,7 +148,7 @@ func TestSimDriver_TimeoutEndsApplication(t *testing.T) {
 		time.Sleep(28 * time.Second)
 		c.Running(d.App(), 1, time.Second)
 		c.Until("the application has failed and its executor is gone", 5*time.Second, func() error {
-			if a, _ := c.View().App(d.App()); a.State != model.JobFailed || len(w.Runs()) > 0 {
+			if a, _ := c.View().Job(d.App()); a.State != model.JobFailed || len(w.Runs()) > 0 {
 				return fmt.Errorf("it is %s with processes %v", a.State, w.Runs())
 			}
 			return nil

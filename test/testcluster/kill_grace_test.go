@@ -9,17 +9,18 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
 // The processes need 50 s after SIGTERM. The setting allows 30 s, and one driver's own grace 60 s.
 func TestSimKillGrace_AppliesToEveryStop(t *testing.T) {
-	for name, stop := range map[string]func(*testing.T, *testcluster.Cluster, model.DriverID, model.JobID){
-		"kill": func(t *testing.T, c *testcluster.Cluster, id model.DriverID, app model.JobID) {
+	for name, stop := range map[string]func(*testing.T, *testcluster.Cluster, model.JobID, model.JobID){
+		"kill": func(t *testing.T, c *testcluster.Cluster, id model.JobID, app model.JobID) {
 			killDriver(t, c, id)
 			c.Kill(app)
 		},
-		"worker stop after a restart": func(_ *testing.T, c *testcluster.Cluster, _ model.DriverID, _ model.JobID) {
+		"worker stop after a restart": func(_ *testing.T, c *testcluster.Cluster, _ model.JobID, _ model.JobID) {
 			w := c.Worker(0)
 			c.HandOver(w, time.Minute)
 			c.RestartWorker(w)
@@ -39,7 +40,7 @@ func TestSimKillGrace_AppliesToEveryStop(t *testing.T) {
 				driver, service := driverSpec(false, "", "lingering", "50"), testcluster.Sleepers("slow", 1)
 				driver.KillGraceMs, service.Command = 60_000, driver.Command
 				id, app := submitDriver(t, c, driver), c.Submit(service)
-				awaitDriver(c, id, model.DriverRunning, 1, 5*time.Second)
+				awaitDriver(c, id, driverstate.Running, 1, 5*time.Second)
 				executor := c.Running(app, 1, 5*time.Second)[0]
 				began := c.View().Tick()
 				stop(t, c, id, app)

@@ -314,7 +314,7 @@ func TestSimStandby_ReadyOnlyWhenCaughtUp(t *testing.T) {
 				}
 				return nil
 			})
-			if _, ok := standby.View().App(app); !ok {
+			if _, ok := standby.View().Job(app); !ok {
 				t.Errorf("after a %s, the standby is ready without %s", outage, app)
 			}
 		}

@@ -63,7 +63,7 @@ func TestSimMasters_IsolatedLeader(t *testing.T) {
 		}
 		c.Net.Heal()
 		c.Until("the old leader catches up", 10*time.Second, func() error {
-			if _, ok := old.View().App(after); !ok {
+			if _, ok := old.View().Job(after); !ok {
 				return errors.New("it lacks the new application")
 			}
 			return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )
@@ -27,8 +28,8 @@ func TestSimMaxRuntime_SurvivesFailover(t *testing.T) {
 		spec.MaxRuntimeMs = most.Milliseconds()
 		began := time.Now()
 		runs := submitDriver(t, c, spec)
-		awaitDriver(c, runs, model.DriverRunning, 1, 10*time.Second)
-		spec.MemoryMiB = 1 << 20
+		awaitDriver(c, runs, driverstate.Running, 1, 10*time.Second)
+		spec.Profile.MemoryMiB = 1 << 20
 		waits := submitDriver(t, c, spec)
 		for range 2 {
 			time.Sleep(10 * time.Second)
@@ -36,9 +37,9 @@ func TestSimMaxRuntime_SurvivesFailover(t *testing.T) {
 		}
 		var last time.Time
 		c.Until("both drivers time out", 2*most, func() error {
-			for _, id := range []model.DriverID{runs, waits} {
-				d, ok := c.View().Driver(id)
-				if !ok || d.State != model.DriverFailed {
+			for _, id := range []model.JobID{runs, waits} {
+				d, ok := c.View().Job(id)
+				if !ok || driverstate.Of(d) != driverstate.Failed {
 					return fmt.Errorf("%s: %+v", id, d)
 				}
 			}
@@ -48,8 +49,8 @@ func TestSimMaxRuntime_SurvivesFailover(t *testing.T) {
 		if took := last.Sub(began); took < most-time.Second || took > most+late {
 			t.Errorf("timed out after %s, want about %s", took, most)
 		}
-		ended(t, c, runs, model.DriverFailed, 1, 124)
-		ended(t, c, waits, model.DriverFailed, 0, 124)
+		ended(t, c, runs, driverstate.Failed, 1, 124)
+		ended(t, c, waits, driverstate.Failed, 0, 124)
 	})
 }
 
@@ -67,7 +68,7 @@ func TestSimMaxRuntime_OutputRetainedAsFailure(t *testing.T) {
 		app := testcluster.Sleepers("late", 1)
 		app.MaxRuntimeMs = spec.MaxRuntimeMs
 		lateApp, late, killed := c.Submit(app), submitDriver(t, c, spec), submitDriver(t, c, spec)
-		awaitDriver(c, killed, model.DriverRunning, 1, 10*time.Second)
+		awaitDriver(c, killed, driverstate.Running, 1, 10*time.Second)
 		killDriver(t, c, killed)
 		time.Sleep(time.Minute)
 		for id, want := range map[string]bool{string(lateApp): true, string(late): true, string(killed): false} {

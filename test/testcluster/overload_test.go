@@ -15,7 +15,7 @@ import (
 // noneEnded fails if an executor of app has terminated or is being killed.
 func noneEnded(t *testing.T, c *testcluster.Cluster, app model.JobID) {
 	t.Helper()
-	a, _ := c.View().App(app)
+	a, _ := c.View().Job(app)
 	for _, e := range a.Finished {
 		t.Errorf("executor %s is %s: %s", e.Ref(), e.State, e.Reason)
 	}

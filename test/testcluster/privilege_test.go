@@ -67,8 +67,9 @@ func (r tlsRig) connect(cfg client.Config) *client.Client {
 
 // driverOf submits a driver and returns a client with its credential.
 func (r tlsRig) driverOf(owner *client.Client) (*client.Client, model.ExecutorRef) {
-	resp, err := owner.SubmitDriver(r.t.Context(), model.DriverSpec{
-		Name: "driver", User: "ann", Cores: 1, MemoryMiB: 64,
+	resp, err := owner.SubmitDriver(r.t.Context(), model.JobSpec{
+		Name: "driver", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		User:        "ann",
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "forever"}}},
 	})
 	r.want("submit a driver", err, nil)
@@ -134,7 +135,7 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 		own, other := r.run(driver, testcluster.Sleepers("own", 1)), r.run(r.ann, testcluster.Sleepers("other", 1))
 		r.want("kill other work of the owner", driver.KillJob(ctx, other.Job, ""), model.ErrRejected)
 		r.want("kill", errors.Join(driver.KillJob(ctx, own.Job, "own reason"), r.ann.KillJob(ctx, other.Job, "private"),
-			r.ann.KillDriver(ctx, model.DriverID(sibling.Job), "private")), nil)
+			r.ann.KillDriver(ctx, sibling.Job, "private")), nil)
 		time.Sleep(time.Second)
 		apps, appsErr := driver.Apps(ctx, api.AppsRequest{Ended: true})
 		drivers, driversErr := driver.Drivers(ctx, api.DriversRequest{Ended: true})

@@ -74,7 +74,7 @@ func TestSimRestore_RollsBackRunningCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantSurvivors(t, c, app, refs)
-		if _, ok := c.View().App(later); ok {
+		if _, ok := c.View().Job(later); ok {
 			t.Errorf("%s still exists", later)
 		}
 		c.Running(c.Submit(testcluster.Sleepers("after", 5)), 5, time.Minute) // needs the cores of later

@@ -38,9 +38,9 @@ func (c *Cluster) startRecurring() (firstDue string) {
 		c.t.Fatalf("submit the first version: %v", err)
 	}
 	// A driver that is not supervised starts at most once. A batch job would be retried.
-	spec := model.DriverSpec{Name: scheduledJob, Cores: 1, MemoryMiB: 64}
+	spec := model.JobSpec{Name: scheduledJob, Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}}
 	spec.Command.Argv = []string{"sleep", "1"}
-	set, err := cl.SetSchedule(ctx, api.SetScheduleRequest{Submission: model.Submission{Driver: &spec}, Cron: "* * * * *"})
+	set, err := cl.SetSchedule(ctx, api.SetScheduleRequest{Submission: spec, Cron: "* * * * *"})
 	if err != nil {
 		c.t.Fatalf("set a schedule: %v", err)
 	}
@@ -48,9 +48,10 @@ func (c *Cluster) startRecurring() (firstDue string) {
 }
 
 // replacingDriver is a singleton, because any other process may outlive its worker's connection to the leader.
-func replacingDriver() model.DriverSpec {
-	return model.DriverSpec{
-		Name: replacedJob, Cores: 1, MemoryMiB: 64, Supervise: true,
+func replacingDriver() model.JobSpec {
+	return model.JobSpec{
+		Name: replacedJob, Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		Supervise: true,
 		ProcessSpec: model.ProcessSpec{
 			Replace: true, Disconnect: model.DisconnectSingleton,
 			Command: model.Command{Argv: []string{"lingering", "1"}, Env: []string{replacedMarker}},
@@ -102,16 +103,9 @@ func (l *observations) startedRecurring(executor string, env []string) {
 // oneVersionRuns returns an error unless one job has the name replacedJob, and the latest process is its own.
 func (c *Cluster) oneVersionRuns() error {
 	var active []model.JobID
-	v := c.View()
-	v.ActiveApps(func(a *model.Job) bool {
-		if a.Spec.Name == replacedJob {
-			active = append(active, a.ID)
-		}
-		return true
-	})
-	for d := range v.ActiveDrivers {
-		if d.Spec.Name == replacedJob {
-			active = append(active, d.ID.Owner())
+	for j := range c.View().ActiveJobs {
+		if j.Spec.Name == replacedJob {
+			active = append(active, j.ID)
 		}
 	}
 	c.history.mu.Lock()

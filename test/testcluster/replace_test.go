@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
 // slowStream needs 20 s after SIGTERM, which its kill grace allows.
-func slowStream() model.DriverSpec {
+func slowStream() model.JobSpec {
 	spec := driverSpec(true, "", "lingering", "20")
 	spec.Name, spec.Replace, spec.KillGraceMs = "stream", true, 60_000
 	return spec
@@ -49,10 +50,10 @@ func TestSimReplace_ConcurrentDeploymentsAndFailover(t *testing.T) {
 		leader := c.Settled(20 * time.Second)
 		c.AwaitWorkers(2, 10*time.Second)
 		old := submitDriver(t, c, slowStream())
-		awaitDriver(c, old, model.DriverRunning, 1, 10*time.Second)
+		awaitDriver(c, old, driverstate.Running, 1, 10*time.Second)
 		began := c.View().Tick()
 
-		ids := make([]model.DriverID, 3)
+		ids := make([]model.JobID, 3)
 		var deployments sync.WaitGroup
 		for i := range ids {
 			client := c.Client()
@@ -74,12 +75,12 @@ func TestSimReplace_ConcurrentDeploymentsAndFailover(t *testing.T) {
 			t.Errorf("why says %q, %v; want %q", why.Text, err, want)
 		}
 
-		if got := awaitSuccessor(t, c, old.Owner()); got != newest.Owner() {
+		if got := awaitSuccessor(t, c, old); got != newest {
 			t.Errorf("%s runs, want %s", got, newest)
 		}
 		wantExit(t, c, old.Ref(1), syscall.SIGTERM, began+20_000)
-		if d, _ := c.View().Driver(old); d.State != model.DriverKilled || len(d.Failures) > 0 {
-			t.Errorf("the old driver is %s with %d failures, want KILLED without any", d.State, len(d.Failures))
+		if d, _ := c.View().Job(old); driverstate.Of(d) != driverstate.Killed || len(d.Failures) > 0 {
+			t.Errorf("the old driver is %s with %d failures, want KILLED without any", driverstate.Of(d), len(d.Failures))
 		}
 		if got := c.View().CountActiveDrivers(); got != 1 {
 			t.Errorf("%d drivers are active, want 1", got)
@@ -102,7 +103,7 @@ func TestSimReplace_OldHostIsCutOff(t *testing.T) {
 						driver.Command.Argv = []string{"deaf"}
 						service.ProcessSpec = driver.ProcessSpec
 						if kind == model.KindDriver {
-							return submitDriver(t, c, driver).Owner()
+							return submitDriver(t, c, driver)
 						}
 						r, err := c.Client().SubmitJob(t.Context(), service)
 						if err != nil {

@@ -36,7 +36,7 @@ func cluster(c *testcluster.Cluster, n, cores int) {
 // describe returns an application from the leader's state.
 func describe(t *testing.T, c *testcluster.Cluster, id model.JobID) *model.Job {
 	t.Helper()
-	a, ok := c.View().App(id)
+	a, ok := c.View().Job(id)
 	if !ok {
 		t.Fatalf("application %s not found", id)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/test/sparktest"
@@ -88,7 +89,7 @@ func TestSimSpark_OwnSecretsWorkWithoutTLS(t *testing.T) {
 		// Each attempt has a secret of its own, even if the cluster has a shared one.
 		var attempt *model.Executor
 		c.Until("the driver is placed", 5*time.Second, func() error {
-			c.View().ActiveDrivers(func(d *model.Driver) bool {
+			c.View().ActiveDrivers(func(d *model.Job) bool {
 				attempt, _ = c.View().Attempt(d)
 				return false
 			})
@@ -101,7 +102,7 @@ func TestSimSpark_OwnSecretsWorkWithoutTLS(t *testing.T) {
 		d := startSparkDriver(t, c, sparktest.App{Name: "job", MaxCores: 1, Secret: own}, c.Masters()...)
 		defer d.close()
 		app := d.awaitApp(time.Second)
-		if a, _ := c.View().App(app); a.Spec.User != "ann" {
+		if a, _ := c.View().Job(app); a.Spec.User != "ann" {
 			t.Errorf("the application belongs to %q, want ann", a.Spec.User)
 		}
 		wantApps(t, c, 1)
@@ -111,7 +112,7 @@ func TestSimSpark_OwnSecretsWorkWithoutTLS(t *testing.T) {
 		if got := submitWithSecret(t, c, leader, own, 1); got != "<nil>" {
 			t.Errorf("a driver's secret submitted %s", got)
 		}
-		if err := c.Client().KillDriver(t.Context(), model.DriverID(attempt.Job), ""); err != nil {
+		if err := c.Client().KillDriver(t.Context(), attempt.Job, ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Second)
@@ -165,7 +166,7 @@ func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
 		app := d.awaitApp(time.Second)
 		time.Sleep(time.Second)
 		wantApps(t, c, 1)
-		a, _ := c.View().App(app)
+		a, _ := c.View().Job(app)
 		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
 		submitOverRPC(t, c, c.Master(0), 1)
 
@@ -189,8 +190,9 @@ func TestSimSpark_ClientWithoutTokenIsNoOperator(t *testing.T) {
 		gateway := connect(t, cfg)
 		defer gateway.Close()
 		// Spark's own requests cannot describe a driver that fails without a worker.
-		spec := model.DriverSpec{
-			Name: "job", User: "ann", Cores: 1, MemoryMiB: 1,
+		spec := model.JobSpec{
+			Name: "job", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 1},
+			User:        "ann",
 			ProcessSpec: model.ProcessSpec{MaxRuntimeMs: 1000, Command: model.Command{Argv: []string{"true"}}},
 		}
 		resp, err := gateway.SubmitDriver(t.Context(), spec)
@@ -252,7 +254,7 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 			}
 		}
 		driver, key, _ := model.ParseSubmissionID(model.Secret(id))
-		forged := model.SubmissionID(model.DriverID(model.WithoutSubmissionKeys(other)), key).Reveal()
+		forged := model.SubmissionID(model.JobID(model.WithoutSubmissionKeys(other)), key).Reveal()
 
 		leader := c.Settled(time.Second)
 		operator.AddMasters([]string{c.Masters(leader)[0].GRPCAddr()})
@@ -296,7 +298,7 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client, id string, key model.Secret) {
 	t.Helper()
 	view, err := operator.Driver(t.Context(), id)
-	if err != nil || view.State != model.DriverKilled {
+	if err != nil || view.State != driverstate.Killed {
 		t.Errorf("got driver %+v (error %v), want it KILLED", view, err)
 	}
 	if err := operator.KillJob(t.Context(), model.JobID(id), ""); err == nil { // an audited denial
@@ -312,7 +314,7 @@ func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client
 	if text := fmt.Sprint(view, list, history, audit); strings.Contains(text, key.Reveal()[:38]) {
 		t.Errorf("the key %s is in: %s", key.Reveal(), text)
 	}
-	if job, ok := c.View().HistoryRecord(model.JobID(view.ID)); !ok || job.AsDriver().Key != key {
+	if job, ok := c.View().HistoryRecord(view.ID); !ok || job.AsJob().Key != key {
 		t.Error("the history does not keep the key")
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -69,7 +70,7 @@ func (cc connectClient) call(m *testcluster.Master, token string) func(codes.Cod
 }
 
 // awaitConnectServer waits until the first attempt of an anonymous client's server runs.
-func awaitConnectServer(c *testcluster.Cluster) (id model.DriverID) {
+func awaitConnectServer(c *testcluster.Cluster) (id model.JobID) {
 	c.Until("the server runs", 5*time.Second, func() error {
 		s, ok := c.View().UserServer(model.QualifiedName("spark-client", false))
 		if !ok {
@@ -84,9 +85,9 @@ func awaitConnectServer(c *testcluster.Cluster) (id model.DriverID) {
 	return id
 }
 
-func awaitConnectDriver(c *testcluster.Cluster) *model.Driver {
+func awaitConnectDriver(c *testcluster.Cluster) *model.Job {
 	id := awaitConnectServer(c)
-	d, _ := c.View().Driver(id)
+	d, _ := c.View().Job(id)
 	return d
 }
 
@@ -118,16 +119,16 @@ func (s *connectServer) handle(_ any, stream grpc.ServerStream) error {
 }
 
 // serveConnect responds to every call on port 4000 of a driver's worker.
-func serveConnect(t *testing.T, c *testcluster.Cluster, id model.DriverID) *connectServer {
+func serveConnect(t *testing.T, c *testcluster.Cluster, id model.JobID) *connectServer {
 	t.Helper()
 	server := &connectServer{}
 	server.Server = serveOnWorker(t, c, id, "4000", server.handle)
 	return server
 }
 
-func serveOnWorker(t *testing.T, c *testcluster.Cluster, id model.DriverID, port string, handle grpc.StreamHandler) *grpc.Server {
+func serveOnWorker(t *testing.T, c *testcluster.Cluster, id model.JobID, port string, handle grpc.StreamHandler) *grpc.Server {
 	t.Helper()
-	driver, _ := c.View().Driver(id)
+	driver, _ := c.View().Job(id)
 	worker, _ := c.View().Worker(driver.Worker)
 	host := map[string]string{c.Addr("w1"): "w1", c.Addr("w2"): "w2"}[model.SparkHost(worker.Offer.GRPCAddr)]
 	listener, err := c.Net.Host(host).Listen(c.Addr(host) + ":" + port)
@@ -215,7 +216,7 @@ func TestSimSparkConnect_ReportsFailureAndKill(t *testing.T) {
 		want(codes.FailedPrecondition, "rack=none")
 
 		crashExecutor(t, c, id.Ref(1))
-		awaitDriver(c, id, model.DriverFailed, 1, 5*time.Second)
+		awaitDriver(c, id, driverstate.Failed, 1, 5*time.Second)
 		want = cc.call(leader, "")
 		id = awaitConnectServer(c)
 		if err := c.Client().KillDriver(t.Context(), id, "not today"); err != nil {
@@ -310,7 +311,7 @@ func TestSimSparkConnect_NeedsSubmitterToken(t *testing.T) {
 }
 
 // withServingConnect runs a test with a server that has responded to a call and has no executor.
-func withServingConnect(t *testing.T, test func(*testing.T, *testcluster.Cluster, *model.Driver, *connectServer, *sparkDriver)) {
+func withServingConnect(t *testing.T, test func(*testing.T, *testcluster.Cluster, *model.Job, *connectServer, *sparkDriver)) {
 	t.Helper()
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		leader := sparkCluster(t, c, withConnect, func(cfg *masterd.Config) {
@@ -324,7 +325,7 @@ func withServingConnect(t *testing.T, test func(*testing.T, *testcluster.Cluster
 		spark := startSparkDriver(t, c, sparktest.App{Name: "server", Dynamic: true, Env: env}, leader)
 		defer spark.close()
 		want(codes.OK, "")
-		d, _ := c.View().Driver(id)
+		d, _ := c.View().Job(id)
 		test(t, c, d, server, spark)
 	})
 }
@@ -341,13 +342,13 @@ func drainConnect(t *testing.T, c *testcluster.Cluster, terms model.DrainTerms, 
 }
 
 func TestSimSparkConnect_DrainAsksUntilDeadline(t *testing.T) {
-	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Driver, server *connectServer, _ *sparkDriver) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Job, server *connectServer, _ *sparkDriver) {
 		drainConnect(t, c, model.DrainTerms{IdleOnly: true}, d.Worker)
 		server.wantNotice(t, "hearth-leave", "")
 		drainConnect(t, c, model.DrainTerms{DeadlineMs: 6000}, d.Worker)
 		server.wantNotice(t, "hearth-leave", "draining")
-		awaitDriver(c, d.ID, model.DriverRunning, 1, time.Second)
-		awaitDriver(c, d.ID, model.DriverKilled, 1, 10*time.Second)
+		awaitDriver(c, d.ID, driverstate.Running, 1, time.Second)
+		awaitDriver(c, d.ID, driverstate.Killed, 1, 10*time.Second)
 	})
 }
 
@@ -362,24 +363,24 @@ func replaceRelease(t *testing.T, c *testcluster.Cluster) {
 }
 
 func TestSimSparkConnect_KillsServerWithoutReleaseOrExecutor(t *testing.T) {
-	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Driver, _ *connectServer, _ *sparkDriver) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Job, _ *connectServer, _ *sparkDriver) {
 		replaceRelease(t, c)
-		awaitDriver(c, d.ID, model.DriverKilled, 1, 5*time.Second)
+		awaitDriver(c, d.ID, driverstate.Killed, 1, 5*time.Second)
 	})
 }
 
 func TestSimSparkConnect_SparesServerThatIsExiting(t *testing.T) {
-	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Driver, _ *connectServer, spark *sparkDriver) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Job, _ *connectServer, spark *sparkDriver) {
 		spark.stop(spark.awaitApp(time.Second))
 		replaceRelease(t, c)
 		time.Sleep(5 * time.Second)
-		awaitDriver(c, d.ID, model.DriverRunning, 1, time.Second)
-		awaitDriver(c, d.ID, model.DriverKilled, 1, time.Minute) // it hangs
+		awaitDriver(c, d.ID, driverstate.Running, 1, time.Second)
+		awaitDriver(c, d.ID, driverstate.Killed, 1, time.Minute) // it hangs
 	})
 }
 
 func TestSimSparkConnect_FailsJobsOnlyWithoutProspect(t *testing.T) {
-	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, _ *model.Driver, server *connectServer, spark *sparkDriver) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, _ *model.Job, server *connectServer, spark *sparkDriver) {
 		if _, err := c.Client().SubmitJob(t.Context(), model.JobSpec{
 			Name: "hog", Kind: model.KindService, Executors: 3, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "3600"}}},

@@ -201,8 +201,8 @@ func (d *sparkDriver) masterConn() net.Conn {
 	return d.master
 }
 
-// owner returns the master that the driver talks to.
-func (d *sparkDriver) owner() *testcluster.Master {
+// primary returns the master that the driver talks to.
+func (d *sparkDriver) primary() *testcluster.Master {
 	ip := gateway.AddressOf(d.masterConn().RemoteAddr().String()).Host
 	masters := d.c.Masters()
 	return masters[slices.IndexFunc(masters, func(m *testcluster.Master) bool { return d.c.Addr(m.Host) == ip })]

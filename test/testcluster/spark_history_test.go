@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
@@ -89,7 +90,7 @@ func (r *historyRig) want(app model.JobID, status int, text string) {
 	time.Sleep(2 * time.Second)
 }
 
-func (r *historyRig) server(app model.JobID) model.DriverID {
+func (r *historyRig) server(app model.JobID) model.JobID {
 	r.t.Helper()
 	s, ok := r.c.View().UserServer(model.ServerKey(model.QualifiedName("ann", false), app))
 	if n := r.c.View().CountActiveDrivers(); !ok || n != 1 {
@@ -99,7 +100,7 @@ func (r *historyRig) server(app model.JobID) model.DriverID {
 }
 
 // serve stands in for a HistoryUI.java that has been idle for a minute.
-func (r *historyRig) serve(id model.DriverID) io.Closer {
+func (r *historyRig) serve(id model.JobID) io.Closer {
 	r.t.Helper()
 	listener, err := r.c.Net.Host("w1").Listen(r.c.Addr("w1") + ":4000")
 	stdout := filepath.Join(r.work, id.Ref(1).String(), "stdout")
@@ -115,12 +116,12 @@ func (r *historyRig) serve(id model.DriverID) io.Closer {
 }
 
 // wantServerURLs checks that the URLs of a job find a Spark Connect or History Server by its ID, a prefix and its name.
-func wantServerURLs(t *testing.T, c *testcluster.Cluster, server model.DriverID) {
+func wantServerURLs(t *testing.T, c *testcluster.Cluster, server model.JobID) {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.Net.Host("client").Dial(ctx, addr)
 	}}}
-	d, _ := c.View().Driver(server)
+	d, _ := c.View().Job(server)
 	for _, id := range []string{string(server), string(server[:len(server)-1]), d.Spec.Name} {
 		for _, route := range []string{
 			"/apps/ID", "/drivers/ID", "/app/?appId=ID", "/v1/apps/ID", "/v1/drivers/ID", "/v1/why/ID", "/logs/ID/77/stdout", "/v1/logs/ID/77/stdout",
@@ -147,7 +148,7 @@ func TestSimSparkHistory_WaitsServesAndYields(t *testing.T) {
 		r.want(app, http.StatusServiceUnavailable, "core")
 		r.kill(hog)
 		id := r.server(app)
-		awaitDriver(r.c, id, model.DriverRunning, 1, 5*time.Second)
+		awaitDriver(r.c, id, driverstate.Running, 1, 5*time.Second)
 		wantServerURLs(t, r.c, id)
 		r.want(app, http.StatusServiceUnavailable, "is starting")
 		defer r.serve(id).Close()
@@ -159,11 +160,11 @@ func TestSimSparkHistory_WaitsServesAndYields(t *testing.T) {
 		r.set("policy=fair")
 		r.c.Submit(testcluster.Sleepers("next", 2))
 		time.Sleep(5 * time.Second)
-		if d, _ := r.c.View().Driver(id); !d.State.Terminal() || !strings.Contains(d.Reason, "yielded") {
-			t.Errorf("the idle server is %s (%s), want it to have yielded", d.State, d.Reason)
+		if d, _ := r.c.View().Job(id); !d.State.Terminal() || !strings.Contains(d.Reason, "yielded") {
+			t.Errorf("the idle server is %s (%s), want it to have yielded", driverstate.Of(d), d.Reason)
 		}
 		list, err := r.c.Client().Drivers(t.Context(), api.DriversRequest{Ended: true})
-		if _, recorded := r.c.View().HistoryRecord(id.Owner()); recorded || err != nil || len(list.Drivers) > 0 {
+		if _, recorded := r.c.View().HistoryRecord(id); recorded || err != nil || len(list.Drivers) > 0 {
 			t.Errorf("the server is in the history (%t) or in %+v (%v)", recorded, list, err)
 		}
 		r.want(app, http.StatusServiceUnavailable, "Its History Server")
@@ -191,8 +192,8 @@ func TestSimSparkHistory_ReportsFailureAndBoundsServers(t *testing.T) {
 		}
 		refused("which is the limit")
 		r.set(model.SettingUserWaiting + "=1")
-		r.c.View().ActiveDrivers(func(d *model.Driver) bool {
-			return !d.State.Queued() || r.c.Client().KillDriver(t.Context(), d.ID, "") != nil
+		r.c.View().ActiveDrivers(func(d *model.Job) bool {
+			return !d.Queued() || r.c.Client().KillDriver(t.Context(), d.ID, "") != nil
 		})
 		refused(model.SettingUserWaiting)
 

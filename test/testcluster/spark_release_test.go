@@ -49,7 +49,7 @@ func TestSimSpark_ExecutorsMatchTheDriversSeries(t *testing.T) {
 			app := d.awaitApp(time.Second)
 			time.Sleep(time.Second)
 			wantApps(t, c, 1)
-			a, _ := c.View().App(app)
+			a, _ := c.View().Job(app)
 			if got := versionLabels(a.Spec.Require); got != tc.require+" build/3.4-3.5" {
 				t.Errorf("%+v: the application requires %s", tc, got)
 			}
@@ -107,7 +107,7 @@ func TestSimSpark_ClusterModeMatchesTheSubmittersSeries(t *testing.T) {
 				}
 			}
 		}
-		d, ok := c.View().Driver(model.DriverID(fmt.Sprint(ids[0])))
+		d, ok := c.View().Job(model.JobID(fmt.Sprint(ids[0])))
 		if !ok || ids[1] != ids[0] {
 			t.Fatalf("got drivers %v, want the same one twice", ids)
 		}

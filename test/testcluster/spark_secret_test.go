@@ -130,7 +130,7 @@ func TestSimSparkSecret_ApplicationOutlivesExpiry(t *testing.T) {
 		d.await(20*time.Second, "MasterChanged")
 		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
 		c.Running(app, 1, 20*time.Second)
-		if got := d.owner().Access.LaunchSparkSecret(model.ExecutorRef{Job: app}).Reveal(); got != secret {
+		if got := d.primary().Access.LaunchSparkSecret(model.ExecutorRef{Job: app}).Reveal(); got != secret {
 			t.Errorf("executors get the secret %q, want %q", got, secret)
 		}
 	})
@@ -160,7 +160,7 @@ func TestSimSparkSecret_CopiedRegistrationGainsNothing(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		wantApps(t, c, 3)
-		if a, _ := c.View().App(app); a.State.Terminal() {
+		if a, _ := c.View().Job(app); a.State.Terminal() {
 			t.Errorf("ann's application is %s: %s", a.State, a.Reason)
 		}
 		if got := d.matching("MasterChanged"); len(got) > 0 {

@@ -66,7 +66,7 @@ func TestSimSpark_RegistrationGetsTheDefaultSize(t *testing.T) {
 				d := startSparkDriver(t, c, tc.app, c.Masters()...)
 				defer d.close()
 				app := d.awaitApp(time.Second)
-				a, _ := c.View().App(app)
+				a, _ := c.View().Job(app)
 				if got := fmt.Sprint(a.Spec.Profile.Cores, a.Spec.Profile.HeapMiB()); got != tc.want {
 					t.Errorf("got executors of %s, want %s", got, tc.want)
 				}
@@ -88,12 +88,12 @@ func TestSimSpark_ProfileInheritsTheDefaultSizeAfterFailover(t *testing.T) {
 		d := startSparkDriver(t, c, sparktest.App{Name: "job", Profile: message.Profile{MemoryMiB: 1024}}, c.Masters()...)
 		defer d.close()
 		app := d.awaitApp(time.Second)
-		c.KillMaster(d.owner())
+		c.KillMaster(d.primary())
 		d.await(30*time.Second, "MasterChanged")
 		if !d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Profile: message.Profile{ID: 1, TaskOnly: true}, Total: 1})) {
 			t.Fatal("RequestExecutors: got false")
 		}
-		a, _ := c.View().App(app)
+		a, _ := c.View().Job(app)
 		if got := a.Profiles[1]; got.Cores != 4 || got.HeapMiB() != 11200 {
 			t.Errorf("got %+v, want the size of the default profile", got)
 		}
@@ -193,7 +193,7 @@ func TestSimSpark_DriverLearnsTheCoresThatItMayGet(t *testing.T) {
 			t.Errorf("got %v, want one message for each change", got)
 		}
 
-		c.KillMaster(d.owner())
+		c.KillMaster(d.primary())
 		d.await(30*time.Second, "MasterChanged")
 		set(t, c, map[string]string{model.SettingUserCores: "10"})
 		d.await(3*time.Second, "Integer", "value", 8)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/submit"
@@ -94,7 +95,7 @@ func TestSimSpark_ApplicationSharesOutcomeOfItsDriver(t *testing.T) {
 			t.Fatal(err)
 		}
 		id := submitDriver(t, c, spec)
-		awaitDriver(c, id, model.DriverRunning, 1, 5*time.Second)
+		awaitDriver(c, id, driverstate.Running, 1, 5*time.Second)
 		attempt, _ := c.View().Executor(id.Ref(1))
 		env := map[string]string{model.SparkDriverVar: id.Ref(1).String()}
 		d := startSparkDriver(t, c, sparktest.App{Name: "job", Env: env}, c.Masters()...)
@@ -104,12 +105,12 @@ func TestSimSpark_ApplicationSharesOutcomeOfItsDriver(t *testing.T) {
 		d.stop(app)
 
 		time.Sleep(40 * time.Second) // longer than driver_timeout
-		if a, _ := c.View().App(app); !a.ContextStopped || a.CoresGranted > 0 {
+		if a, _ := c.View().Job(app); !a.ContextStopped || a.CoresGranted > 0 {
 			t.Fatalf("it is %s (%s) with %d cores, want it to wait for its driver without any", a.State, a.Reason, a.CoresGranted)
 		}
 		crashExecutor(t, c, id.Ref(1))
 		awaitSparkEnd(c, app, model.JobFailed, time.Second)
-		if a, _ := c.View().App(app); a.ExitCode != 137 {
+		if a, _ := c.View().Job(app); a.ExitCode != 137 {
 			t.Errorf("got exit code %d, want the driver's 137", a.ExitCode)
 		}
 		wantREST(t, c, leader.SparkRESTAddr(), "GET status/"+string(id), "", `"workerId" : "`+string(attempt.Worker))
@@ -129,7 +130,7 @@ func TestSimSpark_ClusterModeThroughAnyMaster(t *testing.T) {
 		if got := submitOverRPC(t, c, near, 2); got == id {
 			t.Errorf("a later submission from the same port returned the old driver %s", id)
 		}
-		d, ok := c.View().Driver(model.DriverID(id))
+		d, ok := c.View().Job(model.JobID(id))
 		if !ok {
 			t.Fatalf("driver %s does not exist", id)
 		}

@@ -49,7 +49,7 @@ func awaitSparkEnd(c *testcluster.Cluster, app model.JobID, want model.JobState,
 		if _, err := c.Leader(); err != nil {
 			return err
 		}
-		a, _ := c.View().App(app)
+		a, _ := c.View().Job(app)
 		if reason = a.Reason; a.State != want || a.CoresGranted > 0 {
 			return fmt.Errorf("it is %s (%s) with %d cores", a.State, a.Reason, a.CoresGranted)
 		}
@@ -60,7 +60,7 @@ func awaitSparkEnd(c *testcluster.Cluster, app model.JobID, want model.JobState,
 
 func wantApps(t *testing.T, c *testcluster.Cluster, want int) {
 	t.Helper()
-	if got := c.View().CountActive() + c.View().CountEnded(); got != want {
+	if got := c.View().CountActiveApps() + c.View().CountEndedApps(); got != want {
 		t.Errorf("got %d applications, want %d", got, want)
 	}
 }
@@ -81,14 +81,14 @@ func TestSimSpark_FailoverKeepsExecutors(t *testing.T) {
 	type master = testcluster.Master
 	for name, tc := range map[string]struct {
 		viaStandby bool
-		fault      func(c *cluster, leader, owner *master)
+		fault      func(c *cluster, leader, primary *master)
 		within     time.Duration // until the driver hears from a master again
 	}{
 		"leader is killed":           {false, func(c *cluster, leader, _ *master) { c.KillMaster(leader) }, time.Second},
 		"leader loses power":         {false, func(c *cluster, leader, _ *master) { c.PowerOff(leader.Host) }, 10 * time.Second},
-		"listed standby is killed":   {true, func(c *cluster, _, owner *master) { c.KillMaster(owner) }, time.Second},
-		"listed standby loses power": {true, func(c *cluster, _, owner *master) { c.PowerOff(owner.Host) }, 6 * time.Second},
-		"connection is reset":        {true, func(c *cluster, _, owner *master) { c.Net.Reset(owner.Host, "driver") }, time.Second},
+		"listed standby is killed":   {true, func(c *cluster, _, primary *master) { c.KillMaster(primary) }, time.Second},
+		"listed standby loses power": {true, func(c *cluster, _, primary *master) { c.PowerOff(primary.Host) }, 6 * time.Second},
+		"connection is reset":        {true, func(c *cluster, _, primary *master) { c.Net.Reset(primary.Host, "driver") }, time.Second},
 		"all masters restart": {false, func(c *cluster, _, _ *master) {
 			all := c.Masters()
 			for _, m := range all {
@@ -116,7 +116,7 @@ func TestSimSpark_FailoverKeepsExecutors(t *testing.T) {
 				refs := c.Running(app, 2, 5*time.Second)
 				time.Sleep(2 * time.Second) // unlisted masters connect to the driver
 
-				tc.fault(c, leader, d.owner())
+				tc.fault(c, leader, d.primary())
 				crashExecutor(t, c, refs[0])
 				d.await(tc.within, "ExecutorUpdated", "id", 0, "state", "EXITED", "exitStatus", 137)
 				c.Running(app, 2, 5*time.Second)
@@ -226,7 +226,7 @@ func TestSimSpark_WorkerLossAndKillReachDriver(t *testing.T) {
 	})
 }
 
-func TestSimSpark_KillWhileOwnerIsDown(t *testing.T) {
+func TestSimSpark_KillWhilePrimaryIsDown(t *testing.T) {
 	testtier.Long(t)
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := sparkCluster(t, c)
@@ -264,17 +264,17 @@ func TestSimSpark_DriverCrashDuringElectionIsNoSuccess(t *testing.T) {
 		defer d.close()
 		app := d.awaitApp(time.Second)
 		c.Running(app, 4, 5*time.Second)
-		owner := d.owner()
+		primary := d.primary()
 		c.PowerOff(leader.Host)
-		if owner != leader { // it must not report the exit to the next leader
-			c.KillMaster(owner)
+		if primary != leader { // it must not report the exit to the next leader
+			c.KillMaster(primary)
 		}
 		d.close()
-		if owner != leader {
-			c.RestartMaster(owner)
+		if primary != leader {
+			c.RestartMaster(primary)
 		}
 		awaitSparkEnd(c, app, model.JobUnknown, 25*time.Second)
-		if a, _ := c.View().App(app); a.ExitCode != model.ExitUnknown {
+		if a, _ := c.View().Job(app); a.ExitCode != model.ExitUnknown {
 			t.Errorf("got exit code %d, want %d", a.ExitCode, model.ExitUnknown)
 		}
 	})

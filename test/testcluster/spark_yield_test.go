@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -40,7 +41,7 @@ const (
 
 // yieldingServer responds to heartbeats like ConnectServer.java.
 type yieldingServer struct {
-	id    model.DriverID
+	id    model.JobID
 	app   model.JobID
 	spark *sparkDriver
 	since time.Time
@@ -103,7 +104,7 @@ func withYieldRig(t *testing.T, uses []serverUse, test func(*testing.T, *yieldRi
 		for i, use := range uses {
 			user, port := []string{"spark-client", "ann", "bob"}[i], strconv.Itoa(4001+i)
 			s := &yieldingServer{id: r.startServer(user), use: use, since: time.Now()}
-			awaitDriver(c, s.id, model.DriverRunning, 1, 5*time.Second)
+			awaitDriver(c, s.id, driverstate.Running, 1, 5*time.Second)
 			env := map[string]string{model.SparkDriverVar: s.id.Ref(1).String(), model.SparkConnectPortVar: port}
 			s.spark = startSparkDriverOn(t, c, user, sparktest.App{Name: "server", Dynamic: true, Env: env}, c.Masters()...)
 			defer s.spark.close()
@@ -124,7 +125,7 @@ func (r *yieldRig) set(setting string) {
 	}
 }
 
-func (r *yieldRig) startServer(user string) model.DriverID {
+func (r *yieldRig) startServer(user string) model.JobID {
 	r.t.Helper()
 	resp, err := r.c.ClientAs(user, "client").StartConnectServer(r.t.Context(), api.StartConnectServerRequest{})
 	if err != nil {
@@ -145,7 +146,7 @@ func (r *yieldRig) wantYielded(waiter model.JobID, want ...int) {
 	time.Sleep(5 * time.Second)
 	var got []int
 	for i, s := range r.servers {
-		if d, _ := r.c.View().Driver(s.id); d.State != model.DriverRunning {
+		if d, _ := r.c.View().Job(s.id); driverstate.Of(d) != driverstate.Running {
 			if got = append(got, i); !strings.Contains(d.Reason, "it was idle, and yielded to "+string(waiter)) {
 				r.t.Errorf("server %d: got the reason %q, want one that names %s", i, d.Reason, waiter)
 			}
@@ -177,9 +178,9 @@ func TestSimSparkYield_RelievesEachLimit(t *testing.T) {
 				r.set(setting)
 				id := r.startServer("cat")
 				if want != nil {
-					awaitDriver(r.c, id, model.DriverRunning, 1, 6*time.Second)
+					awaitDriver(r.c, id, driverstate.Running, 1, 6*time.Second)
 				}
-				r.wantYielded(id.Owner(), want...)
+				r.wantYielded(id, want...)
 			})
 		})
 	}
@@ -247,7 +248,7 @@ func TestSimSparkYield_NextCallGetsNewServer(t *testing.T) {
 		old.mu.Unlock()
 		cc, m := connectClient{t, r.c, insecure.NewCredentials()}, r.c.Masters()[0]
 		cc.call(m, "")(codes.Unavailable, "") // which Spark's clients retry
-		awaitDriver(r.c, old.id, model.DriverKilled, 1, 3*time.Second)
+		awaitDriver(r.c, old.id, driverstate.Killed, 1, 3*time.Second)
 		cc.call(m, "")(codes.FailedPrecondition, "Spark is still starting")
 		if id := awaitConnectServer(r.c); id == old.id {
 			t.Errorf("got %s, want a new server", id)
@@ -262,12 +263,12 @@ func TestSimSparkYield_LastExecutorGoesBeforeServer(t *testing.T) {
 				request := func(s *yieldingServer, n int) {
 					s.spark.askMaster(sparktest.RequestExecutors(string(s.app), message.Target{Total: n}))
 				}
-				owner, next := r.servers[0], r.servers[1]
-				request(owner, 1)
-				cached := r.c.Running(owner.app, 1, 5*time.Second)[0]
-				request(owner, 0)
+				holder, next := r.servers[0], r.servers[1]
+				request(holder, 1)
+				cached := r.c.Running(holder.app, 1, 5*time.Second)[0]
+				request(holder, 0)
 				request(next, 1)
-				r.wantWhy(next.id.Owner(), "idle executor "+cached.String()+" will yield")
+				r.wantWhy(next.id, "idle executor "+cached.String()+" will yield")
 				r.c.Running(next.app, 1, yieldAfter)
 				r.wantYielded(next.app)
 			})

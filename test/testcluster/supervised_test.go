@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
@@ -18,37 +19,37 @@ const relaunchLimit = 15 * time.Second
 
 // superviseOn runs a supervised driver that ignores SIGTERM on or away from the leader's host, in a
 // cluster of three hosts with a master and a worker each.
-func superviseOn(t *testing.T, c *testcluster.Cluster, onLeader bool) (model.DriverID, *testcluster.Worker) {
+func superviseOn(t *testing.T, c *testcluster.Cluster, onLeader bool) (model.JobID, *testcluster.Worker) {
 	t.Helper()
 	leader, _ := besideLeader(c)
 	for range 3 { // drivers are spread over the workers
 		id := submitDriver(t, c, driverSpec(true, "", "deaf"))
-		awaitDriver(c, id, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, id, driverstate.Running, 1, 20*time.Second)
 		if w := busyWorker(t, c); (w.Host == leader.Host) == onLeader {
 			time.Sleep(time.Duration(c.Rand.Int63n(int64(time.Second)))) // anywhere between two heartbeats
 			return id, w
 		}
 		killDriver(t, c, id)
-		awaitDriver(c, id, model.DriverKilled, 1, 20*time.Second)
+		awaitDriver(c, id, driverstate.Killed, 1, 20*time.Second)
 	}
 	t.Fatal("no driver was placed on the wanted host")
 	return "", nil
 }
 
 // wantAttempt checks that the given attempt runs and that no two attempts have overlapped.
-func wantAttempt(t *testing.T, c *testcluster.Cluster, id model.DriverID, attempt int, limit time.Duration) {
+func wantAttempt(t *testing.T, c *testcluster.Cluster, id model.JobID, attempt int, limit time.Duration) {
 	t.Helper()
-	t.Logf("attempt %d runs after %s", attempt, awaitDriver(c, id, model.DriverRunning, attempt, limit))
-	if n := c.PeakProcesses(id.Owner()); n != 1 {
+	t.Logf("attempt %d runs after %s", attempt, awaitDriver(c, id, driverstate.Running, attempt, limit))
+	if n := c.PeakProcesses(id); n != 1 {
 		t.Errorf("%d attempts ran together", n)
 	}
-	if d, _ := c.View().Driver(id); len(d.Failures) != 0 {
+	if d, _ := c.View().Job(id); len(d.Failures) != 0 {
 		t.Errorf("%d failures were counted against the driver", len(d.Failures))
 	}
 }
 
 // stillRuns checks for half a minute that the first attempt's process is on w.
-func stillRuns(t *testing.T, w *testcluster.Worker, id model.DriverID) {
+func stillRuns(t *testing.T, w *testcluster.Worker, id model.JobID) {
 	t.Helper()
 	time.Sleep(30 * time.Second)
 	if !slices.Contains(w.Runs(), id.Ref(1)) {
@@ -106,7 +107,7 @@ func TestSimSupervised_WaitsIfHostFailedWithoutMasters(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		c.RestartMaster(c.Master(0))
 		time.Sleep(c.UnreachableTimeout - 2*time.Second)
-		awaitDriver(c, supervised, model.DriverRunning, 1, 0)
+		awaitDriver(c, supervised, driverstate.Running, 1, 0)
 		wantAttempt(t, c, supervised, 2, 12*time.Second)
 	})
 }
@@ -121,7 +122,7 @@ func TestSimSupervised_WaitsAfterMassFailure(t *testing.T) {
 			c.PowerOff(w.Host)
 		}
 		time.Sleep(c.UnreachableTimeout - 2*time.Second)
-		awaitDriver(c, supervised, model.DriverRunning, 1, 0)
+		awaitDriver(c, supervised, driverstate.Running, 1, 0)
 		wantAttempt(t, c, supervised, 2, 10*time.Second)
 	})
 }
@@ -133,14 +134,14 @@ func TestSimSupervised_NeverOverlapsAfterBriefCut(t *testing.T) {
 		c.StartWorkers(1)
 		c.AwaitWorkers(2, 10*time.Second)
 		id := submitDriver(t, c, driverSpec(true, "", "deaf"))
-		awaitDriver(c, id, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, id, driverstate.Running, 1, 20*time.Second)
 		for cut := 2 * time.Second; cut <= 6*time.Second; cut += 500 * time.Millisecond {
 			host := busyWorker(t, c).Host
 			c.Net.Isolate(host)
 			time.Sleep(cut)
 			c.Net.Rejoin(host)
 			time.Sleep(relaunchLimit)
-			d, _ := c.View().Driver(id)
+			d, _ := c.View().Job(id)
 			if cut == 2*time.Second && d.Attempt != 1 {
 				t.Errorf("a cut of %s restarted the driver", cut)
 			}
@@ -175,7 +176,7 @@ func TestSimSupervised_ReportsIsolation(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.Net.Heal()
 		wantAttempt(t, c, id, 2, 30*time.Second)
-		if e, _ := c.View().AttemptAt(id.Ref(1)); !strings.Contains(e.Reason, "cut off from all other hosts") {
+		if e, _ := c.View().Executor(id.Ref(1)); !strings.Contains(e.Reason, "cut off from all other hosts") {
 			t.Errorf("the first attempt is %s: %s", e.State, e.Reason)
 		}
 	})

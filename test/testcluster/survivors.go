@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // maxOperatorPause is the longest time between two drains, undrains or executor kills.
@@ -24,19 +25,20 @@ func slowToStop() []string { return []string{"lingering", "3"} }
 // Survivors are the workloads that must run again after any faults.
 type Survivors struct {
 	singleton               model.JobID
-	singletonDriver, driver model.DriverID // both supervised
-	firstDue                string         // of scheduledJob
+	singletonDriver, driver model.JobID // both supervised
+	firstDue                string      // of scheduledJob
 }
 
 func (c *Cluster) startSurvivors() Survivors {
 	c.t.Helper()
 	spec := Sleepers("singleton", 1)
 	spec.Disconnect, spec.Command.Argv = model.DisconnectSingleton, slowToStop()
-	supervise := func(policy model.DisconnectPolicy) model.DriverID {
+	supervise := func(policy model.DisconnectPolicy) model.JobID {
 		ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 		defer cancel()
-		reply, err := c.Client().SubmitDriver(ctx, model.DriverSpec{
-			Name: "supervised", Cores: 1, MemoryMiB: 64, Supervise: true,
+		reply, err := c.Client().SubmitDriver(ctx, model.JobSpec{
+			Name: "supervised", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+			Supervise:   true,
 			ProcessSpec: model.ProcessSpec{Disconnect: policy, Command: spec.Command},
 		})
 		if err != nil {
@@ -134,21 +136,21 @@ func (c *Cluster) CheckSurvivors(s Survivors) {
 		return errors.Join(c.IsRunning(s.singleton, 1), c.driverRuns(s.singletonDriver), c.driverRuns(s.driver), c.oneVersionRuns())
 	})
 	c.Until("the due times are handled", quiesceTimeout, func() error { return c.dueTimesHandled(cl, s.firstDue) })
-	for _, id := range []model.JobID{s.singleton, s.singletonDriver.Owner()} {
+	for _, id := range []model.JobID{s.singleton, s.singletonDriver} {
 		if n := c.PeakProcesses(id); n != 1 {
 			c.t.Errorf("singleton %s had up to %d processes, want 1", id, n)
 		}
 	}
 }
 
-func (c *Cluster) driverRuns(id model.DriverID) error {
+func (c *Cluster) driverRuns(id model.JobID) error {
 	v := c.View()
-	d, ok := v.Driver(id)
+	d, ok := v.Job(id)
 	if !ok {
 		return fmt.Errorf("%s is lost", id)
 	}
 	if e, placed := v.Attempt(d); !placed || e.State != model.ExecutorRunning {
-		return fmt.Errorf("%s is %s at attempt %d: %s", id, d.State, d.Attempt, d.Reason)
+		return fmt.Errorf("%s is %s at attempt %d: %s", id, driverstate.Of(d), d.Attempt, d.Reason)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestSimMasters_FailedTransferKeepsSessions(t *testing.T) {
 		if err := <-failed; err == nil {
 			t.Fatal("leadership went to a master that cannot be reached")
 		}
-		if a, _ := leader.View().App(app); a.State != model.JobFailed {
+		if a, _ := leader.View().Job(app); a.State != model.JobFailed {
 			t.Errorf("after the transfer the application is %s, want FAILED", a.State)
 		}
 		c.Net.Heal()

@@ -52,7 +52,7 @@ func TestSimSpark_PreemptionNoticeRepeatsUntilExit(t *testing.T) {
 				return nil
 			})
 		}
-		c.KillMaster(d.owner())
+		c.KillMaster(d.primary())
 		wantRepeats("by another master")
 		d.await(10*time.Second, "ExecutorUpdated", "id", id, "state", "KILLED")
 		wantRepeats("while the executor is KILLING")

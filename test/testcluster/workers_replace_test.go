@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
@@ -31,7 +32,7 @@ type rebuildRig struct {
 	*testcluster.Cluster
 	t       *testing.T
 	connect func() *client.Client
-	drivers []model.DriverID
+	drivers []model.JobID
 }
 
 // newRebuildRig uses TLS if secure is set. Then the hosts w1 and w1b have the same certificate name.
@@ -47,7 +48,7 @@ func newRebuildRig(t *testing.T, c *testcluster.Cluster, secure bool, policy mod
 	for range 3 {
 		reply, err := r.connect().SubmitDriver(r.context(), driverSpec(true, policy, "deaf"))
 		r.check(err)
-		awaitDriver(c, reply.Driver, model.DriverRunning, 1, 20*time.Second)
+		awaitDriver(c, reply.Driver, driverstate.Running, 1, 20*time.Second)
 		r.drivers = append(r.drivers, reply.Driver)
 	}
 	time.Sleep(2 * time.Second) // gossip converges
@@ -123,8 +124,8 @@ func (r *rebuildRig) wantResumed() {
 			running = append(running, w.Runs()...)
 		}
 		for _, id := range r.drivers {
-			if d, _ := r.View().Driver(id); !slices.Contains(running, d.Ref()) {
-				return errors.New(string(id) + " has no process, and is " + string(d.State))
+			if d, _ := r.View().Job(id); !slices.Contains(running, d.Ref()) {
+				return errors.New(string(id) + " has no process, and is " + string(driverstate.Of(d)))
 			}
 		}
 		return nil
@@ -136,7 +137,7 @@ func (r *rebuildRig) wantResumed() {
 func (r *rebuildRig) wantNoOverlap() {
 	r.t.Helper()
 	for _, id := range r.drivers {
-		if n := r.PeakProcesses(id.Owner()); n != 1 {
+		if n := r.PeakProcesses(id); n != 1 {
 			r.t.Errorf("%d attempts of %s ran together", n, id)
 		}
 	}
@@ -187,7 +188,7 @@ func TestSimRebuild_SurvivorsKeepTheirWork(t *testing.T) {
 		r.restoreAfter(func() { r.rebuild(old, "b") })
 		time.Sleep(75 * time.Second)
 		for _, id := range r.drivers {
-			awaitDriver(c, id, model.DriverRunning, 1, 0)
+			awaitDriver(c, id, driverstate.Running, 1, 0)
 		}
 		r.wantNoOverlap()
 		for _, w := range c.Workers()[len(old):] {
@@ -208,7 +209,7 @@ func TestSimRebuild_PartitionedWorkerDoesNotOverlap(t *testing.T) {
 					c.Net.Isolate(w.Host)
 				}
 				for _, id := range r.drivers {
-					awaitDriver(c, id, model.DriverRunning, 2, resumeLimit)
+					awaitDriver(c, id, driverstate.Running, 2, resumeLimit)
 				}
 				r.wantNoOverlap()
 				r.powerOff(old)
@@ -240,7 +241,7 @@ func TestSimDeclareDead_ReplacesWorkWithoutOverlap(t *testing.T) {
 				}
 				r.check(r.declareDead(old...))
 				for _, id := range r.drivers {
-					awaitDriver(c, id, model.DriverRunning, 2, 10*time.Second)
+					awaitDriver(c, id, driverstate.Running, 2, 10*time.Second)
 				}
 				r.wantNoOverlap()
 				audited := slices.ContainsFunc(c.View().Audit(100), func(l model.AuditLine) bool {

@@ -140,7 +140,7 @@ func TestSimWorkers_HostSharedWithLeaderLosesPower(t *testing.T) {
 		}
 		c.PowerOff(leader.Host)
 		t.Logf("replaced after %s", awaitReplaced(c, app, lost, 3, 7*time.Second))
-		if a, _ := c.View().App(app); len(a.Finished) != len(lost) {
+		if a, _ := c.View().Job(app); len(a.Finished) != len(lost) {
 			t.Errorf("%d executors have terminated, want only %v", len(a.Finished), lost)
 		}
 	})

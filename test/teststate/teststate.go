@@ -88,30 +88,31 @@ func (s *State) Commit(cmd *replogv1.Command) fsm.Result {
 }
 
 // DriverSpec returns a minimal valid spec.
-func DriverSpec() model.DriverSpec {
-	return model.DriverSpec{
-		Name: "driver", User: Owner, Cores: 1, MemoryMiB: 512,
+func DriverSpec() model.JobSpec {
+	return model.JobSpec{
+		Name: "driver", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
+		User:        Owner,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 }
 
 // Submit queues a cluster-mode driver.
-func (s *State) Submit(spec model.DriverSpec) model.DriverID {
+func (s *State) Submit(spec model.JobSpec) model.JobID {
 	s.t.Helper()
 	submit := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}
-	return s.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: submit}}).Driver
+	return s.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: submit}}).Job
 }
 
 // Place places the next attempt of a queued driver on Worker.
-func (s *State) Place(id model.DriverID) model.ExecutorRef {
+func (s *State) Place(id model.JobID) model.ExecutorRef {
 	s.t.Helper()
-	p := model.DriverPlacement{Driver: id, Worker: Worker, Incarnation: 1, Secret: ProcessSecret}
+	p := model.Placement{Job: id, Worker: Worker, Incarnation: 1, Secret: ProcessSecret}
 	place := &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(p)}}
 	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: place}}).Placements[0]
 	if err := res.Err(); err != nil {
 		s.t.Fatal(err)
 	}
-	return model.ExecutorRef{Job: id.Owner(), Executor: res.Executor}
+	return model.ExecutorRef{Job: id, Executor: res.Executor}
 }
 
 // Fail reports that a process has exited with an error.
@@ -131,7 +132,7 @@ func (s *State) FinishedSparkApp() model.JobID {
 	spec := model.JobSpec{
 		Name: "job", User: Owner, Kind: model.KindSpark,
 		Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
-		Driver: model.DriverID(driver.Job), Attempt: int(driver.Executor), DriverAddr: "driver:1",
+		Driver: driver.Job, Attempt: int(driver.Executor), DriverAddr: "driver:1",
 		Spark: &model.SparkSpec{MainClass: "Backend", Identity: "one", EventLogDir: eventLogDir},
 	}
 	register := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}
@@ -145,7 +146,7 @@ func (s *State) PlaceHistoryServer(app model.JobID) model.ExecutorRef {
 	s.t.Helper()
 	start := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(DriverSpec()), HistoryOf: string(app)}
 	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: start}})
-	return s.Place(res.Driver)
+	return s.Place(res.Job)
 }
 
 // AsWorker returns the context of a gRPC call over TLS with the certificate of a worker.

@@ -279,7 +279,7 @@ func (a *Accounts) CheckPaths() error {
 	// The user of an earlier worker that was not root could plant symlinks where this worker writes.
 	entries, _ := os.ReadDir(c.WorkDir) // Open reports the error
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && jobfile.Owner(info) != 0 {
+		if info, err := e.Info(); err == nil && jobfile.UID(info) != 0 {
 			path := filepath.Join(c.WorkDir, e.Name())
 			errs = append(errs, fmt.Errorf("%s is not owned by root: remove it or use a new work directory", path))
 			break

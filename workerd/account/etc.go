@@ -68,7 +68,7 @@ func (u *Account) provisioned(passwd []byte, changed time.Time) bool {
 	if errors.Join(readErr, homeErr, etcErr) != nil {
 		return false
 	}
-	return bytes.Equal(has, passwd) && jobfile.Owner(home) == u.UID && etc.ModTime().Equal(changed)
+	return bytes.Equal(has, passwd) && jobfile.UID(home) == u.UID && etc.ModTime().Equal(changed)
 }
 
 // linkEntries gives dir a symlink to via/NAME for each entry of source. It copies those that are symlinks,

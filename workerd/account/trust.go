@@ -43,7 +43,7 @@ func (a *Accounts) CheckTrusted(path string) error {
 // jobsControl reports whether some job may be able to modify a file or replace a directory's entries. An
 // ACL that grants write access shows in the group's bits.
 func (a *Accounts) jobsControl(info fs.FileInfo) bool {
-	uid := jobfile.Owner(info)
+	uid := jobfile.UID(info)
 	ownedByUser := a.conf.PerOwner && !a.isSystem(uid)
 	if ownedByUser || uid == a.jobs.UID || uid == a.shuffle.UID {
 		return true

@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	// After its files were walked, an owner rests for ownerPause times as long as that took, and after a round of
-	// walks the Meter rests for roundPause times as long. So walking takes at most 1 % of the time for each owner, and
-	// 10 % for all. Only an owner's first walk does not wait for the Meter.
-	ownerPause, roundPause = 100, 9
+	// After a scope was walked, it rests for scopePause times as long as that took, and after a round of walks the
+	// Meter rests for roundPause times as long. So walking takes at most 1 % of the time for each scope, and 10 % for
+	// all. Only a scope's first walk does not wait for the Meter.
+	scopePause, roundPause = 100, 9
 	// maxWalk ends a walk, which then fails, and also a round. So one large tree delays the others only briefly.
 	maxWalk = 10 * time.Second
 	// roundWait is how long Meter.Processes waits for fresh results.
@@ -47,6 +47,8 @@ var errHungVolume = errors.New("a scratch volume does not respond; check for a h
 
 // Meter measures the scratch disk that processes use. Its methods block only briefly, also on a hung volume. Do not
 // call them concurrently.
+//
+// It walks the files of one scope at a time. A scope is a process, or an application with sharedFiles.
 type Meter struct {
 	dir    *workdir.Dir
 	roots  []string // the work directory and Spark's local directories
@@ -58,12 +60,12 @@ type Meter struct {
 	created  time.Time
 
 	mu        sync.Mutex
-	sizes     map[model.ExecutorRef]size // by owner: a process, or an application with sharedFiles
+	sizes     map[model.ExecutorRef]size // by scope
 	walking   bool
 	nextRound time.Time
 }
 
-// size is the result of the last walk of one owner's files.
+// size is the result of the last walk of one scope's files.
 type size struct {
 	bytes int64
 	known bool
@@ -110,7 +112,7 @@ func (m *Meter) Volumes() (usedMiB, totalMiB int64, err error) {
 // of its application's scratch and Spark local directories. It omits those that are not measured yet, or cannot be,
 // which the error explains. It walks the directories that are due in the background, until ctx is canceled.
 func (m *Meter) Processes(ctx context.Context, running []model.ExecutorRef) (map[model.ExecutorRef]int64, error) {
-	sharers := map[model.ExecutorRef]int64{} // by owner
+	sharers := map[model.ExecutorRef]int64{} // by scope
 	for _, ref := range running {
 		sharers[ref]++
 		sharers[sharedBy(ref)]++
@@ -142,19 +144,19 @@ func sharedBy(ref model.ExecutorRef) model.ExecutorRef {
 	return model.ExecutorRef{Job: ref.Job, Executor: sharedFiles}
 }
 
-// startRound forgets all but the given owners, and starts to walk the files of those that are due. It returns a channel
+// startRound forgets all but the given scopes, and starts to walk the files of those that are due. It returns a channel
 // that is closed afterwards, or nil if it has started nothing.
-func (m *Meter) startRound(ctx context.Context, owners map[model.ExecutorRef]int64) <-chan struct{} {
+func (m *Meter) startRound(ctx context.Context, scopes map[model.ExecutorRef]int64) <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.sizes, func(owner model.ExecutorRef, _ size) bool { return owners[owner] == 0 })
+	maps.DeleteFunc(m.sizes, func(scope model.ExecutorRef, _ size) bool { return scopes[scope] == 0 })
 	now := time.Now()
 	var due []model.ExecutorRef
-	for owner := range owners {
-		last, walked := m.sizes[owner]
+	for scope := range scopes {
+		last, walked := m.sizes[scope]
 		rested := !now.Before(last.next) && !now.Before(m.nextRound)
 		if !walked || rested {
-			due = append(due, owner)
+			due = append(due, scope)
 		}
 	}
 	if len(due) == 0 || m.walking {
@@ -174,17 +176,17 @@ func (m *Meter) startRound(ctx context.Context, owners map[model.ExecutorRef]int
 
 func (m *Meter) noteProgress() { m.progress.Store(int64(time.Since(m.created))) }
 
-// walkAll is one round. The owners that it does not reach stay due.
-func (m *Meter) walkAll(ctx context.Context, owners []model.ExecutorRef) {
+// walkAll is one round. The scopes that it does not reach stay due.
+func (m *Meter) walkAll(ctx context.Context, scopes []model.ExecutorRef) {
 	var busy time.Duration
-	for _, owner := range owners {
-		bytes, took, err := m.walk(ctx, owner)
+	for _, scope := range scopes {
+		bytes, took, err := m.walk(ctx, scope)
 		busy += took
 		if err != nil {
-			err = fmt.Errorf("list the files of %s: %w", owner.Job, err)
+			err = fmt.Errorf("list the files of %s: %w", scope.Job, err)
 		}
 		m.mu.Lock()
-		m.sizes[owner] = size{bytes: bytes, known: err == nil, err: err, next: time.Now().Add(ownerPause * took)}
+		m.sizes[scope] = size{bytes: bytes, known: err == nil, err: err, next: time.Now().Add(scopePause * took)}
 		m.mu.Unlock()
 		if busy >= maxWalk {
 			break
@@ -198,9 +200,9 @@ func (m *Meter) walkAll(ctx context.Context, owners []model.ExecutorRef) {
 	}
 }
 
-// walk returns the size of an owner's files. busy is how long that took, without the waits for a hung volume, which
+// walk returns the size of a scope's files. busy is how long that took, without the waits for a hung volume, which
 // would otherwise be followed by a pause of days.
-func (m *Meter) walk(ctx context.Context, owner model.ExecutorRef) (bytes int64, busy time.Duration, err error) {
+func (m *Meter) walk(ctx context.Context, scope model.ExecutorRef) (bytes int64, busy time.Duration, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	m.noteProgress()
@@ -217,7 +219,7 @@ func (m *Meter) walk(ctx context.Context, owner model.ExecutorRef) (bytes int64,
 			stop()
 		}
 	}
-	err = m.eachTree(owner, func(root dirtree.Root, name string) error {
+	err = m.eachTree(scope, func(root dirtree.Root, name string) error {
 		return rootCause(m.visit(ctx, root, name, add))
 	})
 	if spent >= maxWalk {
@@ -226,15 +228,15 @@ func (m *Meter) walk(ctx context.Context, owner model.ExecutorRef) (bytes int64,
 	return bytes, busy, err
 }
 
-// eachTree calls visit for each directory of an owner, and returns the first error.
-func (m *Meter) eachTree(owner model.ExecutorRef, visit func(root dirtree.Root, name string) error) error {
-	if owner.Executor != sharedFiles {
-		temp := workdir.LaunchOf(owner.String()).TempDir()
-		return cmp.Or(visit(m.dir.Root(), owner.String()), visit(m.dir.Root(), temp))
+// eachTree calls visit for each directory of a scope, and returns the first error.
+func (m *Meter) eachTree(scope model.ExecutorRef, visit func(root dirtree.Root, name string) error) error {
+	if scope.Executor != sharedFiles {
+		temp := workdir.LaunchOf(scope.String()).TempDir()
+		return cmp.Or(visit(m.dir.Root(), scope.String()), visit(m.dir.Root(), temp))
 	}
-	first := visit(m.dir.Root(), filepath.Join(string(owner.Job), workdir.ScratchDir))
+	first := visit(m.dir.Root(), filepath.Join(string(scope.Job), workdir.ScratchDir))
 	visitScratch := func(root dirtree.Root) error { return visit(root, workdir.ScratchDir) }
-	for _, dir := range m.dir.LinkedDirs(owner.Job) {
+	for _, dir := range m.dir.LinkedDirs(scope.Job) {
 		err := m.dir.InAppDir(dir, visitScratch)
 		if err == nil {
 			_, err = os.Lstat(dir) // InAppDir treats an unreadable directory as missing

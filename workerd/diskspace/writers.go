@@ -125,7 +125,7 @@ func (c *Cleaner) writers(ctx context.Context, g *gauge, running map[model.Execu
 	for _, name := range jobfile.Names(c.dir.Root(), workdir.PythonDir) {
 		dir := filepath.Join(workdir.PythonDir, name)
 		if info, err := c.dir.Root().Lstat(filepath.Join(dir, python.OwnersDir)); err == nil {
-			list = append(list, userDir(dir, jobfile.Owner(info)))
+			list = append(list, userDir(dir, jobfile.UID(info)))
 		}
 	}
 	for _, x := range list {

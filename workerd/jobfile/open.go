@@ -64,7 +64,7 @@ func OpenRegularIn(dir *os.File, name string) (*os.File, fs.FileInfo, error) {
 	case err != nil:
 	case !info.Mode().IsRegular():
 		err = fmt.Errorf("%s is not a regular file: %w", name, model.ErrRejected)
-	case Owner(parent) != os.Geteuid() && Owner(parent) != Owner(info):
+	case UID(parent) != os.Geteuid() && UID(parent) != UID(info):
 		// It counts as missing, because a new log is root's until the supervisor hands it over.
 		err = fmt.Errorf("%s belongs to another user: %w", name, fs.ErrNotExist)
 	}

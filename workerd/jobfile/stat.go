@@ -13,8 +13,8 @@ import (
 // CtimeLag is how far a file's ctime can lag behind time.Now, because the kernel takes it from a coarse clock.
 const CtimeLag = 20 * time.Millisecond
 
-// Owner returns the UID that owns a file, or -1 if it is unknown.
-func Owner(info fs.FileInfo) int {
+// UID returns the UID that owns a file, or -1 if it is unknown.
+func UID(info fs.FileInfo) int {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return int(st.Uid)
 	}

@@ -33,7 +33,7 @@ func Replace(root dirtree.Root, name string, data []byte) error {
 		return err
 	}
 	_, err = f.Write(data)
-	if err = errors.Join(err, f.Chown(Owner(info), -1), f.Close()); err == nil {
+	if err = errors.Join(err, f.Chown(UID(info), -1), f.Close()); err == nil {
 		err = unix.Renameat(fd, temp, fd, filepath.Base(name))
 	}
 	if err != nil {

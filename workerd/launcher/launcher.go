@@ -119,7 +119,7 @@ func (l *Launcher) Account(ctx context.Context, lr *wire.LaunchRequest) (*accoun
 		if err != nil {
 			return -1
 		}
-		return jobfile.Owner(scratch)
+		return jobfile.UID(scratch)
 	})
 }
 

@@ -144,7 +144,7 @@ func TestLauncher_SparkGPUsAreOrdinals(t *testing.T) {
 func TestLauncher_DriverResources(t *testing.T) {
 	w := testWorkDir(t)
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Bind: "0.0.0.0", Advertise: "w1.example"}
-	id := model.DriverID("driver-20261130061500-0001")
+	id := model.JobID("driver-20261130061500-0001")
 	spec := wire.LaunchSpec{
 		Kind:        model.KindDriver,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"run"}}},
@@ -225,7 +225,7 @@ func TestHeader_RedactsSecrets(t *testing.T) {
 func TestLauncher_DriverEnvironment(t *testing.T) {
 	w := testWorkDir(t)
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Environ: []string{"HEARTH_DRIVER_ID=forged"}}
-	id := model.DriverID("driver-20261130061500-0007")
+	id := model.JobID("driver-20261130061500-0007")
 	spec := wire.LaunchSpec{
 		Kind:        model.KindDriver,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"./driver"}}, ScheduledTime: "2027-01-01T02:00:00Z"},

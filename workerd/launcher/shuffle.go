@@ -78,7 +78,7 @@ func (s *ShuffleService) Prepare() error {
 	if s.user != nil { // the service cannot use what it wrote under another account
 		for _, name := range []string{shuffleStateDir, "stdout", "stderr"} {
 			name = filepath.Join(ShuffleName, name)
-			if info, err := root.Lstat(name); err == nil && jobfile.Owner(info) != s.user.UID {
+			if info, err := root.Lstat(name); err == nil && jobfile.UID(info) != s.user.UID {
 				errs = append(errs, dirtree.Remove(root, name))
 			}
 		}

@@ -55,7 +55,7 @@ func (s *Server) awaitBackground(e *entry) (warning string) {
 // deferGroupKill returns a function that sends SIGKILL to a process group, or nil after an error. The group's leader
 // must not have been reaped yet, and the function must be called once.
 //
-// kill(2) would be unsafe by then, because the ID of a group can be reused once its leader is reaped. The owner of a
+// kill(2) would be unsafe by then, because the ID of a group can be reused once its leader is reaped. The target of a
 // file's I/O signals refers to the group itself, so this makes SIGKILL the I/O signal of a pipe; see F_SETOWN in
 // fcntl(2). Linux 6.9 has PIDFD_SIGNAL_PROCESS_GROUP for the same purpose.
 func deferGroupKill(pgid int) (kill func()) {

@@ -167,7 +167,7 @@ func outputOptions(req *StartRequest) logfile.Options {
 		opts.KeepFiles = cmp.Or(rot.KeepFiles, DefaultRotateFiles)
 	}
 	if user := req.RunAs; user != nil {
-		opts.Owner = &logfile.Owner{UID: int(user.UID), GID: int(user.GID)}
+		opts.Account = &logfile.Account{UID: int(user.UID), GID: int(user.GID)}
 	}
 	return opts
 }

@@ -98,10 +98,10 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 	}
 
 	groups := make(map[*entry][]proc.Stat)
-	owner := make(map[int]*entry, len(below))
+	byPID := make(map[int]*entry, len(below))
 	owned := make(map[proc.ID]*entry, len(below))
 	for _, p := range below {
-		e := owner[p.PPID]
+		e := byPID[p.PPID]
 		if e == nil {
 			e = cmp.Or(mains[p.ID], known[p.ID], byProcessGroup[p.PGID], inCgroup[p.PID])
 		}
@@ -110,7 +110,7 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 		}
 		groups[e] = append(groups[e], p)
 		if e != nil {
-			owner[p.PID], owned[p.ID] = e, e
+			byPID[p.PID], owned[p.ID] = e, e
 		}
 	}
 	s.mu.Lock()
@@ -166,7 +166,7 @@ func (s *Server) sweep(stop <-chan struct{}) {
 // from /proc while cgroups do that job.
 func (s *Server) sweepProcesses() {
 	if s.cgroupsTrackAllEntries() {
-		s.forgetOwners()
+		s.forgetOwned()
 		return
 	}
 	below, err := s.walkOrScan()
@@ -225,8 +225,8 @@ func (s *Server) cgroupsTrackAllEntries() bool {
 	return running
 }
 
-// forgetOwners forgets which entries own the processes that a scan has found, except for entries that are being killed.
-func (s *Server) forgetOwners() {
+// forgetOwned forgets which entries own the processes that a scan has found, except for entries that are being killed.
+func (s *Server) forgetOwned() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.owned, func(_ proc.ID, e *entry) bool { return !e.killing })

@@ -123,7 +123,7 @@ func TestSweep_LeavesEntriesToTheirCgroups(t *testing.T) {
 	s.owned = map[proc.ID]*entry{{PID: 1}: running, {PID: 2}: stopping}
 	s.sweepProcesses()
 	if len(s.owned) != 1 || s.owned[proc.ID{PID: 2}] != stopping {
-		t.Errorf("got owners %v, want only that of the entry that is being killed", s.owned)
+		t.Errorf("got the processes %v, want only that of the entry that is being killed", s.owned)
 	}
 }
 

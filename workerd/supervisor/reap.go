@@ -73,7 +73,7 @@ func (s *Server) announceReaped(ended []*entry) {
 // reapOne reaps the zombie pid and adds its CPU time and peak memory to the entry that it belonged to. It returns
 // that entry if pid was its main process, and otherwise nil.
 func (s *Server) reapOne(pid int) *entry {
-	owner := s.ownerOfZombie(pid)
+	charged := s.entryOfZombie(pid)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.byPID[pid]
@@ -88,9 +88,9 @@ func (s *Server) reapOne(pid int) *entry {
 			break
 		}
 	}
-	if owner != nil {
+	if charged != nil {
 		//nolint:unconvert // Maxrss is an int32 on 32-bit systems
-		owner.addUsage(time.Duration(used.Utime.Nano()+used.Stime.Nano()), int64(used.Maxrss)<<10)
+		charged.addUsage(time.Duration(used.Utime.Nano()+used.Stime.Nano()), int64(used.Maxrss)<<10)
 	}
 	delete(s.shims, pid)
 	if e != nil {
@@ -126,9 +126,9 @@ func (e *entry) addUsage(cpu time.Duration, maxRSS int64) {
 	e.maxRSS = max(e.maxRSS, maxRSS)
 }
 
-// ownerOfZombie returns the entry to charge for the CPU time and memory of the unreaped child pid, or nil. Orphans
+// entryOfZombie returns the entry to charge for the CPU time and memory of the unreaped child pid, or nil. Orphans
 // count too, because a kill often ends a shell first, and the supervisor then inherits the program that did the work.
-func (s *Server) ownerOfZombie(pid int) *entry {
+func (s *Server) entryOfZombie(pid int) *entry {
 	s.mu.Lock()
 	e, isShim := s.byPID[pid], s.shims[pid] != nil
 	s.mu.Unlock()

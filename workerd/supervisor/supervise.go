@@ -409,8 +409,8 @@ func (s *Server) recordExit(e *entry) {
 	e.state, e.exit, e.unsaved = StateExited, view.Exit, err != nil
 	e.streams, e.cgroup = nil, nil
 	delete(s.byID, e.id)
-	for id, owner := range s.owned {
-		if owner == e {
+	for id, other := range s.owned {
+		if other == e {
 			delete(s.owned, id)
 		}
 	}

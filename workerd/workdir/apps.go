@@ -82,8 +82,8 @@ func (w *Dir) UIDOf(app string) int {
 		if _, err := strconv.Atoi(name); err != nil {
 			continue // not an executor's directory
 		}
-		if info, err := w.Root().Lstat(filepath.Join(app, name)); err == nil && jobfile.Owner(info) != os.Geteuid() {
-			return jobfile.Owner(info)
+		if info, err := w.Root().Lstat(filepath.Join(app, name)); err == nil && jobfile.UID(info) != os.Geteuid() {
+			return jobfile.UID(info)
 		}
 	}
 	return os.Geteuid()

@@ -104,7 +104,7 @@ func (w *Dir) InAppDir(dir string, f func(dirtree.Root) error) error {
 	err := w.OnLocalRoot(filepath.Dir(dir), func() error {
 		// LocalDirs may have failed to create it, and others may be able to write to its parent.
 		info, err := os.Lstat(dir)
-		if err != nil || !info.IsDir() || jobfile.Owner(info) != os.Geteuid() {
+		if err != nil || !info.IsDir() || jobfile.UID(info) != os.Geteuid() {
 			return fs.ErrNotExist
 		}
 		if w.switchesUsers() && info.Mode()&0o022 != 0 { // writable by others, so a job may have moved it here
@@ -154,7 +154,7 @@ func (w *Dir) removeLocalDir(app model.JobID, dir string) error {
 		if scratch, err := os.Lstat(w.Scratch(app)); err == nil {
 			// Give ShmDir to the application's user. While root owns it, dirtree takes the user's directories
 			// in it for foreign ones.
-			_ = root.Lchown(ShmDir, jobfile.Owner(scratch), -1) // most applications have none
+			_ = root.Lchown(ShmDir, jobfile.UID(scratch), -1) // most applications have none
 		}
 		if err := errors.Join(dirtree.Remove(root, ScratchDir), dirtree.Remove(root, ShmDir)); err != nil {
 			return err

@@ -52,7 +52,7 @@ func (w *Dir) LinkTemps() error {
 
 // ensureSymlink creates a symlink. It accepts an existing one unless another user could replace it.
 func ensureSymlink(target, link string) error {
-	if info, err := os.Lstat(link); err == nil && jobfile.Owner(info) == os.Geteuid() {
+	if info, err := os.Lstat(link); err == nil && jobfile.UID(info) == os.Geteuid() {
 		if has, _ := os.Readlink(link); has == target {
 			return nil
 		}

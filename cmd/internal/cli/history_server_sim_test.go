@@ -23,7 +23,7 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 		register := func(eventLog string) string {
 			return string(c.Submit(model.JobSpec{
 				Name: fmt.Sprint("etl-", eventLog), Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64},
-				Driver: model.DriverID(driver), Attempt: 1, DriverAddr: "driver:1",
+				Driver: model.JobID(driver), Attempt: 1, DriverAddr: "driver:1",
 				Spark: &model.SparkSpec{MainClass: "Main", Identity: "in " + eventLog, EventLogDir: eventLog},
 			}))
 		}

@@ -39,7 +39,7 @@ func (s *simCLI) evictTerminated(user string) {
 	s.t.Helper()
 	cl, filler := s.c.Client(), testcluster.Sleepers("filler", 1)
 	filler.User, filler.Profile.Cores = user, 99
-	driver := model.DriverSpec{Name: "filler", User: user, Cores: 99, MemoryMiB: 1, ProcessSpec: filler.ProcessSpec}
+	driver := model.JobSpec{Kind: model.KindDriver, Profile: model.Profile{Cores: 99, MemoryMiB: 1}, Name: "filler", User: user, ProcessSpec: filler.ProcessSpec}
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
 		if _, err := cl.SubmitDriver(s.t.Context(), driver); err != nil {
 			s.t.Fatal(err)

@@ -93,8 +93,9 @@ func submitHostile(t *testing.T, c *testcluster.Cluster) (ids []string) {
 	for _, spec := range []model.JobSpec{testcluster.Sleepers("service", 1), job, spark} {
 		ids = append(ids, string(c.Submit(poisoned(spec))))
 	}
-	spec := model.DriverSpec{
-		Name: "driver", Cores: 1, MemoryMiB: 64,
+	spec := model.JobSpec{
+		Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		Name:        "driver",
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep"}}},
 	}
 	resp, err := c.Client().SubmitDriver(t.Context(), poisoned(spec))

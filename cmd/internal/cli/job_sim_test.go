@@ -29,11 +29,12 @@ func runJobs(t *testing.T, test func(*testing.T, *simCLI)) {
 }
 
 // startDriver submits a driver of the CLI's user, at a time that no other ID has, and waits until it runs.
-func (s *simCLI) startDriver(name string, maxFailures int, argv ...string) model.DriverID {
+func (s *simCLI) startDriver(name string, maxFailures int, argv ...string) model.JobID {
 	s.t.Helper()
 	time.Sleep(time.Second)
-	r, err := s.c.Client().SubmitDriver(s.t.Context(), model.DriverSpec{
-		Name: name, User: client.UserName(), Cores: 1, MemoryMiB: 128, Supervise: true,
+	r, err := s.c.Client().SubmitDriver(s.t.Context(), model.JobSpec{
+		Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 128},
+		Name: name, User: client.UserName(), Supervise: true,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}, MaxFailures: maxFailures},
 	})
 	if err != nil {
@@ -43,7 +44,7 @@ func (s *simCLI) startDriver(name string, maxFailures int, argv ...string) model
 	return r.Driver
 }
 
-func (s *simCLI) awaitAttempt(id model.DriverID, attempt int) {
+func (s *simCLI) awaitAttempt(id model.JobID, attempt int) {
 	s.t.Helper()
 	s.c.Until(fmt.Sprint("attempt ", attempt, " runs"), 2*time.Minute, func() error {
 		if e, ok := s.c.View().Executor(id.Ref(attempt)); !ok || e.State != model.ExecutorRunning {
@@ -54,7 +55,7 @@ func (s *simCLI) awaitAttempt(id model.DriverID, attempt int) {
 }
 
 // registerFor registers a task application with one executor on behalf of a driver's attempt.
-func (s *simCLI) registerFor(driver model.DriverID, attempt int, name string, cores int, env ...string) model.JobID {
+func (s *simCLI) registerFor(driver model.JobID, attempt int, name string, cores int, env ...string) model.JobID {
 	s.t.Helper()
 	spec := model.JobSpec{Name: name, Executors: 1, Profile: model.Profile{Cores: cores, MemoryMiB: 64}}
 	spec.User, spec.Driver, spec.Attempt, spec.Command.Env = client.UserName(), driver, attempt, env
@@ -62,7 +63,7 @@ func (s *simCLI) registerFor(driver model.DriverID, attempt int, name string, co
 }
 
 // waysToName returns everything that a user may call a job with the names NAME.py and NAME.
-func waysToName(driver model.DriverID, app model.JobID, name string) []string {
+func waysToName(driver model.JobID, app model.JobID, name string) []string {
 	prefix := func(id string) string { return id[:strings.LastIndex(id, "-")] }
 	return []string{string(driver), string(app), prefix(string(driver)), prefix(string(app)), name + ".py", name}
 }

@@ -17,7 +17,7 @@ func (s *simCLI) deploySlow(kind model.Kind, name string) string {
 	process := model.ProcessSpec{Command: model.Command{Argv: []string{"lingering", "8"}}, Replace: true}
 	defer time.Sleep(2 * time.Second) // it starts, unless it has to wait
 	if kind == model.KindDriver {
-		spec := model.DriverSpec{Name: name, User: client.UserName(), Cores: 1, MemoryMiB: 64, ProcessSpec: process}
+		spec := model.JobSpec{Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Name: name, User: client.UserName(), ProcessSpec: process}
 		r, err := s.c.Client().SubmitDriver(s.t.Context(), spec)
 		if err != nil {
 			s.t.Fatal(err)

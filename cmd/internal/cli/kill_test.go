@@ -34,7 +34,7 @@ func (w killRecorder) KillJob(_ context.Context, _ rpc.CallInfo, id model.JobID,
 	return nil
 }
 
-func (w killRecorder) KillDriver(_ context.Context, _ rpc.CallInfo, id model.DriverID, _ string) error {
+func (w killRecorder) KillDriver(_ context.Context, _ rpc.CallInfo, id model.JobID, _ string) error {
 	*w.killed = append(*w.killed, string(id))
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
@@ -43,7 +44,7 @@ func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
 			t.Errorf("got %+v, want a limit of 1h", v)
 		}
 		spark(m.SparkAddr(), "--kill "+id, cmdutil.ExitOK)
-		if got := spark(m.SparkAddr(), "--status "+id, cmdutil.ExitOK); !strings.Contains(got, string(model.DriverKilled)) {
+		if got := spark(m.SparkAddr(), "--status "+id, cmdutil.ExitOK); !strings.Contains(got, string(driverstate.Killed)) {
 			t.Errorf("got %s, want KILLED", got)
 		}
 		if got := spark("192.0.2.1:7077", "file:/app.py", cmdutil.ExitNoLeader); !strings.Contains(got, "192.0.2.1:7070: the hosts of --master") {
@@ -68,7 +69,7 @@ func TestSimSparkSubmit_PrefersTheLocalRelease(t *testing.T) {
 		streams.Out, streams.Err = &out, &log
 		streams.Env = append(streams.Env, "SPARK_HOME="+sparktest.Home(t, "2.12-3.4.4"))
 		execute(t.Context(), strings.Fields("spark submit --detach --master spark://"+m.SparkAddr()+" file:/app.py"), streams)
-		d, ok := c.View().Driver(model.DriverID(strings.TrimSpace(out.String())))
+		d, ok := c.View().Job(model.JobID(strings.TrimSpace(out.String())))
 		if !ok || d.Spec.Require["spark/3.5"] == "" || !strings.Contains(log.String(), "no worker has Spark 3.4") {
 			t.Errorf("got driver %+v and output %q, want Spark 3.5 and a warning", d, &log)
 		}

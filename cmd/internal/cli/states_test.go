@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd"
@@ -240,7 +241,7 @@ func await[S ~string](s *simCLI, what string, want S, now func(v *fsm.View) S) {
 func (s *simCLI) app(id model.JobID, want model.JobState) {
 	s.t.Helper()
 	await(s, string(id), want, func(v *fsm.View) model.JobState {
-		a, ok := v.App(id)
+		a, ok := v.Job(id)
 		if !ok {
 			return ""
 		}
@@ -255,21 +256,21 @@ func (s *simCLI) executor(id model.JobID, want model.ExecutorState) {
 		if e, ok := v.Executor(model.ExecutorRef{Job: id}); ok {
 			return e.State
 		}
-		if a, ok := v.App(id); ok && len(a.Finished) > 0 {
+		if a, ok := v.Job(id); ok && len(a.Finished) > 0 {
 			return a.Finished[0].State
 		}
 		return ""
 	})
 }
 
-func (s *simCLI) driver(id model.DriverID, want model.DriverState) {
+func (s *simCLI) driver(id model.JobID, want driverstate.State) {
 	s.t.Helper()
-	await(s, string(id), want, func(v *fsm.View) model.DriverState {
-		d, ok := v.Driver(id)
+	await(s, string(id), want, func(v *fsm.View) driverstate.State {
+		d, ok := v.Job(id)
 		if !ok {
 			return ""
 		}
-		return d.State
+		return driverstate.Of(d)
 	})
 }
 
@@ -295,12 +296,13 @@ func (s *simCLI) submit(name string, p model.Profile, kind model.Kind, argv ...s
 	return s.c.Submit(spec)
 }
 
-func (s *simCLI) submitDriver(supervise bool, cores int, memoryMiB int64, argv ...string) model.DriverID {
+func (s *simCLI) submitDriver(supervise bool, cores int, memoryMiB int64, argv ...string) model.JobID {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	r, err := s.c.Client().SubmitDriver(ctx, model.DriverSpec{
-		Name: "driver", Cores: cores, MemoryMiB: memoryMiB, Supervise: supervise,
+	r, err := s.c.Client().SubmitDriver(ctx, model.JobSpec{
+		Kind: model.KindDriver, Profile: model.Profile{Cores: cores, MemoryMiB: memoryMiB},
+		Name: "driver", Supervise: supervise,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}},
 	})
 	if err != nil {
@@ -373,7 +375,7 @@ func TestLists_ShowEveryState(t *testing.T) {
 
 		for kind, states := range map[string][]string{
 			kindApp: words(model.JobStates()), kindExecutor: words(model.ExecutorStates()),
-			kindDriver: words(model.DriverStates()), kindWorker: words(model.WorkerStates()),
+			kindDriver: words(driverstate.All()), kindWorker: words(model.WorkerStates()),
 		} {
 			for _, state := range states {
 				if !s.seen[kind][state] {
@@ -442,20 +444,20 @@ func (s *simCLI) terminateApps(p model.Profile) {
 func (s *simCLI) drivers() {
 	s.t.Helper()
 	waits := s.submitDriver(false, 4, 4096, "sleep", "forever")
-	s.driver(waits, model.DriverSubmitted)
+	s.driver(waits, driverstate.Submitted)
 	s.run("kill", string(waits))
-	s.driver(waits, model.DriverKilled)
+	s.driver(waits, driverstate.Killed)
 	hangs := s.submitDriver(false, 1, 64, "undead", "2")
-	s.driver(hangs, model.DriverRunning)
+	s.driver(hangs, driverstate.Running)
 	s.run("kill", string(hangs))
-	s.driver(hangs, model.DriverKilling)
-	s.driver(hangs, model.DriverKilled)
+	s.driver(hangs, driverstate.Killing)
+	s.driver(hangs, driverstate.Killed)
 	again := s.submitDriver(true, 1, 64, "fail", "3")
-	s.driver(again, model.DriverRelaunching)
+	s.driver(again, driverstate.Relaunching)
 	s.run("kill", string(again))
-	s.driver(again, model.DriverKilled)
-	s.driver(s.submitDriver(false, 1, 64, "sleep", "1"), model.DriverFinished)
-	s.driver(s.submitDriver(false, 1, 64, "fail", "3"), model.DriverFailed)
+	s.driver(again, driverstate.Killed)
+	s.driver(s.submitDriver(false, 1, 64, "sleep", "1"), driverstate.Finished)
+	s.driver(s.submitDriver(false, 1, 64, "fail", "3"), driverstate.Failed)
 }
 
 // workers covers the remaining worker states, and the states caused by losing a worker.
@@ -469,9 +471,9 @@ func (s *simCLI) workers(m *testcluster.Master, w1 *testcluster.Worker, waits mo
 	w2 := s.c.StartWorkerOn("w2", workerd.Config{Cores: 2, MemoryMiB: 16384})
 	s.executor(waits, model.ExecutorRunning) // only w2 is large enough
 	d := s.submitDriver(false, 1, 4096, "sleep", "forever")
-	s.driver(d, model.DriverRunning)
+	s.driver(d, driverstate.Running)
 	await(s, "the process of "+string(d), model.ExecutorRunning, func(v *fsm.View) model.ExecutorState {
-		rec, _ := v.Driver(d)
+		rec, _ := v.Job(d)
 		e, ok := v.Attempt(rec)
 		if !ok {
 			return ""
@@ -479,7 +481,7 @@ func (s *simCLI) workers(m *testcluster.Master, w1 *testcluster.Worker, waits mo
 		return e.State
 	})
 	s.c.KillWorker(w2)
-	s.driver(d, model.DriverError)
+	s.driver(d, driverstate.Error)
 	s.executor(waits, model.ExecutorLost)
 	s.worker(w2.ID(), model.WorkerDead)
 	s.run("kill", string(waits))

@@ -22,7 +22,7 @@ type futureMaster struct {
 
 const (
 	futureApp    = model.JobID("app-20261130061500-0001")
-	futureDriver = model.DriverID("driver-20261130061500-0002")
+	futureDriver = model.JobID("driver-20261130061500-0002")
 )
 
 func (futureMaster) app(after uint64) api.JobView {
@@ -78,7 +78,7 @@ func (f futureMaster) Apps(context.Context, api.AppsRequest) (api.AppsResponse, 
 
 func (f futureMaster) App(_ context.Context, r api.AppRequest) (api.JobView, error) {
 	if r.Merge && model.IsDriver(model.JobID(r.ID)) {
-		return api.JobView{ID: futureDriver.Owner(), State: "HIBERNATING", Active: true, ClusterDriver: new(f.driver(0))}, nil
+		return api.JobView{ID: futureDriver, State: "HIBERNATING", Active: true, ClusterDriver: new(f.driver(0))}, nil
 	}
 	return f.app(0), nil
 }

@@ -131,12 +131,12 @@ func checkNotPlanted(path string) error {
 	if err := errors.Join(unix.Lstat(path, &entry), unix.Stat(filepath.Dir(path), &dir)); err != nil {
 		return fmt.Errorf("check the owner of %s: %w", path, err)
 	}
-	owner := int(entry.Uid)
-	isOperator := owner == 0 || owner == os.Geteuid() || strconv.Itoa(owner) == os.Getenv("SUDO_UID")
+	uid := int(entry.Uid)
+	isOperator := uid == 0 || uid == os.Geteuid() || strconv.Itoa(uid) == os.Getenv("SUDO_UID")
 	if dir.Mode&unix.S_IWOTH != 0 && !isOperator && entry.Uid != dir.Uid {
 		return fmt.Errorf("%w: %s belongs to UID %d, and any account could have put it there: "+
 			"copy the bundle to your home directory instead",
-			model.ErrInvalid, path, owner)
+			model.ErrInvalid, path, uid)
 	}
 	return nil
 }

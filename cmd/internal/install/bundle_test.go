@@ -21,13 +21,13 @@ func TestReadBundle_RefusesPlantedFile(t *testing.T) {
 	check(os.Rename(newCluster(t, masterHost).BundlePath(masterHost), path))
 	for _, entry := range []string{path, filepath.Dir(path)} {
 		for _, c := range []struct {
-			owner   int
+			uid     int
 			dirMode os.FileMode
 			want    error
 		}{{0, 0o777, nil}, {operator, 0o777, nil}, {stranger, 0o777, model.ErrInvalid}, {stranger, 0o700, nil}} {
-			check(errors.Join(os.Chown(entry, c.owner, 0), os.Chmod(filepath.Dir(entry), c.dirMode)))
+			check(errors.Join(os.Chown(entry, c.uid, 0), os.Chmod(filepath.Dir(entry), c.dirMode)))
 			if _, err := ReadBundle(path, nil); !errors.Is(err, c.want) {
-				t.Errorf("%s of UID %d in a directory with mode %s: got %v, want %v", entry, c.owner, c.dirMode, err, c.want)
+				t.Errorf("%s of UID %d in a directory with mode %s: got %v, want %v", entry, c.uid, c.dirMode, err, c.want)
 			}
 		}
 	}

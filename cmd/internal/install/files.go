@@ -246,8 +246,8 @@ func (in *installer) makeDirs() error {
 	for _, role := range in.roles {
 		for _, dir := range []string{l.configDir, l.path(tlsDir(role))} {
 			err := datadir.Prepare(dir)
-			if owner := l.account(role); err == nil && owner != nil {
-				err = errors.Join(os.Chown(dir, 0, int(owner.Gid)), os.Chmod(dir, 0o750))
+			if account := l.account(role); err == nil && account != nil {
+				err = errors.Join(os.Chown(dir, 0, int(account.Gid)), os.Chmod(dir, 0o750))
 			}
 			if err != nil {
 				return err
@@ -263,14 +263,14 @@ func (in *installer) makeDirs() error {
 // makeDataDir creates the data directory of a daemon that has its own account, which cannot write to /var/lib.
 // Without a package, nothing else does.
 func (l Layout) makeDataDir(role tlsconf.Role) error {
-	dir, owner := l.dataDir(role), l.account(role)
-	if owner == nil || exists(dir) {
+	dir, account := l.dataDir(role), l.account(role)
+	if account == nil || exists(dir) {
 		return nil
 	}
 	if err := datadir.Prepare(dir); err != nil {
 		return err
 	}
-	return os.Chown(dir, int(owner.Uid), int(owner.Gid))
+	return os.Chown(dir, int(account.Uid), int(account.Gid))
 }
 
 func (in *installer) writeFile(f file) error {
@@ -293,12 +293,12 @@ func (in *installer) writeFile(f file) error {
 			return err
 		}
 	}
-	switch owner := in.Layout.account(f.role); {
-	case owner == nil:
+	switch account := in.Layout.account(f.role); {
+	case account == nil:
 		return nil
 	case f.isConfig():
-		return errors.Join(os.Lchown(path, 0, int(owner.Gid)), os.Chmod(path, 0o640))
+		return errors.Join(os.Lchown(path, 0, int(account.Gid)), os.Chmod(path, 0o640))
 	default:
-		return os.Lchown(path, int(owner.Uid), int(owner.Gid))
+		return os.Lchown(path, int(account.Uid), int(account.Gid))
 	}
 }

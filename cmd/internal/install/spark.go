@@ -189,6 +189,6 @@ func othersCanChange(info fs.FileInfo) bool {
 	if !ok || info.Mode()&fs.ModeSymlink != 0 {
 		return false
 	}
-	foreignOwner := stat.Uid != 0 && int(stat.Uid) != os.Geteuid()
-	return foreignOwner || info.Mode()&0o002 != 0
+	foreignUID := stat.Uid != 0 && int(stat.Uid) != os.Geteuid()
+	return foreignUID || info.Mode()&0o002 != 0
 }

@@ -25,23 +25,16 @@ func (w *world) pass() (out []Placement, again bool, err error) {
 	// Schedule incrementally, like a master, to keep the cost per step constant. Elapsed time needs
 	// no rescan, because executors never fail in a scenario.
 	changes := scheduler.Changes{
-		All: w.changes.All, Apps: slices.Compact(slices.Sorted(slices.Values(w.changes.Apps))),
+		All: w.changes.All, Jobs: slices.Compact(slices.Sorted(slices.Values(w.changes.Jobs))),
 		Workers: slices.Compact(slices.Sorted(slices.Values(w.changes.Workers))),
 	}
 	w.changes = scheduler.Changes{}
 	view := w.state.View().At(w.tick)
 	plan := w.claims.Pass(w.index, view, changes, scheduler.Options{})
-	out = make([]Placement, 0, len(plan.Drivers)+len(plan.Executors))
-	for _, p := range plan.Drivers {
-		placed, err := w.placeDriver(p)
-		if err != nil {
-			return nil, false, err
-		}
-		out = append(out, placed)
-	}
-	for rest := plan.Executors; len(rest) > 0; {
+	out = make([]Placement, 0, len(plan))
+	for rest := plan; len(rest) > 0; {
 		n := commandLength(rest)
-		placed, err := w.placeExecutors(rest[:n])
+		placed, err := w.place(rest[:n])
 		if err != nil {
 			return nil, false, err
 		}
@@ -53,6 +46,9 @@ func (w *world) pass() (out []Placement, again bool, err error) {
 
 // commandLength returns how many placements from the start of plan go into one command. It is at least 1.
 func commandLength(plan []model.Placement) int {
+	if model.IsDriver(plan[0].Job) {
+		return 1
+	}
 	for n := 1; n < len(plan); n++ {
 		gang := plan[n].Gang
 		continuesGang := gang != 0 && gang == plan[n-1].Gang
@@ -64,54 +60,43 @@ func commandLength(plan []model.Placement) int {
 	return len(plan)
 }
 
-func (w *world) placeDriver(p model.DriverPlacement) (Placement, error) {
-	p.Secret = secret
-	res, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: &replogv1.PlaceDrivers{
-		Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(p)},
-	}}})
-	if err != nil {
-		return Placement{}, err
-	}
-	if v := res.Placements[0]; v.Rejection != model.RejectNone {
-		return Placement{}, fmt.Errorf("%w: %s", ErrRejected, v.Text)
-	}
-	d, _ := w.state.View().Driver(p.Driver)
-	e, running := w.state.View().Attempt(d)
-	if !running {
-		return Placement{}, fmt.Errorf("%w: driver %s has no process", ErrRejected, w.names[string(p.Driver)])
-	}
-	out := Placement{
-		Driver: w.names[string(p.Driver)], Worker: p.Worker,
-		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: addresses(e.Resources),
-	}
-	w.ranOn[out.Driver] = p.Worker
-	return out, w.report(e, model.ExecutorLaunching, model.ExecutorRunning)
-}
-
-func (w *world) placeExecutors(plan []model.Placement) ([]Placement, error) {
+// placeCommand returns the command for one driver, or for executors.
+func placeCommand(plan []model.Placement) *replogv1.Command {
 	place := &replogv1.PlaceExecutors{}
 	for _, p := range plan {
 		p.Secret = secret
+		if model.IsDriver(p.Job) {
+			driver := &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(p)}}
+			return &replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: driver}}
+		}
 		place.Placements = append(place.Placements, codec.PlacementToProto(p))
 	}
-	res, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: place}})
+	return &replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: place}}
+}
+
+// place commits placements in one command, and starts their processes.
+func (w *world) place(plan []model.Placement) ([]Placement, error) {
+	res, err := w.commit(placeCommand(plan))
 	if err != nil {
 		return nil, err
 	}
 	var out []Placement
 	for i, p := range plan {
-		v := res.Placements[i]
+		v, name := res.Placements[i], w.names[string(p.Job)]
 		if v.Rejection != model.RejectNone {
 			return nil, fmt.Errorf("%w: %s", ErrRejected, v.Text)
 		}
-		id, profile := v.Executor, p.Profile
-		out = append(out, Placement{
-			App: w.names[string(p.Job)], Executor: &id, Worker: p.Worker, Cores: p.Cores, MemoryMiB: p.MemoryMiB,
-			Profile: &profile, Resources: addresses(p.Resources),
-		})
-		e, ok := w.state.View().Executor(model.ExecutorRef{Job: p.Job, Executor: id})
+		placed := Placement{Worker: p.Worker, Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: addresses(p.Resources)}
+		if model.IsDriver(p.Job) {
+			placed.Driver = name
+			w.ranOn[name] = p.Worker
+		} else {
+			placed.App, placed.Executor, placed.Profile = name, new(v.Executor), new(p.Profile)
+		}
+		out = append(out, placed)
+		e, ok := w.state.View().Executor(model.ExecutorRef{Job: p.Job, Executor: v.Executor})
 		if !ok {
-			return nil, fmt.Errorf("%w: executor %s/%d not found", ErrRejected, w.names[string(p.Job)], id)
+			return nil, fmt.Errorf("%w: process %s/%d not found", ErrRejected, name, v.Executor)
 		}
 		if err := w.start(e); err != nil {
 			return nil, err
@@ -122,7 +107,7 @@ func (w *world) placeExecutors(plan []model.Placement) ([]Placement, error) {
 
 // start simulates the worker's launch report and the driver's confirmation.
 func (w *world) start(e *model.Executor) error {
-	if e.Batch != nil { // it has no driver
+	if e.Batch != nil || model.IsDriver(e.Job) { // it registers with no driver
 		return w.report(e, model.ExecutorLaunching, model.ExecutorRunning)
 	}
 	if err := w.report(e, model.ExecutorLaunching); err != nil {

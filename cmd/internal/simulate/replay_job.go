@@ -6,7 +6,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file models the work of a replay. A process of a job or a driver needs its whole run time
+// This file models the work of a replay. A process of a batch job or a driver needs its whole run time
 // without interruption. The executors of other applications share their work, and keep what is done.
 
 // submit registers j, or counts its refusal.
@@ -26,10 +26,10 @@ func (r *replay) submit(j *job, gang bool) {
 	}
 	var err error
 	if j.kind == model.KindDriver {
-		err = r.submitDriver(j.name, model.DriverSpec{
-			ProcessSpec: process, Name: j.name, User: j.user, Queue: j.queue, Cores: j.cores, MemoryMiB: j.memoryMiB,
+		err = r.submitDriver(j.name, model.JobSpec{
+			Name: j.name, User: j.user, Queue: j.queue, Kind: j.kind, Profile: spec.Profile, ProcessSpec: process,
 		})
-		j.id = r.drivers[j.name].Owner()
+		j.id = r.drivers[j.name]
 	} else {
 		err = r.submitApp(j.name, spec)
 		j.id = r.apps[j.name]

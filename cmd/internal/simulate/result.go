@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler/explain"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Result holds the placements after each step and the final state. Its JSON format is stable.
@@ -65,7 +66,7 @@ type App struct {
 // Driver is the final state of a driver.
 type Driver struct {
 	Driver string            `json:"driver"`
-	State  model.DriverState `json:"state"`
+	State  driverstate.State `json:"state"`
 	Worker model.WorkerID    `json:"worker"` // empty if queued, or finished while queued
 	Why    string            `json:"why"`    // empty unless waiting
 }
@@ -130,7 +131,7 @@ func (w *world) final() Final {
 
 func (w *world) finalApp(view *fsm.View, x *explain.Explainer, name string) App {
 	out := App{App: name, State: model.JobFinished, Executors: []model.ExecutorID{}}
-	a, kept := view.App(w.apps[name])
+	a, kept := view.Job(w.apps[name])
 	if !kept {
 		return out // finished and pruned
 	}
@@ -143,7 +144,7 @@ func (w *world) finalApp(view *fsm.View, x *explain.Explainer, name string) App 
 		return true
 	})
 	if !a.State.Terminal() {
-		if y := x.App(a); y.Waiting {
+		if y := x.Job(a); y.Waiting {
 			out.Why = w.replaceIDs(y.Text)
 		}
 	}
@@ -151,16 +152,16 @@ func (w *world) finalApp(view *fsm.View, x *explain.Explainer, name string) App 
 }
 
 func (w *world) finalDriver(view *fsm.View, x *explain.Explainer, name string) Driver {
-	d, kept := view.Driver(w.drivers[name])
+	d, kept := view.Job(w.drivers[name])
 	if ended, known := w.ended[name]; known {
 		return ended
 	}
 	if !kept { // lost with its worker and pruned within the same step
-		return Driver{Driver: name, State: model.DriverError, Worker: w.ranOn[name]}
+		return Driver{Driver: name, State: driverstate.Error, Worker: w.ranOn[name]}
 	}
-	out := Driver{Driver: name, State: d.State, Worker: d.Worker}
-	if d.State.Queued() {
-		out.Worker, out.Why = "", w.replaceIDs(x.Driver(d).Text)
+	out := Driver{Driver: name, State: driverstate.Of(d), Worker: d.Worker}
+	if d.Queued() {
+		out.Worker, out.Why = "", w.replaceIDs(x.Job(d).Text)
 	}
 	return out
 }

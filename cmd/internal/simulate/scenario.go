@@ -314,11 +314,15 @@ func readKill(f *fields) func(w *world) error {
 
 func readSubmitDriver(f *fields) func(w *world) error {
 	name := f.need("driver")
-	spec := model.DriverSpec{
-		Name:  name,
-		Cores: f.cores("cores", f.number("cores", 1, 1)), MemoryMiB: f.number("memory_mib", 1, defaultMemoryMiB),
-		Resources: f.amounts("resources"), Supervise: f.boolean("supervise", false),
-		User: f.text("user", ""), Queue: f.text("queue", ""),
+	spec := model.JobSpec{
+		Name: name, Kind: model.KindDriver,
+		Profile: model.Profile{
+			Cores:     f.cores("cores", f.number("cores", 1, 1)),
+			MemoryMiB: f.number("memory_mib", 1, defaultMemoryMiB),
+			Resources: f.amounts("resources"),
+		},
+		Supervise: f.boolean("supervise", false),
+		User:      f.text("user", ""), Queue: f.text("queue", ""),
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"simulated"}}},
 	}
 	return func(w *world) error { return w.submitDriver(name, spec) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/simulate"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func run(text string) (*simulate.Result, error) {
@@ -190,7 +191,7 @@ func TestFinishDriver_WhileQueued(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([]simulate.Driver{{Driver: "d", State: model.DriverFinished}}, res.Final.Drivers); diff != "" {
+	if diff := cmp.Diff([]simulate.Driver{{Driver: "d", State: driverstate.Finished}}, res.Final.Drivers); diff != "" {
 		t.Errorf("drivers (-want +got):\n%s", diff)
 	}
 }
@@ -202,7 +203,7 @@ func TestFinishDriver_WhileRelaunching(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(simulate.Driver{Driver: "d", State: model.DriverFinished}, res.Final.Drivers[0]); diff != "" {
+	if diff := cmp.Diff(simulate.Driver{Driver: "d", State: driverstate.Finished}, res.Final.Drivers[0]); diff != "" {
 		t.Errorf("driver (-want +got):\n%s", diff)
 	}
 }
@@ -250,7 +251,7 @@ func TestResult_PrunedDriversKeepWorker(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, d := range res.Final.Drivers {
-		if want := (simulate.Driver{Driver: fmt.Sprint("d", i), State: model.DriverError, Worker: "w1"}); d != want {
+		if want := (simulate.Driver{Driver: fmt.Sprint("d", i), State: driverstate.Error, Worker: "w1"}); d != want {
 			t.Fatalf("number %d: %+v, want %+v", i, d, want)
 		}
 	}
@@ -274,7 +275,7 @@ func TestResult_IncludesPruned(t *testing.T) {
 		t.Fatalf("%d applications and %d drivers, want %d", len(res.Final.Apps), len(res.Final.Drivers), n)
 	}
 	for i := range n {
-		if a, d := res.Final.Apps[i], res.Final.Drivers[i]; a.State != model.JobFinished || d.State != model.DriverFinished || d.Worker != "w1" {
+		if a, d := res.Final.Apps[i], res.Final.Drivers[i]; a.State != model.JobFinished || d.State != driverstate.Finished || d.Worker != "w1" {
 			t.Fatalf("number %d: %+v, %+v", i, a, d)
 		}
 	}

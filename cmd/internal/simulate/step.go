@@ -115,7 +115,7 @@ func (w *world) finishApp(name string) error {
 	return w.reap(a.ID)
 }
 
-func (w *world) submitDriver(name string, spec model.DriverSpec) error {
+func (w *world) submitDriver(name string, spec model.JobSpec) error {
 	if _, twice := w.drivers[name]; twice {
 		return fmt.Errorf("%w: driver %q was already submitted", model.ErrInvalid, name)
 	}
@@ -125,7 +125,7 @@ func (w *world) submitDriver(name string, spec model.DriverSpec) error {
 	if err != nil {
 		return err
 	}
-	w.drivers[name], w.names[string(res.Driver)] = res.Driver, name
+	w.drivers[name], w.names[string(res.Job)] = res.Job, name
 	w.driverOrder = append(w.driverOrder, name)
 	return nil
 }
@@ -133,7 +133,7 @@ func (w *world) submitDriver(name string, spec model.DriverSpec) error {
 // finishDriver makes a driver exit with code 0. A queued driver has no process, so it is killed and
 // reported as finished.
 func (w *world) finishDriver(name string) error {
-	d, err := w.driver(name)
+	d, err := w.activeJob("driver", name, w.drivers)
 	if err != nil {
 		return err
 	}

@@ -179,7 +179,7 @@ func readHistory(data []byte) (*Trace, error) {
 	return t, nil
 }
 
-// addHistory adds a workload at its peak size, with the run time that gives its recorded core time.
+// addHistory adds a job at its peak size, with the run time that gives its recorded core time.
 func (t *Trace) addHistory(name string, h api.HistoryRecordView) error {
 	submitted, err := time.Parse(time.RFC3339, h.SubmittedAt)
 	if err != nil {

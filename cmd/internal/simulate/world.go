@@ -11,6 +11,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/preempt"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // The cluster clock advances by stepTick between steps, so that every backoff and exclusion
@@ -41,7 +42,7 @@ type world struct {
 
 	workers  map[string]uint64 // incarnations of the current workers
 	apps     map[string]model.JobID
-	drivers  map[string]model.DriverID
+	drivers  map[string]model.JobID
 	names    map[string]string // scenario names by ID
 	replacer *strings.Replacer // built once, when the run finishes or fails
 	// Names in submission order. The FSM prunes terminated records.
@@ -53,7 +54,7 @@ type world struct {
 func newWorld(settings model.Settings) (*world, error) {
 	w := &world{
 		state: fsm.New(), index: scheduler.NewIndex(), step: stepTick, changes: scheduler.Changes{All: true},
-		workers: make(map[string]uint64), apps: make(map[string]model.JobID), drivers: make(map[string]model.DriverID),
+		workers: make(map[string]uint64), apps: make(map[string]model.JobID), drivers: make(map[string]model.JobID),
 		names: make(map[string]string), ended: make(map[string]Driver), ranOn: make(map[string]model.WorkerID),
 	}
 	_, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_InitCluster{InitCluster: &replogv1.InitCluster{
@@ -80,7 +81,7 @@ func (w *world) commit(c *replogv1.Command) (fsm.Result, error) {
 	}
 	for _, c := range out.Changes {
 		if c.Job != "" {
-			w.changes.Apps = append(w.changes.Apps, c.Job)
+			w.changes.Jobs = append(w.changes.Jobs, c.Job)
 		}
 		if c.Kind == fsm.ChangeExecutor {
 			w.touched = append(w.touched, model.ExecutorRef{Job: c.Job, Executor: c.Executor})
@@ -97,28 +98,19 @@ func (w *world) commit(c *replogv1.Command) (fsm.Result, error) {
 }
 
 // app returns the named application, which must be active.
-func (w *world) app(name string) (*model.Job, error) {
-	id, ok := w.apps[name]
-	if !ok {
-		return nil, fmt.Errorf("%w: application %q was never submitted", model.ErrInvalid, name)
-	}
-	a, ok := w.state.View().App(id)
-	if !ok || a.State.Terminal() {
-		return nil, fmt.Errorf("%w: application %q has terminated", model.ErrInvalid, name)
-	}
-	return a, nil
-}
+func (w *world) app(name string) (*model.Job, error) { return w.activeJob("application", name, w.apps) }
 
-func (w *world) driver(name string) (*model.Driver, error) {
-	id, ok := w.drivers[name]
+// activeJob looks up a name in w.apps or w.drivers. An application and a driver may have the same name.
+func (w *world) activeJob(noun, name string, ids map[string]model.JobID) (*model.Job, error) {
+	id, ok := ids[name]
 	if !ok {
-		return nil, fmt.Errorf("%w: driver %q was never submitted", model.ErrInvalid, name)
+		return nil, fmt.Errorf("%w: %s %q was never submitted", model.ErrInvalid, noun, name)
 	}
-	d, ok := w.state.View().Driver(id)
-	if !ok || d.State.Terminal() {
-		return nil, fmt.Errorf("%w: driver %q has terminated", model.ErrInvalid, name)
+	j, ok := w.state.View().Job(id)
+	if !ok || j.State.Terminal() {
+		return nil, fmt.Errorf("%w: %s %q has terminated", model.ErrInvalid, noun, name)
 	}
-	return d, nil
+	return j, nil
 }
 
 // report simulates a worker reporting state changes of one process.
@@ -153,14 +145,14 @@ func (w *world) reap(id model.JobID) error {
 
 // recordTerminated saves newly terminated drivers before the FSM prunes them.
 func (w *world) recordTerminated() {
-	w.state.View().EndedDrivers(func(d *model.Driver) bool {
+	w.state.View().EndedDrivers(func(d *model.Job) bool {
 		name := w.names[string(d.ID)]
 		if _, known := w.ended[name]; known {
 			return false // older ones are already recorded
 		}
-		ended := Driver{Driver: name, State: d.State, Worker: d.Worker}
-		if d.State == model.DriverKilled { // finishDriver killed it while it was queued
-			ended.State, ended.Worker = model.DriverFinished, ""
+		ended := Driver{Driver: name, State: driverstate.Of(d), Worker: d.Worker}
+		if d.State == model.JobKilled { // finishDriver killed it while it was queued
+			ended.State, ended.Worker = driverstate.Finished, ""
 		}
 		w.ended[name] = ended
 		return true

@@ -17,7 +17,7 @@ func (l *loop) release(t *task) {
 		t.pauses = false
 		l.pauses--
 	}
-	ex := t.owner
+	ex := t.executor
 	ex.removeTask(t)
 	l.killIfDrained(ex)
 }
@@ -152,8 +152,8 @@ func (l *loop) cancelTask(t *task) {
 			return
 		}
 		t.cancelled = true
-		if t.owner.conn != nil {
-			t.owner.conn.out.put(func(o *outbox) { o.cancels = append(o.cancels, t.spec.ID) })
+		if t.executor.conn != nil {
+			t.executor.conn.out.put(func(o *outbox) { o.cancels = append(o.cancels, t.spec.ID) })
 		}
 	case taskFetching, taskFinished:
 		// The task has already run and keeps its result.

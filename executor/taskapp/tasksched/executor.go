@@ -101,7 +101,7 @@ func (ex *executorEntry) state() ExecutorState {
 
 // addTask links t into the executor's task list.
 func (ex *executorEntry) addTask(t *task) {
-	t.state, t.owner = taskRunning, ex
+	t.state, t.executor = taskRunning, ex
 	t.prev, t.next = nil, ex.held
 	if ex.held != nil {
 		ex.held.prev = t
@@ -124,7 +124,7 @@ func (ex *executorEntry) removeTask(t *task) {
 	if t.next != nil {
 		t.next.prev = t.prev
 	}
-	t.owner, t.prev, t.next = nil, nil, nil
+	t.executor, t.prev, t.next = nil, nil, nil
 	ex.count--
 	ex.bytes -= t.bytes()
 }
@@ -166,7 +166,7 @@ func (ex *executorEntry) resetPending() {
 
 // heldTask returns the task if it is assigned to the executor, and nil otherwise.
 func (l *loop) heldTask(ex *executorEntry, id wire.TaskID) *task {
-	if t := l.tasks[id]; t != nil && t.owner == ex {
+	if t := l.tasks[id]; t != nil && t.executor == ex {
 		return t
 	}
 	return nil

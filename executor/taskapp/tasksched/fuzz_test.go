@@ -130,8 +130,8 @@ func checkCounters(t *testing.T, l *loop) {
 		case taskFinished:
 			t.Errorf("task %d is finished but still in the table", id)
 		}
-		if held := rec.state == taskRunning || rec.state == taskFetching; held != (rec.owner != nil) || held && !slices.Contains(rec.owner.tasks(), rec) {
-			t.Errorf("task %d in state %d is held by %v", id, rec.state, rec.owner)
+		if held := rec.state == taskRunning || rec.state == taskFetching; held != (rec.executor != nil) || held && !slices.Contains(rec.executor.tasks(), rec) {
+			t.Errorf("task %d in state %d is held by %v", id, rec.state, rec.executor)
 		}
 	}
 	busy := 0

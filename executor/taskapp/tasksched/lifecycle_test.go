@@ -124,9 +124,9 @@ func TestPreemption_RerunsWithoutLimit(t *testing.T) {
 	}
 }
 
-// checkOwnership checks that the lost executor is gone and that every unfinished task is either
+// checkAssignments checks that the lost executor is gone and that every unfinished task is either
 // queued or assigned to exactly one live executor.
-func (l *loop) checkOwnership(t *testing.T, lost model.ExecutorID) {
+func (l *loop) checkAssignments(t *testing.T, lost model.ExecutorID) {
 	if _, ok := l.executors[lost]; ok {
 		t.Errorf("executor %d is lost and in the table", lost)
 	}
@@ -142,18 +142,18 @@ func (l *loop) checkOwnership(t *testing.T, lost model.ExecutorID) {
 	for _, m := range l.executors {
 		for _, task := range m.tasks() {
 			id := task.spec.ID
-			if held++; l.tasks[id] != task || task.owner != m {
-				t.Errorf("executor %d holds task %d but is not its owner", m.info.ID, id)
+			if held++; l.tasks[id] != task || task.executor != m {
+				t.Errorf("executor %d holds task %d, which is not assigned to it", m.info.ID, id)
 			}
 		}
 	}
 	for _, task := range l.tasks {
 		id := task.spec.ID
 		switch {
-		case task.owner == nil:
+		case task.executor == nil:
 			queued++
-		case l.executors[task.owner.info.ID] != task.owner:
-			t.Errorf("task %d is with executor %d, which is not in the table", id, task.owner.info.ID)
+		case l.executors[task.executor.info.ID] != task.executor:
+			t.Errorf("task %d is with executor %d, which is not in the table", id, task.executor.info.ID)
 		}
 	}
 	if held+queued != len(l.tasks) || queued != l.queued() {
@@ -250,7 +250,7 @@ func TestExecutorLoss_RemovalIsAtomic(t *testing.T) {
 		if e.Executor != victim {
 			t.Fatalf("run %d: wrong executor %d removed", run, e.Executor)
 		}
-		if err := r.call(t.Context(), func(l *loop) { l.checkOwnership(t, victim) }); err != nil {
+		if err := r.call(t.Context(), func(l *loop) { l.checkAssignments(t, victim) }); err != nil {
 			t.Fatal(err)
 		}
 		seen := map[wire.TaskID]bool{}
@@ -261,7 +261,7 @@ func TestExecutorLoss_RemovalIsAtomic(t *testing.T) {
 			}
 			seen[res.ID] = true
 		}
-		if err := r.call(t.Context(), func(l *loop) { l.checkOwnership(t, victim) }); err != nil {
+		if err := r.call(t.Context(), func(l *loop) { l.checkAssignments(t, victim) }); err != nil {
 			t.Fatal(err)
 		}
 		// Tasks in flight at removal may never arrive.

@@ -100,8 +100,8 @@ type task struct {
 	pauses    bool // counted in loop.pauses while its output is fetched
 	reruns    int
 	losses    int            // the reruns that preemption did not cause
-	owner     *executorEntry // nil unless assigned
-	// prev and next link the owner's task list.
+	executor  *executorEntry // nil unless assigned
+	// prev and next link the executor's task list.
 	prev, next *task
 	past       *history // nil until an attempt fails
 }

@@ -56,7 +56,7 @@ type chaosRun struct {
 	spark      *e2e.SparkDriver
 	singletons map[model.JobID]string // the path of each one's log
 	// drivers are supervised. The value is the path of the log of a singleton, and otherwise empty.
-	drivers map[model.DriverID]string
+	drivers map[model.JobID]string
 	seen    map[string]int
 	// greedy holds the GPUs that Spark leaves. It exists only with the fair policy.
 	greedy model.JobID
@@ -156,9 +156,9 @@ func (c *chaosRun) startSingletons(t *testing.T) {
 // StartDrivers submits a supervised driver with the default policy, and one that is a singleton.
 func (c *chaosRun) startDrivers(t *testing.T) {
 	t.Helper()
-	c.drivers = map[model.DriverID]string{}
+	c.drivers = map[model.JobID]string{}
 	for _, path := range []string{"", filepath.Join(c.Dir, "singleton-driver")} {
-		spec := model.DriverSpec{Name: "supervised", Cores: 1, MemoryMiB: 64, Supervise: true}
+		spec := model.JobSpec{Name: "supervised", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Supervise: true}
 		spec.Command.Argv = []string{"sleep", "infinity"}
 		if path != "" {
 			spec.Disconnect, spec.Command.Argv = model.DisconnectSingleton, []string{"sh", "-c", singletonScript, path}

@@ -33,11 +33,11 @@ const maxDeployPause = 30 * time.Second
 // startSchedule schedules a driver for every minute. Unlike a batch job, it is not retried after a fault.
 func (c *chaosRun) startSchedule(t *testing.T) {
 	t.Helper()
-	spec := model.DriverSpec{Name: scheduledJob, Cores: 1, MemoryMiB: 64}
+	spec := model.JobSpec{Name: scheduledJob, Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}}
 	spec.Command.Argv = []string{"sh", "-c", `echo $HEARTH_SCHEDULED_TIME >>"$0"; sleep 5`, filepath.Join(c.Dir, scheduledJob)}
 	ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
 	defer cancel()
-	set, err := c.Client.SetSchedule(ctx, api.SetScheduleRequest{Submission: model.Submission{Driver: &spec}, Cron: "* * * * *"})
+	set, err := c.Client.SetSchedule(ctx, api.SetScheduleRequest{Submission: spec, Cron: "* * * * *"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,10 @@ func (c *chaosRun) startDeployers(t *testing.T, seed uint64) (stop func()) {
 	t.Helper()
 	service := e2e.CommandSpec(replacedJob, 1, "sh", "-c", singletonScript, filepath.Join(c.Dir, replacedJob))
 	service.Replace, service.Disconnect, service.KillGraceMs = true, model.DisconnectSingleton, 3000
-	driver := model.DriverSpec{Name: replacedJob, Cores: 1, MemoryMiB: 64, Supervise: true, ProcessSpec: service.ProcessSpec}
+	driver := model.JobSpec{
+		Name: replacedJob, Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		Supervise: true, ProcessSpec: service.ProcessSpec,
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	if _, err := c.Client.SubmitDriver(ctx, driver); err != nil {
 		t.Error(err)

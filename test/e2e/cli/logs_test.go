@@ -113,7 +113,10 @@ func evictAll(t *testing.T, c *e2e.Cluster) {
 			if err != nil {
 				return err
 			}
-			driver, err := c.Client.SubmitDriver(t.Context(), model.DriverSpec{Name: "filler", Cores: 99, MemoryMiB: 1, ProcessSpec: process})
+			driver, err := c.Client.SubmitDriver(t.Context(), model.JobSpec{
+				Name: "filler", Kind: model.KindDriver, Profile: model.Profile{Cores: 99, MemoryMiB: 1},
+				ProcessSpec: process,
+			})
 			if err != nil {
 				return err
 			}

@@ -296,8 +296,8 @@ func followLogEnd(t *testing.T, b *browser.Browser) {
 // showFailedDriver checks the page of a driver that has failed.
 func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site string) {
 	t.Helper()
-	resp, err := c.Client.SubmitDriver(t.Context(), model.DriverSpec{
-		Name: "nightly", Cores: 1, MemoryMiB: 64,
+	resp, err := c.Client.SubmitDriver(t.Context(), model.JobSpec{
+		Name: "nightly", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "seq 5; echo no such table >&2; exit 3"}}},
 	})
 	if err != nil {

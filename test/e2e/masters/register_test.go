@@ -34,7 +34,7 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 	leader := c.Leader(t)
 	var cuts atomic.Int64
 	var mu sync.Mutex
-	owner := map[model.JobID]string{}
+	nameOf := map[model.JobID]string{}
 	var slowest time.Duration
 	started := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
@@ -49,10 +49,10 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if other, twice := owner[app]; twice {
+			if other, twice := nameOf[app]; twice {
 				return fmt.Errorf("%s and %s were both given %s", name, other, app)
 			}
-			owner[app] = name
+			nameOf[app] = name
 			slowest = max(slowest, time.Since(started))
 			return nil
 		})
@@ -87,8 +87,8 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Apps), clients)
 		}
 		for _, a := range list.Apps {
-			if owner[a.ID] != a.Name {
-				t.Errorf("%s: %s belongs to %q but was returned to %q", m.Name, a.ID, a.Name, owner[a.ID])
+			if nameOf[a.ID] != a.Name {
+				t.Errorf("%s: %s belongs to %q but was returned to %q", m.Name, a.ID, a.Name, nameOf[a.ID])
 			}
 		}
 	}

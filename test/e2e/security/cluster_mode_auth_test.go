@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
 )
@@ -35,7 +36,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	if out := c.Run(t, "logs", "--stdout", id).WantCode(t, 0).Stdout; !strings.Contains(out, "task 1\ntask 2\n") {
 		t.Errorf("hearth run in a driver wrote %q", out)
 	}
-	if v := c.Driver(t, id); v.State != model.DriverFinished {
+	if v := c.Driver(t, id); v.State != driverstate.Finished {
 		t.Errorf("its driver is %s (%s)", v.State, v.Reason)
 	}
 	registered := ""

@@ -28,8 +28,9 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}
 	}
-	resp, err := clientAs(t, c, c.CreateToken(t, model.RoleSubmitter, "etl")).SubmitDriver(t.Context(), model.DriverSpec{
-		Name: "job", Queue: "prod", Cores: 1, MemoryMiB: 64,
+	resp, err := clientAs(t, c, c.CreateToken(t, model.RoleSubmitter, "etl")).SubmitDriver(t.Context(), model.JobSpec{
+		Name: "job", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		Queue:       "prod",
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "while echo line; do sleep 0.1; done"}}},
 	})
 	if err != nil {

@@ -76,7 +76,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 	// An application inherits the reason of its driver.
 	_, err := clientAs(t, c, others["bob"]).SubmitJob(t.Context(), model.JobSpec{
 		Name: "spy", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{MemoryMiB: 64},
-		Driver: model.DriverID(failedDriver), Attempt: 1,
+		Driver: model.JobID(failedDriver), Attempt: 1,
 	})
 	if !errors.Is(err, model.ErrRejected) || strings.Contains(err.Error(), canary) {
 		t.Errorf("bob registers an application under ann's driver: got %v, want a denial", err)
@@ -165,14 +165,14 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, proxy *e2e.Node, token string)
 	fails, runs, absent := shell("exit 3"), shell("exec sleep 600"), model.Command{Argv: []string{canary + " DB_PASS=" + password}}
 	artifact := model.Artifact{Name: "a", URL: files.URL + "/" + canary + "?sig=" + password, SHA256: strings.Repeat("0", 64)}
 	var apps, drivers []string
-	for _, spec := range []model.DriverSpec{
+	for _, spec := range []model.JobSpec{
 		{ProcessSpec: model.ProcessSpec{Command: fails}},
 		{Supervise: true, ProcessSpec: model.ProcessSpec{Command: fails}},
 		{ProcessSpec: model.ProcessSpec{Command: runs}},
 		{ProcessSpec: model.ProcessSpec{Command: absent}},
 		{ProcessSpec: model.ProcessSpec{Command: runs, Artifacts: []model.Artifact{artifact}}},
 	} {
-		spec.Name, spec.Cores, spec.MemoryMiB = "job", 1, 64
+		spec.Name, spec.Kind, spec.Profile = "job", model.KindDriver, model.Profile{Cores: 1, MemoryMiB: 64}
 		spec.User = "bob" // the token overrides this claim
 		spec.Files = []model.File{{Name: "f", Mode: 0o600, Data: []byte(unprinted)}}
 		resp, err := cl.SubmitDriver(t.Context(), spec)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -59,7 +60,7 @@ func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(a
 // wantDriverOutput waits until a driver has finished, and checks its standard output.
 func wantDriverOutput(t testing.TB, c *e2e.Cluster, id, want string) {
 	t.Helper()
-	awaitSparkDriver(t, c, id, "finishes", func(v api.DriverView) bool { return v.State == model.DriverFinished })
+	awaitSparkDriver(t, c, id, "finishes", func(v api.DriverView) bool { return v.State == driverstate.Finished })
 	if got := c.Run(t, "logs", id).WantCode(t, 0).Stdout; !strings.Contains(got, want) {
 		t.Errorf("%s printed %q, want %q in it", id, e2e.Clip(got), want)
 	}
@@ -146,7 +147,7 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		client.Env = []string{"JAVA_TOOL_OPTIONS=-Dspark.rpc.askTimeout=" + usualAskTimeout} // it reads no file
 		killer := client.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id)
 		killer.AwaitLog(t, "Kill request for "+id)
-		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
+		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == driverstate.Killed })
 		c.WantEnded(t, second.Apps[1], model.JobKilled)
 		killer.Succeed(t)
 
@@ -184,7 +185,7 @@ func TestSparkClusterMode_REST(t *testing.T) {
 		id = rest.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{"spark.driver.supervise": "true"}), http.StatusOK).SubmissionID
 		awaitSparkDriver(t, c, id, "is relaunched", func(v api.DriverView) bool { return v.Attempt > 1 })
 		s.Start(t, nil, "spark-submit", "--master", url, "--kill", id).AwaitLog(t, "Kill request for "+id)
-		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
+		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == driverstate.Killed })
 	})
 }
 

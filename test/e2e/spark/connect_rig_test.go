@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -164,7 +165,7 @@ func wantOneExecutorEach(t *testing.T, r *rig) {
 	cores := map[string]int{}
 	for _, app := range r.apps(t) {
 		cores[app.User] += app.Cores
-		if d := app.ClusterDriver; d != nil && d.State == model.DriverRunning {
+		if d := app.ClusterDriver; d != nil && d.State == driverstate.Running {
 			cores[app.User] -= d.Cores
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
 	"github.com/hearthd/hearth/test/testtier"
@@ -244,8 +245,8 @@ func TestPowerLoss_WorkerRepeatsNoLaunch(t *testing.T) {
 		if got := e2e.ReadText(t, starts); got != "started\n" {
 			t.Fatalf("the driver has run more than once: %q", got)
 		}
-		if v := c.Driver(t, driver); v.State != model.DriverError {
-			return fmt.Sprintf("it is %s, want %s", v.State, model.DriverError)
+		if v := c.Driver(t, driver); v.State != driverstate.Error {
+			return fmt.Sprintf("it is %s, want %s", v.State, driverstate.Error)
 		}
 		return ""
 	})

@@ -253,7 +253,7 @@ func TestSystemd_UsersAreSeparated(t *testing.T) {
 
 func TestSystemd_DaemonizedChildIsKilled(t *testing.T) {
 	in := install(t)
-	// With a second executor running, only the cgroup identifies an orphan's owner.
+	// With a second executor running, only the cgroup identifies an orphan's executor.
 	in.awaitRunning(t, in.run(t, "submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600").App(t), 0)
 	in.complete(t, "64m", `mkfifo up; (setsid env -i HIDDEN=1 sh -c 'echo >up; exec sleep 600' >/dev/null 2>&1 &); cat up`).WantCode(t, 0)
 	if left := e2e.ScanProcs(map[string]bool{"HIDDEN=1": true}); len(left) > 0 {

@@ -21,17 +21,17 @@ type Options struct {
 	MaxBytes int64
 	// KeepFiles is the number of files to keep, including the current one.
 	KeepFiles int
-	// Owner, if set, owns the files and the pipe. A process of another user needs that to open /dev/stdout.
-	Owner *Owner
+	// Account, if set, owns the files and the pipe. A process of another user needs that to open /dev/stdout.
+	Account *Account
 }
 
-// Owner is a user and group ID.
-type Owner struct{ UID, GID int }
+// Account is a user and group ID.
+type Account struct{ UID, GID int }
 
 // logFile is a size-rotated output file. It is not safe for concurrent use.
 type logFile struct {
 	path        string
-	owner       *Owner
+	account     *Account
 	maxBytes    int64 // 0 means never rotate
 	keepFiles   int
 	f           *os.File // nil after a failed reopen
@@ -45,7 +45,7 @@ type logFile struct {
 // openLog opens path for appending. It rejects symlinks and special files, because the directory
 // may be writable by an untrusted user.
 func openLog(path string, opts Options) (*logFile, error) {
-	l := &logFile{path: path, owner: opts.Owner, maxBytes: opts.MaxBytes, keepFiles: opts.KeepFiles}
+	l := &logFile{path: path, account: opts.Account, maxBytes: opts.MaxBytes, keepFiles: opts.KeepFiles}
 	l.atLineStart = true
 	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("open output file: %w", err)
@@ -53,7 +53,7 @@ func openLog(path string, opts Options) (*logFile, error) {
 	return l, nil
 }
 
-// open opens the log file for appending, and creates it for its owner if necessary. The supervisor may be root and the
+// open opens the log file for appending, and creates it for l.account if necessary. The supervisor may be root and the
 // process controls the directory, so open refuses symlinks, special files and files of other users.
 func (l *logFile) open() error {
 	flags := os.O_WRONLY | os.O_APPEND | unix.O_NOFOLLOW | unix.O_NONBLOCK
@@ -70,10 +70,10 @@ func (l *logFile) open() error {
 	case err != nil:
 	case !info.Mode().IsRegular():
 		err = fmt.Errorf("%s is not a regular file", l.path)
-	case l.owner == nil:
+	case l.account == nil:
 	case created:
-		err = f.Chown(l.owner.UID, l.owner.GID)
-	case int(info.Sys().(*syscall.Stat_t).Uid) != l.owner.UID: // the process moved it here
+		err = f.Chown(l.account.UID, l.account.GID)
+	case int(info.Sys().(*syscall.Stat_t).Uid) != l.account.UID: // the process moved it here
 		err = fmt.Errorf("%s belongs to another user", l.path)
 	}
 	if err == nil {

@@ -148,13 +148,13 @@ func diff(t *testing.T, what string, got, want any) {
 	}
 }
 
-func TestLogFile_BelongsToOwner(t *testing.T) {
+func TestLogFile_BelongsToAccount(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
 	path := filepath.Join(t.TempDir(), "stdout")
 	for _, uid := range []int{5001, 5001, 5002} {
-		l, err := openLog(path, Options{MaxBytes: 4, KeepFiles: 2, Owner: &Owner{UID: uid}})
+		l, err := openLog(path, Options{MaxBytes: 4, KeepFiles: 2, Account: &Account{UID: uid}})
 		if (err == nil) != (uid == 5001) {
 			t.Fatalf("UID %d opens the log of UID 5001: %v", uid, err)
 		}

@@ -48,8 +48,8 @@ func Open(path string, opts Options, buffers *sync.Pool) (*Stream, error) {
 	// Only the read end is non-blocking, so that it supports deadlines.
 	err = unix.SetNonblock(fds[0], true)
 	st.r = os.NewFile(uintptr(fds[0]), "output pipe")
-	if err == nil && opts.Owner != nil {
-		err = unix.Fchown(fds[1], opts.Owner.UID, opts.Owner.GID)
+	if err == nil && opts.Account != nil {
+		err = unix.Fchown(fds[1], opts.Account.UID, opts.Account.GID)
 	}
 	if err != nil {
 		st.Discard()

@@ -180,31 +180,6 @@ func workerCell(id model.WorkerID, name string) string {
 	return fmt.Sprintf("%s (%s)", id, name)
 }
 
-// printProcess prints the optional fields that applications and drivers share.
-func printProcess(w io.Writer, v api.ProcessView) {
-	if v.ScheduledTime != "" {
-		_, _ = fmt.Fprintf(w, "due         %s\n", safetext.Line(v.ScheduledTime))
-	}
-	if v.Notify != "" {
-		_, _ = fmt.Fprintf(w, "notify      %s\n", safetext.Line(v.Notify))
-	}
-	if len(v.Require) > 0 {
-		_, _ = fmt.Fprintf(w, "requires    %s\n", safetext.Line(formatLabels(v.Require)))
-	}
-	if v.MaxRuntimeMs > 0 {
-		_, _ = fmt.Fprintf(w, "max runtime %s\n", model.FormatMs(v.MaxRuntimeMs))
-	}
-	if v.MaxFailures > 0 {
-		_, _ = fmt.Fprintf(w, "fails after %d failures\n", v.MaxFailures)
-	}
-	if v.RetryDelayMs > 0 {
-		_, _ = fmt.Fprintf(w, "retry delay %s\n", model.FormatMs(v.RetryDelayMs))
-	}
-	if v.KillGraceMs > 0 {
-		_, _ = fmt.Fprintf(w, "kill grace  %s\n", model.FormatMs(v.KillGraceMs))
-	}
-}
-
 // appExtras formats the optional fields of an application.
 func appExtras(v api.JobView) []string {
 	var out []string

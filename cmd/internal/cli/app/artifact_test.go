@@ -40,7 +40,8 @@ func TestArtifact_ErrorsRedactURL(t *testing.T) {
 	} {
 		url := base + "?sig=sesame"
 		_, parsed := parseArtifact(t.Context(), url)
-		for _, err := range []error{parsed, (&model.DriverSpec{ProcessSpec: model.ProcessSpec{Artifacts: []model.Artifact{{URL: url}}}}).Validate()} {
+		spec := model.JobSpec{Kind: model.KindDriver, ProcessSpec: model.ProcessSpec{Artifacts: []model.Artifact{{URL: url}}}}
+		for _, err := range []error{parsed, spec.Validate()} {
 			if err == nil || strings.Contains(err.Error(), "sesame") {
 				t.Errorf("%s: got %v", base, err)
 			}

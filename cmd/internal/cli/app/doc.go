@@ -1,2 +1,2 @@
-// Package app implements the commands that submit, inspect and kill applications and drivers.
+// Package app implements the commands that submit, inspect and kill jobs.
 package app

@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
@@ -84,37 +83,25 @@ func (f *driverFlags) submit(cmd *cobra.Command, s cmdutil.Streams, argv []strin
 	if err != nil {
 		return err
 	}
-	build := func(context.Context, *cmdutil.Session) (model.Submission, error) {
-		return model.Submission{Driver: &spec}, nil
-	}
-	return f.send(cmd, s, build)
+	return f.send(cmd, s, func(context.Context, *cmdutil.Session) (model.JobSpec, error) { return spec, nil })
 }
 
 // spec builds the driver spec. The error lists all invalid flags.
-func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string) (model.DriverSpec, error) {
+func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string) (model.JobSpec, error) {
 	var ps problems
-	w := f.read(s, argv, &ps)
-	ps.add(checkUTF8(w.process.Command))
+	spec := f.read(s, argv, &ps)
+	spec.Kind, spec.Queue, spec.Supervise = model.KindDriver, f.queue, f.supervise
+	ps.add(checkUTF8(spec.Command))
 	resources, err := parseResources(f.resources)
 	ps.add(err)
 	require, err := config.ParseLabels("--require", f.require)
 	ps.add(err)
 	artifacts, err := parseArtifacts(ctx, f.artifacts)
 	ps.add(err)
-	spec := model.DriverSpec{
-		Name:        w.name,
-		User:        client.UserName(),
-		Cores:       f.cores,
-		MemoryMiB:   w.memory,
-		Resources:   resources,
-		Supervise:   f.supervise,
-		Queue:       f.queue,
-		ProcessSpec: w.process,
-	}
-	spec.Require = require
+	spec.Profile.Resources, spec.Require = resources, require
 	spec.Artifacts = append(artifacts, spec.Artifacts...)
 	if err := ps.usageError(spec.Validate); err != nil {
-		return model.DriverSpec{}, err
+		return model.JobSpec{}, err
 	}
 	return spec, nil
 }

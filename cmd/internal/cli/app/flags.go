@@ -1,8 +1,10 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"strings"
 	"time"
@@ -10,10 +12,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/cron"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/submit"
 )
+
+// This file has the flags that all submit commands share, and turns them into a spec or into Spark properties.
 
 const enforceMemoryHelp = "make --memory a hard limit, and run only on workers that enforce it"
 
@@ -118,11 +125,79 @@ const disconnectUsage = "policy if a worker loses the leader: " +
 	"keep (continue, except with --supervise, --replace or --schedule on a host that is cut off) " +
 	"or singleton (stop before a replacement starts)"
 
-// work holds the parsed workFlags.
-type work struct {
-	name    string
-	memory  int64
-	process model.ProcessSpec
+const recurringHelp = `Your user and --name identify a job across its runs. With --replace, it starts
+once all processes of your other jobs with that name have been stopped. With
+--schedule, nothing starts now: the command creates or updates the schedule with
+that name, and prints the name. See "hearth schedule".`
+
+// recurringFlags are the flags of all submit commands for jobs that run repeatedly or for ever.
+type recurringFlags struct {
+	replace  bool
+	notify   string
+	cron     string
+	timeZone string
+	named    bool // the user has chosen the job's name
+}
+
+func (r *recurringFlags) bind(cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.BoolVar(&r.replace, "replace", false, "kill your other jobs with this --name, and start once they have exited")
+	fs.StringVar(&r.notify, "notify", "",
+		"`webhook` to tell of failures, skipped runs and recoveries (see hearth webhook list)")
+	nonEmpty := func(into *string) func(string) error { // an unset shell variable must not start the job now
+		return func(value string) error {
+			if strings.TrimSpace(value) == "" {
+				return errors.New("must not be empty")
+			}
+			*into = value
+			return nil
+		}
+	}
+	fs.Func("schedule", "run at the times of this cron `expression`, such as '0 2 * * *' or @hourly, instead of now",
+		nonEmpty(&r.cron))
+	fs.Func("time-zone", "time `zone` of --schedule and its runs, such as Europe/Berlin (default: UTC)",
+		nonEmpty(&r.timeZone))
+}
+
+func groupRecurringFlags(cmd *cobra.Command, s cmdutil.Streams) {
+	cmdutil.GroupFlags(cmd, "Recurring job flags", "schedule", "time-zone", "replace", "notify")
+	_ = cmd.RegisterFlagCompletionFunc("notify", cmdutil.CompleteWebhooks(s)) // GroupFlags has found the flag
+}
+
+func (r *recurringFlags) scheduled() bool { return r.cron != "" }
+
+// checkRecurring adds any errors in the recurringFlags to ps, and sets their field named. name is the one that the
+// user has given, if any.
+func (f *workFlags) checkRecurring(name string, ps *problems) {
+	unnamed := strings.TrimSpace(name) == ""
+	f.recurring.named = !unnamed
+	r := f.recurring
+	if !r.scheduled() {
+		if r.timeZone != "" {
+			ps.add(errors.New("--time-zone applies to --schedule; add that, or remove --time-zone"))
+		}
+		if r.replace && unnamed {
+			ps.add(errors.New("--replace needs --name, which selects the jobs to replace"))
+		}
+		if r.notify != "" && unnamed {
+			ps.add(errors.New("--notify needs --name, which identifies the job whose failures and recovery it reports"))
+		}
+		return
+	}
+	if _, err := cron.Parse(r.cron, r.timeZone); err != nil {
+		ps.add(err)
+	}
+	if unnamed {
+		ps.add(errors.New("--schedule needs --name, which identifies the schedule and its runs"))
+	}
+	if r.replace {
+		ps.add(errors.New("--schedule and --replace are mutually exclusive: " +
+			"submitting the name again already updates the schedule"))
+	}
+	if f.wait || f.follow || f.killOnInterrupt {
+		ps.add(errors.New("--schedule starts nothing now, so it takes no --wait, --follow or --kill-on-interrupt; " +
+			"to try the job, use `hearth schedule run NAME --wait` afterwards"))
+	}
 }
 
 // check adds any errors in the output and wait flags to ps.
@@ -141,8 +216,8 @@ func (f *workFlags) check(ps *problems) {
 	}
 }
 
-// read parses the flags and adds any errors to ps.
-func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
+// read returns a spec that lacks its kind, and adds any errors in the flags to ps.
+func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) model.JobSpec {
 	f.check(ps)
 	f.checkRecurring(f.name, ps)
 	ps.add(checkRuntime(f.maxRuntime))
@@ -156,7 +231,11 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 		dir, err = filepath.Abs(dir)
 		ps.add(wrapFlag("--chdir", err))
 	}
-	w := work{name: f.name, memory: memory, process: model.ProcessSpec{
+	spec := model.JobSpec{
+		Name: cmp.Or(f.name, model.ProgramName(argv[0], "command")), User: client.UserName(),
+		Profile: model.Profile{Cores: f.cores, MemoryMiB: memory},
+	}
+	spec.ProcessSpec = model.ProcessSpec{
 		Command:       model.Command{Argv: argv, Env: env, Dir: dir},
 		Files:         f.local.inline,
 		Artifacts:     f.local.artifacts,
@@ -167,22 +246,33 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 		Python:        f.python.spec(),
 		Replace:       f.recurring.replace,
 		Notify:        f.recurring.notify,
-	}}
-	w.process.Secrets, err = model.ParseSecrets(f.secrets...)
+	}
+	spec.Secrets, err = model.ParseSecrets(f.secrets...)
 	ps.add(wrapFlag("--secret", err))
 	hintSecrets(s, env, nil)
 	if f.killGrace != "" {
-		w.process.KillGraceMs, err = config.ParseKillGrace(f.killGrace)
+		spec.KillGraceMs, err = config.ParseKillGrace(f.killGrace)
 		ps.add(wrapFlag("--kill-grace", err))
 	}
 	if f.retryDelay != "" {
-		w.process.RetryDelayMs, err = config.ParseRetryDelay(f.retryDelay)
+		spec.RetryDelayMs, err = config.ParseRetryDelay(f.retryDelay)
 		ps.add(wrapFlag("--retry-delay", err))
 	}
-	if w.name == "" {
-		w.name = model.ProgramName(argv[0], "command")
+	return spec
+}
+
+// addCommonProperties is the counterpart of read for `hearth spark submit`, whose spec comes from Spark properties.
+// It adds those of the flags of bind that were given.
+func (f *workFlags) addCommonProperties(cmd *cobra.Command, props map[string]string) {
+	maps.Copy(props, f.python)
+	if f.name != "" {
+		props["spark.app.name"] = f.name
 	}
-	return w
+	for name, property := range map[string]string{"replace": submit.ReplaceProperty, "notify": submit.NotifyProperty} {
+		if flag := cmd.Flags().Lookup(name); flag.Changed {
+			props[property] = flag.Value.String()
+		}
+	}
 }
 
 // checkUTF8 rejects a command that the Raft log cannot store.

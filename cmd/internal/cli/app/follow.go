@@ -128,8 +128,8 @@ func (p progress) describe(e api.ExecutorView) string {
 }
 
 // follow streams the output of the chosen executors, including future ones, until they or the
-// workload have terminated. It returns the last view.
-func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (V, error) {
+// job have terminated. It returns the last view.
+func (w watcher[V]) follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (V, error) {
 	v, err := w.awaitPlacement(ctx, c, out.notices, id)
 	if err != nil {
 		return v, err
@@ -170,11 +170,11 @@ func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id s
 // followAny is like follow for an application or a driver. It reports whether that was ever placed.
 func followAny(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (placed bool, err error) {
 	if model.IsDriver(model.JobID(id)) {
-		v, err := driverWorkload().follow(ctx, c, out, id, chosen)
-		return driverWorkload().progress(v).placed, err
+		v, err := driverWatcher().follow(ctx, c, out, id, chosen)
+		return driverWatcher().progress(v).placed, err
 	}
-	v, err := appWorkload().follow(ctx, c, out, id, chosen)
-	return appWorkload().progress(v).placed, err
+	v, err := appWatcher().follow(ctx, c, out, id, chosen)
+	return appWatcher().progress(v).placed, err
 }
 
 // followSlots are the semaphores that limit the followed executors of all applications of a job. The zero value
@@ -213,7 +213,7 @@ type follower struct {
 type followed struct {
 	exited  chan struct{}    // closed when final is set
 	final   api.ExecutorView // its last record
-	last    bool             // its reason is also that of the workload
+	last    bool             // its reason is also that of the job
 	printed chan struct{}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // NewKill returns the `hearth kill` command.
@@ -245,7 +246,7 @@ func (k *killer) awaitStopping(matches func(api.JobView) bool) error {
 		}
 		var ids []model.JobID
 		for _, job := range list.Apps {
-			killing := job.ClusterDriver != nil && job.ClusterDriver.State == model.DriverKilling
+			killing := job.ClusterDriver != nil && job.ClusterDriver.State == driverstate.Killing
 			lingers := job.Terminal && job.Stopping > 0
 			stopping := killing || lingers
 			if stopping && matches(job) {

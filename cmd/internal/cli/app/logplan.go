@@ -46,19 +46,19 @@ func (p process) view() api.ExecutorView {
 func listProcesses(parts []progress, chosen selection) []process {
 	var all []process
 	for i, part := range parts {
-		owner := model.JobID(part.id)
+		job := model.JobID(part.id)
 		var own []process
 		for j := range part.executors {
 			e := &part.executors[j]
 			own = append(own, process{ref: refOf(*e), record: e, rank: rankOf(e)})
 		}
 		for id := range part.evictedIDs {
-			own = append(own, process{ref: model.ExecutorRef{Job: owner, Executor: id}, rank: rankOther})
+			own = append(own, process{ref: model.ExecutorRef{Job: job, Executor: id}, rank: rankOther})
 		}
 		slices.SortFunc(own, func(a, b process) int { return cmp.Compare(a.ref.Executor, b.ref.Executor) })
 		for j, p := range own {
 			p.age = len(parts) - 1 - i
-			if model.IsDriver(owner) {
+			if model.IsDriver(job) {
 				p.age = len(own) - 1 - j
 				if p.age == 0 {
 					p.rank = rankLatestAttempt

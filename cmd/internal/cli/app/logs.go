@@ -110,9 +110,9 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 	s.Out, s.Err = guardTerminal(s.Out), guardTerminal(s.Err)
 	s = serialized(s)
 	if options.follow {
-		reportStalls := appWorkload().reportStalls
+		reportStalls := appWatcher().reportStalls
 		if model.IsDriver(model.JobID(target.named.id)) {
-			reportStalls = driverWorkload().reportStalls
+			reportStalls = driverWatcher().reportStalls
 		}
 		stop := reportStalls(ctx, c, s, target.named.id)
 		defer stop()
@@ -243,7 +243,7 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 	}
 	target := logTarget{job: job, chosen: a.chosen}
 	if job.ClusterDriver == nil {
-		target.named = appWorkload().progress(job)
+		target.named = appWatcher().progress(job)
 		return target, nil
 	}
 	id, err := namedApp(job, a.job)
@@ -251,14 +251,14 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 		return logTarget{}, err
 	}
 	if id == "" {
-		target.named = driverWorkload().progress(*job.ClusterDriver)
+		target.named = driverWatcher().progress(*job.ClusterDriver)
 		return target, nil
 	}
 	app, err := c.App(ctx, api.AppRequest{ID: string(id)})
 	if err != nil {
 		return logTarget{}, err
 	}
-	target.named = appWorkload().progress(app)
+	target.named = appWatcher().progress(app)
 	return target, nil
 }
 

@@ -125,7 +125,7 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 	// The merged view does not say how many executors each application has evicted.
 	driver := target.job.ClusterDriver
 	parts := make([]progress, 1+len(driver.Apps))
-	parts[0] = driverWorkload().progress(*driver)
+	parts[0] = driverWatcher().progress(*driver)
 	submitted := make([]string, len(driver.Apps)) // empty for an application that has just left the history
 	// Without TLS, the applications can have another user than their driver.
 	user := driver.User
@@ -140,7 +140,7 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 				parts[1+i] = progress{id: string(id), terminal: true}
 				return nil
 			}
-			parts[1+i], submitted[i] = appWorkload().progress(app), app.SubmittedAt
+			parts[1+i], submitted[i] = appWatcher().progress(app), app.SubmittedAt
 			if i == 0 {
 				user = app.User
 			}

@@ -50,7 +50,7 @@ func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.JobView, error
 		return j.apps[0], nil
 	case req.Merge:
 		d := j.driver()
-		return api.JobView{ID: d.ID.Owner(), Name: d.Name, Terminal: d.Terminal, ClusterDriver: &d}, nil
+		return api.JobView{ID: d.ID, Name: d.Name, Terminal: d.Terminal, ClusterDriver: &d}, nil
 	}
 	return j.apps[slices.IndexFunc(j.apps, func(a api.JobView) bool { return string(a.ID) == req.ID })], nil
 }
@@ -59,7 +59,7 @@ func (j *fakeJob) WaitJob(ctx context.Context, id model.JobID, _ uint64) (api.Jo
 	return j.App(ctx, api.AppRequest{ID: string(id)})
 }
 
-func (j *fakeJob) WaitDriver(context.Context, model.DriverID, uint64) (api.DriverView, error) {
+func (j *fakeJob) WaitDriver(context.Context, model.JobID, uint64) (api.DriverView, error) {
 	return j.driver(), nil
 }
 

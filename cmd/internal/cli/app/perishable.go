@@ -17,28 +17,27 @@ var signedURL = regexp.MustCompile(`(?i)https?://[^\s?,]+\?[^\s,]*(sig|token|exp
 
 // perishable returns warnings about the parts of a scheduled job that may work only today, or only on this machine.
 // envFlags are the values of --env.
-func perishable(job model.Submission, envFlags []string) (warnings []string) {
-	p := job.Process()
+func perishable(job model.JobSpec, envFlags []string) (warnings []string) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	copied := slices.DeleteFunc(slices.Clone(envFlags), func(entry string) bool { return strings.Contains(entry, "=") })
-	if len(copied) > 0 || model.SecretHint(p.Command.Env, p.SparkProperties) != "" {
+	if len(copied) > 0 || model.SecretHint(job.Command.Env, job.SparkProperties) != "" {
 		warn("every run gets today's values of --env and of Spark properties; " +
 			"pass a credential that expires with --secret, which each run reads again")
 	}
-	if p.Command.Dir != "" {
+	if job.Command.Dir != "" {
 		warn("every run starts in %s on a worker, and that directory is not copied; "+
-			"to keep files with the schedule, use --file instead", p.Command.Dir)
-	} else if files := unsentFiles(p); len(files) > 0 {
+			"to keep files with the schedule, use --file instead", job.Command.Dir)
+	} else if files := unsentFiles(&job.ProcessSpec); len(files) > 0 {
 		flag := "--file"
-		if job.Driver != nil && job.Driver.Spark {
+		if job.SparkSubmit {
 			flag = "--files"
 		}
 		warn("the command names %s on this machine, which the runs will not have; add %s",
 			strings.Join(files, ", "), flag)
 	}
 
-	texts := slices.Concat(p.Command.Argv, p.Command.Env, slices.Collect(maps.Values(p.SparkProperties)))
-	for _, a := range p.Artifacts {
+	texts := slices.Concat(job.Command.Argv, job.Command.Env, slices.Collect(maps.Values(job.SparkProperties)))
+	for _, a := range job.Artifacts {
 		texts = append(texts, a.URL)
 		if !a.Uploaded() {
 			warn("runs fail once %s changes or disappears, because its digest is fixed; "+

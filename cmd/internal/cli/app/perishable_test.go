@@ -28,7 +28,7 @@ func TestPerishable_NamesWhatWillBreak(t *testing.T) {
 		"signed URL":  {model.ProcessSpec{Command: command("etl", "https://s3.example.org/a?X-Amz-Signature=1")}, nil, "signature expires"},
 		"artifact":    {model.ProcessSpec{Artifacts: []model.Artifact{{URL: "https://example.org/latest"}}}, nil, "digest is fixed"},
 	} {
-		got := strings.Join(perishable(model.Submission{App: &model.JobSpec{ProcessSpec: c.process}}, c.envFlags), "\n")
+		got := strings.Join(perishable(model.JobSpec{ProcessSpec: c.process}, c.envFlags), "\n")
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

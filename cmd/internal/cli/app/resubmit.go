@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
@@ -17,20 +18,18 @@ import (
 // refuseSecondCopy returns an error if job is a supervised driver or a service, and the user already has one with its
 // name. It catches a forgotten --replace, and is no lock: two concurrent submissions can both pass. The masters cannot
 // make this check, because they do not know whether the user has chosen the name.
-func refuseSecondCopy(ctx context.Context, c *cmdutil.Session, job model.Submission) error {
-	v := api.SubmissionViewOf(job)
-	longRunning := v.Supervise || v.Kind == model.KindService
-	if !longRunning || v.Replace {
+func refuseSecondCopy(ctx context.Context, c *cmdutil.Session, job model.JobSpec) error {
+	if !job.LongRunning() || job.Replace {
 		return nil
 	}
-	others, err := ownJobsNamed(ctx, c, v.Name)
+	others, err := ownJobsNamed(ctx, c, job.Name)
 	if err != nil {
 		return err
 	}
 	for _, other := range others {
 		if cmdutil.IsLongRunning(other) {
 			return fmt.Errorf("your job %q is already active as %s, and this would start a second copy; "+
-				"add --replace to stop that one first, or choose another --name", v.Name, other.ID)
+				"add --replace to stop that one first, or choose another --name", job.Name, other.ID)
 		}
 	}
 	return nil
@@ -75,19 +74,18 @@ func readSubmission(ctx context.Context, c *cmdutil.Session, req api.SubmissionR
 type settings map[string]string
 
 func settingsOf(v api.SubmissionView) settings {
-	s := settings{"--queue ": v.Queue, "--disconnect ": v.Disconnect}
-	addIf := func(set bool, flag string, value any) {
-		if set {
-			s[flag] = fmt.Sprint(value)
+	s := settings{"--queue ": v.Queue}
+	for _, o := range processOptions(v.ProcessView) {
+		if o.compared {
+			s["--"+o.flag+" "] = o.value
 		}
 	}
-	addIf(v.Notify != "", "--notify ", v.Notify)
-	addIf(v.Supervise, "--supervise", "")
-	addIf(v.MaxRuntimeMs > 0, "--max-runtime ", model.FormatMs(v.MaxRuntimeMs))
-	addIf(v.KillGraceMs > 0, "--kill-grace ", model.FormatMs(v.KillGraceMs))
-	addIf(v.MaxFailures > 0, "--max-failures ", v.MaxFailures)
-	addIf(v.Retries > 0, "--retries ", v.Retries)
-	addIf(v.RetryDelayMs > 0, "--retry-delay ", model.FormatMs(v.RetryDelayMs))
+	if v.Supervise {
+		s["--supervise"] = ""
+	}
+	if v.Retries > 0 {
+		s["--retries "] = strconv.Itoa(v.Retries)
+	}
 	for target, name := range v.Secrets {
 		s["--secret "+target+"="] = name
 	}

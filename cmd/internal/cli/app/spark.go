@@ -99,9 +99,8 @@ like "hearth driver wait".
 			if f.recurring.scheduled() { // a schedule outlives the workers' patch releases
 				req.Version = release.Series(req.Version)
 			}
-			build := func(ctx context.Context, c *cmdutil.Session) (model.Submission, error) {
-				spec, err := sparkSpec(ctx, cmd, c, req)
-				return model.Submission{Driver: &spec}, err
+			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
+				return sparkSpec(ctx, cmd, c, req)
 			}
 			return f.explain(f.send(cmd, s, build))
 		},
@@ -318,14 +317,14 @@ func (f *sparkFlags) ship(req *submit.Request, what, location string, ps *proble
 // sparkSpec completes req with the cluster's defaults, Spark installations and masters.
 func sparkSpec(
 	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, req submit.Request,
-) (model.DriverSpec, error) {
+) (model.JobSpec, error) {
 	cluster, err := c.Status(ctx)
 	if err != nil {
-		return model.DriverSpec{}, err
+		return model.JobSpec{}, err
 	}
 	settings, err := c.Settings(ctx)
 	if err != nil {
-		return model.DriverSpec{}, err
+		return model.JobSpec{}, err
 	}
 	workers := cmdutil.WorkersInService(cluster)
 	req, warning := req.WithDefaults(settings.SparkDefaults).SelectSpark(workers)

@@ -155,17 +155,9 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) 
 			given[o.property] = flag.Value.String()
 		}
 	}
-	maps.Copy(given, f.python)
-	if f.name != "" {
-		given["spark.app.name"] = f.name
-	}
+	f.addCommonProperties(cmd, given)
 	if f.supervise {
 		given["spark.driver.supervise"] = "true"
-	}
-	for name, property := range map[string]string{"replace": submit.ReplaceProperty, "notify": submit.NotifyProperty} {
-		if flag := cmd.Flags().Lookup(name); flag.Changed {
-			given[property] = flag.Value.String()
-		}
 	}
 	ps.add(checkClusterMode(given))
 	props := f.defaults(env, ps)

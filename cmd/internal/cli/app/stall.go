@@ -26,9 +26,9 @@ type observer interface {
 }
 
 // reportStalls tells the user in the background why a wait makes no progress: the cluster has no
-// leader, the workload has started but none of it runs now, or a driver has none of the executors that
+// leader, the job has started but none of it runs now, or a driver has none of the executors that
 // it waits for. The streams must be serialized.
-func (w workload[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (stop func()) {
+func (w watcher[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -43,8 +43,8 @@ func (w workload[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Str
 	return func() { cancel(); wg.Wait() }
 }
 
-// stall describes what blocks the workload, or returns "".
-func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
+// stall describes what blocks the job, or returns "".
+func (w watcher[V]) stall(ctx context.Context, c observer, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, nextNotice)
 	defer cancel()
 	st, err := c.Staleness(ctx)
@@ -64,7 +64,7 @@ func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
 		}
 	}
 	isActive := func(e api.ExecutorView) bool { return !e.Terminal }
-	if err != nil || !p.placed { // awaitPlacement reports on a workload that has not started
+	if err != nil || !p.placed { // awaitPlacement reports on a job that has not started
 		return ""
 	}
 	running := slices.ContainsFunc(p.executors, isActive)

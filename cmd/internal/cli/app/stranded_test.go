@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // lateExecutor serves a finished driver whose executor reports stranded output at a later time.
@@ -22,7 +22,7 @@ func (l lateExecutor) Why(context.Context, string) (api.Why, error) {
 	if time.Now().Before(l.exit) {
 		reason.Code = api.WhyEnding
 	}
-	return api.Why{State: string(model.DriverFinished), Reasons: []api.WhyReason{reason}}, nil
+	return api.Why{State: string(driverstate.Finished), Reasons: []api.WhyReason{reason}}, nil
 }
 
 func TestWait_WarnsOfStrandedOutput(t *testing.T) {
@@ -40,7 +40,7 @@ func TestWait_WarnsOfStrandedOutput(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			began := time.Now()
-			p := driverWorkload().progress(api.DriverView{ID: "d", Terminal: true, Command: []string{tc.program}})
+			p := driverWatcher().progress(api.DriverView{ID: "d", Terminal: true, Command: []string{tc.program}})
 			warnOfStrandedOutput(t.Context(), lateExecutor{exit: began.Add(tc.exit)}, &out, p)
 			if waited := time.Since(began); out.String() != tc.want || waited != tc.wantWait {
 				t.Errorf("got %q after %s, want %+v", out.String(), waited, tc)

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/trydir"
@@ -81,14 +80,14 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 			if err != nil {
 				return err
 			}
-			build := func(ctx context.Context, c *cmdutil.Session) (model.Submission, error) {
+			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
 				command := &spec.Command
 				inCurrentDir := f.chdir == "" && command.Dir != ""
 				if inCurrentDir && dirIsOptional(ctx, s, c) {
 					command.Env = append(command.Env, trydir.Entry(command.Dir))
 					command.Dir = ""
 				}
-				return model.Submission{App: &spec}, nil
+				return spec, nil
 			}
 			return f.send(cmd, s, build)
 		},
@@ -138,7 +137,7 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 // spec builds the application spec. The error lists all invalid flags.
 func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string) (model.JobSpec, error) {
 	var ps problems
-	w := f.read(s, argv, &ps)
+	spec := f.read(s, argv, &ps)
 	fs := cmd.Flags()
 	if fs.Changed("cores") && fs.Changed("executor-cores") && f.cores != f.executorCores {
 		ps.add(fmt.Errorf("--cores %d conflicts with its alias --executor-cores %d", f.cores, f.executorCores))
@@ -160,16 +159,11 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 		ps.add(fmt.Errorf("--completions %d: must be at least 1", f.completions))
 	}
 	var place model.Placing
-	var resources map[string]int
-	ps.add(f.placing.Apply(&place, &resources))
-	spec := model.JobSpec{
-		Name: w.name, User: client.UserName(), Kind: model.KindService,
-		CoresMax: f.maxCores, Executors: f.target(cmd),
-		Profile:     model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
-		ProcessSpec: w.process,
-	}
+	ps.add(f.placing.Apply(&place, &spec.Profile.Resources))
+	spec.Kind, spec.Profile.Cores = model.KindService, cores
+	spec.CoresMax, spec.Executors = f.maxCores, f.target(cmd)
 	place.Apply(&spec)
-	ps.add(f.applyJob(fs, &spec))
+	ps.add(f.applyBatch(fs, &spec))
 	dir, err := f.workingDir(spec.Command.Dir)
 	ps.add(err)
 	spec.Command.Dir = dir
@@ -183,8 +177,8 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 	return spec, nil
 }
 
-// applyJob makes spec a job, unless --service is set.
-func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.JobSpec) error {
+// applyBatch makes spec a batch job, unless --service is set.
+func (f *submitFlags) applyBatch(fs *pflag.FlagSet, spec *model.JobSpec) error {
 	if f.service {
 		if fs.Changed("completions") || fs.Changed("retries") {
 			return errors.New("--completions and --retries apply to jobs; remove them or --service")

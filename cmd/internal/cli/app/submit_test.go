@@ -160,7 +160,7 @@ func TestSubmit_ClusterModeMatchesDriverSubmit(t *testing.T) {
 		if err := cmd.ParseFlags(args); err != nil {
 			t.Fatal(err)
 		}
-		specs := make([]model.DriverSpec, 0, 2)
+		specs := make([]model.JobSpec, 0, 2)
 		for _, f := range []*driverFlags{got, &want} {
 			spec, err := f.spec(t.Context(), cmdutil.Streams{}, []string{"./driver", "x"})
 			if err != nil {
@@ -197,7 +197,7 @@ func TestSubmit_RejectsFlagsOfOtherMode(t *testing.T) {
 func TestSubmit_DefaultNameOmitsSecrets(t *testing.T) {
 	for program, want := range map[string]string{"/bin/sleep": "sleep", "KEY=a/SEKRIT": "command", "mysql -pSEKRIT": "command"} {
 		f := workFlags{memory: "1g"}
-		if got := f.read(cmdutil.Streams{}, []string{program}, new(problems)).name; got != want {
+		if got := f.read(cmdutil.Streams{}, []string{program}, new(problems)).Name; got != want {
 			t.Errorf("%q: got %q, want %q", program, got, want)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // NewWait returns the `hearth wait` command.
@@ -71,10 +72,10 @@ func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
 		}
 		if job.ClusterDriver == nil {
-			return appWorkload().report(s, out, job)
+			return appWatcher().report(s, out, job)
 		}
 		driver := *job.ClusterDriver
-		warnOfStrandedOutput(ctx, c, s.Err, driverWorkload().progress(driver))
+		warnOfStrandedOutput(ctx, c, s.Err, driverWatcher().progress(driver))
 		if out.Format == cmdutil.FormatJSON {
 			var view any = job
 			if onlyDrivers {
@@ -96,9 +97,9 @@ func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra
 
 func kindOf(job api.JobView) string {
 	if job.ClusterDriver != nil {
-		return driverWorkload().kind
+		return driverWatcher().kind
 	}
-	return appWorkload().kind
+	return appWatcher().kind
 }
 
 // awaitJob blocks until an active job has terminated, and returns its last view. In cluster mode it waits for the
@@ -106,13 +107,13 @@ func kindOf(job api.JobView) string {
 func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job api.JobView) (api.JobView, error) {
 	id, untilTerminal := string(job.ID), &workFlags{wait: true}
 	if job.ClusterDriver == nil {
-		stop := appWorkload().reportStalls(ctx, c, s, id)
+		stop := appWatcher().reportStalls(ctx, c, s, id)
 		defer stop()
-		return appWorkload().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
+		return appWatcher().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
 	}
-	stop := driverWorkload().reportStalls(ctx, c, s, id)
+	stop := driverWatcher().reportStalls(ctx, c, s, id)
 	defer stop()
-	driver, err := driverWorkload().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
+	driver, err := driverWatcher().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
 	if err != nil {
 		return job, err
 	}
@@ -120,13 +121,13 @@ func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job ap
 		return last, nil
 	}
 	// The master has failed or lags. The result is known, and only the totals are missing.
-	job.State, job.Active, job.Terminal = driver.State.JobState(), false, true
+	job.State, job.Active, job.Terminal = driver.JobState(), false, true
 	job.Reason, job.ExitCode, job.EndedAt, job.ClusterDriver = driver.Reason, driver.ExitCode, driver.EndedAt, &driver
 	return job, nil
 }
 
 // markUnreachable pins ExitNoLeader on a request that reached no master, so that callers do not
-// report it as a workload timeout.
+// report it as a job timeout.
 func markUnreachable(err error) error {
 	if cmdutil.ExitCode(err) == cmdutil.ExitNoLeader {
 		return &cmdutil.ExitError{Code: cmdutil.ExitNoLeader, Err: err}
@@ -149,7 +150,7 @@ It is like "hearth wait", but -o json prints the driver instead of the job.
 
 // driverExit reports an unsuccessful driver on w and returns its exit code as an error.
 func driverExit(w io.Writer, v api.DriverView) error {
-	if v.State != model.DriverFinished {
+	if v.State != driverstate.Finished {
 		_, _ = fmt.Fprintf(w, "hearth: driver %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
 	}
 	return cmdutil.Exit(v.ExitCode)
@@ -192,7 +193,7 @@ func waitAborted(err error, forEnd bool, limit time.Duration, what, end string) 
 }
 
 // faultCode maps generic failures to ExitFault if wait is set, so that scripts can tell them from a
-// workload that exited with 1.
+// job that exited with 1.
 func faultCode(wait bool, err error) error {
 	if wait && cmdutil.ExitCode(err) == cmdutil.ExitFailed {
 		return &cmdutil.ExitError{Code: cmdutil.ExitFault, Err: err}

@@ -102,7 +102,7 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), tc.limit)
 				defer cancel()
 				var out strings.Builder
-				_, err := appWorkload().awaitPlacement(ctx, &tc.p, &out, app)
+				_, err := appWatcher().awaitPlacement(ctx, &tc.p, &out, app)
 				if !errors.Is(err, tc.err) {
 					t.Errorf("error %v, want %v", err, tc.err)
 				}

@@ -89,11 +89,11 @@ func ExitCode(err error) int {
 	return ExitFailed
 }
 
-// namesUnknownWork reports whether a request was rejected because its application or driver is unknown.
+// namesUnknownWork reports whether a request was rejected because its job is unknown.
 func namesUnknownWork(err error) bool {
 	var rejected *model.RejectedError
 	if !errors.As(err, &rejected) {
 		return false
 	}
-	return rejected.Reason == model.RejectUnknownJob || rejected.Reason == model.RejectUnknownDriver
+	return rejected.Reason == model.RejectUnknownJob
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // UserFlag is the flag --user. It rejects an empty name, so that an unset shell variable does not select
@@ -38,7 +39,7 @@ func (u *UserFlag) String() string { return string(*u) }
 // Excludes reports whether the flag names another user.
 func (u *UserFlag) Excludes(name string) bool { return *u != "" && string(*u) != name }
 
-// Work is an active application or driver. Spark Connect servers and History Servers are drivers.
+// Work is an active job. Spark Connect servers and History Servers are drivers.
 type Work struct {
 	ID       string
 	Name     string
@@ -52,9 +53,9 @@ func (c *Session) WorkOf(ctx context.Context, user string) (list []Work, err err
 	if err != nil {
 		return nil, err
 	}
-	ownDrivers := map[model.DriverID]bool{}
+	ownDrivers := map[model.JobID]bool{}
 	for _, d := range drivers.Drivers {
-		list = append(list, Work{string(d.ID), d.Name, d.State == model.DriverKilling})
+		list = append(list, Work{string(d.ID), d.Name, d.State == driverstate.Killing})
 		ownDrivers[d.ID] = true
 	}
 	apps, err := c.Apps(ctx, api.AppsRequest{User: user})
@@ -73,7 +74,7 @@ func (c *Session) KillWork(ctx context.Context, w Work, reason string) (err erro
 	switch {
 	case w.Stopping:
 	case model.IsDriver(model.JobID(w.ID)):
-		err = c.KillDriver(ctx, model.DriverID(w.ID), reason)
+		err = c.KillDriver(ctx, model.JobID(w.ID), reason)
 	default:
 		err = c.KillJob(ctx, model.JobID(w.ID), reason)
 	}

@@ -184,7 +184,7 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 		if err != nil { // it has just ended, or has no submission of its own
 			return
 		}
-		needed := slices.Collect(maps.Values(submitted.Process().Secrets))
+		needed := slices.Collect(maps.Values(submitted.Secrets))
 		for _, name := range deleted[user] {
 			if slices.Contains(needed, name) {
 				_, _ = fmt.Fprintf(w, "hearth: warning: %s needs %s, and %s until `hearth secret set %[2]s`\n",

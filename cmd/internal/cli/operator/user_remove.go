@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const (
@@ -235,7 +236,7 @@ func readLeftovers(ctx context.Context, c *cmdutil.Session, name string) (left l
 			left.workers = append(left.workers, w)
 		}
 	}
-	stopping, err := c.Drivers(ctx, api.DriversRequest{User: name, State: model.DriverKilling})
+	stopping, err := c.Drivers(ctx, api.DriversRequest{User: name, State: driverstate.Killing})
 	for _, d := range stopping.Drivers {
 		left.drivers = append(left.drivers, string(d.ID))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Delays before the first and each further report of why a submission is not placed.
@@ -23,15 +24,15 @@ const (
 	nextNotice  = 10 * time.Second
 )
 
-// waiter is the part of client.Client needed to watch a workload.
+// waiter is the part of client.Client needed to watch a job.
 type waiter interface {
 	WaitJob(ctx context.Context, app model.JobID, after uint64) (api.JobView, error)
-	WaitDriver(ctx context.Context, id model.DriverID, after uint64) (api.DriverView, error)
+	WaitDriver(ctx context.Context, id model.JobID, after uint64) (api.DriverView, error)
 	Why(ctx context.Context, id string) (api.Why, error)
 }
 
-// workload lets applications and drivers share the submit and wait logic. V is the view type.
-type workload[V any] struct {
+// watcher waits for a job. V is the view that its blocking query returns, which differs for drivers.
+type watcher[V any] struct {
 	kind     string
 	unplaced string // describes the state before placement
 	// watch is a blocking query for a view newer than the given change index.
@@ -54,8 +55,8 @@ type progress struct {
 	spark     bool // it is a Spark driver that nobody has killed
 }
 
-func appWorkload() workload[api.JobView] {
-	return workload[api.JobView]{
+func appWatcher() watcher[api.JobView] {
+	return watcher[api.JobView]{
 		kind: "application", unplaced: "WAITING", exit: appExit,
 		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.JobView, error) {
 			return c.WaitJob(ctx, model.JobID(id), after)
@@ -84,25 +85,25 @@ func evicted(v api.JobView) int {
 	return max(n, 0)
 }
 
-func driverWorkload() workload[api.DriverView] {
-	return workload[api.DriverView]{
+func driverWatcher() watcher[api.DriverView] {
+	return watcher[api.DriverView]{
 		kind: "driver", unplaced: "not placed", exit: driverExit,
 		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.DriverView, error) {
-			return c.WaitDriver(ctx, model.DriverID(id), after)
+			return c.WaitDriver(ctx, model.JobID(id), after)
 		},
 		progress: func(v api.DriverView) progress {
 			return progress{
 				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal,
 				executors: v.Attempts, evicted: evictedAttempts(v), serial: true,
-				spark: slices.Index(v.Command, "spark-submit") == 0 && v.State != model.DriverKilled,
+				spark: slices.Index(v.Command, "spark-submit") == 0 && v.State != driverstate.Killed,
 			}
 		},
 	}
 }
 
-// awaitPlacement blocks until the workload is placed or terminal. It periodically writes the
+// awaitPlacement blocks until the job is placed or terminal. It periodically writes the
 // reason for the delay to out.
-func (w workload[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer, id string) (V, error) {
+func (w watcher[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer, id string) (V, error) {
 	started := time.Now()
 	notice := started.Add(firstNotice)
 	var after uint64
@@ -131,8 +132,8 @@ func (w workload[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer
 	}
 }
 
-// awaitTerminal blocks until the workload that v describes is terminal.
-func (w workload[V]) awaitTerminal(ctx context.Context, c waiter, v V) (V, error) {
+// awaitTerminal blocks until the job that v describes is terminal.
+func (w watcher[V]) awaitTerminal(ctx context.Context, c waiter, v V) (V, error) {
 	for p := w.progress(v); !p.terminal; p = w.progress(v) {
 		var err error
 		// Skip the intermediate views: an array has one per exit, and each lists its executors.
@@ -145,7 +146,7 @@ func (w workload[V]) awaitTerminal(ctx context.Context, c waiter, v V) (V, error
 }
 
 // awaitSubmitted waits as long as --detach and --wait require.
-func (w workload[V]) awaitSubmitted(ctx context.Context, c waiter, out io.Writer, id string, f *workFlags) (V, error) {
+func (w watcher[V]) awaitSubmitted(ctx context.Context, c waiter, out io.Writer, id string, f *workFlags) (V, error) {
 	if f.detach {
 		return w.watch(ctx, c, id, 0)
 	}
@@ -183,9 +184,9 @@ func (f *workFlags) startAndWait(
 		return faultCode(wait, err)
 	}
 	if model.IsDriver(model.JobID(id)) {
-		return driverWorkload().attend(ctx, cmd, c, serialized(s), f, id)
+		return driverWatcher().attend(ctx, cmd, c, serialized(s), f, id)
 	}
-	return appWorkload().attend(ctx, cmd, c, serialized(s), f, id)
+	return appWatcher().attend(ctx, cmd, c, serialized(s), f, id)
 }
 
 // timeoutAfterInterrupt bounds the requests that outlast an interrupt. --timeout can be hours.
@@ -193,8 +194,8 @@ func (f *workFlags) timeoutAfterInterrupt() time.Duration {
 	return min(f.cluster.Timeout, cmdutil.DefaultTimeout)
 }
 
-// attend prints the ID of a new workload, and waits for it as the flags require.
-func (w workload[V]) attend(
+// attend prints the ID of a new job, and waits for it as the flags require.
+func (w watcher[V]) attend(
 	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, s cmdutil.Streams, f *workFlags, id string,
 ) (err error) {
 	wait := f.wait || f.follow
@@ -225,7 +226,7 @@ func (w workload[V]) attend(
 }
 
 // killInterrupted kills a submission although ctx is canceled, and returns the command's error.
-func (w workload[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id string, timeout time.Duration) error {
+func (w watcher[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	target, err := findTarget(ctx, c, id)
@@ -243,8 +244,8 @@ func (w workload[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id
 	return &cmdutil.ExitError{Code: cmdutil.ExitKilled, Err: fmt.Errorf("interrupted: %w", err)}
 }
 
-// report prints v if JSON was requested, and returns the exit code of a terminal workload.
-func (w workload[V]) report(s cmdutil.Streams, out cmdutil.Output, v V) error {
+// report prints v if JSON was requested, and returns the exit code of a terminal job.
+func (w watcher[V]) report(s cmdutil.Streams, out cmdutil.Output, v V) error {
 	if out.Format == cmdutil.FormatJSON {
 		if err := cmdutil.PrintJSON(s.Out, v); err != nil {
 			return err

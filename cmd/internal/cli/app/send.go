@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,88 +14,12 @@ import (
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/internal/cron"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
-const recurringHelp = `Your user and --name identify a job across its runs. With --replace, it starts
-once all processes of your other jobs with that name have been stopped. With
---schedule, nothing starts now: the command creates or updates the schedule with
-that name, and prints the name. See "hearth schedule".`
-
-// recurringFlags are the flags of all submit commands for jobs that run repeatedly or for ever.
-type recurringFlags struct {
-	replace  bool
-	notify   string
-	cron     string
-	timeZone string
-	named    bool // the user has chosen the job's name
-}
-
-func (r *recurringFlags) bind(cmd *cobra.Command) {
-	fs := cmd.Flags()
-	fs.BoolVar(&r.replace, "replace", false, "kill your other jobs with this --name, and start once they have exited")
-	fs.StringVar(&r.notify, "notify", "",
-		"`webhook` to tell of failures, skipped runs and recoveries (see hearth webhook list)")
-	nonEmpty := func(into *string) func(string) error { // an unset shell variable must not start the job now
-		return func(value string) error {
-			if strings.TrimSpace(value) == "" {
-				return errors.New("must not be empty")
-			}
-			*into = value
-			return nil
-		}
-	}
-	fs.Func("schedule", "run at the times of this cron `expression`, such as '0 2 * * *' or @hourly, instead of now",
-		nonEmpty(&r.cron))
-	fs.Func("time-zone", "time `zone` of --schedule and its runs, such as Europe/Berlin (default: UTC)",
-		nonEmpty(&r.timeZone))
-}
-
-func groupRecurringFlags(cmd *cobra.Command, s cmdutil.Streams) {
-	cmdutil.GroupFlags(cmd, "Recurring job flags", "schedule", "time-zone", "replace", "notify")
-	_ = cmd.RegisterFlagCompletionFunc("notify", cmdutil.CompleteWebhooks(s)) // GroupFlags has found the flag
-}
-
-func (r *recurringFlags) scheduled() bool { return r.cron != "" }
-
-// checkRecurring adds any errors in the recurringFlags to ps, and sets their field named. name is the one that the
-// user has given, if any.
-func (f *workFlags) checkRecurring(name string, ps *problems) {
-	unnamed := strings.TrimSpace(name) == ""
-	f.recurring.named = !unnamed
-	r := f.recurring
-	if !r.scheduled() {
-		if r.timeZone != "" {
-			ps.add(errors.New("--time-zone applies to --schedule; add that, or remove --time-zone"))
-		}
-		if r.replace && unnamed {
-			ps.add(errors.New("--replace needs --name, which selects the jobs to replace"))
-		}
-		if r.notify != "" && unnamed {
-			ps.add(errors.New("--notify needs --name, which identifies the job whose failures and recovery it reports"))
-		}
-		return
-	}
-	if _, err := cron.Parse(r.cron, r.timeZone); err != nil {
-		ps.add(err)
-	}
-	if unnamed {
-		ps.add(errors.New("--schedule needs --name, which identifies the schedule and its runs"))
-	}
-	if r.replace {
-		ps.add(errors.New("--schedule and --replace are mutually exclusive: " +
-			"submitting the name again already updates the schedule"))
-	}
-	if f.wait || f.follow || f.killOnInterrupt {
-		ps.add(errors.New("--schedule starts nothing now, so it takes no --wait, --follow or --kill-on-interrupt; " +
-			"to try the job, use `hearth schedule run NAME --wait` afterwards"))
-	}
-}
-
 // buildFunc completes a submission with what only the cluster knows.
-type buildFunc func(context.Context, *cmdutil.Session) (model.Submission, error)
+type buildFunc func(context.Context, *cmdutil.Session) (model.JobSpec, error)
 
 // send starts the job that build returns and waits as the flags require, or else schedules it.
 func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc) error {
@@ -115,7 +38,7 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 			}
 		}
 		id, err := start(ctx, cmd, c, job)
-		if err == nil && job.Process().Replace {
+		if err == nil && job.Replace {
 			if replaced := printReplaced(ctx, c, s.Err, id); len(replaced) > 0 {
 				old := string(slices.Max(replaced))
 				printChanges(s.Err, jobSettings(ctx, c, old), jobSettings(ctx, c, id))
@@ -125,12 +48,12 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 	})
 }
 
-func start(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, job model.Submission) (id string, err error) {
-	if job.App != nil {
-		resp, err := c.SubmitJob(ctx, *job.App)
+func start(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, job model.JobSpec) (id string, err error) {
+	if !job.IsDriver() {
+		resp, err := c.SubmitJob(ctx, job)
 		return string(resp.Job), err
 	}
-	resp, err := c.SubmitDriver(ctx, *job.Driver)
+	resp, err := c.SubmitDriver(ctx, job)
 	printSizing(cmd, resp.Sizing)
 	return string(resp.Driver), err
 }
@@ -185,7 +108,7 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 		return err
 	}
 	req := api.SetScheduleRequest{Submission: job, Cron: f.recurring.cron, TimeZone: f.recurring.timeZone}
-	before := scheduleSettings(ctx, c, job.Name())
+	before := scheduleSettings(ctx, c, job.Name)
 	resp, err := c.SetSchedule(ctx, req)
 	if err != nil {
 		return err

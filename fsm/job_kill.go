@@ -1,0 +1,106 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+func (t *tx) killJob(c *replogv1.Command, p *replogv1.KillJob) Result {
+	j, ok := t.findJobOrEvicted(model.JobID(p.GetJob()))
+	if !ok {
+		return unknownJob(model.JobID(p.GetJob()))
+	}
+	if res, ok := t.authorizeKill(c, j); !ok {
+		return res
+	}
+	if res, over := alreadyEnded(j, model.JobKilled); over {
+		return res
+	}
+	if j.Killing {
+		return Result{Job: j.ID, Repeated: true}
+	}
+	reason := cmp.Or(p.GetReason(), "killed")
+	if d, ok := t.sparkDriverOf(&j.Spec); ok {
+		return t.killContext(c, d, j, reason)
+	}
+	if j.Spec.Driver != "" && !t.mayManage(c, j.Principal, j.Verified) {
+		// The driver would go on, or fail and be restarted, so this kill could start a process as its owner.
+		return reject(model.RejectNotOwner,
+			"application %s was submitted by %s; a group may kill it only with its driver: use `hearth kill %[2]s`",
+			j.ID, j.Spec.Driver)
+	}
+	t.kill(c, j, reason)
+	return Result{Job: j.ID}
+}
+
+// killDrivers is the killall of Standalone's REST API.
+func (t *tx) killDrivers(c *replogv1.Command, p *replogv1.KillDrivers) Result {
+	for _, d := range t.jobs.collect(classDrivers.prefix()) {
+		if !d.Stopped() {
+			t.kill(c, d, cmp.Or(p.GetReason(), "killed"))
+		}
+	}
+	return Result{}
+}
+
+// kill stops a job that is not Stopped, at the request of c's caller.
+func (t *tx) kill(c *replogv1.Command, j *model.Job, reason string) {
+	t.auditJob(c, "kill", j)
+	t.stopJob(j, killed(reason))
+}
+
+// auditJob records an action such as "kill app" or "replace driver".
+func (t *tx) auditJob(c *replogv1.Command, verb string, j *model.Job) {
+	noun := " app"
+	if j.IsDriver() {
+		noun = " driver"
+	}
+	t.auditLine(c, verb+noun, string(j.ID))
+}
+
+// alreadyEnded handles a request to terminate a terminal job. Repeating its final state succeeds; any other state
+// is rejected.
+func alreadyEnded(j *model.Job, state model.JobState) (Result, bool) {
+	switch {
+	case !j.State.Terminal():
+		return Result{}, false
+	case j.State == state:
+		return Result{Job: j.ID, Repeated: true}, true
+	}
+	return jobEnded(j), true
+}
+
+// authorizeKill checks that the caller may kill j. A driver attempt may kill only the applications that it has
+// registered, and so no driver.
+func (t *tx) authorizeKill(c *replogv1.Command, j *model.Job) (Result, bool) {
+	if ref, is := callingAttempt(c); is && ref != j.Spec.Driver.Ref(j.Spec.Attempt) {
+		return reject(model.RejectNotOwner, "%s %s was not registered by %s; a driver may kill only its own applications",
+			j.ID.Noun(), j.ID, ref), false
+	}
+	return t.checkKillAccess(c, j)
+}
+
+// checkKillAccess checks that the caller's user may kill j, and the applications that end with it. They can be in
+// other queues than their driver.
+func (t *tx) checkKillAccess(c *replogv1.Command, j *model.Job) (Result, bool) {
+	if !t.mayKill(c, j.Principal, j.Verified, j.Spec.QueueName()) {
+		what := "application " + string(j.ID)
+		if j.IsDriver() { // the caller may have named its application, which can be in another queue
+			what = fmt.Sprintf("driver %s in queue %s", j.ID, j.Spec.QueueName())
+		}
+		return reject(model.RejectNotOwner,
+			"%s belongs to %s; %s is in no group that may kill it: ask %[2]s or an operator",
+			what, j.Principal, t.callerName(c)), false
+	}
+	for _, a := range t.appsOf(j) {
+		if !t.mayKill(c, j.Principal, j.Verified, a.Spec.QueueName()) {
+			return reject(model.RejectNotOwner,
+				"killing %s also kills %s in queue %s; %s is in no group that may kill that: ask %s or an operator",
+				j.ID, a.ID, a.Spec.QueueName(), t.callerName(c), j.Principal), false
+		}
+	}
+	return Result{}, true
+}
