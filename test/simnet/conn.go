@@ -54,8 +54,8 @@ func (c *Conn) Write(p []byte) (int, error) {
 
 // Close closes both directions. Written data still reaches the peer. It is idempotent.
 func (c *Conn) Close() error {
-	c.out.endWrite(net.ErrClosed, io.EOF)
-	c.in.endRead(net.ErrClosed, syscall.EPIPE)
+	at := c.out.endWrite(net.ErrClosed, io.EOF)
+	c.in.endRead(net.ErrClosed, syscall.EPIPE, at)
 	c.finish()
 	return nil
 }
@@ -68,8 +68,8 @@ func (c *Conn) CloseWrite() error {
 
 // abort resets the connection, as the kernel does for a process that is gone.
 func (c *Conn) abort() {
-	c.out.endWrite(syscall.ECONNRESET, syscall.ECONNRESET)
-	c.in.endRead(syscall.ECONNRESET, syscall.ECONNRESET)
+	at := c.out.endWrite(syscall.ECONNRESET, syscall.ECONNRESET)
+	c.in.endRead(syscall.ECONNRESET, syscall.ECONNRESET, at)
 	c.finish()
 }
 

@@ -180,6 +180,20 @@ func TestConn_CloseDeliversPendingData(t *testing.T) {
 	})
 }
 
+func TestConn_WriteDoesNotFailBeforeRead(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *rig) {
+		r.net.SetLatency(time.Second, 0)
+		mustWrite(t, r.a, "slow")
+		r.net.SetLatency(time.Millisecond, 0)
+		_ = r.a.Close()
+		time.Sleep(time.Second / 2)
+		mustWrite(t, r.b, "the close is still behind the data")
+		mustRead(t, r.b, "slow")
+		_, err := r.b.Write([]byte("x"))
+		wantErr(t, "write of the peer", err, syscall.EPIPE)
+	})
+}
+
 func TestConn_HalfClose(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		if err := r.a.(*simnet.Conn).CloseWrite(); err != nil {

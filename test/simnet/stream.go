@@ -190,23 +190,26 @@ func (s *stream) finish() {
 }
 
 // endWrite closes the write side. The writer gets own, and the reader gets last after any pending
-// data.
-func (s *stream) endWrite(own, last error) {
+// data. It returns when that is.
+func (s *stream) endWrite(own, last error) time.Time {
 	delay := s.n.delay(s.from, s.to)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return
+		return s.toReader.at
 	}
 	s.closed, s.writeErr = true, own
 	s.toReader = &signal{err: last, at: s.arrivalLocked(delay)}
 	s.wakeLocked()
+	return s.toReader.at
 }
 
 // endRead closes the read side and discards unread data. The reader gets own, and the writer gets
-// last.
-func (s *stream) endRead(own, last error) {
-	delay := s.n.delay(s.to, s.from)
+// last from the time at.
+//
+// at must be the result of endWrite in the other direction, so that the peer's writes and reads fail together, as
+// they do in TCP. gRPC retries without a pause between the two, which would stop virtual time for ever.
+func (s *stream) endRead(own, last error, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.readErr != nil {
@@ -214,7 +217,7 @@ func (s *stream) endRead(own, last error) {
 	}
 	s.readErr = own
 	s.segments = nil
-	s.toWriter = &signal{err: last, at: time.Now().Add(delay)}
+	s.toWriter = &signal{err: last, at: at}
 	s.wakeLocked()
 }
 
