@@ -222,7 +222,7 @@ type JobView struct {
 	EndedAt       string         `json:"ended_at"`
 	JobSpecView
 	// Batch is absent unless the application is a batch job.
-	Batch *BatchView `json:"job,omitempty"`
+	Batch *BatchView `json:"batch,omitempty"`
 	// EndedExecutors counts all terminated executors by cause, including evicted ones. Only `hearth
 	// app ID` fills it.
 	EndedExecutors map[model.Cause]int `json:"ended_executors,omitempty"`

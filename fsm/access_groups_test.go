@@ -22,7 +22,7 @@ func TestGroups_KillNeedsGrantAndUsersOwnCredential(t *testing.T) {
 			t.Helper()
 			w.rejected(asSubmitter(user, credential, killJob(app)), model.RejectNotOwner)
 			w.rejected(asSubmitter(user, credential, killExecs(app, 0)), model.RejectNotOwner)
-			w.rejected(asSubmitter(user, credential, killDriver(driver)), model.RejectNotOwner)
+			w.rejected(asSubmitter(user, credential, killJob(driver)), model.RejectNotOwner)
 		}
 		w.must(settingPairs("group.oncall.member.bob", "true", "group.oncall.member.cy", "true",
 			grant, "read", "group.oncall.user.other", "kill"))
@@ -36,7 +36,7 @@ func TestGroups_KillNeedsGrantAndUsersOwnCredential(t *testing.T) {
 		child.Driver, child.Attempt = driver, 1
 		w.rejected(asSubmitter("bob", "certificate", regApp(child)), model.RejectNotOwner)
 		w.must(asSubmitter("bob", "certificate", killJob(app)))
-		w.must(asSubmitter("bob", "certificate", killDriver(driver)))
+		w.must(asSubmitter("bob", "certificate", killJob(driver)))
 	}
 }
 
@@ -99,9 +99,9 @@ func TestGroups_KillOfDriverNeedsTheQueuesOfItsApplications(t *testing.T) {
 	w.launch(id, "w1")
 	spec.Queue, spec.Driver, spec.Attempt = "prod", id, 1
 	w.must(asSubmitter("etl", id.Ref(1).String(), regApp(spec)))
-	w.refused(asSubmitter("bob", "certificate", killDriver(id)), model.RejectNotOwner, "in queue prod")
+	w.refused(asSubmitter("bob", "certificate", killJob(id)), model.RejectNotOwner, "in queue prod")
 	w.must(setting("group.oncall.queue.prod", "kill"))
-	w.must(asSubmitter("bob", "certificate", killDriver(id)))
+	w.must(asSubmitter("bob", "certificate", killJob(id)))
 }
 
 // The driver would outlive its application, or fail and be restarted, and could then run new code as its owner.
@@ -120,7 +120,7 @@ func TestGroups_KillGrantDoesNotKillAnApplicationWithoutItsDriver(t *testing.T) 
 	w.must(asSubmitter("etl", "certificate", killJob(app)))
 	w.must(asSubmitter("etl", id.Ref(1).String(), killJob(register())))
 	register()
-	w.must(asSubmitter("bob", "certificate", killDriver(id)))
+	w.must(asSubmitter("bob", "certificate", killJob(id)))
 }
 
 func TestGroups_KillGrantStartsNothing(t *testing.T) {

@@ -187,7 +187,7 @@ func TestAudit_RecordsCaller(t *testing.T) {
 	app := w.must(c).Job
 	want := model.AuditLine{
 		Index: w.index, Wall: startWall + w.tick, Principal: "ann", Credential: "token-0123456789ab", From: "192.0.2.7",
-		Action: "register app", Object: string(app), Outcome: model.AuditOK,
+		Action: "submit job", Object: string(app), Outcome: model.AuditOK,
 	}
 	if got := w.v().Audit(1)[0]; got != want {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -271,7 +271,7 @@ func TestOwnership_NeedsTheVerifiedName(t *testing.T) {
 	app := w.must(as(regApp(taskSpec()), "ann", "token-1")).Job
 	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Job
 	w.launch(driver, "w1")
-	for _, c := range []*replogv1.Command{regApp(ofDriver(driver, 1)), killExecs(app), killJob(app), killDriver(driver)} {
+	for _, c := range []*replogv1.Command{regApp(ofDriver(driver, 1)), killExecs(app), killJob(app), killJob(driver)} {
 		w.rejected(as(c, "bob", "token-2"), model.RejectNotOwner)
 		w.rejected(as(c, "ann", ""), model.RejectNotOwner)
 		w.must(as(c, "ann", "token-3"))

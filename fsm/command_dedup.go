@@ -138,9 +138,6 @@ func (t *tx) indexByRequest(r *cachedResult) {
 // placement results if they exceed MaxCachedResultBytes.
 func encodeResult(res Result) []byte {
 	p := &replogv1.Result{Index: res.Index, Job: string(res.Job), Token: res.Token.Reveal()}
-	if model.IsDriver(res.Job) {
-		p.Job, p.Driver = "", p.Job
-	}
 	for _, v := range res.Placements {
 		result := &replogv1.PlacementResult{Rejection: string(v.Rejection), Executor: int32(v.Executor)}
 		p.Placements = append(p.Placements, result)
@@ -161,7 +158,7 @@ func (r *cachedResult) decode() Result {
 		return Result{Index: r.index, Repeated: true}
 	}
 	res := Result{
-		Index: p.GetIndex(), Job: model.JobID(p.GetJob() + p.GetDriver()), Token: model.Secret(p.GetToken()),
+		Index: p.GetIndex(), Job: model.JobID(p.GetJob()), Token: model.Secret(p.GetToken()),
 		Repeated: true,
 	}
 	for _, v := range p.GetPlacements() {

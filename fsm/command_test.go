@@ -133,7 +133,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"set_secret": 80, "delete_secrets": 81,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
 		"confirm_executors": 53, "expire_executors": 54, "expire_jobs": 55, "preempt": 56,
-		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64, "start_user_server": 65,
+		"kill_drivers": 63, "start_user_server": 65,
 		"drain_workers": 70, "undrain_workers": 71, "stop_drained": 72,
 		"set_schedule": 90, "change_schedule": 91, "run_schedule": 92, "rerun": 93, "check_named_job": 94,
 	}
@@ -208,11 +208,7 @@ func samples() map[string]*replogv1.Command {
 		"confirm_executors": confirm(sampleApp, 0, 1, 2),
 		"expire_executors":  expire(sampleApp, 1, 7),
 		"expire_jobs":       expireJobs(sampleApp),
-		"submit_driver":     submitDriverWithKey(fullDriverSpec(), "0123456789"),
-		"place_drivers":     placeDrivers(fullPlacement(sampleDriver, "w1", 1)),
-		"kill_driver":       killDriver(sampleDriver),
 		"kill_drivers":      killDrivers(),
-		"expire_drivers":    expireDrivers("driver-20261201044000-0001"),
 	}
 	out["register_worker"].GetRegisterWorker().NewJournal = true
 	out["register_worker"].GetRegisterWorker().Archiving = true
@@ -226,8 +222,8 @@ func samples() map[string]*replogv1.Command {
 	out["start_user_server"] = startConnect("ann", true, "1")
 	out["start_user_server"].GetStartUserServer().HistoryOf = string(sampleApp)
 	out["rerun"] = rerunWith(sampleApp, fullDriverSpec())
-	both := out["rerun"].GetRerun().GetSubmission()
-	both.App, both.PythonLock = codec.SpecToProto(batchSpec(1, 1)), lockHead
+	out["rerun"].GetRerun().GetSubmission().PythonLock = lockHead
+	out["submit_job"].GetSubmitJob().Key = "0123456789"
 	out["check_named_job"] = checkNamedJob("copies", 1, 2)
 	out["check_named_job"].GetCheckNamedJob().Blocked = "no worker is large enough"
 	out["raise_feature_level"] = raiseLevel(2)
@@ -267,9 +263,9 @@ func populatedWorld(t testing.TB) *world {
 	if d != sampleDriver {
 		t.Fatalf("the sample driver is %s, the samples say %s", d, sampleDriver)
 	}
-	w.must(placeDrivers(driverPlacement(d, "w1", 1)))
+	w.must(place(driverPlacement(d, "w1", 1)))
 	w.must(submitDriver(fullDriverSpec()))
-	w.must(killDriver(w.must(submitDriver(driverOf(false))).Job))
+	w.must(killJob(w.must(submitDriver(driverOf(false))).Job))
 	w.must(createToken("ann", model.RoleSubmitter, 0))
 	w.must(createToken("op", model.RoleOperator, 60_000))
 	w.must(recordAudit(&model.AuditLine{Action: "KillJob", Outcome: model.AuditRefused, Count: 3}))

@@ -274,20 +274,12 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.expireJobs(c, k.ExpireJobs)
 	case *replogv1.Command_Preempt:
 		return t.preempt(k.Preempt)
-	case *replogv1.Command_PlaceDrivers:
-		return t.placeDrivers(k.PlaceDrivers)
-	case *replogv1.Command_SubmitDriver:
-		return t.submitDriver(c, k.SubmitDriver)
 	case *replogv1.Command_StartUserServer:
 		return t.startUserServer(c, k.StartUserServer)
 	case *replogv1.Command_Rerun:
 		return t.rerun(c, k.Rerun)
-	case *replogv1.Command_KillDriver:
-		return t.killJob(c, &replogv1.KillJob{Job: k.KillDriver.GetDriver(), Reason: k.KillDriver.GetReason()})
 	case *replogv1.Command_KillDrivers:
 		return t.killDrivers(c, k.KillDrivers)
-	case *replogv1.Command_ExpireDrivers:
-		return t.expireJobs(c, &replogv1.ExpireJobs{Jobs: k.ExpireDrivers.GetDrivers()})
 	case *replogv1.Command_SetSchedule:
 		return t.setSchedule(c, k.SetSchedule)
 	case *replogv1.Command_ChangeSchedule:

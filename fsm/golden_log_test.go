@@ -182,7 +182,7 @@ func scriptReservation(w *world) {
 	w.must(place(member, member, placement(killed, "w1", 1, 1)))
 	d := w.must(submitDriver(driverOf(true))).Job
 	w.claimed(model.Claim{Claimant: d, Reserve: true})
-	w.must(placeDrivers(driverPlacement(d, "w1", 1)))
+	w.must(place(driverPlacement(d, "w1", 1)))
 	bens := w.must(fromUser("ben", regApp(serviceSpec(4)))).Job
 	for _, reserve := range []bool{true, false, true} {
 		w.claimed(model.Claim{Claimant: bens, Reserve: reserve, Release: !reserve})
@@ -210,7 +210,7 @@ func scriptPreemption(w *world) {
 	w.must(setting("queue.default.preemptible", "true"))
 	w.must(claims(takes(d, 1, bens, 0, 1))) // one victim too many
 	w.claimed(takes(d, 1, bens, 1))
-	w.after(10 * rigMinute).must(expireDrivers(d))
+	w.after(10 * rigMinute).must(expireJobs(d))
 }
 
 func scriptOperations(w *world) {
@@ -224,7 +224,7 @@ func scriptOperations(w *world) {
 	w.must(deleteSecrets("ann", "db", false))
 	w.must(startConnect("bob", false, ""))
 	w.must(startConnect("bob", false, ""))
-	w.must(killDriver(w.must(startConnect("bob", true, "1")).Job))
+	w.must(killJob(w.must(startConnect("bob", true, "1")).Job))
 	app := w.must(withID(regApp(taskSpec()), "request-1", 0)).Job
 	w.must(withID(regApp(taskSpec()), "request-1", 0))
 	w.must(confirm(app, int32(w.placed(app, "w1", 1))))

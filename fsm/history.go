@@ -93,9 +93,6 @@ func (t *tx) historyRecordOf(j *model.Job) *model.HistoryRecord {
 		rec.Last = j.Finished[n-1].Clone()
 		rec.Last.Reason, rec.Last.Secret, rec.Last.Resources = "", "", nil
 	}
-	if j.IsDriver() { // Last has the number of its attempts
-		rec.FinishedCount, rec.NextExecutor = nil, 0
-	}
 	return rec
 }
 

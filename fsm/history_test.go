@@ -53,7 +53,7 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 	w.after(3000).report1("w1", ended(driver, 1, model.ExecutorFailed, model.CauseApp, 7, 0))
 	killed := w.endApps(model.MaxEndedApps + 1)[0]
 	for range model.MaxEndedDrivers {
-		w.must(killDriver(w.after(1).must(submitDriver(driverOf(false))).Job))
+		w.must(killJob(w.after(1).must(submitDriver(driverOf(false))).Job))
 	}
 	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 		}
 	}
 	w.rejected(killJob(app), model.RejectJobEnded)
-	w.rejected(killDriver(driver), model.RejectJobEnded)
+	w.rejected(killJob(driver), model.RejectJobEnded)
 	w.rejected(killJob(driver), model.RejectJobEnded)
 	w.rejected(ownOnly(killJob(killed), "eve"), model.RejectNotOwner)
 	if !w.must(killJob(killed)).Repeated {

@@ -83,7 +83,7 @@ func TestSetSettings_KeepsAQueueWithWork(t *testing.T) {
 	w.must(killJob(a))
 	d := w.must(submitDriver(driver)).Job
 	w.refused(remove(), model.RejectQueueInUse, string(d))
-	w.must(killDriver(d))
+	w.must(killJob(d))
 
 	base := w.index
 	w.must(withID(remove(), "0123456789abcdef-1", base))
@@ -128,7 +128,7 @@ func TestQuota_CountsWaitingWork(t *testing.T) {
 
 	w.running(app, "w1")
 	w.must(killJob(w.must(regApp(serviceSpec(1))).Job))
-	w.must(killDriver(w.must(submitDriver(driverOf(false))).Job))
+	w.must(killJob(w.must(submitDriver(driverOf(false))).Job))
 	w.launch(driver, "w1")
 	w.must(regApp(serviceSpec(1)))
 	w.must(regApp(serviceSpec(1)))

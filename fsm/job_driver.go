@@ -111,7 +111,7 @@ func describeAttemptExit(e *model.Executor) string {
 
 func (t *tx) countDriverFailure(d *model.Job, e *model.Executor) {
 	d.ExitCode = exitCodeOf(e)
-	addFailure(d, model.Failure{Tick: t.tick}) // a snapshot keeps only the tick
+	addFailure(d, model.Failure{Worker: e.Worker, Tick: t.tick, Cause: e.Cause})
 	end, policy := failed(d.ExitCode, describe(e)), d.Spec.Policy()
 	end.errored = e.Cause == model.CauseStart
 	refused := refusals(d.Finished)

@@ -63,7 +63,7 @@ func TestDriver_FinalState(t *testing.T) {
 			w, id := withDriver()(t, false)
 			w.launch(id, "w1")
 			if tc.killed {
-				w.must(killDriver(id))
+				w.must(killJob(id))
 				w.driverIs(id, driverstate.Killing, 1)
 				if u := w.v().Usage("w1"); u.Cores != 1 {
 					t.Errorf("a driver that is being killed holds %d cores, want 1 until it is gone", u.Cores)
@@ -104,23 +104,23 @@ func TestDriver_PassesItsQueueOn(t *testing.T) {
 func TestKillDriver_Queued(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, true)
-	w.must(killDriver(id))
+	w.must(killJob(id))
 	w.driverIs(id, driverstate.Killed, 0)
-	if res := w.must(killDriver(id)); !res.Repeated {
+	if res := w.must(killJob(id)); !res.Repeated {
 		t.Error("killing a killed driver is not a repeat")
 	}
 	w.driverRejected(id, "w1", model.RejectJobEnded)
-	w.rejected(killDriver("driver-20261201044001-0009"), model.RejectUnknownJob)
+	w.rejected(killJob("driver-20261201044001-0009"), model.RejectUnknownJob)
 	done := w.must(submitDriver(driverOf(false))).Job
 	w.launch(done, "w1")
 	w.report1("w1", ended(done, 1, model.ExecutorExited, model.CauseClean, 0, 0))
-	w.rejected(killDriver(done), model.RejectJobEnded)
+	w.rejected(killJob(done), model.RejectJobEnded)
 }
 
 func TestKillDriver_OwnerOnly(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, false)
-	foreign := killDriver(id)
+	foreign := killJob(id)
 	foreign.Principal, foreign.OwnOnly = "bob", true
 	w.rejected(foreign, model.RejectNotOwner)
 	w.driverIs(id, driverstate.Submitted, 0)
@@ -329,7 +329,7 @@ func TestDriver_NewAttemptFencesOldApps(t *testing.T) {
 	}
 	w.rejected(regApp(ofDriver(id, 1)), model.RejectAttempt)
 	w.must(regApp(ofDriver(id, 2)))
-	w.must(killDriver(id))
+	w.must(killJob(id))
 	w.rejected(regApp(ofDriver(id, 2)), model.RejectAttempt)
 	w.rejected(regApp(ofDriver("driver-20261201044001-0077", 1)), model.RejectUnknownJob)
 }
@@ -423,7 +423,7 @@ func TestPlaceDrivers_MaxDrivers(t *testing.T) {
 	other := w.must(submitDriver(driverOf(false))).Job
 	w.launch(id, "w1")
 	w.driverRejected(other, "w1", model.RejectOverTarget)
-	w.must(killDriver(id))
+	w.must(killJob(id))
 	w.driverRejected(other, "w1", model.RejectOverTarget) // a KILLING driver still counts
 	w.report1("w1", ended(id, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
 	w.launch(other, "w1")
@@ -435,7 +435,7 @@ func TestPlaceDrivers_Rejections(t *testing.T) {
 	app := w.must(regApp(taskSpec())).Job
 	w.placed(app, "w1", 1)
 	w.driverRejected(id, "w1", model.RejectDoesNotFit)
-	if v := w.must(placeDrivers(driverPlacement(id, "w2", 9))).Placements[0]; v.Rejection != model.RejectIncarnation {
+	if v := w.must(place(driverPlacement(id, "w2", 9))).Placements[0]; v.Rejection != model.RejectIncarnation {
 		t.Errorf("placed for another incarnation: %v", v)
 	}
 	w.launch(id, "w2")
@@ -466,7 +466,7 @@ func TestSnapshot_IncludesDrivers(t *testing.T) {
 	w.launch(id, "w1")
 	w.must(regApp(ofDriver(id, 1)))
 	w.must(submitDriver(fullDriverSpec()))
-	w.must(killDriver(w.must(submitDriver(driverOf(false))).Job))
+	w.must(killJob(w.must(submitDriver(driverOf(false))).Job))
 	back := newChecked()
 	if err := back.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		t.Fatal(err)
@@ -502,7 +502,7 @@ func TestSnapshot_KeepsAllOfADriversRecord(t *testing.T) {
 	survivesRestore()
 	w.after(model.DriverBackoffMaxMs).launch(id, "w1")
 	survivesRestore()
-	w.must(killDriver(id))
+	w.must(killJob(id))
 	survivesRestore()
 	w.report1("w1", ended(id, failures+1, model.ExecutorKilled, model.CauseKill, -1, 15))
 	survivesRestore()
@@ -517,7 +517,7 @@ func TestDriver_HistoryLimit(t *testing.T) {
 		if i == 0 {
 			first = id
 		}
-		w.must(killDriver(id))
+		w.must(killJob(id))
 	}
 	if _, ok := w.v().Job(first); ok || w.v().CountEndedDrivers() != model.MaxEndedDrivers {
 		t.Errorf("%d ended drivers are kept, the first one too: %t", w.v().CountEndedDrivers(), ok)
@@ -563,11 +563,11 @@ func TestDriver_CannotSubmitOrKillADriver(t *testing.T) {
 	w.rejected(by(id, 1, submitDriver(driverOf(false))), model.RejectNotOwner)
 	w.rejected(by(id, 1, regApp(driverOf(false))), model.RejectNotOwner)
 	for _, target := range []model.JobID{id, running, queued} {
-		w.rejected(by(id, 1, killDriver(target)), model.RejectNotOwner)
+		w.rejected(by(id, 1, killJob(target)), model.RejectNotOwner)
 		w.rejected(by(id, 1, killJob(target)), model.RejectNotOwner)
 		w.rejected(by(id, 1, killExecs(target, 1)), model.RejectInvalid)
 	}
-	w.must(ownOnly(killDriver(running), "ann")) // its owner may
+	w.must(ownOnly(killJob(running), "ann")) // its owner may
 }
 
 // A driver has no token, so an empty one must not pass for it.
@@ -693,7 +693,7 @@ func TestDriver_MaxRuntime(t *testing.T) {
 		w, id := submit(t)
 		w.launch(id, "w1")
 		w.after(60_001)
-		w.must(killDriver(id))
+		w.must(killJob(id))
 		w.must(expireJobs(id))
 		w.report1("w1", ended(id, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
 		if d := w.driverIs(id, driverstate.Killed, 1); d.ExitCode != 130 || d.Reason != "by ann" {

@@ -26,7 +26,7 @@ func (t *tx) expireJob(c *replogv1.Command, j *model.Job) {
 	case j.Stopped():
 	case j.Overtime(t.tick):
 		if j.IsDriver() {
-			t.auditJob(c, "expire", j)
+			t.auditLine(c, "expire job", string(j.ID))
 		}
 		t.stopJob(j, failed(exitTimedOut, overtimeReason(j.Spec.MaxRuntimeMs, j.Finished)))
 	case retryDue(j, t.tick) || failuresDue(j, t.tick, t.stableSince(j)):

@@ -20,14 +20,14 @@ func TestFailurePolicy_ExponentialBackoff(t *testing.T) {
 			t.Errorf("after failure %d: backoff %d until %d, want %d until %d", i+1, a.Backoff, a.BackoffUntil, want, w.tick+want)
 		}
 		at := w.v().At(w.tick)
-		if !at.AppBlocked(app) || at.NextWake() != w.tick+want {
-			t.Errorf("after failure %d: blocked = %t, next wake %d, want true and %d", i+1, at.AppBlocked(app), at.NextWake(), w.tick+want)
+		if !at.BacksOff(app) || at.NextWake() != w.tick+want {
+			t.Errorf("after failure %d: blocked = %t, next wake %d, want true and %d", i+1, at.BacksOff(app), at.NextWake(), w.tick+want)
 		}
 		if v := w.must(place(placement(app, "w1", 1, 1))).Placements[0]; v.Rejection != model.RejectBlocked {
 			t.Errorf("placement during the backoff: %+v, want BLOCKED", v)
 		}
 		w.after(want)
-		if w.v().At(w.tick).AppBlocked(app) {
+		if w.v().At(w.tick).BacksOff(app) {
 			t.Error("blocked after the backoff is over")
 		}
 	}
@@ -347,8 +347,8 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 		{"backoff sequence", func(t *testing.T, w *world, app model.JobID) {
 			for i, pause := range []int64{1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000} {
 				w.fails(app, []string{"w1", "w2", "w3", "w4"}[i%4], model.CauseApp)
-				wants(t, "blocked a moment before its end", w.v().At(w.after(pause-1).tick).AppBlocked(app), true)
-				wants(t, "blocked at its end", w.v().At(w.after(1).tick).AppBlocked(app), false)
+				wants(t, "blocked a moment before its end", w.v().At(w.after(pause-1).tick).BacksOff(app), true)
+				wants(t, "blocked at its end", w.v().At(w.after(1).tick).BacksOff(app), false)
 			}
 		}},
 		{"failure limit", func(t *testing.T, w *world, app model.JobID) {
@@ -375,15 +375,15 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 			id := w.placed(app, "w1", 1)
 			w.report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
 			wants(t, "failures", w.failures(app), 0)
-			wants(t, "blocked for 999 ms", w.v().At(w.after(999).tick).AppBlocked(app), true)
-			wants(t, "blocked after a second", w.v().At(w.after(1).tick).AppBlocked(app), false)
+			wants(t, "blocked for 999 ms", w.v().At(w.after(999).tick).BacksOff(app), true)
+			wants(t, "blocked after a second", w.v().At(w.after(1).tick).BacksOff(app), false)
 		}},
 		{"lost executors", func(t *testing.T, w *world, app model.JobID) {
 			for range 20 {
 				w.report1("w1", ended(app, w.placed(app, "w1", 1), model.ExecutorLost, model.CauseInfra, -1, 0))
 			}
 			wants(t, "failures", w.failures(app), 0)
-			wants(t, "blocked", w.v().At(w.tick).AppBlocked(app), false)
+			wants(t, "blocked", w.v().At(w.tick).BacksOff(app), false)
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -520,11 +520,11 @@ func TestFailurePolicy_OwnerRefused(t *testing.T) {
 	for workers, want := range map[int]driverstate.State{1: driverstate.Error, 2: driverstate.Relaunching} {
 		w := newWorld(t).withWorkers(workers, 4)
 		d := w.must(submitDriver(driverOf(true))).Job
-		w.must(placeDrivers(driverPlacement(d, "w1", 1)))
+		w.must(place(driverPlacement(d, "w1", 1)))
 		w.report1("w1", refusal(d, 1))
 		w.driverIs(d, want, 1)
 		if workers == 2 {
-			w.after(model.BackoffFirstMs).must(placeDrivers(driverPlacement(d, "w2", 1)))
+			w.after(model.BackoffFirstMs).must(place(driverPlacement(d, "w2", 1)))
 			w.report1("w2", refusal(d, 2))
 			w.driverIs(d, driverstate.Error, 2)
 		}
@@ -559,7 +559,7 @@ func TestFailurePolicy_ThirdFilledVolumeIsFinal(t *testing.T) {
 		w := newWorld(t).withWorkers(1, 8)
 		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Job
 		for n := 1; n <= 3; n++ {
-			w.after(2 * model.FailureWindowMs).must(placeDrivers(driverPlacement(d, "w1", 1)))
+			w.after(2 * model.FailureWindowMs).must(place(driverPlacement(d, "w1", 1)))
 			w.report1("w1", filled(app, w.placed(app, "w1", 1)), filled(d, n))
 			if a, d := w.app(app).State, driverstate.Of(w.driver(d)); (a == model.JobFailed) != (n == 3) || (d == driverstate.Failed) != (n == 3) {
 				t.Errorf("after %d times, a %s is %s and a driver %s, want FAILED only after 3", n, spec.Kind, a, d)
@@ -579,7 +579,7 @@ func TestFailurePolicy_FewHostOOMKillsAreFree(t *testing.T) {
 		w := newWorld(t).withWorkers(1, 8)
 		app, d := w.must(regApp(spec)).Job, w.must(submitDriver(driverOf(true))).Job
 		for n := 1; n <= model.MaxCrashes; n++ {
-			w.after(2 * model.FailureWindowMs).must(placeDrivers(driverPlacement(d, "w1", 1)))
+			w.after(2 * model.FailureWindowMs).must(place(driverPlacement(d, "w1", 1)))
 			w.report1("w1", killed(app, w.placed(app, "w1", 1)), killed(d, n))
 			ofApp, ofDriver := w.app(app).State == model.JobFailed || len(w.app(app).Failures) > 0, len(w.driver(d).Failures) > 0
 			if want := n == model.MaxCrashes; ofApp != want || ofDriver != want {
@@ -594,7 +594,7 @@ func TestTaskFailure_OutlivesTheKillAndOmitsTheDriversWorker(t *testing.T) {
 	const reason = "exit code 1: a task failed in executor 0 on node2"
 	w := newWorld(t).withWorkers(1, 8)
 	app, d := w.must(regApp(sparkSpec())).Job, w.must(submitDriver(driverOf(false))).Job
-	w.must(placeDrivers(driverPlacement(d, "w1", 1)))
+	w.must(place(driverPlacement(d, "w1", 1)))
 	for _, r := range []*replogv1.ExecutorReport{
 		ended(app, w.placed(app, "w1", 1), model.ExecutorKilled, model.CauseKill, 143, 0),
 		ended(d, 1, model.ExecutorFailed, model.CauseApp, 1, 0),

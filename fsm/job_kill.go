@@ -48,17 +48,8 @@ func (t *tx) killDrivers(c *replogv1.Command, p *replogv1.KillDrivers) Result {
 
 // kill stops a job that is not Stopped, at the request of c's caller.
 func (t *tx) kill(c *replogv1.Command, j *model.Job, reason string) {
-	t.auditJob(c, "kill", j)
+	t.auditLine(c, "kill job", string(j.ID))
 	t.stopJob(j, killed(reason))
-}
-
-// auditJob records an action such as "kill app" or "replace driver".
-func (t *tx) auditJob(c *replogv1.Command, verb string, j *model.Job) {
-	noun := " app"
-	if j.IsDriver() {
-		noun = " driver"
-	}
-	t.auditLine(c, verb+noun, string(j.ID))
 }
 
 // alreadyEnded handles a request to terminate a terminal job. Repeating its final state succeeds; any other state

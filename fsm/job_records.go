@@ -185,9 +185,7 @@ func (t *tx) trimFinished(a *model.Job, limit int) {
 	a.FinishedCount = maps.Clone(a.FinishedCount)
 	for _, e := range evicted {
 		t.hash.sub(t.hasher.finished(e))
-		if !a.IsDriver() { // a snapshot does not keep a driver's counts
-			a.FinishedCount[e.Cause]++
-		}
+		a.FinishedCount[e.Cause]++
 	}
 	addAllocated(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
 }

@@ -18,7 +18,7 @@ func (t *tx) replaceJobs(c *replogv1.Command, next *model.Job) {
 			next.Replaces = append(next.Replaces, id)
 		}
 		if j, _ := t.findJob(id); !j.Stopped() {
-			t.auditJob(c, "replace", j)
+			t.auditLine(c, "replace job", string(j.ID))
 			t.stopJob(j, killed("replaced by "+string(next.ID)))
 		}
 	}

@@ -44,7 +44,7 @@ func streamKinds() map[string]func(replace bool) *replogv1.Command {
 func (w *world) tryPlace(id model.JobID, worker string) PlacementResult {
 	w.t.Helper()
 	if model.IsDriver(id) {
-		return w.must(placeDrivers(driverPlacement(id, worker, 1))).Placements[0]
+		return w.must(place(driverPlacement(id, worker, 1))).Placements[0]
 	}
 	return w.must(place(placement(id, worker, 1, 1))).Placements[0]
 }
@@ -140,7 +140,7 @@ func TestReplace_LeavesOneVersionOfConcurrentDeployments(t *testing.T) {
 		}
 	}
 
-	w.must(killDriver(v3))
+	w.must(killJob(v3))
 	v4 := w.must(streamApp(serviceSpec(1), true)).Job
 	w.waitsFor(v4, v1)
 	plain := w.must(streamApp(serviceSpec(1), false)).Job // a later job is not waited for
@@ -161,11 +161,11 @@ func TestReplace_WaitsForTheExecutorsOfAnEndedDriver(t *testing.T) {
 		r.startJob(r.must(regApp(ofDriver(old, 1))).Job, "w1"),
 		r.startJob(r.must(regApp(child)).Job, "w1"),
 	}
-	r.must(killDriver(old))
+	r.must(killJob(old))
 	driverExit()
 	r.f.check = false
 	for range model.MaxEndedDrivers + 1 { // they would evict it
-		r.must(killDriver(r.must(submitDriver(driverOf(false))).Job))
+		r.must(killJob(r.must(submitDriver(driverOf(false))).Job))
 	}
 	r.failover()
 	next := r.must(submitDriver(streamDriver(true))).Job
@@ -237,7 +237,7 @@ func TestReplace_RefusesAJobThatCouldNeverStart(t *testing.T) {
 		w.launch(old, "w1")
 		w.refused(c, model.RejectInvalid, want, "hearth kill "+string(old))
 		w.driverIs(old, driverstate.Running, 1)
-		w.must(killDriver(old))
+		w.must(killJob(old))
 		w.must(c)
 	}
 }
@@ -302,7 +302,7 @@ func TestReplace_WaitsForAnUnconfirmedExit(t *testing.T) {
 					case step == "replace":
 						next = r.must(streamApp(serviceSpec(1), true)).Job
 					case kind == "driver":
-						r.must(killDriver(old))
+						r.must(killJob(old))
 					default:
 						r.must(killJob(old))
 					}

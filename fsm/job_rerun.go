@@ -15,7 +15,7 @@ func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
 	if res.Rejection != model.RejectNone {
 		return res
 	}
-	s := codec.SubmissionFromProto(p.GetSubmission())
+	s := codec.SpecFromProto(p.GetSubmission())
 	if err := s.ValidateRepeatable(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}

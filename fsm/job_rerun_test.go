@@ -15,7 +15,7 @@ import (
 )
 
 func rerunWith(id model.JobID, s model.JobSpec) *replogv1.Command {
-	p := &replogv1.Rerun{Id: string(id), Submission: codec.SubmissionToProto(s), Token: token}
+	p := &replogv1.Rerun{Id: string(id), Submission: codec.SpecToProto(s), Token: token}
 	return &replogv1.Command{Principal: "root", Credential: "certificate", Kind: &replogv1.Command_Rerun{Rerun: p}}
 }
 
@@ -40,7 +40,7 @@ func (w *world) submitJob(user string, s model.JobSpec) model.JobID {
 func (w *world) killJob(id model.JobID) model.JobID {
 	w.t.Helper()
 	if model.IsDriver(id) {
-		w.must(killDriver(id))
+		w.must(killJob(id))
 	} else {
 		w.must(killJob(id))
 	}
@@ -58,7 +58,7 @@ func (w *world) evictFullRecords() {
 	w.f.check = false // Restore checks the invariants
 	w.endApps(model.MaxEndedApps)
 	for range model.MaxEndedDrivers {
-		w.must(killDriver(w.after(1).must(asSubmitter("filler", "", submitDriver(driverOf(false)))).Job))
+		w.must(killJob(w.after(1).must(asSubmitter("filler", "", submitDriver(driverOf(false)))).Job))
 	}
 	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		w.t.Fatal(err)

@@ -61,7 +61,7 @@ func (t *tx) killContext(c *replogv1.Command, d, a *model.Job, reason string) Re
 	if e, ok := t.findProcess(d.Ref()); ok && e.Cause == model.CauseNone {
 		t.editProcess(e).Cause = model.CauseKill
 	}
-	t.auditJob(c, "kill", a)
+	t.auditLine(c, "kill job", string(a.ID))
 	return Result{Job: a.ID}
 }
 

@@ -12,7 +12,8 @@ import (
 const maxTokenBytes = 128
 
 func (t *tx) submitJob(c *replogv1.Command, p *replogv1.SubmitJob) Result {
-	return t.submit(c, &model.Job{Spec: codec.SpecFromProto(p.GetSpec()), Token: model.Secret(p.GetToken())})
+	spec := codec.SpecFromProto(p.GetSpec())
+	return t.submit(c, &model.Job{Spec: spec, Token: model.Secret(p.GetToken()), Key: model.Secret(p.GetKey())})
 }
 
 // submit validates j, and adds it as a job of the caller. j has only its spec and what the command adds to that,
@@ -23,9 +24,9 @@ func (t *tx) submit(c *replogv1.Command, j *model.Job) Result {
 	}
 	j.RequestID, j.Principal = c.GetRequestId(), c.GetPrincipal()
 	j.Credential, j.Verified = c.GetCredential(), t.verified(c)
-	action, prepare := "register app", t.prepareApp
+	prepare := t.prepareApp
 	if j.IsDriver() {
-		action, prepare = "submit driver", prepareDriver
+		prepare = prepareDriver
 	}
 	if res, ok := prepare(c, j); !ok {
 		return res
@@ -40,7 +41,7 @@ func (t *tx) submit(c *replogv1.Command, j *model.Job) Result {
 		return res
 	}
 	t.beginRun(j)
-	t.auditLine(c, action, string(j.ID))
+	t.auditLine(c, "submit job", string(j.ID))
 	t.auditSecrets(c, j.Spec.Secrets, string(j.ID))
 	return Result{Job: j.ID, Token: j.Token}
 }
@@ -62,6 +63,7 @@ func (t *tx) prepareApp(c *replogv1.Command, a *model.Job) (Result, bool) {
 	if n := len(a.Token); n == 0 || n > maxTokenBytes {
 		return reject(model.RejectInvalid, "token: %d bytes, want 1 to %d", n, maxTokenBytes), false
 	}
+	a.Key = "" // only a driver has a submission ID
 	if ref, is := callingAttempt(c); is && spec.Driver == "" {
 		spec.Driver, spec.Attempt = ref.Job, int(ref.Executor)
 	}

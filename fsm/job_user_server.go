@@ -12,14 +12,17 @@ import (
 // one, it returns that or, for a restart, kills it. One command does both, so that a client's next
 // request cannot start a server with the old properties in between.
 func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) Result {
+	spec := codec.SpecFromProto(p.GetSpec())
+	if !spec.IsDriver() {
+		return reject(model.RejectInvalid, "kind %.64q: a Spark Connect or History Server must be a driver", spec.Kind)
+	}
 	if p.GetHistoryOf() != "" {
-		return t.startHistoryServer(c, p)
+		return t.startHistoryServer(c, model.JobID(p.GetHistoryOf()), spec)
 	}
 	next := codec.UserServerFromProto(&replogv1.UserServer{
 		User: c.GetPrincipal(), Verified: t.verified(c), Properties: p.GetProperties(),
 	})
 	old, running := t.serverDriver(next.Owner())
-	spec := codec.DriverSpecFromProto(p.GetSpec())
 	if running && !p.GetRestart() {
 		// The spec is not used, but a refusal keeps a misplaced value of a secret out of the log.
 		if res, ok := t.admitSecrets(c, spec.Secrets); !ok {
@@ -47,8 +50,7 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 
 // startHistoryServer returns the History Server of an application, which it submits for the application's
 // owner if necessary. The command's principal is the viewer.
-func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer) Result {
-	app := model.JobID(p.GetHistoryOf())
+func (t *tx) startHistoryServer(c *replogv1.Command, app model.JobID, spec model.JobSpec) Result {
 	rec, ok := t.history.get(historyKey(app))
 	if !ok || rec.ID != app || rec.EventLog == nil {
 		return reject(model.RejectUnknownJob, "the history has no application %.64q with an event log", app)
@@ -64,7 +66,6 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 	if len(t.servers.collect(historyServersPrefix(next.Owner()))) >= model.MaxHistoryServers {
 		return tooManyHistoryServers(rec.Principal)
 	}
-	spec := codec.DriverSpecFromProto(p.GetSpec())
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}

@@ -40,7 +40,7 @@ func TestConnect_OneServerPerUser(t *testing.T) {
 		t.Fatalf("got %+v, want one driver each for ann, bob and the verified ann", res)
 	}
 	w.connectIs("ann", res[0].Job, "")
-	w.must(killDriver(res[0].Job))
+	w.must(killJob(res[0].Job))
 	w.connectIs("ann", "", "")
 }
 
@@ -62,12 +62,12 @@ func TestConnect_RestartReplacesAtomically(t *testing.T) {
 	w.connectIs("ann", next, "1")
 
 	w.launch(next, "w1")
-	w.must(killDriver(next))
+	w.must(killJob(next))
 	last := w.must(startConnect("ann", false, "1")).Job
 	if last == next {
 		t.Fatal("got the server that is being killed")
 	}
-	w.must(killDriver(last))
+	w.must(killJob(last))
 	w.connectIs("ann", "", "1")
 }
 
@@ -110,7 +110,7 @@ func TestConnect_RevokingLastTokenRemovesProperties(t *testing.T) {
 	if action := w.v().Audit(0)[0].Action; !strings.Contains(action, "Spark Connect properties") {
 		t.Errorf("the audit log ends with %q, want the removal", action)
 	}
-	w.must(killDriver(driver))
+	w.must(killJob(driver))
 	if s, ok := w.v().UserServer(ann); ok {
 		t.Errorf("a removed user has the record %+v", s)
 	}

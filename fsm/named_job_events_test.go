@@ -126,10 +126,10 @@ func TestEvents_EachWayToEnd(t *testing.T) {
 			running(r, false)
 			r.must(mark("w1", 1, r.worker("w1").ReportSeq, model.WorkerDead))
 		}, "FAILED", "failed"},
-		"user kills a queued driver": {func(r *eventRig) { r.must(killDriver(r.submit(true))) }, "KILLED", ""},
+		"user kills a queued driver": {func(r *eventRig) { r.must(killJob(r.submit(true))) }, "KILLED", ""},
 		"user kills a running driver": {func(r *eventRig) {
 			id := running(r, true)
-			killedBy(r, id, killDriver(id))
+			killedBy(r, id, killJob(id))
 		}, "KILLED", ""},
 		"deadline of a drain": {func(r *eventRig) {
 			id := running(r, false)
@@ -508,7 +508,7 @@ func TestEvents_Down(t *testing.T) {
 	t.Run("only if it should run", func(t *testing.T) {
 		t.Parallel()
 		r := newEventRig(t)
-		r.must(killDriver(r.submit(true)))
+		r.must(killJob(r.submit(true)))
 		r.submit(false)
 		id := r.register(serviceSpec(1))
 		r.must(targets(id, model.ProfileDefault, 0))

@@ -22,7 +22,7 @@ const (
 )
 
 func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
-	s := codec.SubmissionFromProto(p.GetSubmission())
+	s := codec.SpecFromProto(p.GetSubmission())
 	if res, ok := checkSchedulable(c, s); !ok {
 		return res
 	}
@@ -276,7 +276,7 @@ func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
 	if p.GetRefusal() != "" {
 		return reject(model.RejectInvalid, "%s", p.GetRefusal())
 	}
-	s := codec.SubmissionFromProto(p.GetSubmission())
+	s := codec.SpecFromProto(p.GetSubmission())
 	if res, ok := checkSchedulable(nil, s); !ok {
 		return res
 	}

@@ -26,7 +26,7 @@ func nightlyDriver() model.JobSpec {
 
 func setSchedule(s model.JobSpec, from, next int64) *replogv1.Command {
 	set := &replogv1.SetSchedule{
-		Submission: codec.SubmissionToProto(s), Cron: "@hourly", TimeZone: "UTC", Advance: &replogv1.Advance{FromWall: from, NextDueWall: next},
+		Submission: codec.SpecToProto(s), Cron: "@hourly", TimeZone: "UTC", Advance: &replogv1.Advance{FromWall: from, NextDueWall: next},
 	}
 	return asSubmitter("ann", "certificate", &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})
 }
@@ -41,7 +41,7 @@ func changeSchedule(action model.ScheduleAction, from, next int64) *replogv1.Com
 // runSchedule returns the leader's command for a due time, or a user's if hour is 0.
 func runSchedule(s model.JobSpec, version uint64, hour int) *replogv1.Command {
 	s.ScheduledTime = "2026-12-01T02:00:00Z"
-	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(nightlyKey()), Submission: codec.SubmissionToProto(s), SubmitIndex: version, Token: "token"}
+	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(nightlyKey()), Submission: codec.SpecToProto(s), SubmitIndex: version, Token: "token"}
 	if hour > 0 {
 		run.DueWall, run.Advance = dueAt(hour), &replogv1.Advance{FromWall: dueAt(hour), NextDueWall: dueAt(hour + 1)}
 	}
@@ -97,7 +97,7 @@ func TestSchedule_DueTimeHasOneRunOrOneReason(t *testing.T) {
 	w.do(w.runNightly(2), w.runNightly(3))
 	unprepared := w.runNightly(4)
 	unprepared.GetRunSchedule().Submission = nil
-	w.must(killDriver(id))
+	w.must(killJob(id))
 	w.rejected(unprepared, model.RejectTransition)
 	w.must(w.runNightly(0))
 	w.must(killDrivers())
@@ -160,7 +160,7 @@ func TestSchedule_CountsAgainstLimitsAndKeepsItsQueue(t *testing.T) {
 	w.refused(setting("queue.etl.exists", "false"), model.RejectQueueInUse, "schedule nightly of ann")
 	waiting := w.must(asSubmitter("ann", "certificate", submitDriver(driverOf(false)))).Job
 	w.must(w.runNightly(1))
-	w.must(killDriver(waiting))
+	w.must(killJob(waiting))
 	w.must(w.runNightly(2))
 	w.nightlyRunsAre("SKIPPED 1 x1", "ACTIVE 2 x1")
 
@@ -211,7 +211,7 @@ func TestSchedule_RestoreDoesNotRepeatDueTimes(t *testing.T) {
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
 	first := w.must(w.runNightly(1)).Job
 	backup := w.v()
-	w.must(killDriver(first))
+	w.must(killJob(first))
 	w.must(w.runNightly(2))
 	w.install(w.v().Restored(backup, Rollback{Wall: dueAt(2) + 1}))
 	w.nightlyRunsAre("KILLED 1 x1", "UNKNOWN 2 x1")

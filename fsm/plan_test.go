@@ -32,7 +32,7 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 				}))
 			}
 			drivers, plan := splitPlan(scheduler.NewIndex().Pass(w.v().At(w.v().Tick()), scheduler.Changes{}, scheduler.Options{}))
-			for i, v := range w.must(placeDrivers(withSecrets(drivers)...)).Placements {
+			for i, v := range w.must(place(withSecrets(drivers)...)).Placements {
 				if v.Rejection != model.RejectNone {
 					rt.Fatalf("driver %+v rejected: %s %s", drivers[i], v.Rejection, v.Text)
 				}

@@ -89,7 +89,7 @@ func (t *tx) processMoved(j *model.Job, e *model.Executor, before model.Executor
 		if live {
 			by = 1
 		}
-		j = t.editCounts(j)
+		j = t.editJob(j)
 		t.countLive(j, e.Profile, by)
 		j.Stopping -= by
 		if j.Gang() != nil { // a batch job's executor never becomes live again
@@ -111,19 +111,6 @@ func (t *tx) countLive(j *model.Job, profile, by int) {
 	if j.Live[profile] == 0 {
 		delete(j.Live, profile)
 	}
-}
-
-// editCounts is editJob for a change to Live and Stopping. A driver's counts are not stored, so they are no change.
-func (t *tx) editCounts(j *model.Job) *model.Job {
-	if !j.IsDriver() {
-		return t.editJob(j)
-	}
-	j, first := t.jobs.edit(jobKey(j))
-	if first {
-		t.changed(Change{Kind: ChangeJob, Job: j.ID})
-	}
-	t.editedJobs = append(t.editedJobs, rowOf(j))
-	return j
 }
 
 // killProcess moves a process to KILLING and returns its writable record. It does nothing and returns

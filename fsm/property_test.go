@@ -66,7 +66,7 @@ func (g gen) driverCommand() *replogv1.Command {
 		}
 		return submitDriver(s)
 	case 12, 13:
-		return killDriver(id)
+		return killJob(id)
 	case 14:
 		return expireJobs(append(g.v.Due(maxTick), id)...)
 	case 15:
@@ -75,7 +75,7 @@ func (g gen) driverCommand() *replogv1.Command {
 		return g.contextCommand()
 	}
 	worker, inc := g.worker()
-	return placeDrivers(driverPlacement(id, worker, inc))
+	return place(driverPlacement(id, worker, inc))
 }
 
 // contextCommand starts, stops or kills the SparkContext of a cluster-mode driver.

@@ -206,7 +206,7 @@ func TestFailover_UsageReturnsToZero(t *testing.T) {
 		r.failover()
 		r.balanced()
 		if order != "application first" {
-			r.must(killDriver(driver))
+			r.must(killJob(driver))
 		}
 		if order == "driver first" {
 			r.run(2000, r.balanced)
@@ -214,7 +214,7 @@ func TestFailover_UsageReturnsToZero(t *testing.T) {
 		r.must(killJob(app))
 		if order == "application first" {
 			r.run(2000, r.balanced)
-			r.must(killDriver(driver))
+			r.must(killJob(driver))
 		}
 		r.run(5000, r.balanced)
 		for _, w := range []model.WorkerID{"w1", "w2"} {

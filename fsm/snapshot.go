@@ -144,7 +144,7 @@ func (f *frameWriter) record(r *replogv1.SnapshotRecord) bool {
 	return f.err == nil
 }
 
-// records writes all tables. Terminated executors follow their application, and ordered lists keep
+// records writes all tables. Terminated processes follow their job, and ordered lists keep
 // their order.
 func (f *frameWriter) records(s *state) {
 	s.masters.walk(nil, func(m *model.Master) bool {
@@ -153,15 +153,12 @@ func (f *frameWriter) records(s *state) {
 	s.workers.walk(nil, func(w *model.Worker) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Worker{Worker: workerToProto(w)}})
 	})
-	s.jobs.walk(classApps.prefix(), func(a *model.Job) bool {
+	s.jobs.walk(nil, func(a *model.Job) bool {
 		f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Job{Job: jobToProto(a)}})
 		for _, e := range a.Finished {
 			f.executor(e)
 		}
 		return f.err == nil
-	})
-	s.jobs.walk(classDrivers.prefix(), func(d *model.Job) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Driver{Driver: codec.DriverToProto(d)}})
 	})
 	s.executors.walk(nil, f.executor)
 	s.reqOrder.tree.walk(func(_, id string) bool {

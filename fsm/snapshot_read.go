@@ -230,8 +230,6 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 		return b.addRequest(k.Request)
 	case *replogv1.SnapshotRecord_Audit:
 		t.insertAudit(codec.AuditFromProto(k.Audit))
-	case *replogv1.SnapshotRecord_Driver:
-		return b.addJob(codec.DriverFromProto(k.Driver))
 	case *replogv1.SnapshotRecord_Token:
 		return b.addToken(k.Token)
 	case *replogv1.SnapshotRecord_Secret:
@@ -280,9 +278,6 @@ func (b *builder) addExecutor(e *model.Executor) error {
 	}
 	if _, twice := b.t.findProcess(e.Ref()); twice {
 		return fmt.Errorf("executor %s %w", e.Ref(), errTwice)
-	}
-	if j.IsDriver() && !e.State.Live() { // its record has no counts
-		j.Live, j.Stopping = map[int]int{}, 1
 	}
 	b.t.insertProcess(e)
 	return nil

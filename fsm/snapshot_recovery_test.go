@@ -12,10 +12,10 @@ import (
 
 func nightOf(day int) string { return fmt.Sprintf("2026-12-%02dT02:00:00+09:00", day) }
 
-func scheduledETL(due string) *replogv1.Submission {
+func scheduledETL(due string) *replogv1.JobSpec {
 	spec := driverOf(false)
 	spec.Name, spec.Notify, spec.ScheduledTime = "etl", "oncall", due
-	return codec.SubmissionToProto(spec)
+	return codec.SpecToProto(spec)
 }
 
 // schedule gives "etl" a schedule whose first due time is that of night 1.
@@ -137,7 +137,7 @@ func TestRecovery_NeedsTheStreamItself(t *testing.T) {
 	r.hears("failed")
 	r.troubleIs(model.EventDown)
 
-	r.must(killDriver(stream))
+	r.must(killJob(stream))
 	r.runOnce(0)
 	r.hears("")
 

@@ -51,7 +51,7 @@ const (
 	tagMeta tableTag = iota + 1
 	tagMaster
 	tagWorker
-	tagApp
+	tagJob
 	tagSpec
 	tagExecutor
 	tagFinished
@@ -59,7 +59,6 @@ const (
 	tagAudit
 	tagOffer
 	tagToken
-	tagDriver
 	tagHistory
 	tagLedger
 	tagUserServer
@@ -107,32 +106,21 @@ func (h *hasher) offer(w *model.Worker) Hash {
 // job excludes the spec and the terminated executors, which are large and immutable and are hashed
 // separately.
 func (h *hasher) job(a *model.Job) Hash {
-	if a.IsDriver() {
-		return h.driver(a)
-	}
 	p := codec.JobStatusToProto(a)
 	p.Reason = ""
 	if p.GetBatch() != nil {
 		p.Batch.FirstFailure = ""
 	}
-	return h.sum(tagApp, p)
+	return h.sum(tagJob, p)
 }
 
 func (h *hasher) spec(a *model.Job) Hash {
-	if a.IsDriver() {
-		return Hash{} // part of its record
-	}
 	return h.sum(tagSpec, &replogv1.Job{Id: string(a.ID), Spec: codec.SpecToProto(a.Spec)})
 }
 
 func (h *hasher) executor(e *model.Executor) Hash { return h.process(tagExecutor, e) }
 
-func (h *hasher) finished(e *model.Executor) Hash {
-	if model.IsDriver(e.Job) {
-		return Hash{} // part of its record
-	}
-	return h.process(tagFinished, e)
-}
+func (h *hasher) finished(e *model.Executor) Hash { return h.process(tagFinished, e) }
 
 func (h *hasher) process(tag tableTag, e *model.Executor) Hash {
 	p := codec.ExecutorToProto(e)
@@ -165,15 +153,6 @@ func (h *hasher) namedJob(j *model.NamedJob) Hash {
 		event.Reason = ""
 	}
 	return h.sum(tagNamedJob, p)
-}
-
-func (h *hasher) driver(d *model.Job) Hash {
-	p := codec.DriverToProto(d)
-	p.Reason = ""
-	for _, e := range p.GetFinished() {
-		e.Reason = ""
-	}
-	return h.sum(tagDriver, p)
 }
 
 func (h *hasher) history(j *model.HistoryRecord) Hash {

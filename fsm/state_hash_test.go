@@ -41,7 +41,6 @@ func TestHasher_GoldenHashes(t *testing.T) {
 		{"request", h.request(&cachedResult{id: "r1", index: 7, result: result}), "dc902d8dcb5235ef4ee142399a0f2b48"},
 		{"audit", h.auditLine(&model.AuditLine{Index: 7, Principal: "ann"}), "d70c513df7954a862ada0f3c1b43f326"},
 		{"token", h.token(&model.Token{Role: model.RoleOperator}), "d86aac5ec46f550460c1d19ab2a9e3b5"},
-		{"driver", h.driver(&model.Job{ID: "d1", Number: 1}), "1dec81a54efe24f9143a666e057293c4"},
 	} {
 		if got := tc.got.String(); got != tc.want {
 			t.Errorf("%s hash = %s, want %s", tc.record, got, tc.want)

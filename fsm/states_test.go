@@ -41,7 +41,7 @@ func leavesGood(w *world)  { w.must(leave(theWorker, 1)) }
 func submitted(w *world)   { w.must(submitDriver(driverOf(false))) }
 func supervised(w *world)  { w.must(submitDriver(driverOf(true))) }
 func launched(w *world)    { w.launch(theDriver(w), theWorker) }
-func killsDriver(w *world) { w.must(killDriver(theDriver(w))) }
+func killsDriver(w *world) { w.must(killJob(theDriver(w))) }
 
 func reports(state model.ExecutorState) func(*world) {
 	return func(w *world) { w.report1(theWorker, stateReport(theApp(w), 0, state)) }

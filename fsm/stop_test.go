@@ -36,7 +36,7 @@ func TestStop_DriverOutcomeIgnoresTheExitCode(t *testing.T) {
 		unsupervised, supervised driverOutcome
 	}{
 		"kill": {
-			stop:         func(w *world, id model.JobID, _ model.JobID) { w.must(killDriver(id)) },
+			stop:         func(w *world, id model.JobID, _ model.JobID) { w.must(killJob(id)) },
 			unsupervised: killed, supervised: killed,
 		},
 		"kill of its application": {

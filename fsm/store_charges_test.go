@@ -302,7 +302,7 @@ func TestEndedDrivers_DisplaceTheirOwnersOldest(t *testing.T) {
 	w, spec := uncheckedWorld(t), driverOf(false)
 	spec.Files = []model.File{{Name: "a", Data: make([]byte, 250<<10)}}
 	for range model.MaxUserEndedDriverBytes/(250<<10) + 1 {
-		w.must(killDriver(w.after(1).must(submitDriver(spec)).Job))
+		w.must(killJob(w.after(1).must(submitDriver(spec)).Job))
 	}
 	kept := len(driverIDs(w.v()))
 	if got := w.v().s.pastJobs[classDrivers].total; got.bytes > model.MaxUserEndedDriverBytes || got.records != kept || got.records < 10 {
@@ -403,7 +403,7 @@ func (w *world) submitAndKill(user string, n int) (apps, drivers []model.JobID) 
 	for i := range uint64(n) {
 		app := model.AppIDFor(startWall+w.tick, w.v().s.meta.nextApp+i)
 		driver := model.DriverIDFor(startWall+w.tick, w.v().s.meta.lastDriver+1+i)
-		cmds = append(cmds, sentBy(user, regApp(batchSpec(1, 1))), killJob(app), sentBy(user, submitDriver(driverOf(false))), killDriver(driver))
+		cmds = append(cmds, sentBy(user, regApp(batchSpec(1, 1))), killJob(app), sentBy(user, submitDriver(driverOf(false))), killJob(driver))
 		apps, drivers = append(apps, app), append(drivers, driver)
 	}
 	for _, res := range w.do(cmds...) {
@@ -520,7 +520,7 @@ func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it meas
 	measure("history, submissions, named jobs, cached results and audit lines")
 	for i := range model.MaxEndedApps {
 		end(withEmptyArgs(i, 10_000), 1)
-		w.must(killDriver(w.must(submitDriver(withProperties(pairsOf(2000+i, shortName, "")))).Job))
+		w.must(killJob(w.must(submitDriver(withProperties(pairsOf(2000+i, shortName, "")))).Job))
 	}
 	measure("terminated applications and drivers")
 	for range 20 {

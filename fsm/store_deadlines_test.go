@@ -22,7 +22,7 @@ func TestPlaceDrivers_ShareWithinBatch(t *testing.T) {
 		ps = append(ps, driverPlacement(id, fmt.Sprintf("w%d", i%2+1), 1))
 	}
 	placed := 0
-	for _, v := range w.must(placeDrivers(ps...)).Placements {
+	for _, v := range w.must(place(ps...)).Placements {
 		if v.Rejection == model.RejectNone {
 			placed++
 		} else if v.Rejection != model.RejectOverCores {

@@ -42,8 +42,8 @@ func (v *Scheduling) ActiveApp(id model.JobID) (*model.Job, bool) {
 	return a, ok && !a.IsDriver()
 }
 
-// AppBlocked reports whether the application is in backoff.
-func (v *Scheduling) AppBlocked(app model.JobID) bool {
+// BacksOff reports whether the application is in backoff.
+func (v *Scheduling) BacksOff(app model.JobID) bool {
 	a, ok := v.s.job(app)
 	return ok && v.tick < a.BackoffUntil
 }

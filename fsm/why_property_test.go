@@ -410,7 +410,7 @@ func (g *whyGen) makeRoom() {
 	const most = 6
 	for ; len(g.work) > most; g.work = g.work[1:] {
 		if id := g.work[0]; model.IsDriver(id) {
-			g.do(killDriver(id))
+			g.do(killJob(id))
 		} else {
 			g.do(killJob(id))
 		}

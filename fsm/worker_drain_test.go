@@ -314,7 +314,7 @@ func TestDrain_MovesOnlySupervisedDrivers(t *testing.T) {
 	plain := w.must(withID(submitDriver(spec), "plain", 0)).Job
 	spec.Supervise = true
 	supervised := w.must(withID(submitDriver(spec), "supervised", 0)).Job
-	w.must(placeDrivers(driverPlacement(plain, "w1", 1), driverPlacement(supervised, "w1", 1)))
+	w.must(place(driverPlacement(plain, "w1", 1), driverPlacement(supervised, "w1", 1)))
 	w.report1("w1", stateReport(plain, 1, model.ExecutorRunning), stateReport(supervised, 1, model.ExecutorRunning))
 
 	w.must(drain(model.Drain{}, "w1"))

@@ -280,7 +280,7 @@ func splitPlan(plan []model.Placement) (drivers, executors []model.Placement) {
 func placePlan(plan []model.Placement) (cmds []*replogv1.Command) {
 	drivers, executors := splitPlan(plan)
 	if len(drivers) > 0 {
-		cmds = append(cmds, placeDrivers(withSecrets(drivers)...))
+		cmds = append(cmds, place(withSecrets(drivers)...))
 	}
 	if len(executors) > 0 {
 		cmds = append(cmds, place(withSecrets(executors)...))
@@ -464,24 +464,25 @@ func fullDriverSpec() model.JobSpec {
 	return s
 }
 
+// submitDriver is like regApp, but has no token.
 func submitDriver(s model.JobSpec) *replogv1.Command {
-	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SubmitDriver{SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(s)}}}
+	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{Spec: codec.SpecToProto(s)}}}
 }
 
 // submitDriverWithKey is like submitDriver, but has the key that a Spark gateway adds.
 func submitDriverWithKey(s model.JobSpec, key string) *replogv1.Command {
 	c := submitDriver(s)
-	c.GetSubmitDriver().Key = key
+	c.GetSubmitJob().Key = key
 	return c
 }
 
 // startUserServer returns the command of an unverified user.
 func startUserServer(user string, s model.JobSpec) *replogv1.Command {
-	p := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(s)}
+	p := &replogv1.StartUserServer{Spec: codec.SpecToProto(s)}
 	return &replogv1.Command{Principal: user, Kind: &replogv1.Command_StartUserServer{StartUserServer: p}}
 }
 
-// driverPlacement has the size of driverOf. PlaceDrivers ignores that, and uses the size in the driver's spec.
+// driverPlacement has the size of driverOf.
 func driverPlacement(d model.JobID, worker string, inc uint64) *replogv1.Placement {
 	return placement(d, worker, inc, 1)
 }
@@ -492,28 +493,8 @@ func fullPlacement(d model.JobID, worker string, inc uint64) *replogv1.Placement
 	return p
 }
 
-func placeDrivers(ps ...*replogv1.Placement) *replogv1.Command {
-	list := make([]*replogv1.DriverPlacement, 0, len(ps))
-	for _, p := range ps {
-		list = append(list, codec.DriverPlacementToProto(codec.PlacementFromProto(p)))
-	}
-	return &replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: &replogv1.PlaceDrivers{Placements: list}}}
-}
-
-func killDriver(d model.JobID) *replogv1.Command {
-	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{Driver: string(d), Reason: "by ann"}}}
-}
-
 func killDrivers() *replogv1.Command {
 	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_KillDrivers{KillDrivers: &replogv1.KillDrivers{Reason: "by ann"}}}
-}
-
-func expireDrivers(ids ...model.JobID) *replogv1.Command {
-	p := &replogv1.ExpireDrivers{}
-	for _, id := range ids {
-		p.Drivers = append(p.Drivers, string(id))
-	}
-	return &replogv1.Command{Kind: &replogv1.Command_ExpireDrivers{ExpireDrivers: p}}
 }
 
 func (w *world) driver(id model.JobID) *model.Job {
@@ -546,7 +527,7 @@ func (w *world) launch(id model.JobID, worker string) {
 func (w *world) offerDriver(id model.JobID, worker string) {
 	w.t.Helper()
 	inc := w.worker(model.WorkerID(worker)).Incarnation
-	if v := w.must(placeDrivers(driverPlacement(id, worker, inc))).Placements[0]; v.Err() != nil {
+	if v := w.must(place(driverPlacement(id, worker, inc))).Placements[0]; v.Err() != nil {
 		w.t.Fatalf("place %s on %s: %v", id, worker, v.Err())
 	}
 }
@@ -555,7 +536,7 @@ func (w *world) offerDriver(id model.JobID, worker string) {
 func (w *world) driverRejected(id model.JobID, worker string, want model.Rejection) {
 	w.t.Helper()
 	inc := w.worker(model.WorkerID(worker)).Incarnation
-	if v := w.must(placeDrivers(driverPlacement(id, worker, inc))).Placements[0]; v.Rejection != want {
+	if v := w.must(place(driverPlacement(id, worker, inc))).Placements[0]; v.Rejection != want {
 		w.t.Fatalf("place %s on %s: %q (%s), want %q", id, worker, v.Rejection, v.Text, want)
 	}
 }

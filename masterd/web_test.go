@@ -151,7 +151,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	}
 	audit := s.standby.Parts.FSM.View().Audit(0)
 	if !slices.ContainsFunc(audit, func(l model.AuditLine) bool {
-		return l.Action == "kill app" && !l.Refused() && l.Principal == "alice" && strings.HasPrefix(l.Credential, "tok")
+		return l.Action == "kill job" && !l.Refused() && l.Principal == "alice" && strings.HasPrefix(l.Credential, "tok")
 	}) {
 		t.Errorf("the audit log lacks the kill with alice's token: %+v", audit)
 	}

@@ -19,7 +19,7 @@ type AuditLine struct {
 	Principal  string // caller's identity
 	Credential string // token ID, "certificate", or empty if unauthenticated
 	From       string // caller's host; empty for a master's own actions
-	Action     string // such as "register app"
+	Action     string // such as "submit job"
 	Object     string // ID of the affected object
 	Outcome    string // AuditOK or AuditRefused
 	Reason     string // why the call was denied

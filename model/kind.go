@@ -7,7 +7,7 @@ type Kind string
 // Kinds of job. A job of any kind but KindDriver is an application.
 const (
 	// KindBatch runs a command once per index, until each has succeeded or has no retry left.
-	KindBatch Kind = "job"
+	KindBatch Kind = "batch"
 	// KindService keeps a number of copies of a command running.
 	KindService Kind = "service"
 	// KindTasks is a task application, as started by `hearth run`. Its executors register with its
@@ -18,7 +18,7 @@ const (
 	// KindDriver is a cluster-mode driver: a process on a worker that registers applications.
 	KindDriver Kind = "driver"
 	// kindGangBatch is a batch job whose gang covers all of its indexes. Its spec and views say KindBatch.
-	kindGangBatch Kind = "gang job"
+	kindGangBatch Kind = "gang batch"
 )
 
 // policies is explained in docs/architecture.md.

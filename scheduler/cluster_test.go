@@ -153,7 +153,7 @@ func (c *cluster) DriverCursor() model.WorkerID { return c.cursor }
 
 func (c *cluster) DriverCores() (cores, most int) { return c.driverCores, c.maxDriverCores }
 
-func (c *cluster) AppBlocked(app model.JobID) bool { return c.blocked[app] }
+func (c *cluster) BacksOff(app model.JobID) bool { return c.blocked[app] }
 
 func (c *cluster) HasWorkerExclusions() bool { return false }
 

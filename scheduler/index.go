@@ -123,5 +123,5 @@ func (ix *Index) readChanges(v View, changed Changes) {
 
 func (ix *Index) readApp(v View, a *model.Job) {
 	left := model.UnheldCores(a, ix.settings)
-	ix.queue.set(a, left, func() bool { return v.AppBlocked(a.ID) })
+	ix.queue.set(a, left, func() bool { return v.BacksOff(a.ID) })
 }

@@ -17,8 +17,8 @@ type View interface {
 	ActiveApps(f func(a *model.Job) bool)
 	// ActiveApp looks up an active application.
 	ActiveApp(id model.JobID) (*model.Job, bool)
-	// AppBlocked reports whether the application is in backoff.
-	AppBlocked(app model.JobID) bool
+	// BacksOff reports whether the application is in backoff.
+	BacksOff(app model.JobID) bool
 	// Excluded returns the workers that the job must not use for now. The set may be nil.
 	// Work with the same exclusions should get the same set; see SetID.
 	Excluded(j *model.Job) map[model.WorkerID]bool

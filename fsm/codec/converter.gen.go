@@ -106,59 +106,6 @@ func ClusterToProto(source model.ClusterIdentity) *v1.ClusterIdentity {
 	return &replogv1ClusterIdentity
 }
 
-func DriverPlacementFromProto(source *v1.DriverPlacement) model.Placement {
-	var modelPlacement model.Placement
-	if source != nil {
-		modelPlacement.Job = model.JobID((*source).Driver)
-		modelPlacement.Worker = model.WorkerID((*source).Worker)
-		modelPlacement.Incarnation = (*source).Incarnation
-		modelPlacement.Resources = decodeResources((*source).Resources)
-		modelPlacement.Secret = model.Secret((*source).Secret)
-	}
-	return modelPlacement
-}
-
-func DriverPlacementToProto(source model.Placement) *v1.DriverPlacement {
-	var replogv1DriverPlacement v1.DriverPlacement
-	replogv1DriverPlacement.Driver = string(source.Job)
-	replogv1DriverPlacement.Worker = string(source.Worker)
-	replogv1DriverPlacement.Incarnation = source.Incarnation
-	replogv1DriverPlacement.Resources = encodeResources(source.Resources)
-	replogv1DriverPlacement.Secret = string(source.Secret)
-	return &replogv1DriverPlacement
-}
-
-func DriverSpecFromProto(source *v1.DriverSpec) model.JobSpec {
-	var modelJobSpec model.JobSpec
-	if source != nil {
-		modelJobSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
-		modelJobSpec.Name = (*source).Name
-		modelJobSpec.User = (*source).User
-		modelJobSpec.Kind = driverKind()
-		modelJobSpec.Queue = (*source).Queue
-		modelJobSpec.Profile = ProfileFromProto((*source).Profile)
-		modelJobSpec.Supervise = (*source).Supervise
-		modelJobSpec.SparkSubmit = (*source).Spark
-		modelJobSpec.ExecutorProfile = ProfileFromProto((*source).ExecutorProfile)
-		modelJobSpec.ExecutorRequire = decodeLabels((*source).ExecutorRequire)
-	}
-	return modelJobSpec
-}
-
-func DriverSpecToProto(source model.JobSpec) *v1.DriverSpec {
-	var replogv1DriverSpec v1.DriverSpec
-	replogv1DriverSpec.Name = source.Name
-	replogv1DriverSpec.User = source.User
-	replogv1DriverSpec.Profile = ProfileToProto(source.Profile)
-	replogv1DriverSpec.Supervise = source.Supervise
-	replogv1DriverSpec.ProcessSpec = modelProcessSpecToPReplogv1ProcessSpec(source.ProcessSpec)
-	replogv1DriverSpec.Spark = source.SparkSubmit
-	replogv1DriverSpec.Queue = source.Queue
-	replogv1DriverSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)
-	replogv1DriverSpec.ExecutorRequire = encodeLabels(source.ExecutorRequire)
-	return &replogv1DriverSpec
-}
-
 func ExecutorFromProto(source *v1.Executor) *model.Executor {
 	var pModelExecutor *model.Executor
 	if source != nil {
@@ -241,6 +188,90 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	return pReplogv1Executor
 }
 
+func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
+	var pModelHistoryRecord *model.HistoryRecord
+	if source != nil {
+		var modelHistoryRecord model.HistoryRecord
+		modelHistoryRecord.ID = model.JobID((*source).Id)
+		modelHistoryRecord.Name = (*source).Name
+		modelHistoryRecord.User = (*source).User
+		modelHistoryRecord.Principal = (*source).Principal
+		modelHistoryRecord.Verified = (*source).Verified
+		modelHistoryRecord.Kind = model.Kind((*source).Kind)
+		modelHistoryRecord.Queue = (*source).Queue
+		modelHistoryRecord.Driver = model.JobID((*source).Driver)
+		modelHistoryRecord.Key = model.Secret((*source).Key)
+		modelHistoryRecord.State = model.JobState((*source).State)
+		modelHistoryRecord.Errored = (*source).Errored
+		modelHistoryRecord.Reason = (*source).Reason
+		modelHistoryRecord.ExitCode = decodeInt32((*source).ExitCode)
+		modelHistoryRecord.Cores = decodeInt32((*source).Cores)
+		modelHistoryRecord.MemoryMiB = (*source).MemoryMib
+		modelHistoryRecord.Completed = decodeInt32((*source).Completed)
+		modelHistoryRecord.Completions = decodeInt32((*source).Completions)
+		modelHistoryRecord.CoreMs = (*source).CoreMs
+		modelHistoryRecord.MemoryMiBMs = (*source).MemoryMibMs
+		modelHistoryRecord.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
+		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
+		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
+		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
+		modelHistoryRecord.EventLogApp = model.JobID((*source).EventLogApp)
+		modelHistoryRecord.EventLog = pReplogv1EventLogToPModelEventLog((*source).EventLog)
+		modelHistoryRecord.SubmissionDigest = (*source).SubmissionDigest
+		modelHistoryRecord.Submission = decodeStoredSubmission((*source).Submission)
+		modelHistoryRecord.ScheduledTime = (*source).ScheduledTime
+		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
+		modelHistoryRecord.StartedWall = (*source).StartedWall
+		modelHistoryRecord.EndedWall = (*source).EndedWall
+		modelHistoryRecord.EndedTick = (*source).EndedTick
+		modelHistoryRecord.ChangeIndex = (*source).ChangeIndex
+		pModelHistoryRecord = &modelHistoryRecord
+	}
+	return pModelHistoryRecord
+}
+
+func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
+	var pReplogv1HistoryRecord *v1.HistoryRecord
+	if source != nil {
+		var replogv1HistoryRecord v1.HistoryRecord
+		replogv1HistoryRecord.Id = modelJobIDToString((*source).ID)
+		replogv1HistoryRecord.Name = (*source).Name
+		replogv1HistoryRecord.User = (*source).User
+		replogv1HistoryRecord.Principal = (*source).Principal
+		replogv1HistoryRecord.Kind = string((*source).Kind)
+		replogv1HistoryRecord.Queue = (*source).Queue
+		replogv1HistoryRecord.Driver = modelJobIDToString((*source).Driver)
+		replogv1HistoryRecord.State = string((*source).State)
+		replogv1HistoryRecord.Reason = (*source).Reason
+		replogv1HistoryRecord.ExitCode = encodeInt32((*source).ExitCode)
+		replogv1HistoryRecord.Cores = encodeInt32((*source).Cores)
+		replogv1HistoryRecord.MemoryMib = (*source).MemoryMiB
+		replogv1HistoryRecord.Completed = encodeInt32((*source).Completed)
+		replogv1HistoryRecord.Completions = encodeInt32((*source).Completions)
+		replogv1HistoryRecord.CoreMs = (*source).CoreMs
+		replogv1HistoryRecord.MemoryMibMs = (*source).MemoryMiBMs
+		replogv1HistoryRecord.Last = ExecutorToProto((*source).Last)
+		replogv1HistoryRecord.SubmittedWall = (*source).SubmittedWall
+		replogv1HistoryRecord.StartedWall = (*source).StartedWall
+		replogv1HistoryRecord.EndedWall = (*source).EndedWall
+		replogv1HistoryRecord.EndedTick = (*source).EndedTick
+		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
+		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
+		replogv1HistoryRecord.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
+		replogv1HistoryRecord.Key = modelSecretToString((*source).Key)
+		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
+		replogv1HistoryRecord.Verified = (*source).Verified
+		replogv1HistoryRecord.EventLogApp = modelJobIDToString((*source).EventLogApp)
+		replogv1HistoryRecord.EventLog = pModelEventLogToPReplogv1EventLog((*source).EventLog)
+		replogv1HistoryRecord.Submission = encodeStoredSubmission((*source).Submission)
+		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
+		replogv1HistoryRecord.ScheduledTime = (*source).ScheduledTime
+		replogv1HistoryRecord.Errored = (*source).Errored
+		pReplogv1HistoryRecord = &replogv1HistoryRecord
+	}
+	return pReplogv1HistoryRecord
+}
+
 func JobFromProto(source *v1.Job) *model.Job {
 	var pModelJob *model.Job
 	if source != nil {
@@ -310,6 +341,14 @@ func JobFromProto(source *v1.Job) *model.Job {
 				modelJob.Excluded[l] = pReplogv1ExclusionToModelExclusion((*source).Excluded[l])
 			}
 		}
+		modelJob.Attempt = decodeInt32((*source).Attempt)
+		modelJob.Worker = model.WorkerID((*source).Worker)
+		modelJob.Killing = (*source).Killing
+		modelJob.Errored = (*source).Errored
+		modelJob.Key = model.Secret((*source).Key)
+		modelJob.LatestEventLog = model.JobID((*source).LatestEventLog)
+		modelJob.HistoryOf = model.JobID((*source).HistoryOf)
+		modelJob.Connect = (*source).Connect
 		pModelJob = &modelJob
 	}
 	return pModelJob
@@ -341,7 +380,7 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.Number = (*source).Number
 		replogv1Job.RequestId = (*source).RequestID
 		replogv1Job.Principal = (*source).Principal
-		replogv1Job.Token = string((*source).Token)
+		replogv1Job.Token = modelSecretToString((*source).Token)
 		replogv1Job.State = string((*source).State)
 		replogv1Job.Reason = (*source).Reason
 		replogv1Job.ExitCode = encodeInt32((*source).ExitCode)
@@ -401,6 +440,14 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.Replacing = (*source).Replacing
 		replogv1Job.ReplacedTick = (*source).ReplacedTick
 		replogv1Job.UnconfirmedUntil = (*source).UnconfirmedUntil
+		replogv1Job.Attempt = encodeInt32((*source).Attempt)
+		replogv1Job.Worker = string((*source).Worker)
+		replogv1Job.Killing = (*source).Killing
+		replogv1Job.Errored = (*source).Errored
+		replogv1Job.Key = modelSecretToString((*source).Key)
+		replogv1Job.LatestEventLog = modelJobIDToString((*source).LatestEventLog)
+		replogv1Job.HistoryOf = modelJobIDToString((*source).HistoryOf)
+		replogv1Job.Connect = (*source).Connect
 		pReplogv1Job = &replogv1Job
 	}
 	return pReplogv1Job
@@ -595,7 +642,7 @@ func PlacementToProto(source model.Placement) *v1.Placement {
 	replogv1Placement.Cores = encodeInt32(source.Cores)
 	replogv1Placement.MemoryMib = source.MemoryMiB
 	replogv1Placement.Resources = encodeResources(source.Resources)
-	replogv1Placement.Secret = string(source.Secret)
+	replogv1Placement.Secret = modelSecretToString(source.Secret)
 	replogv1Placement.Gang = source.Gang
 	return &replogv1Placement
 }
@@ -811,6 +858,7 @@ func SpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Kind = model.Kind((*source).Kind)
 		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.Profile = ProfileFromProto((*source).Profile)
+		modelJobSpec.PythonLock = (*source).PythonLock
 		modelJobSpec.CoresMax = decodeInt32((*source).CoresMax)
 		modelJobSpec.Executors = decodeInt32((*source).Executors)
 		modelJobSpec.Completions = decodeInt32((*source).Completions)
@@ -822,6 +870,10 @@ func SpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Driver = model.JobID((*source).Driver)
 		modelJobSpec.Attempt = decodeInt32((*source).DriverAttempt)
 		modelJobSpec.Spark = pReplogv1SparkSpecToPModelSparkSpec((*source).Spark)
+		modelJobSpec.Supervise = (*source).Supervise
+		modelJobSpec.SparkSubmit = (*source).SparkSubmit
+		modelJobSpec.ExecutorProfile = ProfileFromProto((*source).ExecutorProfile)
+		modelJobSpec.ExecutorRequire = decodeLabels((*source).ExecutorRequire)
 	}
 	return modelJobSpec
 }
@@ -845,6 +897,11 @@ func SpecToProto(source model.JobSpec) *v1.JobSpec {
 	replogv1JobSpec.Driver = modelJobIDToString(source.Driver)
 	replogv1JobSpec.DriverAttempt = encodeInt32(source.Attempt)
 	replogv1JobSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
+	replogv1JobSpec.PythonLock = source.PythonLock
+	replogv1JobSpec.Supervise = source.Supervise
+	replogv1JobSpec.SparkSubmit = source.SparkSubmit
+	replogv1JobSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)
+	replogv1JobSpec.ExecutorRequire = encodeLabels(source.ExecutorRequire)
 	return &replogv1JobSpec
 }
 
@@ -1070,204 +1127,6 @@ func WorkerStatusToProto(source *model.Worker) *v1.Worker {
 	return pReplogv1Worker
 }
 
-func driverFromProto(source *v1.Driver) *model.Job {
-	var pModelJob *model.Job
-	if source != nil {
-		var modelJob model.Job
-		modelJob.ID = model.JobID((*source).Id)
-		modelJob.Number = (*source).Number
-		modelJob.RequestID = (*source).RequestId
-		modelJob.Principal = (*source).Principal
-		modelJob.Credential = (*source).Credential
-		modelJob.Verified = (*source).Verified
-		modelJob.Spec = DriverSpecFromProto((*source).Spec)
-		modelJob.Reason = (*source).Reason
-		modelJob.ExitCode = decodeInt32((*source).ExitCode)
-		modelJob.PythonLock = (*source).PythonLock
-		if (*source).Holds != nil {
-			modelJob.Holds = make([]model.Hold, len((*source).Holds))
-			for i := 0; i < len((*source).Holds); i++ {
-				modelJob.Holds[i] = pReplogv1HoldToModelHold((*source).Holds[i])
-			}
-		}
-		modelJob.ReservedTick = (*source).ReservedTick
-		modelJob.BackoffUntil = (*source).BackoffUntil
-		modelJob.Backoff = (*source).Backoff
-		if (*source).Finished != nil {
-			modelJob.Finished = make([]*model.Executor, len((*source).Finished))
-			for j := 0; j < len((*source).Finished); j++ {
-				modelJob.Finished[j] = ExecutorFromProto((*source).Finished[j])
-			}
-		}
-		modelJob.EvictedCoreMs = (*source).EvictedCoreMs
-		modelJob.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
-		modelJob.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
-		if (*source).Replaces != nil {
-			modelJob.Replaces = make([]model.JobID, len((*source).Replaces))
-			for k := 0; k < len((*source).Replaces); k++ {
-				modelJob.Replaces[k] = model.JobID((*source).Replaces[k])
-			}
-		}
-		modelJob.Replacing = (*source).Replacing
-		modelJob.ReplacedTick = (*source).ReplacedTick
-		modelJob.UnconfirmedUntil = (*source).UnconfirmedUntil
-		modelJob.SubmittedWall = (*source).SubmittedWall
-		modelJob.SubmittedTick = (*source).SubmittedTick
-		modelJob.StartedWall = (*source).StartedWall
-		modelJob.EndedWall = (*source).EndedWall
-		modelJob.EndedTick = (*source).EndedTick
-		modelJob.ChangeIndex = (*source).ChangeIndex
-		modelJob.Attempt = decodeInt32((*source).Attempt)
-		modelJob.Worker = model.WorkerID((*source).Worker)
-		modelJob.Key = model.Secret((*source).Key)
-		modelJob.LatestEventLog = model.JobID((*source).EventLogApp)
-		modelJob.HistoryOf = model.JobID((*source).HistoryOf)
-		modelJob.Connect = (*source).Connect
-		pModelJob = &modelJob
-	}
-	return pModelJob
-}
-
-func driverToProto(source *model.Job) *v1.Driver {
-	var pReplogv1Driver *v1.Driver
-	if source != nil {
-		var replogv1Driver v1.Driver
-		replogv1Driver.Id = modelJobIDToString((*source).ID)
-		replogv1Driver.Number = (*source).Number
-		replogv1Driver.RequestId = (*source).RequestID
-		replogv1Driver.Principal = (*source).Principal
-		replogv1Driver.Spec = DriverSpecToProto((*source).Spec)
-		replogv1Driver.Reason = (*source).Reason
-		replogv1Driver.ExitCode = encodeInt32((*source).ExitCode)
-		replogv1Driver.Attempt = encodeInt32((*source).Attempt)
-		replogv1Driver.Worker = string((*source).Worker)
-		replogv1Driver.BackoffUntil = (*source).BackoffUntil
-		replogv1Driver.Backoff = (*source).Backoff
-		if (*source).Finished != nil {
-			replogv1Driver.Finished = make([]*v1.Executor, len((*source).Finished))
-			for i := 0; i < len((*source).Finished); i++ {
-				replogv1Driver.Finished[i] = ExecutorToProto((*source).Finished[i])
-			}
-		}
-		replogv1Driver.SubmittedWall = (*source).SubmittedWall
-		replogv1Driver.SubmittedTick = (*source).SubmittedTick
-		replogv1Driver.StartedWall = (*source).StartedWall
-		replogv1Driver.EndedWall = (*source).EndedWall
-		replogv1Driver.EndedTick = (*source).EndedTick
-		replogv1Driver.ChangeIndex = (*source).ChangeIndex
-		replogv1Driver.Key = string((*source).Key)
-		replogv1Driver.EvictedCoreMs = (*source).EvictedCoreMs
-		replogv1Driver.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
-		if (*source).Holds != nil {
-			replogv1Driver.Holds = make([]*v1.Hold, len((*source).Holds))
-			for j := 0; j < len((*source).Holds); j++ {
-				replogv1Driver.Holds[j] = modelHoldToPReplogv1Hold((*source).Holds[j])
-			}
-		}
-		replogv1Driver.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
-		replogv1Driver.Credential = (*source).Credential
-		replogv1Driver.Verified = (*source).Verified
-		replogv1Driver.EventLogApp = modelJobIDToString((*source).LatestEventLog)
-		replogv1Driver.ReservedTick = (*source).ReservedTick
-		replogv1Driver.PythonLock = (*source).PythonLock
-		replogv1Driver.HistoryOf = modelJobIDToString((*source).HistoryOf)
-		if (*source).Replaces != nil {
-			replogv1Driver.Replaces = make([]string, len((*source).Replaces))
-			for k := 0; k < len((*source).Replaces); k++ {
-				replogv1Driver.Replaces[k] = modelJobIDToString((*source).Replaces[k])
-			}
-		}
-		replogv1Driver.Replacing = (*source).Replacing
-		replogv1Driver.ReplacedTick = (*source).ReplacedTick
-		replogv1Driver.UnconfirmedUntil = (*source).UnconfirmedUntil
-		replogv1Driver.Connect = (*source).Connect
-		pReplogv1Driver = &replogv1Driver
-	}
-	return pReplogv1Driver
-}
-
-func historyRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
-	var pModelHistoryRecord *model.HistoryRecord
-	if source != nil {
-		var modelHistoryRecord model.HistoryRecord
-		modelHistoryRecord.ID = model.JobID((*source).Id)
-		modelHistoryRecord.Name = (*source).Name
-		modelHistoryRecord.User = (*source).User
-		modelHistoryRecord.Principal = (*source).Principal
-		modelHistoryRecord.Verified = (*source).Verified
-		modelHistoryRecord.Kind = model.Kind((*source).Kind)
-		modelHistoryRecord.Queue = (*source).Queue
-		modelHistoryRecord.Driver = model.JobID((*source).Driver)
-		modelHistoryRecord.Key = model.Secret((*source).Key)
-		modelHistoryRecord.State = model.JobState((*source).State)
-		modelHistoryRecord.Reason = (*source).Reason
-		modelHistoryRecord.ExitCode = decodeInt32((*source).ExitCode)
-		modelHistoryRecord.Cores = decodeInt32((*source).Cores)
-		modelHistoryRecord.MemoryMiB = (*source).MemoryMib
-		modelHistoryRecord.Completed = decodeInt32((*source).Completed)
-		modelHistoryRecord.Completions = decodeInt32((*source).Completions)
-		modelHistoryRecord.CoreMs = (*source).CoreMs
-		modelHistoryRecord.MemoryMiBMs = (*source).MemoryMibMs
-		modelHistoryRecord.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
-		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
-		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
-		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
-		modelHistoryRecord.EventLogApp = model.JobID((*source).EventLogApp)
-		modelHistoryRecord.EventLog = pReplogv1EventLogToPModelEventLog((*source).EventLog)
-		modelHistoryRecord.SubmissionDigest = (*source).SubmissionDigest
-		modelHistoryRecord.Submission = decodeStoredSubmission((*source).Submission)
-		modelHistoryRecord.ScheduledTime = (*source).ScheduledTime
-		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
-		modelHistoryRecord.StartedWall = (*source).StartedWall
-		modelHistoryRecord.EndedWall = (*source).EndedWall
-		modelHistoryRecord.EndedTick = (*source).EndedTick
-		modelHistoryRecord.ChangeIndex = (*source).ChangeIndex
-		pModelHistoryRecord = &modelHistoryRecord
-	}
-	return pModelHistoryRecord
-}
-
-func historyRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
-	var pReplogv1HistoryRecord *v1.HistoryRecord
-	if source != nil {
-		var replogv1HistoryRecord v1.HistoryRecord
-		replogv1HistoryRecord.Id = modelJobIDToString((*source).ID)
-		replogv1HistoryRecord.Name = (*source).Name
-		replogv1HistoryRecord.User = (*source).User
-		replogv1HistoryRecord.Principal = (*source).Principal
-		replogv1HistoryRecord.Kind = string((*source).Kind)
-		replogv1HistoryRecord.Queue = (*source).Queue
-		replogv1HistoryRecord.Driver = modelJobIDToString((*source).Driver)
-		replogv1HistoryRecord.State = string((*source).State)
-		replogv1HistoryRecord.Reason = (*source).Reason
-		replogv1HistoryRecord.ExitCode = encodeInt32((*source).ExitCode)
-		replogv1HistoryRecord.Cores = encodeInt32((*source).Cores)
-		replogv1HistoryRecord.MemoryMib = (*source).MemoryMiB
-		replogv1HistoryRecord.Completed = encodeInt32((*source).Completed)
-		replogv1HistoryRecord.Completions = encodeInt32((*source).Completions)
-		replogv1HistoryRecord.CoreMs = (*source).CoreMs
-		replogv1HistoryRecord.MemoryMibMs = (*source).MemoryMiBMs
-		replogv1HistoryRecord.Last = ExecutorToProto((*source).Last)
-		replogv1HistoryRecord.SubmittedWall = (*source).SubmittedWall
-		replogv1HistoryRecord.StartedWall = (*source).StartedWall
-		replogv1HistoryRecord.EndedWall = (*source).EndedWall
-		replogv1HistoryRecord.EndedTick = (*source).EndedTick
-		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
-		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
-		replogv1HistoryRecord.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
-		replogv1HistoryRecord.Key = string((*source).Key)
-		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
-		replogv1HistoryRecord.Verified = (*source).Verified
-		replogv1HistoryRecord.EventLogApp = modelJobIDToString((*source).EventLogApp)
-		replogv1HistoryRecord.EventLog = pModelEventLogToPReplogv1EventLog((*source).EventLog)
-		replogv1HistoryRecord.Submission = encodeStoredSubmission((*source).Submission)
-		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
-		replogv1HistoryRecord.ScheduledTime = (*source).ScheduledTime
-		pReplogv1HistoryRecord = &replogv1HistoryRecord
-	}
-	return pReplogv1HistoryRecord
-}
-
 func modelArtifactToPReplogv1Artifact(source model.Artifact) *v1.Artifact {
 	var replogv1Artifact v1.Artifact
 	replogv1Artifact.Url = source.URL
@@ -1463,6 +1322,10 @@ func modelQueueToPReplogv1Queue(source model.Queue) *v1.Queue {
 	replogv1Queue.Protected = source.Protected
 	replogv1Queue.Groups = source.Groups
 	return &replogv1Queue
+}
+
+func modelSecretToString(source model.Secret) string {
+	return string(source)
 }
 
 func modelSpanToPReplogv1Span(source model.Span) *v1.Span {

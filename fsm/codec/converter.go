@@ -45,13 +45,12 @@ type Converter interface {
 	// goverter:map Attempt DriverAttempt
 	SpecToProto(model.JobSpec) *replogv1.JobSpec
 	// goverter:map DriverAttempt Attempt
-	// goverter:ignore PythonLock Supervise SparkSubmit ExecutorProfile ExecutorRequire
 	SpecFromProto(*replogv1.JobSpec) model.JobSpec
 
 	// JobStatusToProto omits the spec and terminated executors, which are hashed separately.
 	// goverter:ignore Spec Finished
 	JobStatusToProto(*model.Job) *replogv1.Job
-	// goverter:ignore Finished Attempt Worker Killing Errored Key LatestEventLog HistoryOf Connect
+	// goverter:ignore Finished
 	JobFromProto(*replogv1.Job) *model.Job
 
 	ExecutorToProto(*model.Executor) *replogv1.Executor
@@ -67,25 +66,8 @@ type Converter interface {
 	ReportFromProto(*replogv1.ExecutorReport) model.ExecutorReport
 	ReportsToProto([]model.ExecutorReport) []*replogv1.ExecutorReport
 
-	// goverter:map SparkSubmit Spark
-	DriverSpecToProto(model.JobSpec) *replogv1.DriverSpec
-	// goverter:ignoreMissing
-	// goverter:ignore Spark
-	// goverter:map Spark SparkSubmit
-	// goverter:map Kind | driverKind
-	DriverSpecFromProto(*replogv1.DriverSpec) model.JobSpec
-
-	// goverter:ignore State Failures MinAttempt
-	// goverter:map LatestEventLog EventLogApp
-	driverToProto(*model.Job) *replogv1.Driver
-	// goverter:ignoreMissing
-	// goverter:ignore State Failures
-	// goverter:map EventLogApp LatestEventLog
-	driverFromProto(*replogv1.Driver) *model.Job
-
-	historyRecordToProto(*model.HistoryRecord) *replogv1.HistoryRecord
-	// goverter:ignore Errored
-	historyRecordFromProto(*replogv1.HistoryRecord) *model.HistoryRecord
+	HistoryRecordToProto(*model.HistoryRecord) *replogv1.HistoryRecord
+	HistoryRecordFromProto(*replogv1.HistoryRecord) *model.HistoryRecord
 
 	// goverter:autoMap UsageSums
 	UsageRecordToProto(*model.UsageRecord) *replogv1.UsageRecord
@@ -94,12 +76,6 @@ type Converter interface {
 
 	ClaimToProto(model.Claim) *replogv1.Claim
 	ClaimFromProto(*replogv1.Claim) model.Claim
-
-	// goverter:map Job Driver
-	DriverPlacementToProto(model.Placement) *replogv1.DriverPlacement
-	// goverter:ignoreMissing
-	// goverter:map Driver Job
-	DriverPlacementFromProto(*replogv1.DriverPlacement) model.Placement
 
 	// goverter:map Principal | ValidUTF8
 	// goverter:map Credential | ValidUTF8

@@ -15,8 +15,6 @@ import (
 // ValidUTF8 replaces invalid UTF-8 in free text, which protobuf would fail to encode.
 func ValidUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-func driverKind() model.Kind { return model.KindDriver }
-
 func not(b bool) bool { return !b }
 
 // emptyMaster stands in for a missing message, so that the command fails validation.

@@ -80,22 +80,7 @@ func ReportExecutors(id model.WorkerID, r wire.WorkerReport) *replogv1.Command {
 	}
 }
 
-// Place returns the commands for placements, of which those of drivers must come first.
-func Place(plan []model.Placement) (cmds []*replogv1.Command) {
-	drivers := &replogv1.PlaceDrivers{}
-	for ; len(plan) > 0 && model.IsDriver(plan[0].Job); plan = plan[1:] {
-		drivers.Placements = append(drivers.Placements, codec.DriverPlacementToProto(plan[0]))
-	}
-	if len(drivers.GetPlacements()) > 0 {
-		cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: drivers}})
-	}
-	if len(plan) > 0 {
-		cmds = append(cmds, PlaceExecutors(plan))
-	}
-	return cmds
-}
-
-// PlaceExecutors creates executors from the scheduler's placements.
+// PlaceExecutors creates executors and driver attempts from the scheduler's placements.
 func PlaceExecutors(plan []model.Placement) *replogv1.Command {
 	place := &replogv1.PlaceExecutors{Placements: make([]*replogv1.Placement, 0, len(plan))}
 	for _, p := range plan {
@@ -145,23 +130,13 @@ func Preempt(claims []model.Claim) *replogv1.Command {
 	return &replogv1.Command{Principal: "master", Kind: &replogv1.Command_Preempt{Preempt: p}}
 }
 
-// Expire returns the commands that make the FSM reevaluate jobs whose deadlines have passed.
-func Expire(jobs []model.JobID) (cmds []*replogv1.Command) {
-	apps, drivers := &replogv1.ExpireJobs{}, &replogv1.ExpireDrivers{}
+// ExpireJobs makes the FSM reevaluate jobs whose deadlines have passed.
+func ExpireJobs(jobs []model.JobID) *replogv1.Command {
+	expire := &replogv1.ExpireJobs{}
 	for _, id := range jobs {
-		if model.IsDriver(id) {
-			drivers.Drivers = append(drivers.Drivers, string(id))
-		} else {
-			apps.Jobs = append(apps.Jobs, string(id))
-		}
+		expire.Jobs = append(expire.Jobs, string(id))
 	}
-	if len(apps.GetJobs()) > 0 {
-		cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_ExpireJobs{ExpireJobs: apps}})
-	}
-	if len(drivers.GetDrivers()) > 0 {
-		cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_ExpireDrivers{ExpireDrivers: drivers}})
-	}
-	return cmds
+	return &replogv1.Command{Kind: &replogv1.Command_ExpireJobs{ExpireJobs: expire}}
 }
 
 // FinishApp terminates an application on behalf of the leader, without a session token.

@@ -44,7 +44,7 @@ func (s *DriversService) StartConnectServer(
 		return api.SubmitDriverResponse{}, err
 	}
 	start := &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
-		Spec: codec.DriverSpecToProto(spec), Restart: req.Restart,
+		Spec: codec.SpecToProto(spec), Restart: req.Restart,
 		Properties: codec.UserServerToProto(&model.UserServer{Properties: props}).GetProperties(),
 	}}
 	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: start})

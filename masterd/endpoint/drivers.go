@@ -53,12 +53,12 @@ func (s *DriversService) SubmitDriver(
 	if err := checkUploads(ctx, s.Uploads, spec.Artifacts); err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
-	cmd := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}
+	cmd := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)}
 	forSpark := auth.CallerOf(ctx).Gateway
 	if forSpark {
 		cmd.Key = command.NewSubmissionKey()
 	}
-	submit := &replogv1.Command_SubmitDriver{SubmitDriver: cmd}
+	submit := &replogv1.Command_SubmitJob{SubmitJob: cmd}
 	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: submit})
 	if err != nil {
 		return api.SubmitDriverResponse{}, err
@@ -95,8 +95,8 @@ func (s *DriversService) KillDriver(ctx context.Context, call rpc.CallInfo, id m
 	if !model.IsDriver(id) {
 		return model.RejectUnknownJob.Err(fmt.Sprintf("driver %.64q not found", id))
 	}
-	kill := &replogv1.KillDriver{Driver: string(id), Reason: killReason(call, reason)}
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: kill}})
+	kill := &replogv1.KillJob{Job: string(id), Reason: killReason(call, reason)}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: kill}})
 	return err
 }
 

@@ -85,7 +85,7 @@ func (s *DriversService) StartHistoryServer(
 		return "", err
 	}
 	start := &replogv1.Command_StartUserServer{
-		StartUserServer: &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(spec), HistoryOf: string(app)},
+		StartUserServer: &replogv1.StartUserServer{Spec: codec.SpecToProto(spec), HistoryOf: string(app)},
 	}
 	res, err := s.Committer.commitStamped(ctx, &replogv1.Command{Principal: viewer, Kind: start})
 	return res.Job, err

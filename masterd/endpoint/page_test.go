@@ -51,7 +51,7 @@ func (r listRig) register(spec model.JobSpec) model.JobID {
 
 func (r listRig) kill(id model.JobID) {
 	if model.IsDriver(id) {
-		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{Driver: string(id)}}})
+		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
 	} else {
 		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
 	}

@@ -79,7 +79,7 @@ func (s *scheduleState) set(i int, expr string) {
 		Name: key.Name, Kind: model.KindBatch, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
-	set := &replogv1.SetSchedule{Submission: codec.SubmissionToProto(spec), Cron: expr, TimeZone: zone, Advance: advance}
+	set := &replogv1.SetSchedule{Submission: codec.SpecToProto(spec), Cron: expr, TimeZone: zone, Advance: advance}
 	s.apply(&replogv1.Command{Principal: key.Owner, Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})
 }
 

@@ -105,9 +105,9 @@ func activeRuns(v *fsm.View, key model.JobKey) (active []model.JobID) {
 // checkSubmission returns what a schedule stores, after it has prepared a copy as for a run.
 func (s *ScheduleService) checkSubmission(
 	ctx context.Context, call rpc.CallInfo, key model.JobKey, spec model.JobSpec,
-) (*replogv1.Submission, error) {
+) (*replogv1.JobSpec, error) {
 	spec.User, spec.PythonLock, spec.ScheduledTime = userOf(call, spec.User), "", ""
-	stored := codec.SubmissionToProto(spec)
+	stored := codec.SpecToProto(spec)
 	_, err := s.Prepare(ctx, key, new(spec.Clone()))
 	return stored, err
 }

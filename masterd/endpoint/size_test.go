@@ -30,8 +30,8 @@ func withQueuedDrivers(t *testing.T, n int) *fsm.View {
 		if out, err := f.Apply(i+1, entry); err != nil || out.Results[0].Err() != nil {
 			t.Fatal(err, out.Results)
 		}
-		submit := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}
-		c = &replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: submit}}
+		submit := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)}
+		c = &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: submit}}
 	}
 	return f.View()
 }

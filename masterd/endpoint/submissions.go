@@ -46,7 +46,7 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 		if err != nil {
 			return api.RunResponse{}, err
 		}
-		rerun.Id, rerun.Submission = string(j.ID), codec.SubmissionToProto(submission)
+		rerun.Id, rerun.Submission = string(j.ID), codec.SpecToProto(submission)
 	}
 	res, err := s.Committer.commit(ctx, call, cmd)
 	if err != nil {

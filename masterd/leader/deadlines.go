@@ -138,7 +138,7 @@ func (d *deadlines) check(ctx context.Context, v *fsm.View) error {
 		cmds = append(cmds, expireExecutorsCommand(part))
 	}
 	for part := range slices.Chunk(v.Due(now), command.MaxBatch) {
-		cmds = append(cmds, command.Expire(part)...)
+		cmds = append(cmds, command.ExpireJobs(part))
 	}
 	if len(cmds) == 0 {
 		return nil

@@ -207,7 +207,7 @@ func placements(plan []model.Placement) []*replogv1.Command {
 				n = begin // the gang gets its own command
 			}
 		}
-		cmds = append(cmds, command.Place(plan[:n])...)
+		cmds = append(cmds, command.PlaceExecutors(plan[:n]))
 		plan = plan[n:]
 	}
 	return cmds

@@ -28,7 +28,7 @@ func TestBlocked_IsReportedOnceAndBeforeTheDueTime(t *testing.T) {
 			spec := teststate.DriverSpec()
 			spec.Name, spec.Notify = name, "chat"
 			r.Propose(t.Context(), &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: &replogv1.SetSchedule{
-				Submission: codec.SubmissionToProto(spec), Cron: "@yearly", TimeZone: "UTC",
+				Submission: codec.SpecToProto(spec), Cron: "@yearly", TimeZone: "UTC",
 				Advance: &replogv1.Advance{NextDueWall: time.Now().Add(dueIn).UnixMilli()},
 			}}})
 		}

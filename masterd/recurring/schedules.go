@@ -238,6 +238,6 @@ func (t Timetable) PrepareRun(
 		run.Refusal = model.TrimReason(err.Error())
 		return "", err
 	}
-	run.Submission, run.Token = codec.SubmissionToProto(s), command.NewSecret()
+	run.Submission, run.Token = codec.SpecToProto(s), command.NewSecret()
 	return sizing, nil
 }

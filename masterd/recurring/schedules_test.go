@@ -139,7 +139,7 @@ func (r *scheduleRig) submit(name, expr, zone string) {
 		Name: name, Kind: model.KindBatch, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
-	set := &replogv1.SetSchedule{Submission: codec.SubmissionToProto(spec), Cron: expr, TimeZone: zone, Advance: advance}
+	set := &replogv1.SetSchedule{Submission: codec.SpecToProto(spec), Cron: expr, TimeZone: zone, Advance: advance}
 	r.must(&replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})
 }
 

@@ -114,8 +114,8 @@ func TestDriverSession_RejectsClusterModeDriver(t *testing.T) {
 	app := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec), Token: command.NewSecret()} // so that the cluster is not empty
 	commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: app}})
 	spec.Kind, spec.Executors = model.KindDriver, 0
-	submit := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}
-	driver := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: submit}}).Job
+	submit := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)}
+	driver := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: submit}}).Job
 
 	s := &driverSession{m: m, hello: wire.DriverHello{App: driver}}
 	if err := s.serve(t.Context()); !errors.Is(err, model.ErrNotFound) {

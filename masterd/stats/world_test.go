@@ -154,12 +154,12 @@ func (w *world) register(user string, spec model.JobSpec, workers ...model.Worke
 func (w *world) driver(user string, worker model.WorkerID) model.JobID {
 	w.t.Helper()
 	spec := model.JobSpec{Name: "driver", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 500}, ProcessSpec: sleeper()}
-	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_SubmitDriver{
-		SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)},
+	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_SubmitJob{
+		SubmitJob: &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)},
 	}}).Job
 	place := model.Placement{Job: id, Worker: worker, Incarnation: 1, Secret: model.Secret(command.NewSecret())}
-	w.apply(&replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{
-		PlaceDrivers: &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(place)}},
+	w.apply(&replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{
+		PlaceExecutors: &replogv1.PlaceExecutors{Placements: []*replogv1.Placement{codec.PlacementToProto(place)}},
 	}})
 	return id
 }

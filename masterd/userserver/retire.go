@@ -62,8 +62,8 @@ func (m *Manager) Retire(ctx context.Context) error {
 }
 
 func retireCommand(id model.JobID, reason string) *replogv1.Command {
-	kill := &replogv1.KillDriver{Driver: string(id), Reason: retiredPrefix + reason}
-	return &replogv1.Command{Principal: "master", Kind: &replogv1.Command_KillDriver{KillDriver: kill}}
+	kill := &replogv1.KillJob{Job: string(id), Reason: retiredPrefix + reason}
+	return &replogv1.Command{Principal: "master", Kind: &replogv1.Command_KillJob{KillJob: kill}}
 }
 
 // strandedReason returns why the leader should kill a server now, without asking it, or "".

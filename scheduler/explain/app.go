@@ -229,7 +229,7 @@ func (x *Explainer) overall(a *model.Job) []api.WhyReason {
 	if a.Quarantined {
 		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: x.opt.Reader.Reason(api.OwnershipOf(a), a.Reason)})
 	}
-	if x.v.AppBlocked(a.ID) {
+	if x.v.BacksOff(a.ID) {
 		left := max(0, a.BackoffUntil-x.v.Tick())
 		out = append(out, api.WhyReason{Code: api.WhyBackoff, LeftMs: left, Text: x.textBackoff(a, left)})
 		out = append(out, x.avoided(a)...) // exclusions may outlast the backoff

@@ -95,7 +95,7 @@ func (s *state) ActiveApp(id model.JobID) (*model.Job, bool) {
 	return a, ok && !a.IsDriver() && !a.State.Terminal()
 }
 
-func (s *state) AppBlocked(id model.JobID) bool {
+func (s *state) BacksOff(id model.JobID) bool {
 	a, _ := s.Job(id)
 	return a.BackoffUntil > s.tick
 }

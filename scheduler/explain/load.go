@@ -173,7 +173,7 @@ func (c *census) addApp(a *model.Job) {
 		if left < math.MaxInt {
 			left -= amount.Cores
 		}
-		if !a.Quarantined && !c.v.AppBlocked(a.ID) {
+		if !a.Quarantined && !c.v.BacksOff(a.ID) {
 			c.addUsable(l, &n, amount)
 			c.admit(a.Tenant(), &n, count, model.HoldCount(a, w.profile))
 		}

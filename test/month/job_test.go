@@ -65,11 +65,11 @@ func (p program) spec(owner caller) model.JobSpec {
 func (s *simulation) submit(owner caller, p program) {
 	spec, cmd := p.spec(owner), &replogv1.Command{}
 	if p.notebook {
-		server := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(spec)}
+		server := &replogv1.StartUserServer{Spec: codec.SpecToProto(spec)}
 		cmd.Kind = &replogv1.Command_StartUserServer{StartUserServer: server}
 	} else {
 		spec.Artifacts = []model.Artifact{s.upload(owner, p.name)}
-		cmd.Kind = &replogv1.Command_SubmitDriver{SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}}
+		cmd.Kind = &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)}}
 	}
 	s.jobs = append(s.jobs, &job{simulation: s, program: p, owner: owner, driver: s.master.call(owner, cmd).Job})
 }

@@ -82,8 +82,8 @@ func (m *master) call(from caller, cmd *replogv1.Command) fsm.Result {
 
 // schedule does what one pass of the leader's loops does; see masterd/leader. A full pass reads all records.
 func (m *master) schedule(full bool) {
-	for _, cmd := range command.Expire(m.View().Due(m.tick())) {
-		m.commit(cmd)
+	if due := m.View().Due(m.tick()); len(due) > 0 {
+		m.commit(command.ExpireJobs(due))
 	}
 	exits := m.exits
 	m.exits = nil
@@ -101,8 +101,8 @@ func (m *master) place(plan []model.Placement) {
 	for i := range plan {
 		plan[i].Secret = model.Secret(command.NewSecret())
 	}
-	for _, cmd := range command.Place(plan) {
-		m.commit(cmd)
+	if len(plan) > 0 {
+		m.commit(command.PlaceExecutors(plan))
 	}
 }
 

@@ -57,7 +57,7 @@ func (n *namedJobs) schedule(owner caller, hours int, p program) {
 	spec := p.spec(owner)
 	spec.Artifacts = []model.Artifact{n.upload(owner, p.name)}
 	set := &replogv1.SetSchedule{
-		Submission: codec.SubmissionToProto(spec), Cron: fmt.Sprintf("0 */%d * * *", hours), TimeZone: "UTC",
+		Submission: codec.SpecToProto(spec), Cron: fmt.Sprintf("0 */%d * * *", hours), TimeZone: "UTC",
 		Advance: &replogv1.Advance{NextDueWall: time.Now().Add(time.Duration(hours) * time.Hour).UnixMilli()},
 	}
 	n.master.call(owner, &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}})

@@ -176,7 +176,7 @@ func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
 			"register app refused " + a.Spec.User + "  " + driver,
 			"submit driver ok spark-client  " + c.Addr("client"),
 		}
-		if got := auditOf(t, operator, "register app", "set targets", "submit driver"); !slices.Equal(got, want) {
+		if got := auditOf(t, operator, "submit job", "set targets", "submit job"); !slices.Equal(got, want) {
 			t.Errorf("got audit lines %q, want %q", got, want)
 		}
 	})
@@ -286,7 +286,7 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 		wantREST(t, c, far.SparkAddr(), "GET status/"+id, "", `"driverState" : "KILLED"`)
 
 		want := []string{"kill driver ok spark-client submission-id ", "kill driver refused spark-client submission-id "}
-		got := auditOf(t, operator, "kill driver")
+		got := auditOf(t, operator, "kill job")
 		if client := c.Addr("client"); !slices.Equal(got, []string{want[0] + client, want[1] + client}) {
 			t.Errorf("got audit lines %q, want %q from %s", got, want, client)
 		}

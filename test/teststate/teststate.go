@@ -99,16 +99,16 @@ func DriverSpec() model.JobSpec {
 // Submit queues a cluster-mode driver.
 func (s *State) Submit(spec model.JobSpec) model.JobID {
 	s.t.Helper()
-	submit := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}
-	return s.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: submit}}).Job
+	submit := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)}
+	return s.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: submit}}).Job
 }
 
 // Place places the next attempt of a queued driver on Worker.
 func (s *State) Place(id model.JobID) model.ExecutorRef {
 	s.t.Helper()
 	p := model.Placement{Job: id, Worker: Worker, Incarnation: 1, Secret: ProcessSecret}
-	place := &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(p)}}
-	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: place}}).Placements[0]
+	place := &replogv1.PlaceExecutors{Placements: []*replogv1.Placement{codec.PlacementToProto(p)}}
+	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: place}}).Placements[0]
 	if err := res.Err(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func (s *State) FinishedSparkApp() model.JobID {
 // PlaceHistoryServer places the History Server of a terminated application on Worker.
 func (s *State) PlaceHistoryServer(app model.JobID) model.ExecutorRef {
 	s.t.Helper()
-	start := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(DriverSpec()), HistoryOf: string(app)}
+	start := &replogv1.StartUserServer{Spec: codec.SpecToProto(DriverSpec()), HistoryOf: string(app)}
 	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: start}})
 	return s.Place(res.Job)
 }

@@ -65,10 +65,6 @@ func placeCommand(plan []model.Placement) *replogv1.Command {
 	place := &replogv1.PlaceExecutors{}
 	for _, p := range plan {
 		p.Secret = secret
-		if model.IsDriver(p.Job) {
-			driver := &replogv1.PlaceDrivers{Placements: []*replogv1.DriverPlacement{codec.DriverPlacementToProto(p)}}
-			return &replogv1.Command{Kind: &replogv1.Command_PlaceDrivers{PlaceDrivers: driver}}
-		}
 		place.Placements = append(place.Placements, codec.PlacementToProto(p))
 	}
 	return &replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: place}}

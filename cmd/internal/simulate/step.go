@@ -119,8 +119,8 @@ func (w *world) submitDriver(name string, spec model.JobSpec) error {
 	if _, twice := w.drivers[name]; twice {
 		return fmt.Errorf("%w: driver %q was already submitted", model.ErrInvalid, name)
 	}
-	res, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: &replogv1.SubmitDriver{
-		Spec: codec.DriverSpecToProto(spec),
+	res, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
+		Spec: codec.SpecToProto(spec),
 	}}})
 	if err != nil {
 		return err
@@ -140,8 +140,8 @@ func (w *world) finishDriver(name string) error {
 	if e, running := w.state.View().Attempt(d); running {
 		return w.report(e, model.ExecutorExited)
 	}
-	_, err = w.commit(&replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{
-		Driver: string(d.ID), Reason: "finished before it was placed",
+	_, err = w.commit(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{
+		Job: string(d.ID), Reason: "finished before it was placed",
 	}}})
 	return err
 }

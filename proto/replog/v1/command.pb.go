@@ -90,7 +90,7 @@ type Command struct {
 	From string `protobuf:"bytes,8,opt,name=from,proto3" json:"from,omitempty"`
 	// How the principal authenticated: a token ID, a driver attempt, "certificate", or empty.
 	Credential string `protobuf:"bytes,9,opt,name=credential,proto3" json:"credential,omitempty"`
-	// Restricts kills to the principal's own applications and drivers.
+	// Restricts kills to the principal's own jobs.
 	OwnOnly bool `protobuf:"varint,10,opt,name=own_only,json=ownOnly,proto3" json:"own_only,omitempty"`
 	// Types that are valid to be assigned to Kind:
 	//
@@ -119,11 +119,7 @@ type Command struct {
 	//	*Command_ExpireExecutors
 	//	*Command_ExpireJobs
 	//	*Command_Preempt
-	//	*Command_PlaceDrivers
-	//	*Command_SubmitDriver
-	//	*Command_KillDriver
 	//	*Command_KillDrivers
-	//	*Command_ExpireDrivers
 	//	*Command_StartUserServer
 	//	*Command_DrainWorkers
 	//	*Command_UndrainWorkers
@@ -472,46 +468,10 @@ func (x *Command) GetPreempt() *Preempt {
 	return nil
 }
 
-func (x *Command) GetPlaceDrivers() *PlaceDrivers {
-	if x != nil {
-		if x, ok := x.Kind.(*Command_PlaceDrivers); ok {
-			return x.PlaceDrivers
-		}
-	}
-	return nil
-}
-
-func (x *Command) GetSubmitDriver() *SubmitDriver {
-	if x != nil {
-		if x, ok := x.Kind.(*Command_SubmitDriver); ok {
-			return x.SubmitDriver
-		}
-	}
-	return nil
-}
-
-func (x *Command) GetKillDriver() *KillDriver {
-	if x != nil {
-		if x, ok := x.Kind.(*Command_KillDriver); ok {
-			return x.KillDriver
-		}
-	}
-	return nil
-}
-
 func (x *Command) GetKillDrivers() *KillDrivers {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_KillDrivers); ok {
 			return x.KillDrivers
-		}
-	}
-	return nil
-}
-
-func (x *Command) GetExpireDrivers() *ExpireDrivers {
-	if x != nil {
-		if x, ok := x.Kind.(*Command_ExpireDrivers); ok {
-			return x.ExpireDrivers
 		}
 	}
 	return nil
@@ -720,24 +680,8 @@ type Command_Preempt struct {
 	Preempt *Preempt `protobuf:"bytes,56,opt,name=preempt,proto3,oneof"`
 }
 
-type Command_PlaceDrivers struct {
-	PlaceDrivers *PlaceDrivers `protobuf:"bytes,60,opt,name=place_drivers,json=placeDrivers,proto3,oneof"`
-}
-
-type Command_SubmitDriver struct {
-	SubmitDriver *SubmitDriver `protobuf:"bytes,61,opt,name=submit_driver,json=submitDriver,proto3,oneof"`
-}
-
-type Command_KillDriver struct {
-	KillDriver *KillDriver `protobuf:"bytes,62,opt,name=kill_driver,json=killDriver,proto3,oneof"`
-}
-
 type Command_KillDrivers struct {
 	KillDrivers *KillDrivers `protobuf:"bytes,63,opt,name=kill_drivers,json=killDrivers,proto3,oneof"`
-}
-
-type Command_ExpireDrivers struct {
-	ExpireDrivers *ExpireDrivers `protobuf:"bytes,64,opt,name=expire_drivers,json=expireDrivers,proto3,oneof"`
 }
 
 type Command_StartUserServer struct {
@@ -834,15 +778,7 @@ func (*Command_ExpireJobs) isCommand_Kind() {}
 
 func (*Command_Preempt) isCommand_Kind() {}
 
-func (*Command_PlaceDrivers) isCommand_Kind() {}
-
-func (*Command_SubmitDriver) isCommand_Kind() {}
-
-func (*Command_KillDriver) isCommand_Kind() {}
-
 func (*Command_KillDrivers) isCommand_Kind() {}
-
-func (*Command_ExpireDrivers) isCommand_Kind() {}
 
 func (*Command_StartUserServer) isCommand_Kind() {}
 
@@ -1749,10 +1685,12 @@ func (x *ExecutorName) GetExecutor() int32 {
 	return 0
 }
 
+// Submits a cluster-mode driver, or registers an application.
 type SubmitJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"` // chosen by the proposer
+	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"` // for an application; chosen by the proposer
+	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`     // for a driver that a Spark gateway submits; see Job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1797,6 +1735,13 @@ func (x *SubmitJob) GetSpec() *JobSpec {
 func (x *SubmitJob) GetToken() string {
 	if x != nil {
 		return x.Token
+	}
+	return ""
+}
+
+func (x *SubmitJob) GetKey() string {
+	if x != nil {
+		return x.Key
 	}
 	return ""
 }
@@ -2404,6 +2349,7 @@ func (x *SetTargets) GetExcluded() []string {
 	return nil
 }
 
+// Starts executors and driver attempts. Placements are validated independently, in order.
 type PlaceExecutors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Placements    []*Placement           `protobuf:"bytes,1,rep,name=placements,proto3" json:"placements,omitempty"`
@@ -2601,7 +2547,7 @@ func (x *Preempt) GetClaims() []*Claim {
 	return nil
 }
 
-// Atomically stops the victims and holds their capacity for an application or driver.
+// Atomically stops the victims and holds their capacity for a job.
 type Claim struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Claimant string                 `protobuf:"bytes,1,opt,name=claimant,proto3" json:"claimant,omitempty"`
@@ -3210,8 +3156,8 @@ func (x *Expiry) GetReason() string {
 	return ""
 }
 
-// Applies time-based changes to the listed applications: runtime limits, stable runs, and expiry of
-// failures and exclusions.
+// Applies time-based changes to the listed jobs: runtime limits, stable runs, and the expiry of
+// failures, exclusions, holds and unconfirmed exits.
 type ExpireJobs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []string               `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
@@ -3265,7 +3211,6 @@ type Result struct {
 	Job           string             `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
 	Token         string             `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
 	Placements    []*PlacementResult `protobuf:"bytes,6,rep,name=placements,proto3" json:"placements,omitempty"`
-	Driver        string             `protobuf:"bytes,30,opt,name=driver,proto3" json:"driver,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3335,13 +3280,6 @@ func (x *Result) GetPlacements() []*PlacementResult {
 	return nil
 }
 
-func (x *Result) GetDriver() string {
-	if x != nil {
-		return x.Driver
-	}
-	return ""
-}
-
 type PlacementResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rejection     string                 `protobuf:"bytes,1,opt,name=rejection,proto3" json:"rejection,omitempty"`
@@ -3394,183 +3332,10 @@ func (x *PlacementResult) GetExecutor() int32 {
 	return 0
 }
 
-// Placements are validated independently, in order. PlacementResult.executor is the attempt number.
-type PlaceDrivers struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Placements    []*DriverPlacement     `protobuf:"bytes,1,rep,name=placements,proto3" json:"placements,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PlaceDrivers) Reset() {
-	*x = PlaceDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PlaceDrivers) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PlaceDrivers) ProtoMessage() {}
-
-func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PlaceDrivers.ProtoReflect.Descriptor instead.
-func (*PlaceDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
-}
-
-func (x *PlaceDrivers) GetPlacements() []*DriverPlacement {
-	if x != nil {
-		return x.Placements
-	}
-	return nil
-}
-
-type DriverPlacement struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Driver        string                 `protobuf:"bytes,1,opt,name=driver,proto3" json:"driver,omitempty"`
-	Worker        string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Resources     []*ResourceAddresses   `protobuf:"bytes,4,rep,name=resources,proto3" json:"resources,omitempty"`
-	Secret        string                 `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DriverPlacement) Reset() {
-	*x = DriverPlacement{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DriverPlacement) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DriverPlacement) ProtoMessage() {}
-
-func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DriverPlacement.ProtoReflect.Descriptor instead.
-func (*DriverPlacement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
-}
-
-func (x *DriverPlacement) GetDriver() string {
-	if x != nil {
-		return x.Driver
-	}
-	return ""
-}
-
-func (x *DriverPlacement) GetWorker() string {
-	if x != nil {
-		return x.Worker
-	}
-	return ""
-}
-
-func (x *DriverPlacement) GetIncarnation() uint64 {
-	if x != nil {
-		return x.Incarnation
-	}
-	return 0
-}
-
-func (x *DriverPlacement) GetResources() []*ResourceAddresses {
-	if x != nil {
-		return x.Resources
-	}
-	return nil
-}
-
-func (x *DriverPlacement) GetSecret() string {
-	if x != nil {
-		return x.Secret
-	}
-	return ""
-}
-
-type SubmitDriver struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *DriverSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"` // see Driver
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *SubmitDriver) Reset() {
-	*x = SubmitDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[43]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SubmitDriver) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SubmitDriver) ProtoMessage() {}
-
-func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[43]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
-func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
-}
-
-func (x *SubmitDriver) GetSpec() *DriverSpec {
-	if x != nil {
-		return x.Spec
-	}
-	return nil
-}
-
-func (x *SubmitDriver) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
 // Submits a driver as the caller's Spark Connect server, unless the caller has one.
 type StartUserServer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *DriverSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Restart       bool                   `protobuf:"varint,2,opt,name=restart,proto3" json:"restart,omitempty"`                      // kills and replaces an existing server
 	Properties    []*Label               `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty"`                 // the caller's own, to be saved
 	HistoryOf     string                 `protobuf:"bytes,12,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"` // starts this application's History Server instead, as its owner
@@ -3580,7 +3345,7 @@ type StartUserServer struct {
 
 func (x *StartUserServer) Reset() {
 	*x = StartUserServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3592,7 +3357,7 @@ func (x *StartUserServer) String() string {
 func (*StartUserServer) ProtoMessage() {}
 
 func (x *StartUserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3605,10 +3370,10 @@ func (x *StartUserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartUserServer.ProtoReflect.Descriptor instead.
 func (*StartUserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
-func (x *StartUserServer) GetSpec() *DriverSpec {
+func (x *StartUserServer) GetSpec() *JobSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -3636,59 +3401,7 @@ func (x *StartUserServer) GetHistoryOf() string {
 	return ""
 }
 
-type KillDriver struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Driver        string                 `protobuf:"bytes,1,opt,name=driver,proto3" json:"driver,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *KillDriver) Reset() {
-	*x = KillDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[45]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *KillDriver) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*KillDriver) ProtoMessage() {}
-
-func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[45]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
-func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
-}
-
-func (x *KillDriver) GetDriver() string {
-	if x != nil {
-		return x.Driver
-	}
-	return ""
-}
-
-func (x *KillDriver) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-// Kills all active drivers. Only operators may request it.
+// Kills all active drivers, as the killall of Standalone does. Only operators may request it.
 type KillDrivers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -3698,7 +3411,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3710,7 +3423,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3723,7 +3436,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3733,55 +3446,10 @@ func (x *KillDrivers) GetReason() string {
 	return ""
 }
 
-// Fails drivers that have exceeded their maximum runtime. The FSM checks the limit again.
-type ExpireDrivers struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Drivers       []string               `protobuf:"bytes,1,rep,name=drivers,proto3" json:"drivers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ExpireDrivers) Reset() {
-	*x = ExpireDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[47]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ExpireDrivers) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ExpireDrivers) ProtoMessage() {}
-
-func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[47]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
-func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
-}
-
-func (x *ExpireDrivers) GetDrivers() []string {
-	if x != nil {
-		return x.Drivers
-	}
-	return nil
-}
-
 // Creates or updates the caller's schedule with the submission's name.
 type SetSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Submission    *Submission            `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
+	Submission    *JobSpec               `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
 	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
 	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	Advance       *Advance               `protobuf:"bytes,4,opt,name=advance,proto3" json:"advance,omitempty"` // from 0 for a new schedule
@@ -3791,7 +3459,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3803,7 +3471,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3816,10 +3484,10 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
-func (x *SetSchedule) GetSubmission() *Submission {
+func (x *SetSchedule) GetSubmission() *JobSpec {
 	if x != nil {
 		return x.Submission
 	}
@@ -3859,7 +3527,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3871,7 +3539,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,7 +3552,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ChangeSchedule) GetKey() *JobKey {
@@ -3914,19 +3582,19 @@ type RunSchedule struct {
 	Key   *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// The schedule's submission with the current defaults, and the version that it was made from. The submission is
 	// absent if the proposer expects no run.
-	Submission    *Submission `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
-	SubmitIndex   uint64      `protobuf:"varint,3,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
-	Token         string      `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`                     // for an application; chosen by the proposer
-	Advance       *Advance    `protobuf:"bytes,5,opt,name=advance,proto3" json:"advance,omitempty"`                 // absent at a user's request
-	DueWall       int64       `protobuf:"varint,6,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
-	Refusal       string      `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
+	Submission    *JobSpec `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
+	SubmitIndex   uint64   `protobuf:"varint,3,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
+	Token         string   `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`                     // for an application; chosen by the proposer
+	Advance       *Advance `protobuf:"bytes,5,opt,name=advance,proto3" json:"advance,omitempty"`                 // absent at a user's request
+	DueWall       int64    `protobuf:"varint,6,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
+	Refusal       string   `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +3606,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +3619,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RunSchedule) GetKey() *JobKey {
@@ -3961,7 +3629,7 @@ func (x *RunSchedule) GetKey() *JobKey {
 	return nil
 }
 
-func (x *RunSchedule) GetSubmission() *Submission {
+func (x *RunSchedule) GetSubmission() *JobSpec {
 	if x != nil {
 		return x.Submission
 	}
@@ -4018,7 +3686,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4030,7 +3698,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4043,7 +3711,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -4086,15 +3754,15 @@ type Rerun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The job's submission with the current defaults.
-	Submission    *Submission `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
-	Token         string      `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"` // for an application; chosen by the proposer
+	Submission    *JobSpec `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
+	Token         string   `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"` // for an application; chosen by the proposer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +3774,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +3787,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Rerun) GetId() string {
@@ -4129,7 +3797,7 @@ func (x *Rerun) GetId() string {
 	return ""
 }
 
-func (x *Rerun) GetSubmission() *Submission {
+func (x *Rerun) GetSubmission() *JobSpec {
 	if x != nil {
 		return x.Submission
 	}
@@ -4156,7 +3824,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +3836,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +3849,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -4211,7 +3879,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xbd\x18\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xa4\x16\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -4257,13 +3925,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x10expire_executors\x186 \x01(\v2!.hearth.replog.v1.ExpireExecutorsH\x00R\x0fexpireExecutors\x12?\n" +
 	"\vexpire_jobs\x187 \x01(\v2\x1c.hearth.replog.v1.ExpireJobsH\x00R\n" +
 	"expireJobs\x125\n" +
-	"\apreempt\x188 \x01(\v2\x19.hearth.replog.v1.PreemptH\x00R\apreempt\x12E\n" +
-	"\rplace_drivers\x18< \x01(\v2\x1e.hearth.replog.v1.PlaceDriversH\x00R\fplaceDrivers\x12E\n" +
-	"\rsubmit_driver\x18= \x01(\v2\x1e.hearth.replog.v1.SubmitDriverH\x00R\fsubmitDriver\x12?\n" +
-	"\vkill_driver\x18> \x01(\v2\x1c.hearth.replog.v1.KillDriverH\x00R\n" +
-	"killDriver\x12B\n" +
-	"\fkill_drivers\x18? \x01(\v2\x1d.hearth.replog.v1.KillDriversH\x00R\vkillDrivers\x12H\n" +
-	"\x0eexpire_drivers\x18@ \x01(\v2\x1f.hearth.replog.v1.ExpireDriversH\x00R\rexpireDrivers\x12O\n" +
+	"\apreempt\x188 \x01(\v2\x19.hearth.replog.v1.PreemptH\x00R\apreempt\x12B\n" +
+	"\fkill_drivers\x18? \x01(\v2\x1d.hearth.replog.v1.KillDriversH\x00R\vkillDrivers\x12O\n" +
 	"\x11start_user_server\x18A \x01(\v2!.hearth.replog.v1.StartUserServerH\x00R\x0fstartUserServer\x12E\n" +
 	"\rdrain_workers\x18F \x01(\v2\x1e.hearth.replog.v1.DrainWorkersH\x00R\fdrainWorkers\x12K\n" +
 	"\x0fundrain_workers\x18G \x01(\v2 .hearth.replog.v1.UndrainWorkersH\x00R\x0eundrainWorkers\x12B\n" +
@@ -4340,10 +4003,11 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"<\n" +
 	"\fExecutorName\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1a\n" +
-	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\"P\n" +
+	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\"b\n" +
 	"\tSubmitJob\x12-\n" +
 	"\x04spec\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\x04spec\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"~\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"~\n" +
 	"\tFinishApp\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
@@ -4457,7 +4121,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\" \n" +
 	"\n" +
 	"ExpireJobs\x12\x12\n" +
-	"\x04jobs\x18\x01 \x03(\tR\x04jobs\"\xbf\x01\n" +
+	"\x04jobs\x18\x01 \x03(\tR\x04jobs\"\xa7\x01\n" +
 	"\x06Result\x12\x1c\n" +
 	"\trejection\x18\x01 \x01(\tR\trejection\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x10\n" +
@@ -4465,43 +4129,23 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x05token\x18\x05 \x01(\tR\x05token\x12A\n" +
 	"\n" +
 	"placements\x18\x06 \x03(\v2!.hearth.replog.v1.PlacementResultR\n" +
-	"placements\x12\x16\n" +
-	"\x06driver\x18\x1e \x01(\tR\x06driver\"K\n" +
+	"placements\"K\n" +
 	"\x0fPlacementResult\x12\x1c\n" +
 	"\trejection\x18\x01 \x01(\tR\trejection\x12\x1a\n" +
-	"\bexecutor\x18\x03 \x01(\x05R\bexecutor\"Q\n" +
-	"\fPlaceDrivers\x12A\n" +
-	"\n" +
-	"placements\x18\x01 \x03(\v2!.hearth.replog.v1.DriverPlacementR\n" +
-	"placements\"\xbe\x01\n" +
-	"\x0fDriverPlacement\x12\x16\n" +
-	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x16\n" +
-	"\x06worker\x18\x02 \x01(\tR\x06worker\x12 \n" +
-	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12A\n" +
-	"\tresources\x18\x04 \x03(\v2#.hearth.replog.v1.ResourceAddressesR\tresources\x12\x16\n" +
-	"\x06secret\x18\x05 \x01(\tR\x06secret\"R\n" +
-	"\fSubmitDriver\x120\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"\xb5\x01\n" +
-	"\x0fStartUserServer\x120\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x18\n" +
+	"\bexecutor\x18\x03 \x01(\x05R\bexecutor\"\xb2\x01\n" +
+	"\x0fStartUserServer\x12-\n" +
+	"\x04spec\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\x04spec\x12\x18\n" +
 	"\arestart\x18\x02 \x01(\bR\arestart\x127\n" +
 	"\n" +
 	"properties\x18\x03 \x03(\v2\x17.hearth.replog.v1.LabelR\n" +
 	"properties\x12\x1d\n" +
 	"\n" +
-	"history_of\x18\f \x01(\tR\thistoryOf\"<\n" +
-	"\n" +
-	"KillDriver\x12\x16\n" +
-	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"%\n" +
+	"history_of\x18\f \x01(\tR\thistoryOf\"%\n" +
 	"\vKillDrivers\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\")\n" +
-	"\rExpireDrivers\x12\x18\n" +
-	"\adrivers\x18\x01 \x03(\tR\adrivers\"\xb1\x01\n" +
-	"\vSetSchedule\x12<\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xae\x01\n" +
+	"\vSetSchedule\x129\n" +
 	"\n" +
-	"submission\x18\x01 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
+	"submission\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x123\n" +
@@ -4509,11 +4153,11 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x0eChangeSchedule\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x123\n" +
-	"\aadvance\x18\x03 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\x9a\x02\n" +
+	"\aadvance\x18\x03 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\x97\x02\n" +
 	"\vRunSchedule\x12*\n" +
-	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12<\n" +
+	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x129\n" +
 	"\n" +
-	"submission\x18\x02 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
+	"submission\x18\x02 \x01(\v2\x19.hearth.replog.v1.JobSpecR\n" +
 	"submission\x12!\n" +
 	"\fsubmit_index\x18\x03 \x01(\x04R\vsubmitIndex\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\tR\x05token\x123\n" +
@@ -4525,11 +4169,11 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\rnext_due_wall\x18\x02 \x01(\x03R\vnextDueWall\x12-\n" +
 	"\x06passed\x18\x03 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\x120\n" +
 	"\ahandled\x18\x04 \x01(\v2\x16.hearth.replog.v1.SpanR\ahandled\x123\n" +
-	"\tshortened\x18\x05 \x01(\v2\x15.hearth.replog.v1.RunR\tshortened\"k\n" +
+	"\tshortened\x18\x05 \x01(\v2\x15.hearth.replog.v1.RunR\tshortened\"h\n" +
 	"\x05Rerun\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12<\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"submission\x18\x02 \x01(\v2\x1c.hearth.replog.v1.SubmissionR\n" +
+	"submission\x18\x02 \x01(\v2\x19.hearth.replog.v1.JobSpecR\n" +
 	"submission\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\tR\x05token\"s\n" +
 	"\rCheckNamedJob\x12*\n" +
@@ -4549,7 +4193,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
@@ -4592,37 +4236,30 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*ExpireJobs)(nil),        // 38: hearth.replog.v1.ExpireJobs
 	(*Result)(nil),            // 39: hearth.replog.v1.Result
 	(*PlacementResult)(nil),   // 40: hearth.replog.v1.PlacementResult
-	(*PlaceDrivers)(nil),      // 41: hearth.replog.v1.PlaceDrivers
-	(*DriverPlacement)(nil),   // 42: hearth.replog.v1.DriverPlacement
-	(*SubmitDriver)(nil),      // 43: hearth.replog.v1.SubmitDriver
-	(*StartUserServer)(nil),   // 44: hearth.replog.v1.StartUserServer
-	(*KillDriver)(nil),        // 45: hearth.replog.v1.KillDriver
-	(*KillDrivers)(nil),       // 46: hearth.replog.v1.KillDrivers
-	(*ExpireDrivers)(nil),     // 47: hearth.replog.v1.ExpireDrivers
-	(*SetSchedule)(nil),       // 48: hearth.replog.v1.SetSchedule
-	(*ChangeSchedule)(nil),    // 49: hearth.replog.v1.ChangeSchedule
-	(*RunSchedule)(nil),       // 50: hearth.replog.v1.RunSchedule
-	(*Advance)(nil),           // 51: hearth.replog.v1.Advance
-	(*Rerun)(nil),             // 52: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),     // 53: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),   // 54: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 55: hearth.replog.v1.Settings
-	(*Master)(nil),            // 56: hearth.replog.v1.Master
-	(*Offer)(nil),             // 57: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),   // 58: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),           // 59: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),      // 60: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),         // 61: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 62: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 63: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 64: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 65: hearth.replog.v1.Hold
-	(*DriverSpec)(nil),        // 66: hearth.replog.v1.DriverSpec
-	(*Label)(nil),             // 67: hearth.replog.v1.Label
-	(*Submission)(nil),        // 68: hearth.replog.v1.Submission
-	(*JobKey)(nil),            // 69: hearth.replog.v1.JobKey
-	(*Run)(nil),               // 70: hearth.replog.v1.Run
-	(*Span)(nil),              // 71: hearth.replog.v1.Span
+	(*StartUserServer)(nil),   // 41: hearth.replog.v1.StartUserServer
+	(*KillDrivers)(nil),       // 42: hearth.replog.v1.KillDrivers
+	(*SetSchedule)(nil),       // 43: hearth.replog.v1.SetSchedule
+	(*ChangeSchedule)(nil),    // 44: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),       // 45: hearth.replog.v1.RunSchedule
+	(*Advance)(nil),           // 46: hearth.replog.v1.Advance
+	(*Rerun)(nil),             // 47: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),     // 48: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),   // 49: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 50: hearth.replog.v1.Settings
+	(*Master)(nil),            // 51: hearth.replog.v1.Master
+	(*Offer)(nil),             // 52: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),   // 53: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),           // 54: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),      // 55: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),         // 56: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 57: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 58: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 59: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 60: hearth.replog.v1.Hold
+	(*Label)(nil),             // 61: hearth.replog.v1.Label
+	(*JobKey)(nil),            // 62: hearth.replog.v1.JobKey
+	(*Run)(nil),               // 63: hearth.replog.v1.Run
+	(*Span)(nil),              // 64: hearth.replog.v1.Span
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4651,66 +4288,59 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	36, // 23: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
 	38, // 24: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
 	29, // 25: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	41, // 26: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
-	43, // 27: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
-	45, // 28: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
-	46, // 29: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	47, // 30: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
-	44, // 31: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
-	12, // 32: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	13, // 33: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	14, // 34: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	20, // 35: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
-	21, // 36: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	48, // 37: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
-	49, // 38: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
-	50, // 39: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	52, // 40: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	53, // 41: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
-	54, // 42: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	55, // 43: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	56, // 44: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 45: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	57, // 46: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	33, // 47: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	58, // 48: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
-	15, // 49: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	59, // 50: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	60, // 51: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	61, // 52: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	62, // 53: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	63, // 54: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	28, // 55: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	64, // 56: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	30, // 57: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	65, // 58: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	31, // 59: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	15, // 60: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	33, // 61: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	37, // 62: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	40, // 63: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	42, // 64: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
-	64, // 65: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	66, // 66: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	66, // 67: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.DriverSpec
-	67, // 68: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	68, // 69: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.Submission
-	51, // 70: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	69, // 71: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	51, // 72: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	69, // 73: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	68, // 74: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.Submission
-	51, // 75: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	70, // 76: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	71, // 77: hearth.replog.v1.Advance.handled:type_name -> hearth.replog.v1.Span
-	70, // 78: hearth.replog.v1.Advance.shortened:type_name -> hearth.replog.v1.Run
-	68, // 79: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.Submission
-	69, // 80: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	81, // [81:81] is the sub-list for method output_type
-	81, // [81:81] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	42, // 26: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	41, // 27: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
+	12, // 28: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	13, // 29: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	14, // 30: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	20, // 31: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
+	21, // 32: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
+	43, // 33: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
+	44, // 34: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	45, // 35: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	47, // 36: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	48, // 37: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	49, // 38: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	50, // 39: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	51, // 40: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 41: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	52, // 42: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	33, // 43: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	53, // 44: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	15, // 45: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	54, // 46: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	55, // 47: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	56, // 48: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	57, // 49: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	58, // 50: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	28, // 51: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	59, // 52: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	30, // 53: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	60, // 54: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	31, // 55: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	15, // 56: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	33, // 57: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	37, // 58: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	40, // 59: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	54, // 60: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	61, // 61: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	54, // 62: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	46, // 63: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	62, // 64: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	46, // 65: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	62, // 66: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	54, // 67: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	46, // 68: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	63, // 69: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	64, // 70: hearth.replog.v1.Advance.handled:type_name -> hearth.replog.v1.Span
+	63, // 71: hearth.replog.v1.Advance.shortened:type_name -> hearth.replog.v1.Run
+	54, // 72: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	62, // 73: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -4745,11 +4375,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_ExpireExecutors)(nil),
 		(*Command_ExpireJobs)(nil),
 		(*Command_Preempt)(nil),
-		(*Command_PlaceDrivers)(nil),
-		(*Command_SubmitDriver)(nil),
-		(*Command_KillDriver)(nil),
 		(*Command_KillDrivers)(nil),
-		(*Command_ExpireDrivers)(nil),
 		(*Command_StartUserServer)(nil),
 		(*Command_DrainWorkers)(nil),
 		(*Command_UndrainWorkers)(nil),
@@ -4768,7 +4394,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   54,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1855,7 +1855,7 @@ type JobSpec struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	User         string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	Kind         string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"` // job, service, tasks or spark
+	Kind         string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"` // batch, service, tasks, spark or driver
 	CoresMax     int32                  `protobuf:"varint,4,opt,name=cores_max,json=coresMax,proto3" json:"cores_max,omitempty"`
 	Profile      *Profile               `protobuf:"bytes,5,opt,name=profile,proto3" json:"profile,omitempty"`
 	Executors    int32                  `protobuf:"varint,6,opt,name=executors,proto3" json:"executors,omitempty"`
@@ -1870,9 +1870,15 @@ type JobSpec struct {
 	// The cluster-mode driver attempt that registered the application. Empty in client mode.
 	Driver        string     `protobuf:"bytes,30,opt,name=driver,proto3" json:"driver,omitempty"`
 	DriverAttempt int32      `protobuf:"varint,31,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
-	Spark         *SparkSpec `protobuf:"bytes,32,opt,name=spark,proto3" json:"spark,omitempty"` // absent unless kind is spark
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Spark         *SparkSpec `protobuf:"bytes,32,opt,name=spark,proto3" json:"spark,omitempty"`                             // absent unless kind is spark
+	PythonLock    string     `protobuf:"bytes,33,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"` // only in a submission that runs again
+	// For kind driver.
+	Supervise       bool     `protobuf:"varint,40,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	SparkSubmit     bool     `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
+	ExecutorProfile *Profile `protobuf:"bytes,42,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
+	ExecutorRequire []*Label `protobuf:"bytes,43,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -2020,6 +2026,41 @@ func (x *JobSpec) GetDriverAttempt() int32 {
 func (x *JobSpec) GetSpark() *SparkSpec {
 	if x != nil {
 		return x.Spark
+	}
+	return nil
+}
+
+func (x *JobSpec) GetPythonLock() string {
+	if x != nil {
+		return x.PythonLock
+	}
+	return ""
+}
+
+func (x *JobSpec) GetSupervise() bool {
+	if x != nil {
+		return x.Supervise
+	}
+	return false
+}
+
+func (x *JobSpec) GetSparkSubmit() bool {
+	if x != nil {
+		return x.SparkSubmit
+	}
+	return false
+}
+
+func (x *JobSpec) GetExecutorProfile() *Profile {
+	if x != nil {
+		return x.ExecutorProfile
+	}
+	return nil
+}
+
+func (x *JobSpec) GetExecutorRequire() []*Label {
+	if x != nil {
+		return x.ExecutorRequire
 	}
 	return nil
 }
@@ -2457,6 +2498,7 @@ func (x *CauseCount) GetCount() int64 {
 	return 0
 }
 
+// model.Job documents the fields. A process of the job is an Executor.
 type Job struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2486,7 +2528,7 @@ type Job struct {
 	EndedWall     int64                  `protobuf:"varint,25,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	EndedTick     int64                  `protobuf:"varint,26,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,27,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	Batch         *BatchProgress         `protobuf:"bytes,28,opt,name=batch,proto3" json:"batch,omitempty"` // absent unless the application is a job
+	Batch         *BatchProgress         `protobuf:"bytes,28,opt,name=batch,proto3" json:"batch,omitempty"` // absent unless the job is a batch job
 	Quarantined   bool                   `protobuf:"varint,29,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
@@ -2509,8 +2551,17 @@ type Job struct {
 	Replacing          bool       `protobuf:"varint,71,opt,name=replacing,proto3" json:"replacing,omitempty"`
 	ReplacedTick       int64      `protobuf:"varint,72,opt,name=replaced_tick,json=replacedTick,proto3" json:"replaced_tick,omitempty"`
 	UnconfirmedUntil   int64      `protobuf:"varint,73,opt,name=unconfirmed_until,json=unconfirmedUntil,proto3" json:"unconfirmed_until,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// For a cluster-mode driver.
+	Attempt        int32  `protobuf:"varint,80,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Worker         string `protobuf:"bytes,81,opt,name=worker,proto3" json:"worker,omitempty"`
+	Killing        bool   `protobuf:"varint,82,opt,name=killing,proto3" json:"killing,omitempty"`
+	Errored        bool   `protobuf:"varint,83,opt,name=errored,proto3" json:"errored,omitempty"`
+	Key            string `protobuf:"bytes,84,opt,name=key,proto3" json:"key,omitempty"` // the secret suffix of a Spark submission ID
+	LatestEventLog string `protobuf:"bytes,85,opt,name=latest_event_log,json=latestEventLog,proto3" json:"latest_event_log,omitempty"`
+	HistoryOf      string `protobuf:"bytes,86,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"` // set for a History Server
+	Connect        bool   `protobuf:"varint,87,opt,name=connect,proto3" json:"connect,omitempty"`                     // set for a Spark Connect server
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -2865,6 +2916,62 @@ func (x *Job) GetUnconfirmedUntil() int64 {
 	return 0
 }
 
+func (x *Job) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *Job) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *Job) GetKilling() bool {
+	if x != nil {
+		return x.Killing
+	}
+	return false
+}
+
+func (x *Job) GetErrored() bool {
+	if x != nil {
+		return x.Errored
+	}
+	return false
+}
+
+func (x *Job) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Job) GetLatestEventLog() string {
+	if x != nil {
+		return x.LatestEventLog
+	}
+	return ""
+}
+
+func (x *Job) GetHistoryOf() string {
+	if x != nil {
+		return x.HistoryOf
+	}
+	return ""
+}
+
+func (x *Job) GetConnect() bool {
+	if x != nil {
+		return x.Connect
+	}
+	return false
+}
+
 type Executor struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Job         string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -2892,7 +2999,7 @@ type Executor struct {
 	// Displaced by a drain or by preemption. The executor does not count against limits, and its
 	// exit is not a failure.
 	Leaving         bool        `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	Batch           *BatchIndex `protobuf:"bytes,24,opt,name=batch,proto3" json:"batch,omitempty"` // absent unless the application is a job
+	Batch           *BatchIndex `protobuf:"bytes,24,opt,name=batch,proto3" json:"batch,omitempty"` // absent unless the job is a batch job
 	ReasonCode      string      `protobuf:"bytes,25,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	Progress        uint64      `protobuf:"varint,26,opt,name=progress,proto3" json:"progress,omitempty"`
 	PreemptTick     int64       `protobuf:"varint,27,opt,name=preempt_tick,json=preemptTick,proto3" json:"preempt_tick,omitempty"` // end of the grace; 0: not preempted
@@ -3557,451 +3664,7 @@ func (x *Artifact) GetExecutable() bool {
 	return false
 }
 
-type DriverSpec struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	User        string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	Profile     *Profile               `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"`
-	Supervise   bool                   `protobuf:"varint,4,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	ProcessSpec *ProcessSpec           `protobuf:"bytes,5,opt,name=process_spec,json=processSpec,proto3" json:"process_spec,omitempty"`
-	Spark       bool                   `protobuf:"varint,11,opt,name=spark,proto3" json:"spark,omitempty"`
-	Queue       string                 `protobuf:"bytes,12,opt,name=queue,proto3" json:"queue,omitempty"` // empty: default
-	// What a Spark driver is expected to request.
-	ExecutorProfile *Profile `protobuf:"bytes,14,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
-	ExecutorRequire []*Label `protobuf:"bytes,15,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
-}
-
-func (x *DriverSpec) Reset() {
-	*x = DriverSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DriverSpec) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DriverSpec) ProtoMessage() {}
-
-func (x *DriverSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DriverSpec.ProtoReflect.Descriptor instead.
-func (*DriverSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
-}
-
-func (x *DriverSpec) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *DriverSpec) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *DriverSpec) GetProfile() *Profile {
-	if x != nil {
-		return x.Profile
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetSupervise() bool {
-	if x != nil {
-		return x.Supervise
-	}
-	return false
-}
-
-func (x *DriverSpec) GetProcessSpec() *ProcessSpec {
-	if x != nil {
-		return x.ProcessSpec
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetSpark() bool {
-	if x != nil {
-		return x.Spark
-	}
-	return false
-}
-
-func (x *DriverSpec) GetQueue() string {
-	if x != nil {
-		return x.Queue
-	}
-	return ""
-}
-
-func (x *DriverSpec) GetExecutorProfile() *Profile {
-	if x != nil {
-		return x.ExecutorProfile
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetExecutorRequire() []*Label {
-	if x != nil {
-		return x.ExecutorRequire
-	}
-	return nil
-}
-
-// A driver in cluster mode. The process of an attempt is an Executor whose app
-// is the driver's id and whose id is the attempt.
-type Driver struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
-	RequestId     string                 `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Principal     string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
-	Spec          *DriverSpec            `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	State         string                 `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
-	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
-	ExitCode      int32                  `protobuf:"varint,8,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Attempt       int32                  `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Worker        string                 `protobuf:"bytes,10,opt,name=worker,proto3" json:"worker,omitempty"`
-	Failures      []int64                `protobuf:"varint,11,rep,packed,name=failures,proto3" json:"failures,omitempty"` // ticks
-	BackoffUntil  int64                  `protobuf:"varint,12,opt,name=backoff_until,json=backoffUntil,proto3" json:"backoff_until,omitempty"`
-	Backoff       int64                  `protobuf:"varint,13,opt,name=backoff,proto3" json:"backoff,omitempty"`
-	Finished      []*Executor            `protobuf:"bytes,14,rep,name=finished,proto3" json:"finished,omitempty"`
-	SubmittedWall int64                  `protobuf:"varint,15,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
-	SubmittedTick int64                  `protobuf:"varint,16,opt,name=submitted_tick,json=submittedTick,proto3" json:"submitted_tick,omitempty"`
-	StartedWall   int64                  `protobuf:"varint,17,opt,name=started_wall,json=startedWall,proto3" json:"started_wall,omitempty"`
-	EndedWall     int64                  `protobuf:"varint,18,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
-	EndedTick     int64                  `protobuf:"varint,19,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
-	ChangeIndex   uint64                 `protobuf:"varint,20,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	MinAttempt    int32                  `protobuf:"varint,21,opt,name=min_attempt,json=minAttempt,proto3" json:"min_attempt,omitempty"`
-	Key           string                 `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"` // the secret suffix of a Spark submission ID
-	// Usage of the attempts that were evicted from finished.
-	EvictedCoreMs      int64      `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
-	EvictedMemoryMibMs int64      `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
-	Holds              []*Hold    `protobuf:"bytes,22,rep,name=holds,proto3" json:"holds,omitempty"`
-	Footprint          *Footprint `protobuf:"bytes,23,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	Credential         string     `protobuf:"bytes,50,opt,name=credential,proto3" json:"credential,omitempty"`
-	Verified           bool       `protobuf:"varint,51,opt,name=verified,proto3" json:"verified,omitempty"`
-	EventLogApp        string     `protobuf:"bytes,42,opt,name=event_log_app,json=eventLogApp,proto3" json:"event_log_app,omitempty"`
-	ReservedTick       int64      `protobuf:"varint,45,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // 0: no reservation
-	PythonLock         string     `protobuf:"bytes,52,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
-	HistoryOf          string     `protobuf:"bytes,61,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"` // set for a History Server
-	Replaces           []string   `protobuf:"bytes,70,rep,name=replaces,proto3" json:"replaces,omitempty"`
-	Replacing          bool       `protobuf:"varint,71,opt,name=replacing,proto3" json:"replacing,omitempty"`
-	ReplacedTick       int64      `protobuf:"varint,72,opt,name=replaced_tick,json=replacedTick,proto3" json:"replaced_tick,omitempty"`
-	UnconfirmedUntil   int64      `protobuf:"varint,73,opt,name=unconfirmed_until,json=unconfirmedUntil,proto3" json:"unconfirmed_until,omitempty"`
-	Connect            bool       `protobuf:"varint,74,opt,name=connect,proto3" json:"connect,omitempty"` // set for a Spark Connect server
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
-}
-
-func (x *Driver) Reset() {
-	*x = Driver{}
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Driver) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Driver) ProtoMessage() {}
-
-func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Driver.ProtoReflect.Descriptor instead.
-func (*Driver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
-}
-
-func (x *Driver) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *Driver) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *Driver) GetRequestId() string {
-	if x != nil {
-		return x.RequestId
-	}
-	return ""
-}
-
-func (x *Driver) GetPrincipal() string {
-	if x != nil {
-		return x.Principal
-	}
-	return ""
-}
-
-func (x *Driver) GetSpec() *DriverSpec {
-	if x != nil {
-		return x.Spec
-	}
-	return nil
-}
-
-func (x *Driver) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *Driver) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *Driver) GetExitCode() int32 {
-	if x != nil {
-		return x.ExitCode
-	}
-	return 0
-}
-
-func (x *Driver) GetAttempt() int32 {
-	if x != nil {
-		return x.Attempt
-	}
-	return 0
-}
-
-func (x *Driver) GetWorker() string {
-	if x != nil {
-		return x.Worker
-	}
-	return ""
-}
-
-func (x *Driver) GetFailures() []int64 {
-	if x != nil {
-		return x.Failures
-	}
-	return nil
-}
-
-func (x *Driver) GetBackoffUntil() int64 {
-	if x != nil {
-		return x.BackoffUntil
-	}
-	return 0
-}
-
-func (x *Driver) GetBackoff() int64 {
-	if x != nil {
-		return x.Backoff
-	}
-	return 0
-}
-
-func (x *Driver) GetFinished() []*Executor {
-	if x != nil {
-		return x.Finished
-	}
-	return nil
-}
-
-func (x *Driver) GetSubmittedWall() int64 {
-	if x != nil {
-		return x.SubmittedWall
-	}
-	return 0
-}
-
-func (x *Driver) GetSubmittedTick() int64 {
-	if x != nil {
-		return x.SubmittedTick
-	}
-	return 0
-}
-
-func (x *Driver) GetStartedWall() int64 {
-	if x != nil {
-		return x.StartedWall
-	}
-	return 0
-}
-
-func (x *Driver) GetEndedWall() int64 {
-	if x != nil {
-		return x.EndedWall
-	}
-	return 0
-}
-
-func (x *Driver) GetEndedTick() int64 {
-	if x != nil {
-		return x.EndedTick
-	}
-	return 0
-}
-
-func (x *Driver) GetChangeIndex() uint64 {
-	if x != nil {
-		return x.ChangeIndex
-	}
-	return 0
-}
-
-func (x *Driver) GetMinAttempt() int32 {
-	if x != nil {
-		return x.MinAttempt
-	}
-	return 0
-}
-
-func (x *Driver) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
-func (x *Driver) GetEvictedCoreMs() int64 {
-	if x != nil {
-		return x.EvictedCoreMs
-	}
-	return 0
-}
-
-func (x *Driver) GetEvictedMemoryMibMs() int64 {
-	if x != nil {
-		return x.EvictedMemoryMibMs
-	}
-	return 0
-}
-
-func (x *Driver) GetHolds() []*Hold {
-	if x != nil {
-		return x.Holds
-	}
-	return nil
-}
-
-func (x *Driver) GetFootprint() *Footprint {
-	if x != nil {
-		return x.Footprint
-	}
-	return nil
-}
-
-func (x *Driver) GetCredential() string {
-	if x != nil {
-		return x.Credential
-	}
-	return ""
-}
-
-func (x *Driver) GetVerified() bool {
-	if x != nil {
-		return x.Verified
-	}
-	return false
-}
-
-func (x *Driver) GetEventLogApp() string {
-	if x != nil {
-		return x.EventLogApp
-	}
-	return ""
-}
-
-func (x *Driver) GetReservedTick() int64 {
-	if x != nil {
-		return x.ReservedTick
-	}
-	return 0
-}
-
-func (x *Driver) GetPythonLock() string {
-	if x != nil {
-		return x.PythonLock
-	}
-	return ""
-}
-
-func (x *Driver) GetHistoryOf() string {
-	if x != nil {
-		return x.HistoryOf
-	}
-	return ""
-}
-
-func (x *Driver) GetReplaces() []string {
-	if x != nil {
-		return x.Replaces
-	}
-	return nil
-}
-
-func (x *Driver) GetReplacing() bool {
-	if x != nil {
-		return x.Replacing
-	}
-	return false
-}
-
-func (x *Driver) GetReplacedTick() int64 {
-	if x != nil {
-		return x.ReplacedTick
-	}
-	return 0
-}
-
-func (x *Driver) GetUnconfirmedUntil() int64 {
-	if x != nil {
-		return x.UnconfirmedUntil
-	}
-	return 0
-}
-
-func (x *Driver) GetConnect() bool {
-	if x != nil {
-		return x.Connect
-	}
-	return false
-}
-
-// A terminated application or driver in the history. model.HistoryRecord documents the fields.
+// A terminated job in the history. model.HistoryRecord documents the fields.
 type HistoryRecord struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4033,16 +3696,17 @@ type HistoryRecord struct {
 	Verified         bool                   `protobuf:"varint,50,opt,name=verified,proto3" json:"verified,omitempty"`
 	EventLogApp      string                 `protobuf:"bytes,27,opt,name=event_log_app,json=eventLogApp,proto3" json:"event_log_app,omitempty"`
 	EventLog         *EventLog              `protobuf:"bytes,36,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"`
-	Submission       []byte                 `protobuf:"bytes,37,opt,name=submission,proto3" json:"submission,omitempty"` // a Submission message
+	Submission       []byte                 `protobuf:"bytes,37,opt,name=submission,proto3" json:"submission,omitempty"` // a JobSpec message
 	SubmissionDigest []byte                 `protobuf:"bytes,38,opt,name=submission_digest,json=submissionDigest,proto3" json:"submission_digest,omitempty"`
 	ScheduledTime    string                 `protobuf:"bytes,39,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	Errored          bool                   `protobuf:"varint,40,opt,name=errored,proto3" json:"errored,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +3718,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +3731,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HistoryRecord) GetId() string {
@@ -4294,6 +3958,13 @@ func (x *HistoryRecord) GetScheduledTime() string {
 	return ""
 }
 
+func (x *HistoryRecord) GetErrored() bool {
+	if x != nil {
+		return x.Errored
+	}
+	return false
+}
+
 // The cached result of an applied request.
 type CachedResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4306,7 +3977,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +3989,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4002,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -4373,7 +4044,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4056,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4069,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -4489,7 +4160,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4501,7 +4172,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4514,7 +4185,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Token) GetId() string {
@@ -4596,7 +4267,7 @@ type StoredSecret struct {
 
 func (x *StoredSecret) Reset() {
 	*x = StoredSecret{}
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +4279,7 @@ func (x *StoredSecret) String() string {
 func (*StoredSecret) ProtoMessage() {}
 
 func (x *StoredSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +4292,7 @@ func (x *StoredSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredSecret.ProtoReflect.Descriptor instead.
 func (*StoredSecret) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StoredSecret) GetOwner() string {
@@ -4707,7 +4378,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4390,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4732,7 +4403,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -4876,7 +4547,6 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Worker
 	//	*SnapshotRecord_Job
 	//	*SnapshotRecord_Executor
-	//	*SnapshotRecord_Driver
 	//	*SnapshotRecord_Request
 	//	*SnapshotRecord_Audit
 	//	*SnapshotRecord_Token
@@ -4893,7 +4563,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[41]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4905,7 +4575,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[41]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4918,7 +4588,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -4959,15 +4629,6 @@ func (x *SnapshotRecord) GetExecutor() *Executor {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotRecord_Executor); ok {
 			return x.Executor
-		}
-	}
-	return nil
-}
-
-func (x *SnapshotRecord) GetDriver() *Driver {
-	if x != nil {
-		if x, ok := x.Kind.(*SnapshotRecord_Driver); ok {
-			return x.Driver
 		}
 	}
 	return nil
@@ -5074,10 +4735,6 @@ type SnapshotRecord_Executor struct {
 	Executor *Executor `protobuf:"bytes,4,opt,name=executor,proto3,oneof"`
 }
 
-type SnapshotRecord_Driver struct {
-	Driver *Driver `protobuf:"bytes,5,opt,name=driver,proto3,oneof"`
-}
-
 type SnapshotRecord_Request struct {
 	Request *CachedResult `protobuf:"bytes,6,opt,name=request,proto3,oneof"`
 }
@@ -5122,8 +4779,6 @@ func (*SnapshotRecord_Job) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Executor) isSnapshotRecord_Kind() {}
 
-func (*SnapshotRecord_Driver) isSnapshotRecord_Kind() {}
-
 func (*SnapshotRecord_Request) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Audit) isSnapshotRecord_Kind() {}
@@ -5155,7 +4810,7 @@ type Removal struct {
 
 func (x *Removal) Reset() {
 	*x = Removal{}
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5167,7 +4822,7 @@ func (x *Removal) String() string {
 func (*Removal) ProtoMessage() {}
 
 func (x *Removal) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5180,7 +4835,7 @@ func (x *Removal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removal.ProtoReflect.Descriptor instead.
 func (*Removal) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Removal) GetUser() string {
@@ -5222,7 +4877,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5234,7 +4889,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5247,7 +4902,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -5276,7 +4931,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5288,7 +4943,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5301,7 +4956,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UserLimits) GetName() string {
@@ -5344,7 +4999,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5356,7 +5011,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5369,7 +5024,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -5457,7 +5112,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5469,7 +5124,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5482,7 +5137,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Hold) GetProfile() int32 {
@@ -5545,7 +5200,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5557,7 +5212,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5570,7 +5225,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UsageRecord) GetDay() int64 {
@@ -5650,7 +5305,7 @@ type UserServer struct {
 
 func (x *UserServer) Reset() {
 	*x = UserServer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5662,7 +5317,7 @@ func (x *UserServer) String() string {
 func (*UserServer) ProtoMessage() {}
 
 func (x *UserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5675,7 +5330,7 @@ func (x *UserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserServer.ProtoReflect.Descriptor instead.
 func (*UserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UserServer) GetUser() string {
@@ -5725,7 +5380,7 @@ type EventLog struct {
 
 func (x *EventLog) Reset() {
 	*x = EventLog{}
-	mi := &file_replog_v1_entities_proto_msgTypes[49]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5737,7 +5392,7 @@ func (x *EventLog) String() string {
 func (*EventLog) ProtoMessage() {}
 
 func (x *EventLog) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[49]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5750,7 +5405,7 @@ func (x *EventLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLog.ProtoReflect.Descriptor instead.
 func (*EventLog) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EventLog) GetDir() string {
@@ -5774,67 +5429,6 @@ func (x *EventLog) GetRelease() string {
 	return ""
 }
 
-// A job as it was submitted. It has either app or driver.
-type Submission struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           *JobSpec               `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Driver        *DriverSpec            `protobuf:"bytes,2,opt,name=driver,proto3" json:"driver,omitempty"`
-	PythonLock    string                 `protobuf:"bytes,3,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Submission) Reset() {
-	*x = Submission{}
-	mi := &file_replog_v1_entities_proto_msgTypes[50]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Submission) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Submission) ProtoMessage() {}
-
-func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[50]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Submission.ProtoReflect.Descriptor instead.
-func (*Submission) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
-}
-
-func (x *Submission) GetApp() *JobSpec {
-	if x != nil {
-		return x.App
-	}
-	return nil
-}
-
-func (x *Submission) GetDriver() *DriverSpec {
-	if x != nil {
-		return x.Driver
-	}
-	return nil
-}
-
-func (x *Submission) GetPythonLock() string {
-	if x != nil {
-		return x.PythonLock
-	}
-	return ""
-}
-
 type JobKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
@@ -5846,7 +5440,7 @@ type JobKey struct {
 
 func (x *JobKey) Reset() {
 	*x = JobKey{}
-	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5452,7 @@ func (x *JobKey) String() string {
 func (*JobKey) ProtoMessage() {}
 
 func (x *JobKey) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +5465,7 @@ func (x *JobKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobKey.ProtoReflect.Descriptor instead.
 func (*JobKey) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JobKey) GetOwner() string {
@@ -5921,7 +5515,7 @@ type NamedJob struct {
 
 func (x *NamedJob) Reset() {
 	*x = NamedJob{}
-	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5933,7 +5527,7 @@ func (x *NamedJob) String() string {
 func (*NamedJob) ProtoMessage() {}
 
 func (x *NamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5946,7 +5540,7 @@ func (x *NamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedJob.ProtoReflect.Descriptor instead.
 func (*NamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NamedJob) GetKey() *JobKey {
@@ -6079,7 +5673,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6091,7 +5685,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6104,7 +5698,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Notice) GetKind() string {
@@ -6134,7 +5728,7 @@ type Schedule struct {
 	TimeZone      string                 `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	Paused        bool                   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
 	Kind          string                 `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
-	Submission    []byte                 `protobuf:"bytes,5,opt,name=submission,proto3" json:"submission,omitempty"` // a Submission message
+	Submission    []byte                 `protobuf:"bytes,5,opt,name=submission,proto3" json:"submission,omitempty"` // a JobSpec message
 	SubmitIndex   uint64                 `protobuf:"varint,6,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
 	SubmittedWall int64                  `protobuf:"varint,7,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
 	NextDueWall   int64                  `protobuf:"varint,8,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
@@ -6147,7 +5741,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6159,7 +5753,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6172,7 +5766,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Schedule) GetCron() string {
@@ -6262,7 +5856,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +5868,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +5881,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Span) GetFirstWall() int64 {
@@ -6324,7 +5918,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6336,7 +5930,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6349,7 +5943,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Run) GetId() string {
@@ -6452,7 +6046,7 @@ type JobEvent struct {
 
 func (x *JobEvent) Reset() {
 	*x = JobEvent{}
-	mi := &file_replog_v1_entities_proto_msgTypes[57]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6464,7 +6058,7 @@ func (x *JobEvent) String() string {
 func (*JobEvent) ProtoMessage() {}
 
 func (x *JobEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[57]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6477,7 +6071,7 @@ func (x *JobEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
 func (*JobEvent) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{57}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JobEvent) GetNumber() uint64 {
@@ -6723,7 +6317,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
-	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xd3\x04\n" +
+	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xbf\x06\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -6743,7 +6337,13 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\aretries\x18\x14 \x01(\x05R\aretries\x12\x16\n" +
 	"\x06driver\x18\x1e \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x1f \x01(\x05R\rdriverAttempt\x121\n" +
-	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\xd2\x03\n" +
+	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\x12\x1f\n" +
+	"\vpython_lock\x18! \x01(\tR\n" +
+	"pythonLock\x12\x1c\n" +
+	"\tsupervise\x18( \x01(\bR\tsupervise\x12!\n" +
+	"\fspark_submit\x18) \x01(\bR\vsparkSubmit\x12D\n" +
+	"\x10executor_profile\x18* \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
+	"\x10executor_require\x18+ \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xd2\x03\n" +
 	"\tSparkSpec\x12\x1d\n" +
 	"\n" +
 	"main_class\x18\x01 \x01(\tR\tmainClass\x12\x12\n" +
@@ -6783,7 +6383,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xec\r\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xc7\x0f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6837,7 +6437,16 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
 	"\treplacing\x18G \x01(\bR\treplacing\x12#\n" +
 	"\rreplaced_tick\x18H \x01(\x03R\freplacedTick\x12+\n" +
-	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\"\xd3\a\n" +
+	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\x12\x18\n" +
+	"\aattempt\x18P \x01(\x05R\aattempt\x12\x16\n" +
+	"\x06worker\x18Q \x01(\tR\x06worker\x12\x18\n" +
+	"\akilling\x18R \x01(\bR\akilling\x12\x18\n" +
+	"\aerrored\x18S \x01(\bR\aerrored\x12\x10\n" +
+	"\x03key\x18T \x01(\tR\x03key\x12(\n" +
+	"\x10latest_event_log\x18U \x01(\tR\x0elatestEventLog\x12\x1d\n" +
+	"\n" +
+	"history_of\x18V \x01(\tR\thistoryOf\x12\x18\n" +
+	"\aconnect\x18W \x01(\bR\aconnect\"\xd3\a\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -6916,65 +6525,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\xff\x02\n" +
-	"\n" +
-	"DriverSpec\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04user\x18\x02 \x01(\tR\x04user\x123\n" +
-	"\aprofile\x18\x03 \x01(\v2\x19.hearth.replog.v1.ProfileR\aprofile\x12\x1c\n" +
-	"\tsupervise\x18\x04 \x01(\bR\tsupervise\x12@\n" +
-	"\fprocess_spec\x18\x05 \x01(\v2\x1d.hearth.replog.v1.ProcessSpecR\vprocessSpec\x12\x14\n" +
-	"\x05spark\x18\v \x01(\bR\x05spark\x12\x14\n" +
-	"\x05queue\x18\f \x01(\tR\x05queue\x12D\n" +
-	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
-	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xe3\t\n" +
-	"\x06Driver\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
-	"\n" +
-	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1c\n" +
-	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x120\n" +
-	"\x04spec\x18\x05 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x14\n" +
-	"\x05state\x18\x06 \x01(\tR\x05state\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1b\n" +
-	"\texit_code\x18\b \x01(\x05R\bexitCode\x12\x18\n" +
-	"\aattempt\x18\t \x01(\x05R\aattempt\x12\x16\n" +
-	"\x06worker\x18\n" +
-	" \x01(\tR\x06worker\x12\x1a\n" +
-	"\bfailures\x18\v \x03(\x03R\bfailures\x12#\n" +
-	"\rbackoff_until\x18\f \x01(\x03R\fbackoffUntil\x12\x18\n" +
-	"\abackoff\x18\r \x01(\x03R\abackoff\x126\n" +
-	"\bfinished\x18\x0e \x03(\v2\x1a.hearth.replog.v1.ExecutorR\bfinished\x12%\n" +
-	"\x0esubmitted_wall\x18\x0f \x01(\x03R\rsubmittedWall\x12%\n" +
-	"\x0esubmitted_tick\x18\x10 \x01(\x03R\rsubmittedTick\x12!\n" +
-	"\fstarted_wall\x18\x11 \x01(\x03R\vstartedWall\x12\x1d\n" +
-	"\n" +
-	"ended_wall\x18\x12 \x01(\x03R\tendedWall\x12\x1d\n" +
-	"\n" +
-	"ended_tick\x18\x13 \x01(\x03R\tendedTick\x12!\n" +
-	"\fchange_index\x18\x14 \x01(\x04R\vchangeIndex\x12\x1f\n" +
-	"\vmin_attempt\x18\x15 \x01(\x05R\n" +
-	"minAttempt\x12\x10\n" +
-	"\x03key\x18\x1e \x01(\tR\x03key\x12&\n" +
-	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
-	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
-	"\x05holds\x18\x16 \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x129\n" +
-	"\tfootprint\x18\x17 \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\x12\x1e\n" +
-	"\n" +
-	"credential\x182 \x01(\tR\n" +
-	"credential\x12\x1a\n" +
-	"\bverified\x183 \x01(\bR\bverified\x12\"\n" +
-	"\revent_log_app\x18* \x01(\tR\veventLogApp\x12#\n" +
-	"\rreserved_tick\x18- \x01(\x03R\freservedTick\x12\x1f\n" +
-	"\vpython_lock\x184 \x01(\tR\n" +
-	"pythonLock\x12\x1d\n" +
-	"\n" +
-	"history_of\x18= \x01(\tR\thistoryOf\x12\x1a\n" +
-	"\breplaces\x18F \x03(\tR\breplaces\x12\x1c\n" +
-	"\treplacing\x18G \x01(\bR\treplacing\x12#\n" +
-	"\rreplaced_tick\x18H \x01(\x03R\freplacedTick\x12+\n" +
-	"\x11unconfirmed_until\x18I \x01(\x03R\x10unconfirmedUntil\x12\x18\n" +
-	"\aconnect\x18J \x01(\bR\aconnect\"\xa3\b\n" +
+	"executable\"\xbd\b\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7013,7 +6564,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"submission\x18% \x01(\fR\n" +
 	"submission\x12+\n" +
 	"\x11submission_digest\x18& \x01(\fR\x10submissionDigest\x12%\n" +
-	"\x0escheduled_time\x18' \x01(\tR\rscheduledTime\"[\n" +
+	"\x0escheduled_time\x18' \x01(\tR\rscheduledTime\x12\x18\n" +
+	"\aerrored\x18( \x01(\bR\aerrored\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
@@ -7077,13 +6629,12 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vwall_offset\x18> \x01(\x03R\n" +
 	"wallOffset\x12$\n" +
 	"\x0ewall_jump_tick\x18? \x01(\x03R\fwallJumpTick\x12(\n" +
-	"\x10wall_jump_offset\x18@ \x01(\x03R\x0ewallJumpOffset\"\x9c\x06\n" +
+	"\x10wall_jump_offset\x18@ \x01(\x03R\x0ewallJumpOffset\"\xe8\x05\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
 	"\x03job\x18\x03 \x01(\v2\x15.hearth.replog.v1.JobH\x00R\x03job\x128\n" +
-	"\bexecutor\x18\x04 \x01(\v2\x1a.hearth.replog.v1.ExecutorH\x00R\bexecutor\x122\n" +
-	"\x06driver\x18\x05 \x01(\v2\x18.hearth.replog.v1.DriverH\x00R\x06driver\x12:\n" +
+	"\bexecutor\x18\x04 \x01(\v2\x1a.hearth.replog.v1.ExecutorH\x00R\bexecutor\x12:\n" +
 	"\arequest\x18\x06 \x01(\v2\x1e.hearth.replog.v1.CachedResultH\x00R\arequest\x123\n" +
 	"\x05audit\x18\a \x01(\v2\x1b.hearth.replog.v1.AuditLineH\x00R\x05audit\x12/\n" +
 	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12?\n" +
@@ -7157,13 +6708,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\bEventLog\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x18\n" +
-	"\arelease\x18\x03 \x01(\tR\arelease\"\x90\x01\n" +
-	"\n" +
-	"Submission\x12+\n" +
-	"\x03app\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\x03app\x124\n" +
-	"\x06driver\x18\x02 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x06driver\x12\x1f\n" +
-	"\vpython_lock\x18\x03 \x01(\tR\n" +
-	"pythonLock\"N\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\"N\n" +
 	"\x06JobKey\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
@@ -7250,7 +6795,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -7285,35 +6830,32 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*BatchIndex)(nil),        // 30: hearth.replog.v1.BatchIndex
 	(*Suspect)(nil),           // 31: hearth.replog.v1.Suspect
 	(*Artifact)(nil),          // 32: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 33: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 34: hearth.replog.v1.Driver
-	(*HistoryRecord)(nil),     // 35: hearth.replog.v1.HistoryRecord
-	(*CachedResult)(nil),      // 36: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 37: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 38: hearth.replog.v1.Token
-	(*StoredSecret)(nil),      // 39: hearth.replog.v1.StoredSecret
-	(*SnapshotHeader)(nil),    // 40: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 41: hearth.replog.v1.SnapshotRecord
-	(*Removal)(nil),           // 42: hearth.replog.v1.Removal
-	(*SnapshotTrailer)(nil),   // 43: hearth.replog.v1.SnapshotTrailer
-	(*UserLimits)(nil),        // 44: hearth.replog.v1.UserLimits
-	(*Footprint)(nil),         // 45: hearth.replog.v1.Footprint
-	(*Hold)(nil),              // 46: hearth.replog.v1.Hold
-	(*UsageRecord)(nil),       // 47: hearth.replog.v1.UsageRecord
-	(*UserServer)(nil),        // 48: hearth.replog.v1.UserServer
-	(*EventLog)(nil),          // 49: hearth.replog.v1.EventLog
-	(*Submission)(nil),        // 50: hearth.replog.v1.Submission
-	(*JobKey)(nil),            // 51: hearth.replog.v1.JobKey
-	(*NamedJob)(nil),          // 52: hearth.replog.v1.NamedJob
-	(*Notice)(nil),            // 53: hearth.replog.v1.Notice
-	(*Schedule)(nil),          // 54: hearth.replog.v1.Schedule
-	(*Span)(nil),              // 55: hearth.replog.v1.Span
-	(*Run)(nil),               // 56: hearth.replog.v1.Run
-	(*JobEvent)(nil),          // 57: hearth.replog.v1.JobEvent
+	(*HistoryRecord)(nil),     // 33: hearth.replog.v1.HistoryRecord
+	(*CachedResult)(nil),      // 34: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 35: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 36: hearth.replog.v1.Token
+	(*StoredSecret)(nil),      // 37: hearth.replog.v1.StoredSecret
+	(*SnapshotHeader)(nil),    // 38: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 39: hearth.replog.v1.SnapshotRecord
+	(*Removal)(nil),           // 40: hearth.replog.v1.Removal
+	(*SnapshotTrailer)(nil),   // 41: hearth.replog.v1.SnapshotTrailer
+	(*UserLimits)(nil),        // 42: hearth.replog.v1.UserLimits
+	(*Footprint)(nil),         // 43: hearth.replog.v1.Footprint
+	(*Hold)(nil),              // 44: hearth.replog.v1.Hold
+	(*UsageRecord)(nil),       // 45: hearth.replog.v1.UsageRecord
+	(*UserServer)(nil),        // 46: hearth.replog.v1.UserServer
+	(*EventLog)(nil),          // 47: hearth.replog.v1.EventLog
+	(*JobKey)(nil),            // 48: hearth.replog.v1.JobKey
+	(*NamedJob)(nil),          // 49: hearth.replog.v1.NamedJob
+	(*Notice)(nil),            // 50: hearth.replog.v1.Notice
+	(*Schedule)(nil),          // 51: hearth.replog.v1.Schedule
+	(*Span)(nil),              // 52: hearth.replog.v1.Span
+	(*Run)(nil),               // 53: hearth.replog.v1.Run
+	(*JobEvent)(nil),          // 54: hearth.replog.v1.JobEvent
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
-	44, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
+	42, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
 	3,  // 2: hearth.replog.v1.Settings.groups:type_name -> hearth.replog.v1.Group
 	7,  // 3: hearth.replog.v1.Settings.spark_defaults:type_name -> hearth.replog.v1.Label
 	4,  // 4: hearth.replog.v1.Group.users:type_name -> hearth.replog.v1.Grant
@@ -7336,67 +6878,58 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	17, // 21: hearth.replog.v1.JobSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
 	7,  // 22: hearth.replog.v1.JobSpec.prefer:type_name -> hearth.replog.v1.Label
 	20, // 23: hearth.replog.v1.JobSpec.spark:type_name -> hearth.replog.v1.SparkSpec
-	14, // 24: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	19, // 25: hearth.replog.v1.Job.spec:type_name -> hearth.replog.v1.JobSpec
-	21, // 26: hearth.replog.v1.Job.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	22, // 27: hearth.replog.v1.Job.targets:type_name -> hearth.replog.v1.ProfileCount
-	22, // 28: hearth.replog.v1.Job.live:type_name -> hearth.replog.v1.ProfileCount
-	23, // 29: hearth.replog.v1.Job.failures:type_name -> hearth.replog.v1.Failure
-	24, // 30: hearth.replog.v1.Job.excluded:type_name -> hearth.replog.v1.Exclusion
-	27, // 31: hearth.replog.v1.Job.finished:type_name -> hearth.replog.v1.Executor
-	25, // 32: hearth.replog.v1.Job.finished_count:type_name -> hearth.replog.v1.CauseCount
-	28, // 33: hearth.replog.v1.Job.batch:type_name -> hearth.replog.v1.BatchProgress
-	46, // 34: hearth.replog.v1.Job.holds:type_name -> hearth.replog.v1.Hold
-	45, // 35: hearth.replog.v1.Job.footprint:type_name -> hearth.replog.v1.Footprint
-	5,  // 36: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	30, // 37: hearth.replog.v1.Executor.batch:type_name -> hearth.replog.v1.BatchIndex
-	30, // 38: hearth.replog.v1.BatchProgress.waiting:type_name -> hearth.replog.v1.BatchIndex
-	31, // 39: hearth.replog.v1.BatchProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	29, // 40: hearth.replog.v1.BatchProgress.gang:type_name -> hearth.replog.v1.Gang
-	30, // 41: hearth.replog.v1.BatchProgress.delayed:type_name -> hearth.replog.v1.BatchIndex
-	14, // 42: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	17, // 43: hearth.replog.v1.DriverSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
-	14, // 44: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
-	7,  // 45: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
-	33, // 46: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	27, // 47: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	46, // 48: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
-	45, // 49: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
-	27, // 50: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	25, // 51: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	45, // 52: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
-	49, // 53: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
-	0,  // 54: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 55: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	13, // 56: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	9,  // 57: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	26, // 58: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.Job
-	27, // 59: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	34, // 60: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	36, // 61: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	37, // 62: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	38, // 63: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	48, // 64: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
-	39, // 65: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
-	42, // 66: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
-	52, // 67: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
-	35, // 68: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	47, // 69: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	7,  // 70: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
-	19, // 71: hearth.replog.v1.Submission.app:type_name -> hearth.replog.v1.JobSpec
-	33, // 72: hearth.replog.v1.Submission.driver:type_name -> hearth.replog.v1.DriverSpec
-	51, // 73: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
-	54, // 74: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
-	56, // 75: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
-	57, // 76: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
-	53, // 77: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	55, // 78: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
-	55, // 79: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	14, // 24: hearth.replog.v1.JobSpec.executor_profile:type_name -> hearth.replog.v1.Profile
+	7,  // 25: hearth.replog.v1.JobSpec.executor_require:type_name -> hearth.replog.v1.Label
+	14, // 26: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
+	19, // 27: hearth.replog.v1.Job.spec:type_name -> hearth.replog.v1.JobSpec
+	21, // 28: hearth.replog.v1.Job.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	22, // 29: hearth.replog.v1.Job.targets:type_name -> hearth.replog.v1.ProfileCount
+	22, // 30: hearth.replog.v1.Job.live:type_name -> hearth.replog.v1.ProfileCount
+	23, // 31: hearth.replog.v1.Job.failures:type_name -> hearth.replog.v1.Failure
+	24, // 32: hearth.replog.v1.Job.excluded:type_name -> hearth.replog.v1.Exclusion
+	27, // 33: hearth.replog.v1.Job.finished:type_name -> hearth.replog.v1.Executor
+	25, // 34: hearth.replog.v1.Job.finished_count:type_name -> hearth.replog.v1.CauseCount
+	28, // 35: hearth.replog.v1.Job.batch:type_name -> hearth.replog.v1.BatchProgress
+	44, // 36: hearth.replog.v1.Job.holds:type_name -> hearth.replog.v1.Hold
+	43, // 37: hearth.replog.v1.Job.footprint:type_name -> hearth.replog.v1.Footprint
+	5,  // 38: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	30, // 39: hearth.replog.v1.Executor.batch:type_name -> hearth.replog.v1.BatchIndex
+	30, // 40: hearth.replog.v1.BatchProgress.waiting:type_name -> hearth.replog.v1.BatchIndex
+	31, // 41: hearth.replog.v1.BatchProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	29, // 42: hearth.replog.v1.BatchProgress.gang:type_name -> hearth.replog.v1.Gang
+	30, // 43: hearth.replog.v1.BatchProgress.delayed:type_name -> hearth.replog.v1.BatchIndex
+	27, // 44: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	25, // 45: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	43, // 46: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	47, // 47: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
+	0,  // 48: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 49: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	13, // 50: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	9,  // 51: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	26, // 52: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.Job
+	27, // 53: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	34, // 54: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	35, // 55: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	36, // 56: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	46, // 57: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
+	37, // 58: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
+	40, // 59: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
+	49, // 60: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
+	33, // 61: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	45, // 62: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	7,  // 63: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
+	48, // 64: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
+	51, // 65: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
+	53, // 66: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	54, // 67: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	50, // 68: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
+	52, // 69: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
+	52, // 70: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	71, // [71:71] is the sub-list for method output_type
+	71, // [71:71] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -7404,12 +6937,11 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[41].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[39].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_Job)(nil),
 		(*SnapshotRecord_Executor)(nil),
-		(*SnapshotRecord_Driver)(nil),
 		(*SnapshotRecord_Request)(nil),
 		(*SnapshotRecord_Audit)(nil),
 		(*SnapshotRecord_Token)(nil),
@@ -7426,7 +6958,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   58,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

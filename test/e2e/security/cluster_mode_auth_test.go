@@ -41,7 +41,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	}
 	registered := ""
 	for _, l := range c.AuditLog(t, c.Leader(t)) {
-		if l.Action == "register app" && l.Credential == id+"/1" && l.Principal == "ann" {
+		if l.Action == "submit job" && l.Credential == id+"/1" && l.Principal == "ann" {
 			registered = l.Object
 		}
 	}
