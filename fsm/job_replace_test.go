@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -430,4 +431,35 @@ func (order submissionOrder) check(v *View, results []Result) error {
 		}
 	}
 	return nil
+}
+
+func TestSubmit_RefusesSecondCopyOfNamedStream(t *testing.T) {
+	t.Parallel()
+	service := serviceSpec(1)
+	for _, stream := range []model.JobSpec{driverOf(true), service} {
+		w := newWorld(t).withWorkers(1, 4)
+		submit := func(s model.JobSpec, edit func(*model.JobSpec)) *replogv1.Command {
+			s.Name, s.Named = "clicks", true
+			edit(&s)
+			return regApp(s)
+		}
+		same := func(*model.JobSpec) {}
+		w.must(submit(batchSpec(1, 1), same)) // a one-off job with the name is no copy
+
+		results := w.do(submit(stream, same), submit(stream, same))
+		first := results[0].Job
+		if results[0].Err() != nil || results[1].Rejection != model.RejectJobActive || !strings.Contains(results[1].Text, string(first)) {
+			t.Fatalf("two concurrent submissions of a %s: %+v, want the second refused", stream.Kind, results)
+		}
+		w.rejected(submit(service, same), model.RejectJobActive)
+		w.rejected(submit(driverOf(true), same), model.RejectJobActive)
+		w.must(submit(driverOf(false), same))
+		w.must(fromUser("ben", submit(stream, same)))
+		w.must(killJob(w.must(submit(stream, func(s *model.JobSpec) { s.Named = false })).Job))
+
+		w.startJob(first, "w1")
+		w.must(killJob(first))
+		w.must(submit(stream, same)) // the first is still stopping
+		w.must(submit(stream, func(s *model.JobSpec) { s.Replace = true }))
+	}
 }

@@ -37,6 +37,9 @@ func (t *tx) submit(c *replogv1.Command, j *model.Job) Result {
 	if res, ok := t.admitNotify(j.Spec.Notify); !ok {
 		return res
 	}
+	if res, ok := t.checkSecondCopy(j); !ok {
+		return res
+	}
 	if res, ok := t.admitAndAdd(c, j); !ok {
 		return res
 	}

@@ -58,8 +58,11 @@ func FormatExitCode(code int) string {
 type JobSpec struct {
 	ProcessSpec
 	Name string
-	User string
-	Kind Kind
+	// Named is set if the user has chosen Name. A name that a client has made up, such as "python", can belong to
+	// unrelated jobs. The FSM refuses a second copy of a LongRunning job only if it is Named.
+	Named bool
+	User  string
+	Kind  Kind
 	// Queue is the scheduling queue. Empty means QueueDefault, or the queue of Driver.
 	Queue string
 	// Profile is the resource request of each process. That of a cluster-mode driver must have cores.

@@ -173,7 +173,8 @@ func commonSpecOf(in commonFields, defaultMemory string) (model.JobSpec, error) 
 	spec := model.JobSpec{
 		Name: in.GetName(), User: anonymousUser, Queue: in.GetQueue(), ProcessSpec: p, Profile: profile,
 	}
-	if spec.Name == "" && len(p.Command.Argv) > 0 {
+	spec.Named = spec.Name != ""
+	if !spec.Named && len(p.Command.Argv) > 0 {
 		spec.Name = model.ProgramName(p.Command.Argv[0], "command")
 	}
 	return spec, errors.Join(errs...)

@@ -854,6 +854,7 @@ func SpecFromProto(source *v1.JobSpec) model.JobSpec {
 	if source != nil {
 		modelJobSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		modelJobSpec.Name = (*source).Name
+		modelJobSpec.Named = (*source).Named
 		modelJobSpec.User = (*source).User
 		modelJobSpec.Kind = model.Kind((*source).Kind)
 		modelJobSpec.Queue = (*source).Queue
@@ -898,6 +899,7 @@ func SpecToProto(source model.JobSpec) *v1.JobSpec {
 	replogv1JobSpec.DriverAttempt = encodeInt32(source.Attempt)
 	replogv1JobSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
 	replogv1JobSpec.PythonLock = source.PythonLock
+	replogv1JobSpec.Named = source.Named
 	replogv1JobSpec.Supervise = source.Supervise
 	replogv1JobSpec.SparkSubmit = source.SparkSubmit
 	replogv1JobSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)

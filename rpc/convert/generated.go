@@ -589,6 +589,7 @@ func DriverSpecFromProto(source *v1.DriverSpec) model.JobSpec {
 	if source != nil {
 		modelJobSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		modelJobSpec.Name = (*source).Name
+		modelJobSpec.Named = (*source).Named
 		modelJobSpec.User = (*source).User
 		modelJobSpec.Kind = driverKind()
 		modelJobSpec.Queue = (*source).Queue
@@ -620,6 +621,7 @@ func DriverSpecToProto(source model.JobSpec) *v1.DriverSpec {
 	clusterv1DriverSpec.Queue = source.Queue
 	clusterv1DriverSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
 	clusterv1DriverSpec.ExecutorRequire = source.ExecutorRequire
+	clusterv1DriverSpec.Named = source.Named
 	return &clusterv1DriverSpec
 }
 
@@ -1277,6 +1279,7 @@ func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
 	if source != nil {
 		modelJobSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		modelJobSpec.Name = (*source).Name
+		modelJobSpec.Named = (*source).Named
 		modelJobSpec.User = (*source).User
 		modelJobSpec.Kind = model.Kind((*source).Kind)
 		modelJobSpec.Queue = (*source).Queue
@@ -1315,6 +1318,7 @@ func JobSpecToProto(source model.JobSpec) *v1.JobSpec {
 	clusterv1JobSpec.DriverAttempt = encodeInt(source.Attempt)
 	clusterv1JobSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
 	clusterv1JobSpec.Retries = encodeInt(source.Retries)
+	clusterv1JobSpec.Named = source.Named
 	return &clusterv1JobSpec
 }
 

@@ -109,6 +109,7 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 	name := cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, file)
 	spec := model.JobSpec{
 		Name:        model.PrintableName(name),
+		Named:       r.property("spark.app.name", "") != "" && !r.hasDefaultName(),
 		User:        model.PrintableName(r.User),
 		Queue:       r.property(QueueProperty, ""),
 		Kind:        model.KindDriver,

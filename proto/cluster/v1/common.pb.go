@@ -1048,7 +1048,9 @@ type JobSpec struct {
 	DriverAttempt int64      `protobuf:"varint,21,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
 	Spark         *SparkSpec `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
 	// Per index of a job.
-	Retries       int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
+	Retries int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
+	// The user has chosen the name.
+	Named         bool `protobuf:"varint,25,opt,name=named,proto3" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1200,6 +1202,13 @@ func (x *JobSpec) GetRetries() int64 {
 		return x.Retries
 	}
 	return 0
+}
+
+func (x *JobSpec) GetNamed() bool {
+	if x != nil {
+		return x.Named
+	}
+	return false
 }
 
 // model.SparkSpec documents the fields.
@@ -1880,7 +1889,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x05\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1900,7 +1909,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x06driver\x18\x14 \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x15 \x01(\x03R\rdriverAttempt\x122\n" +
 	"\x05spark\x18\x17 \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x12\x18\n" +
-	"\aretries\x18\x18 \x01(\x03R\aretries\x1a9\n" +
+	"\aretries\x18\x18 \x01(\x03R\aretries\x12\x14\n" +
+	"\x05named\x18\x19 \x01(\bR\x05named\x1a9\n" +
 	"\vPreferEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\x03\n" +

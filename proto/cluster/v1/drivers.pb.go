@@ -38,6 +38,7 @@ type DriverSpec struct {
 	// What a Spark driver is expected to request.
 	ExecutorProfile *Profile          `protobuf:"bytes,16,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
 	ExecutorRequire map[string]string `protobuf:"bytes,17,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Named           bool              `protobuf:"varint,18,opt,name=named,proto3" json:"named,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -154,6 +155,13 @@ func (x *DriverSpec) GetExecutorRequire() map[string]string {
 		return x.ExecutorRequire
 	}
 	return nil
+}
+
+func (x *DriverSpec) GetNamed() bool {
+	if x != nil {
+		return x.Named
+	}
+	return false
 }
 
 type SubmitDriverRequest struct {
@@ -951,7 +959,7 @@ var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\n" +
-	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xa3\x05\n" +
+	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xb9\x05\n" +
 	"\n" +
 	"DriverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -967,7 +975,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x05spark\x18\r \x01(\bR\x05spark\x12\x14\n" +
 	"\x05queue\x18\x0e \x01(\tR\x05queue\x12E\n" +
 	"\x10executor_profile\x18\x10 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x0fexecutorProfile\x12]\n" +
-	"\x10executor_require\x18\x11 \x03(\v22.hearth.cluster.v1.DriverSpec.ExecutorRequireEntryR\x0fexecutorRequire\x1a<\n" +
+	"\x10executor_require\x18\x11 \x03(\v22.hearth.cluster.v1.DriverSpec.ExecutorRequireEntryR\x0fexecutorRequire\x12\x14\n" +
+	"\x05named\x18\x12 \x01(\bR\x05named\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aB\n" +

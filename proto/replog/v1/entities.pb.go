@@ -1872,6 +1872,7 @@ type JobSpec struct {
 	DriverAttempt int32      `protobuf:"varint,31,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
 	Spark         *SparkSpec `protobuf:"bytes,32,opt,name=spark,proto3" json:"spark,omitempty"`                             // absent unless kind is spark
 	PythonLock    string     `protobuf:"bytes,33,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"` // only in a submission that runs again
+	Named         bool       `protobuf:"varint,34,opt,name=named,proto3" json:"named,omitempty"`                            // the user has chosen the name
 	// For kind driver.
 	Supervise       bool     `protobuf:"varint,40,opt,name=supervise,proto3" json:"supervise,omitempty"`
 	SparkSubmit     bool     `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
@@ -2035,6 +2036,13 @@ func (x *JobSpec) GetPythonLock() string {
 		return x.PythonLock
 	}
 	return ""
+}
+
+func (x *JobSpec) GetNamed() bool {
+	if x != nil {
+		return x.Named
+	}
+	return false
 }
 
 func (x *JobSpec) GetSupervise() bool {
@@ -6317,7 +6325,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
-	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xbf\x06\n" +
+	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xd5\x06\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -6339,7 +6347,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0edriver_attempt\x18\x1f \x01(\x05R\rdriverAttempt\x121\n" +
 	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\x12\x1f\n" +
 	"\vpython_lock\x18! \x01(\tR\n" +
-	"pythonLock\x12\x1c\n" +
+	"pythonLock\x12\x14\n" +
+	"\x05named\x18\" \x01(\bR\x05named\x12\x1c\n" +
 	"\tsupervise\x18( \x01(\bR\tsupervise\x12!\n" +
 	"\fspark_submit\x18) \x01(\bR\vsparkSubmit\x12D\n" +
 	"\x10executor_profile\x18* \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +

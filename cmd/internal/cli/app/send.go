@@ -12,7 +12,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
-	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -31,12 +30,7 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 		if err != nil {
 			return "", err
 		}
-		parent, _ := client.DriverFromEnv(s.Env) // what a driver starts ends with it, and cannot use --replace
-		if f.recurring.named && parent == "" {
-			if err := refuseSecondCopy(ctx, c, job); err != nil {
-				return "", err
-			}
-		}
+		job.Named = f.recurring.named
 		id, err := start(ctx, cmd, c, job)
 		if err == nil && job.Replace {
 			if replaced := printReplaced(ctx, c, s.Err, id); len(replaced) > 0 {
