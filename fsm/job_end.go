@@ -52,7 +52,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 	switch {
 	case j.State.Terminal():
 		t.recordJob(j)
-		t.finishJob(j)
+		t.finishIfIdle(j)
 		return
 	case j.ContextStopped:
 		return
@@ -114,7 +114,7 @@ func (t *tx) stopJob(j *model.Job, end ending) {
 // endJob terminates an active job. Every job comes through here, exactly once. A driver must have no process.
 func (t *tx) endJob(j *model.Job, end ending) {
 	j = t.editJob(j)
-	runState := runOutcome(j, end.state)
+	runState := runOutcome(j, end.state) // depends on the state that j is leaving
 
 	// 1. A driver's applications end first, so that its record can name the failure of their executors.
 	if j.IsDriver() {
@@ -122,13 +122,13 @@ func (t *tx) endJob(j *model.Job, end ending) {
 			state: end.state, exitCode: end.exitCode,
 			reason: fmt.Sprintf("driver %s is %s: %s", j.ID, end.state, end.reason),
 		})
-		j.ReservedTick = 0
 	}
 
 	// 2. The job gives up its claims on the cluster, and its executors are told to stop.
 	t.releaseJob(j, "application terminated")
 	t.countWaitingJob(j, -1)
 	t.releaseUserServer(j)
+	j.ReservedTick = 0
 
 	// 3. It gets its final state.
 	j.State, j.ExitCode, j.Reason, j.Errored = end.state, end.exitCode, model.TrimReason(end.reason), end.errored
@@ -142,7 +142,7 @@ func (t *tx) endJob(j *model.Job, end ending) {
 	t.recordOutcome(j, runState)
 
 	// 5. It is finished now, or else when its last process has exited.
-	t.finishJob(j)
+	t.finishIfIdle(j)
 }
 
 // releaseJob drops the holds and kills the processes of a writable job that will get no others.
@@ -157,9 +157,9 @@ func (t *tx) releaseJob(j *model.Job, reason string) {
 	}
 }
 
-// finishJob indexes a writable, terminal job. If no process of it can still run, the job is finished: what has
+// finishIfIdle indexes a writable, terminal job. If no process of it can still run, the job is finished: what has
 // waited for it goes on, and makeRoom may evict its record.
-func (t *tx) finishJob(j *model.Job) {
+func (t *tx) finishIfIdle(j *model.Job) {
 	if j.UnconfirmedUntil < t.tick {
 		j.UnconfirmedUntil = 0
 	}
@@ -169,7 +169,7 @@ func (t *tx) finishJob(j *model.Job) {
 	}
 	t.startReplacement(j.JobKey())
 	if d, ok := t.findJob(j.Spec.Driver); ok && d.State.Terminal() {
-		t.finishJob(t.editJob(d))
+		t.finishIfIdle(t.editJob(d))
 	}
 	// Views need only the profiles of the processes that they show.
 	keep := map[int]bool{model.ProfileDefault: true}

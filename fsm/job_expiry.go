@@ -22,7 +22,7 @@ func (t *tx) expireJob(c *replogv1.Command, j *model.Job) {
 	t.expirePreemption(j)
 	switch {
 	case j.State.Terminal() && j.UnconfirmedUntil > 0:
-		t.finishJob(t.editJob(j))
+		t.finishIfIdle(t.editJob(j))
 	case j.Stopped():
 	case j.Overtime(t.tick):
 		if j.IsDriver() {

@@ -281,7 +281,11 @@ func (c *checker) checkHolds() {
 		c.bad("the index of holds or of victims differs from the records")
 	}
 	for _, id := range holdersOn(want.holds.now(), nil) {
-		j, _ := c.s.job(id)
+		j, ok := c.s.job(id)
+		if !ok {
+			c.bad("%s: has holds, but its number or kind does not match its ID", id)
+			continue
+		}
 		for _, h := range j.Holds {
 			switch w, ok := c.s.worker(h.Worker); {
 			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, j.Spec.Require), want.room(w.ID).Overdrawn():

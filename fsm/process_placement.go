@@ -132,14 +132,14 @@ func (t *tx) checkDemand(a *model.Job, p model.Placement, together int) (model.R
 	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); !held && r != model.RejectNone {
 		return r, why
 	}
-	if r, why := t.overDriverLimits(a); !held && r != model.RejectNone {
-		return r, why
-	}
 	if need := model.GangNeeds(a); p.Profile == model.ProfileDefault && need > together {
 		return model.RejectGang, fmt.Sprintf("needs %d more executors for its gang of %d; the placement has %d",
 			need, a.Spec.MinExecutors, together)
 	}
-	return model.RejectNone, ""
+	if held {
+		return model.RejectNone, ""
+	}
+	return t.overDriverLimits(a)
 }
 
 // coresMatch reports whether a process of a profile may have this many cores. A profile with unset cores

@@ -355,6 +355,12 @@ func (c *checker) checkApp(a *model.Job) {
 		c.bad("application %s: waits for driver %q, but is %s with live executors %v",
 			a.ID, a.Spec.Driver, a.State, a.Live)
 	}
+	if a.Killing || a.Errored || a.Attempt != 0 || a.IsUserServer() {
+		c.bad("application %s: has fields that only a driver has", a.ID)
+	}
+	if a.Spec.Driver != "" && !model.ValidDriverID(a.Spec.Driver) {
+		c.bad("application %s: %q is not a driver", a.ID, a.Spec.Driver)
+	}
 	if a.Spec.Driver == "" || a.State.Terminal() {
 		return
 	}
@@ -384,6 +390,16 @@ func (c *checker) checkDriver(d *model.Job) {
 	}
 	if d.Errored && d.State != model.JobFailed {
 		c.bad("driver %s: has an error, but is %s", d.ID, d.State)
+	}
+	if d.Spec.Driver != "" || d.State == model.JobUnknown {
+		c.bad("driver %s: has the driver %q or the state %s, as only an application can", d.ID, d.Spec.Driver, d.State)
+	}
+	last := model.ExecutorID(0)
+	for _, old := range d.Finished {
+		if old.ID <= last || int(old.ID) > d.Attempt {
+			c.bad("driver %s: terminated attempt %d is out of order", d.ID, old.ID)
+		}
+		last = old.ID
 	}
 }
 

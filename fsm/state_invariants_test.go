@@ -89,6 +89,15 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"a driver is not where its attempt is", driver(func(d *model.Job) { d.Worker = "w2" }), "but its attempt is on w1"},
 		{"a killed driver's process is live", driver(func(d *model.Job) { d.Killing = true }), "has no process that is stopping"},
 		{"a running driver has an error", driver(func(d *model.Job) { d.Errored = true }), "has an error, but is RUNNING"},
+		{"a driver is UNKNOWN", driver(func(d *model.Job) { d.State = model.JobUnknown }), "as only an application can"},
+		{"a driver has a later attempt than its latest", driver(func(d *model.Job) {
+			d.Finished = []*model.Executor{{Job: d.ID, ID: 7, State: model.ExecutorLost}}
+		}), "attempt 7 is out of order"},
+		{"an application is being killed", app(func(a *model.Job) { a.Killing = true }), "only a driver has"},
+		{"an application is its own driver", app(func(a *model.Job) { a.Spec.Driver = a.ID }), "is not a driver"},
+		{"a job with a hold has a wrong ID", app(func(a *model.Job) {
+			a.ID, a.Holds = sampleDriver+"0", []model.Hold{{Worker: "w1", Cores: 1}}
+		}), "does not match its ID"},
 		{"worker missing from gone index", func(t *tx) {
 			k, _, _ := t.gone.first()
 			t.gone.remove(k)

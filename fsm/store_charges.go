@@ -49,16 +49,24 @@ func finishedKey(a *model.Job, finished int) []byte {
 	return append(descendingKey(int64(finished)), jobKey(a)...)
 }
 
-// jobStatusBytes measures a job without its spec. Of its terminated processes it counts only the latest,
-// which is never evicted.
-func jobStatusBytes(a *model.Job) int64 {
-	return jobBaseBytes + model.SizeOf(a) + int64(min(len(a.Finished), 1))*processBytes
+// evictableExecutors counts the terminated processes that a job may lose while it is unfinished. The latest one always
+// stays. So do a driver's few attempts, because its rules count them.
+func evictableExecutors(j *model.Job) int {
+	if j.IsDriver() {
+		return 0
+	}
+	return max(len(j.Finished)-1, 0)
+}
+
+// jobStatusBytes measures a job without its spec and its evictableExecutors.
+func jobStatusBytes(j *model.Job) int64 {
+	return jobBaseBytes + model.SizeOf(j) + int64(len(j.Finished)-evictableExecutors(j))*processBytes
 }
 
 func jobBytes(a *model.Job) int64 { return jobStatusBytes(a) + model.SizeOf(&a.Spec) }
 
-// olderProcessesBytes measures the terminated processes that jobStatusBytes leaves out.
-func olderProcessesBytes(a *model.Job) int64 { return int64(max(len(a.Finished)-1, 0)) * processBytes }
+// olderExecutorsBytes measures the terminated executors that jobStatusBytes leaves out.
+func olderExecutorsBytes(j *model.Job) int64 { return int64(evictableExecutors(j)) * processBytes }
 
 // namedJobBytes includes the outline of the job's schedule, which is nil if it has none.
 func namedJobBytes(j *model.NamedJob, outline *model.JobSpec) int64 {
@@ -77,7 +85,7 @@ func (t *tx) chargeJob(a *model.Job) {
 	if t.stageOf(a) == stageFinished {
 		t.active.remove(owner, key)
 		t.finished.remove(owner, finishedKey(a, old.value.finished))
-		t.pastJobs[classOf(a)].put(owner, endedKey(a), rowOf(a), jobBytes(a)+olderProcessesBytes(a))
+		t.pastJobs[classOf(a)].put(owner, endedKey(a), rowOf(a), jobBytes(a)+olderExecutorsBytes(a))
 		return
 	}
 	now := activeCharge{specBytes: old.value.specBytes, finished: len(a.Finished)}
@@ -92,7 +100,7 @@ func (t *tx) chargeJob(a *model.Job) {
 		return
 	}
 	t.finished.remove(owner, finishedKey(a, old.value.finished))
-	if older := olderProcessesBytes(a); older > 0 {
+	if older := olderExecutorsBytes(a); older > 0 {
 		t.finished.put(owner, finishedKey(a, now.finished), rowOf(a), older)
 	}
 }
@@ -127,7 +135,7 @@ func (t *tx) makeRoom() {
 		}
 		c := classOf(j)
 		t.pastJobs[c].limitOwner(ownerOfJob(j), load{bytes: c.retention().bytes}, t.evictJob)
-		t.finished.limitOwner(ownerOfJob(j), load{bytes: model.MaxUserFinishedBytes}, t.evictProcess)
+		t.finished.limitOwner(ownerOfJob(j), load{bytes: model.MaxUserFinishedBytes}, t.evictExecutor)
 	}
 	for c := range classes {
 		for t.evictable[c].n > c.retention().records {
@@ -147,8 +155,8 @@ func (t *tx) leastNeeded(c class) (row uint64) {
 	return row
 }
 
-// evictProcess removes one terminated process from an unfinished job that has several.
-func (t *tx) evictProcess(row uint64) {
+// evictExecutor removes one terminated executor from an unfinished application that has several.
+func (t *tx) evictExecutor(row uint64) {
 	j := t.writableJob(row)
 	t.trimFinished(j, len(j.Finished)-1)
 	t.chargeJob(j)
@@ -184,7 +192,7 @@ func (c *checker) checkCharges() {
 // stores holds what each owner has in each store.
 type stores struct {
 	active            shares[activeCharge]
-	finished          shares[uint64]          // the unfinished jobs with olderProcessesBytes
+	finished          shares[uint64]          // the unfinished jobs with olderExecutorsBytes
 	pastJobs          [classes]shares[uint64] // the jobs in state.evictable
 	inactiveNamedJobs shares[model.JobKey]
 	pastRecords       shares[*model.HistoryRecord] // the history

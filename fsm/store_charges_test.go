@@ -349,6 +349,20 @@ func TestFinishedExecutors_DisplaceThoseOfTheirOwnersLargestApplication(t *testi
 	}
 }
 
+// The rules for a driver count its attempts, for example those that ran out of memory.
+func TestFinishedAttempts_AreNeverDisplaced(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 4)
+	d := w.must(submitDriver(driverOf(true))).Job
+	for attempt := 1; attempt <= 3; attempt++ {
+		w.after(model.DriverBackoffMaxMs).launch(d, "w1")
+		w.report1("w1", ended(d, attempt, model.ExecutorFailed, model.CauseApp, 1, 0))
+	}
+	if kept, evictable := len(w.driver(d).Finished), w.v().s.finished.total.bytes; kept != 3 || evictable != 0 {
+		t.Errorf("the driver keeps %d attempts, of which %d bytes can be evicted; want 3 and 0", kept, evictable)
+	}
+}
+
 func TestNamedJobs_DisplaceTheirOwnersOldestBySize(t *testing.T) {
 	t.Parallel()
 	w := uncheckedWorld(t)

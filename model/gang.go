@@ -20,11 +20,11 @@ type Gang struct {
 }
 
 // Gang returns the latest attempt of a gang job, or nil for any other application.
-func (a *Job) Gang() *Gang {
-	if a.Batch == nil {
+func (j *Job) Gang() *Gang {
+	if j.Batch == nil {
 		return nil
 	}
-	return a.Batch.Gang
+	return j.Batch.Gang
 }
 
 // Rank returns the rank of a member.

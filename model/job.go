@@ -37,7 +37,7 @@ const ExitUnknown = -1
 // Outcome returns the state that Hearth shows for a job. It differs from State if the SparkContext was
 // stopped and the exit code is unknown. Standalone calls that FINISHED, and so do the records and Spark's endpoints,
 // but the program may have crashed.
-func (a *Job) Outcome() JobState { return a.State.outcome(a.ExitCode) }
+func (j *Job) Outcome() JobState { return j.State.outcome(j.ExitCode) }
 
 func (s JobState) outcome(exitCode int) JobState {
 	if s == JobFinished && exitCode == ExitUnknown {
@@ -139,7 +139,7 @@ type Exclusion struct {
 type Failure struct {
 	Worker WorkerID
 	Tick   int64
-	Cause  Cause // CauseApp or CauseStart
+	Cause  Cause // CauseApp, CauseStart, or CauseInfra for a loss that the job may have caused
 	Quick  bool  // exited within QuickExitMs of launch
 }
 
@@ -270,62 +270,31 @@ func (j *Job) Stopped() bool { return j.State.Terminal() || j.Killing }
 // it replaces.
 func (j *Job) Blocked(tick int64) bool { return j.Replacing || tick < j.BackoffUntil }
 
-// Unfinished reports whether the job is active, or may still have a process of its own.
-func (a *Job) Unfinished() bool {
-	return !a.State.Terminal() || a.CoresGranted > 0 || a.UnconfirmedUntil > 0
+// Unfinished reports whether the job is active, or may still have a process of its own. The FSM also waits for
+// the executors of a driver's applications.
+func (j *Job) Unfinished() bool {
+	return !j.State.Terminal() || j.CoresGranted > 0 || j.UnconfirmedUntil > 0
 }
 
 // Clone returns a copy whose maps and slices may be changed. Finished
 // executors are shared: they never change again.
-func (a *Job) Clone() *Job {
-	c := *a
-	c.Profiles = maps.Clone(a.Profiles)
-	c.Targets = maps.Clone(a.Targets)
-	c.Live = maps.Clone(a.Live)
-	c.Failures = slices.Clone(a.Failures)
-	c.Excluded = slices.Clone(a.Excluded)
-	c.Holds = slices.Clone(a.Holds)
-	c.Batch = a.Batch.Clone()
-	c.Finished = slices.Clone(a.Finished)
-	c.FinishedCount = maps.Clone(a.FinishedCount)
+func (j *Job) Clone() *Job {
+	c := *j
+	c.Profiles = maps.Clone(j.Profiles)
+	c.Targets = maps.Clone(j.Targets)
+	c.Live = maps.Clone(j.Live)
+	c.Failures = slices.Clone(j.Failures)
+	c.Excluded = slices.Clone(j.Excluded)
+	c.Holds = slices.Clone(j.Holds)
+	c.Batch = j.Batch.Clone()
+	c.Finished = slices.Clone(j.Finished)
+	c.FinishedCount = maps.Clone(j.FinishedCount)
 	return &c
 }
 
 // NeedsSession reports whether a driver must hold a session for the application.
-func (a *Job) NeedsSession() bool {
-	return a.Spec.Kind.HasDriver() && !a.State.Terminal() && !a.ContextStopped
-}
-
-// SelectionPolicy orders candidate workers, like spark.deploy.workerSelectionPolicy.
-type SelectionPolicy string
-
-// Selection policies, named as in Spark. Ties are broken by worker ID, in the policy's direction.
-const (
-	CoresFreeDesc  SelectionPolicy = "CORES_FREE_DESC"
-	CoresFreeAsc   SelectionPolicy = "CORES_FREE_ASC"
-	MemoryFreeDesc SelectionPolicy = "MEMORY_FREE_DESC"
-	MemoryFreeAsc  SelectionPolicy = "MEMORY_FREE_ASC"
-	ByWorkerID     SelectionPolicy = "WORKER_ID"
-)
-
-// SelectionPolicies lists all selection policies.
-func SelectionPolicies() []SelectionPolicy {
-	return []SelectionPolicy{CoresFreeDesc, CoresFreeAsc, MemoryFreeDesc, MemoryFreeAsc, ByWorkerID}
-}
-
-// Placement is a scheduling decision to start one executor or driver attempt on a worker. The FSM
-// assigns its ID.
-type Placement struct {
-	Job         JobID
-	Profile     int
-	Worker      WorkerID
-	Incarnation uint64
-	Cores       int
-	MemoryMiB   int64
-	Resources   Resources
-	Secret      Secret
-	// Gang groups adjacent placements. Those with the same non-zero value are applied atomically.
-	Gang uint32
+func (j *Job) NeedsSession() bool {
+	return j.Spec.Kind.HasDriver() && !j.State.Terminal() && !j.ContextStopped
 }
 
 // Overtime reports whether the job has exceeded its maximum runtime at the given cluster time. Runtime is measured

@@ -91,12 +91,12 @@ func WaitingSince(j *Job) int64 {
 
 // ExcludedAt returns the workers that the application must not use at a tick, or nil if it has no
 // exclusions. It is a set because a failing job can exclude all workers but one.
-func (a *Job) ExcludedAt(tick int64) map[WorkerID]bool {
-	if len(a.Excluded) == 0 {
+func (j *Job) ExcludedAt(tick int64) map[WorkerID]bool {
+	if len(j.Excluded) == 0 {
 		return nil
 	}
-	set := make(map[WorkerID]bool, len(a.Excluded))
-	for _, x := range a.Excluded {
+	set := make(map[WorkerID]bool, len(j.Excluded))
+	for _, x := range j.Excluded {
 		if tick < x.UntilTick {
 			set[x.Worker] = true
 		}
@@ -249,4 +249,36 @@ func (e *Executor) Claimable() bool {
 func BreaksGang(a *Job, profile, taken int) bool {
 	return profile == ProfileDefault && a.Spec.MinExecutors > 1 &&
 		a.Live[profile]-taken < min(a.Spec.MinExecutors, Wanted(a, profile))
+}
+
+// SelectionPolicy orders candidate workers, like spark.deploy.workerSelectionPolicy.
+type SelectionPolicy string
+
+// Selection policies, named as in Spark. Ties are broken by worker ID, in the policy's direction.
+const (
+	CoresFreeDesc  SelectionPolicy = "CORES_FREE_DESC"
+	CoresFreeAsc   SelectionPolicy = "CORES_FREE_ASC"
+	MemoryFreeDesc SelectionPolicy = "MEMORY_FREE_DESC"
+	MemoryFreeAsc  SelectionPolicy = "MEMORY_FREE_ASC"
+	ByWorkerID     SelectionPolicy = "WORKER_ID"
+)
+
+// SelectionPolicies lists all selection policies.
+func SelectionPolicies() []SelectionPolicy {
+	return []SelectionPolicy{CoresFreeDesc, CoresFreeAsc, MemoryFreeDesc, MemoryFreeAsc, ByWorkerID}
+}
+
+// Placement is a scheduling decision to start one executor or driver attempt on a worker. The FSM
+// assigns its ID.
+type Placement struct {
+	Job         JobID
+	Profile     int
+	Worker      WorkerID
+	Incarnation uint64
+	Cores       int
+	MemoryMiB   int64
+	Resources   Resources
+	Secret      Secret
+	// Gang groups adjacent placements. Those with the same non-zero value are applied atomically.
+	Gang uint32
 }
