@@ -5,6 +5,9 @@
 // log and starts no goroutines. Replication is in raftnode, commands are proposed by masterd, and
 // placement decisions come from scheduler.
 //
+// DESIGN.md lists the files, the tables and the indexes, and says what happens in which order when a process or a
+// job ends.
+//
 // # Overcommitted workers
 //
 // A worker may register again with less capacity than its executors hold. The registration is
