@@ -9,6 +9,10 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// ScheduleAheadOfClock begins the problem of a schedule that has handled a time in the future. That problem comes first
+// in ScheduleView.Problems.
+const ScheduleAheadOfClock = "the schedule is ahead of the clock"
+
 // SetScheduleRequest creates the caller's schedule with the submission's name, or updates it.
 type SetScheduleRequest struct {
 	Submission model.JobSpec
@@ -144,11 +148,11 @@ type RunView struct {
 type RunResponse struct {
 	ID     model.JobID `json:"id"`
 	Index  uint64      `json:"-"`
-	Sizing string      `json:"-"` // as in SubmitDriverResponse
+	Sizing string      `json:"-"` // as in SubmitJobResponse
 }
 
 // SubmissionRequest selects either a job or a schedule.
 type SubmissionRequest struct {
-	Job      string // as AppRequest.ID with Merge
+	Job      string // as JobRequest.ID with Merge
 	Schedule ScheduleRef
 }

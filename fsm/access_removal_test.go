@@ -107,8 +107,8 @@ func TestRemoveUser_StartsNoHistoryServerForEarlierWork(t *testing.T) {
 	rec, _ := w.v().HistoryRecord(app)
 	withLog := *rec
 	withLog.EventLog = &model.EventLog{}
-	tx.history.remove(historyKey(app))
-	tx.history.insert(historyKey(app), &withLog)
+	tx.history.remove(rowKey(app))
+	tx.history.insert(rowKey(app), &withLog)
 	start := startConnect("bob", false, "")
 	start.GetStartUserServer().HistoryOf = string(app)
 	if res := tx.dispatch(start); !strings.Contains(res.Text, "user ann was removed") {

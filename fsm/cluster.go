@@ -53,7 +53,6 @@ func (t *tx) initCluster(c *replogv1.InitCluster) Result {
 		return reject(model.RejectInvalid, "%v", err)
 	}
 	t.meta.cluster, t.meta.settings, t.meta.ticketKey = id, &settings, c.GetTicketKey()
-	t.meta.wallClock = newWallClock(t.wall, t.tick)
 	t.recountAllocated()
 	t.changedOnce(ChangeCluster)
 	t.changedOnce(ChangeSettings)

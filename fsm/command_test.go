@@ -199,7 +199,7 @@ func samples() map[string]*replogv1.Command {
 		"revoke_token": revokeToken(hashOf("ann")),
 		"record_audit": recordAudit(&model.AuditLine{
 			Wall: startWall, Principal: "eve",
-			Credential: "token-0123456789ab", From: "192.0.2.7", Action: "KillApp",
+			Credential: "token-0123456789ab", From: "192.0.2.7", Action: "KillJob",
 			Object: string(sampleApp), Outcome: model.AuditRefused, Reason: "needs role submitter", Count: 7,
 		}),
 		"place_executors":   place(p, placement(sampleApp, "w2", 1, 1)),

@@ -187,7 +187,6 @@ func (t *tx) apply(c *replogv1.Command) Result {
 		t.makeRoom()
 		t.expireHistory()
 		t.expireNamedJobs()
-		t.meta.wallClock = t.meta.wallClock.after(t.wall, t.tick)
 	}
 	return res
 }

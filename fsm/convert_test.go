@@ -79,6 +79,7 @@ func TestConvert_RoundTrip(t *testing.T) {
 		{"job", app, jobToProto(codec.JobFromProto(app))},
 		{"executor", filled(&replogv1.Executor{}), codec.ExecutorToProto(codec.ExecutorFromProto(filled(&replogv1.Executor{})))},
 		{"history record", filled(&replogv1.HistoryRecord{}), codec.HistoryRecordToProto(codec.HistoryRecordFromProto(filled(&replogv1.HistoryRecord{})))},
+		{"named job", filled(&replogv1.NamedJob{}), codec.NamedJobToProto(codec.NamedJobFromProto(filled(&replogv1.NamedJob{})))},
 		{"usage", filled(&replogv1.UsageRecord{}), codec.UsageRecordToProto(codec.UsageRecordFromProto(filled(&replogv1.UsageRecord{})))},
 		{"placement", filled(&replogv1.Placement{}), codec.PlacementToProto(codec.PlacementFromProto(filled(&replogv1.Placement{})))},
 		{"report", filled(&replogv1.ExecutorReport{}), codec.ReportToProto(codec.ReportFromProto(filled(&replogv1.ExecutorReport{})))},

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"maps"
+	"math/bits"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
@@ -14,17 +15,10 @@ import (
 // the FSM. Later commands continue the work.
 const maxExpiredRecords = 1024
 
-// historyKey is the kind and number of a job. It is nil for a malformed ID.
-func historyKey(id model.JobID) []byte {
-	n, err := id.Number()
-	if err != nil {
-		return nil
-	}
-	return append(numKey(n), id[0])
-}
-
+// historyOrderKey orders the records by their end, and then by number. The rotation moves driverBit to the lowest
+// place, so that the drivers which end in one tick do not all sort after the applications.
 func historyOrderKey(rec *model.HistoryRecord) []byte {
-	return append(numKey(uint64(rec.EndedTick)), historyKey(rec.ID)...)
+	return append(numKey(uint64(rec.EndedTick)), numKey(bits.RotateLeft64(rowOfID(rec.ID), 1))...)
 }
 
 // addAllocated adds what terminated processes were allocated, multiplied by time, to their job's totals.
@@ -56,7 +50,7 @@ func (t *tx) recordJob(j *model.Job) {
 		return
 	}
 	rec := t.historyRecordOf(j)
-	if old, ok := t.history.get(historyKey(rec.ID)); ok {
+	if old, ok := t.history.get(rowKey(rec.ID)); ok {
 		rec.SubmissionDigest, rec.Submission = old.SubmissionDigest, old.Submission
 		rec.ScheduledTime = old.ScheduledTime
 		t.replaceHistoryRecord(old, rec)
@@ -117,14 +111,14 @@ func eventLogOf(a *model.Job) *model.EventLog {
 
 // replaceHistoryRecord requires that both records have the same historyOrderKey.
 func (t *tx) replaceHistoryRecord(old, rec *model.HistoryRecord) {
-	t.history.remove(historyKey(old.ID))
+	t.history.remove(rowKey(old.ID))
 	t.indexSubmission(old, -1)
 	t.chargeHistoryRecord(old, -1)
 	t.addHistoryRecord(rec)
 }
 
 func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
-	t.history.insert(historyKey(rec.ID), rec)
+	t.history.insert(rowKey(rec.ID), rec)
 	t.historyOrder.put(historyOrderKey(rec), rec)
 	t.indexSubmission(rec, 1)
 	t.chargeHistoryRecord(rec, 1)
@@ -168,7 +162,7 @@ func (t *tx) expireHistory() {
 
 func (t *tx) evictHistoryRecord(rec *model.HistoryRecord) {
 	t.historyOrder.remove(historyOrderKey(rec))
-	t.history.remove(historyKey(rec.ID))
+	t.history.remove(rowKey(rec.ID))
 	t.indexSubmission(rec, -1)
 	t.chargeHistoryRecord(rec, -1)
 	t.indexDriverApp(rec.MergedInto(), rec.ID)
@@ -179,7 +173,7 @@ func (t *tx) findJobOrEvicted(id model.JobID) (*model.Job, bool) {
 	if j, ok := t.findJob(id); ok {
 		return j, true
 	}
-	if rec, ok := t.history.get(historyKey(id)); ok && rec.ID == id {
+	if rec, ok := t.history.get(rowKey(id)); ok && rec.ID == id {
 		return rec.AsJob(), true
 	}
 	return nil, false
@@ -187,7 +181,7 @@ func (t *tx) findJobOrEvicted(id model.JobID) (*model.Job, bool) {
 
 // HistoryRecord looks up a terminated job in the history.
 func (v *View) HistoryRecord(id model.JobID) (*model.HistoryRecord, bool) {
-	if rec, ok := v.s.history.get(historyKey(id)); ok && rec.ID == id {
+	if rec, ok := v.s.history.get(rowKey(id)); ok && rec.ID == id {
 		return rec, true
 	}
 	return nil, false
@@ -240,10 +234,10 @@ func (v *View) OldestInHistory() (*model.HistoryRecord, bool) {
 // of. Numbers that a restore has skipped count as assigned.
 func (v *View) Expired(id model.JobID) bool {
 	n, err := id.Number()
-	if _, kept := v.s.history.get(historyKey(id)); kept || err != nil || n == 0 {
+	if _, kept := v.s.history.get(rowKey(id)); kept || err != nil || n == 0 {
 		return false
 	}
-	if _, kept := v.s.jobs.get(numKey(rowOfID(id))); kept {
+	if _, kept := v.s.jobs.get(rowKey(id)); kept {
 		return false
 	}
 	if model.IsDriver(id) {
@@ -253,7 +247,7 @@ func (v *View) Expired(id model.JobID) bool {
 }
 
 func (b *builder) addHistoryRecord(rec *model.HistoryRecord) error {
-	if _, ok := b.t.history.get(historyKey(rec.ID)); ok {
+	if _, ok := b.t.history.get(rowKey(rec.ID)); ok {
 		return fmt.Errorf("record %q %w", rec.ID, errTwice)
 	}
 	b.t.addHistoryRecord(rec)
@@ -267,7 +261,8 @@ func (c *checker) checkHistory() {
 	}
 	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool {
 		indexed, _ := c.s.historyOrder.tree.get(historyOrderKey(rec))
-		if indexed != rec || historyKey(rec.ID) == nil || !rec.State.Terminal() || rec.EndedTick < 0 {
+		_, err := rec.ID.Number()
+		if indexed != rec || err != nil || !rec.State.Terminal() || rec.EndedTick < 0 {
 			c.bad("record %q: id, state %q, tick or index entry is not valid", rec.ID, rec.State)
 		}
 		if u := rec.Footprint.Sums(rec.CoreMs, rec.MemoryMiBMs); !validUsage(u) {

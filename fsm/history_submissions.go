@@ -97,7 +97,7 @@ func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
 		return model.JobSpec{}, reject(model.RejectInvalid, "%s %s", id, fmt.Sprintf(format, args...))
 	}
 	_, full := t.findJob(id)
-	rec, _ := t.history.get(historyKey(id))
+	rec, _ := t.history.get(rowKey(id))
 	recordedServer := !full && j.IsDriver() && len(rec.SubmissionDigest) == 0
 	switch {
 	case t.removedSince(j.Principal, id):

@@ -79,7 +79,7 @@ func driverAppsPrefix(driver model.JobID) []byte { return append([]byte(driver),
 func afterDriverApps(driver model.JobID) string { return string(driver) + "\x01" }
 
 func driverAppsKey(driver model.JobID, app model.JobID) []byte {
-	return append(driverAppsPrefix(driver), historyKey(app)...)
+	return append(driverAppsPrefix(driver), rowKey(app)...)
 }
 
 // indexDriverApp makes driverApps agree with the records that an application has now. driver may be empty.
@@ -88,7 +88,7 @@ func (t *tx) indexDriverApp(driver model.JobID, app model.JobID) {
 		return
 	}
 	_, full := t.findApp(app)
-	_, inHistory := t.history.get(historyKey(app))
+	_, inHistory := t.history.get(rowKey(app))
 	if full || inHistory {
 		t.driverApps.put(driverAppsKey(driver, app), app)
 	} else {

@@ -410,7 +410,7 @@ func TestDriver_StartTimeout(t *testing.T) {
 	w.driverIs(id, driverstate.Error, 1)
 }
 
-func TestPlaceDrivers_MaxDrivers(t *testing.T) {
+func TestPlaceDriver_MaxDrivers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	settings := model.DefaultSettings()
@@ -429,7 +429,7 @@ func TestPlaceDrivers_MaxDrivers(t *testing.T) {
 	w.launch(other, "w1")
 }
 
-func TestPlaceDrivers_Rejections(t *testing.T) {
+func TestPlaceDriver_Rejections(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver(1)(t, false)
 	app := w.must(regApp(taskSpec())).Job
@@ -442,7 +442,7 @@ func TestPlaceDrivers_Rejections(t *testing.T) {
 	w.driverRejected(id, "w2", model.RejectOverTarget)
 }
 
-func TestPlaceDrivers_RequiredLabels(t *testing.T) {
+func TestPlaceDriver_RequiredLabels(t *testing.T) {
 	t.Parallel()
 	w, _ := withDriver()(t, false)
 	spec := driverOf(false)

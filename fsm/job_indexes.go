@@ -68,7 +68,7 @@ func (t *jobIndexesTx) commitJobIndexes() jobIndexes {
 func endedKey(j *model.Job) []byte { return append(numKey(uint64(j.EndedTick)), jobKey(j)...) }
 
 // childKey is the key of an application of a driver. It begins with the jobKey of that driver.
-func childKey(a *model.Job) []byte { return append(numKey(rowOfID(a.Spec.Driver)), jobKey(a)...) }
+func childKey(a *model.Job) []byte { return append(rowKey(a.Spec.Driver), jobKey(a)...) }
 
 // stage says how far a job is from being finished.
 type stage byte
@@ -120,7 +120,7 @@ func (t *tx) indexJob(j *model.Job) {
 func (t *tx) indexStage(j *model.Job, now stage) {
 	key := stagePrefix(j.JobKey(), now)
 	at := len(key) - 1
-	key = append(key, historyKey(j.ID)...)
+	key = append(key, jobKey(j)...)
 	for s := stageActive; s <= stageStopping; s++ {
 		key[at] = byte(s)
 		t.unfinished.setIf(s == now, key, j.ID)

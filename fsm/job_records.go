@@ -46,18 +46,21 @@ func rowOfID(id model.JobID) uint64 {
 	return number
 }
 
+// rowKey is the key of an ID in the table of jobs and in the history.
+func rowKey(id model.JobID) []byte { return numKey(rowOfID(id)) }
+
 // jobKey is the key of a job in its table, and the prefix of the keys of its processes.
 func jobKey(j *model.Job) []byte { return numKey(rowOf(j)) }
 
 func (s *state) job(id model.JobID) (*model.Job, bool) {
-	if j, ok := s.jobs.get(numKey(rowOfID(id))); ok && j.ID == id {
+	if j, ok := s.jobs.get(rowKey(id)); ok && j.ID == id {
 		return j, true
 	}
 	return nil, false
 }
 
 func (t *tx) findJob(id model.JobID) (*model.Job, bool) {
-	if j, ok := t.jobs.get(numKey(rowOfID(id))); ok && j.ID == id {
+	if j, ok := t.jobs.get(rowKey(id)); ok && j.ID == id {
 		return j, true
 	}
 	return nil, false

@@ -44,9 +44,6 @@ func streamKinds() map[string]func(replace bool) *replogv1.Command {
 // tryPlace offers a job a process on a worker.
 func (w *world) tryPlace(id model.JobID, worker string) PlacementResult {
 	w.t.Helper()
-	if model.IsDriver(id) {
-		return w.must(place(driverPlacement(id, worker, 1))).Placements[0]
-	}
 	return w.must(place(placement(id, worker, 1, 1))).Placements[0]
 }
 
@@ -135,7 +132,7 @@ func TestReplace_LeavesOneVersionOfConcurrentDeployments(t *testing.T) {
 	for _, l := range w.v().Audit(4) {
 		actions = append(actions, l.Action+" "+l.Object)
 	}
-	for _, want := range []string{"replace driver " + string(v1), "replace app " + string(v2)} {
+	for _, want := range []string{"replace job " + string(v1), "replace job " + string(v2)} {
 		if !slices.Contains(actions, want) {
 			t.Errorf("the audit log has %q, want %q", actions, want)
 		}

@@ -39,11 +39,7 @@ func (w *world) submitJob(user string, s model.JobSpec) model.JobID {
 
 func (w *world) killJob(id model.JobID) model.JobID {
 	w.t.Helper()
-	if model.IsDriver(id) {
-		w.must(killJob(id))
-	} else {
-		w.must(killJob(id))
-	}
+	w.must(killJob(id))
 	return id
 }
 

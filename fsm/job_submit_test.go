@@ -261,8 +261,8 @@ func TestAudit_RecordsMutations(t *testing.T) {
 		got = append(got, strings.TrimSpace(l.Principal+" "+l.Action+" "+l.Object))
 	}
 	want := []string{
-		"leave worker w1", "ann set setting default_cores=2", fmt.Sprintf("ann kill app %s", app),
-		fmt.Sprintf("kill executor %s/0", app), fmt.Sprintf("ann register app %s", app), "register worker w1",
+		"leave worker w1", "ann set setting default_cores=2", fmt.Sprintf("ann kill job %s", app),
+		fmt.Sprintf("kill executor %s/0", app), fmt.Sprintf("ann submit job %s", app), "register worker w1",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("audit (-want +got):\n%s", diff)

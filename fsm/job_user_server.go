@@ -51,7 +51,7 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 // startHistoryServer returns the History Server of an application, which it submits for the application's
 // owner if necessary. The command's principal is the viewer.
 func (t *tx) startHistoryServer(c *replogv1.Command, app model.JobID, spec model.JobSpec) Result {
-	rec, ok := t.history.get(historyKey(app))
+	rec, ok := t.history.get(rowKey(app))
 	if !ok || rec.ID != app || rec.EventLog == nil {
 		return reject(model.RejectUnknownJob, "the history has no application %.64q with an event log", app)
 	}

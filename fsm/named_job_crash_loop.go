@@ -47,7 +47,7 @@ func (t *tx) appsKeepFailing(d *model.Job) bool {
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
-		rec, ended := t.history.get(historyKey(id))
+		rec, ended := t.history.get(rowKey(id))
 		if !ended {
 			return true
 		}

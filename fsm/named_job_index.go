@@ -14,7 +14,7 @@ import (
 
 // Key prefixes in namedJobIndex. Every key ends with the namedJobKey.
 const (
-	jobsToSettle  = 's' // by settleTick
+	jobsToCheck   = 's' // by nextCheckTick
 	jobsToDeliver = 'e' // with pending events
 	jobsInactive  = 'i' // by inactiveOrderKey
 )
@@ -22,7 +22,7 @@ const (
 func namedJobIndexKeys(j *model.NamedJob) (keys [][]byte) {
 	key := namedJobKey(j.Key)
 	if tick := nextCheckTick(j); tick > 0 {
-		keys = append(keys, slices.Concat([]byte{jobsToSettle}, numKey(uint64(tick)), key))
+		keys = append(keys, slices.Concat([]byte{jobsToCheck}, numKey(uint64(tick)), key))
 	}
 	if len(j.Events) > 0 {
 		keys = append(keys, slices.Concat([]byte{jobsToDeliver}, key))
@@ -137,7 +137,7 @@ func (t *tx) evictNamedJob(key model.JobKey) {
 // NamedJobsToCheck returns up to limit jobs that CheckNamedJob would change at tick, the most overdue first.
 func (v *View) NamedJobsToCheck(tick int64, limit int) []model.JobKey {
 	var due []model.JobKey
-	v.s.namedJobIndex.tree.walkPrefix([]byte{jobsToSettle}, func(key string, job model.JobKey) bool {
+	v.s.namedJobIndex.tree.walkPrefix([]byte{jobsToCheck}, func(key string, job model.JobKey) bool {
 		if len(due) == limit || checkTickIn(key) > tick {
 			return false
 		}
@@ -149,7 +149,7 @@ func (v *View) NamedJobsToCheck(tick int64, limit int) []model.JobKey {
 
 // NextCheckTick returns the earliest tick at which NamedJobsToSettle has a result, if there is one.
 func (v *View) NextCheckTick() (tick int64, ok bool) {
-	v.s.namedJobIndex.tree.walkPrefix([]byte{jobsToSettle}, func(key string, _ model.JobKey) bool {
+	v.s.namedJobIndex.tree.walkPrefix([]byte{jobsToCheck}, func(key string, _ model.JobKey) bool {
 		tick, ok = checkTickIn(key), true
 		return false
 	})

@@ -20,23 +20,21 @@ func (t *tx) rollBackSchedules(old, now *View) {
 		}
 		j := t.editNamedJob(was.Key)
 		s := j.Schedule
+		unknownUntil := max(s.RestoredWall, t.wall) // a due time up to then may have run without a record
 		if now != nil && now.Scheduled(j.Key) {
 			later, _ := now.NamedJob(j.Key)
-			s.Paused, s.SinceWall = later.Schedule.Paused, max(s.SinceWall, later.Schedule.SinceWall)
-			for _, span := range later.Schedule.Handled {
-				addHandled(s, span)
-			}
+			s.Paused, s.LastDueWall = later.Schedule.Paused, max(s.LastDueWall, later.Schedule.LastDueWall)
 			sameTimes := later.Schedule.Cron == s.Cron && later.Schedule.TimeZone == s.TimeZone
 			if sameTimes && sameCluster {
-				s.NextDueWall, s.RestoredWall = later.Schedule.NextDueWall, later.Schedule.RestoredWall
+				s.NextDueWall, unknownUntil = later.Schedule.NextDueWall, later.Schedule.RestoredWall
 				j.Runs = t.runsAfterRestore(old, later.Runs, ended)
-				continue
 			}
 		} else if sameCluster {
 			s.Paused = true // it was deleted, perhaps because its job must not run
 		}
-		if s.NextDueWall <= t.wall {
-			s.RestoredWall = t.wall
+		s.RestoredWall = max(unknownUntil, s.LastDueWall)
+		if s.NextDueWall > s.RestoredWall {
+			s.RestoredWall = 0
 		}
 	}
 	t.restartGangs()

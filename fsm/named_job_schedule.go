@@ -19,6 +19,8 @@ const (
 	maxCronBytes = 1024
 	// maxSchedulesPerUser applies whatever the quota, because `hearth status` and the web UI list all schedules.
 	maxSchedulesPerUser = 1000
+	// causeAlreadyRun is the Run.Cause of a due time that an earlier schedule with the same name has run.
+	causeAlreadyRun model.Rejection = "ALREADY_RUN"
 )
 
 func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
@@ -59,9 +61,6 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	j := t.editNamedJob(key)
 	j.Queue, j.Notify = s.QueueName(), s.Notify
 	j.Schedule = cmp.Or(j.Schedule, &model.Schedule{})
-	if j.Schedule.Cron != p.GetCron() || j.Schedule.TimeZone != p.GetTimeZone() {
-		j.Schedule.SinceWall = max(j.Schedule.SinceWall, t.wall)
-	}
 	j.Schedule.Cron, j.Schedule.TimeZone = p.GetCron(), p.GetTimeZone()
 	j.Schedule.Kind, j.Schedule.Submission = s.Kind, encoded
 	t.outlines.put(namedJobKey(key), outline)
@@ -182,7 +181,7 @@ func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Res
 			return res
 		}
 		j := t.editNamedJob(old.Key)
-		j.Schedule.Paused, j.Schedule.SinceWall = false, max(j.Schedule.SinceWall, t.wall)
+		j.Schedule.Paused = false
 		t.advance(j, p.GetAdvance())
 	case model.ScheduleDelete:
 		j := t.editNamedJob(old.Key)
@@ -230,32 +229,26 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	if res, ok := checkAdvance(old.Schedule, advance); !ok {
 		return res
 	}
-	if old.Schedule.Paused && advance.GetNextDueWall() > advance.GetFromWall() {
+	if old.Schedule.Paused {
 		return scheduleChanged()
 	}
 	if due == 0 {
-		j := t.editNamedJob(old.Key)
-		if advance.GetNextDueWall() < advance.GetFromWall() { // a rewind: the clock was ahead, and is right again
-			j.Schedule.SinceWall = min(j.Schedule.SinceWall, t.wall)
-		}
-		t.advance(j, advance)
+		t.advance(t.editNamedJob(old.Key), advance)
 		return Result{}
 	}
-	_, handled := old.Schedule.HandledAt(due)
-	if handled || due < advance.GetFromWall() || due >= advance.GetNextDueWall() {
+	if due <= markAfter(old.Schedule, advance) || due < advance.GetFromWall() || due >= advance.GetNextDueWall() {
 		return reject(model.RejectInvalid, "%s is not a pending due time", model.RFC3339(due))
 	}
-	active := t.unfinishedJobs(old.Key)
-	if len(active) == 0 && p.GetSubmission() == nil && p.GetRefusal() == "" {
+	cause, reason := t.reasonToSkip(old, due)
+	if cause == model.RejectNone && p.GetSubmission() == nil && p.GetRefusal() == "" {
 		return scheduleChanged() // the leader has expected a skip, but the previous run has just ended
 	}
 	j := t.editNamedJob(old.Key)
 	t.advance(j, advance)
+	j.Schedule.LastDueWall = due
 	entry := model.Run{State: model.RunSkipped, Due: model.Span{FirstWall: due, LastWall: due}, DueCount: 1}
-	addHandled(j.Schedule, entry.Due)
-	if len(active) > 0 {
-		entry.Cause = model.RejectJobActive
-		entry.Reason = fmt.Sprintf("the previous run, %s, is still active", active[0])
+	if cause != model.RejectNone {
+		entry.Cause, entry.Reason = cause, reason
 		t.recordNoRun(j, entry)
 		return Result{}
 	}
@@ -269,6 +262,18 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		j.Runs[i].Due, j.Runs[i].DueCount = entry.Due, 1
 	}
 	return res
+}
+
+// reasonToSkip says why a pending due time must not start a job, or returns model.RejectNone. Such a time can have a
+// run only if the schedule was deleted, which forgets LastDueWall, and was then submitted again.
+func (t *tx) reasonToSkip(j *model.NamedJob, due int64) (cause model.Rejection, reason string) {
+	if i := slices.IndexFunc(j.Runs, func(r model.Run) bool { return r.ID != "" && r.Due.LastWall == due }); i >= 0 {
+		return causeAlreadyRun, fmt.Sprintf("this due time has already run as %s", j.Runs[i].ID)
+	}
+	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
+		return model.RejectJobActive, fmt.Sprintf("the previous run, %s, is still active", active[0])
+	}
+	return model.RejectNone, ""
 }
 
 // startRun submits the job that the proposer has prepared.
@@ -302,70 +307,36 @@ func checkAdvance(s *model.Schedule, a *replogv1.Advance) (Result, bool) {
 	if a == nil || a.GetFromWall() != s.NextDueWall {
 		return scheduleChanged(), false
 	}
-	next, handled := a.GetNextDueWall(), a.GetHandled()
-	if next <= 0 || next > maxWall || handled.GetFirstWall() > handled.GetLastWall() {
+	if entry := a.GetPassed(); entry != nil && !codec.RunFromProto(entry).Passed() {
+		return reject(model.RejectInvalid, "the command has an invalid entry for passed due times"), false
+	}
+	next := a.GetNextDueWall()
+	if next <= 0 || next > maxWall || !coversMark(markAfter(s, a), next, s.RestoredWall) {
 		return reject(model.RejectInvalid, "the command has an invalid due time"), false
 	}
-	for _, entry := range []*replogv1.Run{a.GetPassed(), a.GetShortened()} {
-		if entry != nil && !codec.RunFromProto(entry).Passed() {
-			return reject(model.RejectInvalid, "the command has an invalid entry for passed due times"), false
-		}
-	}
 	return Result{}, true
+}
+
+// markAfter returns the LastDueWall that a schedule has after an Advance.
+func markAfter(s *model.Schedule, a *replogv1.Advance) int64 {
+	return max(s.LastDueWall, a.GetChangedWall(), a.GetPassed().GetDue().GetLastWall())
+}
+
+// coversMark reports whether the invariant of model.Schedule.LastDueWall holds.
+func coversMark(lastDueWall, nextDueWall, restoredWall int64) bool {
+	return lastDueWall < nextDueWall || lastDueWall <= restoredWall
 }
 
 // advance applies a checked Advance.
 func (t *tx) advance(j *model.NamedJob, a *replogv1.Advance) {
 	s := j.Schedule
-	if a.GetNextDueWall() < s.NextDueWall {
-		reopen(j, a)
-	}
-	if a.GetNextDueWall() != s.NextDueWall {
-		s.NextDueWall, s.RestoredWall = a.GetNextDueWall(), 0
+	s.LastDueWall, s.NextDueWall = markAfter(s, a), a.GetNextDueWall()
+	if s.NextDueWall > s.RestoredWall {
+		s.RestoredWall = 0
 	}
 	if a.GetPassed() != nil {
 		t.recordNoRun(j, codec.RunFromProto(a.GetPassed()))
 	}
-	if span := a.GetHandled(); span != nil {
-		addHandled(s, model.Span{FirstWall: span.GetFirstWall(), LastWall: span.GetLastWall()})
-	}
-}
-
-// reopen withdraws the entries for due times that are pending again, because the clock was set back.
-func reopen(j *model.NamedJob, a *replogv1.Advance) {
-	kept := j.Runs[:0]
-	for _, r := range j.Runs {
-		_, handled := j.Schedule.HandledAt(r.Due.LastWall)
-		if r.Passed() && !handled && r.Due.LastWall >= a.GetNextDueWall() {
-			shortened := codec.RunFromProto(a.GetShortened())
-			if shortened.DueCount == 0 || shortened.Due.FirstWall != r.Due.FirstWall {
-				continue
-			}
-			r.Due, r.DueCount = shortened.Due, shortened.DueCount
-		}
-		kept = append(kept, r)
-	}
-	j.Runs = kept
-}
-
-// addHandled adds a span, and merges those that overlap. Beyond the limit it joins the two earliest, because a time
-// that never ran may be forgotten, but not one that did.
-func addHandled(s *model.Schedule, add model.Span) {
-	spans := append(slices.Clone(s.Handled), add)
-	slices.SortFunc(spans, func(a, b model.Span) int { return cmp.Compare(a.FirstWall, b.FirstWall) })
-	merged := spans[:1]
-	for _, span := range spans[1:] {
-		if last := &merged[len(merged)-1]; span.FirstWall <= last.LastWall {
-			last.LastWall = max(last.LastWall, span.LastWall)
-		} else {
-			merged = append(merged, span)
-		}
-	}
-	if len(merged) > model.MaxHandledSpans {
-		merged[1].FirstWall = merged[0].FirstWall
-		merged = merged[1:]
-	}
-	s.Handled = merged
 }
 
 // keepPythonLock gives a schedule the first lock that one of its runs has resolved, so that later runs have the same
@@ -399,16 +370,12 @@ func (v *View) Scheduled(key model.JobKey) bool {
 
 func (c *checker) checkSchedule(j *model.NamedJob) {
 	s := j.Schedule
-	if s.Cron == "" || s.NextDueWall <= 0 || s.SubmitIndex > c.s.index || len(s.Handled) > model.MaxHandledSpans {
-		c.bad("schedule %v: %q at index %d, next due at %d, with %d spans",
-			j.Key, s.Cron, s.SubmitIndex, s.NextDueWall, len(s.Handled))
+	covered := coversMark(s.LastDueWall, s.NextDueWall, s.RestoredWall)
+	if s.Cron == "" || s.NextDueWall <= 0 || s.SubmitIndex > c.s.index || !covered {
+		c.bad("schedule %v: %q at index %d, last due at %d, next due at %d, restored at %d",
+			j.Key, s.Cron, s.SubmitIndex, s.LastDueWall, s.NextDueWall, s.RestoredWall)
 	}
 	if submission, err := codec.DecodeSubmission(s.Submission); err != nil || submission.Name != j.Key.Name {
 		c.bad("schedule %v: the submission is invalid or has another name", j.Key)
-	}
-	for i := 1; i < len(s.Handled); i++ {
-		if s.Handled[i].FirstWall <= s.Handled[i-1].LastWall {
-			c.bad("schedule %v: the handled spans overlap: %v", j.Key, s.Handled)
-		}
 	}
 }

@@ -38,6 +38,16 @@ func changeSchedule(action model.ScheduleAction, from, next int64) *replogv1.Com
 	return &replogv1.Command{Kind: &replogv1.Command_ChangeSchedule{ChangeSchedule: change}}
 }
 
+// changedAt adds the leader's time to a result of setSchedule or changeSchedule.
+func changedAt(wall int64, c *replogv1.Command) *replogv1.Command {
+	if set := c.GetSetSchedule(); set != nil {
+		set.Advance.ChangedWall = wall
+	} else {
+		c.GetChangeSchedule().Advance.ChangedWall = wall
+	}
+	return c
+}
+
 // runSchedule returns the leader's command for a due time, or a user's if hour is 0.
 func runSchedule(s model.JobSpec, version uint64, hour int) *replogv1.Command {
 	s.ScheduledTime = "2026-12-01T02:00:00Z"
@@ -107,6 +117,94 @@ func TestSchedule_DueTimeHasOneRunOrOneReason(t *testing.T) {
 	if got := w.nightly().Runs[3].Reason; !cmp.Equal([]string{got}, w.v().Refusals(nightlyKey(), s)) || !strings.Contains(got, `"db" for PASSWORD`) {
 		t.Errorf("the reason is %q and the refusals are %q, want the missing secret in both", got, w.v().Refusals(nightlyKey(), s))
 	}
+}
+
+func (w *world) nightlyMarkIs(want int64) {
+	w.t.Helper()
+	if got := w.nightly().Schedule.LastDueWall; got != want {
+		w.t.Fatalf("the mark is %s, want %s", model.RFC3339(got), model.RFC3339(want))
+	}
+}
+
+func TestSchedule_MarkNeverDecreases(t *testing.T) {
+	t.Parallel()
+	w, s := newWorld(t), nightlyDriver()
+	w.rejected(changedAt(dueAt(1), setSchedule(s, 0, dueAt(1))), model.RejectInvalid)
+	w.must(changedAt(dueAt(1)-1, setSchedule(s, 0, dueAt(1))))
+	w.nightlyMarkIs(dueAt(1) - 1)
+	w.must(w.runNightly(1))
+	w.nightlyMarkIs(dueAt(1))
+	w.must(w.runNightly(2)) // skipped
+	w.nightlyMarkIs(dueAt(2))
+
+	missed := w.runNightly(3)
+	run := missed.GetRunSchedule()
+	run.Advance.Passed = codec.RunToProto(model.Run{State: model.RunMissed, Due: model.Span{FirstWall: dueAt(3), LastWall: dueAt(3)}, DueCount: 1})
+	w.rejected(missed, model.RejectInvalid) // it cannot both be missed and run
+	run.DueWall = 0
+	w.must(missed)
+	w.nightlyMarkIs(dueAt(3))
+
+	back := w.runNightly(4)
+	back.GetRunSchedule().DueWall, back.GetRunSchedule().Advance.NextDueWall = 0, dueAt(3)
+	w.rejected(back, model.RejectInvalid)
+	w.rejected(changedAt(dueAt(0), setSchedule(s, dueAt(4), dueAt(1))), model.RejectInvalid)
+	w.must(changedAt(dueAt(0), setSchedule(s, dueAt(4), dueAt(3)+1)))
+	w.nightlyMarkIs(dueAt(3))
+
+	w.must(changeSchedule(model.SchedulePause, 0, 0))
+	w.rejected(changedAt(dueAt(9), changeSchedule(model.ScheduleResume, dueAt(3)+1, dueAt(9))), model.RejectInvalid)
+	w.must(changedAt(dueAt(9), changeSchedule(model.ScheduleResume, dueAt(3)+1, dueAt(10))))
+	w.nightlyMarkIs(dueAt(9))
+}
+
+func TestSchedule_SubmittedAgainSkipsTheListedRunsOfTheDeletedOne(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(2)))
+	early := w.killJob(w.must(w.runNightly(2)).Job)
+	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
+	w.must(changedAt(dueAt(0), setSchedule(nightlyDriver(), 0, dueAt(1))))
+	w.nightlyMarkIs(dueAt(0))
+	w.killJob(w.must(w.runNightly(1)).Job)
+	w.must(w.runNightly(2))
+	w.must(w.runNightly(3))
+	w.nightlyRunsAre("KILLED 2 x1", "KILLED 1 x1", "SKIPPED 2 x1", "ACTIVE 3 x1")
+	if got, want := w.nightly().Runs[2].Reason, "has already run as "+string(early); !strings.Contains(got, want) {
+		t.Errorf("the reason is %q, want %q", got, want)
+	}
+}
+
+func TestSchedule_RestoreKeepsTheLaterMark(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod")
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	early := w.v()
+	w.killJob(w.must(w.runNightly(1)).Job)
+	w.killJob(w.must(w.runNightly(2)).Job)
+	late := w.v()
+	// The restoring leader's clock is behind, so only the mark tells that the due times may have run.
+	restore := func(backup *View) {
+		t.Helper()
+		w.install(w.v().Restored(backup, Rollback{Wall: dueAt(0)}))
+		w.nightlyMarkIs(dueAt(2))
+		if s := w.nightly().Schedule; s.NextDueWall != dueAt(1) || s.RestoredWall != dueAt(2) {
+			t.Fatalf("got %+v, want the due times up to the mark left to the leader", s)
+		}
+		run := w.runNightly(2)
+		run.GetRunSchedule().Advance.FromWall = dueAt(1)
+		w.rejected(run, model.RejectInvalid)
+		w.rejected(w.runNightly(1), model.RejectInvalid)
+	}
+
+	otherTimes := setSchedule(nightlyDriver(), dueAt(3), dueAt(24))
+	otherTimes.GetSetSchedule().Cron = "@daily"
+	w.must(otherTimes)
+	restore(early)
+
+	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(1)))
+	restore(late)
 }
 
 func TestSchedule_SubmissionIsChecked(t *testing.T) {
@@ -215,7 +313,7 @@ func TestSchedule_RestoreDoesNotRepeatDueTimes(t *testing.T) {
 	w.must(w.runNightly(2))
 	w.install(w.v().Restored(backup, Rollback{Wall: dueAt(2) + 1}))
 	w.nightlyRunsAre("KILLED 1 x1", "UNKNOWN 2 x1")
-	if s := w.nightly().Schedule; s.NextDueWall != dueAt(3) || s.RestoredWall != 0 || len(s.Handled) != 2 {
+	if s := w.nightly().Schedule; s.NextDueWall != dueAt(3) || s.RestoredWall != 0 || s.LastDueWall != dueAt(2) {
 		t.Errorf("in the same cluster: got %+v, want the progress from before the restore", s)
 	}
 	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
@@ -335,7 +433,7 @@ func scheduleSamples(out map[string]*replogv1.Command) {
 	out["change_schedule"] = changeSchedule(model.ScheduleResume, dueAt(1), dueAt(3))
 	out["run_schedule"] = runSchedule(nightlyDriver(), 7, 3)
 	run := out["run_schedule"].GetRunSchedule()
-	run.Refusal, run.Advance.Passed, run.Advance.Shortened, run.Advance.Handled = "no file", missed, missed, missed.GetDue()
+	run.Refusal, run.Advance.Passed, run.Advance.ChangedWall = "no file", missed, dueAt(2)
 }
 
 // scheduleCommand returns a random command on the schedule, which usually matches its current state.
@@ -346,11 +444,13 @@ func (g gen) scheduleCommand() *replogv1.Command {
 		from, version = j.Schedule.NextDueWall, j.Schedule.SubmitIndex
 	}
 	hour := int(max(0, from-startWall) / 3_600_000)
+	changedWall := dueAt(g.num("changed", 0, 2)) - 1
 	switch g.num("schedule command", 0, 5) {
 	case 0, 1:
-		return setSchedule(s, from, dueAt(g.num("next", 1, 4)))
+		return changedAt(changedWall, setSchedule(s, from, dueAt(g.num("next", 1, 4))))
 	case 2:
-		return changeSchedule(model.ScheduleAction(g.pick("action", "pause", "resume", "delete", "")), from, dueAt(hour+1))
+		action := model.ScheduleAction(g.pick("action", "pause", "resume", "delete", ""))
+		return changedAt(changedWall, changeSchedule(action, from, dueAt(hour+1)))
 	}
 	return runSchedule(s, version, hour*g.num("due", 0, 2))
 }
@@ -361,6 +461,8 @@ func scriptSchedule(w *world) {
 	w.must(w.runNightly(1))
 	w.must(w.runNightly(2))
 	w.must(changeSchedule(model.SchedulePause, 0, 0))
-	w.must(changeSchedule(model.ScheduleResume, dueAt(3), dueAt(5)))
+	w.must(changedAt(dueAt(4), changeSchedule(model.ScheduleResume, dueAt(3), dueAt(5))))
 	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
+	w.must(changedAt(dueAt(0), setSchedule(nightlyDriver(), 0, dueAt(1))))
+	w.must(w.runNightly(1)) // it has already run
 }

@@ -45,10 +45,10 @@ func (g gen) disconnect() model.DisconnectPolicy {
 	return rapid.SampledFrom([]model.DisconnectPolicy{"", model.DisconnectKeep, model.DisconnectSingleton}).Draw(g.rt, "disconnect")
 }
 
-// mayReplace lets some submissions of every kind share a name, and some of those replace it.
-func (g gen) mayReplace(name *string, s *model.ProcessSpec) {
+// mayReplace lets some submissions of every kind share a name. Some of those replace it, and some refuse a second copy.
+func (g gen) mayReplace(s *model.JobSpec) {
 	if n := g.num("replace", 0, 3); n > 1 {
-		*name, s.Replace = "driver", n == 3
+		s.Name, s.Replace, s.Named = "driver", n == 3, rapid.Bool().Draw(g.rt, "named")
 	}
 }
 
@@ -60,7 +60,7 @@ func (g gen) driverCommand() *replogv1.Command {
 		s.Disconnect, s.MaxRuntimeMs = g.disconnect(), int64(g.num("runtime", 0, 1)*20_000)
 		s.SparkSubmit, s.KillGraceMs = g.num("Spark driver", 0, 2) > 0, int64(g.num("grace", 0, 1)*30_000)
 		s.Notify = g.notify()
-		g.mayReplace(&s.Name, &s.ProcessSpec)
+		g.mayReplace(&s)
 		if kind := g.num("Connect server", 0, 11); kind > 7 {
 			return startConnect("ann", kind%2 == 0, []string{"", "1"}[kind/10])
 		}
@@ -270,7 +270,7 @@ func (g gen) command() *replogv1.Command {
 	switch g.num("command", 0, 19) {
 	case 0, 1:
 		s := g.spec()
-		g.mayReplace(&s.Name, &s.ProcessSpec)
+		g.mayReplace(&s)
 		return regApp(s)
 	case 2, 3, 4, 5:
 		return place(g.placements()...)

@@ -80,8 +80,6 @@ func headerOf(s *state) *replogv1.SnapshotHeader {
 		LastDriver: s.meta.lastDriver, DriverCursor: string(s.meta.driverCursor), Predecessor: s.meta.predecessor,
 		PredecessorIndex: s.meta.predecessorIndex, TicketKey: s.meta.ticketKey, LastGeneration: s.meta.lastGeneration,
 		LastEvent: s.meta.lastEvent, DroppedEvents: s.meta.droppedEvents,
-		WallOffset: s.meta.wallClock.offset, WallJumpOffset: s.meta.wallClock.jumpOffset,
-		WallJumpTick: s.meta.wallClock.jumpTick,
 	}
 }
 

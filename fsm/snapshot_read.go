@@ -163,9 +163,6 @@ func newBuilder(head *replogv1.SnapshotHeader, batch uint64) *builder {
 		predecessorIndex: head.GetPredecessorIndex(), ticketKey: head.GetTicketKey(),
 		lastGeneration: head.GetLastGeneration(), lastEvent: head.GetLastEvent(),
 		droppedEvents: head.GetDroppedEvents(),
-		wallClock: wallClock{
-			offset: head.GetWallOffset(), jumpOffset: head.GetWallJumpOffset(), jumpTick: head.GetWallJumpTick(),
-		},
 	}
 	base.tick = head.GetTick()
 	base.hash = new(hasher).meta(&base.meta)

@@ -160,9 +160,6 @@ func beginRollback(old, now *View, r Rollback) *tx {
 
 	t := begin(old.s, max(old.Index(), now.Index())+gap*indexesPerID, rollbackBatch)
 	t.tick, t.wall = max(old.Tick(), now.Tick(), r.Tick), r.Wall
-	// r.Wall may be wrong, as after a power loss, so keep the known offset. The cluster clock may skip ahead here.
-	skippedMs := t.tick - max(now.Tick(), r.Tick)
-	t.meta.wallClock = wallClock{offset: now.s.meta.wallClock.offset - skippedMs}
 	// A singleton that old does not know may be running. Its lease expires, or it is killed when its
 	// worker reconnects.
 	singletonsGone := t.tick + r.SingletonLeaseMs + model.DefaultKillGraceMs

@@ -189,7 +189,7 @@ func TestSnapshot_WriteError(t *testing.T) {
 func TestRestore_GoldenSnapshots(t *testing.T) {
 	t.Parallel()
 	for format, hash := range map[string]string{
-		"format-1": "74df7e94479391d85c5298950909d03f",
+		"format-1": "bfe219e654de97cba8c74486d7e78e95",
 	} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()

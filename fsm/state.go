@@ -24,7 +24,6 @@ type meta struct {
 	lastGeneration   int64  // of the latest model.Removal
 	lastEvent        uint64 // number of the latest model.JobEvent
 	droppedEvents    uint64 // see View.DroppedEvents
-	wallClock        wallClock
 }
 
 // state is one immutable version of the replicated state. DESIGN.md explains the tables and the indexes.
@@ -44,7 +43,7 @@ type state struct {
 	tokens    table[model.Token]         // by id
 	secrets   table[model.StoredSecret]  // by secretKey
 	removals  table[model.Removal]       // by user
-	history   table[model.HistoryRecord] // the history, by historyKey
+	history   table[model.HistoryRecord] // by rowKey
 	ledger    table[model.UsageRecord]   // by ledgerKey
 	namedJobs table[model.NamedJob]      // by namedJobKey
 

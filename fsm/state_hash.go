@@ -186,8 +186,5 @@ func (h *hasher) meta(m *meta) Hash {
 		LastGeneration:   m.lastGeneration,
 		LastEvent:        m.lastEvent,
 		DroppedEvents:    m.droppedEvents,
-		WallOffset:       m.wallClock.offset,
-		WallJumpOffset:   m.wallClock.jumpOffset,
-		WallJumpTick:     m.wallClock.jumpTick,
 	})
 }

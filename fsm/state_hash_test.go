@@ -35,7 +35,7 @@ func TestHasher_GoldenHashes(t *testing.T) {
 		{"worker", h.worker(worker), "8e8e28dd1f58c9773dacaf1ac058853c"},
 		{"offer", h.offer(worker), "8136c96415fe4b67f3a128ea2d9f4e60"},
 		{"app", h.job(app), "f899003eac6caebb260332bbe74bd4f8"},
-		{"spec", h.spec(app), "ef37758d2aced1537a5762bbd2612aef"},
+		{"spec", h.spec(app), "080aac6879a29969e6c23adbf94be50d"},
 		{"executor", h.executor(executor), "1951a219b72d5899f14dbeb14bb2c0b6"},
 		{"finished", h.finished(executor), "17f80cf190ebb672cb61c0d5f854b477"},
 		{"request", h.request(&cachedResult{id: "r1", index: 7, result: result}), "dc902d8dcb5235ef4ee142399a0f2b48"},

@@ -9,7 +9,7 @@ import (
 )
 
 // Each placement must see the totals of the earlier placements in its batch.
-func TestPlaceDrivers_ShareWithinBatch(t *testing.T) {
+func TestPlaceDriver_ShareWithinBatch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
 	w.must(setting(model.SettingDriverShare, "0.5"))

@@ -276,16 +276,12 @@ func splitPlan(plan []model.Placement) (drivers, executors []model.Placement) {
 	return plan[:n], plan[n:]
 }
 
-// placePlan returns the commands that apply the placements of a pass, drivers first.
-func placePlan(plan []model.Placement) (cmds []*replogv1.Command) {
-	drivers, executors := splitPlan(plan)
-	if len(drivers) > 0 {
-		cmds = append(cmds, place(withSecrets(drivers)...))
+// placePlan returns the command that applies the placements of a pass, if there are any.
+func placePlan(plan []model.Placement) []*replogv1.Command {
+	if len(plan) == 0 {
+		return nil
 	}
-	if len(executors) > 0 {
-		cmds = append(cmds, place(withSecrets(executors)...))
-	}
-	return cmds
+	return []*replogv1.Command{place(withSecrets(plan)...)}
 }
 
 // lateExecs builds a KillExecutors command for a start timeout.
@@ -469,13 +465,6 @@ func submitDriver(s model.JobSpec) *replogv1.Command {
 	return &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{Spec: codec.SpecToProto(s)}}}
 }
 
-// submitDriverWithKey is like submitDriver, but has the key that a Spark gateway adds.
-func submitDriverWithKey(s model.JobSpec, key string) *replogv1.Command {
-	c := submitDriver(s)
-	c.GetSubmitJob().Key = key
-	return c
-}
-
 // startUserServer returns the command of an unverified user.
 func startUserServer(user string, s model.JobSpec) *replogv1.Command {
 	p := &replogv1.StartUserServer{Spec: codec.SpecToProto(s)}
@@ -485,12 +474,6 @@ func startUserServer(user string, s model.JobSpec) *replogv1.Command {
 // driverPlacement has the size of driverOf.
 func driverPlacement(d model.JobID, worker string, inc uint64) *replogv1.Placement {
 	return placement(d, worker, inc, 1)
-}
-
-func fullPlacement(d model.JobID, worker string, inc uint64) *replogv1.Placement {
-	p := driverPlacement(d, worker, inc)
-	p.Resources = []*replogv1.ResourceAddresses{{Name: "gpu", Addresses: []string{"1"}}}
-	return p
 }
 
 func killDrivers() *replogv1.Command {
@@ -526,8 +509,9 @@ func (w *world) launch(id model.JobID, worker string) {
 // offerDriver places a driver.
 func (w *world) offerDriver(id model.JobID, worker string) {
 	w.t.Helper()
-	inc := w.worker(model.WorkerID(worker)).Incarnation
-	if v := w.must(place(driverPlacement(id, worker, inc))).Placements[0]; v.Err() != nil {
+	p := driverPlacement(id, worker, w.worker(model.WorkerID(worker)).Incarnation)
+	p.MemoryMib = w.driver(id).Spec.Profile.MemoryMiB
+	if v := w.must(place(p)).Placements[0]; v.Err() != nil {
 		w.t.Fatalf("place %s on %s: %v", id, worker, v.Err())
 	}
 }

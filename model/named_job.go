@@ -12,8 +12,6 @@ const EnvScheduledTime = "HEARTH_SCHEDULED_TIME"
 const (
 	// MaxRuns is the number of runs that a NamedJob lists.
 	MaxRuns = 30
-	// MaxHandledSpans bounds Schedule.Handled. Each outage or pause starts a new span.
-	MaxHandledSpans = 32
 	// MaxListedReplaced is the number of jobs that Job.Replaces lists.
 	MaxListedReplaced = 10
 	// MaxPendingEvents bounds NamedJob.Events, and MaxNotices bounds NamedJob.Notices.
@@ -49,7 +47,7 @@ type JobKey struct {
 func (k JobKey) QualifiedOwner() string { return QualifiedName(k.Owner, k.Verified) }
 
 // JobKey returns the job's owner and name.
-func (a *Job) JobKey() JobKey { return JobKey{a.Principal, a.Verified, a.Spec.Name} }
+func (j *Job) JobKey() JobKey { return JobKey{j.Principal, j.Verified, j.Spec.Name} }
 
 // JobKey returns the owner and name of the recorded job.
 func (rec *HistoryRecord) JobKey() JobKey { return JobKey{rec.Principal, rec.Verified, rec.Name} }
@@ -105,7 +103,6 @@ func (j *NamedJob) Clone() *NamedJob {
 	c.Notices = slices.Clone(j.Notices)
 	if j.Schedule != nil {
 		c.Schedule = new(*j.Schedule)
-		c.Schedule.Handled = slices.Clone(j.Schedule.Handled)
 	}
 	return &c
 }
@@ -160,27 +157,23 @@ type Schedule struct {
 	// SubmitIndex is the log index of the latest submission.
 	SubmitIndex   uint64
 	SubmittedWall int64
-	// SinceWall is when the schedule was created, got other times or was resumed, whichever is the latest. A clock
-	// that is behind reopens no due time before it. If it is itself from a clock that was ahead, a rewind lowers it.
-	SinceWall int64
+	// LastDueWall is the schedule's high-water mark: no due time at or before the mark will ever start a run. The mark
+	// is the latest due time that has a run or a reason (skipped, missed or paused). Creating the schedule, giving it
+	// other times or resuming it raises the mark to the leader's time of that change, so that a clock that is set back
+	// cannot start an earlier due time.
+	//
+	// The mark never decreases while the schedule exists, and a restore keeps the later of the two marks. So a leader
+	// whose clock was a year ahead stops the schedule for a year. Hearth reports that, and does not repair it: the
+	// owner deletes the schedule, which forgets the mark, and submits it again.
+	//
+	// Invariant: LastDueWall < NextDueWall, or LastDueWall <= RestoredWall. The second case exists because a restore
+	// can raise the mark, but cannot compute the due time that follows it.
+	LastDueWall int64
 	// NextDueWall is the earliest due time that has neither a run nor a reason.
 	NextDueWall int64
-	// Handled holds the spans in which every due time has run, may have run, or was skipped. No time in them runs
-	// again, even if the clock is set back. They are sorted and disjoint, and at most MaxHandledSpans.
-	Handled []Span
-	// RestoredWall is the time of a restore that may have lost runs, until the leader has recorded the due times
-	// before it. Otherwise it is 0.
+	// RestoredWall is set by a restore that may have lost runs. The leader records the due times from NextDueWall up to
+	// RestoredWall as missed, because they may have run. RestoredWall is 0 once NextDueWall has passed it.
 	RestoredWall int64
-}
-
-// HandledAt returns the span of Handled that contains a time.
-func (s *Schedule) HandledAt(wall int64) (Span, bool) {
-	for _, span := range s.Handled {
-		if span.FirstWall <= wall && wall <= span.LastWall {
-			return span, true
-		}
-	}
-	return Span{}, false
 }
 
 // Span is a closed interval, in ms since 1970.

@@ -87,6 +87,14 @@ func namedJobGauges() []gauge {
 				}
 				return secondsOf(j.Schedule.NextDueWall), true
 			}),
+		job("hearth_schedule_last_due_timestamp_seconds",
+			"The time up to which the schedule starts no more runs; in the future only after a wrong clock.",
+			func(j *model.NamedJob) (float64, bool) {
+				if j.Schedule == nil {
+					return 0, false
+				}
+				return secondsOf(j.Schedule.LastDueWall), true
+			}),
 		job("hearth_schedule_due_since_success", "Due times that have passed since a run last succeeded.",
 			func(j *model.NamedJob) (float64, bool) { return float64(dueSinceSuccess(j)), j.Schedule != nil }),
 		single("hearth_jobs_omitted", "Named jobs that have no series, because there are too many.",
@@ -135,6 +143,7 @@ func dueSinceSuccess(j *model.NamedJob) (n int64) {
 		first, last, count := run.Due.FirstWall, run.Due.LastWall, int64(run.DueCount)
 		switch {
 		case run.State == model.RunPaused, count == 0, last <= j.LastSuccessWall:
+		case j.Schedule != nil && last > j.Schedule.LastDueWall: // from a deleted schedule and a wrong clock
 		case first > j.LastSuccessWall:
 			n += count
 		default: // a long run has succeeded between two skips; assume that the due times are evenly spaced

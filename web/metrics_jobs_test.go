@@ -12,9 +12,10 @@ func failingNightly(owner string) *model.NamedJob {
 	due := func(first, last int64) model.Span { return model.Span{FirstWall: first * 1000, LastWall: last * 1000} }
 	return &model.NamedJob{
 		Key: model.JobKey{Owner: owner, Verified: true, Name: "nightly"}, Queue: "etl",
-		Schedule: &model.Schedule{NextDueWall: 7_000_000}, Trouble: model.EventSkipped,
+		Schedule: &model.Schedule{LastDueWall: 6_000_000, NextDueWall: 7_000_000}, Trouble: model.EventSkipped,
 		LastSuccessWall: 1_000_000, LastFailureWall: 2_090_000, Events: make([]model.JobEvent, 2),
 		Runs: []model.Run{
+			{State: model.RunMissed, Due: due(8000, 9000), DueCount: 2}, // from a deleted schedule, under a wrong clock
 			{State: "FINISHED", Due: due(700, 700), DueCount: 1, StartedWall: 700_000, EndedWall: 1_000_000},
 			{State: model.RunSkipped, Due: due(800, 1100), DueCount: 4},
 			{State: "FAILED", Due: due(2000, 2000), DueCount: 1, StartedWall: 2_000_000, EndedWall: 2_090_000},
@@ -48,6 +49,7 @@ func TestMetrics_NamedJobs(t *testing.T) {
 		{"hearth_job_trouble", []string{"down", "views", "etl", "ada"}, 1},
 		{"hearth_schedule_paused", nightly, 0},
 		{"hearth_schedule_next_due_timestamp_seconds", nightly, 7000},
+		{"hearth_schedule_last_due_timestamp_seconds", nightly, 6000},
 		{"hearth_schedule_due_since_success", nightly, 5},
 		{"hearth_notifications_pending", nil, 4},
 		{"hearth_notifications_dropped", nil, 3},

@@ -99,7 +99,7 @@ func TestMetrics_BoundedCardinality(t *testing.T) {
 	runtime.GC()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	methods := []string{"Cluster/SubmitJob", "Cluster/KillJob", "Cluster/Status", "Cluster/App", "Cluster/WaitJob", "WorkerSessions/Session"}
+	methods := []string{"Cluster/SubmitJob", "Cluster/KillJob", "Cluster/Status", "Cluster/Job", "Cluster/WaitJob", "WorkerSessions/Session"}
 	for i := range 100_000 { // applications over a day
 		for _, method := range methods {
 			calls.Observe(rpc.Served{Method: method, Code: "OK", Took: time.Duration(i) * time.Microsecond, Stream: strings.HasSuffix(method, "Session")})

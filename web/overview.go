@@ -207,14 +207,19 @@ func (h *Handler) attention(s *Snapshot) []attention.Item {
 	return s.findings.items
 }
 
-// withBlocked adds to troubled the other schedules whose next run cannot start.
+// withBlocked gives the schedules in troubled their problems, and adds the other schedules whose next run cannot start.
 func withBlocked(troubled, schedules []api.ScheduleView) []api.ScheduleView {
-	listed := map[api.ScheduleRef]bool{}
-	for _, v := range troubled {
-		listed[api.ScheduleRef{User: v.User, Name: v.Name}] = true
+	listed := map[api.ScheduleRef]int{}
+	for i, v := range troubled {
+		listed[api.ScheduleRef{User: v.User, Name: v.Name}] = i
 	}
 	for _, v := range schedules {
-		if len(v.Problems) > 0 && !listed[api.ScheduleRef{User: v.User, Name: v.Name}] {
+		if len(v.Problems) == 0 {
+			continue
+		}
+		if i, ok := listed[api.ScheduleRef{User: v.User, Name: v.Name}]; ok {
+			troubled[i].Problems = v.Problems
+		} else {
 			v.Runs = nil // their reasons may belong to another queue
 			troubled = append(troubled, v)
 		}

@@ -265,6 +265,14 @@ func TestOverview_ListsAScheduleThatCannotStart(t *testing.T) {
 	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/"), "SCHEDULE_FAILING")
 }
 
+func TestOverview_MissedRunsDoNotHideAWrongClock(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	s.snap.NamedJobs = []*model.NamedJob{failingNightly("ada")}
+	s.schedules = []api.ScheduleView{{Name: "nightly", User: "ada", Queue: "etl", Problems: []string{api.ScheduleAheadOfClock}}}
+	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "SCHEDULE_FAILING", api.ScheduleAheadOfClock)
+}
+
 func TestOverview_ReasonOfARunBelongsToTheQueueThatItHad(t *testing.T) {
 	t.Parallel()
 	j := failingNightly("ada")

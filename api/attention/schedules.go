@@ -3,6 +3,7 @@ package attention
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -17,7 +18,11 @@ func FailingSchedules(schedules []api.ScheduleView) []Item {
 		if s.Paused {
 			return Item{}, false
 		}
-		for _, run := range s.Runs {
+		runs := s.Runs
+		if len(s.Problems) > 0 && strings.HasPrefix(s.Problems[0], api.ScheduleAheadOfClock) {
+			runs = nil // the due times that a wrong clock has passed must not hide the remedy
+		}
+		for _, run := range runs {
 			if run.Extra {
 				continue
 			}

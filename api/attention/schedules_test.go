@@ -16,11 +16,15 @@ func TestList_FailingSchedules(t *testing.T) {
 		schedule api.ScheduleView
 		want     string
 	}{
-		"never ran":       {api.ScheduleView{}, ""},
-		"killed":          {api.ScheduleView{Runs: []api.RunView{{State: "KILLED", EndedAt: failed.EndedAt}}}, ""},
-		"failed":          {api.ScheduleView{Runs: []api.RunView{{State: model.RunActive}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
-		"skipped":         {api.ScheduleView{Runs: []api.RunView{skipped, failed}}, "SCHEDULE_FAILING : 3 due times in a row had no run [busy]"},
-		"cannot start":    {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
+		"never ran":    {api.ScheduleView{}, ""},
+		"killed":       {api.ScheduleView{Runs: []api.RunView{{State: "KILLED", EndedAt: failed.EndedAt}}}, ""},
+		"failed":       {api.ScheduleView{Runs: []api.RunView{{State: model.RunActive}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
+		"skipped":      {api.ScheduleView{Runs: []api.RunView{skipped, failed}}, "SCHEDULE_FAILING : 3 due times in a row had no run [busy]"},
+		"cannot start": {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
+		"wrong clock": {
+			api.ScheduleView{Problems: []string{api.ScheduleAheadOfClock}, Runs: []api.RunView{skipped}},
+			"SCHEDULE_FAILING : its next run cannot start [the schedule is ahead of the clock]",
+		},
 		"paused":          {api.ScheduleView{Paused: true, Runs: []api.RunView{failed}}, ""},
 		"slow run ended":  {api.ScheduleView{Runs: []api.RunView{skipped, {State: "FINISHED"}}}, "SCHEDULE_FAILING : 3 due times in a row had no run [busy]"},
 		"recovered":       {api.ScheduleView{Runs: []api.RunView{{State: "FINISHED"}, failed}}, ""},

@@ -143,11 +143,12 @@ groups:
         annotations:
           summary: A due time of this schedule has no run. Run hearth schedule list.
       - alert: HearthScheduleOverdue
-        # No success since the due time before last, or the leader has not acted on a due time.
+        # No success since the due time before last, or the leader has not acted on a due time, or a clock was ahead.
         expr: |
           (
             max by (job, queue, user, name) (hearth_schedule_due_since_success) >= 2
             or max by (job, queue, user, name) (hearth_schedule_next_due_timestamp_seconds) < time()
+            or max by (job, queue, user, name) (hearth_schedule_last_due_timestamp_seconds) > time() + 60
           )
           unless max by (job, queue, user, name) (hearth_schedule_paused) == 1
         for: 10m

@@ -125,6 +125,8 @@ tests:
       - {series: 'hearth_schedule_next_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="running", instance="stale"}', values: 60x40}
       - {series: 'hearth_schedule_due_since_success{job="hearth", queue="default", user="ann", name="unsuccessful", instance="a"}', values: 2x40}
       - {series: 'hearth_schedule_next_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="stuck", instance="a"}', values: 60x40}
+      - {series: 'hearth_schedule_last_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="running", instance="a"}', values: 0x40}
+      - {series: 'hearth_schedule_last_due_timestamp_seconds{job="hearth", queue="default", user="ann", name="ahead", instance="a"}', values: 86400x40}
       - {series: 'hearth_schedule_due_since_success{job="hearth", queue="default", user="ann", name="paused", instance="a"}', values: 2x40}
       - {series: 'hearth_job_trouble{job="hearth", queue="default", user="ann", name="paused", instance="a", kind="skipped"}', values: 1x40}
       - {series: 'hearth_schedule_paused{job="hearth", queue="default", user="ann", name="paused", instance="a"}', values: 1x40}
@@ -140,5 +142,6 @@ tests:
           - {labels: '{alertname="HearthScheduleSkipping", name="skipping"}', value: 1}
           - {labels: '{alertname="HearthScheduleOverdue", name="unsuccessful"}', value: 1}
           - {labels: '{alertname="HearthScheduleOverdue", name="stuck"}', value: 1}
+          - {labels: '{alertname="HearthScheduleOverdue", name="ahead"}', value: 1}
           - {labels: '{alertname="HearthJobsUnwatched"}', value: 1}
           - {labels: '{alertname="HearthNotificationsDropped"}', value: 1}

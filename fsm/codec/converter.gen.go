@@ -1484,14 +1484,8 @@ func pModelScheduleToPReplogv1Schedule(source *model.Schedule) *v1.Schedule {
 		replogv1Schedule.SubmitIndex = (*source).SubmitIndex
 		replogv1Schedule.SubmittedWall = (*source).SubmittedWall
 		replogv1Schedule.NextDueWall = (*source).NextDueWall
-		if (*source).Handled != nil {
-			replogv1Schedule.Handled = make([]*v1.Span, len((*source).Handled))
-			for i := 0; i < len((*source).Handled); i++ {
-				replogv1Schedule.Handled[i] = modelSpanToPReplogv1Span((*source).Handled[i])
-			}
-		}
+		replogv1Schedule.LastDueWall = (*source).LastDueWall
 		replogv1Schedule.RestoredWall = (*source).RestoredWall
-		replogv1Schedule.SinceWall = (*source).SinceWall
 		pReplogv1Schedule = &replogv1Schedule
 	}
 	return pReplogv1Schedule
@@ -1865,14 +1859,8 @@ func pReplogv1ScheduleToPModelSchedule(source *v1.Schedule) *model.Schedule {
 		modelSchedule.Submission = decodeStoredSubmission((*source).Submission)
 		modelSchedule.SubmitIndex = (*source).SubmitIndex
 		modelSchedule.SubmittedWall = (*source).SubmittedWall
-		modelSchedule.SinceWall = (*source).SinceWall
+		modelSchedule.LastDueWall = (*source).LastDueWall
 		modelSchedule.NextDueWall = (*source).NextDueWall
-		if (*source).Handled != nil {
-			modelSchedule.Handled = make([]model.Span, len((*source).Handled))
-			for i := 0; i < len((*source).Handled); i++ {
-				modelSchedule.Handled[i] = pReplogv1SpanToModelSpan((*source).Handled[i])
-			}
-		}
 		modelSchedule.RestoredWall = (*source).RestoredWall
 		pModelSchedule = &modelSchedule
 	}

@@ -94,10 +94,10 @@ func (vs *Views) listSchedules(v *fsm.View, who api.Reader, user string) []api.S
 	return list
 }
 
-// dependsOnClock reports whether now affects describeSchedule: a due time is pending, or the clock is behind.
+// dependsOnClock reports whether now affects describeSchedule: a due time is pending, or there is an alarm.
 func dependsOnClock(s *model.Schedule, now int64) bool {
 	pending := !s.Paused && now > s.NextDueWall
-	return pending || now < s.SinceWall
+	return pending || recurring.AheadOfClock(s, now)
 }
 
 // Schedule describes one schedule in the local replica. The error wraps model.ErrNotFound.
@@ -132,8 +132,8 @@ func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.Sc
 		view.Problems = append(view.Problems, err.Error())
 	} else {
 		format = table.Format
-		if err := table.CheckClock(now); err != nil && vs.View().ClockIsBehind(now, vs.Node.ClusterTick()) {
-			view.Problems = append(view.Problems, err.Error())
+		if recurring.AheadOfClock(s, now) {
+			view.Problems = append(view.Problems, table.ClockProblem())
 		}
 		for due := s.NextDueWall; !s.Paused && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {
 			view.Next = append(view.Next, format(due))

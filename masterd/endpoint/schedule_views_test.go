@@ -3,6 +3,7 @@ package endpoint
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -112,6 +113,20 @@ func TestListSchedules_ReusesOnlyWhatIsUnchanged(t *testing.T) {
 	}
 	s.set(1, "@hourly")
 	check("after an update")
+}
+
+func TestListSchedules_AlarmOfTheClockComesAndGoes(t *testing.T) {
+	s := newScheduleState(t, 1)
+	for _, step := range []struct {
+		ms    int64
+		alarm bool
+	}{{0, false}, {-60_000, false}, {-1, true}, {-fsm.DayMs, true}, {fsm.DayMs + 1, false}} {
+		s.now += step.ms
+		problems := s.list("")[0].Problems
+		if alarm := len(problems) > 0 && strings.HasPrefix(problems[0], api.ScheduleAheadOfClock); alarm != step.alarm {
+			t.Errorf("after a step of %d ms: got %q, want an alarm: %t", step.ms, problems, step.alarm)
+		}
+	}
 }
 
 // BenchmarkListSchedules measures a refresh of the page with 1,000 schedules, without rendering.

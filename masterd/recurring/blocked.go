@@ -77,10 +77,7 @@ func (l *loop) checkBlocked(ctx context.Context, known map[model.JobKey]blockage
 		next[j.Key] = b
 		dueIn := time.UnixMilli(j.Schedule.NextDueWall).Sub(wall)
 		if len(problems) > 0 && len(cmds) < maxChecks && b.needsWarning(now, dueIn) {
-			check := &replogv1.CheckNamedJob{
-				Key: codec.JobKeyToProto(j.Key), Blocked: model.TrimReason(strings.Join(problems, "; ")),
-			}
-			cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: check}})
+			cmds = append(cmds, reportBlocked(j, strings.Join(problems, "; ")))
 			keys = append(keys, j.Key)
 		}
 	}
@@ -99,4 +96,10 @@ func (l *loop) checkBlocked(ctx context.Context, known map[model.JobKey]blockage
 		next[key] = b
 	}
 	return next
+}
+
+// reportBlocked returns the command that queues model.EventBlocked for the webhook of a schedule.
+func reportBlocked(j *model.NamedJob, reason string) *replogv1.Command {
+	check := &replogv1.CheckNamedJob{Key: codec.JobKeyToProto(j.Key), Blocked: model.TrimReason(reason)}
+	return &replogv1.Command{Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: check}}
 }

@@ -1,6 +1,7 @@
 package recurring
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -49,5 +50,27 @@ func TestBlocked_IsReportedOnceAndBeforeTheDueTime(t *testing.T) {
 
 		schedule("soon", 2*time.Minute)
 		r.wantAfter(time.Minute, "soon blocked")
+	})
+}
+
+func TestBlocked_WrongClockIsReportedOnceAndImmediately(t *testing.T) {
+	withDelivery(t, func(t *testing.T, r *deliveryRig) {
+		r.receiver("chat", accept)
+		spec, nextYear := teststate.DriverSpec(), time.Now().UTC().AddDate(1, 0, 0)
+		spec.Name, spec.Notify = "nightly etl", "chat"
+		r.Propose(t.Context(), &replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SetSchedule{SetSchedule: &replogv1.SetSchedule{
+			Submission: codec.SpecToProto(spec), Cron: "@daily", TimeZone: "UTC",
+			Advance: &replogv1.Advance{ChangedWall: nextYear.UnixMilli(), NextDueWall: nextYear.AddDate(0, 0, 1).UnixMilli()},
+		}}})
+		got := r.wantAfter(time.Second, "nightly etl blocked")[0].Reason
+		for _, want := range []string{
+			"up to 2001-01-01T00:00:00Z", "nothing runs before 2001-01-02T00:00:00Z", "correct the masters' clocks",
+			"`hearth schedule delete 'nightly etl' --user ann`", "with --schedule",
+		} {
+			if !strings.Contains(got, want) {
+				t.Errorf("the reason %q lacks %q", got, want)
+			}
+		}
+		r.wantAfter(3 * time.Hour)
 	})
 }

@@ -59,30 +59,34 @@ func unfinishedRuns(v *fsm.View) map[model.JobID]bool {
 type progress struct {
 	submitIndex uint64
 	nextDueWall int64
-	// checkedWall is the earliest wall time at which the schedule was found not to need a rewind.
-	checkedWall int64
 	// While busy is set, the remaining fields belong to the attempt's goroutine.
 	busy         atomic.Bool
 	firstAttempt time.Time
 	retryAt      time.Time
+	// alarmed is set once the leader has reported that the schedule is ahead of the clock, until that ends.
+	alarmed bool
 }
 
-// scanSchedules starts an attempt for each schedule that is due, or is ahead of the clock.
+// scanSchedules starts an attempt for each schedule that is due, or needs an alarm because it is ahead of the clock.
 func (l *loop) scanSchedules(ctx context.Context, s *scan) {
 	now, scheduled := s.now.UnixMilli(), 0
 	var firstAttempts, retries int
 	for j := range s.view.Schedules {
 		scheduled++
 		p := l.progressOf(j)
-		if p.busy.Load() {
+		if j.Schedule.Paused || p.busy.Load() {
 			continue
 		}
-		due := !j.Schedule.Paused && p.nextDueWall <= now
-		if !due && !j.Schedule.Paused {
+		ahead := AheadOfClock(j.Schedule, now)
+		if !ahead {
+			p.alarmed = false
+		}
+		if p.nextDueWall > now {
 			s.wakeIn(time.UnixMilli(p.nextDueWall).Sub(s.now))
-		}
-		if !due && !l.needsRewind(j, p, now) {
-			continue
+			if !ahead || p.alarmed {
+				p.firstAttempt, p.retryAt = time.Time{}, time.Time{} // an alarm must not use up the retryTimeout
+				continue
+			}
 		}
 		started := &retries
 		if p.firstAttempt.IsZero() {
@@ -104,28 +108,10 @@ func (l *loop) scanSchedules(ctx context.Context, s *scan) {
 func (l *loop) progressOf(j *model.NamedJob) *progress {
 	p := l.starter.progress[j.Key]
 	if p == nil || p.submitIndex != j.Schedule.SubmitIndex || p.nextDueWall != j.Schedule.NextDueWall {
-		p = &progress{submitIndex: j.Schedule.SubmitIndex, nextDueWall: j.Schedule.NextDueWall, checkedWall: never}
+		p = &progress{submitIndex: j.Schedule.SubmitIndex, nextDueWall: j.Schedule.NextDueWall}
 		l.starter.progress[j.Key] = p
 	}
 	return p
-}
-
-// needsRewind reports whether a schedule is ahead of the clock. It computes that again only if the clock has gone back.
-func (l *loop) needsRewind(j *model.NamedJob, p *progress, now int64) bool {
-	if now >= p.checkedWall || l.waitsForClock(j, now) {
-		return false
-	}
-	if table, err := NewTimetable(j); err == nil && table.rewind(now) != nil {
-		return true
-	}
-	p.checkedWall = now
-	return false
-}
-
-// waitsForClock reports whether the clock is behind, so that a rewind could start due times from before the schedule
-// was created or resumed. If the clock is right, it was ahead back then, and the schedule must not wait for that time.
-func (l *loop) waitsForClock(j *model.NamedJob, now int64) bool {
-	return now < j.Schedule.SinceWall && l.View().ClockIsBehind(now, l.Node.ClusterTick())
 }
 
 func (l *loop) startAttempt(ctx context.Context, j *model.NamedJob, p *progress) {
@@ -135,7 +121,7 @@ func (l *loop) startAttempt(ctx context.Context, j *model.NamedJob, p *progress)
 	p.busy.Store(true)
 	l.starter.running.Go(func() {
 		log := l.Log.With("user", j.Key.Owner, "schedule", j.Key.Name)
-		err := panics.Guard(log, "schedule", func() error { return l.attempt(ctx, j, time.Since(p.firstAttempt)) })
+		err := panics.Guard(log, "schedule", func() error { return l.attempt(ctx, j, p) })
 		outdated := command.IsRejected(err, model.RejectTransition, model.RejectUnknownSchedule)
 		if err != nil && !outdated && ctx.Err() == nil {
 			if p.retryAt.IsZero() {
@@ -148,24 +134,25 @@ func (l *loop) startAttempt(ctx context.Context, j *model.NamedJob, p *progress)
 	})
 }
 
-// attempt proposes the next advance of a schedule. waited is the time since the first attempt.
-func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Duration) error {
+// attempt proposes the next advance of a schedule that is due, and raises the alarm of one that is ahead of the clock.
+func (l *loop) attempt(ctx context.Context, j *model.NamedJob, p *progress) error {
+	waited := time.Since(p.firstAttempt)
 	table, err := NewTimetable(j)
 	if err != nil {
 		return err
 	}
 	now := l.Wall().UnixMilli()
-	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(j.Key), SubmitIndex: j.Schedule.SubmitIndex}
 	if j.Schedule.NextDueWall > now {
-		return l.rewind(ctx, table, run, now)
+		return l.raiseClockAlarm(ctx, table, p, now)
 	}
+	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(j.Key), SubmitIndex: j.Schedule.SubmitIndex}
 	run.Advance, run.DueWall = table.due(now)
 	if run.GetDueWall() == 0 {
 		return l.propose(ctx, run)
 	}
 	// The FSM skips the due time if the previous run is still active. Then there is no job to prepare.
 	if previous := l.View().UnfinishedJobs(j.Key); len(previous) > 0 {
-		lastChance := table.following(now)-now <= 2*retryInterval.Milliseconds()
+		lastChance := table.Next(now)-now <= 2*retryInterval.Milliseconds()
 		if !lastChance && l.mayHaveExited(previous) {
 			return fmt.Errorf("the workers may have yet to report the exit of the previous run, %s", previous[0])
 		}
@@ -178,18 +165,20 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, waited time.Durat
 	return l.propose(ctx, run) // with the job, or with the error as the reason for a skip
 }
 
-// rewind proposes run with the advance that takes a schedule back to the first due time after now.
-func (l *loop) rewind(ctx context.Context, table Timetable, run *replogv1.RunSchedule, now int64) error {
-	run.Advance = table.rewind(now)
-	if run.GetAdvance() == nil || l.waitsForClock(table.job, now) {
+// raiseClockAlarm tells the webhook and the log that a schedule is ahead of the clock. Unlike watchBlocked, it does not
+// wait until the next run is near, because that may be a year off.
+func (l *loop) raiseClockAlarm(ctx context.Context, table Timetable, p *progress, now int64) error {
+	j, problem := table.job, table.ClockProblem()
+	if !AheadOfClock(j.Schedule, now) {
 		return nil // the clock has changed since the scan
 	}
-	if err := l.propose(ctx, run); err != nil {
-		return err
+	if j.Notify != "" {
+		if err := command.Commit(ctx, l.Node, reportBlocked(j, problem)); err != nil {
+			return err
+		}
 	}
-	l.Log.Warn("a schedule was ahead of the wall clock, and has gone back; check the masters' clocks",
-		"user", table.job.Key.Owner, "schedule", table.job.Key.Name,
-		"next", table.Format(run.GetAdvance().GetNextDueWall()))
+	l.Log.Warn("a schedule cannot run", "user", j.Key.Owner, "schedule", j.Key.Name, "problem", problem)
+	p.alarmed = true
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/command"
@@ -34,9 +36,38 @@ type scheduleRig struct {
 	propose func(cmd *replogv1.Command) (fsm.Result, error)
 	observe func(before, after *fsm.View, cmd *replogv1.Command, res fsm.Result)
 
+	// clockReads counts the loop's readings of the wall clock, and warnings holds what it has logged.
+	clockReads atomic.Int64
+	warnings   warningLog
+	// mayRunAgain, if set, exempts a due time that has last run at a true time from the check that none runs twice.
+	mayRunAgain func(due, ranAt int64) bool
+
 	mu         sync.Mutex
+	ranAt      map[string]int64 // by name and due time
 	stopLeader func()
 	electedAt  time.Time
+}
+
+// warningLog collects the lines of a logger.
+type warningLog struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (l *warningLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lines = append(l.lines, string(line))
+	return len(line), nil
+}
+
+// takeAlarms returns the alarms about the clock since the last call.
+func (l *warningLog) takeAlarms() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	alarms := slices.DeleteFunc(l.lines, func(line string) bool { return !strings.Contains(line, api.ScheduleAheadOfClock) })
+	l.lines = nil
+	return alarms
 }
 
 const rigWorkerTimeout = time.Minute
@@ -44,7 +75,7 @@ const rigWorkerTimeout = time.Minute
 func withScheduleRig(t *testing.T, start string, test func(t *testing.T, r *scheduleRig)) {
 	t.Helper()
 	leaktest.Bubble(t, func(t *testing.T) {
-		r := &scheduleRig{t: t, fsm: fsm.New(), hub: watch.NewHub(), stopLeader: func() {}}
+		r := &scheduleRig{t: t, fsm: fsm.New(), hub: watch.NewHub(), stopLeader: func() {}, ranAt: map[string]int64{}}
 		r.prepare = func(context.Context, model.JobKey, *model.JobSpec) (string, error) { return "", nil }
 		r.propose = func(cmd *replogv1.Command) (fsm.Result, error) { return r.apply(cmd), nil }
 		r.observe = func(_, _ *fsm.View, _ *replogv1.Command, _ fsm.Result) {}
@@ -90,9 +121,24 @@ func (r *scheduleRig) apply(cmd *replogv1.Command) fsm.Result {
 	if err != nil {
 		panic(err)
 	}
+	r.checkRunsOnce(cmd.GetRunSchedule(), out.Results[0])
 	r.observe(before, r.fsm.View(), cmd, out.Results[0])
 	r.hub.Publish(0, append([]fsm.Change{}, out.Changes...))
 	return out.Results[0]
+}
+
+// checkRunsOnce fails every test in which a due time starts a second job.
+func (r *scheduleRig) checkRunsOnce(run *replogv1.RunSchedule, res fsm.Result) {
+	if run == nil || res.Job == "" {
+		return
+	}
+	key := run.GetKey().GetName() + " at " + model.RFC3339(run.GetDueWall())
+	ranAt, ran := r.ranAt[key]
+	exempt := r.mayRunAgain != nil && r.mayRunAgain(run.GetDueWall(), ranAt)
+	if ran && !exempt {
+		r.t.Errorf("%s has run twice", key)
+	}
+	r.ranAt[key] = r.now()
 }
 
 func (r *scheduleRig) must(cmd *replogv1.Command) {
@@ -110,8 +156,12 @@ func (r *scheduleRig) elect() {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		deps := Deps{Node: r, View: r.fsm.View, Hub: r.hub, Wall: r.wall, Prepare: r.prepare, Log: hclog.NewNullLogger()}
-		deps.WorkerTimeout = rigWorkerTimeout
+		deps := Deps{Node: r, View: r.fsm.View, Hub: r.hub, Prepare: r.prepare, WorkerTimeout: rigWorkerTimeout}
+		deps.Log = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: &r.warnings})
+		deps.Wall = func() time.Time {
+			r.clockReads.Add(1)
+			return r.wall()
+		}
 		if err := Run(ctx, deps); err != nil {
 			r.t.Error(err)
 		}
@@ -131,7 +181,11 @@ func (r *scheduleRig) job(name string) *model.NamedJob {
 
 func (r *scheduleRig) submit(name, expr, zone string) {
 	r.t.Helper()
-	advance, err := Submit(r.job(name), expr, zone, r.wall().UnixMilli())
+	var old *model.NamedJob
+	if r.fsm.View().Scheduled(annsJob(name)) {
+		old = r.job(name)
+	}
+	advance, err := Submit(old, expr, zone, r.wall().UnixMilli())
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -158,6 +212,28 @@ func (r *scheduleRig) endRun(name string) {
 	for _, id := range r.fsm.View().UnfinishedJobs(annsJob(name)) {
 		r.must(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
 	}
+}
+
+// install replaces the state with the result of a restore or a recovery.
+func (r *scheduleRig) install(snapshot *fsm.Snapshot, err error) {
+	r.t.Helper()
+	var encoded bytes.Buffer
+	if err == nil {
+		_, err = snapshot.WriteTo(&encoded)
+	}
+	if err == nil {
+		err = r.fsm.Restore(&encoded)
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// recoverQuorum runs a quorum recovery on a host that has the leader's clock.
+func (r *scheduleRig) recoverQuorum() {
+	r.t.Helper()
+	cluster := model.ClusterIdentity{ID: "test", Epoch: 2, EpochID: 8}
+	r.install(r.fsm.View().Recovered("m1", cluster, fsm.Rollback{Wall: r.wall().UnixMilli()}))
 }
 
 // wantRuns compares the entries in the form "STATE FIRST xCOUNT".
@@ -247,95 +323,11 @@ func TestSchedules_RetriesOnlyTransientProblemsAndDelaysNoOther(t *testing.T) {
 	})
 }
 
-func TestSchedules_SaneLeaderUndoesAClockThatWasAYearAhead(t *testing.T) {
-	withScheduleRig(t, "2027-01-01T12:00:00Z", func(_ *testing.T, r *scheduleRig) {
-		r.submit("etl", "@daily", "UTC")
-		r.skewMs.Store(365 * dayMs)
-		r.elect()
-		time.Sleep(time.Minute)
-		r.wantRuns("etl", "MISSED 2027-01-02 00:00 x364", "ACTIVE 2028-01-01 00:00 x1")
-		r.stopLeader()
-		r.endRun("etl")
-		r.skewMs.Store(0)
-		r.skipTo(r.now() + dayMs)
-		r.elect()
-		time.Sleep(12 * time.Hour)
-		r.wantRuns("etl", "MISSED 2027-01-02 00:00 x1", "KILLED 2028-01-01 00:00 x1", "ACTIVE 2027-01-03 00:00 x1")
-	})
-}
-
-func TestSchedules_SubmittedUnderAClockThatIsAheadRunsAtTheNextRealTime(t *testing.T) {
-	for _, ahead := range []time.Duration{3 * time.Hour, 365 * 24 * time.Hour} {
-		withScheduleRig(t, "2027-01-01T00:30:00Z", func(_ *testing.T, r *scheduleRig) {
-			r.submit("resumed", "@hourly", "UTC")
-			r.change("resumed", model.SchedulePause)
-			r.submit("changed", "@yearly", "UTC")
-			time.Sleep(2 * time.Hour)
-			r.skewMs.Store(ahead.Milliseconds())
-			r.change("resumed", model.ScheduleResume)
-			r.submit("changed", "@hourly", "UTC")
-			r.submit("created", "@hourly", "UTC")
-			r.elect()
-			time.Sleep(time.Minute)
-			r.skewMs.Store(0)
-			time.Sleep(30 * time.Minute)
-			const first = "ACTIVE 2027-01-01 03:00 x1"
-			r.wantRuns("resumed", "PAUSED 2027-01-01 01:00 x2", first)
-			r.wantRuns("changed", first)
-			r.wantRuns("created", first)
-		})
-	}
-}
-
-func TestSchedules_TimeThatRanEarlyAfterTheSubmissionDoesNotRunAgain(t *testing.T) {
-	withScheduleRig(t, "2027-01-01T00:59:00Z", func(_ *testing.T, r *scheduleRig) {
-		r.skewMs.Store(2 * time.Hour.Milliseconds())
-		r.submit("etl", "@hourly", "UTC")
-		r.elect()
-		time.Sleep(2 * time.Minute)
-		r.skewMs.Store(0)
-		for range 3 {
-			r.endRun("etl")
-			time.Sleep(time.Hour)
-		}
-		r.wantRuns("etl", "KILLED 2027-01-01 03:00 x1", "KILLED 2027-01-01 02:00 x1", "ACTIVE 2027-01-01 04:00 x1")
-	})
-}
-
-// After days, a wrong clock counts as right. So does the corrected one, after as many.
-func TestSchedules_ClockThatWasAheadForDaysDelaysAScheduleOnlyForDays(t *testing.T) {
-	withScheduleRig(t, "2027-01-01T00:30:00Z", func(_ *testing.T, r *scheduleRig) {
-		r.skewMs.Store(365 * dayMs)
-		r.submit("other", "@yearly", "UTC")
-		r.skipTo(r.now() + 4*dayMs)
-		r.submit("etl", "@hourly", "UTC")
-		r.skewMs.Store(0)
-		r.change("other", model.ScheduleDelete) // any command shows the correction
-		r.elect()
-		time.Sleep(time.Hour)
-		r.wantRuns("etl")
-		r.skipTo(r.now() + 3*dayMs)
-		time.Sleep(time.Hour)
-		r.wantRuns("etl", "ACTIVE 2027-01-08 02:00 x1")
-	})
-}
-
 func TestSchedules_RecoveryStartsNothingThatMayHaveRun(t *testing.T) {
 	withScheduleRig(t, "2027-01-01T00:30:00Z", func(t *testing.T, r *scheduleRig) {
 		r.submit("etl", "@hourly", "UTC")
 		time.Sleep(2 * time.Hour)
-		cluster := model.ClusterIdentity{ID: "test", Epoch: 2, EpochID: 8}
-		recovered, err := r.fsm.View().Recovered("m1", cluster, fsm.Rollback{Wall: r.now()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var encoded bytes.Buffer
-		if _, err := recovered.WriteTo(&encoded); err != nil {
-			t.Fatal(err)
-		}
-		if err := r.fsm.Restore(&encoded); err != nil {
-			t.Fatal(err)
-		}
+		r.recoverQuorum()
 		time.Sleep(time.Hour) // a time after the recovery cannot have run
 		r.elect()
 		time.Sleep(time.Second)
@@ -367,34 +359,4 @@ func TestSchedules_NewLeaderLetsWorkersReportThePreviousRun(t *testing.T) {
 		r.wantRuns("active", "ACTIVE 2027-01-01 01:00 x1", "SKIPPED 2027-01-01 02:00 x1")
 		r.wantRuns("often", "ACTIVE 2027-01-01 01:00 x1", "MISSED 2027-01-01 01:01 x59", "SKIPPED 2027-01-01 02:00 x2")
 	})
-}
-
-func TestSchedules_ClockThatIsBehindReopensNoTimeThatDidNotCount(t *testing.T) {
-	for _, behind := range []time.Duration{2 * time.Hour, 57 * 365 * 24 * time.Hour} {
-		withScheduleRig(t, "2027-01-01T00:30:00Z", func(t *testing.T, r *scheduleRig) {
-			r.submit("resumed", "@hourly", "UTC")
-			r.change("resumed", model.SchedulePause)
-			r.submit("changed", "@yearly", "UTC")
-			time.Sleep(3 * time.Hour)
-			r.change("resumed", model.ScheduleResume)
-			r.submit("changed", "@hourly", "UTC")
-			r.submit("created", "@hourly", "UTC")
-			r.submit("updated", "@yearly", "UTC")
-			r.skewMs.Store(-behind.Milliseconds())
-			r.submit("updated", "@hourly", "UTC")
-			r.elect()
-			time.Sleep(time.Minute)
-			table, err := NewTimetable(r.job("created"))
-			if err != nil || table.CheckClock(r.wall().UnixMilli()) == nil || table.CheckClock(r.now()) != nil {
-				t.Errorf("want a problem only while the clock is behind (error: %v)", err)
-			}
-			r.skewMs.Store(0)
-			time.Sleep(30 * time.Minute)
-			const first = "ACTIVE 2027-01-01 04:00 x1"
-			r.wantRuns("resumed", "PAUSED 2027-01-01 01:00 x3", first)
-			for _, name := range []string{"changed", "created", "updated"} {
-				r.wantRuns(name, first)
-			}
-		})
-	}
 }

@@ -1,7 +1,9 @@
 package recurring
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"math/rand"
 	"slices"
 	"sync"
@@ -29,8 +31,8 @@ type yearSchedule struct {
 
 	due    []int64
 	ledger map[int64]model.RunState // RunActive for each time that has had a run
-	// resumedAt is the true time of the latest resume.
-	resumedAt int64
+	// highestWall is the latest time that a leader's clock has shown in a command on the present schedule.
+	highestWall int64
 }
 
 // yearSchedules finds the due times by reading each zone's clock every minute. A fixed time is due when the clock
@@ -98,8 +100,8 @@ func (s *yearSchedule) book(span model.Span, count int, state model.RunState) er
 
 // follow books what a command has changed. Runs come from the job that it has created, and reasons from the entries.
 func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.Job) error {
-	if after.Schedule.NextDueWall < before.Schedule.NextDueWall {
-		return s.followRewind(before, after)
+	if before.Schedule != nil && after.Schedule != nil && after.Schedule.LastDueWall < before.Schedule.LastDueWall {
+		return errors.New("the mark has decreased")
 	}
 	if started != nil {
 		due, err := time.Parse(time.RFC3339, started.Spec.ScheduledTime)
@@ -113,7 +115,7 @@ func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.Job)
 	for _, entry := range after.Runs {
 		span, count := entry.Due, entry.DueCount
 		for _, old := range before.Runs {
-			if old.State == entry.State && old.Due.FirstWall == entry.Due.FirstWall {
+			if old.State == entry.State && old.Due.FirstWall == entry.Due.FirstWall && old.SubmittedWall == entry.SubmittedWall {
 				span.FirstWall, count = old.Due.LastWall+1, count-old.DueCount
 			}
 		}
@@ -121,26 +123,6 @@ func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.Job)
 			if err := s.book(span, count, entry.State); err != nil {
 				return err
 			}
-		}
-	}
-	return nil
-}
-
-// followRewind withdraws the missed times that are pending again, and checks that the entries do the same.
-func (s *yearSchedule) followRewind(before, after *model.NamedJob) error {
-	passed := func(due int64) bool { return s.ledger[due] == model.RunMissed || s.ledger[due] == model.RunPaused }
-	for _, due := range s.between(after.Schedule.NextDueWall, before.Schedule.NextDueWall) {
-		if s.ledger[due] == model.RunPaused && due <= s.resumedAt {
-			return fmt.Errorf("%s was paused, and is pending again", model.RFC3339(due))
-		}
-		if passed(due) {
-			delete(s.ledger, due)
-		}
-	}
-	for _, entry := range after.Runs {
-		booked := slices.DeleteFunc(slices.Clone(s.between(entry.Due.FirstWall, entry.Due.LastWall)), func(due int64) bool { return !passed(due) })
-		if entry.Passed() && len(booked) != entry.DueCount {
-			return fmt.Errorf("after going back, %+v should count %d times", entry, len(booked))
 		}
 	}
 	return nil
@@ -189,6 +171,7 @@ func (y *year) observeCommand(before, after *fsm.View, cmd *replogv1.Command, re
 		if old == j || old == nil {
 			continue
 		}
+		s.highestWall = max(s.highestWall, cmd.GetWall())
 		var started *model.Job
 		if codec.JobKeyFromProto(cmd.GetRunSchedule().GetKey()) == j.Key {
 			started, _ = after.Job(res.Job)
@@ -234,7 +217,6 @@ func (y *year) fault(due int64) {
 		y.elect()
 	case n < 100 && y.job(s.name).Schedule.Paused:
 		y.stopLeader()
-		s.resumedAt = y.now()
 		y.change(s.name, model.ScheduleResume)
 		y.elect()
 	}
@@ -254,6 +236,38 @@ func (y *year) outcome(s *yearSchedule, due int64) model.RunState {
 	return booked()
 }
 
+// remedy deletes the schedules that have an alarm, and submits them again. Their due times to come are pending again.
+func (y *year) remedy() {
+	y.stopLeader()
+	for _, s := range y.schedules {
+		if AheadOfClock(y.job(s.name).Schedule, y.now()) {
+			y.faults["remedies"]++
+			y.change(s.name, model.ScheduleDelete)
+			maps.DeleteFunc(s.ledger, func(due int64, _ model.RunState) bool { return due > y.now() })
+			s.highestWall = 0
+			y.submit(s.name, s.expr, s.zone)
+		}
+	}
+	y.elect()
+}
+
+// checkAlarms checks that a schedule has an alarm if it has handled a future due time, and none unless a clock has gone
+// back. It returns the schedules that a clock which was ahead may have taken past due.
+func (y *year) checkAlarms(due int64) (early map[*yearSchedule]bool) {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	early, wall := map[*yearSchedule]bool{}, y.wall().UnixMilli()
+	for _, s := range y.schedules {
+		early[s] = s.highestWall >= due
+		needed := slices.ContainsFunc(s.between(wall+maxSkewMs+1, s.highestWall), func(due int64) bool { return s.ledger[due] != "" })
+		allowed := s.highestWall > wall+maxSkewMs
+		if alarm := AheadOfClock(y.job(s.name).Schedule, wall); alarm != needed && alarm != allowed {
+			y.t.Errorf("%q in %s at %s: the alarm is %t", s.expr, s.zone, model.RFC3339(wall), alarm)
+		}
+	}
+	return early
+}
+
 // pass lets one due time of any schedule pass.
 func (y *year) pass(due int64, faults bool) {
 	if !testtier.Full() {
@@ -263,7 +277,11 @@ func (y *year) pass(due int64, faults bool) {
 	if y.skewUntil != 0 && y.skewUntil <= y.now() {
 		y.skewMs.Store(0)
 		y.skewUntil, y.saneSince = 0, y.now()
+		if !faults || y.rand.Intn(2) == 0 { // or else the clock catches up
+			y.remedy()
+		}
 	}
+	early := y.checkAlarms(due)
 	if faults {
 		y.fault(due)
 	}
@@ -271,7 +289,7 @@ func (y *year) pass(due int64, faults bool) {
 	for _, s := range y.schedules {
 		outcome := y.outcome(s, due)
 		// Recording a reason for everything would not do: a healthy leader must try each due time.
-		healthy := due-y.saneSince > 5*minuteMs && !y.job(s.name).Schedule.Paused
+		healthy := due-y.saneSince > 5*minuteMs && !early[s] && !y.job(s.name).Schedule.Paused
 		tried := outcome == model.RunActive || outcome == model.RunSkipped
 		if healthy && len(s.between(due, due)) == 1 && !tried {
 			y.t.Fatalf("%q in %s: %s is %q under a healthy leader", s.expr, s.zone, model.RFC3339(due), outcome)
@@ -292,6 +310,8 @@ func TestSchedules_YearOfFaultsHasNoDueTimeMissingOrDoubled(t *testing.T) {
 			rand: rand.New(rand.NewSource(seed)), network: rand.New(rand.NewSource(seed)),
 		}
 		r.propose, r.observe = y.proposeUnreliably, y.observeCommand
+		// A deleted schedule is remembered only by its entries, and a year of runs displaces those.
+		r.mayRunAgain = func(due, ranAt int64) bool { return due-ranAt > 360*dayMs }
 		var times []int64
 		for _, s := range y.schedules {
 			r.submit(s.name, s.expr, s.zone)
@@ -313,8 +333,9 @@ func TestSchedules_YearOfFaultsHasNoDueTimeMissingOrDoubled(t *testing.T) {
 				outcomes[s.ledger[due]]++
 			}
 		}
-		t.Logf("seed %d: %v, with %d lost proposals and %v", seed, outcomes, y.lost, y.faults)
-		if outcomes[""] > 0 || len(outcomes) != 4 || len(y.faults) != 5 {
+		alarms := len(r.warnings.takeAlarms())
+		t.Logf("seed %d: %v, with %d alarms, %d lost proposals and %v", seed, outcomes, alarms, y.lost, y.faults)
+		if outcomes[""] > 0 || len(outcomes) != 4 || len(y.faults) != 6 || alarms == 0 {
 			t.Errorf("got the outcomes %v and the faults %v, want every kind of both, and no due time without an outcome", outcomes, y.faults)
 		}
 	})

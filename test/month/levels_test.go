@@ -60,7 +60,7 @@ func exercised() []string {
 	return []string{
 		"fsm.state.history", "fsm.state.gone", "outlier.Detector.users", "preempt.Planner.lastReservedTick",
 		"uploads.Store.files", "fetch.Cache.checks", "series of hearth_user_share",
-		"fsm.state.namedJobs", "model.NamedJob.Events", "model.Schedule.Submission", "model.Schedule.Handled",
+		"fsm.state.namedJobs", "model.NamedJob.Events", "model.Schedule.Submission",
 		"model.HistoryRecord.Submission", "series of hearth_job_last_success_timestamp_seconds", "stats.Store.jobs",
 		"files in master/archive", "files in master/uploads", "files in work/app-*", "files in work/artifacts",
 	}

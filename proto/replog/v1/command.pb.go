@@ -3676,10 +3676,10 @@ type Advance struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	FromWall    int64                  `protobuf:"varint,1,opt,name=from_wall,json=fromWall,proto3" json:"from_wall,omitempty"`
 	NextDueWall int64                  `protobuf:"varint,2,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
-	Passed      *Run                   `protobuf:"bytes,3,opt,name=passed,proto3" json:"passed,omitempty"`   // due times that get no run
-	Handled     *Span                  `protobuf:"bytes,4,opt,name=handled,proto3" json:"handled,omitempty"` // to add to Schedule.handled
-	// After the clock was set back: what remains of the entry whose due times now reach into the future.
-	Shortened     *Run `protobuf:"bytes,5,opt,name=shortened,proto3" json:"shortened,omitempty"`
+	Passed      *Run                   `protobuf:"bytes,3,opt,name=passed,proto3" json:"passed,omitempty"` // due times that get no run
+	// The leader's time, if the command creates the schedule, gives it other times or resumes it. Otherwise 0. It raises
+	// Schedule.last_due_wall, as the due times that the command accounts for do.
+	ChangedWall   int64 `protobuf:"varint,4,opt,name=changed_wall,json=changedWall,proto3" json:"changed_wall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3735,18 +3735,11 @@ func (x *Advance) GetPassed() *Run {
 	return nil
 }
 
-func (x *Advance) GetHandled() *Span {
+func (x *Advance) GetChangedWall() int64 {
 	if x != nil {
-		return x.Handled
+		return x.ChangedWall
 	}
-	return nil
-}
-
-func (x *Advance) GetShortened() *Run {
-	if x != nil {
-		return x.Shortened
-	}
-	return nil
+	return 0
 }
 
 // Starts a terminated job again, as its owner.
@@ -4163,13 +4156,12 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\tR\x05token\x123\n" +
 	"\aadvance\x18\x05 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\x12\x19\n" +
 	"\bdue_wall\x18\x06 \x01(\x03R\adueWall\x12\x18\n" +
-	"\arefusal\x18\a \x01(\tR\arefusal\"\xe0\x01\n" +
+	"\arefusal\x18\a \x01(\tR\arefusal\"\x9c\x01\n" +
 	"\aAdvance\x12\x1b\n" +
 	"\tfrom_wall\x18\x01 \x01(\x03R\bfromWall\x12\"\n" +
 	"\rnext_due_wall\x18\x02 \x01(\x03R\vnextDueWall\x12-\n" +
-	"\x06passed\x18\x03 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\x120\n" +
-	"\ahandled\x18\x04 \x01(\v2\x16.hearth.replog.v1.SpanR\ahandled\x123\n" +
-	"\tshortened\x18\x05 \x01(\v2\x15.hearth.replog.v1.RunR\tshortened\"h\n" +
+	"\x06passed\x18\x03 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\x12!\n" +
+	"\fchanged_wall\x18\x04 \x01(\x03R\vchangedWall\"h\n" +
 	"\x05Rerun\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
@@ -4259,7 +4251,6 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*Label)(nil),             // 61: hearth.replog.v1.Label
 	(*JobKey)(nil),            // 62: hearth.replog.v1.JobKey
 	(*Run)(nil),               // 63: hearth.replog.v1.Run
-	(*Span)(nil),              // 64: hearth.replog.v1.Span
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4332,15 +4323,13 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	54, // 67: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
 	46, // 68: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
 	63, // 69: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	64, // 70: hearth.replog.v1.Advance.handled:type_name -> hearth.replog.v1.Span
-	63, // 71: hearth.replog.v1.Advance.shortened:type_name -> hearth.replog.v1.Run
-	54, // 72: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	62, // 73: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	54, // 70: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	62, // 71: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	72, // [72:72] is the sub-list for method output_type
+	72, // [72:72] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }

@@ -4377,9 +4377,6 @@ type SnapshotHeader struct {
 	LastGeneration int64  `protobuf:"varint,35,opt,name=last_generation,json=lastGeneration,proto3" json:"last_generation,omitempty"`
 	LastEvent      uint64 `protobuf:"varint,60,opt,name=last_event,json=lastEvent,proto3" json:"last_event,omitempty"` // number of the latest JobEvent
 	DroppedEvents  uint64 `protobuf:"varint,61,opt,name=dropped_events,json=droppedEvents,proto3" json:"dropped_events,omitempty"`
-	WallOffset     int64  `protobuf:"varint,62,opt,name=wall_offset,json=wallOffset,proto3" json:"wall_offset,omitempty"`               // the wall clock's usual lead over the cluster clock, in ms
-	WallJumpTick   int64  `protobuf:"varint,63,opt,name=wall_jump_tick,json=wallJumpTick,proto3" json:"wall_jump_tick,omitempty"`       // since when the leaders have shown another lead, or 0
-	WallJumpOffset int64  `protobuf:"varint,64,opt,name=wall_jump_offset,json=wallJumpOffset,proto3" json:"wall_jump_offset,omitempty"` // that other lead
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4522,27 +4519,6 @@ func (x *SnapshotHeader) GetLastEvent() uint64 {
 func (x *SnapshotHeader) GetDroppedEvents() uint64 {
 	if x != nil {
 		return x.DroppedEvents
-	}
-	return 0
-}
-
-func (x *SnapshotHeader) GetWallOffset() int64 {
-	if x != nil {
-		return x.WallOffset
-	}
-	return 0
-}
-
-func (x *SnapshotHeader) GetWallJumpTick() int64 {
-	if x != nil {
-		return x.WallJumpTick
-	}
-	return 0
-}
-
-func (x *SnapshotHeader) GetWallJumpOffset() int64 {
-	if x != nil {
-		return x.WallJumpOffset
 	}
 	return 0
 }
@@ -5740,9 +5716,8 @@ type Schedule struct {
 	SubmitIndex   uint64                 `protobuf:"varint,6,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
 	SubmittedWall int64                  `protobuf:"varint,7,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
 	NextDueWall   int64                  `protobuf:"varint,8,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
-	Handled       []*Span                `protobuf:"bytes,9,rep,name=handled,proto3" json:"handled,omitempty"`
+	LastDueWall   int64                  `protobuf:"varint,9,opt,name=last_due_wall,json=lastDueWall,proto3" json:"last_due_wall,omitempty"`
 	RestoredWall  int64                  `protobuf:"varint,10,opt,name=restored_wall,json=restoredWall,proto3" json:"restored_wall,omitempty"`
-	SinceWall     int64                  `protobuf:"varint,11,opt,name=since_wall,json=sinceWall,proto3" json:"since_wall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5833,23 +5808,16 @@ func (x *Schedule) GetNextDueWall() int64 {
 	return 0
 }
 
-func (x *Schedule) GetHandled() []*Span {
+func (x *Schedule) GetLastDueWall() int64 {
 	if x != nil {
-		return x.Handled
+		return x.LastDueWall
 	}
-	return nil
+	return 0
 }
 
 func (x *Schedule) GetRestoredWall() int64 {
 	if x != nil {
 		return x.RestoredWall
-	}
-	return 0
-}
-
-func (x *Schedule) GetSinceWall() int64 {
-	if x != nil {
-		return x.SinceWall
 	}
 	return 0
 }
@@ -6614,7 +6582,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ciphertext\x12!\n" +
 	"\fupdated_wall\x18\x05 \x01(\x03R\vupdatedWall\x12!\n" +
 	"\fcreate_index\x18\x06 \x01(\x04R\vcreateIndex\x12\x1c\n" +
-	"\tinherited\x18\a \x01(\bR\tinherited\"\xc4\x05\n" +
+	"\tinherited\x18\a \x01(\bR\tinherited\"\xd3\x04\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -6634,11 +6602,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0flast_generation\x18# \x01(\x03R\x0elastGeneration\x12\x1d\n" +
 	"\n" +
 	"last_event\x18< \x01(\x04R\tlastEvent\x12%\n" +
-	"\x0edropped_events\x18= \x01(\x04R\rdroppedEvents\x12\x1f\n" +
-	"\vwall_offset\x18> \x01(\x03R\n" +
-	"wallOffset\x12$\n" +
-	"\x0ewall_jump_tick\x18? \x01(\x03R\fwallJumpTick\x12(\n" +
-	"\x10wall_jump_offset\x18@ \x01(\x03R\x0ewallJumpOffset\"\xe8\x05\n" +
+	"\x0edropped_events\x18= \x01(\x04R\rdroppedEvents\"\xe8\x05\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -6746,7 +6710,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
-	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xeb\x02\n" +
+	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xbe\x02\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x16\n" +
@@ -6757,12 +6721,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"submission\x12!\n" +
 	"\fsubmit_index\x18\x06 \x01(\x04R\vsubmitIndex\x12%\n" +
 	"\x0esubmitted_wall\x18\a \x01(\x03R\rsubmittedWall\x12\"\n" +
-	"\rnext_due_wall\x18\b \x01(\x03R\vnextDueWall\x120\n" +
-	"\ahandled\x18\t \x03(\v2\x16.hearth.replog.v1.SpanR\ahandled\x12#\n" +
+	"\rnext_due_wall\x18\b \x01(\x03R\vnextDueWall\x12\"\n" +
+	"\rlast_due_wall\x18\t \x01(\x03R\vlastDueWall\x12#\n" +
 	"\rrestored_wall\x18\n" +
-	" \x01(\x03R\frestoredWall\x12\x1d\n" +
-	"\n" +
-	"since_wall\x18\v \x01(\x03R\tsinceWall\"B\n" +
+	" \x01(\x03R\frestoredWall\"B\n" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
@@ -6932,13 +6894,12 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	53, // 66: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
 	54, // 67: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
 	50, // 68: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	52, // 69: hearth.replog.v1.Schedule.handled:type_name -> hearth.replog.v1.Span
-	52, // 70: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	71, // [71:71] is the sub-list for method output_type
-	71, // [71:71] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	52, // 69: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
