@@ -54,23 +54,6 @@ type DriverView struct {
 	Used UsedView `json:"used"`
 }
 
-// JobState returns the state of the driver's job. It is JobUnknown for a state that a later release has added.
-func (v DriverView) JobState() model.JobState {
-	switch v.State {
-	case driverstate.Submitted, driverstate.Relaunching:
-		return model.JobWaiting
-	case driverstate.Running, driverstate.Killing:
-		return model.JobRunning
-	case driverstate.Finished:
-		return model.JobFinished
-	case driverstate.Killed:
-		return model.JobKilled
-	case driverstate.Failed, driverstate.Error:
-		return model.JobFailed
-	}
-	return model.JobUnknown
-}
-
 // Counts holds numbers of named resources, such as GPUs.
 type Counts map[string]int
 

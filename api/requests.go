@@ -22,10 +22,12 @@ const (
 	maxListed = 1 << 16
 )
 
-// SubmitJobResponse identifies a newly registered application.
+// SubmitJobResponse identifies a newly submitted job.
 type SubmitJobResponse struct {
 	Job        model.JobID
-	Token      model.Secret // authenticates the driver session
+	Token      model.Secret // authenticates an application's driver session
+	Key        model.Secret // see model.Job.Key; only a master's Spark gateway receives it
+	Sizing     string       // what the leader has chosen for the executors of a Spark driver; may be empty
 	Index      uint64
 	LeaderAddr string
 }
@@ -100,71 +102,40 @@ func (r SetTargetsRequest) Validate() error {
 	return KillExecutorsRequest{Executors: r.Kill}.Validate()
 }
 
-// AppsRequest filters the list of applications.
-type AppsRequest struct {
-	Ended bool           // include terminated applications
-	Merge bool           // as in AppRequest
-	User  string         // only this user's, unless it is empty
-	State model.JobState // only those in this state, unless it is empty
+// JobsRequest filters a list of jobs. With neither Merge nor a filter for drivers, the list has only applications.
+type JobsRequest struct {
+	Ended   bool           // include terminated jobs
+	Merge   bool           // as in JobRequest
+	User    string         // only this user's, unless it is empty
+	State   model.JobState // only those in this state, unless it is empty
+	Drivers bool           // only cluster-mode drivers
+	// DriverState selects only the drivers that have this state of Standalone, unless it is empty.
+	DriverState driverstate.State
 	Page
 }
 
-// AppsResponse lists the applications in one master's replica.
-type AppsResponse struct {
+// JobsResponse lists the jobs in one master's replica.
+type JobsResponse struct {
 	Staleness     Staleness
-	Apps          []JobView // see JobView.Row
+	Jobs          []JobView // see JobView.Row
 	NextPageToken string
 }
 
-// AppRequest selects one application.
-type AppRequest struct {
+// JobRequest selects one job.
+type JobRequest struct {
 	ID     string // full ID or unique prefix
 	Strong bool   // read from the leader after a quorum check
 	// Merge describes a cluster-mode driver and its applications as one job, which has the driver's ID. ID may then
-	// also be that of a driver, or the name of one of the caller's jobs. Without Merge, the view is that of one
-	// application's record.
+	// also be the name of one of the caller's jobs.
+	//
+	// Without Merge, the view describes one record. That of a driver has its process and attempts in
+	// JobView.ClusterDriver, and nothing about executors, so it is cheap enough for polling.
 	Merge bool
 }
 
-// WaitJobRequest is a blocking query for one application.
+// WaitJobRequest is a blocking query for one job. Its result is that of a JobRequest without Merge.
 type WaitJobRequest struct {
 	Job   model.JobID
-	After uint64 // last ChangeIndex the caller has seen
-}
-
-// SubmitDriverResponse identifies a newly submitted cluster-mode driver.
-type SubmitDriverResponse struct {
-	Driver     model.JobID
-	Key        model.Secret // see model.Job.Key
-	Sizing     string       // what the leader has chosen for the executors of a Spark driver; may be empty
-	Index      uint64
-	LeaderAddr string
-}
-
-// DriversRequest filters the list of cluster-mode drivers.
-type DriversRequest struct {
-	Ended bool              // include terminated drivers
-	User  string            // only this user's, unless it is empty
-	State driverstate.State // only those in this state, unless it is empty
-	Page
-}
-
-// DriversResponse lists the drivers in one master's replica.
-type DriversResponse struct {
-	Staleness     Staleness
-	Drivers       []DriverView // see DriverView.Row
-	NextPageToken string
-}
-
-// DriverRequest selects one driver.
-type DriverRequest struct {
-	ID     string // full ID or unique prefix
-	Strong bool   // read from the leader after a quorum check
-}
-
-// WaitDriverRequest is a blocking query for one driver.
-type WaitDriverRequest struct {
-	ID    model.JobID
 	After uint64 // last ChangeIndex the caller has seen
 }
 

@@ -194,7 +194,7 @@ type DrainView struct {
 	IdleOnly     bool  `json:"idle_only"`
 }
 
-// JobView is one application, or one job; see AppRequest.Merge. Executors is filled by `hearth app ID` only.
+// JobView is one job; see JobRequest.Merge. Executors is filled by `hearth app ID` only.
 type JobView struct {
 	Version       int            `json:"version"`
 	ID            model.JobID    `json:"id"`
@@ -240,7 +240,7 @@ type JobView struct {
 	// Allocated and Used sum the processes that are active now.
 	Allocated AmountView `json:"allocated"`
 	Used      UsedView   `json:"used"`
-	// ClusterDriver is set if the view merges a cluster-mode driver and its applications; see AppRequest.Merge.
+	// ClusterDriver is set if the job is a cluster-mode driver.
 	// Its Used, CoreMs, MemoryMiBMs and Footprint count only the driver's own process.
 	ClusterDriver *DriverView `json:"cluster_driver,omitempty"`
 	// AppName is the name of that driver's latest application, if it differs from Name.
@@ -282,7 +282,7 @@ type ExecutorView struct {
 	// executor is launched.
 	StdoutPath string `json:"stdout_path"`
 	StderrPath string `json:"stderr_path"`
-	// BatchIndex is the executor's HEARTH_JOB_INDEX. It is valid only if JobView.Job is set.
+	// JobIndex is the executor's HEARTH_JOB_INDEX. It is valid only if JobView.Batch is set.
 	JobIndex int `json:"job_index"`
 	// CPUMs and MaxRSSMiB are what the process and its children used, once it has exited.
 	CPUMs     int64 `json:"cpu_ms"`

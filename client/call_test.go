@@ -323,10 +323,10 @@ func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
 	fc.setApp(api.JobView{ID: "app-1", ChangeIndex: 3})
 	c := newClient(t, Config{Masters: []string{standby.addr}})
 	ctx := within(t, testTimeout)
-	if v, err := c.App(ctx, api.AppRequest{ID: "app-1"}); err != nil || v.ChangeIndex != 3 {
+	if v, err := c.Job(ctx, api.JobRequest{ID: "app-1"}); err != nil || v.ChangeIndex != 3 {
 		t.Fatalf("got %+v, %v", v, err)
 	}
-	if _, err := c.App(ctx, api.AppRequest{ID: "app-2"}); !errors.Is(err, model.ErrNotFound) {
+	if _, err := c.Job(ctx, api.JobRequest{ID: "app-2"}); !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := c.WaitJob(ctx, "app-2", 0); !errors.Is(err, model.ErrNotFound) {

@@ -125,7 +125,7 @@ func (c *Client) AddMasters(addrs []string) {
 	c.reader.AddSeeds(addrs)
 }
 
-// NewRequestID returns a random 128-bit ID for SubmitJobWithID or SubmitDriverWithID.
+// NewRequestID returns a random 128-bit ID for SubmitJobWithID.
 func (c *Client) NewRequestID() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -227,7 +227,7 @@ func (m *fakeMaster) Settings(context.Context) (model.Settings, error) {
 	return model.DefaultSettings(), nil
 }
 
-func (m *fakeMaster) App(_ context.Context, req api.AppRequest) (api.JobView, error) {
+func (m *fakeMaster) Job(_ context.Context, req api.JobRequest) (api.JobView, error) {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	v, ok := m.c.apps[model.JobID(req.ID)]
@@ -238,7 +238,7 @@ func (m *fakeMaster) App(_ context.Context, req api.AppRequest) (api.JobView, er
 }
 
 func (m *fakeMaster) Why(ctx context.Context, id string) (api.Why, error) {
-	v, err := m.App(ctx, api.AppRequest{ID: id})
+	v, err := m.Job(ctx, api.JobRequest{ID: id})
 	return api.Why{ID: string(v.ID), Staleness: api.Staleness{Master: model.MasterID(m.addr)}}, err
 }
 

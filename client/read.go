@@ -3,9 +3,9 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -13,9 +13,6 @@ import (
 
 // readFunc makes one attempt at a read.
 type readFunc[V any] func(context.Context, rpc.MasterClient) (V, error)
-
-// lookupFunc makes a strongly consistent read of one job.
-type lookupFunc[V any] func(ctx context.Context, id string) (V, error)
 
 // read retries fn at any master. what describes the operation in errors.
 func read[V any](ctx context.Context, c *Client, what string, fn readFunc[V]) (V, error) {
@@ -71,58 +68,12 @@ func (c *Client) ReadCurrent(ctx context.Context, reads func() error) error {
 	}
 }
 
-// getView reads from any replica and confirms ErrNotFound with the leader, because the replica may
-// lag. If the leader is unavailable, the replica's result stands.
-func getView[V any](
-	ctx context.Context, c *Client, action, id string, strong lookupFunc[V], fn readFunc[V],
-) (V, error) {
-	out, err := read(ctx, c, action+id, fn)
-	if !errors.Is(err, model.ErrNotFound) {
-		return out, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
-	defer cancel()
-	view, strongErr := strong(ctx, id)
-	if strongErr == nil || errors.Is(strongErr, model.ErrNotFound) {
-		return view, strongErr
-	}
-	return out, err
-}
-
-// waitView repeats a blocking query until it reports a change.
-func waitView[V any](ctx context.Context, c *Client, action, id string, strong lookupFunc[V],
-	wait func(context.Context, rpc.MasterClient) (v V, changed bool, err error),
-) (V, error) {
-	var zero V
-	for {
-		var changed bool
-		out, err := readFrom(ctx, c, c.reader, call{what: action + id, timeout: WaitSlice},
-			func(ctx context.Context, m rpc.MasterClient) (v V, err error) {
-				v, changed, err = wait(ctx, m)
-				return v, err
-			})
-		if err == nil && changed {
-			return out, nil
-		}
-		if errors.Is(err, model.ErrNotFound) {
-			// If the leader has it, keep waiting for the replica to catch up.
-			_, err = strong(ctx, id)
-		}
-		if err != nil {
-			return zero, err
-		}
-		if err := retry.Sleep(ctx, RetryMax/2); err != nil {
-			return zero, fmt.Errorf("%s%s: %w: %w", action, id, model.ErrUnavailable, err)
-		}
-	}
-}
-
 // leaderKnows reports whether the job exists on the leader. If so, it also points
 // c.leader at the leader.
 func (c *Client) leaderKnows(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
-	if _, err := c.strongJob(ctx, id); err != nil {
+	if _, err := c.jobFromLeader(ctx, api.JobRequest{ID: id, Merge: true}); err != nil {
 		return false
 	}
 	// A standby may have forwarded the read.

@@ -9,7 +9,7 @@ import (
 )
 
 // Rerun starts a terminated job again with its settings, files and locked libraries, and with current secrets.
-// id is as in Job, except that a name selects its latest run. The new job belongs to the same owner. Rerun does not
+// id is as for Why, except that a name selects its latest run. The new job belongs to the same owner. Rerun does not
 // wait for it.
 func (c *Client) Rerun(ctx context.Context, id model.JobID) (api.RunResponse, error) {
 	out, err := write(ctx, c, "rerun "+string(id), c.NewRequestID(),

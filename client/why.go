@@ -12,7 +12,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 )
 
-// Why explains why a job is waiting or has failed. id is as for Job. If a replica
+// Why explains why a job is waiting or has failed. id is as in an api.JobRequest with Merge. If a replica
 // does not have it, Why checks with the leader.
 func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 	why := func(ctx context.Context, m rpc.MasterClient) (api.Why, error) { return m.Why(ctx, id) }

@@ -304,9 +304,9 @@ func (m *Master) wireServices() {
 		Snapshots: &endpoint.SnapshotService{
 			Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log,
 		},
-		Submitted: &endpoint.DriversService{
-			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
-			Leader: m.leader, Hub: m.hub, Uploads: m.uploads, Cluster: m.cluster, CatchUp: m.access.CatchUp,
+		UserServers: &endpoint.UserServerService{
+			Addr: m.GRPCAddr(), View: view, Views: m.views, Committer: committer,
+			Leader: m.leader, Cluster: m.cluster, CatchUp: m.access.CatchUp,
 			ConnectSpec: m.userServers.ConnectSpec, HistorySpec: m.userServers.HistorySpec,
 		},
 		Submissions: &endpoint.SubmissionService{

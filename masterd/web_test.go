@@ -92,7 +92,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	s := startSecuredWeb(ctx, t)
 	ui := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
 	defer ui.Close()
-	driver, err := s.client.SubmitDriver(ctx, model.JobSpec{
+	driver, err := s.client.SubmitJob(ctx, model.JobSpec{
 		Name: "d", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	})
@@ -127,7 +127,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	if code, _ := s.browse(ctx, t, "alice", http.MethodGet, proxy); code != http.StatusTeapot {
 		t.Errorf("proxy as the owner: status %d, want the driver's 418", code)
 	}
-	killApp, killDriver := "/app/kill/?terminate=true&id="+string(app.Job), "/driver/kill/?terminate=true&id="+string(driver.Driver)
+	killApp, killDriver := "/app/kill/?terminate=true&id="+string(app.Job), "/driver/kill/?terminate=true&id="+string(driver.Job)
 	for _, step := range []struct {
 		user, path string
 		code       int

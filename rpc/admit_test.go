@@ -112,13 +112,13 @@ func TestAdmit_CountsDecodedRequestAndUnreadResponse(t *testing.T) {
 		var s *Server
 		var during int
 		caller := make(chan limit.User, 1)
-		s, as := guarded(t, &fakeServices{app: func(ctx context.Context, _ api.AppRequest) (api.JobView, error) {
+		s, as := guarded(t, &fakeServices{app: func(ctx context.Context, _ api.JobRequest) (api.JobView, error) {
 			during = s.requests.Held(limit.UserFrom(ctx))
 			caller <- limit.UserFrom(ctx)
 			return api.JobView{Name: strings.Repeat("x", 8*streamWindow)}, nil
 		}})
 		conn := as("viewer")
-		stream, err := conn.cc.NewStream(t.Context(), &grpc.StreamDesc{}, pb.Cluster_App_FullMethodName)
+		stream, err := conn.cc.NewStream(t.Context(), &grpc.StreamDesc{}, pb.Cluster_Job_FullMethodName)
 		if err != nil {
 			t.Fatal(err)
 		}

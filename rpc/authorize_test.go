@@ -73,9 +73,9 @@ const policy = `
 Cluster/Staleness            m w c v s o C  d
 Cluster/AwaitLeader          m w c v s o C  d
 Cluster/Status               m w   v s o C  d
-Cluster/Apps                 m     v s o C  d
+Cluster/Jobs                 m     v s o C  d
 Cluster/History              m     v s o C  d
-Cluster/App                  m     v s o C  d
+Cluster/Job                  m     v s o C  d
 Cluster/WaitJob              m     v s o C  d
 Cluster/Workers              m     v s o C  d
 Cluster/Settings             m     v s o C  d
@@ -84,8 +84,9 @@ Cluster/GossipMembers        m     v s o C
 Cluster/GossipKeys           m     v s o C
 Cluster/ChangeGossipKeys     m         o C
 Cluster/ReadLog              m     v s o C  d
-Cluster/SubmitJob          m       s o C  d
+Cluster/SubmitJob            m       s o C  d
 Cluster/KillJob              m       s o C  d
+Cluster/KillDrivers          m         o C
 Cluster/KillExecutors        m       s o C  d
 Cluster/FinishApp            m   c v s o C  d
 Cluster/SetTargets           m   c v s o C  d
@@ -135,16 +136,10 @@ Archive/PutObjects           m
 Archive/GetObject            m
 Archive/ListObjects          m
 Archive/ListChanges          m
-Drivers/SubmitDriver         m       s o C
-Drivers/StartConnectServer   m       s o C
-Drivers/ConnectServers       m     v s o C
-Drivers/StartHistoryServer   m
-Drivers/ReadEventLog           w
-Drivers/KillDriver           m       s o C
-Drivers/KillDrivers          m         o C
-Drivers/Drivers              m     v s o C  d
-Drivers/Driver               m     v s o C  d
-Drivers/WaitDriver           m     v s o C  d
+UserServers/StartConnectServer m       s o C
+UserServers/ConnectServers     m     v s o C
+UserServers/StartHistoryServer m
+UserServers/ReadEventLog         w
 WorkerSessions/Session         w
 DriverSessions/Session       m   c v s o C  d
 Peer/Promise                 m
@@ -487,7 +482,7 @@ func TestAudit_RecordsServiceDenials(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []model.AuditLine{
-		{Principal: "ann", From: "127.0.0.1", Action: "kill app", Object: "app-1", Outcome: model.AuditRefused, Reason: "it is bob's (NOT_OWNER)", Count: 1},
+		{Principal: "ann", From: "127.0.0.1", Action: "kill job", Object: "app-1", Outcome: model.AuditRefused, Reason: "it is bob's (NOT_OWNER)", Count: 1},
 		{Principal: "ann", From: "127.0.0.1", Action: "transfer leadership", Object: "m2", Outcome: model.AuditOK, Count: 1},
 	}
 	if got := access.auditLines(); !slices.Equal(got, want) {
@@ -651,7 +646,7 @@ func TestAuthorize_NilPolicyRejectsDrivers(t *testing.T) {
 	conn := dial(t, s.Addr().String(), DialConfig{TLS: p.driver("driver-20261130061500-0003.2", "driver-20261130061500-0003.2").Client()})
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
-	if _, err := ClusterClient(conn).Apps(ctx, api.AppsRequest{}); !errors.Is(err, model.ErrUnauthenticated) {
+	if _, err := ClusterClient(conn).Jobs(ctx, api.JobsRequest{}); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Errorf("got %v, want ErrUnauthenticated", err)
 	}
 }

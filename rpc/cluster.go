@@ -16,12 +16,15 @@ import (
 // marked "leader only" and serves the rest from its local replica. Methods that take a CallInfo are
 // idempotent by request ID.
 type ClusterService interface {
-	// SubmitJob registers an application. Leader only.
+	// SubmitJob adds a job of any kind, and does not wait for it to start. Leader only.
 	SubmitJob(ctx context.Context, call CallInfo, spec model.JobSpec) (api.SubmitJobResponse, error)
 	// FinishApp records the final state reported by an application's driver. Leader only.
 	FinishApp(ctx context.Context, call CallInfo, req api.FinishAppRequest) error
-	// KillJob terminates an application as KILLED. Leader only.
-	KillJob(ctx context.Context, call CallInfo, app model.JobID, reason string) error
+	// KillJob kills a job. An application is KILLED immediately, and a running driver becomes terminal when its
+	// process exits. Leader only.
+	KillJob(ctx context.Context, call CallInfo, id model.JobID, reason string) error
+	// KillDrivers kills all cluster-mode drivers. Leader only.
+	KillDrivers(ctx context.Context, call CallInfo, reason string) error
 	// KillExecutors kills executors. They are replaced unless the target is lowered. Leader only.
 	KillExecutors(ctx context.Context, call CallInfo, req api.KillExecutorsRequest) error
 	// SetTargets sets the target executor count per profile. Leader only.
@@ -32,16 +35,15 @@ type ClusterService interface {
 	Staleness(ctx context.Context) (api.Staleness, error)
 	// Status returns an overview of the cluster.
 	Status(ctx context.Context) (api.ClusterView, error)
-	// Apps lists one page of applications. Terminated ones follow the active ones, newest first.
-	Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error)
+	// Jobs lists one page of jobs. Terminated ones follow the active ones, newest first.
+	Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error)
 	// History lists one page of terminated jobs, the latest termination first.
 	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
-	// App returns one application and its executors. It falls back to the history.
-	App(ctx context.Context, req api.AppRequest) (api.JobView, error)
+	// Job returns one job and its processes. It falls back to the history.
+	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
 	// Workers lists workers.
 	Workers(ctx context.Context) (api.WorkersResponse, error)
-	// WaitJob blocks until the application's ChangeIndex exceeds req.After, the application
-	// terminates or ctx is done.
+	// WaitJob blocks until the job's ChangeIndex exceeds req.After, the job terminates or ctx is done.
 	WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error)
 
 	// Settings returns the cluster settings. SetSettings updates the given keys and is leader only.
@@ -88,7 +90,7 @@ type clusterServer struct {
 func (s *clusterServer) SubmitJob(ctx context.Context, in *pb.SubmitJobRequest) (*pb.SubmitJobResponse, error) {
 	spec := convert.JobSpecFromProto(in.GetSpec())
 	if err := spec.Validate(); err != nil {
-		return nil, fmt.Errorf("register application %s: %w", spec.Name, err)
+		return nil, fmt.Errorf("submit job %s: %w", spec.Name, err)
 	}
 	out, err := s.svc.SubmitJob(ctx, callInfo(ctx), spec)
 	if err != nil {
@@ -103,6 +105,10 @@ func (s *clusterServer) FinishApp(ctx context.Context, in *pb.FinishAppRequest) 
 
 func (s *clusterServer) KillJob(ctx context.Context, in *pb.KillJobRequest) (*pb.Empty, error) {
 	return &pb.Empty{}, s.svc.KillJob(ctx, callInfo(ctx), model.JobID(in.GetJob()), in.GetReason())
+}
+
+func (s *clusterServer) KillDrivers(ctx context.Context, in *pb.KillDriversRequest) (*pb.Empty, error) {
+	return &pb.Empty{}, s.svc.KillDrivers(ctx, callInfo(ctx), in.GetReason())
 }
 
 func (s *clusterServer) KillExecutors(ctx context.Context, in *pb.KillExecutorsRequest) (*pb.Empty, error) {
@@ -131,9 +137,9 @@ func (s *clusterServer) Status(ctx context.Context, _ *pb.Empty) (*pb.ClusterVie
 	return convert.ClusterViewToProto(out), err
 }
 
-func (s *clusterServer) Apps(ctx context.Context, in *pb.AppsRequest) (*pb.AppsResponse, error) {
-	out, err := s.svc.Apps(ctx, convert.AppsRequestFromProto(in))
-	return convert.AppsResponseToProto(out), err
+func (s *clusterServer) Jobs(ctx context.Context, in *pb.JobsRequest) (*pb.JobsResponse, error) {
+	out, err := s.svc.Jobs(ctx, convert.JobsRequestFromProto(in))
+	return convert.JobsResponseToProto(out), err
 }
 
 func (s *clusterServer) History(ctx context.Context, in *pb.HistoryRequest) (*pb.HistoryView, error) {
@@ -145,8 +151,8 @@ func (s *clusterServer) History(ctx context.Context, in *pb.HistoryRequest) (*pb
 	return convert.HistoryViewToProto(out), err
 }
 
-func (s *clusterServer) App(ctx context.Context, in *pb.AppRequest) (*pb.JobView, error) {
-	out, err := s.svc.App(ctx, convert.AppRequestFromProto(in))
+func (s *clusterServer) Job(ctx context.Context, in *pb.JobRequest) (*pb.JobView, error) {
+	out, err := s.svc.Job(ctx, convert.JobRequestFromProto(in))
 	return convert.JobViewToProto(out), err
 }
 
@@ -256,8 +262,13 @@ func (c *clusterClient) FinishApp(ctx context.Context, call CallInfo, req api.Fi
 	return err
 }
 
-func (c *clusterClient) KillJob(ctx context.Context, call CallInfo, app model.JobID, reason string) error {
-	_, err := callWrite(withCall(ctx, call), c.pb.KillJob, &pb.KillJobRequest{Job: string(app), Reason: reason})
+func (c *clusterClient) KillJob(ctx context.Context, call CallInfo, id model.JobID, reason string) error {
+	_, err := callWrite(withCall(ctx, call), c.pb.KillJob, &pb.KillJobRequest{Job: string(id), Reason: reason})
+	return err
+}
+
+func (c *clusterClient) KillDrivers(ctx context.Context, call CallInfo, reason string) error {
+	_, err := callWrite(withCall(ctx, call), c.pb.KillDrivers, &pb.KillDriversRequest{Reason: reason})
 	return err
 }
 
@@ -281,9 +292,9 @@ func (c *clusterClient) Status(ctx context.Context) (api.ClusterView, error) {
 	return convert.ClusterViewFromProto(out), err
 }
 
-func (c *clusterClient) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
-	out, err := callRead(ctx, c.pb.Apps, convert.AppsRequestToProto(req))
-	return convert.AppsResponseFromProto(out), err
+func (c *clusterClient) Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error) {
+	out, err := callRead(ctx, c.pb.Jobs, convert.JobsRequestToProto(req))
+	return convert.JobsResponseFromProto(out), err
 }
 
 func (c *clusterClient) History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error) {
@@ -291,8 +302,8 @@ func (c *clusterClient) History(ctx context.Context, req api.HistoryRequest) (ap
 	return convert.HistoryViewFromProto(out), err
 }
 
-func (c *clusterClient) App(ctx context.Context, req api.AppRequest) (api.JobView, error) {
-	out, err := callRead(ctx, c.pb.App, convert.AppRequestToProto(req))
+func (c *clusterClient) Job(ctx context.Context, req api.JobRequest) (api.JobView, error) {
+	out, err := callRead(ctx, c.pb.Job, convert.JobRequestToProto(req))
 	return convert.JobViewFromProto(out), err
 }
 

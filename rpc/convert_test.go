@@ -132,21 +132,22 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"start Connect server":   roundTrip(convert.StartConnectServerRequestToProto, convert.StartConnectServerRequestFromProto),
 		"Connect servers":        roundTrip(convert.ConnectServersViewToProto, convert.ConnectServersViewFromProto),
 		"driver view":            roundTrip(convert.DriverViewToProto, convert.DriverViewFromProto),
-		"submit driver response": roundTrip(convert.SubmitDriverResponseToProto, convert.SubmitDriverResponseFromProto),
+		"job spec":               roundTrip(convert.JobSpecToProto, convert.JobSpecFromProto),
 		"cluster identity":       roundTrip(convert.ClusterIdentityToProto, convert.ClusterIdentityFromProto),
 		"log request":            roundTrip(convert.LogRequestToProto, convert.LogRequestFromProto),
 		"log chunk":              roundTrip(convert.LogChunkToProto, convert.LogChunkFromProto),
 		"log batch":              roundTrip(convert.LogBatchToProto, convert.LogBatchFromProto),
 		"archive limits":         roundTrip(convert.ArchiveLimitsToProto, convert.ArchiveLimitsFromProto),
-		"register response":      roundTrip(convert.SubmitJobResponseToProto, convert.SubmitJobResponseFromProto),
+		"submit response":        roundTrip(convert.SubmitJobResponseToProto, convert.SubmitJobResponseFromProto),
 		"finish request":         roundTrip(convert.FinishAppRequestToProto, convert.FinishAppRequestFromProto),
 		"kill executors request": roundTrip(convert.KillExecutorsRequestToProto, convert.KillExecutorsRequestFromProto),
 		"set targets request":    roundTrip(convert.SetTargetsRequestToProto, convert.SetTargetsRequestFromProto),
 		"history request":        roundTrip(convert.HistoryRequestToProto, convert.HistoryRequestFromProto),
 		"history":                roundTrip(convert.HistoryViewToProto, convert.HistoryViewFromProto),
-		"apps response":          roundTrip(convert.AppsResponseToProto, convert.AppsResponseFromProto),
+		"jobs response":          roundTrip(convert.JobsResponseToProto, convert.JobsResponseFromProto),
 		"workers response":       roundTrip(convert.WorkersResponseToProto, convert.WorkersResponseFromProto),
-		"app request":            roundTrip(convert.AppRequestToProto, convert.AppRequestFromProto),
+		"jobs request":           roundTrip(convert.JobsRequestToProto, convert.JobsRequestFromProto),
+		"job request":            roundTrip(convert.JobRequestToProto, convert.JobRequestFromProto),
 		"wait request":           roundTrip(convert.WaitJobRequestToProto, convert.WaitJobRequestFromProto),
 		"drain request":          roundTrip(convert.DrainRequestToProto, convert.DrainRequestFromProto),
 		"drain response":         roundTrip(convert.DrainResponseToProto, convert.DrainResponseFromProto),
@@ -180,28 +181,6 @@ func TestConvert_RoundTrip(t *testing.T) {
 	} {
 		t.Run(name, run)
 	}
-}
-
-// Each of the two messages carries all fields of a JobSpec that its kinds use, and neither carries PythonLock.
-func TestConvert_SpecRoundTrip(t *testing.T) {
-	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
-		var all model.JobSpec
-		fill(rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1)), reflect.ValueOf(&all).Elem())
-		app := all
-		app.PythonLock, app.Supervise, app.SparkSubmit = "", false, false
-		app.ExecutorProfile, app.ExecutorRequire = model.Profile{}, nil
-		if diff := cmp.Diff(app, convert.JobSpecFromProto(overWire(t, convert.JobSpecToProto(all)))); diff != "" {
-			t.Fatalf("an application's spec changed on the wire (-want +got):\n%s", diff)
-		}
-		driver := model.JobSpec{
-			ProcessSpec: all.ProcessSpec, Name: all.Name, User: all.User, Kind: model.KindDriver, Queue: all.Queue, Profile: all.Profile,
-			Supervise: true, SparkSubmit: true, ExecutorProfile: all.ExecutorProfile, ExecutorRequire: all.ExecutorRequire,
-		}
-		if diff := cmp.Diff(driver, convert.DriverSpecFromProto(overWire(t, convert.DriverSpecToProto(all)))); diff != "" {
-			t.Fatalf("a driver's spec changed on the wire (-want +got):\n%s", diff)
-		}
-	})
 }
 
 func TestConvert_HashReportLength(t *testing.T) {

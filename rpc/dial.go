@@ -150,7 +150,7 @@ func (c *Conn) Warm() {
 // MasterClient combines the client-facing services of one master.
 type MasterClient struct {
 	ClusterService
-	DriversService
+	UserServerService
 	AccessService
 	ExplainService
 	SnapshotService
@@ -163,7 +163,7 @@ type MasterClient struct {
 // NewMasterClient returns a MasterClient that calls c. See ClusterClient for timeouts and errors.
 func NewMasterClient(c *Conn) MasterClient {
 	return MasterClient{
-		ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c), UploadClient(c),
+		ClusterClient(c), UserServerClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c), UploadClient(c),
 		ScheduleClient(c), SubmissionClient(c), WebhookClient(c),
 	}
 }

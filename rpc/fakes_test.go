@@ -22,7 +22,7 @@ type fakeServices struct {
 	registerApp   func(context.Context, CallInfo, model.JobSpec) (api.SubmitJobResponse, error)
 	killApp       func(context.Context, CallInfo, model.JobID, string) error
 	waitApp       func(context.Context, api.WaitJobRequest) (api.JobView, error)
-	app           func(context.Context, api.AppRequest) (api.JobView, error)
+	app           func(context.Context, api.JobRequest) (api.JobView, error)
 	status        func(context.Context) (api.ClusterView, error)
 	readLog       func(context.Context, api.LogRequest, func(api.LogChunk) error) error
 	workerSession func(context.Context, WorkerSessionStream) error
@@ -52,7 +52,7 @@ func (f *fakeServices) WaitJob(ctx context.Context, r api.WaitJobRequest) (api.J
 	return f.waitApp(ctx, r)
 }
 
-func (f *fakeServices) App(ctx context.Context, r api.AppRequest) (api.JobView, error) {
+func (f *fakeServices) Job(ctx context.Context, r api.JobRequest) (api.JobView, error) {
 	if f.app == nil {
 		return api.JobView{}, nil
 	}
@@ -103,8 +103,8 @@ func (f *fakeServices) History(context.Context, api.HistoryRequest) (api.History
 	return api.HistoryView{}, nil
 }
 
-func (f *fakeServices) Apps(context.Context, api.AppsRequest) (api.AppsResponse, error) {
-	return api.AppsResponse{}, nil
+func (f *fakeServices) Jobs(context.Context, api.JobsRequest) (api.JobsResponse, error) {
+	return api.JobsResponse{}, nil
 }
 
 func (f *fakeServices) Workers(context.Context) (api.WorkersResponse, error) {
@@ -278,27 +278,7 @@ func (f *fakeServices) Audit(context.Context, api.AuditRequest) (api.AuditRespon
 
 func (f *fakeServices) RecordAudit(context.Context, wire.RecordAuditRequest) error { return nil }
 
-func (f *fakeServices) SubmitDriver(context.Context, CallInfo, model.JobSpec) (api.SubmitDriverResponse, error) {
-	return api.SubmitDriverResponse{Driver: "driver-20261130061500-0001"}, nil
-}
-
-func (f *fakeServices) KillDriver(context.Context, CallInfo, model.JobID, string) error {
-	return nil
-}
-
 func (f *fakeServices) KillDrivers(context.Context, CallInfo, string) error { return nil }
-
-func (f *fakeServices) Drivers(context.Context, api.DriversRequest) (api.DriversResponse, error) {
-	return api.DriversResponse{}, nil
-}
-
-func (f *fakeServices) Driver(context.Context, api.DriverRequest) (api.DriverView, error) {
-	return api.DriverView{}, nil
-}
-
-func (f *fakeServices) WaitDriver(context.Context, api.WaitDriverRequest) (api.DriverView, error) {
-	return api.DriverView{}, nil
-}
 
 func (f *fakeServices) SaveSnapshot(context.Context, bool) ([]byte, error) { return []byte{1}, nil }
 
@@ -306,7 +286,7 @@ func (f *fakeServices) RestoreSnapshot(context.Context, []byte) error { return n
 
 func allServices(f *fakeServices) Services {
 	return Services{
-		Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, Submitted: f,
+		Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, UserServers: f,
 		Snapshots: f, Uploads: fakeUploads{}, Archive: fakeArchive{},
 		Schedules: fakeSchedules{}, Submissions: fakeSubmissions{}, Webhooks: fakeWebhooks{},
 	}
@@ -516,8 +496,8 @@ func (fakeUploads) ReadUpload(context.Context, model.Upload) (UploadedFile, erro
 	return UploadedFile{}, model.ErrNotFound
 }
 
-func (f *fakeServices) StartConnectServer(context.Context, CallInfo, api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
-	return api.SubmitDriverResponse{}, nil
+func (f *fakeServices) StartConnectServer(context.Context, CallInfo, api.StartConnectServerRequest) (api.SubmitJobResponse, error) {
+	return api.SubmitJobResponse{}, nil
 }
 
 func (f *fakeServices) StartHistoryServer(context.Context, model.JobID, string) (model.JobID, error) {

@@ -119,10 +119,10 @@ func TestForward_NoLeaderServesOnlyStaleReads(t *testing.T) {
 		if err := c.KillJob(shortContext(t), CallInfo{RequestID: "r"}, "a", ""); !errors.Is(err, model.ErrNoLeader) {
 			t.Errorf("a write: %v", err)
 		}
-		if _, err := c.App(shortContext(t), api.AppRequest{ID: "a", Strong: true}); !errors.Is(err, model.ErrNoLeader) {
+		if _, err := c.Job(shortContext(t), api.JobRequest{ID: "a", Strong: true}); !errors.Is(err, model.ErrNoLeader) {
 			t.Errorf("a strong read: %v", err)
 		}
-		if _, err := c.App(ctx, api.AppRequest{ID: "a"}); err != nil {
+		if _, err := c.Job(ctx, api.JobRequest{ID: "a"}); err != nil {
 			t.Errorf("a read: %v", err)
 		}
 	})

@@ -11,14 +11,14 @@ import (
 	"github.com/hearthd/hearth/rpc/convert"
 )
 
-func (s *driversServer) StartHistoryServer(
+func (s *userServersServer) StartHistoryServer(
 	ctx context.Context, in *pb.StartHistoryServerRequest,
-) (*pb.SubmitDriverResponse, error) {
+) (*pb.SubmitJobResponse, error) {
 	id, err := s.svc.StartHistoryServer(ctx, model.JobID(in.GetApp()), model.PrintableName(in.GetViewer()))
-	return &pb.SubmitDriverResponse{Driver: string(id)}, err
+	return &pb.SubmitJobResponse{Job: string(id)}, err
 }
 
-func (s *driversServer) ReadEventLog(in *pb.ReadEventLogRequest, ss grpc.ServerStreamingServer[pb.LogChunk]) error {
+func (s *userServersServer) ReadEventLog(in *pb.ReadEventLogRequest, ss grpc.ServerStreamingServer[pb.LogChunk]) error {
 	server := convert.ExecutorRefFromProto(in.GetServer())
 	req := convert.LogRequestToProto(api.LogRequest{Ref: server, Stream: api.LogEvents})
 	return serveLog(req, ss, func(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
@@ -26,14 +26,14 @@ func (s *driversServer) ReadEventLog(in *pb.ReadEventLogRequest, ss grpc.ServerS
 	})
 }
 
-func (c *driversClient) StartHistoryServer(
+func (c *userServersClient) StartHistoryServer(
 	ctx context.Context, app model.JobID, viewer string,
 ) (model.JobID, error) {
 	out, err := callRead(ctx, c.pb.StartHistoryServer, &pb.StartHistoryServerRequest{App: string(app), Viewer: viewer})
-	return model.JobID(out.GetDriver()), err
+	return model.JobID(out.GetJob()), err
 }
 
-func (c *driversClient) ReadEventLog(
+func (c *userServersClient) ReadEventLog(
 	ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error,
 ) error {
 	in := &pb.ReadEventLogRequest{Server: convert.ExecutorRefToProto(server), Credential: credential.Reveal()}

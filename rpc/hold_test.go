@@ -52,7 +52,7 @@ func readStrongly(t *testing.T, addr string) <-chan error {
 	c, ctx := ClusterClient(dial(t, addr, DialConfig{})), testContext(t)
 	done := make(chan error, 1)
 	go func() {
-		_, err := c.App(ctx, api.AppRequest{ID: "a", Strong: true})
+		_, err := c.Job(ctx, api.JobRequest{ID: "a", Strong: true})
 		done <- err
 	}()
 	return done

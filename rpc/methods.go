@@ -75,12 +75,12 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		operator       = auth.Rule{Certs: users, MinRole: model.RoleOperator}
 		viewer         = auth.Rule{Certs: users, MinRole: model.RoleViewer}
 		viewerOrDriver = auth.Rule{Certs: users, MinRole: model.RoleViewer, Drivers: true}
-		// The FSM restricts submitters to their own jobs.
+		// The FSM restricts submitters to their own jobs, and a driver's credential to its own applications.
 		submitter         = auth.Rule{Certs: users, MinRole: model.RoleSubmitter}
 		submitterOrDriver = auth.Rule{Certs: users, MinRole: model.RoleSubmitter, Drivers: true}
-		// The service verifies a Spark submission ID.
-		driverStatus = auth.Rule{Certs: users, MinRole: model.RoleViewer, Drivers: true, SubmissionID: true}
-		driverKill   = auth.Rule{Certs: users, MinRole: model.RoleSubmitter, SubmissionID: true}
+		// These also admit the holder of a Spark submission ID, whom the service restricts to that one driver.
+		jobReader = auth.Rule{Certs: users, MinRole: model.RoleViewer, Drivers: true, SubmissionID: true}
+		jobKiller = auth.Rule{Certs: users, MinRole: model.RoleSubmitter, Drivers: true, SubmissionID: true}
 		// The service verifies the application's session token in the request.
 		sessionToken = auth.Rule{Certs: users, TokenOnlyRole: model.RoleSubmitter, Drivers: true}
 		// Every process needs to discover the leader.
@@ -90,7 +90,8 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 	)
 	return map[string]method{
 		pb.Cluster_SubmitJob_FullMethodName:          {route: proposal, rule: submitterOrDriver},
-		pb.Cluster_KillJob_FullMethodName:            {route: proposal, rule: submitterOrDriver},
+		pb.Cluster_KillJob_FullMethodName:            {route: proposal, rule: jobKiller},
+		pb.Cluster_KillDrivers_FullMethodName:        {route: proposal, rule: operator, audit: true},
 		pb.Cluster_KillExecutors_FullMethodName:      {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_FinishApp_FullMethodName:          {route: proposal, rule: sessionToken},
 		pb.Cluster_SetTargets_FullMethodName:         {route: proposal, rule: sessionToken},
@@ -104,9 +105,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_Staleness_FullMethodName:          {route: local, rule: anyMember},
 		pb.Cluster_AwaitLeader_FullMethodName:        {route: blocking, rule: anyMember},
 		pb.Cluster_Status_FullMethodName:             {route: local, rule: viewerOrMember},
-		pb.Cluster_Apps_FullMethodName:               {route: local, rule: viewerOrDriver},
+		pb.Cluster_Jobs_FullMethodName:               {route: local, rule: viewerOrDriver},
 		pb.Cluster_History_FullMethodName:            {route: local, rule: viewerOrDriver},
-		pb.Cluster_App_FullMethodName:                {route: optionallyStrong, rule: viewerOrDriver},
+		pb.Cluster_Job_FullMethodName:                {route: optionallyStrong, rule: jobReader},
 		pb.Cluster_WaitJob_FullMethodName:            {route: blocking, rule: viewerOrDriver},
 		pb.Cluster_Workers_FullMethodName:            {route: local, rule: viewerOrDriver},
 		pb.Cluster_Settings_FullMethodName:           {route: local, rule: viewerOrDriver},
@@ -115,18 +116,11 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_GossipMembers_FullMethodName:      {route: local, rule: viewer},
 		pb.Cluster_GossipKeys_FullMethodName:         {route: local, rule: viewer},
 
-		pb.Drivers_SubmitDriver_FullMethodName: {route: proposal, rule: submitter},
-		pb.Drivers_KillDriver_FullMethodName:   {route: proposal, rule: driverKill},
-		pb.Drivers_KillDrivers_FullMethodName:  {route: proposal, rule: operator, audit: true},
-		pb.Drivers_Drivers_FullMethodName:      {route: local, rule: viewerOrDriver},
-		pb.Drivers_Driver_FullMethodName:       {route: optionallyStrong, rule: driverStatus},
-		pb.Drivers_WaitDriver_FullMethodName:   {route: blocking, rule: viewerOrDriver},
-
-		pb.Drivers_StartConnectServer_FullMethodName: {route: leaderWrite, rule: submitter},
-		pb.Drivers_StartHistoryServer_FullMethodName: {route: leaderIdempotent, rule: master},
+		pb.UserServers_StartConnectServer_FullMethodName: {route: leaderWrite, rule: submitter},
+		pb.UserServers_StartHistoryServer_FullMethodName: {route: leaderIdempotent, rule: master},
 		// The service verifies the process's secret.
-		pb.Drivers_ReadEventLog_FullMethodName:   {route: blocking, rule: worker},
-		pb.Drivers_ConnectServers_FullMethodName: {route: local, rule: viewer},
+		pb.UserServers_ReadEventLog_FullMethodName:   {route: blocking, rule: worker},
+		pb.UserServers_ConnectServers_FullMethodName: {route: local, rule: viewer},
 
 		pb.Schedules_SetSchedule_FullMethodName:    {route: leaderWrite, rule: submitter},
 		pb.Schedules_ChangeSchedule_FullMethodName: {route: leaderWrite, rule: submitter},

@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"testing"
+
+	pb "github.com/hearthd/hearth/proto/cluster/v1"
 )
 
 func TestMethodTable_CoversAllMethods(t *testing.T) {
@@ -44,5 +46,15 @@ func TestLimits_Consistent(t *testing.T) {
 	}
 	if MaxMessageBytes <= 4<<20 {
 		t.Fatalf("a task of the largest size does not fit into %d bytes", MaxMessageBytes)
+	}
+}
+
+// A method that admits a submission ID must verify it, because the authorizer does not.
+func TestMethodTable_OnlyJobAndKillJobAdmitSubmissionID(t *testing.T) {
+	for name, m := range methodTable() {
+		want := name == pb.Cluster_Job_FullMethodName || name == pb.Cluster_KillJob_FullMethodName
+		if m.rule.SubmissionID != want {
+			t.Errorf("%s admits a submission ID: %t, want %t", name, m.rule.SubmissionID, want)
+		}
 	}
 }

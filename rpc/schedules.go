@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -31,10 +30,7 @@ type schedulesServer struct {
 
 func (s *schedulesServer) SetSchedule(ctx context.Context, in *pb.SetScheduleRequest) (*pb.SetScheduleResponse, error) {
 	req := api.SetScheduleRequest{
-		Submission: submissionFromProto(in.GetSubmission()), Cron: in.GetCron(), TimeZone: in.GetTimeZone(),
-	}
-	if hasApp := in.GetSubmission().GetApp() != nil; hasApp == req.Submission.IsDriver() {
-		return nil, fmt.Errorf("%w: a submission must have either an application or a driver", model.ErrInvalid)
+		Submission: convert.JobSpecFromProto(in.GetSubmission()), Cron: in.GetCron(), TimeZone: in.GetTimeZone(),
 	}
 	if err := req.Submission.ValidateRepeatable(); err != nil {
 		return nil, err
@@ -75,7 +71,9 @@ func ScheduleClient(c *Conn) ScheduleService {
 func (c *schedulesClient) SetSchedule(
 	ctx context.Context, call CallInfo, req api.SetScheduleRequest,
 ) (api.SetScheduleResponse, error) {
-	in := &pb.SetScheduleRequest{Submission: submissionToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone}
+	in := &pb.SetScheduleRequest{
+		Submission: convert.JobSpecToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone,
+	}
 	out, err := callWrite(withCall(ctx, call), c.pb.SetSchedule, in)
 	return convert.SetScheduleResponseFromProto(out), err
 }

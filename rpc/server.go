@@ -61,19 +61,18 @@ type ServerConfig struct {
 
 // Services are the implementations to serve; nil ones are not registered.
 type Services struct {
-	Cluster   ClusterService
-	Workers   WorkerSessionService
-	Drivers   DriverSessionService
-	Peer      PeerService
-	Worker    WorkerService
-	Executors ExecutorHub
-	Access    AccessService
-	Explain   ExplainService
-	Snapshots SnapshotService
-	Uploads   UploadService
-	Archive   ArchiveService
-	// Submitted manages cluster-mode drivers, whereas Drivers serves driver sessions.
-	Submitted   DriversService
+	Cluster     ClusterService
+	Workers     WorkerSessionService
+	Drivers     DriverSessionService
+	Peer        PeerService
+	Worker      WorkerService
+	Executors   ExecutorHub
+	Access      AccessService
+	Explain     ExplainService
+	Snapshots   SnapshotService
+	Uploads     UploadService
+	Archive     ArchiveService
+	UserServers UserServerService
 	Schedules   ScheduleService
 	Submissions SubmissionService
 	Webhooks    WebhookService
@@ -174,8 +173,8 @@ func (s *Server) register(v Services) {
 	if v.Executors != nil {
 		pb.RegisterExecutorsServer(r, &executorsServer{svc: v.Executors})
 	}
-	if v.Submitted != nil {
-		pb.RegisterDriversServer(r, &driversServer{svc: v.Submitted})
+	if v.UserServers != nil {
+		pb.RegisterUserServersServer(r, &userServersServer{svc: v.UserServers})
 	}
 	if v.Schedules != nil {
 		pb.RegisterSchedulesServer(r, &schedulesServer{svc: v.Schedules})

@@ -17,22 +17,6 @@ type SubmissionService interface {
 	ReadSubmission(ctx context.Context, call CallInfo, req api.SubmissionRequest) (model.JobSpec, error)
 }
 
-func submissionToProto(s model.JobSpec) *pb.Submission {
-	if s.IsDriver() {
-		return &pb.Submission{Driver: convert.DriverSpecToProto(s), PythonLock: s.PythonLock}
-	}
-	return &pb.Submission{App: convert.JobSpecToProto(s), PythonLock: s.PythonLock}
-}
-
-func submissionFromProto(in *pb.Submission) model.JobSpec {
-	s := convert.JobSpecFromProto(in.GetApp())
-	if in.GetDriver() != nil {
-		s = convert.DriverSpecFromProto(in.GetDriver())
-	}
-	s.PythonLock = in.GetPythonLock()
-	return s
-}
-
 type submissionsServer struct {
 	pb.UnimplementedSubmissionsServer
 	svc SubmissionService
@@ -43,9 +27,9 @@ func (s *submissionsServer) Rerun(ctx context.Context, in *pb.RerunRequest) (*pb
 	return convert.RunResponseToProto(out), err
 }
 
-func (s *submissionsServer) ReadSubmission(ctx context.Context, in *pb.SubmissionRequest) (*pb.Submission, error) {
+func (s *submissionsServer) ReadSubmission(ctx context.Context, in *pb.SubmissionRequest) (*pb.JobSpec, error) {
 	out, err := s.svc.ReadSubmission(ctx, callInfo(ctx), convert.SubmissionRequestFromProto(in))
-	return submissionToProto(out), err
+	return convert.JobSpecToProto(out), err
 }
 
 type submissionsClient struct {
@@ -66,5 +50,5 @@ func (c *submissionsClient) ReadSubmission(
 	ctx context.Context, call CallInfo, req api.SubmissionRequest,
 ) (model.JobSpec, error) {
 	out, err := callRead(withCall(ctx, call), c.pb.ReadSubmission, convert.SubmissionRequestToProto(req))
-	return submissionFromProto(out), err
+	return convert.JobSpecFromProto(out), err
 }

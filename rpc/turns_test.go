@@ -33,7 +33,7 @@ func unguarded(t *testing.T, f *fakeServices) (*Server, DialFunc) {
 
 // slowApp returns services in which App computes for 300 ms, and counts those calls.
 func slowApp(served *atomic.Int64) *fakeServices {
-	return &fakeServices{app: func(context.Context, api.AppRequest) (api.JobView, error) {
+	return &fakeServices{app: func(context.Context, api.JobRequest) (api.JobView, error) {
 		served.Add(1)
 		time.Sleep(300 * time.Millisecond)
 		return api.JobView{}, nil
@@ -48,7 +48,7 @@ func floodApp(t *testing.T, c *Conn) (last *atomic.Pointer[error]) {
 	for range 20 {
 		all.Go(func() {
 			for t.Context().Err() == nil {
-				if _, err := ClusterClient(c).App(t.Context(), api.AppRequest{}); err != nil {
+				if _, err := ClusterClient(c).Job(t.Context(), api.JobRequest{}); err != nil {
 					last.Store(&err)
 				}
 			}

@@ -146,12 +146,12 @@ func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
 	return servePage(w, r, func(page api.Page) (AppsView, error) {
 		q := r.URL.Query()
-		list, err := h.cfg.Source.Apps(readerOf(r), api.AppsRequest{
+		list, err := h.cfg.Source.Jobs(readerOf(r), api.JobsRequest{
 			Merge: true, Ended: q.Get("ended") == "1", User: q.Get("user"),
 			State: model.JobState(strings.ToUpper(q.Get("state"))), Page: page,
 		})
 		return AppsView{
-			Version: api.ViewVersion, Staleness: list.Staleness, Apps: list.Apps, NextPageToken: list.NextPageToken,
+			Version: api.ViewVersion, Staleness: list.Staleness, Apps: list.Jobs, NextPageToken: list.NextPageToken,
 		}, err
 	})
 }

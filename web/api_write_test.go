@@ -30,7 +30,7 @@ func TestSubmit_AllFields(t *testing.T) {
 		"kill_grace": "30s", "disconnect": "singleton", "enforce_memory": true, "replace": true, "notify": "oncall"}`))
 	wants(t, w.Body.String(), `"id": "`+someApp)
 	want := model.JobSpec{
-		Name: "n", User: "http", Kind: model.KindBatch, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
+		Name: "n", Named: true, User: "http", Kind: model.KindBatch, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
 		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Queue:   "q", Prefer: map[string]string{"c": "d"},
 		ProcessSpec: model.ProcessSpec{

@@ -28,13 +28,16 @@ type DriverDetail struct {
 func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
 	return servePage(w, r, func(page api.Page) (DriversView, error) {
 		q := r.URL.Query()
-		list, err := h.cfg.Source.Drivers(readerOf(r), api.DriversRequest{
-			Ended: q.Get("ended") == "1", User: q.Get("user"),
-			State: driverstate.State(strings.ToUpper(q.Get("state"))), Page: page,
+		list, err := h.cfg.Source.Jobs(readerOf(r), api.JobsRequest{
+			Drivers: true, Ended: q.Get("ended") == "1", User: q.Get("user"),
+			DriverState: driverstate.State(strings.ToUpper(q.Get("state"))), Page: page,
 		})
+		drivers := make([]api.DriverView, len(list.Jobs))
+		for i := range list.Jobs {
+			drivers[i] = *list.Jobs[i].ClusterDriver
+		}
 		return DriversView{
-			Version: api.ViewVersion, Staleness: list.Staleness, Drivers: list.Drivers,
-			NextPageToken: list.NextPageToken,
+			Version: api.ViewVersion, Staleness: list.Staleness, Drivers: drivers, NextPageToken: list.NextPageToken,
 		}, err
 	})
 }

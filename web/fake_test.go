@@ -154,8 +154,12 @@ func (s *fakeSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 
 // merged returns the job of a driver, with its attempts and the executors of the applications that name it.
 func (s *fakeSource) merged(d api.DriverView) api.JobView {
+	state := cmp.Or(map[driverstate.State]model.JobState{
+		driverstate.Submitted: model.JobWaiting, driverstate.Relaunching: model.JobWaiting,
+		driverstate.Killing: model.JobRunning, driverstate.Error: model.JobFailed,
+	}[d.State], model.JobState(d.State))
 	job := api.JobView{
-		ID: d.ID, Name: d.Name, User: d.User, Kind: model.KindDriver, State: d.JobState(), Active: d.Active, Terminal: d.Terminal,
+		ID: d.ID, Name: d.Name, User: d.User, Kind: model.KindDriver, State: state, Active: d.Active, Terminal: d.Terminal,
 		Reason: d.Reason, SubmittedAt: d.SubmittedAt, StartedAt: d.StartedAt, EndedAt: d.EndedAt, HistoryURL: d.HistoryURL,
 		Footprint: d.Footprint, CoreMs: d.CoreMs, Used: d.Used, ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: d.Queue, Driver: d.ID},
 	}
@@ -313,22 +317,17 @@ func (s *fakeSource) AllSchedules(who api.Reader, user string) []api.ScheduleVie
 	return list
 }
 
-// Apps and Drivers apply only Ended. The tests of package endpoint cover filters and pages.
-func (s *fakeSource) Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse, error) {
+// Jobs applies only Ended and Drivers. The tests of package endpoint cover filters and pages.
+func (s *fakeSource) Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error) {
 	snap, err := s.Snapshot()
-	list := snap.Cluster.Apps
-	if req.Ended {
-		list = slices.Concat(list, snap.Ended)
+	list, ended := snap.Cluster.Apps, snap.Ended
+	if req.Drivers {
+		list, ended = s.jobs(nil, snap.Drivers), s.jobs(nil, snap.EndedDrivers)
 	}
-	return api.AppsResponse{Staleness: snap.Cluster.Staleness, Apps: mapped(list, who.Job)}, err
-}
-
-func (s *fakeSource) Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error) {
-	list := s.snap.Drivers
 	if req.Ended {
-		list = slices.Concat(list, s.snap.EndedDrivers)
+		list = slices.Concat(list, ended)
 	}
-	return api.DriversResponse{Staleness: s.snap.Cluster.Staleness, Drivers: mapped(list, who.Driver)}, nil
+	return api.JobsResponse{Staleness: snap.Cluster.Staleness, Jobs: mapped(list, who.Job)}, err
 }
 
 func (s *fakeSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error) {

@@ -17,7 +17,7 @@ import (
 type Source interface {
 	// Snapshot describes the cluster at a single Raft index. It hides nothing.
 	Snapshot() (Snapshot, error)
-	// App describes one job with its attempts and executors; see api.AppRequest.Merge. id is an ID, a unique prefix
+	// App describes one job with its attempts and executors; see api.JobRequest.Merge. id is an ID, a unique prefix
 	// or the name of one of who's jobs. The error wraps model.ErrNotFound or model.ErrInvalid.
 	App(who api.Reader, id string) (api.JobView, error)
 	// Driver is like App for a cluster-mode driver and its attempts.
@@ -32,9 +32,8 @@ type Source interface {
 	// Explainer returns a function like Why for full IDs that shares its work between calls. It
 	// returns the zero value for an unknown ID and is not safe for concurrent use.
 	Explainer(who api.Reader) func(model.JobID) api.Why
-	// Apps, Drivers and Waiting list one page, like the RPCs.
-	Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse, error)
-	Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error)
+	// Jobs and Waiting list one page, like the RPCs.
+	Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error)
 	Waiting(who api.Reader, page api.Page) (api.WaitingView, error)
 	// AllWaiting and AllSchedules return whole lists, which the web UI searches and sorts. user may be empty.
 	AllWaiting(who api.Reader) []api.Why

@@ -29,7 +29,7 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 		"queue": "q", "require": {"a": "b"}, "supervise": true, "max_runtime": "1m", "kill_grace": "30s", "disconnect": "singleton", `
 	want := model.JobSpec{
 		Kind: model.KindDriver, Profile: model.Profile{Cores: 2, MemoryMiB: 2048, Resources: map[string]int{"gpu": 1}},
-		Name: "n", User: "http",
+		Name: "n", Named: true, User: "http",
 		Queue: "q", Supervise: true,
 		ProcessSpec: model.ProcessSpec{
 			Command:      model.Command{Argv: []string{"python3", "a.py"}, Env: []string{"A=1"}},

@@ -54,7 +54,7 @@ func (l *launching) eventLogFrom(ctx context.Context, addr string) error {
 		return err
 	}
 	reported := time.Now()
-	err = rpc.DriversClient(conn).ReadEventLog(ctx, l.ref, l.request.Secret, func(c api.LogChunk) error {
+	err = rpc.UserServerClient(conn).ReadEventLog(ctx, l.ref, l.request.Secret, func(c api.LogChunk) error {
 		if time.Since(reported) > progressInterval { // extends the launch deadline
 			reported = time.Now()
 			_ = l.do(ctx, func() {

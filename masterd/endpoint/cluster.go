@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -16,11 +17,12 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
 
-// ClusterService serves application, worker and operator requests.
+// ClusterService serves job, worker and operator requests.
 type ClusterService struct {
 	ID        model.MasterID
 	Addr      string // advertised gRPC address
@@ -41,49 +43,61 @@ type ClusterService struct {
 
 var _ rpc.ClusterService = (*ClusterService)(nil)
 
-// SubmitJob commits an application.
+// SubmitJob commits a job of any kind.
 func (s *ClusterService) SubmitJob(
 	ctx context.Context, call rpc.CallInfo, spec model.JobSpec,
 ) (api.SubmitJobResponse, error) {
-	if spec.IsDriver() { // the credential of a driver may call SubmitJob, but not SubmitDriver
-		return api.SubmitJobResponse{}, fmt.Errorf("%w: kind %q: use SubmitDriver", model.ErrInvalid, spec.Kind)
+	// The FSM refuses this too, but only after the masters have sized the executors and replicated the uploads.
+	if spec.IsDriver() && model.IsDriver(model.JobID(call.Credential)) {
+		limit.TurnFrom(ctx).Charge(limit.CommitCost) // as for any other denial, which is audited
+		return api.SubmitJobResponse{}, model.RejectNotOwner.Err(
+			call.Credential + " cannot submit a driver, only register applications: use an access token")
 	}
-	if err := spec.Validate(); err != nil {
-		return api.SubmitJobResponse{}, err
-	}
-	cmd, err := registerCommand(call, spec)
+	sizing, err := s.prepareSpec(ctx, call, &spec)
 	if err != nil {
 		return api.SubmitJobResponse{}, err
 	}
-	if err := checkUploads(ctx, s.Uploads, spec.Artifacts); err != nil {
-		return api.SubmitJobResponse{}, err
+	submit := &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)}
+	getsKey := spec.IsDriver() && auth.CallerOf(ctx).Gateway
+	if getsKey {
+		submit.Key = command.NewSubmissionKey()
 	}
-	res, err := s.Committer.commit(ctx, call, cmd)
+	if !spec.IsDriver() {
+		submit.Token = command.NewSecret()
+	}
+	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: submit}})
 	if err != nil {
 		return api.SubmitJobResponse{}, err
 	}
-	return api.SubmitJobResponse{Job: res.Job, Token: res.Token, Index: res.Index, LeaderAddr: s.Addr}, nil
+	resp := api.SubmitJobResponse{Job: res.Job, Token: res.Token, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}
+	// A repeated request gets the key of the first one.
+	if d, ok := s.View().JobOrEvicted(res.Job); ok && getsKey {
+		resp.Key = d.Key
+	}
+	return resp, nil
 }
 
-func registerCommand(call rpc.CallInfo, spec model.JobSpec) (*replogv1.Command, error) {
-	if err := model.ValidRequestID(call.RequestID); err != nil {
-		return nil, err
-	}
-	spec.User, spec.ScheduledTime, spec.TimeZone = userOf(call, spec.User), "", "" // only a schedule sets them
+// prepareSpec overwrites what a submitter may not choose, completes spec and checks it. It blocks until a majority
+// of the masters has the uploaded files. sizing is as in api.SubmitJobResponse.
+func (s *ClusterService) prepareSpec(
+	ctx context.Context, call rpc.CallInfo, spec *model.JobSpec,
+) (sizing string, err error) {
+	spec.User = userOf(call, spec.User)
+	spec.PythonLock, spec.ScheduledTime, spec.TimeZone = "", "", "" // only a rerun or a schedule sets them
 	// Masters dial PeerHost, so only a master's Spark gateway may choose it.
 	if spec.Spark != nil && call.CertRole != "" && call.CertRole != tlsconf.RoleMaster {
 		spec.Spark = spec.Spark.Clone()
 		spec.Spark.PeerHost = call.From
 	}
 	spec.RequireCapabilities()
-	if err := spec.Validate(); err != nil {
-		return nil, fmt.Errorf("register application %q: %w", spec.Name, err)
+	sizing, err = sizeExecutors(s.View(), spec, cmp.Or(call.Principal, spec.User))
+	if err != nil {
+		return "", err
 	}
-	return &replogv1.Command{
-		Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
-			Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
-		}},
-	}, nil
+	if err := spec.Validate(); err != nil {
+		return "", err
+	}
+	return sizing, checkUploads(ctx, s.Uploads, spec.Artifacts)
 }
 
 // FinishApp terminates an application at its driver's request.
@@ -102,13 +116,36 @@ func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req a
 	return err
 }
 
-// KillJob terminates an application as KILLED.
-func (s *ClusterService) KillJob(ctx context.Context, call rpc.CallInfo, app model.JobID, reason string) error {
-	if model.IsDriver(app) { // the credential of a driver may call KillJob, but not KillDriver
-		return model.RejectUnknownJob.Err(fmt.Sprintf("application %.64q not found", app))
+// KillJob kills a job. The holder of a Spark submission ID may kill only that driver.
+func (s *ClusterService) KillJob(ctx context.Context, call rpc.CallInfo, id model.JobID, reason string) error {
+	id = model.JobID(model.WithoutSubmissionKeys(string(id)))
+	if submission := auth.CallerOf(ctx).Submission; submission != "" {
+		if !s.Leader.Leading() { // a new leader may not have applied the driver yet
+			return s.Leader.NotLeader()
+		}
+		if _, err := bySubmissionID(s.View(), submission, id); err != nil {
+			return err
+		}
 	}
-	kill := &replogv1.KillJob{Job: string(app), Reason: killReason(call, reason)}
+	kill := &replogv1.KillJob{Job: string(id), Reason: killReason(call, reason)}
 	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: kill}})
+	return err
+}
+
+// bySubmissionID returns the driver id if submission is its model.SubmissionID. The error does not
+// reveal whether the driver exists.
+func bySubmissionID(v *fsm.View, submission model.Secret, id model.JobID) (*model.Job, error) {
+	if d, ok := v.JobOrEvicted(id); ok && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
+		return d, nil
+	}
+	return nil, fmt.Errorf("%w: unknown submission ID for driver %.64q: use the whole ID that spark-submit printed",
+		model.ErrUnauthenticated, id)
+}
+
+// KillDrivers kills all cluster-mode drivers.
+func (s *ClusterService) KillDrivers(ctx context.Context, call rpc.CallInfo, reason string) error {
+	kill := &replogv1.KillDrivers{Reason: killReason(call, reason)}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDrivers{KillDrivers: kill}})
 	return err
 }
 
@@ -148,13 +185,13 @@ func (s *ClusterService) Status(ctx context.Context) (api.ClusterView, error) {
 	return s.Views.Cluster(readerOf(ctx))
 }
 
-// Apps lists one page of jobs, or of the records of applications, from this replica.
-func (s *ClusterService) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
-	return s.Views.apps(s.View(), readerOf(ctx), req)
+// Jobs lists one page of jobs from this replica.
+func (s *ClusterService) Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error) {
+	return s.Views.jobs(s.View(), readerOf(ctx), req)
 }
 
-// App describes one job or application. A strong read requires the leader to confirm its quorum first.
-func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.JobView, error) {
+// Job describes one job. A strong read requires the leader to confirm its quorum first.
+func (s *ClusterService) Job(ctx context.Context, req api.JobRequest) (api.JobView, error) {
 	if req.Strong {
 		if !s.Leader.Leading() {
 			return api.JobView{}, s.Leader.NotLeader()
@@ -165,14 +202,24 @@ func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.JobVi
 		}
 	}
 	v := s.View()
+	if submission := auth.CallerOf(ctx).Submission; submission != "" {
+		d, err := bySubmissionID(v, submission, model.JobID(req.ID))
+		if err != nil {
+			return api.JobView{}, err
+		}
+		// The holder sees the cause of a failure, as the owner would. The other fields of a JobView stay empty,
+		// because they also describe the driver's applications and the owner's other jobs.
+		driver := s.Views.driverDetail(v, d, api.Reader{Role: model.RoleOperator})
+		return api.JobView{Version: api.ViewVersion, ID: d.ID, ClusterDriver: &driver}, nil
+	}
 	if req.Merge {
 		return s.Views.describeJob(v, readerOf(ctx), req.ID)
 	}
-	a, err := findRecordByPrefix(v, nounApp, req.ID)
+	j, err := findRecordByPrefix(v, model.WithoutSubmissionKeys(req.ID))
 	if err != nil {
 		return api.JobView{}, err
 	}
-	return s.Views.appDetail(v, a, readerOf(ctx)), nil
+	return s.Views.recordDetail(v, j, readerOf(ctx)), nil
 }
 
 // Workers lists workers from this replica.
@@ -181,35 +228,22 @@ func (s *ClusterService) Workers(context.Context) (api.WorkersResponse, error) {
 	return api.WorkersResponse{Staleness: s.Views.staleness(v), Workers: s.Views.workerViews(v)}, nil
 }
 
-// WaitJob blocks until the application changes or terminates.
+// WaitJob blocks until the job changes or terminates.
 func (s *ClusterService) WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error) {
-	return awaitChange(ctx, s.Hub, req.Job, func() (api.JobView, bool, error) {
-		v := s.View()
-		a, err := findRecord(v, nounApp, req.Job)
-		if err != nil {
-			return api.JobView{}, false, err
-		}
-		if !a.State.Terminal() && a.ChangeIndex <= req.After {
-			return api.JobView{}, false, nil
-		}
-		return s.Views.appDetail(v, a, readerOf(ctx)), true, nil
-	})
-}
-
-// awaitChange calls check now and after each change of a job, until it is done or fails.
-func awaitChange[T any](
-	ctx context.Context, hub *watch.Hub, id model.JobID, check func() (result T, done bool, err error),
-) (T, error) {
-	wake, unwatch := hub.WatchJob(id)
+	wake, unwatch := s.Hub.WatchJob(req.Job)
 	defer unwatch()
 	for {
-		result, done, err := check()
-		if done || err != nil {
-			return result, err
+		v := s.View()
+		j, err := findRecord(v, req.Job)
+		if err != nil {
+			return api.JobView{}, err
+		}
+		if j.State.Terminal() || j.ChangeIndex > req.After {
+			return s.Views.recordDetail(v, j, readerOf(ctx)), nil
 		}
 		select {
 		case <-ctx.Done():
-			return result, ctx.Err()
+			return api.JobView{}, ctx.Err()
 		case <-wake:
 		}
 	}

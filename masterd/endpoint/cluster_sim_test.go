@@ -49,7 +49,7 @@ func TestErrors_NameOperationOnce(t *testing.T) {
 			"kill executors":       cl.KillExecutors(ctx, api.KillExecutorsRequest{App: "app-20261130061500-0009", Executors: []model.ExecutorID{0}}),
 			"targets of":           cl.SetTargets(ctx, api.SetTargetsRequest{App: "app-20261130061500-0009", Token: "t", Totals: map[int]int{0: 1}}),
 			"finish application":   cl.FinishApp(ctx, api.FinishAppRequest{App: "app-20261130061500-0009", Token: "t", State: model.JobFinished}),
-			"kill driver":          cl.KillDriver(ctx, "driver-20261130061500-0009", "test"),
+			"kill driver":          cl.KillJob(ctx, "driver-20261130061500-0009", "test"),
 			"revoke":               cl.RevokeToken(ctx, "none"),
 			"remove master":        cl.RemoveMaster(ctx, "master-2f0c51a9be47"),
 		} {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -115,30 +116,46 @@ func TestSimCommit_LeaderWithoutQuorumDoesNotRefuse(t *testing.T) {
 	})
 }
 
-// A driver's credential may submit and kill applications, so those calls must not reach drivers.
-func TestSimCommit_CallsKeepApplicationsAndDriversApart(t *testing.T) {
+func driver(name string) model.JobSpec {
+	spec := testcluster.Sleepers(name, 0)
+	spec.Kind = model.KindDriver
+	return spec
+}
+
+func TestSimSubmitJob_IgnoresWhatOnlyTheMastersMaySet(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, ctx := startOne(t, c)
-		cluster, drivers := m.Services.Cluster, m.Services.Submitted
-		spec := batch("etl")
-		spec.Kind, spec.Executors, spec.Completions = model.KindDriver, 0, 0
-		driver, driverErr := drivers.SubmitDriver(ctx, callOf("ann", "driver"), spec)
-		app, appErr := cluster.SubmitJob(ctx, callOf("ann", "app"), batch("app"))
-		if err := errors.Join(driverErr, appErr); err != nil {
+		for _, spec := range []model.JobSpec{batch("app"), driver("driver")} {
+			spec.Python, spec.PythonLock = &model.Python{Requirements: "pandas\n"}, "# python 3.11\npandas==2.2.3\n"
+			spec.ScheduledTime, spec.TimeZone = "2026-11-30T02:00:00Z", "UTC"
+			resp, err := c.Client().SubmitJob(ctx, spec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			j, _ := m.View().Job(resp.Job)
+			if got := j.PythonLock + j.Spec.PythonLock + j.Spec.ScheduledTime + j.Spec.TimeZone; got != "" {
+				t.Errorf("%s has kept %q", j.ID, got)
+			}
+			if resp.Key != "" || j.Key != "" || (resp.Token == "") != j.IsDriver() {
+				t.Errorf("%s: got %+v, want no key without a gateway, and a token only for an application", j.ID, resp)
+			}
+		}
+	})
+}
+
+// A program in cluster mode can use an access token to submit a driver, which is not one of its applications.
+func TestSimSubmitJob_DriverDoesNotBelongToTheClientsDriver(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		m, ctx := startOne(t, c)
+		cl, err := client.New(client.Config{
+			Masters: []string{m.GRPCAddr()}, Dialer: c.Net.Host("client").Dial, Driver: "driver-20261130061500-0009", Attempt: 1,
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := cluster.SubmitJob(ctx, callOf("ann", "other"), spec); !errors.Is(err, model.ErrInvalid) {
-			t.Errorf("SubmitJob of a driver: got %v, want ErrInvalid", err)
-		}
-		_, readApp := cluster.App(ctx, api.AppRequest{ID: string(driver.Driver)})
-		_, readDriver := drivers.Driver(ctx, api.DriverRequest{ID: string(app.Job)})
-		for call, err := range map[string]error{
-			"App": readApp, "KillJob": cluster.KillJob(ctx, callOf("ann", "kill-1"), driver.Driver, ""),
-			"Driver": readDriver, "KillDriver": drivers.KillDriver(ctx, callOf("ann", "kill-2"), app.Job, ""),
-		} {
-			if !errors.Is(err, model.ErrNotFound) {
-				t.Errorf("%s with an ID of the other kind: got %v, want ErrNotFound", call, err)
-			}
+		defer cl.Close()
+		if _, err := cl.SubmitJob(ctx, driver("next")); err != nil {
+			t.Error(err)
 		}
 	})
 }

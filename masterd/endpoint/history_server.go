@@ -67,7 +67,7 @@ func (s *WebSource) SparkHistory(who api.Reader, app model.JobID) (*model.Histor
 }
 
 // StartHistoryServer submits an application's History Server unless it has one.
-func (s *DriversService) StartHistoryServer(
+func (s *UserServerService) StartHistoryServer(
 	ctx context.Context, app model.JobID, viewer string,
 ) (model.JobID, error) {
 	if !s.Leader.Leading() {
@@ -92,7 +92,7 @@ func (s *DriversService) StartHistoryServer(
 }
 
 // ReadEventLog streams an archived event log to the worker that is launching its History Server.
-func (s *DriversService) ReadEventLog(
+func (s *UserServerService) ReadEventLog(
 	ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error,
 ) error {
 	if _, known := s.View().Executor(server); !known {

@@ -23,7 +23,7 @@ func TestReadEventLog_OnlyForTheLaunchingWorker(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		state := teststate.New(t)
 		server := state.PlaceHistoryServer(state.FinishedSparkApp())
-		s := &DriversService{View: state.View, Cluster: &ClusterService{
+		s := &UserServerService{View: state.View, Cluster: &ClusterService{
 			View: state.View, Archive: fullArchive{},
 			Conn: func(string) (*rpc.Conn, error) { return nil, model.ErrUnavailable },
 		}}

@@ -33,30 +33,28 @@ const (
 	listDrivers listing = "drivers"
 )
 
-// apps returns one page of jobs or applications.
-func (vs *Views) apps(v *fsm.View, who api.Reader, req api.AppsRequest) (out api.AppsResponse, err error) {
+// jobs returns one page of the jobs that req selects.
+func (vs *Views) jobs(v *fsm.View, who api.Reader, req api.JobsRequest) (out api.JobsResponse, err error) {
 	kind := listApps
-	if req.Merge {
+	switch {
+	case req.Drivers || req.DriverState != "":
+		kind = listDrivers
+	case req.Merge:
 		kind = listJobs
 	}
 	out.Staleness = vs.staleness(v)
-	out.Apps, out.NextPageToken, err = list[*model.Job, api.JobView]{
+	out.Jobs, out.NextPageToken, err = list[*model.Job, api.JobView]{
 		name: string(kind), from: kind.records(v, req.Ended),
-		matches: func(j *model.Job) bool { return passes(req.User, j.Spec.User) && passes(req.State, j.Outcome()) },
-		row:     func(j *model.Job) api.JobView { return vs.jobRow(v, j, who) },
-	}.page(req.Page)
-	return out, err
-}
-
-// drivers returns one page of drivers.
-func (vs *Views) drivers(v *fsm.View, who api.Reader, req api.DriversRequest) (out api.DriversResponse, err error) {
-	out.Staleness = vs.staleness(v)
-	out.Drivers, out.NextPageToken, err = list[*model.Job, api.DriverView]{
-		name: string(listDrivers), from: listDrivers.records(v, req.Ended),
-		matches: func(d *model.Job) bool {
-			return passes(req.User, d.Spec.User) && passes(req.State, driverstate.Of(d))
+		matches: func(j *model.Job) bool {
+			return passes(req.User, j.Spec.User) && passes(req.State, j.Outcome()) &&
+				passes(req.DriverState, driverstate.Of(j))
 		},
-		row: func(d *model.Job) api.DriverView { return vs.driverView(v, d, who).Row() },
+		row: func(j *model.Job) api.JobView {
+			if j.IsDriver() && !req.Merge {
+				return vs.driverJobView(v, j, vs.driverView(v, j, who), who).Row()
+			}
+			return vs.jobRow(v, j, who)
+		},
 	}.page(req.Page)
 	return out, err
 }

@@ -17,8 +17,7 @@ import (
 // mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
 // terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones.
 func (vs *Views) mergedView(v *fsm.View, d *model.Job, driver api.DriverView, who api.Reader) api.JobView {
-	view := vs.jobView(v, d)
-	view.Driver, view.ClusterDriver, view.HistoryURL = d.ID, &driver, driver.HistoryURL
+	view := vs.driverJobView(v, d, driver, who)
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
 	active := activeApps(v, d.ID)
 	if latest := latestApp(v, active, driver.Apps); latest != nil { // a driver that is Replacing has none
@@ -146,7 +145,7 @@ func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.JobVie
 	var executors [][]api.ExecutorView // of each application, the latest first
 	listed := 0
 	for _, app := range slices.Backward(driver.Apps) {
-		a, err := findRecord(v, nounApp, app)
+		a, err := findRecord(v, app)
 		if err != nil {
 			return api.JobView{}, err
 		}

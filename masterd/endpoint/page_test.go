@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/teststate"
 )
 
@@ -50,11 +51,7 @@ func (r listRig) register(spec model.JobSpec) model.JobID {
 }
 
 func (r listRig) kill(id model.JobID) {
-	if model.IsDriver(id) {
-		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
-	} else {
-		r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
-	}
+	r.Commit(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
 }
 
 // submitMixed submits n jobs that wait, of which two in five are drivers.
@@ -72,11 +69,11 @@ func (r listRig) submitMixed(n int) (ids []model.JobID) {
 // jobPage returns the IDs on one page of all jobs.
 func (r listRig) jobPage(page api.Page) (ids []model.JobID, next string) {
 	r.t.Helper()
-	got, err := r.views.apps(r.View(), r.who, api.AppsRequest{Merge: true, Ended: true, Page: page})
+	got, err := r.views.jobs(r.View(), r.who, api.JobsRequest{Merge: true, Ended: true, Page: page})
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	for _, job := range got.Apps {
+	for _, job := range got.Jobs {
 		ids = append(ids, job.ID)
 	}
 	return ids, got.NextPageToken
@@ -120,6 +117,32 @@ func TestPages_JoinToTheWholeListAtEverySize(t *testing.T) {
 	}
 }
 
+func TestPages_OfDriversByStandalonesState(t *testing.T) {
+	r := newListRig(t)
+	ids := r.submitMixed(12) // 0, 1, 5, 6, 10 and 11 are drivers
+	r.kill(ids[1])
+	r.kill(ids[2])
+	r.kill(ids[10])
+	for state, want := range map[driverstate.State][]model.JobID{
+		"":                    {ids[0], ids[5], ids[6], ids[11], ids[10], ids[1]},
+		driverstate.Submitted: {ids[0], ids[5], ids[6], ids[11]},
+		driverstate.Killed:    {ids[10], ids[1]},
+	} {
+		req := api.JobsRequest{Drivers: state == "", DriverState: state, Ended: true, Page: api.Page{PageSize: 1}}
+		var got []model.JobID
+		for more := true; more; more = req.PageToken != "" {
+			page, err := r.views.jobs(r.View(), r.who, req)
+			if err != nil || len(page.Jobs) != 1 {
+				t.Fatalf("state %q: got %d rows and %v, want a full page", state, len(page.Jobs), err)
+			}
+			got, req.PageToken = append(got, page.Jobs[0].ClusterDriver.ID), page.NextPageToken
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("state %q (-want +got):\n%s", state, diff)
+		}
+	}
+}
+
 func TestPages_MissNoJobWhileJobsComeAndGo(t *testing.T) {
 	r := newListRig(t)
 	ids := r.submitMixed(8)
@@ -157,7 +180,7 @@ func TestPages_RejectBadRequests(t *testing.T) {
 	r.submitMixed(2)
 	_, ofJobs := r.jobPage(api.Page{PageSize: 1})
 	for _, page := range []api.Page{{PageSize: -1}, {PageToken: "?"}, {PageToken: ofJobs}} {
-		if _, err := r.views.drivers(r.View(), r.who, api.DriversRequest{Page: page}); !errors.Is(err, model.ErrInvalid) {
+		if _, err := r.views.jobs(r.View(), r.who, api.JobsRequest{Drivers: true, Page: page}); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%+v: got %v, want ErrInvalid", page, err)
 		}
 	}
@@ -174,13 +197,13 @@ func TestPages_BulkyJobsStayWithinBytes(t *testing.T) {
 		last = r.Submit(spec)
 	}
 	v := r.View()
-	first, err := r.views.drivers(v, r.who, api.DriversRequest{})
-	if err != nil || jsonBytes(t, first.Drivers) > api.MaxPageBytes+drivers {
-		t.Fatalf("got %d bytes and %v, want at most a page", jsonBytes(t, first.Drivers), err)
+	first, err := r.views.jobs(v, r.who, api.JobsRequest{Drivers: true})
+	if err != nil || jsonBytes(t, first.Jobs) > api.MaxPageBytes+drivers {
+		t.Fatalf("got %d bytes and %v, want at most a page", jsonBytes(t, first.Jobs), err)
 	}
-	second, err := r.views.drivers(v, r.who, api.DriversRequest{Page: api.Page{PageToken: first.NextPageToken}})
-	if err != nil || len(first.Drivers)+len(second.Drivers) != drivers || second.Drivers[0].QueuePosition != len(first.Drivers)+1 {
-		t.Errorf("got %d and %d drivers and %v, want %d in queue order", len(first.Drivers), len(second.Drivers), err, drivers)
+	second, err := r.views.jobs(v, r.who, api.JobsRequest{Drivers: true, Page: api.Page{PageToken: first.NextPageToken}})
+	if err != nil || len(first.Jobs)+len(second.Jobs) != drivers || second.Jobs[0].ClusterDriver.QueuePosition != len(first.Jobs)+1 {
+		t.Errorf("got %d and %d drivers and %v, want %d in queue order", len(first.Jobs), len(second.Jobs), err, drivers)
 	}
 	d, _ := v.Job(last)
 	if size := jsonBytes(t, r.views.jobRow(v, d, r.who)); size > 20<<10 {

@@ -13,22 +13,14 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// The results of model.JobID.Noun. A request that is only for applications, or only for drivers, passes one of them
-// to findRecord.
-const (
-	nounApp    = "application"
-	nounDriver = "driver"
-)
-
-// findRecord looks up a job by its full ID, and falls back to the history. It does not find a job with another noun.
-// The error wraps model.ErrNotFound.
-func findRecord(v *fsm.View, noun string, id model.JobID) (*model.Job, error) {
-	if j, ok := v.JobOrEvicted(id); ok && id.Noun() == noun {
+// findRecord looks up a job by its full ID, and falls back to the history. The error wraps model.ErrNotFound.
+func findRecord(v *fsm.View, id model.JobID) (*model.Job, error) {
+	if j, ok := v.JobOrEvicted(id); ok {
 		return j, nil
 	}
 	var why string
 	switch _, err := id.Number(); {
-	case err != nil || id.Noun() != noun:
+	case err != nil:
 		why = "no active or recent one has this ID or prefix; older ones need the full ID from `hearth history`"
 	case !v.Expired(id):
 		why = "it never existed in this cluster"
@@ -37,18 +29,18 @@ func findRecord(v *fsm.View, noun string, id model.JobID) (*model.Job, error) {
 			"the history keeps records for %s (history_retention), and at most %d (history_max_records)",
 			model.FormatMs(v.Settings().HistoryRetentionMs), v.Settings().HistoryMaxRecords)
 	}
-	return nil, model.RejectUnknownJob.Err(fmt.Sprintf("%s %.64q not found: %s", noun, id, why))
+	return nil, model.RejectUnknownJob.Err(fmt.Sprintf("%s %.64q not found: %s", id.Noun(), id, why))
 }
 
 // findRecordByPrefix is like findRecord, but also accepts a unique prefix. Only a full ID matches in the history.
-func findRecordByPrefix(v *fsm.View, noun, prefix string) (*model.Job, error) {
-	exact, err := findRecord(v, noun, model.JobID(prefix))
+func findRecordByPrefix(v *fsm.View, prefix string) (*model.Job, error) {
+	exact, err := findRecord(v, model.JobID(prefix))
 	if err == nil || prefix == "" {
 		return exact, err
 	}
 	var found []*model.Job
 	for j := range v.Jobs {
-		if j.ID.Noun() == noun && strings.HasPrefix(string(j.ID), prefix) {
+		if strings.HasPrefix(string(j.ID), prefix) {
 			found = append(found, j)
 		}
 	}
@@ -57,7 +49,7 @@ func findRecordByPrefix(v *fsm.View, noun, prefix string) (*model.Job, error) {
 		return nil, err
 	case len(found) > 1:
 		return nil, fmt.Errorf("%w: prefix %q matches %d %ss, including %s and %s: use a longer prefix",
-			model.ErrInvalid, prefix, len(found), noun, found[0].ID, found[1].ID)
+			model.ErrInvalid, prefix, len(found), found[0].ID.Noun(), found[0].ID, found[1].ID)
 	}
 	return found[0], nil
 }
@@ -80,7 +72,7 @@ func jobID(v *fsm.View, app model.JobID, driver model.JobID) model.JobID {
 // jobOf returns the job that users see for a full ID: the cluster-mode driver of an application that is merged into
 // it, and otherwise the job with that ID. The record may be rebuilt from the history.
 func jobOf(v *fsm.View, id model.JobID) (*model.Job, error) {
-	j, err := findRecord(v, id.Noun(), id)
+	j, err := findRecord(v, id)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ type Resubmitter struct {
 
 // Prepare adapts a valid submission, in place, to the current cluster: a Spark driver gets the masters' current
 // addresses, and the executor size is chosen again unless the owner has set it. Prepare then blocks until a majority
-// of the masters has the owner's uploaded files. sizing is as in api.SubmitDriverResponse.
+// of the masters has the owner's uploaded files. sizing is as in api.SubmitJobResponse.
 //
 // An error that wraps model.ErrNotFound names the missing files. One that wraps model.ErrInvalid or
 // model.ErrTooLarge is permanent too. After any other, a retry may succeed.

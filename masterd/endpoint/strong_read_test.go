@@ -27,14 +27,10 @@ func (unawareLeader) Leading() bool { return true }
 func TestStrongRead_DeposedLeaderRefuses(t *testing.T) {
 	view := fsm.New().View
 	cluster := &ClusterService{Node: deposedNode{}, Leader: unawareLeader{}, View: view}
-	_, err := cluster.App(t.Context(), api.AppRequest{ID: "app-20261130061500-0001", Strong: true})
-	if !errors.Is(err, model.ErrNotLeader) {
-		t.Errorf("application: got %v, want ErrNotLeader", err)
-	}
-	drivers := &DriversService{Node: deposedNode{}, Leader: unawareLeader{}, View: view}
-	_, err = drivers.Driver(t.Context(), api.DriverRequest{ID: "driver-20261130061500-0001", Strong: true})
-	if !errors.Is(err, model.ErrNotLeader) {
-		t.Errorf("driver: got %v, want ErrNotLeader", err)
+	for _, id := range []string{"app-20261130061500-0001", "driver-20261130061500-0001"} {
+		if _, err := cluster.Job(t.Context(), api.JobRequest{ID: id, Strong: true}); !errors.Is(err, model.ErrNotLeader) {
+			t.Errorf("%s: got %v, want ErrNotLeader", id, err)
+		}
 	}
 }
 

@@ -506,6 +506,21 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Job, who api.Reader) api.Dri
 	return who.Driver(view)
 }
 
+// driverJobView describes a driver as a job, without its applications. driver is the view of d.
+func (vs *Views) driverJobView(v *fsm.View, d *model.Job, driver api.DriverView, who api.Reader) api.JobView {
+	view := vs.jobView(v, d)
+	view.Driver, view.ClusterDriver, view.HistoryURL = d.ID, &driver, driver.HistoryURL
+	return who.Job(view)
+}
+
+// recordDetail describes a job with its own processes, and merges no applications into a driver.
+func (vs *Views) recordDetail(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
+	if j.IsDriver() {
+		return vs.driverJobView(v, j, vs.driverDetail(v, j, who), who)
+	}
+	return vs.appDetail(v, j, who)
+}
+
 // NodeStats returns the metrics of this master process.
 func (vs *Views) NodeStats() web.Node {
 	s := vs.Node.Stats()

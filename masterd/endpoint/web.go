@@ -135,8 +135,8 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.JobID, error) {
 		return j.ID, nil
 	}
 	prefix := model.WithoutSubmissionKeys(id)
-	if _, err := findRecord(v, nounApp, model.JobID(prefix)); err == nil {
-		return model.JobID(prefix), nil
+	if named, ok := v.JobOrEvicted(model.JobID(prefix)); ok {
+		return named.ID, nil
 	}
 	apps := slices.DeleteFunc(v.AppsOfDriver(j.ID), func(app model.JobID) bool {
 		return !strings.HasPrefix(string(app), prefix)
@@ -154,9 +154,12 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.JobID, error) {
 // AppRecord describes one application without its driver.
 func (s *WebSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, error) {
 	v := s.View()
-	a, err := findRecord(v, nounApp, id)
+	a, err := findRecord(v, id)
 	if err != nil {
 		return api.JobView{}, err
+	}
+	if a.IsDriver() {
+		return api.JobView{}, model.RejectUnknownJob.Err(fmt.Sprintf("%s is a driver, not an application", id))
 	}
 	return s.Views.appDetail(v, a, who), nil
 }
@@ -188,14 +191,9 @@ func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 	return s.Views.driverDetail(v, j, who), nil
 }
 
-// Apps lists one page of jobs.
-func (s *WebSource) Apps(who api.Reader, req api.AppsRequest) (api.AppsResponse, error) {
-	return s.Views.apps(s.View(), who, req)
-}
-
-// Drivers lists one page of drivers.
-func (s *WebSource) Drivers(who api.Reader, req api.DriversRequest) (api.DriversResponse, error) {
-	return s.Views.drivers(s.View(), who, req)
+// Jobs lists one page of jobs.
+func (s *WebSource) Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error) {
+	return s.Views.jobs(s.View(), who, req)
 }
 
 // Schedules lists one page of schedules.

@@ -76,7 +76,7 @@ type testDrivers struct {
 func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcluster.FakeWorker) testDrivers {
 	t.Helper()
 	submit := func(name string, cores int, supervise bool) model.JobID {
-		resp, err := c.SubmitDriver(ctx, model.JobSpec{
+		resp, err := c.SubmitJob(ctx, model.JobSpec{
 			Kind: model.KindDriver, Profile: model.Profile{Cores: cores, MemoryMiB: 64},
 			Name: name, User: "ada", Supervise: supervise,
 			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"/opt/" + name, "now"}}},
@@ -84,7 +84,7 @@ func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcl
 		if err != nil {
 			t.Fatal(err)
 		}
-		return resp.Driver
+		return resp.Job
 	}
 	var d testDrivers
 	d.failed = submit("failing", 1, false)
@@ -328,13 +328,13 @@ func evictTerminated(t *testing.T, c *testcluster.Cluster) {
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
 		filler.Name = fmt.Sprint("filler ", i)
 		c.Kill(c.Submit(filler))
-		resp, err := cl.SubmitDriver(t.Context(), model.JobSpec{
+		resp, err := cl.SubmitJob(t.Context(), model.JobSpec{
 			Name: filler.Name, User: "ada", Kind: model.KindDriver, Profile: model.Profile{Cores: 99, MemoryMiB: 64}, ProcessSpec: filler.ProcessSpec,
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := cl.KillDriver(t.Context(), resp.Driver, ""); err != nil {
+		if err := cl.KillJob(t.Context(), resp.Job, ""); err != nil {
 			t.Fatal(err)
 		}
 	}

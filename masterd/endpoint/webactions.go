@@ -31,11 +31,6 @@ var _ web.Actions = WebActions{}
 func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.JobSpec) (id model.JobID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
-		if spec.IsDriver() {
-			resp, err := master.SubmitDriver(ctx, call, spec)
-			id = resp.Driver
-			return err
-		}
 		resp, err := master.SubmitJob(ctx, call, spec)
 		id = resp.Job
 		return err
@@ -46,9 +41,6 @@ func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.
 // KillJob kills the job with a full ID.
 func (k WebActions) KillJob(r *http.Request, token string, id model.JobID) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
-		if model.IsDriver(id) {
-			return master.KillDriver(ctx, call, id, "")
-		}
 		return master.KillJob(ctx, call, id, "")
 	})
 }

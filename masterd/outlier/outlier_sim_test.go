@@ -138,7 +138,7 @@ func TestSimSickWorker_CountsEveryKindOfWork(t *testing.T) {
 				array.Executors, array.Completions, array.Retries = 3, 3, 3
 				driver := model.JobSpec{Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Name: "driver", ProcessSpec: array.ProcessSpec}
 				for range 15 {
-					if _, err := r.as("ann").SubmitDriver(t.Context(), driver); err != nil {
+					if _, err := r.as("ann").SubmitJob(t.Context(), driver); err != nil {
 						t.Fatal(err)
 					}
 					r.awaitIdle()

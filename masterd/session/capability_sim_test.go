@@ -19,11 +19,11 @@ func TestSimEnforceMemory_WaitsForCapableWorker(t *testing.T) {
 		spec.EnforceMemory = true
 		driver := model.JobSpec{Name: "d", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, ProcessSpec: spec.ProcessSpec}
 		app, appErr := c.Client().SubmitJob(t.Context(), spec)
-		submitted, err := c.Client().SubmitDriver(t.Context(), driver)
+		submitted, err := c.Client().SubmitJob(t.Context(), driver)
 		if err := errors.Join(appErr, err); err != nil {
 			t.Fatal(err)
 		}
-		for _, id := range []string{string(app.Job), string(submitted.Driver)} {
+		for _, id := range []string{string(app.Job), string(submitted.Job)} {
 			why, err := c.Client().Why(t.Context(), id)
 			if err != nil || len(why.Reasons) != 1 || why.Reasons[0].Code != api.WhyNoCapability {
 				t.Errorf("%s: got reasons %+v (%v), want %s", id, why.Reasons, err, api.WhyNoCapability)
@@ -37,7 +37,7 @@ func TestSimEnforceMemory_WaitsForCapableWorker(t *testing.T) {
 		}
 
 		driver.SparkSubmit = true
-		if _, err := c.Client().SubmitDriver(t.Context(), driver); !errors.Is(err, model.ErrInvalid) {
+		if _, err := c.Client().SubmitJob(t.Context(), driver); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("Spark driver: got %v, want %v", err, model.ErrInvalid)
 		}
 	})

@@ -35,7 +35,7 @@ func TestSimStats_SurviveFailoverAndReplacement(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				detail, err := m.Services.Cluster.App(t.Context(), api.AppRequest{ID: string(app)})
+				detail, err := m.Services.Cluster.Job(t.Context(), api.JobRequest{ID: string(app)})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -157,10 +157,9 @@ func (w *world) driver(user string, worker model.WorkerID) model.JobID {
 	id := w.apply(&replogv1.Command{Principal: user, Kind: &replogv1.Command_SubmitJob{
 		SubmitJob: &replogv1.SubmitJob{Spec: codec.SpecToProto(spec)},
 	}}).Job
-	place := model.Placement{Job: id, Worker: worker, Incarnation: 1, Secret: model.Secret(command.NewSecret())}
-	w.apply(&replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{
-		PlaceExecutors: &replogv1.PlaceExecutors{Placements: []*replogv1.Placement{codec.PlacementToProto(place)}},
-	}})
+	w.apply(command.PlaceExecutors([]model.Placement{{
+		Job: id, Worker: worker, Incarnation: 1, Cores: 1, MemoryMiB: 500, Secret: model.Secret(command.NewSecret()),
+	}}))
 	return id
 }
 

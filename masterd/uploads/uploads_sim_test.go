@@ -222,7 +222,7 @@ func TestSimUpload_OnlyTheOwnersWorkGetsAFile(t *testing.T) {
 		r.sendTo(m, "ann")
 		_, err := r.Client().SubmitJob(ctx, r.service())
 		r.want("another user's application", err, model.ErrNotFound)
-		_, err = r.Client().SubmitDriver(ctx, model.JobSpec{
+		_, err = r.Client().SubmitJob(ctx, model.JobSpec{
 			Name: "driver", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 			ProcessSpec: model.ProcessSpec{Command: r.service().Command, Artifacts: r.service().Artifacts},
 		})

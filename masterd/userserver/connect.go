@@ -78,7 +78,7 @@ func (c connectCluster) Start(ctx context.Context, caller connect.Caller) (model
 	ctx, cancel := context.WithTimeout(auth.WithOrigin(ctx, caller.From), submitTimeout)
 	defer cancel()
 	resp, err := leader.StartConnectServer(ctx, api.StartConnectServerRequest{})
-	return resp.Driver, err
+	return resp.Job, err
 }
 
 func (c connectCluster) CatchUp(ctx context.Context) error { return c.deps.Access.CatchUp(ctx) }

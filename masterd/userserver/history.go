@@ -85,7 +85,7 @@ func (m *Manager) startHistoryServer(ctx context.Context, v *fsm.View, who api.R
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	id, err := rpc.DriversClient(conn).StartHistoryServer(ctx, app, who.Principal)
+	id, err := rpc.UserServerClient(conn).StartHistoryServer(ctx, app, who.Principal)
 	switch {
 	case err == nil:
 		_ = m.deps.Access.CatchUp(ctx) // prune would forget a driver that the local replica lacks

@@ -23,7 +23,7 @@ func (a Authorizer) Audit(c Caller, name string, req any, err error) {
 }
 
 // IsDenial reports whether err is a deliberate rejection, as opposed to a transport failure, a
-// redirect or a request that came after its application had ended.
+// redirect or a request that came after its job had ended.
 func IsDenial(err error) bool {
 	var rejected *model.RejectedError
 	if errors.As(err, &rejected) {
@@ -40,7 +40,7 @@ func (c Caller) line(name string, req any) model.AuditLine {
 	}
 }
 
-// actionOf converts a method name to an audit action, such as "kill app".
+// actionOf converts a method name to an audit action, such as "kill job".
 func actionOf(name string) string {
 	var b strings.Builder
 	for i, r := range path.Base(name) {

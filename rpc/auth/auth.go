@@ -65,7 +65,7 @@ type Policy interface {
 	ClusterTick() int64
 	// Driver returns the submitter of the cluster-mode driver with the given certificate name
 	// (model.DriverRefName). It returns model.ErrUnauthenticated unless that attempt is current.
-	// verified is model.Driver.Verified.
+	// verified is model.Job.Verified.
 	Driver(ctx context.Context, name string) (owner string, verified bool, err error)
 	// SparkUser verifies a result of model.NewSparkSecret and returns its user. It returns
 	// model.ErrUnauthenticated, or model.ErrUnavailable if the replica is too stale to tell.

@@ -27,7 +27,6 @@ type Converters interface {
 	// goverter:map Attempt DriverAttempt
 	JobSpecToProto(model.JobSpec) *pb.JobSpec
 	// goverter:map DriverAttempt Attempt
-	// goverter:ignore PythonLock Supervise SparkSubmit ExecutorProfile ExecutorRequire
 	JobSpecFromProto(*pb.JobSpec) model.JobSpec
 	ClusterIdentityToProto(model.ClusterIdentity) *pb.ClusterIdentity
 	ClusterIdentityFromProto(*pb.ClusterIdentity) model.ClusterIdentity
@@ -61,13 +60,13 @@ type Converters interface {
 	SetTargetsRequestToProto(api.SetTargetsRequest) *pb.SetTargetsRequest
 	SetTargetsRequestFromProto(*pb.SetTargetsRequest) api.SetTargetsRequest
 	// goverter:autoMap Page
-	AppsRequestToProto(api.AppsRequest) *pb.AppsRequest
+	JobsRequestToProto(api.JobsRequest) *pb.JobsRequest
 	// goverter:map . Page
-	AppsRequestFromProto(*pb.AppsRequest) api.AppsRequest
-	AppsResponseToProto(api.AppsResponse) *pb.AppsResponse
-	AppsResponseFromProto(*pb.AppsResponse) api.AppsResponse
-	AppRequestToProto(api.AppRequest) *pb.AppRequest
-	AppRequestFromProto(*pb.AppRequest) api.AppRequest
+	JobsRequestFromProto(*pb.JobsRequest) api.JobsRequest
+	JobsResponseToProto(api.JobsResponse) *pb.JobsResponse
+	JobsResponseFromProto(*pb.JobsResponse) api.JobsResponse
+	JobRequestToProto(api.JobRequest) *pb.JobRequest
+	JobRequestFromProto(*pb.JobRequest) api.JobRequest
 	WaitJobRequestToProto(api.WaitJobRequest) *pb.WaitJobRequest
 	WaitJobRequestFromProto(*pb.WaitJobRequest) api.WaitJobRequest
 	// goverter:autoMap Page
@@ -127,6 +126,8 @@ type Converters interface {
 	// goverter:map TargetExecutors Target
 	// goverter:map Spec JobSpecView
 	JobViewFromProto(*pb.JobView) api.JobView
+	DriverViewToProto(api.DriverView) *pb.DriverView
+	DriverViewFromProto(*pb.DriverView) api.DriverView
 	// goverter:map Require | viewLabels
 	ProcessViewFromProto(*pb.ProcessView) api.ProcessView
 	// goverter:map Prefer | viewLabels
@@ -157,35 +158,12 @@ type Converters interface {
 	WebhooksViewToProto(api.WebhooksView) *pb.WebhooksView
 	WebhooksViewFromProto(*pb.WebhooksView) api.WebhooksView
 
-	// Drivers service.
+	// UserServers service.
 
-	// goverter:autoMap Profile
-	// goverter:map SparkSubmit Spark
-	DriverSpecToProto(model.JobSpec) *pb.DriverSpec
-	// goverter:map . Profile
-	// goverter:map Spark SparkSubmit
-	// goverter:map Kind | driverKind
-	// goverter:ignore PythonLock CoresMax Executors Completions Retries MinExecutors Prefer
-	// goverter:ignore DriverAddr DriverCert Driver Attempt Spark
-	DriverSpecFromProto(*pb.DriverSpec) model.JobSpec
-	SubmitDriverResponseToProto(api.SubmitDriverResponse) *pb.SubmitDriverResponse
-	SubmitDriverResponseFromProto(*pb.SubmitDriverResponse) api.SubmitDriverResponse
 	StartConnectServerRequestToProto(api.StartConnectServerRequest) *pb.StartConnectServerRequest
 	StartConnectServerRequestFromProto(*pb.StartConnectServerRequest) api.StartConnectServerRequest
 	ConnectServersViewToProto(api.ConnectServersView) *pb.ConnectServersView
 	ConnectServersViewFromProto(*pb.ConnectServersView) api.ConnectServersView
-	// goverter:autoMap Page
-	DriversRequestToProto(api.DriversRequest) *pb.DriversRequest
-	// goverter:map . Page
-	DriversRequestFromProto(*pb.DriversRequest) api.DriversRequest
-	DriversResponseToProto(api.DriversResponse) *pb.DriversResponse
-	DriversResponseFromProto(*pb.DriversResponse) api.DriversResponse
-	DriverRequestToProto(api.DriverRequest) *pb.DriverRequest
-	DriverRequestFromProto(*pb.DriverRequest) api.DriverRequest
-	WaitDriverRequestToProto(api.WaitDriverRequest) *pb.WaitDriverRequest
-	WaitDriverRequestFromProto(*pb.WaitDriverRequest) api.WaitDriverRequest
-	DriverViewToProto(api.DriverView) *pb.DriverView
-	DriverViewFromProto(*pb.DriverView) api.DriverView
 
 	// Access service.
 
@@ -312,8 +290,6 @@ type Converters interface {
 	// goverter:map RuntimeUs RuntimeMicro
 	TaskResultFromProto(*pb.TaskResult) wire.TaskResult
 }
-
-func driverKind() model.Kind { return model.KindDriver }
 
 // goverter applies the encode and decode functions wherever their types occur.
 

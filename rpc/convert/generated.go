@@ -27,75 +27,6 @@ func AppEndedNoticeToProto(source wire.AppEndedNotice) *v1.AppEndedNotice {
 	return &clusterv1AppEndedNotice
 }
 
-func AppRequestFromProto(source *v1.AppRequest) api.AppRequest {
-	var apiAppRequest api.AppRequest
-	if source != nil {
-		apiAppRequest.ID = (*source).Id
-		apiAppRequest.Strong = (*source).Strong
-		apiAppRequest.Merge = (*source).Merge
-	}
-	return apiAppRequest
-}
-
-func AppRequestToProto(source api.AppRequest) *v1.AppRequest {
-	var clusterv1AppRequest v1.AppRequest
-	clusterv1AppRequest.Id = source.ID
-	clusterv1AppRequest.Strong = source.Strong
-	clusterv1AppRequest.Merge = source.Merge
-	return &clusterv1AppRequest
-}
-
-func AppsRequestFromProto(source *v1.AppsRequest) api.AppsRequest {
-	var apiAppsRequest api.AppsRequest
-	if source != nil {
-		apiAppsRequest.Ended = (*source).Ended
-		apiAppsRequest.Merge = (*source).Merge
-		apiAppsRequest.User = (*source).User
-		apiAppsRequest.State = model.JobState((*source).State)
-		apiAppsRequest.Page = clusterv1AppsRequestToApiPage((*source))
-	}
-	return apiAppsRequest
-}
-
-func AppsRequestToProto(source api.AppsRequest) *v1.AppsRequest {
-	var clusterv1AppsRequest v1.AppsRequest
-	clusterv1AppsRequest.Ended = source.Ended
-	clusterv1AppsRequest.Merge = source.Merge
-	clusterv1AppsRequest.User = source.User
-	clusterv1AppsRequest.State = string(source.State)
-	clusterv1AppsRequest.PageSize = encodeInt(source.Page.PageSize)
-	clusterv1AppsRequest.PageToken = source.Page.PageToken
-	return &clusterv1AppsRequest
-}
-
-func AppsResponseFromProto(source *v1.AppsResponse) api.AppsResponse {
-	var apiAppsResponse api.AppsResponse
-	if source != nil {
-		apiAppsResponse.Staleness = StalenessFromProto((*source).Staleness)
-		if (*source).Apps != nil {
-			apiAppsResponse.Apps = make([]api.JobView, len((*source).Apps))
-			for i := 0; i < len((*source).Apps); i++ {
-				apiAppsResponse.Apps[i] = JobViewFromProto((*source).Apps[i])
-			}
-		}
-		apiAppsResponse.NextPageToken = (*source).NextPageToken
-	}
-	return apiAppsResponse
-}
-
-func AppsResponseToProto(source api.AppsResponse) *v1.AppsResponse {
-	var clusterv1AppsResponse v1.AppsResponse
-	clusterv1AppsResponse.Staleness = StalenessToProto(source.Staleness)
-	if source.Apps != nil {
-		clusterv1AppsResponse.Apps = make([]*v1.JobView, len(source.Apps))
-		for i := 0; i < len(source.Apps); i++ {
-			clusterv1AppsResponse.Apps[i] = JobViewToProto(source.Apps[i])
-		}
-	}
-	clusterv1AppsResponse.NextPageToken = source.NextPageToken
-	return &clusterv1AppsResponse
-}
-
 func ArchiveLimitsFromProto(source *v1.ArchiveLimits) wire.ArchiveLimits {
 	var wireArchiveLimits wire.ArchiveLimits
 	if source != nil {
@@ -568,63 +499,6 @@ func DriverHelloToProto(source wire.DriverHello) *v1.DriverHello {
 	return &clusterv1DriverHello
 }
 
-func DriverRequestFromProto(source *v1.DriverRequest) api.DriverRequest {
-	var apiDriverRequest api.DriverRequest
-	if source != nil {
-		apiDriverRequest.ID = (*source).Id
-		apiDriverRequest.Strong = (*source).Strong
-	}
-	return apiDriverRequest
-}
-
-func DriverRequestToProto(source api.DriverRequest) *v1.DriverRequest {
-	var clusterv1DriverRequest v1.DriverRequest
-	clusterv1DriverRequest.Id = source.ID
-	clusterv1DriverRequest.Strong = source.Strong
-	return &clusterv1DriverRequest
-}
-
-func DriverSpecFromProto(source *v1.DriverSpec) model.JobSpec {
-	var modelJobSpec model.JobSpec
-	if source != nil {
-		modelJobSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
-		modelJobSpec.Name = (*source).Name
-		modelJobSpec.Named = (*source).Named
-		modelJobSpec.User = (*source).User
-		modelJobSpec.Kind = driverKind()
-		modelJobSpec.Queue = (*source).Queue
-		modelJobSpec.Profile = clusterv1DriverSpecToModelProfile((*source))
-		modelJobSpec.Supervise = (*source).Supervise
-		modelJobSpec.SparkSubmit = (*source).Spark
-		modelJobSpec.ExecutorProfile = pClusterv1ProfileToModelProfile((*source).ExecutorProfile)
-		modelJobSpec.ExecutorRequire = (*source).ExecutorRequire
-	}
-	return modelJobSpec
-}
-
-func DriverSpecToProto(source model.JobSpec) *v1.DriverSpec {
-	var clusterv1DriverSpec v1.DriverSpec
-	clusterv1DriverSpec.Name = source.Name
-	clusterv1DriverSpec.User = source.User
-	clusterv1DriverSpec.Cores = encodeInt(source.Profile.Cores)
-	clusterv1DriverSpec.Supervise = source.Supervise
-	clusterv1DriverSpec.ProcessSpec = modelProcessSpecToPClusterv1ProcessSpec(source.ProcessSpec)
-	clusterv1DriverSpec.MemoryMib = source.Profile.MemoryMiB
-	clusterv1DriverSpec.Overhead = modelOverheadToPClusterv1Overhead(source.Profile.Overhead)
-	if source.Profile.Resources != nil {
-		clusterv1DriverSpec.Resources = make(map[string]int64, len(source.Profile.Resources))
-		for key, value := range source.Profile.Resources {
-			clusterv1DriverSpec.Resources[key] = encodeInt(value)
-		}
-	}
-	clusterv1DriverSpec.Spark = source.SparkSubmit
-	clusterv1DriverSpec.Queue = source.Queue
-	clusterv1DriverSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
-	clusterv1DriverSpec.ExecutorRequire = source.ExecutorRequire
-	clusterv1DriverSpec.Named = source.Named
-	return &clusterv1DriverSpec
-}
-
 func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 	var apiDriverView api.DriverView
 	if source != nil {
@@ -745,55 +619,6 @@ func DriverWorkerLostToProto(source wire.DriverWorkerLost) *v1.DriverWorkerLost 
 	clusterv1DriverWorkerLost.Host = source.Host
 	clusterv1DriverWorkerLost.Reason = source.Reason
 	return &clusterv1DriverWorkerLost
-}
-
-func DriversRequestFromProto(source *v1.DriversRequest) api.DriversRequest {
-	var apiDriversRequest api.DriversRequest
-	if source != nil {
-		apiDriversRequest.Ended = (*source).Ended
-		apiDriversRequest.User = (*source).User
-		apiDriversRequest.State = driverstate.State((*source).State)
-		apiDriversRequest.Page = clusterv1DriversRequestToApiPage((*source))
-	}
-	return apiDriversRequest
-}
-
-func DriversRequestToProto(source api.DriversRequest) *v1.DriversRequest {
-	var clusterv1DriversRequest v1.DriversRequest
-	clusterv1DriversRequest.Ended = source.Ended
-	clusterv1DriversRequest.User = source.User
-	clusterv1DriversRequest.State = string(source.State)
-	clusterv1DriversRequest.PageSize = encodeInt(source.Page.PageSize)
-	clusterv1DriversRequest.PageToken = source.Page.PageToken
-	return &clusterv1DriversRequest
-}
-
-func DriversResponseFromProto(source *v1.DriversResponse) api.DriversResponse {
-	var apiDriversResponse api.DriversResponse
-	if source != nil {
-		apiDriversResponse.Staleness = StalenessFromProto((*source).Staleness)
-		if (*source).Drivers != nil {
-			apiDriversResponse.Drivers = make([]api.DriverView, len((*source).Drivers))
-			for i := 0; i < len((*source).Drivers); i++ {
-				apiDriversResponse.Drivers[i] = DriverViewFromProto((*source).Drivers[i])
-			}
-		}
-		apiDriversResponse.NextPageToken = (*source).NextPageToken
-	}
-	return apiDriversResponse
-}
-
-func DriversResponseToProto(source api.DriversResponse) *v1.DriversResponse {
-	var clusterv1DriversResponse v1.DriversResponse
-	clusterv1DriversResponse.Staleness = StalenessToProto(source.Staleness)
-	if source.Drivers != nil {
-		clusterv1DriversResponse.Drivers = make([]*v1.DriverView, len(source.Drivers))
-		for i := 0; i < len(source.Drivers); i++ {
-			clusterv1DriversResponse.Drivers[i] = DriverViewToProto(source.Drivers[i])
-		}
-	}
-	clusterv1DriversResponse.NextPageToken = source.NextPageToken
-	return &clusterv1DriversResponse
 }
 
 func ExecTaskFromProto(source *v1.ExecTask) wire.ExecTask {
@@ -1274,6 +1099,24 @@ func HistoryViewToProto(source api.HistoryView) *v1.HistoryView {
 	return &clusterv1HistoryView
 }
 
+func JobRequestFromProto(source *v1.JobRequest) api.JobRequest {
+	var apiJobRequest api.JobRequest
+	if source != nil {
+		apiJobRequest.ID = (*source).Id
+		apiJobRequest.Strong = (*source).Strong
+		apiJobRequest.Merge = (*source).Merge
+	}
+	return apiJobRequest
+}
+
+func JobRequestToProto(source api.JobRequest) *v1.JobRequest {
+	var clusterv1JobRequest v1.JobRequest
+	clusterv1JobRequest.Id = source.ID
+	clusterv1JobRequest.Strong = source.Strong
+	clusterv1JobRequest.Merge = source.Merge
+	return &clusterv1JobRequest
+}
+
 func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
 	var modelJobSpec model.JobSpec
 	if source != nil {
@@ -1284,6 +1127,7 @@ func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Kind = model.Kind((*source).Kind)
 		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.Profile = pClusterv1ProfileToModelProfile((*source).Profile)
+		modelJobSpec.PythonLock = (*source).PythonLock
 		modelJobSpec.CoresMax = decodeInt((*source).CoresMax)
 		modelJobSpec.Executors = decodeInt((*source).Executors)
 		modelJobSpec.Completions = decodeInt((*source).Completions)
@@ -1295,6 +1139,10 @@ func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Driver = model.JobID((*source).Driver)
 		modelJobSpec.Attempt = decodeInt((*source).DriverAttempt)
 		modelJobSpec.Spark = pClusterv1SparkSpecToPModelSparkSpec((*source).Spark)
+		modelJobSpec.Supervise = (*source).Supervise
+		modelJobSpec.SparkSubmit = (*source).SparkSubmit
+		modelJobSpec.ExecutorProfile = pClusterv1ProfileToModelProfile((*source).ExecutorProfile)
+		modelJobSpec.ExecutorRequire = (*source).ExecutorRequire
 	}
 	return modelJobSpec
 }
@@ -1319,6 +1167,11 @@ func JobSpecToProto(source model.JobSpec) *v1.JobSpec {
 	clusterv1JobSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
 	clusterv1JobSpec.Retries = encodeInt(source.Retries)
 	clusterv1JobSpec.Named = source.Named
+	clusterv1JobSpec.PythonLock = source.PythonLock
+	clusterv1JobSpec.Supervise = source.Supervise
+	clusterv1JobSpec.SparkSubmit = source.SparkSubmit
+	clusterv1JobSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
+	clusterv1JobSpec.ExecutorRequire = source.ExecutorRequire
 	return &clusterv1JobSpec
 }
 
@@ -1465,6 +1318,61 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 	clusterv1JobView.Rerunnable = source.Rerunnable
 	clusterv1JobView.Scheduled = source.Scheduled
 	return &clusterv1JobView
+}
+
+func JobsRequestFromProto(source *v1.JobsRequest) api.JobsRequest {
+	var apiJobsRequest api.JobsRequest
+	if source != nil {
+		apiJobsRequest.Ended = (*source).Ended
+		apiJobsRequest.Merge = (*source).Merge
+		apiJobsRequest.User = (*source).User
+		apiJobsRequest.State = model.JobState((*source).State)
+		apiJobsRequest.Drivers = (*source).Drivers
+		apiJobsRequest.DriverState = driverstate.State((*source).DriverState)
+		apiJobsRequest.Page = clusterv1JobsRequestToApiPage((*source))
+	}
+	return apiJobsRequest
+}
+
+func JobsRequestToProto(source api.JobsRequest) *v1.JobsRequest {
+	var clusterv1JobsRequest v1.JobsRequest
+	clusterv1JobsRequest.Ended = source.Ended
+	clusterv1JobsRequest.Merge = source.Merge
+	clusterv1JobsRequest.User = source.User
+	clusterv1JobsRequest.State = string(source.State)
+	clusterv1JobsRequest.PageSize = encodeInt(source.Page.PageSize)
+	clusterv1JobsRequest.PageToken = source.Page.PageToken
+	clusterv1JobsRequest.Drivers = source.Drivers
+	clusterv1JobsRequest.DriverState = string(source.DriverState)
+	return &clusterv1JobsRequest
+}
+
+func JobsResponseFromProto(source *v1.JobsResponse) api.JobsResponse {
+	var apiJobsResponse api.JobsResponse
+	if source != nil {
+		apiJobsResponse.Staleness = StalenessFromProto((*source).Staleness)
+		if (*source).Jobs != nil {
+			apiJobsResponse.Jobs = make([]api.JobView, len((*source).Jobs))
+			for i := 0; i < len((*source).Jobs); i++ {
+				apiJobsResponse.Jobs[i] = JobViewFromProto((*source).Jobs[i])
+			}
+		}
+		apiJobsResponse.NextPageToken = (*source).NextPageToken
+	}
+	return apiJobsResponse
+}
+
+func JobsResponseToProto(source api.JobsResponse) *v1.JobsResponse {
+	var clusterv1JobsResponse v1.JobsResponse
+	clusterv1JobsResponse.Staleness = StalenessToProto(source.Staleness)
+	if source.Jobs != nil {
+		clusterv1JobsResponse.Jobs = make([]*v1.JobView, len(source.Jobs))
+		for i := 0; i < len(source.Jobs); i++ {
+			clusterv1JobsResponse.Jobs[i] = JobViewToProto(source.Jobs[i])
+		}
+	}
+	clusterv1JobsResponse.NextPageToken = source.NextPageToken
+	return &clusterv1JobsResponse
 }
 
 func KillExecutorsRequestFromProto(source *v1.KillExecutorsRequest) api.KillExecutorsRequest {
@@ -2372,33 +2280,13 @@ func SubmissionRequestToProto(source api.SubmissionRequest) *v1.SubmissionReques
 	return &clusterv1SubmissionRequest
 }
 
-func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) api.SubmitDriverResponse {
-	var apiSubmitDriverResponse api.SubmitDriverResponse
-	if source != nil {
-		apiSubmitDriverResponse.Driver = model.JobID((*source).Driver)
-		apiSubmitDriverResponse.Key = model.Secret((*source).Key)
-		apiSubmitDriverResponse.Sizing = (*source).Sizing
-		apiSubmitDriverResponse.Index = (*source).Index
-		apiSubmitDriverResponse.LeaderAddr = (*source).LeaderAddr
-	}
-	return apiSubmitDriverResponse
-}
-
-func SubmitDriverResponseToProto(source api.SubmitDriverResponse) *v1.SubmitDriverResponse {
-	var clusterv1SubmitDriverResponse v1.SubmitDriverResponse
-	clusterv1SubmitDriverResponse.Driver = modelJobIDToString(source.Driver)
-	clusterv1SubmitDriverResponse.Index = source.Index
-	clusterv1SubmitDriverResponse.LeaderAddr = source.LeaderAddr
-	clusterv1SubmitDriverResponse.Key = encodeSecret(source.Key)
-	clusterv1SubmitDriverResponse.Sizing = source.Sizing
-	return &clusterv1SubmitDriverResponse
-}
-
 func SubmitJobResponseFromProto(source *v1.SubmitJobResponse) api.SubmitJobResponse {
 	var apiSubmitJobResponse api.SubmitJobResponse
 	if source != nil {
 		apiSubmitJobResponse.Job = model.JobID((*source).Job)
 		apiSubmitJobResponse.Token = model.Secret((*source).Token)
+		apiSubmitJobResponse.Key = model.Secret((*source).Key)
+		apiSubmitJobResponse.Sizing = (*source).Sizing
 		apiSubmitJobResponse.Index = (*source).Index
 		apiSubmitJobResponse.LeaderAddr = (*source).LeaderAddr
 	}
@@ -2411,6 +2299,8 @@ func SubmitJobResponseToProto(source api.SubmitJobResponse) *v1.SubmitJobRespons
 	clusterv1SubmitJobResponse.Token = encodeSecret(source.Token)
 	clusterv1SubmitJobResponse.Index = source.Index
 	clusterv1SubmitJobResponse.LeaderAddr = source.LeaderAddr
+	clusterv1SubmitJobResponse.Key = encodeSecret(source.Key)
+	clusterv1SubmitJobResponse.Sizing = source.Sizing
 	return &clusterv1SubmitJobResponse
 }
 
@@ -2541,22 +2431,6 @@ func UsageViewToProto(source api.UsageView) *v1.UsageView {
 	clusterv1UsageView.Ranking = pApiUsageRankingToPClusterv1UsageRanking(source.Ranking)
 	clusterv1UsageView.NextPageToken = source.NextPageToken
 	return &clusterv1UsageView
-}
-
-func WaitDriverRequestFromProto(source *v1.WaitDriverRequest) api.WaitDriverRequest {
-	var apiWaitDriverRequest api.WaitDriverRequest
-	if source != nil {
-		apiWaitDriverRequest.ID = model.JobID((*source).Id)
-		apiWaitDriverRequest.After = (*source).After
-	}
-	return apiWaitDriverRequest
-}
-
-func WaitDriverRequestToProto(source api.WaitDriverRequest) *v1.WaitDriverRequest {
-	var clusterv1WaitDriverRequest v1.WaitDriverRequest
-	clusterv1WaitDriverRequest.Id = modelJobIDToString(source.ID)
-	clusterv1WaitDriverRequest.After = source.After
-	return &clusterv1WaitDriverRequest
 }
 
 func WaitJobRequestFromProto(source *v1.WaitJobRequest) api.WaitJobRequest {
@@ -3292,35 +3166,14 @@ func apiWhyHolderToPClusterv1WhyHolder(source api.WhyHolder) *v1.WhyHolder {
 	return &clusterv1WhyHolder
 }
 
-func clusterv1AppsRequestToApiPage(source v1.AppsRequest) api.Page {
-	var apiPage api.Page
-	apiPage.PageSize = decodeInt(source.PageSize)
-	apiPage.PageToken = source.PageToken
-	return apiPage
-}
-
-func clusterv1DriverSpecToModelProfile(source v1.DriverSpec) model.Profile {
-	var modelProfile model.Profile
-	modelProfile.Cores = decodeInt(source.Cores)
-	modelProfile.MemoryMiB = source.MemoryMib
-	modelProfile.Overhead = pClusterv1OverheadToModelOverhead(source.Overhead)
-	if source.Resources != nil {
-		modelProfile.Resources = make(map[string]int, len(source.Resources))
-		for key, value := range source.Resources {
-			modelProfile.Resources[key] = decodeInt(value)
-		}
-	}
-	return modelProfile
-}
-
-func clusterv1DriversRequestToApiPage(source v1.DriversRequest) api.Page {
-	var apiPage api.Page
-	apiPage.PageSize = decodeInt(source.PageSize)
-	apiPage.PageToken = source.PageToken
-	return apiPage
-}
-
 func clusterv1HistoryRequestToApiPage(source v1.HistoryRequest) api.Page {
+	var apiPage api.Page
+	apiPage.PageSize = decodeInt(source.PageSize)
+	apiPage.PageToken = source.PageToken
+	return apiPage
+}
+
+func clusterv1JobsRequestToApiPage(source v1.JobsRequest) api.Page {
 	var apiPage api.Page
 	apiPage.PageSize = decodeInt(source.PageSize)
 	apiPage.PageToken = source.PageToken

@@ -30,19 +30,20 @@ type fakeDrivers struct {
 	tokens []string
 }
 
-func (f *fakeDrivers) SubmitDriverWithID(_ context.Context, _ string, spec model.JobSpec) (api.SubmitDriverResponse, error) {
+func (f *fakeDrivers) SubmitJobWithID(_ context.Context, _ string, spec model.JobSpec) (api.SubmitJobResponse, error) {
 	f.spec = spec
-	return api.SubmitDriverResponse{Driver: driverID}, f.err
+	return api.SubmitJobResponse{Job: driverID}, f.err
 }
 
-func (f *fakeDrivers) DriverFromLeader(context.Context, string) (api.DriverView, error) {
+func (f *fakeDrivers) Job(context.Context, api.JobRequest) (api.JobView, error) {
+	driver := api.DriverView{ID: driverID, State: driverstate.Failed, Reason: "exit code 3"}
 	if f.killed {
-		return api.DriverView{ID: driverID, State: driverstate.Killed, Reason: "killed by ann", Worker: "w1"}, f.err
+		driver = api.DriverView{ID: driverID, State: driverstate.Killed, Reason: "killed by ann", Worker: "w1"}
 	}
-	return api.DriverView{ID: driverID, State: driverstate.Failed, Reason: "exit code 3"}, f.err
+	return api.JobView{ID: driverID, ClusterDriver: &driver}, f.err
 }
 
-func (f *fakeDrivers) KillDriver(context.Context, model.JobID, string) error { return f.err }
+func (f *fakeDrivers) KillJob(context.Context, model.JobID, string) error { return f.err }
 
 func (f *fakeDrivers) Close() error { return nil }
 

@@ -42,17 +42,20 @@ type fakeCluster struct {
 	spec   model.JobSpec
 }
 
-func (c *fakeCluster) SubmitDriverWithID(_ context.Context, _ string, spec model.JobSpec) (api.SubmitDriverResponse, error) {
+func (c *fakeCluster) SubmitJobWithID(_ context.Context, _ string, spec model.JobSpec) (api.SubmitJobResponse, error) {
 	c.calls, c.spec = append(c.calls, "submit"), spec
-	return api.SubmitDriverResponse{Driver: driverID}, c.err
+	return api.SubmitJobResponse{Job: driverID}, c.err
 }
 
-func (c *fakeCluster) DriverFromLeader(context.Context, string) (api.DriverView, error) {
+func (c *fakeCluster) Job(_ context.Context, req api.JobRequest) (api.JobView, error) {
 	c.calls = append(c.calls, "status")
-	return c.driver, c.err
+	if !req.Strong || req.Merge {
+		return api.JobView{}, errors.New("a poll must ask the leader, and must not describe the executors")
+	}
+	return api.JobView{ID: c.driver.ID, ClusterDriver: &c.driver}, c.err
 }
 
-func (c *fakeCluster) KillDriver(_ context.Context, id model.JobID, _ string) error {
+func (c *fakeCluster) KillJob(_ context.Context, id model.JobID, _ string) error {
 	c.calls = append(c.calls, "kill "+string(id))
 	return c.err
 }

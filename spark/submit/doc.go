@@ -1,5 +1,5 @@
 // Package submit runs Spark applications in cluster mode. It converts a submission to a
-// model.DriverSpec, and submits, inspects and kills drivers for Spark's RPC and REST protocols.
+// model.JobSpec, and submits, inspects and kills drivers for Spark's RPC and REST protocols.
 //
 // A driver is SparkSubmit of the worker's installation (see package launch), where
 // Spark Standalone would start a

@@ -40,7 +40,7 @@ func TestSpec_DescribesDriver(t *testing.T) {
 	r.Args, r.Env, r.User, r.selected = []string{"--day", "1"}, map[string]string{"A": "b"}, "ann", "4.0"
 	r.Files = []model.File{{Name: "lib.py"}}
 	want := model.JobSpec{
-		Name: "night ly", User: "ann", Kind: model.KindDriver, SparkSubmit: true, Supervise: true,
+		Name: "night ly", Named: true, User: "ann", Kind: model.KindDriver, SparkSubmit: true, Supervise: true,
 		Profile:         model.Profile{Cores: 2, MemoryMiB: 600 + 384, Overhead: model.Overhead{BaseMiB: 384}, Resources: map[string]int{"gpu": 2}},
 		ExecutorProfile: model.Profile{Cores: 1, MemoryMiB: 1024 + 384, Overhead: model.Overhead{BaseMiB: 384}, Resources: map[string]int{}},
 		ExecutorRequire: map[string]string{"spark/4.0": "true"},

@@ -30,9 +30,9 @@ const ByteCost = 400 * time.Nanosecond
 
 // Cluster is the part of client.Client that a Service uses.
 type Cluster interface {
-	SubmitDriverWithID(ctx context.Context, requestID string, spec model.JobSpec) (api.SubmitDriverResponse, error)
-	DriverFromLeader(ctx context.Context, id string) (api.DriverView, error)
-	KillDriver(ctx context.Context, id model.JobID, reason string) error
+	SubmitJobWithID(ctx context.Context, requestID string, spec model.JobSpec) (api.SubmitJobResponse, error)
+	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
+	KillJob(ctx context.Context, id model.JobID, reason string) error
 	KillDrivers(ctx context.Context, reason string) error
 	Close() error
 }
@@ -99,10 +99,10 @@ func (s Service) Submit(
 		if err != nil {
 			return err
 		}
-		resp, err := c.SubmitDriverWithID(ctx, requestID, spec)
-		id, size = string(resp.Driver), resp.Sizing
+		resp, err := c.SubmitJobWithID(ctx, requestID, spec)
+		id, size = string(resp.Job), resp.Sizing
 		if s.Secured && resp.Key != "" {
-			id = model.SubmissionID(resp.Driver, resp.Key).Reveal()
+			id = model.SubmissionID(resp.Job, resp.Key).Reveal()
 		}
 		return err
 	})
@@ -145,12 +145,16 @@ func (r Request) requestID(token model.Secret, sender string) (string, error) {
 // treat as a failed job. The error for an unknown driver wraps model.ErrNotFound.
 func (s Service) Status(ctx context.Context, token model.Secret, id string) (Status, error) {
 	var v api.DriverView
-	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.JobID) (err error) {
-		v, err = c.DriverFromLeader(ctx, string(id))
-		if err == nil && v.ID != id { // Hearth accepts a prefix, but Spark does not
+	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.JobID) error {
+		job, err := c.Job(ctx, api.JobRequest{ID: string(id), Strong: true})
+		if err != nil {
+			return err
+		}
+		if job.ID != id { // Hearth accepts a prefix, but Spark does not
 			return fmt.Errorf("%w: driver %s", model.ErrNotFound, id)
 		}
-		return err
+		v = *job.ClusterDriver
+		return nil
 	})
 	if err != nil {
 		return Status{}, err
@@ -175,7 +179,7 @@ func (s Service) Status(ctx context.Context, token model.Secret, id string) (Sta
 // model.ErrNotFound or model.ErrEnded if there is nothing to kill.
 func (s Service) Kill(ctx context.Context, token model.Secret, id string) error {
 	return s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.JobID) error {
-		return c.KillDriver(ctx, id, killReason)
+		return c.KillJob(ctx, id, killReason)
 	})
 }
 
@@ -198,7 +202,7 @@ func (s Service) callFor(
 	driver := model.JobID(model.WithoutSubmissionKeys(id))
 	notFound := fmt.Errorf("%w: driver %.64q", model.ErrNotFound, driver)
 	err := s.call(ctx, token, "", func(ctx context.Context, c Cluster) error {
-		if !model.ValidDriverID(driver) {
+		if !model.ValidDriverID(driver) { // the masters would also read or kill an application
 			return notFound
 		}
 		return f(ctx, c, driver)

@@ -61,7 +61,7 @@ func (b *burst) floodKinds(leaderHTTP string, base uint64) []floodKind {
 	return []floodKind{
 		{"probes", func(ctx context.Context, m rpc.MasterClient) { _, _ = m.Staleness(ctx) }},
 		{"status", func(ctx context.Context, m rpc.MasterClient) { _, _ = m.Status(ctx) }},
-		{"lists of jobs", func(ctx context.Context, m rpc.MasterClient) { _, _ = m.Apps(ctx, api.AppsRequest{}) }},
+		{"lists of jobs", func(ctx context.Context, m rpc.MasterClient) { _, _ = m.Jobs(ctx, api.JobsRequest{}) }},
 		{"a leap-day schedule", func(ctx context.Context, m rpc.MasterClient) {
 			_, _ = m.Schedule(ctx, rpc.CallInfo{}, api.ScheduleRef{Name: waitingJob().Name})
 		}},

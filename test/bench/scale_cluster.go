@@ -152,16 +152,16 @@ func (s *scaleRun) fill(ctx context.Context) error {
 		}
 		s.apps = append(s.apps, apps...)
 		if err := poll(ctx, logPoll, func() (bool, error) {
-			last, err := s.client.App(ctx, api.AppRequest{ID: string(s.apps[len(s.apps)-1])})
+			last, err := s.client.Job(ctx, api.JobRequest{ID: string(s.apps[len(s.apps)-1])})
 			return last.Running == batch[len(batch)-1].Executors, err
 		}); err != nil {
 			return err
 		}
 	}
 	return poll(ctx, slowPoll, func() (bool, error) {
-		list, err := s.client.Apps(ctx, api.AppsRequest{})
+		list, err := s.client.Jobs(ctx, api.JobsRequest{})
 		running := 0
-		for _, a := range list.Apps {
+		for _, a := range list.Jobs {
 			running += a.Running
 		}
 		return running == total, err
@@ -237,7 +237,7 @@ func (s *scaleRun) runJob(ctx context.Context) error {
 	}
 	if s.fleet == nil {
 		return poll(ctx, pollInterval, func() (bool, error) {
-			app, err := s.client.App(ctx, api.AppRequest{ID: string(res.Job), Strong: true})
+			app, err := s.client.Job(ctx, api.JobRequest{ID: string(res.Job), Strong: true})
 			return slices.ContainsFunc(app.Executors, func(e api.ExecutorView) bool { return e.PID != 0 }), err
 		})
 	}
@@ -332,7 +332,7 @@ func (s *scaleRun) countLosses(ctx context.Context) error {
 		}
 	}
 	for _, id := range s.apps {
-		app, err := s.client.App(ctx, api.AppRequest{ID: string(id)})
+		app, err := s.client.Job(ctx, api.JobRequest{ID: string(id)})
 		if err != nil {
 			return err
 		}

@@ -105,7 +105,7 @@ func (c *Cluster) Describe(t testing.TB, app model.JobID) api.JobView {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
-	v, err := c.Client.App(ctx, api.AppRequest{ID: string(app), Strong: true})
+	v, err := c.Client.Job(ctx, api.JobRequest{ID: string(app), Strong: true})
 	if err != nil {
 		t.Fatalf("describe %s: %v", app, err)
 	}
@@ -203,11 +203,11 @@ func (c *Cluster) KillAll(t testing.TB) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), SettleWithin)
 	defer cancel()
-	r, err := c.Client.Apps(ctx, api.AppsRequest{})
+	r, err := c.Client.Jobs(ctx, api.JobsRequest{})
 	if err != nil {
 		t.Fatalf("list applications: %v", err)
 	}
-	for _, a := range r.Apps {
+	for _, a := range r.Jobs {
 		if err := c.Client.KillJob(ctx, a.ID, "the test is over"); err != nil {
 			t.Logf("kill %s: %v", a.ID, err) // it may have ended meanwhile
 		}

@@ -49,13 +49,13 @@ func (c *Cluster) Verify(t *testing.T, e *Monitor, rec *history.Recorder, flappe
 }
 
 // ReplicaApps reads all pages of a list from one master. Its Staleness is that of the first page.
-func ReplicaApps(ctx context.Context, master rpc.ClusterService, req api.AppsRequest) (api.AppsResponse, error) {
-	all, err := master.Apps(ctx, req)
+func ReplicaApps(ctx context.Context, master rpc.ClusterService, req api.JobsRequest) (api.JobsResponse, error) {
+	all, err := master.Jobs(ctx, req)
 	for err == nil && all.NextPageToken != "" {
-		var page api.AppsResponse
+		var page api.JobsResponse
 		req.PageToken = all.NextPageToken
-		page, err = master.Apps(ctx, req)
-		all.Apps, all.NextPageToken = append(all.Apps, page.Apps...), page.NextPageToken
+		page, err = master.Jobs(ctx, req)
+		all.Jobs, all.NextPageToken = append(all.Jobs, page.Jobs...), page.NextPageToken
 	}
 	return all, err
 }
@@ -67,7 +67,7 @@ func (c *Cluster) ReadReplica(t *testing.T, e *Monitor, m *Node, rec *history.Re
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
 	called := rec.Now()
-	r, err := ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.AppsRequest{Ended: true})
+	r, err := ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.JobsRequest{Ended: true})
 	if err != nil {
 		t.Fatalf("list the applications of %s: %v", m.Name, err)
 	}
@@ -84,7 +84,7 @@ func (c *Cluster) ReadReplica(t *testing.T, e *Monitor, m *Node, rec *history.Re
 			keys[op.GotApp] = op.Key
 		}
 	}
-	for _, a := range r.Apps {
+	for _, a := range r.Jobs {
 		byID[string(a.ID)] = a
 		if recorded[a.Name] {
 			named[a.Name] = append(named[a.Name], history.Held{App: string(a.ID), Ended: a.Terminal})
@@ -131,7 +131,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 	if err != nil {
 		return err.Error()
 	}
-	apps, err := ReplicaApps(ctx, svc, api.AppsRequest{Ended: true})
+	apps, err := ReplicaApps(ctx, svc, api.JobsRequest{Ended: true})
 	if err != nil {
 		return err.Error()
 	}
@@ -145,11 +145,11 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 		stated[w.ID], derived[w.ID] = account{w.CoresAllocated, w.MemoryAllocatedMiB, w.Executors}, account{}
 	}
 	var known []int
-	for _, a := range apps.Apps {
+	for _, a := range apps.Jobs {
 		if a.ExecutorCores > largest {
 			continue // never placed
 		}
-		v, err := svc.App(ctx, api.AppRequest{ID: string(a.ID)})
+		v, err := svc.Job(ctx, api.JobRequest{ID: string(a.ID)})
 		if err != nil {
 			return err.Error()
 		}
@@ -162,14 +162,14 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 			known = append(known, x.PID)
 		}
 	}
-	drivers, err := c.Client.Drivers(ctx, api.DriversRequest{})
+	drivers, err := c.Client.Jobs(ctx, api.JobsRequest{DriverState: driverstate.Running})
 	if err != nil {
 		return err.Error()
 	}
-	for _, x := range drivers.Drivers {
-		if d := derived[x.Worker]; x.State == driverstate.Running {
-			derived[x.Worker] = account{d.Cores + x.Cores, d.MemoryMiB + x.MemoryMiB, d.Executors + 1}
-		}
+	for _, job := range drivers.Jobs {
+		x := job.ClusterDriver
+		d := derived[x.Worker]
+		derived[x.Worker] = account{d.Cores + x.Cores, d.MemoryMiB + x.MemoryMiB, d.Executors + 1}
 	}
 	if diff := gocmp.Diff(derived, stated); diff != "" {
 		return "resources (-live executors and drivers +allocated):\n" + diff

@@ -245,9 +245,9 @@ func (u *user) driver() (id string) {
 		Name: u.c.unique(), Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: testcluster.Sleepers("", 1).ProcessSpec,
 	}
-	resp, err := u.client.SubmitDriver(u.c.t.Context(), spec)
+	resp, err := u.client.SubmitJob(u.c.t.Context(), spec)
 	u.check(err)
-	return string(resp.Driver)
+	return string(resp.Job)
 }
 
 // largeJob returns a job with a large file. A request of a few bytes can start it again.
@@ -302,7 +302,7 @@ func (u *user) makeRoom() {
 	}
 	c.master.View().ActiveDrivers(func(d *model.Job) bool {
 		if d.Spec.User == u.name {
-			c.must(c.operator.KillDriver(ctx, d.ID, ""))
+			c.must(c.operator.KillJob(ctx, d.ID, ""))
 		}
 		return true
 	})

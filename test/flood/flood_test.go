@@ -196,7 +196,7 @@ func TestSimFlood_ManyJobs(t *testing.T) {
 						Name: spec.Name, Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 						ProcessSpec: spec.ProcessSpec,
 					}
-					_, err := c.bob.client.SubmitDriver(c.t.Context(), driver)
+					_, err := c.bob.client.SubmitJob(c.t.Context(), driver)
 					if err := errors.Join(appErr, err); err != nil {
 						c.t.Error(err)
 						return

@@ -49,7 +49,11 @@ func grpcEntries() []entry {
 			spec.ProcessSpec.Artifacts, spec.ProcessSpec.Secrets = nil, nil
 			return &pb.SubmitJobRequest{Spec: spec}
 		}},
+		{name: "Cluster.SubmitJob", variant: "driver", kind: submits, only: `^\.Spec\.(\w+($|\[)|Executor|Profile)|Argv|SparkProperties`, request: func(u *user) any {
+			return &pb.SubmitJobRequest{Spec: driverSpec(u)}
+		}},
 		{name: "Cluster.KillJob", kind: changes, request: func(u *user) any { return &pb.KillJobRequest{Job: u.app()} }},
+		{name: "Cluster.KillJob", variant: "driver", kind: changes, request: func(u *user) any { return &pb.KillJobRequest{Job: u.driver()} }},
 		{name: "Cluster.KillExecutors", kind: changes, worker: true, request: func(u *user) any {
 			app := u.app()
 			running := u.c.Running(model.JobID(app), 1, callTimeout)
@@ -66,10 +70,13 @@ func grpcEntries() []entry {
 		{name: "Cluster.Staleness", kind: reads, request: empty},
 		{name: "Cluster.AwaitLeader", kind: reads, request: func(*user) any { return &pb.AwaitLeaderRequest{} }},
 		{name: "Cluster.Status", kind: lists, request: empty},
-		{name: "Cluster.Apps", kind: lists, request: func(*user) any { return &pb.AppsRequest{Ended: true, Merge: true} }},
+		{name: "Cluster.Jobs", kind: lists, request: func(*user) any { return &pb.JobsRequest{Ended: true, Merge: true} }},
+		{name: "Cluster.Jobs", variant: "drivers", kind: lists, request: func(*user) any { return &pb.JobsRequest{Ended: true, Drivers: true} }},
 		{name: "Cluster.History", kind: lists, request: func(*user) any { return &pb.HistoryRequest{Merge: true} }},
-		{name: "Cluster.App", kind: reads, request: func(u *user) any { return &pb.AppRequest{Id: u.app(), Merge: true} }},
+		{name: "Cluster.Job", kind: reads, request: func(u *user) any { return &pb.JobRequest{Id: u.app(), Merge: true} }},
+		{name: "Cluster.Job", variant: "driver", kind: reads, request: func(u *user) any { return &pb.JobRequest{Id: u.driver()} }},
 		{name: "Cluster.WaitJob", kind: reads, request: func(u *user) any { return &pb.WaitJobRequest{Job: u.app()} }},
+		{name: "Cluster.WaitJob", variant: "driver", kind: reads, request: func(u *user) any { return &pb.WaitJobRequest{Job: u.driver()} }},
 		{name: "Cluster.Workers", kind: reads, request: empty},
 		{name: "Cluster.Settings", kind: reads, request: empty},
 		{name: "Cluster.ReadLog", kind: findsNothing, request: func(u *user) any {
@@ -79,25 +86,18 @@ func grpcEntries() []entry {
 		{name: "Cluster.GossipMembers", kind: reads, request: empty},
 		{name: "Cluster.GossipKeys", kind: findsNothing, request: empty},
 
-		{name: "Drivers.SubmitDriver", kind: submits, only: `^\.Spec\.(\w+($|\[)|Executor)|Argv|SparkProperties`, request: func(u *user) any {
-			return &pb.SubmitDriverRequest{Spec: driverSpec(u)}
-		}},
-		{name: "Drivers.KillDriver", kind: changes, request: func(u *user) any { return &pb.KillDriverRequest{Id: u.driver()} }},
-		{name: "Drivers.Drivers", kind: lists, request: func(*user) any { return &pb.DriversRequest{Ended: true} }},
-		{name: "Drivers.Driver", kind: reads, request: func(u *user) any { return &pb.DriverRequest{Id: u.driver()} }},
-		{name: "Drivers.WaitDriver", kind: reads, request: func(u *user) any { return &pb.WaitDriverRequest{Id: u.driver()} }},
-		{name: "Drivers.StartConnectServer", kind: submits, ends: true, request: func(*user) any {
+		{name: "UserServers.StartConnectServer", kind: submits, ends: true, request: func(*user) any {
 			return &pb.StartConnectServerRequest{Restart: true, ResetProperties: true, Properties: map[string]string{"spark.a" + serial: "1"}}
 		}},
-		{name: "Drivers.ConnectServers", kind: reads, request: empty},
+		{name: "UserServers.ConnectServers", kind: reads, request: empty},
 
-		{name: "Schedules.SetSchedule", variant: "job", kind: submits, only: "Cron|TimeZone|Lock|Argv|Data|Prefer", request: func(u *user) any {
+		{name: "Schedules.SetSchedule", variant: "batch", kind: submits, only: "Cron|TimeZone|Lock|Argv|Data|Prefer", request: func(u *user) any {
 			spec := serviceSpec(u)
 			spec.Kind, spec.Completions = string(model.KindBatch), 1
-			return &pb.SetScheduleRequest{Submission: &pb.Submission{App: spec}, Cron: leapDay, TimeZone: timeZone}
+			return &pb.SetScheduleRequest{Submission: spec, Cron: leapDay, TimeZone: timeZone}
 		}},
-		{name: "Schedules.SetSchedule", variant: "driver", kind: submits, only: "Driver.*SparkProperties", request: func(u *user) any {
-			return &pb.SetScheduleRequest{Submission: &pb.Submission{Driver: driverSpec(u)}, Cron: "@yearly", TimeZone: timeZone}
+		{name: "Schedules.SetSchedule", variant: "driver", kind: submits, only: "SparkProperties", request: func(u *user) any {
+			return &pb.SetScheduleRequest{Submission: driverSpec(u), Cron: "@yearly", TimeZone: timeZone}
 		}},
 		{name: "Schedules.ChangeSchedule", kind: changes, request: func(u *user) any {
 			return &pb.ChangeScheduleRequest{Schedule: &pb.ScheduleRef{User: u.name, Name: u.schedule()}, Action: "pause"}
@@ -142,12 +142,12 @@ func grpcEntries() []entry {
 	for _, name := range []string{
 		// For operators.
 		"Cluster.SetSettings", "Cluster.RemoveMaster", "Cluster.DrainWorkers", "Cluster.UndrainWorkers", "Cluster.TransferLeadership",
-		"Cluster.FinalizeUpgrade", "Cluster.ChangeGossipKeys", "Drivers.KillDrivers",
+		"Cluster.FinalizeUpgrade", "Cluster.ChangeGossipKeys", "Cluster.KillDrivers",
 		"Webhooks.SetWebhook", "Webhooks.DeleteWebhook", "Webhooks.TestWebhook",
 		"Access.CreateToken", "Access.RevokeToken", "Access.Tokens", "Access.Audit", "Access.RemoveUser", "Access.UnpurgedWorkers",
 		"Access.RekeySecrets", "Snapshots.SaveSnapshot", "Snapshots.RestoreSnapshot",
 		// For masters and workers.
-		"Drivers.StartHistoryServer", "Drivers.ReadEventLog", "Access.RecordAudit", "Access.ProcessSecrets",
+		"UserServers.StartHistoryServer", "UserServers.ReadEventLog", "Access.RecordAudit", "Access.ProcessSecrets",
 		"Uploads.Download", "Uploads.ReplicateUpload", "Uploads.ReadUpload", "WorkerSessions.Session",
 		"Archive.ArchiveLogs", "Archive.PutObjects", "Archive.GetObject", "Archive.ListObjects", "Archive.ListChanges",
 		"Peer.Promise", "Peer.PeerStats", "Peer.ReportHash", "Peer.LeaderGone", "Peer.Authenticate", "Peer.Samples", "Peer.Series",
@@ -197,8 +197,11 @@ func serviceSpec(u *user) *pb.JobSpec {
 	return &pb.JobSpec{Name: u.c.unique(), Kind: string(model.KindService), Executors: 1, Profile: profile(), ProcessSpec: processSpec()}
 }
 
-func driverSpec(u *user) *pb.DriverSpec {
-	spec := &pb.DriverSpec{Name: u.c.unique(), Cores: 1, MemoryMib: 1024, Spark: true, ExecutorProfile: profile(), ProcessSpec: processSpec()}
+func driverSpec(u *user) *pb.JobSpec {
+	spec := &pb.JobSpec{
+		Name: u.c.unique(), Kind: string(model.KindDriver), Profile: &pb.Profile{Cores: 1, MemoryMib: 1024},
+		SparkSubmit: true, ExecutorProfile: profile(), ProcessSpec: processSpec(),
+	}
 	spec.ProcessSpec.SparkProperties = map[string]string{"spark.a" + serial: "1"}
 	return spec
 }

@@ -244,7 +244,7 @@ func TestSimAccounting_UsageStaysInRange(t *testing.T) {
 				ended <- err
 				return
 			}
-			ended <- cl.KillDriver(ctx, d, "test")
+			ended <- cl.KillJob(ctx, d, "test")
 		}()
 		for range 150 {
 			time.Sleep(100 * time.Millisecond)

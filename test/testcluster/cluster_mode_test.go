@@ -26,18 +26,18 @@ func submitDriver(t *testing.T, c *testcluster.Cluster, spec model.JobSpec) mode
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	reply, err := c.Client().SubmitDriver(ctx, spec)
+	reply, err := c.Client().SubmitJob(ctx, spec)
 	if err != nil {
 		t.Fatalf("submit driver: %v", err)
 	}
-	return reply.Driver
+	return reply.Job
 }
 
 func killDriver(t *testing.T, c *testcluster.Cluster, id model.JobID) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := c.Client().KillDriver(ctx, id, "test"); err != nil {
+	if err := c.Client().KillJob(ctx, id, "test"); err != nil {
 		t.Fatalf("kill %s: %v", id, err)
 	}
 }
@@ -86,11 +86,11 @@ func TestSimClusterMode_LifecycleAcrossFailovers(t *testing.T) {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
-			reply, err := cl.SubmitDriverWithID(ctx, "submit-once", driverSpec(false, "", "sleep", "forever"))
+			reply, err := cl.SubmitJobWithID(ctx, "submit-once", driverSpec(false, "", "sleep", "forever"))
 			if err != nil {
 				t.Errorf("submit while the leader dies: %v", err)
 			}
-			submitted <- reply.Driver
+			submitted <- reply.Job
 		}()
 		time.Sleep(time.Duration(c.Rand.Int63n(int64(3 * time.Millisecond))))
 		c.KillMaster(leader)

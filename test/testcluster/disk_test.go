@@ -36,7 +36,7 @@ func TestSimFullDisk_MasterIsAvoidedAndReturns(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := only.App(ctx, api.AppRequest{ID: string(before)}); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "disk is full") {
+		if _, err := only.Job(ctx, api.JobRequest{ID: string(before)}); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "disk is full") {
 			t.Errorf("a read from that master: got %v, want unavailable because of the disk", err)
 		}
 		awaitAlarms := func(want string) {

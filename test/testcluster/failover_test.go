@@ -81,9 +81,9 @@ func TestSimStandby_ReadSeesPrecedingWrite(t *testing.T) {
 		for want := 1; want <= 10; want++ {
 			c.Submit(testcluster.Sleepers(fmt.Sprint("app-", want), 1))
 			time.Sleep(10 * time.Millisecond) // the start of the next CLI process
-			reply, err := reader.Apps(t.Context(), api.AppsRequest{})
-			if err != nil || len(reply.Apps) != want {
-				t.Fatalf("got %d applications, %v; want %d", len(reply.Apps), err, want)
+			reply, err := reader.Jobs(t.Context(), api.JobsRequest{})
+			if err != nil || len(reply.Jobs) != want {
+				t.Fatalf("got %d applications, %v; want %d", len(reply.Jobs), err, want)
 			}
 		}
 	})

@@ -3,13 +3,17 @@
 package testcluster_test
 
 import (
+	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
@@ -17,6 +21,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/wire"
@@ -67,14 +72,14 @@ func (r tlsRig) connect(cfg client.Config) *client.Client {
 
 // driverOf submits a driver and returns a client with its credential.
 func (r tlsRig) driverOf(owner *client.Client) (*client.Client, model.ExecutorRef) {
-	resp, err := owner.SubmitDriver(r.t.Context(), model.JobSpec{
+	resp, err := owner.SubmitJob(r.t.Context(), model.JobSpec{
 		Name: "driver", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		User:        "ann",
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "forever"}}},
 	})
 	r.want("submit a driver", err, nil)
 	time.Sleep(3 * time.Second)
-	e, _ := r.View().Executor(resp.Driver.Ref(1))
+	e, _ := r.View().Executor(resp.Job.Ref(1))
 	cert, key, err := tlsconf.DriverPair(testca.Cluster, model.DriverRefName(e.Ref()), e.Secret.Reveal())
 	dir := r.ca.Issue(r.t, tlsconf.RoleClient, "replaced", time.Hour)
 	files := testca.Files(dir)
@@ -135,10 +140,10 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 		own, other := r.run(driver, testcluster.Sleepers("own", 1)), r.run(r.ann, testcluster.Sleepers("other", 1))
 		r.want("kill other work of the owner", driver.KillJob(ctx, other.Job, ""), model.ErrRejected)
 		r.want("kill", errors.Join(driver.KillJob(ctx, own.Job, "own reason"), r.ann.KillJob(ctx, other.Job, "private"),
-			r.ann.KillDriver(ctx, sibling.Job, "private")), nil)
+			r.ann.KillJob(ctx, sibling.Job, "private")), nil)
 		time.Sleep(time.Second)
-		apps, appsErr := driver.Apps(ctx, api.AppsRequest{Ended: true})
-		drivers, driversErr := driver.Drivers(ctx, api.DriversRequest{Ended: true})
+		apps, appsErr := driver.Jobs(ctx, api.JobsRequest{Ended: true})
+		drivers, driversErr := driver.Jobs(ctx, api.JobsRequest{Drivers: true, Ended: true})
 		history, historyErr := driver.History(ctx, api.HistoryRequest{})
 		r.want("list", errors.Join(appsErr, driversErr, historyErr), nil)
 		views := []any{apps, drivers, history}
@@ -149,11 +154,89 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 			}
 			why, err := driver.Why(ctx, string(ref.Job))
 			r.want("why", err, nil)
-			views = append(views, why)
+			job, jobErr := driver.Job(ctx, api.JobRequest{ID: string(ref.Job)})
+			waited, waitErr := driver.WaitJob(ctx, ref.Job, 0)
+			r.want("describe", errors.Join(jobErr, waitErr), nil)
+			views = append(views, why, job, waited)
 		}
-		if text := fmt.Sprint(views...); strings.Contains(text, "private") || !strings.Contains(text, "own reason") {
+		data, err := json.Marshal(views) // unlike fmt, it follows ClusterDriver
+		r.want("encode", err, nil)
+		if text := string(data); strings.Contains(text, "private") || !strings.Contains(text, "own reason") {
 			t.Errorf("want only the driver's own reason in: %s", text)
 		}
+	})
+}
+
+func TestSimPrivilege_DriverNeitherSubmitsNorKillsDrivers(t *testing.T) {
+	withTLS(t, func(t *testing.T, r tlsRig) {
+		ctx := t.Context()
+		driver, self := r.driverOf(r.ann)
+		_, sibling := r.driverOf(r.ann)
+		spec := driverSpec(false, "", "sleep", "forever")
+		// The masters do not have this file, so the error shows whether they have looked for it before they refuse.
+		spec.Artifacts = []model.Artifact{{Name: "input", SHA256: strings.Repeat("a", 64)}}
+		_, err := driver.SubmitJob(ctx, spec)
+		r.want("submit a driver", err, model.ErrRejected)
+		r.want("kill itself", driver.KillJob(ctx, self.Job, ""), model.ErrRejected)
+		r.want("kill another driver of its owner", driver.KillJob(ctx, sibling.Job, ""), model.ErrRejected)
+		r.want("kill all drivers", driver.KillDrivers(ctx, ""), model.ErrRejected)
+
+		running, err := r.ann.Jobs(ctx, api.JobsRequest{DriverState: driverstate.Running})
+		if err != nil || len(running.Jobs) != 2 {
+			t.Errorf("got %d running drivers (error %v), want 2", len(running.Jobs), err)
+		}
+		time.Sleep(time.Minute) // denials are written in batches
+		var got []string
+		for _, l := range r.View().Audit(0) {
+			if l.Refused() && l.Credential == self.String() {
+				got = append(got, l.Action+": "+l.Object)
+			}
+		}
+		slices.Sort(got)
+		want := []string{"kill drivers: ", "kill job: " + string(self.Job), "kill job: " + string(sibling.Job), "submit job: "}
+		if !slices.Equal(got, want) {
+			t.Errorf("got the refusals %q, want %q", got, want)
+		}
+	})
+}
+
+func TestSimPrivilege_SubmissionIDCoversOnlyItsDriver(t *testing.T) {
+	withTLS(t, func(t *testing.T, r tlsRig) {
+		ctx := t.Context()
+		cfg := client.Config{TLS: r.ca.Source(t, tlsconf.RoleMaster, "m1").Client(), Gateway: true, Principal: "ann"}
+		gateway, spec := r.connect(cfg), driverSpec(false, "", "sleep", "forever")
+		own, ownErr := gateway.SubmitJob(ctx, spec)
+		other, otherErr := gateway.SubmitJob(ctx, spec)
+		r.want("submit", errors.Join(ownErr, otherErr), nil)
+		time.Sleep(3 * time.Second)
+		app, err := gateway.SubmitJob(ctx, model.JobSpec{
+			Name: "app", Kind: model.KindTasks, DriverAddr: "w1:1", Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Driver: own.Job, Attempt: 1,
+		})
+		if err != nil || app.Key != "" {
+			t.Fatalf("got %+v and %v, want an application without a key", app, err)
+		}
+		cfg.Token = model.SubmissionID(own.Job, own.Key)
+		holder, id := r.connect(cfg), string(own.Job)
+		for _, merge := range []bool{false, true} {
+			got, err := holder.Job(ctx, api.JobRequest{ID: id, Merge: merge})
+			r.want("status", err, nil)
+			want := api.JobView{Version: api.ViewVersion, ID: own.Job, ClusterDriver: got.ClusterDriver}
+			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" || got.ClusterDriver.State != driverstate.Running {
+				t.Errorf("got %+v, want only the view of a running driver (-want +got):\n%s", got.ClusterDriver, diff)
+			}
+			for _, text := range []string{string(other.Job), string(app.Job), id[:len(id)-1], spec.Name, ""} {
+				_, err := holder.Job(ctx, api.JobRequest{ID: text, Merge: merge})
+				r.want("status of "+text, err, model.ErrUnauthenticated)
+				r.want("kill "+text, holder.KillJob(ctx, model.JobID(text), ""), model.ErrUnauthenticated)
+			}
+		}
+		_, listErr := holder.Jobs(ctx, api.JobsRequest{Drivers: true})
+		_, waitErr := holder.WaitJob(ctx, own.Job, 0)
+		_, submitErr := holder.SubmitJob(ctx, spec)
+		for call, err := range map[string]error{"list": listErr, "wait": waitErr, "submit": submitErr, "kill all": holder.KillDrivers(ctx, "")} {
+			r.want(call, err, model.ErrRejected)
+		}
+		r.want("kill", holder.KillJob(ctx, own.Job, ""), nil)
 	})
 }
 

@@ -34,7 +34,7 @@ func (c *Cluster) startRecurring() (firstDue string) {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	cl := c.Client()
-	if _, err := cl.SubmitDriver(ctx, replacingDriver()); err != nil {
+	if _, err := cl.SubmitJob(ctx, replacingDriver()); err != nil {
 		c.t.Fatalf("submit the first version: %v", err)
 	}
 	// A driver that is not supervised starts at most once. A batch job would be retried.
@@ -71,7 +71,7 @@ func (c *Cluster) startDeployer() (stop func()) {
 	wg.Go(func() {
 		for retry.Sleep(ctx, time.Duration(rnd.Int63n(int64(maxDeployPause)))) == nil {
 			if rnd.Intn(2) == 0 {
-				_, _ = cl.SubmitDriver(ctx, driver)
+				_, _ = cl.SubmitJob(ctx, driver)
 			} else {
 				_, _ = cl.SubmitJob(ctx, service)
 			}

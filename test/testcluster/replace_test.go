@@ -58,11 +58,11 @@ func TestSimReplace_ConcurrentDeploymentsAndFailover(t *testing.T) {
 		for i := range ids {
 			client := c.Client()
 			deployments.Go(func() {
-				r, err := client.SubmitDriver(t.Context(), slowStream())
+				r, err := client.SubmitJob(t.Context(), slowStream())
 				if err != nil {
 					t.Error(err)
 				}
-				ids[i] = r.Driver
+				ids[i] = r.Job
 			})
 		}
 		time.Sleep(time.Duration(c.Rand.Int63n(int64(5 * time.Millisecond))))

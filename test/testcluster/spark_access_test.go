@@ -3,6 +3,7 @@
 package testcluster_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -112,7 +113,7 @@ func TestSimSpark_OwnSecretsWorkWithoutTLS(t *testing.T) {
 		if got := submitWithSecret(t, c, leader, own, 1); got != "<nil>" {
 			t.Errorf("a driver's secret submitted %s", got)
 		}
-		if err := c.Client().KillDriver(t.Context(), attempt.Job, ""); err != nil {
+		if err := c.Client().KillJob(t.Context(), attempt.Job, ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Second)
@@ -172,11 +173,12 @@ func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
 
 		driver := c.Addr("driver")
 		want := []string{
-			"register app ok " + a.Spec.User + "  " + driver,
-			"register app refused " + a.Spec.User + "  " + driver,
-			"submit driver ok spark-client  " + c.Addr("client"),
+			"submit job ok " + a.Spec.User + "  " + driver,
+			"submit job refused " + a.Spec.User + "  " + driver,
+			"submit job ok spark-client  " + c.Addr("client"),
 		}
-		if got := auditOf(t, operator, "submit job", "set targets", "submit job"); !slices.Equal(got, want) {
+		slices.Sort(want)
+		if got := auditOf(t, operator, "submit job", "set targets"); !slices.Equal(got, want) {
 			t.Errorf("got audit lines %q, want %q", got, want)
 		}
 	})
@@ -195,11 +197,11 @@ func TestSimSpark_ClientWithoutTokenIsNoOperator(t *testing.T) {
 			User:        "ann",
 			ProcessSpec: model.ProcessSpec{MaxRuntimeMs: 1000, Command: model.Command{Argv: []string{"true"}}},
 		}
-		resp, err := gateway.SubmitDriver(t.Context(), spec)
+		resp, err := gateway.SubmitJob(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)
 		}
-		public, whole := string(resp.Driver), model.SubmissionID(resp.Driver, resp.Key).Reveal()
+		public, whole := string(resp.Job), model.SubmissionID(resp.Job, resp.Key).Reveal()
 		if got := askOverRPC(t, c, c.Master(0), sparktest.RequestKillDriver(public)); got["success"] != false {
 			t.Errorf("kill without a token or key: got %v, want a rejection", got)
 		}
@@ -285,7 +287,7 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 		wantREST(t, c, near.SparkAddr(), "POST kill/"+id, "", `"success" : true`)
 		wantREST(t, c, far.SparkAddr(), "GET status/"+id, "", `"driverState" : "KILLED"`)
 
-		want := []string{"kill driver ok spark-client submission-id ", "kill driver refused spark-client submission-id "}
+		want := []string{"kill job ok spark-client submission-id ", "kill job refused spark-client submission-id "}
 		got := auditOf(t, operator, "kill job")
 		if client := c.Addr("client"); !slices.Equal(got, []string{want[0] + client, want[1] + client}) {
 			t.Errorf("got audit lines %q, want %q from %s", got, want, client)
@@ -297,21 +299,25 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 // wantKeyHidden checks that Hearth's own API accepts a submission ID, and that no view has its key.
 func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client, id string, key model.Secret) {
 	t.Helper()
-	view, err := operator.Driver(t.Context(), id)
-	if err != nil || view.State != driverstate.Killed {
+	view, err := operator.Job(t.Context(), api.JobRequest{ID: id})
+	if err != nil || view.ClusterDriver.State != driverstate.Killed {
 		t.Errorf("got driver %+v (error %v), want it KILLED", view, err)
 	}
-	if err := operator.KillJob(t.Context(), model.JobID(id), ""); err == nil { // an audited denial
-		t.Error("killed a driver as an application")
+	if err := operator.KillJob(t.Context(), model.JobID(id), ""); err != nil {
+		t.Errorf("kill by the submission ID: %v", err)
+	}
+	if err := operator.KillExecutors(t.Context(), api.KillExecutorsRequest{App: model.JobID(id)}); err == nil { // an audited denial
+		t.Error("killed the executors of a submission ID")
 	}
 	time.Sleep(15 * time.Second)
-	list, listErr := operator.Drivers(t.Context(), api.DriversRequest{Ended: true})
+	list, listErr := operator.Jobs(t.Context(), api.JobsRequest{Drivers: true, Ended: true})
 	history, historyErr := operator.History(t.Context(), api.HistoryRequest{})
 	audit, auditErr := operator.Audit(t.Context(), api.AuditRequest{Limit: api.MaxAuditResponse})
-	if err := errors.Join(listErr, historyErr, auditErr); err != nil {
+	data, jsonErr := json.Marshal([]any{view, list, history, audit})
+	if err := errors.Join(listErr, historyErr, auditErr, jsonErr); err != nil {
 		t.Fatal(err)
 	}
-	if text := fmt.Sprint(view, list, history, audit); strings.Contains(text, key.Reveal()[:38]) {
+	if text := string(data); strings.Contains(text, key.Reveal()[:38]) {
 		t.Errorf("the key %s is in: %s", key.Reveal(), text)
 	}
 	if job, ok := c.View().HistoryRecord(view.ID); !ok || job.AsJob().Key != key {

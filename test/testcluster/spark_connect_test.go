@@ -219,7 +219,7 @@ func TestSimSparkConnect_ReportsFailureAndKill(t *testing.T) {
 		awaitDriver(c, id, driverstate.Failed, 1, 5*time.Second)
 		want = cc.call(leader, "")
 		id = awaitConnectServer(c)
-		if err := c.Client().KillDriver(t.Context(), id, "not today"); err != nil {
+		if err := c.Client().KillJob(t.Context(), id, "not today"); err != nil {
 			t.Fatal(err)
 		}
 		want(codes.FailedPrecondition, "not today")
@@ -236,7 +236,7 @@ func TestSimSparkConnect_NewPropertiesClearFailure(t *testing.T) {
 		user := c.ClientAs("spark-client", "client")
 		resp, err := user.StartConnectServer(t.Context(), api.StartConnectServerRequest{Restart: true, Properties: map[string]string{"spark.a": "b"}})
 		if err == nil {
-			err = user.KillDriver(t.Context(), resp.Driver, "not needed yet")
+			err = user.KillJob(t.Context(), resp.Job, "not needed yet")
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -294,11 +294,11 @@ func TestSimSparkConnect_NeedsSubmitterToken(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		why, err := asAnn.Why(t.Context(), string(resp.Driver))
+		why, err := asAnn.Why(t.Context(), string(resp.Job))
 		if err != nil || why.Text == "" {
 			t.Fatalf("got %+v, error %v, want a reason", why, err)
 		}
-		cc.call(m, ann.Reveal())(codes.FailedPrecondition, string(resp.Driver)+" is not ready after 10s: "+why.Text)
+		cc.call(m, ann.Reveal())(codes.FailedPrecondition, string(resp.Job)+" is not ready after 10s: "+why.Text)
 
 		cfg.Token = viewer
 		asViewer := connect(t, cfg)

@@ -163,8 +163,8 @@ func TestSimSparkHistory_WaitsServesAndYields(t *testing.T) {
 		if d, _ := r.c.View().Job(id); !d.State.Terminal() || !strings.Contains(d.Reason, "yielded") {
 			t.Errorf("the idle server is %s (%s), want it to have yielded", driverstate.Of(d), d.Reason)
 		}
-		list, err := r.c.Client().Drivers(t.Context(), api.DriversRequest{Ended: true})
-		if _, recorded := r.c.View().HistoryRecord(id); recorded || err != nil || len(list.Drivers) > 0 {
+		list, err := r.c.Client().Jobs(t.Context(), api.JobsRequest{Drivers: true, Ended: true})
+		if _, recorded := r.c.View().HistoryRecord(id); recorded || err != nil || len(list.Jobs) > 0 {
 			t.Errorf("the server is in the history (%t) or in %+v (%v)", recorded, list, err)
 		}
 		r.want(app, http.StatusServiceUnavailable, "Its History Server")
@@ -175,7 +175,7 @@ func TestSimSparkHistory_ReportsFailureAndBoundsServers(t *testing.T) {
 	withHistoryRig(t, func(t *testing.T, r *historyRig) {
 		app := r.finished()
 		r.want(app, http.StatusServiceUnavailable, "Its History Server")
-		if err := r.c.Client().KillDriver(t.Context(), r.server(app), "for a test"); err != nil {
+		if err := r.c.Client().KillJob(t.Context(), r.server(app), "for a test"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second)
@@ -193,7 +193,7 @@ func TestSimSparkHistory_ReportsFailureAndBoundsServers(t *testing.T) {
 		refused("which is the limit")
 		r.set(model.SettingUserWaiting + "=1")
 		r.c.View().ActiveDrivers(func(d *model.Job) bool {
-			return !d.Queued() || r.c.Client().KillDriver(t.Context(), d.ID, "") != nil
+			return !d.Queued() || r.c.Client().KillJob(t.Context(), d.ID, "") != nil
 		})
 		refused(model.SettingUserWaiting)
 

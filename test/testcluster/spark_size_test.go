@@ -118,7 +118,7 @@ func TestSimSpark_PolicyFairSizesADriverAndLetsItsHeapBorrow(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				resp, err := c.Client().SubmitDriver(t.Context(), spec)
+				resp, err := c.Client().SubmitJob(t.Context(), spec)
 				if err != nil || strings.Contains(resp.Sizing, "4 cores") != (tc.wantCores != "") {
 					t.Fatalf("got %+v, %v", resp, err)
 				}
@@ -142,7 +142,7 @@ func TestSimSpark_DefaultSizeLeavesRoomForRunningDrivers(t *testing.T) {
 		for _, name := range []string{"stream.py", "job.py"} {
 			spec, err := submit.Request{Resource: name}.Spec([]string{"master:7077"})
 			if err == nil {
-				_, err = c.Client().SubmitDriver(t.Context(), spec)
+				_, err = c.Client().SubmitJob(t.Context(), spec)
 			}
 			if err != nil {
 				t.Fatal(err)

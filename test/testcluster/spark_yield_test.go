@@ -131,7 +131,7 @@ func (r *yieldRig) startServer(user string) model.JobID {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return resp.Driver
+	return resp.Job
 }
 
 func (r *yieldRig) submit(cores int) model.JobID {

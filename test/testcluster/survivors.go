@@ -36,7 +36,7 @@ func (c *Cluster) startSurvivors() Survivors {
 	supervise := func(policy model.DisconnectPolicy) model.JobID {
 		ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 		defer cancel()
-		reply, err := c.Client().SubmitDriver(ctx, model.JobSpec{
+		reply, err := c.Client().SubmitJob(ctx, model.JobSpec{
 			Name: "supervised", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 			Supervise:   true,
 			ProcessSpec: model.ProcessSpec{Disconnect: policy, Command: spec.Command},
@@ -44,7 +44,7 @@ func (c *Cluster) startSurvivors() Survivors {
 		if err != nil {
 			c.t.Fatalf("submit a supervised driver: %v", err)
 		}
-		return reply.Driver
+		return reply.Job
 	}
 	return Survivors{
 		singleton: c.Submit(spec), singletonDriver: supervise(model.DisconnectSingleton), driver: supervise(""),
@@ -59,10 +59,10 @@ func (c *Cluster) startOperator(s Survivors) (stop func()) {
 	cl, rnd, workers := c.ClientOn("operator"), newRand(c.Rand.Int63()), c.allWorkers().IDs
 	killExecutor := func(ctx context.Context) {
 		id := s.singleton
-		if r, err := cl.Apps(ctx, api.AppsRequest{}); err == nil && len(r.Apps) > 0 && rnd.Intn(2) == 0 {
-			id = r.Apps[rnd.Intn(len(r.Apps))].ID
+		if r, err := cl.Jobs(ctx, api.JobsRequest{}); err == nil && len(r.Jobs) > 0 && rnd.Intn(2) == 0 {
+			id = r.Jobs[rnd.Intn(len(r.Jobs))].ID
 		}
-		if v, err := cl.App(ctx, api.AppRequest{ID: string(id)}); err == nil {
+		if v, err := cl.Job(ctx, api.JobRequest{ID: string(id)}); err == nil {
 			if i := slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.State.Live() }); i >= 0 {
 				c.Logf("%s/%d is killed", id, v.Executors[i].ID)
 				_ = cl.KillExecutors(ctx, api.KillExecutorsRequest{App: id, Executors: []model.ExecutorID{v.Executors[i].ID}})

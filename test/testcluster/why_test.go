@@ -51,7 +51,7 @@ func placedAndGone(c *testcluster.Cluster, app model.JobID) {
 	c.Until("a placement of "+string(app), 20*time.Second, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		v, err := cl.App(ctx, api.AppRequest{ID: string(app)})
+		v, err := cl.Job(ctx, api.JobRequest{ID: string(app)})
 		if err == nil && v.Live == 0 {
 			err = fmt.Errorf("it is %s", v.State)
 		}

@@ -46,10 +46,10 @@ func newRebuildRig(t *testing.T, c *testcluster.Cluster, secure bool, policy mod
 	c.StartWorkers(3)
 	c.AwaitWorkers(3, 10*time.Second)
 	for range 3 {
-		reply, err := r.connect().SubmitDriver(r.context(), driverSpec(true, policy, "deaf"))
+		reply, err := r.connect().SubmitJob(r.context(), driverSpec(true, policy, "deaf"))
 		r.check(err)
-		awaitDriver(c, reply.Driver, driverstate.Running, 1, 20*time.Second)
-		r.drivers = append(r.drivers, reply.Driver)
+		awaitDriver(c, reply.Job, driverstate.Running, 1, 20*time.Second)
+		r.drivers = append(r.drivers, reply.Job)
 	}
 	time.Sleep(2 * time.Second) // gossip converges
 	return r

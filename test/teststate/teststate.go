@@ -106,7 +106,9 @@ func (s *State) Submit(spec model.JobSpec) model.JobID {
 // Place places the next attempt of a queued driver on Worker.
 func (s *State) Place(id model.JobID) model.ExecutorRef {
 	s.t.Helper()
+	j, _ := s.View().Job(id)
 	p := model.Placement{Job: id, Worker: Worker, Incarnation: 1, Secret: ProcessSecret}
+	p.Cores, p.MemoryMiB = j.Spec.Profile.Cores, j.Spec.Profile.MemoryMiB
 	place := &replogv1.PlaceExecutors{Placements: []*replogv1.Placement{codec.PlacementToProto(p)}}
 	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: place}}).Placements[0]
 	if err := res.Err(); err != nil {

@@ -41,7 +41,7 @@ func (s *simCLI) evictTerminated(user string) {
 	filler.User, filler.Profile.Cores = user, 99
 	driver := model.JobSpec{Kind: model.KindDriver, Profile: model.Profile{Cores: 99, MemoryMiB: 1}, Name: "filler", User: user, ProcessSpec: filler.ProcessSpec}
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
-		if _, err := cl.SubmitDriver(s.t.Context(), driver); err != nil {
+		if _, err := cl.SubmitJob(s.t.Context(), driver); err != nil {
 			s.t.Fatal(err)
 		}
 		filler.Name = fmt.Sprint("filler ", i)

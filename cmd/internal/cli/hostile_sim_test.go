@@ -98,11 +98,11 @@ func submitHostile(t *testing.T, c *testcluster.Cluster) (ids []string) {
 		Name:        "driver",
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep"}}},
 	}
-	resp, err := c.Client().SubmitDriver(t.Context(), poisoned(spec))
+	resp, err := c.Client().SubmitJob(t.Context(), poisoned(spec))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(ids, string(resp.Driver))
+	return append(ids, string(resp.Job))
 }
 
 // wantSafeRun runs a command that may fail, and checks its output.

@@ -32,7 +32,7 @@ func runJobs(t *testing.T, test func(*testing.T, *simCLI)) {
 func (s *simCLI) startDriver(name string, maxFailures int, argv ...string) model.JobID {
 	s.t.Helper()
 	time.Sleep(time.Second)
-	r, err := s.c.Client().SubmitDriver(s.t.Context(), model.JobSpec{
+	r, err := s.c.Client().SubmitJob(s.t.Context(), model.JobSpec{
 		Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 128},
 		Name: name, User: client.UserName(), Supervise: true,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}, MaxFailures: maxFailures},
@@ -40,8 +40,8 @@ func (s *simCLI) startDriver(name string, maxFailures int, argv ...string) model
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.awaitAttempt(r.Driver, 1)
-	return r.Driver
+	s.awaitAttempt(r.Job, 1)
+	return r.Job
 }
 
 func (s *simCLI) awaitAttempt(id model.JobID, attempt int) {

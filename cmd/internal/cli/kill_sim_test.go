@@ -18,11 +18,11 @@ func (s *simCLI) deploySlow(kind model.Kind, name string) string {
 	defer time.Sleep(2 * time.Second) // it starts, unless it has to wait
 	if kind == model.KindDriver {
 		spec := model.JobSpec{Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Name: name, User: client.UserName(), ProcessSpec: process}
-		r, err := s.c.Client().SubmitDriver(s.t.Context(), spec)
+		r, err := s.c.Client().SubmitJob(s.t.Context(), spec)
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		return string(r.Driver)
+		return string(r.Job)
 	}
 	spec := testcluster.Sleepers(name, 1)
 	spec.User, spec.ProcessSpec = client.UserName(), process

@@ -22,19 +22,14 @@ type killRecorder struct {
 	killed *[]string
 }
 
-func (w killRecorder) App(ctx context.Context, r api.AppRequest) (api.JobView, error) {
+func (w killRecorder) Job(ctx context.Context, r api.JobRequest) (api.JobView, error) {
 	if r.ID == absentApp {
 		return api.JobView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, r.ID)
 	}
-	return w.futureMaster.App(ctx, r)
+	return w.futureMaster.Job(ctx, r)
 }
 
 func (w killRecorder) KillJob(_ context.Context, _ rpc.CallInfo, id model.JobID, _ string) error {
-	*w.killed = append(*w.killed, string(id))
-	return nil
-}
-
-func (w killRecorder) KillDriver(_ context.Context, _ rpc.CallInfo, id model.JobID, _ string) error {
 	*w.killed = append(*w.killed, string(id))
 	return nil
 }
@@ -46,7 +41,7 @@ func TestKill_ResolvesAllIDsFirst(t *testing.T) {
 	}
 	var killed []string
 	w := killRecorder{killed: &killed}
-	server := rpc.NewServer(rpc.ServerConfig{Listener: lis}, rpc.Services{Cluster: w, Submitted: w})
+	server := rpc.NewServer(rpc.ServerConfig{Listener: lis}, rpc.Services{Cluster: w})
 	ctx, cancel := context.WithCancel(t.Context())
 	over := make(chan error, 1)
 	go func() { over <- server.Run(ctx) }()

@@ -76,7 +76,7 @@ func TestSimQueues_RefusalsReachTheSubmitter(t *testing.T) {
 			s.expect(line, cmdutil.ExitRejected, "may not submit to queue default", "queues: adhoc")
 		}
 		time.Sleep(time.Minute) // denials are audited in batches
-		s.expect("audit", cmdutil.ExitOK, "submit driver.*"+string(model.AuditRefused))
+		s.expect("audit", cmdutil.ExitOK, "submit job.*"+string(model.AuditRefused))
 
 		s.expect("queues delete default", cmdutil.ExitOK, "reset queue default")
 		s.run("settings", "set", "user_waiting=1")

@@ -300,7 +300,7 @@ func (s *simCLI) submitDriver(supervise bool, cores int, memoryMiB int64, argv .
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	r, err := s.c.Client().SubmitDriver(ctx, model.JobSpec{
+	r, err := s.c.Client().SubmitJob(ctx, model.JobSpec{
 		Kind: model.KindDriver, Profile: model.Profile{Cores: cores, MemoryMiB: memoryMiB},
 		Name: "driver", Supervise: supervise,
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}},
@@ -308,7 +308,7 @@ func (s *simCLI) submitDriver(supervise bool, cores int, memoryMiB int64, argv .
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return r.Driver
+	return r.Job
 }
 
 // restarting registers a fake worker, announces a planned restart and disconnects.

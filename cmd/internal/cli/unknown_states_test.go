@@ -15,10 +15,7 @@ import (
 
 // futureMaster simulates a newer master that reports states unknown to this build. Each application
 // and driver changes once, from an active to a terminal state.
-type futureMaster struct {
-	rpc.ClusterService
-	rpc.DriversService
-}
+type futureMaster struct{ rpc.ClusterService }
 
 const (
 	futureApp    = model.JobID("app-20261130061500-0001")
@@ -39,12 +36,14 @@ func (futureMaster) app(after uint64) api.JobView {
 	return v
 }
 
-func (futureMaster) driver(after uint64) api.DriverView {
+func (futureMaster) driver(after uint64) api.JobView {
 	v := api.DriverView{ID: futureDriver, Name: "job", State: "MOULTING", Active: true, Attempt: 1, ChangeIndex: 1}
 	if after > 0 {
 		v.State, v.Active, v.Terminal, v.ExitCode, v.Reason, v.ChangeIndex = "FLOWN", false, true, 7, "grown up", 2
 	}
-	return v
+	return api.JobView{
+		ID: v.ID, State: "HIBERNATING", Active: v.Active, Terminal: v.Terminal, Reason: v.Reason, ChangeIndex: v.ChangeIndex, ClusterDriver: &v,
+	}
 }
 
 func (futureMaster) DrainWorkers(_ context.Context, _ rpc.CallInfo, r api.DrainRequest) (api.DrainResponse, error) {
@@ -72,31 +71,22 @@ func (futureMaster) KillExecutors(context.Context, rpc.CallInfo, api.KillExecuto
 	return nil
 }
 
-func (f futureMaster) Apps(context.Context, api.AppsRequest) (api.AppsResponse, error) {
-	return api.AppsResponse{Apps: []api.JobView{f.app(0)}}, nil
+func (f futureMaster) Jobs(context.Context, api.JobsRequest) (api.JobsResponse, error) {
+	return api.JobsResponse{Jobs: []api.JobView{f.app(0)}}, nil
 }
 
-func (f futureMaster) App(_ context.Context, r api.AppRequest) (api.JobView, error) {
-	if r.Merge && model.IsDriver(model.JobID(r.ID)) {
-		return api.JobView{ID: futureDriver, State: "HIBERNATING", Active: true, ClusterDriver: new(f.driver(0))}, nil
+func (f futureMaster) Job(_ context.Context, r api.JobRequest) (api.JobView, error) {
+	if model.IsDriver(model.JobID(r.ID)) {
+		return f.driver(0), nil
 	}
 	return f.app(0), nil
 }
 
 func (f futureMaster) WaitJob(_ context.Context, r api.WaitJobRequest) (api.JobView, error) {
+	if model.IsDriver(r.Job) {
+		return f.driver(r.After), nil
+	}
 	return f.app(r.After), nil
-}
-
-func (f futureMaster) Drivers(context.Context, api.DriversRequest) (api.DriversResponse, error) {
-	return api.DriversResponse{Drivers: []api.DriverView{f.driver(0)}}, nil
-}
-
-func (f futureMaster) Driver(context.Context, api.DriverRequest) (api.DriverView, error) {
-	return f.driver(0), nil
-}
-
-func (f futureMaster) WaitDriver(_ context.Context, r api.WaitDriverRequest) (api.DriverView, error) {
-	return f.driver(r.After), nil
 }
 
 // Commands must rely on the active and terminal flags and print state names verbatim.
@@ -105,7 +95,7 @@ func TestCommands_UnknownStates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := rpc.NewServer(rpc.ServerConfig{Listener: lis}, rpc.Services{Cluster: futureMaster{}, Submitted: futureMaster{}})
+	server := rpc.NewServer(rpc.ServerConfig{Listener: lis}, rpc.Services{Cluster: futureMaster{}})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- server.Run(ctx) }()

@@ -117,13 +117,13 @@ func watchApp(ctx context.Context, cl *client.Client, views chan<- api.JobView) 
 	var id model.JobID
 	for retry.Sleep(ctx, watchInterval) == nil {
 		if id == "" {
-			list, _ := cl.Apps(ctx, api.AppsRequest{}) // an error leaves it empty
-			if i := slices.IndexFunc(list.Apps, func(a api.JobView) bool { return a.Name == appName }); i >= 0 {
-				id = list.Apps[i].ID
+			list, _ := cl.Jobs(ctx, api.JobsRequest{}) // an error leaves it empty
+			if i := slices.IndexFunc(list.Jobs, func(a api.JobView) bool { return a.Name == appName }); i >= 0 {
+				id = list.Jobs[i].ID
 			}
 			continue
 		}
-		if app, err := cl.App(ctx, api.AppRequest{ID: string(id)}); err == nil {
+		if app, err := cl.Job(ctx, api.JobRequest{ID: string(id)}); err == nil {
 			select {
 			case views <- app:
 			case <-ctx.Done():

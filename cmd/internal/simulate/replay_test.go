@@ -107,7 +107,7 @@ func TestReplay_ExecutorUsesGraceAndKeepsItsWork(t *testing.T) {
 	const size = `"footprint":{"peak_executors":2,"peak_cores":4,"peak_memory_mib":2048}`
 	r := replayOn(t, "1x4x2g", `{"records":[
 		{"user":"ann","queue":"etl","kind":"spark","submitted_at":"2026-01-01T00:00:00Z","core_ms":400000,`+size+`},
-		{"user":"bob","queue":"urgent","kind":"job","submitted_at":"2026-01-01T00:00:10Z","core_ms":80000,`+size+`}]}`,
+		{"user":"bob","queue":"urgent","kind":"batch","submitted_at":"2026-01-01T00:00:10Z","core_ms":80000,`+size+`}]}`,
 		simulate.Options{Settings: map[string]string{"policy": "fair", "preempt_grace": "30s", "queue.urgent.priority": "10"}})
 	wantWaits(t, r, 20_000, 35_000)
 	if r.Preemptions != 2 || r.LostCoreMs != 0 {
@@ -119,7 +119,7 @@ func TestReplay_DriverKeepsItsOwnSize(t *testing.T) {
 	t.Parallel()
 	// Ann's driver holds 1 core for 100 s, and her executor 3 cores for 10 s.
 	r := replayOn(t, "1x4x4g", `{"records":[
-		{"user":"bob","queue":"default","kind":"job","submitted_at":"2026-01-01T00:00:01Z","core_ms":3000,
+		{"user":"bob","queue":"default","kind":"batch","submitted_at":"2026-01-01T00:00:01Z","core_ms":3000,
 			"footprint":{"peak_executors":1,"peak_cores":3,"peak_memory_mib":1024}},
 		{"user":"ann","queue":"default","kind":"driver","submitted_at":"2026-01-01T00:00:00Z","core_ms":130000,
 			"driver_cores":1,"driver_memory_mib":512,"driver_core_ms":100000,

@@ -69,11 +69,15 @@ func (x *SubmitJobRequest) GetSpec() *JobSpec {
 }
 
 type SubmitJobResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	LeaderAddr    string                 `protobuf:"bytes,4,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Job        string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Token      string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	Index      uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	LeaderAddr string                 `protobuf:"bytes,4,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
+	// The secret suffix of a driver's Spark submission ID. Only a master's Spark gateway receives it.
+	Key string `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
+	// What the leader has chosen for the executors of a Spark driver, in one line. May be empty.
+	Sizing        string `protobuf:"bytes,6,opt,name=sizing,proto3" json:"sizing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -132,6 +136,20 @@ func (x *SubmitJobResponse) GetIndex() uint64 {
 func (x *SubmitJobResponse) GetLeaderAddr() string {
 	if x != nil {
 		return x.LeaderAddr
+	}
+	return ""
+}
+
+func (x *SubmitJobResponse) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *SubmitJobResponse) GetSizing() string {
+	if x != nil {
+		return x.Sizing
 	}
 	return ""
 }
@@ -264,6 +282,51 @@ func (x *KillJobRequest) GetReason() string {
 	return ""
 }
 
+// Kills all cluster-mode drivers.
+type KillDriversRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KillDriversRequest) Reset() {
+	*x = KillDriversRequest{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KillDriversRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KillDriversRequest) ProtoMessage() {}
+
+func (x *KillDriversRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KillDriversRequest.ProtoReflect.Descriptor instead.
+func (*KillDriversRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *KillDriversRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type KillExecutorsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
@@ -275,7 +338,7 @@ type KillExecutorsRequest struct {
 
 func (x *KillExecutorsRequest) Reset() {
 	*x = KillExecutorsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -287,7 +350,7 @@ func (x *KillExecutorsRequest) String() string {
 func (*KillExecutorsRequest) ProtoMessage() {}
 
 func (x *KillExecutorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -300,7 +363,7 @@ func (x *KillExecutorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutorsRequest.ProtoReflect.Descriptor instead.
 func (*KillExecutorsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *KillExecutorsRequest) GetApp() string {
@@ -340,7 +403,7 @@ type SetTargetsRequest struct {
 
 func (x *SetTargetsRequest) Reset() {
 	*x = SetTargetsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +415,7 @@ func (x *SetTargetsRequest) String() string {
 func (*SetTargetsRequest) ProtoMessage() {}
 
 func (x *SetTargetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +428,7 @@ func (x *SetTargetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargetsRequest.ProtoReflect.Descriptor instead.
 func (*SetTargetsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SetTargetsRequest) GetApp() string {
@@ -427,7 +490,7 @@ type AwaitLeaderRequest struct {
 
 func (x *AwaitLeaderRequest) Reset() {
 	*x = AwaitLeaderRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +502,7 @@ func (x *AwaitLeaderRequest) String() string {
 func (*AwaitLeaderRequest) ProtoMessage() {}
 
 func (x *AwaitLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +515,7 @@ func (x *AwaitLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitLeaderRequest.ProtoReflect.Descriptor instead.
 func (*AwaitLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AwaitLeaderRequest) GetOtherThan() string {
@@ -462,36 +525,40 @@ func (x *AwaitLeaderRequest) GetOtherThan() string {
 	return ""
 }
 
-type AppsRequest struct {
+type JobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
-	// As in AppRequest.
+	// As in JobRequest.
 	Merge bool `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
 	// Empty filters match everything.
 	User  string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// As in PageRequest.
-	PageSize      int64  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageSize  int64  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Lists only cluster-mode drivers. A list with neither drivers nor merge has only applications.
+	Drivers bool `protobuf:"varint,7,opt,name=drivers,proto3" json:"drivers,omitempty"`
+	// Lists only the drivers that have this state of Standalone, such as RELAUNCHING.
+	DriverState   string `protobuf:"bytes,8,opt,name=driver_state,json=driverState,proto3" json:"driver_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AppsRequest) Reset() {
-	*x = AppsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+func (x *JobsRequest) Reset() {
+	*x = JobsRequest{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AppsRequest) String() string {
+func (x *JobsRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AppsRequest) ProtoMessage() {}
+func (*JobsRequest) ProtoMessage() {}
 
-func (x *AppsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+func (x *JobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -502,77 +569,91 @@ func (x *AppsRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AppsRequest.ProtoReflect.Descriptor instead.
-func (*AppsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
+// Deprecated: Use JobsRequest.ProtoReflect.Descriptor instead.
+func (*JobsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
-func (x *AppsRequest) GetEnded() bool {
+func (x *JobsRequest) GetEnded() bool {
 	if x != nil {
 		return x.Ended
 	}
 	return false
 }
 
-func (x *AppsRequest) GetMerge() bool {
+func (x *JobsRequest) GetMerge() bool {
 	if x != nil {
 		return x.Merge
 	}
 	return false
 }
 
-func (x *AppsRequest) GetUser() string {
+func (x *JobsRequest) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *AppsRequest) GetState() string {
+func (x *JobsRequest) GetState() string {
 	if x != nil {
 		return x.State
 	}
 	return ""
 }
 
-func (x *AppsRequest) GetPageSize() int64 {
+func (x *JobsRequest) GetPageSize() int64 {
 	if x != nil {
 		return x.PageSize
 	}
 	return 0
 }
 
-func (x *AppsRequest) GetPageToken() string {
+func (x *JobsRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
 	}
 	return ""
 }
 
-type AppsResponse struct {
+func (x *JobsRequest) GetDrivers() bool {
+	if x != nil {
+		return x.Drivers
+	}
+	return false
+}
+
+func (x *JobsRequest) GetDriverState() string {
+	if x != nil {
+		return x.DriverState
+	}
+	return ""
+}
+
+type JobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Staleness     *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	Apps          []*JobView             `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`
+	Jobs          []*JobView             `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AppsResponse) Reset() {
-	*x = AppsResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+func (x *JobsResponse) Reset() {
+	*x = JobsResponse{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AppsResponse) String() string {
+func (x *JobsResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AppsResponse) ProtoMessage() {}
+func (*JobsResponse) ProtoMessage() {}
 
-func (x *AppsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+func (x *JobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,58 +664,58 @@ func (x *AppsResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AppsResponse.ProtoReflect.Descriptor instead.
-func (*AppsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+// Deprecated: Use JobsResponse.ProtoReflect.Descriptor instead.
+func (*JobsResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
-func (x *AppsResponse) GetStaleness() *StalenessView {
+func (x *JobsResponse) GetStaleness() *StalenessView {
 	if x != nil {
 		return x.Staleness
 	}
 	return nil
 }
 
-func (x *AppsResponse) GetApps() []*JobView {
+func (x *JobsResponse) GetJobs() []*JobView {
 	if x != nil {
-		return x.Apps
+		return x.Jobs
 	}
 	return nil
 }
 
-func (x *AppsResponse) GetNextPageToken() string {
+func (x *JobsResponse) GetNextPageToken() string {
 	if x != nil {
 		return x.NextPageToken
 	}
 	return ""
 }
 
-type AppRequest struct {
+type JobRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Strong bool                   `protobuf:"varint,2,opt,name=strong,proto3" json:"strong,omitempty"`
-	// Describes a cluster-mode driver and its applications as one job. The id may then also be a driver's, or the
+	// Describes a cluster-mode driver and its applications as one job. The id may then also be the
 	// name of one of the caller's jobs.
 	Merge         bool `protobuf:"varint,3,opt,name=merge,proto3" json:"merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AppRequest) Reset() {
-	*x = AppRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+func (x *JobRequest) Reset() {
+	*x = JobRequest{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AppRequest) String() string {
+func (x *JobRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AppRequest) ProtoMessage() {}
+func (*JobRequest) ProtoMessage() {}
 
-func (x *AppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+func (x *JobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,26 +726,26 @@ func (x *AppRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AppRequest.ProtoReflect.Descriptor instead.
-func (*AppRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
+// Deprecated: Use JobRequest.ProtoReflect.Descriptor instead.
+func (*JobRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
-func (x *AppRequest) GetId() string {
+func (x *JobRequest) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *AppRequest) GetStrong() bool {
+func (x *JobRequest) GetStrong() bool {
 	if x != nil {
 		return x.Strong
 	}
 	return false
 }
 
-func (x *AppRequest) GetMerge() bool {
+func (x *JobRequest) GetMerge() bool {
 	if x != nil {
 		return x.Merge
 	}
@@ -681,7 +762,7 @@ type WaitJobRequest struct {
 
 func (x *WaitJobRequest) Reset() {
 	*x = WaitJobRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +774,7 @@ func (x *WaitJobRequest) String() string {
 func (*WaitJobRequest) ProtoMessage() {}
 
 func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +787,7 @@ func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WaitJobRequest) GetJob() string {
@@ -744,7 +825,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -756,7 +837,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -769,7 +850,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryRequest) GetUser() string {
@@ -843,7 +924,7 @@ type HistoryView struct {
 
 func (x *HistoryView) Reset() {
 	*x = HistoryView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +936,7 @@ func (x *HistoryView) String() string {
 func (*HistoryView) ProtoMessage() {}
 
 func (x *HistoryView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +949,7 @@ func (x *HistoryView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryView.ProtoReflect.Descriptor instead.
 func (*HistoryView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryView) GetVersion() int64 {
@@ -948,7 +1029,7 @@ type HistoryRecordView struct {
 
 func (x *HistoryRecordView) Reset() {
 	*x = HistoryRecordView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1041,7 @@ func (x *HistoryRecordView) String() string {
 func (*HistoryRecordView) ProtoMessage() {}
 
 func (x *HistoryRecordView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1054,7 @@ func (x *HistoryRecordView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecordView.ProtoReflect.Descriptor instead.
 func (*HistoryRecordView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryRecordView) GetId() string {
@@ -1147,7 +1228,7 @@ type WorkersResponse struct {
 
 func (x *WorkersResponse) Reset() {
 	*x = WorkersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1159,7 +1240,7 @@ func (x *WorkersResponse) String() string {
 func (*WorkersResponse) ProtoMessage() {}
 
 func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1172,7 +1253,7 @@ func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersResponse.ProtoReflect.Descriptor instead.
 func (*WorkersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkersResponse) GetStaleness() *StalenessView {
@@ -1200,7 +1281,7 @@ type WorkerChoice struct {
 
 func (x *WorkerChoice) Reset() {
 	*x = WorkerChoice{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1293,7 @@ func (x *WorkerChoice) String() string {
 func (*WorkerChoice) ProtoMessage() {}
 
 func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1306,7 @@ func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerChoice.ProtoReflect.Descriptor instead.
 func (*WorkerChoice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WorkerChoice) GetIds() []string {
@@ -1254,7 +1335,7 @@ type DrainWorkersRequest struct {
 
 func (x *DrainWorkersRequest) Reset() {
 	*x = DrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1347,7 @@ func (x *DrainWorkersRequest) String() string {
 func (*DrainWorkersRequest) ProtoMessage() {}
 
 func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1360,7 @@ func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1312,7 +1393,7 @@ type UndrainWorkersRequest struct {
 
 func (x *UndrainWorkersRequest) Reset() {
 	*x = UndrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1405,7 @@ func (x *UndrainWorkersRequest) String() string {
 func (*UndrainWorkersRequest) ProtoMessage() {}
 
 func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1418,7 @@ func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*UndrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UndrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1357,7 +1438,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1369,7 +1450,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1382,7 +1463,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DrainResponse) GetWorkers() []string {
@@ -1406,7 +1487,7 @@ type DrainView struct {
 
 func (x *DrainView) Reset() {
 	*x = DrainView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1499,7 @@ func (x *DrainView) String() string {
 func (*DrainView) ProtoMessage() {}
 
 func (x *DrainView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1512,7 @@ func (x *DrainView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainView.ProtoReflect.Descriptor instead.
 func (*DrainView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DrainView) GetReason() string {
@@ -1478,7 +1559,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1571,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1584,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetSettingsRequest) GetValues() map[string]string {
@@ -1522,7 +1603,7 @@ type RaftServersResponse struct {
 
 func (x *RaftServersResponse) Reset() {
 	*x = RaftServersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1615,7 @@ func (x *RaftServersResponse) String() string {
 func (*RaftServersResponse) ProtoMessage() {}
 
 func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1628,7 @@ func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServersResponse.ProtoReflect.Descriptor instead.
 func (*RaftServersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RaftServersResponse) GetMasters() []*MasterView {
@@ -1566,7 +1647,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1659,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1672,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1610,7 +1691,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1703,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1716,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveMasterRequest) GetId() string {
@@ -1654,7 +1735,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1747,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1760,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FinalizeUpgradeResponse) GetFeatureLevel() uint32 {
@@ -1698,7 +1779,7 @@ type GossipMembersResponse struct {
 
 func (x *GossipMembersResponse) Reset() {
 	*x = GossipMembersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1791,7 @@ func (x *GossipMembersResponse) String() string {
 func (*GossipMembersResponse) ProtoMessage() {}
 
 func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1804,7 @@ func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMembersResponse.ProtoReflect.Descriptor instead.
 func (*GossipMembersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GossipMembersResponse) GetMembers() []*GossipMemberView {
@@ -1749,7 +1830,7 @@ type ChangeGossipKeysRequest struct {
 
 func (x *ChangeGossipKeysRequest) Reset() {
 	*x = ChangeGossipKeysRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1842,7 @@ func (x *ChangeGossipKeysRequest) String() string {
 func (*ChangeGossipKeysRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1855,7 @@ func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChangeGossipKeysRequest) GetAction() string {
@@ -1819,7 +1900,7 @@ type GossipKeysView struct {
 
 func (x *GossipKeysView) Reset() {
 	*x = GossipKeysView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1912,7 @@ func (x *GossipKeysView) String() string {
 func (*GossipKeysView) ProtoMessage() {}
 
 func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1925,7 @@ func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysView.ProtoReflect.Descriptor instead.
 func (*GossipKeysView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GossipKeysView) GetKeys() []*GossipKeyView {
@@ -1893,7 +1974,7 @@ type GossipKeyView struct {
 
 func (x *GossipKeyView) Reset() {
 	*x = GossipKeyView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +1986,7 @@ func (x *GossipKeyView) String() string {
 func (*GossipKeyView) ProtoMessage() {}
 
 func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +1999,7 @@ func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeyView.ProtoReflect.Descriptor instead.
 func (*GossipKeyView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GossipKeyView) GetId() string {
@@ -1974,7 +2055,7 @@ type SettingsView struct {
 
 func (x *SettingsView) Reset() {
 	*x = SettingsView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2067,7 @@ func (x *SettingsView) String() string {
 func (*SettingsView) ProtoMessage() {}
 
 func (x *SettingsView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2080,7 @@ func (x *SettingsView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingsView.ProtoReflect.Descriptor instead.
 func (*SettingsView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SettingsView) GetSpreadOutApps() bool {
@@ -2179,7 +2260,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2272,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2285,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Queue) GetName() string {
@@ -2276,7 +2357,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2369,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2382,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Group) GetName() string {
@@ -2343,7 +2424,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2436,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2449,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Grant) GetName() string {
@@ -2401,7 +2482,7 @@ type StalenessView struct {
 
 func (x *StalenessView) Reset() {
 	*x = StalenessView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2494,7 @@ func (x *StalenessView) String() string {
 func (*StalenessView) ProtoMessage() {}
 
 func (x *StalenessView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2507,7 @@ func (x *StalenessView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StalenessView.ProtoReflect.Descriptor instead.
 func (*StalenessView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StalenessView) GetMaster() string {
@@ -2494,7 +2575,7 @@ type ClusterView struct {
 	StateHash string                 `protobuf:"bytes,5,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`
 	Masters   []*MasterView          `protobuf:"bytes,6,rep,name=masters,proto3" json:"masters,omitempty"`
 	Workers   []*WorkerView          `protobuf:"bytes,7,rep,name=workers,proto3" json:"workers,omitempty"`
-	// The oldest 100 active jobs, and a few later ones that wait or keep crashing. Apps lists all.
+	// The oldest 100 active jobs, and a few later ones that wait or keep crashing. Jobs lists all.
 	Apps      []*JobView   `protobuf:"bytes,8,rep,name=apps,proto3" json:"apps,omitempty"`
 	EndedApps int64        `protobuf:"varint,9,opt,name=ended_apps,json=endedApps,proto3" json:"ended_apps,omitempty"`
 	Alarms    []*AlarmView `protobuf:"bytes,10,rep,name=alarms,proto3" json:"alarms,omitempty"`
@@ -2511,7 +2592,7 @@ type ClusterView struct {
 
 func (x *ClusterView) Reset() {
 	*x = ClusterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2604,7 @@ func (x *ClusterView) String() string {
 func (*ClusterView) ProtoMessage() {}
 
 func (x *ClusterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2617,7 @@ func (x *ClusterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterView.ProtoReflect.Descriptor instead.
 func (*ClusterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ClusterView) GetVersion() int64 {
@@ -2656,7 +2737,7 @@ type AlarmView struct {
 
 func (x *AlarmView) Reset() {
 	*x = AlarmView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2749,7 @@ func (x *AlarmView) String() string {
 func (*AlarmView) ProtoMessage() {}
 
 func (x *AlarmView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2762,7 @@ func (x *AlarmView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlarmView.ProtoReflect.Descriptor instead.
 func (*AlarmView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AlarmView) GetKind() string {
@@ -2733,7 +2814,7 @@ type MasterView struct {
 
 func (x *MasterView) Reset() {
 	*x = MasterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2745,7 +2826,7 @@ func (x *MasterView) String() string {
 func (*MasterView) ProtoMessage() {}
 
 func (x *MasterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2758,7 +2839,7 @@ func (x *MasterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterView.ProtoReflect.Descriptor instead.
 func (*MasterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MasterView) GetId() string {
@@ -2891,7 +2972,7 @@ type WorkerView struct {
 
 func (x *WorkerView) Reset() {
 	*x = WorkerView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +2984,7 @@ func (x *WorkerView) String() string {
 func (*WorkerView) ProtoMessage() {}
 
 func (x *WorkerView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +2997,7 @@ func (x *WorkerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerView.ProtoReflect.Descriptor instead.
 func (*WorkerView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WorkerView) GetId() string {
@@ -3186,7 +3267,7 @@ type JobView struct {
 
 func (x *JobView) Reset() {
 	*x = JobView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3198,7 +3279,7 @@ func (x *JobView) String() string {
 func (*JobView) ProtoMessage() {}
 
 func (x *JobView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3211,7 +3292,7 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobView.ProtoReflect.Descriptor instead.
 func (*JobView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *JobView) GetVersion() int64 {
@@ -3568,7 +3649,7 @@ type DriverView struct {
 
 func (x *DriverView) Reset() {
 	*x = DriverView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3661,7 @@ func (x *DriverView) String() string {
 func (*DriverView) ProtoMessage() {}
 
 func (x *DriverView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3674,7 @@ func (x *DriverView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverView.ProtoReflect.Descriptor instead.
 func (*DriverView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DriverView) GetVersion() int64 {
@@ -3859,7 +3940,7 @@ type AmountView struct {
 
 func (x *AmountView) Reset() {
 	*x = AmountView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3871,7 +3952,7 @@ func (x *AmountView) String() string {
 func (*AmountView) ProtoMessage() {}
 
 func (x *AmountView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,7 +3965,7 @@ func (x *AmountView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmountView.ProtoReflect.Descriptor instead.
 func (*AmountView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AmountView) GetCores() int64 {
@@ -3921,7 +4002,7 @@ type UsedView struct {
 
 func (x *UsedView) Reset() {
 	*x = UsedView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3933,7 +4014,7 @@ func (x *UsedView) String() string {
 func (*UsedView) ProtoMessage() {}
 
 func (x *UsedView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3946,7 +4027,7 @@ func (x *UsedView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedView.ProtoReflect.Descriptor instead.
 func (*UsedView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UsedView) GetCores() float64 {
@@ -3989,7 +4070,7 @@ type BatchView struct {
 
 func (x *BatchView) Reset() {
 	*x = BatchView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4001,7 +4082,7 @@ func (x *BatchView) String() string {
 func (*BatchView) ProtoMessage() {}
 
 func (x *BatchView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4014,7 +4095,7 @@ func (x *BatchView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchView.ProtoReflect.Descriptor instead.
 func (*BatchView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BatchView) GetRetries() int64 {
@@ -4077,7 +4158,7 @@ type ExecutorView struct {
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4170,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4183,7 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ExecutorView) GetApp() string {
@@ -4286,7 +4367,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4298,7 +4379,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4311,7 +4392,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -4361,7 +4442,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4373,7 +4454,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4386,7 +4467,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UserLimits) GetName() string {
@@ -4429,7 +4510,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4522,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4535,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -4533,13 +4614,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"B\n" +
 	"\x10SubmitJobRequest\x12.\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\x04spec\"r\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\x04spec\"\x9c\x01\n" +
 	"\x11SubmitJobResponse\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1f\n" +
 	"\vleader_addr\x18\x04 \x01(\tR\n" +
-	"leaderAddr\"\x85\x01\n" +
+	"leaderAddr\x12\x10\n" +
+	"\x03key\x18\x05 \x01(\tR\x03key\x12\x16\n" +
+	"\x06sizing\x18\x06 \x01(\tR\x06sizing\"\x85\x01\n" +
 	"\x10FinishAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
@@ -4548,7 +4631,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\texit_code\x18\x05 \x01(\x12R\bexitCode\":\n" +
 	"\x0eKillJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"^\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\",\n" +
+	"\x12KillDriversRequest\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"^\n" +
 	"\x14KillExecutorsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x03R\texecutors\x12\x16\n" +
@@ -4569,21 +4654,23 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x05value:\x028\x01\"3\n" +
 	"\x12AwaitLeaderRequest\x12\x1d\n" +
 	"\n" +
-	"other_than\x18\x01 \x01(\tR\totherThan\"\x9f\x01\n" +
-	"\vAppsRequest\x12\x14\n" +
+	"other_than\x18\x01 \x01(\tR\totherThan\"\xdc\x01\n" +
+	"\vJobsRequest\x12\x14\n" +
 	"\x05ended\x18\x01 \x01(\bR\x05ended\x12\x14\n" +
 	"\x05merge\x18\x02 \x01(\bR\x05merge\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x03R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\"\xa6\x01\n" +
-	"\fAppsResponse\x12>\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x18\n" +
+	"\adrivers\x18\a \x01(\bR\adrivers\x12!\n" +
+	"\fdriver_state\x18\b \x01(\tR\vdriverState\"\xa6\x01\n" +
+	"\fJobsResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12.\n" +
-	"\x04apps\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.JobViewR\x04apps\x12&\n" +
+	"\x04jobs\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.JobViewR\x04jobs\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"J\n" +
 	"\n" +
-	"AppRequest\x12\x0e\n" +
+	"JobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\x12\x14\n" +
 	"\x05merge\x18\x03 \x01(\bR\x05merge\"8\n" +
@@ -5010,19 +5097,20 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
 	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
 	"\x15max_rss_allocated_mib\x18\n" +
-	" \x01(\x03R\x12maxRssAllocatedMib2\xdd\x0f\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib2\xad\x10\n" +
 	"\aCluster\x12V\n" +
 	"\tSubmitJob\x12#.hearth.cluster.v1.SubmitJobRequest\x1a$.hearth.cluster.v1.SubmitJobResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
-	"\aKillJob\x12!.hearth.cluster.v1.KillJobRequest\x1a\x18.hearth.cluster.v1.Empty\x12R\n" +
+	"\aKillJob\x12!.hearth.cluster.v1.KillJobRequest\x1a\x18.hearth.cluster.v1.Empty\x12N\n" +
+	"\vKillDrivers\x12%.hearth.cluster.v1.KillDriversRequest\x1a\x18.hearth.cluster.v1.Empty\x12R\n" +
 	"\rKillExecutors\x12'.hearth.cluster.v1.KillExecutorsRequest\x1a\x18.hearth.cluster.v1.Empty\x12L\n" +
 	"\n" +
 	"SetTargets\x12$.hearth.cluster.v1.SetTargetsRequest\x1a\x18.hearth.cluster.v1.Empty\x12G\n" +
 	"\tStaleness\x12\x18.hearth.cluster.v1.Empty\x1a .hearth.cluster.v1.StalenessView\x12V\n" +
 	"\vAwaitLeader\x12%.hearth.cluster.v1.AwaitLeaderRequest\x1a .hearth.cluster.v1.StalenessView\x12B\n" +
 	"\x06Status\x12\x18.hearth.cluster.v1.Empty\x1a\x1e.hearth.cluster.v1.ClusterView\x12G\n" +
-	"\x04Apps\x12\x1e.hearth.cluster.v1.AppsRequest\x1a\x1f.hearth.cluster.v1.AppsResponse\x12@\n" +
-	"\x03App\x12\x1d.hearth.cluster.v1.AppRequest\x1a\x1a.hearth.cluster.v1.JobView\x12G\n" +
+	"\x04Jobs\x12\x1e.hearth.cluster.v1.JobsRequest\x1a\x1f.hearth.cluster.v1.JobsResponse\x12@\n" +
+	"\x03Job\x12\x1d.hearth.cluster.v1.JobRequest\x1a\x1a.hearth.cluster.v1.JobView\x12G\n" +
 	"\aWorkers\x12\x18.hearth.cluster.v1.Empty\x1a\".hearth.cluster.v1.WorkersResponse\x12H\n" +
 	"\aWaitJob\x12!.hearth.cluster.v1.WaitJobRequest\x1a\x1a.hearth.cluster.v1.JobView\x12E\n" +
 	"\bSettings\x12\x18.hearth.cluster.v1.Empty\x1a\x1f.hearth.cluster.v1.SettingsView\x12N\n" +
@@ -5052,186 +5140,189 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*SubmitJobRequest)(nil),          // 0: hearth.cluster.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),         // 1: hearth.cluster.v1.SubmitJobResponse
 	(*FinishAppRequest)(nil),          // 2: hearth.cluster.v1.FinishAppRequest
 	(*KillJobRequest)(nil),            // 3: hearth.cluster.v1.KillJobRequest
-	(*KillExecutorsRequest)(nil),      // 4: hearth.cluster.v1.KillExecutorsRequest
-	(*SetTargetsRequest)(nil),         // 5: hearth.cluster.v1.SetTargetsRequest
-	(*AwaitLeaderRequest)(nil),        // 6: hearth.cluster.v1.AwaitLeaderRequest
-	(*AppsRequest)(nil),               // 7: hearth.cluster.v1.AppsRequest
-	(*AppsResponse)(nil),              // 8: hearth.cluster.v1.AppsResponse
-	(*AppRequest)(nil),                // 9: hearth.cluster.v1.AppRequest
-	(*WaitJobRequest)(nil),            // 10: hearth.cluster.v1.WaitJobRequest
-	(*HistoryRequest)(nil),            // 11: hearth.cluster.v1.HistoryRequest
-	(*HistoryView)(nil),               // 12: hearth.cluster.v1.HistoryView
-	(*HistoryRecordView)(nil),         // 13: hearth.cluster.v1.HistoryRecordView
-	(*WorkersResponse)(nil),           // 14: hearth.cluster.v1.WorkersResponse
-	(*WorkerChoice)(nil),              // 15: hearth.cluster.v1.WorkerChoice
-	(*DrainWorkersRequest)(nil),       // 16: hearth.cluster.v1.DrainWorkersRequest
-	(*UndrainWorkersRequest)(nil),     // 17: hearth.cluster.v1.UndrainWorkersRequest
-	(*DrainResponse)(nil),             // 18: hearth.cluster.v1.DrainResponse
-	(*DrainView)(nil),                 // 19: hearth.cluster.v1.DrainView
-	(*SetSettingsRequest)(nil),        // 20: hearth.cluster.v1.SetSettingsRequest
-	(*RaftServersResponse)(nil),       // 21: hearth.cluster.v1.RaftServersResponse
-	(*TransferLeadershipRequest)(nil), // 22: hearth.cluster.v1.TransferLeadershipRequest
-	(*RemoveMasterRequest)(nil),       // 23: hearth.cluster.v1.RemoveMasterRequest
-	(*FinalizeUpgradeResponse)(nil),   // 24: hearth.cluster.v1.FinalizeUpgradeResponse
-	(*GossipMembersResponse)(nil),     // 25: hearth.cluster.v1.GossipMembersResponse
-	(*ChangeGossipKeysRequest)(nil),   // 26: hearth.cluster.v1.ChangeGossipKeysRequest
-	(*GossipKeysView)(nil),            // 27: hearth.cluster.v1.GossipKeysView
-	(*GossipKeyView)(nil),             // 28: hearth.cluster.v1.GossipKeyView
-	(*SettingsView)(nil),              // 29: hearth.cluster.v1.SettingsView
-	(*Queue)(nil),                     // 30: hearth.cluster.v1.Queue
-	(*Group)(nil),                     // 31: hearth.cluster.v1.Group
-	(*Grant)(nil),                     // 32: hearth.cluster.v1.Grant
-	(*StalenessView)(nil),             // 33: hearth.cluster.v1.StalenessView
-	(*ClusterView)(nil),               // 34: hearth.cluster.v1.ClusterView
-	(*AlarmView)(nil),                 // 35: hearth.cluster.v1.AlarmView
-	(*MasterView)(nil),                // 36: hearth.cluster.v1.MasterView
-	(*WorkerView)(nil),                // 37: hearth.cluster.v1.WorkerView
-	(*JobView)(nil),                   // 38: hearth.cluster.v1.JobView
-	(*DriverView)(nil),                // 39: hearth.cluster.v1.DriverView
-	(*AmountView)(nil),                // 40: hearth.cluster.v1.AmountView
-	(*UsedView)(nil),                  // 41: hearth.cluster.v1.UsedView
-	(*BatchView)(nil),                 // 42: hearth.cluster.v1.BatchView
-	(*ExecutorView)(nil),              // 43: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 44: hearth.cluster.v1.GossipMemberView
-	(*UserLimits)(nil),                // 45: hearth.cluster.v1.UserLimits
-	(*Footprint)(nil),                 // 46: hearth.cluster.v1.Footprint
-	nil,                               // 47: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 48: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 49: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 50: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	nil,                               // 53: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 54: hearth.cluster.v1.JobView.EndedExecutorsEntry
-	nil,                               // 55: hearth.cluster.v1.DriverView.ResourcesEntry
-	nil,                               // 56: hearth.cluster.v1.AmountView.ResourcesEntry
-	nil,                               // 57: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*JobSpec)(nil),                   // 58: hearth.cluster.v1.JobSpec
-	(*DrainTerms)(nil),                // 59: hearth.cluster.v1.DrainTerms
-	(*JobSpecView)(nil),               // 60: hearth.cluster.v1.JobSpecView
-	(*Overhead)(nil),                  // 61: hearth.cluster.v1.Overhead
-	(*ProcessView)(nil),               // 62: hearth.cluster.v1.ProcessView
-	(*Profile)(nil),                   // 63: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 64: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 65: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 66: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 67: hearth.cluster.v1.LogChunk
+	(*KillDriversRequest)(nil),        // 4: hearth.cluster.v1.KillDriversRequest
+	(*KillExecutorsRequest)(nil),      // 5: hearth.cluster.v1.KillExecutorsRequest
+	(*SetTargetsRequest)(nil),         // 6: hearth.cluster.v1.SetTargetsRequest
+	(*AwaitLeaderRequest)(nil),        // 7: hearth.cluster.v1.AwaitLeaderRequest
+	(*JobsRequest)(nil),               // 8: hearth.cluster.v1.JobsRequest
+	(*JobsResponse)(nil),              // 9: hearth.cluster.v1.JobsResponse
+	(*JobRequest)(nil),                // 10: hearth.cluster.v1.JobRequest
+	(*WaitJobRequest)(nil),            // 11: hearth.cluster.v1.WaitJobRequest
+	(*HistoryRequest)(nil),            // 12: hearth.cluster.v1.HistoryRequest
+	(*HistoryView)(nil),               // 13: hearth.cluster.v1.HistoryView
+	(*HistoryRecordView)(nil),         // 14: hearth.cluster.v1.HistoryRecordView
+	(*WorkersResponse)(nil),           // 15: hearth.cluster.v1.WorkersResponse
+	(*WorkerChoice)(nil),              // 16: hearth.cluster.v1.WorkerChoice
+	(*DrainWorkersRequest)(nil),       // 17: hearth.cluster.v1.DrainWorkersRequest
+	(*UndrainWorkersRequest)(nil),     // 18: hearth.cluster.v1.UndrainWorkersRequest
+	(*DrainResponse)(nil),             // 19: hearth.cluster.v1.DrainResponse
+	(*DrainView)(nil),                 // 20: hearth.cluster.v1.DrainView
+	(*SetSettingsRequest)(nil),        // 21: hearth.cluster.v1.SetSettingsRequest
+	(*RaftServersResponse)(nil),       // 22: hearth.cluster.v1.RaftServersResponse
+	(*TransferLeadershipRequest)(nil), // 23: hearth.cluster.v1.TransferLeadershipRequest
+	(*RemoveMasterRequest)(nil),       // 24: hearth.cluster.v1.RemoveMasterRequest
+	(*FinalizeUpgradeResponse)(nil),   // 25: hearth.cluster.v1.FinalizeUpgradeResponse
+	(*GossipMembersResponse)(nil),     // 26: hearth.cluster.v1.GossipMembersResponse
+	(*ChangeGossipKeysRequest)(nil),   // 27: hearth.cluster.v1.ChangeGossipKeysRequest
+	(*GossipKeysView)(nil),            // 28: hearth.cluster.v1.GossipKeysView
+	(*GossipKeyView)(nil),             // 29: hearth.cluster.v1.GossipKeyView
+	(*SettingsView)(nil),              // 30: hearth.cluster.v1.SettingsView
+	(*Queue)(nil),                     // 31: hearth.cluster.v1.Queue
+	(*Group)(nil),                     // 32: hearth.cluster.v1.Group
+	(*Grant)(nil),                     // 33: hearth.cluster.v1.Grant
+	(*StalenessView)(nil),             // 34: hearth.cluster.v1.StalenessView
+	(*ClusterView)(nil),               // 35: hearth.cluster.v1.ClusterView
+	(*AlarmView)(nil),                 // 36: hearth.cluster.v1.AlarmView
+	(*MasterView)(nil),                // 37: hearth.cluster.v1.MasterView
+	(*WorkerView)(nil),                // 38: hearth.cluster.v1.WorkerView
+	(*JobView)(nil),                   // 39: hearth.cluster.v1.JobView
+	(*DriverView)(nil),                // 40: hearth.cluster.v1.DriverView
+	(*AmountView)(nil),                // 41: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),                  // 42: hearth.cluster.v1.UsedView
+	(*BatchView)(nil),                 // 43: hearth.cluster.v1.BatchView
+	(*ExecutorView)(nil),              // 44: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 45: hearth.cluster.v1.GossipMemberView
+	(*UserLimits)(nil),                // 46: hearth.cluster.v1.UserLimits
+	(*Footprint)(nil),                 // 47: hearth.cluster.v1.Footprint
+	nil,                               // 48: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 49: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 50: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 51: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	nil,                               // 52: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 53: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	nil,                               // 54: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 55: hearth.cluster.v1.JobView.EndedExecutorsEntry
+	nil,                               // 56: hearth.cluster.v1.DriverView.ResourcesEntry
+	nil,                               // 57: hearth.cluster.v1.AmountView.ResourcesEntry
+	nil,                               // 58: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*JobSpec)(nil),                   // 59: hearth.cluster.v1.JobSpec
+	(*DrainTerms)(nil),                // 60: hearth.cluster.v1.DrainTerms
+	(*JobSpecView)(nil),               // 61: hearth.cluster.v1.JobSpecView
+	(*Overhead)(nil),                  // 62: hearth.cluster.v1.Overhead
+	(*ProcessView)(nil),               // 63: hearth.cluster.v1.ProcessView
+	(*Profile)(nil),                   // 64: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 65: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 66: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 67: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 68: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	58, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
-	47, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	48, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	33, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	38, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.JobView
-	33, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	13, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
-	46, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
-	33, // 8: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	37, // 9: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
-	15, // 10: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	59, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
-	15, // 12: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	49, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	36, // 14: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	44, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
-	28, // 16: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
-	30, // 17: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	45, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
-	31, // 19: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
-	50, // 20: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	32, // 21: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
-	32, // 22: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
-	33, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	36, // 24: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
-	37, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	38, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.JobView
-	35, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	51, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	52, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	53, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
-	19, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	41, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
-	41, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
-	43, // 34: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	60, // 35: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
-	54, // 36: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
-	42, // 37: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
-	46, // 38: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
-	61, // 39: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
-	40, // 40: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
-	41, // 41: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
-	39, // 42: hearth.cluster.v1.JobView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
-	61, // 43: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
-	55, // 44: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	62, // 45: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	43, // 46: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	46, // 47: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
-	41, // 48: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
-	56, // 49: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	57, // 50: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	41, // 51: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
-	63, // 52: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	64, // 53: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	64, // 54: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	64, // 55: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	59, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
+	48, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	49, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	34, // 3: hearth.cluster.v1.JobsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	39, // 4: hearth.cluster.v1.JobsResponse.jobs:type_name -> hearth.cluster.v1.JobView
+	34, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	14, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
+	47, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
+	34, // 8: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	38, // 9: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
+	16, // 10: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	60, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	16, // 12: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	50, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	37, // 14: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
+	45, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	29, // 16: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
+	31, // 17: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
+	46, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
+	32, // 19: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
+	51, // 20: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	33, // 21: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
+	33, // 22: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
+	34, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	37, // 24: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
+	38, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
+	39, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.JobView
+	36, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
+	52, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	53, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	54, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	20, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
+	42, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
+	42, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
+	44, // 34: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	61, // 35: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
+	55, // 36: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
+	43, // 37: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
+	47, // 38: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
+	62, // 39: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
+	41, // 40: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
+	42, // 41: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
+	40, // 42: hearth.cluster.v1.JobView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
+	62, // 43: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
+	56, // 44: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
+	63, // 45: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	44, // 46: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	47, // 47: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
+	42, // 48: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
+	57, // 49: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	58, // 50: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	42, // 51: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	64, // 52: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	65, // 53: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	65, // 54: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	65, // 55: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
 	0,  // 56: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
 	2,  // 57: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
 	3,  // 58: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
-	4,  // 59: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	5,  // 60: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	65, // 61: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	6,  // 62: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
-	65, // 63: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	7,  // 64: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
-	9,  // 65: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
-	65, // 66: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	10, // 67: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
-	65, // 68: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	20, // 69: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	65, // 70: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	22, // 71: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	23, // 72: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	65, // 73: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	65, // 74: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	66, // 75: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	65, // 76: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	26, // 77: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	16, // 78: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	17, // 79: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	11, // 80: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
-	1,  // 81: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
-	65, // 82: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	65, // 83: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
-	65, // 84: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	65, // 85: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	33, // 86: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	33, // 87: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
-	34, // 88: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	8,  // 89: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	38, // 90: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.JobView
-	14, // 91: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	38, // 92: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
-	29, // 93: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	65, // 94: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	21, // 95: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	65, // 96: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	65, // 97: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	24, // 98: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	25, // 99: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	67, // 100: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	27, // 101: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	27, // 102: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	18, // 103: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	18, // 104: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	12, // 105: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
-	81, // [81:106] is the sub-list for method output_type
-	56, // [56:81] is the sub-list for method input_type
+	4,  // 59: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 60: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	6,  // 61: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	66, // 62: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	7,  // 63: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
+	66, // 64: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	8,  // 65: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
+	10, // 66: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
+	66, // 67: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	11, // 68: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
+	66, // 69: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	21, // 70: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	66, // 71: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	23, // 72: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	24, // 73: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	66, // 74: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	66, // 75: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	67, // 76: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	66, // 77: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	27, // 78: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	17, // 79: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	18, // 80: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	12, // 81: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
+	1,  // 82: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
+	66, // 83: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	66, // 84: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
+	66, // 85: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	66, // 86: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	66, // 87: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	34, // 88: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	34, // 89: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
+	35, // 90: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	9,  // 91: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
+	39, // 92: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
+	15, // 93: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	39, // 94: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
+	30, // 95: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	66, // 96: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	22, // 97: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	66, // 98: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	66, // 99: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	25, // 100: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	26, // 101: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	68, // 102: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	28, // 103: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	28, // 104: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	19, // 105: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	19, // 106: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	13, // 107: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
+	82, // [82:108] is the sub-list for method output_type
+	56, // [56:82] is the sub-list for method input_type
 	56, // [56:56] is the sub-list for extension type_name
 	56, // [56:56] is the sub-list for extension extendee
 	0,  // [0:56] is the sub-list for field type_name
@@ -5243,14 +5334,14 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{}
+	file_cluster_v1_cluster_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

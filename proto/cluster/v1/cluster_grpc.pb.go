@@ -25,13 +25,14 @@ const (
 	Cluster_SubmitJob_FullMethodName          = "/hearth.cluster.v1.Cluster/SubmitJob"
 	Cluster_FinishApp_FullMethodName          = "/hearth.cluster.v1.Cluster/FinishApp"
 	Cluster_KillJob_FullMethodName            = "/hearth.cluster.v1.Cluster/KillJob"
+	Cluster_KillDrivers_FullMethodName        = "/hearth.cluster.v1.Cluster/KillDrivers"
 	Cluster_KillExecutors_FullMethodName      = "/hearth.cluster.v1.Cluster/KillExecutors"
 	Cluster_SetTargets_FullMethodName         = "/hearth.cluster.v1.Cluster/SetTargets"
 	Cluster_Staleness_FullMethodName          = "/hearth.cluster.v1.Cluster/Staleness"
 	Cluster_AwaitLeader_FullMethodName        = "/hearth.cluster.v1.Cluster/AwaitLeader"
 	Cluster_Status_FullMethodName             = "/hearth.cluster.v1.Cluster/Status"
-	Cluster_Apps_FullMethodName               = "/hearth.cluster.v1.Cluster/Apps"
-	Cluster_App_FullMethodName                = "/hearth.cluster.v1.Cluster/App"
+	Cluster_Jobs_FullMethodName               = "/hearth.cluster.v1.Cluster/Jobs"
+	Cluster_Job_FullMethodName                = "/hearth.cluster.v1.Cluster/Job"
 	Cluster_Workers_FullMethodName            = "/hearth.cluster.v1.Cluster/Workers"
 	Cluster_WaitJob_FullMethodName            = "/hearth.cluster.v1.Cluster/WaitJob"
 	Cluster_Settings_FullMethodName           = "/hearth.cluster.v1.Cluster/Settings"
@@ -56,14 +57,15 @@ type ClusterClient interface {
 	SubmitJob(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
 	FinishApp(ctx context.Context, in *FinishAppRequest, opts ...grpc.CallOption) (*Empty, error)
 	KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*Empty, error)
+	KillDrivers(ctx context.Context, in *KillDriversRequest, opts ...grpc.CallOption) (*Empty, error)
 	KillExecutors(ctx context.Context, in *KillExecutorsRequest, opts ...grpc.CallOption) (*Empty, error)
 	SetTargets(ctx context.Context, in *SetTargetsRequest, opts ...grpc.CallOption) (*Empty, error)
 	Staleness(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*StalenessView, error)
 	// Like Staleness, but first waits a few seconds for a change of leader.
 	AwaitLeader(ctx context.Context, in *AwaitLeaderRequest, opts ...grpc.CallOption) (*StalenessView, error)
 	Status(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ClusterView, error)
-	Apps(ctx context.Context, in *AppsRequest, opts ...grpc.CallOption) (*AppsResponse, error)
-	App(ctx context.Context, in *AppRequest, opts ...grpc.CallOption) (*JobView, error)
+	Jobs(ctx context.Context, in *JobsRequest, opts ...grpc.CallOption) (*JobsResponse, error)
+	Job(ctx context.Context, in *JobRequest, opts ...grpc.CallOption) (*JobView, error)
 	Workers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*WorkersResponse, error)
 	WaitJob(ctx context.Context, in *WaitJobRequest, opts ...grpc.CallOption) (*JobView, error)
 	Settings(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SettingsView, error)
@@ -79,7 +81,7 @@ type ClusterClient interface {
 	ChangeGossipKeys(ctx context.Context, in *ChangeGossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysView, error)
 	DrainWorkers(ctx context.Context, in *DrainWorkersRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 	UndrainWorkers(ctx context.Context, in *UndrainWorkersRequest, opts ...grpc.CallOption) (*DrainResponse, error)
-	// Lists terminated applications and drivers, the latest termination first.
+	// Lists terminated jobs, the latest termination first.
 	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryView, error)
 }
 
@@ -115,6 +117,16 @@ func (c *clusterClient) KillJob(ctx context.Context, in *KillJobRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Empty)
 	err := c.cc.Invoke(ctx, Cluster_KillJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) KillDrivers(ctx context.Context, in *KillDriversRequest, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Cluster_KillDrivers_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -171,20 +183,20 @@ func (c *clusterClient) Status(ctx context.Context, in *Empty, opts ...grpc.Call
 	return out, nil
 }
 
-func (c *clusterClient) Apps(ctx context.Context, in *AppsRequest, opts ...grpc.CallOption) (*AppsResponse, error) {
+func (c *clusterClient) Jobs(ctx context.Context, in *JobsRequest, opts ...grpc.CallOption) (*JobsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(AppsResponse)
-	err := c.cc.Invoke(ctx, Cluster_Apps_FullMethodName, in, out, cOpts...)
+	out := new(JobsResponse)
+	err := c.cc.Invoke(ctx, Cluster_Jobs_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-func (c *clusterClient) App(ctx context.Context, in *AppRequest, opts ...grpc.CallOption) (*JobView, error) {
+func (c *clusterClient) Job(ctx context.Context, in *JobRequest, opts ...grpc.CallOption) (*JobView, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JobView)
-	err := c.cc.Invoke(ctx, Cluster_App_FullMethodName, in, out, cOpts...)
+	err := c.cc.Invoke(ctx, Cluster_Job_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -357,14 +369,15 @@ type ClusterServer interface {
 	SubmitJob(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
 	FinishApp(context.Context, *FinishAppRequest) (*Empty, error)
 	KillJob(context.Context, *KillJobRequest) (*Empty, error)
+	KillDrivers(context.Context, *KillDriversRequest) (*Empty, error)
 	KillExecutors(context.Context, *KillExecutorsRequest) (*Empty, error)
 	SetTargets(context.Context, *SetTargetsRequest) (*Empty, error)
 	Staleness(context.Context, *Empty) (*StalenessView, error)
 	// Like Staleness, but first waits a few seconds for a change of leader.
 	AwaitLeader(context.Context, *AwaitLeaderRequest) (*StalenessView, error)
 	Status(context.Context, *Empty) (*ClusterView, error)
-	Apps(context.Context, *AppsRequest) (*AppsResponse, error)
-	App(context.Context, *AppRequest) (*JobView, error)
+	Jobs(context.Context, *JobsRequest) (*JobsResponse, error)
+	Job(context.Context, *JobRequest) (*JobView, error)
 	Workers(context.Context, *Empty) (*WorkersResponse, error)
 	WaitJob(context.Context, *WaitJobRequest) (*JobView, error)
 	Settings(context.Context, *Empty) (*SettingsView, error)
@@ -380,7 +393,7 @@ type ClusterServer interface {
 	ChangeGossipKeys(context.Context, *ChangeGossipKeysRequest) (*GossipKeysView, error)
 	DrainWorkers(context.Context, *DrainWorkersRequest) (*DrainResponse, error)
 	UndrainWorkers(context.Context, *UndrainWorkersRequest) (*DrainResponse, error)
-	// Lists terminated applications and drivers, the latest termination first.
+	// Lists terminated jobs, the latest termination first.
 	History(context.Context, *HistoryRequest) (*HistoryView, error)
 	mustEmbedUnimplementedClusterServer()
 }
@@ -401,6 +414,9 @@ func (UnimplementedClusterServer) FinishApp(context.Context, *FinishAppRequest) 
 func (UnimplementedClusterServer) KillJob(context.Context, *KillJobRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillJob not implemented")
 }
+func (UnimplementedClusterServer) KillDrivers(context.Context, *KillDriversRequest) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method KillDrivers not implemented")
+}
 func (UnimplementedClusterServer) KillExecutors(context.Context, *KillExecutorsRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillExecutors not implemented")
 }
@@ -416,11 +432,11 @@ func (UnimplementedClusterServer) AwaitLeader(context.Context, *AwaitLeaderReque
 func (UnimplementedClusterServer) Status(context.Context, *Empty) (*ClusterView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
 }
-func (UnimplementedClusterServer) Apps(context.Context, *AppsRequest) (*AppsResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Apps not implemented")
+func (UnimplementedClusterServer) Jobs(context.Context, *JobsRequest) (*JobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Jobs not implemented")
 }
-func (UnimplementedClusterServer) App(context.Context, *AppRequest) (*JobView, error) {
-	return nil, status.Error(codes.Unimplemented, "method App not implemented")
+func (UnimplementedClusterServer) Job(context.Context, *JobRequest) (*JobView, error) {
+	return nil, status.Error(codes.Unimplemented, "method Job not implemented")
 }
 func (UnimplementedClusterServer) Workers(context.Context, *Empty) (*WorkersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Workers not implemented")
@@ -542,6 +558,24 @@ func _Cluster_KillJob_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_KillDrivers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(KillDriversRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).KillDrivers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_KillDrivers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).KillDrivers(ctx, req.(*KillDriversRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_KillExecutors_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(KillExecutorsRequest)
 	if err := dec(in); err != nil {
@@ -632,38 +666,38 @@ func _Cluster_Status_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Cluster_Apps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(AppsRequest)
+func _Cluster_Jobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JobsRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServer).Apps(ctx, in)
+		return srv.(ClusterServer).Jobs(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: Cluster_Apps_FullMethodName,
+		FullMethod: Cluster_Jobs_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).Apps(ctx, req.(*AppsRequest))
+		return srv.(ClusterServer).Jobs(ctx, req.(*JobsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Cluster_App_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(AppRequest)
+func _Cluster_Job_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JobRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServer).App(ctx, in)
+		return srv.(ClusterServer).Job(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: Cluster_App_FullMethodName,
+		FullMethod: Cluster_Job_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).App(ctx, req.(*AppRequest))
+		return srv.(ClusterServer).Job(ctx, req.(*JobRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -951,6 +985,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_KillJob_Handler,
 		},
 		{
+			MethodName: "KillDrivers",
+			Handler:    _Cluster_KillDrivers_Handler,
+		},
+		{
 			MethodName: "KillExecutors",
 			Handler:    _Cluster_KillExecutors_Handler,
 		},
@@ -971,12 +1009,12 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_Status_Handler,
 		},
 		{
-			MethodName: "Apps",
-			Handler:    _Cluster_Apps_Handler,
+			MethodName: "Jobs",
+			Handler:    _Cluster_Jobs_Handler,
 		},
 		{
-			MethodName: "App",
-			Handler:    _Cluster_App_Handler,
+			MethodName: "Job",
+			Handler:    _Cluster_Job_Handler,
 		},
 		{
 			MethodName: "Workers",

@@ -682,7 +682,7 @@ func (x *File) GetData() []byte {
 	return nil
 }
 
-// Describes the processes of an application or a driver. model.ProcessSpec documents the fields.
+// Describes the processes of a job. model.ProcessSpec documents the fields.
 type ProcessSpec struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Command         *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
@@ -1026,7 +1026,7 @@ func (x *ProcessView) GetRetryDelayMs() int64 {
 	return 0
 }
 
-// Describes an application. model.JobSpec documents the fields.
+// Describes a job. model.JobSpec documents the fields.
 type JobSpec struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1047,12 +1047,19 @@ type JobSpec struct {
 	Driver        string     `protobuf:"bytes,20,opt,name=driver,proto3" json:"driver,omitempty"`
 	DriverAttempt int64      `protobuf:"varint,21,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
 	Spark         *SparkSpec `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
-	// Per index of a job.
+	// Per index of a batch job.
 	Retries int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
 	// The user has chosen the name.
-	Named         bool `protobuf:"varint,25,opt,name=named,proto3" json:"named,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Named bool `protobuf:"varint,25,opt,name=named,proto3" json:"named,omitempty"`
+	// Only ReadSubmission sets it. A master ignores it in a request.
+	PythonLock string `protobuf:"bytes,26,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
+	// For kind driver.
+	Supervise       bool              `protobuf:"varint,40,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	SparkSubmit     bool              `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
+	ExecutorProfile *Profile          `protobuf:"bytes,42,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
+	ExecutorRequire map[string]string `protobuf:"bytes,43,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -1209,6 +1216,41 @@ func (x *JobSpec) GetNamed() bool {
 		return x.Named
 	}
 	return false
+}
+
+func (x *JobSpec) GetPythonLock() string {
+	if x != nil {
+		return x.PythonLock
+	}
+	return ""
+}
+
+func (x *JobSpec) GetSupervise() bool {
+	if x != nil {
+		return x.Supervise
+	}
+	return false
+}
+
+func (x *JobSpec) GetSparkSubmit() bool {
+	if x != nil {
+		return x.SparkSubmit
+	}
+	return false
+}
+
+func (x *JobSpec) GetExecutorProfile() *Profile {
+	if x != nil {
+		return x.ExecutorProfile
+	}
+	return nil
+}
+
+func (x *JobSpec) GetExecutorRequire() map[string]string {
+	if x != nil {
+		return x.ExecutorRequire
+	}
+	return nil
 }
 
 // model.SparkSpec documents the fields.
@@ -1889,7 +1931,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\a\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1910,8 +1952,17 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x0edriver_attempt\x18\x15 \x01(\x03R\rdriverAttempt\x122\n" +
 	"\x05spark\x18\x17 \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x12\x18\n" +
 	"\aretries\x18\x18 \x01(\x03R\aretries\x12\x14\n" +
-	"\x05named\x18\x19 \x01(\bR\x05named\x1a9\n" +
+	"\x05named\x18\x19 \x01(\bR\x05named\x12\x1f\n" +
+	"\vpython_lock\x18\x1a \x01(\tR\n" +
+	"pythonLock\x12\x1c\n" +
+	"\tsupervise\x18( \x01(\bR\tsupervise\x12!\n" +
+	"\fspark_submit\x18) \x01(\bR\vsparkSubmit\x12E\n" +
+	"\x10executor_profile\x18* \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x0fexecutorProfile\x12Z\n" +
+	"\x10executor_require\x18+ \x03(\v2/.hearth.cluster.v1.JobSpec.ExecutorRequireEntryR\x0fexecutorRequire\x1a9\n" +
 	"\vPreferEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
+	"\x14ExecutorRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\x03\n" +
 	"\tSparkSpec\x12\x1d\n" +
@@ -2011,7 +2062,7 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_cluster_v1_common_proto_goTypes = []any{
 	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
 	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
@@ -2041,7 +2092,8 @@ var file_cluster_v1_common_proto_goTypes = []any{
 	nil,                     // 25: hearth.cluster.v1.ProcessSpec.SecretsEntry
 	nil,                     // 26: hearth.cluster.v1.ProcessView.RequireEntry
 	nil,                     // 27: hearth.cluster.v1.JobSpec.PreferEntry
-	nil,                     // 28: hearth.cluster.v1.JobSpecView.PreferEntry
+	nil,                     // 28: hearth.cluster.v1.JobSpec.ExecutorRequireEntry
+	nil,                     // 29: hearth.cluster.v1.JobSpecView.PreferEntry
 }
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
@@ -2059,14 +2111,16 @@ var file_cluster_v1_common_proto_depIdxs = []int32{
 	11, // 12: hearth.cluster.v1.JobSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
 	27, // 13: hearth.cluster.v1.JobSpec.prefer:type_name -> hearth.cluster.v1.JobSpec.PreferEntry
 	15, // 14: hearth.cluster.v1.JobSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	13, // 15: hearth.cluster.v1.JobSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	28, // 16: hearth.cluster.v1.JobSpecView.prefer:type_name -> hearth.cluster.v1.JobSpecView.PreferEntry
-	4,  // 17: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	7,  // 15: hearth.cluster.v1.JobSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
+	28, // 16: hearth.cluster.v1.JobSpec.executor_require:type_name -> hearth.cluster.v1.JobSpec.ExecutorRequireEntry
+	13, // 17: hearth.cluster.v1.JobSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	29, // 18: hearth.cluster.v1.JobSpecView.prefer:type_name -> hearth.cluster.v1.JobSpecView.PreferEntry
+	4,  // 19: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_common_proto_init() }
@@ -2080,7 +2134,7 @@ func file_cluster_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_common_proto_rawDesc), len(file_cluster_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

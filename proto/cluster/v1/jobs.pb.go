@@ -23,70 +23,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Has either app or driver.
-type Submission struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           *JobSpec               `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Driver        *DriverSpec            `protobuf:"bytes,2,opt,name=driver,proto3" json:"driver,omitempty"`
-	PythonLock    string                 `protobuf:"bytes,3,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Submission) Reset() {
-	*x = Submission{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Submission) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Submission) ProtoMessage() {}
-
-func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Submission.ProtoReflect.Descriptor instead.
-func (*Submission) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *Submission) GetApp() *JobSpec {
-	if x != nil {
-		return x.App
-	}
-	return nil
-}
-
-func (x *Submission) GetDriver() *DriverSpec {
-	if x != nil {
-		return x.Driver
-	}
-	return nil
-}
-
-func (x *Submission) GetPythonLock() string {
-	if x != nil {
-		return x.PythonLock
-	}
-	return ""
-}
-
 type SetScheduleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Submission    *Submission            `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
+	Submission    *JobSpec               `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
 	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
 	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -95,7 +34,7 @@ type SetScheduleRequest struct {
 
 func (x *SetScheduleRequest) Reset() {
 	*x = SetScheduleRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -107,7 +46,7 @@ func (x *SetScheduleRequest) String() string {
 func (*SetScheduleRequest) ProtoMessage() {}
 
 func (x *SetScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -120,10 +59,10 @@ func (x *SetScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScheduleRequest.ProtoReflect.Descriptor instead.
 func (*SetScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *SetScheduleRequest) GetSubmission() *Submission {
+func (x *SetScheduleRequest) GetSubmission() *JobSpec {
 	if x != nil {
 		return x.Submission
 	}
@@ -156,7 +95,7 @@ type SetScheduleResponse struct {
 
 func (x *SetScheduleResponse) Reset() {
 	*x = SetScheduleResponse{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -168,7 +107,7 @@ func (x *SetScheduleResponse) String() string {
 func (*SetScheduleResponse) ProtoMessage() {}
 
 func (x *SetScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -181,7 +120,7 @@ func (x *SetScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScheduleResponse.ProtoReflect.Descriptor instead.
 func (*SetScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *SetScheduleResponse) GetSchedule() *ScheduleView {
@@ -222,7 +161,7 @@ type ScheduleRef struct {
 
 func (x *ScheduleRef) Reset() {
 	*x = ScheduleRef{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -234,7 +173,7 @@ func (x *ScheduleRef) String() string {
 func (*ScheduleRef) ProtoMessage() {}
 
 func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -247,7 +186,7 @@ func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRef.ProtoReflect.Descriptor instead.
 func (*ScheduleRef) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ScheduleRef) GetUser() string {
@@ -274,7 +213,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -286,7 +225,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -299,7 +238,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ChangeScheduleRequest) GetSchedule() *ScheduleRef {
@@ -328,7 +267,7 @@ type SchedulesRequest struct {
 
 func (x *SchedulesRequest) Reset() {
 	*x = SchedulesRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -340,7 +279,7 @@ func (x *SchedulesRequest) String() string {
 func (*SchedulesRequest) ProtoMessage() {}
 
 func (x *SchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -353,7 +292,7 @@ func (x *SchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulesRequest.ProtoReflect.Descriptor instead.
 func (*SchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SchedulesRequest) GetUser() string {
@@ -389,7 +328,7 @@ type SchedulesView struct {
 
 func (x *SchedulesView) Reset() {
 	*x = SchedulesView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -401,7 +340,7 @@ func (x *SchedulesView) String() string {
 func (*SchedulesView) ProtoMessage() {}
 
 func (x *SchedulesView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -414,7 +353,7 @@ func (x *SchedulesView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulesView.ProtoReflect.Descriptor instead.
 func (*SchedulesView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SchedulesView) GetVersion() int64 {
@@ -467,7 +406,7 @@ type ScheduleView struct {
 
 func (x *ScheduleView) Reset() {
 	*x = ScheduleView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +418,7 @@ func (x *ScheduleView) String() string {
 func (*ScheduleView) ProtoMessage() {}
 
 func (x *ScheduleView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +431,7 @@ func (x *ScheduleView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleView.ProtoReflect.Descriptor instead.
 func (*ScheduleView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ScheduleView) GetVersion() int64 {
@@ -612,7 +551,7 @@ type RunView struct {
 
 func (x *RunView) Reset() {
 	*x = RunView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -624,7 +563,7 @@ func (x *RunView) String() string {
 func (*RunView) ProtoMessage() {}
 
 func (x *RunView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -637,7 +576,7 @@ func (x *RunView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunView.ProtoReflect.Descriptor instead.
 func (*RunView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RunView) GetId() string {
@@ -726,7 +665,7 @@ type RerunRequest struct {
 
 func (x *RerunRequest) Reset() {
 	*x = RerunRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -738,7 +677,7 @@ func (x *RerunRequest) String() string {
 func (*RerunRequest) ProtoMessage() {}
 
 func (x *RerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -751,7 +690,7 @@ func (x *RerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
 func (*RerunRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RerunRequest) GetId() string {
@@ -772,7 +711,7 @@ type RunResponse struct {
 
 func (x *RunResponse) Reset() {
 	*x = RunResponse{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +723,7 @@ func (x *RunResponse) String() string {
 func (*RunResponse) ProtoMessage() {}
 
 func (x *RunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +736,7 @@ func (x *RunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunResponse.ProtoReflect.Descriptor instead.
 func (*RunResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RunResponse) GetId() string {
@@ -832,7 +771,7 @@ type SubmissionRequest struct {
 
 func (x *SubmissionRequest) Reset() {
 	*x = SubmissionRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +783,7 @@ func (x *SubmissionRequest) String() string {
 func (*SubmissionRequest) ProtoMessage() {}
 
 func (x *SubmissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +796,7 @@ func (x *SubmissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmissionRequest.ProtoReflect.Descriptor instead.
 func (*SubmissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SubmissionRequest) GetJob() string {
@@ -884,7 +823,7 @@ type SetWebhookRequest struct {
 
 func (x *SetWebhookRequest) Reset() {
 	*x = SetWebhookRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -896,7 +835,7 @@ func (x *SetWebhookRequest) String() string {
 func (*SetWebhookRequest) ProtoMessage() {}
 
 func (x *SetWebhookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -909,7 +848,7 @@ func (x *SetWebhookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhookRequest.ProtoReflect.Descriptor instead.
 func (*SetWebhookRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetWebhookRequest) GetName() string {
@@ -935,7 +874,7 @@ type WebhookRef struct {
 
 func (x *WebhookRef) Reset() {
 	*x = WebhookRef{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +886,7 @@ func (x *WebhookRef) String() string {
 func (*WebhookRef) ProtoMessage() {}
 
 func (x *WebhookRef) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +899,7 @@ func (x *WebhookRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookRef.ProtoReflect.Descriptor instead.
 func (*WebhookRef) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WebhookRef) GetName() string {
@@ -980,7 +919,7 @@ type WebhooksView struct {
 
 func (x *WebhooksView) Reset() {
 	*x = WebhooksView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +931,7 @@ func (x *WebhooksView) String() string {
 func (*WebhooksView) ProtoMessage() {}
 
 func (x *WebhooksView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +944,7 @@ func (x *WebhooksView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhooksView.ProtoReflect.Descriptor instead.
 func (*WebhooksView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WebhooksView) GetVersion() int64 {
@@ -1036,7 +975,7 @@ type WebhookView struct {
 
 func (x *WebhookView) Reset() {
 	*x = WebhookView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +987,7 @@ func (x *WebhookView) String() string {
 func (*WebhookView) ProtoMessage() {}
 
 func (x *WebhookView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1000,7 @@ func (x *WebhookView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookView.ProtoReflect.Descriptor instead.
 func (*WebhookView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WebhookView) GetName() string {
@@ -1110,16 +1049,10 @@ var File_cluster_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x15cluster/v1/jobs.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\x1a\x18cluster/v1/drivers.proto\"\x92\x01\n" +
+	"\x15cluster/v1/jobs.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x81\x01\n" +
+	"\x12SetScheduleRequest\x12:\n" +
 	"\n" +
-	"Submission\x12,\n" +
-	"\x03app\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\x03app\x125\n" +
-	"\x06driver\x18\x02 \x01(\v2\x1d.hearth.cluster.v1.DriverSpecR\x06driver\x12\x1f\n" +
-	"\vpython_lock\x18\x03 \x01(\tR\n" +
-	"pythonLock\"\x84\x01\n" +
-	"\x12SetScheduleRequest\x12=\n" +
-	"\n" +
-	"submission\x18\x01 \x01(\v2\x1d.hearth.cluster.v1.SubmissionR\n" +
+	"submission\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\"\xa3\x01\n" +
@@ -1209,10 +1142,10 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x0eChangeSchedule\x12(.hearth.cluster.v1.ChangeScheduleRequest\x1a\x18.hearth.cluster.v1.Empty\x12M\n" +
 	"\vRunSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1e.hearth.cluster.v1.RunResponse\x12R\n" +
 	"\tSchedules\x12#.hearth.cluster.v1.SchedulesRequest\x1a .hearth.cluster.v1.SchedulesView\x12K\n" +
-	"\bSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1f.hearth.cluster.v1.ScheduleView2\xae\x01\n" +
+	"\bSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1f.hearth.cluster.v1.ScheduleView2\xab\x01\n" +
 	"\vSubmissions\x12H\n" +
-	"\x05Rerun\x12\x1f.hearth.cluster.v1.RerunRequest\x1a\x1e.hearth.cluster.v1.RunResponse\x12U\n" +
-	"\x0eReadSubmission\x12$.hearth.cluster.v1.SubmissionRequest\x1a\x1d.hearth.cluster.v1.Submission2\xb1\x02\n" +
+	"\x05Rerun\x12\x1f.hearth.cluster.v1.RerunRequest\x1a\x1e.hearth.cluster.v1.RunResponse\x12R\n" +
+	"\x0eReadSubmission\x12$.hearth.cluster.v1.SubmissionRequest\x1a\x1a.hearth.cluster.v1.JobSpec2\xb1\x02\n" +
 	"\bWebhooks\x12L\n" +
 	"\n" +
 	"SetWebhook\x12$.hearth.cluster.v1.SetWebhookRequest\x1a\x18.hearth.cluster.v1.Empty\x12H\n" +
@@ -1232,67 +1165,63 @@ func file_cluster_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_jobs_proto_rawDescData
 }
 
-var file_cluster_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_cluster_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_cluster_v1_jobs_proto_goTypes = []any{
-	(*Submission)(nil),            // 0: hearth.cluster.v1.Submission
-	(*SetScheduleRequest)(nil),    // 1: hearth.cluster.v1.SetScheduleRequest
-	(*SetScheduleResponse)(nil),   // 2: hearth.cluster.v1.SetScheduleResponse
-	(*ScheduleRef)(nil),           // 3: hearth.cluster.v1.ScheduleRef
-	(*ChangeScheduleRequest)(nil), // 4: hearth.cluster.v1.ChangeScheduleRequest
-	(*SchedulesRequest)(nil),      // 5: hearth.cluster.v1.SchedulesRequest
-	(*SchedulesView)(nil),         // 6: hearth.cluster.v1.SchedulesView
-	(*ScheduleView)(nil),          // 7: hearth.cluster.v1.ScheduleView
-	(*RunView)(nil),               // 8: hearth.cluster.v1.RunView
-	(*RerunRequest)(nil),          // 9: hearth.cluster.v1.RerunRequest
-	(*RunResponse)(nil),           // 10: hearth.cluster.v1.RunResponse
-	(*SubmissionRequest)(nil),     // 11: hearth.cluster.v1.SubmissionRequest
-	(*SetWebhookRequest)(nil),     // 12: hearth.cluster.v1.SetWebhookRequest
-	(*WebhookRef)(nil),            // 13: hearth.cluster.v1.WebhookRef
-	(*WebhooksView)(nil),          // 14: hearth.cluster.v1.WebhooksView
-	(*WebhookView)(nil),           // 15: hearth.cluster.v1.WebhookView
-	(*JobSpec)(nil),               // 16: hearth.cluster.v1.JobSpec
-	(*DriverSpec)(nil),            // 17: hearth.cluster.v1.DriverSpec
-	(*StalenessView)(nil),         // 18: hearth.cluster.v1.StalenessView
-	(*Empty)(nil),                 // 19: hearth.cluster.v1.Empty
+	(*SetScheduleRequest)(nil),    // 0: hearth.cluster.v1.SetScheduleRequest
+	(*SetScheduleResponse)(nil),   // 1: hearth.cluster.v1.SetScheduleResponse
+	(*ScheduleRef)(nil),           // 2: hearth.cluster.v1.ScheduleRef
+	(*ChangeScheduleRequest)(nil), // 3: hearth.cluster.v1.ChangeScheduleRequest
+	(*SchedulesRequest)(nil),      // 4: hearth.cluster.v1.SchedulesRequest
+	(*SchedulesView)(nil),         // 5: hearth.cluster.v1.SchedulesView
+	(*ScheduleView)(nil),          // 6: hearth.cluster.v1.ScheduleView
+	(*RunView)(nil),               // 7: hearth.cluster.v1.RunView
+	(*RerunRequest)(nil),          // 8: hearth.cluster.v1.RerunRequest
+	(*RunResponse)(nil),           // 9: hearth.cluster.v1.RunResponse
+	(*SubmissionRequest)(nil),     // 10: hearth.cluster.v1.SubmissionRequest
+	(*SetWebhookRequest)(nil),     // 11: hearth.cluster.v1.SetWebhookRequest
+	(*WebhookRef)(nil),            // 12: hearth.cluster.v1.WebhookRef
+	(*WebhooksView)(nil),          // 13: hearth.cluster.v1.WebhooksView
+	(*WebhookView)(nil),           // 14: hearth.cluster.v1.WebhookView
+	(*JobSpec)(nil),               // 15: hearth.cluster.v1.JobSpec
+	(*StalenessView)(nil),         // 16: hearth.cluster.v1.StalenessView
+	(*Empty)(nil),                 // 17: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_jobs_proto_depIdxs = []int32{
-	16, // 0: hearth.cluster.v1.Submission.app:type_name -> hearth.cluster.v1.JobSpec
-	17, // 1: hearth.cluster.v1.Submission.driver:type_name -> hearth.cluster.v1.DriverSpec
-	0,  // 2: hearth.cluster.v1.SetScheduleRequest.submission:type_name -> hearth.cluster.v1.Submission
-	7,  // 3: hearth.cluster.v1.SetScheduleResponse.schedule:type_name -> hearth.cluster.v1.ScheduleView
-	3,  // 4: hearth.cluster.v1.ChangeScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
-	18, // 5: hearth.cluster.v1.SchedulesView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	7,  // 6: hearth.cluster.v1.SchedulesView.schedules:type_name -> hearth.cluster.v1.ScheduleView
-	8,  // 7: hearth.cluster.v1.ScheduleView.runs:type_name -> hearth.cluster.v1.RunView
-	3,  // 8: hearth.cluster.v1.SubmissionRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
-	15, // 9: hearth.cluster.v1.WebhooksView.webhooks:type_name -> hearth.cluster.v1.WebhookView
-	1,  // 10: hearth.cluster.v1.Schedules.SetSchedule:input_type -> hearth.cluster.v1.SetScheduleRequest
-	4,  // 11: hearth.cluster.v1.Schedules.ChangeSchedule:input_type -> hearth.cluster.v1.ChangeScheduleRequest
-	3,  // 12: hearth.cluster.v1.Schedules.RunSchedule:input_type -> hearth.cluster.v1.ScheduleRef
-	5,  // 13: hearth.cluster.v1.Schedules.Schedules:input_type -> hearth.cluster.v1.SchedulesRequest
-	3,  // 14: hearth.cluster.v1.Schedules.Schedule:input_type -> hearth.cluster.v1.ScheduleRef
-	9,  // 15: hearth.cluster.v1.Submissions.Rerun:input_type -> hearth.cluster.v1.RerunRequest
-	11, // 16: hearth.cluster.v1.Submissions.ReadSubmission:input_type -> hearth.cluster.v1.SubmissionRequest
-	12, // 17: hearth.cluster.v1.Webhooks.SetWebhook:input_type -> hearth.cluster.v1.SetWebhookRequest
-	13, // 18: hearth.cluster.v1.Webhooks.DeleteWebhook:input_type -> hearth.cluster.v1.WebhookRef
-	13, // 19: hearth.cluster.v1.Webhooks.TestWebhook:input_type -> hearth.cluster.v1.WebhookRef
-	19, // 20: hearth.cluster.v1.Webhooks.Webhooks:input_type -> hearth.cluster.v1.Empty
-	2,  // 21: hearth.cluster.v1.Schedules.SetSchedule:output_type -> hearth.cluster.v1.SetScheduleResponse
-	19, // 22: hearth.cluster.v1.Schedules.ChangeSchedule:output_type -> hearth.cluster.v1.Empty
-	10, // 23: hearth.cluster.v1.Schedules.RunSchedule:output_type -> hearth.cluster.v1.RunResponse
-	6,  // 24: hearth.cluster.v1.Schedules.Schedules:output_type -> hearth.cluster.v1.SchedulesView
-	7,  // 25: hearth.cluster.v1.Schedules.Schedule:output_type -> hearth.cluster.v1.ScheduleView
-	10, // 26: hearth.cluster.v1.Submissions.Rerun:output_type -> hearth.cluster.v1.RunResponse
-	0,  // 27: hearth.cluster.v1.Submissions.ReadSubmission:output_type -> hearth.cluster.v1.Submission
-	19, // 28: hearth.cluster.v1.Webhooks.SetWebhook:output_type -> hearth.cluster.v1.Empty
-	19, // 29: hearth.cluster.v1.Webhooks.DeleteWebhook:output_type -> hearth.cluster.v1.Empty
-	19, // 30: hearth.cluster.v1.Webhooks.TestWebhook:output_type -> hearth.cluster.v1.Empty
-	14, // 31: hearth.cluster.v1.Webhooks.Webhooks:output_type -> hearth.cluster.v1.WebhooksView
-	21, // [21:32] is the sub-list for method output_type
-	10, // [10:21] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	15, // 0: hearth.cluster.v1.SetScheduleRequest.submission:type_name -> hearth.cluster.v1.JobSpec
+	6,  // 1: hearth.cluster.v1.SetScheduleResponse.schedule:type_name -> hearth.cluster.v1.ScheduleView
+	2,  // 2: hearth.cluster.v1.ChangeScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	16, // 3: hearth.cluster.v1.SchedulesView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	6,  // 4: hearth.cluster.v1.SchedulesView.schedules:type_name -> hearth.cluster.v1.ScheduleView
+	7,  // 5: hearth.cluster.v1.ScheduleView.runs:type_name -> hearth.cluster.v1.RunView
+	2,  // 6: hearth.cluster.v1.SubmissionRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	14, // 7: hearth.cluster.v1.WebhooksView.webhooks:type_name -> hearth.cluster.v1.WebhookView
+	0,  // 8: hearth.cluster.v1.Schedules.SetSchedule:input_type -> hearth.cluster.v1.SetScheduleRequest
+	3,  // 9: hearth.cluster.v1.Schedules.ChangeSchedule:input_type -> hearth.cluster.v1.ChangeScheduleRequest
+	2,  // 10: hearth.cluster.v1.Schedules.RunSchedule:input_type -> hearth.cluster.v1.ScheduleRef
+	4,  // 11: hearth.cluster.v1.Schedules.Schedules:input_type -> hearth.cluster.v1.SchedulesRequest
+	2,  // 12: hearth.cluster.v1.Schedules.Schedule:input_type -> hearth.cluster.v1.ScheduleRef
+	8,  // 13: hearth.cluster.v1.Submissions.Rerun:input_type -> hearth.cluster.v1.RerunRequest
+	10, // 14: hearth.cluster.v1.Submissions.ReadSubmission:input_type -> hearth.cluster.v1.SubmissionRequest
+	11, // 15: hearth.cluster.v1.Webhooks.SetWebhook:input_type -> hearth.cluster.v1.SetWebhookRequest
+	12, // 16: hearth.cluster.v1.Webhooks.DeleteWebhook:input_type -> hearth.cluster.v1.WebhookRef
+	12, // 17: hearth.cluster.v1.Webhooks.TestWebhook:input_type -> hearth.cluster.v1.WebhookRef
+	17, // 18: hearth.cluster.v1.Webhooks.Webhooks:input_type -> hearth.cluster.v1.Empty
+	1,  // 19: hearth.cluster.v1.Schedules.SetSchedule:output_type -> hearth.cluster.v1.SetScheduleResponse
+	17, // 20: hearth.cluster.v1.Schedules.ChangeSchedule:output_type -> hearth.cluster.v1.Empty
+	9,  // 21: hearth.cluster.v1.Schedules.RunSchedule:output_type -> hearth.cluster.v1.RunResponse
+	5,  // 22: hearth.cluster.v1.Schedules.Schedules:output_type -> hearth.cluster.v1.SchedulesView
+	6,  // 23: hearth.cluster.v1.Schedules.Schedule:output_type -> hearth.cluster.v1.ScheduleView
+	9,  // 24: hearth.cluster.v1.Submissions.Rerun:output_type -> hearth.cluster.v1.RunResponse
+	15, // 25: hearth.cluster.v1.Submissions.ReadSubmission:output_type -> hearth.cluster.v1.JobSpec
+	17, // 26: hearth.cluster.v1.Webhooks.SetWebhook:output_type -> hearth.cluster.v1.Empty
+	17, // 27: hearth.cluster.v1.Webhooks.DeleteWebhook:output_type -> hearth.cluster.v1.Empty
+	17, // 28: hearth.cluster.v1.Webhooks.TestWebhook:output_type -> hearth.cluster.v1.Empty
+	13, // 29: hearth.cluster.v1.Webhooks.Webhooks:output_type -> hearth.cluster.v1.WebhooksView
+	19, // [19:30] is the sub-list for method output_type
+	8,  // [8:19] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_jobs_proto_init() }
@@ -1302,14 +1231,13 @@ func file_cluster_v1_jobs_proto_init() {
 	}
 	file_cluster_v1_cluster_proto_init()
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_drivers_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_jobs_proto_rawDesc), len(file_cluster_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -284,7 +284,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type SubmissionsClient interface {
 	Rerun(ctx context.Context, in *RerunRequest, opts ...grpc.CallOption) (*RunResponse, error)
-	ReadSubmission(ctx context.Context, in *SubmissionRequest, opts ...grpc.CallOption) (*Submission, error)
+	ReadSubmission(ctx context.Context, in *SubmissionRequest, opts ...grpc.CallOption) (*JobSpec, error)
 }
 
 type submissionsClient struct {
@@ -305,9 +305,9 @@ func (c *submissionsClient) Rerun(ctx context.Context, in *RerunRequest, opts ..
 	return out, nil
 }
 
-func (c *submissionsClient) ReadSubmission(ctx context.Context, in *SubmissionRequest, opts ...grpc.CallOption) (*Submission, error) {
+func (c *submissionsClient) ReadSubmission(ctx context.Context, in *SubmissionRequest, opts ...grpc.CallOption) (*JobSpec, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(Submission)
+	out := new(JobSpec)
 	err := c.cc.Invoke(ctx, Submissions_ReadSubmission_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -320,7 +320,7 @@ func (c *submissionsClient) ReadSubmission(ctx context.Context, in *SubmissionRe
 // for forward compatibility.
 type SubmissionsServer interface {
 	Rerun(context.Context, *RerunRequest) (*RunResponse, error)
-	ReadSubmission(context.Context, *SubmissionRequest) (*Submission, error)
+	ReadSubmission(context.Context, *SubmissionRequest) (*JobSpec, error)
 	mustEmbedUnimplementedSubmissionsServer()
 }
 
@@ -334,7 +334,7 @@ type UnimplementedSubmissionsServer struct{}
 func (UnimplementedSubmissionsServer) Rerun(context.Context, *RerunRequest) (*RunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Rerun not implemented")
 }
-func (UnimplementedSubmissionsServer) ReadSubmission(context.Context, *SubmissionRequest) (*Submission, error) {
+func (UnimplementedSubmissionsServer) ReadSubmission(context.Context, *SubmissionRequest) (*JobSpec, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadSubmission not implemented")
 }
 func (UnimplementedSubmissionsServer) mustEmbedUnimplementedSubmissionsServer() {}

@@ -83,11 +83,11 @@ func (c *chaosRun) survivors(t *testing.T) map[model.JobID]any {
 		out[app] = e2e.PIDs(c.Describe(t, app))
 	}
 	for id := range c.drivers {
-		d, err := c.Client.Driver(t.Context(), string(id))
+		d, err := c.Client.Job(t.Context(), api.JobRequest{ID: string(id)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		out[id] = d.Attempt
+		out[id] = d.ClusterDriver.Attempt
 	}
 	return out
 }

@@ -164,12 +164,12 @@ func (c *chaosRun) startDrivers(t *testing.T) {
 			spec.Disconnect, spec.Command.Argv = model.DisconnectSingleton, []string{"sh", "-c", singletonScript, path}
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
-		r, err := c.Client.SubmitDriver(ctx, spec)
+		r, err := c.Client.SubmitJob(ctx, spec)
 		cancel()
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.drivers[r.Driver] = path
+		c.drivers[r.Job] = path
 	}
 }
 
@@ -479,10 +479,11 @@ func (c *chaosRun) checkDrivers(t *testing.T) {
 		c.await(t, string(id)+" runs", func() string {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 			defer cancel()
-			var err error
-			if v, err = c.Client.DriverFromLeader(ctx, string(id)); err != nil {
+			job, err := c.Client.Job(ctx, api.JobRequest{ID: string(id), Strong: true})
+			if err != nil {
 				return err.Error()
 			}
+			v = *job.ClusterDriver
 			if v.Terminal {
 				t.Fatalf("%s is %s: %s", id, v.State, v.Reason)
 			}

@@ -321,9 +321,9 @@ func (c *chaosCluster) apps(t testing.TB) []api.JobView {
 	c.SameState(t)
 	ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
 	defer cancel()
-	r, err := c.Client.Apps(ctx, api.AppsRequest{Ended: true})
+	r, err := c.Client.Jobs(ctx, api.JobsRequest{Ended: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return r.Apps
+	return r.Jobs
 }

@@ -45,7 +45,7 @@ func (c *chaosRun) startFlood(t *testing.T, round int) (stop func()) {
 		func(ctx context.Context) error { return submitAndKill(ctx, misplaced) },
 		func(ctx context.Context) error { return cl.KillJob(ctx, c.spark.App, "not his") },
 		func(ctx context.Context) error { _, err := cl.SubmitJob(ctx, job); return err }, // up to his quota
-		func(ctx context.Context) error { _, err := cl.Apps(ctx, api.AppsRequest{Ended: true}); return err },
+		func(ctx context.Context) error { _, err := cl.Jobs(ctx, api.JobsRequest{Ended: true}); return err },
 		func(ctx context.Context) error { _, err := cl.Waiting(ctx); return err },
 	}
 
@@ -86,11 +86,11 @@ func (c *chaosRun) removeFlooder(t *testing.T, round int) {
 		if err := c.Client.RemoveUser(ctx, flooder(round)); err != nil {
 			return err.Error()
 		}
-		list, err := c.Client.Apps(ctx, api.AppsRequest{})
+		list, err := c.Client.Jobs(ctx, api.JobsRequest{})
 		if err != nil {
 			return err.Error()
 		}
-		for _, a := range list.Apps {
+		for _, a := range list.Jobs {
 			if a.User == flooder(round) {
 				return fmt.Sprintf("%s is %s", a.ID, a.State)
 			}

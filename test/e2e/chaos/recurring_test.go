@@ -78,12 +78,12 @@ func (c *chaosRun) startDeployers(t *testing.T, seed uint64) (stop func()) {
 		Supervise: true, ProcessSpec: service.ProcessSpec,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	if _, err := c.Client.SubmitDriver(ctx, driver); err != nil {
+	if _, err := c.Client.SubmitJob(ctx, driver); err != nil {
 		t.Error(err)
 	}
 	var deployers sync.WaitGroup
 	for n, deploy := range []func(){ // they ignore errors, because the cluster may be unavailable
-		func() { _, _ = c.Client.SubmitDriver(ctx, driver) },
+		func() { _, _ = c.Client.SubmitJob(ctx, driver) },
 		func() { _, _ = c.Client.SubmitJob(ctx, service) },
 	} {
 		rnd := rand.New(rand.NewPCG(seed, uint64(n)))
@@ -105,11 +105,11 @@ func (c *chaosRun) checkReplaced(t *testing.T) {
 	c.await(t, "exactly one version runs", func() string {
 		ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 		defer cancel()
-		list, err := c.Client.Apps(ctx, api.AppsRequest{Merge: true})
+		list, err := c.Client.Jobs(ctx, api.JobsRequest{Merge: true})
 		if err != nil {
 			return err.Error()
 		}
-		versions := slices.DeleteFunc(list.Apps, func(a api.JobView) bool { return a.Name != replacedJob })
+		versions := slices.DeleteFunc(list.Jobs, func(a api.JobView) bool { return a.Name != replacedJob })
 		if len(versions) != 1 || versions[0].State != model.JobRunning {
 			return fmt.Sprintf("%+v", versions)
 		}

@@ -68,8 +68,8 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	shell(c.CreateToken(t, model.RoleSubmitter, "bob"), "api /v1/apps/"+id+"/kill -X POST").WantStderr(t, "403")
 	e2e.Eventually(t, e2e.SettleWithin, "the audit log has the same events as for gRPC", func() string {
 		return e2e.MissingAudit(c.AuditLog(t, standby), []string{
-			"ann: register app " + id + ": ok",
-			"vera: register app : refused", "bob: kill app " + id + ": refused",
+			"ann: submit job " + id + ": ok",
+			"vera: submit job : refused", "bob: kill job " + id + ": refused",
 		})
 	})
 

@@ -113,14 +113,14 @@ func evictAll(t *testing.T, c *e2e.Cluster) {
 			if err != nil {
 				return err
 			}
-			driver, err := c.Client.SubmitDriver(t.Context(), model.JobSpec{
+			driver, err := c.Client.SubmitJob(t.Context(), model.JobSpec{
 				Name: "filler", Kind: model.KindDriver, Profile: model.Profile{Cores: 99, MemoryMiB: 1},
 				ProcessSpec: process,
 			})
 			if err != nil {
 				return err
 			}
-			return errors.Join(c.Client.KillJob(t.Context(), app.Job, ""), c.Client.KillDriver(t.Context(), driver.Driver, ""))
+			return errors.Join(c.Client.KillJob(t.Context(), app.Job, ""), c.Client.KillJob(t.Context(), driver.Job, ""))
 		})
 	}
 	if err := group.Wait(); err != nil {

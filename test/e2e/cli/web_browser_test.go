@@ -296,16 +296,16 @@ func followLogEnd(t *testing.T, b *browser.Browser) {
 // showFailedDriver checks the page of a driver that has failed.
 func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site string) {
 	t.Helper()
-	resp, err := c.Client.SubmitDriver(t.Context(), model.JobSpec{
+	resp, err := c.Client.SubmitJob(t.Context(), model.JobSpec{
 		Name: "nightly", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "seq 5; echo no such table >&2; exit 3"}}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Open(t, site+"/apps", `[id="`+string(resp.Driver)+`"]`)
+	b.Open(t, site+"/apps", `[id="`+string(resp.Job)+`"]`)
 	shots(t, b, "jobs")
-	b.Open(t, site+"/apps/"+string(resp.Driver), ".log pre")
+	b.Open(t, site+"/apps/"+string(resp.Job), ".log pre")
 	b.Until(t, "the reason is shown once, with the logs", `document.querySelectorAll(".log pre:not(:empty)").length === 2 &&
 		[...document.querySelectorAll(".reason, .note, .why")].filter((e) => e.textContent.includes("no such table")).length === 1`)
 	shots(t, b, "driver")

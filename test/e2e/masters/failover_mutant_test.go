@@ -161,13 +161,13 @@ func awaitReplicated(t *testing.T, c *e2e.Cluster, e *e2e.Monitor, name string) 
 	e2e.Eventually(t, e2e.SettleWithin, name+" is on every master", func() string {
 		for _, m := range c.Masters {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
-			r, err := e2e.ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.AppsRequest{})
+			r, err := e2e.ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.JobsRequest{})
 			cancel()
 			if err != nil {
 				return err.Error()
 			}
 			found := false
-			for _, a := range r.Apps {
+			for _, a := range r.Jobs {
 				found = found || a.Name == name
 			}
 			if !found {

@@ -81,12 +81,12 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 		if v.ActiveApps != clients || v.EndedApps != 0 {
 			t.Errorf("%s holds %d live and %d ended applications, want %d and none", m.Name, v.ActiveApps, v.EndedApps, clients)
 		}
-		var list api.AppsResponse
+		var list api.JobsResponse
 		c.Via(t, m, "apps", "-o", "json").WantCode(t, 0).Decode(t, &list)
-		if len(list.Apps) != clients {
-			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Apps), clients)
+		if len(list.Jobs) != clients {
+			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Jobs), clients)
 		}
-		for _, a := range list.Apps {
+		for _, a := range list.Jobs {
 			if nameOf[a.ID] != a.Name {
 				t.Errorf("%s: %s belongs to %q but was returned to %q", m.Name, a.ID, a.Name, nameOf[a.ID])
 			}
@@ -134,8 +134,8 @@ func TestRegister_RequestIDIsIdempotent(t *testing.T) {
 		t.Errorf("the applications are %v, want one", apps)
 	}
 	c.SameState(t)
-	r, err := c.Client.Apps(ctx, api.AppsRequest{Ended: true})
-	if err != nil || len(r.Apps) != 1 {
-		t.Errorf("%d applications, error %v, want one", len(r.Apps), err)
+	r, err := c.Client.Jobs(ctx, api.JobsRequest{Ended: true})
+	if err != nil || len(r.Jobs) != 1 {
+		t.Errorf("%d applications, error %v, want one", len(r.Jobs), err)
 	}
 }

@@ -165,12 +165,12 @@ func TestRestart_RandomCrashes(t *testing.T) {
 	c.SameState(t)
 	actx, stop := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer stop()
-	r, err := c.Client.Apps(actx, api.AppsRequest{Ended: true})
+	r, err := c.Client.Jobs(actx, api.JobsRequest{Ended: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	seen := map[string]bool{}
-	for _, a := range r.Apps {
+	for _, a := range r.Jobs {
 		if !asked[a.Name] || seen[a.Name] {
 			t.Errorf("%s (%s) was registered twice or never asked for", a.ID, a.Name)
 		}

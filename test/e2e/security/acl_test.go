@@ -33,19 +33,19 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	c.As(t, vera, "app", string(own)).WantCode(t, 0)
 
 	want := []string{
-		"olga: register app " + string(others) + ": ok",
-		"sam: register app " + string(own) + ": ok",
+		"olga: submit job " + string(others) + ": ok",
+		"sam: submit job " + string(own) + ": ok",
 	}
 	refused := func(file, name string, line string, args ...string) {
 		t.Helper()
 		c.As(t, file, args...).WantCode(t, e2e.RefusedCode).WantStderr(t, name)
 		want = append(want, name+": "+line+": refused")
 	}
-	refused(vera, "vera", "kill app "+string(own), "kill", string(own))
-	refused(vera, "vera", "register app ", "submit", "--", "true")
+	refused(vera, "vera", "kill job "+string(own), "kill", string(own))
+	refused(vera, "vera", "submit job ", "submit", "--", "true")
 	refused(vera, "vera", "set settings ", "settings", "set", "default_cores=3")
 	refused(vera, "vera", "audit ", "audit")
-	refused(sam, "sam", "kill app "+string(others), "kill", string(others))
+	refused(sam, "sam", "kill job "+string(others), "kill", string(others))
 	refused(sam, "sam", "set settings ", "settings", "set", "default_cores=3")
 	refused(sam, "sam", "transfer leadership ", "operator", "raft", "transfer")
 	refused(sam, "sam", "tokens ", "token", "list")
@@ -78,7 +78,7 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 
 	c.As(t, sam, "kill", string(own)).WantCode(t, 0)
 	c.As(t, olga, "settings", "set", "default_cores=3").WantCode(t, 0)
-	want = append(want, "sam: kill app "+string(own)+": ok", "olga: set setting default_cores=3: ok")
+	want = append(want, "sam: kill job "+string(own)+": ok", "olga: set setting default_cores=3: ok")
 
 	leader := c.Leader(t)
 	e2e.Eventually(t, e2e.SettleWithin, "the leader's audit log is complete", func() string { return e2e.MissingAudit(c.AuditLog(t, leader), want) })

@@ -110,8 +110,8 @@ func TestClusterMode_CARotation(t *testing.T) {
 func awaitDriverApps(t *testing.T, c *e2e.Cluster, id string, apps int) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SettleWithin, fmt.Sprintf("%d applications of %s", apps, id), func() string {
-		list, err := c.Client.Apps(t.Context(), api.AppsRequest{Ended: true})
-		own := slices.DeleteFunc(list.Apps, func(a api.JobView) bool { return string(a.Driver) != id })
+		list, err := c.Client.Jobs(t.Context(), api.JobsRequest{Ended: true})
+		own := slices.DeleteFunc(list.Jobs, func(a api.JobView) bool { return string(a.Driver) != id })
 		if len(own) != apps {
 			v := c.Driver(t, id)
 			return fmt.Sprintf("%s has %d (%s; %v)", v.State, len(own), v.Reason, err)

@@ -28,7 +28,7 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}
 	}
-	resp, err := clientAs(t, c, c.CreateToken(t, model.RoleSubmitter, "etl")).SubmitDriver(t.Context(), model.JobSpec{
+	resp, err := clientAs(t, c, c.CreateToken(t, model.RoleSubmitter, "etl")).SubmitJob(t.Context(), model.JobSpec{
 		Name: "job", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		Queue:       "prod",
 		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "while echo line; do sleep 0.1; done"}}},
@@ -36,7 +36,7 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id := string(resp.Driver)
+	id := string(resp.Job)
 	e2e.Eventually(t, e2e.SettleWithin, "the driver is placed", func() string {
 		if v := c.Driver(t, id); v.Attempt == 0 {
 			return string(v.State)
@@ -49,7 +49,7 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), e2e.SettleWithin)
 	defer cancel()
 	var once sync.Once
-	req := api.LogRequest{Ref: resp.Driver.Ref(1), Stream: api.LogStdout, Follow: true}
+	req := api.LogRequest{Ref: resp.Job.Ref(1), Stream: api.LogStdout, Follow: true}
 	err = clientAs(t, c, bob).ReadLog(ctx, req, func(api.LogChunk) error {
 		once.Do(func() { operator("group remove oncall bob") })
 		return nil
@@ -64,7 +64,7 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	operator("group delete oncall")
 	c.As(t, bob, "logs", id).WantCode(t, e2e.RefusedCode)
 	if missing := e2e.MissingAudit(c.AuditLog(t, c.Masters[0]), []string{
-		"olga: set setting group.oncall.member.bob=false: ok", "bob: kill driver " + id + ": ok",
+		"olga: set setting group.oncall.member.bob=false: ok", "bob: kill job " + id + ": ok",
 	}); missing != "" {
 		t.Error(missing)
 	}

@@ -96,8 +96,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		e2e.Eventually(t, e2e.SettleWithin, name+" sees the canaries", func() string {
 			seen := walkRoutes(t, c, standby, token, ids, false)
 			for _, endpoint := range []string{
-				"Cluster/App", "Cluster/Apps", "Cluster/WaitJob", "Cluster/ReadLog", "Cluster/History",
-				"Drivers/Driver", "Drivers/Drivers", "Drivers/WaitDriver", "Explain/Why",
+				"Cluster/Job", "Cluster/Jobs", "Cluster/WaitJob", "Cluster/ReadLog", "Cluster/History", "Explain/Why",
 				"/", "/apps", "/apps/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/v1/logs/{app}/{executor}/{stream}", restStatus,
 			} {
 				if !strings.Contains(seen[endpoint], canary) {
@@ -175,11 +174,11 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, proxy *e2e.Node, token string)
 		spec.Name, spec.Kind, spec.Profile = "job", model.KindDriver, model.Profile{Cores: 1, MemoryMiB: 64}
 		spec.User = "bob" // the token overrides this claim
 		spec.Files = []model.File{{Name: "f", Mode: 0o600, Data: []byte(unprinted)}}
-		resp, err := cl.SubmitDriver(t.Context(), spec)
+		resp, err := cl.SubmitJob(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)
 		}
-		drivers = append(drivers, string(resp.Driver))
+		drivers = append(drivers, string(resp.Job))
 	}
 	for _, spec := range []model.JobSpec{
 		{Kind: model.KindBatch, Completions: 1, ProcessSpec: model.ProcessSpec{Command: fails}},
@@ -260,10 +259,10 @@ func walkRoutes(t *testing.T, c *e2e.Cluster, master *e2e.Node, tokenFile string
 		}
 		for _, id := range append(slices.Clone(ids), c.Workers[0].ID) {
 			for _, m := range methods {
-				w.call(conn, m, "", false) // an ID in a filter matches nothing
-				w.call(conn, m, "", true)
-				w.call(conn, m, id, false)
-				w.call(conn, m, id, true)
+				for _, flag := range flagChoices() {
+					w.call(conn, m, "", flag) // an ID in a filter matches nothing
+					w.call(conn, m, id, flag)
+				}
 			}
 			for _, route := range routes {
 				w.fetch(transport, n.HTTP, route, id)
@@ -337,9 +336,22 @@ func firstProcess(id string) int {
 	return 0
 }
 
-// fill makes a request refer to id, and sets all its Booleans to flag, except that it never follows
+// flagChoice returns the value of a request's Boolean field.
+type flagChoice func(protoreflect.Name) bool
+
+// flagChoices sets no Boolean, all of them, and all but one of those that select the views of a list.
+func flagChoices() []flagChoice {
+	return []flagChoice{
+		func(protoreflect.Name) bool { return false },
+		func(protoreflect.Name) bool { return true },
+		func(name protoreflect.Name) bool { return name != "drivers" },
+		func(name protoreflect.Name) bool { return name != "merge" },
+	}
+}
+
+// fill makes a request refer to id, and sets its Booleans as flag says, except that it never follows
 // a log.
-func fill(m protoreflect.Message, id string, flag bool) {
+func fill(m protoreflect.Message, id string, flag flagChoice) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		switch f := fields.Get(i); {
@@ -347,7 +359,7 @@ func fill(m protoreflect.Message, id string, flag bool) {
 		case f.Kind() == protoreflect.MessageKind:
 			fill(m.Mutable(f).Message(), id, flag)
 		case f.Kind() == protoreflect.BoolKind:
-			m.Set(f, protoreflect.ValueOfBool(flag))
+			m.Set(f, protoreflect.ValueOfBool(flag(f.Name())))
 		case f.Kind() == protoreflect.Int64Kind && f.Name() == "executor":
 			m.Set(f, protoreflect.ValueOfInt64(int64(firstProcess(id))))
 		case f.Kind() == protoreflect.StringKind && f.Name() == "stream":
@@ -358,7 +370,7 @@ func fill(m protoreflect.Message, id string, flag bool) {
 	}
 }
 
-func (w *walker) call(conn *grpc.ClientConn, m protoreflect.MethodDescriptor, id string, flag bool) {
+func (w *walker) call(conn *grpc.ClientConn, m protoreflect.MethodDescriptor, id string, flag flagChoice) {
 	req := dynamicpb.NewMessage(m.Input())
 	fill(req, id, flag)
 	if !w.first(conn.Target(), m.FullName(), req) {

@@ -34,10 +34,10 @@ func wantNoExecutorLost(t *testing.T, c *e2e.Cluster) api.JobView {
 	t.Helper()
 	c.AwaitIdle(t)
 	list := appRecords(t, c.Client)
-	if len(list.Apps) != 1 {
-		t.Fatalf("got %+v, want one application", list.Apps)
+	if len(list.Jobs) != 1 {
+		t.Fatalf("got %+v, want one application", list.Jobs)
 	}
-	app := c.Describe(t, list.Apps[0].ID)
+	app := c.Describe(t, list.Jobs[0].ID)
 	t.Log(c.Run(t, "app", string(app.ID)).Stdout)
 	for _, e := range app.Executors {
 		if e.State == model.ExecutorFailed || e.State == model.ExecutorLost {

@@ -239,19 +239,19 @@ func TestSparkUI_HistoryShowsOneApplicationOfUntrustedLog(t *testing.T) {
 		e2e.StartLogged(t, "job", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", "-c", "spark.ui.enabled=false",
 			"-c", "spark.dynamicAllocation.enabled=true", script).Wait(t)
 		list := appRecords(t, c.Client)
-		if len(list.Apps) != 2 {
-			t.Fatalf("got %+v, want two applications", list.Apps)
+		if len(list.Jobs) != 2 {
+			t.Fatalf("got %+v, want two applications", list.Jobs)
 		}
 		notices := map[string]string{
 			"first":  "^$",
 			"second": "^Events before 1970-01-02T00:00:00Z were deleted .* lacks its end: the worker became unavailable",
 		}
-		for i, a := range list.Apps {
+		for i, a := range list.Jobs {
 			log := shownLog(t, master, a.ID)
 			if strings.Count(log, `"App Name":"`+a.Name) != 1 {
 				t.Errorf("the server of %s has the log %s", a.Name, e2e.Clip(log))
 			}
-			otherApp := string(list.Apps[1-i].ID)
+			otherApp := string(list.Jobs[1-i].ID)
 			for _, text := range []string{otherApp, `"org.apache.spark.SparkConf"`, `"truncat`, `"the gap"`} {
 				if strings.Contains(log, text) {
 					t.Errorf("the server of %s has read %s", a.Name, text)
@@ -313,7 +313,7 @@ func TestSparkUI_HistoryOfLongStreamHasNewestEvents(t *testing.T) {
 		if kept, _ := strconv.Atoi(job.AwaitLog(t, `kept (\d+) bytes`)[1]); kept > 3<<19 {
 			t.Errorf("the worker has %d bytes of events, want about 1 MiB", kept)
 		}
-		app := appRecords(t, c.Client).Apps[0].ID
+		app := appRecords(t, c.Client).Jobs[0].ID
 		wantNotice(t, master, app, `^Events before 20\S+Z were deleted .* totals\.$`)
 		rest := "/api/v1/applications/" + string(app)
 		for _, tc := range []struct{ path, want, unwanted string }{

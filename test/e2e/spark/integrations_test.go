@@ -171,7 +171,7 @@ def context(name, logged=True):
 		}
 		defer operator.Close()
 		app := func(name string) api.JobView {
-			apps := appRecords(t, operator).Apps
+			apps := appRecords(t, operator).Jobs
 			i := slices.IndexFunc(apps, func(a api.JobView) bool { return a.Name == name })
 			if i < 0 {
 				t.Fatalf("no application is named %s: %+v", name, apps)

@@ -375,13 +375,13 @@ func (r *rig) drain(t testing.TB, h *rigHost) {
 }
 
 // appRecords lists all applications without their cluster-mode drivers, which the CLI does not do.
-func appRecords(t testing.TB, c *client.Client) api.AppsResponse {
+func appRecords(t testing.TB, c *client.Client) api.JobsResponse {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), e2e.CommandTimeout)
 	defer cancel()
-	var list api.AppsResponse
+	var list api.JobsResponse
 	err := c.ReadCurrent(ctx, func() (err error) {
-		list, err = c.Apps(ctx, api.AppsRequest{Ended: true})
+		list, err = c.Jobs(ctx, api.JobsRequest{Ended: true})
 		return err
 	})
 	if err != nil {

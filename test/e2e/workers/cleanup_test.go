@@ -101,12 +101,12 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 	c.SameState(t)
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer cancel()
-	r, err := c.Client.Apps(ctx, api.AppsRequest{Ended: true})
+	r, err := c.Client.Jobs(ctx, api.JobsRequest{Ended: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	states := map[model.JobState]int{}
-	for _, a := range r.Apps {
+	for _, a := range r.Jobs {
 		states[a.State]++
 	}
 	want := map[model.JobState]int{model.JobFinished: endsByFinish, model.JobKilled: endsByKill + endsWithWorker, model.JobFailed: endsByDriver}

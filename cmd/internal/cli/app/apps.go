@@ -33,7 +33,7 @@ the driver's ID and name, and the application's name in parentheses.
 
 CORES and MEMORY are allocated. USED is what the job's processes really consume, or
 "-" if that is not measured. RUNNING and LIVE count executors. KIND is driver for
-a job in cluster mode, spark for one in client mode, job or service for
+a job in cluster mode, spark for one in client mode, batch or service for
 "hearth submit", and tasks for "hearth run".`,
 		Example: "  hearth apps --all -o json",
 		Args:    cobra.NoArgs,
@@ -42,12 +42,12 @@ a job in cluster mode, spark for one in client mode, job or service for
 		"include recently terminated jobs, newest first; see also hearth history")
 	user := cmdutil.BindUser(cmd, "only jobs of this user")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		r, err := c.Apps(ctx, api.AppsRequest{Ended: all, Merge: true, User: user.String()})
+		r, err := c.Jobs(ctx, api.JobsRequest{Ended: all, Merge: true, User: user.String()})
 		if err != nil {
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, r.Staleness)
-		v := AppsView{Version: api.ViewVersion, Staleness: r.Staleness, Apps: r.Apps}
+		v := AppsView{Version: api.ViewVersion, Staleness: r.Staleness, Apps: r.Jobs}
 		return v, func(w io.Writer) error { return cmdutil.AppsTable(w, v.Apps) }, nil
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
@@ -80,7 +80,7 @@ Values that look like passwords are masked.
 		if *submission {
 			return showSubmission(ctx, c, api.SubmissionRequest{Job: args[0]})
 		}
-		v, err := c.Job(ctx, args[0])
+		v, err := c.Job(ctx, api.JobRequest{ID: args[0], Merge: true})
 		if err != nil {
 			return nil, nil, err
 		}

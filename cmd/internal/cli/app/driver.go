@@ -84,7 +84,7 @@ func driverStatus(ctx context.Context, c *cmdutil.Session, id string) (any, func
 
 // jobWithDriver looks up a job in cluster mode. For another job, the error recommends the command instead.
 func jobWithDriver(ctx context.Context, c *cmdutil.Session, id, instead string) (api.JobView, error) {
-	job, err := c.App(ctx, api.AppRequest{ID: id, Merge: true})
+	job, err := c.Job(ctx, api.JobRequest{ID: id, Merge: true})
 	if err == nil && job.ClusterDriver == nil {
 		err = cmdutil.Usagef("%s has no driver in cluster mode; use %s %[1]s", job.ID, instead)
 	}

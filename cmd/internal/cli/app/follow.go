@@ -129,8 +129,8 @@ func (p progress) describe(e api.ExecutorView) string {
 
 // follow streams the output of the chosen executors, including future ones, until they or the
 // job have terminated. It returns the last view.
-func (w watcher[V]) follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (V, error) {
-	v, err := w.awaitPlacement(ctx, c, out.notices, id)
+func follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (api.JobView, error) {
+	v, err := awaitPlacement(ctx, c, out.notices, id)
 	if err != nil {
 		return v, err
 	}
@@ -141,7 +141,7 @@ func (w watcher[V]) follow(ctx context.Context, c waiter, out *logPrinter, id st
 	}
 	g.Go(func() error {
 		for tail := out.tail; ; tail = 0 {
-			p := w.progress(v)
+			p := progressOf(v)
 			f.update(ctx, p, tail)
 			if chosen.only && p.terminal && len(f.seen) == 0 {
 				return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, id, chosen.first)
@@ -154,27 +154,17 @@ func (w watcher[V]) follow(ctx context.Context, c waiter, out *logPrinter, id st
 			if err := retry.Sleep(ctx, followPause); err != nil {
 				return err
 			}
-			next, err := w.watch(ctx, c, id, p.changeIndex)
+			next, err := c.WaitJob(ctx, model.JobID(id), p.changeIndex)
 			if err != nil {
 				return err
 			}
-			if w.progress(next).changeIndex >= p.changeIndex { // another master may lag
+			if progressOf(next).changeIndex >= p.changeIndex { // another master may lag
 				v = next
 			}
 		}
 	})
 	err = g.Wait()
 	return v, err
-}
-
-// followAny is like follow for an application or a driver. It reports whether that was ever placed.
-func followAny(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (placed bool, err error) {
-	if model.IsDriver(model.JobID(id)) {
-		v, err := driverWatcher().follow(ctx, c, out, id, chosen)
-		return driverWatcher().progress(v).placed, err
-	}
-	v, err := appWatcher().follow(ctx, c, out, id, chosen)
-	return appWatcher().progress(v).placed, err
 }
 
 // followSlots are the semaphores that limit the followed executors of all applications of a job. The zero value

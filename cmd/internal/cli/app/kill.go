@@ -209,7 +209,7 @@ func (v killTarget) hasStopped(ctx context.Context, c *cmdutil.Session) bool {
 	if v.hadProcesses {
 		return false
 	}
-	job, err := c.App(ctx, api.AppRequest{ID: v.id, Merge: true, Strong: true}) // one may have been placed since
+	job, err := c.Job(ctx, api.JobRequest{ID: v.id, Merge: true, Strong: true}) // one may have been placed since
 	return err == nil && job.Terminal && job.Stopping == 0
 }
 
@@ -236,16 +236,16 @@ func (k *killer) await(wait func(context.Context) error) error {
 // awaitStopping waits for the matching jobs whose processes are stopping, also if they were killed earlier.
 func (k *killer) awaitStopping(matches func(api.JobView) bool) error {
 	return k.await(func(ctx context.Context) error {
-		var list api.AppsResponse
+		var list api.JobsResponse
 		err := k.c.ReadCurrent(ctx, func() (err error) {
-			list, err = k.c.Apps(ctx, api.AppsRequest{Ended: true, Merge: true})
+			list, err = k.c.Jobs(ctx, api.JobsRequest{Ended: true, Merge: true})
 			return err
 		})
 		if err != nil {
 			return err
 		}
 		var ids []model.JobID
-		for _, job := range list.Apps {
+		for _, job := range list.Jobs {
 			killing := job.ClusterDriver != nil && job.ClusterDriver.State == driverstate.Killing
 			lingers := job.Terminal && job.Stopping > 0
 			stopping := killing || lingers
@@ -319,18 +319,18 @@ func findJobOrParent(
 	ctx context.Context, c jobReader, text, parent string,
 ) (job api.JobView, wholeText bool, err error) {
 	if _, notID := model.JobID(parent).Number(); notID != nil && parent != text {
-		job, err = c.App(ctx, api.AppRequest{ID: text, Merge: true})
+		job, err = c.Job(ctx, api.JobRequest{ID: text, Merge: true})
 		if !errors.Is(err, model.ErrNotFound) {
 			return job, true, err
 		}
 	}
-	job, err = c.App(ctx, api.AppRequest{ID: parent, Merge: true})
+	job, err = c.Job(ctx, api.JobRequest{ID: parent, Merge: true})
 	return job, parent == text, err
 }
 
 // jobReader is the part of client.Client that looks up a job.
 type jobReader interface {
-	App(ctx context.Context, req api.AppRequest) (api.JobView, error)
+	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
 }
 
 // findTarget resolves JOB or JOB/N.
@@ -354,12 +354,7 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 		target.note = fmt.Sprintf("schedule %s stays: to stop it, use `hearth schedule pause %s`",
 			safetext.Line(job.Name), scheduleArguments(job))
 	}
-	target.kill = func(ctx context.Context, why string) error {
-		if job.ClusterDriver != nil {
-			return c.KillDriver(ctx, job.ClusterDriver.ID, why)
-		}
-		return c.KillJob(ctx, job.ID, why)
-	}
+	target.kill = func(ctx context.Context, why string) error { return c.KillJob(ctx, job.ID, why) }
 	return target, nil
 }
 

@@ -71,7 +71,7 @@ func TestFollow_OutlastsWorkerRestartAndLoss(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		})}
-		v, err := appWatcher().follow(t.Context(), lostAttempt{}, l, "a", selection{})
+		v, err := follow(t.Context(), lostAttempt{}, l, "a", selection{})
 		if want := "first at 3\nretry\n"; err != nil || !v.Terminal || out.String() != want {
 			t.Errorf("got %q, %v; want %q", out.String(), err, want)
 		}
@@ -117,7 +117,7 @@ func TestFollow_LimitsConcurrentExecutors(t *testing.T) {
 			}
 			l := &logPrinter{stdout: s.Out, notices: s.Err, c: readLogFunc(read)}
 			service := wideService{executors: limit + 3, workers: workers}
-			if _, err := appWatcher().follow(t.Context(), service, l, "a", selection{}); err != nil {
+			if _, err := follow(t.Context(), service, l, "a", selection{}); err != nil {
 				t.Fatal(err)
 			}
 			warnings := strings.Count(notices.String(), fmt.Sprintf("already following %d executors", limit))

@@ -110,10 +110,6 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 	s.Out, s.Err = guardTerminal(s.Out), guardTerminal(s.Err)
 	s = serialized(s)
 	if options.follow {
-		reportStalls := appWatcher().reportStalls
-		if model.IsDriver(model.JobID(target.named.id)) {
-			reportStalls = driverWatcher().reportStalls
-		}
 		stop := reportStalls(ctx, c, s, target.named.id)
 		defer stop()
 	}
@@ -241,9 +237,8 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 	if wholeText {
 		a.job, a.chosen = a.text, selection{}
 	}
-	target := logTarget{job: job, chosen: a.chosen}
+	target := logTarget{job: job, named: progressOf(job), chosen: a.chosen}
 	if job.ClusterDriver == nil {
-		target.named = appWatcher().progress(job)
 		return target, nil
 	}
 	id, err := namedApp(job, a.job)
@@ -251,14 +246,13 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 		return logTarget{}, err
 	}
 	if id == "" {
-		target.named = driverWatcher().progress(*job.ClusterDriver)
 		return target, nil
 	}
-	app, err := c.App(ctx, api.AppRequest{ID: string(id)})
+	app, err := c.Job(ctx, api.JobRequest{ID: string(id)})
 	if err != nil {
 		return logTarget{}, err
 	}
-	target.named = appWatcher().progress(app)
+	target.named = progressOf(app)
 	return target, nil
 }
 
@@ -298,14 +292,14 @@ func printLogs(ctx context.Context, c searchClient, s cmdutil.Streams, o logOpti
 	out := &logPrinter{c: c, notices: s.Err, tail: o.tail}
 	out.stdout, out.stderr = o.selectStreams(s.Out, s.Err)
 	if o.follow {
-		placed, err := followAny(ctx, c, out, p.id, chosen)
+		v, err := follow(ctx, c, out, p.id, chosen)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			err = fmt.Errorf("%s is still running after %s", what, o.timeout)
 			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: err}
 		case err != nil:
 			return err
-		case !placed:
+		case !progressOf(v).placed:
 			return neverLaunched(p.id)
 		}
 	} else if err := out.printAll(ctx, s.Out, p, chosen, o.timeout); err != nil {

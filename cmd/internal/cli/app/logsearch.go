@@ -41,7 +41,7 @@ const (
 type searchClient interface {
 	logReader
 	waiter
-	App(ctx context.Context, req api.AppRequest) (api.JobView, error)
+	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
 	Staleness(ctx context.Context) (api.Staleness, error)
 	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
 	Settings(ctx context.Context) (model.Settings, error)
@@ -125,7 +125,7 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 	// The merged view does not say how many executors each application has evicted.
 	driver := target.job.ClusterDriver
 	parts := make([]progress, 1+len(driver.Apps))
-	parts[0] = driverWatcher().progress(*driver)
+	parts[0] = progressOf(target.job)
 	submitted := make([]string, len(driver.Apps)) // empty for an application that has just left the history
 	// Without TLS, the applications can have another user than their driver.
 	user := driver.User
@@ -135,12 +135,12 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 		group.Go(func() error {
 			ctx, cancel := context.WithTimeout(groupCtx, g.options.timeout)
 			defer cancel()
-			app, err := g.c.App(ctx, api.AppRequest{ID: string(id)})
+			app, err := g.c.Job(ctx, api.JobRequest{ID: string(id)})
 			if errors.Is(err, model.ErrNotFound) {
 				parts[1+i] = progress{id: string(id), terminal: true}
 				return nil
 			}
-			parts[1+i], submitted[i] = appWatcher().progress(app), app.SubmittedAt
+			parts[1+i], submitted[i] = progressOf(app), app.SubmittedAt
 			if i == 0 {
 				user = app.User
 			}
@@ -332,7 +332,7 @@ func (g *logSearch) follow(ctx context.Context, out *logPrinter, target logTarge
 		hasActive := slices.ContainsFunc(p.executors, func(e api.ExecutorView) bool { return !e.Terminal })
 		if !p.terminal || hasActive || chosen.only {
 			group.Go(func() error {
-				_, err := followAny(ctx, g.c, out, p.id, chosen)
+				_, err := follow(ctx, g.c, out, p.id, chosen)
 				return err
 			})
 		}
@@ -346,7 +346,7 @@ func (g *logSearch) follow(ctx context.Context, out *logPrinter, target logTarge
 				return err
 			}
 			var err error
-			job, err = g.c.App(ctx, api.AppRequest{ID: string(job.ID), Merge: true})
+			job, err = g.c.Job(ctx, api.JobRequest{ID: string(job.ID), Merge: true})
 			if err != nil {
 				return err
 			}

@@ -41,14 +41,14 @@ func (j *fakeJob) Settings(context.Context) (model.Settings, error) {
 	return model.Settings{HistoryRetentionMs: (24 * time.Hour).Milliseconds()}, nil
 }
 
-func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.JobView, error) {
+func (j *fakeJob) Job(_ context.Context, req api.JobRequest) (api.JobView, error) {
 	isName := func() bool { return j.driver != nil && req.ID == j.driver().Name }
 	switch {
 	case strings.Contains(req.ID, "/") && !isName():
 		return api.JobView{}, model.ErrNotFound
 	case j.driver == nil:
 		return j.apps[0], nil
-	case req.Merge:
+	case req.Merge || model.IsDriver(model.JobID(req.ID)):
 		d := j.driver()
 		return api.JobView{ID: d.ID, Name: d.Name, Terminal: d.Terminal, ClusterDriver: &d}, nil
 	}
@@ -56,11 +56,7 @@ func (j *fakeJob) App(_ context.Context, req api.AppRequest) (api.JobView, error
 }
 
 func (j *fakeJob) WaitJob(ctx context.Context, id model.JobID, _ uint64) (api.JobView, error) {
-	return j.App(ctx, api.AppRequest{ID: string(id)})
-}
-
-func (j *fakeJob) WaitDriver(context.Context, model.JobID, uint64) (api.DriverView, error) {
-	return j.driver(), nil
+	return j.Job(ctx, api.JobRequest{ID: string(id)})
 }
 
 func (j *fakeJob) Staleness(context.Context) (api.Staleness, error) {

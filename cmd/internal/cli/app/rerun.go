@@ -69,7 +69,7 @@ func (f *workFlags) startStored(
 
 // printRerun says which due time the new job id has kept, and what it stops.
 func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) {
-	job, err := c.Job(ctx, id)
+	job, err := c.Job(ctx, api.JobRequest{ID: id, Merge: true})
 	if err != nil { // the job is submitted, and the wait reports a lasting error
 		return
 	}

@@ -31,7 +31,9 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 			return "", err
 		}
 		job.Named = f.recurring.named
-		id, err := start(ctx, cmd, c, job)
+		resp, err := c.SubmitJob(ctx, job)
+		printSizing(cmd, resp.Sizing)
+		id := string(resp.Job)
 		if err == nil && job.Replace {
 			if replaced := printReplaced(ctx, c, s.Err, id); len(replaced) > 0 {
 				old := string(slices.Max(replaced))
@@ -42,19 +44,9 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 	})
 }
 
-func start(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, job model.JobSpec) (id string, err error) {
-	if !job.IsDriver() {
-		resp, err := c.SubmitJob(ctx, job)
-		return string(resp.Job), err
-	}
-	resp, err := c.SubmitDriver(ctx, job)
-	printSizing(cmd, resp.Sizing)
-	return string(resp.Driver), err
-}
-
 // printReplaced says what the new job id replaces, and returns those jobs.
 func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) []model.JobID {
-	job, err := c.Job(ctx, id)
+	job, err := c.Job(ctx, api.JobRequest{ID: id, Merge: true})
 	switch {
 	case err != nil: // the job is submitted, and the wait reports a lasting error
 	case len(job.Replaces) == 0:

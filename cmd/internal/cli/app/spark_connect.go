@@ -74,8 +74,8 @@ The server uses the settings that "hearth spark connect restart" has saved.`,
 			return nil, nil, err
 		}
 		printSizing(cmd, resp.Sizing)
-		warnIfCannotStart(ctx, s, c, string(resp.Driver))
-		return cmdutil.Done("your Spark Connect server is %s", resp.Driver)
+		warnIfCannotStart(ctx, s, c, string(resp.Job))
+		return cmdutil.Done("your Spark Connect server is %s", resp.Job)
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }
@@ -109,7 +109,7 @@ server with "hearth kill DRIVER".`,
 		if i < 0 {
 			return cmdutil.Done("you have no running Spark Connect server")
 		}
-		if err := c.KillDriver(ctx, v.Servers[i].Driver, ""); err != nil {
+		if err := c.KillJob(ctx, v.Servers[i].Driver, ""); err != nil {
 			return nil, nil, err
 		}
 		return cmdutil.Done("stopping %s", v.Servers[i].Driver)
@@ -174,8 +174,8 @@ a saved property. Paths in properties refer to the workers.`,
 			return nil, nil, err
 		}
 		printSizing(cmd, resp.Sizing)
-		warnIfCannotStart(ctx, s, c, string(resp.Driver))
-		return cmdutil.Done("starting %s", resp.Driver)
+		warnIfCannotStart(ctx, s, c, string(resp.Job))
+		return cmdutil.Done("starting %s", resp.Job)
 	}
 	cmdutil.ClientCommand(s, cmd, call)
 	groupConnectRestartFlags(cmd)

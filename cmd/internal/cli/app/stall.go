@@ -28,13 +28,13 @@ type observer interface {
 // reportStalls tells the user in the background why a wait makes no progress: the cluster has no
 // leader, the job has started but none of it runs now, or a driver has none of the executors that
 // it waits for. The streams must be serialized.
-func (w watcher[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (stop func()) {
+func reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for delay := firstNotice; retry.Sleep(ctx, delay) == nil; {
 			delay = nextNotice
-			if text := w.stall(ctx, c, id); text != "" && ctx.Err() == nil {
+			if text := stall(ctx, c, id); text != "" && ctx.Err() == nil {
 				_, _ = fmt.Fprintf(s.Err, "hearth: still waiting for %s: %s\n", id, text)
 				delay = stallRepeat
 			}
@@ -44,7 +44,7 @@ func (w watcher[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Stre
 }
 
 // stall describes what blocks the job, or returns "".
-func (w watcher[V]) stall(ctx context.Context, c observer, id string) string {
+func stall(ctx context.Context, c observer, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, nextNotice)
 	defer cancel()
 	st, err := c.Staleness(ctx)
@@ -56,8 +56,8 @@ func (w watcher[V]) stall(ctx context.Context, c observer, id string) string {
 			return fmt.Sprintf("%s has no leader: %s", v.Staleness.Master, v.Quorum())
 		}
 	}
-	v, err := w.watch(ctx, c, id, 0)
-	p := w.progress(v)
+	v, err := c.WaitJob(ctx, model.JobID(id), 0)
+	p := progressOf(v)
 	for _, e := range p.executors {
 		if e.State == model.ExecutorLaunching && e.PID == 0 && e.Reason == model.PreparingPython {
 			return e.Reason + " on " + cmp.Or(e.WorkerName, string(e.Worker))

@@ -50,7 +50,7 @@ func TestWait_ReportsStalls(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var out strings.Builder
-				stop := appWatcher().reportStalls(t.Context(), tc.cluster, cmdutil.Streams{Err: &out}, "app-1")
+				stop := reportStalls(t.Context(), tc.cluster, cmdutil.Streams{Err: &out}, "app-1")
 				time.Sleep(90 * time.Second)
 				stop()
 				if got := out.String(); tc.want == "" && got != "" || tc.want != "" && strings.Count(got, tc.want) != 2 {
@@ -67,8 +67,8 @@ type starvedDriver struct {
 	executors int
 }
 
-func (starvedDriver) WaitDriver(context.Context, model.JobID, uint64) (api.DriverView, error) {
-	return api.DriverView{Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}, nil
+func (starvedDriver) WaitJob(context.Context, model.JobID, uint64) (api.JobView, error) {
+	return api.JobView{ClusterDriver: &api.DriverView{Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}}, nil
 }
 
 func (c starvedDriver) Why(context.Context, string) (api.Why, error) {
@@ -77,7 +77,7 @@ func (c starvedDriver) Why(context.Context, string) (api.Why, error) {
 
 func TestWait_ReportsDriverWithoutExecutors(t *testing.T) {
 	for executors, want := range []string{"busy", ""} {
-		if got := driverWatcher().stall(t.Context(), starvedDriver{executors: executors}, "driver-1"); got != want {
+		if got := stall(t.Context(), starvedDriver{executors: executors}, "driver-1"); got != want {
 			t.Errorf("%d executors: got %q, want %q", executors, got, want)
 		}
 	}

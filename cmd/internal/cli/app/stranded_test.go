@@ -40,7 +40,7 @@ func TestWait_WarnsOfStrandedOutput(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			began := time.Now()
-			p := driverWatcher().progress(api.DriverView{ID: "d", Terminal: true, Command: []string{tc.program}})
+			p := progressOf(api.JobView{ClusterDriver: &api.DriverView{ID: "d", Terminal: true, Command: []string{tc.program}}})
 			warnOfStrandedOutput(t.Context(), lateExecutor{exit: began.Add(tc.exit)}, &out, p)
 			if waited := time.Since(began); out.String() != tc.want || waited != tc.wantWait {
 				t.Errorf("got %q after %s, want %+v", out.String(), waited, tc)

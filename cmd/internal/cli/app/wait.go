@@ -52,7 +52,7 @@ func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra
 		if onlyDrivers {
 			job, err = jobWithDriver(ctx, c, args[0], "hearth wait")
 		} else {
-			job, err = c.Job(ctx, args[0])
+			job, err = c.Job(ctx, api.JobRequest{ID: args[0], Merge: true})
 		}
 		if err != nil {
 			err = markUnreachable(err)
@@ -65,28 +65,17 @@ func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra
 		if errors.Is(err, context.DeadlineExceeded) {
 			return &cmdutil.ExitError{
 				Code: cmdutil.ExitTimeout,
-				Err:  fmt.Errorf("%s %s is not done within %s", kindOf(job), args[0], flags.Timeout),
+				Err:  fmt.Errorf("%s %s is not done within %s", job.ID.Noun(), args[0], flags.Timeout),
 			}
 		}
 		if err != nil {
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
 		}
-		if job.ClusterDriver == nil {
-			return appWatcher().report(s, out, job)
+		warnOfStrandedOutput(ctx, c, s.Err, progressOf(job))
+		if err := printJobJSON(s.Out, out, job, onlyDrivers); err != nil {
+			return err
 		}
-		driver := *job.ClusterDriver
-		warnOfStrandedOutput(ctx, c, s.Err, driverWatcher().progress(driver))
-		if out.Format == cmdutil.FormatJSON {
-			var view any = job
-			if onlyDrivers {
-				view = driver
-			}
-			if err := cmdutil.PrintJSON(s.Out, view); err != nil {
-				return err
-			}
-		}
-		driver.Reason = job.Reason
-		return driverExit(s.Err, driver)
+		return jobExit(s.Err, job)
 	}
 	flags.Bind(cmd)
 	cmd.Flags().Lookup("timeout").DefValue = "no limit"
@@ -95,34 +84,26 @@ func waitCommand(s cmdutil.Streams, onlyDrivers bool, cmd *cobra.Command) *cobra
 	return cmd
 }
 
-func kindOf(job api.JobView) string {
-	if job.ClusterDriver != nil {
-		return driverWatcher().kind
-	}
-	return appWatcher().kind
-}
-
 // awaitJob blocks until an active job has terminated, and returns its last view. In cluster mode it waits for the
 // driver, because an application ends with each attempt. The streams must be serialized.
 func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job api.JobView) (api.JobView, error) {
-	id, untilTerminal := string(job.ID), &workFlags{wait: true}
-	if job.ClusterDriver == nil {
-		stop := appWatcher().reportStalls(ctx, c, s, id)
-		defer stop()
-		return appWatcher().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
-	}
-	stop := driverWatcher().reportStalls(ctx, c, s, id)
+	id := string(job.ID)
+	stop := reportStalls(ctx, c, s, id)
 	defer stop()
-	driver, err := driverWatcher().awaitSubmitted(ctx, c, s.Err, id, untilTerminal)
+	ended, err := awaitSubmitted(ctx, c, s.Err, id, &workFlags{wait: true})
 	if err != nil {
 		return job, err
 	}
-	if last, err := c.App(ctx, api.AppRequest{ID: id, Merge: true}); err == nil && last.Terminal {
+	if ended.ClusterDriver == nil {
+		return ended, nil
+	}
+	if last, err := c.Job(ctx, api.JobRequest{ID: id, Merge: true}); err == nil && last.Terminal {
 		return last, nil
 	}
 	// The master has failed or lags. The result is known, and only the totals are missing.
-	job.State, job.Active, job.Terminal = driver.JobState(), false, true
-	job.Reason, job.ExitCode, job.EndedAt, job.ClusterDriver = driver.Reason, driver.ExitCode, driver.EndedAt, &driver
+	job.State, job.Active, job.Terminal = ended.State, false, true
+	job.Reason, job.ExitCode, job.EndedAt = ended.Reason, ended.ExitCode, ended.EndedAt
+	job.ClusterDriver = ended.ClusterDriver
 	return job, nil
 }
 
@@ -148,16 +129,14 @@ It is like "hearth wait", but -o json prints the driver instead of the job.
 	})
 }
 
-// driverExit reports an unsuccessful driver on w and returns its exit code as an error.
-func driverExit(w io.Writer, v api.DriverView) error {
-	if v.State != driverstate.Finished {
-		_, _ = fmt.Fprintf(w, "hearth: driver %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
+// jobExit reports an unsuccessful job on w and returns its exit code as an error.
+func jobExit(w io.Writer, v api.JobView) error {
+	if d := v.ClusterDriver; d != nil {
+		if d.State != driverstate.Finished {
+			_, _ = fmt.Fprintf(w, "hearth: driver %s %s: %s\n", d.ID, d.State, cmdutil.OrDash(v.Reason))
+		}
+		return cmdutil.Exit(d.ExitCode)
 	}
-	return cmdutil.Exit(v.ExitCode)
-}
-
-// appExit reports an unsuccessful application on w and returns its exit code as an error.
-func appExit(w io.Writer, v api.JobView) error {
 	if v.State != model.JobFinished {
 		_, _ = fmt.Fprintf(w, "hearth: application %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
 	}

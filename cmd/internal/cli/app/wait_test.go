@@ -102,7 +102,7 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), tc.limit)
 				defer cancel()
 				var out strings.Builder
-				_, err := appWatcher().awaitPlacement(ctx, &tc.p, &out, app)
+				_, err := awaitPlacement(ctx, &tc.p, &out, app)
 				if !errors.Is(err, tc.err) {
 					t.Errorf("error %v, want %v", err, tc.err)
 				}
@@ -118,7 +118,7 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 	}
 }
 
-func TestAppExit_Codes(t *testing.T) {
+func TestJobExit_Codes(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		view api.JobView
@@ -134,7 +134,7 @@ func TestAppExit_Codes(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			var errs bytes.Buffer
 			got := 0
-			if err := appExit(&errs, tc.view); err != nil {
+			if err := jobExit(&errs, tc.view); err != nil {
 				got = cmdutil.ExitCode(err)
 			}
 			if got != tc.want {

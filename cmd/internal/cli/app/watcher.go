@@ -26,19 +26,8 @@ const (
 
 // waiter is the part of client.Client needed to watch a job.
 type waiter interface {
-	WaitJob(ctx context.Context, app model.JobID, after uint64) (api.JobView, error)
-	WaitDriver(ctx context.Context, id model.JobID, after uint64) (api.DriverView, error)
+	WaitJob(ctx context.Context, id model.JobID, after uint64) (api.JobView, error)
 	Why(ctx context.Context, id string) (api.Why, error)
-}
-
-// watcher waits for a job. V is the view that its blocking query returns, which differs for drivers.
-type watcher[V any] struct {
-	kind     string
-	unplaced string // describes the state before placement
-	// watch is a blocking query for a view newer than the given change index.
-	watch    func(ctx context.Context, c waiter, id string, after uint64) (V, error)
-	progress func(V) progress
-	exit     func(io.Writer, V) error
 }
 
 // progress is the part of a view that waiting depends on.
@@ -55,21 +44,24 @@ type progress struct {
 	spark     bool // it is a Spark driver that nobody has killed
 }
 
-func appWatcher() watcher[api.JobView] {
-	return watcher[api.JobView]{
-		kind: "application", unplaced: "WAITING", exit: appExit,
-		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.JobView, error) {
-			return c.WaitJob(ctx, model.JobID(id), after)
-		},
-		progress: func(v api.JobView) progress {
-			return progress{
-				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal,
-				executors: v.Executors, evicted: evicted(v), job: v.Batch != nil, serial: v.Target == 1,
-				gang: v.Batch != nil && v.Batch.Gang,
-			}
-		},
+// progressOf returns the progress of a job's own processes. Those of a driver are its attempts.
+func progressOf(v api.JobView) progress {
+	if d := v.ClusterDriver; d != nil {
+		return progress{
+			id: string(d.ID), changeIndex: d.ChangeIndex, placed: d.Attempt > 0, terminal: d.Terminal,
+			executors: d.Attempts, evicted: evictedAttempts(*d), serial: true,
+			spark: slices.Index(d.Command, "spark-submit") == 0 && d.State != driverstate.Killed,
+		}
+	}
+	return progress{
+		id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal,
+		executors: v.Executors, evicted: evicted(v), job: v.Batch != nil, serial: v.Target == 1,
+		gang: v.Batch != nil && v.Batch.Gang,
 	}
 }
+
+// withNoun returns "application ID" or "driver ID".
+func withNoun(id string) string { return model.JobID(id).Noun() + " " + id }
 
 // evicted counts the terminated executors whose records the masters no longer keep.
 func evicted(v api.JobView) int {
@@ -85,34 +77,22 @@ func evicted(v api.JobView) int {
 	return max(n, 0)
 }
 
-func driverWatcher() watcher[api.DriverView] {
-	return watcher[api.DriverView]{
-		kind: "driver", unplaced: "not placed", exit: driverExit,
-		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.DriverView, error) {
-			return c.WaitDriver(ctx, model.JobID(id), after)
-		},
-		progress: func(v api.DriverView) progress {
-			return progress{
-				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal,
-				executors: v.Attempts, evicted: evictedAttempts(v), serial: true,
-				spark: slices.Index(v.Command, "spark-submit") == 0 && v.State != driverstate.Killed,
-			}
-		},
-	}
-}
-
 // awaitPlacement blocks until the job is placed or terminal. It periodically writes the
 // reason for the delay to out.
-func (w watcher[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer, id string) (V, error) {
+func awaitPlacement(ctx context.Context, c waiter, out io.Writer, id string) (api.JobView, error) {
+	unplaced := "WAITING"
+	if model.IsDriver(model.JobID(id)) {
+		unplaced = "not placed"
+	}
 	started := time.Now()
 	notice := started.Add(firstNotice)
 	var after uint64
 	for {
 		watchCtx, cancel := context.WithDeadline(ctx, notice)
-		v, err := w.watch(watchCtx, c, id, after)
+		v, err := c.WaitJob(watchCtx, model.JobID(id), after)
 		due := watchCtx.Err() != nil
 		cancel()
-		p := w.progress(v)
+		p := progressOf(v)
 		doneWaiting := p.placed || p.terminal
 		switch {
 		case err == nil && doneWaiting:
@@ -126,38 +106,26 @@ func (w watcher[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer,
 		}
 		if due {
 			notice = time.Now().Add(nextNotice)
-			_, _ = fmt.Fprintf(out, "hearth: %s %s is %s for %s: %s\n",
-				w.kind, id, w.unplaced, time.Since(started).Round(time.Second), client.Reason(ctx, c, id))
+			_, _ = fmt.Fprintf(out, "hearth: %s is %s for %s: %s\n",
+				withNoun(id), unplaced, time.Since(started).Round(time.Second), client.Reason(ctx, c, id))
 		}
 	}
-}
-
-// awaitTerminal blocks until the job that v describes is terminal.
-func (w watcher[V]) awaitTerminal(ctx context.Context, c waiter, v V) (V, error) {
-	for p := w.progress(v); !p.terminal; p = w.progress(v) {
-		var err error
-		// Skip the intermediate views: an array has one per exit, and each lists its executors.
-		v, err = w.watch(ctx, c, p.id, math.MaxUint64)
-		if err != nil {
-			return v, err
-		}
-	}
-	return v, nil
 }
 
 // awaitSubmitted waits as long as --detach and --wait require.
-func (w watcher[V]) awaitSubmitted(ctx context.Context, c waiter, out io.Writer, id string, f *workFlags) (V, error) {
+func awaitSubmitted(ctx context.Context, c waiter, out io.Writer, id string, f *workFlags) (api.JobView, error) {
 	if f.detach {
-		return w.watch(ctx, c, id, 0)
+		return c.WaitJob(ctx, model.JobID(id), 0)
 	}
-	v, err := w.awaitPlacement(ctx, c, out, id)
-	if err != nil || !f.wait {
+	v, err := awaitPlacement(ctx, c, out, id)
+	if err != nil || !f.wait || v.Terminal {
 		return v, err
 	}
-	return w.awaitTerminal(ctx, c, v)
+	// Skip the intermediate views: an array has one per exit, and each lists its executors.
+	return c.WaitJob(ctx, model.JobID(id), math.MaxUint64)
 }
 
-// startAndWait calls register, prints the new ID and waits for the application or driver as the flags require.
+// startAndWait calls register, prints the new ID and waits for the job as the flags require.
 func (f *workFlags) startAndWait(
 	cmd *cobra.Command, s cmdutil.Streams,
 	register func(context.Context, *cmdutil.Session) (id string, err error),
@@ -183,10 +151,7 @@ func (f *workFlags) startAndWait(
 	if err != nil {
 		return faultCode(wait, err)
 	}
-	if model.IsDriver(model.JobID(id)) {
-		return driverWatcher().attend(ctx, cmd, c, serialized(s), f, id)
-	}
-	return appWatcher().attend(ctx, cmd, c, serialized(s), f, id)
+	return attend(ctx, cmd, c, serialized(s), f, id)
 }
 
 // timeoutAfterInterrupt bounds the requests that outlast an interrupt. --timeout can be hours.
@@ -195,38 +160,54 @@ func (f *workFlags) timeoutAfterInterrupt() time.Duration {
 }
 
 // attend prints the ID of a new job, and waits for it as the flags require.
-func (w watcher[V]) attend(
+func attend(
 	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, s cmdutil.Streams, f *workFlags, id string,
 ) (err error) {
 	wait := f.wait || f.follow
-	stop := w.reportStalls(ctx, c, s, id)
+	stop := reportStalls(ctx, c, s, id)
 	defer stop()
-	var v V
+	var v api.JobView
 	if f.follow {
 		_, _ = fmt.Fprintf(s.Err, "hearth: submitted %s\n", id)
 		printer := &logPrinter{c: c, stdout: s.Out, stderr: s.Err, notices: s.Err, bare: true}
-		v, err = w.follow(ctx, c, printer, id, selection{})
+		v, err = follow(ctx, c, printer, id, selection{})
 	} else {
 		if f.out.Format == cmdutil.FormatTable {
 			_, _ = fmt.Fprintln(s.Out, id)
 		}
-		v, err = w.awaitSubmitted(ctx, c, s.Err, id, f)
+		v, err = awaitSubmitted(ctx, c, s.Err, id, f)
 	}
 	if err != nil && f.killOnInterrupt && cmd.Context().Err() != nil {
-		return w.killInterrupted(ctx, c, id, f.timeoutAfterInterrupt())
+		return killInterrupted(ctx, c, id, f.timeoutAfterInterrupt())
 	}
 	if err != nil {
-		return waitAborted(err, wait, f.cluster.Timeout, w.kind+" "+id, "hearth kill "+id)
+		return waitAborted(err, wait, f.cluster.Timeout, withNoun(id), "hearth kill "+id)
 	}
-	if !wait && w.progress(v).placed {
-		w.exit = func(io.Writer, V) error { return nil } // the result must not depend on how quickly the command exits
+	p := progressOf(v)
+	warnOfStrandedOutput(ctx, c, s.Err, p)
+	if err := printJobJSON(s.Out, f.out, v, v.ClusterDriver != nil); err != nil {
+		return err
 	}
-	warnOfStrandedOutput(ctx, c, s.Err, w.progress(v))
-	return w.report(s, f.out, v)
+	submittedOnly := !wait && p.placed // the result must not depend on how quickly the command exits
+	if submittedOnly || !p.terminal {
+		return nil
+	}
+	return jobExit(s.Err, v)
+}
+
+// printJobJSON prints v if JSON was requested. With asDriver it prints only the view of v's cluster-mode driver.
+func printJobJSON(w io.Writer, out cmdutil.Output, v api.JobView, asDriver bool) error {
+	switch {
+	case out.Format != cmdutil.FormatJSON:
+		return nil
+	case asDriver:
+		return cmdutil.PrintJSON(w, v.ClusterDriver)
+	}
+	return cmdutil.PrintJSON(w, v)
 }
 
 // killInterrupted kills a submission although ctx is canceled, and returns the command's error.
-func (w watcher[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id string, timeout time.Duration) error {
+func killInterrupted(ctx context.Context, c *cmdutil.Session, id string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	target, err := findTarget(ctx, c, id)
@@ -235,24 +216,11 @@ func (w watcher[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id 
 	}
 	switch {
 	case err == nil && target.hasStopped(ctx, c):
-		err = fmt.Errorf("killed %s %s", w.kind, id)
+		err = fmt.Errorf("killed %s", withNoun(id))
 	case err == nil:
-		err = fmt.Errorf("stopping %s %s%s", w.kind, id, hintWait)
+		err = fmt.Errorf("stopping %s%s", withNoun(id), hintWait)
 	case !errors.Is(err, model.ErrEnded):
-		err = fmt.Errorf("%s %s may still be active: %w; stop it with hearth kill %[2]s", w.kind, id, err)
+		err = fmt.Errorf("%s may still be active: %w; stop it with hearth kill %s", withNoun(id), err, id)
 	}
 	return &cmdutil.ExitError{Code: cmdutil.ExitKilled, Err: fmt.Errorf("interrupted: %w", err)}
-}
-
-// report prints v if JSON was requested, and returns the exit code of a terminal job.
-func (w watcher[V]) report(s cmdutil.Streams, out cmdutil.Output, v V) error {
-	if out.Format == cmdutil.FormatJSON {
-		if err := cmdutil.PrintJSON(s.Out, v); err != nil {
-			return err
-		}
-	}
-	if w.progress(v).terminal {
-		return w.exit(s.Err, v)
-	}
-	return nil
 }

@@ -49,17 +49,17 @@ type Work struct {
 // WorkOf lists a user's active work. Drivers come first, because they can register more applications.
 // Call it within ReadCurrent.
 func (c *Session) WorkOf(ctx context.Context, user string) (list []Work, err error) {
-	drivers, err := c.Drivers(ctx, api.DriversRequest{User: user})
+	drivers, err := c.Jobs(ctx, api.JobsRequest{Drivers: true, User: user})
 	if err != nil {
 		return nil, err
 	}
 	ownDrivers := map[model.JobID]bool{}
-	for _, d := range drivers.Drivers {
-		list = append(list, Work{string(d.ID), d.Name, d.State == driverstate.Killing})
+	for _, d := range drivers.Jobs {
+		list = append(list, Work{string(d.ID), d.Name, d.ClusterDriver.State == driverstate.Killing})
 		ownDrivers[d.ID] = true
 	}
-	apps, err := c.Apps(ctx, api.AppsRequest{User: user})
-	for _, a := range apps.Apps {
+	apps, err := c.Jobs(ctx, api.JobsRequest{User: user})
+	for _, a := range apps.Jobs {
 		// A Spark application ends with its driver, which needs the executors for a graceful stop.
 		endsWithDriver := a.Kind == model.KindSpark && ownDrivers[a.Driver]
 		if !endsWithDriver {
@@ -70,14 +70,11 @@ func (c *Session) WorkOf(ctx context.Context, user string) (list []Work, err err
 }
 
 // KillWork kills w, unless it has terminated meanwhile.
-func (c *Session) KillWork(ctx context.Context, w Work, reason string) (err error) {
-	switch {
-	case w.Stopping:
-	case model.IsDriver(model.JobID(w.ID)):
-		err = c.KillDriver(ctx, model.JobID(w.ID), reason)
-	default:
-		err = c.KillJob(ctx, model.JobID(w.ID), reason)
+func (c *Session) KillWork(ctx context.Context, w Work, reason string) error {
+	if w.Stopping {
+		return nil
 	}
+	err := c.KillJob(ctx, model.JobID(w.ID), reason)
 	if errors.Is(err, model.ErrEnded) {
 		return nil
 	}

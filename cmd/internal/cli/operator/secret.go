@@ -200,8 +200,8 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 		ref := api.ScheduleRef{User: schedule.User, Name: schedule.Name}
 		warn(ref.User, api.SubmissionRequest{Schedule: ref}, "schedule "+ref.Name, "skips its runs")
 	}
-	jobs, err := c.Apps(ctx, api.AppsRequest{Merge: true})
-	for _, job := range jobs.Apps {
+	jobs, err := c.Jobs(ctx, api.JobsRequest{Merge: true})
+	for _, job := range jobs.Jobs {
 		if cmdutil.IsLongRunning(job) {
 			who := fmt.Sprintf("job %s (%s)", job.Name, job.ID)
 			warn(job.User, api.SubmissionRequest{Job: string(job.ID)}, who, "cannot start new processes")

@@ -88,7 +88,7 @@ func detailsFrom(ctx context.Context, c *cmdutil.Session) attention.Details {
 			return why
 		},
 		Job: func(id model.JobID) api.JobView {
-			job, _ := c.App(ctx, api.AppRequest{ID: string(id), Merge: true})
+			job, _ := c.Job(ctx, api.JobRequest{ID: string(id), Merge: true})
 			return job
 		},
 	}

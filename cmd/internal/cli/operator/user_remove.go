@@ -236,8 +236,8 @@ func readLeftovers(ctx context.Context, c *cmdutil.Session, name string) (left l
 			left.workers = append(left.workers, w)
 		}
 	}
-	stopping, err := c.Drivers(ctx, api.DriversRequest{User: name, State: driverstate.Killing})
-	for _, d := range stopping.Drivers {
+	stopping, err := c.Jobs(ctx, api.JobsRequest{User: name, DriverState: driverstate.Killing})
+	for _, d := range stopping.Jobs {
 		left.drivers = append(left.drivers, string(d.ID))
 	}
 	return left, err

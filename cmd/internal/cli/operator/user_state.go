@@ -78,8 +78,8 @@ func readWork(ctx context.Context, c *cmdutil.Session, u *userState) (err error)
 
 // readAnyWork reads one active job, if there is any.
 func readAnyWork(ctx context.Context, c *cmdutil.Session, u *userState) error {
-	jobs, err := c.Apps(ctx, api.AppsRequest{Merge: true, User: u.name, Page: api.Page{PageSize: 1}})
-	for _, job := range jobs.Apps {
+	jobs, err := c.Jobs(ctx, api.JobsRequest{Merge: true, User: u.name, Page: api.Page{PageSize: 1}})
+	for _, job := range jobs.Jobs {
 		u.work = append(u.work, cmdutil.Work{ID: string(job.ID), Name: job.Name})
 	}
 	return err

@@ -16,17 +16,34 @@ import (
 	"github.com/hearthd/hearth/spark/driverstate"
 )
 
+// UserServerService starts and lists the drivers that Hearth runs for a user.
+type UserServerService struct {
+	Addr      string // advertised gRPC address
+	View      func() *fsm.View
+	Views     *Views
+	Committer *Committer
+	Leader    Leader
+	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
+	ConnectSpec func(user string, properties map[string]string) (model.JobSpec, error)
+	// HistorySpec returns the driver of an application's History Server.
+	HistorySpec func(*model.HistoryRecord) (model.JobSpec, error)
+	Cluster     *ClusterService
+	CatchUp     func(context.Context) error
+}
+
+var _ rpc.UserServerService = (*UserServerService)(nil)
+
 // StartConnectServer submits the caller's Spark Connect server with the caller's saved properties.
-func (s *DriversService) StartConnectServer(
+func (s *UserServerService) StartConnectServer(
 	ctx context.Context, call rpc.CallInfo, req api.StartConnectServerRequest,
-) (api.SubmitDriverResponse, error) {
+) (api.SubmitJobResponse, error) {
 	changesProperties := req.ResetProperties || len(req.Properties) > 0
 	if changesProperties && !req.Restart {
-		return api.SubmitDriverResponse{}, fmt.Errorf(
+		return api.SubmitJobResponse{}, fmt.Errorf(
 			"%w: a running server cannot change its properties: also set restart", model.ErrInvalid)
 	}
 	if !s.Leader.Leading() { // a new leader may not have applied the saved properties yet
-		return api.SubmitDriverResponse{}, s.Leader.NotLeader()
+		return api.SubmitJobResponse{}, s.Leader.NotLeader()
 	}
 	props := map[string]string{}
 	saved, hadServer := s.View().UserServer(auth.CallerOf(ctx).QualifiedName())
@@ -37,11 +54,11 @@ func (s *DriversService) StartConnectServer(
 	maps.DeleteFunc(props, func(_, value string) bool { return value == "" })
 	spec, err := s.ConnectSpec(call.Principal, props)
 	if err != nil {
-		return api.SubmitDriverResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	sizing, err := sizeExecutors(s.View(), &spec, call.Principal)
 	if err != nil {
-		return api.SubmitDriverResponse{}, err
+		return api.SubmitJobResponse{}, err
 	}
 	start := &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
 		Spec: codec.SpecToProto(spec), Restart: req.Restart,
@@ -51,11 +68,13 @@ func (s *DriversService) StartConnectServer(
 	if hadServer && saved.Driver == res.Job { // it is still running, with the size that it has
 		sizing = ""
 	}
-	return api.SubmitDriverResponse{Driver: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
+	return api.SubmitJobResponse{Job: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
 }
 
 // ConnectServers lists one page of the Spark Connect servers in this replica.
-func (s *DriversService) ConnectServers(ctx context.Context, page api.Page) (out api.ConnectServersView, err error) {
+func (s *UserServerService) ConnectServers(
+	ctx context.Context, page api.Page,
+) (out api.ConnectServersView, err error) {
 	v, caller := s.View(), auth.CallerOf(ctx)
 	out.Version, out.Staleness = api.ViewVersion, s.Views.staleness(v)
 	out.Servers, out.NextPageToken, err = list[*model.UserServer, api.ConnectServerView]{
