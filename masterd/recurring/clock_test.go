@@ -233,6 +233,34 @@ func TestClock_RestoreKeepsTheAlarm(t *testing.T) {
 	}
 }
 
+func TestClock_RestoreDoesNotUndoTheRemedy(t *testing.T) {
+	withScheduleRig(t, "2027-01-01T00:30:00Z", func(_ *testing.T, r *scheduleRig) {
+		r.skew(365 * 24 * time.Hour)
+		r.submit("etl", "@hourly", "UTC")
+		backup := r.fsm.View()
+		r.skew(0)
+		r.change("etl", model.ScheduleDelete)
+		r.submit("etl", "@hourly", "UTC")
+		r.install(r.fsm.View().Restored(backup, fsm.Rollback{Wall: r.now()}))
+		r.elect()
+		time.Sleep(time.Hour)
+		r.wantAlarms(0)
+		r.wantRuns("etl", "ACTIVE 2027-01-01 01:00 x1")
+	})
+}
+
+func TestClock_AheadDuringARecoveryRaisesTheAlarmBeforeARunIsLost(t *testing.T) {
+	withScheduleRig(t, "2027-01-01T12:00:00Z", func(_ *testing.T, r *scheduleRig) {
+		r.submit("etl", "@daily", "UTC")
+		r.skew(48 * time.Hour)
+		r.recoverQuorum()
+		r.skew(0)
+		r.elect()
+		time.Sleep(time.Second)
+		r.wantAlarms(1, "etl")
+	})
+}
+
 // The survivor lacks the runs of 01:00 and 02:00, and the first leader afterwards has not reached 02:00 by its clock.
 func TestClock_BehindAfterARecoveryRepeatsNoLostRun(t *testing.T) {
 	withScheduleRig(t, "2027-01-01T00:30:00Z", func(_ *testing.T, r *scheduleRig) {

@@ -98,11 +98,14 @@ func (t Timetable) due(now int64) (advance *replogv1.Advance, due int64) {
 
 // AheadOfClock reports whether a schedule has handled a time that is still to come. Either the clock that shows now is
 // behind, or a leader's clock was ahead. Only a person can tell which.
-func AheadOfClock(s *model.Schedule, now int64) bool { return s.LastDueWall > now+maxSkewMs }
+func AheadOfClock(s *model.Schedule, now int64) bool { return handledUntil(s) > now+maxSkewMs }
+
+// handledUntil includes the times that a restore has ruled out, and that the leader has yet to record.
+func handledUntil(s *model.Schedule) int64 { return max(s.LastDueWall, s.RestoredWall) }
 
 // ClockProblem returns the alarm for a schedule that is AheadOfClock, with its remedy.
 func (t Timetable) ClockProblem() string {
-	key, mark := t.job.Key, t.schedule.LastDueWall
+	key, mark := t.job.Key, handledUntil(t.schedule)
 	return fmt.Sprintf("%s: it has handled all times up to %s, so nothing runs before %s; "+
 		"correct the masters' clocks; if they are right now, delete the schedule and submit it again: "+
 		"run `hearth schedule delete %s --user %s`, and then repeat the owner's command with --schedule",
