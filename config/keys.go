@@ -300,7 +300,7 @@ func clusterKeys(c *MasterConfig) []key {
 		},
 		{
 			section: "cluster", name: "kill_grace",
-			usage: "time between SIGTERM and SIGKILL for workloads that do not set their own",
+			usage: "time between SIGTERM and SIGKILL for jobs that do not set their own",
 			value: msValue(&c.Cluster.KillGraceMs, model.MaxKillGraceMs),
 		},
 	}

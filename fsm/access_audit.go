@@ -22,14 +22,14 @@ const (
 )
 
 func auditClassOf(l *model.AuditLine) auditClass {
-	workload, _, _ := strings.Cut(l.Object, "/")
-	_, err := model.JobID(workload).Number()
-	aboutWorkload := err == nil
+	job, _, _ := strings.Cut(l.Object, "/")
+	_, err := model.JobID(job).Number()
+	aboutJob := err == nil
 	aboutItself := l.Object == l.Principal // a worker registers or leaves
 	switch {
 	case l.Refused():
 		return auditDenial
-	case aboutWorkload, aboutItself, l.Action == "spark secret": // a script may fetch that for each job
+	case aboutJob, aboutItself, l.Action == "spark secret": // a script may fetch that for each job
 		return auditWork
 	case l.Action == "read submission": // its object may be a schedule
 		return auditWork

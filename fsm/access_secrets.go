@@ -160,14 +160,14 @@ func (t *tx) admitAppSecrets(spec *model.JobSpec) (Result, bool) {
 	return Result{}, true
 }
 
-// auditSecrets records which secrets a workload gets. A line for each launch would let one job array
+// auditSecrets records which secrets a job gets. A line for each launch would let one job array
 // displace its owner's other lines.
-func (t *tx) auditSecrets(c *replogv1.Command, secrets map[string]string, workload string) {
+func (t *tx) auditSecrets(c *replogv1.Command, secrets map[string]string, job string) {
 	if len(secrets) == 0 {
 		return
 	}
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(secrets))) {
-		t.auditLine(c, "use secret "+name, workload)
+		t.auditLine(c, "use secret "+name, job)
 	}
 }
 

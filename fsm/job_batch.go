@@ -37,7 +37,8 @@ func (t *tx) takeIndex(a *model.Job, w model.WorkerID) *model.BatchIndex {
 // startsNewIndex reports whether the job may start another index. New ones wait while there are too
 // many retries, which bounds the size of the job's record.
 func startsNewIndex(a *model.Job) bool {
-	return a.Batch.Next < a.Spec.Completions && max(len(a.Batch.Waiting), len(a.Batch.Delayed)) < model.MaxWaitingRetries
+	retries := max(len(a.Batch.Waiting), len(a.Batch.Delayed))
+	return a.Batch.Next < a.Spec.Completions && retries < model.MaxWaitingRetries
 }
 
 // handleBatchExit records the outcome of e's index, and terminates the job after the last one.

@@ -59,7 +59,7 @@ func (t *tx) handleExecutorExit(a *model.Job, e *model.Executor, before model.Ex
 	}
 }
 
-// maxFilledVolumes is how often a workload may fill a volume. Each time harms its neighbors, so neither
+// maxFilledVolumes is how often a job may fill a volume. Each time harms its neighbors, so neither
 // retries nor supervision extend it.
 const maxFilledVolumes = 3
 

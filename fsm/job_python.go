@@ -7,7 +7,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// Workers may resolve a workload's Python requirements concurrently. The first result in the log becomes the
+// Workers may resolve a job's Python requirements concurrently. The first result in the log becomes the
 // lock of all its processes (ADR 0033).
 
 // lockPython stores the lock that the worker of e proposes, unless it is invalid or e's job has one.

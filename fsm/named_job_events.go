@@ -7,8 +7,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file queues the events that the leader delivers to webhooks. named_job_runs.go, named_job_crash_loop.go and named_job_downtime.go detect
-// trouble, and named_job_runs.go and named_job_checks.go detect its end.
+// This file queues the events that the leader delivers to webhooks. The files about runs, crash loops and downtime
+// detect trouble, and those about runs and checks detect its end.
 //
 // NamedJob.Trouble is the job's current state. NamedJob.Notices is the trouble that webhooks were last told of.
 // Two rules limit the number of events:

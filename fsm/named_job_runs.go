@@ -37,7 +37,8 @@ func entryIndex(j *model.NamedJob, id model.JobID) int {
 	return slices.IndexFunc(j.Runs, func(entry model.Run) bool { return entry.ID == id })
 }
 
-// editNamedJobOf returns the writable record that r belongs to. There is none unless r isRun, or if its owner was removed.
+// editNamedJobOf returns the writable record that r belongs to. There is none if r is no run, or if its owner
+// was removed.
 // A missing record is created if r is long-running or notifies a webhook. That can also happen after the submission:
 // with more than MaxRuns active runs, some have no entry that would keep the record from expiring.
 func (t *tx) editNamedJobOf(r *model.Job) (*model.NamedJob, bool) {

@@ -227,7 +227,8 @@ func (s stores) beginStores() storesTx {
 		active: s.active.begin(), finished: s.finished.begin(),
 		pastJobs:          [classes]sharesTx[uint64]{s.pastJobs[classApps].begin(), s.pastJobs[classDrivers].begin()},
 		inactiveNamedJobs: s.inactiveNamedJobs.begin(),
-		pastRecords:       s.pastRecords.begin(), pastSubmissions: s.pastSubmissions.begin(), results: s.results.begin(),
+		pastRecords:       s.pastRecords.begin(), pastSubmissions: s.pastSubmissions.begin(),
+		results: s.results.begin(),
 	}
 }
 
@@ -236,6 +237,7 @@ func (s *storesTx) commitStores() stores {
 		active: s.active.commit(), finished: s.finished.commit(),
 		pastJobs:          [classes]shares[uint64]{s.pastJobs[classApps].commit(), s.pastJobs[classDrivers].commit()},
 		inactiveNamedJobs: s.inactiveNamedJobs.commit(),
-		pastRecords:       s.pastRecords.commit(), pastSubmissions: s.pastSubmissions.commit(), results: s.results.commit(),
+		pastRecords:       s.pastRecords.commit(), pastSubmissions: s.pastSubmissions.commit(),
+		results: s.results.commit(),
 	}
 }

@@ -1,4 +1,4 @@
-// Package model defines Hearth's domain types: IDs, states and their transitions, the kinds of workload
+// Package model defines Hearth's domain types: IDs, states and their transitions, the kinds of job
 // and their policies, and replicated records. It also holds the placement rules shared by the scheduler
 // and the FSM, such as Fits and Wanted. Messages are in package wire, and views in package api.
 //

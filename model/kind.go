@@ -1,6 +1,6 @@
 package model
 
-// Kind is the kind of a workload. Its Policy holds everything that the FSM, the leader and the worker
+// Kind is the kind of a job. Its Policy holds everything that the FSM, the leader and the worker
 // do differently for it.
 type Kind string
 
@@ -70,7 +70,7 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 // adds the options of one job.
 func (k Kind) Policy() Policy { return policies[k] }
 
-// HasDriver reports whether workloads of this kind have a driver session.
+// HasDriver reports whether jobs of this kind have a driver session.
 func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
 
 // MergedInto returns the cluster-mode driver whose job includes an application of this kind, or "" if the
@@ -135,7 +135,7 @@ func (s *ProcessSpec) retryDelays() (firstMs, maxMs int64) {
 	return s.RetryDelayMs, s.RetryDelayMs
 }
 
-// Policy says how the processes of a workload are treated. A process is an executor or a driver attempt.
+// Policy says how the processes of a job are treated. A process is an executor or a driver attempt.
 type Policy struct {
 	Session SessionRule
 	Ready   ReadyRule
@@ -243,9 +243,9 @@ type FailurePolicy struct {
 	QuickExitMs  int64 // a failure this soon after the launch counts against the worker
 	StableRunMs  int64 // a run this long resets the backoff
 	BackoffMaxMs int64
-	Limit        int // failures that fail the workload; 0 or less for no limit
+	Limit        int // failures that fail the job; 0 or less for no limit
 	Immediate    int // failures that are retried without backoff
-	// DelayFirstMs and DelayMaxMs are 0 unless the workload has a retry delay, which replaces the backoff.
+	// DelayFirstMs and DelayMaxMs are 0 unless the job has a retry delay, which replaces the backoff.
 	DelayFirstMs, DelayMaxMs int64
 	// UnstartedLimit applies without a Limit while no process has ever started, as with a mistyped command.
 	UnstartedLimit int
@@ -256,7 +256,7 @@ type FailurePolicy struct {
 	BlamesTasks bool
 }
 
-// RetryDelay returns the pause in ms after a number of failures, or 0 if the workload has no retry delay. It doubles
+// RetryDelay returns the pause in ms after a number of failures, or 0 if the job has no retry delay. It doubles
 // with each failure from DelayFirstMs up to DelayMaxMs, which are equal if the user has chosen the delay.
 func (p FailurePolicy) RetryDelay(failures int) int64 {
 	const maxDoublings = 16

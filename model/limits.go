@@ -71,11 +71,11 @@ const (
 	// MaxAuditChanges is the number of audit lines retained for each AuditLine.Owner about changes to the
 	// cluster, such as tokens, secrets and settings.
 	MaxAuditChanges = 2000
-	// MaxAuditWork is the same for lines about workloads.
+	// MaxAuditWork is the same for lines about jobs.
 	MaxAuditWork = 1000
 	// MaxAuditDenials is the same for denied calls.
 	MaxAuditDenials = 500
-	// AuditRetentionMs is the age at which lines about workloads and denied calls expire.
+	// AuditRetentionMs is the age at which lines about jobs and denied calls expire.
 	AuditRetentionMs int64 = 90 * 24 * 60 * 60 * 1000
 	// MaxAuditLines bounds the lines in one RecordAudit command.
 	MaxAuditLines = 64

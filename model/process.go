@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// ProcessSpec describes the processes of a workload: the executors of an application, or the attempts
+// ProcessSpec describes the processes of a job: the executors of an application, or the attempts
 // of a cluster-mode driver. JobSpec embeds it, and the launch request carries it to the worker.
 type ProcessSpec struct {
 	// Command has no Argv for an application with a driver, whose executors the worker provides.
@@ -27,7 +27,7 @@ type ProcessSpec struct {
 	Require map[string]string
 	// Disconnect applies on a disconnected worker. Empty means DisconnectKeep.
 	Disconnect DisconnectPolicy
-	// MaxRuntimeMs fails the workload this long after submission, measured on the cluster clock. Zero
+	// MaxRuntimeMs fails the job this long after submission, measured on the cluster clock. Zero
 	// means no limit.
 	MaxRuntimeMs int64
 	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.

@@ -27,7 +27,7 @@ const (
 	SparkPythonProperty       = "spark.executorEnv." + SparkPythonVar
 )
 
-// Python describes the virtual environment that workers build for a workload (ADR 0033). It is immutable.
+// Python describes the virtual environment that workers build for a job (ADR 0033). It is immutable.
 type Python struct {
 	// Requirements is the text of a requirements file or a pylock.toml.
 	Requirements string

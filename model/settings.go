@@ -27,7 +27,7 @@ type Settings struct {
 	// DriverHeadroom holds back a driver if drivers alone would then leave no room for an executor of
 	// some Spark driver.
 	DriverHeadroom bool
-	// KillGraceMs is the time between SIGTERM and SIGKILL for workloads that do not set their own.
+	// KillGraceMs is the time between SIGTERM and SIGKILL for jobs that do not set their own.
 	KillGraceMs int64
 
 	Policy SchedulingPolicy

@@ -140,7 +140,7 @@ type LaunchRequest struct {
 // HeapMiB returns the JVM heap of a Spark process.
 func (r *LaunchRequest) HeapMiB() int64 { return r.MemoryMiB - r.OverheadMiB }
 
-// LaunchSpec is the part of a LaunchRequest that the processes of a workload share.
+// LaunchSpec is the part of a LaunchRequest that the processes of a job share.
 type LaunchSpec struct {
 	model.ProcessSpec
 	Kind model.Kind
@@ -148,7 +148,7 @@ type LaunchSpec struct {
 	Completions int
 	DriverAddr  string
 	DriverCert  string
-	Gang        *Gang            // nil unless the workload is a gang job
+	Gang        *Gang            // nil unless the job is a gang job
 	Spark       *model.SparkSpec // empty for a Spark driver; nil without Spark
 	// PythonLock pins the versions of Python. If it is empty, the worker proposes one in a report, and the leader
 	// repeats the request with the lock that it has committed.

@@ -12,7 +12,7 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
-// errCapabilityLost is not the workload's fault, so it uses no retry.
+// errCapabilityLost is not the job's fault, so it uses no retry.
 var errCapabilityLost = errors.New("the worker no longer has the capability")
 
 // capabilitiesWith returns the worker's capability labels with the given supervisor, which may be

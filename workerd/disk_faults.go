@@ -34,7 +34,7 @@ const (
 	workDirTimeout = 2 * time.Second
 
 	// ballastFile takes up space in the data directory, and is deleted when the identity or the fence must be saved
-	// on a full volume. Without it, a worker whose workloads have filled the volume could not start or rejoin, and so
+	// on a full volume. Without it, a worker whose jobs have filled the volume could not start or rejoin, and so
 	// could not remove them.
 	ballastFile  = "ballast"
 	ballastBytes = 1 << 20

@@ -245,7 +245,7 @@ func (l *launching) probeDriver(ctx context.Context) error {
 	return fmt.Errorf("%w at %s: %s (check %s)", reconcile.ErrDriverUnreachable, spec.DriverAddr, cause, fix)
 }
 
-// fetchArtifacts downloads the workload's files into the cache, and copies them for the application. That can take an
+// fetchArtifacts downloads the job's files into the cache, and copies them for the application. That can take an
 // hour, so it does not count against maxStartsInFlight, and a planned restart does not wait for it: the next worker
 // process repeats the launch. A kill request cancels it.
 func (l *launching) fetchArtifacts(ctx context.Context) error {

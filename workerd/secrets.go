@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// secretsTimeout ends a launch before the leader's deadline, which would count against the workload.
+	// secretsTimeout ends a launch before the leader's deadline, which would count against the job.
 	secretsTimeout = model.MaxFetchMs * time.Millisecond / 2
 	// secretsCallTimeout bounds the call to one master.
 	secretsCallTimeout = 5 * time.Second
 )
 
-// fetchSecrets is the launch step that reads the values of the workload's secrets from any master that can decrypt
+// fetchSecrets is the launch step that reads the values of the job's secrets from any master that can decrypt
 // them. They are not in the launch request, which the journal may store. While no master can, the process stays
 // LAUNCHING and shows why. After secretsTimeout it is LOST, which uses no retry.
 func (l *launching) fetchSecrets(ctx context.Context) (err error) {

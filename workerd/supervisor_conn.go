@@ -112,7 +112,7 @@ func (a *agent) replaceSupervisor(c Runner) {
 	err := c.Err()
 	_ = k.take()
 	now := time.Now()
-	// Count only crashes of a supervisor that has started no process. A workload can kill the supervisor, and that
+	// Count only crashes of a supervisor that has started no process. A job can kill the supervisor, and that
 	// must not stop the worker.
 	if !k.hasStarted.Swap(false) {
 		expired := func(t time.Time) bool { return now.Sub(t) > supervisorRestartWindow }

@@ -30,7 +30,7 @@ func remove(root Root, name string, keep func(string, *unix.Stat_t) bool) error 
 				}
 				return unix.Unlinkat(dir, name, 0)
 			}
-			// Fchmodat follows a symlink that was swapped in. That gains nothing for a workload that runs
+			// Fchmodat follows a symlink that was swapped in. That gains nothing for a job that runs
 			// as this user, and root does not need the permissions.
 			if st.Mode&0o700 != 0o700 && os.Geteuid() != 0 {
 				return unix.Fchmodat(dir, name, 0o700, 0)
@@ -54,7 +54,7 @@ func remove(root Root, name string, keep func(string, *unix.Stat_t) bool) error 
 	return nil
 }
 
-// RemovePath is Remove for a path whose parent directory is trusted, and whose workloads run as the caller's user.
+// RemovePath is Remove for a path whose parent directory is trusted, and whose jobs run as the caller's user.
 func RemovePath(path string) error {
 	root, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {

@@ -104,7 +104,7 @@ func TestWalk_StopsWhenDirectoryIsMoved(t *testing.T) {
 	}
 }
 
-// A workload that runs as root can unpack an archive with its owners.
+// A job that runs as root can unpack an archive with its owners.
 func TestRemove_SameUserHasNoForeignDirectories(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")

@@ -15,15 +15,15 @@ import (
 // ForeignDir is the subdirectory of a Root into which a removal moves the foreign directories that it finds.
 const ForeignDir = ".foreign"
 
-// Root is a directory below which workloads have directories of their own.
+// Root is a directory below which jobs have directories of their own.
 //
-// A workload can move a colleague's directory into its own, with files that it can neither read nor remove. Below
-// a workload's directory, root therefore enters only those with the same owner. The workload could chmod each of
-// them, so it has all rights there too. Any other directory is foreign. This rule needs no list of the workload's
+// A job can move a colleague's directory into its own, with files that it can neither read nor remove. Below
+// a job's directory, root therefore enters only those with the same owner. The job could chmod each of
+// them, so it has all rights there too. Any other directory is foreign. This rule needs no list of the job's
 // groups, so it also works for an account that no longer exists.
 type Root struct {
 	*os.Root
-	// SameUser means that workloads run as the caller's user. They have its rights, so no directory is foreign.
+	// SameUser means that jobs run as the caller's user. They have its rights, so no directory is foreign.
 	SameUser bool
 }
 

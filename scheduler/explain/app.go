@@ -227,7 +227,8 @@ func (x *Explainer) overall(a *model.Job) []api.WhyReason {
 		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if a.Quarantined {
-		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: x.opt.Reader.Reason(api.OwnershipOf(a), a.Reason)})
+		reason := x.opt.Reader.Reason(api.OwnershipOf(a), a.Reason)
+		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: reason})
 	}
 	if x.v.BacksOff(a.ID) {
 		left := max(0, a.BackoffUntil-x.v.Tick())

@@ -69,7 +69,7 @@ func TestQueues_IdleApplicationDoesNotWait(t *testing.T) {
 	s.app("idle", 0, 1, 64)
 	s.app("waiting", 1, 1, 64)
 	if got := Queues(s).Queues[0].Load.WaitingWorkloads; got != 1 {
-		t.Errorf("got %d waiting workloads, want 1", got)
+		t.Errorf("got %d waiting jobs, want 1", got)
 	}
 }
 

@@ -102,7 +102,7 @@ func (g *Gateway) killDriver(ctx context.Context, c *conn, id string) []byte {
 	p := c.state()
 	c.update(func(p *peer) { p.sentKill = true })
 	drivers := g.cfg.Drivers
-	// Every workload knows the shared secret, so it must not be enough to kill a driver.
+	// Every job knows the shared secret, so it must not be enough to kill a driver.
 	drivers.TokenRequired = drivers.TokenRequired || g.cfg.ClusterTLS
 	if err := drivers.Kill(ctx, c.tokenFor(id), id); err != nil {
 		c.update(func(p *peer) { p.hangUp = submit.Unavailable(err) })

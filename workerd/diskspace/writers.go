@@ -159,7 +159,7 @@ func (c *Cleaner) measureWriter(ctx context.Context, g *gauge, x *writer) {
 	})
 }
 
-// tree is a directory that a workload controls.
+// tree is a directory that a job controls.
 type tree struct {
 	root dirtree.Root
 	name string

@@ -40,7 +40,7 @@ func RemoveBut(root dirtree.Root, dir string, keep func(name string) bool) error
 	return errors.Join(errs...)
 }
 
-// RestoreAccess gives the owner back the permissions that a workload has removed from a directory.
+// RestoreAccess gives the owner back the permissions that a job has removed from a directory.
 func RestoreAccess(root dirtree.Root, dir string) {
 	if info, err := root.Lstat(dir); err == nil && info.IsDir() && info.Mode()&0o700 != 0o700 {
 		_ = root.Chmod(dir, info.Mode()|0o700) // the caller's next step reports the error

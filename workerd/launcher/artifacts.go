@@ -45,7 +45,7 @@ type artifactsRecord struct {
 	Names []string `json:"names"`
 }
 
-// stagedCopy returns the path and mode of lr's copy of x. A workload with a single process has nothing
+// stagedCopy returns the path and mode of lr's copy of x. A job with a single process has nothing
 // to share, so only its copy is writable.
 func stagedCopy(lr *wire.LaunchRequest, x model.Artifact) (path string, mode fs.FileMode, shared bool) {
 	singleProcess := lr.Spec.Kind == model.KindDriver || lr.Spec.Completions == 1

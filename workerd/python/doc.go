@@ -1,10 +1,10 @@
 // Package python gives a process its Python environment (ADR 0033).
 //
-// A lock is the list of exact package versions that all processes of a workload install. The leader
+// A lock is the list of exact package versions that all processes of a job install. The leader
 // keeps the first one that a worker proposes.
 //
 //   - builder.go is the entry point, and env.go applies its result to a process.
-//   - requirements.go resolves a workload's requirements to a lock, and finds or builds their environment.
+//   - requirements.go resolves a job's requirements to a lock, and finds or builds their environment.
 //   - supplement.go adds the packages that PySpark needs to a host's Python, for work without requirements.
 //   - build.go runs one command under the account, sandbox and limits of the launch.
 //   - cache.go keeps the environments on disk, and evicts unused ones beyond worker.python_cache. That

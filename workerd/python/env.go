@@ -14,7 +14,7 @@ import (
 
 // Env is the Python environment of one process. The zero value changes nothing.
 type Env struct {
-	venv       string // built from the workload's requirements
+	venv       string // built from the job's requirements
 	supplement string // a directory with the packages that the host's Python lacks
 	warning    string // why packages that PySpark needs are missing
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/workerd/reconcile"
 )
 
-// installRequirements sets p.venv to the environment of the workload's requirements.
+// installRequirements sets p.venv to the environment of the job's requirements.
 func (p *preparation) installRequirements(ctx context.Context) error {
 	spec := &p.Request.Spec
 	ctx, stop := p.watch(ctx)

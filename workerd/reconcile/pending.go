@@ -23,7 +23,7 @@ type pendingFetch struct {
 	// needsRelaunch is set once the goroutine of a handed-over launch has returned. If the planned restart is
 	// canceled, the launch needs a new one.
 	needsRelaunch bool
-	// A Python lock pins the versions of a workload's requirements. This worker resolves proposedLock, and its
+	// A Python lock pins the versions of a job's requirements. This worker resolves proposedLock, and its
 	// progress reports carry that until the leader has sent chosenLock.
 	proposedLock, chosenLock string
 }

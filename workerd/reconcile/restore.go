@@ -20,7 +20,7 @@ func (t *Table) Restore(records []state.Record) {
 		case state.RecordLaunch:
 			if _, tombstoned := t.tombstones[r.Ref]; e == nil && !tombstoned {
 				e = &executor{
-					ref: r.Ref, kind: r.WorkloadKind, spark: r.Spark,
+					ref: r.Ref, kind: r.JobKind, spark: r.Spark,
 					cores: r.Cores, memoryMiB: r.MemoryMiB, resources: r.Resources,
 					graceMs: r.GraceMS, stopIfIsolated: r.StopIfIsolated, owner: r.Owner, generation: r.Generation,
 					report: model.ExecutorReport{Ref: r.Ref, State: model.ExecutorLaunching, ExitCode: -1},

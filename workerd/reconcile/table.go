@@ -52,7 +52,7 @@ type executor struct {
 	cores     int
 	memoryMiB int64
 	resources model.Resources
-	graceMs   int64                // the workload's kill grace at launch
+	graceMs   int64                // the job's kill grace at launch
 	report    model.ExecutorReport // current state
 	singleton bool                 // needs the singleton lease; valid only while starting
 	starting  bool                 // no process yet
@@ -71,7 +71,7 @@ type executor struct {
 // launchRecord returns the journal record that restores the executor.
 func (e *executor) launchRecord() state.Record {
 	return state.Record{
-		Kind: state.RecordLaunch, Ref: e.ref, WorkloadKind: e.kind, Spark: e.spark,
+		Kind: state.RecordLaunch, Ref: e.ref, JobKind: e.kind, Spark: e.spark,
 		Cores: e.cores, MemoryMiB: e.memoryMiB, Resources: e.resources,
 		GraceMS: e.graceMs, StopIfIsolated: e.stopIfIsolated, Owner: e.owner, Generation: e.generation,
 	}
@@ -377,7 +377,7 @@ func (t *Table) NoteExit(ref model.ExecutorRef, note string) {
 	}
 }
 
-// Kind returns the kind of ref's workload, or "" if ref is unknown.
+// Kind returns the kind of ref's job, or "" if ref is unknown.
 func (t *Table) Kind(ref model.ExecutorRef) model.Kind {
 	if e := t.execs[ref]; e != nil {
 		return e.kind
@@ -664,7 +664,7 @@ func clipReason(s string) string {
 // taskCleanup is the time that a task executor gets beyond the grace of its tasks, to remove their files.
 const taskCleanup = 5 * time.Second
 
-// gracePeriod returns the time between e's SIGTERM and SIGKILL for a workload's kill grace.
+// gracePeriod returns the time between e's SIGTERM and SIGKILL for a job's kill grace.
 func (e *executor) gracePeriod(ms int64) time.Duration {
 	if e.kind == model.KindTasks && ms > 0 {
 		return min(graceFromMs(ms)+taskCleanup, supervisor.MaxGrace)

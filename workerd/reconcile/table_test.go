@@ -391,7 +391,7 @@ func TestTable_ReusedPIDIsLost(t *testing.T) {
 	tab := testTable()
 	stranger := supervisor.Proc{PID: 4711, StartTicks: 1, BootID: "before"}
 	tab.Restore([]state.Record{
-		{Kind: state.RecordLaunch, Ref: ref(0), WorkloadKind: model.KindService, MemoryMiB: 512},
+		{Kind: state.RecordLaunch, Ref: ref(0), JobKind: model.KindService, MemoryMiB: 512},
 		{Kind: state.RecordStart, Ref: ref(0), Proc: &stranger},
 	})
 	for _, e := range tab.Attach(nil, start) {
@@ -418,7 +418,7 @@ func TestExitReport_LeaseExpired(t *testing.T) {
 
 func TestTable_ReportsNeverStartedOnlyIfCertain(t *testing.T) {
 	tab, fault := testTable(), errors.New("read-only file system")
-	tab.Restore([]state.Record{{Kind: state.RecordLaunch, Ref: ref(0), WorkloadKind: model.KindService}})
+	tab.Restore([]state.Record{{Kind: state.RecordLaunch, Ref: ref(0), JobKind: model.KindService}})
 	tab.Attach(nil, start) // the record of the start may have been lost
 	for n, err := range map[int]error{1: UncertainStartError{Err: fault}, 2: fault} {
 		tab.Launch(launchOf(ref(n)))

@@ -55,17 +55,17 @@ const (
 
 // Record is one journal entry. Kind determines which fields are set.
 type Record struct {
-	Kind         RecordKind            `json:"kind"`
-	Ref          model.ExecutorRef     `json:"ref"`
-	App          model.JobID           `json:"app,omitempty"`
-	WorkloadKind model.Kind            `json:"run,omitempty"`
-	Spark        bool                  `json:"spark,omitempty"`
-	Report       *model.ExecutorReport `json:"report,omitempty"`
-	Proc         *supervisor.Proc      `json:"proc,omitempty"`
-	Reason       string                `json:"reason,omitempty"`
-	Cores        int                   `json:"cores,omitempty"`
-	MemoryMiB    int64                 `json:"memory_mib,omitempty"`
-	Resources    model.Resources       `json:"resources,omitempty"`
+	Kind      RecordKind            `json:"kind"`
+	Ref       model.ExecutorRef     `json:"ref"`
+	App       model.JobID           `json:"app,omitempty"`
+	JobKind   model.Kind            `json:"run,omitempty"`
+	Spark     bool                  `json:"spark,omitempty"`
+	Report    *model.ExecutorReport `json:"report,omitempty"`
+	Proc      *supervisor.Proc      `json:"proc,omitempty"`
+	Reason    string                `json:"reason,omitempty"`
+	Cores     int                   `json:"cores,omitempty"`
+	MemoryMiB int64                 `json:"memory_mib,omitempty"`
+	Resources model.Resources       `json:"resources,omitempty"`
 	// Owner and Generation are copied from the launch request.
 	Owner      string `json:"owner,omitempty"`
 	Generation int64  `json:"generation,omitempty"`

@@ -24,7 +24,7 @@ func ref(n int) model.ExecutorRef {
 func sampleRecords() []Record {
 	end := model.ExecutorReport{Ref: ref(1), State: model.ExecutorExited, Cause: model.CauseClean, PID: 7}
 	return []Record{
-		{Kind: RecordLaunch, Ref: ref(1), WorkloadKind: model.KindService, MemoryMiB: 512},
+		{Kind: RecordLaunch, Ref: ref(1), JobKind: model.KindService, MemoryMiB: 512},
 		{Kind: RecordStart, Ref: ref(1), Proc: &supervisor.Proc{PID: 7, StartTicks: 8, BootID: "b"}},
 		{Kind: RecordKill, Ref: ref(1), Reason: "because", ByWorker: true},
 		{Kind: RecordEnd, Ref: ref(1), Report: &end},

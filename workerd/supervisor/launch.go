@@ -79,7 +79,7 @@ func supervisorCommand(exe string, args []string, cfg LaunchConfig) (*exec.Cmd, 
 	// Not CommandContext: the supervisor outlives ctx, which bounds only the launch.
 	cmd := exec.Command(exe, args...) //nolint:gosec,noctx // the agent's own binary
 	cmd.Stdout, cmd.Stderr = log, log
-	// Not the worker's start directory, which a workload of another user could enter through /proc/self/cwd.
+	// Not the worker's start directory, which a job of another user could enter through /proc/self/cwd.
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Env = []string{}

@@ -25,8 +25,8 @@ const (
 // launch starts e's process under a shim, and returns after the exec or a kill request. It holds no
 // lock while it waits.
 //
-// The shim is e's main process until it responds. It stays so if it is killed first, by the workload or
-// because the start was blocked. Its exit status is then the one that the workload would have had.
+// The shim is e's main process until it responds. It stays so if it is killed first, by the job or
+// because the start was blocked. Its exit status is then the one that the job would have had.
 func (s *Server) launch(e *entry, req *StartRequest) error {
 	c := shim.Command{
 		Dir: req.Dir, Argv: req.Argv, Env: req.Env,
@@ -108,7 +108,7 @@ func (s *Server) checkNotKilled(e *entry) error {
 
 // awaitShim waits until e's shim has started the program or has failed to. response is closed without a value if the
 // shim dies first. It also returns nil if the start is killed or the shim dies of a signal: the shim then remains e's
-// main process, and its death is reported as e's exit. A workload can stop its parent with SIGSTOP before that has
+// main process, and its death is reported as e's exit. A job can stop its parent with SIGSTOP before that has
 // responded, so awaitShim resumes the shim, and kills it after maxShimStops.
 func (s *Server) awaitShim(e *entry, response <-chan shim.Result) error {
 	tick := time.NewTicker(shimPoll)
@@ -186,7 +186,7 @@ func shimError(err error) error {
 	return &Error{ReasonSpawnFailed, fmt.Sprintf("start %s: %v", shim.Name, err)}
 }
 
-// resumeShims undoes a SIGSTOP that a workload has sent to its parent, which would hide the workload's exit.
+// resumeShims undoes a SIGSTOP that a job has sent to its parent, which would hide the job's exit.
 func (s *Server) resumeShims() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -50,7 +50,7 @@ func (s *simCLI) evictTerminated(user string) {
 	s.run("kill", "--all-drivers", "--yes")
 }
 
-func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
+func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.StartMasters(1)
 		m := c.Settled(20 * time.Second)

@@ -286,7 +286,7 @@ func TestSimUser_FlagSelectsOneUser(t *testing.T) {
 		zoe.want("kill --user zoe --yes", 0, "killed driver-")
 		zoe.want("kill --user zoe", 0, "no active work")
 		if got := strings.Count(x.run("apps"), " bob "); got != 4 {
-			t.Errorf("Bob has %d workloads, want 4", got)
+			t.Errorf("Bob has %d jobs, want 4", got)
 		}
 	})
 }

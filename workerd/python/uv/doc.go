@@ -1,4 +1,4 @@
-// Package uv builds the uv commands that resolve and install a workload's Python requirements, and
+// Package uv builds the uv commands that resolve and install a job's Python requirements, and
 // interprets their output (ADR 0033). It runs nothing itself.
 //
 // A lock lists the exact versions that a resolution has chosen. A supplement holds the packages that

@@ -49,7 +49,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	// A signal to all of the worker's processes must not cut the workload's grace period short.
+	// A signal to all of the worker's processes must not cut the job's grace period short.
 	stopSignals := []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP}
 	if c.User == nil {
 		result := start(c)

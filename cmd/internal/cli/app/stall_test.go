@@ -14,7 +14,6 @@ import (
 
 // stalledCluster serves an application that has started and is waiting for more executors.
 type stalledCluster struct {
-	waiter
 	leaderless time.Duration
 	running    bool
 }

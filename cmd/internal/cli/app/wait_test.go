@@ -16,7 +16,6 @@ import (
 
 // fakeWaiter serves an application that changes periodically and may eventually be placed.
 type fakeWaiter struct {
-	waiter
 	began  time.Time
 	placed time.Duration // 0 = never
 	change time.Duration // how often its record changes; 0 = never

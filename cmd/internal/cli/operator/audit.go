@@ -46,7 +46,7 @@ host and target. Similar denied requests are merged into one event.
 
 The log is replicated, so any master can serve it. For each principal, it keeps
 the latest 2000 changes to the cluster, such as tokens and secrets. It also
-keeps their latest 1000 events about workloads and 500 denials, for 90 days.
+keeps their latest 1000 events about jobs and 500 denials, for 90 days.
 Every master writes each event to its own log too.`,
 		Example: "  hearth audit --since 2h --user ann\n" +
 			"  hearth audit --app app-20261130061500-0003 -o json\n" +

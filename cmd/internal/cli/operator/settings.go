@@ -134,7 +134,7 @@ configure queues, use "hearth queues set".
   driver_share             fraction of all cores that drivers may use, 0 to 1
   driver_headroom          hold back drivers that would leave no room for Spark
                            executors (true) or start them (false)
-  kill_grace               time between SIGTERM and SIGKILL for workloads that
+  kill_grace               time between SIGTERM and SIGKILL for jobs that
                            set none, up to 10m
   history_retention        how long the history keeps a record, such as 720h
   history_max_records      limit on the records in the history

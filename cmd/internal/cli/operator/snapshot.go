@@ -34,7 +34,7 @@ func newSnapshotSave(s cmdutil.Streams) *cobra.Command {
 		Short: "Back up the cluster's state",
 		Long: `Save a snapshot of the cluster's state to FILE, with mode 0600. The snapshot is
 verified before it replaces an existing file. It contains the environments of
-workloads, so protect it like a master's data directory.`,
+jobs, so protect it like a master's data directory.`,
 		Example: "  hearth operator snapshot save backup.snap",
 		Args:    cobra.ExactArgs(1),
 		// The snapshot is renamed over FILE, which would destroy a path such as /dev/stdout.
