@@ -147,7 +147,7 @@ func (v *View) NamedJobsToCheck(tick int64, limit int) []model.JobKey {
 	return due
 }
 
-// NextCheckTick returns the earliest tick at which NamedJobsToSettle has a result, if there is one.
+// NextCheckTick returns the earliest tick at which NamedJobsToCheck has a result, if there is one.
 func (v *View) NextCheckTick() (tick int64, ok bool) {
 	v.s.namedJobIndex.tree.walkPrefix([]byte{jobsToCheck}, func(key string, _ model.JobKey) bool {
 		tick, ok = checkTickIn(key), true

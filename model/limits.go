@@ -36,7 +36,7 @@ const (
 	MaxDriversLimit = 1 << 20
 	// MaxPreemptMs bounds the settings preempt_after and preempt_grace (one day).
 	MaxPreemptMs = 24 * 3600 * 1000
-	// MaxArtifacts bounds the artifacts of an application or driver.
+	// MaxArtifacts bounds the artifacts of a job.
 	MaxArtifacts = 512
 	// MaxReasonBytes bounds a reason text kept in the state.
 	MaxReasonBytes = 1024
@@ -51,7 +51,7 @@ const (
 	MaxEndedApps = 200
 	// MaxEndedDrivers is the number of terminated drivers retained in full.
 	MaxEndedDrivers = 200
-	// RecentlyEndedMs is how long the full record of a terminated application or driver is safe from the jobs of
+	// RecentlyEndedMs is how long the full record of a terminated job is safe from the jobs of
 	// users who have more such records.
 	RecentlyEndedMs = 24 * 3600 * 1000
 	// MaxUserEndedAppBytes and MaxUserEndedDriverBytes bound the size of one user's full records of terminated

@@ -14,7 +14,7 @@ type Removal struct {
 	LastApp, LastDriver uint64
 }
 
-// Covers reports whether an application or driver of the user was submitted before the removal.
+// Covers reports whether a job of the user was submitted before the removal.
 func (r *Removal) Covers(work JobID) bool {
 	last := r.LastApp
 	if IsDriver(work) {

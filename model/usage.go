@@ -78,7 +78,7 @@ type UsageRecord struct {
 // UsageRetentionDays is how long a UsageRecord is kept.
 const UsageRetentionDays = 400
 
-// Footprint compares what an application or driver was allocated with what its processes used.
+// Footprint compares what a job was allocated with what its processes used.
 type Footprint struct {
 	// PeakExecutors, PeakCores and PeakMemoryMiB are the largest allocation at any one time.
 	PeakExecutors int
