@@ -26,7 +26,6 @@ func (t *tx) rollBackSchedules(old, now *View) {
 			s.Paused, s.LastDueWall = later.Schedule.Paused, max(s.LastDueWall, later.Schedule.LastDueWall)
 			sameTimes := later.Schedule.Cron == s.Cron && later.Schedule.TimeZone == s.TimeZone
 			if sameTimes && sameCluster {
-				s.LastDueWall = later.Schedule.LastDueWall // lower only if its owner has submitted the schedule anew
 				s.NextDueWall, unknownUntil = later.Schedule.NextDueWall, later.Schedule.RestoredWall
 				j.Runs = t.runsAfterRestore(old, later.Runs, ended)
 			}

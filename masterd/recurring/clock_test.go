@@ -233,22 +233,6 @@ func TestClock_RestoreKeepsTheAlarm(t *testing.T) {
 	}
 }
 
-func TestClock_RestoreDoesNotUndoTheRemedy(t *testing.T) {
-	withScheduleRig(t, "2027-01-01T00:30:00Z", func(_ *testing.T, r *scheduleRig) {
-		r.skew(365 * 24 * time.Hour)
-		r.submit("etl", "@hourly", "UTC")
-		backup := r.fsm.View()
-		r.skew(0)
-		r.change("etl", model.ScheduleDelete)
-		r.submit("etl", "@hourly", "UTC")
-		r.install(r.fsm.View().Restored(backup, fsm.Rollback{Wall: r.now()}))
-		r.elect()
-		time.Sleep(time.Hour)
-		r.wantAlarms(0)
-		r.wantRuns("etl", "ACTIVE 2027-01-01 01:00 x1")
-	})
-}
-
 func TestClock_AheadDuringARecoveryRaisesTheAlarmBeforeARunIsLost(t *testing.T) {
 	withScheduleRig(t, "2027-01-01T12:00:00Z", func(_ *testing.T, r *scheduleRig) {
 		r.submit("etl", "@daily", "UTC")
