@@ -81,12 +81,12 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 		if v.ActiveApps != clients || v.EndedApps != 0 {
 			t.Errorf("%s holds %d live and %d ended applications, want %d and none", m.Name, v.ActiveApps, v.EndedApps, clients)
 		}
-		var list api.JobsResponse
+		var list struct{ Apps []api.JobView }
 		c.Via(t, m, "apps", "-o", "json").WantCode(t, 0).Decode(t, &list)
-		if len(list.Jobs) != clients {
-			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Jobs), clients)
+		if len(list.Apps) != clients {
+			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Apps), clients)
 		}
-		for _, a := range list.Jobs {
+		for _, a := range list.Apps {
 			if nameOf[a.ID] != a.Name {
 				t.Errorf("%s: %s belongs to %q but was returned to %q", m.Name, a.ID, a.Name, nameOf[a.ID])
 			}
