@@ -69,7 +69,8 @@ func alreadyEnded(j *model.Job, state model.JobState) (Result, bool) {
 func (t *tx) authorizeKill(c *replogv1.Command, j *model.Job) (Result, bool) {
 	if ref, is := callingAttempt(c); is && ref != j.Spec.Driver.Ref(j.Spec.Attempt) {
 		return reject(model.RejectNotOwner,
-			"%s %s was not registered by %s; a driver may kill only its own applications", j.ID.Noun(), j.ID, ref), false
+			"%s %s was not registered by %s; a driver may kill only its own applications",
+			j.ID.Noun(), j.ID, ref), false
 	}
 	return t.checkKillAccess(c, j)
 }
