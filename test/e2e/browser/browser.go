@@ -209,8 +209,10 @@ func (b *Browser) Follow(t *testing.T, link, element string) {
 // next page shows element.
 func (b *Browser) Press(t *testing.T, action, element string) {
 	t.Helper()
-	Eval[bool](t, b, fmt.Sprintf(`window.confirm = () => true; document.querySelector('form[action$=%q] button').click(); true`, action))
-	b.await(t, element, "e.getClientRects().length > 0")
+	// The old page refreshes itself, so it can show element before the browser has left it. Only it has the mark.
+	Eval[bool](t, b, fmt.Sprintf(`window.pressed = true; window.confirm = () => true;
+		document.querySelector('form[action$=%q] button').click(); true`, action))
+	b.await(t, element, "!window.pressed && e.getClientRects().length > 0")
 }
 
 // LogIn submits a token on the login form, and waits until the next page shows element.
