@@ -45,6 +45,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 
 // Write blocks while [StreamBufferBytes] are unacknowledged.
 func (c *Conn) Write(p []byte) (int, error) {
+	if c.host.crashed() {
+		return 0, c.opError("write", syscall.ECONNRESET)
+	}
 	n, err := c.out.write(p, c.writeDeadline)
 	if err != nil {
 		err = c.opError("write", err)

@@ -289,3 +289,15 @@ func (h *Host) takeAllLocked() ([]*Listener, []*PacketConn, []*Conn) {
 	clear(h.conns)
 	return listeners, sockets, conns
 }
+
+// crashed reports whether the host must send nothing more. Crash closes its sockets one at a time, and the host's
+// goroutines keep running meanwhile. Without this check a master would see its listener fail, and would transfer
+// leadership over a connection that is still open, which a killed process cannot do.
+func (h *Host) crashed() bool {
+	select {
+	case <-h.died:
+		return true
+	default:
+		return false
+	}
+}

@@ -141,10 +141,10 @@ func (n *Network) Crash(name string) {
 		return
 	}
 	h.dead = true
+	close(h.died) // before the host's goroutines can notice anything else; see Host.crashed
 	listeners, sockets, conns := h.takeAllLocked()
 	n.wakeDialsLocked()
 	n.mu.Unlock()
-	close(h.died)
 	for _, l := range listeners {
 		_ = l.Close()
 	}

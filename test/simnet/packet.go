@@ -88,7 +88,7 @@ func (p *PacketConn) send(b []byte, addr string) error {
 	p.mu.Lock()
 	closed := p.closed
 	p.mu.Unlock()
-	if closed {
+	if closed || p.host.crashed() {
 		return net.ErrClosed
 	}
 	if p.writeDeadline.passed() {
