@@ -108,7 +108,7 @@ func ParseBearer(s string) (Secret, error) {
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(s, bearerPrefix))
 	if err != nil || len(raw) < bearerBytes || s != encodeBearer([bearerBytes]byte(raw)) {
 		return "", fmt.Errorf("token is corrupt: a token is %q and %d characters that end in a checksum; "+
-			"copy it again, or have an operator replace it with `hearth token create`",
+			"copy it again, or have an operator replace it with `hearth operator token create`",
 			bearerPrefix, base64.RawURLEncoding.EncodedLen(bearerBytes+crc32.Size))
 	}
 	return Secret(s), nil

@@ -196,7 +196,7 @@ func (s Settings) checkGroupUnused(name string) error {
 	for _, q := range s.Queues {
 		if slices.Contains(q.Groups, name) {
 			return fmt.Errorf("%w: queue %s lists the group: "+
-				"change that first with `hearth queues set %[2]s --groups`", ErrInvalid, q.Name)
+				"change that first with `hearth queue set %[2]s --groups`", ErrInvalid, q.Name)
 		}
 	}
 	return s.requireGroups(name)

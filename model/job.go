@@ -129,6 +129,23 @@ func (s *JobSpec) IsDriver() bool { return s.Kind == KindDriver }
 // LongRunning reports whether the job is meant to run for ever: it is a service or a supervised driver.
 func (s *JobSpec) LongRunning() bool { return s.Kind == KindService || s.Supervise }
 
+// LimitRetries applies --retries: the job runs again at most n times after a failure. Set Kind and Supervise first.
+//
+// A batch job counts the retries of each index, and other kinds count all failures. A driver needs supervision to run
+// again, so a retry turns that on. Zero does not, because supervision also restarts a driver whose worker is drained.
+func (s *JobSpec) LimitRetries(n int) {
+	if s.Kind == KindBatch {
+		s.Retries = n
+		return
+	}
+	if s.IsDriver() && n > 0 {
+		s.Supervise = true
+	}
+	if s.LongRunning() {
+		s.MaxFailures = n + 1
+	}
+}
+
 // Exclusion bars an application from a worker until a given tick.
 type Exclusion struct {
 	Worker    WorkerID

@@ -35,7 +35,7 @@ type ProcessSpec struct {
 	// EnforceMemory makes the allocated memory a hard limit, and requires CapabilityMemoryLimit.
 	EnforceMemory bool
 	// MaxFailures fails a supervised driver after this many failed attempts, and a service after this many
-	// failures without a stable run. Zero means no limit.
+	// failures without a stable run. Zero means no limit. Users set it with --retries N, which makes it N+1.
 	MaxFailures int
 	// RetryDelayMs is the pause between a failure and the next try of a job's index or a supervised driver.
 	// Zero means the default; see FailurePolicy.RetryDelay.
@@ -100,7 +100,8 @@ func (s ProcessSpec) validate(spark bool) []error {
 			"set HEARTH_MEMORY_LIMIT for its executors")
 	}
 	if s.MaxFailures < 0 || s.MaxFailures > MaxFailuresKept {
-		bad("max_failures %d: must be between 0 (no limit) and %d", s.MaxFailures, MaxFailuresKept)
+		bad("retries %d: must be between 0 and %d for a service or a driver; omit --retries for no limit",
+			s.MaxFailures-1, MaxFailuresKept-1)
 	}
 	sparkDriver := spark && len(s.Command.Argv) > 0
 	if len(s.SparkProperties) > 0 && !sparkDriver {
@@ -113,7 +114,7 @@ func (s ProcessSpec) validate(spark bool) []error {
 	case delay < 0 || delay > MaxRetryDelayMs:
 		bad("retry delay %s: must be between 0 and %s", FormatMs(delay), FormatMs(MaxRetryDelayMs))
 	case delay > 0 && s.MaxFailures == 1:
-		bad("retry delay: has no effect if the first failure is final; raise --max-failures")
+		bad("retry delay: has no effect if the first failure is final; raise --retries")
 	case s.MaxRuntimeMs > 0 && delay >= s.MaxRuntimeMs:
 		bad("retry delay %s: counts towards --max-runtime %s, so no retry could start; shorten the delay",
 			FormatMs(delay), FormatMs(s.MaxRuntimeMs))

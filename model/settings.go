@@ -7,11 +7,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 )
 
-// Settings are the scheduler's replicated settings. The HCL block cluster {}
-// seeds them at bootstrap only. Their slices and maps are never changed in place.
+// Settings are the scheduler's replicated settings. Their slices and maps are never changed in place.
 type Settings struct {
 	SpreadOutApps         bool
 	WorkerSelectionPolicy SelectionPolicy
@@ -157,7 +155,7 @@ func (s *Settings) Set(name, value string) error {
 	case SettingDriverHeadroom:
 		err = setBool(&s.DriverHeadroom, value)
 	case SettingKillGrace:
-		err = setMs(&s.KillGraceMs, value, "30s")
+		err = setMs(&s.KillGraceMs, value)
 	case SettingUserCores:
 		err = setInt(&s.UserCores, value)
 	case SettingUserMemory:
@@ -171,16 +169,11 @@ func (s *Settings) Set(name, value string) error {
 	case SettingSparkOverhead:
 		s.SparkOverhead = value
 	case SettingPreemptAfter:
-		err = setMs(&s.PreemptAfterMs, value, "5s, or 0")
+		err = setMs(&s.PreemptAfterMs, value)
 	case SettingPreemptGrace:
-		err = setMs(&s.PreemptGraceMs, value, "10s")
+		err = setMs(&s.PreemptGraceMs, value)
 	case SettingHistoryRetention:
-		d, parseErr := time.ParseDuration(value)
-		if parseErr != nil || d.Milliseconds() < MinHistoryRetentionMs {
-			err = fmt.Errorf("%w: %q: must be a duration of at least 1s, such as 720h", ErrInvalid, value)
-			break
-		}
-		s.HistoryRetentionMs = d.Milliseconds()
+		err = setMs(&s.HistoryRetentionMs, value)
 	case SettingHistoryMaxRecords:
 		err = setInt(&s.HistoryMaxRecords, value)
 	case SettingHistoryServerURL:
@@ -292,10 +285,10 @@ func setInt(p *int, value string) error {
 	return nil
 }
 
-func setMs(p *int64, value, example string) error {
-	d, err := time.ParseDuration(value)
+func setMs(p *int64, value string) error {
+	d, err := ParseDuration(value)
 	if err != nil {
-		return fmt.Errorf("%w: %q: must be a duration with a unit, such as %s", ErrInvalid, value, example)
+		return fmt.Errorf("%w: %q: %w", ErrInvalid, value, err)
 	}
 	*p = d.Milliseconds()
 	return nil

@@ -26,7 +26,7 @@ func (s JobSpec) Validate() error {
 		bad("executors %d: must be between 0 and %d, or unlimited", s.Executors, MaxExecutors)
 	}
 	if len(s.Artifacts) > 0 && s.Kind.HasDriver() {
-		bad("artifacts: supported only for jobs, services and cluster-mode drivers")
+		bad("artifacts: supported only for batch jobs, services and cluster-mode drivers")
 	}
 	if !s.validAttempt() {
 		bad("driver %q, attempt %d: must identify a cluster-mode driver attempt or be unset", s.Driver, s.Attempt)
@@ -83,11 +83,11 @@ func (s JobSpec) validateDriver() (errs []error) {
 		bad("command: must not be empty")
 	}
 	if s.MaxFailures != 0 && !s.Supervise {
-		bad("max_failures: a driver is restarted only if it is supervised; add supervise")
+		bad("retries: a driver is restarted only if it is supervised; add supervise")
 	}
 	if s.RetryDelayMs != 0 && !s.Supervise {
 		bad("retry delay: a driver is restarted only if it is supervised; " +
-			"add --supervise, and --max-failures to limit its tries")
+			"add --supervise, or --retries to limit its tries")
 	}
 	if s.Executors != 0 || s.MinExecutors != 0 || s.CoresMax != 0 || len(s.Prefer) > 0 {
 		bad("executors, min_executors, cores_max and prefer: a driver is one process; " +
@@ -119,22 +119,23 @@ func (s JobSpec) validateBatch(bad func(string, ...any)) {
 	case batch && s.Completions < 1:
 		bad("completions %d: a job needs at least one", s.Completions)
 	case !batch && s.Completions != 0:
-		bad("completions %d: supported only for jobs, not for services or applications with a driver", s.Completions)
+		bad("completions %d: supported only for batch jobs, not for services or applications with a driver",
+			s.Completions)
 	case !batch && s.Retries != 0:
-		bad("retries %d: supported only for jobs", s.Retries)
+		bad("retries %d: supported only for batch jobs", s.Retries)
 	case s.Retries < 0 || s.Retries > MaxRetries:
 		bad("retries %d: must be between 0 and %d", s.Retries, MaxRetries)
 	case batch && s.Retries == 0 && s.RetryDelayMs != 0:
 		bad("retry delay: has no effect on a job without retries; add --retries")
 	case !batch && !s.IsDriver() && s.RetryDelayMs != 0:
-		bad("retry delay: supported only for jobs and supervised drivers; remove --retry-delay")
+		bad("retry delay: supported only for batch jobs and supervised drivers; remove --retry-delay")
 	}
 }
 
 // validatePlace validates the queue, gang size and preferred labels.
 func (s JobSpec) validatePlace(bad func(string, ...any)) {
 	if s.MaxFailures != 0 && s.Kind != KindService && !s.IsDriver() {
-		bad("max_failures: applies to services and supervised drivers; for a job, set retries")
+		bad("MaxFailures: applies to services and supervised drivers; for a batch job, set Retries")
 	}
 	validateQueue(bad, s.Queue)
 	switch {

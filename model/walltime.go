@@ -12,7 +12,10 @@ func RFC3339(wallMs int64) string {
 	return time.UnixMilli(wallMs).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// FormatMs renders a duration in ms as package time does, such as 1m30s.
-func FormatMs(milli int64) string {
-	return (time.Duration(milli) * time.Millisecond).String()
+// FormatTime is like RFC3339 without the milliseconds, for sentences that people read.
+func FormatTime(wallMs int64) string {
+	if wallMs == 0 {
+		return ""
+	}
+	return time.UnixMilli(wallMs).UTC().Format(time.RFC3339)
 }
