@@ -1,8 +1,13 @@
 package api
 
-import "github.com/hearthd/hearth/model"
+import (
+	"cmp"
+	"slices"
 
-// TokenView is one line of `hearth token list`.
+	"github.com/hearthd/hearth/model"
+)
+
+// TokenView is one line of `hearth operator token list`.
 type TokenView struct {
 	ID        model.TokenID `json:"id"`
 	Name      string        `json:"name"`
@@ -23,7 +28,7 @@ func AuditViewOf(l *model.AuditLine) AuditView {
 	}
 }
 
-// AuditView is one line of `hearth audit`.
+// AuditView is one line of `hearth operator audit`.
 type AuditView struct {
 	Index      uint64 `json:"index"`
 	At         string `json:"at"`
@@ -35,4 +40,19 @@ type AuditView struct {
 	Outcome    string `json:"outcome"`
 	Reason     string `json:"reason"`
 	Count      int64  `json:"count"`
+}
+
+// TokensByUser returns the tokens of each user, sorted by name. A user's first token is the one that expires last.
+func TokensByUser(tokens []TokenView) (users [][]TokenView) {
+	tokens = slices.SortedStableFunc(slices.Values(tokens), func(a, b TokenView) int {
+		latestFirst := cmp.Compare(cmp.Or(b.ExpiresAt, "never"), cmp.Or(a.ExpiresAt, "never"))
+		return cmp.Or(cmp.Compare(a.Name, b.Name), latestFirst)
+	})
+	for i, t := range tokens {
+		if i == 0 || t.Name != tokens[i-1].Name {
+			users = append(users, nil)
+		}
+		users[len(users)-1] = append(users[len(users)-1], t)
+	}
+	return users
 }

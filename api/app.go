@@ -9,21 +9,30 @@ type ProcessView struct {
 	Require      map[string]string `json:"require,omitempty"`        // labels of workers; not in a list
 	MaxRuntimeMs int64             `json:"max_runtime_ms"`           // by the cluster's clock; 0 = no limit
 	KillGraceMs  int64             `json:"kill_grace_ms"`            // 0 = the setting kill_grace
-	MaxFailures  int               `json:"max_failures,omitempty"`   // 0 = no limit
 	RetryDelayMs int64             `json:"retry_delay_ms,omitempty"` // 0 = the default
 	Replace      bool              `json:"replace,omitempty"`
 	Notify       string            `json:"notify,omitempty"` // name of a webhook
+	// Retries is how often the job runs again after a failure: for a batch job, each index or the whole gang. It is
+	// absent for a service or a supervised driver without a limit, and for another job that runs only once.
+	Retries *int `json:"retries,omitempty"`
 	// ScheduledTime is the due time, if a schedule has started the job.
 	ScheduledTime string `json:"scheduled_time,omitempty"`
 }
 
 // ProcessViewOf is like SpecViewOf.
-func ProcessViewOf(s *model.ProcessSpec) ProcessView {
-	return ProcessView{
+func ProcessViewOf(s *model.JobSpec) ProcessView {
+	v := ProcessView{
 		Disconnect: string(s.Disconnect.Effective()), Require: nonNil(s.Require),
-		MaxRuntimeMs: s.MaxRuntimeMs, KillGraceMs: s.KillGraceMs, MaxFailures: s.MaxFailures,
+		MaxRuntimeMs: s.MaxRuntimeMs, KillGraceMs: s.KillGraceMs,
 		Replace: s.Replace, Notify: s.Notify, ScheduledTime: s.ScheduledTime, RetryDelayMs: s.RetryDelayMs,
 	}
+	switch {
+	case s.Retries > 0, s.Completions > 1: // the default of an array is not 0
+		v.Retries = new(s.Retries)
+	case s.MaxFailures > 0:
+		v.Retries = new(s.MaxFailures - 1)
+	}
+	return v
 }
 
 func nonNil(m map[string]string) map[string]string {
@@ -56,7 +65,7 @@ type JobSpecView struct {
 // shared with s.
 func SpecViewOf(s *model.JobSpec) JobSpecView {
 	v := JobSpecView{
-		ProcessView: ProcessViewOf(&s.ProcessSpec), Queue: s.QueueName(), MinExecutors: s.MinExecutors,
+		ProcessView: ProcessViewOf(s), Queue: s.QueueName(), MinExecutors: s.MinExecutors,
 		Prefer: nonNil(s.Prefer), Driver: s.Driver, DriverAddr: s.DriverAddr,
 	}
 	if s.Spark != nil {
@@ -67,8 +76,7 @@ func SpecViewOf(s *model.JobSpec) JobSpecView {
 
 // BatchView describes the indexes of a job. JobView counts the successful ones.
 type BatchView struct {
-	Retries       int   `json:"retries"` // per index, or for the whole gang
-	Gang          bool  `json:"gang"`    // the indexes fail and restart together
+	Gang          bool  `json:"gang"` // the indexes fail and restart together
 	Failed        int   `json:"failed"`
 	FailedIndexes []int `json:"failed_indexes,omitempty"` // sorted, at most MaxFailedIndexes; not in a list
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/hearthd/hearth/spark/driverstate"
 )
 
-// DriverView is one driver in cluster mode; Attempts is filled by `hearth driver
-// status ID` only.
+// DriverView is one driver in cluster mode; a list leaves out its Attempts.
 type DriverView struct {
 	Version    int               `json:"version"`
 	ID         model.JobID       `json:"id"`

@@ -2,7 +2,7 @@ package api
 
 import "github.com/hearthd/hearth/model"
 
-// QueuesView is the output of `hearth queues`. It is computed on demand.
+// QueuesView is the output of `hearth queue list`. It is computed on demand.
 type QueuesView struct {
 	Version   int                    `json:"version"`
 	Staleness Staleness              `json:"staleness"`
@@ -49,9 +49,9 @@ type LoadView struct {
 	// WantsAll instead. It names at most model.MaxResourceNames resources, plus those that workers offer.
 	Waiting  AmountView `json:"waiting"`
 	WantsAll bool       `json:"wants_all"`
-	// RunningWorkloads and WaitingWorkloads count the jobs that have a process, or wait for a first one.
-	RunningWorkloads int `json:"running_workloads"`
-	WaitingWorkloads int `json:"waiting_workloads"`
+	// RunningJobs and WaitingJobs count the jobs that have a process, or wait for a first one.
+	RunningJobs int `json:"running_jobs"`
+	WaitingJobs int `json:"waiting_jobs"`
 }
 
 // AmountView is a model.Amount.

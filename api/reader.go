@@ -125,7 +125,8 @@ func (r Reader) Reason(job Ownership, reason string) string {
 	return Hidden
 }
 
-// Job returns v without what r may not see. It does not modify v's executors.
+// Job returns v without what r may not see. It does not modify v's executors. v.Wait must have been built for r,
+// because its text may quote a reason.
 func (r Reader) Job(v JobView) JobView {
 	job := v.Ownership()
 	v.Reason, v.Executors = r.Reason(job, v.Reason), r.executors(job, v.Executors)

@@ -3,9 +3,10 @@ package api
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Request and response types of the client API. Package rpc/convert maps them to protobuf.
@@ -102,38 +103,78 @@ func (r SetTargetsRequest) Validate() error {
 	return KillExecutorsRequest{Executors: r.Kill}.Validate()
 }
 
-// JobsRequest filters a list of jobs. With neither Merge nor a filter for drivers, the list has only applications.
+// JobsRequest filters the list of jobs. The list has the active jobs in submission order, and then the terminated
+// ones, the latest termination first. A cluster-mode driver and its applications are one job. Zero fields match
+// everything.
 type JobsRequest struct {
-	Ended   bool           // include terminated jobs
-	Merge   bool           // as in JobRequest
-	User    string         // only this user's, unless it is empty
-	State   model.JobState // only those in this state, unless it is empty
-	Drivers bool           // only cluster-mode drivers
-	// DriverState selects only the drivers that have this state of Standalone, unless it is empty.
-	DriverState driverstate.State
+	// All includes the terminated jobs of the whole history. A terminal State or SinceMs implies it.
+	All         bool
+	User, Queue string
+	// Name is a substring of the job's name, or of the name of one of its applications.
+	Name string
+	// State selects the jobs in one state. JobWaiting also selects a running job that waits for executors.
+	State model.JobState
+	// SinceMs selects the jobs that were active at or after this Unix time in ms.
+	SinceMs int64
+	// Stopping selects the jobs with processes that were told to stop and may still run; see JobView.Stopping.
+	Stopping bool
+	// Brief leaves out JobView.Wait, which costs the master the most.
+	Brief bool
 	Page
 }
 
-// JobsResponse lists the jobs in one master's replica.
+// Validate checks the state and the page. Errors wrap ErrInvalid.
+func (r JobsRequest) Validate() error {
+	if r.State != "" && !slices.Contains(model.JobStates(), r.State) {
+		var names []string
+		for _, state := range model.JobStates() {
+			names = append(names, string(state))
+		}
+		return fmt.Errorf("%w: state %.64q: must be one of %s", model.ErrInvalid, r.State, strings.Join(names, ", "))
+	}
+	return r.Page.Validate()
+}
+
+// IncludesTerminated reports whether the list can have terminated jobs.
+func (r JobsRequest) IncludesTerminated() bool {
+	if r.State != "" {
+		return r.State.Terminal()
+	}
+	return r.All || r.SinceMs > 0
+}
+
+// JobsResponse is one page of jobs from one master's replica. It is the output of `hearth job list`.
 type JobsResponse struct {
-	Staleness     Staleness
-	Jobs          []JobView // see JobView.Row
-	NextPageToken string
+	Version   int       `json:"version"`
+	Staleness Staleness `json:"staleness"`
+	Jobs      []JobView `json:"jobs"` // see JobView.Row
+	// NextPageToken is as in Page.
+	NextPageToken string `json:"next_page_token"`
+	// HistoryFull is set if the history holds history_max_records, so that records expire early. If the request names
+	// a user, it is set only if that user has enough records to have lost some.
+	HistoryFull bool `json:"history_full"`
+	// OldestAt is when the oldest job in the history terminated: that of the user whom the request names, or else that
+	// of the whole history. In a full history, it is then that of the user with the most records. Other users may have
+	// older ones.
+	OldestAt string `json:"oldest_at"`
 }
 
-// JobRequest selects one job.
+// JobRequest selects one job. A cluster-mode driver and its applications are one job, which has the driver's ID.
 type JobRequest struct {
-	ID     string // full ID or unique prefix
-	Strong bool   // read from the leader after a quorum check
-	// Merge describes a cluster-mode driver and its applications as one job, which has the driver's ID. ID may then
-	// also be the name of one of the caller's jobs.
-	//
-	// Without Merge, the view describes one record. That of a driver has its process and attempts in
-	// JobView.ClusterDriver, and nothing about executors, so it is cheap enough for polling.
-	Merge bool
+	// ID is a full ID, a unique prefix, or a name. A name means the caller's latest submitted job of that name.
+	ID string
+	// Strong reads from the leader after a quorum check.
+	Strong bool
+	// Unique makes a name mean the caller's only active job of that name, and refuses a name that several active jobs
+	// have. If none is active, the name means the latest job. Set it to choose a job to kill.
+	Unique bool
+	// RecordOnly describes one driver or one application, and ID cannot be a name. The view of a driver has its
+	// process and attempts in JobView.ClusterDriver, but nothing about executors, and no view has JobView.Wait. That
+	// makes it cheap enough for polling.
+	RecordOnly bool
 }
 
-// WaitJobRequest is a blocking query for one job. Its result is that of a JobRequest without Merge.
+// WaitJobRequest is a blocking query for one job. Its result is that of a JobRequest with RecordOnly.
 type WaitJobRequest struct {
 	Job   model.JobID
 	After uint64 // last ChangeIndex the caller has seen

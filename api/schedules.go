@@ -153,6 +153,6 @@ type RunResponse struct {
 
 // SubmissionRequest selects either a job or a schedule.
 type SubmissionRequest struct {
-	Job      string // as JobRequest.ID with Merge
+	Job      string // as JobRequest.ID
 	Schedule ScheduleRef
 }

@@ -14,11 +14,9 @@ type SecretsResponse struct {
 	NextPageToken string
 }
 
-// DeleteSecretsRequest selects the secrets to delete.
+// DeleteSecretsRequest selects a secret.
 type DeleteSecretsRequest struct {
 	// User defaults to the caller. Only an operator may name another.
 	User string
-	// Set either Name or All.
 	Name string
-	All  bool
 }

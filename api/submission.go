@@ -42,7 +42,6 @@ type SubmissionView struct {
 	// These apply to a batch job or a service; see model.JobSpec.
 	Executors    int               `json:"executors"`
 	Completions  int               `json:"completions"`
-	Retries      int               `json:"retries"`
 	MinExecutors int               `json:"min_executors"`
 	CoresMax     int               `json:"cores_max"`
 	Prefer       map[string]string `json:"prefer"`
@@ -60,7 +59,7 @@ type SubmittedFile struct {
 func SubmissionViewOf(s model.JobSpec) SubmissionView {
 	v := SubmissionView{
 		Version: ViewVersion, Kind: s.Kind, Name: s.Name, User: s.User, Queue: s.QueueName(),
-		ProcessView: ProcessViewOf(&s.ProcessSpec),
+		ProcessView: ProcessViewOf(&s),
 
 		Command: model.Redact(s.Command.Argv), Env: model.Redact(s.Command.Env), Dir: s.Command.Dir,
 		Files: submittedFiles(&s.ProcessSpec), Secrets: nonNil(s.Secrets),
@@ -69,7 +68,7 @@ func SubmissionViewOf(s model.JobSpec) SubmissionView {
 		Cores: s.Profile.Cores, MemoryMiB: s.Profile.HeapMiB(), Resources: map[string]int{},
 		EnforceMemory: s.EnforceMemory, Spark: s.SparkSubmit, Supervise: s.Supervise,
 
-		Executors: s.Executors, Completions: s.Completions, Retries: s.Retries,
+		Executors: s.Executors, Completions: s.Completions,
 		MinExecutors: s.MinExecutors, CoresMax: s.CoresMax, Prefer: nonNil(s.Prefer),
 	}
 	if s.Python != nil {

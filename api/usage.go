@@ -145,3 +145,14 @@ type FootprintView struct {
 func (f FootprintView) Hours(coreMs, memoryMiBMs int64) (cores, gib UsageHours) {
 	return UsageHoursOf(model.Footprint(f).Sums(coreMs, memoryMiBMs))
 }
+
+// UnmeasuredPercent returns the larger share of the row's two allocations whose use is not known.
+func (r UsageRow) UnmeasuredPercent() int {
+	share := 0.0
+	for _, hours := range []UsageHours{r.CoreHours, r.GiBHours} {
+		if hours.Allocated > 0 {
+			share = max(share, hours.Unmeasured/hours.Allocated)
+		}
+	}
+	return int(100*share + 0.5)
+}

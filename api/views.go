@@ -30,12 +30,13 @@ type ClusterView struct {
 	StateHash string       `json:"state_hash"`
 	Masters   []MasterView `json:"masters"`
 	Workers   []WorkerView `json:"workers"`
-	// Apps has a bounded selection of the active jobs, in submission order; see attention.Shortlist.
-	Apps []JobView `json:"apps"`
-	// ActiveApps counts all active jobs, and CrashingApps those with JobView.Crashing.
-	ActiveApps   int         `json:"active_apps"`
-	CrashingApps int         `json:"crashing_apps"`
-	EndedApps    int         `json:"ended_apps"`
+	// Jobs has a bounded selection of the active jobs, in submission order; see attention.Shortlist.
+	Jobs []JobView `json:"jobs"`
+	// ActiveJobs counts all active jobs, and CrashingJobs those with JobView.Crashing. EndedJobs counts the recently
+	// terminated jobs, whose full records are retained.
+	ActiveJobs   int         `json:"active_jobs"`
+	CrashingJobs int         `json:"crashing_jobs"`
+	EndedJobs    int         `json:"ended_jobs"`
 	Alarms       []AlarmView `json:"alarms"` // active alarms on the responding master
 	Access       Access      `json:"access"` // authentication mode of the responding master, if reported
 	// FeatureLevel is the level in use, and MaxFeatureLevel the highest that the responding master
@@ -90,6 +91,9 @@ type AlarmView struct {
 	Since   string    `json:"since"`
 	Text    string    `json:"text"`
 }
+
+// SubjectWorkers is the AlarmView.Subject of an alarm that sums up several workers.
+const SubjectWorkers = "workers"
 
 // SharedAccountAdvice explains AlarmSharedAccount.
 const SharedAccountAdvice = "all users' work runs under one Unix account, " +
@@ -194,7 +198,7 @@ type DrainView struct {
 	IdleOnly     bool  `json:"idle_only"`
 }
 
-// JobView is one job; see JobRequest.Merge. Executors is filled by `hearth app ID` only.
+// JobView is one job; see JobRequest. A row of a list has no Executors.
 type JobView struct {
 	Version       int            `json:"version"`
 	ID            model.JobID    `json:"id"`
@@ -220,17 +224,20 @@ type JobView struct {
 	SubmittedAt   string         `json:"submitted_at"`
 	StartedAt     string         `json:"started_at"`
 	EndedAt       string         `json:"ended_at"`
+	// ElapsedMs is the time from the first placement to the termination. It is 0 if the job is active or never started.
+	ElapsedMs int64 `json:"elapsed_ms"`
+	// Wait is absent unless the job waits.
+	Wait *WaitView `json:"wait,omitempty"`
 	JobSpecView
-	// Batch is absent unless the application is a batch job.
+	// Batch is absent unless the job is a batch job.
 	Batch *BatchView `json:"batch,omitempty"`
-	// EndedExecutors counts all terminated executors by cause, including evicted ones. Only `hearth
-	// app ID` fills it.
+	// EndedExecutors counts all terminated executors by cause, including evicted ones. It is not in a list.
 	EndedExecutors map[model.Cause]int `json:"ended_executors,omitempty"`
 	Executors      []ExecutorView      `json:"executors,omitempty"`
 	ChangeIndex    uint64              `json:"change_index"`
 	// Evicted is set if only the HistoryRecord is left. The view then has at most the last executor.
 	Evicted bool `json:"evicted"`
-	// CoreMs and MemoryMiBMs are as in HistoryRecord. Only `hearth app ID` fills them, once terminal.
+	// CoreMs and MemoryMiBMs are as in HistoryRecord. They are set once the job is terminal.
 	CoreMs      int64         `json:"core_ms"`
 	MemoryMiBMs int64         `json:"memory_mib_ms"`
 	Footprint   FootprintView `json:"footprint"`
@@ -258,9 +265,23 @@ type JobView struct {
 	Scheduled bool `json:"scheduled"`
 }
 
+// StateCrashing is the JobView.ShownState of a job that keeps failing.
+const StateCrashing = "CRASHING"
+
+// ShownState returns the word that the CLI's tables and the web UI have for a job's state. A job that keeps failing
+// is StateCrashing, whether it runs or waits for its restart at this moment.
+func (v JobView) ShownState() string {
+	if v.Crashing {
+		return StateCrashing
+	}
+	return string(v.State)
+}
+
 // ExecutorView is one executor.
 type ExecutorView struct {
-	App        model.JobID         `json:"app"`
+	// Job is the ID that the logs of the process are found under. In cluster mode, it is the driver's for an attempt
+	// and an application's for an executor.
+	Job        model.JobID         `json:"job"`
 	ID         model.ExecutorID    `json:"executor"`
 	Profile    int                 `json:"profile"`
 	Worker     model.WorkerID      `json:"worker"`
@@ -289,6 +310,21 @@ type ExecutorView struct {
 	MaxRSSMiB int64 `json:"max_rss_mib"`
 	// Used is what they use now. It is empty once the process has exited.
 	Used UsedView `json:"used"`
+}
+
+// StatePreempted is the ExecutorView.ShownState of a process that was preempted.
+const StatePreempted = "PREEMPTED"
+
+// ShownState returns the word that the CLI's tables and the web UI have for a process's state. A process that Hearth
+// has killed or preempted often exits with an error, and its State is then FAILED, although nothing has gone wrong.
+func (e ExecutorView) ShownState() string {
+	switch {
+	case e.Terminal && e.Cause == model.CausePreempted:
+		return StatePreempted
+	case e.Terminal && e.Cause == model.CauseKill:
+		return string(model.ExecutorKilled)
+	}
+	return string(e.State)
 }
 
 // GossipMemberView is one row of `hearth operator gossip members`.

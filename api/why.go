@@ -20,7 +20,9 @@ type Why struct {
 	// changes.
 	Never bool `json:"never"`
 	// Text is a one-line summary. It may be empty. After termination it is the outcome, which Reasons add to.
-	Text        string      `json:"text"`
+	Text string `json:"text"`
+	// Summary is the first reason in at most MaxWaitSummary characters, for a table. It is empty unless Waiting is set.
+	Summary     string      `json:"summary"`
 	Reasons     []WhyReason `json:"reasons"`
 	Wanted      int         `json:"wanted"` // executors; -1 = as many as fit; 1 for a driver without applications
 	Live        int         `json:"live"`   // live executors
@@ -29,8 +31,20 @@ type Why struct {
 	// AgeMs is the wait time since submission or since the latest executor or attempt was lost. It
 	// is 0 if not waiting.
 	AgeMs int64 `json:"age_ms"`
-	// Position is the 1-based place among all waiting jobs. It is 0 outside a WaitingView.
+	// Position is the 1-based place among all waiting jobs, in scheduling order. It is 0 if not waiting.
 	Position int `json:"position"`
+}
+
+// Wait returns the short form of w, or nil if the job does not wait.
+func (w Why) Wait() *WaitView {
+	if !w.Waiting {
+		return nil
+	}
+	wait := &WaitView{Summary: w.Summary, Text: w.Text, Never: w.Never, AgeMs: w.AgeMs, Position: w.Position}
+	if len(w.Reasons) > 0 {
+		wait.Code = w.Reasons[0].Code
+	}
+	return wait
 }
 
 // WhyKind is the type of object being explained.
@@ -45,7 +59,9 @@ const (
 // WhyReason is one reason for waiting. Fields that do not apply to Code are zero.
 type WhyReason struct {
 	Code WhyCode `json:"code"`
-	Text string  `json:"text"`
+	// Text is a sentence that needs no Code to be understood. Like an error message, it has no capital and no final
+	// period, so that it can be quoted. A command in it is enclosed in backticks.
+	Text string `json:"text"`
 	// Never is set if the condition will not clear on its own.
 	Never   bool `json:"never"`
 	Profile int  `json:"profile"`
@@ -167,13 +183,18 @@ const (
 	ResourceMemory = "memory_mib"
 )
 
-// WaitingView is the output of `hearth queue`. It has one entry for each job that waits for its driver or
-// for executors, in scheduling order. That order changes all the time, so pages divide the jobs by ID instead.
-// Each page is sorted by Why.Position.
-type WaitingView struct {
-	Version   int       `json:"version"`
-	Staleness Staleness `json:"staleness"`
-	Waiting   []Why     `json:"waiting"` // their Staleness is zero
-	// NextPageToken is as in Page.
-	NextPageToken string `json:"next_page_token"`
+// MaxWaitSummary is the most characters of WaitView.Summary.
+const MaxWaitSummary = 28
+
+// WaitView is the short form of a Why, for a job that waits for its driver, for executors or for a retry.
+type WaitView struct {
+	// Code is that of the most important reason.
+	Code WhyCode `json:"code"`
+	// Summary is that reason in a few words for a table, such as "no worker has 64 cores".
+	Summary string `json:"summary"`
+	// The other fields are as in Why.
+	Text     string `json:"text"`
+	Never    bool   `json:"never"`
+	AgeMs    int64  `json:"age_ms"`
+	Position int    `json:"position"`
 }

@@ -340,6 +340,20 @@ func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
 	}
 }
 
+// A standby that lags would find an earlier job of the name, and so not fail.
+func TestClient_NameIsResolvedByTheLeader(t *testing.T) {
+	testtier.Real(t)
+	t.Parallel()
+	fc := newFakeCluster()
+	leader, standby := fc.master(t, nil), fc.master(t, nil)
+	fc.setLeader(leader.addr)
+	fc.setApp(api.JobView{ID: "etl"})
+	c := newClient(t, Config{Masters: []string{standby.addr}})
+	if v, err := c.Why(within(t, testTimeout), "etl"); err != nil || v.Staleness.Master != model.MasterID(leader.addr) {
+		t.Fatalf("got %+v, %v, want the leader's response", v, err)
+	}
+}
+
 func TestReadLog_NotFoundFallsBackToLeader(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()

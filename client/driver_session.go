@@ -141,7 +141,7 @@ func (d *DriverSession) Run(ctx context.Context) error {
 		}
 		if own := tlsconf.LocalCert(d.c.cfg.TLS); own != nil && time.Since(own.NotAfter) > lockedOutAfter {
 			return fmt.Errorf("driver session of %s: %w: client certificate expired at %s: "+
-				"renew it before expiry with hearth ca renew",
+				"renew it before expiry with hearth operator ca renew",
 				d.cfg.App, model.ErrUnauthenticated, own.NotAfter.UTC().Format(time.RFC3339))
 		}
 		d.finder.Failed(addr, err)

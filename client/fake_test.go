@@ -248,10 +248,6 @@ func (m *fakeMaster) Usage(context.Context, api.UsageRequest) (api.UsageView, er
 	return api.UsageView{}, nil
 }
 
-func (m *fakeMaster) Waiting(context.Context, api.Page) (api.WaitingView, error) {
-	return api.WaitingView{}, nil
-}
-
 func (m *fakeMaster) WaitJob(ctx context.Context, req api.WaitJobRequest) (api.JobView, error) {
 	if m.waitApp != nil {
 		return m.waitApp(ctx, req)

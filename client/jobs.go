@@ -73,7 +73,7 @@ func (c *Client) FinishApp(ctx context.Context, req api.FinishAppRequest) error 
 // KillJob kills a job. An application is KILLED immediately, and a running driver becomes terminal when its process
 // exits.
 func (c *Client) KillJob(ctx context.Context, id model.JobID, reason string) error {
-	return c.mutate(ctx, "kill "+id.Noun()+" "+string(id), c.NewRequestID(),
+	return c.mutate(ctx, "kill job "+string(id), c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
 			return m.KillJob(ctx, info, id, reason)
 		})
@@ -103,20 +103,13 @@ func (c *Client) SetTargets(ctx context.Context, req api.SetTargetsRequest) erro
 		})
 }
 
-// Jobs lists jobs. It follows pages; see api.Page.
+// Jobs lists the jobs that req selects. It follows pages; see api.Page.
 func (c *Client) Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error) {
 	out, err := readPages(ctx, c, "list jobs", &req.Page,
 		func(ctx context.Context, m rpc.MasterClient) (api.JobsResponse, error) { return m.Jobs(ctx, req) },
 		func(v *api.JobsResponse) (*[]api.JobView, string) { return &v.Jobs, v.NextPageToken })
 	out.Jobs = withoutRepeats(out.Jobs, func(j *api.JobView) model.JobID { return j.ID })
 	return out, err
-}
-
-// History lists the history. It follows pages; see api.Page.
-func (c *Client) History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error) {
-	return readPages(ctx, c, "list the history", &req.Page,
-		func(ctx context.Context, m rpc.MasterClient) (api.HistoryView, error) { return m.History(ctx, req) },
-		func(v *api.HistoryView) (*[]api.HistoryRecordView, string) { return &v.Records, v.NextPageToken })
 }
 
 // Job returns a job and its processes. If a replica does not have the job, Job checks with the leader, because the
@@ -126,11 +119,9 @@ func (c *Client) Job(ctx context.Context, req api.JobRequest) (api.JobView, erro
 	if req.Strong {
 		return c.jobFromLeader(ctx, req)
 	}
-	view, err := read(ctx, c, "describe job "+req.ID,
+	view, err := read(ctx, c, "look up job "+req.ID,
 		func(ctx context.Context, m rpc.MasterClient) (api.JobView, error) { return m.Job(ctx, req) })
-	_, notID := model.JobID(req.ID).Number()
-	resolvedName := req.Merge && notID != nil && definite(err)
-	if !resolvedName && !errors.Is(err, model.ErrNotFound) {
+	if !mayBeStale(req.ID, err) {
 		return view, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
@@ -141,6 +132,14 @@ func (c *Client) Job(ctx context.Context, req api.JobRequest) (api.JobView, erro
 	return view, err
 }
 
+// mayBeStale reports whether a replica's lookup of id, which returned err, could have another result on the leader.
+func mayBeStale(id string, err error) bool {
+	if _, notID := model.JobID(id).Number(); notID != nil {
+		return definite(err)
+	}
+	return errors.Is(err, model.ErrNotFound)
+}
+
 // definite reports whether err is the result of a lookup, and not a failure to make it.
 func definite(err error) bool {
 	return err == nil || errors.Is(err, model.ErrNotFound) || errors.Is(err, model.ErrInvalid)
@@ -149,14 +148,14 @@ func definite(err error) bool {
 // jobFromLeader makes req a strong read.
 func (c *Client) jobFromLeader(ctx context.Context, req api.JobRequest) (api.JobView, error) {
 	req.Strong = true
-	return readLeader(ctx, c, "describe job "+req.ID,
+	return readLeader(ctx, c, "look up job "+req.ID,
 		func(ctx context.Context, m rpc.MasterClient) (api.JobView, error) { return m.Job(ctx, req) })
 }
 
 // WaitJob blocks until the job's ChangeIndex exceeds after or the job terminates. It returns the view that Job
-// returns without Merge. The index does not follow every change of an executor; poll Job for those.
+// returns with RecordOnly. The index does not follow every change of an executor; poll Job for those.
 func (c *Client) WaitJob(ctx context.Context, id model.JobID, after uint64) (api.JobView, error) {
-	what := "wait for " + id.Noun() + " " + string(id)
+	what := "wait for job " + string(id)
 	for {
 		view, err := readFrom(ctx, c, c.reader, call{what: what, timeout: WaitSlice},
 			func(ctx context.Context, m rpc.MasterClient) (api.JobView, error) {
@@ -168,7 +167,7 @@ func (c *Client) WaitJob(ctx context.Context, id model.JobID, after uint64) (api
 		}
 		if errors.Is(err, model.ErrNotFound) {
 			// If the leader has the job, keep waiting for the replica to catch up.
-			_, err = c.jobFromLeader(ctx, api.JobRequest{ID: string(id)})
+			_, err = c.jobFromLeader(ctx, api.JobRequest{ID: string(id), RecordOnly: true})
 		}
 		if err != nil {
 			return api.JobView{}, err
@@ -200,7 +199,7 @@ func (c *Client) WaitStopped(ctx context.Context, id model.JobID) (api.JobView, 
 
 // WaitExited blocks until an executor that has been placed has exited, or is lost.
 func (c *Client) WaitExited(ctx context.Context, ref model.ExecutorRef) error {
-	runs := func(e api.ExecutorView) bool { return e.App == ref.Job && e.ID == ref.Executor && !e.Terminal }
+	runs := func(e api.ExecutorView) bool { return e.Job == ref.Job && e.ID == ref.Executor && !e.Terminal }
 	_, err := c.pollJob(ctx, ref.Job, func(job api.JobView) bool { return !slices.ContainsFunc(job.Executors, runs) })
 	return err
 }
@@ -215,7 +214,7 @@ const (
 // executors yet.
 func (c *Client) pollJob(ctx context.Context, id model.JobID, done func(api.JobView) bool) (api.JobView, error) {
 	for delay := pollFirst; ; delay = min(2*delay, pollMax) {
-		job, err := c.jobFromLeader(ctx, api.JobRequest{ID: string(id), Merge: true})
+		job, err := c.jobFromLeader(ctx, api.JobRequest{ID: string(id)})
 		if err != nil || done(job) {
 			return job, err
 		}

@@ -73,7 +73,7 @@ func (c *Client) ReadCurrent(ctx context.Context, reads func() error) error {
 func (c *Client) leaderKnows(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
-	if _, err := c.jobFromLeader(ctx, api.JobRequest{ID: id, Merge: true}); err != nil {
+	if _, err := c.jobFromLeader(ctx, api.JobRequest{ID: id}); err != nil {
 		return false
 	}
 	// A standby may have forwarded the read.

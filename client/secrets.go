@@ -20,7 +20,7 @@ func (c *Client) SetSecret(ctx context.Context, name string, value model.Secret)
 		})
 }
 
-// DeleteSecrets deletes one or all of a user's secrets. The error wraps model.ErrNotFound if there are none.
+// DeleteSecrets deletes the secret that req names. The error wraps model.ErrNotFound if it does not exist.
 func (c *Client) DeleteSecrets(ctx context.Context, req api.DeleteSecretsRequest) error {
 	return c.mutate(ctx, "delete secret", c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {

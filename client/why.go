@@ -1,35 +1,21 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
-// Why explains why a job is waiting or has failed. id is as in an api.JobRequest with Merge. If a replica
-// does not have it, Why checks with the leader.
+// Why explains why a job is waiting or has failed. id is as in an api.JobRequest. Like Job, Why checks with the leader
+// if id is a name, or if a replica does not have the job.
 func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 	why := func(ctx context.Context, m rpc.MasterClient) (api.Why, error) { return m.Why(ctx, id) }
 	out, err := read(ctx, c, "explain "+id, why)
-	if errors.Is(err, model.ErrNotFound) && c.leaderKnows(ctx, id) {
+	if mayBeStale(id, err) && c.leaderKnows(ctx, id) {
 		return readLeader(ctx, c, "explain "+id, why)
 	}
-	return out, err
-}
-
-// Waiting lists all waiting jobs, in scheduling order.
-func (c *Client) Waiting(ctx context.Context) (api.WaitingView, error) {
-	var page api.Page
-	out, err := readPages(ctx, c, "list waiting jobs", &page,
-		func(ctx context.Context, m rpc.MasterClient) (api.WaitingView, error) { return m.Waiting(ctx, page) },
-		func(v *api.WaitingView) (*[]api.Why, string) { return &v.Waiting, v.NextPageToken })
-	slices.SortStableFunc(out.Waiting, func(a, b api.Why) int { return cmp.Compare(a.Position, b.Position) })
 	return out, err
 }
 
@@ -65,7 +51,7 @@ func Reason(ctx context.Context, c Explainer, id string) string {
 	case err != nil:
 		return "reason unavailable: " + err.Error()
 	case v.Never:
-		return "unschedulable on the current cluster: " + v.Text
+		return "it cannot start on this cluster as it is: " + v.Text
 	case v.Text == "":
 		return "not waiting"
 	}

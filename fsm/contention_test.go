@@ -30,9 +30,9 @@ func occupied(t *testing.T, workers int) *sharing {
 
 // whyPreempts reports whether `hearth why` announces a preemption for an application or driver.
 func (s *sharing) whyPreempts(id model.JobID) bool {
-	why := explain.New(s.v().At(s.tick), explain.Options{}).Waiting()
-	at := slices.IndexFunc(why, func(w api.Why) bool { return w.ID == string(id) })
-	return slices.ContainsFunc(why[at].Reasons, func(r api.WhyReason) bool { return r.Code == api.WhyPreempting })
+	j, _ := s.v().Job(id)
+	why := explain.New(s.v().At(s.tick), explain.Options{}).Job(j)
+	return slices.ContainsFunc(why.Reasons, func(r api.WhyReason) bool { return r.Code == api.WhyPreempting })
 }
 
 func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {

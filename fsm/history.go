@@ -187,6 +187,19 @@ func (v *View) HistoryRecord(id model.JobID) (*model.HistoryRecord, bool) {
 	return nil, false
 }
 
+// AllocatedTime returns HistoryRecord.CoreMs and MemoryMiBMs of a terminated job, even if only its full record is left.
+// Both are 0 for any other job.
+func (v *View) AllocatedTime(id model.JobID) (coreMs, memoryMiBMs int64) {
+	if rec, ok := v.HistoryRecord(id); ok {
+		return rec.CoreMs, rec.MemoryMiBMs
+	}
+	if j, ok := v.Job(id); ok && j.State.Terminal() {
+		coreMs, memoryMiBMs = j.EvictedCoreMs, j.EvictedMemoryMiBMs
+		addAllocated(&coreMs, &memoryMiBMs, j.Finished)
+	}
+	return coreMs, memoryMiBMs
+}
+
 // History visits the history, the latest termination first, until visit returns false. If before is not
 // empty, it starts after that record, and visits nothing if that record has expired.
 func (v *View) History(before model.JobID, visit func(*model.HistoryRecord) bool) {

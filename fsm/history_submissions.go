@@ -131,7 +131,7 @@ func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
 }
 
 func notOnRecord(id model.JobID) Result {
-	return reject(model.RejectUnknownJob, "job %.64q not found; `hearth history` lists the jobs on record", id)
+	return reject(model.RejectUnknownJob, "job %.64q not found; `hearth job list --all` lists the jobs on record", id)
 }
 
 // HasSubmission reports whether Submission would succeed. It decodes nothing, so a list can call it for each job.

@@ -47,7 +47,7 @@ func (t *tx) checkQueue(tenant model.Tenant) (Result, bool) {
 	s := t.meta.settings
 	if !s.HasQueue(tenant.Queue) {
 		return reject(model.RejectInvalid,
-			"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth queues set %[1]s`",
+			"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth queue set %[1]s`",
 			tenant.Queue, strings.Join(s.QueueNames(), ", "), model.QueueDefault), false
 	}
 	if s.Admits(tenant.Queue, tenant.User) {
@@ -59,7 +59,7 @@ func (t *tx) checkQueue(tenant model.Tenant) (Result, bool) {
 		other = ", or use one of these queues: " + strings.Join(open, ", ")
 	}
 	return reject(model.RejectQueueAccess,
-		"user %q may not submit to queue %s: ask an operator for access (`hearth queues set %[2]s --users`)%s",
+		"user %q may not submit to queue %s: ask an operator for access (`hearth queue set %[2]s --users`)%s",
 		tenant.User, tenant.Queue, other), false
 }
 

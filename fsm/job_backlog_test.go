@@ -67,7 +67,14 @@ func (b *stalled) yield() {
 	preempt.NewYield([]preempt.Idle{{Process: b.idle.Ref(1), Driver: b.idle}}, without, preempt.Options{}).Next()
 }
 
-func (b *stalled) why() { explain.New(b.view(), explain.Options{}).Waiting() }
+func (b *stalled) why() {
+	v := b.view()
+	x := explain.New(v, explain.Options{})
+	for _, id := range x.WaitingIDs() {
+		j, _ := v.Job(id)
+		x.Job(j)
+	}
+}
 
 var backlogReaders = []struct {
 	name string

@@ -67,6 +67,8 @@ func (t *tx) handleBatchExit(a *model.Job, e *model.Executor) {
 		t.endJob(a, failed(a.ExitCode, reason))
 	case a.Completed+j.Failed < total:
 		t.steer(a)
+	case j.Failed == 0 && total == 1:
+		t.endJob(a, succeeded("the command succeeded"))
 	case j.Failed == 0:
 		t.endJob(a, succeeded(fmt.Sprintf("all %d completions succeeded", total)))
 	case total == 1:

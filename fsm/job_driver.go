@@ -121,8 +121,8 @@ func (t *tx) countDriverFailure(d *model.Job, e *model.Executor) {
 		t.endJob(d, end)
 		return
 	case policy.Failure.Limit > 0 && len(d.Failures) >= policy.Failure.Limit:
-		end.reason = fmt.Sprintf("failed %d times, which is its max_failures; attempt %d: %s",
-			len(d.Failures), e.ID, end.reason)
+		end.reason = fmt.Sprintf("failed %s, and --retries allows no more; attempt %d: %s",
+			model.Plural(len(d.Failures), "time"), e.ID, end.reason)
 		t.endJob(d, end)
 		return
 	}

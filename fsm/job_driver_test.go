@@ -162,7 +162,7 @@ func TestDriver_SupervisedBackoff(t *testing.T) {
 	}
 	w.launch(id, "w1")
 	w.report1("w1", ended(id, 10, model.ExecutorFailed, model.CauseApp, 4, 0))
-	if d := w.driverIs(id, driverstate.Failed, 10); d.ExitCode != 4 || !strings.Contains(d.Reason, "failed 10 times, which is its max_failures") {
+	if d := w.driverIs(id, driverstate.Failed, 10); d.ExitCode != 4 || !strings.Contains(d.Reason, "failed 10 times, and --retries allows no more") {
 		t.Errorf("exit code %d: %s", d.ExitCode, d.Reason)
 	}
 }
@@ -625,7 +625,7 @@ func TestDriver_MaxRuntime(t *testing.T) {
 	}
 	over := func(w *world, id model.JobID, state driverstate.State, attempt int, more ...string) {
 		t.Helper()
-		if d := w.driverIs(id, state, attempt); d.ExitCode != 124 || d.Reason != "ran longer than 1m0s"+strings.Join(more, "") {
+		if d := w.driverIs(id, state, attempt); d.ExitCode != 124 || d.Reason != "ran longer than 1m"+strings.Join(more, "") {
 			t.Errorf("it is %s with code %d (%q)", driverstate.Of(d), d.ExitCode, d.Reason)
 		}
 		if due := w.v().Due(w.tick); len(due) != 0 {

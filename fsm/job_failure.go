@@ -137,9 +137,10 @@ func (t *tx) countFailure(a *model.Job, e *model.Executor) {
 		policy.Limit = policy.UnstartedLimit
 	}
 	if policy.Limit > 0 && len(a.Failures) >= policy.Limit && !t.anyRunning(a) {
+		minutes := max(model.FailureWindowMs, t.tick-a.Failures[0].Tick+59999) / 60000
 		t.failApp(a, a.ExitCode,
-			fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
-				len(a.Failures), max(model.FailureWindowMs, t.tick-a.Failures[0].Tick+59999)/60000, e.ID, describe(e)))
+			fmt.Sprintf("%s failed within %d minutes and none is running; last failure: executor %d: %s",
+				model.Plural(len(a.Failures), "executor"), minutes, e.ID, describe(e)))
 	}
 }
 
@@ -371,7 +372,7 @@ func describe(e *model.Executor) string {
 	switch {
 	case e.ReasonCode == model.ReasonTaskFailed && model.IsDriver(e.Job):
 		return text // it names the executor, and the driver's worker would mislead
-	case strings.Contains(text, "; "): // the worker must not read as part of a remedy
+	case strings.ContainsAny(text, ":;"): // the worker must not read as part of the program's message or of a remedy
 		return fmt.Sprintf("%s (on worker %s)", text, e.Worker)
 	}
 	return fmt.Sprintf("%s on worker %s", text, e.Worker)

@@ -605,3 +605,14 @@ func TestTaskFailure_OutlivesTheKillAndOmitsTheDriversWorker(t *testing.T) {
 	wants(t, "the executor's code", w.app(app).Finished[0].ReasonCode, model.ReasonTaskFailed)
 	wants(t, "the driver's reason", w.driver(d).Reason, reason)
 }
+
+func TestDescribe_KeepsTheWorkerApartFromTheProgramsMessage(t *testing.T) {
+	for reason, want := range map[string]string{
+		"":                      "exit code 1 on worker w1",
+		"exit code 1: no input": "exit code 1: no input (on worker w1)",
+	} {
+		if got := describe(&model.Executor{Worker: "w1", Cause: model.CauseApp, ExitCode: 1, Reason: reason}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -99,7 +99,7 @@ func TestRetryDelay_HoldsBackOnlyTheFailedIndex(t *testing.T) {
 	j.exit(j.start("w1", 1), model.CauseInfra) // a loss uses no retry, and has no delay
 	j.exit(j.start("w1", 1), model.CauseClean)
 	why := explain.New(j.v().At(j.tick), explain.Options{Wall: 1000}).Job(j.app(j.id))
-	if want := "1 of 2 indexes, with the next try in 1m0s (at 1970-01-01T00:01:01.000Z)"; !why.Waiting || !strings.Contains(why.Text, want) {
+	if want := "1 of 2 indexes, with the next try in 1m (at 1970-01-01T00:01:01Z)"; !why.Waiting || !strings.Contains(why.Text, want) {
 		t.Errorf("got %+v, want that it waits and %q", why, want)
 	}
 	j.pausesFor(spec.RetryDelayMs)

@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"iter"
+	"maps"
+	"slices"
 	"sort"
 
 	"github.com/hearthd/hearth/model"
@@ -66,6 +68,47 @@ func (v *View) HistoryFrom(from string) iter.Seq2[string, *model.HistoryRecord] 
 			v.s.historyOrder.tree.m.Descend(from, yield)
 		}
 	}
+}
+
+// TerminatedFrom is like HistoryFrom, but also has the terminated jobs that have expired from the history and still
+// have a full record. There are a few hundred of those at most. Like the history, it leaves out History Servers.
+func (v *View) TerminatedFrom(from string) iter.Seq2[string, *model.HistoryRecord] {
+	return func(yield func(string, *model.HistoryRecord) bool) {
+		expired := v.expiredRecords(from)
+		keys := slices.Sorted(maps.Keys(expired))
+		yieldExpiredAfter := func(key string) bool {
+			for ; len(keys) > 0 && keys[len(keys)-1] > key; keys = keys[:len(keys)-1] {
+				if latest := keys[len(keys)-1]; !yield(latest, expired[latest]) {
+					return false
+				}
+			}
+			return true
+		}
+		for key, rec := range v.HistoryFrom(from) {
+			if !yieldExpiredAfter(key) || !yield(key, rec) {
+				return
+			}
+		}
+		yieldExpiredAfter("")
+	}
+}
+
+// expiredRecords rebuilds the records that TerminatedFrom adds to the history, by key.
+func (v *View) expiredRecords(from string) map[string]*model.HistoryRecord {
+	records, t := map[string]*model.HistoryRecord{}, v.readOnly()
+	add := func(j *model.Job) bool {
+		if _, inHistory := v.HistoryRecord(j.ID); inHistory || j.HistoryOf != "" {
+			return true
+		}
+		rec := t.historyRecordOf(j)
+		if key := string(historyOrderKey(rec)); from == "" || key <= from {
+			records[key] = rec
+		}
+		return true
+	}
+	v.EndedApps(add)
+	v.EndedDrivers(add)
+	return records
 }
 
 // QueuePosition returns the 1-based place of a driver in QueuedDrivers, or 0 if it is not queued. It takes

@@ -116,7 +116,12 @@ func (c *whyCheck) check() []model.Placement {
 		return pass
 	}
 	x := explain.New(v, explain.Options{WorkerBlocked: c.workerBlocked})
-	for _, why := range x.Waiting() { // also fills the caches that the explanations below share
+	for _, id := range x.WaitingIDs() { // also fills the caches that the explanations below share
+		j, _ := v.Job(id)
+		why := x.Job(j)
+		if !why.Waiting || !explain.Waits(v, j) {
+			c.failure.Fatalf("%s is listed as waiting, but Waits is %t and why is %+v", id, explain.Waits(v, j), why)
+		}
 		for _, r := range why.Reasons {
 			c.reached[string(r.Code)]++
 		}

@@ -37,7 +37,8 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 			return reject(model.RejectCertificate,
 				"certificate %q is in use by worker %s at %s, which is %s; "+
 					"a certificate admits one worker: "+
-					"issue another with `hearth ca issue --role worker`, or wait until that worker is DEAD or LEFT",
+					"issue another with `hearth operator ca issue worker/NAME`, "+
+					"or wait until that worker is DEAD or LEFT",
 				other.Certificate, other.ID, other.Offer.GRPCAddr, other.State)
 		}
 	}

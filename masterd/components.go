@@ -160,7 +160,7 @@ func (m *Master) wireStats() {
 func (m *Master) wireLeader() {
 	m.reconciler = &membership.Reconciler{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, View: m.fsm.View,
-		Gossip: m.goss, Conn: m.conns.Get, Seeds: m.cfg.Seeds, Log: m.log,
+		Gossip: m.goss, Conn: m.conns.Get, Policy: m.cfg.InitialPolicy, Log: m.log,
 	}
 	m.firstToken = &acl.FirstToken{
 		Required: m.cfg.TokensRequired, DataDir: m.cfg.DataDir, Node: m.node, View: m.fsm.View, Log: m.log,
@@ -202,7 +202,7 @@ func (m *Master) wireLeader() {
 	m.outcomes.Follow(m.node.LastIndex(), func() bool { return m.leader.Elected() || m.leader.RunningTerm() != 0 })
 	m.announcer = &membership.Announcer{
 		Local: m.local, Verifier: m.verifier, Node: m.node, View: m.fsm.View, Hub: m.hub,
-		Gossip: m.goss, Seeds: m.cfg.Seeds, Log: m.log,
+		Gossip: m.goss, Policy: m.cfg.InitialPolicy, Log: m.log,
 		OnEvent: m.leader.OnGossipEvent, MarkReady: m.markReady, Ready: m.ready,
 	}
 }

@@ -36,8 +36,8 @@ type Config struct {
 	SnapshotThreshold uint64
 	SnapshotInterval  time.Duration
 
-	// Seeds are the initial settings of a new cluster. An existing cluster ignores them.
-	Seeds model.Settings
+	// InitialPolicy is the scheduling policy of a new cluster. An existing cluster ignores it.
+	InitialPolicy model.SchedulingPolicy
 
 	WorkerHeartbeat time.Duration
 	// WorkerFailedTimeout is the time without a heartbeat after which a worker
@@ -110,9 +110,7 @@ func (c Config) withDefaults() Config {
 	c.DriverTimeout = cmp.Or(c.DriverTimeout, 30*time.Second)
 	c.Uploads.Retention = cmp.Or(c.Uploads.Retention, config.DefaultUploadRetention)
 	c.Archive = cmp.Or(c.Archive, config.DefaultArchive())
-	if c.Seeds.Equal(model.Settings{}) {
-		c.Seeds = model.DefaultSettings()
-	}
+	c.InitialPolicy = cmp.Or(c.InitialPolicy, model.DefaultSettings().Policy)
 	return c
 }
 

@@ -52,7 +52,7 @@ func TestMasterDataDir_ByteFlips(t *testing.T) {
 			if got == token {
 				return nil // the newline became other white space
 			}
-			return fliptest.Rejected("hearth token create", func(string) error { return err })(path)
+			return fliptest.Rejected("hearth operator token create", func(string) error { return err })(path)
 		},
 		stats.File: nil, // read only once the master runs; package stats tests it
 		"raft":     nil, // package raftnode tests its own files

@@ -37,7 +37,7 @@ func healthPaths() []string { return []string{"/healthz", "/readyz"} }
 // openProxy opens the reverse proxy's own port if viewers have credentials to protect.
 func (m *Master) openProxy() (err error) {
 	if m.usersHaveCredentials() {
-		m.uiLis, err = m.listenSpark(m.cfg.SparkProxy, "--spark-reverse-proxy-port", "proxy", proxyShare)
+		m.uiLis, err = m.listenSpark(m.cfg.SparkProxy, "spark.reverse_proxy_port", "proxy", proxyShare)
 	}
 	return err
 }

@@ -65,7 +65,7 @@ func TestHTTP_HealthAndStatus(t *testing.T) {
 func TestHTTP_RejectsDNSRebinding(t *testing.T) {
 	testtier.Real(t)
 	m := startLeader(t)
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+m.HTTPAddr()+"/v1/apps", nil)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+m.HTTPAddr()+"/v1/jobs", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func FuzzHTTP(f *testing.F) {
 	testtier.Real(f)
 	for _, seed := range []string{
 		"GET /json HTTP/1.1\r\nHost: x\r\n\r\n",
-		"GET /apps?q=%00%ff&page=-1&rows=99999999999999999999&sort=%3Cscript%3E HTTP/1.1\r\nHost: x\r\nAccept: text/html\r\n\r\n",
+		"GET /jobs?q=%00%ff&page=-1&rows=99999999999999999999&sort=%3Cscript%3E HTTP/1.1\r\nHost: x\r\nAccept: text/html\r\n\r\n",
 		"GET /logs/app-1/99999999999999999999/stdout?offset=-9223372036854775808 HTTP/1.1\r\nHost: x\r\n\r\n",
 		"GET /metrics HTTP/1.1\r\nHost: x\r\nAccept-Encoding: gzip\r\nAuthorization: Bearer \xff\r\nCookie: hearth_session=\xff\r\n\r\n",
 		"POST /healthz HTTP/1.1\r\nContent-Length: 99999999999999\r\n\r\n",

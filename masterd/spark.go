@@ -70,7 +70,7 @@ func (m *Master) openSparkListeners() (err error) {
 }
 
 // listenSpark returns nil if the port is closed.
-func (m *Master) listenSpark(p SparkPort, flag, name string, share int) (net.Listener, error) {
+func (m *Master) listenSpark(p SparkPort, option, name string, share int) (net.Listener, error) {
 	if !p.Open {
 		return nil, nil
 	}
@@ -78,7 +78,7 @@ func (m *Master) listenSpark(p SparkPort, flag, name string, share int) (net.Lis
 	if p.Fallback && errors.Is(err, unix.EADDRINUSE) {
 		l, err = m.listenLimited(0, name, share)
 		if err == nil {
-			m.log.Warn("default Spark port is in use; listening on a random port (set "+flag+" to choose one)",
+			m.log.Warn("default Spark port is in use; listening on a random port (set "+option+" to choose one)",
 				"default", p.Number, "addr", m.cfg.advertised(l))
 		}
 	}

@@ -74,7 +74,6 @@ Cluster/Staleness            m w c v s o C  d
 Cluster/AwaitLeader          m w c v s o C  d
 Cluster/Status               m w   v s o C  d
 Cluster/Jobs                 m     v s o C  d
-Cluster/History              m     v s o C  d
 Cluster/Job                  m     v s o C  d
 Cluster/WaitJob              m     v s o C  d
 Cluster/Workers              m     v s o C  d
@@ -121,7 +120,6 @@ Webhooks/DeleteWebhook       m         o C
 Webhooks/TestWebhook         m         o C
 Webhooks/Webhooks            m     v s o C
 Explain/Why                  m     v s o C  d
-Explain/Waiting              m     v s o C  d
 Explain/Queues               m     v s o C  d
 Explain/Usage                m     v s o C  d
 Snapshots/SaveSnapshot       m         o C

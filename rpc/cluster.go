@@ -37,8 +37,6 @@ type ClusterService interface {
 	Status(ctx context.Context) (api.ClusterView, error)
 	// Jobs lists one page of jobs. Terminated ones follow the active ones, newest first.
 	Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error)
-	// History lists one page of terminated jobs, the latest termination first.
-	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
 	// Job returns one job and its processes. It falls back to the history.
 	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
 	// Workers lists workers.
@@ -140,15 +138,6 @@ func (s *clusterServer) Status(ctx context.Context, _ *pb.Empty) (*pb.ClusterVie
 func (s *clusterServer) Jobs(ctx context.Context, in *pb.JobsRequest) (*pb.JobsResponse, error) {
 	out, err := s.svc.Jobs(ctx, convert.JobsRequestFromProto(in))
 	return convert.JobsResponseToProto(out), err
-}
-
-func (s *clusterServer) History(ctx context.Context, in *pb.HistoryRequest) (*pb.HistoryView, error) {
-	req := convert.HistoryRequestFromProto(in)
-	if err := req.Validate(); err != nil {
-		return nil, err
-	}
-	out, err := s.svc.History(ctx, req)
-	return convert.HistoryViewToProto(out), err
 }
 
 func (s *clusterServer) Job(ctx context.Context, in *pb.JobRequest) (*pb.JobView, error) {
@@ -295,11 +284,6 @@ func (c *clusterClient) Status(ctx context.Context) (api.ClusterView, error) {
 func (c *clusterClient) Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error) {
 	out, err := callRead(ctx, c.pb.Jobs, convert.JobsRequestToProto(req))
 	return convert.JobsResponseFromProto(out), err
-}
-
-func (c *clusterClient) History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error) {
-	out, err := callRead(ctx, c.pb.History, convert.HistoryRequestToProto(req))
-	return convert.HistoryViewFromProto(out), err
 }
 
 func (c *clusterClient) Job(ctx context.Context, req api.JobRequest) (api.JobView, error) {

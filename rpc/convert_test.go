@@ -142,8 +142,6 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"finish request":         roundTrip(convert.FinishAppRequestToProto, convert.FinishAppRequestFromProto),
 		"kill executors request": roundTrip(convert.KillExecutorsRequestToProto, convert.KillExecutorsRequestFromProto),
 		"set targets request":    roundTrip(convert.SetTargetsRequestToProto, convert.SetTargetsRequestFromProto),
-		"history request":        roundTrip(convert.HistoryRequestToProto, convert.HistoryRequestFromProto),
-		"history":                roundTrip(convert.HistoryViewToProto, convert.HistoryViewFromProto),
 		"jobs response":          roundTrip(convert.JobsResponseToProto, convert.JobsResponseFromProto),
 		"workers response":       roundTrip(convert.WorkersResponseToProto, convert.WorkersResponseFromProto),
 		"jobs request":           roundTrip(convert.JobsRequestToProto, convert.JobsRequestFromProto),
@@ -162,7 +160,6 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"gossip keys":            roundTrip(convert.GossipKeysViewToProto, convert.GossipKeysViewFromProto),
 		"gossip key change":      roundTrip(convert.GossipKeyChangeToProto, convert.GossipKeyChangeFromProto),
 		"why":                    roundTrip(convert.WhyToProto, convert.WhyFromProto),
-		"waiting":                roundTrip(convert.WaitingViewToProto, convert.WaitingViewFromProto),
 		"worker identity":        roundTrip(convert.WorkerIdentityToProto, convert.WorkerIdentityFromProto),
 		"promise request":        roundTrip(convert.PromiseRequestToProto, convert.PromiseRequestFromProto),
 		"promise response":       roundTrip(convert.PromiseResponseToProto, convert.PromiseResponseFromProto),
@@ -270,7 +267,7 @@ func TestConvert_ViewCollectionsAreNotNil(t *testing.T) {
 		reason.Holders, reason.WorkerIDs,
 		convert.DriverViewFromProto(convert.DriverViewToProto(api.DriverView{})).Resources,
 		convert.WhyFromProto(convert.WhyToProto(api.Why{})).Reasons,
-		convert.WaitingViewFromProto(convert.WaitingViewToProto(api.WaitingView{})).Waiting,
+		convert.JobsResponseFromProto(convert.JobsResponseToProto(api.JobsResponse{})).Jobs,
 	} {
 		if reflect.ValueOf(v).IsNil() {
 			t.Errorf("collection %d (%T) is nil", i, v)

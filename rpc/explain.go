@@ -10,10 +10,8 @@ import (
 
 // ExplainService explains scheduling delays and shares from the local replica.
 type ExplainService interface {
-	// Why explains why a job is waiting. id may be a unique prefix.
+	// Why explains why a job is waiting or has failed. id is as in api.JobRequest.
 	Why(ctx context.Context, id string) (api.Why, error)
-	// Waiting lists the waiting jobs.
-	Waiting(ctx context.Context, page api.Page) (api.WaitingView, error)
 	// Queues returns the shares and the demand of all queues and users.
 	Queues(ctx context.Context) (api.QueuesView, error)
 	// Usage sums past and current allocations.
@@ -28,11 +26,6 @@ type explainServer struct {
 func (s *explainServer) Why(ctx context.Context, in *pb.WhyRequest) (*pb.WhyView, error) {
 	out, err := s.svc.Why(ctx, in.GetId())
 	return convert.WhyToProto(out), err
-}
-
-func (s *explainServer) Waiting(ctx context.Context, in *pb.PageRequest) (*pb.WaitingResponse, error) {
-	out, err := s.svc.Waiting(ctx, convert.PageFromProto(in))
-	return convert.WaitingViewToProto(out), err
 }
 
 func (s *explainServer) Queues(ctx context.Context, _ *pb.Empty) (*pb.QueuesView, error) {
@@ -59,11 +52,6 @@ func ExplainClient(c *Conn) ExplainService {
 func (c *explainClient) Why(ctx context.Context, id string) (api.Why, error) {
 	out, err := callRead(ctx, c.pb.Why, &pb.WhyRequest{Id: id})
 	return convert.WhyFromProto(out), err
-}
-
-func (c *explainClient) Waiting(ctx context.Context, page api.Page) (api.WaitingView, error) {
-	out, err := callRead(ctx, c.pb.Waiting, convert.PageToProto(page))
-	return convert.WaitingViewFromProto(out), err
 }
 
 func (c *explainClient) Queues(ctx context.Context) (api.QueuesView, error) {

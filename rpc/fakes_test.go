@@ -99,10 +99,6 @@ func (f *fakeServices) TransferLeadership(context.Context, model.MasterID) error
 	return nil
 }
 
-func (f *fakeServices) History(context.Context, api.HistoryRequest) (api.HistoryView, error) {
-	return api.HistoryView{}, nil
-}
-
 func (f *fakeServices) Jobs(context.Context, api.JobsRequest) (api.JobsResponse, error) {
 	return api.JobsResponse{}, nil
 }
@@ -117,10 +113,6 @@ func (f *fakeServices) Queues(context.Context) (api.QueuesView, error) { return 
 
 func (f *fakeServices) Usage(context.Context, api.UsageRequest) (api.UsageView, error) {
 	return api.UsageView{}, nil
-}
-
-func (f *fakeServices) Waiting(context.Context, api.Page) (api.WaitingView, error) {
-	return api.WaitingView{}, nil
 }
 
 func (f *fakeServices) Settings(context.Context) (model.Settings, error) {

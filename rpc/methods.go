@@ -106,7 +106,6 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_AwaitLeader_FullMethodName:        {route: blocking, rule: anyMember},
 		pb.Cluster_Status_FullMethodName:             {route: local, rule: viewerOrMember},
 		pb.Cluster_Jobs_FullMethodName:               {route: local, rule: viewerOrDriver},
-		pb.Cluster_History_FullMethodName:            {route: local, rule: viewerOrDriver},
 		pb.Cluster_Job_FullMethodName:                {route: optionallyStrong, rule: jobReader},
 		pb.Cluster_WaitJob_FullMethodName:            {route: blocking, rule: viewerOrDriver},
 		pb.Cluster_Workers_FullMethodName:            {route: local, rule: viewerOrDriver},
@@ -153,10 +152,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		// The service verifies the process's secret.
 		pb.Access_ProcessSecrets_FullMethodName: {route: local, rule: worker},
 
-		pb.Explain_Why_FullMethodName:     {route: local, rule: viewerOrDriver},
-		pb.Explain_Waiting_FullMethodName: {route: local, rule: viewerOrDriver},
-		pb.Explain_Queues_FullMethodName:  {route: local, rule: viewerOrDriver},
-		pb.Explain_Usage_FullMethodName:   {route: local, rule: viewerOrDriver},
+		pb.Explain_Why_FullMethodName:    {route: local, rule: viewerOrDriver},
+		pb.Explain_Queues_FullMethodName: {route: local, rule: viewerOrDriver},
+		pb.Explain_Usage_FullMethodName:  {route: local, rule: viewerOrDriver},
 
 		// The service redirects the caller to the leader.
 		pb.Snapshots_SaveSnapshot_FullMethodName:    {route: blocking, rule: operator, audit: true},

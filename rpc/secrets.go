@@ -14,7 +14,7 @@ import (
 type SecretService interface {
 	// SetSecret creates or replaces a secret of the caller. Leader only.
 	SetSecret(ctx context.Context, call CallInfo, name string, value model.Secret) error
-	// DeleteSecrets deletes one or all of a user's secrets. Leader only.
+	// DeleteSecrets deletes the secret that req names. Leader only.
 	DeleteSecrets(ctx context.Context, call CallInfo, req api.DeleteSecretsRequest) error
 	// Secrets lists the caller's secrets, or for an operator those of all users. Leader only.
 	Secrets(ctx context.Context, page api.Page) (api.SecretsResponse, error)
@@ -33,11 +33,10 @@ func (s *accessServer) SetSecret(ctx context.Context, in *pb.SetSecretRequest) (
 }
 
 func (s *accessServer) DeleteSecrets(ctx context.Context, in *pb.DeleteSecretsRequest) (*pb.Empty, error) {
-	both := in.GetAll() && in.GetName() != ""
-	if both || len(in.GetName())+len(in.GetUser()) > model.MaxReasonBytes {
-		return nil, fmt.Errorf("%w: give either the name of one secret or all", model.ErrInvalid)
+	if len(in.GetName())+len(in.GetUser()) > model.MaxReasonBytes {
+		return nil, fmt.Errorf("%w: the name of the secret or its user is too long", model.ErrInvalid)
 	}
-	req := api.DeleteSecretsRequest{User: in.GetUser(), Name: in.GetName(), All: in.GetAll()}
+	req := api.DeleteSecretsRequest{User: in.GetUser(), Name: in.GetName()}
 	return &pb.Empty{}, s.svc.DeleteSecrets(ctx, callInfo(ctx), req)
 }
 
@@ -70,7 +69,7 @@ func (c *accessClient) SetSecret(ctx context.Context, call CallInfo, name string
 }
 
 func (c *accessClient) DeleteSecrets(ctx context.Context, call CallInfo, req api.DeleteSecretsRequest) error {
-	in := &pb.DeleteSecretsRequest{User: req.User, Name: req.Name, All: req.All}
+	in := &pb.DeleteSecretsRequest{User: req.User, Name: req.Name}
 	_, err := callWrite(withCall(ctx, call), c.pb.DeleteSecrets, in)
 	return err
 }

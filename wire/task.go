@@ -7,7 +7,7 @@ const (
 	// MaxTaskOutput is the number of bytes per output stream sent inline with a result. The rest is
 	// spilled to a file on the executor and fetched in chunks.
 	MaxTaskOutput = 256 << 10
-	// MaxTransferBytes bounds one file sent with --transfer.
+	// MaxTransferBytes bounds one file sent with --file.
 	MaxTransferBytes = 64 << 20
 	// MaxReturnBytes bounds the tarball of the files that one task returns.
 	MaxReturnBytes = 64 << 20

@@ -97,7 +97,7 @@ func List(c *api.ClusterView, schedules []api.ScheduleView, now time.Time, detai
 	out = append(out, crashingJobs(c, details)...)
 	out = append(out, FailingSchedules(schedules)...)
 	if !leaderless && noWorkers == "" { // otherwise all jobs wait for the same reason
-		out = append(out, waitingJobs(c.Apps, now, details.Why)...)
+		out = append(out, waitingJobs(c.Jobs, now, details.Why)...)
 	}
 	return out
 }
@@ -169,7 +169,7 @@ func twoMasters(c *api.ClusterView) []Item {
 	}
 	return []Item{{
 		Kind: TwoMasters,
-		Text: "the failure of either master costs the quorum; add a third with `hearth cluster add --master`",
+		Text: "the failure of either master costs the quorum; add a third with `hearth cluster add --as-master`",
 	}}
 }
 

@@ -30,7 +30,7 @@ func newRig() *rig {
 			{ID: "w", State: model.WorkerAlive, GRPCAddr: "h1:7073"},
 			{ID: "other", State: model.WorkerAlive, GRPCAddr: "h2:7073"},
 		},
-		Apps: []api.JobView{{ID: "j", State: model.JobRunning, Live: 1, Target: 1}},
+		Jobs: []api.JobView{{ID: "j", State: model.JobRunning, Live: 1, Target: 1}},
 	}}
 }
 
@@ -107,7 +107,7 @@ func TestList_EachKind(t *testing.T) {
 		"between crashes": {func(_ *rig, _ *api.WorkerView, j *api.JobView) { j.Crashing = true }, "running again now"},
 	} {
 		r := newRig()
-		tc.change(r, &r.Workers[0], &r.Apps[0])
+		tc.change(r, &r.Workers[0], &r.Jobs[0])
 		got := r.lines()
 		if len(got) != min(1, len(tc.want)) || !strings.Contains(strings.Join(got, ""), tc.want) {
 			t.Errorf("%s: got %q, want only %q", name, got, tc.want)
@@ -121,7 +121,7 @@ func TestList_IsBounded(t *testing.T) {
 	r.why.Never = true
 	for range 1000 {
 		r.Workers = append(r.Workers, api.WorkerView{State: model.WorkerDead})
-		r.Apps = append(r.Apps, api.JobView{Crashing: true}, api.JobView{State: model.JobWaiting})
+		r.Jobs = append(r.Jobs, api.JobView{Crashing: true}, api.JobView{State: model.JobWaiting})
 		r.Alarms = append(r.Alarms, api.AlarmView{Kind: api.AlarmNameUnresolved})
 	}
 	r.Alarms = append(r.Alarms, api.AlarmView{Kind: api.AlarmDiskFull})
@@ -154,10 +154,10 @@ func TestLacks_NamesOnlyWhatIsMissing(t *testing.T) {
 
 func TestShortlist_KeepsWhatListDescribes(t *testing.T) {
 	r := newRig()
-	r.Apps = make([]api.JobView, MaxStatusJobs)
+	r.Jobs = make([]api.JobView, MaxStatusJobs)
 	for i := range 40 {
 		id := model.JobID(fmt.Sprint("job-", i))
-		r.Apps = append(r.Apps, api.JobView{ID: id, Crashing: i%2 == 0, State: model.JobWaiting})
+		r.Jobs = append(r.Jobs, api.JobView{ID: id, Crashing: i%2 == 0, State: model.JobWaiting})
 	}
 	details := Details{
 		Why: func(model.JobID) api.Why { return api.Why{Never: true} },
@@ -166,9 +166,9 @@ func TestShortlist_KeepsWhatListDescribes(t *testing.T) {
 	now := time.Now()
 	want := List(&r.ClusterView, nil, now, details)
 	var shortlist Shortlist
-	r.Apps = slices.DeleteFunc(r.Apps, func(job api.JobView) bool { return !shortlist.Add(&job) })
-	r.CrashingApps = shortlist.Crashing
-	if diff := cmp.Diff(want, List(&r.ClusterView, nil, now, details)); diff != "" || len(r.Apps) != MaxStatusJobs+MaxPerKind+maxExplained {
-		t.Errorf("with %d jobs (-all +shortlisted):\n%s", len(r.Apps), diff)
+	r.Jobs = slices.DeleteFunc(r.Jobs, func(job api.JobView) bool { return !shortlist.Add(&job) })
+	r.CrashingJobs = shortlist.Crashing
+	if diff := cmp.Diff(want, List(&r.ClusterView, nil, now, details)); diff != "" || len(r.Jobs) != MaxStatusJobs+MaxPerKind+maxExplained {
+		t.Errorf("with %d jobs (-all +shortlisted):\n%s", len(r.Jobs), diff)
 	}
 }

@@ -38,16 +38,16 @@ func (s *Shortlist) Add(job *api.JobView) bool {
 func crashingJobs(c *api.ClusterView, details Details) []Item {
 	var out []Item
 	listed := 0
-	for i := range c.Apps {
-		if !c.Apps[i].Crashing {
+	for i := range c.Jobs {
+		if !c.Jobs[i].Crashing {
 			continue
 		}
 		listed++
 		if len(out) < MaxPerKind {
-			out = append(out, Crash(&c.Apps[i], details))
+			out = append(out, Crash(&c.Jobs[i], details))
 		}
 	}
-	return withOmitted(out, JobCrashing, max(listed, c.CrashingApps)-len(out))
+	return withOmitted(out, JobCrashing, max(listed, c.CrashingJobs)-len(out))
 }
 
 // Crash describes a job that keeps crashing. While such a job runs it has no reason, so that of the process that
@@ -76,7 +76,7 @@ func Crash(job *api.JobView, details Details) Item {
 	item.Text = fmt.Sprintf("it keeps crashing: %d failures", item.Failures)
 	switch {
 	case item.RestartInMs > 0:
-		item.Text += fmt.Sprintf(", next restart in %s", time.Duration((item.RestartInMs+999)/1000)*time.Second)
+		item.Text += ", next restart in " + model.FormatMs((item.RestartInMs+999)/1000*1000)
 	case Waits(job):
 		item.Text += ", waiting to restart"
 	default:

@@ -45,7 +45,8 @@ func ScheduleWarnings(v api.ScheduleView, job model.JobSpec, defaultGraceMs int6
 		const layout = "Mon 2006-01-02 15:04"
 		warnings = append(warnings, fmt.Sprintf("a run that hangs makes the schedule skip the next one: "+
 			"--max-runtime %s and the kill grace of %s do not end within the %s from %s to %s; "+
-			"set a shorter --max-runtime", model.FormatMs(job.MaxRuntimeMs), model.FormatMs(graceMs), gap,
+			"set a shorter --max-runtime", model.FormatMs(job.MaxRuntimeMs), model.FormatMs(graceMs),
+			model.FormatDuration(gap),
 			first.Format(layout), second.Format(layout)))
 	}
 

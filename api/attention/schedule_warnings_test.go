@@ -22,14 +22,14 @@ func TestScheduleWarnings_RunThatHangsCostsTheNext(t *testing.T) {
 		limit, grace time.Duration
 		want         string
 	}{
-		{"@daily", "", 24 * time.Hour, 0, "--max-runtime 24h0m0s and the kill grace of 10s do not end within the 24h0m0s"},
+		{"@daily", "", 24 * time.Hour, 0, "--max-runtime 1d and the kill grace of 10s do not end within the 1d"},
 		{"@daily", "", 23 * time.Hour, 0, ""},
 		{"@daily", "", 0, 0, ""},
-		{"@daily", "Europe/Berlin", 23 * time.Hour, 0, "23h0m0s from Sun 2027-03-28 00:00 to Mon 2027-03-29 00:00"},
+		{"@daily", "Europe/Berlin", 23 * time.Hour, 0, "23h from Sun 2027-03-28 00:00 to Mon 2027-03-29 00:00"},
 		{"@hourly", "", 55 * time.Minute, 0, ""},
-		{"@hourly", "", 55 * time.Minute, 5 * time.Minute, "kill grace of 5m0s"},
-		{"0 2 * * thu,fri", "", 48 * time.Hour, 0, "within the 24h0m0s"},
-		{"0 1,22 * * *", "", 4 * time.Hour, 0, "within the 3h0m0s"},
+		{"@hourly", "", 55 * time.Minute, 5 * time.Minute, "kill grace of 5m"},
+		{"0 2 * * thu,fri", "", 48 * time.Hour, 0, "within the 1d"},
+		{"0 1,22 * * *", "", 4 * time.Hour, 0, "within the 3h"},
 		{"@monthly", "", 28 * day, 0, "from Mon 2027-02-01"},
 		{"*/90 * * * *", "", 0, 0, "does not mean every 90 minutes"},
 	} {

@@ -134,7 +134,7 @@ func Lacks(w *api.WorkerView) []Lack {
 		{model.CapabilityMemoryLimit, "memory limits"},
 		{model.CapabilityCPUWeight, "CPU weights"},
 		{model.CapabilityProcessLimit, "process limits"},
-		{model.CapabilityPython, "Python environments"},
+		{model.CapabilityPython, "uv for --requirements"},
 		{model.CapabilityOwnerAccount, "separate accounts"},
 		{model.CapabilitySecrets, "secrets"},
 		{model.CapabilitySandbox, "private /tmp"},
@@ -162,22 +162,35 @@ func WhyNoWorkers(workers []api.WorkerView) string {
 	if len(workers) == 0 {
 		return "no worker is registered; start one with `hearth worker`"
 	}
-	count := make(map[model.WorkerState]int)
+	fix := "check their hosts, and start them again"
 	for i := range workers {
-		if workers[i].State == model.WorkerAlive {
+		state := workers[i].State
+		if state == model.WorkerAlive {
 			return ""
 		}
-		count[workers[i].State]++
-	}
-	var states []string
-	for _, state := range model.WorkerStates() {
-		if count[state] > 0 {
-			states = append(states, fmt.Sprintf("%d %s", count[state], state))
+		if state == model.WorkerDraining || state == model.WorkerDrained {
+			fix = "return one to service with `hearth worker undrain`"
 		}
 	}
-	fix := "check their hosts, and start them again"
-	if count[model.WorkerDraining]+count[model.WorkerDrained] > 0 {
-		fix = "return one to service with `hearth undrain`"
+	return fmt.Sprintf("no worker accepts work (%s); %s", CountStates(workers), fix)
+}
+
+// CountStates counts the workers in each state, as in "8 ALIVE, 1 DEAD". It returns "" if there are none.
+func CountStates(workers []api.WorkerView) string {
+	count := make(map[model.WorkerState]int)
+	states := model.WorkerStates()
+	for i := range workers {
+		state := workers[i].State
+		if count[state] == 0 && !slices.Contains(states, state) { // from a newer master
+			states = append(states, state)
+		}
+		count[state]++
 	}
-	return fmt.Sprintf("no worker accepts work (%s); %s", strings.Join(states, ", "), fix)
+	var parts []string
+	for _, state := range states {
+		if count[state] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", count[state], state))
+		}
+	}
+	return strings.Join(parts, ", ")
 }

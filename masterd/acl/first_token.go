@@ -99,7 +99,7 @@ func (f *FirstToken) create(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("commit initial operator token: %w", err)
 	}
-	f.Log.Warn("created initial operator token; use it to run `hearth token create`, then revoke it",
+	f.Log.Warn("created initial operator token; use it to run `hearth operator token create`, then revoke it",
 		"file", path, "token", string(hash.ID()))
 	return nil
 }

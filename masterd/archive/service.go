@@ -118,8 +118,8 @@ func NewService(deps Deps) (s *Service, err error) {
 func (s *Service) sharesStore() bool { return s.Config.Store != "" }
 
 // tailBytesToKeep returns how much of the end of each stream the archive keeps.
-func (s *Service) tailBytesToKeep() wire.ArchiveLimits {
-	return wire.ArchiveLimits{ExecutorTail: s.Config.ExecutorTailMiB << 20, DriverTail: s.Config.DriverTailMiB << 20}
+func tailBytesToKeep() wire.ArchiveLimits {
+	return wire.ArchiveLimits{ExecutorTail: 16 << 20, DriverTail: 256 << 20}
 }
 
 // replicas returns the masters that a write or a read must go to. With private stores, those are Raft's

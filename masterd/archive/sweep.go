@@ -65,7 +65,7 @@ func (s *Service) currentPolicy(ctx context.Context) policy {
 	}
 	view := s.View()
 	return policy{
-		tails:          s.tailBytesToKeep(),
+		tails:          tailBytesToKeep(),
 		expiryCutoffMs: expiryCutoffMs,
 		quota:          cmp.Or(s.Config.UserQuotaMiB<<20, math.MaxInt64), // a setting of 0 means unlimited
 		ranUntilMs: func(ref model.ExecutorRef) int64 {

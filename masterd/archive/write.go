@@ -39,7 +39,7 @@ func (s *Service) ArchiveLogs(ctx context.Context, batch wire.LogBatch) (wire.Ar
 		return wire.ArchiveLimits{}, err
 	}
 	objects := s.encodeBatch(view, batch)
-	return s.tailBytesToKeep(), s.replicate(ctx, objects)
+	return tailBytesToKeep(), s.replicate(ctx, objects)
 }
 
 // wellFormed reports whether a batch names only known streams, and is within the limits of the protocol.

@@ -19,7 +19,7 @@ type CatchUp struct {
 // Wait blocks until a standby has applied the commands it has already received.
 //
 // hashicorp/raft sends an entry immediately, but announces its commit up to 100 ms later. Without
-// this wait, `hearth apps` on a standby would usually miss the preceding `hearth submit`. The read
+// this wait, `hearth job list` on a standby would usually miss the preceding `hearth submit`. The read
 // is still not linearizable: callers that need that ask the leader.
 func (c *CatchUp) Wait(ctx context.Context) {
 	received := c.Node.ReceivedIndex()

@@ -187,7 +187,11 @@ func (s *ClusterService) Status(ctx context.Context) (api.ClusterView, error) {
 
 // Jobs lists one page of jobs from this replica.
 func (s *ClusterService) Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error) {
-	return s.Views.jobs(s.View(), readerOf(ctx), req)
+	v := s.View()
+	if req.IncludesTerminated() && v.Cluster().IsZero() { // its empty history would read as that of the cluster
+		return api.JobsResponse{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
+	}
+	return s.Views.jobs(v, readerOf(ctx), req)
 }
 
 // Job describes one job. A strong read requires the leader to confirm its quorum first.
@@ -212,14 +216,23 @@ func (s *ClusterService) Job(ctx context.Context, req api.JobRequest) (api.JobVi
 		driver := s.Views.driverDetail(v, d, api.Reader{Role: model.RoleOperator})
 		return api.JobView{Version: api.ViewVersion, ID: d.ID, ClusterDriver: &driver}, nil
 	}
-	if req.Merge {
-		return s.Views.describeJob(v, readerOf(ctx), req.ID)
+	who := readerOf(ctx)
+	if req.RecordOnly {
+		j, err := findRecordByPrefix(v, model.WithoutSubmissionKeys(req.ID))
+		if err != nil {
+			return api.JobView{}, err
+		}
+		return s.Views.recordDetail(v, j, who), nil
 	}
-	j, err := findRecordByPrefix(v, model.WithoutSubmissionKeys(req.ID))
+	find := findJob
+	if req.Unique {
+		find = findUniqueJob
+	}
+	j, err := find(v, who, req.ID)
 	if err != nil {
 		return api.JobView{}, err
 	}
-	return s.Views.recordDetail(v, j, readerOf(ctx)), nil
+	return s.Views.jobDetail(v, j, who), nil
 }
 
 // Workers lists workers from this replica.

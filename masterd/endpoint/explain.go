@@ -1,9 +1,7 @@
 package endpoint
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -29,41 +27,37 @@ func (s *ExplainService) Why(ctx context.Context, id string) (api.Why, error) {
 	return s.Views.Why(s.View(), readerOf(ctx), id)
 }
 
-// Waiting lists one page of the waiting jobs.
-func (s *ExplainService) Waiting(ctx context.Context, page api.Page) (api.WaitingView, error) {
-	return s.Views.waiting(s.View(), readerOf(ctx), page)
-}
-
 // Why explains to who why a job is waiting or has failed. It resolves id like findJob.
 func (vs *Views) Why(v *fsm.View, who api.Reader, id string) (api.Why, error) {
 	j, err := findJob(v, who, id)
 	if err != nil {
 		return api.Why{}, err
 	}
-	out := vs.explainer(v, who).Job(j)
+	out := explainJob(vs.explainer(v, who), j)
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
 	return out, nil
 }
 
-// waiting orders all waiting jobs, but explains only those of one page.
-func (vs *Views) waiting(v *fsm.View, who api.Reader, page api.Page) (out api.WaitingView, err error) {
-	x := vs.explainer(v, who)
-	ids := x.WaitingIDs()
-	indexes := make(map[string]int, len(ids))
-	for i, id := range ids {
-		indexes[string(id)] = i
+// explainJob is Explainer.Job with the position of a waiting job.
+func explainJob(x *explain.Explainer, j *model.Job) api.Why {
+	why := x.Job(j)
+	if why.Waiting {
+		why.Position = x.Position(j.ID)
 	}
-	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
-	out.Waiting, out.NextPageToken, err = list[int, api.Why]{
-		name: "waiting jobs", from: inKeyOrder(indexes),
-		row: func(i int) api.Why {
-			why := x.WaitingJob(ids[i], i+1)
-			why.Version = api.ViewVersion
-			return why
-		},
-	}.page(page)
-	slices.SortFunc(out.Waiting, func(a, b api.Why) int { return cmp.Compare(a.Position, b.Position) })
-	return out, err
+	return why
+}
+
+// waits returns a function that gives the api.JobView.Wait of a job. It is cheap for a job that does not wait. The
+// first job that does wait costs a visit of all workers and all active jobs, which the later ones share.
+func (vs *Views) waits(v *fsm.View, who api.Reader) func(*model.Job) *api.WaitView {
+	state := v.At(v.Tick())
+	explainer := sync.OnceValue(func() *explain.Explainer { return vs.explainer(v, who) })
+	return func(j *model.Job) *api.WaitView {
+		if !explain.Waits(state, j) {
+			return nil
+		}
+		return explainJob(explainer(), j).Wait()
+	}
 }
 
 // explainer evaluates v at the current cluster time, which a standby estimates. Only the leader

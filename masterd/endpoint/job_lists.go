@@ -1,19 +1,21 @@
 package endpoint
 
 import (
-	"encoding/binary"
+	"cmp"
 	"iter"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/scheduler/explain"
 )
 
-// This file lists jobs, applications and drivers: the active ones in submission order, and then the terminated ones,
-// the latest first. A job that terminates between two pages moves towards the end, so no reader misses it.
+// This file lists jobs: the active ones in submission order, and then the terminated ones, the latest first. A job that
+// terminates between two pages moves towards the end, so no reader misses it.
 //
 // Applications and drivers are numbered separately. So the key of an active job is activePrefix, the key of the next
 // application, and the key of the next driver. The key of a terminated job begins with endedPrefix.
@@ -24,42 +26,29 @@ const (
 	exhausted = "\xff\xff\xff\xff\xff\xff\xff\xff"
 )
 
-// listing selects the records of a list.
-type listing string
-
-const (
-	listJobs    listing = "jobs" // drivers, and the applications that are not part of a driver's job
-	listApps    listing = "applications"
-	listDrivers listing = "drivers"
-)
-
-// jobs returns one page of the jobs that req selects.
+// jobs returns one page of the jobs that req selects. It explains only the waiting jobs on that page.
 func (vs *Views) jobs(v *fsm.View, who api.Reader, req api.JobsRequest) (out api.JobsResponse, err error) {
-	kind := listApps
-	switch {
-	case req.Drivers || req.DriverState != "":
-		kind = listDrivers
-	case req.Merge:
-		kind = listJobs
+	if err := req.Validate(); err != nil {
+		return out, err
 	}
-	out.Staleness = vs.staleness(v)
+	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
+	out.OldestAt, out.HistoryFull = historyExtent(v, req.User)
+	waitOf := vs.waits(v, who)
 	out.Jobs, out.NextPageToken, err = list[*model.Job, api.JobView]{
-		name: string(kind), from: kind.records(v, req.Ended),
-		matches: func(j *model.Job) bool {
-			return passes(req.User, j.Spec.User) && passes(req.State, j.Outcome()) &&
-				passes(req.DriverState, driverstate.Of(j))
-		},
+		name: "jobs", from: jobFilter{v, req}.from,
 		row: func(j *model.Job) api.JobView {
-			if j.IsDriver() && !req.Merge {
-				return vs.driverJobView(v, j, vs.driverView(v, j, who), who).Row()
+			row := vs.jobRow(v, j, who)
+			if !req.Brief {
+				row.Wait = waitOf(j)
 			}
-			return vs.jobRow(v, j, who)
+			addAppTotals(v, &row)
+			return row
 		},
 	}.page(req.Page)
 	return out, err
 }
 
-// jobRow describes a job for a list. A driver's row includes its applications.
+// jobRow describes a job for a list, without its Wait. A driver's row includes its latest applications.
 func (vs *Views) jobRow(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
 	if !j.IsDriver() {
 		return vs.appView(v, j, who).Row()
@@ -67,42 +56,87 @@ func (vs *Views) jobRow(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
 	return vs.mergedView(v, j, vs.driverView(v, j, who).Row(), who).Row()
 }
 
-// records returns list.from.
-func (l listing) records(v *fsm.View, withEnded bool) func(string) iter.Seq2[string, *model.Job] {
-	return func(from string) iter.Seq2[string, *model.Job] {
-		return func(yield func(string, *model.Job) bool) {
-			if from < endedPrefix {
-				for key, j := range l.active(v, from) {
-					if !yield(key, j) {
-						return
-					}
+// jobFilter selects the jobs of a request.
+type jobFilter struct {
+	v   *fsm.View
+	req api.JobsRequest
+}
+
+// from implements list.from. It tests the records of the history as they are, and rebuilds only the jobs that pass.
+func (f jobFilter) from(from string) iter.Seq2[string, *model.Job] {
+	return func(yield func(string, *model.Job) bool) {
+		endedFrom, pastActive := strings.CutPrefix(from, endedPrefix)
+		if !pastActive && !f.req.State.Terminal() {
+			for key, j := range activeJobs(f.v, from) {
+				if f.passesActive(j) && !yield(key, j) {
+					return
 				}
 			}
-			if withEnded {
-				l.ended(v, from)(yield)
+		}
+		if !f.req.IncludesTerminated() {
+			return
+		}
+		if !pastActive {
+			endedFrom = ""
+		}
+		for key, rec := range f.v.TerminatedFrom(endedFrom) {
+			if !f.passesTerminated(rec) {
+				continue
+			}
+			j, _ := f.v.JobOrEvicted(rec.ID) // every record is of one of the two kinds
+			if !yield(endedPrefix+key, j) {
+				return
 			}
 		}
 	}
 }
 
-// active merges the active applications and drivers by the time of their submission.
-func (l listing) active(v *fsm.View, from string) iter.Seq2[string, *model.Job] {
+func (f jobFilter) passesActive(j *model.Job) bool {
+	if !passes(f.req.User, j.Spec.User) || !passes(f.req.Queue, j.Spec.QueueName()) {
+		return false
+	}
+	inState := passes(f.req.State, j.State)
+	if !inState && f.req.State == model.JobWaiting {
+		inState = explain.Waits(f.v.At(f.v.Tick()), j)
+	}
+	return inState && f.passesName(j.ID, j.Spec.Name) && f.passesStopping(j.ID)
+}
+
+// passesTerminated rejects the record of an application that is part of a driver's job.
+func (f jobFilter) passesTerminated(rec *model.HistoryRecord) bool {
+	ofTenant := passes(f.req.User, rec.User) && passes(f.req.Queue, rec.Queue)
+	if !ofTenant || !passes(f.req.State, rec.Outcome()) || rec.EndedWall < f.req.SinceMs {
+		return false
+	}
+	return f.passesName(rec.ID, rec.Name) && f.passesStopping(rec.ID) && jobID(f.v, rec.ID, rec.MergedInto()) == rec.ID
+}
+
+func (f jobFilter) passesStopping(id model.JobID) bool {
+	return !f.req.Stopping || f.v.StoppingProcesses(id) > 0
+}
+
+// passesName tests the name of a job, and then those of a driver's applications.
+func (f jobFilter) passesName(id model.JobID, name string) bool {
+	if strings.Contains(name, f.req.Name) {
+		return true
+	}
+	return model.IsDriver(id) && slices.ContainsFunc(f.v.AppsOfDriver(id), func(app model.JobID) bool {
+		return strings.Contains(appName(f.v, app), f.req.Name)
+	})
+}
+
+// activeJobs merges the active drivers with the applications that are jobs on their own, by the time of their
+// submission.
+func activeJobs(v *fsm.View, from string) iter.Seq2[string, *model.Job] {
 	from = strings.TrimPrefix(from, activePrefix)
 	split := min(len(from), fsm.NumberKeyBytes)
 	fromApp, fromDriver := from[:split], from[split:]
-	switch l {
-	case listApps:
-		fromDriver = exhausted
-	case listDrivers:
-		fromApp = exhausted
-	case listJobs:
-	}
 	return func(yield func(string, *model.Job) bool) {
 		nextDriver, stop := iter.Pull2(v.ActiveDriversFrom(fromDriver))
 		defer stop()
 		driverKey, d, hasDriver := nextDriver()
 		for appKey, a := range v.ActiveAppsFrom(fromApp) {
-			if l == listJobs && a.Spec.MergedInto() != "" {
+			if a.Spec.MergedInto() != "" {
 				continue
 			}
 			for ; hasDriver && d.SubmittedTick < a.SubmittedTick; driverKey, d, hasDriver = nextDriver() {
@@ -123,59 +157,39 @@ func (l listing) active(v *fsm.View, from string) iter.Seq2[string, *model.Job] 
 	}
 }
 
-// ended iterates over the terminated records that are retained in full, of which there are a few hundred at most.
-// It leaves out History Servers, as the history does.
-func (l listing) ended(v *fsm.View, from string) iter.Seq2[string, *model.Job] {
-	jobs := map[string]*model.Job{}
-	add := func(j *model.Job, endedTick int64) {
-		number, _ := j.ID.Number() // the FSM has assigned it
-		key := binary.BigEndian.AppendUint64([]byte(endedPrefix), ^uint64(endedTick))
-		key = binary.BigEndian.AppendUint64(append(key, ^j.ID[0]), ^number)
-		jobs[string(key)] = j
-	}
+// recentJobs returns the terminated jobs of which a driver or an application is retained in full, the latest first.
+// There are a few hundred at most. It leaves out History Servers, as the history does.
+func recentJobs(v *fsm.View) []*model.Job {
+	jobs := map[model.JobID]*model.Job{}
 	for d := range v.EndedDrivers {
-		if l != listApps && d.HistoryOf == "" {
-			add(d, d.EndedTick)
+		if d.HistoryOf == "" {
+			jobs[d.ID] = d
 		}
 	}
 	for a := range v.EndedApps {
 		id := jobID(v, a.ID, a.Spec.MergedInto())
-		_, fullDriver := v.Job(a.Spec.Driver)
-		switch {
-		case l == listDrivers:
-		case l == listApps || id == a.ID:
-			add(a, a.EndedTick)
-		case !fullDriver:
-			rec, _ := v.HistoryRecord(id)
-			add(rec.AsJob(), rec.EndedTick)
+		if j, _ := v.JobOrEvicted(id); j.State.Terminal() { // jobID has found its record
+			jobs[id] = j
 		}
 	}
-	return inKeyOrder(jobs)(from)
-}
-
-// jobRows describes all of jobs.
-func (vs *Views) jobRows(v *fsm.View, jobs iter.Seq2[string, *model.Job], who api.Reader) []api.JobView {
-	rows := []api.JobView{}
-	for _, j := range jobs {
-		rows = append(rows, vs.jobRow(v, j, who))
-	}
-	return rows
+	return slices.SortedFunc(maps.Values(jobs), func(a, b *model.Job) int {
+		return cmp.Or(cmp.Compare(b.EndedWall, a.EndedWall), latestFirst(a, b))
+	})
 }
 
 // addJobs fills in the jobs of a status. It counts all jobs, but describes only those of an attention.Shortlist.
+// It leaves out their Wait, because every Spark submission and every health check reads the status.
 func (vs *Views) addJobs(v *fsm.View, who api.Reader, status *api.ClusterView) {
 	var shortlist attention.Shortlist
-	status.Apps = []api.JobView{}
-	for _, j := range listJobs.active(v, "") {
+	status.Jobs = []api.JobView{}
+	for _, j := range activeJobs(v, "") {
 		outline := vs.outline(v, j)
 		if shortlist.Add(&outline) {
-			status.Apps = append(status.Apps, vs.jobRow(v, j, who))
+			status.Jobs = append(status.Jobs, vs.jobRow(v, j, who))
 		}
 	}
-	status.ActiveApps, status.CrashingApps = shortlist.Active, shortlist.Crashing
-	for range listJobs.ended(v, "") {
-		status.EndedApps++
-	}
+	status.ActiveJobs, status.CrashingJobs = shortlist.Active, shortlist.Crashing
+	status.EndedJobs = len(recentJobs(v))
 }
 
 // outline has the fields of an active job that attention.Shortlist reads. Its Target is only zero or not.

@@ -15,7 +15,8 @@ import (
 // model.Kind.MergedInto says which applications merge.
 
 // mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
-// terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones.
+// terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones until
+// addAppTotals adds them.
 func (vs *Views) mergedView(v *fsm.View, d *model.Job, driver api.DriverView, who api.Reader) api.JobView {
 	view := vs.driverJobView(v, d, driver, who)
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
@@ -92,6 +93,24 @@ func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.JobID) model
 	return model.JobFootprint(driver, parts...)
 }
 
+// addAppTotals completes the view of a terminated job in cluster mode with the usage of all its applications. It does
+// nothing for other jobs.
+func addAppTotals(v *fsm.View, job *api.JobView) {
+	driver := job.ClusterDriver
+	if driver == nil || !job.Terminal {
+		return
+	}
+	apps := v.AppsOfDriver(driver.ID)
+	if len(apps) > len(driver.Apps) {
+		job.Footprint = api.FootprintView(jobFootprint(v, model.Footprint(driver.Footprint), apps))
+	}
+	for _, app := range apps {
+		coreMs, memoryMiBMs := v.AllocatedTime(app)
+		job.CoreMs += coreMs
+		job.MemoryMiBMs += memoryMiBMs
+	}
+}
+
 // sumActive sets the fields of a merged view that count the processes that are active now. That includes the
 // executors of a terminated application, until they have exited.
 func (vs *Views) sumActive(v *fsm.View, d *model.Job, active []*model.Job, view *api.JobView, who api.Reader) {
@@ -128,32 +147,37 @@ func (vs *Views) sumActive(v *fsm.View, d *model.Job, active []*model.Job, view 
 // active applications.
 const maxJobExecutors = model.MaxFinishedExecutors
 
-// describeJob resolves id like findJob, and describes the job with its attempts and executors. The executors are
-// sorted by application and ID.
+// describeJob resolves id like findJob, and describes the job.
 func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.JobView, error) {
 	j, err := findJob(v, who, id)
 	if err != nil {
 		return api.JobView{}, err
 	}
-	if !j.IsDriver() {
-		return vs.appDetail(v, j, who), nil
+	return vs.jobDetail(v, j, who), nil
+}
+
+// jobDetail describes a job with its attempts and executors, and with what it waits for.
+func (vs *Views) jobDetail(v *fsm.View, j *model.Job, who api.Reader) (view api.JobView) {
+	if j.IsDriver() {
+		view = vs.mergedDetail(v, j, who)
+	} else {
+		view = vs.appDetail(v, j, who)
 	}
-	driver := vs.driverDetail(v, j, who)
-	view := vs.mergedView(v, j, driver, who)
-	view.CoreMs, view.MemoryMiBMs = driver.CoreMs, driver.MemoryMiBMs
+	view.Wait = vs.waits(v, who)(j)
+	return view
+}
+
+// mergedDetail is mergedView with the attempts and executors. The executors are sorted by application and ID.
+func (vs *Views) mergedDetail(v *fsm.View, d *model.Job, who api.Reader) api.JobView {
+	driver := vs.driverDetail(v, d, who)
+	view := vs.mergedView(v, d, driver, who)
+	addAppTotals(v, &view)
 	view.EndedExecutors = map[model.Cause]int{}
 	var executors [][]api.ExecutorView // of each application, the latest first
 	listed := 0
 	for _, app := range slices.Backward(driver.Apps) {
-		a, err := findRecord(v, app)
-		if err != nil {
-			return api.JobView{}, err
-		}
+		a, _ := v.JobOrEvicted(app) // the index has only applications that are on record
 		countExits(view.EndedExecutors, a)
-		if rec, ok := v.HistoryRecord(app); ok && view.Terminal {
-			view.CoreMs += rec.CoreMs
-			view.MemoryMiBMs += rec.MemoryMiBMs
-		}
 		if listed >= maxJobExecutors {
 			unfinished := *a
 			unfinished.Finished = nil
@@ -166,7 +190,7 @@ func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.JobVie
 	}
 	slices.Reverse(executors)
 	view.Executors = slices.Concat(executors...)
-	return view, nil
+	return view
 }
 
 // countExits adds all terminated executors of a to counts.

@@ -273,7 +273,7 @@ func findWorker(v *fsm.View, name string) (model.WorkerID, error) {
 	})
 	switch len(found) {
 	case 0:
-		return "", fmt.Errorf("%w: worker %q: use an ID or a name from `hearth workers`", model.ErrNotFound, name)
+		return "", fmt.Errorf("%w: worker %q: use an ID or a name from `hearth worker list`", model.ErrNotFound, name)
 	case 1:
 		return found[0], nil
 	}

@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,7 +18,6 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/teststate"
 )
 
@@ -69,7 +69,7 @@ func (r listRig) submitMixed(n int) (ids []model.JobID) {
 // jobPage returns the IDs on one page of all jobs.
 func (r listRig) jobPage(page api.Page) (ids []model.JobID, next string) {
 	r.t.Helper()
-	got, err := r.views.jobs(r.View(), r.who, api.JobsRequest{Merge: true, Ended: true, Page: page})
+	got, err := r.views.jobs(r.View(), r.who, api.JobsRequest{All: true, Page: page})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -117,32 +117,6 @@ func TestPages_JoinToTheWholeListAtEverySize(t *testing.T) {
 	}
 }
 
-func TestPages_OfDriversByStandalonesState(t *testing.T) {
-	r := newListRig(t)
-	ids := r.submitMixed(12) // 0, 1, 5, 6, 10 and 11 are drivers
-	r.kill(ids[1])
-	r.kill(ids[2])
-	r.kill(ids[10])
-	for state, want := range map[driverstate.State][]model.JobID{
-		"":                    {ids[0], ids[5], ids[6], ids[11], ids[10], ids[1]},
-		driverstate.Submitted: {ids[0], ids[5], ids[6], ids[11]},
-		driverstate.Killed:    {ids[10], ids[1]},
-	} {
-		req := api.JobsRequest{Drivers: state == "", DriverState: state, Ended: true, Page: api.Page{PageSize: 1}}
-		var got []model.JobID
-		for more := true; more; more = req.PageToken != "" {
-			page, err := r.views.jobs(r.View(), r.who, req)
-			if err != nil || len(page.Jobs) != 1 {
-				t.Fatalf("state %q: got %d rows and %v, want a full page", state, len(page.Jobs), err)
-			}
-			got, req.PageToken = append(got, page.Jobs[0].ClusterDriver.ID), page.NextPageToken
-		}
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("state %q (-want +got):\n%s", state, diff)
-		}
-	}
-}
-
 func TestPages_MissNoJobWhileJobsComeAndGo(t *testing.T) {
 	r := newListRig(t)
 	ids := r.submitMixed(8)
@@ -178,9 +152,9 @@ func TestPages_HistoryContinuesAfterARecordHasExpired(t *testing.T) {
 func TestPages_RejectBadRequests(t *testing.T) {
 	r := newListRig(t)
 	r.submitMixed(2)
-	_, ofJobs := r.jobPage(api.Page{PageSize: 1})
-	for _, page := range []api.Page{{PageSize: -1}, {PageToken: "?"}, {PageToken: ofJobs}} {
-		if _, err := r.views.jobs(r.View(), r.who, api.JobsRequest{Drivers: true, Page: page}); !errors.Is(err, model.ErrInvalid) {
+	ofSchedules := base64.RawURLEncoding.EncodeToString([]byte("schedules:a"))
+	for _, page := range []api.Page{{PageSize: -1}, {PageToken: "?"}, {PageToken: ofSchedules}} {
+		if _, err := r.views.jobs(r.View(), r.who, api.JobsRequest{Page: page}); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%+v: got %v, want ErrInvalid", page, err)
 		}
 	}
@@ -197,11 +171,11 @@ func TestPages_BulkyJobsStayWithinBytes(t *testing.T) {
 		last = r.Submit(spec)
 	}
 	v := r.View()
-	first, err := r.views.jobs(v, r.who, api.JobsRequest{Drivers: true})
+	first, err := r.views.jobs(v, r.who, api.JobsRequest{})
 	if err != nil || jsonBytes(t, first.Jobs) > api.MaxPageBytes+drivers {
 		t.Fatalf("got %d bytes and %v, want at most a page", jsonBytes(t, first.Jobs), err)
 	}
-	second, err := r.views.jobs(v, r.who, api.JobsRequest{Drivers: true, Page: api.Page{PageToken: first.NextPageToken}})
+	second, err := r.views.jobs(v, r.who, api.JobsRequest{Page: api.Page{PageToken: first.NextPageToken}})
 	if err != nil || len(first.Jobs)+len(second.Jobs) != drivers || second.Jobs[0].ClusterDriver.QueuePosition != len(first.Jobs)+1 {
 		t.Errorf("got %d and %d drivers and %v, want %d in queue order", len(first.Jobs), len(second.Jobs), err, drivers)
 	}
@@ -220,26 +194,6 @@ func TestPages_BulkyJobsStayWithinBytes(t *testing.T) {
 	}
 	if size := jsonBytes(t, queues); size > api.MaxPageBytes+64<<10 || demand != drivers {
 		t.Errorf("the queues have %d bytes and a demand of %d, want about a page and %d", size, demand, drivers)
-	}
-}
-
-func TestPages_WaitingJobsKeepTheirPositions(t *testing.T) {
-	r := newListRig(t)
-	r.submitMixed(7)
-	want := r.views.explainer(r.View(), r.who).WaitingIDs()
-	got := make([]model.JobID, len(want))
-	for page, more := (api.Page{PageSize: 3}), true; more; more = page.PageToken != "" {
-		view, err := r.views.waiting(r.View(), r.who, page)
-		if err != nil || len(view.Waiting) > 3 {
-			t.Fatalf("got %d jobs and %v, want at most 3", len(view.Waiting), err)
-		}
-		for _, why := range view.Waiting {
-			got[why.Position-1] = model.JobID(why.ID)
-		}
-		page.PageToken = view.NextPageToken
-	}
-	if len(want) != 7 || !cmp.Equal(got, want) {
-		t.Errorf("got %v, want the 7 jobs %v", got, want)
 	}
 }
 
@@ -272,8 +226,8 @@ func TestStatus_ListsTheOldestJobsAndCountsAll(t *testing.T) {
 	ids := r.submitMixed(attention.MaxStatusJobs + 5)
 	var status api.ClusterView
 	r.views.addJobs(r.View(), r.who, &status)
-	if len(status.Apps) != attention.MaxStatusJobs || status.ActiveApps != len(ids) || status.Apps[0].ID != ids[0] {
-		t.Errorf("got %d of %d jobs, want the oldest %d of %d", len(status.Apps), status.ActiveApps, attention.MaxStatusJobs, len(ids))
+	if len(status.Jobs) != attention.MaxStatusJobs || status.ActiveJobs != len(ids) || status.Jobs[0].ID != ids[0] {
+		t.Errorf("got %d of %d jobs, want the oldest %d of %d", len(status.Jobs), status.ActiveJobs, attention.MaxStatusJobs, len(ids))
 	}
 }
 
@@ -283,9 +237,9 @@ func BenchmarkLists(b *testing.B) {
 	r.submitMixed(9999)
 	v := r.View()
 	for name, read := range map[string]func(){
-		"apps":    func() { r.jobPage(api.Page{}) },
+		"jobs":    func() { r.jobPage(api.Page{}) },
 		"status":  func() { r.views.addJobs(v, r.who, &api.ClusterView{}) },
-		"waiting": func() { _, _ = r.views.waiting(v, r.who, api.Page{}) },
+		"waiting": func() { _, _ = r.views.jobs(v, r.who, api.JobsRequest{State: model.JobWaiting}) },
 		"queues":  func() { r.views.queues(v) },
 	} {
 		b.Run(name, func(b *testing.B) {

@@ -3,7 +3,6 @@ package endpoint
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,18 +21,17 @@ func endedJobsNamedETL(t *testing.T, n int) *Views {
 }
 
 func TestFindJob_CommonNameDescribesFewJobs(t *testing.T) {
-	v := endedJobsNamedETL(t, maxMatches+500).View()
+	const jobs = maxMatches + 500
+	v := endedJobsNamedETL(t, jobs).View()
 	ann, bob := api.Reader{Principal: teststate.Owner}, api.Reader{Principal: "bob"}
-	if _, err := findJob(v, ann, "etl"); err == nil || !strings.Contains(err.Error(), "matches at least 1000 jobs") {
-		t.Errorf("got %v, want a search that stops at 1000 jobs", err)
+	if j, err := findJob(v, ann, "etl"); err != nil || j.Number != jobs {
+		t.Errorf("got %+v, %v, want number %d", j, err, jobs)
 	}
-	j, err := findLatestJob(v, ann, "etl")
-	if err != nil || j.Number != maxMatches+500 {
-		t.Errorf("latest job: got %+v, %v, want number %d", j, err, maxMatches+500)
-	}
-	// Each description allocates, and Bob needs none for the history of Ann.
-	if got := testing.AllocsPerRun(1, func() { jobsNamed(v, bob, "etl") }); got > maxMatches {
-		t.Errorf("a search for somebody else's name made %.0f allocations, want at most %d", got, maxMatches)
+	// Each description of a job in the history allocates. Neither of them needs one.
+	for _, who := range []api.Reader{ann, bob} {
+		if got := testing.AllocsPerRun(1, func() { _, _ = findJob(v, who, "etl") }); got > jobs {
+			t.Errorf("the search of %s made %.0f allocations, want at most %d", who.Principal, got, jobs)
+		}
 	}
 }
 

@@ -21,7 +21,7 @@ func findRecord(v *fsm.View, id model.JobID) (*model.Job, error) {
 	var why string
 	switch _, err := id.Number(); {
 	case err != nil:
-		why = "no active or recent one has this ID or prefix; older ones need the full ID from `hearth history`"
+		why = "no active or recent one has this ID or prefix; older ones need the full ID from `hearth job list --all`"
 	case !v.Expired(id):
 		why = "it never existed in this cluster"
 	default:
@@ -93,14 +93,23 @@ var (
 //
 //  1. the full ID of a driver or an application, also as Spark prints it;
 //  2. a prefix of an ID that includes a digit;
-//  3. the name of the driver or of an application, among the jobs of who. That of a schedule selects its latest run.
+//  3. the name of the driver or of an application, which means the job of that name that who has submitted last.
 //
 // A shorter prefix, such as "d" or "app-", can only be a name. It would otherwise stand for whichever job happens
 // to be the only one, and a kill could hit a stranger.
 //
-// Errors wrap model.ErrNotFound, or model.ErrInvalid if several jobs match or the prefix is too short. The history
-// is scanned only for a prefix that no recent job has, or a name that no active job has.
+// Errors wrap model.ErrNotFound, or model.ErrInvalid if a prefix matches several jobs or is too short.
 func findJob(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
+	return resolveJob(v, who, text, false)
+}
+
+// findUniqueJob is like findJob, but a name means the only active job of that name. If several are active, the error
+// wraps model.ErrInvalid and lists them. If none is, the name means the latest job.
+func findUniqueJob(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
+	return resolveJob(v, who, text, true)
+}
+
+func resolveJob(v *fsm.View, who api.Reader, text string, unique bool) (*model.Job, error) {
 	id := model.JobID(model.WithoutSubmissionKeys(text))
 	j, notFound := jobOf(v, id)
 	if notFound == nil || id == "" || fullID.MatchString(string(id)) {
@@ -108,19 +117,29 @@ func findJob(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
 	}
 	if idPrefix.MatchString(string(id)) {
 		if byPrefix := jobsWithPrefix(v, string(id)); len(byPrefix) > 0 {
-			return onlyJob(byPrefix, fmt.Sprintf("prefix %.64q", id), "use a longer prefix")
+			return onlyJob(byPrefix, fmt.Sprintf("prefix %.64q", id), "job", "use a longer prefix")
 		}
 	}
-	named := jobsNamed(v, who, text)
-	schedule, _ := findSchedule(v, who, api.ScheduleRef{Name: text}) // nil if there is none
-	switch {
-	case schedule != nil && len(named) == 0:
+	name := jobName{v, who, text}
+	recent := name.recentJobs()
+	if unique {
+		active := slices.DeleteFunc(slices.Clone(recent), func(j *model.Job) bool { return j.State.Terminal() })
+		// A job that is being killed already, such as the old version after --replace, is no second choice. Its
+		// replacement stands for it even after that has terminated.
+		replaced := len(recent) > 0 && slices.MinFunc(recent, latestFirst).Spec.Replace
+		if replaced || slices.ContainsFunc(active, func(j *model.Job) bool { return !j.Killing }) {
+			active = slices.DeleteFunc(active, func(j *model.Job) bool { return j.Killing })
+		}
+		if len(active) > 0 {
+			return onlyJob(active, fmt.Sprintf("name %.64q", text), "active job", "use an ID")
+		}
+	}
+	if latest := name.latestJob(recent); latest != nil {
+		return latest, nil
+	}
+	if _, err := findSchedule(v, who, api.ScheduleRef{Name: text}); err == nil {
 		return nil, model.RejectUnknownJob.Err(fmt.Sprintf("schedule %.64q has no run on record: "+
 			"`hearth schedule show` says when it is due, and `hearth schedule run` starts it now", text))
-	case schedule != nil && named[0].State.Terminal(): // jobsNamed does not mix active and terminated jobs
-		return slices.MinFunc(named, latestFirst), nil
-	case len(named) > 0:
-		return onlyJob(named, fmt.Sprintf("name %.64q", text), "use an ID")
 	}
 	if strings.HasPrefix("app-", text) || strings.HasPrefix("driver-", text) {
 		return nil, fmt.Errorf("%w: ID prefix %q is too short, and none of your jobs has this name: "+
@@ -130,112 +149,94 @@ func findJob(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
 		return nil, notFound
 	}
 	return nil, model.RejectUnknownJob.Err(fmt.Sprintf("job %.64q not found: no job has this ID or prefix, "+
-		"and none of yours has this name; `hearth apps --all --user USER` lists the IDs of a user's jobs", id))
+		"and none of yours has this name; `hearth job list --all --user USER` lists the IDs of a user's jobs", id))
 }
 
-// maxMatches is the number of jobs from which a search of the history looks only for later submissions. A job
-// that runs every minute has many more records, and describing them all would take far longer than the scan.
+// jobSet collects jobs by ID.
+type jobSet map[model.JobID]*model.Job
+
+// add adds the job that the record with this ID belongs to. driver is the record's MergedInto.
+func (s jobSet) add(v *fsm.View, id, driver model.JobID) {
+	id = jobID(v, id, driver)
+	if s[id] == nil {
+		s[id], _ = v.JobOrEvicted(id) // the caller has just visited the record
+	}
+}
+
+// maxMatches is the number of jobs at which a search of the history for a prefix stops. Describing all the jobs
+// that match "app-2" would take far longer than the scan.
 const maxMatches = 1000
-
-// jobSearch collects the jobs that match, or that have a merged application that does.
-type jobSearch struct {
-	v       *fsm.View
-	matches func(id model.JobID, name string) bool
-	ofUser  func(user string) bool
-	found   map[model.JobID]*model.Job
-	latest  int64 // the latest submission in found
-}
-
-// searchRecent starts a search with the full records.
-func searchRecent(v *fsm.View, ofUser func(string) bool, matches func(id model.JobID, name string) bool) *jobSearch {
-	s := &jobSearch{v: v, matches: matches, ofUser: ofUser, found: map[model.JobID]*model.Job{}}
-	for j := range v.Jobs {
-		if matches(j.ID, j.Spec.Name) {
-			s.add(j.ID, j.Spec.MergedInto())
-		}
-	}
-	return s
-}
-
-func (s *jobSearch) addHistory() {
-	s.v.History("", func(rec *model.HistoryRecord) bool {
-		surplus := len(s.found) >= maxMatches && rec.SubmittedWall < s.latest
-		if surplus || !s.matches(rec.ID, rec.Name) {
-			return true
-		}
-		// Without a credential, an application can declare another user than its driver.
-		mayDiffer := !rec.Verified && rec.MergedInto() != ""
-		if mayDiffer || s.ofUser(rec.User) {
-			s.add(rec.ID, rec.MergedInto())
-		}
-		return true
-	})
-}
-
-// add adds the job that id belongs to, if it is of the right user. driver is the MergedInto of id.
-func (s *jobSearch) add(id model.JobID, driver model.JobID) {
-	if _, known := s.found[driver]; known {
-		return
-	}
-	j, _ := s.v.JobOrEvicted(jobID(s.v, id, driver)) // the search has just visited id
-	if s.ofUser(j.Spec.User) {
-		s.found[j.ID] = j
-		s.latest = max(s.latest, j.SubmittedWall)
-	}
-}
 
 // jobsWithPrefix turns to the history only if no active or recent job matches.
 func jobsWithPrefix(v *fsm.View, prefix string) []*model.Job {
-	anyUser := func(string) bool { return true }
-	s := searchRecent(v, anyUser, func(id model.JobID, _ string) bool { return strings.HasPrefix(string(id), prefix) })
-	if len(s.found) == 0 {
-		s.addHistory()
-	}
-	return slices.Collect(maps.Values(s.found))
-}
-
-// jobsNamed returns the jobs of who that a name stands for. That is the first of these that exists:
-//
-//  1. the active jobs that are not being killed;
-//  2. the newest job, if it has replaced the others;
-//  3. the jobs that are being killed;
-//  4. the terminated jobs.
-//
-// An operator gets only their own jobs too, so that `hearth kill etl` cannot hit a stranger. Without authentication a
-// browser has no user name, so all jobs count.
-func jobsNamed(v *fsm.View, who api.Reader, name string) []*model.Job {
-	ownsAll := who.Principal == "" && who.Role == model.RoleOperator
-	own := func(user string) bool { return ownsAll || user == who.Principal }
-	s := searchRecent(v, own, func(_ model.JobID, other string) bool { return other == name })
-	running, killing, ended := s.byState()
-	if len(running) > 0 {
-		return running
-	}
-	if recent := slices.Concat(killing, ended); len(recent) > 0 {
-		if newest := slices.MinFunc(recent, latestFirst); newest.Spec.Replace { // only a full record tells
-			return []*model.Job{newest}
+	found := jobSet{}
+	for j := range v.Jobs {
+		if strings.HasPrefix(string(j.ID), prefix) {
+			found.add(v, j.ID, j.Spec.MergedInto())
 		}
 	}
-	if len(killing) > 0 {
-		return killing
+	if len(found) == 0 {
+		v.History("", func(rec *model.HistoryRecord) bool {
+			if strings.HasPrefix(string(rec.ID), prefix) {
+				found.add(v, rec.ID, rec.MergedInto())
+			}
+			return len(found) < maxMatches
+		})
 	}
-	s.addHistory()
-	_, _, ended = s.byState()
-	return ended
+	return slices.Collect(maps.Values(found))
 }
 
-func (s *jobSearch) byState() (running, killing, ended []*model.Job) {
-	for _, j := range s.found {
-		switch {
-		case j.State.Terminal():
-			ended = append(ended, j)
-		case j.Killing:
-			killing = append(killing, j)
-		default:
-			running = append(running, j)
+// jobName finds the jobs of a user that have a name, or that have a merged application with that name.
+type jobName struct {
+	v    *fsm.View
+	who  api.Reader
+	name string
+}
+
+// owns limits an operator to their own jobs too, so that `hearth kill etl` cannot hit a stranger. Without
+// authentication a browser has no user name, so all jobs count.
+func (n jobName) owns(user string) bool {
+	ownsAll := n.who.Principal == "" && n.who.Role == model.RoleOperator
+	return ownsAll || user == n.who.Principal
+}
+
+// recentJobs searches the full records, which include all active jobs.
+func (n jobName) recentJobs() []*model.Job {
+	found := jobSet{}
+	for j := range n.v.Jobs {
+		if j.Spec.Name == n.name {
+			found.add(n.v, j.ID, j.Spec.MergedInto())
 		}
 	}
-	return running, killing, ended
+	maps.DeleteFunc(found, func(_ model.JobID, j *model.Job) bool { return !n.owns(j.Spec.User) })
+	return slices.Collect(maps.Values(found))
+}
+
+// latestJob returns the job that was submitted last among recent and the history, or nil.
+//
+// The history is ordered by termination. The search stops at the first record that terminated before the best job so
+// far was submitted, because that record and all the following ones were submitted earlier still.
+func (n jobName) latestJob(recent []*model.Job) (latest *model.Job) {
+	var latestWall int64
+	if len(recent) > 0 {
+		latest = slices.MinFunc(recent, latestFirst)
+		latestWall = latest.SubmittedWall
+	}
+	n.v.History("", func(rec *model.HistoryRecord) bool {
+		// Without a credential, an application can declare another user than its driver.
+		mayDiffer := !rec.Verified && rec.MergedInto() != ""
+		mayOwn := mayDiffer || n.owns(rec.User)
+		if rec.Name != n.name || !mayOwn || rec.SubmittedWall < latestWall {
+			return rec.EndedWall >= latestWall
+		}
+		j, _ := n.v.JobOrEvicted(jobID(n.v, rec.ID, rec.MergedInto())) // jobID returns an ID that is on record
+		isLater := latest == nil || latestFirst(j, latest) < 0
+		if isLater && n.owns(j.Spec.User) {
+			latest, latestWall = j, j.SubmittedWall
+		}
+		return true
+	})
+	return latest
 }
 
 func latestFirst(a, b *model.Job) int {
@@ -245,15 +246,15 @@ func latestFirst(a, b *model.Job) int {
 // maxAmbiguous bounds the jobs that an error lists.
 const maxAmbiguous = 5
 
-// onlyJob returns the job in found, or an error that lists the latest of several.
-func onlyJob(found []*model.Job, what, fix string) (*model.Job, error) {
+// onlyJob returns the job in found, or an error that lists the latest of several. noun says what they are.
+func onlyJob(found []*model.Job, what, noun, fix string) (*model.Job, error) {
 	if len(found) == 1 {
 		return found[0], nil
 	}
 	slices.SortFunc(found, latestFirst)
 	var list []string
 	for _, j := range found[:min(len(found), maxAmbiguous)] {
-		list = append(list, fmt.Sprintf("%s (%s, submitted %s)", j.ID, j.Outcome(), model.RFC3339(j.SubmittedWall)))
+		list = append(list, fmt.Sprintf("%s (%s, submitted %s)", j.ID, j.Outcome(), model.FormatTime(j.SubmittedWall)))
 	}
 	atLeast := ""
 	if len(found) >= maxMatches {
@@ -262,6 +263,6 @@ func onlyJob(found []*model.Job, what, fix string) (*model.Job, error) {
 	if older := len(found) - len(list); older > 0 {
 		list = append(list, fmt.Sprintf("and %s%d older ones", atLeast, older))
 	}
-	return nil, fmt.Errorf("%w: %s matches %s%d jobs: %s; %s",
-		model.ErrInvalid, what, atLeast, len(found), strings.Join(list, ", "), fix)
+	return nil, fmt.Errorf("%w: %s matches %s%d %ss: %s; %s",
+		model.ErrInvalid, what, atLeast, len(found), noun, strings.Join(list, ", "), fix)
 }

@@ -1,11 +1,14 @@
 package endpoint
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/teststate"
 	"github.com/hearthd/hearth/web"
@@ -20,6 +23,40 @@ func TestFindJob_ScansOnlyForWhatCanBeginAnID(t *testing.T) {
 			t.Errorf("%q is searched as a prefix: got %t, want %t", text, got, want)
 		}
 	}
+}
+
+func TestFindJob_NameMeansTheLatestSubmission(t *testing.T) {
+	r := newListRig(t)
+	ann := api.Reader{Principal: teststate.Owner}
+	want := func(find func(*fsm.View, api.Reader, string) (*model.Job, error), id model.JobID, when string) {
+		t.Helper()
+		if j, err := find(r.View(), ann, "etl"); err != nil || j.ID != id {
+			t.Errorf("%s: got %+v, %v; want %s", when, j, err, id)
+		}
+	}
+	first, second := r.register(batchJob("etl", 1, 64)), r.register(batchJob("etl", 1, 64))
+	bobs := batchJob("etl", 1, 64)
+	r.Sender, bobs.User = "bob", "bob"
+	r.register(bobs)
+	r.Sender = ""
+
+	want(findJob, second, "both are active")
+	_, err := findUniqueJob(r.View(), ann, "etl")
+	if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), string(first)) || !strings.Contains(err.Error(), string(second)) {
+		t.Errorf("got %v, want a refusal that names %s and %s", err, first, second)
+	}
+
+	r.kill(second)
+	want(findJob, second, "the older one is active")
+	want(findUniqueJob, first, "the older one is active")
+
+	r.evict(second)
+	want(findJob, second, "the latest is only in the history")
+	want(findUniqueJob, first, "the latest is only in the history")
+
+	r.kill(first)
+	want(findJob, second, "the older one has terminated last")
+	want(findUniqueJob, second, "none is active")
 }
 
 func TestOtherQueues_ListsThoseOfADriversApplications(t *testing.T) {

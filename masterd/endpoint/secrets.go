@@ -115,13 +115,13 @@ func (s *SecretService) SetSecret(ctx context.Context, call rpc.CallInfo, name s
 	return err
 }
 
-// DeleteSecrets deletes one or all of a user's secrets. It needs no key.
+// DeleteSecrets deletes the secret that req names. It needs no key.
 func (s *SecretService) DeleteSecrets(ctx context.Context, call rpc.CallInfo, req api.DeleteSecretsRequest) error {
 	if req.User == model.WebhookOwner {
 		return fmt.Errorf("%w: %q is not a user; see `hearth webhook delete`", model.ErrInvalid, req.User)
 	}
 	deletion := &replogv1.Command_DeleteSecrets{DeleteSecrets: &replogv1.DeleteSecrets{
-		Owner: cmp.Or(req.User, auth.CallerOf(ctx).QualifiedName()), Name: req.Name, All: req.All,
+		Owner: cmp.Or(req.User, auth.CallerOf(ctx).QualifiedName()), Name: req.Name,
 	}}
 	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: deletion})
 	return err

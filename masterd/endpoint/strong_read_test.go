@@ -28,7 +28,7 @@ func TestStrongRead_DeposedLeaderRefuses(t *testing.T) {
 	view := fsm.New().View
 	cluster := &ClusterService{Node: deposedNode{}, Leader: unawareLeader{}, View: view}
 	for _, id := range []string{"app-20261130061500-0001", "driver-20261130061500-0001"} {
-		if _, err := cluster.Job(t.Context(), api.JobRequest{ID: id, Strong: true}); !errors.Is(err, model.ErrNotLeader) {
+		if _, err := cluster.Job(t.Context(), api.JobRequest{ID: id, Strong: true, RecordOnly: true}); !errors.Is(err, model.ErrNotLeader) {
 			t.Errorf("%s: got %v, want ErrNotLeader", id, err)
 		}
 	}

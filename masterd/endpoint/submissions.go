@@ -23,7 +23,7 @@ type SubmissionService struct {
 
 var _ rpc.SubmissionService = (*SubmissionService)(nil)
 
-// Rerun starts a terminated job again. It resolves id like findLatestJob.
+// Rerun starts a terminated job again. It resolves id like findRunToRepeat.
 func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id model.JobID) (api.RunResponse, error) {
 	if !s.Committer.Leader.Leading() { // a new leader may not have applied the job's end yet
 		return api.RunResponse{}, s.Committer.Leader.NotLeader()
@@ -34,7 +34,7 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 	var sizing string
 	// A retry needs only its request ID. It would fail the checks, because the first try has started a run.
 	if v := s.Committer.View(); !v.Applied(cmd) {
-		j, err := findLatestJob(v, readerOf(ctx), string(id))
+		j, err := findRunToRepeat(v, readerOf(ctx), string(id))
 		if err != nil {
 			return api.RunResponse{}, err
 		}
@@ -62,8 +62,8 @@ func (s *SubmissionService) ReadSubmission(
 	return s.Views.Submission(readerOf(ctx), req)
 }
 
-// Submission returns what was submitted for a job or a schedule, from this replica. A job's name selects its latest
-// run. The error wraps model.ErrRejected unless who is the owner or an operator. Only an owner who may submit gets it
+// Submission returns what was submitted for a job or a schedule, from this replica. It resolves a job like findJob.
+// The error wraps model.ErrRejected unless who is the owner or an operator. Only an owner who may submit gets it
 // unmasked.
 func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.JobSpec, error) {
 	v := vs.View()
@@ -73,7 +73,7 @@ func (vs *Views) Submission(who api.Reader, req api.SubmissionRequest) (model.Jo
 	if req.Job == "" {
 		return vs.scheduleSubmission(v, who, req.Schedule)
 	}
-	j, err := findLatestJob(v, who, req.Job)
+	j, err := findJob(v, who, req.Job)
 	if err != nil {
 		return model.JobSpec{}, err
 	}
@@ -129,9 +129,9 @@ func masked(s model.JobSpec) model.JobSpec {
 	return s
 }
 
-// findLatestJob is like findJob, but a name that several jobs have selects the one that was submitted last.
-// The name of a schedule passes over backfills, so that it selects the run whose success would be a recovery.
-func findLatestJob(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
+// findRunToRepeat is like findJob, but the name of a schedule selects the run of its latest due time. It passes over
+// backfills and one-off jobs, because only the success of that run would be a recovery.
+func findRunToRepeat(v *fsm.View, who api.Reader, text string) (*model.Job, error) {
 	if schedule, err := findSchedule(v, who, api.ScheduleRef{Name: text}); err == nil && !fullID.MatchString(text) {
 		for _, run := range slices.Backward(schedule.Runs) {
 			if run.ID != "" && !run.Extra {
@@ -139,13 +139,5 @@ func findLatestJob(v *fsm.View, who api.Reader, text string) (*model.Job, error)
 			}
 		}
 	}
-	j, err := findJob(v, who, text)
-	if err == nil || fullID.MatchString(text) {
-		return j, err
-	}
-	named := jobsNamed(v, who, text)
-	if len(named) == 0 {
-		return nil, err
-	}
-	return slices.MinFunc(named, latestFirst), nil
+	return findJob(v, who, text)
 }

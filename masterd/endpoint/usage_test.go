@@ -237,7 +237,7 @@ func TestUsage_FiltersByUserBeforeTheLimit(t *testing.T) {
 }
 
 func TestJobs_RowsNameOnlyTheLatestApplications(t *testing.T) {
-	r := newUsageRig(t)
+	r := newListRig(t)
 	spec := teststate.DriverSpec()
 	register := func(driver model.JobID) model.JobID {
 		app := model.JobSpec{
@@ -255,15 +255,14 @@ func TestJobs_RowsNameOnlyTheLatestApplications(t *testing.T) {
 	for range api.MaxListedApps + 2 {
 		all = append(all, register(driver))
 	}
-	v, vs, who := r.View(), &Views{}, api.Reader{Role: model.RoleOperator}
-	rows := vs.jobRows(v, listJobs.active(v, ""), who)
+	rows := r.list(api.JobsRequest{})
 	if got := rows[0].ClusterDriver.Apps; !cmp.Equal(got, []model.JobID{other}) {
 		t.Errorf("got %v for the other driver, want %s", got, other)
 	}
 	if row := rows[1]; !cmp.Equal(row.ClusterDriver.Apps, all[2:]) || row.Target != len(all) {
 		t.Errorf("got %v with a target of %d, want %v with all %d", row.ClusterDriver.Apps, row.Target, all[2:], len(all))
 	}
-	if job, err := vs.describeJob(v, who, string(driver)); err != nil || !cmp.Equal(job.ClusterDriver.Apps, all) {
+	if job, err := r.views.describeJob(r.View(), r.who, string(driver)); err != nil || !cmp.Equal(job.ClusterDriver.Apps, all) {
 		t.Errorf("got %+v, %v; want the applications %v", job.ClusterDriver, err, all)
 	}
 }

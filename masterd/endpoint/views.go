@@ -311,7 +311,13 @@ func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
 	}
 	view.Scheduled = j.Spec.Driver == "" && v.Scheduled(j.JobKey())
 	view.Crashing = view.Active && vs.crashing(v, j)
-	view.Rerunnable = view.Terminal && v.HasSubmission(j.ID)
+	if view.Terminal {
+		view.Rerunnable = v.HasSubmission(j.ID)
+		view.CoreMs, view.MemoryMiBMs = v.AllocatedTime(j.ID)
+	}
+	if view.Terminal && j.StartedWall > 0 {
+		view.ElapsedMs = max(0, j.EndedWall-j.StartedWall)
+	}
 	if isEvicted(v, j) {
 		view.Evicted, view.Disconnect = true, ""
 	}
@@ -359,7 +365,7 @@ func (vs *Views) appView(v *fsm.View, a *model.Job, who api.Reader) api.JobView 
 	}
 	if j := a.Batch; j != nil {
 		av.Batch = &api.BatchView{
-			Retries: a.Spec.Retries, Gang: j.Gang != nil, Failed: j.Failed, FailedIndexes: j.FailedIndexes,
+			Gang: j.Gang != nil, Failed: j.Failed, FailedIndexes: j.FailedIndexes,
 		}
 	}
 	for _, n := range a.Live {
@@ -394,9 +400,6 @@ func (vs *Views) appDetail(v *fsm.View, a *model.Job, who api.Reader) api.JobVie
 	av.Executors = vs.processViews(v, a)
 	av.EndedExecutors = make(map[model.Cause]int)
 	countExits(av.EndedExecutors, a)
-	if rec, ok := v.HistoryRecord(a.ID); ok {
-		av.CoreMs, av.MemoryMiBMs = rec.CoreMs, rec.MemoryMiBMs
-	}
 	return who.Job(av)
 }
 
@@ -427,7 +430,7 @@ func workerName(v *fsm.View, id model.WorkerID) string {
 
 func (vs *Views) executorView(e *model.Executor) api.ExecutorView {
 	view := api.ExecutorView{
-		App: e.Job, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
+		Job: e.Job, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
 		Active: !e.State.Terminal(), Terminal: e.State.Terminal(),
 		Cause: e.Cause, Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: emptyIfNil(e.Resources),
@@ -469,7 +472,7 @@ func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.Drive
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
 		Cores: d.Spec.Profile.Cores, MemoryMiB: d.Spec.Profile.MemoryMiB,
 		Overhead: api.OverheadView(d.Spec.Profile.Overhead), Resources: d.Spec.Profile.Resources,
-		Supervise: d.Spec.Supervise, ProcessView: api.ProcessViewOf(&d.Spec.ProcessSpec), Failures: len(d.Failures),
+		Supervise: d.Spec.Supervise, ProcessView: api.ProcessViewOf(&d.Spec), Failures: len(d.Failures),
 		MainClass:     model.RedactText(model.TrimText(api.MainClass(d.Spec.Command.Argv), model.MaxNameBytes)),
 		QueuePosition: v.QueuePosition(d),
 		SubmittedAt:   model.RFC3339(d.SubmittedWall),
@@ -479,6 +482,9 @@ func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.Drive
 	}
 	if view.Resources == nil {
 		view.Resources = map[string]int{}
+	}
+	if view.Terminal {
+		view.CoreMs, view.MemoryMiBMs = v.AllocatedTime(d.ID)
 	}
 	if view.Terminal && seesApp(v, who, d.LatestEventLog) {
 		view.HistoryURL = vs.historyURL(v, d.LatestEventLog)
@@ -500,9 +506,6 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Job, who api.Reader) api.Dri
 	view := vs.driverView(v, d, who)
 	view.Command = model.Redact(d.Spec.Command.Argv)
 	view.Apps, view.Attempts = v.AppsOfDriver(d.ID), vs.processViews(v, d)
-	if rec, ok := v.HistoryRecord(d.ID); ok {
-		view.CoreMs, view.MemoryMiBMs = rec.CoreMs, rec.MemoryMiBMs
-	}
 	return who.Driver(view)
 }
 

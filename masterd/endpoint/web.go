@@ -42,9 +42,15 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 	if err != nil {
 		return web.Snapshot{}, err
 	}
-	cluster.Apps = s.Views.jobRows(v, listJobs.active(v, ""), who)
-	ended := s.Views.jobRows(v, listJobs.ended(v, ""), who)
-	cluster.EndedApps = len(ended)
+	cluster.Jobs = []api.JobView{}
+	for _, j := range activeJobs(v, "") {
+		cluster.Jobs = append(cluster.Jobs, s.Views.jobRow(v, j, who))
+	}
+	var ended []api.JobView
+	for _, j := range recentJobs(v) {
+		ended = append(ended, s.Views.jobRow(v, j, who))
+	}
+	cluster.EndedJobs = len(ended)
 	snap := web.Snapshot{
 		Cluster: cluster, Ended: ended, Taken: s.Wall(), StatsVersion: statsVersion,
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
@@ -70,12 +76,12 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		snap.EndedAppRecords = append(snap.EndedAppRecords, s.Views.appView(v, a, who))
 		return add(a)
 	})
-	for _, j := range listDrivers.records(v, true)("") {
-		d := s.Views.driverView(v, j, who).Row()
-		if d.Terminal {
-			snap.EndedDrivers = append(snap.EndedDrivers, d)
-		} else {
-			snap.Drivers = append(snap.Drivers, d)
+	for d := range v.ActiveDrivers {
+		snap.Drivers = append(snap.Drivers, s.Views.driverView(v, d, who).Row())
+	}
+	for d := range v.EndedDrivers {
+		if d.HistoryOf == "" {
+			snap.EndedDrivers = append(snap.EndedDrivers, s.Views.driverView(v, d, who).Row())
 		}
 	}
 	snap.OtherQueues = otherQueues(v, &snap)
@@ -151,17 +157,14 @@ func (s *WebSource) Resolve(who api.Reader, id string) (model.JobID, error) {
 	return apps[0], nil
 }
 
-// AppRecord describes one application without its driver.
+// AppRecord describes one application without its driver, or one driver without its applications.
 func (s *WebSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, error) {
 	v := s.View()
-	a, err := findRecord(v, id)
+	j, err := findRecord(v, id)
 	if err != nil {
 		return api.JobView{}, err
 	}
-	if a.IsDriver() {
-		return api.JobView{}, model.RejectUnknownJob.Err(fmt.Sprintf("%s is a driver, not an application", id))
-	}
-	return s.Views.appDetail(v, a, who), nil
+	return s.Views.recordDetail(v, j, who), nil
 }
 
 // SparkDriver implements web.ProxyConfig.Driver. The caller must not modify the spec.
@@ -177,18 +180,13 @@ func (s *WebSource) SparkDriver(who api.Reader, id model.JobID) (model.JobSpec, 
 	return a.Spec, s.Policy.LaunchSparkSecret(model.ExecutorRef{Job: id}), nil
 }
 
-// Driver describes a cluster-mode driver with its attempts.
-func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
-	v := s.View()
-	j, err := findJob(v, who, id)
+// JobToKill implements web.Source.
+func (s *WebSource) JobToKill(who api.Reader, id string) (model.JobID, error) {
+	j, err := findUniqueJob(s.View(), who, id)
 	if err != nil {
-		return api.DriverView{}, err
+		return "", err
 	}
-	if !j.IsDriver() {
-		return api.DriverView{}, fmt.Errorf("%w: job %s has no cluster-mode driver: use /v1/apps/%[2]s",
-			model.ErrNotFound, j.ID)
-	}
-	return s.Views.driverDetail(v, j, who), nil
+	return j.ID, nil
 }
 
 // Jobs lists one page of jobs.
@@ -236,10 +234,15 @@ func (s *WebSource) Submission(who api.Reader, req api.SubmissionRequest) (api.S
 	return api.SubmissionViewOf(submission), nil
 }
 
-// Account returns an authenticated user's limit and Spark Connect server.
+// Account returns an authenticated user's limit, groups and Spark Connect server.
 func (s *WebSource) Account(user string) web.Account {
 	v := s.View()
 	account := web.Account{Limit: v.Settings().UserLimit(user)}
+	for _, group := range v.Settings().Groups {
+		if slices.Contains(group.Members, user) {
+			account.Groups = append(account.Groups, group.Name)
+		}
+	}
 	if server, ok := v.UserServer(model.QualifiedName(user, true)); ok {
 		account.ConnectServer = server.Driver
 	}
@@ -262,7 +265,7 @@ func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorVi
 func (s *WebSource) WorkerHTTPAddr(id model.WorkerID) (string, error) {
 	w, ok := s.View().Worker(id)
 	if !ok {
-		return "", fmt.Errorf("%w: worker %q: use a full id from `hearth workers`", model.ErrNotFound, id)
+		return "", fmt.Errorf("%w: worker %q: use a full id from `hearth worker list`", model.ErrNotFound, id)
 	}
 	return w.Offer.HTTPAddr, nil
 }
@@ -297,7 +300,7 @@ func (s *WebSource) Explainer(who api.Reader) func(model.JobID) api.Why {
 		if err != nil {
 			return api.Why{}
 		}
-		return x.Job(j)
+		return explainJob(x, j)
 	}
 }
 
@@ -307,21 +310,6 @@ func (s *WebSource) JobSeries(id model.JobID) []api.Point { return s.Views.Stats
 // ClusterSeries returns what the cluster offered, allocated and used in the last window.
 func (s *WebSource) ClusterSeries(window time.Duration) []api.Point {
 	return s.Views.Stats.ClusterSeries(window)
-}
-
-// History lists one page of the history.
-func (s *WebSource) History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error) {
-	return s.Cluster.historyAs(who, req)
-}
-
-// Waiting lists one page of the waiting jobs.
-func (s *WebSource) Waiting(who api.Reader, page api.Page) (api.WaitingView, error) {
-	return s.Views.waiting(s.View(), who, page)
-}
-
-// AllWaiting lists the waiting jobs.
-func (s *WebSource) AllWaiting(who api.Reader) []api.Why {
-	return s.Views.explainer(s.View(), who).Waiting()
 }
 
 // WebGate applies the gRPC access rules to the web UI.

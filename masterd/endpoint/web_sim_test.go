@@ -114,10 +114,11 @@ func TestHTTP_Drivers(t *testing.T) {
 		d := startDrivers(ctx, t, c.Client(), w)
 		base := "http://" + m.HTTPAddr()
 		c.Until("the list has all three", testTimeout, func() error { // snapshots are cached briefly
-			var list web.DriversView
-			decodeFrom(t, c, base+"/v1/drivers?ended=1", &list)
+			var list api.JobsResponse
+			decodeFrom(t, c, base+"/v1/jobs?all", &list)
 			have := ""
-			for _, x := range list.Drivers {
+			for _, job := range list.Jobs {
+				x := job.ClusterDriver
 				have += fmt.Sprintf("%s %s %d %s %d %v;", x.ID, x.State, x.Attempt, x.Worker, x.QueuePosition, x.Apps)
 			}
 			want := fmt.Sprintf("%s RUNNING 1 worker-a 0 [%s];%s SUBMITTED 0  1 [];%s FAILED 1 worker-a 0 [];", d.running, d.app, d.waiting, d.failed)
@@ -129,19 +130,18 @@ func TestHTTP_Drivers(t *testing.T) {
 		time.Sleep(3 * wire.StatsInterval) // the chart needs a sample
 		for path, texts := range map[string][]string{
 			"/": {`<tr id="` + string(d.running) + `" data-v="RUNNING 1 1"`},
-			"/apps": {
-				"1–3 of 3", `<tr id="` + string(d.waiting) + `" data-v="WAITING 0 0"`, `<tr id="` + string(d.failed) + `" data-v="FAILED 0 0"`,
+			"/jobs?state=all": {
+				`<tr id="` + string(d.waiting) + `" data-v="WAITING 0 0"`, `<tr id="` + string(d.failed) + `" data-v="FAILED 0 0"`,
 			},
-			"/apps/" + string(d.running): {web.LogPath(d.app, 0, "stdout"), web.LogPath(d.running, 1, "stdout"), "/workers/worker-a"},
-			"/apps/" + string(d.waiting): {"never fits", string(api.WhyNeverFits), "position 1 in the queue"},
-			"/apps/" + string(d.failed):  {"exit 3", "Exit code"},
-			"/workers/worker-a":          {string(d.running) + `">running<`, string(d.app) + `">running<`},
-			"/queue":                     {"/apps/" + string(d.waiting)},
-			"/history?state=FAILED":      {"/apps/" + string(d.failed)},
-			"/apps?state=WAITING":        {"needs 64 cores"},
-			"/v1/apps":                   {`"active": true`},
-			"/history?user=nobody":       {"No records match"},
-			"/queues?by=queue":           {"&#34;name&#34;:&#34;default&#34;,&#34;cores&#34;:[", "2],&#34;memory_mib&#34;"}, // a driver and an executor
+			"/jobs/" + string(d.running):  {web.LogPath(d.app, 0, "stdout"), web.LogPath(d.running, 1, "stdout"), "/workers/worker-a"},
+			"/jobs/" + string(d.waiting):  {"cannot start", string(api.WhyNeverFits), "waiting to start"},
+			"/jobs/" + string(d.failed):   {"exit 3", "Exit code"},
+			"/workers/worker-a":           {string(d.running) + `">running<`, string(d.app) + `">running<`},
+			"/jobs?state=FAILED":          {"/jobs/" + string(d.failed)},
+			"/jobs?state=WAITING":         {"needs 64 cores"},
+			"/v1/jobs?state=waiting":      {`"active": true`, `"summary": "no worker has 64 cores"`},
+			"/jobs?state=all&user=nobody": {"No jobs match"},
+			"/queues?by=queue":            {"&#34;name&#34;:&#34;default&#34;,&#34;cores&#34;:[", "2],&#34;memory_mib&#34;"}, // a driver and an executor
 			"/metrics": {
 				`hearth_drivers{state="RUNNING"} 1`, `hearth_drivers{state="SUBMITTED"} 1`, `hearth_drivers{state="FAILED"} 1`, "hearth_drivers_waiting 1",
 				`hearth_queue_allocated{queue="default",resource="cores"} 2`, `hearth_queue_waiting{queue="default",resource="cores"} 64`,
@@ -168,10 +168,10 @@ func TestHTTP_Drivers(t *testing.T) {
 		); got != want {
 			t.Errorf("Spark's lists are %s, want %s", got, want)
 		}
-		var one web.DriverDetail
-		decodeFrom(t, c, base+"/v1/drivers/"+string(d.failed), &one)
-		if one.Driver.ExitCode != 3 || len(one.Driver.Attempts) != 1 || one.Driver.Attempts[0].ExitCode != 3 {
-			t.Errorf("got %+v, want the attempt with its exit code", one.Driver)
+		var one web.JobDetail
+		decodeFrom(t, c, base+"/v1/jobs/"+string(d.failed), &one)
+		if x := one.Job.ClusterDriver; x.ExitCode != 3 || len(x.Attempts) != 1 || x.Attempts[0].ExitCode != 3 {
+			t.Errorf("got %+v, want the attempt with its exit code", x)
 		}
 	})
 }
@@ -183,34 +183,38 @@ func TestHistory_ClusterModeJobIsOneRow(t *testing.T) {
 		d := startDrivers(ctx, t, cl, w)
 		w.Report(model.ExecutorReport{Ref: d.running.Ref(1), State: model.ExecutorExited, Cause: model.CauseClean})
 		c.Until("the history has three records", testTimeout, func() error {
-			if v, err := cl.History(ctx, api.HistoryRequest{}); err != nil || len(v.Records) != 3 {
-				return fmt.Errorf("got %+v, %w", v.Records, err)
+			if n := c.View().CountHistory(); n != 3 {
+				return fmt.Errorf("it has %d", n)
 			}
 			return nil
 		})
-		one := api.Page{PageSize: 1}
-		first, err := cl.History(ctx, api.HistoryRequest{Page: one, Merge: true})
+		two := api.Page{PageSize: 2}
+		first, err := cl.Jobs(ctx, api.JobsRequest{Page: two})
+		if err != nil || len(first.Jobs) != 1 {
+			t.Fatalf("got the active jobs %+v and %v, want the one that waits", first.Jobs, err)
+		}
+		first, err = cl.Jobs(ctx, api.JobsRequest{All: true, Page: two})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for req, want := range map[api.HistoryRequest]string{
-			{Page: one}: fmt.Sprintf("running [%s] 2;", d.app),
+		for req, want := range map[api.JobsRequest]string{
+			{Page: two}: fmt.Sprintf("waiting [] 0;running [%s] 2;", d.app),
 			{Page: api.Page{PageToken: first.NextPageToken}}: "failing [] 1;",
 			{Name: "owned"}: fmt.Sprintf("running [%s] 2;", d.app),
 		} {
-			req.Merge = true
-			v, err := cl.History(ctx, req)
+			req.All = true
+			v, err := cl.Jobs(ctx, req)
 			got := ""
-			for _, rec := range v.Records {
-				got += fmt.Sprintf("%s %v %d;", rec.Name, rec.Apps, rec.Footprint.PeakCores)
+			for _, job := range v.Jobs {
+				got += fmt.Sprintf("%s %v %d;", job.Name, job.ClusterDriver.Apps, job.Footprint.PeakCores)
 			}
 			if err != nil || got != want {
 				t.Errorf("%+v: got %q, %v; want %q", req, got, err, want)
 			}
 		}
-		_, page := get(t, c, "http://"+m.HTTPAddr()+"/history")
-		if strings.Count(string(page), "<tr id=") != 2 || !strings.Contains(string(page), "/apps/"+string(d.running)) {
-			t.Errorf("want two rows, and a link to the job:\n%s", page)
+		_, page := get(t, c, "http://"+m.HTTPAddr()+"/jobs?state=all")
+		if strings.Count(string(page), "<tr id=") != 3 || !strings.Contains(string(page), "/jobs/"+string(d.running)) {
+			t.Errorf("want three rows, and a link to the job:\n%s", page)
 		}
 	})
 }
@@ -219,7 +223,7 @@ func TestHistory_ClusterModeJobIsOneRow(t *testing.T) {
 func jobRoutes(t *testing.T) map[string][]string {
 	t.Helper()
 	files, _ := filepath.Glob("../../web/*.go")
-	pattern := regexp.MustCompile(`"(GET|POST) (/[^" ]*\{(?:id|app)\}[^" ]*)"`)
+	pattern := regexp.MustCompile(`"(GET|POST) (/[^" ]*\{(?:id|job)\}[^" ]*)"`)
 	routes := map[string][]string{http.MethodGet: {"/app/?appId={id}"}}
 	for _, file := range files {
 		source, err := os.ReadFile(file)
@@ -239,7 +243,7 @@ func jobRoutes(t *testing.T) map[string][]string {
 }
 
 func urlOf(route, id string) string {
-	return strings.NewReplacer("{id}", id, "{app}", id, "{executor}", "77", "{stream}", "stdout", "{path...}", "jobs/").Replace(route)
+	return strings.NewReplacer("{id}", id, "{job}", id, "{executor}", "77", "{stream}", "stdout", "{path...}", "jobs/").Replace(route)
 }
 
 func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
@@ -276,8 +280,8 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 					}
 				}
 			}
-			wantText("/apps/driver-2", " jobs: driver-")
-			wantText("/v1/apps/nonesuch", "not found")
+			wantText("/jobs/driver-2", " jobs: driver-")
+			wantText("/v1/jobs/nonesuch", "not found")
 		}
 		wantJob(app[:8])
 
@@ -297,14 +301,14 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 			wantRefused("/driver/kill/?terminate=true&id="+id, "takes no prefix or name")
 		}
 
-		if code, _, body := send(t, c, http.MethodPost, base+"/v1/apps/owned/kill", nil); code != http.StatusOK {
+		if code, _, body := send(t, c, http.MethodPost, base+"/v1/jobs/owned/kill", nil); code != http.StatusOK {
 			t.Fatalf("kill by name: status %d: %s", code, body)
 		}
 		w.Report(model.ExecutorReport{Ref: d.running.Ref(1), State: model.ExecutorKilled, Cause: model.CauseKill})
 		c.Until("the whole job is killed", testTimeout, func() error {
-			var got web.AppDetail
-			if decodeFrom(t, c, base+"/v1/apps/"+app, &got); got.App.State != model.JobKilled {
-				return fmt.Errorf("it is %s", got.App.State)
+			var got web.JobDetail
+			if decodeFrom(t, c, base+"/v1/jobs/"+app, &got); got.Job.State != model.JobKilled {
+				return fmt.Errorf("it is %s", got.Job.State)
 			}
 			return nil
 		})
@@ -312,7 +316,7 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 
 		w.Report(model.ExecutorReport{Ref: model.ExecutorRef{Job: d.app}, State: model.ExecutorKilled, Cause: model.CauseKill})
 		evictTerminated(t, c)
-		wantText("/v1/apps/"+app, `"evicted": true`)
+		wantText("/v1/jobs/"+app, `"evicted": true`)
 		if _, full := c.View().Job(d.app); full {
 			t.Error("the application still has its full record")
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/hearthd/hearth/web"
 )
 
-// webDrainDeadline is the default deadline of `hearth drain`.
+// webDrainDeadline is the default deadline of `hearth worker drain`.
 const webDrainDeadline = time.Hour
 
 // WebActions turns HTTP requests into RPCs to this master, with the credentials of the request. They
@@ -94,6 +94,24 @@ func (k WebActions) ChangeSchedule(
 func (k WebActions) Webhooks(r *http.Request, token string) (list api.WebhooksView, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, _ rpc.CallInfo) error {
 		list, err = master.Webhooks(ctx)
+		return err
+	})
+	return list, err
+}
+
+// Secrets lists one page of the secrets that the sender may know of, without their values.
+func (k WebActions) Secrets(r *http.Request, token string, page api.Page) (list api.SecretsResponse, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, _ rpc.CallInfo) error {
+		list, err = master.Secrets(ctx, page)
+		return err
+	})
+	return list, err
+}
+
+// Tokens lists the access tokens.
+func (k WebActions) Tokens(r *http.Request, token string) (list []api.TokenView, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, _ rpc.CallInfo) error {
+		list, err = master.Tokens(ctx)
 		return err
 	})
 	return list, err

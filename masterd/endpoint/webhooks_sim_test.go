@@ -87,7 +87,7 @@ func TestSimWebhooks_FailoverRepeatsEventAndDeadReceiverRaisesAlarm(t *testing.T
 		}
 		id := c.Submit(failingJob("first"))
 		first := next()
-		if first.Event != "failed" || !strings.HasPrefix(first.URL, "http://"+c.Addr(leader.Host)) || !strings.HasSuffix(first.URL, "/apps/"+string(id)) {
+		if first.Event != "failed" || !strings.HasPrefix(first.URL, "http://"+c.Addr(leader.Host)) || !strings.HasSuffix(first.URL, "/jobs/"+string(id)) {
 			t.Errorf("got %+v, want the failure with a link to the job", first)
 		}
 		c.KillMaster(leader)

@@ -211,7 +211,7 @@ func (m *Monitor) sharedAccounts() map[string]string {
 	if count > len(names) {
 		list += fmt.Sprintf(" and %d more", count-len(names))
 	}
-	return map[string]string{"workers": "on " + list + ", " + api.SharedAccountAdvice}
+	return map[string]string{api.SubjectWorkers: "on " + list + ", " + api.SharedAccountAdvice}
 }
 
 // unhealthyWorkers returns an alarm with the evidence for each unhealthy worker in service.
@@ -227,7 +227,8 @@ func (m *Monitor) unhealthyWorkers() map[string]string {
 		}
 	}
 	if count > maxWorkerAlarms {
-		out["workers"] = fmt.Sprintf("%d workers are unhealthy; run hearth workers, and look for a common cause", count)
+		out[api.SubjectWorkers] = fmt.Sprintf(
+			"%d workers are unhealthy; run hearth worker list, and look for a common cause", count)
 	}
 	return out
 }

@@ -121,7 +121,7 @@ func listed(c *testcluster.Cluster, id model.JobID, want bool) error {
 		if err != nil {
 			return err
 		}
-		for _, a := range v.Apps {
+		for _, a := range v.Jobs {
 			got := a.Reason != ""
 			switch {
 			case a.ID == id && got != want:

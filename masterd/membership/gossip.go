@@ -35,7 +35,7 @@ type Announcer struct {
 	View     func() *fsm.View
 	Hub      *watch.Hub
 	Gossip   *gossip.Gossip
-	Seeds    model.Settings // configured initial settings
+	Policy   model.SchedulingPolicy // configured for a new cluster
 	Log      hclog.Logger
 	// OnEvent is called for each gossip event. It must not block.
 	OnEvent func(gossip.Event)
@@ -102,7 +102,7 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 				return fmt.Errorf("persist cluster identity: %w", err)
 			}
 			a.markReadyIfLed()
-			warned = warned || a.warnSeeds()
+			warned = warned || a.warnPolicy()
 		}
 		a.Verifier.RefreshDirectory()
 		if want := a.Local.Tags(); want != sent {
@@ -125,19 +125,12 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 	}
 }
 
-// warnSeeds warns if the configured initial settings differ from the replicated ones.
-func (a *Announcer) warnSeeds() bool {
-	now := a.View().Settings()
-	// The block cannot set the limits of the history, the History Server, groups or Spark defaults.
-	now.HistoryRetentionMs = a.Seeds.HistoryRetentionMs
-	now.HistoryMaxRecords = a.Seeds.HistoryMaxRecords
-	now.HistoryServerURL = a.Seeds.HistoryServerURL
-	now.Groups = a.Seeds.Groups
-	now.SparkDefaults = a.Seeds.SparkDefaults
-	if !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
-		a.Log.Warn("ignoring cluster {} block that differs from the current settings; "+
-			"use `hearth settings set` and `hearth queues set` to change them",
-			"configured", fmt.Sprintf("%+v", a.Seeds), "in_force", fmt.Sprintf("%+v", now))
+// warnPolicy warns if the configuration asks for a policy that is not in force.
+func (a *Announcer) warnPolicy() bool {
+	now := a.View().Settings().Policy
+	if a.Policy != model.DefaultSettings().Policy && a.Policy != now {
+		a.Log.Warn("ignoring cluster.policy, which applies only to a new cluster; use `hearth settings set`",
+			"configured", string(a.Policy), "in_force", string(now))
 	}
 	return true
 }

@@ -29,7 +29,7 @@ type Reconciler struct {
 	View      func() *fsm.View
 	Gossip    MemberLister
 	Conn      func(addr string) (*rpc.Conn, error) // returns a pooled connection
-	Seeds     model.Settings                       // initial settings of a new cluster
+	Policy    model.SchedulingPolicy               // policy of a new cluster
 	Log       hclog.Logger
 
 	// admission keeps new masters out while the feature level is being raised. It guards refused.
@@ -44,7 +44,9 @@ func (rc *Reconciler) RegisterLeader(ctx context.Context) error {
 		if cluster.IsZero() {
 			cluster = NewCluster()
 		}
-		if err := command.Commit(ctx, rc.Node, command.InitCluster(cluster, rc.Seeds)); err != nil {
+		settings := model.DefaultSettings()
+		settings.Policy = rc.Policy
+		if err := command.Commit(ctx, rc.Node, command.InitCluster(cluster, settings)); err != nil {
 			return fmt.Errorf("initialize cluster: %w", err)
 		}
 	}

@@ -164,7 +164,7 @@ func (d *Detector) review(v *fsm.View, id model.WorkerID) []*replogv1.Command {
 }
 
 // clearedByOperator reports whether exclusions that were committed have vanished from a worker. Only
-// "hearth undrain" does that, and the streaks must then end, or they would bring the exclusions back.
+// "hearth worker undrain" does that, and the streaks must then end, or they would bring the exclusions back.
 func (d *Detector) clearedByOperator(worker *model.Worker) bool {
 	if len(worker.Exclusions) > 0 {
 		return false

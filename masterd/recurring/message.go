@@ -35,7 +35,7 @@ func messageOf(cluster, webURL string, job model.JobKey, e model.JobEvent) messa
 		ID:    fmt.Sprintf("%d-%d", e.Wall, e.Number),
 		Event: string(e.Kind), Time: model.RFC3339(e.Wall), Cluster: cluster,
 		User: job.Owner, Name: job.Name, Run: string(e.Run), Reason: e.Reason, Dropped: e.Dropped,
-		Due: e.ScheduledTime, URL: webURL + "/apps/" + string(e.Run),
+		Due: e.ScheduledTime, URL: webURL + "/jobs/" + string(e.Run),
 	}
 	if e.Kind == model.EventSkipped || e.Run == "" {
 		m.URL = webURL + api.ScheduleRef{User: job.Owner, Name: job.Name}.Path()

@@ -122,7 +122,7 @@ func (w *Webhooks) Alarms() map[string]string {
 			fix = "it does not exist, so create it with `hearth webhook set " + webhook + "`"
 		}
 		texts[webhook] = fmt.Sprintf("notifications for webhook %s have been waiting since %s; %s",
-			webhook, model.RFC3339(b.oldestWall), fix)
+			webhook, model.FormatTime(b.oldestWall), fix)
 	}
 	return texts
 }

@@ -20,7 +20,7 @@ type lostDriver struct {
 	reason string
 }
 
-// checkDrivers returns the drivers that have sent no heartbeat for driver_timeout.
+// checkDrivers returns the drivers that have sent no heartbeat for the driver timeout.
 func (m *Manager) checkDrivers() []lostDriver {
 	v := m.View()
 	now := m.clock.now()

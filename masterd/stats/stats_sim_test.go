@@ -35,7 +35,7 @@ func TestSimStats_SurviveFailoverAndReplacement(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				detail, err := m.Services.Cluster.Job(t.Context(), api.JobRequest{ID: string(app)})
+				detail, err := m.Services.Cluster.Job(t.Context(), api.JobRequest{ID: string(app), RecordOnly: true})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -45,7 +45,7 @@ func TestSimStats_SurviveFailoverAndReplacement(t *testing.T) {
 				}
 				for what, got := range map[string]api.UsedView{
 					"worker": cluster.Workers[0].Used, "host": cluster.Workers[0].HostUsed,
-					"application": cluster.Apps[0].Used, "executor": detail.Executors[0].Used,
+					"application": cluster.Jobs[0].Used, "executor": detail.Executors[0].Used,
 					"queue": queues.Queues[0].Load.Used, "user": queues.Queues[0].Users[0].Load.Used,
 				} {
 					if diff := cmp.Diff(api.UsedViewOf(used), got); diff != "" {

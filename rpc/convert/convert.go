@@ -64,17 +64,12 @@ type Converters interface {
 	// goverter:map . Page
 	JobsRequestFromProto(*pb.JobsRequest) api.JobsRequest
 	JobsResponseToProto(api.JobsResponse) *pb.JobsResponse
+	// goverter:useEmptyOnNil
 	JobsResponseFromProto(*pb.JobsResponse) api.JobsResponse
 	JobRequestToProto(api.JobRequest) *pb.JobRequest
 	JobRequestFromProto(*pb.JobRequest) api.JobRequest
 	WaitJobRequestToProto(api.WaitJobRequest) *pb.WaitJobRequest
 	WaitJobRequestFromProto(*pb.WaitJobRequest) api.WaitJobRequest
-	// goverter:autoMap Page
-	HistoryRequestToProto(api.HistoryRequest) *pb.HistoryRequest
-	// goverter:map . Page
-	HistoryRequestFromProto(*pb.HistoryRequest) api.HistoryRequest
-	HistoryViewToProto(api.HistoryView) *pb.HistoryView
-	HistoryViewFromProto(*pb.HistoryView) api.HistoryView
 	WorkersResponseToProto(api.WorkersResponse) *pb.WorkersResponse
 	WorkersResponseFromProto(*pb.WorkersResponse) api.WorkersResponse
 	WorkerChoiceToProto(api.WorkerChoice) *pb.WorkerChoice
@@ -194,9 +189,6 @@ type Converters interface {
 	WhyReasonToProto(api.WhyReason) *pb.WhyReason
 	// goverter:useEmptyOnNil
 	WhyReasonFromProto(*pb.WhyReason) api.WhyReason
-	WaitingViewToProto(api.WaitingView) *pb.WaitingResponse
-	// goverter:useEmptyOnNil
-	WaitingViewFromProto(*pb.WaitingResponse) api.WaitingView
 	QueuesViewToProto(api.QueuesView) *pb.QueuesView
 	// goverter:useEmptyOnNil
 	QueuesViewFromProto(*pb.QueuesView) api.QueuesView

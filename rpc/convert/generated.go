@@ -197,15 +197,15 @@ func ClusterViewFromProto(source *v1.ClusterView) api.ClusterView {
 				apiClusterView.Workers[j] = WorkerViewFromProto((*source).Workers[j])
 			}
 		}
-		if (*source).Apps != nil {
-			apiClusterView.Apps = make([]api.JobView, len((*source).Apps))
-			for k := 0; k < len((*source).Apps); k++ {
-				apiClusterView.Apps[k] = JobViewFromProto((*source).Apps[k])
+		if (*source).Jobs != nil {
+			apiClusterView.Jobs = make([]api.JobView, len((*source).Jobs))
+			for k := 0; k < len((*source).Jobs); k++ {
+				apiClusterView.Jobs[k] = JobViewFromProto((*source).Jobs[k])
 			}
 		}
-		apiClusterView.ActiveApps = decodeInt((*source).ActiveApps)
-		apiClusterView.CrashingApps = decodeInt((*source).CrashingApps)
-		apiClusterView.EndedApps = decodeInt((*source).EndedApps)
+		apiClusterView.ActiveJobs = decodeInt((*source).ActiveJobs)
+		apiClusterView.CrashingJobs = decodeInt((*source).CrashingJobs)
+		apiClusterView.EndedJobs = decodeInt((*source).EndedJobs)
 		if (*source).Alarms != nil {
 			apiClusterView.Alarms = make([]api.AlarmView, len((*source).Alarms))
 			for l := 0; l < len((*source).Alarms); l++ {
@@ -238,13 +238,13 @@ func ClusterViewToProto(source api.ClusterView) *v1.ClusterView {
 			clusterv1ClusterView.Workers[j] = WorkerViewToProto(source.Workers[j])
 		}
 	}
-	if source.Apps != nil {
-		clusterv1ClusterView.Apps = make([]*v1.JobView, len(source.Apps))
-		for k := 0; k < len(source.Apps); k++ {
-			clusterv1ClusterView.Apps[k] = JobViewToProto(source.Apps[k])
+	if source.Jobs != nil {
+		clusterv1ClusterView.Jobs = make([]*v1.JobView, len(source.Jobs))
+		for k := 0; k < len(source.Jobs); k++ {
+			clusterv1ClusterView.Jobs[k] = JobViewToProto(source.Jobs[k])
 		}
 	}
-	clusterv1ClusterView.EndedApps = encodeInt(source.EndedApps)
+	clusterv1ClusterView.EndedJobs = encodeInt(source.EndedJobs)
 	if source.Alarms != nil {
 		clusterv1ClusterView.Alarms = make([]*v1.AlarmView, len(source.Alarms))
 		for l := 0; l < len(source.Alarms); l++ {
@@ -254,8 +254,8 @@ func ClusterViewToProto(source api.ClusterView) *v1.ClusterView {
 	clusterv1ClusterView.Access = string(source.Access)
 	clusterv1ClusterView.FeatureLevel = source.FeatureLevel
 	clusterv1ClusterView.MaxFeatureLevel = source.MaxFeatureLevel
-	clusterv1ClusterView.ActiveApps = encodeInt(source.ActiveApps)
-	clusterv1ClusterView.CrashingApps = encodeInt(source.CrashingApps)
+	clusterv1ClusterView.ActiveJobs = encodeInt(source.ActiveJobs)
+	clusterv1ClusterView.CrashingJobs = encodeInt(source.CrashingJobs)
 	return &clusterv1ClusterView
 }
 
@@ -828,7 +828,7 @@ func ExecutorUpToProto(source wire.ExecutorUp) *v1.ExecutorUp {
 func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 	var apiExecutorView api.ExecutorView
 	if source != nil {
-		apiExecutorView.App = model.JobID((*source).App)
+		apiExecutorView.Job = model.JobID((*source).Job)
 		apiExecutorView.ID = decodeExecutorID((*source).Executor)
 		apiExecutorView.Profile = decodeInt((*source).Profile)
 		apiExecutorView.Worker = model.WorkerID((*source).Worker)
@@ -858,7 +858,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 
 func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	var clusterv1ExecutorView v1.ExecutorView
-	clusterv1ExecutorView.App = modelJobIDToString(source.App)
+	clusterv1ExecutorView.Job = modelJobIDToString(source.Job)
 	clusterv1ExecutorView.Executor = encodeExecutorID(source.ID)
 	clusterv1ExecutorView.Profile = encodeInt(source.Profile)
 	clusterv1ExecutorView.Worker = string(source.Worker)
@@ -1038,73 +1038,13 @@ func HeartbeatToProto(source wire.Heartbeat) *v1.Heartbeat {
 	return &clusterv1Heartbeat
 }
 
-func HistoryRequestFromProto(source *v1.HistoryRequest) api.HistoryRequest {
-	var apiHistoryRequest api.HistoryRequest
-	if source != nil {
-		apiHistoryRequest.User = (*source).User
-		apiHistoryRequest.Name = (*source).Name
-		apiHistoryRequest.Queue = (*source).Queue
-		apiHistoryRequest.State = (*source).State
-		apiHistoryRequest.SinceMs = (*source).SinceMs
-		apiHistoryRequest.Page = clusterv1HistoryRequestToApiPage((*source))
-		apiHistoryRequest.Merge = (*source).Merge
-	}
-	return apiHistoryRequest
-}
-
-func HistoryRequestToProto(source api.HistoryRequest) *v1.HistoryRequest {
-	var clusterv1HistoryRequest v1.HistoryRequest
-	clusterv1HistoryRequest.User = source.User
-	clusterv1HistoryRequest.Name = source.Name
-	clusterv1HistoryRequest.Queue = source.Queue
-	clusterv1HistoryRequest.State = source.State
-	clusterv1HistoryRequest.SinceMs = source.SinceMs
-	clusterv1HistoryRequest.PageToken = source.Page.PageToken
-	clusterv1HistoryRequest.PageSize = encodeInt(source.Page.PageSize)
-	clusterv1HistoryRequest.Merge = source.Merge
-	return &clusterv1HistoryRequest
-}
-
-func HistoryViewFromProto(source *v1.HistoryView) api.HistoryView {
-	var apiHistoryView api.HistoryView
-	if source != nil {
-		apiHistoryView.Version = decodeInt((*source).Version)
-		apiHistoryView.Staleness = StalenessFromProto((*source).Staleness)
-		if (*source).Records != nil {
-			apiHistoryView.Records = make([]api.HistoryRecordView, len((*source).Records))
-			for i := 0; i < len((*source).Records); i++ {
-				apiHistoryView.Records[i] = pClusterv1HistoryRecordViewToApiHistoryRecordView((*source).Records[i])
-			}
-		}
-		apiHistoryView.NextPageToken = (*source).NextPageToken
-		apiHistoryView.Full = (*source).Full
-		apiHistoryView.OldestAt = (*source).OldestAt
-	}
-	return apiHistoryView
-}
-
-func HistoryViewToProto(source api.HistoryView) *v1.HistoryView {
-	var clusterv1HistoryView v1.HistoryView
-	clusterv1HistoryView.Version = encodeInt(source.Version)
-	clusterv1HistoryView.Staleness = StalenessToProto(source.Staleness)
-	if source.Records != nil {
-		clusterv1HistoryView.Records = make([]*v1.HistoryRecordView, len(source.Records))
-		for i := 0; i < len(source.Records); i++ {
-			clusterv1HistoryView.Records[i] = apiHistoryRecordViewToPClusterv1HistoryRecordView(source.Records[i])
-		}
-	}
-	clusterv1HistoryView.NextPageToken = source.NextPageToken
-	clusterv1HistoryView.Full = source.Full
-	clusterv1HistoryView.OldestAt = source.OldestAt
-	return &clusterv1HistoryView
-}
-
 func JobRequestFromProto(source *v1.JobRequest) api.JobRequest {
 	var apiJobRequest api.JobRequest
 	if source != nil {
 		apiJobRequest.ID = (*source).Id
 		apiJobRequest.Strong = (*source).Strong
-		apiJobRequest.Merge = (*source).Merge
+		apiJobRequest.Unique = (*source).Unique
+		apiJobRequest.RecordOnly = (*source).RecordOnly
 	}
 	return apiJobRequest
 }
@@ -1113,7 +1053,8 @@ func JobRequestToProto(source api.JobRequest) *v1.JobRequest {
 	var clusterv1JobRequest v1.JobRequest
 	clusterv1JobRequest.Id = source.ID
 	clusterv1JobRequest.Strong = source.Strong
-	clusterv1JobRequest.Merge = source.Merge
+	clusterv1JobRequest.Unique = source.Unique
+	clusterv1JobRequest.RecordOnly = source.RecordOnly
 	return &clusterv1JobRequest
 }
 
@@ -1217,6 +1158,8 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 		apiJobView.SubmittedAt = (*source).SubmittedAt
 		apiJobView.StartedAt = (*source).StartedAt
 		apiJobView.EndedAt = (*source).EndedAt
+		apiJobView.ElapsedMs = (*source).ElapsedMs
+		apiJobView.Wait = pClusterv1WaitViewToPApiWaitView((*source).Wait)
 		apiJobView.JobSpecView = JobSpecViewFromProto((*source).Spec)
 		apiJobView.Batch = pClusterv1BatchViewToPApiBatchView((*source).Batch)
 		if (*source).EndedExecutors != nil {
@@ -1317,18 +1260,22 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 	clusterv1JobView.Stopping = encodeInt(source.Stopping)
 	clusterv1JobView.Rerunnable = source.Rerunnable
 	clusterv1JobView.Scheduled = source.Scheduled
+	clusterv1JobView.ElapsedMs = source.ElapsedMs
+	clusterv1JobView.Wait = pApiWaitViewToPClusterv1WaitView(source.Wait)
 	return &clusterv1JobView
 }
 
 func JobsRequestFromProto(source *v1.JobsRequest) api.JobsRequest {
 	var apiJobsRequest api.JobsRequest
 	if source != nil {
-		apiJobsRequest.Ended = (*source).Ended
-		apiJobsRequest.Merge = (*source).Merge
+		apiJobsRequest.All = (*source).All
 		apiJobsRequest.User = (*source).User
+		apiJobsRequest.Queue = (*source).Queue
+		apiJobsRequest.Name = (*source).Name
 		apiJobsRequest.State = model.JobState((*source).State)
-		apiJobsRequest.Drivers = (*source).Drivers
-		apiJobsRequest.DriverState = driverstate.State((*source).DriverState)
+		apiJobsRequest.SinceMs = (*source).SinceMs
+		apiJobsRequest.Stopping = (*source).Stopping
+		apiJobsRequest.Brief = (*source).Brief
 		apiJobsRequest.Page = clusterv1JobsRequestToApiPage((*source))
 	}
 	return apiJobsRequest
@@ -1336,28 +1283,31 @@ func JobsRequestFromProto(source *v1.JobsRequest) api.JobsRequest {
 
 func JobsRequestToProto(source api.JobsRequest) *v1.JobsRequest {
 	var clusterv1JobsRequest v1.JobsRequest
-	clusterv1JobsRequest.Ended = source.Ended
-	clusterv1JobsRequest.Merge = source.Merge
+	clusterv1JobsRequest.All = source.All
 	clusterv1JobsRequest.User = source.User
+	clusterv1JobsRequest.Queue = source.Queue
+	clusterv1JobsRequest.Name = source.Name
 	clusterv1JobsRequest.State = string(source.State)
+	clusterv1JobsRequest.SinceMs = source.SinceMs
 	clusterv1JobsRequest.PageSize = encodeInt(source.Page.PageSize)
 	clusterv1JobsRequest.PageToken = source.Page.PageToken
-	clusterv1JobsRequest.Drivers = source.Drivers
-	clusterv1JobsRequest.DriverState = string(source.DriverState)
+	clusterv1JobsRequest.Stopping = source.Stopping
+	clusterv1JobsRequest.Brief = source.Brief
 	return &clusterv1JobsRequest
 }
 
 func JobsResponseFromProto(source *v1.JobsResponse) api.JobsResponse {
 	var apiJobsResponse api.JobsResponse
 	if source != nil {
+		apiJobsResponse.Version = decodeInt((*source).Version)
 		apiJobsResponse.Staleness = StalenessFromProto((*source).Staleness)
-		if (*source).Jobs != nil {
-			apiJobsResponse.Jobs = make([]api.JobView, len((*source).Jobs))
-			for i := 0; i < len((*source).Jobs); i++ {
-				apiJobsResponse.Jobs[i] = JobViewFromProto((*source).Jobs[i])
-			}
+		apiJobsResponse.Jobs = make([]api.JobView, len((*source).Jobs))
+		for i := 0; i < len((*source).Jobs); i++ {
+			apiJobsResponse.Jobs[i] = JobViewFromProto((*source).Jobs[i])
 		}
 		apiJobsResponse.NextPageToken = (*source).NextPageToken
+		apiJobsResponse.HistoryFull = (*source).HistoryFull
+		apiJobsResponse.OldestAt = (*source).OldestAt
 	}
 	return apiJobsResponse
 }
@@ -1372,6 +1322,9 @@ func JobsResponseToProto(source api.JobsResponse) *v1.JobsResponse {
 		}
 	}
 	clusterv1JobsResponse.NextPageToken = source.NextPageToken
+	clusterv1JobsResponse.Version = encodeInt(source.Version)
+	clusterv1JobsResponse.HistoryFull = source.HistoryFull
+	clusterv1JobsResponse.OldestAt = source.OldestAt
 	return &clusterv1JobsResponse
 }
 
@@ -1678,10 +1631,13 @@ func ProcessViewFromProto(source *v1.ProcessView) api.ProcessView {
 		apiProcessView.Require = viewLabels((*source).Require)
 		apiProcessView.MaxRuntimeMs = (*source).MaxRuntimeMs
 		apiProcessView.KillGraceMs = (*source).KillGraceMs
-		apiProcessView.MaxFailures = decodeInt((*source).MaxFailures)
 		apiProcessView.RetryDelayMs = (*source).RetryDelayMs
 		apiProcessView.Replace = (*source).Replace
 		apiProcessView.Notify = (*source).Notify
+		if (*source).Retries != nil {
+			xint := decodeInt(*(*source).Retries)
+			apiProcessView.Retries = &xint
+		}
 		apiProcessView.ScheduledTime = (*source).ScheduledTime
 	}
 	return apiProcessView
@@ -2449,34 +2405,6 @@ func WaitJobRequestToProto(source api.WaitJobRequest) *v1.WaitJobRequest {
 	return &clusterv1WaitJobRequest
 }
 
-func WaitingViewFromProto(source *v1.WaitingResponse) api.WaitingView {
-	var apiWaitingView api.WaitingView
-	if source != nil {
-		apiWaitingView.Version = decodeInt((*source).Version)
-		apiWaitingView.Staleness = StalenessFromProto((*source).Staleness)
-		apiWaitingView.Waiting = make([]api.Why, len((*source).Waiting))
-		for i := 0; i < len((*source).Waiting); i++ {
-			apiWaitingView.Waiting[i] = WhyFromProto((*source).Waiting[i])
-		}
-		apiWaitingView.NextPageToken = (*source).NextPageToken
-	}
-	return apiWaitingView
-}
-
-func WaitingViewToProto(source api.WaitingView) *v1.WaitingResponse {
-	var clusterv1WaitingResponse v1.WaitingResponse
-	clusterv1WaitingResponse.Staleness = StalenessToProto(source.Staleness)
-	if source.Waiting != nil {
-		clusterv1WaitingResponse.Waiting = make([]*v1.WhyView, len(source.Waiting))
-		for i := 0; i < len(source.Waiting); i++ {
-			clusterv1WaitingResponse.Waiting[i] = WhyToProto(source.Waiting[i])
-		}
-	}
-	clusterv1WaitingResponse.Version = encodeInt(source.Version)
-	clusterv1WaitingResponse.NextPageToken = source.NextPageToken
-	return &clusterv1WaitingResponse
-}
-
 func WebhooksViewFromProto(source *v1.WebhooksView) api.WebhooksView {
 	var apiWebhooksView api.WebhooksView
 	if source != nil {
@@ -2517,6 +2445,7 @@ func WhyFromProto(source *v1.WhyView) api.Why {
 		apiWhy.Waiting = (*source).Waiting
 		apiWhy.Never = (*source).Never
 		apiWhy.Text = (*source).Text
+		apiWhy.Summary = (*source).Summary
 		apiWhy.Reasons = make([]api.WhyReason, len((*source).Reasons))
 		for i := 0; i < len((*source).Reasons); i++ {
 			apiWhy.Reasons[i] = WhyReasonFromProto((*source).Reasons[i])
@@ -2610,6 +2539,7 @@ func WhyToProto(source api.Why) *v1.WhyView {
 	clusterv1WhyView.AgeMs = source.AgeMs
 	clusterv1WhyView.Version = encodeInt(source.Version)
 	clusterv1WhyView.Position = encodeInt(source.Position)
+	clusterv1WhyView.Summary = source.Summary
 	return &clusterv1WhyView
 }
 
@@ -3001,39 +2931,6 @@ func apiGossipKeyViewToPClusterv1GossipKeyView(source api.GossipKeyView) *v1.Gos
 	return &clusterv1GossipKeyView
 }
 
-func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordView) *v1.HistoryRecordView {
-	var clusterv1HistoryRecordView v1.HistoryRecordView
-	clusterv1HistoryRecordView.Id = source.ID
-	clusterv1HistoryRecordView.Name = source.Name
-	clusterv1HistoryRecordView.User = source.User
-	clusterv1HistoryRecordView.Queue = source.Queue
-	clusterv1HistoryRecordView.State = source.State
-	clusterv1HistoryRecordView.Reason = source.Reason
-	clusterv1HistoryRecordView.ExitCode = encodeInt(source.ExitCode)
-	clusterv1HistoryRecordView.SubmittedAt = source.SubmittedAt
-	clusterv1HistoryRecordView.StartedAt = source.StartedAt
-	clusterv1HistoryRecordView.EndedAt = source.EndedAt
-	clusterv1HistoryRecordView.ElapsedMs = source.ElapsedMs
-	clusterv1HistoryRecordView.CoreMs = source.CoreMs
-	clusterv1HistoryRecordView.MemoryMibMs = source.MemoryMiBMs
-	clusterv1HistoryRecordView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
-	clusterv1HistoryRecordView.Kind = string(source.Kind)
-	clusterv1HistoryRecordView.HistoryUrl = source.HistoryURL
-	if source.Apps != nil {
-		clusterv1HistoryRecordView.Apps = make([]string, len(source.Apps))
-		for i := 0; i < len(source.Apps); i++ {
-			clusterv1HistoryRecordView.Apps[i] = modelJobIDToString(source.Apps[i])
-		}
-	}
-	clusterv1HistoryRecordView.Driver = modelJobIDToString(source.Driver)
-	clusterv1HistoryRecordView.DriverCores = encodeInt(source.DriverCores)
-	clusterv1HistoryRecordView.DriverMemoryMib = source.DriverMemoryMiB
-	clusterv1HistoryRecordView.DriverCoreMs = source.DriverCoreMs
-	clusterv1HistoryRecordView.AppName = source.AppName
-	clusterv1HistoryRecordView.ScheduledTime = source.ScheduledTime
-	return &clusterv1HistoryRecordView
-}
-
 func apiJobSpecViewToPClusterv1JobSpecView(source api.JobSpecView) *v1.JobSpecView {
 	var clusterv1JobSpecView v1.JobSpecView
 	clusterv1JobSpecView.ProcessView = apiProcessViewToPClusterv1ProcessView(source.ProcessView)
@@ -3054,8 +2951,8 @@ func apiLoadViewToPClusterv1LoadView(source api.LoadView) *v1.LoadView {
 	clusterv1LoadView.Allocated = apiAmountViewToPClusterv1AmountView(source.Allocated)
 	clusterv1LoadView.Waiting = apiAmountViewToPClusterv1AmountView(source.Waiting)
 	clusterv1LoadView.WantsAll = source.WantsAll
-	clusterv1LoadView.RunningWorkloads = encodeInt(source.RunningWorkloads)
-	clusterv1LoadView.WaitingWorkloads = encodeInt(source.WaitingWorkloads)
+	clusterv1LoadView.RunningJobs = encodeInt(source.RunningJobs)
+	clusterv1LoadView.WaitingJobs = encodeInt(source.WaitingJobs)
 	clusterv1LoadView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
 	return &clusterv1LoadView
 }
@@ -3074,7 +2971,10 @@ func apiProcessViewToPClusterv1ProcessView(source api.ProcessView) *v1.ProcessVi
 	clusterv1ProcessView.Disconnect = source.Disconnect
 	clusterv1ProcessView.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1ProcessView.KillGraceMs = source.KillGraceMs
-	clusterv1ProcessView.MaxFailures = encodeInt(source.MaxFailures)
+	if source.Retries != nil {
+		xint64 := encodeInt(*source.Retries)
+		clusterv1ProcessView.Retries = &xint64
+	}
 	clusterv1ProcessView.Replace = source.Replace
 	clusterv1ProcessView.Notify = source.Notify
 	clusterv1ProcessView.ScheduledTime = source.ScheduledTime
@@ -3164,13 +3064,6 @@ func apiWhyHolderToPClusterv1WhyHolder(source api.WhyHolder) *v1.WhyHolder {
 	clusterv1WhyHolder.Amount = source.Amount
 	clusterv1WhyHolder.Percent = encodeInt(source.Percent)
 	return &clusterv1WhyHolder
-}
-
-func clusterv1HistoryRequestToApiPage(source v1.HistoryRequest) api.Page {
-	var apiPage api.Page
-	apiPage.PageSize = decodeInt(source.PageSize)
-	apiPage.PageToken = source.PageToken
-	return apiPage
 }
 
 func clusterv1JobsRequestToApiPage(source v1.JobsRequest) api.Page {
@@ -3411,7 +3304,6 @@ func pApiBatchViewToPClusterv1BatchView(source *api.BatchView) *v1.BatchView {
 	var pClusterv1BatchView *v1.BatchView
 	if source != nil {
 		var clusterv1BatchView v1.BatchView
-		clusterv1BatchView.Retries = encodeInt((*source).Retries)
 		clusterv1BatchView.Failed = encodeInt((*source).Failed)
 		if (*source).FailedIndexes != nil {
 			clusterv1BatchView.FailedIndexes = make([]int64, len((*source).FailedIndexes))
@@ -3508,6 +3400,21 @@ func pApiUsageRankingToPClusterv1UsageRanking(source *api.UsageRanking) *v1.Usag
 	return pClusterv1UsageRanking
 }
 
+func pApiWaitViewToPClusterv1WaitView(source *api.WaitView) *v1.WaitView {
+	var pClusterv1WaitView *v1.WaitView
+	if source != nil {
+		var clusterv1WaitView v1.WaitView
+		clusterv1WaitView.Code = string((*source).Code)
+		clusterv1WaitView.Summary = (*source).Summary
+		clusterv1WaitView.Text = (*source).Text
+		clusterv1WaitView.Never = (*source).Never
+		clusterv1WaitView.AgeMs = (*source).AgeMs
+		clusterv1WaitView.Position = encodeInt((*source).Position)
+		pClusterv1WaitView = &clusterv1WaitView
+	}
+	return pClusterv1WaitView
+}
+
 func pClusterv1AlarmViewToApiAlarmView(source *v1.AlarmView) api.AlarmView {
 	var apiAlarmView api.AlarmView
 	if source != nil {
@@ -3558,7 +3465,6 @@ func pClusterv1BatchViewToPApiBatchView(source *v1.BatchView) *api.BatchView {
 	var pApiBatchView *api.BatchView
 	if source != nil {
 		var apiBatchView api.BatchView
-		apiBatchView.Retries = decodeInt((*source).Retries)
 		apiBatchView.Gang = (*source).Gang
 		apiBatchView.Failed = decodeInt((*source).Failed)
 		if (*source).FailedIndexes != nil {
@@ -3820,41 +3726,6 @@ func pClusterv1HeartbeatToPWireHeartbeat(source *v1.Heartbeat) *wire.Heartbeat {
 	return pWireHeartbeat
 }
 
-func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordView) api.HistoryRecordView {
-	var apiHistoryRecordView api.HistoryRecordView
-	if source != nil {
-		apiHistoryRecordView.ID = (*source).Id
-		apiHistoryRecordView.Name = (*source).Name
-		apiHistoryRecordView.User = (*source).User
-		apiHistoryRecordView.Queue = (*source).Queue
-		apiHistoryRecordView.State = (*source).State
-		apiHistoryRecordView.Reason = (*source).Reason
-		apiHistoryRecordView.ExitCode = decodeInt((*source).ExitCode)
-		apiHistoryRecordView.SubmittedAt = (*source).SubmittedAt
-		apiHistoryRecordView.StartedAt = (*source).StartedAt
-		apiHistoryRecordView.EndedAt = (*source).EndedAt
-		apiHistoryRecordView.ElapsedMs = (*source).ElapsedMs
-		apiHistoryRecordView.CoreMs = (*source).CoreMs
-		apiHistoryRecordView.MemoryMiBMs = (*source).MemoryMibMs
-		apiHistoryRecordView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
-		apiHistoryRecordView.Kind = model.Kind((*source).Kind)
-		apiHistoryRecordView.HistoryURL = (*source).HistoryUrl
-		apiHistoryRecordView.Driver = model.JobID((*source).Driver)
-		if (*source).Apps != nil {
-			apiHistoryRecordView.Apps = make([]model.JobID, len((*source).Apps))
-			for i := 0; i < len((*source).Apps); i++ {
-				apiHistoryRecordView.Apps[i] = model.JobID((*source).Apps[i])
-			}
-		}
-		apiHistoryRecordView.AppName = (*source).AppName
-		apiHistoryRecordView.ScheduledTime = (*source).ScheduledTime
-		apiHistoryRecordView.DriverCores = decodeInt((*source).DriverCores)
-		apiHistoryRecordView.DriverMemoryMiB = (*source).DriverMemoryMib
-		apiHistoryRecordView.DriverCoreMs = (*source).DriverCoreMs
-	}
-	return apiHistoryRecordView
-}
-
 func pClusterv1LaunchSpecToWireLaunchSpec(source *v1.LaunchSpec) wire.LaunchSpec {
 	var wireLaunchSpec wire.LaunchSpec
 	if source != nil {
@@ -3880,8 +3751,8 @@ func pClusterv1LoadViewToApiLoadView(source *v1.LoadView) api.LoadView {
 		apiLoadView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 		apiLoadView.Waiting = pClusterv1AmountViewToApiAmountView((*source).Waiting)
 		apiLoadView.WantsAll = (*source).WantsAll
-		apiLoadView.RunningWorkloads = decodeInt((*source).RunningWorkloads)
-		apiLoadView.WaitingWorkloads = decodeInt((*source).WaitingWorkloads)
+		apiLoadView.RunningJobs = decodeInt((*source).RunningJobs)
+		apiLoadView.WaitingJobs = decodeInt((*source).WaitingJobs)
 	}
 	return apiLoadView
 }
@@ -4202,6 +4073,21 @@ func pClusterv1UserViewToApiUserView(source *v1.UserView) api.UserView {
 		apiUserView.Load = pClusterv1LoadViewToApiLoadView((*source).Load)
 	}
 	return apiUserView
+}
+
+func pClusterv1WaitViewToPApiWaitView(source *v1.WaitView) *api.WaitView {
+	var pApiWaitView *api.WaitView
+	if source != nil {
+		var apiWaitView api.WaitView
+		apiWaitView.Code = api.WhyCode((*source).Code)
+		apiWaitView.Summary = (*source).Summary
+		apiWaitView.Text = (*source).Text
+		apiWaitView.Never = (*source).Never
+		apiWaitView.AgeMs = (*source).AgeMs
+		apiWaitView.Position = decodeInt((*source).Position)
+		pApiWaitView = &apiWaitView
+	}
+	return pApiWaitView
 }
 
 func pClusterv1WebhookViewToApiWebhookView(source *v1.WebhookView) api.WebhookView {

@@ -3,7 +3,6 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -37,54 +36,26 @@ func anyWithNever(reasons []api.WhyReason, never bool) bool {
 	return slices.ContainsFunc(reasons, func(r api.WhyReason) bool { return r.Never == never })
 }
 
-// waits reports whether an application has unmet demand. With an unlimited target it waits until it
-// reaches its core limit or, without a limit, until it has one executor.
-func (x *Explainer) waits(a *model.Job) bool {
-	left, live := model.CoresLeft(a, x.settings), 0
-	for _, n := range a.Live {
-		live += n
-	}
-	for _, w := range wants(a) {
-		switch {
-		case live == 0:
-			return true
-		case w.capped(left):
-		case left < math.MaxInt || w.wanted < model.MaxExecutors:
-			return true
-		}
-	}
-	return false
-}
-
 // activeApp completes out for an application that runs or waits.
 func (x *Explainer) activeApp(a *model.Job, out api.Why) api.Why {
 	var reasons []api.WhyReason
-	out.Waiting = x.waits(a)
-	if out.Waiting {
+	out.Waiting = appWaits(x.v, a)
+	if hasUnmetDemand(a, x.settings) {
 		reasons = x.withYield(a.ID, x.blockers(a))
 	} else {
 		reasons = slices.Concat(x.full(a), x.starting(a))
 	}
-	if wanted, _ := totals(a); wanted < out.Wanted && out.Live < out.Wanted {
-		out.Waiting = true
+	if awaitsSingleton(a) {
 		reasons = append(x.stoppingSingletons(a), reasons...)
 	}
 	if a.Batch.NextRetryTick() > 0 {
-		out.Waiting = out.Waiting || out.Live == 0
 		reasons = append(reasons, x.delayedRetries(a))
 	}
 	if g := a.Gang(); g != nil && g.Aborted {
-		out.Waiting, out.Wanted = true, a.Spec.Completions
-		reasons = []api.WhyReason{x.abortedGang(a)}
+		out.Wanted, reasons = a.Spec.Completions, []api.WhyReason{x.abortedGang(a)}
 	}
-	if a.Spec.Kind.HasDriver() {
-		// An attempt in flight counts as live, but it will probably fail like the previous one.
-		unreachable, running := x.unreachable(a)
-		lacksExecutors := out.Waiting || !running
-		if len(unreachable) > 0 && lacksExecutors {
-			out.Waiting = true
-			reasons = append(unreachable, reasons...)
-		}
+	if out.Waiting && a.Spec.Kind.HasDriver() {
+		reasons = append(x.unreachable(a), reasons...)
 	}
 	if a.Spec.Kind == model.KindSpark && !anyWithNever(reasons, true) {
 		reasons = append(reasons, x.sparkRelease(a.Spec.Require)...)
@@ -107,7 +78,7 @@ func (x *Explainer) replacing(j *model.Job, out api.Why) api.Why {
 		reasons = append(reasons, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	old := x.v.StoppingJobs(j.JobKey())
-	reasons = append(reasons, api.WhyReason{Code: api.WhyReplacing, Text: model.ReplacingReason(old)})
+	reasons = append(reasons, api.WhyReason{Code: api.WhyReplacing, Text: "the job " + model.ReplacingReason(old)})
 	// The workers matter if a process is STUCK or its host is cut off.
 	if first, ok := x.v.Job(old[0]); ok && first.IsDriver() {
 		reasons = append(reasons, x.process(first)...)
@@ -161,7 +132,7 @@ func (x *Explainer) blockers(a *model.Job) []api.WhyReason {
 	return reasons
 }
 
-// finish truncates the reasons and fills in the summary.
+// finish truncates the reasons, and fills in the fields that sum them up.
 func finish(out api.Why, reasons []api.WhyReason) api.Why {
 	if len(reasons) > maxReasons {
 		reasons = reasons[:maxReasons]
@@ -184,6 +155,9 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 		return !r.Never && r.Code != api.WhyBorrowing && r.Code != api.WhyPortInUse
 	})
 	out.Text = model.TrimReason(join(reasons))
+	if out.Waiting {
+		out.Summary = summary(reasons)
+	}
 	return out
 }
 
@@ -227,8 +201,11 @@ func (x *Explainer) overall(a *model.Job) []api.WhyReason {
 		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if a.Quarantined {
-		reason := x.opt.Reader.Reason(api.OwnershipOf(a), a.Reason)
-		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: reason})
+		reason := "quarantined by the leader after an internal error"
+		if x.opt.Reader.Sees(api.OwnershipOf(a)) {
+			reason = a.Reason
+		}
+		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: "the job is " + reason})
 	}
 	if x.v.BacksOff(a.ID) {
 		left := max(0, a.BackoffUntil-x.v.Tick())
@@ -261,7 +238,7 @@ func (x *Explainer) avoided(a *model.Job) []api.WhyReason {
 // delayedRetries explains the indexes of a batch job that wait for the end of their retry delay.
 func (x *Explainer) delayedRetries(a *model.Job) api.WhyReason {
 	left := max(0, a.Batch.NextRetryTick()-x.v.Tick())
-	text := "waits for its next try"
+	text := "the job waits for its next try"
 	if a.Spec.Completions > 1 && a.Gang() == nil {
 		text = fmt.Sprintf("the retry delay holds back %d of %d indexes, with the next try",
 			len(a.Batch.Delayed), a.Spec.Completions)
@@ -275,16 +252,16 @@ func (x *Explainer) clockTime(leftMs int64) string {
 	if x.opt.Wall == 0 {
 		return ""
 	}
-	return " (at " + model.RFC3339((x.opt.Wall+leftMs+500)/1000*1000) + ")"
+	return " (at " + model.FormatTime(x.opt.Wall+leftMs+500) + ")"
 }
 
 func (x *Explainer) textBackoff(a *model.Job, left int64) string {
 	if n := len(a.Failures); n > 0 {
-		text := fmt.Sprintf("backing off for %s after %s within %s",
-			seconds(left), count(int64(n), "failure"), model.FormatMs(model.FailureWindowMs))
+		text := fmt.Sprintf("the job is backing off for %s after %s within %s",
+			seconds(left), model.Plural(n, "failure"), model.FormatMs(model.FailureWindowMs))
 		return text + x.lastFailure(a)
 	}
-	return fmt.Sprintf("backing off for %s after an executor exited", seconds(left))
+	return fmt.Sprintf("the job is backing off for %s after an executor exited", seconds(left))
 }
 
 // lastFailure returns a clause that describes the application's latest failure, or "".

@@ -68,7 +68,7 @@ func (x *Explainer) noCapability(require map[string]string) (api.WhyReason, bool
 		wanted[name] = require[name]
 		if !slices.ContainsFunc(x.workers, matches) {
 			fix := cmp.Or(model.Capabilities()[name], "check its name, or upgrade the cluster")
-			text := fmt.Sprintf("needs the capability %s, which no matching worker has: %s", name, fix)
+			text := fmt.Sprintf("the job needs the capability %s, which no matching worker has: %s", name, fix)
 			return api.WhyReason{Code: api.WhyNoCapability, Never: true, Workers: len(x.workers), Text: text}, true
 		}
 	}
@@ -115,7 +115,7 @@ func (x *Explainer) evaluate(f *fitting, c requester) (room bool, reasons []api.
 		ids := x.named(available)
 		return true, []api.WhyReason{{
 			Code: api.WhyNext, Workers: len(available), WorkerIDs: ids,
-			Text: fmt.Sprintf("capacity is available on %s; waiting for the next scheduler pass", x.joinWorkers(ids)),
+			Text: fmt.Sprintf("capacity is available on %s; the next scheduler pass can use it", x.joinWorkers(ids)),
 		}}
 	}
 	if n.gang > 1 {
@@ -130,13 +130,14 @@ func (x *Explainer) gang(n *need, now int, available []int, alone bool) api.WhyR
 	r := api.WhyReason{
 		Code: api.WhyGang, Need: int64(n.gang), Have: int64(now), Missing: int64(n.gang - now),
 		Workers: len(available), WorkerIDs: x.named(available),
-		Text: fmt.Sprintf("gang needs %s; there is capacity for %d", count(int64(n.gang), n.what), now),
+		Text: fmt.Sprintf("the gang needs %s; there is capacity for %d", model.Plural(n.gang, n.what), now),
 	}
 	if alone {
 		var more int
 		r.Holders, more = x.holders(api.ResourceCores, available)
 		if len(r.Holders) > 0 {
-			r.Text = fmt.Sprintf("waiting behind %s: %s", textHolders(r.Holders, more, api.ResourceCores), r.Text)
+			r.Text = fmt.Sprintf("the job is waiting behind %s: %s",
+				textHolders(r.Holders, more, api.ResourceCores), r.Text)
 		}
 	}
 	return r
@@ -154,8 +155,8 @@ func (x *Explainer) tooMany(f *fitting) (api.WhyReason, bool) {
 	return api.WhyReason{
 		Code: api.WhyGang, Never: true, Workers: len(f.eligible),
 		Need: int64(f.need.gang), Have: int64(most), Missing: int64(f.need.gang - most),
-		Text: fmt.Sprintf("gang needs %s; an idle cluster has capacity for only %d",
-			count(int64(f.need.gang), f.need.what), most),
+		Text: fmt.Sprintf("the gang needs %s; an idle cluster has capacity for only %d",
+			model.Plural(f.need.gang, f.need.what), most),
 	}, true
 }
 
@@ -213,7 +214,7 @@ func (x *Explainer) exclusions(c requester, at []int, of int) (out []api.WhyReas
 				Text:   fmt.Sprintf("%s is %s", x.workerText(w.ID), w.Exclusions[k]),
 			}
 			if r.LeftMs > 0 {
-				r.Text += "; next trial in " + seconds(r.LeftMs)
+				r.Text += "; its next trial is in " + seconds(r.LeftMs)
 			}
 			out = append(out, r)
 		}
@@ -236,7 +237,7 @@ func (x *Explainer) excluded(a *model.Job, at []int, of int) api.WhyReason {
 			r.LeftMs = left
 		}
 	}
-	r.Text = fmt.Sprintf("excluded from %s after failures (%s); next exclusion expires in %s",
+	r.Text = fmt.Sprintf("the job is excluded from %s after failures (%s); the next exclusion expires in %s",
 		capable(len(at), of), x.joinWorkers(r.WorkerIDs), seconds(r.LeftMs))
 	if a.Batch != nil { // other applications name the failure with their backoff
 		r.Text += x.lastFailure(a)
@@ -273,11 +274,12 @@ func (x *Explainer) busy(n *need, full, open []int) []api.WhyReason {
 			Code: api.WhyBusy, Resource: s.resource, Need: s.need, Have: s.have, Missing: s.need - s.have,
 			Workers: len(s.at), WorkerIDs: x.named(s.at), Holders: holders,
 		}
-		r.Text = fmt.Sprintf("needs %s on one worker, %s free on %s",
-			n.quantity(s.resource), atMost(s.resource, s.have), capable(len(s.at), len(open)))
+		who := "the job"
 		if len(holders) > 0 {
-			r.Text = fmt.Sprintf("waiting behind %s: %s", textHolders(holders, more, s.resource), r.Text)
+			who = fmt.Sprintf("the job is waiting behind %s: it", textHolders(holders, more, s.resource))
 		}
+		r.Text = fmt.Sprintf("%s needs %s on one worker, and %s free on %s",
+			who, n.quantity(s.resource), atMost(s.resource, s.have), capable(len(s.at), len(open)))
 		out = append(out, r)
 	}
 	return out
@@ -304,10 +306,10 @@ func (x *Explainer) leftOver(n *need, open []int) []api.WhyReason {
 		return nil
 	}
 	r.Workers, r.WorkerIDs = len(at), x.named(at)
-	r.Text = fmt.Sprintf("%s can't be used: %s needs %d", count(r.Have, "core"), n.what, n.cores)
+	r.Text = fmt.Sprintf("%s can't be used: %s needs %d", model.Plural(r.Have, "core"), n.subject(), n.cores)
 	if len(at) > 1 {
 		r.Text = fmt.Sprintf("%s on %d workers can't be used: %s needs %d on one",
-			count(r.Have, "core"), len(at), n.what, n.cores)
+			model.Plural(r.Have, "core"), len(at), n.subject(), n.cores)
 	}
 	return []api.WhyReason{r}
 }

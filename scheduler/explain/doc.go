@@ -1,5 +1,5 @@
 // Package explain computes why jobs are waiting or have failed. It implements
-// `hearth why`, `hearth queue` and the shares and demand of `hearth queues`.
+// `hearth why`, the reasons in `hearth job list`, and the shares and demand of `hearth queue list`.
 //
 // Explanations use the scheduler's own rules (model.Fits, model.Wanted, model.CoresLimit) and the
 // codes in api.WhyCode. They are computed on demand from a View, so they never outlive their

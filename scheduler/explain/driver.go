@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -37,8 +38,8 @@ func (x *Explainer) placedDriver(d *model.Job, out api.Why) api.Why {
 		} else {
 			out.Wanted += app.Wanted
 		}
-		if app.Waiting && len(app.Reasons) > 0 {
-			app.Reasons[0].Text = fmt.Sprintf("application %s: %s", a.ID, app.Reasons[0].Text)
+		if app.Waiting {
+			nameApplication(a.ID, app.Reasons)
 			out.Waiting = true
 			out.AgeMs = max(out.AgeMs, app.AgeMs)
 			waiting = append(waiting, app.Reasons...)
@@ -51,6 +52,18 @@ func (x *Explainer) placedDriver(d *model.Job, out api.Why) api.Why {
 		out.Wanted, out.Live, others = 1, 1, x.oversizedExecutors(d)
 	}
 	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others, x.borrowedMemory(d)))
+}
+
+// nameApplication says in the first of an application's reasons which one it is, because a driver can have several.
+func nameApplication(id model.JobID, reasons []api.WhyReason) {
+	if len(reasons) == 0 {
+		return
+	}
+	if predicate, ok := strings.CutPrefix(reasons[0].Text, "the job "); ok {
+		reasons[0].Text = fmt.Sprintf("application %s %s", id, predicate)
+	} else {
+		reasons[0].Text = fmt.Sprintf("for application %s, %s", id, reasons[0].Text)
+	}
 }
 
 // crashes names the latest failure of a supervised driver that has not been stable since.
@@ -84,13 +97,13 @@ func (x *Explainer) process(d *model.Job) []api.WhyReason {
 	at := api.WhyReason{Workers: 1, WorkerIDs: []model.WorkerID{e.Worker}, Have: 1}
 	switch e.State {
 	case model.ExecutorPlaced, model.ExecutorLaunching:
-		at.Code, at.Text = api.WhyStarting, fmt.Sprintf("driver is starting on %s", x.workerText(e.Worker))
+		at.Code, at.Text = api.WhyStarting, fmt.Sprintf("the driver is starting on %s", x.workerText(e.Worker))
 		if e.PreparesPython() {
-			at.Text = fmt.Sprintf("driver is %s on %s", model.PreparingPython, x.workerText(e.Worker))
+			at.Text = fmt.Sprintf("the driver is %s on %s", model.PreparingPython, x.workerText(e.Worker))
 		}
 	case model.ExecutorKilling, model.ExecutorStuck:
 		at.Code = api.WhyEnding
-		at.Text = fmt.Sprintf("driver is terminating on %s (%s)", x.workerText(e.Worker), e.State)
+		at.Text = fmt.Sprintf("the driver is terminating on %s (%s)", x.workerText(e.Worker), e.State)
 	case model.ExecutorRunning, model.ExecutorDecommissioning,
 		model.ExecutorExited, model.ExecutorFailed, model.ExecutorKilled, model.ExecutorLost:
 		return nil
@@ -105,12 +118,12 @@ func (x *Explainer) queued(d *model.Job) []api.WhyReason {
 	}
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
 		reason := x.opt.Reader.Reason(api.OwnershipOf(d), d.Reason)
-		when := "relaunching in " + seconds(left)
+		when := "the driver restarts in " + seconds(left)
 		if d.Spec.Policy().Failure.DelayFirstMs > 0 {
-			when = "waits for its next try in " + seconds(left) + x.clockTime(left)
+			when = "the job waits for its next try in " + seconds(left) + x.clockTime(left)
 		}
 		out = append(out, api.WhyReason{
-			Code: api.WhyBackoff, LeftMs: left, Text: when + ": " + cmp.Or(reason, "previous attempt exited"),
+			Code: api.WhyBackoff, LeftMs: left, Text: when + ": " + cmp.Or(reason, "its previous attempt exited"),
 		})
 	}
 	out = append(out, x.stopping(d.Holds)...)
@@ -165,7 +178,7 @@ func (x *Explainer) driverLimits(n *need) []api.WhyReason {
 			Code: api.WhyDriverShare, Resource: api.ResourceCores, Need: int64(n.cores), Have: int64(cores),
 			Missing: int64(cores + n.cores - most), Limit: int64(most), Never: n.cores > most,
 			Text: fmt.Sprintf("drivers use %d of the %s allowed by driver_share %s; this driver needs %d",
-				cores, count(int64(most), "core"), model.FormatShare(x.settings.DriverShareMilli), n.cores),
+				cores, model.Plural(most, "core"), model.FormatShare(x.settings.DriverShareMilli), n.cores),
 		})
 	}
 	return out

@@ -77,6 +77,8 @@ type Explainer struct {
 	driverQueue *waitQueue // built lazily
 	headroom    *headroom  // built lazily
 
+	positions map[model.JobID]int // in WaitingIDs, from 1; built lazily
+
 	ignored      *scheduler.Uncontested // built lazily
 	search       *preempt.Search        // built lazily
 	prospects    map[string]prospect
@@ -108,8 +110,8 @@ func New(v View, opt Options) *Explainer {
 	return x
 }
 
-// Job explains a job. A cluster-mode driver waits while it or one of its applications does. The fields Version
-// and Staleness are left to the caller.
+// Job explains a job. A cluster-mode driver waits while it or one of its applications does. The fields Version,
+// Staleness and Position are left to the caller.
 func (x *Explainer) Job(j *model.Job) api.Why {
 	why := x.job(j)
 	if !advisesOnHeap(why) {
@@ -130,9 +132,7 @@ func (x *Explainer) job(j *model.Job) api.Why {
 	if j.IsDriver() {
 		out.Kind, out.Wanted = api.WhyDriver, 1
 	} else {
-		stopped := *j
-		stopped.Stopping, stopped.Replacing = 0, false
-		out.Wanted, out.Live = totals(&stopped)
+		out.Wanted, out.Live = totalsOnceStopped(j)
 	}
 	switch {
 	case j.State.Terminal():
@@ -141,7 +141,8 @@ func (x *Explainer) job(j *model.Job) api.Why {
 		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
 		return out
 	case j.ContextStopped:
-		out.Text = fmt.Sprintf("needs no more executors; the exit of driver %s decides its outcome", j.Spec.Driver)
+		out.Text = fmt.Sprintf("the job needs no more executors; the exit of driver %s decides its outcome",
+			j.Spec.Driver)
 		return out
 	case j.Replacing:
 		return x.replacing(j, out)

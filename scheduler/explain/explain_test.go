@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/test/enumtest"
 )
 
-const busyBehindB = "BUSY waiting behind b (100 % of cores): needs 2 cores on one worker, none is free on the only eligible worker"
+const busyBehindB = "BUSY the job is waiting behind b (100 % of cores): it needs 2 cores on one worker, and none is free on the only eligible worker"
 
 // contended fills a worker with two executors of ben's application b, for which ann's a waits.
 func (s *state) contended(policy model.SchedulingPolicy) (a, b *model.Job) {
@@ -58,19 +58,19 @@ var cases = []struct {
 		a := s.app("a", 1, 1, 1024)
 		a.Quarantined, a.Reason = true, "quarantined by the leader"
 		return "a", Options{}
-	}, false, []string{"QUARANTINE quarantined by the leader"}},
+	}, false, []string{"QUARANTINE the job is quarantined by the leader"}},
 	{"replacing", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.app("a", 1, 1, 1024).Replacing = true
 		s.stopping = []model.JobID{"driver-1", "driver-2"}
 		return "a", Options{}
-	}, false, []string{"REPLACING waits for driver-1 and other jobs to exit, which it replaces"}},
+	}, false, []string{"REPLACING the job waits for driver-1 and other jobs to exit, which it replaces"}},
 	{"backoff", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)
 		a.BackoffUntil, a.Failures = s.tick+7300, make([]model.Failure, 4)
 		return "a", Options{}
-	}, false, []string{"BACKOFF backing off for 8s after 4 failures within 10m0s"}},
+	}, false, []string{"BACKOFF the job is backing off for 8s after 4 failures within 10m"}},
 	{"backoff with last failure", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)
@@ -80,7 +80,7 @@ var cases = []struct {
 			{ID: 2, Worker: "w1", Cause: model.CauseInfra, Reason: "lost"},
 		}
 		return "a", Options{}
-	}, false, []string{"BACKOFF backing off for 1s after 1 failure within 10m0s; last failure: executor 1 on w1: " +
+	}, false, []string{"BACKOFF the job is backing off for 1s after 1 failure within 10m; last failure: executor 1 on w1: " +
 		"process could not be started (command not found: prog)"}},
 	{"no workers", func(s *state) (string, Options) {
 		s.app("a", 1, 1, 1024)
@@ -96,20 +96,20 @@ var cases = []struct {
 		s.worker("w2", 8, 8192, 0).Offer.Labels = map[string]string{model.CapabilityOwnerAccount: "true"}
 		s.app("a", 1, 1, 1024).Spec.Require = map[string]string{"zone": "a", model.CapabilityMemoryLimit: "true", model.CapabilityOwnerAccount: "true"}
 		return "a", Options{}
-	}, true, []string{"NO_CAPABILITY needs the capability hearth/owner-account, which no matching worker has: " +
+	}, true, []string{"NO_CAPABILITY the job needs the capability hearth/owner-account, which no matching worker has: " +
 		"run workers as root, with TLS and without worker.shared_account"}},
 	{"memory exceeds every worker", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.worker("w2", 8, 4096, 0)
 		s.app("a", 1, 1, 16384)
 		return "a", Options{}
-	}, true, []string{"NEVER_FITS needs 16 GiB per executor; the largest worker offers 8 GiB"}},
+	}, true, []string{"NEVER_FITS the job needs 16 GiB per executor; the largest worker offers 8 GiB"}},
 	{"resource not offered", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)
 		a.Profiles[0] = model.Profile{Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 2}}
 		return "a", Options{}
-	}, true, []string{"NEVER_FITS needs 2 gpu per executor; no worker offers any"}},
+	}, true, []string{"NEVER_FITS the job needs 2 gpu per executor; no worker offers any"}},
 	{"resources split across workers", func(s *state) (string, Options) {
 		s.worker("w1", 16, 1024, 0)
 		s.worker("w2", 2, 65536, 0)
@@ -124,7 +124,7 @@ var cases = []struct {
 		s.run(b, "w2", 4, model.ExecutorRunning)
 		s.app("a", 1, 1, 1024)
 		return "a", Options{}
-	}, false, []string{"BUSY waiting behind app-1 (100 % of cores): needs 1 core on one worker, none is free on 2 of 2 eligible workers"}},
+	}, false, []string{"BUSY the job is waiting behind app-1 (100 % of cores): it needs 1 core on one worker, and none is free on 2 of 2 eligible workers"}},
 	{"fragmented and queued", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.run(s.app("b", 1, 3, 1024), "w1", 3, model.ExecutorRunning)
@@ -132,9 +132,9 @@ var cases = []struct {
 		s.app("a", 1, 3, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY waiting behind b (75 % of cores): needs 3 cores on one worker, at most 1 core is free on the only eligible worker",
-		"LEFT_OVER 1 core can't be used: executor needs 3",
-		"AHEAD 1 application is ahead in the queue (c)",
+		"BUSY the job is waiting behind b (75 % of cores): it needs 3 cores on one worker, and at most 1 core is free on the only eligible worker",
+		"LEFT_OVER 1 core can't be used: each executor needs 3",
+		"AHEAD 1 job is ahead in the queue (c)",
 	}},
 	{"different shortage per worker", func(s *state) (string, Options) {
 		s.worker("w1", 4, 4096, 0)
@@ -147,8 +147,8 @@ var cases = []struct {
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY waiting behind c (100 % of cores): needs 2 cores on one worker, none is free on 1 of 2 eligible workers",
-		"BUSY waiting behind b (100 % of memory): needs 1 GiB on one worker, none is free on 1 of 2 eligible workers",
+		"BUSY the job is waiting behind c (100 % of cores): it needs 2 cores on one worker, and none is free on 1 of 2 eligible workers",
+		"BUSY the job is waiting behind b (100 % of memory): it needs 1 GiB on one worker, and none is free on 1 of 2 eligible workers",
 	}},
 	{"another user holds everything under fifo", func(s *state) (string, Options) {
 		s.contended(model.PolicyFIFO)
@@ -172,15 +172,15 @@ var cases = []struct {
 		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 2}}
 		s.apps[0].Spec.Queue = "heavy"
 		return "a", Options{}
-	}, false, []string{busyBehindB, "NO_PREEMPTION cannot preempt: queue heavy would be left with a smaller share than queue default"}},
+	}, false, []string{busyBehindB, "NO_PREEMPTION the job cannot preempt: queue heavy would be left with a smaller share than queue default"}},
 	{"waiter of a reservation", func(s *state) (string, Options) {
 		a, _ := s.contended(model.PolicyFair)
 		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 2}}
 		s.apps[0].Spec.Queue, a.ReservedTick = "heavy", s.tick-2000
 		return "a", Options{}
 	}, false, []string{
-		busyBehindB, "RESERVED reserved 2 cores 2s ago; once enough older work has ended, it preempts the executors that started since",
-		"NO_PREEMPTION cannot preempt: queue heavy would be left with a smaller share than queue default",
+		busyBehindB, "RESERVED the job reserved 2 cores 2s ago; once enough older work has ended, it preempts the executors that started since",
+		"NO_PREEMPTION the job cannot preempt: queue heavy would be left with a smaller share than queue default",
 	}},
 	{"borrower of a reservation", func(s *state) (string, Options) {
 		a, _ := s.contended(model.PolicyFair)
@@ -196,23 +196,23 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		"WITHHELD free capacity is reserved for g of user ann, and is lent only to work that it can preempt",
-		"AHEAD 1 application is ahead in the queue (g)",
+		"AHEAD 1 job is ahead in the queue (g)",
 	}},
 	{"holder is protected", func(s *state) (string, Options) {
 		_, b := s.contended(model.PolicyFair)
 		s.settings.Queues, b.Spec.Queue = []model.Queue{{Name: "prod", Weight: 1, Protected: true}}, "prod"
 		return "a", Options{}
-	}, false, []string{busyBehindB, "NO_PREEMPTION cannot preempt: queue prod is not preemptible"}},
+	}, false, []string{busyBehindB, "NO_PREEMPTION the job cannot preempt: queue prod is not preemptible"}},
 	{"holder is the same user", func(s *state) (string, Options) {
 		_, b := s.contended(model.PolicyFair)
 		b.Spec.User = "ann"
 		return "a", Options{}
-	}, false, []string{busyBehindB, "NO_PREEMPTION cannot preempt: user ann does not preempt their own work"}},
+	}, false, []string{busyBehindB, "NO_PREEMPTION the job cannot preempt: user ann does not preempt their own work"}},
 	{"only worker excluded", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.app("a", 1, 1, 1024).Excluded = []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 90_000}}
 		return "a", Options{}
-	}, false, []string{"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 1m30s"}},
+	}, false, []string{"EXCLUDED the job is excluded from the only eligible worker after failures (w1); the next exclusion expires in 1m30s"}},
 	{"workers unavailable", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0).State = model.WorkerDraining
 		s.worker("w2", 4, 8192, 0)
@@ -227,8 +227,8 @@ var cases = []struct {
 		s.app("a", 4, 2, 1024).Spec.MinExecutors = 4
 		return "a", Options{}
 	}, false, []string{
-		"GANG gang needs 4 executors; there is capacity for 2",
-		"BUSY waiting behind b (50 % of cores): needs 2 cores on one worker, none is free on 1 of 2 eligible workers",
+		"GANG the gang needs 4 executors; there is capacity for 2",
+		"BUSY the job is waiting behind b (50 % of cores): it needs 2 cores on one worker, and none is free on 1 of 2 eligible workers",
 	}},
 	{"gang partly fits on every worker", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
@@ -238,14 +238,15 @@ var cases = []struct {
 		s.run(b, "w2", 3, model.ExecutorRunning)
 		s.app("a", 4, 1, 1024).Spec.MinExecutors = 4
 		return "a", Options{}
-	}, false, []string{"GANG waiting behind b (75 % of cores): gang needs 4 executors; there is capacity for 2"}},
+	}, false, []string{"GANG the job is waiting behind b (75 % of cores): the gang needs 4 executors; there is capacity for 2"}},
 	{"blocked by own executors", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.run(s.app("a", 2, 3, 1024), "w1", 3, model.ExecutorRunning)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY waiting behind its own executors (75 % of cores): needs 3 cores on one worker, at most 1 core is free on the only eligible worker",
-		"LEFT_OVER 1 core can't be used: executor needs 3",
+		"BUSY the job is waiting behind its own executors (75 % of cores): " +
+			"it needs 3 cores on one worker, and at most 1 core is free on the only eligible worker",
+		"LEFT_OVER 1 core can't be used: each executor needs 3",
 	}},
 	{"backoff and exclusion", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
@@ -254,8 +255,8 @@ var cases = []struct {
 		a.Excluded = []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 90_000}}
 		return "a", Options{}
 	}, false, []string{
-		"BACKOFF backing off for 4s after 3 failures within 10m0s",
-		"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 1m30s",
+		"BACKOFF the job is backing off for 4s after 3 failures within 10m",
+		"EXCLUDED the job is excluded from the only eligible worker after failures (w1); the next exclusion expires in 1m30s",
 	}},
 	{"job avoids the worker where it failed", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
@@ -264,19 +265,19 @@ var cases = []struct {
 		a.Batch, a.Excluded = &model.BatchProgress{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
 		a.Finished = []*model.Executor{{Worker: "w1", Cause: model.CauseStart, Reason: "could not be started: no such program"}}
 		return "a", Options{Reader: api.Reader{Role: model.RoleOperator}}
-	}, false, []string{"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 9s; " +
+	}, false, []string{"EXCLUDED the job is excluded from the only eligible worker after failures (w1); the next exclusion expires in 9s; " +
 		"last failure: executor 0 on w1: could not be started: no such program"}},
 	{"gang never fits", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.app("a", 4, 2, 1024).Spec.MinExecutors = 4
 		return "a", Options{}
-	}, true, []string{"GANG gang needs 4 executors; an idle cluster has capacity for only 2"}},
+	}, true, []string{"GANG the gang needs 4 executors; an idle cluster has capacity for only 2"}},
 	{"executor exceeds default_cores", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.settings.DefaultCores = 2
 		s.app("a", 1, 4, 1024)
 		return "a", Options{}
-	}, true, []string{"DEFAULT_CORES needs 4 cores per executor; default_cores is 2"}},
+	}, true, []string{"DEFAULT_CORES the job needs 4 cores per executor; default_cores is 2"}},
 	{"cores held by terminating executors", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 4, 1024)
@@ -284,9 +285,9 @@ var cases = []struct {
 		s.run(a, "w1", 4, model.ExecutorStuck)
 		return "a", Options{}
 	}, false, []string{
-		"CORES_MAX 4 of 5 cores allocated, limited by the application's core limit",
-		"LEFT_OVER 1 core can't be used: executor needs 4",
-		"ENDING 4 cores still used by 1 terminating executor, 1 of them STUCK",
+		"CORES_MAX 4 of 5 cores are allocated, limited by the job's core limit",
+		"LEFT_OVER 1 core can't be used: each executor needs 4",
+		"ENDING 4 cores are still used by 1 terminating executor, 1 of them STUCK",
 	}},
 	{"singleton that is still stopping", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
@@ -294,7 +295,7 @@ var cases = []struct {
 		a.Spec.Disconnect = model.DisconnectSingleton
 		s.run(a, "w1", 4, model.ExecutorKilling)
 		return "a", Options{}
-	}, false, []string{"ENDING a singleton is replaced only after it has exited; 4 cores still used by 1 terminating executor"}},
+	}, false, []string{"ENDING a singleton is replaced only after it has exited; 4 cores are still used by 1 terminating executor"}},
 	{"aborted gang", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 2, 4, 1024)
@@ -312,8 +313,8 @@ var cases = []struct {
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"USER_CAP 3 of 4 cores allocated, limited by user_cores for user ann",
-		"LEFT_OVER 1 core can't be used: executor needs 2",
+		"USER_CAP 3 of 4 cores are allocated, limited by user_cores for user ann",
+		"LEFT_OVER 1 core can't be used: each executor needs 2",
 	}},
 	{"queue cap", func(s *state) (string, Options) {
 		s.settings.Queues = []model.Queue{{Name: "batch", Weight: 1, MaxCores: 4}}
@@ -323,7 +324,7 @@ var cases = []struct {
 		s.run(b, "w1", 4, model.ExecutorRunning)
 		s.app("a", 1, 2, 1024).Spec.Queue = "batch"
 		return "a", Options{}
-	}, false, []string{"QUEUE_CAP 4 of 4 cores allocated, limited by max_cores for queue batch"}},
+	}, false, []string{"QUEUE_CAP 4 of 4 cores are allocated, limited by max_cores for queue batch"}},
 	{"user memory", func(s *state) (string, Options) {
 		s.settings.UserMemoryMiB = 4096
 		s.worker("w1", 8, 8192, 0)
@@ -331,22 +332,22 @@ var cases = []struct {
 		s.app("a", 1, 1, 2048)
 		return "a", Options{}
 	}, false, []string{
-		"USER_CAP 3 GiB of 4 GiB allocated, limited by user_memory for user ann",
-		"LEFT_OVER 1 GiB can't be used: executor needs 2 GiB",
+		"USER_CAP 3 GiB of 4 GiB are allocated, limited by user_memory for user ann",
+		"LEFT_OVER 1 GiB can't be used: each executor needs 2 GiB",
 	}},
 	{"driver larger than its user's limit", func(s *state) (string, Options) {
 		s.settings.Users = []model.UserLimits{{Name: "ben", MaxCores: 2}}
 		s.worker("w1", 8, 8192, 0)
 		s.driver("driver-1", 4, 512)
 		return "driver-1", Options{}
-	}, true, []string{"USER_CAP needs 4 cores per driver; max_cores for user ben is 2"}},
+	}, true, []string{"USER_CAP the job needs 4 cores per driver; max_cores for user ben is 2"}},
 	{"driver at its queue's memory limit", func(s *state) (string, Options) {
 		s.settings.Queues = []model.Queue{{Name: model.QueueDefault, Weight: 1, MaxMemoryMiB: 512}}
 		s.worker("w1", 8, 8192, 0)
 		s.sparkDriver("driver-1", "w1")
 		s.driver("driver-2", 1, 512)
 		return "driver-2", Options{}
-	}, false, []string{"QUEUE_CAP 512 MiB of 512 MiB allocated, limited by max_memory for queue default"}},
+	}, false, []string{"QUEUE_CAP 512 MiB of 512 MiB are allocated, limited by max_memory for queue default"}},
 	{"no room for executors within the user's limit", func(s *state) (string, Options) {
 		s.settings.UserCores = 2
 		s.worker("w1", 8, 8192, 0)
@@ -359,13 +360,13 @@ var cases = []struct {
 		s.worker("w1", 8, 8192, 0)
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
-	}, false, []string{"NEXT capacity is available on w1; waiting for the next scheduler pass"}},
+	}, false, []string{"NEXT capacity is available on w1; the next scheduler pass can use it"}},
 	{"capacity goes to earlier application", func(s *state) (string, Options) {
 		s.worker("w1", 2, 8192, 0)
 		s.app("b", 1, 2, 1024)
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
-	}, false, []string{"AHEAD 1 application is ahead in the queue (b)"}},
+	}, false, []string{"AHEAD 1 job is ahead in the queue (b)"}},
 	{"starting", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.run(s.app("a", 1, 2, 1024), "w1", 2, model.ExecutorLaunching)
@@ -382,12 +383,12 @@ var cases = []struct {
 		a.Spec.CoresMax = 2
 		s.run(a, "w1", 2, model.ExecutorRunning)
 		return "a", Options{}
-	}, false, []string{"CORES_MAX 2 of 2 cores allocated, limited by the application's core limit"}},
+	}, false, []string{"CORES_MAX 2 of 2 cores are allocated, limited by the job's core limit"}},
 	{"driver backoff", func(s *state) (string, Options) {
 		d := s.driver("driver-1", 1, 512)
 		d.State, d.BackoffUntil, d.Reason = model.JobWaiting, s.tick+2000, "exit code 1"
 		return "driver-1", Options{}
-	}, false, []string{"BACKOFF relaunching in 2s: exit code 1"}},
+	}, false, []string{"BACKOFF the driver restarts in 2s: exit code 1"}},
 	{"too many drivers", func(s *state) (string, Options) {
 		s.settings.MaxDrivers = 1
 		s.worker("w1", 8, 8192, 0)
@@ -415,8 +416,8 @@ var cases = []struct {
 		s.run(s.app("a", 1, 1, 512), "w1", 1, model.ExecutorRunning)
 		s.sparkDriver("driver-2", "")
 		return "driver-2", Options{}
-	}, false, []string{noHeadroom, "BUSY waiting behind a (50 % of cores), driver-1 (50 % of cores): " +
-		"needs 1 core on one worker, none is free on the only eligible worker"}},
+	}, false, []string{noHeadroom, "BUSY the job is waiting behind a (50 % of cores), driver-1 (50 % of cores): " +
+		"it needs 1 core on one worker, and none is free on the only eligible worker"}},
 	{"no headroom even alone", func(s *state) (string, Options) {
 		s.worker("w1", 1, 8192, 0)
 		s.sparkDriver("driver-1", "")
@@ -434,7 +435,7 @@ var cases = []struct {
 		s.worker("w1", 1, 8192, 0)
 		s.sparkDriver("driver-1", "")
 		return "driver-1", Options{}
-	}, false, []string{"NEXT capacity is available on w1; waiting for the next scheduler pass"}},
+	}, false, []string{"NEXT capacity is available on w1; the next scheduler pass can use it"}},
 	{"driver label missing", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.driver("driver-1", 1, 512).Spec.Require = map[string]string{"zone": "a"}
@@ -444,14 +445,14 @@ var cases = []struct {
 		s.worker("w1", 8, 8192, 0)
 		s.driver("driver-1", 9, 512)
 		return "driver-1", Options{}
-	}, true, []string{"NEVER_FITS needs 9 cores per driver; the largest worker offers 8 cores"}},
+	}, true, []string{"NEVER_FITS the job needs 9 cores per driver; the largest worker offers 8 cores"}},
 	{"driver terminating", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
 		d.State, d.Killing = model.JobRunning, true
 		s.executors = append(s.executors, &model.Executor{Job: d.ID, ID: 1, Worker: "w1", Cores: 1, State: model.ExecutorStuck})
 		return "driver-1", Options{}
-	}, false, []string{"ENDING driver is terminating on w1 (STUCK)"}},
+	}, false, []string{"ENDING the driver is terminating on w1 (STUCK)"}},
 }
 
 const noHeadroom = "DRIVER_HEADROOM starting the driver on w1 would leave no room for Spark executors " +
@@ -571,7 +572,7 @@ func TestExplain_DriverWaitsWithItsApplication(t *testing.T) {
 	}
 	a.Spec.Kind = model.KindTasks
 	got, app := New(s, Options{}).Job(s.drivers[0]), New(s, Options{}).Job(a)
-	if !got.Waiting || !got.Never || got.AgeMs != app.AgeMs || got.Text != "application app-1: "+app.Text {
+	if !got.Waiting || !got.Never || got.AgeMs != app.AgeMs || got.Text != strings.Replace(app.Text, "the job", "application app-1", 1) {
 		t.Errorf("got %+v, want the reasons of %+v", got, app)
 	}
 }
@@ -595,6 +596,16 @@ func TestExplain_NumericFields(t *testing.T) {
 	}
 }
 
+// explainWaiting explains the waiting jobs in scheduling order.
+func explainWaiting(s *state) (out []api.Why) {
+	x := New(s, Options{})
+	for _, id := range x.WaitingIDs() {
+		j, _ := s.Job(id)
+		out = append(out, x.Job(j))
+	}
+	return out
+}
+
 func TestWaiting_SchedulingOrder(t *testing.T) {
 	t.Parallel()
 	s := newState()
@@ -607,7 +618,7 @@ func TestWaiting_SchedulingOrder(t *testing.T) {
 	s.app("over", 1, 1, 1024).State = model.JobFailed
 	s.driver("driver-1", 1, 512)
 	var got []string
-	for _, v := range New(s, Options{}).Waiting() {
+	for _, v := range explainWaiting(s) {
 		got = append(got, fmt.Sprintf("%s %s %d", v.ID, v.Reasons[0].Code, v.AgeMs))
 	}
 	want := "driver-1 BUSY 5000, p1 BUSY 7000, b1 BUSY 7000, b2 BUSY 7000"
@@ -629,7 +640,7 @@ func TestWaiting_FairOrder(t *testing.T) {
 	s.app("cat", 1, 1, 1024).Spec.User = "cat"
 	s.driver("driver-3", 1, 512)
 	var got []string
-	for _, v := range New(s, Options{}).Waiting() {
+	for _, v := range explainWaiting(s) {
 		got = append(got, v.ID)
 	}
 	if want := "cat driver-3 ben ann"; strings.Join(got, " ") != want {
@@ -647,6 +658,6 @@ func BenchmarkWaiting(b *testing.B) {
 		s.app(fmt.Sprintf("a%04d", i), 1, 17, 1024)
 	}
 	for b.Loop() {
-		New(s, Options{}).Waiting()
+		explainWaiting(s)
 	}
 }

@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -96,7 +97,7 @@ func (x *Explainer) lackOfHeadroom(d *model.Job, n, executor *need) []api.WhyRea
 		for _, holder := range r.Holders {
 			ids = append(ids, holder.ID)
 		}
-		r.Text += fmt.Sprintf(" beside %s (%s)", count(int64(len(h.holders)), "other driver"), joinIDs(ids))
+		r.Text += fmt.Sprintf(" beside %s (%s)", model.Plural(len(h.holders), "other driver"), joinIDs(ids))
 	}
 	r.Text += ": wait, " + textHeadroomFix
 	return []api.WhyReason{r}
@@ -114,7 +115,7 @@ func needOfExecutors(d *model.Job) need {
 func (x *Explainer) oversizedExecutors(d *model.Job) []api.WhyReason {
 	if f := x.fit(needOfExecutors(d)); d.Spec.SparkSubmit && f.labelled > 0 && len(f.eligible) == 0 {
 		r := x.tooLarge(f)[0]
-		r.Text = "its application " + r.Text
+		r.Text = strings.Replace(r.Text, "the job needs", "its application needs", 1)
 		return []api.WhyReason{r}
 	}
 	return nil

@@ -24,7 +24,7 @@ type limit struct {
 // limits explains the limits that block an application: its own, then its user's and its queue's.
 func (x *Explainer) limits(a *model.Job, n *need) []api.WhyReason {
 	own := limit{
-		code: api.WhyCoresMax, resource: api.ResourceCores, name: "the application's core limit",
+		code: api.WhyCoresMax, resource: api.ResourceCores, name: "the job's core limit",
 		most: int64(model.CoresLimit(a, x.settings)), holds: int64(model.CoresCounted(a)),
 	}
 	if n.spark {
@@ -97,12 +97,13 @@ func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
 	if step > l.most {
 		what := n.quantity(l.resource) + " per " + n.what
 		if n.gang > 1 {
-			what = fmt.Sprintf("%s for a gang of %s", quantity(l.resource, step), count(int64(n.gang), n.what))
+			what = fmt.Sprintf("%s for a gang of %s", quantity(l.resource, step), model.Plural(n.gang, n.what))
 		}
-		r.Text = fmt.Sprintf("needs %s; %s is %s", what, l.name, l.number(l.most))
+		r.Text = fmt.Sprintf("the job needs %s; %s is %s", what, l.name, l.number(l.most))
 		return []api.WhyReason{r}
 	}
-	r.Text = fmt.Sprintf("%s of %s allocated, limited by %s", l.number(l.holds), quantity(l.resource, l.most), l.name)
+	r.Text = fmt.Sprintf("%s of %s are allocated, limited by %s",
+		l.number(l.holds), quantity(l.resource, l.most), l.name)
 	if !fixed {
 		r.Holders = x.holdersWithin(l)
 	}
@@ -110,7 +111,8 @@ func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
 	if left > 0 && n.gang <= 1 {
 		out = append(out, api.WhyReason{
 			Code: api.WhyLeftOver, Resource: l.resource, Need: step, Have: left, Never: fixed,
-			Text: fmt.Sprintf("%s can't be used: %s needs %s", quantity(l.resource, left), n.what, l.number(step)),
+			Text: fmt.Sprintf("%s can't be used: %s needs %s",
+				quantity(l.resource, left), n.subject(), l.number(step)),
 		})
 	}
 	return out
@@ -171,7 +173,7 @@ func (x *Explainer) ending(a *model.Job) []api.WhyReason {
 		return nil
 	}
 	r.Workers = len(r.WorkerIDs)
-	r.Text = fmt.Sprintf("%s still used by %s", count(r.Have, "core"), count(int64(n), "terminating executor"))
+	r.Text = fmt.Sprintf("%s still used by %s", isAre(int(r.Have), "core"), model.Plural(n, "terminating executor"))
 	if stuck > 0 {
 		r.Text += fmt.Sprintf(", %d of them %s", stuck, model.ExecutorStuck)
 	}

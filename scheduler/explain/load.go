@@ -297,6 +297,6 @@ func (l *load) view(total model.Amount) api.LoadView {
 		Share:     min(l.used.Share(total, 1).Dominant, 1), // processes on draining workers can exceed the total
 		FairShare: math.Round(l.fairShare*1e6) / 1e6,
 		Allocated: api.AmountView(l.used), Waiting: api.AmountView(l.waiting), WantsAll: l.wantsAll,
-		RunningWorkloads: l.running, WaitingWorkloads: l.idle,
+		RunningJobs: l.running, WaitingJobs: l.idle,
 	}
 }

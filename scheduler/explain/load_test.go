@@ -39,9 +39,9 @@ func TestQueues_Load(t *testing.T) {
 	ended.State = model.JobKilled
 
 	driver := api.AmountView{Cores: 1, MemoryMiB: 512}
-	ben := api.LoadView{Share: .125, FairShare: .25, Allocated: driver, Waiting: driver, RunningWorkloads: 1, WaitingWorkloads: 1}
+	ben := api.LoadView{Share: .125, FairShare: .25, Allocated: driver, Waiting: driver, RunningJobs: 1, WaitingJobs: 1}
 	ann := api.LoadView{
-		Share: .25, FairShare: .75, RunningWorkloads: 1,
+		Share: .25, FairShare: .75, RunningJobs: 1,
 		Allocated: api.AmountView{Cores: 1, MemoryMiB: 2048}, Waiting: api.AmountView{Cores: 2, MemoryMiB: 4096},
 	}
 	want := api.QueuesView{
@@ -68,7 +68,7 @@ func TestQueues_IdleApplicationDoesNotWait(t *testing.T) {
 	s := newState()
 	s.app("idle", 0, 1, 64)
 	s.app("waiting", 1, 1, 64)
-	if got := Queues(s).Queues[0].Load.WaitingWorkloads; got != 1 {
+	if got := Queues(s).Queues[0].Load.WaitingJobs; got != 1 {
 		t.Errorf("got %d waiting jobs, want 1", got)
 	}
 }

@@ -63,7 +63,7 @@ func (x *Explainer) earlierFailure(d *model.Job) []api.WhyReason {
 		first = "is the first failure still on record"
 	}
 	what := fmt.Sprintf("%s, in attempt %d of %d, at %s: %s",
-		first, e.ID, d.Attempt, model.RFC3339(e.EndedWall), e.Reason)
+		first, e.ID, d.Attempt, model.FormatTime(e.EndedWall), e.Reason)
 	return []api.WhyReason{x.processReason(api.WhyFirstFailure, e, what)}
 }
 
@@ -120,7 +120,7 @@ func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*m
 		if len(exits) > 1 {
 			first += fmt.Sprintf(", of %d", len(exits))
 		}
-		what := fmt.Sprintf("%s, at %s", first, model.RFC3339(e.EndedWall))
+		what := fmt.Sprintf("%s, at %s", first, model.FormatTime(e.EndedWall))
 		// A driver repeats the reason of its executor without the exit status.
 		if _, detail, _ := strings.Cut(e.Reason, ": "); !strings.Contains(outcome, cmp.Or(detail, e.Reason)) {
 			what += ": " + e.Reason

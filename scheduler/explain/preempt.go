@@ -93,13 +93,13 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 		return no("preempt_after is 0, so nothing is preempted " +
 			"(an operator can run `hearth settings set preempt_after=5s`)")
 	case d.NotBefore > x.v.Tick():
-		return no("cannot preempt for another " + seconds(d.NotBefore-x.v.Tick()) + " after repeated failures")
+		return no("the job cannot preempt for another " + seconds(d.NotBefore-x.v.Tick()) + " after repeated failures")
 	case d.MaxProcesses == 0:
 		return nil // its own limit or quarantine is among the reasons
 	}
 	p := x.prospectOf(j, d)
 	if !p.ok {
-		return append(x.reserved(d), no("cannot preempt: "+x.obstacles(d, holders))...)
+		return append(x.reserved(d), no("the job cannot preempt: "+x.obstacles(d, holders))...)
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, since+x.settings.PreemptAfterMs-x.v.Tick())}
 	r.Text = "preemption is due"

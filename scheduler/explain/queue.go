@@ -55,7 +55,11 @@ func (l *waitQueue) ahead(id model.JobID) []api.WhyReason {
 	if n > len(ids) {
 		more = fmt.Sprintf(" and %d more", n-len(ids))
 	}
-	r.Text = fmt.Sprintf("%s ahead in the queue (%s%s)", isAre(n, id.Noun()), joinIDs(ids), more)
+	what := "job"
+	if model.IsDriver(id) {
+		what = "driver" // drivers have a queue of their own
+	}
+	r.Text = fmt.Sprintf("%s ahead in the queue (%s%s)", isAre(n, what), joinIDs(ids), more)
 	return []api.WhyReason{r}
 }
 
@@ -66,7 +70,7 @@ func (x *Explainer) waitingApps() *waitQueue {
 	}
 	var apps []*model.Job
 	x.v.ActiveApps(func(a *model.Job) bool {
-		if a.Replacing || x.waits(a) {
+		if a.Replacing || hasUnmetDemand(a, x.settings) {
 			apps = append(apps, a)
 		}
 		return true
@@ -135,45 +139,6 @@ func sortByTenant[T any](x *Explainer, list []T, tenant func(T) model.Tenant) {
 		return cmp.Or(cmp.Compare(b.queue.Priority, a.queue.Priority), a.share.Compare(b.share),
 			a.queue.Compare(a.executorCores, b.queue, b.executorCores), a.member.Compare(b.member))
 	})
-}
-
-// WaitingIDs lists the waiting jobs in scheduling order, without the cost of explaining them. A job with several
-// waiting applications has the place of the first.
-func (x *Explainer) WaitingIDs() []model.JobID {
-	var ids []model.JobID
-	tenants := make(map[model.JobID]model.Tenant)
-	for _, j := range slices.Concat(x.waitingDrivers().jobs, x.waitingApps().jobs) {
-		id := j.ID
-		if d, merged := x.v.Job(j.Spec.MergedInto()); merged {
-			id = d.ID
-		}
-		if _, listed := tenants[id]; !listed {
-			ids = append(ids, id)
-			tenants[id] = j.Tenant()
-		}
-	}
-	if x.fair() {
-		sortByTenant(x, ids, func(id model.JobID) model.Tenant { return tenants[id] })
-	}
-	return ids
-}
-
-// Waiting explains all jobs of WaitingIDs.
-func (x *Explainer) Waiting() []api.Why {
-	out := []api.Why{}
-	for i, id := range x.WaitingIDs() {
-		out = append(out, x.WaitingJob(id, i+1))
-	}
-	return out
-}
-
-// WaitingJob explains the job with the given 1-based position in WaitingIDs.
-func (x *Explainer) WaitingJob(id model.JobID, position int) (why api.Why) {
-	if j, ok := x.v.Job(id); ok {
-		why = x.Job(j)
-	}
-	why.Position = position
-	return why
 }
 
 // next explains a request that fits now. A dry run of the scheduler determines whether it would be

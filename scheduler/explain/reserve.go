@@ -36,8 +36,9 @@ func (x *Explainer) reserved(d *fairshare.Demand) []api.WhyReason {
 	return []api.WhyReason{{
 		Code: api.WhyReserved, Resource: api.ResourceCores, Need: int64(d.MinClaim().Cores),
 		Text: fmt.Sprintf(
-			"reserved %s %s ago; once enough older work has ended, it preempts the executors that started since",
-			count(int64(d.MinClaim().Cores), "core"), seconds(x.v.Tick()-d.ReservedTick)),
+			"the job reserved %s %s ago; once enough older work has ended, "+
+				"it preempts the executors that started since",
+			model.Plural(d.MinClaim().Cores, "core"), seconds(x.v.Tick()-d.ReservedTick)),
 	}}
 }
 

@@ -31,7 +31,7 @@ func (x *Explainer) noSpark(require map[string]string) (api.WhyReason, bool) {
 		if reason, missing := x.noSpark(wanted); missing {
 			return reason, true
 		}
-		text := fmt.Sprintf("needs the shuffle service on port %s, but no worker with %s offers it: "+
+		text := fmt.Sprintf("the job needs the shuffle service on port %s, but no worker with %s offers it: "+
 			"start workers with --spark-shuffle-service, or run `hearth spark properties` and submit again",
 			port, textSpark(wanted))
 		return api.WhyReason{Code: api.WhyNoSpark, Never: true, Workers: len(x.workers), Text: text}, true
@@ -44,9 +44,10 @@ func (x *Explainer) noSpark(require map[string]string) (api.WhyReason, bool) {
 			}
 		}
 	}
-	text := fmt.Sprintf("needs %s, but no worker has Spark: start workers with --spark-home DIR", textSpark(wanted))
+	text := fmt.Sprintf("the job needs %s, but no worker has Spark: start workers with --spark-home DIR",
+		textSpark(wanted))
 	if len(installed) > 0 {
-		text = fmt.Sprintf("needs %s, but workers have only %s: add it to a worker with --spark-home DIR, "+
+		text = fmt.Sprintf("the job needs %s, but workers have only %s: add it to a worker with --spark-home DIR, "+
 			"or submit with an installed release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)",
 			textSpark(wanted), joinIDs(slices.Sorted(maps.Keys(installed))))
 	}
@@ -101,20 +102,18 @@ func sparkFix(n *need, resource string) string {
 	case resource == api.ResourceCores, resource == api.ResourceMemory:
 		return fmt.Sprintf(": lower spark.%s.%s", n.what, noun(resource))
 	}
-	return fmt.Sprintf(": lower spark.%s.resource.%s.amount, or start workers with --resources", n.what, resource)
+	return fmt.Sprintf(": lower spark.%s.resource.%s.amount, or start workers with --offer-resource", n.what, resource)
 }
 
 func driverUnreachable(e *model.Executor) bool {
 	return e.ReasonCode == model.ReasonDriverUnreachable
 }
 
-// unreachable reports the workers that could not connect to the driver. A worker dials the driver
-// before it starts an executor, so a failure stands until a later executor runs there. running
-// reports whether any executor is running now.
-func (x *Explainer) unreachable(a *model.Job) (reasons []api.WhyReason, running bool) {
+// connectionFailures returns the executors that could not connect to the driver, by worker. A worker dials the driver
+// before it starts an executor, so a failure stands until a later executor runs there.
+func connectionFailures(v View, a *model.Job) map[model.WorkerID]*model.Executor {
 	latest := make(map[model.WorkerID]*model.Executor)
 	note := func(e *model.Executor) bool {
-		running = running || e.State == model.ExecutorRunning
 		conclusive := driverUnreachable(e) || e.RunningTick > 0
 		old := latest[e.Worker]
 		newest := old == nil || old.ID < e.ID
@@ -126,17 +125,23 @@ func (x *Explainer) unreachable(a *model.Job) (reasons []api.WhyReason, running 
 	for _, e := range a.Finished {
 		note(e)
 	}
-	x.v.ExecutorsOf(a.ID, note)
+	v.ExecutorsOf(a.ID, note)
 	maps.DeleteFunc(latest, func(_ model.WorkerID, e *model.Executor) bool { return !driverUnreachable(e) })
-	if len(latest) == 0 {
-		return nil, running
+	return latest
+}
+
+// unreachable reports the workers that could not connect to the driver.
+func (x *Explainer) unreachable(a *model.Job) []api.WhyReason {
+	failures := connectionFailures(x.v, a)
+	if len(failures) == 0 {
+		return nil
 	}
-	ids := slices.Sorted(maps.Keys(latest))
+	ids := slices.Sorted(maps.Keys(failures))
 	r := api.WhyReason{Code: api.WhyDriverUnreachable, Workers: len(ids), WorkerIDs: ids[:min(len(ids), maxNamed)]}
-	cause := strings.TrimPrefix(latest[ids[0]].Reason, "could not be started: ")
-	r.Text = fmt.Sprintf("%s (%s) %s", count(int64(len(ids)), "worker"), x.joinWorkers(r.WorkerIDs), cause)
+	cause := strings.TrimPrefix(failures[ids[0]].Reason, "could not be started: ")
+	r.Text = fmt.Sprintf("%s (%s) %s", model.Plural(len(ids), "worker"), x.joinWorkers(r.WorkerIDs), cause)
 	if a.Spec.Kind == model.KindSpark {
 		r.Text += "; the firewall must allow spark.driver.port"
 	}
-	return []api.WhyReason{r}, running
+	return []api.WhyReason{r}
 }

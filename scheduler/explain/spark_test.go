@@ -51,28 +51,28 @@ var sparkCases = []struct {
 	{"too large", func(_ *state, a *model.Job) {
 		a.Profiles[0] = model.Profile{Cores: 8, MemoryMiB: 16384, Resources: map[string]int{"gpu": 1}}
 	}, true, []string{
-		"never NEVER_FITS needs 8 cores per executor; the largest worker with a matching Spark offers 4 cores: lower spark.executor.cores",
-		"never NEVER_FITS needs 16 GiB per executor; the largest worker with a matching Spark offers 8 GiB: lower spark.executor.memory",
-		"never NEVER_FITS needs 1 gpu per executor; no worker with a matching Spark offers any: " +
-			"lower spark.executor.resource.gpu.amount, or start workers with --resources",
+		"never NEVER_FITS the job needs 8 cores per executor; the largest worker with a matching Spark offers 4 cores: lower spark.executor.cores",
+		"never NEVER_FITS the job needs 16 GiB per executor; the largest worker with a matching Spark offers 8 GiB: lower spark.executor.memory",
+		"never NEVER_FITS the job needs 1 gpu per executor; no worker with a matching Spark offers any: " +
+			"lower spark.executor.resource.gpu.amount, or start workers with --offer-resource",
 	}},
 	{"overhead too large", func(_ *state, a *model.Job) {
 		a.Profiles[0] = model.Profile{MemoryMiB: 512}.WithOverhead(model.Overhead{BaseMiB: 4096, PySparkMiB: 4096})
 	}, true, []string{
-		"never NEVER_FITS needs 8.5 GiB (512m heap + 4g memoryOverhead + 4g pyspark.memory) per executor; " +
+		"never NEVER_FITS the job needs 8.5 GiB (512m heap + 4g memoryOverhead + 4g pyspark.memory) per executor; " +
 			"the largest worker with a matching Spark offers 8 GiB: lower spark.executor.memory or another part of the sum",
 	}},
 	{"resource profile too large", func(_ *state, a *model.Job) {
 		a.Profiles[1], a.Targets = model.Profile{Cores: 8, MemoryMiB: 1024}, map[int]int{1: 1}
-	}, true, []string{"never NEVER_FITS needs 8 cores per executor; " +
+	}, true, []string{"never NEVER_FITS the job needs 8 cores per executor; " +
 		"the largest worker with a matching Spark offers 4 cores: lower the request in resource profile 1"}},
 	{"other release", func(s *state, a *model.Job) {
 		s.workers[1].Offer.Labels = labelsOf("any", "4.0", "4.0.5", "build/4.0")
 		a.Spec.Require = labelsOf("4.2", "build/4.1-4.2")
-	}, true, []string{"never NO_SPARK needs Spark 4.2 build 4.1-4.2, but workers have only 3.5.10, 4.0.5: add it to a worker with --spark-home DIR, " +
+	}, true, []string{"never NO_SPARK the job needs Spark 4.2 build 4.1-4.2, but workers have only 3.5.10, 4.0.5: add it to a worker with --spark-home DIR, " +
 		"or submit with an installed release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)"}},
 	{"shuffle service was removed", func(_ *state, a *model.Job) { a.Spec.Require[model.SparkLabelShufflePort] = "7337" }, true, []string{
-		"never NO_SPARK needs the shuffle service on port 7337, but no worker with Spark 3.5 build 3.4-3.5 offers it: " +
+		"never NO_SPARK the job needs the shuffle service on port 7337, but no worker with Spark 3.5 build 3.4-3.5 offers it: " +
 			"start workers with --spark-shuffle-service, or run `hearth spark properties` and submit again",
 	}},
 	{"several releases match", func(s *state, a *model.Job) {
@@ -82,19 +82,19 @@ var sparkCases = []struct {
 	}, false, []string{"SPARK_RELEASE the driver's exact Spark release is unknown (workers have 3.5.9, 3.5.10), " +
 		"and executors run 3.5.10: set spark.executorEnv.HEARTH_SPARK_VERSION to the driver's release"}},
 	{"chosen release was removed", func(_ *state, a *model.Job) { a.Spec.Require["spark/3.5.9"] = model.SparkLabelValue }, true, []string{
-		"never NO_SPARK needs Spark 3.5.9, but workers have only 3.5.10: add it to a worker with --spark-home DIR, " +
+		"never NO_SPARK the job needs Spark 3.5.9, but workers have only 3.5.10: add it to a worker with --spark-home DIR, " +
 			"or submit with an installed release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)",
 	}},
 	{"no Spark", func(s *state, a *model.Job) {
 		s.workers[0].Offer.Labels, s.workers[1].Offer.Labels, a.Spec.Require = nil, nil, labelsOf("any")
-	}, true, []string{"never NO_SPARK needs Spark, but no worker has Spark: start workers with --spark-home DIR"}},
+	}, true, []string{"never NO_SPARK the job needs Spark, but no worker has Spark: start workers with --spark-home DIR"}},
 	{"other label missing", func(_ *state, a *model.Job) { a.Spec.Require["zone"] = "a" }, true, []string{
 		"never NO_LABEL none of the 2 workers has the required labels: spark/3.5=true, spark/build/3.4-3.5=true, zone=a",
 	}},
 	{"unreachable in backoff", func(s *state, a *model.Job) {
 		failDial(a, "w1")
 		a.BackoffUntil, a.Failures = s.tick+1000, make([]model.Failure, 1)
-	}, true, []string{wantUnreachable, "BACKOFF backing off for 1s after 1 failure within 10m0s"}},
+	}, true, []string{wantUnreachable, "BACKOFF the job is backing off for 1s after 1 failure within 10m"}},
 	{"unreachable with an attempt in flight", func(s *state, a *model.Job) {
 		failDial(a, "w1")
 		s.run(a, "w1", 2, model.ExecutorLaunching)
@@ -111,7 +111,7 @@ var sparkCases = []struct {
 	{"has all of spark.cores.max", func(s *state, a *model.Job) {
 		a.Spec.CoresMax = 2
 		s.run(a, "w1", 2, model.ExecutorRunning)
-	}, false, []string{"CORES_MAX 2 of 2 cores allocated, limited by spark.cores.max"}},
+	}, false, []string{"CORES_MAX 2 of 2 cores are allocated, limited by spark.cores.max"}},
 }
 
 func TestExplain_Spark(t *testing.T) {
@@ -141,7 +141,7 @@ func TestExplain_SparkDriverTooLarge(t *testing.T) {
 	t.Parallel()
 	s, _ := sparkState()
 	s.driver("driver-1", 1, 16384).Spec.SparkSubmit = true
-	want := "needs 16 GiB per driver; the largest worker offers 8 GiB: lower spark.driver.memory"
+	want := "the job needs 16 GiB per driver; the largest worker offers 8 GiB: lower spark.driver.memory"
 	if got := explain(t, s, "driver-1", Options{}).Text; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -17,7 +17,7 @@ const textNoLeader = "scheduling is paused because the cluster has no leader"
 func quantity(resource string, n int64) string {
 	switch resource {
 	case api.ResourceCores:
-		return count(n, "core")
+		return model.Plural(n, "core")
 	case api.ResourceMemory:
 		return size(n)
 	}
@@ -30,13 +30,6 @@ func size(mib int64) string {
 		return strings.TrimSuffix(fmt.Sprintf("%.1f", float64(mib)/1024), ".0") + " GiB"
 	}
 	return fmt.Sprintf("%d MiB", mib)
-}
-
-func count(n int64, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 // capable formats a count of eligible workers.
@@ -99,11 +92,19 @@ func (n *need) quantity(resource string) string {
 	return text
 }
 
+// subject names the process that has the need, as in "each executor needs 4".
+func (n *need) subject() string {
+	if n.what == "executor" {
+		return "each executor"
+	}
+	return "the " + n.what
+}
+
 func textTooLarge(n *need, which, resource string, most int64) string {
 	if most == 0 && resource != api.ResourceMemory {
-		return fmt.Sprintf("needs %s per %s; no worker%s offers any", n.quantity(resource), n.what, which)
+		return fmt.Sprintf("the job needs %s per %s; no worker%s offers any", n.quantity(resource), n.what, which)
 	}
-	return fmt.Sprintf("needs %s per %s; the largest worker%s offers %s",
+	return fmt.Sprintf("the job needs %s per %s; the largest worker%s offers %s",
 		n.quantity(resource), n.what, which, quantity(resource, most))
 }
 
@@ -167,7 +168,7 @@ func isOrAre(n int64) string {
 	return " are"
 }
 
-func isAre(n int, what string) string { return count(int64(n), what) + isOrAre(int64(n)) }
+func isAre(n int, what string) string { return model.Plural(n, what) + isOrAre(int64(n)) }
 
 func joinIDs[S ~string](ids []S) string {
 	parts := make([]string, len(ids))

@@ -33,7 +33,7 @@ func (x *Explainer) withYield(id model.JobID, reasons []api.WhyReason) []api.Why
 		names = append(names, name)
 	}
 	if more := len(chosen) - len(names); more > 0 {
-		names = append(names, count(int64(more), "other"))
+		names = append(names, model.Plural(more, "other"))
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: chosen[0].LeftMs}
 	when := "now"

@@ -57,7 +57,7 @@ const (
 // Accept sends these errors to the peer, which logs them.
 var (
 	errNeedTLS = errors.New("this Hearth master requires TLS; set spark.ssl.rpc.enabled=true (Spark 4.0 or newer)")
-	errNoTLS   = errors.New("the Spark client uses TLS, but this Hearth master has no --spark-tls-cert-file")
+	errNoTLS   = errors.New("the Spark client uses TLS, but this Hearth master has no spark.tls_cert_file")
 
 	errNeedSecret = errors.New("this Hearth master requires authentication; " +
 		"use the file that `hearth spark properties` writes, " +
@@ -171,7 +171,7 @@ func Connect(conn net.Conn, cfg Config, mode Mode) (net.Conn, error) {
 	useTLS, useSecret := strings.HasPrefix(string(mode), string(TLS)), mode != None && mode != TLS
 	if useTLS != (cfg.TLS != nil) || useSecret != (cfg.Secret != "") {
 		return nil, fmt.Errorf("the driver's security mode %q does not match this master; "+
-			"give all masters the same --tokens, --spark-secret-file and --spark-tls-cert-file settings", mode)
+			"give all masters the same access.tokens, spark.secret_file and spark.tls_cert_file", mode)
 	}
 	if useTLS {
 		client := tls.Client(conn, clientTLS(cfg.TLS))

@@ -17,7 +17,7 @@ func clientTLS(base *tls.Config) *tls.Config {
 			opts.Intermediates.AddCert(cert)
 		}
 		if _, err := state.PeerCertificates[0].Verify(opts); err != nil {
-			return fmt.Errorf("driver certificate: %w (check --spark-tls-ca-file)", err)
+			return fmt.Errorf("driver certificate: %w (check the master's spark.tls_ca_file)", err)
 		}
 		return nil
 	}

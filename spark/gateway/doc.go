@@ -76,6 +76,6 @@
 // close. So a primary that sees the close without UnregisterApplication records FAILED. Any other
 // gateway may have missed that message, and records UNKNOWN. The FSM keeps the first final state.
 //
-// An application does not outlive its driver. If no gateway holds the session for driver_timeout,
+// An application does not outlive its driver. If no gateway holds the session for the driver timeout,
 // the leader fails the application.
 package gateway

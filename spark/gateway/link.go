@@ -78,7 +78,7 @@ func (l *link) run(ctx context.Context) {
 }
 
 // connect runs the disconnected state. It returns a connection to the driver, or nil if none is needed
-// any more. If no master can connect, the leader fails the application after driver_timeout.
+// any more. If no master can connect, the leader fails the application after the driver timeout.
 func (l *link) connect(ctx context.Context) *conn {
 	pause := scanInterval // a new driver is probably about to register here too
 	if l.wasConnected {

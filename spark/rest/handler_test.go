@@ -49,7 +49,7 @@ func (c *fakeCluster) SubmitJobWithID(_ context.Context, _ string, spec model.Jo
 
 func (c *fakeCluster) Job(_ context.Context, req api.JobRequest) (api.JobView, error) {
 	c.calls = append(c.calls, "status")
-	if !req.Strong || req.Merge {
+	if !req.Strong || !req.RecordOnly {
 		return api.JobView{}, errors.New("a poll must ask the leader, and must not describe the executors")
 	}
 	return api.JobView{ID: c.driver.ID, ClusterDriver: &c.driver}, c.err

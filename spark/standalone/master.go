@@ -46,11 +46,6 @@ func WarnMaster(log hclog.Logger, c config.MasterConfig, environ []string) {
 		"spark.log.structuredLogging.enabled": AnyIf(c.Log.Format == config.LogFormatJSON),
 		"spark.worker.timeout":                strconv.Itoa(int(c.Scheduler.WorkerUnreachableTimeout.Seconds())),
 		"spark.deploy.recovery*":              AnyIf(c.Raft.BootstrapExpect > 1),
-		"spark.deploy.defaultCores":           strconv.Itoa(c.Cluster.DefaultCores),
-		"spark.deploy.spreadOut":              strconv.FormatBool(c.Cluster.SpreadOutApps),
-		"spark.deploy.spreadOutDrivers":       strconv.FormatBool(c.Cluster.SpreadOutDrivers),
-		"spark.deploy.workerSelectionPolicy":  string(c.Cluster.WorkerSelectionPolicy),
-		"spark.deploy.maxDrivers":             strconv.Itoa(c.Cluster.MaxDrivers),
 	})
 }
 

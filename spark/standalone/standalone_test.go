@@ -78,7 +78,7 @@ spark.authenticate.secret        hunter2
 		func(log hclog.Logger) {
 			s.Warn(log, Equivalents{"SPARK_LOCAL_IP": "10.0.0.1", "SPARK_WORKER_PORT": "7073", "spark.worker.resource*": AnyIf(true)})
 		})
-	if want := "driverTerminateTimeout equivalent=cluster.kill_grace"; !strings.Contains(log, want) {
+	if want := `driverTerminateTimeout equivalent="kill_grace in hearth settings"`; !strings.Contains(log, want) {
 		t.Errorf("the log lacks %q:\n%s", want, log)
 	}
 	got := []string{s.Get("spark.local.dir"), s.Get("spark.worker.cleanup.appDataTtl"), s.Get("spark.shuffle.service.port")}
@@ -115,9 +115,10 @@ SPARK_WORKER_PORT=1
 	wantWarnings(t, `SPARK_MASTER_PORT spark.authenticate spark.deploy.defaultCores spark.deploy.spreadOut
 		spark.master.rest.enabled spark.ui.killEnabled`, warn)
 	c.Spark = config.MasterSpark{Port: config.SparkPort{Number: 7000}, RESTPort: config.SparkPort{Off: true}, SecretFile: "secret"}
-	c.Cluster.DefaultCores, c.Cluster.SpreadOutApps, c.Access.Tokens = 4, false, config.TokensRequired
-	if log := wantWarnings(t, "", warn); log != "" {
-		t.Errorf("got %s, want no warning", log)
+	c.Access.Tokens = config.TokensRequired
+	// The other two are live settings, which a master does not know yet when it starts.
+	if log := wantWarnings(t, "spark.deploy.defaultCores spark.deploy.spreadOut", warn); strings.Count(log, "\n") != 2 {
+		t.Errorf("got %s, want two warnings", log)
 	}
 	if _, err := os.Stat(filepath.Join(home, "ran")); err == nil {
 		t.Error("the master ran spark-env.sh")

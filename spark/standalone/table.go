@@ -28,9 +28,9 @@ func sharedRows() []row {
 		{"SPARK_LOCAL_HOSTNAME SPARK_PUBLIC_DNS", "`--advertise`", ""},
 		{"spark.authenticate spark.authenticate.secret* spark.network.crypto.*", "`--spark-secret-file`", ""},
 		{"spark.ssl.useNodeLocalConf", "none; processes use their application's `spark.ssl.*`", ""},
-		{"spark.ssl.*", "`--tls-dir`; on masters also `--http-cert-file`", ""},
+		{"spark.ssl.*", "`--tls-dir`; on masters also the key `http.cert_file`", ""},
 		{"spark.acls.enable spark.*.acls spark.*.acls.groups spark.ui.filters", "`--tokens required` on masters", ""},
-		{"spark.worker.timeout", "`--worker-failed-timeout`, `--worker-unreachable-timeout` on masters", "60"},
+		{"spark.worker.timeout", "the key `scheduler.worker_unreachable_timeout` on masters", "60"},
 		{"spark.metrics.conf* metrics.properties", "`/metrics`", ""},
 		{"spark.log.structuredLogging.enabled", "`--log-format json`", ""},
 		{
@@ -51,14 +51,14 @@ func masterRows() []row {
 		{"spark.master.rest.filters spark.master.ui.decommission.allow.mode", "`--tokens required`", ""},
 		{"spark.ui.killEnabled", "`--tokens required`", "true"},
 		{"spark.master.rest.allowedAppResourcePatterns", "none; limit who submits with `--tokens required`", ""},
-		{"spark.ssl.rpc.enabled", "`--spark-tls-cert-file`, `--spark-tls-key-file`", ""},
-		{"spark.ui.reverseProxy", "`--spark-reverse-proxy`", ""},
+		{"spark.ssl.rpc.enabled", "the keys `spark.tls_cert_file`, `spark.tls_key_file`", ""},
+		{"spark.ui.reverseProxy", "the key `spark.reverse_proxy`", ""},
 		{"spark.deploy.recovery* spark.deploy.zookeeper.*", "`--bootstrap-expect`, `--join`, `--data-dir`", "NONE"},
-		{"spark.deploy.defaultCores", "`cluster.default_cores`", ""},
-		{"spark.deploy.spreadOut spark.deploy.spreadOutApps", "`cluster.spread_out_apps`", "true"},
-		{"spark.deploy.spreadOutDrivers", "`cluster.spread_out_drivers`", "true"},
-		{"spark.deploy.workerSelectionPolicy", "`cluster.worker_selection_policy`", "CORES_FREE_DESC"},
-		{"spark.deploy.maxDrivers", "`cluster.max_drivers`", ""},
+		{"spark.deploy.defaultCores", "`default_cores` in `hearth settings`", ""},
+		{"spark.deploy.spreadOut spark.deploy.spreadOutApps", "`spread_out_apps` in `hearth settings`", "true"},
+		{"spark.deploy.spreadOutDrivers", "`spread_out_drivers` in `hearth settings`", "true"},
+		{"spark.deploy.workerSelectionPolicy", "`worker_selection_policy` in `hearth settings`", "CORES_FREE_DESC"},
+		{"spark.deploy.maxDrivers", "`max_drivers` in `hearth settings`", ""},
 		{"spark.deploy.maxExecutorRetries", "`HEARTH_MAX_RETRIES`, per application", "10"},
 		{"spark.deploy.retained*", "`history_retention`, `history_max_records` in `hearth settings`", "200"},
 		{"spark.master.rest.maxThreads spark.master.rest.virtualThread.enabled", notNeeded, ""},
@@ -77,20 +77,20 @@ func workerRows() []row {
 		{"SPARK_WORKER_WEBUI_PORT spark.worker.ui.port", "`--http-port`", ""},
 		{"SPARK_WORKER_INSTANCES", "one worker per machine", "1"},
 		{"spark.worker.idPattern", "`--name`", ""},
-		{"spark.worker.resource* spark.resources.discoveryPlugin", "`--resources`, `--discovery`", ""},
+		{"spark.worker.resource* spark.resources.discoveryPlugin", "`--offer-resource` or `worker.discovery`", ""},
 		{"spark.shuffle.service.enabled", "`--spark-shuffle-service`", ""},
 		{"spark.shuffle.service.port", honoured + ", or `--spark-shuffle-port`", ""},
 		{"spark.storage.cleanupFilesAfterExecutorExit spark.shuffle.service.fetch.rdd.enabled", honoured, ""},
-		{"spark.worker.cleanup.appDataTtl", honoured + ", within `--work-budget` and 200 applications", ""},
-		{"spark.worker.cleanup.enabled", "`--work-budget`; cleanup is always on", "true"},
+		{"spark.worker.cleanup.appDataTtl", honoured + ", within `worker.work_budget` and 200 applications", ""},
+		{"spark.worker.cleanup.enabled", "the key `worker.work_budget`; cleanup is always on", "true"},
 		{
 			"spark.executor.logs.rolling.maxSize spark.executor.logs.rolling.maxRetainedFiles",
 			honoured + ", up to 99 older files", "",
 		},
 		{"spark.executor.logs.rolling.strategy", "only `size`; the default is 4 files of 64 MiB", "size"},
 		{"spark.executor.logs.rolling.*", none, ""},
-		{"spark.worker.driverTerminateTimeout", "`cluster.kill_grace`", "10s"},
-		{"spark.worker.decommission.signal", "SIGPWR or `hearth drain`", "PWR"},
+		{"spark.worker.driverTerminateTimeout", "`kill_grace` in `hearth settings`", "10s"},
+		{"spark.worker.decommission.signal", "SIGPWR or `hearth worker drain`", "PWR"},
 		{"spark.ssl.rpc.*Password", "`_SPARK_SSL_RPC_KEY_PASSWORD` and the like in `spark-env.sh`", ""},
 		{
 			"spark.worker.cleanup.interval spark.worker.*Retries spark.worker.preferConfiguredMasterAddress",
@@ -121,7 +121,8 @@ func rowsOf(role Role) []row {
 	}
 	rows := masterRows()
 	for i := range rows {
-		if r := &rows[i]; strings.HasPrefix(r.instead, "`--") {
+		r := &rows[i]
+		if strings.HasPrefix(r.instead, "`--") || strings.HasPrefix(r.instead, "the key") {
 			r.instead += " on masters"
 		}
 	}

@@ -41,7 +41,7 @@ func (r Request) decides(key string) bool {
 func ManagedProperty(name string) bool {
 	return slices.Contains([]string{
 		"spark.master", "spark.remote", "spark.submit.deployMode", "spark.driver.host",
-		"spark.driver.bindAddress", "spark.driver.supervise", ReplaceProperty, NotifyProperty,
+		"spark.driver.bindAddress", "spark.driver.supervise", RetriesProperty, ReplaceProperty, NotifyProperty,
 		"spark.connect.grpc.binding.address", "spark.connect.grpc.binding.port", "spark.connect.authenticate.token",
 	}, name)
 }

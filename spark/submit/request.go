@@ -29,8 +29,8 @@ const (
 	KillGraceProperty = "spark.hearth.driver.killGrace"
 	// MaxRuntimeProperty is how long after its submission the driver fails, such as 90m.
 	MaxRuntimeProperty = "spark.hearth.driver.maxRuntime"
-	// MaxFailuresProperty is the number of failed attempts after which a supervised driver is not restarted.
-	MaxFailuresProperty = "spark.hearth.driver.maxFailures"
+	// RetriesProperty is how often a driver that fails runs again. Above 0, it implies spark.driver.supervise.
+	RetriesProperty = "spark.hearth.driver.retries"
 	// RetryDelayProperty is the pause before a supervised driver that has failed is restarted, such as 2m.
 	RetryDelayProperty = "spark.hearth.driver.retryDelay"
 	// ReplaceProperty is true or false, and sets model.ProcessSpec.Replace. It needs spark.app.name.
@@ -206,14 +206,14 @@ func (r Request) readSize(spec *model.JobSpec) error {
 	}
 	spec.Profile = profile(driverPrefix)
 	spec.ExecutorProfile = profile(executorPrefix)
-	if r.property(MaxFailuresProperty, "") != "" {
-		spec.MaxFailures = count(MaxFailuresProperty, 0)
-	}
 	count("spark.cores.max", 0) // the driver would fail only after it has started
 	var err error
 	spec.Supervise, err = strconv.ParseBool(r.property("spark.driver.supervise", "false"))
 	if err != nil {
 		bad("spark.driver.supervise", "true or false")
+	}
+	if r.property(RetriesProperty, "") != "" {
+		spec.LimitRetries(count(RetriesProperty, 0))
 	}
 	return errors.Join(errs...)
 }
@@ -222,7 +222,7 @@ func (r Request) readSize(spec *model.JobSpec) error {
 // Hearth's, because a misspelled policy would silently allow overlapping attempts.
 func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	known := []string{
-		DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty,
+		DisconnectProperty, KillGraceProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty, RetriesProperty,
 		RetryDelayProperty, requireProperty, jvm.StreamingShuffleProperty,
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
@@ -316,10 +316,10 @@ func (r Request) referencedSecret(key string, secrets map[string]string) string 
 }
 
 func (r Request) readMaxRuntime(spec *model.JobSpec) error {
-	limit, err := time.ParseDuration(r.property(MaxRuntimeProperty, "0"))
+	limit, err := model.ParseDuration(r.property(MaxRuntimeProperty, "0"))
 	tooShort := limit != 0 && limit < time.Millisecond
 	if err != nil || tooShort {
-		return fmt.Errorf("%w: %s=%.64q: must be a duration of at least 1ms, such as 90m, or 0 for no limit",
+		return fmt.Errorf("%w: %s=%.64q: must be a duration of at least 1ms, such as 90m or 2d, or 0 for no limit",
 			model.ErrInvalid, MaxRuntimeProperty, r.Properties[MaxRuntimeProperty])
 	}
 	spec.MaxRuntimeMs = limit.Milliseconds()

@@ -143,6 +143,9 @@ func TestSpec_ReadsReplaceAndNotify(t *testing.T) {
 			t.Errorf("%s: got error %v, want %q", property, err, want)
 		}
 	}
+	if err := CheckDefaults(map[string]string{RetriesProperty: "2"}); err == nil {
+		t.Error("a default for retries is accepted, although it would supervise every driver")
+	}
 	if err := CheckDefaults(map[string]string{ReplaceProperty: "true"}); err == nil || !strings.Contains(err.Error(), "cannot have a default") {
 		t.Errorf("a default for %s: got error %v", ReplaceProperty, err)
 	}
@@ -207,7 +210,7 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 	for want, r := range map[string]Request{
 		`spark.driver.cores="1.5"`:         jar("spark.driver.cores=1.5"),
 		`spark.driver.memory="lots"`:       jar("spark.driver.memory=lots"),
-		"only if it is supervised":         jar("spark.hearth.driver.maxFailures=3"),
+		"must be between 0 and 63":         jar("spark.hearth.driver.retries=64"),
 		`spark.driver.supervise="yes"`:     jar("spark.driver.supervise=yes"),
 		`gpu.amount="-1"`:                  jar("spark.driver.resource.gpu.amount=-1"),
 		`HEARTH_SPARK_VERSION="new"`:       jar(VersionProperty + "=new"),

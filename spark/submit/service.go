@@ -146,7 +146,7 @@ func (r Request) requestID(token model.Secret, sender string) (string, error) {
 func (s Service) Status(ctx context.Context, token model.Secret, id string) (Status, error) {
 	var v api.DriverView
 	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.JobID) error {
-		job, err := c.Job(ctx, api.JobRequest{ID: string(id), Strong: true})
+		job, err := c.Job(ctx, api.JobRequest{ID: string(id), Strong: true, RecordOnly: true})
 		if err != nil {
 			return err
 		}

@@ -393,9 +393,10 @@ func (c *cluster) wantOthersServed() {
 	if _, err := c.operator.Status(ctx); err != nil {
 		c.t.Errorf("the operator's status: %v", err)
 	}
-	history, err := c.ann.client.History(ctx, api.HistoryRequest{User: c.ann.name})
-	if err != nil || len(history.Records) != 1 {
-		c.t.Errorf("Ann's history has %d records (error %v), want her job", len(history.Records), err)
+	list, err := c.ann.client.Jobs(ctx, api.JobsRequest{All: true, User: c.ann.name})
+	ended := slices.DeleteFunc(list.Jobs, func(job api.JobView) bool { return !job.Terminal })
+	if _, inHistory := c.master.View().HistoryRecord(c.annsJob); err != nil || len(ended) != 1 || !inHistory {
+		c.t.Errorf("Ann has %d terminated jobs (error %v), want her job; it is in the history: %t", len(ended), err, inHistory)
 	}
 	if _, err := c.ann.client.Rerun(ctx, c.annsJob); err != nil {
 		c.t.Errorf("Ann's rerun: %v", err)

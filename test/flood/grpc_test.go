@@ -70,11 +70,10 @@ func grpcEntries() []entry {
 		{name: "Cluster.Staleness", kind: reads, request: empty},
 		{name: "Cluster.AwaitLeader", kind: reads, request: func(*user) any { return &pb.AwaitLeaderRequest{} }},
 		{name: "Cluster.Status", kind: lists, request: empty},
-		{name: "Cluster.Jobs", kind: lists, request: func(*user) any { return &pb.JobsRequest{Ended: true, Merge: true} }},
-		{name: "Cluster.Jobs", variant: "drivers", kind: lists, request: func(*user) any { return &pb.JobsRequest{Ended: true, Drivers: true} }},
-		{name: "Cluster.History", kind: lists, request: func(*user) any { return &pb.HistoryRequest{Merge: true} }},
-		{name: "Cluster.Job", kind: reads, request: func(u *user) any { return &pb.JobRequest{Id: u.app(), Merge: true} }},
-		{name: "Cluster.Job", variant: "driver", kind: reads, request: func(u *user) any { return &pb.JobRequest{Id: u.driver()} }},
+		{name: "Cluster.Jobs", kind: lists, request: func(*user) any { return &pb.JobsRequest{All: true} }},
+		{name: "Cluster.Jobs", variant: "waiting", kind: lists, request: func(*user) any { return &pb.JobsRequest{State: "WAITING"} }},
+		{name: "Cluster.Job", kind: reads, request: func(u *user) any { return &pb.JobRequest{Id: u.app()} }},
+		{name: "Cluster.Job", variant: "driver", kind: reads, request: func(u *user) any { return &pb.JobRequest{Id: u.driver(), RecordOnly: true} }},
 		{name: "Cluster.WaitJob", kind: reads, request: func(u *user) any { return &pb.WaitJobRequest{Job: u.app()} }},
 		{name: "Cluster.WaitJob", variant: "driver", kind: reads, request: func(u *user) any { return &pb.WaitJobRequest{Job: u.driver()} }},
 		{name: "Cluster.Workers", kind: reads, request: empty},
@@ -120,7 +119,6 @@ func grpcEntries() []entry {
 		{name: "Access.Secrets", kind: reads, request: empty},
 
 		{name: "Explain.Why", kind: reads, request: func(u *user) any { return &pb.WhyRequest{Id: u.app()} }},
-		{name: "Explain.Waiting", kind: lists, request: empty},
 		{name: "Explain.Queues", kind: lists, request: empty},
 		{name: "Explain.Usage", kind: reads, request: func(*user) any { return &pb.UsageRequest{ByJob: true} }},
 

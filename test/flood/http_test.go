@@ -23,7 +23,7 @@ import (
 
 // httpRequest is a request to a route of the web UI, the HTTP API or Spark's REST API.
 type httpRequest struct {
-	// ID replaces the wildcards {id}, {app}, {name} and {field} of the route, and User replaces {user}.
+	// ID replaces the wildcards {id}, {job}, {name} and {field} of the route, and User replaces {user}.
 	ID, User string
 	Query    map[string]string
 	Body     any // a pointer to a protobuf message or another struct, which is sent as JSON
@@ -57,16 +57,21 @@ func webEntries() []entry {
 		{name: "GET /events", kind: reads, request: plain},
 		{name: "GET /workers", kind: reads, request: allRows},
 		{name: "GET /workers/{id}", kind: findsNothing, request: id("w1")},
-		{name: "GET /apps", kind: lists, request: allRows},
-		{name: "GET /apps/{id}", kind: reads, request: app},
-		{name: "GET /drivers", kind: reads, request: plain},
-		{name: "GET /drivers/{id}", kind: reads, request: driver},
+		{name: "GET /jobs", kind: lists, request: allRows},
+		{name: "GET /jobs/{id}", kind: reads, request: app},
+		{name: "GET /jobs", variant: "all", kind: lists, request: query("state", "all")},
+		{name: "GET /jobs/{id}/search", kind: reads, request: func(u *user) any {
+			return &httpRequest{ID: u.app(), Query: map[string]string{"q": "error"}}
+		}},
+		{name: "GET /masters", kind: reads, request: plain},
+		{name: "GET /usage", kind: reads, request: plain},
+		{name: "GET /secrets", kind: reads, request: plain},
+		{name: "GET /users", kind: forbidden, request: plain},
+		{name: "GET /logs/{job}/{executor}/{stream}/search", kind: findsNothing, request: app},
 		{name: "GET /schedules", kind: lists, request: allRows},
 		{name: "GET /schedules/{user}/{name}", kind: reads, request: schedule},
-		{name: "GET /queue", kind: lists, request: allRows},
 		{name: "GET /queues", kind: lists, request: plain},
-		{name: "GET /history", kind: lists, request: allRows},
-		{name: "GET /logs/{app}/{executor}/{stream}", kind: findsNothing, request: app},
+		{name: "GET /logs/{job}/{executor}/{stream}", kind: findsNothing, request: app},
 		{name: "GET /proxy/{id}/{path...}", kind: findsNothing, request: app},
 		{name: "POST /proxy/{id}/{path...}", kind: findsNothing, request: app},
 		{name: "GET /json", kind: lists, request: plain},
@@ -81,38 +86,37 @@ func webEntries() []entry {
 		{name: "GET /v1/masters", kind: reads, request: plain},
 		{name: "GET /v1/workers", kind: reads, request: plain},
 		{name: "GET /v1/workers/{id}", kind: findsNothing, request: id("w1")},
-		{name: "GET /v1/apps", kind: lists, request: query("ended", "true")},
-		{name: "GET /v1/apps/{id}", kind: reads, request: app},
-		{name: "GET /v1/apps/{id}/submission", kind: reads, request: app},
-		{name: "GET /v1/drivers", kind: lists, request: query("ended", "true")},
-		{name: "GET /v1/drivers/{id}", kind: reads, request: driver},
+		{name: "GET /v1/jobs", kind: lists, request: query("all", "true")},
+		{name: "GET /v1/jobs/{id}", kind: reads, request: app},
+		{name: "GET /v1/jobs/{id}/submission", kind: reads, request: app},
+		{name: "GET /v1/jobs", variant: "waiting", kind: lists, request: query("state", "waiting")},
+		{name: "GET /v1/jobs/{id}", variant: "driver", kind: reads, request: driver},
 		{name: "GET /v1/schedules", kind: lists, request: plain},
 		{name: "GET /v1/schedules/{user}/{name}", kind: reads, request: schedule},
 		{name: "GET /v1/schedules/{user}/{name}/submission", kind: reads, request: schedule},
-		{name: "GET /v1/queue", kind: lists, request: plain},
 		{name: "GET /v1/queues", kind: lists, request: plain},
-		{name: "GET /v1/why/{id}", kind: reads, request: app},
+		{name: "GET /v1/jobs/{id}/why", kind: reads, request: app},
 		{name: "GET /v1/usage", kind: reads, request: query("by", "job")},
 		{name: "GET /v1/alarms", kind: reads, request: plain},
 		{name: "GET /v1/webhooks", kind: reads, request: plain},
 		{name: "GET /v1/schema", kind: reads, request: plain},
 		{name: "GET /v1/openapi.json", kind: reads, request: plain},
-		{name: "GET /v1/logs/{app}/{executor}/{stream}", kind: findsNothing, request: app},
+		{name: "GET /v1/logs/{job}/{executor}/{stream}", kind: findsNothing, request: app},
 
-		{name: "POST /v1/apps", kind: submits, only: "Command|Files|RequestId", request: func(u *user) any {
+		{name: "POST /v1/jobs", kind: submits, only: "Command|Files|RequestId", request: func(u *user) any {
 			return &httpRequest{Body: httpJob(u)}
 		}},
-		{name: "POST /v1/apps/{id}/kill", kind: changes, request: app},
-		{name: "POST /v1/apps/{id}/rerun", kind: changes, request: func(u *user) any {
+		{name: "POST /v1/jobs/{id}/kill", kind: changes, request: app},
+		{name: "POST /v1/jobs/{id}/rerun", kind: changes, request: func(u *user) any {
 			return &httpRequest{ID: string(u.endedJob()), Body: &apiv1.RerunRequest{}}
 		}},
-		{name: "POST /v1/drivers", kind: submits, only: "Spark", request: func(u *user) any {
+		{name: "POST /v1/jobs", variant: "driver", kind: submits, only: "Spark", request: func(u *user) any {
 			spark := &apiv1.SparkApplication{Resource: "file:/etl.py", Conf: map[string]string{"spark.a" + serial: "1"}}
-			return &httpRequest{Body: &apiv1.SubmitDriverRequest{Name: u.c.unique(), Spark: spark}}
+			return &httpRequest{Body: &apiv1.SubmitRequest{Name: u.c.unique(), Spark: spark}}
 		}},
-		{name: "POST /v1/drivers/{id}/kill", kind: changes, request: driver},
-		{name: "POST /v1/schedules", kind: submits, only: "Cron|App.Command", request: func(u *user) any {
-			return &httpRequest{Body: &apiv1.SetScheduleRequest{Cron: "@yearly", TimeZone: timeZone, App: httpJob(u)}}
+		{name: "POST /v1/jobs/{id}/kill", variant: "driver", kind: changes, request: driver},
+		{name: "POST /v1/schedules", kind: submits, only: "Cron|Job.Command", request: func(u *user) any {
+			return &httpRequest{Body: &apiv1.SetScheduleRequest{Cron: "@yearly", TimeZone: timeZone, Job: httpJob(u)}}
 		}},
 		{name: "POST /v1/schedules/{user}/{name}/run", kind: changes, request: newSchedule},
 		{name: "POST /v1/schedules/{user}/{name}/pause", kind: changes, request: schedule},
@@ -126,7 +130,7 @@ func webEntries() []entry {
 	for _, form := range []entry{
 		{name: "POST /app/kill", kind: changes, request: func(u *user) any { return killForm(u.app()) }},
 		{name: "POST /driver/kill", kind: changes, request: func(u *user) any { return killForm(u.driver()) }},
-		{name: "POST /apps/{id}/rerun", kind: changes, request: ended},
+		{name: "POST /jobs/{id}/rerun", kind: changes, request: ended},
 		{name: "POST /schedules/{user}/{name}/run", kind: changes, request: newSchedule},
 		{name: "POST /schedules/{user}/{name}/pause", kind: changes, request: schedule},
 		{name: "POST /schedules/{user}/{name}/resume", kind: changes, request: schedule},
@@ -180,7 +184,7 @@ func (c *cluster) fetch(origin, pattern string, r *httpRequest) ([]byte, error) 
 	if strayID || strayUser {
 		return nil, fmt.Errorf("%s has no wildcard for the ID or the user", pattern)
 	}
-	path = strings.NewReplacer("{id}", r.ID, "{app}", r.ID, "{name}", r.ID, "{field}", r.ID, "{user}", r.User,
+	path = strings.NewReplacer("{id}", r.ID, "{job}", r.ID, "{name}", r.ID, "{field}", r.ID, "{user}", r.User,
 		"{executor}", "0", "{stream}", "stdout", "{path...}", "", "{$}", "").Replace(path)
 	query := url.Values{}
 	for key, value := range r.Query {

@@ -40,8 +40,8 @@ func (c *Cluster) startFlooder() (stop func()) {
 			_, _ = c.TrySubmit(cl, spec, loadTimeout) //nolint:contextcheck // as above
 		},
 		func(ctx context.Context, name string) { _, _ = cl.RunSchedule(ctx, api.ScheduleRef{Name: name}) },
-		func(ctx context.Context, _ string) { _, _ = cl.Jobs(ctx, api.JobsRequest{Ended: true}) },
-		func(ctx context.Context, _ string) { _, _ = cl.Waiting(ctx) },
+		func(ctx context.Context, _ string) { _, _ = cl.Jobs(ctx, api.JobsRequest{All: true}) },
+		func(ctx context.Context, _ string) { _, _ = cl.Jobs(ctx, api.JobsRequest{State: model.JobWaiting}) },
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

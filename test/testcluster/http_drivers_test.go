@@ -49,15 +49,15 @@ func TestSimHTTP_SubmitsAndKillsDriverAsItsOwner(t *testing.T) {
 		standbys := c.Masters(c.Settled(20 * time.Second))
 		ann, bob := submitterToken(t, c.Client(), "ann"), submitterToken(t, c.Client(), "bob")
 		const body = `{"spark": {"resource": "file:/etl.py"}, "request_id": "once"}`
-		first := callAPI(t, c, standbys[0], ann, "POST /v1/drivers", body, http.StatusOK)
-		if again := callAPI(t, c, standbys[1], ann, "POST /v1/drivers", body, http.StatusOK); again != first {
+		first := callAPI(t, c, standbys[0], ann, "POST /v1/jobs", body, http.StatusOK)
+		if again := callAPI(t, c, standbys[1], ann, "POST /v1/jobs", body, http.StatusOK); again != first {
 			t.Errorf("the retry got %s, want %s", again, first)
 		}
-		var ref apiv1.DriverRef
+		var ref apiv1.JobRef
 		if err := json.Unmarshal([]byte(first), &ref); err != nil {
 			t.Fatal(err)
 		}
-		path := "/v1/drivers/" + ref.GetId()
+		path := "/v1/jobs/" + ref.GetId()
 		callAPI(t, c, standbys[1], bob, "POST "+path+"/kill", "", http.StatusForbidden)
 		callAPI(t, c, standbys[1], ann, "POST "+path+"/kill", "", http.StatusOK)
 		got := callAPI(t, c, standbys[1], ann, "GET "+path, "", http.StatusOK)
@@ -66,8 +66,8 @@ func TestSimHTTP_SubmitsAndKillsDriverAsItsOwner(t *testing.T) {
 		}
 
 		// Following the output waits for the first attempt. Simulated processes have no log files.
-		if err := json.Unmarshal([]byte(callAPI(t, c, standbys[0], ann, "POST /v1/drivers",
-			`{"command": ["sleep", "1"], "memory": "64m"}`, http.StatusOK)), &ref); err != nil {
+		if err := json.Unmarshal([]byte(callAPI(t, c, standbys[0], ann, "POST /v1/jobs",
+			`{"command": ["sleep", "1"], "memory": "64m", "deploy_mode": "cluster"}`, http.StatusOK)), &ref); err != nil {
 			t.Fatal(err)
 		}
 		c.StartWorkers(1)

@@ -66,8 +66,8 @@ func wantRedirects(t *testing.T, c *testcluster.Cluster, removed *testcluster.Ma
 	if _, err := cl.SaveSnapshot(ctx, false); err != nil {
 		t.Errorf("backup: %v", err)
 	}
-	code, location := getOnce(t, c, removed, "/v1/apps?all=1")
-	isTarget := func(m *testcluster.Master) bool { return location == "http://"+m.HTTPAddr()+"/v1/apps?all=1" }
+	code, location := getOnce(t, c, removed, "/v1/jobs?all=1")
+	isTarget := func(m *testcluster.Master) bool { return location == "http://"+m.HTTPAddr()+"/v1/jobs?all=1" }
 	if code != http.StatusTemporaryRedirect || !slices.ContainsFunc(c.Masters(removed), isTarget) {
 		t.Errorf("HTTP: got %d to %q, want a redirect to another master", code, location)
 	}

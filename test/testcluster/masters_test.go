@@ -55,7 +55,7 @@ func TestSimMasters_IsolatedLeader(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		if v, err := near.Job(ctx, api.JobRequest{ID: string(after), Strong: true}); err == nil {
+		if v, err := near.Job(ctx, api.JobRequest{ID: string(after), Strong: true, RecordOnly: true}); err == nil {
 			t.Errorf("the isolated leader served a strong read: %+v", v)
 		}
 		if err := <-stale; err == nil {

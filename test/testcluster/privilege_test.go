@@ -142,11 +142,9 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 		r.want("kill", errors.Join(driver.KillJob(ctx, own.Job, "own reason"), r.ann.KillJob(ctx, other.Job, "private"),
 			r.ann.KillJob(ctx, sibling.Job, "private")), nil)
 		time.Sleep(time.Second)
-		apps, appsErr := driver.Jobs(ctx, api.JobsRequest{Ended: true})
-		drivers, driversErr := driver.Jobs(ctx, api.JobsRequest{Drivers: true, Ended: true})
-		history, historyErr := driver.History(ctx, api.HistoryRequest{})
-		r.want("list", errors.Join(appsErr, driversErr, historyErr), nil)
-		views := []any{apps, drivers, history}
+		jobs, err := driver.Jobs(ctx, api.JobsRequest{All: true})
+		r.want("list", err, nil)
+		views := []any{jobs}
 		for ref, denied := range map[model.ExecutorRef]bool{self: false, own: false, sibling: true, other: true} {
 			err := driver.ReadLog(ctx, api.LogRequest{Ref: ref, Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
 			if errors.Is(err, model.ErrRejected) != denied {
@@ -154,7 +152,7 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 			}
 			why, err := driver.Why(ctx, string(ref.Job))
 			r.want("why", err, nil)
-			job, jobErr := driver.Job(ctx, api.JobRequest{ID: string(ref.Job)})
+			job, jobErr := driver.Job(ctx, api.JobRequest{ID: string(ref.Job), RecordOnly: true})
 			waited, waitErr := driver.WaitJob(ctx, ref.Job, 0)
 			r.want("describe", errors.Join(jobErr, waitErr), nil)
 			views = append(views, why, job, waited)
@@ -181,7 +179,8 @@ func TestSimPrivilege_DriverNeitherSubmitsNorKillsDrivers(t *testing.T) {
 		r.want("kill another driver of its owner", driver.KillJob(ctx, sibling.Job, ""), model.ErrRejected)
 		r.want("kill all drivers", driver.KillDrivers(ctx, ""), model.ErrRejected)
 
-		running, err := r.ann.Jobs(ctx, api.JobsRequest{DriverState: driverstate.Running})
+		running, err := r.ann.Jobs(ctx, api.JobsRequest{State: model.JobRunning})
+		running.Jobs = slices.DeleteFunc(running.Jobs, func(job api.JobView) bool { return job.ClusterDriver.State != driverstate.Running })
 		if err != nil || len(running.Jobs) != 2 {
 			t.Errorf("got %d running drivers (error %v), want 2", len(running.Jobs), err)
 		}
@@ -218,19 +217,19 @@ func TestSimPrivilege_SubmissionIDCoversOnlyItsDriver(t *testing.T) {
 		cfg.Token = model.SubmissionID(own.Job, own.Key)
 		holder, id := r.connect(cfg), string(own.Job)
 		for _, merge := range []bool{false, true} {
-			got, err := holder.Job(ctx, api.JobRequest{ID: id, Merge: merge})
+			got, err := holder.Job(ctx, api.JobRequest{ID: id, RecordOnly: !merge})
 			r.want("status", err, nil)
 			want := api.JobView{Version: api.ViewVersion, ID: own.Job, ClusterDriver: got.ClusterDriver}
 			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" || got.ClusterDriver.State != driverstate.Running {
 				t.Errorf("got %+v, want only the view of a running driver (-want +got):\n%s", got.ClusterDriver, diff)
 			}
 			for _, text := range []string{string(other.Job), string(app.Job), id[:len(id)-1], spec.Name, ""} {
-				_, err := holder.Job(ctx, api.JobRequest{ID: text, Merge: merge})
+				_, err := holder.Job(ctx, api.JobRequest{ID: text, RecordOnly: !merge})
 				r.want("status of "+text, err, model.ErrUnauthenticated)
 				r.want("kill "+text, holder.KillJob(ctx, model.JobID(text), ""), model.ErrUnauthenticated)
 			}
 		}
-		_, listErr := holder.Jobs(ctx, api.JobsRequest{Drivers: true})
+		_, listErr := holder.Jobs(ctx, api.JobsRequest{})
 		_, waitErr := holder.WaitJob(ctx, own.Job, 0)
 		_, submitErr := holder.SubmitJob(ctx, spec)
 		for call, err := range map[string]error{"list": listErr, "wait": waitErr, "submit": submitErr, "kill all": holder.KillDrivers(ctx, "")} {

@@ -21,16 +21,16 @@ func TestSimHTTP_RefusesSecondCopyOfNamedJob(t *testing.T) {
 		c.Tune = openSparkPorts
 		c.StartMasters(1)
 		m := c.Settled(20 * time.Second)
-		for name, tc := range map[string]struct{ target, fields string }{
-			"web":    {"POST /v1/apps", `"command": ["sleep"], "service": true`},
-			"clicks": {"POST /v1/drivers", `"command": ["sleep"], "supervise": true`},
-			"views":  {"POST /v1/drivers", `"spark": {"resource": "file:/etl.py"}, "supervise": true`},
+		for name, fields := range map[string]string{
+			"web":    `"command": ["sleep"], "service": true`,
+			"clicks": `"command": ["sleep"], "deploy_mode": "cluster", "supervise": true`,
+			"views":  `"spark": {"resource": "file:/etl.py"}, "supervise": true`,
 		} {
-			unnamed, named := "{"+tc.fields+"}", fmt.Sprintf(`{"name": %q, %s}`, name, tc.fields)
+			unnamed, named := "{"+fields+"}", fmt.Sprintf(`{"name": %q, %s}`, name, fields)
 			for _, body := range []string{unnamed, unnamed, named} {
-				callAPI(t, c, m, "", tc.target, body, http.StatusOK)
+				callAPI(t, c, m, "", "POST /v1/jobs", body, http.StatusOK)
 			}
-			if got := callAPI(t, c, m, "", tc.target, named, http.StatusConflict); !strings.Contains(got, secondCopy) {
+			if got := callAPI(t, c, m, "", "POST /v1/jobs", named, http.StatusConflict); !strings.Contains(got, secondCopy) {
 				t.Errorf("%s: got %s, want %q in it", name, got, secondCopy)
 			}
 		}

@@ -299,7 +299,7 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 // wantKeyHidden checks that Hearth's own API accepts a submission ID, and that no view has its key.
 func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client, id string, key model.Secret) {
 	t.Helper()
-	view, err := operator.Job(t.Context(), api.JobRequest{ID: id})
+	view, err := operator.Job(t.Context(), api.JobRequest{ID: id, RecordOnly: true})
 	if err != nil || view.ClusterDriver.State != driverstate.Killed {
 		t.Errorf("got driver %+v (error %v), want it KILLED", view, err)
 	}
@@ -310,11 +310,10 @@ func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client
 		t.Error("killed the executors of a submission ID")
 	}
 	time.Sleep(15 * time.Second)
-	list, listErr := operator.Jobs(t.Context(), api.JobsRequest{Drivers: true, Ended: true})
-	history, historyErr := operator.History(t.Context(), api.HistoryRequest{})
+	list, listErr := operator.Jobs(t.Context(), api.JobsRequest{All: true})
 	audit, auditErr := operator.Audit(t.Context(), api.AuditRequest{Limit: api.MaxAuditResponse})
-	data, jsonErr := json.Marshal([]any{view, list, history, audit})
-	if err := errors.Join(listErr, historyErr, auditErr, jsonErr); err != nil {
+	data, jsonErr := json.Marshal([]any{view, list, audit})
+	if err := errors.Join(listErr, auditErr, jsonErr); err != nil {
 		t.Fatal(err)
 	}
 	if text := string(data); strings.Contains(text, key.Reveal()[:38]) {

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,7 +125,7 @@ func wantServerURLs(t *testing.T, c *testcluster.Cluster, server model.JobID) {
 	d, _ := c.View().Job(server)
 	for _, id := range []string{string(server), string(server[:len(server)-1]), d.Spec.Name} {
 		for _, route := range []string{
-			"/apps/ID", "/drivers/ID", "/app/?appId=ID", "/v1/apps/ID", "/v1/drivers/ID", "/v1/why/ID", "/logs/ID/77/stdout", "/v1/logs/ID/77/stdout",
+			"/jobs/ID", "/app/?appId=ID", "/v1/jobs/ID", "/v1/jobs/ID/why", "/logs/ID/77/stdout", "/v1/logs/ID/77/stdout",
 		} {
 			path := strings.Replace(route, "ID", url.PathEscape(id), 1)
 			resp, err := client.Get("http://" + c.Masters()[0].HTTPAddr() + path)
@@ -163,8 +164,9 @@ func TestSimSparkHistory_WaitsServesAndYields(t *testing.T) {
 		if d, _ := r.c.View().Job(id); !d.State.Terminal() || !strings.Contains(d.Reason, "yielded") {
 			t.Errorf("the idle server is %s (%s), want it to have yielded", driverstate.Of(d), d.Reason)
 		}
-		list, err := r.c.Client().Jobs(t.Context(), api.JobsRequest{Drivers: true, Ended: true})
-		if _, recorded := r.c.View().HistoryRecord(id); recorded || err != nil || len(list.Jobs) > 0 {
+		list, err := r.c.Client().Jobs(t.Context(), api.JobsRequest{All: true})
+		listed := slices.ContainsFunc(list.Jobs, func(job api.JobView) bool { return job.ID == id })
+		if _, recorded := r.c.View().HistoryRecord(id); recorded || err != nil || listed {
 			t.Errorf("the server is in the history (%t) or in %+v (%v)", recorded, list, err)
 		}
 		r.want(app, http.StatusServiceUnavailable, "Its History Server")

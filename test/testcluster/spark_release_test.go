@@ -38,7 +38,7 @@ func TestSimSpark_ExecutorsMatchTheDriversSeries(t *testing.T) {
 	const remedy = ": set spark.executorEnv.HEARTH_SPARK_VERSION"
 	for _, tc := range []struct{ installed, driver, require, why, log string }{
 		{"3.5.10 3.4.4", "3.4.4", "3.4 3.4.4", "", "is harmless"},
-		{"3.5.10", "3.4.4", "3.4", "NO_SPARK needs Spark 3.4 build 3.4-3.5, but workers have only 3.5.10", "is harmless"},
+		{"3.5.10", "3.4.4", "3.4", "NO_SPARK the job needs Spark 3.4 build 3.4-3.5, but workers have only 3.5.10", "is harmless"},
 		{"3.5.9 3.5.10", "3.5.10", "3.5 3.5.10", "SPARK_RELEASE", "3.5.9, 3.5.10), and executors run 3.5.10" + remedy},
 		{"3.4.4 3.5.10", "3.4.4-vendor", "3.5.10", "SPARK_RELEASE", "3.4.4, 3.5.10), and executors run 3.5.10" + remedy},
 	} {

@@ -104,7 +104,7 @@ func TestSimSpark_ApplicationSharesOutcomeOfItsDriver(t *testing.T) {
 		c.Running(app, 3, 5*time.Second)
 		d.stop(app)
 
-		time.Sleep(40 * time.Second) // longer than driver_timeout
+		time.Sleep(40 * time.Second) // longer than the driver timeout
 		if a, _ := c.View().Job(app); !a.ContextStopped || a.CoresGranted > 0 {
 			t.Fatalf("it is %s (%s) with %d cores, want it to wait for its driver without any", a.State, a.Reason, a.CoresGranted)
 		}

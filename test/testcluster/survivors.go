@@ -59,10 +59,12 @@ func (c *Cluster) startOperator(s Survivors) (stop func()) {
 	cl, rnd, workers := c.ClientOn("operator"), newRand(c.Rand.Int63()), c.allWorkers().IDs
 	killExecutor := func(ctx context.Context) {
 		id := s.singleton
-		if r, err := cl.Jobs(ctx, api.JobsRequest{}); err == nil && len(r.Jobs) > 0 && rnd.Intn(2) == 0 {
-			id = r.Jobs[rnd.Intn(len(r.Jobs))].ID
+		list, _ := cl.Jobs(ctx, api.JobsRequest{}) // an error leaves it empty
+		apps := slices.DeleteFunc(list.Jobs, func(job api.JobView) bool { return job.ClusterDriver != nil })
+		if len(apps) > 0 && rnd.Intn(2) == 0 {
+			id = apps[rnd.Intn(len(apps))].ID
 		}
-		if v, err := cl.Job(ctx, api.JobRequest{ID: string(id)}); err == nil {
+		if v, err := cl.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true}); err == nil {
 			if i := slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.State.Live() }); i >= 0 {
 				c.Logf("%s/%d is killed", id, v.Executors[i].ID)
 				_ = cl.KillExecutors(ctx, api.KillExecutorsRequest{App: id, Executors: []model.ExecutorID{v.Executors[i].ID}})

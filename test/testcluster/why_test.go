@@ -51,7 +51,7 @@ func placedAndGone(c *testcluster.Cluster, app model.JobID) {
 	c.Until("a placement of "+string(app), 20*time.Second, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		v, err := cl.Job(ctx, api.JobRequest{ID: string(app)})
+		v, err := cl.Job(ctx, api.JobRequest{ID: string(app), RecordOnly: true})
 		if err == nil && v.Live == 0 {
 			err = fmt.Errorf("it is %s", v.State)
 		}
@@ -107,13 +107,13 @@ func TestSimWhy_ReasonsStayCurrent(t *testing.T) {
 		c.Until("the new leader lists waiting applications", reasonWithin, func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
-			v, err := cl.Waiting(ctx)
+			v, err := cl.Jobs(ctx, api.JobsRequest{State: model.JobWaiting})
 			if err != nil {
 				return err
 			}
 			var got []string
-			for _, w := range v.Waiting {
-				got = append(got, fmt.Sprintf("%s %s %t", w.Name, w.Reasons[0].Code, w.Never))
+			for _, w := range v.Jobs {
+				got = append(got, fmt.Sprintf("%s %s %t", w.Name, w.Wait.Code, w.Wait.Never))
 			}
 			if strings.Join(got, ", ") != "large NEVER_FITS true, second BUSY false" {
 				return fmt.Errorf("got %q", got)

@@ -167,7 +167,7 @@ func (c *Cluster) StopWorker(w *Worker) {
 	}
 }
 
-// HandOver simulates `hearth worker stop --keep` and waits for the worker to exit. Its executors
+// HandOver simulates `hearth worker stop --keep-executors` and waits for the worker to exit. Its executors
 // keep running for window.
 func (c *Cluster) HandOver(w *Worker, window time.Duration) {
 	c.t.Helper()

@@ -4,30 +4,27 @@ config_version: 3
 
 http:
   rules:
-    - selector: hearth.api.v1.Apps.Submit
-      post: /v1/apps
+    - selector: hearth.api.v1.Jobs.Submit
+      post: /v1/jobs
       body: "*"
-    - selector: hearth.api.v1.Apps.Status
-      get: /v1/apps/{id}
-    - selector: hearth.api.v1.Apps.Kill
-      post: /v1/apps/{id}/kill
-    - selector: hearth.api.v1.Apps.Rerun
-      post: /v1/apps/{id}/rerun
+    - selector: hearth.api.v1.Jobs.List
+      get: /v1/jobs
+    - selector: hearth.api.v1.Jobs.Why
+      get: /v1/jobs/{id}/why
+    - selector: hearth.api.v1.Jobs.Status
+      get: /v1/jobs/{id}
+    - selector: hearth.api.v1.Jobs.Kill
+      post: /v1/jobs/{id}/kill
+    - selector: hearth.api.v1.Jobs.Rerun
+      post: /v1/jobs/{id}/rerun
       body: "*"
-    - selector: hearth.api.v1.Apps.JobSubmission
-      get: /v1/apps/{id}/submission
-    - selector: hearth.api.v1.Apps.ListWebhooks
+    - selector: hearth.api.v1.Jobs.JobSubmission
+      get: /v1/jobs/{id}/submission
+    - selector: hearth.api.v1.Jobs.ListWebhooks
       get: /v1/webhooks
-    - selector: hearth.api.v1.Apps.Logs
-      get: /v1/logs/{app}/{executor}/{stream}
+    - selector: hearth.api.v1.Jobs.Logs
+      get: /v1/logs/{job}/{executor}/{stream}
       response_body: text
-    - selector: hearth.api.v1.Drivers.SubmitDriver
-      post: /v1/drivers
-      body: "*"
-    - selector: hearth.api.v1.Drivers.DriverStatus
-      get: /v1/drivers/{id}
-    - selector: hearth.api.v1.Drivers.KillDriver
-      post: /v1/drivers/{id}/kill
     - selector: hearth.api.v1.Schedules.SetSchedule
       post: /v1/schedules
       body: "*"

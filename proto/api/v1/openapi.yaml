@@ -23,15 +23,11 @@ openapiOptions:
               jsonSchema:
                 type: [STRING]
   method:
-    - method: hearth.api.v1.Apps.Logs
+    - method: hearth.api.v1.Jobs.Logs
       option:
         produces: [text/plain]
   message:
-    - message: hearth.api.v1.SubmitRequest
-      option:
-        jsonSchema:
-          required: [command]
     - message: hearth.api.v1.SetScheduleRequest
       option:
         jsonSchema:
-          required: [cron]
+          required: [cron, job]

@@ -777,10 +777,8 @@ func (x *SetSecretRequest) GetValue() []byte {
 type DeleteSecretsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Default: the caller. Only an operator may name another.
-	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// Set either name or all.
+	User          string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	All           bool   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -827,13 +825,6 @@ func (x *DeleteSecretsRequest) GetName() string {
 		return x.Name
 	}
 	return ""
-}
-
-func (x *DeleteSecretsRequest) GetAll() bool {
-	if x != nil {
-		return x.All
-	}
-	return false
 }
 
 type SecretsResponse struct {
@@ -1161,11 +1152,10 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x05lines\x18\x02 \x03(\v2\x1c.hearth.cluster.v1.AuditLineR\x05lines\"<\n" +
 	"\x10SetSecretRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"P\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\">\n" +
 	"\x14DeleteSecretsRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"r\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"r\n" +
 	"\x0fSecretsResponse\x127\n" +
 	"\asecrets\x18\x01 \x03(\v2\x1d.hearth.cluster.v1.SecretViewR\asecrets\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"j\n" +

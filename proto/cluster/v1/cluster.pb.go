@@ -525,21 +525,26 @@ func (x *AwaitLeaderRequest) GetOtherThan() string {
 	return ""
 }
 
+// Empty filters match everything.
 type JobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
-	// As in JobRequest.
-	Merge bool `protobuf:"varint,2,opt,name=merge,proto3" json:"merge,omitempty"`
-	// Empty filters match everything.
-	User  string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	// Includes terminated jobs. A terminal state or since_ms implies it.
+	All   bool   `protobuf:"varint,1,opt,name=all,proto3" json:"all,omitempty"`
+	User  string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Queue string `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	// A substring of the job's name, or of the name of one of its applications.
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// WAITING also selects a running job that waits for executors.
+	State string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	// Selects the jobs that were active at or after this time, in ms since 1970.
+	SinceMs int64 `protobuf:"varint,6,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
 	// As in PageRequest.
-	PageSize  int64  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Lists only cluster-mode drivers. A list with neither drivers nor merge has only applications.
-	Drivers bool `protobuf:"varint,7,opt,name=drivers,proto3" json:"drivers,omitempty"`
-	// Lists only the drivers that have this state of Standalone, such as RELAUNCHING.
-	DriverState   string `protobuf:"bytes,8,opt,name=driver_state,json=driverState,proto3" json:"driver_state,omitempty"`
+	PageSize  int64  `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Selects the jobs with processes that were told to stop and may still run.
+	Stopping bool `protobuf:"varint,9,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// Leaves out why jobs wait.
+	Brief         bool `protobuf:"varint,10,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -574,16 +579,9 @@ func (*JobsRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
-func (x *JobsRequest) GetEnded() bool {
+func (x *JobsRequest) GetAll() bool {
 	if x != nil {
-		return x.Ended
-	}
-	return false
-}
-
-func (x *JobsRequest) GetMerge() bool {
-	if x != nil {
-		return x.Merge
+		return x.All
 	}
 	return false
 }
@@ -595,11 +593,32 @@ func (x *JobsRequest) GetUser() string {
 	return ""
 }
 
+func (x *JobsRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *JobsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 func (x *JobsRequest) GetState() string {
 	if x != nil {
 		return x.State
 	}
 	return ""
+}
+
+func (x *JobsRequest) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
 }
 
 func (x *JobsRequest) GetPageSize() int64 {
@@ -616,18 +635,18 @@ func (x *JobsRequest) GetPageToken() string {
 	return ""
 }
 
-func (x *JobsRequest) GetDrivers() bool {
+func (x *JobsRequest) GetStopping() bool {
 	if x != nil {
-		return x.Drivers
+		return x.Stopping
 	}
 	return false
 }
 
-func (x *JobsRequest) GetDriverState() string {
+func (x *JobsRequest) GetBrief() bool {
 	if x != nil {
-		return x.DriverState
+		return x.Brief
 	}
-	return ""
+	return false
 }
 
 type JobsResponse struct {
@@ -635,6 +654,11 @@ type JobsResponse struct {
 	Staleness     *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
 	Jobs          []*JobView             `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	Version       int64                  `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
+	// The history holds history_max_records, so records expire early.
+	HistoryFull bool `protobuf:"varint,5,opt,name=history_full,json=historyFull,proto3" json:"history_full,omitempty"`
+	// When the oldest job in the history terminated.
+	OldestAt      string `protobuf:"bytes,6,opt,name=oldest_at,json=oldestAt,proto3" json:"oldest_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -690,13 +714,36 @@ func (x *JobsResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *JobsResponse) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *JobsResponse) GetHistoryFull() bool {
+	if x != nil {
+		return x.HistoryFull
+	}
+	return false
+}
+
+func (x *JobsResponse) GetOldestAt() string {
+	if x != nil {
+		return x.OldestAt
+	}
+	return ""
+}
+
 type JobRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Strong bool                   `protobuf:"varint,2,opt,name=strong,proto3" json:"strong,omitempty"`
-	// Describes a cluster-mode driver and its applications as one job. The id may then also be the
-	// name of one of the caller's jobs.
-	Merge         bool `protobuf:"varint,3,opt,name=merge,proto3" json:"merge,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An ID, a unique prefix, or a name. A name means the caller's latest job of that name.
+	Id     string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Strong bool   `protobuf:"varint,2,opt,name=strong,proto3" json:"strong,omitempty"`
+	// A name means the only active job of that name, and is refused if there are several.
+	Unique bool `protobuf:"varint,3,opt,name=unique,proto3" json:"unique,omitempty"`
+	// Describes one driver or one application, and not the whole job. The id cannot be a name.
+	RecordOnly    bool `protobuf:"varint,4,opt,name=record_only,json=recordOnly,proto3" json:"record_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -745,9 +792,16 @@ func (x *JobRequest) GetStrong() bool {
 	return false
 }
 
-func (x *JobRequest) GetMerge() bool {
+func (x *JobRequest) GetUnique() bool {
 	if x != nil {
-		return x.Merge
+		return x.Unique
+	}
+	return false
+}
+
+func (x *JobRequest) GetRecordOnly() bool {
+	if x != nil {
+		return x.RecordOnly
 	}
 	return false
 }
@@ -804,420 +858,6 @@ func (x *WaitJobRequest) GetAfter() uint64 {
 	return 0
 }
 
-// Empty fields match every record.
-type HistoryRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// A substring.
-	Name  string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Queue string `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
-	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	// Earliest termination, in ms since 1970.
-	SinceMs int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	// As in PageRequest.
-	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	PageSize  int64  `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// Lists jobs: a cluster-mode driver and its applications are one record.
-	Merge         bool `protobuf:"varint,8,opt,name=merge,proto3" json:"merge,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *HistoryRequest) Reset() {
-	*x = HistoryRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *HistoryRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*HistoryRequest) ProtoMessage() {}
-
-func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
-func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *HistoryRequest) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *HistoryRequest) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *HistoryRequest) GetQueue() string {
-	if x != nil {
-		return x.Queue
-	}
-	return ""
-}
-
-func (x *HistoryRequest) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *HistoryRequest) GetSinceMs() int64 {
-	if x != nil {
-		return x.SinceMs
-	}
-	return 0
-}
-
-func (x *HistoryRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
-func (x *HistoryRequest) GetPageSize() int64 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *HistoryRequest) GetMerge() bool {
-	if x != nil {
-		return x.Merge
-	}
-	return false
-}
-
-type HistoryView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Staleness     *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	Records       []*HistoryRecordView   `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
-	NextPageToken string                 `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The history holds history_max_records, so records expire early.
-	Full          bool   `protobuf:"varint,5,opt,name=full,proto3" json:"full,omitempty"`
-	OldestAt      string `protobuf:"bytes,6,opt,name=oldest_at,json=oldestAt,proto3" json:"oldest_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *HistoryView) Reset() {
-	*x = HistoryView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *HistoryView) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*HistoryView) ProtoMessage() {}
-
-func (x *HistoryView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use HistoryView.ProtoReflect.Descriptor instead.
-func (*HistoryView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
-}
-
-func (x *HistoryView) GetVersion() int64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
-
-func (x *HistoryView) GetStaleness() *StalenessView {
-	if x != nil {
-		return x.Staleness
-	}
-	return nil
-}
-
-func (x *HistoryView) GetRecords() []*HistoryRecordView {
-	if x != nil {
-		return x.Records
-	}
-	return nil
-}
-
-func (x *HistoryView) GetNextPageToken() string {
-	if x != nil {
-		return x.NextPageToken
-	}
-	return ""
-}
-
-func (x *HistoryView) GetFull() bool {
-	if x != nil {
-		return x.Full
-	}
-	return false
-}
-
-func (x *HistoryView) GetOldestAt() string {
-	if x != nil {
-		return x.OldestAt
-	}
-	return ""
-}
-
-type HistoryRecordView struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	User        string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Queue       string                 `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
-	State       string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
-	Reason      string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	ExitCode    int64                  `protobuf:"zigzag64,7,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	SubmittedAt string                 `protobuf:"bytes,8,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
-	StartedAt   string                 `protobuf:"bytes,9,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	EndedAt     string                 `protobuf:"bytes,10,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	ElapsedMs   int64                  `protobuf:"varint,11,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
-	CoreMs      int64                  `protobuf:"varint,12,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs int64                  `protobuf:"varint,13,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	Footprint   *Footprint             `protobuf:"bytes,14,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	Kind        string                 `protobuf:"bytes,15,opt,name=kind,proto3" json:"kind,omitempty"`
-	HistoryUrl  string                 `protobuf:"bytes,16,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
-	// The last ten applications that were merged into a driver, the latest first.
-	Apps []string `protobuf:"bytes,17,rep,name=apps,proto3" json:"apps,omitempty"`
-	// The cluster-mode driver that submitted an application, if any.
-	Driver string `protobuf:"bytes,18,opt,name=driver,proto3" json:"driver,omitempty"`
-	// The driver's part of the peaks and of core_ms. They are set with apps.
-	DriverCores     int64 `protobuf:"varint,19,opt,name=driver_cores,json=driverCores,proto3" json:"driver_cores,omitempty"`
-	DriverMemoryMib int64 `protobuf:"varint,20,opt,name=driver_memory_mib,json=driverMemoryMib,proto3" json:"driver_memory_mib,omitempty"`
-	DriverCoreMs    int64 `protobuf:"varint,21,opt,name=driver_core_ms,json=driverCoreMs,proto3" json:"driver_core_ms,omitempty"`
-	// The name of the latest one, if it differs from name.
-	AppName       string `protobuf:"bytes,30,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
-	ScheduledTime string `protobuf:"bytes,31,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *HistoryRecordView) Reset() {
-	*x = HistoryRecordView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *HistoryRecordView) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*HistoryRecordView) ProtoMessage() {}
-
-func (x *HistoryRecordView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use HistoryRecordView.ProtoReflect.Descriptor instead.
-func (*HistoryRecordView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
-}
-
-func (x *HistoryRecordView) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetQueue() string {
-	if x != nil {
-		return x.Queue
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetExitCode() int64 {
-	if x != nil {
-		return x.ExitCode
-	}
-	return 0
-}
-
-func (x *HistoryRecordView) GetSubmittedAt() string {
-	if x != nil {
-		return x.SubmittedAt
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetStartedAt() string {
-	if x != nil {
-		return x.StartedAt
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetEndedAt() string {
-	if x != nil {
-		return x.EndedAt
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetElapsedMs() int64 {
-	if x != nil {
-		return x.ElapsedMs
-	}
-	return 0
-}
-
-func (x *HistoryRecordView) GetCoreMs() int64 {
-	if x != nil {
-		return x.CoreMs
-	}
-	return 0
-}
-
-func (x *HistoryRecordView) GetMemoryMibMs() int64 {
-	if x != nil {
-		return x.MemoryMibMs
-	}
-	return 0
-}
-
-func (x *HistoryRecordView) GetFootprint() *Footprint {
-	if x != nil {
-		return x.Footprint
-	}
-	return nil
-}
-
-func (x *HistoryRecordView) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetHistoryUrl() string {
-	if x != nil {
-		return x.HistoryUrl
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetApps() []string {
-	if x != nil {
-		return x.Apps
-	}
-	return nil
-}
-
-func (x *HistoryRecordView) GetDriver() string {
-	if x != nil {
-		return x.Driver
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetDriverCores() int64 {
-	if x != nil {
-		return x.DriverCores
-	}
-	return 0
-}
-
-func (x *HistoryRecordView) GetDriverMemoryMib() int64 {
-	if x != nil {
-		return x.DriverMemoryMib
-	}
-	return 0
-}
-
-func (x *HistoryRecordView) GetDriverCoreMs() int64 {
-	if x != nil {
-		return x.DriverCoreMs
-	}
-	return 0
-}
-
-func (x *HistoryRecordView) GetAppName() string {
-	if x != nil {
-		return x.AppName
-	}
-	return ""
-}
-
-func (x *HistoryRecordView) GetScheduledTime() string {
-	if x != nil {
-		return x.ScheduledTime
-	}
-	return ""
-}
-
 type WorkersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Staleness     *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
@@ -1228,7 +868,7 @@ type WorkersResponse struct {
 
 func (x *WorkersResponse) Reset() {
 	*x = WorkersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1240,7 +880,7 @@ func (x *WorkersResponse) String() string {
 func (*WorkersResponse) ProtoMessage() {}
 
 func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1253,7 +893,7 @@ func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersResponse.ProtoReflect.Descriptor instead.
 func (*WorkersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WorkersResponse) GetStaleness() *StalenessView {
@@ -1281,7 +921,7 @@ type WorkerChoice struct {
 
 func (x *WorkerChoice) Reset() {
 	*x = WorkerChoice{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +933,7 @@ func (x *WorkerChoice) String() string {
 func (*WorkerChoice) ProtoMessage() {}
 
 func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +946,7 @@ func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerChoice.ProtoReflect.Descriptor instead.
 func (*WorkerChoice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkerChoice) GetIds() []string {
@@ -1335,7 +975,7 @@ type DrainWorkersRequest struct {
 
 func (x *DrainWorkersRequest) Reset() {
 	*x = DrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +987,7 @@ func (x *DrainWorkersRequest) String() string {
 func (*DrainWorkersRequest) ProtoMessage() {}
 
 func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1000,7 @@ func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1393,7 +1033,7 @@ type UndrainWorkersRequest struct {
 
 func (x *UndrainWorkersRequest) Reset() {
 	*x = UndrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1045,7 @@ func (x *UndrainWorkersRequest) String() string {
 func (*UndrainWorkersRequest) ProtoMessage() {}
 
 func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1058,7 @@ func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*UndrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UndrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1438,7 +1078,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1090,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1103,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DrainResponse) GetWorkers() []string {
@@ -1487,7 +1127,7 @@ type DrainView struct {
 
 func (x *DrainView) Reset() {
 	*x = DrainView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1139,7 @@ func (x *DrainView) String() string {
 func (*DrainView) ProtoMessage() {}
 
 func (x *DrainView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1152,7 @@ func (x *DrainView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainView.ProtoReflect.Descriptor instead.
 func (*DrainView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DrainView) GetReason() string {
@@ -1559,7 +1199,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1211,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1224,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetSettingsRequest) GetValues() map[string]string {
@@ -1603,7 +1243,7 @@ type RaftServersResponse struct {
 
 func (x *RaftServersResponse) Reset() {
 	*x = RaftServersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1255,7 @@ func (x *RaftServersResponse) String() string {
 func (*RaftServersResponse) ProtoMessage() {}
 
 func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1268,7 @@ func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServersResponse.ProtoReflect.Descriptor instead.
 func (*RaftServersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RaftServersResponse) GetMasters() []*MasterView {
@@ -1647,7 +1287,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1299,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1312,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1691,7 +1331,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1343,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1356,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RemoveMasterRequest) GetId() string {
@@ -1735,7 +1375,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1387,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1400,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FinalizeUpgradeResponse) GetFeatureLevel() uint32 {
@@ -1779,7 +1419,7 @@ type GossipMembersResponse struct {
 
 func (x *GossipMembersResponse) Reset() {
 	*x = GossipMembersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1431,7 @@ func (x *GossipMembersResponse) String() string {
 func (*GossipMembersResponse) ProtoMessage() {}
 
 func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1444,7 @@ func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMembersResponse.ProtoReflect.Descriptor instead.
 func (*GossipMembersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GossipMembersResponse) GetMembers() []*GossipMemberView {
@@ -1830,7 +1470,7 @@ type ChangeGossipKeysRequest struct {
 
 func (x *ChangeGossipKeysRequest) Reset() {
 	*x = ChangeGossipKeysRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1482,7 @@ func (x *ChangeGossipKeysRequest) String() string {
 func (*ChangeGossipKeysRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1495,7 @@ func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ChangeGossipKeysRequest) GetAction() string {
@@ -1900,7 +1540,7 @@ type GossipKeysView struct {
 
 func (x *GossipKeysView) Reset() {
 	*x = GossipKeysView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +1552,7 @@ func (x *GossipKeysView) String() string {
 func (*GossipKeysView) ProtoMessage() {}
 
 func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +1565,7 @@ func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysView.ProtoReflect.Descriptor instead.
 func (*GossipKeysView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GossipKeysView) GetKeys() []*GossipKeyView {
@@ -1974,7 +1614,7 @@ type GossipKeyView struct {
 
 func (x *GossipKeyView) Reset() {
 	*x = GossipKeyView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +1626,7 @@ func (x *GossipKeyView) String() string {
 func (*GossipKeyView) ProtoMessage() {}
 
 func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +1639,7 @@ func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeyView.ProtoReflect.Descriptor instead.
 func (*GossipKeyView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GossipKeyView) GetId() string {
@@ -2055,7 +1695,7 @@ type SettingsView struct {
 
 func (x *SettingsView) Reset() {
 	*x = SettingsView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2067,7 +1707,7 @@ func (x *SettingsView) String() string {
 func (*SettingsView) ProtoMessage() {}
 
 func (x *SettingsView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2080,7 +1720,7 @@ func (x *SettingsView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingsView.ProtoReflect.Descriptor instead.
 func (*SettingsView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SettingsView) GetSpreadOutApps() bool {
@@ -2260,7 +1900,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +1912,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +1925,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Queue) GetName() string {
@@ -2357,7 +1997,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2369,7 +2009,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2382,7 +2022,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Group) GetName() string {
@@ -2424,7 +2064,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2076,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2089,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Grant) GetName() string {
@@ -2482,7 +2122,7 @@ type StalenessView struct {
 
 func (x *StalenessView) Reset() {
 	*x = StalenessView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2134,7 @@ func (x *StalenessView) String() string {
 func (*StalenessView) ProtoMessage() {}
 
 func (x *StalenessView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2147,7 @@ func (x *StalenessView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StalenessView.ProtoReflect.Descriptor instead.
 func (*StalenessView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StalenessView) GetMaster() string {
@@ -2576,23 +2216,23 @@ type ClusterView struct {
 	Masters   []*MasterView          `protobuf:"bytes,6,rep,name=masters,proto3" json:"masters,omitempty"`
 	Workers   []*WorkerView          `protobuf:"bytes,7,rep,name=workers,proto3" json:"workers,omitempty"`
 	// The oldest 100 active jobs, and a few later ones that wait or keep crashing. Jobs lists all.
-	Apps      []*JobView   `protobuf:"bytes,8,rep,name=apps,proto3" json:"apps,omitempty"`
-	EndedApps int64        `protobuf:"varint,9,opt,name=ended_apps,json=endedApps,proto3" json:"ended_apps,omitempty"`
+	Jobs      []*JobView   `protobuf:"bytes,8,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	EndedJobs int64        `protobuf:"varint,9,opt,name=ended_jobs,json=endedJobs,proto3" json:"ended_jobs,omitempty"`
 	Alarms    []*AlarmView `protobuf:"bytes,10,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// Authentication mode of the responding master.
 	Access       string `protobuf:"bytes,11,opt,name=access,proto3" json:"access,omitempty"`
 	FeatureLevel uint32 `protobuf:"varint,12,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	// Highest feature level that the responding master supports.
 	MaxFeatureLevel uint32 `protobuf:"varint,13,opt,name=max_feature_level,json=maxFeatureLevel,proto3" json:"max_feature_level,omitempty"`
-	ActiveApps      int64  `protobuf:"varint,14,opt,name=active_apps,json=activeApps,proto3" json:"active_apps,omitempty"`
-	CrashingApps    int64  `protobuf:"varint,15,opt,name=crashing_apps,json=crashingApps,proto3" json:"crashing_apps,omitempty"`
+	ActiveJobs      int64  `protobuf:"varint,14,opt,name=active_jobs,json=activeJobs,proto3" json:"active_jobs,omitempty"`
+	CrashingJobs    int64  `protobuf:"varint,15,opt,name=crashing_jobs,json=crashingJobs,proto3" json:"crashing_jobs,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ClusterView) Reset() {
 	*x = ClusterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2244,7 @@ func (x *ClusterView) String() string {
 func (*ClusterView) ProtoMessage() {}
 
 func (x *ClusterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2257,7 @@ func (x *ClusterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterView.ProtoReflect.Descriptor instead.
 func (*ClusterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ClusterView) GetVersion() int64 {
@@ -2669,16 +2309,16 @@ func (x *ClusterView) GetWorkers() []*WorkerView {
 	return nil
 }
 
-func (x *ClusterView) GetApps() []*JobView {
+func (x *ClusterView) GetJobs() []*JobView {
 	if x != nil {
-		return x.Apps
+		return x.Jobs
 	}
 	return nil
 }
 
-func (x *ClusterView) GetEndedApps() int64 {
+func (x *ClusterView) GetEndedJobs() int64 {
 	if x != nil {
-		return x.EndedApps
+		return x.EndedJobs
 	}
 	return 0
 }
@@ -2711,16 +2351,16 @@ func (x *ClusterView) GetMaxFeatureLevel() uint32 {
 	return 0
 }
 
-func (x *ClusterView) GetActiveApps() int64 {
+func (x *ClusterView) GetActiveJobs() int64 {
 	if x != nil {
-		return x.ActiveApps
+		return x.ActiveJobs
 	}
 	return 0
 }
 
-func (x *ClusterView) GetCrashingApps() int64 {
+func (x *ClusterView) GetCrashingJobs() int64 {
 	if x != nil {
-		return x.CrashingApps
+		return x.CrashingJobs
 	}
 	return 0
 }
@@ -2737,7 +2377,7 @@ type AlarmView struct {
 
 func (x *AlarmView) Reset() {
 	*x = AlarmView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2749,7 +2389,7 @@ func (x *AlarmView) String() string {
 func (*AlarmView) ProtoMessage() {}
 
 func (x *AlarmView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2762,7 +2402,7 @@ func (x *AlarmView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlarmView.ProtoReflect.Descriptor instead.
 func (*AlarmView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AlarmView) GetKind() string {
@@ -2814,7 +2454,7 @@ type MasterView struct {
 
 func (x *MasterView) Reset() {
 	*x = MasterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +2466,7 @@ func (x *MasterView) String() string {
 func (*MasterView) ProtoMessage() {}
 
 func (x *MasterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +2479,7 @@ func (x *MasterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterView.ProtoReflect.Descriptor instead.
 func (*MasterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MasterView) GetId() string {
@@ -2972,7 +2612,7 @@ type WorkerView struct {
 
 func (x *WorkerView) Reset() {
 	*x = WorkerView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +2624,7 @@ func (x *WorkerView) String() string {
 func (*WorkerView) ProtoMessage() {}
 
 func (x *WorkerView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +2637,7 @@ func (x *WorkerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerView.ProtoReflect.Descriptor instead.
 func (*WorkerView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WorkerView) GetId() string {
@@ -3255,19 +2895,23 @@ type JobView struct {
 	ClusterDriver *DriverView `protobuf:"bytes,47,opt,name=cluster_driver,json=clusterDriver,proto3" json:"cluster_driver,omitempty"`
 	AppName       string      `protobuf:"bytes,48,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
 	// A supervised driver or a service that keeps failing.
-	Crashing      bool     `protobuf:"varint,49,opt,name=crashing,proto3" json:"crashing,omitempty"`
-	Replaces      []string `protobuf:"bytes,80,rep,name=replaces,proto3" json:"replaces,omitempty"`
-	Replacing     bool     `protobuf:"varint,81,opt,name=replacing,proto3" json:"replacing,omitempty"`
-	Stopping      int64    `protobuf:"varint,82,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	Rerunnable    bool     `protobuf:"varint,83,opt,name=rerunnable,proto3" json:"rerunnable,omitempty"`
-	Scheduled     bool     `protobuf:"varint,84,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	Crashing   bool     `protobuf:"varint,49,opt,name=crashing,proto3" json:"crashing,omitempty"`
+	Replaces   []string `protobuf:"bytes,80,rep,name=replaces,proto3" json:"replaces,omitempty"`
+	Replacing  bool     `protobuf:"varint,81,opt,name=replacing,proto3" json:"replacing,omitempty"`
+	Stopping   int64    `protobuf:"varint,82,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Rerunnable bool     `protobuf:"varint,83,opt,name=rerunnable,proto3" json:"rerunnable,omitempty"`
+	Scheduled  bool     `protobuf:"varint,84,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	// From the first placement to the termination.
+	ElapsedMs int64 `protobuf:"varint,85,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
+	// Absent unless the job waits.
+	Wait          *WaitView `protobuf:"bytes,86,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobView) Reset() {
 	*x = JobView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +2923,7 @@ func (x *JobView) String() string {
 func (*JobView) ProtoMessage() {}
 
 func (x *JobView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +2936,7 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobView.ProtoReflect.Descriptor instead.
 func (*JobView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JobView) GetVersion() int64 {
@@ -3603,6 +3247,105 @@ func (x *JobView) GetScheduled() bool {
 	return false
 }
 
+func (x *JobView) GetElapsedMs() int64 {
+	if x != nil {
+		return x.ElapsedMs
+	}
+	return 0
+}
+
+func (x *JobView) GetWait() *WaitView {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+// The short form of a WhyView.
+type WaitView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Summary       string                 `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Never         bool                   `protobuf:"varint,4,opt,name=never,proto3" json:"never,omitempty"`
+	AgeMs         int64                  `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Position      int64                  `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitView) Reset() {
+	*x = WaitView{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitView) ProtoMessage() {}
+
+func (x *WaitView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitView.ProtoReflect.Descriptor instead.
+func (*WaitView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *WaitView) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *WaitView) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *WaitView) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *WaitView) GetNever() bool {
+	if x != nil {
+		return x.Never
+	}
+	return false
+}
+
+func (x *WaitView) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *WaitView) GetPosition() int64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
 type DriverView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -3649,7 +3392,7 @@ type DriverView struct {
 
 func (x *DriverView) Reset() {
 	*x = DriverView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3404,7 @@ func (x *DriverView) String() string {
 func (*DriverView) ProtoMessage() {}
 
 func (x *DriverView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3417,7 @@ func (x *DriverView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverView.ProtoReflect.Descriptor instead.
 func (*DriverView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DriverView) GetVersion() int64 {
@@ -3940,7 +3683,7 @@ type AmountView struct {
 
 func (x *AmountView) Reset() {
 	*x = AmountView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +3695,7 @@ func (x *AmountView) String() string {
 func (*AmountView) ProtoMessage() {}
 
 func (x *AmountView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +3708,7 @@ func (x *AmountView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmountView.ProtoReflect.Descriptor instead.
 func (*AmountView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AmountView) GetCores() int64 {
@@ -4002,7 +3745,7 @@ type UsedView struct {
 
 func (x *UsedView) Reset() {
 	*x = UsedView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +3757,7 @@ func (x *UsedView) String() string {
 func (*UsedView) ProtoMessage() {}
 
 func (x *UsedView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +3770,7 @@ func (x *UsedView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedView.ProtoReflect.Descriptor instead.
 func (*UsedView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UsedView) GetCores() float64 {
@@ -4060,7 +3803,6 @@ func (x *UsedView) GetNote() string {
 
 type BatchView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Retries       int64                  `protobuf:"varint,1,opt,name=retries,proto3" json:"retries,omitempty"`
 	Failed        int64                  `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
 	FailedIndexes []int64                `protobuf:"varint,3,rep,packed,name=failed_indexes,json=failedIndexes,proto3" json:"failed_indexes,omitempty"`
 	Gang          bool                   `protobuf:"varint,4,opt,name=gang,proto3" json:"gang,omitempty"`
@@ -4070,7 +3812,7 @@ type BatchView struct {
 
 func (x *BatchView) Reset() {
 	*x = BatchView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4082,7 +3824,7 @@ func (x *BatchView) String() string {
 func (*BatchView) ProtoMessage() {}
 
 func (x *BatchView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4095,14 +3837,7 @@ func (x *BatchView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchView.ProtoReflect.Descriptor instead.
 func (*BatchView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
-}
-
-func (x *BatchView) GetRetries() int64 {
-	if x != nil {
-		return x.Retries
-	}
-	return 0
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BatchView) GetFailed() int64 {
@@ -4128,7 +3863,7 @@ func (x *BatchView) GetGang() bool {
 
 type ExecutorView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Executor      int64                  `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
 	Profile       int64                  `protobuf:"varint,3,opt,name=profile,proto3" json:"profile,omitempty"`
 	Worker        string                 `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
@@ -4158,7 +3893,7 @@ type ExecutorView struct {
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +3905,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,12 +3918,12 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
-func (x *ExecutorView) GetApp() string {
+func (x *ExecutorView) GetJob() string {
 	if x != nil {
-		return x.App
+		return x.Job
 	}
 	return ""
 }
@@ -4367,7 +4102,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4379,7 +4114,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4127,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -4442,7 +4177,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4189,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4202,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UserLimits) GetName() string {
@@ -4510,7 +4245,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4257,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4270,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -4654,74 +4389,37 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x05value:\x028\x01\"3\n" +
 	"\x12AwaitLeaderRequest\x12\x1d\n" +
 	"\n" +
-	"other_than\x18\x01 \x01(\tR\totherThan\"\xdc\x01\n" +
-	"\vJobsRequest\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\bR\x05ended\x12\x14\n" +
-	"\x05merge\x18\x02 \x01(\bR\x05merge\x12\x12\n" +
-	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1b\n" +
-	"\tpage_size\x18\x05 \x01(\x03R\bpageSize\x12\x1d\n" +
+	"other_than\x18\x01 \x01(\tR\totherThan\"\xfc\x01\n" +
+	"\vJobsRequest\x12\x10\n" +
+	"\x03all\x18\x01 \x01(\bR\x03all\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12\x19\n" +
+	"\bsince_ms\x18\x06 \x01(\x03R\asinceMs\x12\x1b\n" +
+	"\tpage_size\x18\a \x01(\x03R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x18\n" +
-	"\adrivers\x18\a \x01(\bR\adrivers\x12!\n" +
-	"\fdriver_state\x18\b \x01(\tR\vdriverState\"\xa6\x01\n" +
+	"page_token\x18\b \x01(\tR\tpageToken\x12\x1a\n" +
+	"\bstopping\x18\t \x01(\bR\bstopping\x12\x14\n" +
+	"\x05brief\x18\n" +
+	" \x01(\bR\x05brief\"\x80\x02\n" +
 	"\fJobsResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12.\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.JobViewR\x04jobs\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"J\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\x03R\aversion\x12!\n" +
+	"\fhistory_full\x18\x05 \x01(\bR\vhistoryFull\x12\x1b\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"m\n" +
 	"\n" +
 	"JobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06strong\x18\x02 \x01(\bR\x06strong\x12\x14\n" +
-	"\x05merge\x18\x03 \x01(\bR\x05merge\"8\n" +
+	"\x06strong\x18\x02 \x01(\bR\x06strong\x12\x16\n" +
+	"\x06unique\x18\x03 \x01(\bR\x06unique\x12\x1f\n" +
+	"\vrecord_only\x18\x04 \x01(\bR\n" +
+	"recordOnly\"8\n" +
 	"\x0eWaitJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\xd1\x01\n" +
-	"\x0eHistoryRequest\x12\x12\n" +
-	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\x12\x19\n" +
-	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1b\n" +
-	"\tpage_size\x18\a \x01(\x03R\bpageSize\x12\x14\n" +
-	"\x05merge\x18\b \x01(\bR\x05merge\"\x80\x02\n" +
-	"\vHistoryView\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
-	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
-	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x12\x12\n" +
-	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xb9\x05\n" +
-	"\x11HistoryRecordView\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
-	"\x05queue\x18\x04 \x01(\tR\x05queue\x12\x14\n" +
-	"\x05state\x18\x05 \x01(\tR\x05state\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1b\n" +
-	"\texit_code\x18\a \x01(\x12R\bexitCode\x12!\n" +
-	"\fsubmitted_at\x18\b \x01(\tR\vsubmittedAt\x12\x1d\n" +
-	"\n" +
-	"started_at\x18\t \x01(\tR\tstartedAt\x12\x19\n" +
-	"\bended_at\x18\n" +
-	" \x01(\tR\aendedAt\x12\x1d\n" +
-	"\n" +
-	"elapsed_ms\x18\v \x01(\x03R\telapsedMs\x12\x17\n" +
-	"\acore_ms\x18\f \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18\r \x01(\x03R\vmemoryMibMs\x12:\n" +
-	"\tfootprint\x18\x0e \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x12\n" +
-	"\x04kind\x18\x0f \x01(\tR\x04kind\x12\x1f\n" +
-	"\vhistory_url\x18\x10 \x01(\tR\n" +
-	"historyUrl\x12\x12\n" +
-	"\x04apps\x18\x11 \x03(\tR\x04apps\x12\x16\n" +
-	"\x06driver\x18\x12 \x01(\tR\x06driver\x12!\n" +
-	"\fdriver_cores\x18\x13 \x01(\x03R\vdriverCores\x12*\n" +
-	"\x11driver_memory_mib\x18\x14 \x01(\x03R\x0fdriverMemoryMib\x12$\n" +
-	"\x0edriver_core_ms\x18\x15 \x01(\x03R\fdriverCoreMs\x12\x19\n" +
-	"\bapp_name\x18\x1e \x01(\tR\aappName\x12%\n" +
-	"\x0escheduled_time\x18\x1f \x01(\tR\rscheduledTime\"\x8a\x01\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\x8a\x01\n" +
 	"\x0fWorkersResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +
 	"\aworkers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\"6\n" +
@@ -4839,17 +4537,17 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"state_hash\x18\x05 \x01(\tR\tstateHash\x127\n" +
 	"\amasters\x18\x06 \x03(\v2\x1d.hearth.cluster.v1.MasterViewR\amasters\x127\n" +
 	"\aworkers\x18\a \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\x12.\n" +
-	"\x04apps\x18\b \x03(\v2\x1a.hearth.cluster.v1.JobViewR\x04apps\x12\x1d\n" +
+	"\x04jobs\x18\b \x03(\v2\x1a.hearth.cluster.v1.JobViewR\x04jobs\x12\x1d\n" +
 	"\n" +
-	"ended_apps\x18\t \x01(\x03R\tendedApps\x124\n" +
+	"ended_jobs\x18\t \x01(\x03R\tendedJobs\x124\n" +
 	"\x06alarms\x18\n" +
 	" \x03(\v2\x1c.hearth.cluster.v1.AlarmViewR\x06alarms\x12\x16\n" +
 	"\x06access\x18\v \x01(\tR\x06access\x12#\n" +
 	"\rfeature_level\x18\f \x01(\rR\ffeatureLevel\x12*\n" +
 	"\x11max_feature_level\x18\r \x01(\rR\x0fmaxFeatureLevel\x12\x1f\n" +
-	"\vactive_apps\x18\x0e \x01(\x03R\n" +
-	"activeApps\x12#\n" +
-	"\rcrashing_apps\x18\x0f \x01(\x03R\fcrashingApps\"c\n" +
+	"\vactive_jobs\x18\x0e \x01(\x03R\n" +
+	"activeJobs\x12#\n" +
+	"\rcrashing_jobs\x18\x0f \x01(\x03R\fcrashingJobs\"c\n" +
 	"\tAlarmView\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
@@ -4917,7 +4615,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\r\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\r\n" +
 	"\aJobView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4967,10 +4665,20 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"rerunnable\x18S \x01(\bR\n" +
 	"rerunnable\x12\x1c\n" +
-	"\tscheduled\x18T \x01(\bR\tscheduled\x1aA\n" +
+	"\tscheduled\x18T \x01(\bR\tscheduled\x12\x1d\n" +
+	"\n" +
+	"elapsed_ms\x18U \x01(\x03R\telapsedMs\x12/\n" +
+	"\x04wait\x18V \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf9\t\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x95\x01\n" +
+	"\bWaitView\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
+	"\x05never\x18\x04 \x01(\bR\x05never\x12\x15\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\x12\x1a\n" +
+	"\bposition\x18\x06 \x01(\x03R\bposition\"\xf9\t\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -5035,14 +4743,13 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04note\x18\x04 \x01(\tR\x04noteB\b\n" +
 	"\x06_coresB\r\n" +
 	"\v_memory_mibB\v\n" +
-	"\t_disk_mib\"x\n" +
-	"\tBatchView\x12\x18\n" +
-	"\aretries\x18\x01 \x01(\x03R\aretries\x12\x16\n" +
+	"\t_disk_mib\"^\n" +
+	"\tBatchView\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12%\n" +
 	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\x12\x12\n" +
 	"\x04gang\x18\x04 \x01(\bR\x04gang\"\xac\x06\n" +
 	"\fExecutorView\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\x12\x18\n" +
 	"\aprofile\x18\x03 \x01(\x03R\aprofile\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12\x14\n" +
@@ -5097,7 +4804,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
 	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
 	"\x15max_rss_allocated_mib\x18\n" +
-	" \x01(\x03R\x12maxRssAllocatedMib2\xad\x10\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib2\xdf\x0f\n" +
 	"\aCluster\x12V\n" +
 	"\tSubmitJob\x12#.hearth.cluster.v1.SubmitJobRequest\x1a$.hearth.cluster.v1.SubmitJobResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
@@ -5125,8 +4832,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"GossipKeys\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.GossipKeysView\x12a\n" +
 	"\x10ChangeGossipKeys\x12*.hearth.cluster.v1.ChangeGossipKeysRequest\x1a!.hearth.cluster.v1.GossipKeysView\x12X\n" +
 	"\fDrainWorkers\x12&.hearth.cluster.v1.DrainWorkersRequest\x1a .hearth.cluster.v1.DrainResponse\x12\\\n" +
-	"\x0eUndrainWorkers\x12(.hearth.cluster.v1.UndrainWorkersRequest\x1a .hearth.cluster.v1.DrainResponse\x12L\n" +
-	"\aHistory\x12!.hearth.cluster.v1.HistoryRequest\x1a\x1e.hearth.cluster.v1.HistoryViewB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"\x0eUndrainWorkers\x12(.hearth.cluster.v1.UndrainWorkersRequest\x1a .hearth.cluster.v1.DrainResponseB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_cluster_proto_rawDescOnce sync.Once
@@ -5140,7 +4846,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*SubmitJobRequest)(nil),          // 0: hearth.cluster.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),         // 1: hearth.cluster.v1.SubmitJobResponse
@@ -5154,178 +4860,172 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*JobsResponse)(nil),              // 9: hearth.cluster.v1.JobsResponse
 	(*JobRequest)(nil),                // 10: hearth.cluster.v1.JobRequest
 	(*WaitJobRequest)(nil),            // 11: hearth.cluster.v1.WaitJobRequest
-	(*HistoryRequest)(nil),            // 12: hearth.cluster.v1.HistoryRequest
-	(*HistoryView)(nil),               // 13: hearth.cluster.v1.HistoryView
-	(*HistoryRecordView)(nil),         // 14: hearth.cluster.v1.HistoryRecordView
-	(*WorkersResponse)(nil),           // 15: hearth.cluster.v1.WorkersResponse
-	(*WorkerChoice)(nil),              // 16: hearth.cluster.v1.WorkerChoice
-	(*DrainWorkersRequest)(nil),       // 17: hearth.cluster.v1.DrainWorkersRequest
-	(*UndrainWorkersRequest)(nil),     // 18: hearth.cluster.v1.UndrainWorkersRequest
-	(*DrainResponse)(nil),             // 19: hearth.cluster.v1.DrainResponse
-	(*DrainView)(nil),                 // 20: hearth.cluster.v1.DrainView
-	(*SetSettingsRequest)(nil),        // 21: hearth.cluster.v1.SetSettingsRequest
-	(*RaftServersResponse)(nil),       // 22: hearth.cluster.v1.RaftServersResponse
-	(*TransferLeadershipRequest)(nil), // 23: hearth.cluster.v1.TransferLeadershipRequest
-	(*RemoveMasterRequest)(nil),       // 24: hearth.cluster.v1.RemoveMasterRequest
-	(*FinalizeUpgradeResponse)(nil),   // 25: hearth.cluster.v1.FinalizeUpgradeResponse
-	(*GossipMembersResponse)(nil),     // 26: hearth.cluster.v1.GossipMembersResponse
-	(*ChangeGossipKeysRequest)(nil),   // 27: hearth.cluster.v1.ChangeGossipKeysRequest
-	(*GossipKeysView)(nil),            // 28: hearth.cluster.v1.GossipKeysView
-	(*GossipKeyView)(nil),             // 29: hearth.cluster.v1.GossipKeyView
-	(*SettingsView)(nil),              // 30: hearth.cluster.v1.SettingsView
-	(*Queue)(nil),                     // 31: hearth.cluster.v1.Queue
-	(*Group)(nil),                     // 32: hearth.cluster.v1.Group
-	(*Grant)(nil),                     // 33: hearth.cluster.v1.Grant
-	(*StalenessView)(nil),             // 34: hearth.cluster.v1.StalenessView
-	(*ClusterView)(nil),               // 35: hearth.cluster.v1.ClusterView
-	(*AlarmView)(nil),                 // 36: hearth.cluster.v1.AlarmView
-	(*MasterView)(nil),                // 37: hearth.cluster.v1.MasterView
-	(*WorkerView)(nil),                // 38: hearth.cluster.v1.WorkerView
-	(*JobView)(nil),                   // 39: hearth.cluster.v1.JobView
-	(*DriverView)(nil),                // 40: hearth.cluster.v1.DriverView
-	(*AmountView)(nil),                // 41: hearth.cluster.v1.AmountView
-	(*UsedView)(nil),                  // 42: hearth.cluster.v1.UsedView
-	(*BatchView)(nil),                 // 43: hearth.cluster.v1.BatchView
-	(*ExecutorView)(nil),              // 44: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 45: hearth.cluster.v1.GossipMemberView
-	(*UserLimits)(nil),                // 46: hearth.cluster.v1.UserLimits
-	(*Footprint)(nil),                 // 47: hearth.cluster.v1.Footprint
-	nil,                               // 48: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 49: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 50: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 51: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	nil,                               // 52: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 53: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	nil,                               // 54: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 55: hearth.cluster.v1.JobView.EndedExecutorsEntry
-	nil,                               // 56: hearth.cluster.v1.DriverView.ResourcesEntry
-	nil,                               // 57: hearth.cluster.v1.AmountView.ResourcesEntry
-	nil,                               // 58: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*JobSpec)(nil),                   // 59: hearth.cluster.v1.JobSpec
-	(*DrainTerms)(nil),                // 60: hearth.cluster.v1.DrainTerms
-	(*JobSpecView)(nil),               // 61: hearth.cluster.v1.JobSpecView
-	(*Overhead)(nil),                  // 62: hearth.cluster.v1.Overhead
-	(*ProcessView)(nil),               // 63: hearth.cluster.v1.ProcessView
-	(*Profile)(nil),                   // 64: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 65: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 66: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 67: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 68: hearth.cluster.v1.LogChunk
+	(*WorkersResponse)(nil),           // 12: hearth.cluster.v1.WorkersResponse
+	(*WorkerChoice)(nil),              // 13: hearth.cluster.v1.WorkerChoice
+	(*DrainWorkersRequest)(nil),       // 14: hearth.cluster.v1.DrainWorkersRequest
+	(*UndrainWorkersRequest)(nil),     // 15: hearth.cluster.v1.UndrainWorkersRequest
+	(*DrainResponse)(nil),             // 16: hearth.cluster.v1.DrainResponse
+	(*DrainView)(nil),                 // 17: hearth.cluster.v1.DrainView
+	(*SetSettingsRequest)(nil),        // 18: hearth.cluster.v1.SetSettingsRequest
+	(*RaftServersResponse)(nil),       // 19: hearth.cluster.v1.RaftServersResponse
+	(*TransferLeadershipRequest)(nil), // 20: hearth.cluster.v1.TransferLeadershipRequest
+	(*RemoveMasterRequest)(nil),       // 21: hearth.cluster.v1.RemoveMasterRequest
+	(*FinalizeUpgradeResponse)(nil),   // 22: hearth.cluster.v1.FinalizeUpgradeResponse
+	(*GossipMembersResponse)(nil),     // 23: hearth.cluster.v1.GossipMembersResponse
+	(*ChangeGossipKeysRequest)(nil),   // 24: hearth.cluster.v1.ChangeGossipKeysRequest
+	(*GossipKeysView)(nil),            // 25: hearth.cluster.v1.GossipKeysView
+	(*GossipKeyView)(nil),             // 26: hearth.cluster.v1.GossipKeyView
+	(*SettingsView)(nil),              // 27: hearth.cluster.v1.SettingsView
+	(*Queue)(nil),                     // 28: hearth.cluster.v1.Queue
+	(*Group)(nil),                     // 29: hearth.cluster.v1.Group
+	(*Grant)(nil),                     // 30: hearth.cluster.v1.Grant
+	(*StalenessView)(nil),             // 31: hearth.cluster.v1.StalenessView
+	(*ClusterView)(nil),               // 32: hearth.cluster.v1.ClusterView
+	(*AlarmView)(nil),                 // 33: hearth.cluster.v1.AlarmView
+	(*MasterView)(nil),                // 34: hearth.cluster.v1.MasterView
+	(*WorkerView)(nil),                // 35: hearth.cluster.v1.WorkerView
+	(*JobView)(nil),                   // 36: hearth.cluster.v1.JobView
+	(*WaitView)(nil),                  // 37: hearth.cluster.v1.WaitView
+	(*DriverView)(nil),                // 38: hearth.cluster.v1.DriverView
+	(*AmountView)(nil),                // 39: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),                  // 40: hearth.cluster.v1.UsedView
+	(*BatchView)(nil),                 // 41: hearth.cluster.v1.BatchView
+	(*ExecutorView)(nil),              // 42: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 43: hearth.cluster.v1.GossipMemberView
+	(*UserLimits)(nil),                // 44: hearth.cluster.v1.UserLimits
+	(*Footprint)(nil),                 // 45: hearth.cluster.v1.Footprint
+	nil,                               // 46: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 47: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 48: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 49: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	nil,                               // 50: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	nil,                               // 52: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 53: hearth.cluster.v1.JobView.EndedExecutorsEntry
+	nil,                               // 54: hearth.cluster.v1.DriverView.ResourcesEntry
+	nil,                               // 55: hearth.cluster.v1.AmountView.ResourcesEntry
+	nil,                               // 56: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*JobSpec)(nil),                   // 57: hearth.cluster.v1.JobSpec
+	(*DrainTerms)(nil),                // 58: hearth.cluster.v1.DrainTerms
+	(*JobSpecView)(nil),               // 59: hearth.cluster.v1.JobSpecView
+	(*Overhead)(nil),                  // 60: hearth.cluster.v1.Overhead
+	(*ProcessView)(nil),               // 61: hearth.cluster.v1.ProcessView
+	(*Profile)(nil),                   // 62: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 63: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 64: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 65: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 66: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	59, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
-	48, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	49, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	34, // 3: hearth.cluster.v1.JobsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	39, // 4: hearth.cluster.v1.JobsResponse.jobs:type_name -> hearth.cluster.v1.JobView
-	34, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	14, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
-	47, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
-	34, // 8: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	38, // 9: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
-	16, // 10: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	60, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
-	16, // 12: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	50, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	37, // 14: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	45, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
-	29, // 16: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
-	31, // 17: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	46, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
-	32, // 19: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
-	51, // 20: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	33, // 21: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
-	33, // 22: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
-	34, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	37, // 24: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
-	38, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	39, // 26: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.JobView
-	36, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	52, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	53, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	54, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
-	20, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	42, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
-	42, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
-	44, // 34: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	61, // 35: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
-	55, // 36: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
-	43, // 37: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
-	47, // 38: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
-	62, // 39: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
-	41, // 40: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
-	42, // 41: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
-	40, // 42: hearth.cluster.v1.JobView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
-	62, // 43: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
-	56, // 44: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	63, // 45: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	44, // 46: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	47, // 47: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
-	42, // 48: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
-	57, // 49: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	58, // 50: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	42, // 51: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
-	64, // 52: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	65, // 53: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	65, // 54: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	65, // 55: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 56: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
-	2,  // 57: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 58: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
-	4,  // 59: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 60: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	6,  // 61: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	66, // 62: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	7,  // 63: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
-	66, // 64: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	8,  // 65: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
-	10, // 66: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
-	66, // 67: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	11, // 68: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
-	66, // 69: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	21, // 70: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	66, // 71: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	23, // 72: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	24, // 73: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	66, // 74: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	66, // 75: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	67, // 76: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	66, // 77: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	27, // 78: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	17, // 79: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	18, // 80: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	12, // 81: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
-	1,  // 82: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
-	66, // 83: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	66, // 84: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
-	66, // 85: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	66, // 86: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	66, // 87: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	34, // 88: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	34, // 89: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
-	35, // 90: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	9,  // 91: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
-	39, // 92: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
-	15, // 93: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	39, // 94: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
-	30, // 95: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	66, // 96: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	22, // 97: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	66, // 98: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	66, // 99: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	25, // 100: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	26, // 101: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	68, // 102: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	28, // 103: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	28, // 104: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	19, // 105: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	19, // 106: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	13, // 107: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
-	82, // [82:108] is the sub-list for method output_type
-	56, // [56:82] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	57, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
+	46, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	47, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	31, // 3: hearth.cluster.v1.JobsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	36, // 4: hearth.cluster.v1.JobsResponse.jobs:type_name -> hearth.cluster.v1.JobView
+	31, // 5: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	35, // 6: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
+	13, // 7: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	58, // 8: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	13, // 9: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	48, // 10: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	34, // 11: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
+	43, // 12: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	26, // 13: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
+	28, // 14: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
+	44, // 15: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
+	29, // 16: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
+	49, // 17: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	30, // 18: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
+	30, // 19: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
+	31, // 20: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	34, // 21: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
+	35, // 22: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
+	36, // 23: hearth.cluster.v1.ClusterView.jobs:type_name -> hearth.cluster.v1.JobView
+	33, // 24: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
+	50, // 25: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	51, // 26: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	52, // 27: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	17, // 28: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
+	40, // 29: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
+	40, // 30: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
+	42, // 31: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	59, // 32: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
+	53, // 33: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
+	41, // 34: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
+	45, // 35: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
+	60, // 36: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
+	39, // 37: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
+	40, // 38: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
+	38, // 39: hearth.cluster.v1.JobView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
+	37, // 40: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
+	60, // 41: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
+	54, // 42: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
+	61, // 43: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	42, // 44: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	45, // 45: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
+	40, // 46: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
+	55, // 47: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	56, // 48: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	40, // 49: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	62, // 50: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	63, // 51: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	63, // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	63, // 53: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 54: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
+	2,  // 55: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 56: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
+	4,  // 57: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 58: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	6,  // 59: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	64, // 60: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	7,  // 61: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
+	64, // 62: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	8,  // 63: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
+	10, // 64: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
+	64, // 65: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	11, // 66: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
+	64, // 67: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	18, // 68: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	64, // 69: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	20, // 70: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	21, // 71: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	64, // 72: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	64, // 73: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	65, // 74: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	64, // 75: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	24, // 76: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	14, // 77: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	15, // 78: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	1,  // 79: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
+	64, // 80: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	64, // 81: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
+	64, // 82: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	64, // 83: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	64, // 84: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	31, // 85: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	31, // 86: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
+	32, // 87: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	9,  // 88: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
+	36, // 89: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
+	12, // 90: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	36, // 91: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
+	27, // 92: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	64, // 93: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	19, // 94: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	64, // 95: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	64, // 96: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	22, // 97: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	23, // 98: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	66, // 99: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	25, // 100: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	25, // 101: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	16, // 102: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	16, // 103: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	79, // [79:104] is the sub-list for method output_type
+	54, // [54:79] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -5334,14 +5034,14 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_cluster_proto_msgTypes[42].OneofWrappers = []any{}
+	file_cluster_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

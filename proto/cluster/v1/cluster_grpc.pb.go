@@ -47,7 +47,6 @@ const (
 	Cluster_ChangeGossipKeys_FullMethodName   = "/hearth.cluster.v1.Cluster/ChangeGossipKeys"
 	Cluster_DrainWorkers_FullMethodName       = "/hearth.cluster.v1.Cluster/DrainWorkers"
 	Cluster_UndrainWorkers_FullMethodName     = "/hearth.cluster.v1.Cluster/UndrainWorkers"
-	Cluster_History_FullMethodName            = "/hearth.cluster.v1.Cluster/History"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -64,6 +63,7 @@ type ClusterClient interface {
 	// Like Staleness, but first waits a few seconds for a change of leader.
 	AwaitLeader(ctx context.Context, in *AwaitLeaderRequest, opts ...grpc.CallOption) (*StalenessView, error)
 	Status(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ClusterView, error)
+	// Lists the active jobs in submission order, and then the terminated ones, the latest first.
 	Jobs(ctx context.Context, in *JobsRequest, opts ...grpc.CallOption) (*JobsResponse, error)
 	Job(ctx context.Context, in *JobRequest, opts ...grpc.CallOption) (*JobView, error)
 	Workers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*WorkersResponse, error)
@@ -81,8 +81,6 @@ type ClusterClient interface {
 	ChangeGossipKeys(ctx context.Context, in *ChangeGossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysView, error)
 	DrainWorkers(ctx context.Context, in *DrainWorkersRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 	UndrainWorkers(ctx context.Context, in *UndrainWorkersRequest, opts ...grpc.CallOption) (*DrainResponse, error)
-	// Lists terminated jobs, the latest termination first.
-	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryView, error)
 }
 
 type clusterClient struct {
@@ -352,16 +350,6 @@ func (c *clusterClient) UndrainWorkers(ctx context.Context, in *UndrainWorkersRe
 	return out, nil
 }
 
-func (c *clusterClient) History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryView, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(HistoryView)
-	err := c.cc.Invoke(ctx, Cluster_History_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // ClusterServer is the server API for Cluster service.
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
@@ -376,6 +364,7 @@ type ClusterServer interface {
 	// Like Staleness, but first waits a few seconds for a change of leader.
 	AwaitLeader(context.Context, *AwaitLeaderRequest) (*StalenessView, error)
 	Status(context.Context, *Empty) (*ClusterView, error)
+	// Lists the active jobs in submission order, and then the terminated ones, the latest first.
 	Jobs(context.Context, *JobsRequest) (*JobsResponse, error)
 	Job(context.Context, *JobRequest) (*JobView, error)
 	Workers(context.Context, *Empty) (*WorkersResponse, error)
@@ -393,8 +382,6 @@ type ClusterServer interface {
 	ChangeGossipKeys(context.Context, *ChangeGossipKeysRequest) (*GossipKeysView, error)
 	DrainWorkers(context.Context, *DrainWorkersRequest) (*DrainResponse, error)
 	UndrainWorkers(context.Context, *UndrainWorkersRequest) (*DrainResponse, error)
-	// Lists terminated jobs, the latest termination first.
-	History(context.Context, *HistoryRequest) (*HistoryView, error)
 	mustEmbedUnimplementedClusterServer()
 }
 
@@ -479,9 +466,6 @@ func (UnimplementedClusterServer) DrainWorkers(context.Context, *DrainWorkersReq
 }
 func (UnimplementedClusterServer) UndrainWorkers(context.Context, *UndrainWorkersRequest) (*DrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UndrainWorkers not implemented")
-}
-func (UnimplementedClusterServer) History(context.Context, *HistoryRequest) (*HistoryView, error) {
-	return nil, status.Error(codes.Unimplemented, "method History not implemented")
 }
 func (UnimplementedClusterServer) mustEmbedUnimplementedClusterServer() {}
 func (UnimplementedClusterServer) testEmbeddedByValue()                 {}
@@ -947,24 +931,6 @@ func _Cluster_UndrainWorkers_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Cluster_History_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(HistoryRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ClusterServer).History(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Cluster_History_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).History(ctx, req.(*HistoryRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Cluster_ServiceDesc is the grpc.ServiceDesc for Cluster service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1067,10 +1033,6 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UndrainWorkers",
 			Handler:    _Cluster_UndrainWorkers_Handler,
-		},
-		{
-			MethodName: "History",
-			Handler:    _Cluster_History_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

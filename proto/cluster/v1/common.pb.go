@@ -924,7 +924,7 @@ type ProcessView struct {
 	Disconnect    string                 `protobuf:"bytes,2,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
 	MaxRuntimeMs  int64                  `protobuf:"varint,3,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	KillGraceMs   int64                  `protobuf:"varint,4,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
-	MaxFailures   int64                  `protobuf:"varint,8,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`
+	Retries       *int64                 `protobuf:"varint,8,opt,name=retries,proto3,oneof" json:"retries,omitempty"`
 	Replace       bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
 	Notify        string                 `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
 	ScheduledTime string                 `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
@@ -991,9 +991,9 @@ func (x *ProcessView) GetKillGraceMs() int64 {
 	return 0
 }
 
-func (x *ProcessView) GetMaxFailures() int64 {
-	if x != nil {
-		return x.MaxFailures
+func (x *ProcessView) GetRetries() int64 {
+	if x != nil && x.Retries != nil {
+		return *x.Retries
 	}
 	return 0
 }
@@ -1916,22 +1916,24 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
-	"\aconnect\x18\x03 \x01(\bR\aconnect\"\x9c\x03\n" +
+	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xa4\x03\n" +
 	"\vProcessView\x12E\n" +
 	"\arequire\x18\x01 \x03(\v2+.hearth.cluster.v1.ProcessView.RequireEntryR\arequire\x12\x1e\n" +
 	"\n" +
 	"disconnect\x18\x02 \x01(\tR\n" +
 	"disconnect\x12$\n" +
 	"\x0emax_runtime_ms\x18\x03 \x01(\x03R\fmaxRuntimeMs\x12\"\n" +
-	"\rkill_grace_ms\x18\x04 \x01(\x03R\vkillGraceMs\x12!\n" +
-	"\fmax_failures\x18\b \x01(\x03R\vmaxFailures\x12\x18\n" +
+	"\rkill_grace_ms\x18\x04 \x01(\x03R\vkillGraceMs\x12\x1d\n" +
+	"\aretries\x18\b \x01(\x03H\x00R\aretries\x88\x01\x01\x12\x18\n" +
 	"\areplace\x18\x14 \x01(\bR\areplace\x12\x16\n" +
 	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
 	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x12$\n" +
 	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
+	"\n" +
+	"\b_retries\"\xff\a\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -2128,6 +2130,7 @@ func file_cluster_v1_common_proto_init() {
 	if File_cluster_v1_common_proto != nil {
 		return
 	}
+	file_cluster_v1_common_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

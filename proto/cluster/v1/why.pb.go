@@ -25,7 +25,7 @@ const (
 
 type WhyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Application or driver ID, or a unique prefix.
+	// As in JobRequest.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -89,8 +89,10 @@ type WhyView struct {
 	SubmittedAt string `protobuf:"bytes,15,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
 	AgeMs       int64  `protobuf:"varint,16,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	Version     int64  `protobuf:"varint,17,opt,name=version,proto3" json:"version,omitempty"`
-	// The place among all waiting jobs, from 1. Only Waiting sets it.
-	Position      int64 `protobuf:"varint,18,opt,name=position,proto3" json:"position,omitempty"`
+	// The place among all waiting jobs, from 1.
+	Position int64 `protobuf:"varint,18,opt,name=position,proto3" json:"position,omitempty"`
+	// The first reason in a few words, if the job waits.
+	Summary       string `protobuf:"bytes,19,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +251,13 @@ func (x *WhyView) GetPosition() int64 {
 		return x.Position
 	}
 	return 0
+}
+
+func (x *WhyView) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
 }
 
 type WhyReason struct {
@@ -467,75 +476,6 @@ func (x *WhyHolder) GetPercent() int64 {
 	return 0
 }
 
-type WaitingResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Staleness *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	// Sorted by position, but pages divide the jobs by ID. The entries omit staleness.
-	Waiting       []*WhyView `protobuf:"bytes,2,rep,name=waiting,proto3" json:"waiting,omitempty"`
-	Version       int64      `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	NextPageToken string     `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *WaitingResponse) Reset() {
-	*x = WaitingResponse{}
-	mi := &file_cluster_v1_why_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *WaitingResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*WaitingResponse) ProtoMessage() {}
-
-func (x *WaitingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use WaitingResponse.ProtoReflect.Descriptor instead.
-func (*WaitingResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *WaitingResponse) GetStaleness() *StalenessView {
-	if x != nil {
-		return x.Staleness
-	}
-	return nil
-}
-
-func (x *WaitingResponse) GetWaiting() []*WhyView {
-	if x != nil {
-		return x.Waiting
-	}
-	return nil
-}
-
-func (x *WaitingResponse) GetVersion() int64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
-
-func (x *WaitingResponse) GetNextPageToken() string {
-	if x != nil {
-		return x.NextPageToken
-	}
-	return ""
-}
-
 // Package api documents the fields of the following messages.
 type QueuesView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -552,7 +492,7 @@ type QueuesView struct {
 
 func (x *QueuesView) Reset() {
 	*x = QueuesView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[5]
+	mi := &file_cluster_v1_why_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +504,7 @@ func (x *QueuesView) String() string {
 func (*QueuesView) ProtoMessage() {}
 
 func (x *QueuesView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[5]
+	mi := &file_cluster_v1_why_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +517,7 @@ func (x *QueuesView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuesView.ProtoReflect.Descriptor instead.
 func (*QueuesView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QueuesView) GetVersion() int64 {
@@ -647,7 +587,7 @@ type QueueView struct {
 
 func (x *QueueView) Reset() {
 	*x = QueueView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[6]
+	mi := &file_cluster_v1_why_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +599,7 @@ func (x *QueueView) String() string {
 func (*QueueView) ProtoMessage() {}
 
 func (x *QueueView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[6]
+	mi := &file_cluster_v1_why_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +612,7 @@ func (x *QueueView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueView.ProtoReflect.Descriptor instead.
 func (*QueueView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QueueView) GetName() string {
@@ -757,7 +697,7 @@ type UserView struct {
 
 func (x *UserView) Reset() {
 	*x = UserView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[7]
+	mi := &file_cluster_v1_why_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +709,7 @@ func (x *UserView) String() string {
 func (*UserView) ProtoMessage() {}
 
 func (x *UserView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[7]
+	mi := &file_cluster_v1_why_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +722,7 @@ func (x *UserView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserView.ProtoReflect.Descriptor instead.
 func (*UserView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UserView) GetName() string {
@@ -814,22 +754,22 @@ func (x *UserView) GetLoad() *LoadView {
 }
 
 type LoadView struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	Share            float64                `protobuf:"fixed64,1,opt,name=share,proto3" json:"share,omitempty"`
-	FairShare        float64                `protobuf:"fixed64,2,opt,name=fair_share,json=fairShare,proto3" json:"fair_share,omitempty"`
-	Allocated        *AmountView            `protobuf:"bytes,3,opt,name=allocated,proto3" json:"allocated,omitempty"`
-	Waiting          *AmountView            `protobuf:"bytes,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	WantsAll         bool                   `protobuf:"varint,5,opt,name=wants_all,json=wantsAll,proto3" json:"wants_all,omitempty"`
-	RunningWorkloads int64                  `protobuf:"varint,6,opt,name=running_workloads,json=runningWorkloads,proto3" json:"running_workloads,omitempty"`
-	WaitingWorkloads int64                  `protobuf:"varint,7,opt,name=waiting_workloads,json=waitingWorkloads,proto3" json:"waiting_workloads,omitempty"`
-	Used             *UsedView              `protobuf:"bytes,8,opt,name=used,proto3" json:"used,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Share         float64                `protobuf:"fixed64,1,opt,name=share,proto3" json:"share,omitempty"`
+	FairShare     float64                `protobuf:"fixed64,2,opt,name=fair_share,json=fairShare,proto3" json:"fair_share,omitempty"`
+	Allocated     *AmountView            `protobuf:"bytes,3,opt,name=allocated,proto3" json:"allocated,omitempty"`
+	Waiting       *AmountView            `protobuf:"bytes,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	WantsAll      bool                   `protobuf:"varint,5,opt,name=wants_all,json=wantsAll,proto3" json:"wants_all,omitempty"`
+	RunningJobs   int64                  `protobuf:"varint,6,opt,name=running_jobs,json=runningJobs,proto3" json:"running_jobs,omitempty"`
+	WaitingJobs   int64                  `protobuf:"varint,7,opt,name=waiting_jobs,json=waitingJobs,proto3" json:"waiting_jobs,omitempty"`
+	Used          *UsedView              `protobuf:"bytes,8,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LoadView) Reset() {
 	*x = LoadView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[8]
+	mi := &file_cluster_v1_why_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +781,7 @@ func (x *LoadView) String() string {
 func (*LoadView) ProtoMessage() {}
 
 func (x *LoadView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[8]
+	mi := &file_cluster_v1_why_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +794,7 @@ func (x *LoadView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadView.ProtoReflect.Descriptor instead.
 func (*LoadView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LoadView) GetShare() float64 {
@@ -892,16 +832,16 @@ func (x *LoadView) GetWantsAll() bool {
 	return false
 }
 
-func (x *LoadView) GetRunningWorkloads() int64 {
+func (x *LoadView) GetRunningJobs() int64 {
 	if x != nil {
-		return x.RunningWorkloads
+		return x.RunningJobs
 	}
 	return 0
 }
 
-func (x *LoadView) GetWaitingWorkloads() int64 {
+func (x *LoadView) GetWaitingJobs() int64 {
 	if x != nil {
-		return x.WaitingWorkloads
+		return x.WaitingJobs
 	}
 	return 0
 }
@@ -924,7 +864,7 @@ type DemandView struct {
 
 func (x *DemandView) Reset() {
 	*x = DemandView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[9]
+	mi := &file_cluster_v1_why_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +876,7 @@ func (x *DemandView) String() string {
 func (*DemandView) ProtoMessage() {}
 
 func (x *DemandView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[9]
+	mi := &file_cluster_v1_why_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +889,7 @@ func (x *DemandView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemandView.ProtoReflect.Descriptor instead.
 func (*DemandView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DemandView) GetSize() *AmountView {
@@ -990,7 +930,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_cluster_v1_why_proto_msgTypes[10]
+	mi := &file_cluster_v1_why_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +942,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[10]
+	mi := &file_cluster_v1_why_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +955,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UsageRequest) GetSinceMs() int64 {
@@ -1089,7 +1029,7 @@ type UsageView struct {
 
 func (x *UsageView) Reset() {
 	*x = UsageView{}
-	mi := &file_cluster_v1_why_proto_msgTypes[11]
+	mi := &file_cluster_v1_why_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1041,7 @@ func (x *UsageView) String() string {
 func (*UsageView) ProtoMessage() {}
 
 func (x *UsageView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[11]
+	mi := &file_cluster_v1_why_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1054,7 @@ func (x *UsageView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageView.ProtoReflect.Descriptor instead.
 func (*UsageView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UsageView) GetVersion() int64 {
@@ -1177,7 +1117,7 @@ type UsageRanking struct {
 
 func (x *UsageRanking) Reset() {
 	*x = UsageRanking{}
-	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	mi := &file_cluster_v1_why_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1129,7 @@ func (x *UsageRanking) String() string {
 func (*UsageRanking) ProtoMessage() {}
 
 func (x *UsageRanking) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[12]
+	mi := &file_cluster_v1_why_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1142,7 @@ func (x *UsageRanking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRanking.ProtoReflect.Descriptor instead.
 func (*UsageRanking) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UsageRanking) GetJobs() int64 {
@@ -1240,7 +1180,7 @@ type UsageRow struct {
 
 func (x *UsageRow) Reset() {
 	*x = UsageRow{}
-	mi := &file_cluster_v1_why_proto_msgTypes[13]
+	mi := &file_cluster_v1_why_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1192,7 @@ func (x *UsageRow) String() string {
 func (*UsageRow) ProtoMessage() {}
 
 func (x *UsageRow) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[13]
+	mi := &file_cluster_v1_why_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1205,7 @@ func (x *UsageRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRow.ProtoReflect.Descriptor instead.
 func (*UsageRow) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UsageRow) GetDay() string {
@@ -1322,7 +1262,7 @@ type UsageHours struct {
 
 func (x *UsageHours) Reset() {
 	*x = UsageHours{}
-	mi := &file_cluster_v1_why_proto_msgTypes[14]
+	mi := &file_cluster_v1_why_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1274,7 @@ func (x *UsageHours) String() string {
 func (*UsageHours) ProtoMessage() {}
 
 func (x *UsageHours) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[14]
+	mi := &file_cluster_v1_why_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1287,7 @@ func (x *UsageHours) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHours.ProtoReflect.Descriptor instead.
 func (*UsageHours) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UsageHours) GetAllocated() float64 {
@@ -1393,7 +1333,7 @@ type UsageJob struct {
 
 func (x *UsageJob) Reset() {
 	*x = UsageJob{}
-	mi := &file_cluster_v1_why_proto_msgTypes[15]
+	mi := &file_cluster_v1_why_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1345,7 @@ func (x *UsageJob) String() string {
 func (*UsageJob) ProtoMessage() {}
 
 func (x *UsageJob) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_why_proto_msgTypes[15]
+	mi := &file_cluster_v1_why_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1358,7 @@ func (x *UsageJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageJob.ProtoReflect.Descriptor instead.
 func (*UsageJob) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_why_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_why_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UsageJob) GetId() string {
@@ -1477,7 +1417,7 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x14cluster/v1/why.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x1c\n" +
 	"\n" +
 	"WhyRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xef\x03\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x89\x04\n" +
 	"\aWhyView\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -1497,7 +1437,8 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\fsubmitted_at\x18\x0f \x01(\tR\vsubmittedAt\x12\x15\n" +
 	"\x06age_ms\x18\x10 \x01(\x03R\x05ageMs\x12\x18\n" +
 	"\aversion\x18\x11 \x01(\x03R\aversion\x12\x1a\n" +
-	"\bposition\x18\x12 \x01(\x03R\bposition\"\xe1\x02\n" +
+	"\bposition\x18\x12 \x01(\x03R\bposition\x12\x18\n" +
+	"\asummary\x18\x13 \x01(\tR\asummary\"\xe1\x02\n" +
 	"\tWhyReason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
@@ -1519,12 +1460,7 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x16\n" +
 	"\x06amount\x18\x04 \x01(\x03R\x06amount\x12\x18\n" +
-	"\apercent\x18\x05 \x01(\x03R\apercent\"\xc9\x01\n" +
-	"\x0fWaitingResponse\x12>\n" +
-	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x124\n" +
-	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.cluster.v1.WhyViewR\awaiting\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x03R\aversion\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xc7\x02\n" +
+	"\apercent\x18\x05 \x01(\x03R\apercent\"\xc7\x02\n" +
 	"\n" +
 	"QueuesView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
@@ -1550,16 +1486,16 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tmax_cores\x18\x02 \x01(\x03R\bmaxCores\x12$\n" +
 	"\x0emax_memory_mib\x18\x03 \x01(\x03R\fmaxMemoryMib\x12/\n" +
-	"\x04load\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.LoadViewR\x04load\"\xdd\x02\n" +
+	"\x04load\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.LoadViewR\x04load\"\xc9\x02\n" +
 	"\bLoadView\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\x01R\x05share\x12\x1d\n" +
 	"\n" +
 	"fair_share\x18\x02 \x01(\x01R\tfairShare\x12;\n" +
 	"\tallocated\x18\x03 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\tallocated\x127\n" +
 	"\awaiting\x18\x04 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\awaiting\x12\x1b\n" +
-	"\twants_all\x18\x05 \x01(\bR\bwantsAll\x12+\n" +
-	"\x11running_workloads\x18\x06 \x01(\x03R\x10runningWorkloads\x12+\n" +
-	"\x11waiting_workloads\x18\a \x01(\x03R\x10waitingWorkloads\x12/\n" +
+	"\twants_all\x18\x05 \x01(\bR\bwantsAll\x12!\n" +
+	"\frunning_jobs\x18\x06 \x01(\x03R\vrunningJobs\x12!\n" +
+	"\fwaiting_jobs\x18\a \x01(\x03R\vwaitingJobs\x12/\n" +
 	"\x04used\x18\b \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\"\xd7\x01\n" +
 	"\n" +
 	"DemandView\x121\n" +
@@ -1620,10 +1556,9 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x12peak_allocated_mib\x18\a \x01(\x03H\x02R\x10peakAllocatedMib\x88\x01\x01B\x13\n" +
 	"\x11_waste_core_hoursB\x12\n" +
 	"\x10_peak_memory_mibB\x15\n" +
-	"\x13_peak_allocated_mib2\xa5\x02\n" +
+	"\x13_peak_allocated_mib2\xd6\x01\n" +
 	"\aExplain\x12@\n" +
-	"\x03Why\x12\x1d.hearth.cluster.v1.WhyRequest\x1a\x1a.hearth.cluster.v1.WhyView\x12M\n" +
-	"\aWaiting\x12\x1e.hearth.cluster.v1.PageRequest\x1a\".hearth.cluster.v1.WaitingResponse\x12A\n" +
+	"\x03Why\x12\x1d.hearth.cluster.v1.WhyRequest\x1a\x1a.hearth.cluster.v1.WhyView\x12A\n" +
 	"\x06Queues\x12\x18.hearth.cluster.v1.Empty\x1a\x1d.hearth.cluster.v1.QueuesView\x12F\n" +
 	"\x05Usage\x12\x1f.hearth.cluster.v1.UsageRequest\x1a\x1c.hearth.cluster.v1.UsageViewB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
@@ -1639,69 +1574,63 @@ func file_cluster_v1_why_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_why_proto_rawDescData
 }
 
-var file_cluster_v1_why_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_cluster_v1_why_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_cluster_v1_why_proto_goTypes = []any{
-	(*WhyRequest)(nil),      // 0: hearth.cluster.v1.WhyRequest
-	(*WhyView)(nil),         // 1: hearth.cluster.v1.WhyView
-	(*WhyReason)(nil),       // 2: hearth.cluster.v1.WhyReason
-	(*WhyHolder)(nil),       // 3: hearth.cluster.v1.WhyHolder
-	(*WaitingResponse)(nil), // 4: hearth.cluster.v1.WaitingResponse
-	(*QueuesView)(nil),      // 5: hearth.cluster.v1.QueuesView
-	(*QueueView)(nil),       // 6: hearth.cluster.v1.QueueView
-	(*UserView)(nil),        // 7: hearth.cluster.v1.UserView
-	(*LoadView)(nil),        // 8: hearth.cluster.v1.LoadView
-	(*DemandView)(nil),      // 9: hearth.cluster.v1.DemandView
-	(*UsageRequest)(nil),    // 10: hearth.cluster.v1.UsageRequest
-	(*UsageView)(nil),       // 11: hearth.cluster.v1.UsageView
-	(*UsageRanking)(nil),    // 12: hearth.cluster.v1.UsageRanking
-	(*UsageRow)(nil),        // 13: hearth.cluster.v1.UsageRow
-	(*UsageHours)(nil),      // 14: hearth.cluster.v1.UsageHours
-	(*UsageJob)(nil),        // 15: hearth.cluster.v1.UsageJob
-	nil,                     // 16: hearth.cluster.v1.DemandView.RequireEntry
-	(*StalenessView)(nil),   // 17: hearth.cluster.v1.StalenessView
-	(*AmountView)(nil),      // 18: hearth.cluster.v1.AmountView
-	(*UsedView)(nil),        // 19: hearth.cluster.v1.UsedView
-	(*PageRequest)(nil),     // 20: hearth.cluster.v1.PageRequest
-	(*Empty)(nil),           // 21: hearth.cluster.v1.Empty
+	(*WhyRequest)(nil),    // 0: hearth.cluster.v1.WhyRequest
+	(*WhyView)(nil),       // 1: hearth.cluster.v1.WhyView
+	(*WhyReason)(nil),     // 2: hearth.cluster.v1.WhyReason
+	(*WhyHolder)(nil),     // 3: hearth.cluster.v1.WhyHolder
+	(*QueuesView)(nil),    // 4: hearth.cluster.v1.QueuesView
+	(*QueueView)(nil),     // 5: hearth.cluster.v1.QueueView
+	(*UserView)(nil),      // 6: hearth.cluster.v1.UserView
+	(*LoadView)(nil),      // 7: hearth.cluster.v1.LoadView
+	(*DemandView)(nil),    // 8: hearth.cluster.v1.DemandView
+	(*UsageRequest)(nil),  // 9: hearth.cluster.v1.UsageRequest
+	(*UsageView)(nil),     // 10: hearth.cluster.v1.UsageView
+	(*UsageRanking)(nil),  // 11: hearth.cluster.v1.UsageRanking
+	(*UsageRow)(nil),      // 12: hearth.cluster.v1.UsageRow
+	(*UsageHours)(nil),    // 13: hearth.cluster.v1.UsageHours
+	(*UsageJob)(nil),      // 14: hearth.cluster.v1.UsageJob
+	nil,                   // 15: hearth.cluster.v1.DemandView.RequireEntry
+	(*StalenessView)(nil), // 16: hearth.cluster.v1.StalenessView
+	(*AmountView)(nil),    // 17: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),      // 18: hearth.cluster.v1.UsedView
+	(*Empty)(nil),         // 19: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_why_proto_depIdxs = []int32{
-	17, // 0: hearth.cluster.v1.WhyView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	16, // 0: hearth.cluster.v1.WhyView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	2,  // 1: hearth.cluster.v1.WhyView.reasons:type_name -> hearth.cluster.v1.WhyReason
 	3,  // 2: hearth.cluster.v1.WhyReason.holders:type_name -> hearth.cluster.v1.WhyHolder
-	17, // 3: hearth.cluster.v1.WaitingResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	1,  // 4: hearth.cluster.v1.WaitingResponse.waiting:type_name -> hearth.cluster.v1.WhyView
-	17, // 5: hearth.cluster.v1.QueuesView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	18, // 6: hearth.cluster.v1.QueuesView.total:type_name -> hearth.cluster.v1.AmountView
-	6,  // 7: hearth.cluster.v1.QueuesView.queues:type_name -> hearth.cluster.v1.QueueView
-	9,  // 8: hearth.cluster.v1.QueuesView.demand:type_name -> hearth.cluster.v1.DemandView
-	8,  // 9: hearth.cluster.v1.QueueView.load:type_name -> hearth.cluster.v1.LoadView
-	7,  // 10: hearth.cluster.v1.QueueView.users:type_name -> hearth.cluster.v1.UserView
-	8,  // 11: hearth.cluster.v1.UserView.load:type_name -> hearth.cluster.v1.LoadView
-	18, // 12: hearth.cluster.v1.LoadView.allocated:type_name -> hearth.cluster.v1.AmountView
-	18, // 13: hearth.cluster.v1.LoadView.waiting:type_name -> hearth.cluster.v1.AmountView
-	19, // 14: hearth.cluster.v1.LoadView.used:type_name -> hearth.cluster.v1.UsedView
-	18, // 15: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
-	16, // 16: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
-	17, // 17: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	13, // 18: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
-	13, // 19: hearth.cluster.v1.UsageView.total:type_name -> hearth.cluster.v1.UsageRow
-	12, // 20: hearth.cluster.v1.UsageView.ranking:type_name -> hearth.cluster.v1.UsageRanking
-	14, // 21: hearth.cluster.v1.UsageRow.core_hours:type_name -> hearth.cluster.v1.UsageHours
-	14, // 22: hearth.cluster.v1.UsageRow.gib_hours:type_name -> hearth.cluster.v1.UsageHours
-	15, // 23: hearth.cluster.v1.UsageRow.job:type_name -> hearth.cluster.v1.UsageJob
-	0,  // 24: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
-	20, // 25: hearth.cluster.v1.Explain.Waiting:input_type -> hearth.cluster.v1.PageRequest
-	21, // 26: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
-	10, // 27: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
-	1,  // 28: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
-	4,  // 29: hearth.cluster.v1.Explain.Waiting:output_type -> hearth.cluster.v1.WaitingResponse
-	5,  // 30: hearth.cluster.v1.Explain.Queues:output_type -> hearth.cluster.v1.QueuesView
-	11, // 31: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
-	28, // [28:32] is the sub-list for method output_type
-	24, // [24:28] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	16, // 3: hearth.cluster.v1.QueuesView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	17, // 4: hearth.cluster.v1.QueuesView.total:type_name -> hearth.cluster.v1.AmountView
+	5,  // 5: hearth.cluster.v1.QueuesView.queues:type_name -> hearth.cluster.v1.QueueView
+	8,  // 6: hearth.cluster.v1.QueuesView.demand:type_name -> hearth.cluster.v1.DemandView
+	7,  // 7: hearth.cluster.v1.QueueView.load:type_name -> hearth.cluster.v1.LoadView
+	6,  // 8: hearth.cluster.v1.QueueView.users:type_name -> hearth.cluster.v1.UserView
+	7,  // 9: hearth.cluster.v1.UserView.load:type_name -> hearth.cluster.v1.LoadView
+	17, // 10: hearth.cluster.v1.LoadView.allocated:type_name -> hearth.cluster.v1.AmountView
+	17, // 11: hearth.cluster.v1.LoadView.waiting:type_name -> hearth.cluster.v1.AmountView
+	18, // 12: hearth.cluster.v1.LoadView.used:type_name -> hearth.cluster.v1.UsedView
+	17, // 13: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
+	15, // 14: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
+	16, // 15: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	12, // 16: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
+	12, // 17: hearth.cluster.v1.UsageView.total:type_name -> hearth.cluster.v1.UsageRow
+	11, // 18: hearth.cluster.v1.UsageView.ranking:type_name -> hearth.cluster.v1.UsageRanking
+	13, // 19: hearth.cluster.v1.UsageRow.core_hours:type_name -> hearth.cluster.v1.UsageHours
+	13, // 20: hearth.cluster.v1.UsageRow.gib_hours:type_name -> hearth.cluster.v1.UsageHours
+	14, // 21: hearth.cluster.v1.UsageRow.job:type_name -> hearth.cluster.v1.UsageJob
+	0,  // 22: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
+	19, // 23: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
+	9,  // 24: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
+	1,  // 25: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
+	4,  // 26: hearth.cluster.v1.Explain.Queues:output_type -> hearth.cluster.v1.QueuesView
+	10, // 27: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
+	25, // [25:28] is the sub-list for method output_type
+	22, // [22:25] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_why_proto_init() }
@@ -1711,15 +1640,15 @@ func file_cluster_v1_why_proto_init() {
 	}
 	file_cluster_v1_cluster_proto_init()
 	file_cluster_v1_common_proto_init()
+	file_cluster_v1_why_proto_msgTypes[13].OneofWrappers = []any{}
 	file_cluster_v1_why_proto_msgTypes[14].OneofWrappers = []any{}
-	file_cluster_v1_why_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_why_proto_rawDesc), len(file_cluster_v1_why_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

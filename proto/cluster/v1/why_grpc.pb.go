@@ -21,10 +21,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Explain_Why_FullMethodName     = "/hearth.cluster.v1.Explain/Why"
-	Explain_Waiting_FullMethodName = "/hearth.cluster.v1.Explain/Waiting"
-	Explain_Queues_FullMethodName  = "/hearth.cluster.v1.Explain/Queues"
-	Explain_Usage_FullMethodName   = "/hearth.cluster.v1.Explain/Usage"
+	Explain_Why_FullMethodName    = "/hearth.cluster.v1.Explain/Why"
+	Explain_Queues_FullMethodName = "/hearth.cluster.v1.Explain/Queues"
+	Explain_Usage_FullMethodName  = "/hearth.cluster.v1.Explain/Usage"
 )
 
 // ExplainClient is the client API for Explain service.
@@ -32,7 +31,6 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type ExplainClient interface {
 	Why(ctx context.Context, in *WhyRequest, opts ...grpc.CallOption) (*WhyView, error)
-	Waiting(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*WaitingResponse, error)
 	Queues(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*QueuesView, error)
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageView, error)
 }
@@ -49,16 +47,6 @@ func (c *explainClient) Why(ctx context.Context, in *WhyRequest, opts ...grpc.Ca
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(WhyView)
 	err := c.cc.Invoke(ctx, Explain_Why_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *explainClient) Waiting(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*WaitingResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(WaitingResponse)
-	err := c.cc.Invoke(ctx, Explain_Waiting_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +78,6 @@ func (c *explainClient) Usage(ctx context.Context, in *UsageRequest, opts ...grp
 // for forward compatibility.
 type ExplainServer interface {
 	Why(context.Context, *WhyRequest) (*WhyView, error)
-	Waiting(context.Context, *PageRequest) (*WaitingResponse, error)
 	Queues(context.Context, *Empty) (*QueuesView, error)
 	Usage(context.Context, *UsageRequest) (*UsageView, error)
 	mustEmbedUnimplementedExplainServer()
@@ -105,9 +92,6 @@ type UnimplementedExplainServer struct{}
 
 func (UnimplementedExplainServer) Why(context.Context, *WhyRequest) (*WhyView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Why not implemented")
-}
-func (UnimplementedExplainServer) Waiting(context.Context, *PageRequest) (*WaitingResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Waiting not implemented")
 }
 func (UnimplementedExplainServer) Queues(context.Context, *Empty) (*QueuesView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Queues not implemented")
@@ -150,24 +134,6 @@ func _Explain_Why_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ExplainServer).Why(ctx, req.(*WhyRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Explain_Waiting_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(PageRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ExplainServer).Waiting(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Explain_Waiting_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ExplainServer).Waiting(ctx, req.(*PageRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -218,10 +184,6 @@ var Explain_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Why",
 			Handler:    _Explain_Why_Handler,
-		},
-		{
-			MethodName: "Waiting",
-			Handler:    _Explain_Waiting_Handler,
 		},
 		{
 			MethodName: "Queues",

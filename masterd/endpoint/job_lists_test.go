@@ -1,0 +1,187 @@
+package endpoint
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/teststate"
+)
+
+// list reads all pages of a list.
+func (r listRig) list(req api.JobsRequest) (rows []api.JobView) {
+	r.t.Helper()
+	for more := true; more; more = req.PageToken != "" {
+		page, err := r.views.jobs(r.View(), r.who, req)
+		if err != nil || page.Jobs == nil {
+			r.t.Fatalf("got the jobs %v and the error %v", page.Jobs, err)
+		}
+		rows, req.PageToken = append(rows, page.Jobs...), page.NextPageToken
+	}
+	return rows
+}
+
+func (r listRig) ids(req api.JobsRequest) (ids []model.JobID) {
+	r.t.Helper()
+	for _, row := range r.list(req) {
+		ids = append(ids, row.ID)
+	}
+	return ids
+}
+
+// evict terminates jobs named filler until an application has no full record any more.
+func (r listRig) evict(id model.JobID) {
+	r.t.Helper()
+	for range model.MaxEndedApps {
+		r.kill(r.register(batchJob("filler", 1, 64)))
+	}
+	if _, full := r.View().Job(id); full {
+		r.t.Fatalf("%s still has its full record", id)
+	}
+}
+
+func TestJobs_Filters(t *testing.T) {
+	r := newListRig(t)
+	sparkApp := r.FinishedSparkApp() // its name is "job", and that of its driver is "driver"
+	app, _ := r.View().Job(sparkApp)
+	failed := app.Spec.Driver
+	killed := r.register(batchJob("nightly-etl", 1, 64))
+	r.kill(killed)
+	killedAt := usageEpoch + r.View().Tick()
+	running := r.start(batchJob("etl", 1, 64)).Job
+	spec := batchJob("report", 64, 64)
+	r.Sender, spec.User = "bob", "bob"
+	waiting := r.register(spec)
+
+	for req, want := range map[api.JobsRequest][]model.JobID{
+		{}:                                     {running, waiting},
+		{All: true}:                            {running, waiting, killed, failed},
+		{State: model.JobWaiting, All: true}:   {waiting},
+		{State: model.JobRunning}:              {running},
+		{State: model.JobFailed}:               {failed},
+		{SinceMs: killedAt}:                    {running, waiting, killed},
+		{SinceMs: killedAt + 1}:                {running, waiting},
+		{All: true, User: "bob"}:               {waiting},
+		{All: true, Name: "etl"}:               {running, killed},
+		{All: true, Name: "job"}:               {failed},
+		{All: true, Queue: "none"}:             nil,
+		{Queue: model.QueueDefault, Name: "t"}: {running, waiting},
+	} {
+		for _, req.PageSize = range []int{0, 1} {
+			if diff := cmp.Diff(want, r.ids(req)); diff != "" {
+				t.Errorf("%+v (-want +got):\n%s", req, diff)
+			}
+		}
+	}
+	_, err := r.views.jobs(r.View(), r.who, api.JobsRequest{State: "DONE"})
+	if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "FINISHED") {
+		t.Errorf("got %v, want an error that lists the states", err)
+	}
+}
+
+func TestJobs_TerminatedRowsOutliveTheirFullRecords(t *testing.T) {
+	r := newListRig(t)
+	ref := r.start(batchJob("etl", 2, 64))
+	r.exit(ref, 0)
+	check := func(evicted bool) {
+		t.Helper()
+		rows := r.list(api.JobsRequest{All: true, Name: "etl"})
+		if len(rows) != 1 || rows[0].Evicted != evicted || rows[0].ElapsedMs != 60_000 || rows[0].CoreMs != 120_000 {
+			t.Errorf("got %+v, want one row with 2 cores for a minute and evicted = %t", rows, evicted)
+		}
+	}
+	check(false)
+	r.evict(ref.Job)
+	check(true)
+}
+
+func TestJobs_FullRecordsOutliveASmallHistory(t *testing.T) {
+	r := newListRig(t)
+	set := &replogv1.SetSettings{Settings: []*replogv1.Setting{{Name: model.SettingHistoryMaxRecords, Value: "2"}}}
+	r.Commit(&replogv1.Command{Kind: &replogv1.Command_SetSettings{SetSettings: set}})
+	measured := r.start(batchJob("etl", 2, 64))
+	r.exit(measured, 0)
+	stopping := r.start(batchJob("etl", 1, 64)).Job
+	want := append([]model.JobID{measured.Job, stopping}, r.submitMixed(5)...)
+	for _, id := range want[1:] {
+		r.kill(id)
+	}
+	slices.Reverse(want)
+	for size := range len(want) {
+		if diff := cmp.Diff(want, r.ids(api.JobsRequest{All: true, Page: api.Page{PageSize: size}})); diff != "" {
+			t.Errorf("pages of %d (-want +got):\n%s", size, diff)
+		}
+	}
+	rows := r.list(api.JobsRequest{All: true, Name: "etl"})
+	if r.View().CountHistory() != 2 || rows[0].Stopping != 1 || rows[1].CoreMs != 120_000 {
+		t.Errorf("got %+v, want a job that is stopping and one with its core time", rows)
+	}
+	if diff := cmp.Diff([]model.JobID{stopping}, r.ids(api.JobsRequest{All: true, Stopping: true})); diff != "" {
+		t.Errorf("stopping jobs (-want +got):\n%s", diff)
+	}
+}
+
+func TestJobs_ClusterModeRowSumsItsApplications(t *testing.T) {
+	r := newListRig(t)
+	driver := r.Place(r.Submit(teststate.DriverSpec()))
+	r.exit(r.start(model.JobSpec{
+		Name: "inner", User: teststate.Owner, Kind: model.KindTasks, DriverAddr: "driver:1", Executors: 1,
+		Profile: model.Profile{Cores: 2, MemoryMiB: 64}, Driver: driver.Job, Attempt: 1,
+	}), 0)
+	r.Fail(driver)
+	rows := r.list(api.JobsRequest{All: true})
+	if len(rows) != 1 || rows[0].ClusterDriver.CoreMs == 0 || rows[0].CoreMs != rows[0].ClusterDriver.CoreMs+120_000 {
+		t.Errorf("got %+v, want one job with the core time of its driver and of 2 cores for a minute", rows)
+	}
+}
+
+func TestJobs_WaitingJobsKeepTheirPositions(t *testing.T) {
+	r := newListRig(t)
+	r.submitMixed(7)
+	want := r.views.explainer(r.View(), r.who).WaitingIDs()
+	got := make([]model.JobID, len(want))
+	for _, row := range r.list(api.JobsRequest{State: model.JobWaiting, Page: api.Page{PageSize: 3}}) {
+		got[row.Wait.Position-1] = row.ID
+	}
+	if len(want) != 7 || !cmp.Equal(got, want) {
+		t.Errorf("got %v, want the 7 jobs %v", got, want)
+	}
+}
+
+func TestJobs_PauseBeforeARetryIsAWait(t *testing.T) {
+	const tenMinutes = 600_000
+	r := newListRig(t)
+	batch, driver := batchJob("etl", 1, 64), teststate.DriverSpec()
+	batch.Retries, batch.RetryDelayMs = 1, tenMinutes
+	driver.Supervise, driver.RetryDelayMs = true, tenMinutes
+	r.start(batchJob("healthy", 1, 64))
+	r.Fail(r.start(batch))
+	r.Fail(r.Place(r.Submit(driver)))
+
+	for who, seesFailure := range map[api.Reader]bool{r.who: true, {Principal: "bob", Role: model.RoleViewer}: false} {
+		r.who = who
+		rows := r.list(api.JobsRequest{State: model.JobWaiting})
+		if len(rows) != 2 {
+			t.Fatalf("got %+v, want the two jobs that have failed", rows)
+		}
+		for _, row := range rows {
+			wait := row.Wait
+			if wait == nil || wait.Code != api.WhyBackoff || !strings.HasPrefix(wait.Summary, "retrying in ") || wait.Position == 0 {
+				t.Fatalf("%s: got %+v, want a wait for a retry", row.ID, wait)
+			}
+			if strings.Contains(wait.Text, "exit code 1") != seesFailure {
+				t.Errorf("%+v gets %q; want the failure in it: %t", who, wait.Text, seesFailure)
+			}
+			one, err := r.views.describeJob(r.View(), who, string(row.ID))
+			if err != nil || one.Wait == nil || one.Wait.Summary != wait.Summary {
+				t.Errorf("the view of %s has %+v and the error %v, want %+v", row.ID, one.Wait, err, wait)
+			}
+		}
+	}
+}
