@@ -16,16 +16,11 @@ type Archive struct {
 	Retention time.Duration
 	// UserQuotaMiB limits the compressed logs of one user. Zero means no limit.
 	UserQuotaMiB int64
-	// ExecutorTailMiB and DriverTailMiB are how much is kept of the end of stdout and of stderr.
-	ExecutorTailMiB, DriverTailMiB int64
 }
 
 // DefaultArchive returns the defaults of the log archive.
 func DefaultArchive() Archive {
-	return Archive{
-		S3Endpoint: "https://s3.amazonaws.com", Retention: 7 * 24 * time.Hour,
-		UserQuotaMiB: 2 << 10, ExecutorTailMiB: 16, DriverTailMiB: 256,
-	}
+	return Archive{S3Endpoint: "https://s3.amazonaws.com", Retention: 7 * 24 * time.Hour, UserQuotaMiB: 2 << 10}
 }
 
 // Bucket splits Store. bucket is empty unless Store names one. A prefix ends with a slash.
@@ -39,31 +34,24 @@ func (a Archive) Bucket() (bucket, prefix string) {
 func archiveKeys(a *Archive) []key {
 	return []key{
 		{
-			section: "archive", name: "store", flag: "archive-store", value: stringValue(&a.Store),
+			section: "archive", name: "store", value: stringValue(&a.Store),
 			usage: "s3://BUCKET/PREFIX, or a directory that all masters share, for archived logs " +
 				"(default: a copy in each master's data directory)",
 		},
 		{
-			section: "archive", name: "s3_endpoint", flag: "archive-s3-endpoint", value: stringValue(&a.S3Endpoint),
-			usage: "URL of the S3 service for archived logs",
+			section: "archive", name: "s3_endpoint", value: stringValue(&a.S3Endpoint),
+			usage: "URL of the S3 service for archived logs, if that is not AWS",
 		},
 		{
-			section: "archive", name: "retention", flag: "archive-retention",
+			section: "archive", name: "retention",
 			value: durationValue(&a.Retention, time.Minute, maxRetention),
-			usage: "how long the archived logs of a process are kept after its exit",
+			usage: "how long the archived logs of a process are kept after its exit; raise it together with the " +
+				"setting history_retention",
 		},
 		{
-			section: "archive", name: "user_quota", flag: "archive-user-quota", value: memoryValue(&a.UserQuotaMiB),
-			usage: "compressed size above which a user's oldest archived logs are deleted; 0 means unlimited",
-		},
-		{
-			section: "archive", name: "executor_tail", flag: "archive-executor-tail",
-			value: memoryValue(&a.ExecutorTailMiB),
-			usage: "how much of the end of an executor's stdout and stderr is archived",
-		},
-		{
-			section: "archive", name: "driver_tail", flag: "archive-driver-tail", value: memoryValue(&a.DriverTailMiB),
-			usage: "how much of the end of a driver's stdout and stderr is archived",
+			section: "archive", name: "user_quota", value: memoryValue(&a.UserQuotaMiB),
+			usage: "compressed size above which a user's oldest archived logs are deleted; raise it if logs " +
+				"disappear before their retention ends; 0 means unlimited",
 		},
 	}
 }
@@ -74,11 +62,5 @@ func (v *validator) archive(a Archive) {
 	}
 	if _, ok := parseOrigin(a.S3Endpoint); !ok {
 		v.bad("archive.s3_endpoint", a.S3Endpoint, "must be http[s]://HOST[:PORT]")
-	}
-	if a.ExecutorTailMiB < 1 {
-		v.bad("archive.executor_tail", "0", "must be at least 1m")
-	}
-	if a.DriverTailMiB < 1 {
-		v.bad("archive.driver_tail", "0", "must be at least 1m")
 	}
 }

@@ -38,7 +38,6 @@ type MasterConfig struct {
 	DataDir   string
 	Name      string // empty means the host name
 	Network   MasterNetwork
-	Cluster   model.Settings // initial settings, used only at bootstrap
 	Raft      Raft
 	Gossip    Gossip
 	TLS       TLS
@@ -50,6 +49,9 @@ type MasterConfig struct {
 	Secrets   Secrets
 	Spark     MasterSpark
 	Log       Log
+
+	// InitialPolicy is the scheduling policy of a new cluster. An existing cluster ignores it.
+	InitialPolicy model.SchedulingPolicy
 }
 
 // WorkerConfig is the configuration of `hearth worker`.
@@ -112,9 +114,9 @@ type Raft struct {
 	BootstrapExpect int
 	// Preset is one of the Preset constants.
 	Preset string
-	// SnapshotThreshold is the number of new log entries that triggers a snapshot.
+	// SnapshotThreshold is the number of new log entries that triggers a snapshot. Only tests change it.
 	SnapshotThreshold int
-	// SnapshotInterval is how often the threshold is checked.
+	// SnapshotInterval is how often the threshold is checked. Only tests change it.
 	SnapshotInterval time.Duration
 }
 
@@ -166,7 +168,7 @@ type Access struct {
 	Tokens string
 }
 
-// File names in TLS.Dir, as written by `hearth ca issue`.
+// File names in TLS.Dir, as written by `hearth operator ca issue`.
 const (
 	tlsCAName     = "ca.pem"
 	tlsCertName   = "cert.pem"
@@ -205,10 +207,8 @@ func (c MasterConfig) GossipKeyFile() string { return c.TLS.path(c.Gossip.KeyFil
 // GossipKeyFile returns the effective gossip key file, or "" if there is none.
 func (c WorkerConfig) GossipKeyFile() string { return c.TLS.path(c.Gossip.KeyFile, gossipKeyName) }
 
-// Scheduler holds the failure detection timeouts. The leader passes them on to workers and drivers.
+// Scheduler holds the failure detection timeouts. The leader passes them on to workers.
 type Scheduler struct {
-	// WorkerHeartbeat is the interval of heartbeats on a worker's session.
-	WorkerHeartbeat time.Duration
 	// WorkerFailedTimeout is the time without a heartbeat after which a worker
 	// that Serf reports as failed or left is DEAD.
 	WorkerFailedTimeout time.Duration
@@ -218,9 +218,6 @@ type Scheduler struct {
 	// SingletonLease is the time without a heartbeat after which a worker's
 	// singletons are replaced.
 	SingletonLease time.Duration
-	// DriverTimeout is the time without a driver heartbeat after which its application is
-	// terminated.
-	DriverTimeout time.Duration
 }
 
 // Worker holds a worker's masters, capacity and directories.
@@ -236,11 +233,8 @@ type Worker struct {
 	Resources model.Resources
 	// Discovery maps a resource name to the absolute path of a script that lists its addresses.
 	Discovery map[string]string
-	// HealthCommand is a shell command. While it fails or exceeds HealthTimeout, the worker accepts no work.
+	// HealthCommand is a shell command. While it fails, the worker accepts no work.
 	HealthCommand string
-	HealthTimeout time.Duration
-	// HealthInterval is the time between runs of HealthCommand and of the discovery scripts.
-	HealthInterval time.Duration
 	// Labels are arbitrary key-value pairs that applications can require or prefer.
 	Labels map[string]string
 	// WorkDir holds the directories of executors; LoadWorker fills it in.
@@ -313,8 +307,10 @@ type SparkConnect struct {
 	// Version is a Spark release or series, or empty for the one that most workers have.
 	Version string
 	// PropertiesFile has the format of spark-defaults.conf.
-	PropertiesFile                        string
-	IdleTimeout, YieldAfter, StartTimeout time.Duration
+	PropertiesFile          string
+	IdleTimeout, YieldAfter time.Duration
+	// StartTimeout is how long a client waits for its server. Only tests change it.
+	StartTimeout time.Duration
 }
 
 // SparkPort is a port that can be turned off.
@@ -378,7 +374,7 @@ func DefaultMaster() MasterConfig {
 			},
 			RaftPort: DefaultRaftPort,
 		},
-		Cluster: model.DefaultSettings(),
+		InitialPolicy: model.DefaultSettings().Policy,
 		Raft: Raft{
 			BootstrapExpect:   1,
 			Preset:            PresetLAN,
@@ -388,8 +384,8 @@ func DefaultMaster() MasterConfig {
 		HTTP:   HTTP{ClientAuth: ClientAuthAuto},
 		Access: Access{Tokens: TokensOptional},
 		Scheduler: Scheduler{
-			WorkerHeartbeat: time.Second, WorkerFailedTimeout: 4 * time.Second, WorkerUnreachableTimeout: time.Minute,
-			SingletonLease: 10 * time.Second, DriverTimeout: 30 * time.Second,
+			WorkerFailedTimeout: 4 * time.Second, WorkerUnreachableTimeout: time.Minute,
+			SingletonLease: 10 * time.Second,
 		},
 		Uploads: Uploads{UserQuotaMiB: DefaultUploadQuotaMiB, Retention: DefaultUploadRetention},
 		Archive: DefaultArchive(),
@@ -422,7 +418,6 @@ func DefaultWorker() WorkerConfig {
 		HTTP:  HTTP{ClientAuth: ClientAuthRequire},
 		Spark: WorkerSpark{ShufflePort: DefaultShufflePort, ClassSharing: true},
 		Worker: Worker{
-			HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
 			WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID,
 			Python: WorkerPython{CacheMiB: DefaultPythonCacheMiB, SparkPackages: true},
 		},
@@ -438,9 +433,3 @@ func DefaultClient() ClientConfig {
 func defaultMasterAddress() string {
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(DefaultMasterGRPCPort))
 }
-
-// Defaults of a worker's health checks.
-const (
-	DefaultHealthInterval = 30 * time.Second
-	DefaultHealthTimeout  = 20 * time.Second
-)

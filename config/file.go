@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // file applies an HCL file. Sections are unlabeled blocks, and keys are attributes with constant
@@ -51,11 +54,6 @@ func (l *loader) file(src []byte, path string) {
 func (l *loader) section(path, name string, body *hclsyntax.Body) {
 	l.attributes(path, name, body)
 	for _, inner := range body.Blocks {
-		queueOrUser := inner.Type == "queue" || inner.Type == "user"
-		if name == "cluster" && queueOrUser {
-			l.object(path, inner)
-			continue
-		}
 		rule := "sections must not be nested" + l.keyHint(name, inner.Type)
 		l.bad(at(path, inner.TypeRange.Ptr()), name+"."+inner.Type, "", rule)
 	}
@@ -219,19 +217,28 @@ func (l *loader) sectionHint(section string) string {
 	return didYouMean(section, names)
 }
 
-// keyHint is sectionHint for keys. It also detects a key in the wrong section.
+// keyHint is sectionHint for keys. It also detects a key in the wrong section, a flag's name and a live setting.
 func (l *loader) keyHint(section, name string) string {
-	var names []string
+	var siblings, fields []string
 	for _, k := range l.keys {
-		if k.name == name {
+		if k.name == name || strings.ReplaceAll(k.flag, "-", "_") == name {
 			return fmt.Sprintf("; did you mean %s?", k.field())
 		}
 		if k.section == section {
-			names = append(names, k.name)
+			siblings = append(siblings, k.name)
 		}
+		fields = append(fields, k.field())
 	}
 	if slices.ContainsFunc(l.others, func(k key) bool { return k.section == section && k.name == name }) {
 		return " for this kind of process"
 	}
-	return didYouMean(name, names)
+	if slices.Contains(model.SettingNames(), name) {
+		return settingHint(name)
+	}
+	return cmp.Or(didYouMean(name, siblings), didYouMean(name, fields))
+}
+
+// settingHint returns the error suffix for a live setting that was written as a key.
+func settingHint(name string) string {
+	return fmt.Sprintf("; change it in the running cluster with hearth settings set %s=VALUE", name)
 }

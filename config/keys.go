@@ -29,20 +29,19 @@ const (
 	EnvDriverAdvertise = "HEARTH_DRIVER_ADVERTISE"
 )
 
-// Limits on settings. Shorter durations only add overhead, and longer ones are probably typos.
-const (
-	minTimeout   = 100 * time.Millisecond
-	maxTimeout   = time.Hour
-	minHeartbeat = 10 * time.Millisecond
-	maxHeartbeat = time.Minute
-	maxInterval  = 24 * time.Hour
-	maxRetention = 366 * maxInterval
+// testEnvPrefix replaces EnvPrefix in the variables of masterTestKeys.
+const testEnvPrefix = "HEARTH_TEST_"
 
-	maxSnapshotThreshold = 1 << 30
-	maxExpect            = 9 // more voters slow down commits for little gain
+// Limits on values. Larger ones are probably typos.
+const (
+	minTimeout   = 3 * time.Second // three heartbeats, so that one late heartbeat never terminates work
+	maxTimeout   = time.Hour
+	maxRetention = 366 * model.Day
+	maxExpect    = 9 // more voters slow down commits for little gain
 )
 
-// key binds one setting's names to a configuration field.
+// key binds a key's names to a configuration field. Only a key that people type when they start a daemon by hand
+// has a flag.
 type key struct {
 	section string // "" at the top level of the file
 	name    string
@@ -60,12 +59,14 @@ func (k key) field() string {
 	return k.section + "." + k.name
 }
 
-// envName returns the environment variable that sets the key.
-func (k key) envName() string {
-	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(k.field(), ".", "_"))
-}
+// EnvName returns the environment variable that sets a key, such as "network.bind".
+func EnvName(field string) string { return EnvPrefix + envSuffix(field) }
 
-// masterKeys binds every setting of a master to c.
+func envSuffix(field string) string { return strings.ToUpper(strings.ReplaceAll(field, ".", "_")) }
+
+func (k key) envName() string { return EnvName(k.field()) }
+
+// masterKeys binds every key of a master to c.
 func masterKeys(c *MasterConfig) []key {
 	keys := []key{{
 		name: "data_dir", flag: "data-dir",
@@ -81,37 +82,32 @@ func masterKeys(c *MasterConfig) []key {
 			usage: "Raft port",
 			value: portValue(&c.Network.RaftPort),
 		},
-	)
-	keys = append(keys, clusterKeys(c)...)
-	keys = append(keys, sharingKeys(&c.Cluster)...)
-	keys = append(
-		keys,
+		key{
+			section: "cluster", name: model.SettingPolicy,
+			usage: "scheduling policy with which a new cluster starts: fifo, or fair if several users share it; " +
+				"later, use hearth settings set",
+			value: enumValue((*string)(&c.InitialPolicy), string(model.PolicyFIFO), string(model.PolicyFair)),
+		},
 		key{
 			section: "raft", name: "bootstrap_expect", flag: "bootstrap-expect",
 			usage: "number of masters required to bootstrap the cluster; required with --join",
 			value: intValue(&c.Raft.BootstrapExpect, 1, maxExpect),
 		},
 		key{
-			section: "raft", name: "preset", flag: "raft-preset",
-			usage: "Raft election timeout: lan (1s), fast (50ms) or wan (2s)",
+			section: "raft", name: "preset",
+			usage: "Raft election timeout: lan (1s); wan (2s) if slow links or disks cause needless elections; " +
+				"fast (50ms) only for masters on one idle machine",
 			value: enumValue(&c.Raft.Preset, PresetLAN, PresetFast, PresetWAN),
 		},
 		key{
-			section: "raft", name: "snapshot_threshold", flag: "snapshot-threshold",
-			usage: "log entries between snapshots", value: intValue(&c.Raft.SnapshotThreshold, 1, maxSnapshotThreshold),
-		},
-		key{
-			section: "raft", name: "snapshot_interval", flag: "snapshot-interval",
-			usage: "how often to check whether a snapshot is needed",
-			value: durationValue(&c.Raft.SnapshotInterval, time.Second, maxInterval),
-		},
-		key{
-			section: "gossip", name: "join", flag: "join", usage: "gossip addresses to join at startup",
+			section: "gossip", name: "join", flag: "join",
+			usage: "gossip addresses of masters to join at startup",
 			value: addressesValue(&c.Gossip.Join, DefaultMasterSerfPort),
 		},
 		key{
-			section: "gossip", name: "key_file", flag: "gossip-key-file",
-			usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)",
+			section: "gossip", name: "key_file",
+			usage: "file of base64 gossip keys, one per line, primary key first; needed if you bring your own " +
+				"certificates (default: gossip.key in tls.dir)",
 			value: stringValue(&c.Gossip.KeyFile),
 		},
 	)
@@ -131,7 +127,24 @@ func masterKeys(c *MasterConfig) []key {
 	return append(keys, logKeys(&c.Log)...)
 }
 
-// workerKeys binds every setting of a worker to c.
+// masterTestKeys binds the keys that only tests of the real binary change. They are not part of the public
+// interface: each is read from HEARTH_TEST_<SECTION>_<KEY> and from nowhere else.
+func masterTestKeys(c *MasterConfig) []key {
+	return []key{
+		{section: "raft", name: "snapshot_threshold", value: intValue(&c.Raft.SnapshotThreshold, 1, math.MaxInt32)},
+		{
+			section: "raft", name: "snapshot_interval",
+			value: durationValue(&c.Raft.SnapshotInterval, time.Second, time.Hour),
+		},
+		{
+			section: "spark", name: "connect_start_timeout",
+			// The maximum is below the clients' own deadline of 10 minutes.
+			value: durationValue(&c.Spark.Connect.StartTimeout, time.Second, 9*time.Minute),
+		},
+	}
+}
+
+// workerKeys binds every key of a worker to c.
 func workerKeys(c *WorkerConfig) []key {
 	keys := []key{{
 		name: "data_dir", flag: "data-dir",
@@ -143,17 +156,19 @@ func workerKeys(c *WorkerConfig) []key {
 	keys = append(
 		keys,
 		key{
-			section: "gossip", name: "join", flag: "join", usage: "gossip addresses to join at startup",
+			section: "gossip", name: "join", flag: "join",
+			usage: "gossip addresses of masters to join at startup",
 			value: addressesValue(&c.Gossip.Join, DefaultMasterSerfPort),
 		},
 		key{
-			section: "gossip", name: "key_file", flag: "gossip-key-file",
-			usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)",
+			section: "gossip", name: "key_file",
+			usage: "file of base64 gossip keys, one per line, primary key first; needed if you bring your own " +
+				"certificates (default: gossip.key in tls.dir)",
 			value: stringValue(&c.Gossip.KeyFile),
 		},
 		key{
 			section: "worker", name: "masters", flag: "masters",
-			usage: "gRPC addresses of masters",
+			usage: "gRPC addresses of one or more masters",
 			value: addressesValue(&c.Worker.Masters, DefaultMasterGRPCPort),
 		},
 		key{
@@ -167,41 +182,48 @@ func workerKeys(c *WorkerConfig) []key {
 			value: memoryValue(&c.Worker.MemoryMiB),
 		},
 		key{
-			section: "worker", name: "resources", flag: "resources",
-			usage: "named resource as name=address,address, or the path of a resources file (repeatable)",
+			section: "worker", name: "resources", flag: "offer-resource",
+			usage: "devices to offer, as NAME=ADDRESS,ADDRESS (gpu=0,1 offers two GPUs), or the path of a " +
+				"resources file (repeatable)",
 			value: resourcesValue(&c.Worker.Resources),
 		},
 		key{
-			section: "worker", name: "discovery", flag: "discovery",
-			usage: "resource discovery script as name=/path; must print {\"name\": …, \"addresses\": " +
-				"[…]} within 30s (repeatable)",
+			section: "worker", name: "discovery",
+			usage: "script that lists the devices of a resource, as NAME=/path, for hosts that differ; must print " +
+				"{\"name\": …, \"addresses\": […]} within 30s",
 			value: scriptsValue(&c.Worker.Discovery),
 		},
 		key{
 			section: "worker", name: "labels", flag: "label",
-			usage: "worker label as name=value (repeatable)",
+			usage: "label that jobs can require or prefer, as NAME=VALUE (repeatable)",
 			value: labelsValue(&c.Worker.Labels),
 		},
 		key{
 			section: "worker", name: "work_dir", flag: "work-dir",
-			usage: "parent directory of executor working directories " +
-				"(default: DATA_DIR/work, or DATA_DIR-work if work runs under other accounts)",
+			usage: "directory for logs and shuffle data; prefer a large local disk (default: DATA_DIR/work, or " +
+				"DATA_DIR-work if work runs under other accounts)",
 			value: stringValue(&c.Worker.WorkDir),
 		},
 		key{
-			section: "worker", name: "work_budget", flag: "work-budget",
-			usage: "work directory size above which terminated processes' files are removed, oldest first; " +
-				"0 means unlimited",
+			section: "worker", name: "work_budget",
+			usage: "work directory size above which terminated processes' files are removed, oldest first; lower " +
+				"it on a small disk; 0 means unlimited",
 			value: memoryValue(&c.Worker.WorkBudgetMiB),
 		},
 		key{
-			section: "worker", name: "artifact_cache", flag: "artifact-cache",
-			usage: "maximum disk space for cached artifacts", value: memoryValue(&c.Worker.ArtifactCacheMiB),
+			section: "worker", name: "artifact_cache",
+			usage: "disk space for cached uploads and artifacts; must hold all files of the largest submission",
+			value: memoryValue(&c.Worker.ArtifactCacheMiB),
+		},
+		key{
+			section: "worker", name: "health_command",
+			usage: "shell command that checks this host every 30s, such as mountpoint /data; " +
+				"the worker accepts no work while the command fails or takes more than 20s",
+			value: stringValue(&c.Worker.HealthCommand),
 		},
 	)
 	keys = append(keys, pythonKeys(&c.Worker.Python)...)
 	keys = append(keys, accountKeys(&c.Worker)...)
-	keys = append(keys, healthKeys(&c.Worker)...)
 	keys = append(keys, workerSparkKeys(c)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, workerHTTPKeys(&c.HTTP)...)
@@ -219,26 +241,28 @@ func accountKeys(w *Worker) []key {
 		},
 		{
 			section: "worker", name: "shared_account", flag: "shared-account",
-			usage: "run all users' work under one account: that of --run-as, or the worker's own",
+			usage: "run all users' work under one account, if they trust each other: that of --run-as, or the " +
+				"worker's own",
 			value: boolValue(&w.SharedAccount),
 		},
 		{
-			section: "worker", name: "shared_secrets", flag: "shared-secrets",
+			section: "worker", name: "shared_secrets",
 			usage: "run work with secrets even under a shared account, where any job can read them",
 			value: boolValue(&w.SharedSecrets),
 		},
 		{
-			section: "worker", name: "sandbox", flag: "sandbox",
+			section: "worker", name: "sandbox",
 			usage: "give work a private /tmp, /var/tmp and /dev/shm, and hide other users' processes; needs root",
 			value: boolValue(&w.Sandbox),
 		},
 		{
-			section: "worker", name: "min_uid", flag: "min-uid",
-			usage: "refuse work whose owner has an account with a lower UID",
+			section: "worker", name: "min_uid",
+			usage: "refuse work whose owner has an account with a lower UID; lower it if people's UIDs start below " +
+				"1000",
 			value: intValue(&w.MinUID, 1, math.MaxInt32),
 		},
 		{
-			section: "worker", name: "pass_env", flag: "pass-env",
+			section: "worker", name: "pass_env",
 			usage: "further variables of the worker that work under another account inherits, " +
 				"as names or patterns such as 'AWS_*'",
 			value: namesValue(&w.PassEnv),
@@ -246,7 +270,7 @@ func accountKeys(w *Worker) []key {
 	}
 }
 
-// clientKeys binds every setting of a client command to c.
+// clientKeys binds every key of a client command to c.
 func clientKeys(c *ClientConfig) []key {
 	keys := []key{{
 		section: "client", name: "masters", flag: "masters", env: EnvMasters,
@@ -258,87 +282,36 @@ func clientKeys(c *ClientConfig) []key {
 	})
 	tls := tlsKeys(&c.TLS)
 	tls[0].env = EnvTLSDir
+	tls[1].flag = "tls-ca-file" // a client with a token needs only this file
 	return append(keys, tls...)
-}
-
-func clusterKeys(c *MasterConfig) []key {
-	return []key{
-		{
-			section: "cluster", name: "spread_out_apps",
-			usage: "spread an application's executors across workers instead of packing them",
-			value: boolValue(&c.Cluster.SpreadOutApps),
-		},
-		{
-			section: "cluster", name: "worker_selection_policy",
-			usage: "order in which eligible workers are considered",
-			value: policyValue(&c.Cluster.WorkerSelectionPolicy),
-		},
-		{
-			section: "cluster", name: "default_cores",
-			usage: "core limit for applications that do not set one; 0 means unlimited",
-			value: intValue(&c.Cluster.DefaultCores, 0, model.MaxCores),
-		},
-		{
-			section: "cluster", name: "spread_out_drivers",
-			usage: "place cluster-mode drivers round-robin instead of packing them",
-			value: boolValue(&c.Cluster.SpreadOutDrivers),
-		},
-		{
-			section: "cluster", name: "max_drivers",
-			usage: "maximum number of concurrent cluster-mode drivers; 0 means unlimited",
-			value: intValue(&c.Cluster.MaxDrivers, 0, model.MaxDriversLimit),
-		},
-		{
-			section: "cluster", name: "driver_share",
-			usage: "maximum fraction of cluster cores used by drivers, from 0 to 1; 0 means unlimited",
-			value: shareValue(&c.Cluster.DriverShareMilli),
-		},
-		{
-			section: "cluster", name: "driver_headroom",
-			usage: "hold back drivers that would leave no room for Spark executors",
-			value: boolValue(&c.Cluster.DriverHeadroom),
-		},
-		{
-			section: "cluster", name: "kill_grace",
-			usage: "time between SIGTERM and SIGKILL for jobs that do not set their own",
-			value: msValue(&c.Cluster.KillGraceMs, model.MaxKillGraceMs),
-		},
-	}
 }
 
 func schedulerKeys(c *MasterConfig) []key {
 	return []key{
 		{
-			section: "scheduler", name: "worker_heartbeat", flag: "worker-heartbeat",
-			usage: "worker heartbeat interval",
-			value: durationValue(&c.Scheduler.WorkerHeartbeat, minHeartbeat, maxHeartbeat),
-		},
-		{
-			section: "scheduler", name: "worker_failed_timeout", flag: "worker-failed-timeout",
-			usage: "time without a heartbeat until a worker that Serf reports as failed is DEAD",
+			section: "scheduler", name: "worker_failed_timeout",
+			usage: "time without a heartbeat until a worker that gossip reports as failed is DEAD; raise it if " +
+				"hosts freeze for seconds, as in a live migration",
 			value: durationValue(&c.Scheduler.WorkerFailedTimeout, minTimeout, maxTimeout),
 		},
 		{
-			section: "scheduler", name: "worker_unreachable_timeout", flag: "worker-unreachable-timeout",
-			usage: "time without a heartbeat until a worker is DEAD regardless of Serf",
+			section: "scheduler", name: "worker_unreachable_timeout",
+			usage: "time without a heartbeat until any worker is DEAD, like spark.worker.timeout; raise it to " +
+				"outlast longer network outages",
 			value: durationValue(&c.Scheduler.WorkerUnreachableTimeout, minTimeout, maxTimeout),
 		},
 		{
-			section: "scheduler", name: "singleton_lease", flag: "singleton-lease",
-			usage: "time without a heartbeat until a worker's singletons are replaced",
+			section: "scheduler", name: "singleton_lease",
+			usage: "time without a heartbeat until a worker's singletons are stopped and replaced; raise it if " +
+				"hosts stall for that long",
 			value: durationValue(&c.Scheduler.SingletonLease, minTimeout, maxTimeout),
-		},
-		{
-			section: "scheduler", name: "driver_timeout", flag: "driver-timeout",
-			usage: "time without a driver heartbeat until its application is terminated",
-			value: durationValue(&c.Scheduler.DriverTimeout, minTimeout, maxTimeout),
 		},
 	}
 }
 
 func secretsKey(s *Secrets) key {
 	return key{
-		section: "secrets", name: "key_file", flag: "secrets-key-file", value: stringValue(&s.KeyFile),
+		section: "secrets", name: "key_file", value: stringValue(&s.KeyFile),
 		usage: "file (mode 0600) with the keys that encrypt users' secrets, the same on all masters; " +
 			"see hearth operator secrets",
 	}
@@ -347,17 +320,19 @@ func secretsKey(s *Secrets) key {
 func uploadKeys(u *Uploads) []key {
 	return []key{
 		{
-			section: "uploads", name: "dir", flag: "upload-dir",
-			usage: "directory for the files that submitters upload (default: uploads in the data directory)",
+			section: "uploads", name: "dir",
+			usage: "directory for the files that users upload; set it to keep them off the Raft log's disk " +
+				"(default: uploads in the data directory)",
 			value: stringValue(&u.Dir),
 		},
 		{
-			section: "uploads", name: "user_quota", flag: "upload-user-quota",
-			usage: "maximum size of one user's uploaded files; 0 means unlimited", value: memoryValue(&u.UserQuotaMiB),
+			section: "uploads", name: "user_quota",
+			usage: "maximum size of one user's uploaded files; raise it if uploads are refused; 0 means unlimited",
+			value: memoryValue(&u.UserQuotaMiB),
 		},
 		{
-			section: "uploads", name: "retention", flag: "upload-retention",
-			usage: "how long an uploaded file is kept after its last use",
+			section: "uploads", name: "retention",
+			usage: "how long an uploaded file is kept after its last use; raise it to rerun older jobs",
 			value: durationValue(&u.Retention, time.Minute, maxRetention),
 		},
 	}
@@ -374,14 +349,15 @@ func workerSparkKeys(c *WorkerConfig) []key {
 		sparkSecretKey(&c.Spark.SecretFile,
 			"file (mode 0600) with the shared spark.authenticate.secret; not needed with TLS and required tokens"),
 		{
-			section: "spark", name: "class_sharing", flag: "spark-class-sharing",
-			usage: "start executors and drivers faster with a JVM class cache (CDS) and compiled PySpark, " +
-				"created once per installation in the background",
+			section: "spark", name: "class_sharing",
+			usage: "start executors and drivers faster with a JVM class cache (CDS) and compiled PySpark; turn it " +
+				"off if a Java agent rewrites Spark's classes",
 			value: boolValue(&c.Spark.ClassSharing),
 		},
 		{
 			section: "spark", name: "shuffle_service", flag: "spark-shuffle-service",
-			usage: "run the external shuffle service of the first Spark installation",
+			usage: "run the external shuffle service of the first Spark installation, so that shuffle data " +
+				"outlives idle and preempted executors",
 			value: boolValue(&c.Spark.ShuffleService),
 		},
 		{
@@ -409,41 +385,43 @@ func masterSparkKeys(s *MasterSpark) []key {
 			"file (mode 0600) with the key of users' Spark secrets, the same on all masters; "+
 				"with optional tokens, also the shared spark.authenticate.secret"),
 		{
-			section: "spark", name: "tls_cert_file", flag: "spark-tls-cert-file",
+			section: "spark", name: "tls_cert_file",
 			usage: "certificate (PEM) for Spark RPC over TLS; drivers must then set spark.ssl.rpc.enabled",
 			value: stringValue(&s.TLS.CertFile),
 		},
 		{
-			section: "spark", name: "tls_key_file", flag: "spark-tls-key-file",
+			section: "spark", name: "tls_key_file",
 			usage: "private key (PEM) for Spark RPC over TLS",
 			value: stringValue(&s.TLS.KeyFile),
 		},
 		{
-			section: "spark", name: "tls_ca_file", flag: "spark-tls-ca-file",
+			section: "spark", name: "tls_ca_file",
 			usage: "CA certificates (PEM) of Spark drivers (default: trust only spark.tls_cert_file)",
 			value: stringValue(&s.TLS.CAFile),
 		},
 		{
-			section: "spark", name: "reverse_proxy", flag: "spark-reverse-proxy",
+			section: "spark", name: "reverse_proxy",
 			usage: "serve the UIs of Spark drivers at /proxy/APP/, like spark.ui.reverseProxy; " +
 				"on by default with spark.secret_file, because the UIs then answer only this proxy",
 			value: boolValue(&s.ReverseProxy),
 		},
 		{
-			section: "spark", name: "reverse_proxy_port", flag: "spark-reverse-proxy-port",
+			section: "spark", name: "reverse_proxy_port",
 			usage: "with TLS or required tokens, the port from which browsers load proxied UIs, " +
 				"so that their scripts cannot use the viewer's login",
 			value: portValue(&s.ReverseProxyPort.Number),
 		},
 		{
-			section: "spark", name: "history_memory", flag: "spark-history-memory",
-			usage: "heap of the History Server that shows a finished application's Spark UI",
+			section: "spark", name: "history_memory",
+			usage: "heap of the History Server that shows a finished application's Spark UI; raise it after an " +
+				"OutOfMemoryError",
 			value: memoryValue(&s.HistoryMemoryMiB),
 		},
 		{
-			section: "spark", name: "history_idle_timeout", flag: "spark-history-idle-timeout",
-			usage: "time without a request after which a History Server stops",
-			value: durationValue(&s.HistoryIdleTimeout, 5*time.Second, 24*time.Hour),
+			section: "spark", name: "history_idle_timeout",
+			usage: "time without a request after which a History Server stops; raise it if large event logs do not " +
+				"load in time",
+			value: durationValue(&s.HistoryIdleTimeout, 5*time.Second, model.Day),
 		},
 	}
 }
@@ -455,32 +433,27 @@ func sparkConnectKeys(c *SparkConnect) []key {
 			usage: "port for Spark Connect's sc:// URLs, usually 15002, or off", value: sparkPortValue(&c.Port),
 		},
 		{
-			section: "spark", name: "connect_version", flag: "spark-connect-version",
+			section: "spark", name: "connect_version",
 			usage: "Spark release or series of Spark Connect servers " +
 				"(default: the series from 4.0 on that most workers have)",
 			value: stringValue(&c.Version),
 		},
 		{
-			section: "spark", name: "connect_properties_file", flag: "spark-connect-properties-file",
+			section: "spark", name: "connect_properties_file",
 			usage: "default properties of Spark Connect servers, in the format of spark-defaults.conf",
 			value: stringValue(&c.PropertiesFile),
 		},
 		{
-			section: "spark", name: "connect_idle_timeout", flag: "spark-connect-idle-timeout",
-			usage: "time without a request, query or streaming query after which a Spark Connect server stops",
-			value: durationValue(&c.IdleTimeout, 5*time.Second, 365*24*time.Hour),
+			section: "spark", name: "connect_idle_timeout",
+			usage: "time without a request, query or streaming query after which a Spark Connect server stops; " +
+				"raise it to keep notebook sessions over longer breaks",
+			value: durationValue(&c.IdleTimeout, 5*time.Second, 365*model.Day),
 		},
 		{
-			section: "spark", name: "connect_yield_after", flag: "spark-connect-yield-after",
-			usage: "idle time after which a Spark Connect server with open sessions stops for waiting work, " +
-				"with policy=fair",
-			value: durationValue(&c.YieldAfter, 5*time.Second, 365*24*time.Hour),
-		},
-		{
-			section: "spark", name: "connect_start_timeout", flag: "spark-connect-start-timeout",
-			usage: "time that a Spark Connect client waits for its server",
-			// The maximum is below the clients' own deadline of 10 minutes.
-			value: durationValue(&c.StartTimeout, time.Second, 9*time.Minute),
+			section: "spark", name: "connect_yield_after",
+			usage: "with policy=fair, idle time after which a Spark Connect server with open sessions stops for " +
+				"waiting work; raise it to favour notebooks over batch jobs",
+			value: durationValue(&c.YieldAfter, 5*time.Second, 365*model.Day),
 		},
 	}
 }
@@ -532,23 +505,22 @@ func tlsKeys(t *TLS) []key {
 	return []key{
 		{
 			section: "tls", name: "dir", flag: "tls-dir",
-			usage: "certificate directory created by hearth ca issue; " +
-				"replaces the CA, certificate and key file settings",
+			usage: "certificate directory created by hearth operator ca issue",
 			value: stringValue(&t.Dir),
 		},
 		{
-			section: "tls", name: "ca_file", flag: "tls-ca-file",
-			usage: "cluster CA certificates (PEM)",
+			section: "tls", name: "ca_file",
+			usage: "the cluster CA's certificates (PEM), if they are not in a certificate directory",
 			value: stringValue(&t.CAFile),
 		},
 		{
-			section: "tls", name: "cert_file", flag: "tls-cert-file",
-			usage: "TLS certificate (PEM)",
+			section: "tls", name: "cert_file",
+			usage: "TLS certificate (PEM), if it is not in a certificate directory",
 			value: stringValue(&t.CertFile),
 		},
 		{
-			section: "tls", name: "key_file", flag: "tls-key-file",
-			usage: "TLS private key (PEM)",
+			section: "tls", name: "key_file",
+			usage: "private key (PEM) of tls.cert_file",
 			value: stringValue(&t.KeyFile),
 		},
 	}
@@ -557,24 +529,24 @@ func tlsKeys(t *TLS) []key {
 func masterHTTPKeys(h *HTTP) []key {
 	return []key{
 		{
-			section: "http", name: "client_auth", flag: "http-client-auth",
-			usage: "whether HTTP clients need a certificate: require, optional, " +
-				"or auto (only if tokens are optional); /healthz and /readyz are exempt",
+			section: "http", name: "client_auth",
+			usage: "whether HTTP clients need a certificate: require (besides a token), optional, or auto (only if " +
+				"tokens are optional); /healthz and /readyz are exempt",
 			value: enumValue(&h.ClientAuth, ClientAuthAuto, ClientAuthRequire, ClientAuthOptional),
 		},
 		{
-			section: "http", name: "cert_file", flag: "http-cert-file",
+			section: "http", name: "cert_file",
 			usage: "certificate chain (PEM) that browsers trust, served to clients that dial one of its names; " +
 				"reloaded when it changes",
 			value: stringValue(&h.CertFile),
 		},
 		{
-			section: "http", name: "key_file", flag: "http-key-file",
+			section: "http", name: "key_file",
 			usage: "private key (PEM) of http.cert_file",
 			value: stringValue(&h.KeyFile),
 		},
 		{
-			section: "http", name: "public_url", flag: "http-public-url",
+			section: "http", name: "public_url",
 			usage: "address of the web UI in links, such as that of a load balancer (default: this master's own)",
 			value: stringValue(&h.PublicURL),
 		},
@@ -584,8 +556,9 @@ func masterHTTPKeys(h *HTTP) []key {
 func workerHTTPKeys(h *HTTP) []key {
 	return []key{
 		{
-			section: "http", name: "client_auth", flag: "http-client-auth",
-			usage: "whether HTTP clients need a certificate: require or optional; /healthz and /readyz are exempt",
+			section: "http", name: "client_auth",
+			usage: "whether HTTP clients need a certificate: require, or optional so that Prometheus needs none; " +
+				"/healthz and /readyz are exempt",
 			value: enumValue(&h.ClientAuth, ClientAuthRequire, ClientAuthOptional),
 		},
 	}
@@ -599,46 +572,8 @@ func logKeys(l *Log) []key {
 		},
 		{
 			section: "log", name: "format", flag: "log-format",
-			usage: "log format: text or json",
+			usage: "log format: text, or json for a log collector",
 			value: enumValue(&l.Format, LogFormatText, LogFormatJSON),
-		},
-	}
-}
-
-func policyValue(p *model.SelectionPolicy) value {
-	allowed := make([]string, 0, len(model.SelectionPolicies()))
-	for _, policy := range model.SelectionPolicies() {
-		allowed = append(allowed, string(policy))
-	}
-	var text string
-	v := enumValue(&text, allowed...)
-	set := v.set
-	v.set = func(parts []string) error {
-		if err := set(parts); err != nil {
-			return err
-		}
-		*p = model.SelectionPolicy(text)
-		return nil
-	}
-	v.text = func() string { return string(*p) }
-	return v
-}
-
-func healthKeys(w *Worker) []key {
-	return []key{
-		{
-			section: "worker", name: "health_command", flag: "health-command", value: stringValue(&w.HealthCommand),
-			usage: "shell command that checks this host; the worker accepts no work while it fails",
-		},
-		{
-			section: "worker", name: "health_interval", flag: "health-interval",
-			value: durationValue(&w.HealthInterval, time.Second, maxInterval),
-			usage: "time between runs of the health command and of the discovery scripts",
-		},
-		{
-			section: "worker", name: "health_timeout", flag: "health-timeout",
-			value: durationValue(&w.HealthTimeout, time.Second, maxInterval),
-			usage: "time after which the health command is killed and has failed; longer on an overloaded host",
 		},
 	}
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,9 +21,8 @@ const maxDepth = 32
 // loader collects values and problems from the three sources.
 type loader struct {
 	keys     []key
-	others   []key             // settings of other kinds of process
+	others   []key             // keys of other kinds of process
 	sources  map[string]string // source of each field that was set
-	cluster  *model.Settings   // receives queue and user blocks; nil unless keys are a master's
 	problems []Problem
 }
 
@@ -42,13 +40,10 @@ func LoadMaster(path string, env []string, flags *pflag.FlagSet) (MasterConfig, 
 func loadMaster(src []byte, path string, env []string, flags *pflag.FlagSet) (MasterConfig, []string, error) {
 	c := DefaultMaster()
 	l := newLoader(masterKeys(&c))
-	l.cluster = &c.Cluster
 	l.load(src, path, env, flags)
+	l.testEnvironment(masterTestKeys(&c), env)
 	v := &validator{sources: l.sources}
 	v.master(&c)
-	if err := c.Cluster.Validate(); err != nil {
-		l.bad(cmp.Or(path, "environment"), "cluster", "", err.Error())
-	}
 	abs(v, "data_dir", &c.DataDir)
 	if err := asError(append(l.problems, v.problems...)); err != nil {
 		return MasterConfig{}, nil, err
@@ -191,7 +186,7 @@ func (l *loader) bad(source, field, value, rule string) {
 	l.problems = append(l.problems, Problem{Source: source, Field: field, Value: clip(value), Rule: rule})
 }
 
-// environment applies environment variables; the last duplicate wins. Settings for other kinds of
+// environment applies environment variables; the last duplicate wins. Keys of other kinds of
 // process are ignored, so that processes can share an environment.
 func (l *loader) environment(env []string) {
 	vars := variables(env)
@@ -214,7 +209,18 @@ func (l *loader) environment(env []string) {
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		l.bad(name, "", "", "no such setting"+didYouMean(name, envNames(l.keys)))
+		l.bad(name, "", "", "no such key"+l.variableHint(name))
+	}
+}
+
+// testEnvironment applies the variables of test-only keys.
+func (l *loader) testEnvironment(keys []key, env []string) {
+	vars := variables(env)
+	for _, k := range keys {
+		name := testEnvPrefix + envSuffix(k.field())
+		if val, ok := vars[name]; ok {
+			l.set(k, name, split(val, k.value))
+		}
 	}
 }
 
@@ -239,8 +245,8 @@ func split(text string, v value) []string {
 	return strings.Split(text, v.separator)
 }
 
-// flags applies the flags that were set. A list flag may hold several elements per occurrence, and
-// a mapping flag one pair.
+// flags applies the flags that were set. A list flag may hold several elements per occurrence unless it is
+// onePerFlag, and a mapping flag holds one pair.
 func (l *loader) flags(fs *pflag.FlagSet) {
 	for _, k := range l.keys {
 		flag := fs.Lookup(k.flag)
@@ -252,7 +258,7 @@ func (l *loader) flags(fs *pflag.FlagSet) {
 			continue // the caller defined its own flag with this name
 		}
 		parts := given.parts
-		if k.value.shape == list {
+		if k.value.shape == list && !k.value.onePerFlag {
 			parts = nil
 			for _, text := range given.parts {
 				parts = append(parts, split(text, k.value)...)
@@ -262,10 +268,16 @@ func (l *loader) flags(fs *pflag.FlagSet) {
 	}
 }
 
-func envNames(keys []key) []string {
-	names := make([]string, 0, len(keys))
-	for _, k := range keys {
+// variableHint is keyHint for an unknown variable.
+func (l *loader) variableHint(variable string) string {
+	for _, setting := range model.SettingNames() {
+		if variable == EnvName("cluster."+setting) {
+			return settingHint(setting)
+		}
+	}
+	names := make([]string, 0, len(l.keys))
+	for _, k := range l.keys {
 		names = append(names, k.envName())
 	}
-	return names
+	return didYouMean(variable, names)
 }

@@ -91,33 +91,20 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 			Network:  Network{Bind: "10.0.0.1", Advertise: "master-1.example.com", GRPCPort: 17070, SerfPort: 17072},
 			RaftPort: 17071,
 		},
-		Cluster: model.Settings{
-			HistoryRetentionMs: model.DefaultHistoryRetentionMs, HistoryMaxRecords: model.DefaultHistoryMaxRecords,
-			WorkerSelectionPolicy: model.MemoryFreeDesc, DefaultCores: 8, MaxDrivers: 12, DriverShareMilli: 250,
-			Queues: []model.Queue{
-				{Name: "batch", Weight: 2},
-				{Name: "prod", Weight: 1, Priority: 10, MaxCores: 64, MaxMemoryMiB: 1 << 20, Users: []string{"ann", "bob"}, Protected: true},
-			},
-			Users: []model.UserLimits{
-				{Name: "ann", MaxMemoryMiB: model.Inherit}, {Name: "bob", MaxCores: model.Inherit, MaxMemoryMiB: 2048},
-			},
-			Policy: model.PolicyFair, SparkOverhead: model.OverheadOff, PreemptAfterMs: 20_000, PreemptGraceMs: 60_000,
-			UserMemoryMiB: 65536, UserWaiting: 100, UserWaitingMiB: 8,
-			UserCores: 32, KillGraceMs: 30_000,
+		InitialPolicy: model.PolicyFair,
+		Raft:          Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 8192, SnapshotInterval: 2 * time.Minute},
+		Gossip: Gossip{
+			Join: []string{"master-2.example.com:7072", "10.0.0.3:7000", "[fd00::3]:7072", "[fd00::4]:7001"}, KeyFile: "/etc/hearth/gossip.key",
 		},
-		Raft:   Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 1000, SnapshotInterval: 30 * time.Second},
-		Gossip: Gossip{Join: []string{"master-2.example.com:7072", "10.0.0.3:7000", "[fd00::3]:7072", "[fd00::4]:7001"}, KeyFile: "/etc/hearth/gossip.key"},
 		HTTP:   HTTP{ClientAuth: ClientAuthOptional, CertFile: "/ui.pem", KeyFile: "/ui-key.pem"},
 		Access: Access{Tokens: TokensRequired},
 		TLS:    TLS{Dir: "/etc/hearth/tls", CAFile: "/etc/hearth/ca.pem", CertFile: "/etc/hearth/master.pem", KeyFile: "/etc/hearth/master.key"},
 		Scheduler: Scheduler{
-			WorkerHeartbeat: 500 * time.Millisecond, WorkerFailedTimeout: 8 * time.Second,
-			WorkerUnreachableTimeout: 2 * time.Minute, SingletonLease: 20 * time.Second, DriverTimeout: time.Minute,
+			WorkerFailedTimeout: 8 * time.Second, WorkerUnreachableTimeout: 2 * time.Minute, SingletonLease: 20 * time.Second,
 		},
 		Uploads: Uploads{Dir: "/srv/uploads", UserQuotaMiB: 1024, Retention: 48 * time.Hour},
 		Archive: Archive{
-			Store: "s3://logs/prod", S3Endpoint: "http://s3.example.org:8333", Retention: 72 * time.Hour,
-			UserQuotaMiB: 4096, ExecutorTailMiB: 4, DriverTailMiB: 64,
+			Store: "s3://logs/prod", S3Endpoint: "http://s3.example.org:8333", Retention: 30 * model.Day, UserQuotaMiB: 4096,
 		},
 		Spark: MasterSpark{
 			Port: SparkPort{Number: DefaultSparkPort}, SecretFile: "/etc/hearth/spark.secret",
@@ -125,7 +112,7 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 			HistoryMemoryMiB: 2048, HistoryIdleTimeout: 5 * time.Minute,
 			Connect: SparkConnect{
 				Port: SparkPort{Number: 15002, Explicit: true}, Version: "4.3", PropertiesFile: "/etc/hearth/connect.conf",
-				IdleTimeout: 2 * time.Hour, YieldAfter: 20 * time.Minute, StartTimeout: time.Minute,
+				IdleTimeout: 2 * time.Hour, YieldAfter: 20 * time.Minute, StartTimeout: 3 * time.Minute,
 			},
 		},
 		Log: Log{Level: "debug", Format: "json"},
@@ -155,7 +142,7 @@ func TestLoadWorker_AllKeys(t *testing.T) {
 		WorkDir:   "/scratch/hearth", WorkBudgetMiB: 40 << 10, ArtifactCacheMiB: 512, RunAs: "hearth-jobs",
 		Python:        WorkerPython{UV: "/opt/uv", Index: "https://pypi.example.org/simple", CacheMiB: 1024},
 		SharedAccount: true, Sandbox: true, MinUID: 500, PassEnv: []string{"AWS_*", "SITE"},
-		HealthCommand: "mountpoint /data", HealthInterval: time.Minute, HealthTimeout: 5 * time.Second,
+		HealthCommand: "mountpoint /data",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)
@@ -238,11 +225,12 @@ func TestLoad_Precedence(t *testing.T) {
 }
 
 func TestLoad_ProblemsIncludeSource(t *testing.T) {
-	env := []string{"HEARTH_CONFIG_RAFT_PRESET=slow", "HEARTH_CONFIG_NETWORK_BINDS=x", "HEARTH_CONFIG_DATA_DIR="}
+	env := []string{"HEARTH_CONFIG_RAFT_PRESET=slow", "HEARTH_CONFIG_NETWORK_BINDS=x", "HEARTH_CONFIG_DATA_DIR=", "HEARTH_CONFIG_CLUSTER_MAX_DRIVERS=1"}
 	_, _, err := LoadMaster("", env, masterFlags(t, "--grpc-port=x", "--join=a,b", "--join=c:d"))
-	want := `configuration: 5 problems
+	want := `configuration: 6 problems
   HEARTH_CONFIG_RAFT_PRESET: raft.preset "slow": must be one of lan, fast, wan
-  HEARTH_CONFIG_NETWORK_BINDS: no such setting; did you mean HEARTH_CONFIG_NETWORK_BIND?
+  HEARTH_CONFIG_CLUSTER_MAX_DRIVERS: no such key; change it in the running cluster with hearth settings set max_drivers=VALUE
+  HEARTH_CONFIG_NETWORK_BINDS: no such key; did you mean HEARTH_CONFIG_NETWORK_BIND?
   --grpc-port: network.grpc_port "x": must be a port between 1 and 65535, or 0 to let the kernel choose
   --join: gossip.join "a,b,c:d": the port of "c:d" must be between 1 and 65535
   HEARTH_CONFIG_DATA_DIR: data_dir: must not be empty`
@@ -253,16 +241,18 @@ func TestLoad_ProblemsIncludeSource(t *testing.T) {
 
 func TestLoad_ListsAndMappings(t *testing.T) {
 	want := Worker{
-		Masters:        []string{"a:7070", "b:1"},
-		Resources:      model.Resources{"gpu": {"0", "1"}, "fpga": {"f"}},
-		Labels:         map[string]string{"zone": "a", "disk": "ssd"},
-		HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
-		WorkDir: "/w", WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID,
+		Masters:   []string{"a:7070", "b:1"},
+		Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"f"}},
+		Labels:    map[string]string{"zone": "a", "disk": "ssd"},
+		WorkDir:   "/w", WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID,
 		Python: WorkerPython{CacheMiB: DefaultPythonCacheMiB, SparkPackages: true},
 	}
 	fs := pflag.NewFlagSet("worker", pflag.ContinueOnError)
 	BindWorkerFlags(fs)
-	args := []string{"--masters=a", "--masters=b:1", "--resources=gpu=0,1", "--resources=fpga=f", "--label=zone=a", "--label=disk=ssd", "--work-dir=/w"}
+	args := []string{
+		"--masters=a", "--masters=b:1", "--offer-resource=gpu=0,1", "--offer-resource=fpga=f",
+		"--label=zone=a", "--label=disk=ssd", "--work-dir=/w",
+	}
 	if err := fs.Parse(args); err != nil {
 		t.Fatal(err)
 	}
@@ -381,5 +371,33 @@ func TestLoadWorker_OtherAccountsCanEnterDefaultWorkDir(t *testing.T) {
 		if err != nil || c.Worker.WorkDir != want {
 			t.Errorf("%q: got %q, %v; want %q", src, c.Worker.WorkDir, err, want)
 		}
+	}
+}
+
+func TestLoadMaster_TestKeysHaveOnlyTestVariables(t *testing.T) {
+	got, _, err := LoadMaster("", []string{
+		"HEARTH_TEST_RAFT_SNAPSHOT_THRESHOLD=128", "HEARTH_TEST_RAFT_SNAPSHOT_INTERVAL=10s", "HEARTH_TEST_SPARK_CONNECT_START_TIMEOUT=3s",
+		"HEARTH_TEST_RAFT_PRESET=fast", "HEARTH_TEST_TIMED=1",
+	}, nil)
+	want := Raft{BootstrapExpect: 1, Preset: PresetLAN, SnapshotThreshold: 128, SnapshotInterval: 10 * time.Second}
+	if err != nil || got.Raft != want || got.Spark.Connect.StartTimeout != 3*time.Second {
+		t.Errorf("got %+v, %+v and error %v, want %+v and a start timeout of 3s", got.Raft, got.Spark.Connect, err, want)
+	}
+	for _, k := range masterTestKeys(&got) {
+		if _, _, err := LoadMaster("", []string{k.envName() + "=" + k.value.text()}, nil); err == nil {
+			t.Errorf("%s is accepted", k.envName())
+		}
+	}
+}
+
+func TestLoadWorker_SparkHomeFlagHoldsOnePath(t *testing.T) {
+	fs := pflag.NewFlagSet("worker", pflag.ContinueOnError)
+	BindWorkerFlags(fs)
+	if err := fs.Parse([]string{"--spark-home=/a,b", "--spark-home=/c"}); err != nil {
+		t.Fatal(err)
+	}
+	got, _, err := LoadWorker("", nil, fs)
+	if want := []string{"/a,b", "/c"}; err != nil || !slices.Equal(got.Spark.Homes, want) {
+		t.Errorf("got %q and error %v, want %q", got.Spark.Homes, err, want)
 	}
 }

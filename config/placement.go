@@ -21,15 +21,14 @@ const (
 	DefaultArrayRetries = 3
 )
 
-// PlacementFlags are the queue, gang size, label and resource flags shared by all commands that
-// submit applications.
+// PlacementFlags are the queue, label and resource flags shared by all commands that
+// submit jobs.
 type PlacementFlags struct {
-	fs           *pflag.FlagSet
-	queue        string
-	minExecutors int
-	require      []string
-	prefer       []string
-	resources    []string
+	fs        *pflag.FlagSet
+	queue     string
+	require   []string
+	prefer    []string
+	resources []string
 }
 
 // BindPlacementFlags defines the flags on fs. what is the command's term for an executor, used in
@@ -37,7 +36,6 @@ type PlacementFlags struct {
 func BindPlacementFlags(fs *pflag.FlagSet, what string) *PlacementFlags {
 	f := &PlacementFlags{fs: fs}
 	fs.StringVar(&f.queue, "queue", "", "queue to submit to (default: "+model.QueueDefault+")")
-	fs.IntVar(&f.minExecutors, "min-executors", 0, "minimum number of executors to start together (gang scheduling)")
 	fs.StringArrayVar(&f.require, "require", nil, "required worker label as NAME=VALUE (repeatable)")
 	fs.StringArrayVar(&f.prefer, "prefer", nil, "preferred worker label as NAME=VALUE, used to break ties (repeatable)")
 	fs.StringArrayVar(&f.resources, "resource", nil, "named resource per "+what+" as NAME=AMOUNT (repeatable)")
@@ -52,13 +50,6 @@ func (f *PlacementFlags) Apply(p *model.Placing, resources *map[string]int) erro
 		p.Queue = f.queue
 		if err := model.ValidQueueName(f.queue); err != nil {
 			errs = append(errs, fmt.Errorf("--queue: %w", err))
-		}
-	}
-	if f.fs.Changed("min-executors") {
-		p.MinExecutors = f.minExecutors
-		if f.minExecutors < 1 || f.minExecutors > model.MaxGang {
-			errs = append(errs, fmt.Errorf("--min-executors %d: %w: must be between 1 and %d",
-				f.minExecutors, model.ErrInvalid, model.MaxGang))
 		}
 	}
 	var err error
@@ -105,25 +96,42 @@ func ParseLabelList(name, list string) (map[string]string, error) {
 	return ParseLabels(name, strings.FieldsFunc(list, func(c rune) bool { return c == ',' || c == ' ' }))
 }
 
-// ParseKillGrace parses the time between SIGTERM and SIGKILL, and returns it in ms. Errors do not name
-// the setting, and wrap model.ErrInvalid.
-func ParseKillGrace(text string) (int64, error) {
-	d, err := time.ParseDuration(text)
-	if ms := d.Milliseconds(); err == nil && ms >= 1 && ms <= model.MaxKillGraceMs {
-		return ms, nil
+// KillGraceMs checks the time between SIGTERM and SIGKILL, and returns it in ms. Errors do not name the setting, and
+// wrap model.ErrInvalid.
+func KillGraceMs(d time.Duration) (int64, error) {
+	ms := d.Milliseconds()
+	if ms < 1 || ms > model.MaxKillGraceMs {
+		return 0, outOfRange(d, "1ms", model.MaxKillGraceMs)
 	}
-	return 0, fmt.Errorf("%w: %q: must be a duration from 1ms to %s, such as 30s",
-		model.ErrInvalid, clip(text), model.FormatMs(model.MaxKillGraceMs))
+	return ms, nil
 }
 
-// ParseRetryDelay parses the pause between two tries, and returns it in ms. An explicit 0 becomes 1 ms, because 0
-// selects the default. Errors do not name the setting, and wrap model.ErrInvalid.
-func ParseRetryDelay(text string) (int64, error) {
-	d, err := time.ParseDuration(text)
-	if err == nil && d >= 0 && d.Milliseconds() <= model.MaxRetryDelayMs {
-		return max(d.Milliseconds(), 1), nil
+// RetryDelayMs is like KillGraceMs for the pause between two tries. An explicit 0 becomes 1 ms, because 0 selects the
+// default.
+func RetryDelayMs(d time.Duration) (int64, error) {
+	if d < 0 || d.Milliseconds() > model.MaxRetryDelayMs {
+		return 0, outOfRange(d, "0", model.MaxRetryDelayMs)
 	}
-	return 0, fmt.Errorf("%w: %q: must be a duration from 0 to 24h, such as 30s", model.ErrInvalid, clip(text))
+	return max(d.Milliseconds(), 1), nil
+}
+
+func outOfRange(d time.Duration, least string, mostMs int64) error {
+	return fmt.Errorf("%w: %q: must be a duration from %s to %s",
+		model.ErrInvalid, model.FormatDuration(d), least, model.FormatMs(mostMs))
+}
+
+// ParseKillGrace is KillGraceMs for a text.
+func ParseKillGrace(text string) (int64, error) { return parseMs(text, KillGraceMs) }
+
+// ParseRetryDelay is RetryDelayMs for a text.
+func ParseRetryDelay(text string) (int64, error) { return parseMs(text, RetryDelayMs) }
+
+func parseMs(text string, toMs func(time.Duration) (int64, error)) (int64, error) {
+	d, err := model.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %q: %w", model.ErrInvalid, clip(text), err)
+	}
+	return toMs(d)
 }
 
 // ParseAmounts parses NAME=AMOUNT resource requests. Errors wrap model.ErrInvalid.

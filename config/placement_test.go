@@ -48,12 +48,12 @@ func TestPlacementFlags_OverrideDefaults(t *testing.T) {
 
 func TestPlacementFlags_ReportsAllErrors(t *testing.T) {
 	t.Parallel()
-	_, _, err := placing(t, model.Placing{}, "--queue", "a b", "--min-executors", "0",
+	_, _, err := placing(t, model.Placing{}, "--queue", "a b",
 		"--require", "disk", "--prefer", "a=1", "--prefer", "a=2", "--resource", "gpu=0")
 	if !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("error %v, want ErrInvalid", err)
 	}
-	for _, flag := range []string{"--queue", "--min-executors 0", "--require \"disk\"", "--prefer \"a=2\"", "--resource \"gpu=0\""} {
+	for _, flag := range []string{"--queue", "--require \"disk\"", "--prefer \"a=2\"", "--resource \"gpu=0\""} {
 		if !strings.Contains(err.Error(), flag) {
 			t.Errorf("%s is missing from: %v", flag, err)
 		}

@@ -34,24 +34,25 @@ func pythonKeys(p *WorkerPython) []key {
 	}
 	return []key{
 		{
-			section: "worker", name: "uv", flag: "uv",
-			usage: "absolute path of uv, which builds Python environments (default: from PATH)",
+			section: "worker", name: "uv",
+			usage: "absolute path of uv, which builds Python environments, if it is not on the worker's PATH",
 			value: stringValue(&p.UV),
 		},
 		{
-			section: "worker", name: "python_index", flag: "python-index",
-			usage: "URL of a Python package index, or a directory of wheels (default: uv's, which is PyPI)",
+			section: "worker", name: "python_index",
+			usage: "URL of a Python package index, or a directory of wheels, for hosts that cannot reach PyPI",
 			value: scalarValue("string", setIndex, func() string { return p.Index }),
 		},
 		{
-			section: "worker", name: "python_cache", flag: "python-cache",
-			usage: "disk space for unused Python environments; the least recently used are removed first",
+			section: "worker", name: "python_cache",
+			usage: "disk space for unused Python environments, of which the least recently used go first; lower it " +
+				"on a small disk",
 			value: memoryValue(&p.CacheMiB),
 		},
 		{
-			section: "worker", name: "pyspark_packages", flag: "pyspark-packages",
-			usage: "install pandas, PyArrow, NumPy and gRPC for Spark work that lacks them, " +
-				"in the versions that this release pins",
+			section: "worker", name: "pyspark_packages",
+			usage: "install pandas, PyArrow, NumPy and gRPC for Spark work that lacks them; turn it off if you " +
+				"manage the hosts' Python packages yourself",
 			value: boolValue(&p.SparkPackages),
 		},
 	}

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/hearthd/hearth/model"
 )
 
 const referencePath = "../docs/configuration.md"
@@ -38,7 +36,6 @@ func reference(t *testing.T) string {
 		t.Fatal(err)
 	}
 	m, w, c := DefaultMaster(), DefaultWorker(), DefaultClient()
-	blocks := append(queueKeys(&model.Queue{Name: "NAME", Weight: 1}), userKeys(&model.UserLimits{Name: "NAME"})...)
 	var b strings.Builder
 	b.Write(head)
 	for _, kind := range []struct {
@@ -46,7 +43,6 @@ func reference(t *testing.T) string {
 		keys  []key
 	}{
 		{"`hearth master`", masterKeys(&m)},
-		{"Queue and user blocks", blocks},
 		{"`hearth worker`", workerKeys(&w)},
 		{"Client commands", clientKeys(&c)},
 	} {

@@ -8,11 +8,8 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/internal/loopback"
+	"github.com/hearthd/hearth/model"
 )
-
-// heartbeatsPerTimeout is the minimum number of heartbeats per timeout or lease, so
-// that one late heartbeat never terminates work.
-const heartbeatsPerTimeout = 3
 
 // validator collects the problems and warnings of cross-field rules.
 type validator struct {
@@ -73,7 +70,7 @@ func (v *validator) master(c *MasterConfig) {
 	v.tls(c.TLS)
 	v.httpCert(c)
 	v.publicURL(c.HTTP.PublicURL)
-	v.heartbeats(c.Scheduler)
+	v.timeouts(c.Scheduler)
 	v.expect(c)
 	v.masterSpark(c)
 }
@@ -271,16 +268,9 @@ func (v *validator) httpCert(c *MasterConfig) {
 	}
 }
 
-func (v *validator) heartbeats(s Scheduler) {
-	rule := fmt.Sprintf("must be at least %d times worker_heartbeat (%s)", heartbeatsPerTimeout, s.WorkerHeartbeat)
-	if s.WorkerFailedTimeout < heartbeatsPerTimeout*s.WorkerHeartbeat {
-		v.bad("scheduler.worker_failed_timeout", s.WorkerFailedTimeout.String(), rule)
-	}
+func (v *validator) timeouts(s Scheduler) {
 	if s.WorkerUnreachableTimeout < s.WorkerFailedTimeout {
-		v.bad("scheduler.worker_unreachable_timeout", s.WorkerUnreachableTimeout.String(),
-			fmt.Sprintf("must be at least worker_failed_timeout (%s)", s.WorkerFailedTimeout))
-	}
-	if s.SingletonLease < heartbeatsPerTimeout*s.WorkerHeartbeat {
-		v.bad("scheduler.singleton_lease", s.SingletonLease.String(), rule)
+		v.bad("scheduler.worker_unreachable_timeout", model.FormatDuration(s.WorkerUnreachableTimeout),
+			fmt.Sprintf("must be at least worker_failed_timeout (%s)", model.FormatDuration(s.WorkerFailedTimeout)))
 	}
 }

@@ -92,7 +92,7 @@ func TestFlags_HelpShowsDefaults(t *testing.T) {
 	fs := pflag.NewFlagSet("master", pflag.ContinueOnError)
 	BindMasterFlags(fs)
 	usage := fs.FlagUsages()
-	for _, want := range []string{"--grpc-port int", "(default 7070)", "--allow-insecure", "(default \"lan\")", "--worker-failed-timeout duration"} {
+	for _, want := range []string{"--grpc-port int", "(default 7070)", "--allow-insecure", "(default \"optional\")"} {
 		if !strings.Contains(usage, want) {
 			t.Errorf("help lacks %q:\n%s", want, usage)
 		}

@@ -27,6 +27,8 @@ type value struct {
 	shape shape
 	// separator splits environment variables and list flags.
 	separator string
+	// onePerFlag keeps a list's flag from being split, so that it must be repeated.
+	onePerFlag bool
 	// set parses and stores the value. Its error becomes Problem.Rule.
 	set func(parts []string) error
 	// text formats the current value in flag syntax.
@@ -88,21 +90,21 @@ func portValue(p *int) value {
 
 func durationValue(p *time.Duration, low, high time.Duration) value {
 	return scalarValue("duration", func(s string) error {
-		v, err := time.ParseDuration(s)
+		v, err := model.ParseDuration(s)
 		if err != nil {
-			return fmt.Errorf("must be a duration with a unit, such as %s", low)
+			return err
 		}
 		if v < low || v > high {
-			return fmt.Errorf("must be between %s and %s", low, high)
+			return fmt.Errorf("must be between %s and %s", model.FormatDuration(low), model.FormatDuration(high))
 		}
 		*p = v
 		return nil
-	}, func() string { return p.String() })
+	}, func() string { return model.FormatDuration(*p) })
 }
 
 // memoryValue is a size in MiB. Zero selects automatic sizing, so help shows no default for it.
 func memoryValue(p *int64) value {
-	return scalarValue("size", func(s string) error {
+	return scalarValue("string", func(s string) error {
 		v, err := model.ParseMemory(s)
 		if err != nil {
 			return errors.Unwrap(err) // the caller quotes the input
@@ -140,10 +142,10 @@ func addressesValue(p *[]string, defaultPort int) value {
 	}
 }
 
-// pathsValue is a list of paths.
+// pathsValue is a list of paths. Its flag behaves like a pflag.StringArray.
 func pathsValue(p *[]string) value {
 	return value{
-		kind: "paths", shape: list, separator: ",",
+		kind: "stringArray", shape: list, separator: ",", onePerFlag: true,
 		set: func(parts []string) error {
 			if slices.Contains(parts, "") {
 				return errors.New("must not contain an empty path")
@@ -158,30 +160,6 @@ func pathsValue(p *[]string) value {
 // pairsValue is a mapping whose "name=value" pairs are parsed and stored by keep.
 func pairsValue(kind, separator string, keep func(parts []string) error) value {
 	return value{kind: kind, shape: mapping, separator: separator, set: keep, text: func() string { return "" }}
-}
-
-// shareValue is a fraction from 0 to 1, stored in thousandths.
-func shareValue(p *int) value {
-	return scalarValue("number", func(s string) error {
-		milli, err := model.ParseShare(s)
-		if err != nil {
-			return errors.New("must be a number between 0 and 1 with at most three decimal places")
-		}
-		*p = milli
-		return nil
-	}, func() string { return model.FormatShare(*p) })
-}
-
-// msValue is a duration stored in milliseconds.
-func msValue(p *int64, high int64) value {
-	return scalarValue("duration", func(s string) error {
-		d, err := time.ParseDuration(s)
-		if err != nil || d < 0 || d.Milliseconds() > high {
-			return fmt.Errorf("must be a duration between 0 and %s, with a unit, such as 5m", model.FormatMs(high))
-		}
-		*p = d.Milliseconds()
-		return nil
-	}, func() string { return model.FormatMs(*p) })
 }
 
 // namesValue is a set of names.

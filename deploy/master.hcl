@@ -12,7 +12,7 @@ raft {
   bootstrap_expect = 3
 }
 
-# The output of hearth ca issue, owned by the user hearth-master.
+# The output of hearth operator ca issue, owned by the user hearth-master.
 tls {
   dir = "/etc/hearth/master-tls"
 }

@@ -9,7 +9,7 @@ gossip {
   join = ["10.0.0.1:7072", "10.0.0.2:7072", "10.0.0.3:7072"]
 }
 
-# The output of hearth ca issue, owned by root.
+# The output of hearth operator ca issue, owned by root.
 tls {
   dir = "/etc/hearth/worker-tls"
 }

@@ -10,46 +10,12 @@ network {
 }
 
 cluster {
-  spread_out_apps         = false
-  worker_selection_policy = "MEMORY_FREE_DESC"
-  default_cores           = 8
-  spread_out_drivers      = false
-  max_drivers             = 12
-  driver_share            = 0.25
-  driver_headroom         = false
-  kill_grace              = "30s"
-  user_cores              = 32
-  policy                  = "fair"
-  preempt_after           = "20s"
-  preempt_grace           = "1m"
-  user_memory             = "64g"
-  user_waiting            = 100
-  spark_memory_overhead   = "off"
-  user_waiting_size       = "8m"
-
-  queue "prod" {
-    priority    = 10
-    max_cores   = 64
-    max_memory  = "1t"
-    users       = ["bob", "ann"]
-    preemptible = false
-  }
-  queue "batch" {
-    weight = 2
-  }
-  user "bob" {
-    max_memory = "2g"
-  }
-  user "ann" {
-    max_cores = 0
-  }
+  policy = "fair"
 }
 
 raft {
-  bootstrap_expect   = 3
-  preset             = "wan"
-  snapshot_threshold = 1000
-  snapshot_interval  = "30s"
+  bootstrap_expect = 3
+  preset           = "wan"
 }
 
 gossip {
@@ -67,10 +33,8 @@ tls {
 archive {
   store         = "s3://logs/prod"
   s3_endpoint   = "http://s3.example.org:8333"
-  retention     = "72h"
+  retention     = "30d"
   user_quota    = "4g"
-  executor_tail = "4m"
-  driver_tail   = "64m"
 }
 
 uploads {
@@ -90,13 +54,9 @@ http {
 }
 
 scheduler {
-  worker_heartbeat    = "500ms"
-
   worker_failed_timeout      = "8s"
   worker_unreachable_timeout = "2m"
   singleton_lease            = "20s"
-
-  driver_timeout = "1m"
 }
 
 spark {
@@ -112,7 +72,6 @@ spark {
   connect_properties_file = "/etc/hearth/connect.conf"
   connect_idle_timeout    = "2h"
   connect_yield_after     = "20m"
-  connect_start_timeout   = "1m"
 }
 
 log {

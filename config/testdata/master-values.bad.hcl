@@ -1,14 +1,14 @@
 # want: master-values.bad.hcl:18: network.grpc_port "-1": must be a port between 1 and 65535, or 0 to let the kernel choose
 # want: master-values.bad.hcl:19: network.raft_port "65536": must be a port between 1 and 65535, or 0 to let the kernel choose
 # want: master-values.bad.hcl:20: network.http_port "80.5": must be a port between 1 and 65535, or 0 to let the kernel choose
-# want: master-values.bad.hcl:23: cluster.spread_out_apps "maybe": must be true or false
-# want: master-values.bad.hcl:24: cluster.worker_selection_policy "BEST": must be one of CORES_FREE_DESC, CORES_FREE_ASC, MEMORY_FREE_DESC, MEMORY_FREE_ASC, WORKER_ID
+# want: master-values.bad.hcl:23: spark.reverse_proxy "maybe": must be true or false
+# want: master-values.bad.hcl:24: spark.connect_idle_timeout "5": must be a duration with a unit, such as 30s, 90m, 12h or 7d
 # want: master-values.bad.hcl:27: raft.bootstrap_expect "0": must be an integer between 1 and 9
 # want: master-values.bad.hcl:28: raft.preset "slow": must be one of lan, fast, wan
-# want: master-values.bad.hcl:29: raft.snapshot_interval "5": must be a duration with a unit, such as 1s
+# want: master-values.bad.hcl:29: raft.snapshot_interval: no such key
 # want: master-values.bad.hcl:32: gossip.join: must be a list of strings, not string
-# want: master-values.bad.hcl:35: scheduler.driver_timeout "1ms": must be between 100ms and 1h0m0s
-# want: master-values.bad.hcl:36: scheduler.worker_heartbeat: must have a value
+# want: master-values.bad.hcl:35: scheduler.singleton_lease "1d": must be between 3s and 1h
+# want: master-values.bad.hcl:36: scheduler.worker_unreachable_timeout: must have a value
 # want: master-values.bad.hcl:37: scheduler.worker_failed_timeout: variables not allowed: Variables may not be used here.
 # want: master-values.bad.hcl:40: log.level "loud": must be one of trace, debug, info, warn, error
 # want: master-values.bad.hcl:41: log.format "xml": must be one of text, json
@@ -19,22 +19,22 @@ network {
   raft_port = 65536
   http_port = 80.5
 }
-cluster {
-  spread_out_apps         = "maybe"
-  worker_selection_policy = "BEST"
+spark {
+  reverse_proxy        = "maybe"
+  connect_idle_timeout = "5"
 }
 raft {
   bootstrap_expect  = 0
   preset            = "slow"
-  snapshot_interval = "5"
+  snapshot_interval = "5s" # only tests may set it, and not in a file
 }
 gossip {
   join = "m1,m2"
 }
 scheduler {
-  driver_timeout = "1ms"
-  worker_heartbeat    = null
-  worker_failed_timeout = never
+  singleton_lease            = "1d"
+  worker_unreachable_timeout = null
+  worker_failed_timeout      = never
 }
 log {
   level  = "loud"

@@ -17,9 +17,7 @@ http {
 }
 
 worker {
-  health_command  = "mountpoint /data"
-  health_interval = "1m"
-  health_timeout  = "5s"
+  health_command = "mountpoint /data"
 
   masters   = ["master-1", "master-2:17070"]
   cores     = 16

@@ -34,10 +34,10 @@ ip address add 10.0.0.1 dev lo
 ip address add 10.0.0.9 dev lo
 cd /etc/hearth
 sed -i -e /join/d -e 's/bootstrap_expect = 3/bootstrap_expect = 1/' master.hcl
-hearth ca init /ca
-hearth ca issue --ca /ca --role master --name m --san 10.0.0.1 --out master-tls
-hearth ca issue --ca /ca --role worker --name w --san 10.0.0.9 --out worker-tls
-hearth ca issue --ca /ca --role client --name me --out /me
+hearth operator ca init /ca
+hearth operator ca issue master/m --ca-dir /ca --san 10.0.0.1 --out master-tls
+hearth operator ca issue worker/w --ca-dir /ca --san 10.0.0.9 --out worker-tls
+hearth operator ca issue client/me --ca-dir /ca --out /me
 
 programs='/bin/sh /usr/bin/getent /usr/bin/id /usr/bin/uname'
 mkdir -p /base/etc /base/var /base/usr/bin
@@ -63,7 +63,7 @@ func TestContainer_RunsJob(t *testing.T) {
 	guide := readmeBlocks(t, "Containers")
 	m.sh(t, logOnFailure+"base=localhost/base\n"+strings.Join(guide, ""))
 	m.sh(t, logOnFailure+clientEnv+`until podman cp hearth-master:/var/lib/hearth/operator.token /; do sleep 0.2; done
-hearth token create --token-file /operator.token --role submitter --name ann --out /ann.token`)
+hearth operator token create --token-file /operator.token --role submitter --user ann --out /ann.token`)
 	wantJobOutput(t, m.sh(t, logOnFailure+clientEnv+submitScript), runtime.GOARCH)
 
 	// The state is in the volume, so a new container accepts Ann's token.

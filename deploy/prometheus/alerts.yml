@@ -74,7 +74,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Workers died within the last 30 minutes. Run hearth workers.
+          summary: Workers died within the last 30 minutes. Run hearth worker list.
       - alert: HearthWorkerDisconnected
         expr: hearth_worker_session == 0
         for: 5m
@@ -86,7 +86,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A worker fails its own checks, or work that succeeds elsewhere. Run hearth workers.
+          summary: A worker fails its own checks, or work that succeeds elsewhere. Run hearth worker list.
       - alert: HearthWorkerCannotLaunch
         expr: increase(hearth_worker_launches_total{outcome="outage"}[15m]) > 0
         labels: {severity: warning}
@@ -98,7 +98,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: Some workers cannot measure what their processes use, so the sums are too low. Run hearth workers.
+          summary: Some workers cannot measure what their processes use, so the sums are too low. Run hearth worker list.
       - alert: HearthExecutorsStuck
         expr: max by (job) (hearth_executors{state="STUCK"}) > 0
         for: 5m
@@ -110,7 +110,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The queue has not been empty for 30 minutes. Run hearth queue.
+          summary: The queue has not been empty for 30 minutes. Run hearth job list --state waiting.
 
   # These alerts have the labels queue, user and name, by which Alertmanager can route them to a job's owner.
   - name: hearth-jobs
@@ -179,4 +179,4 @@ groups:
         expr: (hearth_tls_certificate_not_after_timestamp_seconds > 0) - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: A certificate expires within 14 days. Run hearth cluster renew, or hearth ca renew.
+          summary: A certificate expires within 14 days. Run hearth cluster renew, or hearth operator ca renew.

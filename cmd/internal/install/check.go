@@ -144,7 +144,7 @@ func (in *installer) ports(role tlsconf.Role) (bind string, ports []port) {
 	return n.Bind, slices.DeleteFunc(ports, func(p port) bool { return !p.open })
 }
 
-// supervisorRuns detects a worker that was stopped with --keep, whose shuffle service still has its port.
+// supervisorRuns detects a worker that was stopped with --keep-executors, whose shuffle service still has its port.
 func (in *installer) supervisorRuns() bool {
 	return exists(supervisor.SocketPath(filepath.Join(in.Layout.dataDir(tlsconf.RoleWorker), "supervisor")))
 }

@@ -18,7 +18,7 @@ import (
 func (c *Cluster) CheckRemove(host string) error {
 	if slices.Equal(c.Masters, []string{host}) {
 		return fmt.Errorf("%w: cannot remove %s: it is the last master; "+
-			"first add another with hearth cluster add --master", model.ErrRejected, host)
+			"first add another with hearth cluster add --as-master", model.ErrRejected, host)
 	}
 	_, identities, err := c.identitiesOf(host)
 	if err == nil && len(identities) == 0 && !slices.Contains(c.Hosts(), host) {
