@@ -29,6 +29,9 @@ type Actions interface {
 	ChangeSchedule(r *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error
 	// Webhooks changes nothing, but only the leader knows the state of deliveries.
 	Webhooks(r *http.Request, token string) (api.WebhooksView, error)
+	// Secrets and Tokens change nothing either. Fewer users may call them than may read the Source.
+	Secrets(r *http.Request, token string, page api.Page) (api.SecretsResponse, error)
+	Tokens(r *http.Request, token string) ([]api.TokenView, error)
 	// Drain drains workers with the default deadline.
 	Drain(r *http.Request, token string, workers api.WorkerChoice) error
 	Undrain(r *http.Request, token string, workers api.WorkerChoice) error
@@ -40,7 +43,7 @@ func (h *Handler) registerActions() {
 	forms := map[string]func(http.ResponseWriter, *http.Request) error{
 		"/app/kill": h.killApp, "/driver/kill": h.killJob, "/workers/kill": h.drainHosts,
 		"/workers/{id}/drain": h.changeWorker(Actions.Drain), "/workers/{id}/undrain": h.changeWorker(Actions.Undrain),
-		"/apps/{id}/rerun": h.rerunJob, schedulePattern + "/run": h.runSchedule,
+		"/jobs/{id}/rerun": h.rerunJob, schedulePattern + "/run": h.runSchedule,
 	}
 	for _, action := range scheduleActions() {
 		forms[schedulePattern+"/"+string(action)] = h.changeSchedule(action)
@@ -122,11 +125,11 @@ func (h *Handler) killJob(w http.ResponseWriter, r *http.Request) error {
 
 // kill kills the whole job that id stands for, and returns the job's ID.
 func (h *Handler) kill(r *http.Request, id string) (model.JobID, error) {
-	job, err := h.findJob(r, id)
+	job, err := findLatest(h, r, id, h.cfg.Source.JobToKill)
 	if err != nil {
 		return "", err
 	}
-	return job.ID, h.cfg.Actions.KillJob(r, h.tokenOf(r), job.ID)
+	return job, h.cfg.Actions.KillJob(r, h.tokenOf(r), job)
 }
 
 // refusedError gives the error page of a form a heading, and a link back to the form's page.

@@ -24,6 +24,9 @@ type fakeActions struct {
 	spec   model.JobSpec // of the last submission
 	driver model.JobSpec
 
+	secrets api.SecretsResponse
+	tokens  []api.TokenView
+
 	schedule  api.SetScheduleRequest
 	requestID string // of the last schedule, run or rerun
 }
@@ -73,6 +76,14 @@ func (k *fakeActions) Webhooks(_ *http.Request, token string) (api.WebhooksView,
 	return api.WebhooksView{Version: api.ViewVersion, Webhooks: []api.WebhookView{{Name: "oncall"}}}, k.record(token, "webhooks")
 }
 
+func (k *fakeActions) Secrets(_ *http.Request, token string, page api.Page) (api.SecretsResponse, error) {
+	return k.secrets, k.record(token, "secrets "+page.PageToken)
+}
+
+func (k *fakeActions) Tokens(_ *http.Request, token string) ([]api.TokenView, error) {
+	return k.tokens, k.record(token, "tokens")
+}
+
 func (k *fakeActions) Drain(_ *http.Request, token string, workers api.WorkerChoice) error {
 	return k.record(token, fmt.Sprint("drain ", workers.IDs, workers.Hosts))
 }
@@ -101,8 +112,8 @@ func TestActions_Requests(t *testing.T) {
 		{"drain", "POST", "/workers/w/drain", cookie, 303, []string{"right drain [w] []"}},
 		{"undrain", "POST", "/workers/w/undrain", cookie, 303, []string{"right undrain [w]"}},
 		{"drain from another site", "POST", "/workers/w/drain", header("Sec-Fetch-Site", "cross-site"), 403, nil},
-		{"rerun", "POST", "/apps/" + someDriver + "/rerun", cookie, 303, []string{"right rerun " + someDriver}},
-		{"rerun from another site", "POST", "/apps/" + someApp + "/rerun", header("Sec-Fetch-Site", "cross-site"), 403, nil},
+		{"rerun", "POST", "/jobs/" + someDriver + "/rerun", cookie, 303, []string{"right rerun " + someDriver}},
+		{"rerun from another site", "POST", "/jobs/" + someApp + "/rerun", header("Sec-Fetch-Site", "cross-site"), 403, nil},
 		{"run", "POST", "/schedules/ada/a%2Fb/run", cookie, 303, []string{"right run {ada a/b}"}},
 		{"run from the proxy port", "POST", "/schedules/ada/n/run", header("Sec-Fetch-Site", "same-site"), 403, nil},
 		{"run with a wrong token", "POST", "/schedules/ada/n/run", bearer("wrong"), 401, nil},
@@ -130,8 +141,8 @@ func TestActions_Requests(t *testing.T) {
 func TestKill_ButtonsOnlyWhereAllowed(t *testing.T) {
 	k := &fakeActions{}
 	h := handlerOf(newFake(), func(c *Config) { c.Actions = k })
-	wants(t, get(t, h, "/apps/"+someApp), `action="/app/kill/"`, `name="id" value="`+someApp)
-	wants(t, get(t, h, "/apps/"+someDriver), `action="/driver/kill/"`, `name="id" value="`+someDriver)
+	wants(t, get(t, h, "/jobs/"+someApp), `action="/app/kill/"`, `name="id" value="`+someApp)
+	wants(t, get(t, h, "/jobs/"+someDriver), `action="/driver/kill/"`, `name="id" value="`+someDriver)
 	noButton := func(pages ...string) {
 		for _, page := range pages {
 			if strings.Contains(get(t, h, page), "/kill/") {
@@ -139,9 +150,9 @@ func TestKill_ButtonsOnlyWhereAllowed(t *testing.T) {
 			}
 		}
 	}
-	noButton("/apps/app-20261130120000-0000", "/apps/driver-20261130120000-0000") // terminated
+	noButton("/jobs/app-20261130120000-0000", "/jobs/driver-20261130120000-0000") // terminated
 	k.err, h.cfg.Gate = model.ErrRejected, readerGate{who: api.Reader{Principal: "bob", Role: model.RoleSubmitter}}
-	noButton("/apps/"+someApp, "/apps/"+someDriver)
+	noButton("/jobs/"+someApp, "/jobs/"+someDriver)
 	if w := request(h, http.MethodPost, "/app/kill/?terminate=true&id="+someApp); w.Code != http.StatusForbidden {
 		t.Errorf("rejected kill: status %d, want 403", w.Code)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -41,19 +42,11 @@ type WorkerDetail struct {
 	Executors []api.ExecutorView `json:"executors"`
 }
 
-// AppsView is the response of /v1/apps.
-type AppsView struct {
-	Version       int           `json:"version"`
-	Staleness     api.Staleness `json:"staleness"`
-	Apps          []api.JobView `json:"apps"`
-	NextPageToken string        `json:"next_page_token"`
-}
-
-// AppDetail is the response of /v1/apps/{id}.
-type AppDetail struct {
+// JobDetail is the response of /v1/jobs/{id}.
+type JobDetail struct {
 	Version   int           `json:"version"`
 	Staleness api.Staleness `json:"staleness"`
-	App       api.JobView   `json:"app"`
+	Job       api.JobView   `json:"job"`
 }
 
 // AlarmsView is the response of /v1/alarms. Alarms are local to the responding master.
@@ -142,23 +135,69 @@ func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	})
 }
 
-// v1Apps lists active jobs. ?ended=1 appends retained terminated ones, newest first.
-func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
-	return servePage(w, r, func(page api.Page) (AppsView, error) {
-		q := r.URL.Query()
-		list, err := h.cfg.Source.Jobs(readerOf(r), api.JobsRequest{
-			Merge: true, Ended: q.Get("ended") == "1", User: q.Get("user"),
-			State: model.JobState(strings.ToUpper(q.Get("state"))), Page: page,
-		})
-		return AppsView{
-			Version: api.ViewVersion, Staleness: list.Staleness, Apps: list.Jobs, NextPageToken: list.NextPageToken,
-		}, err
+func (h *Handler) v1Jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) (err error) {
+	q := r.URL.Query()
+	req := api.JobsRequest{
+		User: q.Get("user"), Queue: q.Get("queue"), Name: q.Get("name"),
+		State: model.JobState(strings.ToUpper(q.Get("state"))),
+	}
+	req.All, err = boolParameter(q, "all")
+	if err != nil {
+		return err
+	}
+	if since := q.Get("since"); since != "" {
+		req.SinceMs, err = startOfPeriod(since, s.Taken)
+		if err != nil {
+			return err
+		}
+	}
+	return servePage(w, r, func(page api.Page) (api.JobsResponse, error) {
+		req.Page = page
+		return h.cfg.Source.Jobs(readerOf(r), req)
 	})
+}
+
+// boolParameter parses a parameter of a query. One that has no value is true.
+func boolParameter(q url.Values, name string) (bool, error) {
+	if !q.Has(name) {
+		return false, nil
+	}
+	value, err := strconv.ParseBool(cmp.Or(q.Get(name), "true"))
+	if err != nil {
+		return false, invalid("%s %.64q: must be true or false", name, q.Get(name))
+	}
+	return value, nil
+}
+
+func (h *Handler) v1Job(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	v, err := h.findJob(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, JobDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Job: v})
+}
+
+func (h *Handler) v1Why(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
+	v, err := findLatest(h, r, r.PathValue("id"), h.cfg.Source.Why)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, v)
 }
 
 // findJob is like Source.App, but finds a job that was just submitted to another master.
 func (h *Handler) findJob(r *http.Request, id string) (api.JobView, error) {
-	return findCaughtUp(h, r, id, h.cfg.Source.App)
+	return findLatest(h, r, id, h.cfg.Source.App)
+}
+
+// findLatest is findCaughtUp for an id that may be a name. A replica that lags would take a name for an earlier job,
+// so it catches up first. Without a leader, it uses the jobs that it has.
+func findLatest[T any](h *Handler, r *http.Request, id string, find func(api.Reader, string) (T, error)) (T, error) {
+	if _, notID := model.JobID(id).Number(); notID != nil {
+		_ = h.cfg.Source.CatchUp(r.Context())
+		return find(readerOf(r), id)
+	}
+	return findCaughtUp(h, r, id, find)
 }
 
 // findCaughtUp calls find. If that finds nothing, it lets the replica catch up and calls it again.
@@ -168,12 +207,4 @@ func findCaughtUp[K, T any](h *Handler, r *http.Request, id K, find func(api.Rea
 		return find(readerOf(r), id)
 	}
 	return v, err
-}
-
-func (h *Handler) v1App(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.findJob(r, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, AppDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, App: v})
 }

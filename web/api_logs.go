@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"io"
 	"net/http"
 	"slices"
@@ -35,13 +34,8 @@ func (h *Handler) apiLogRequestOf(r *http.Request) (api.LogRequest, error) {
 			return req, invalid("unknown parameter %.64q: use follow, offset or limit", name)
 		}
 	}
-	if query.Has("follow") {
-		req.Follow, err = strconv.ParseBool(cmp.Or(query.Get("follow"), "true"))
-		if err != nil {
-			return req, invalid("follow %.64q: must be true or false", query.Get("follow"))
-		}
-	}
-	return req, nil
+	req.Follow, err = boolParameter(query, "follow")
+	return req, err
 }
 
 // logRange serves up to ?limit= bytes.
@@ -121,13 +115,11 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 	}
 }
 
-// record is like Source.AppRecord, but also presents a driver as an application whose executors are its attempts.
+// record is like Source.AppRecord, but presents the attempts of a driver as its executors.
 func (h *Handler) record(who api.Reader, id string) (api.JobView, error) {
-	if !model.IsDriver(model.JobID(id)) {
-		return h.cfg.Source.AppRecord(who, model.JobID(id))
+	job, err := h.cfg.Source.AppRecord(who, model.JobID(id))
+	if job.ClusterDriver != nil {
+		job.Executors = job.ClusterDriver.Attempts
 	}
-	d, err := h.cfg.Source.Driver(who, id)
-	return api.JobView{
-		User: d.User, JobSpecView: api.JobSpecView{Queue: d.Queue}, Terminal: d.Terminal, Executors: d.Attempts,
-	}, err
+	return job, err
 }

@@ -14,7 +14,7 @@ import (
 const (
 	// schedulePattern matches the results of api.ScheduleRef.Path.
 	schedulePattern = "/schedules/{user}/{name}"
-	exampleSchedule = `{"cron": "0 2 * * *", "app": {"name": "nightly", "command": ["echo", "hello"]}}`
+	exampleSchedule = `{"cron": "0 2 * * *", "job": {"name": "nightly", "command": ["echo", "hello"]}}`
 )
 
 // ScheduleDetail is the response of /v1/schedules/{user}/{name}.
@@ -67,22 +67,18 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 
 // scheduledJobOf converts the job of a schedule like one that is submitted directly.
 func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.JobSpec, warning string, _ error) {
-	app, driver := in.GetApp(), in.GetDriver()
+	job := in.GetJob()
 	switch {
-	case (app == nil) == (driver == nil):
-		return model.JobSpec{}, "", invalid("set either app or driver; send a body such as %s", exampleSchedule)
+	case job == nil:
+		return model.JobSpec{}, "", invalid("job: must be set; send a body such as %s", exampleSchedule)
 	case in.GetCron() == "":
 		return model.JobSpec{}, "", invalid("cron: must not be empty; send a body such as %s", exampleSchedule)
-	case app.GetRequestId() != "" || driver.GetRequestId() != "":
+	case job.GetRequestId() != "":
 		return model.JobSpec{}, "", invalid("request_id: applies to the whole request; move it next to cron")
-	case app.GetName() == "" && givenName(driver) == "":
-		return model.JobSpec{}, "", invalid("name: a schedule is identified by the name of its job; " +
-			"set name in app or driver")
-	case app != nil:
-		spec, err := specOf(app)
-		return spec, model.SecretHint(spec.Command.Env, nil), err
+	case givenName(job) == "":
+		return model.JobSpec{}, "", invalid("name: a schedule is identified by the name of its job; set name in job")
 	}
-	return h.driverSpec(driver)
+	return h.submittedJob(job)
 }
 
 func (h *Handler) v1RunSchedule(w http.ResponseWriter, r *http.Request) error {
@@ -99,7 +95,7 @@ func (h *Handler) v1RunSchedule(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, &apiv1.AppRef{Id: string(id)})
+	return writeJSON(w, &apiv1.JobRef{Id: string(id)})
 }
 
 func (h *Handler) v1ChangeSchedule(action model.ScheduleAction) func(http.ResponseWriter, *http.Request) error {

@@ -9,15 +9,19 @@ import (
 	"github.com/hearthd/hearth/api"
 )
 
-// v1Usage takes ?since=DATE, ?by=COLUMNS and ?user=NAME, with the defaults of `hearth usage`.
+// v1Usage takes ?since=DURATION or ?since=DATE, ?by=COLUMNS and ?user=NAME, with the defaults of `hearth usage`.
 func (h *Handler) v1Usage(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	q := r.URL.Query()
-	monthAgo := s.Taken.UTC().AddDate(0, 0, -30).Format(time.DateOnly)
-	since, err := time.Parse(time.DateOnly, cmp.Or(q.Get("since"), monthAgo))
+	req := api.UsageRequest{User: q.Get("user")}
+	since := cmp.Or(q.Get("since"), "30d")
+	day, err := time.Parse(time.DateOnly, since)
+	req.SinceMs = day.UnixMilli()
 	if err != nil {
-		return invalid("since %.64q: must be a date such as 2026-11-30", q.Get("since"))
+		req.SinceMs, err = startOfPeriod(since, s.Taken)
 	}
-	req := api.UsageRequest{SinceMs: since.UnixMilli(), User: q.Get("user")}
+	if err != nil {
+		return invalid("since %.64q: must be a duration such as 7d, or a date such as 2026-11-30", since)
+	}
 	if err := req.GroupBy(strings.Split(cmp.Or(q.Get("by"), "user"), ",")); err != nil {
 		return err
 	}

@@ -21,8 +21,7 @@ import (
 // registerWrites adds the POST methods of api.proto.
 func (h *Handler) registerWrites() {
 	writes := map[string]func(http.ResponseWriter, *http.Request) error{
-		"POST /v1/apps": h.v1Submit, "POST /v1/apps/{id}/kill": h.v1Kill, "POST /v1/apps/{id}/rerun": h.v1Rerun,
-		"POST /v1/drivers": h.v1SubmitDriver, "POST /v1/drivers/{id}/kill": h.v1KillDriver,
+		"POST /v1/jobs": h.v1Submit, "POST /v1/jobs/{id}/kill": h.v1Kill, "POST /v1/jobs/{id}/rerun": h.v1Rerun,
 		"POST /v1/schedules": h.v1SetSchedule, "POST /v1" + schedulePattern + "/run": h.v1RunSchedule,
 	}
 	for _, action := range scheduleActions() {
@@ -99,24 +98,7 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	if err := readRequest(w, r, &in, exampleBody); err != nil {
 		return err
 	}
-	spec, err := specOf(&in)
-	if err != nil {
-		return err
-	}
-	id, err := h.cfg.Actions.Submit(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
-	if err != nil {
-		return err
-	}
-	setWarning(w, model.SecretHint(spec.Command.Env, nil))
-	return writeJSON(w, &apiv1.AppRef{Id: string(id)})
-}
-
-func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
-	var in apiv1.SubmitDriverRequest
-	if err := readRequest(w, r, &in, exampleBody); err != nil {
-		return err
-	}
-	spec, warning, err := h.driverSpec(&in)
+	spec, warning, err := h.submittedJob(&in)
 	if err != nil {
 		return err
 	}
@@ -125,16 +107,19 @@ func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	setWarning(w, warning)
-	return writeJSON(w, &apiv1.DriverRef{Id: string(id)})
+	return writeJSON(w, &apiv1.JobRef{Id: string(id)})
 }
 
-// driverSpec calls driverSpecOf with the cluster's current masters and defaults.
-func (h *Handler) driverSpec(in *apiv1.SubmitDriverRequest) (_ model.JobSpec, warning string, _ error) {
+// submittedJob calls specOf with the cluster's current masters and defaults.
+func (h *Handler) submittedJob(in *apiv1.SubmitRequest) (_ model.JobSpec, warning string, _ error) {
+	if in.GetSpark() == nil { // only Spark needs a snapshot, which is costly on a busy master
+		return specOf(in, api.ClusterView{}, nil)
+	}
 	s, err := h.cfg.Cache.Snapshot()
 	if err != nil {
 		return model.JobSpec{}, "", err
 	}
-	return driverSpecOf(in, s.Cluster, s.SparkDefaults)
+	return specOf(in, s.Cluster, s.SparkDefaults)
 }
 
 func (h *Handler) v1Rerun(w http.ResponseWriter, r *http.Request) error {
@@ -150,7 +135,7 @@ func (h *Handler) v1Rerun(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, &apiv1.AppRef{Id: string(id)})
+	return writeJSON(w, &apiv1.JobRef{Id: string(id)})
 }
 
 // requestID returns the ID by which the FSM deduplicates a submission, or "" if the client set none.
@@ -179,19 +164,5 @@ func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, &apiv1.AppRef{Id: string(job)})
-}
-
-func (h *Handler) v1KillDriver(w http.ResponseWriter, r *http.Request) error {
-	if err := checkNoBody(r, "kill"); err != nil {
-		return err
-	}
-	driver, err := h.findDriver(r, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	if err := h.cfg.Actions.KillJob(r, h.tokenOf(r), driver.ID); err != nil {
-		return err
-	}
-	return writeJSON(w, &apiv1.DriverRef{Id: string(driver.ID)})
+	return writeJSON(w, &apiv1.JobRef{Id: string(job)})
 }

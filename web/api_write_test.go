@@ -23,7 +23,7 @@ func body(text string) func(*http.Request) {
 
 func TestSubmit_AllFields(t *testing.T) {
 	k := &fakeActions{}
-	w := request(handlerOf(newFake(), func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/apps", body(`{
+	w := request(handlerOf(newFake(), func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/jobs", body(`{
 		"command": ["sh", "run.sh"], "name": "n", "completions": 9, "executors": 4, "retries": 0, "cores": 2, "memory": "1g",
 		"resources": {"gpu": 1}, "max_cores": 6, "min_executors": 2, "env": {"B": "2", "A": "1"}, "chdir": "/data",
 		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m",
@@ -47,7 +47,7 @@ func TestSubmit_AllFields(t *testing.T) {
 
 func TestWrites_RejectedRequests(t *testing.T) {
 	with := func(fields string) func(*http.Request) { return body(`{"command": ["true"], ` + fields + `}`) }
-	const kill = "/v1/apps/" + someApp + "/kill"
+	const kill = "/v1/jobs/" + someApp + "/kill"
 	scheduled := func(job string) func(*http.Request) { return body(`{"cron": "@daily", ` + job + `}`) }
 	for _, tc := range []struct {
 		path   string
@@ -55,50 +55,53 @@ func TestWrites_RejectedRequests(t *testing.T) {
 		code   int
 		text   string
 	}{
-		{"/v1/apps", body(`{"command": "ls -l"}`), 400, "must be a JSON object such as"},
-		{"/v1/apps", body("{}"), 400, "command: must not be empty"},
-		{"/v1/apps", with(`"core": 2`), 400, `unknown field "core"`},
-		{"/v1/apps", with(`"cores": 0`), 400, "cores 0: must be at least 1"},
-		{"/v1/apps", with(`"cores": 2, "max_cores": 1`), 400, "max_cores 1: must be at least cores"},
-		{"/v1/apps", with(`"min_executors": 2`), 400, "must not exceed executors"},
-		{"/v1/apps", with(`"memory": "lots"`), 400, `memory "lots": must be a size`},
-		{"/v1/apps", with(`"max_runtime": "5"`), 400, `max_runtime "5": must be a duration`},
-		{"/v1/apps", with(`"service": true, "retries": 1`), 400, "apply to jobs"},
-		{"/v1/apps", with(`"env": {"A=B": ""}`), 400, "env: a name"},
-		{"/v1/apps", with(`"files": {"../x": ""}`), 400, "../x"},
-		{"/v1/apps", with(`"name": "` + strings.Repeat("x", maxSubmitBytes) + `"`), 413, "exceeds"},
-		{"/v1/apps?cores=2", with(`"name": "n"`), 400, "no query parameters"},
-		{"/v1/apps", bearer("wrong"), 401, "not known"},
-		{"/v1/apps", header("Origin", "http://example.com"), 403, "browsers"}, // same origin
+		{"/v1/jobs", body(`{"command": "ls -l"}`), 400, "must be a JSON object such as"},
+		{"/v1/jobs", with(`"core": 2`), 400, `unknown field "core"`},
+		{"/v1/jobs", with(`"cores": 0`), 400, "cores 0: must be at least 1"},
+		{"/v1/jobs", with(`"cores": 2, "max_cores": 1`), 400, "max_cores 1: must be at least cores"},
+		{"/v1/jobs", with(`"min_executors": 2`), 400, "must not exceed executors"},
+		{"/v1/jobs", with(`"memory": "lots"`), 400, `memory "lots": must be a size`},
+		{"/v1/jobs", with(`"max_runtime": "5"`), 400, `max_runtime "5": must be a duration`},
+		{"/v1/jobs", with(`"service": true, "completions": 1`), 400, "completions: does not apply to a service"},
+		{"/v1/jobs", with(`"supervise": true`), 400, "supervise: does not apply to a batch job"},
+		{"/v1/jobs", with(`"service": true, "retries": -1`), 400, "retries -1: must not be negative"},
+		{"/v1/jobs", with(`"service": true, "retries": 64`), 400, "retries 64: must be between 0 and 63"},
+		{"/v1/jobs", with(`"max_failures": 2`), 400, `unknown field "max_failures"`},
+		{"/v1/jobs", with(`"deploy_mode": "local"`), 400, "must be client or cluster"},
+		{"/v1/jobs", body(`{"spark": {"resource": "a"}, "deploy_mode": "client"}`), 400, "omit deploy_mode"},
+		{"/v1/jobs", body(`{"spark": {"resource": "a"}, "executors": 2}`), 400, "executors: does not apply to a job in cluster mode"},
+		{"/v1/jobs", with(`"env": {"A=B": ""}`), 400, "env: a name"},
+		{"/v1/jobs", with(`"files": {"../x": ""}`), 400, "../x"},
+		{"/v1/jobs", with(`"name": "` + strings.Repeat("x", maxSubmitBytes) + `"`), 413, "exceeds"},
+		{"/v1/jobs?cores=2", with(`"name": "n"`), 400, "no query parameters"},
+		{"/v1/jobs", bearer("wrong"), 401, "not known"},
+		{"/v1/jobs", header("Origin", "http://example.com"), 403, "browsers"}, // same origin
 		{kill, header("Sec-Fetch-Site", "cross-site"), 403, "browsers"},
 		{kill, body(`{"force": true}`), 400, "no body"},
-		{"/v1/apps", with(`"kill_grace": "1h"`), 400, "kill_grace: "},
-		{"/v1/apps", with(`"env": {"HEARTH_APP_ID": ""}`), 400, "Hearth sets this variable"},
-		{"/v1/drivers", body("{}"), 400, "either command or spark"},
-		{"/v1/drivers", with(`"spark": {}`), 400, "either command or spark"},
-		{"/v1/drivers", with(`"service": true`), 400, "fields of SubmitDriverRequest"},
-		{"/v1/drivers", with(`"cores": 0`), 400, "cores 0: must be at least 1"},
-		{"/v1/drivers", body(`{"spark": {"resource": "a"}, "env": {"HEARTH_MASTERS": ""}}`), 400, "Hearth sets this variable"},
-		{"/v1/drivers", body(`{"spark": {"resource": "a", "conf": {"b": ""}}}`), 400, "must start with spark."},
-		{"/v1/drivers", body(`{"spark": {"resource": "a"}}`), 400, "no master has an open Spark port"},
-		{"/v1/drivers", header("Origin", "http://example.com"), 403, "browsers"},
-		{"/v1/drivers/none/kill", body("{}"), 400, "no body"},
-		{"/v1/drivers/none/kill", body(""), 404, "none"},
-		{"/v1/apps/none/kill", body(""), 404, "none"},
-		{"/v1/apps", with(`"replace": true`), 400, "set name"},
-		{"/v1/drivers", with(`"replace": true`), 400, "set name"},
-		{"/v1/drivers", body(`{"spark": {"resource": "a"}, "replace": true}`), 400, "set name"},
-		{"/v1/apps/" + someApp + "/rerun", body(`{"env": {}}`), 400, `unknown field "env"`},
-		{"/v1/apps/" + someApp + "/rerun", body(`{"id": "other"}`), 400, "belongs in the path"},
-		{"/v1/apps/" + someApp + "/rerun", header("Origin", "http://example.com"), 403, "browsers"},
-		{"/v1/schedules", body(`{"cron": "@daily"}`), 400, "either app or driver"},
-		{"/v1/schedules", scheduled(`"app": {}, "driver": {}`), 400, "either app or driver"},
-		{"/v1/schedules", body(`{"app": {}}`), 400, "cron: must not be empty"},
+		{"/v1/jobs", with(`"kill_grace": "1h"`), 400, "kill_grace: "},
+		{"/v1/jobs", with(`"env": {"HEARTH_APP_ID": ""}`), 400, "Hearth sets this variable"},
+		{"/v1/jobs", body("{}"), 400, "either command or spark"},
+		{"/v1/jobs", with(`"spark": {}`), 400, "either command or spark"},
+		{"/v1/jobs", with(`"deploy_mode": "cluster", "service": true`), 400, "service: does not apply to a job in cluster mode"},
+		{"/v1/jobs", with(`"deploy_mode": "cluster", "cores": 0`), 400, "cores 0: must be at least 1"},
+		{"/v1/jobs", body(`{"spark": {"resource": "a"}, "env": {"HEARTH_MASTERS": ""}}`), 400, "Hearth sets this variable"},
+		{"/v1/jobs", body(`{"spark": {"resource": "a", "conf": {"b": ""}}}`), 400, "must start with spark."},
+		{"/v1/jobs", body(`{"spark": {"resource": "a"}}`), 400, "no master has an open Spark port"},
+		{"/v1/jobs/none/kill", body("{}"), 400, "no body"},
+		{"/v1/jobs/none/kill", body(""), 404, "none"},
+		{"/v1/jobs", with(`"replace": true`), 400, "set name"},
+		{"/v1/jobs", with(`"deploy_mode": "cluster", "replace": true`), 400, "set name"},
+		{"/v1/jobs", body(`{"spark": {"resource": "a"}, "replace": true}`), 400, "set name"},
+		{"/v1/jobs/" + someApp + "/rerun", body(`{"env": {}}`), 400, `unknown field "env"`},
+		{"/v1/jobs/" + someApp + "/rerun", body(`{"id": "other"}`), 400, "belongs in the path"},
+		{"/v1/jobs/" + someApp + "/rerun", header("Origin", "http://example.com"), 403, "browsers"},
+		{"/v1/schedules", body(`{"cron": "@daily"}`), 400, "job: must be set"},
+		{"/v1/schedules", body(`{"job": {}}`), 400, "cron: must not be empty"},
 		{"/v1/schedules", scheduled(`"command": ["true"]`), 400, `such as {"cron"`},
-		{"/v1/schedules", scheduled(`"app": {"command": ["true"]}`), 400, "set name"},
-		{"/v1/schedules", scheduled(`"driver": {"command": ["true"]}`), 400, "set name"},
-		{"/v1/schedules", scheduled(`"app": {"name": "n", "command": ["true"], "cores": 0}`), 400, "cores 0"},
-		{"/v1/schedules", scheduled(`"driver": {"name": "n", "request_id": "r"}`), 400, "next to cron"},
+		{"/v1/schedules", scheduled(`"job": {"command": ["true"]}`), 400, "set name"},
+		{"/v1/schedules", scheduled(`"job": {"deploy_mode": "cluster", "command": ["true"]}`), 400, "set name"},
+		{"/v1/schedules", scheduled(`"job": {"name": "n", "command": ["true"], "cores": 0}`), 400, "cores 0"},
+		{"/v1/schedules", scheduled(`"job": {"name": "n", "request_id": "r"}`), 400, "next to cron"},
 		{"/v1/schedules", header("Origin", "http://example.com"), 403, "browsers"},
 		{"/v1/schedules/ada/n/run", body(`{"user": "bob"}`), 400, "belong in the path"},
 		{"/v1/schedules/ada/n/pause", body("{}"), 400, "a pause request takes no body"},
@@ -113,13 +116,33 @@ func TestWrites_RejectedRequests(t *testing.T) {
 	}
 }
 
+func TestSubmit_RetriesHaveOneMeaning(t *testing.T) {
+	type limits struct {
+		retries, maxFailures int
+		supervise            bool
+	}
+	cluster, command := api.ClusterView{Masters: []api.MasterView{{SparkAddr: "m1:7077"}}}, []string{"true"}
+	for in, want := range map[*apiv1.SubmitRequest]limits{
+		{Command: command}:                                         {retries: 2},
+		{Command: command, Service: true}:                          {maxFailures: 3},
+		{Command: command, DeployMode: "cluster"}:                  {maxFailures: 3, supervise: true},
+		{Spark: &apiv1.SparkApplication{Resource: "file:/etl.py"}}: {maxFailures: 3, supervise: true},
+	} {
+		in.Retries, in.MaxRuntime = new(int32(2)), "2d"
+		spec, _, err := specOf(in, cluster, nil)
+		if got := (limits{spec.Retries, spec.MaxFailures, spec.Supervise}); err != nil || got != want || spec.MaxRuntimeMs != 2*model.Day.Milliseconds() {
+			t.Errorf("%v: got %+v for %d ms and %v, want %+v for two days", in, got, spec.MaxRuntimeMs, err, want)
+		}
+	}
+}
+
 func TestAPI_SlowBodyHoldsNoSlot(t *testing.T) {
 	h := handlerOf(newFake())
 	body, client := io.Pipe()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		request(h, http.MethodPost, "/v1/apps", func(r *http.Request) { r.Body = body })
+		request(h, http.MethodPost, "/v1/jobs", func(r *http.Request) { r.Body = body })
 	}()
 	if _, err := client.Write([]byte("{")); err != nil { // returns once the handler is reading
 		t.Fatal(err)
@@ -152,7 +175,7 @@ func TestRequestID_CoversUserAndRequest(t *testing.T) {
 func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
 	const fresh, driver = "app-20261130120000-0009", "driver-20261130120000-0009"
 	for _, target := range []string{
-		"GET /v1/apps/" + fresh, "POST /v1/apps/" + fresh + "/kill", "GET /v1/drivers/" + driver, "POST /v1/drivers/" + driver + "/kill",
+		"GET /v1/jobs/" + fresh, "POST /v1/jobs/" + fresh + "/kill", "GET /v1/jobs/" + driver, "POST /v1/jobs/" + driver + "/kill",
 	} {
 		s := newFake()
 		s.behindDrivers = []api.DriverView{fakeDriver(9, "fresh", driverstate.Submitted, 0, "", "")}
@@ -185,13 +208,12 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 			}
 		}
 	}
-	served := maps.Clone(currentSchema().Responses["/v1/apps/{id}"])
-	maps.Copy(served, currentSchema().Responses["/v1/drivers/{id}"])
-	for _, path := range []string{"/v1/schedules/{user}/{name}", "/v1/webhooks", "/v1/apps/{id}/submission"} {
+	served := maps.Clone(currentSchema().Responses["/v1/jobs/{id}"])
+	for _, path := range []string{"/v1/schedules/{user}/{name}", "/v1/webhooks", "/v1/jobs/{id}/submission", "/v1/jobs/{id}/why", "/v1/jobs"} {
 		maps.Copy(served, currentSchema().Responses[path])
 	}
 	for message, prefix := range map[string]string{
-		"App": "app.", "Executor": "app.executors.", "Driver": "driver.",
+		"Job": "job.", "Executor": "job.executors.", "Driver": "job.cluster_driver.", "Wait": "job.wait.", "Explanation": "", "ListResponse": "",
 		"Schedule": "schedule.", "Run": "schedule.runs.", "Webhook": "webhooks.", "Submission": "",
 	} {
 		if len(doc.Definitions[message].Properties) == 0 {

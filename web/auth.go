@@ -89,6 +89,18 @@ func (h *Handler) admit(next http.Handler) http.Handler {
 	})
 }
 
+// auditRefusal records that this package has refused the user of r something. The Source audits its own refusals.
+func (h *Handler) auditRefusal(r *http.Request, action, object string, refusal error) {
+	if h.cfg.Audit == nil {
+		return
+	}
+	who := readerOf(r)
+	h.cfg.Audit(model.AuditLine{
+		Principal: who.Principal, Credential: who.Credential, From: who.From,
+		Action: action, Object: object, Outcome: model.AuditRefused, Reason: refusal.Error(), Count: 1,
+	})
+}
+
 // loginError returns the message for the login form. It is empty if no credential was presented.
 func (h *Handler) loginError(r *http.Request, err error) string {
 	switch {

@@ -65,9 +65,10 @@ func TestAuth_RequiresToken(t *testing.T) {
 	h.cfg.Metrics = http.NotFoundHandler()
 	program := func(r *http.Request) { r.Header.Set("Accept", "application/json") }
 	for _, target := range []string{
-		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/json", "/json/workers", "/v1/cluster", "/v1/masters",
-		"/v1/workers", "/v1/apps", "/v1/alarms", "/v1/schema", "/events", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
-		"/queues", "/v1/queues", "/history",
+		"/", "/workers", "/workers/worker-1111111111", "/jobs", "/jobs/app-20261130120000-0001", "/json", "/json/workers", "/v1/cluster", "/v1/masters",
+		"/v1/workers", "/v1/jobs", "/v1/alarms", "/v1/schema", "/events", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
+		"/queues", "/v1/queues",
+		"/masters", "/usage", "/secrets", "/users", "/jobs/" + someApp + "/search?q=line", someLog + "/search?q=line",
 	} {
 		w := request(h, http.MethodGet, target, program)
 		if w.Code != http.StatusUnauthorized || !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Bearer") {
@@ -98,11 +99,11 @@ func TestAuth_RequiresToken(t *testing.T) {
 
 func TestLogin_CookieAndRedirect(t *testing.T) {
 	h := guarded()
-	w := request(h, http.MethodGet, "/apps?q=x")
+	w := request(h, http.MethodGet, "/jobs?q=x")
 	if w.Code != http.StatusUnauthorized {
 		t.Fatalf("status %d", w.Code)
 	}
-	wants(t, w.Body.String(), `name="token"`, `value="/apps?q=x"`, `method="post"`)
+	wants(t, w.Body.String(), `name="token"`, `value="/jobs?q=x"`, `method="post"`)
 	send := func(token, next string, change ...func(*http.Request)) (status int, to string, cookies []*http.Cookie) {
 		form := url.Values{"token": {token}, "next": {next}}.Encode()
 		r := request(h, http.MethodPost, "/login", append(change, func(r *http.Request) {
@@ -118,8 +119,8 @@ func TestLogin_CookieAndRedirect(t *testing.T) {
 			t.Errorf("token %q: status %d with %d cookies", token, status, len(cookies))
 		}
 	}
-	status, to, cookies := send("right", "/apps?q=x")
-	if status != http.StatusSeeOther || to != "/apps?q=x" || len(cookies) != 1 {
+	status, to, cookies := send("right", "/jobs?q=x")
+	if status != http.StatusSeeOther || to != "/jobs?q=x" || len(cookies) != 1 {
 		t.Fatalf("status %d to %q with %d cookies", status, to, len(cookies))
 	}
 	c := cookies[0]
@@ -148,17 +149,17 @@ type readCloser struct{ *strings.Reader }
 func (readCloser) Close() error { return nil }
 
 func TestSearch_CannotProbeHiddenReasons(t *testing.T) {
-	for owner, want := range map[string]string{"ada": "<strong>done", "bob": "No jobs match the filter"} {
+	for owner, want := range map[string]string{"ada": "1–1 of 1, 2 total", "bob": "No executors match the filter"} {
 		s := newFake()
-		s.snap.Ended[0].User, s.snap.Ended[0].Reason = owner, "hunter2"
+		s.snap.Ended[0].User = owner
 		h := handlerOf(s, func(c *Config) { c.Gate = tokenGate{} })
-		wants(t, request(h, http.MethodGet, "/apps?q=hunter", bearer("right")).Body.String(), want)
+		wants(t, request(h, http.MethodGet, endedApp+"?q=exit+3", bearer("right")).Body.String(), want)
 	}
 }
 
 func TestLogout_DeletesCookie(t *testing.T) {
 	h, cookie := guarded(), session(logIn(t))
-	wants(t, request(h, http.MethodGet, "/apps", cookie).Body.String(), `action="/logout"`, ">ada<")
+	wants(t, request(h, http.MethodGet, "/jobs", cookie).Body.String(), `action="/logout"`, ">ada<")
 	wants(t, request(h, http.MethodPost, "/logout", cookie).Header().Get("Set-Cookie"), plainCookie+"=;", "Max-Age=0")
 	if w := request(h, http.MethodPost, "/logout", cookie, header("Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
 		t.Errorf("from another site: status %d, want 403", w.Code)
@@ -182,8 +183,7 @@ func TestSession_StolenCookieIsNoCredential(t *testing.T) {
 		"truncated":              {request(h, "GET", "/", session(stolen[:len(stolen)-2])), 401},
 		"another address":        {request(h, "GET", "/", session(stolen), elsewhere), 401},
 		"a forged address":       {request(h, "GET", "/", session(stolen), elsewhere, balanced), 401},
-		"to submit a job":        {request(h, "POST", "/v1/apps", session(stolen)), 401},
-		"to submit a driver":     {request(h, "POST", "/v1/drivers", session(stolen)), 401},
+		"to submit a job":        {request(h, "POST", "/v1/jobs", session(stolen)), 401},
 		"behind a load balancer": {request(h, "GET", "/", session(logIn(t, balanced)), elsewhere, balanced), 200},
 	} {
 		if tc.got.Code != tc.want {
@@ -196,8 +196,8 @@ func TestSession_Expires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, cookie := guarded(), session(logIn(t))
 		time.Sleep(12*time.Hour - time.Second)
-		wants(t, request(h, http.MethodGet, "/apps", cookie).Body.String(), ">ada<")
+		wants(t, request(h, http.MethodGet, "/jobs", cookie).Body.String(), ">ada<")
 		time.Sleep(time.Second)
-		wants(t, request(h, http.MethodGet, "/apps", cookie).Body.String(), `name="token"`, "your session has expired")
+		wants(t, request(h, http.MethodGet, "/jobs", cookie).Body.String(), `name="token"`, "your session has expired")
 	})
 }

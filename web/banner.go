@@ -6,16 +6,33 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 )
 
 // banner serves a page that has nothing but the banner. Pages that are not refreshed as a whole poll it.
-func (h *Handler) banner(w http.ResponseWriter, r *http.Request) error {
-	s, err := h.cfg.Cache.Snapshot()
-	if err != nil {
-		return err
-	}
+func (h *Handler) banner(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	h.render(w, r, http.StatusOK, "banner", frame{Title: "Cluster health", Snap: s})
 	return nil
+}
+
+// Health is the line that begins the first page and `hearth status`.
+func (s *Snapshot) Health() attention.ClusterHealth { return s.health() }
+
+// HealthTone returns the tone of Health.
+func (s *Snapshot) HealthTone() string {
+	switch level := s.health().Level; {
+	case level == attention.Unavailable:
+		return toneFailed
+	case level == attention.Degraded, s.Cluster.Staleness.CatchingUp:
+		return toneWarning
+	}
+	return toneHealthy
+}
+
+// Alarming reports whether something affects every user, so that every page has the line about health.
+func (s *Snapshot) Alarming() bool {
+	st := s.Cluster.Staleness
+	return st.Leader == "" || st.CatchingUp || s.noWorkers != "" || len(s.Cluster.Alarms) > 0
 }
 
 // NoWorkers says why no worker accepts work. It is empty if one does.

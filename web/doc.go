@@ -8,6 +8,8 @@
 // Pages work without JavaScript and load no external resources. With JavaScript they refresh on
 // server-sent events and draw charts with uPlot, which is vendored in the static directory.
 //
+// Pages show all times in UTC. badge.go chooses the color of each state, and used.go says what a bar means.
+//
 // The paths that submit, schedule, rerun, kill and read logs are defined in proto/api/v1.
 //
 // All changes go through [Actions], with the credentials of the request. [ProxyConfig]

@@ -10,17 +10,18 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// endedFresh is how long endedCache may miss a change that snapshots do not show, such as an expired record.
+// endedFresh is how long endedCache keeps the result of a search of the history.
 const endedFresh = time.Minute
 
-// endedCache holds the last terminated jobs of those who have the first page open. That page refreshes itself, and
-// for a user with few jobs each lookup scans the whole history. The zero value is empty and safe for concurrent use.
+// endedCache finds a user's last terminated jobs for the first page. A snapshot has only the latest few hundred jobs
+// of all users, so it may lack last night's failure. The history has that job, but for a user with few jobs each
+// lookup scans all of it, and the page refreshes itself. The zero value is empty and safe for concurrent use.
 type endedCache struct {
 	mu      sync.Mutex
 	entries map[endedKey]endedEntry
 }
 
-// endedKey has what decides which parts of a user's own records a reader sees.
+// endedKey has what decides which parts of a user's own jobs a reader sees.
 type endedKey struct {
 	user       string
 	role       model.Role
@@ -28,39 +29,49 @@ type endedKey struct {
 }
 
 type endedEntry struct {
-	records []api.HistoryRecordView
-	latest  model.JobID // the user's last terminated job in the snapshot, if any
-	taken   time.Time
+	jobs  []api.JobView
+	taken time.Time
 }
 
-// of returns the last terminated jobs of who. It looks them up again as soon as s shows that another has terminated.
-func (c *endedCache) of(source Source, who api.Reader, s *Snapshot) ([]api.HistoryRecordView, error) {
-	var latest model.JobID
-	for i := range s.Ended {
+// of returns the last overviewFewRows terminated jobs of who, who has the given number of active jobs.
+func (c *endedCache) of(source Source, who api.Reader, s *Snapshot, active int) ([]api.JobView, error) {
+	var jobs []api.JobView
+	for i := 0; i < len(s.Ended) && len(jobs) < overviewFewRows; i++ {
 		if s.Ended[i].User == who.Principal {
-			latest = s.Ended[i].ID
-			break
+			jobs = append(jobs, s.jobFor(who, s.Ended[i]))
 		}
 	}
+	// The list of jobs has the active ones first, and describing many of them only to skip them would be slow.
+	if len(jobs) == overviewFewRows || active > PageRows {
+		return jobs, nil
+	}
+	older, err := c.fromHistory(source, who, active)
+	for _, job := range older {
+		listed := slices.ContainsFunc(jobs, func(j api.JobView) bool { return j.ID == job.ID })
+		if !listed && len(jobs) < overviewFewRows {
+			jobs = append(jobs, job)
+		}
+	}
+	return jobs, err
+}
+
+func (c *endedCache) fromHistory(source Source, who api.Reader, active int) ([]api.JobView, error) {
 	key := endedKey{who.Principal, who.Role, who.OnlyDriver}
 	c.mu.Lock()
 	entry, ok := c.entries[key]
 	c.mu.Unlock()
-	if ok && entry.latest == latest && time.Since(entry.taken) < endedFresh {
-		return entry.records, nil
+	if ok && time.Since(entry.taken) < endedFresh {
+		return entry.jobs, nil
 	}
-
-	page, err := source.History(who, api.HistoryRequest{
-		User: who.Principal, Page: api.Page{PageSize: overviewFewRows}, Merge: true,
+	list, err := source.Jobs(who, api.JobsRequest{
+		All: true, User: who.Principal, Page: api.Page{PageSize: active + overviewFewRows},
 	})
 	if err != nil {
 		return nil, err
 	}
-	isLatest := func(rec api.HistoryRecordView) bool { return rec.ID == string(latest) }
-	if latest == "" || slices.ContainsFunc(page.Records, isLatest) { // otherwise its record may still be due
-		c.put(key, endedEntry{records: page.Records, latest: latest, taken: time.Now()})
-	}
-	return page.Records, nil
+	jobs := slices.DeleteFunc(list.Jobs, func(j api.JobView) bool { return !j.Terminal })
+	c.put(key, endedEntry{jobs: jobs, taken: time.Now()})
+	return jobs, nil
 }
 
 func (c *endedCache) put(key endedKey, entry endedEntry) {

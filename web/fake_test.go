@@ -29,8 +29,10 @@ type fakeSource struct {
 	schedules     []api.ScheduleView
 	submission    *model.JobSpec // of every job and schedule
 	waiting       []api.Why
-	history       api.HistoryView
-	historyAsked  api.HistoryRequest
+	evicted       []api.JobView // terminated jobs that only the history has
+	jobsAsked     api.JobsRequest
+	usage         api.UsageView
+	usageAsked    api.UsageRequest
 	onWorker      []api.ExecutorView // overrides the result of OnWorker
 	behind        []api.JobView      // applications that CatchUp adds
 	behindDrivers []api.DriverView
@@ -50,7 +52,7 @@ func newFake() *fakeSource {
 	s.snap = Snapshot{
 		Taken: taken,
 		Cluster: api.ClusterView{
-			Version: api.ViewVersion, Cluster: "cluster-0123456789abcdef", Epoch: 3, StateHash: "00112233445566778899aabbccddeeff", EndedApps: 1,
+			Version: api.ViewVersion, Cluster: "cluster-0123456789abcdef", Epoch: 3, StateHash: "00112233445566778899aabbccddeeff", EndedJobs: 1,
 			Staleness: api.Staleness{Master: "master-aaaaaaaaaaaa", Leader: "master-bbbbbbbbbbbb", LeaderAddr: "10.0.0.2:7070", AppliedIndex: 4711, Term: 7, LagMs: 12},
 			Masters: []api.MasterView{
 				{
@@ -70,7 +72,7 @@ func newFake() *fakeSource {
 				fakeWorker("worker-2222222222", "beta", model.WorkerUnreachable, at(2*time.Hour)),
 				fakeWorker("worker-3333333333", "gamma", model.WorkerDead, at(3*time.Hour)),
 			},
-			Apps: []api.JobView{
+			Jobs: []api.JobView{
 				fakeApp(1, "sorting", model.JobRunning, at(90*time.Second), ""),
 				fakeApp(2, "waiting for memory", model.JobWaiting, at(10*time.Second), ""),
 			},
@@ -89,7 +91,7 @@ func newFake() *fakeSource {
 	}
 	load := api.LoadView{
 		Share: 0.75, FairShare: 0.5, Allocated: api.AmountView{Cores: 24, MemoryMiB: 6144}, WantsAll: true,
-		Waiting: api.AmountView{Cores: 1, Resources: map[string]int{"gpu": 2}}, RunningWorkloads: 2, WaitingWorkloads: 1,
+		Waiting: api.AmountView{Cores: 1, Resources: map[string]int{"gpu": 2}}, RunningJobs: 2, WaitingJobs: 1,
 	}
 	s.snap.Queues = api.QueuesView{
 		Version: api.ViewVersion, Policy: model.PolicyFair, Total: api.AmountView{Cores: 32, MemoryMiB: 65536},
@@ -98,10 +100,6 @@ func newFake() *fakeSource {
 			Users: []api.UserView{{Name: "ada", MaxMemoryMiB: 8192, Load: api.LoadView{Share: 0.001}}},
 		}},
 		Demand: []api.DemandView{{Size: api.AmountView{Cores: 4, MemoryMiB: 16384}, Require: map[string]string{"zone": "west"}, Count: 5}},
-	}
-	s.history.Records = []api.HistoryRecordView{
-		{ID: string(s.snap.Ended[0].ID), Name: "done", User: "ada", Queue: "batch", State: "FAILED", EndedAt: at(59 * time.Minute)},
-		{ID: string(s.snap.EndedDrivers[0].ID), Name: "yesterday", User: "bob", State: "ERROR", EndedAt: at(time.Hour)},
 	}
 	return s
 }
@@ -144,14 +142,6 @@ func fakeDriver(n int, name string, state driverstate.State, attempt int, submit
 	return d
 }
 
-func (s *fakeSource) Driver(who api.Reader, id string) (api.DriverView, error) {
-	job, err := s.App(who, id)
-	if err != nil || job.ClusterDriver == nil {
-		return api.DriverView{}, fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
-	}
-	return *job.ClusterDriver, nil
-}
-
 // merged returns the job of a driver, with its attempts and the executors of the applications that name it.
 func (s *fakeSource) merged(d api.DriverView) api.JobView {
 	state := cmp.Or(map[driverstate.State]model.JobState{
@@ -163,12 +153,15 @@ func (s *fakeSource) merged(d api.DriverView) api.JobView {
 		Reason: d.Reason, SubmittedAt: d.SubmittedAt, StartedAt: d.StartedAt, EndedAt: d.EndedAt, HistoryURL: d.HistoryURL,
 		Footprint: d.Footprint, CoreMs: d.CoreMs, Used: d.Used, ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: d.Queue, Driver: d.ID},
 	}
+	if d.Terminal && d.StartedAt != "" {
+		job.ElapsedMs = milli(d.EndedAt) - milli(d.StartedAt)
+	}
 	if d.Attempts == nil && d.Attempt > 0 {
 		d.Attempts = s.executors(d.ID)[:d.Attempt]
 		job.Allocated = api.AmountView{Cores: d.Cores, MemoryMiB: d.MemoryMiB}
 	}
 	d.Apps = []model.JobID{}
-	for _, a := range slices.Concat(s.snap.Ended, s.snap.Cluster.Apps) {
+	for _, a := range slices.Concat(s.snap.Ended, s.snap.Cluster.Jobs) {
 		if a.Driver == d.ID && a.ClusterDriver == nil {
 			d.Apps, job.AppName, job.UIURL = append(d.Apps, a.ID), a.Name, a.UIURL
 			job.Executors = append(job.Executors, s.executors(a.ID)...)
@@ -193,9 +186,9 @@ func (s *fakeSource) Snapshot() (Snapshot, error) {
 	records := func(jobs []api.JobView) []api.JobView {
 		return slices.DeleteFunc(slices.Clone(jobs), func(a api.JobView) bool { return a.ClusterDriver != nil })
 	}
-	snap.AppRecords, snap.EndedAppRecords = records(snap.Cluster.Apps), records(snap.Ended)
+	snap.AppRecords, snap.EndedAppRecords = records(snap.Cluster.Jobs), records(snap.Ended)
 	if s.mergeLists {
-		snap.Cluster.Apps, snap.Ended = s.jobs(snap.Cluster.Apps, snap.Drivers), s.jobs(snap.Ended, snap.EndedDrivers)
+		snap.Cluster.Jobs, snap.Ended = s.jobs(snap.Cluster.Jobs, snap.Drivers), s.jobs(snap.Ended, snap.EndedDrivers)
 	}
 	return snap, s.err
 }
@@ -225,18 +218,17 @@ func (s *fakeSource) App(who api.Reader, id string) (api.JobView, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range slices.Concat(s.snap.Drivers, s.snap.EndedDrivers) {
-		byDriverID, byAppID := string(d.ID) == id && err != nil, d.ID == a.Driver && a.ClusterDriver == nil
-		if byDriverID || byAppID {
-			return who.Job(s.merged(d)), nil
+		if d.ID == a.Driver && a.ClusterDriver == nil {
+			return s.withWait(who, who.Job(s.merged(d))), nil
 		}
 	}
-	return a, err
+	return s.withWait(who, a), err
 }
 
 func (s *fakeSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, a := range append(append([]api.JobView{}, s.snap.Cluster.Apps...), s.snap.Ended...) {
+	for _, a := range append(append([]api.JobView{}, s.snap.Cluster.Jobs...), s.snap.Ended...) {
 		if a.ID == id {
 			if a.Executors == nil {
 				a.Executors = s.executors(a.ID)
@@ -244,18 +236,28 @@ func (s *fakeSource) AppRecord(who api.Reader, id model.JobID) (api.JobView, err
 			return who.Job(a), nil
 		}
 	}
+	for _, d := range slices.Concat(s.snap.Drivers, s.snap.EndedDrivers) {
+		if d.ID == id {
+			return who.Job(s.merged(d)), nil
+		}
+	}
 	return api.JobView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
+}
+
+func (s *fakeSource) JobToKill(who api.Reader, id string) (model.JobID, error) {
+	job, err := s.App(who, id)
+	return job.ID, err
 }
 
 func (s *fakeSource) executors(app model.JobID) []api.ExecutorView {
 	return []api.ExecutorView{
 		{
-			App: app, ID: 0, Worker: "worker-1111111111", State: model.ExecutorFailed, Terminal: true, Cause: model.CauseApp,
+			Job: app, ID: 0, Worker: "worker-1111111111", State: model.ExecutorFailed, Terminal: true, Cause: model.CauseApp,
 			Reason: "exit 3", ExitCode: 3, PlacedAt: "2026-11-30T11:59:00.000Z", EndedAt: "2026-11-30T11:59:10.000Z",
 			StdoutPath: LogPath(app, 0, "stdout"), StderrPath: LogPath(app, 0, "stderr"),
 		},
 		{
-			App: app, ID: 1, Worker: "worker-1111111111", State: model.ExecutorRunning, Active: true, Cores: 2,
+			Job: app, ID: 1, Worker: "worker-1111111111", State: model.ExecutorRunning, Active: true, Cores: 2,
 			MemoryMiB: 2048, PID: 77, PlacedAt: "2026-11-30T11:59:30.000Z", Resources: map[string][]string{"gpu": {"1"}},
 			StdoutPath: LogPath(app, 1, "stdout"), StderrPath: LogPath(app, 1, "stderr"),
 		},
@@ -291,16 +293,6 @@ func (s *fakeSource) ReadLog(_ context.Context, _ api.Reader, req api.LogRequest
 	return nil
 }
 
-func (s *fakeSource) History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error) {
-	v := s.history
-	v.Records = mapped(v.Records, func(rec api.HistoryRecordView) api.HistoryRecordView {
-		rec.Reason = who.Reason(api.Ownership{User: rec.User}, rec.Reason)
-		return rec
-	})
-	s.historyAsked = req
-	return v, nil
-}
-
 func (s *fakeSource) Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error) {
 	return api.SchedulesView{Version: api.ViewVersion, Schedules: s.AllSchedules(who, req.User)}, nil
 }
@@ -317,17 +309,34 @@ func (s *fakeSource) AllSchedules(who api.Reader, user string) []api.ScheduleVie
 	return list
 }
 
-// Jobs applies only Ended and Drivers. The tests of package endpoint cover filters and pages.
+// Jobs applies only All, State, User and PageSize. The tests of package endpoint cover filters and pages.
 func (s *fakeSource) Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error) {
 	snap, err := s.Snapshot()
-	list, ended := snap.Cluster.Apps, snap.Ended
-	if req.Drivers {
-		list, ended = s.jobs(nil, snap.Drivers), s.jobs(nil, snap.EndedDrivers)
+	s.mu.Lock()
+	s.jobsAsked = req
+	s.mu.Unlock()
+	list := snap.Cluster.Jobs
+	if req.IncludesTerminated() {
+		list = slices.Concat(list, snap.Ended, s.evicted)
 	}
-	if req.Ended {
-		list = slices.Concat(list, ended)
+	out := api.JobsResponse{Version: api.ViewVersion, Staleness: snap.Cluster.Staleness, Jobs: []api.JobView{}}
+	for _, job := range list {
+		inState, ofUser := cmp.Or(req.State, job.State) == job.State, cmp.Or(req.User, job.User) == job.User
+		if !inState || !ofUser {
+			continue
+		}
+		if len(out.Jobs) == cmp.Or(req.PageSize, api.MaxPageSize) {
+			out.NextPageToken = "next"
+			break
+		}
+		out.Jobs = append(out.Jobs, s.withWait(who, who.Job(job)))
 	}
-	return api.JobsResponse{Staleness: snap.Cluster.Staleness, Jobs: mapped(list, who.Job)}, err
+	return out, err
+}
+
+func (s *fakeSource) withWait(who api.Reader, job api.JobView) api.JobView {
+	job.Wait = s.Explainer(who)(job.ID).Wait()
+	return job
 }
 
 func (s *fakeSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error) {
@@ -436,13 +445,11 @@ func (s *fakeSource) Why(_ api.Reader, id string) (api.Why, error) {
 	return api.Why{}, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
 }
 
-func (s *fakeSource) Waiting(who api.Reader, _ api.Page) (api.WaitingView, error) {
-	return api.WaitingView{Version: api.ViewVersion, Staleness: s.snap.Cluster.Staleness, Waiting: s.AllWaiting(who)}, nil
-}
-
-func (s *fakeSource) AllWaiting(api.Reader) []api.Why { return append([]api.Why{}, s.waiting...) }
-
-func (s *fakeSource) UsageReport(context.Context, api.UsageRequest) (api.UsageView, error) {
+func (s *fakeSource) UsageReport(_ context.Context, req api.UsageRequest) (api.UsageView, error) {
+	s.usageAsked = req
+	if s.usage.Rows != nil {
+		return s.usage, nil
+	}
 	return api.UsageView{Version: api.ViewVersion, Rows: []api.UsageRow{}, Ranking: &api.UsageRanking{}}, nil
 }
 
@@ -456,7 +463,7 @@ func (s *fakeSource) Explainer(who api.Reader) func(model.JobID) api.Why {
 func (s *fakeSource) CatchUp(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.snap.Cluster.Apps, s.behind = append(s.snap.Cluster.Apps, s.behind...), nil
+	s.snap.Cluster.Jobs, s.behind = append(s.snap.Cluster.Jobs, s.behind...), nil
 	s.snap.Drivers, s.behindDrivers = append(s.snap.Drivers, s.behindDrivers...), nil
 	return nil
 }

@@ -84,6 +84,7 @@ func New(cfg Config) *Handler {
 	})
 	h.mux = http.NewServeMux()
 	h.registerPublic()
+	h.registerPages()
 	h.registerProtected()
 	h.registerActions()
 	h.registerWrites()
@@ -108,66 +109,72 @@ func (h *Handler) registerPublic() {
 	h.post("/logout", http.HandlerFunc(h.logout))
 }
 
+// snapshotFunc is a handler that needs the cluster's state. The snapshot hides nothing, so the handler must pass
+// each of its jobs and drivers through the Reader before it shows them.
+type snapshotFunc func(w http.ResponseWriter, r *http.Request, s *Snapshot) error
+
+func (h *Handler) withSnapshot(f snapshotFunc) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		s, err := h.cfg.Cache.Snapshot()
+		if err != nil {
+			return err
+		}
+		return f(w, r, s)
+	}
+}
+
+// registerPages adds the web UI.
+func (h *Handler) registerPages() {
+	for pattern, f := range map[string]snapshotFunc{
+		"GET /{$}":               h.overview,
+		"GET /banner":            h.banner,
+		"GET /jobs":              h.jobs,
+		"GET /jobs/{id}":         h.job,
+		"GET /app/{$}":           h.sparkAppPage,
+		"GET /schedules":         h.schedules,
+		"GET " + schedulePattern: h.schedule,
+		"GET /workers":           h.workers,
+		"GET /workers/{id}":      h.worker,
+		"GET /queues":            h.queues,
+		"GET /usage":             h.usage,
+		"GET /masters":           h.masters,
+	} {
+		h.mux.Handle(pattern, h.admit(h.bounded(h.withSnapshot(f))))
+	}
+	// The other pages wait for the leader or for workers, so they must not hold the slots that those above need.
+	h.mux.Handle("GET /secrets", h.admit(h.limited(h.actions, h.withSnapshot(h.secrets))))
+	h.mux.Handle("GET /users", h.admit(h.limited(h.actions, h.withSnapshot(h.users))))
+	h.mux.Handle("GET /logs/{job}/{executor}/{stream}", h.admit(h.readingLog(h.logPage)))
+	h.mux.Handle("GET /logs/{job}/{executor}/{stream}/search", h.admit(h.readingLog(h.inTurn(h.searchLog))))
+	h.mux.Handle("GET /jobs/{id}/search", h.admit(h.limitedTaking(h.logs, searchReads, h.inTurn(h.searchJob))))
+}
+
 func (h *Handler) registerProtected() {
-	type handler = func(w http.ResponseWriter, r *http.Request, s *Snapshot) error
-	// An unfiltered handler must pass the snapshot's jobs and drivers through the Reader itself.
-	unfiltered := func(pattern string, f handler) {
-		h.mux.Handle(pattern, h.admit(h.bounded(func(w http.ResponseWriter, r *http.Request) error {
-			s, err := h.cfg.Cache.Snapshot()
-			if err != nil {
-				return err
-			}
-			return f(w, r, s)
-		})))
-	}
-	// Filtering copies every job, which only the web UI's searches need.
-	route := func(pattern string, f handler) {
-		unfiltered(pattern, func(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-			return f(w, r, s.visibleTo(readerOf(r)))
-		})
-	}
-	h.mux.Handle("GET /{$}", h.admit(h.bounded(h.overview)))
-	h.mux.Handle("GET /banner", h.admit(h.bounded(h.banner)))
-	route("GET /workers", h.workers)
-	route("GET /workers/{id}", h.worker)
-	route("GET /apps", h.jobs)
-	route("GET /apps/{id}", h.job)
-	route("GET /schedules", h.schedules)
-	route("GET "+schedulePattern, h.schedule)
-	route("GET /queue", h.queue)
-	route("GET /queues", h.queues)
-	route("GET /history", h.history)
-	unfiltered("GET /json", h.sparkJSON)
-	unfiltered("GET /json/{$}", h.sparkJSON)
-	unfiltered("GET /json/{field}", h.sparkJSON)
-	route("GET /app/{$}", h.sparkAppPage)
-	unfiltered("GET /metrics/master/json", h.sparkMetrics)
-	unfiltered("GET /metrics/master/json/{$}", h.sparkMetrics)
-	unfiltered("GET /v1/cluster", h.v1Cluster)
-	unfiltered("GET /v1/masters", h.v1Masters)
-	unfiltered("GET /v1/workers", h.v1Workers)
-	unfiltered("GET /v1/workers/{id}", h.v1Worker)
-	unfiltered("GET /v1/apps", h.v1Apps)
-	unfiltered("GET /v1/apps/{id}", h.v1App)
-	unfiltered("GET /v1/apps/{id}/submission", h.v1JobSubmission)
-	unfiltered("GET /v1/schedules", h.v1Schedules)
-	unfiltered("GET /v1"+schedulePattern, h.v1Schedule)
-	unfiltered("GET /v1"+schedulePattern+"/submission", h.v1ScheduleSubmission)
-	unfiltered("GET /v1/drivers", h.v1Drivers)
-	unfiltered("GET /v1/drivers/{id}", h.v1Driver)
-	unfiltered("GET /v1/queue", h.v1Queue)
-	unfiltered("GET /v1/queues", h.v1Queues)
-	unfiltered("GET /v1/why/{id}", h.v1Why)
-	unfiltered("GET /v1/usage", h.v1Usage)
-	unfiltered("GET /v1/alarms", h.v1Alarms)
-	h.mux.Handle("GET /drivers", h.admit(http.HandlerFunc(redirectToJobs)))
-	h.mux.Handle("GET /drivers/{id}", h.admit(http.HandlerFunc(redirectToJobs)))
+	route := func(pattern string, f snapshotFunc) { h.mux.Handle(pattern, h.admit(h.bounded(h.withSnapshot(f)))) }
+	route("GET /json", h.sparkJSON)
+	route("GET /json/{$}", h.sparkJSON)
+	route("GET /json/{field}", h.sparkJSON)
+	route("GET /metrics/master/json", h.sparkMetrics)
+	route("GET /metrics/master/json/{$}", h.sparkMetrics)
+	route("GET /v1/cluster", h.v1Cluster)
+	route("GET /v1/masters", h.v1Masters)
+	route("GET /v1/workers", h.v1Workers)
+	route("GET /v1/workers/{id}", h.v1Worker)
+	route("GET /v1/jobs", h.v1Jobs)
+	route("GET /v1/jobs/{id}", h.v1Job)
+	route("GET /v1/jobs/{id}/why", h.v1Why)
+	route("GET /v1/jobs/{id}/submission", h.v1JobSubmission)
+	route("GET /v1/schedules", h.v1Schedules)
+	route("GET /v1"+schedulePattern, h.v1Schedule)
+	route("GET /v1"+schedulePattern+"/submission", h.v1ScheduleSubmission)
+	route("GET /v1/queues", h.v1Queues)
+	route("GET /v1/usage", h.v1Usage)
+	route("GET /v1/alarms", h.v1Alarms)
 	h.mux.Handle("GET /v1/openapi.json", h.admit(h.bounded(v1OpenAPI)))
 	// This read waits for the leader, so it must not hold one of the slots that pages need.
 	h.mux.Handle("GET /v1/webhooks", h.admit(h.limited(h.actions, h.v1Webhooks)))
 	h.mux.Handle("GET /v1/schema", h.admit(h.bounded(h.v1Schema)))
-	h.mux.Handle("GET /logs/{app}/{executor}/{stream}", h.admit(h.readingLog(h.logPage)))
-	h.mux.Handle("GET /v1/logs/{app}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
+	h.mux.Handle("GET /v1/logs/{job}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
 	h.mux.Handle("GET /events", h.admit(http.HandlerFunc(h.events)))
 	if h.cfg.Metrics != nil {
 		scrape := func(w http.ResponseWriter, r *http.Request) error {
@@ -206,10 +213,15 @@ func (h *Handler) bounded(f handlerFunc) http.Handler {
 
 // limited runs f within the user's share of slots.
 func (h *Handler) limited(slots *limit.Pool, f handlerFunc) http.Handler {
+	return h.limitedTaking(slots, 1, f)
+}
+
+// limitedTaking is like limited for a request that takes n slots.
+func (h *Handler) limitedTaking(slots *limit.Pool, n int, f handlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
 		defer cancel()
-		release, err := slots.Wait(ctx, limit.UserFrom(ctx), 1)
+		release, err := slots.Wait(ctx, limit.UserFrom(ctx), n)
 		if err == nil {
 			defer release()
 			err = f(w, r)

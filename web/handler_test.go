@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,15 +15,36 @@ import (
 )
 
 func TestOverview_Content(t *testing.T) {
-	page := get(t, handlerOf(newFake()), "/")
-	wants(t, page,
-		"standby · lag 12 ms", "master-bbbbbbbb", ">leader<", ">down<", "http://10.0.0.2:8080/",
-		"MASTER_STUCK", "its log does not advance", "since 2026-11-30 11:59 UTC, 1 min 0 s ago",
-		"alpha", "of 16 cores", "6 GiB of 32 GiB", "silent since a moment", "zone=east", "gpu × 2",
-		"sorting", "waiting for memory", "1 min 30 s ago", "2 <span class=\"dim\">of 4</span>",
-		"cluster-0123456789abcdef", "00112233445566778899aabbccddeeff")
-	if strings.Index(page, "beta") > strings.Index(page, "alpha") {
-		t.Error("unreachable worker is not listed first")
+	wants(t, get(t, handlerOf(newFake()), "/"), "The cluster is degraded: 1 of 3 masters is down",
+		"MASTER_STUCK", "its log does not advance", "since 2026-11-30 11:59 UTC, 1 min ago", "silent since a moment",
+		"sorting", "waiting for memory", ">1 min ago<", "2 <span class=\"dim\">of 4</span>")
+}
+
+func TestWorkersPage_Content(t *testing.T) {
+	page := get(t, handlerOf(newFake()), "/workers")
+	wants(t, page, "6 of 16 allocated", "6 GiB of 32 GiB allocated", "silent since a moment", "zone=east", "gpu × 2")
+	inOrder(t, page, "<strong>beta", "<strong>alpha", "<strong>gamma")
+}
+
+func TestMastersPage_HasRaftAndNoOtherPageDoes(t *testing.T) {
+	h := handlerOf(scheduleFake())
+	internals := []string{"master-aaaaaaaa", "cluster-0123456789abcdef", "00112233445566778899aabbccddeeff", "4\u202f711", "epoch", ">term<", "12 ms"}
+	page := get(t, h, "/masters")
+	wants(t, page, internals...)
+	wants(t, page, "master-bbbbbbbb", ">leader<", ">down<", "http://10.0.0.2:8080/", "10.0.0.1:7071")
+	for _, target := range everyPage() {
+		if target != "/masters" {
+			lacks(t, get(t, h, target), internals...)
+		}
+	}
+}
+
+// everyPage returns a URL for each kind of page that has the navigation. They need scheduleFake.
+func everyPage() []string {
+	return []string{
+		"/", "/jobs", "/jobs?state=all", "/jobs/" + someApp, "/jobs/" + someDriver, endedApp, "/jobs/" + someApp + "/search?q=line",
+		someLog, someLog + "/search?q=line", "/schedules", nightlyPath, "/workers", "/workers/worker-1111111111", "/queues", "/usage",
+		"/masters", "/secrets", "/users",
 	}
 }
 
@@ -34,8 +56,8 @@ func TestDetailPages_ShowAllFields(t *testing.T) {
 		wants(t, worker, "<dt>"+f.Name+"</dt>")
 	}
 	wants(t, worker, "/logs/app-20261130120000-0001/1/stdout", "/logs/app-20261130120000-0001/1/stderr", "http://alpha:8081/")
-	app := get(t, h, "/apps/app-20261130120000-0001")
-	for _, f := range fieldsOf(s.snap.Cluster.Apps[0]) {
+	app := get(t, h, "/jobs/app-20261130120000-0001")
+	for _, f := range fieldsOf(s.snap.Cluster.Jobs[0]) {
 		wants(t, app, "<dt>"+f.Name+"</dt>")
 	}
 	wants(t, app, "exit 3", "/workers/worker-1111111111")
@@ -43,30 +65,30 @@ func TestDetailPages_ShowAllFields(t *testing.T) {
 
 func TestList_FilterSortPaginate(t *testing.T) {
 	s := newFake()
-	s.snap.Cluster.Apps = nil
+	s.snap.Cluster.Workers = s.snap.Cluster.Workers[2:] // gamma, which is dead
 	for i := range 10_000 {
-		a := fakeApp(i, fmt.Sprintf("app %05d", i), model.JobRunning, "", "")
-		a.Used.Cores = new(float64(i))
-		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, a)
+		w := fakeWorker(model.WorkerID(fmt.Sprint("worker-", i)), fmt.Sprintf("node %05d", i), model.WorkerAlive, "")
+		w.Used.Cores = new(float64(i))
+		s.snap.Cluster.Workers = append(s.snap.Cluster.Workers, w)
 	}
 	h := handlerOf(s)
-	rows := regexp.MustCompile(`<tr id="app-`)
+	rows := regexp.MustCompile(`<tr id="worker-`)
 	for _, tc := range []struct {
 		target string
 		rows   int
 		first  string
 		wants  []string
 	}{
-		{"/apps", 50, "app 09999", []string{"1–50 of 10\u202f001", `rel="next" href="/apps?page=2"`}},
-		{"/apps?page=2&rows=100", 100, "app 09899", []string{"101–200 of 10\u202f001", "page=1", "page=3", "rows=100"}},
-		{"/apps?q=APP+0001", 10, "app 00019", []string{"1–10 of 10, 10\u202f001 total", `value="app 0001"`}},
-		{"/apps?sort=cpu", 50, "done", []string{`aria-sort="ascending"`, `href="/apps?sort=-cpu"`}},
-		{"/apps?sort=-cpu", 50, "app 09999", []string{`aria-sort="descending"`, `href="/apps?sort=cpu"`}},
-		{"/apps?state=failed", 1, "done", []string{`<option selected>FAILED</option>`}},
-		{"/apps?state=FAILED&q=nothing", 0, "", []string{"No jobs match the filter"}},
-		{"/apps?page=99999999", 1, "", []string{"10\u202f001–10\u202f001 of 10\u202f001"}},
-		{"/apps?rows=99999999", 500, "", nil},
-		{"/apps?page=-4&rows=x&sort=nonsense", 50, "", nil},
+		{"/workers", 50, "node 00000", []string{"1–50 of 10\u202f001", `rel="next" href="/workers?page=2"`}},
+		{"/workers?page=2&rows=100", 100, "node 00100", []string{"101–200 of 10\u202f001", "page=1", "page=3", "rows=100"}},
+		{"/workers?q=NODE+0001", 10, "node 00010", []string{"1–10 of 10, 10\u202f001 total", `value="node 0001"`}},
+		{"/workers?sort=cpu", 50, "gamma", []string{`aria-sort="ascending"`, `href="/workers?sort=-cpu"`}},
+		{"/workers?sort=-cpu", 50, "node 09999", []string{`aria-sort="descending"`, `href="/workers?sort=cpu"`}},
+		{"/workers?state=dead", 1, "gamma", []string{`<option selected>DEAD</option>`}},
+		{"/workers?state=DEAD&q=nothing", 0, "", []string{"No workers match the filter"}},
+		{"/workers?page=99999999", 1, "", []string{"10\u202f001–10\u202f001 of 10\u202f001"}},
+		{"/workers?rows=99999999", 500, "", nil},
+		{"/workers?page=-4&rows=x&sort=nonsense", 50, "", nil},
 	} {
 		page := get(t, h, tc.target)
 		at := rows.FindAllStringIndex(page, -1)
@@ -81,10 +103,11 @@ func TestList_FilterSortPaginate(t *testing.T) {
 }
 
 func TestPages_EscapeUntrustedText(t *testing.T) {
-	hostile := `"><script>alert(1)</script><img src=x onerror=alert(2)>' onmouseover='x' javascript:alert(3) {{.}} </pre>` + "\x00\u202e"
+	hostile := `"><script>alert(1)</script><img src=x onerror=alert(2)>' onmouseover='x' javascript:alert(3) {{.}} </pre>` +
+		"\x00\u202e `<script>alert(5)</script>` `hearth logs \"><script>alert(6)</script>`"
 	s := newFake()
-	for i := range s.snap.Cluster.Apps {
-		a := &s.snap.Cluster.Apps[i]
+	for i := range s.snap.Cluster.Jobs {
+		a := &s.snap.Cluster.Jobs[i]
 		a.Name, a.User, a.Reason = hostile, hostile, hostile
 	}
 	for i := range s.snap.Drivers {
@@ -105,27 +128,45 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 	q := &s.snap.Queues.Queues[1]
 	q.Name, q.AllowedUsers, q.Users[0].Name = hostile, []string{hostile}, hostile
 	s.snap.Queues.Demand[0].Require, s.snap.Queues.Total.Resources = map[string]string{hostile: hostile}, map[string]int{hostile: 1}
-	rec := &s.history.Records[0]
+	rec := &s.snap.Ended[0]
 	rec.Name, rec.User, rec.Queue, rec.Reason = hostile, hostile, hostile, hostile
 	held := []api.Holding{{Name: hostile, Cores: 1}}
 	s.clusterSeries = []api.Point{{Queues: held, Users: held}}
-	s.jobSeries = map[model.JobID][]api.Point{s.snap.Cluster.Apps[0].ID: {{}}}
+	s.jobSeries = map[model.JobID][]api.Point{s.snap.Cluster.Jobs[0].ID: {{}}}
 	s.schedules = []api.ScheduleView{{
 		Name: hostile, User: hostile, Queue: hostile, Cron: hostile, TimeZone: hostile, Notify: hostile, Problems: []string{hostile},
 		Runs: []api.RunView{{State: model.RunSkipped, Reason: hostile}},
 	}}
 	s.submission = &model.JobSpec{Name: hostile, ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{hostile}}}}
-	h := handlerOf(s)
+	s.waiting = []api.Why{{ID: "app-20261130120000-0002", Waiting: true, Text: hostile, Reasons: []api.WhyReason{{Text: hostile}}}}
+	s.usage.Rows = []api.UsageRow{{User: hostile}, {Queue: hostile}, {User: hostile, Job: &api.UsageJob{ID: someApp, Name: hostile}}}
+	s.account.Groups = []string{hostile}
+	h := handlerOf(s, func(c *Config) {
+		c.Actions = &fakeActions{
+			secrets: api.SecretsResponse{Secrets: []api.SecretView{{User: hostile, Name: hostile}}, NextPageToken: hostile},
+			tokens:  []api.TokenView{{Name: hostile}},
+		}
+	})
 	param := url.QueryEscape(hostile)
-	for _, target := range []string{
-		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout",
-		"/apps/driver-20261130120000-0001", "/apps/driver-20261130120000-0002",
-		"/apps?q=" + param + "&sort=" + param + "&state=" + param,
+	refused := []string{"/jobs?state=" + param, "/jobs?since=" + param, "/usage?by=" + param}
+	for _, target := range append([]string{
+		"/masters", "/usage?user=" + param, "/secrets", "/users", "/users?q=" + param, "/jobs/app-20261130120000-0002",
+		"/jobs/" + someApp + "/search?q=script", someLog + "/search?q=" + param, someLog + "?line=3",
+		"/", "/workers", "/workers/worker-1111111111", "/jobs", "/jobs/app-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout",
+		"/jobs/driver-20261130120000-0001", "/jobs/driver-20261130120000-0002",
+		"/workers?q=" + param + "&sort=" + param + "&state=" + param,
 		"/schedules", "/schedules?user=x" + param, schedulePath(hostile, hostile),
 		"/queues?by=user", "/queues?by=" + param + "&window=" + param,
-		"/history?name=" + param + "&user=" + param + "&queue=" + param + "&since=" + param + "&page_token=" + param,
-	} {
-		page := get(t, h, target)
+		"/jobs?state=all", "/jobs?name=" + param + "&user=" + param + "&queue=" + param + "&sort=" + param + "&page_token=" + param,
+	}, refused...) {
+		w, want := request(h, http.MethodGet, target), http.StatusOK
+		if slices.Contains(refused, target) {
+			want = http.StatusBadRequest
+		}
+		if w.Code != want {
+			t.Fatalf("GET %s: status %d, want %d: %s", target, w.Code, want, w.Body)
+		}
+		page := w.Body.String()
 		if n := strings.Count(page, "<script") - strings.Count(page, `<script src="/static/`); n != 0 {
 			t.Errorf("%s: %d foreign script elements", target, n)
 		}
@@ -149,10 +190,7 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 func TestPages_ContentSecurityPolicy(t *testing.T) {
 	h := handlerOf(scheduleFake())
 	loads := regexp.MustCompile(`(?:src|<link [^>]*href)="([^"]*)"`)
-	for _, target := range []string{
-		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/queues", "/history", "/schedules", nightlyPath,
-		"/apps/driver-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout", "/apps/none",
-	} {
+	for _, target := range append(everyPage(), "/jobs/none") {
 		w := request(h, http.MethodGet, target)
 		if got := w.Header().Get("Content-Security-Policy"); got != contentPolicy || strings.Contains(got, "unsafe") {
 			t.Errorf("%s: policy %q", target, got)
@@ -229,12 +267,13 @@ func TestHandler_ErrorStatus(t *testing.T) {
 	s := newFake()
 	h := handlerOf(s)
 	for target, code := range map[string]int{
-		"/apps/app-none": 404, "/workers/none": 404, "/workers/worker-": 400, "/nothing": 404, "/static/none.js": 404,
+		"/jobs/app-none": 404, "/workers/none": 404, "/workers/worker-": 400, "/nothing": 404,
+		"/apps": 404, "/queue": 404, "/history": 404, "/drivers": 404, "/jobs/none/search?q=a": 404, "/static/none.js": 404,
 		"/logs/app-20261130120000-0001/1/stdin": 400, "/logs/x/0/stdout": 404, "/logs/" + someApp + "/y/stdout": 400,
 		"/logs/app-20261130120000-0001/1/stdout?offset=x": 400,
 		"/v1" + someLog + "?limit=9999999999":             400, "/v1" + someLog + "?tail=1": 400,
 		"/v1" + someLog + "?follow=yes": 400, "/v1" + someLog + "?follow&limit=1": 400,
-		"/v1/apps/none": 404, "/v1/drivers/none": 404, "/v1/nothing": 404,
+		"/v1/jobs/none": 404, "/v1/jobs/none/why": 404, "/v1/nothing": 404,
 	} {
 		if w := request(h, http.MethodGet, target); w.Code != code {
 			t.Errorf("GET %s: status %d, want %d: %s", target, w.Code, code, w.Body)
@@ -257,5 +296,6 @@ func TestHandler_ErrorStatus(t *testing.T) {
 func TestOverview_NoLeader(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Staleness.Leader, s.snap.Cluster.Staleness.LeaderlessFor = "", 4200
-	wants(t, get(t, handlerOf(s), "/"), "no leader for 4.2s", "No leader.", "may be out of date", "voters reachable")
+	wants(t, get(t, handlerOf(s), "/"), "there is no leader", "may be out of date", "voters reachable")
+	wants(t, get(t, handlerOf(s), "/masters"), "none for 4 s")
 }

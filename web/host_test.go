@@ -27,7 +27,7 @@ func TestRequireLocalHost_RejectsForeignDomainsOnLoopback(t *testing.T) {
 		{"alias.example.org", "10.0.0.1", nil, http.StatusOK},
 		{"alias.example.org", "127.0.0.1", &tls.ConnectionState{}, http.StatusOK},
 	} {
-		w := request(h, http.MethodGet, "/v1/apps", func(r *http.Request) {
+		w := request(h, http.MethodGet, "/v1/jobs", func(r *http.Request) {
 			*r = *r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(tc.local)}))
 			r.Host, r.TLS = tc.host, tc.tls
 		})

@@ -10,38 +10,19 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 )
 
-// jobs lists the active jobs, newest first, followed by terminated ones.
-func (h *Handler) jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	body := listBody[api.JobView]{
-		Totals: s.totals(), States: texts(model.JobStates()),
-		Table: h.withReasons(r, appPage(s.newest, readQuery(r, "user"))),
-	}
-	h.render(w, r, http.StatusOK, "apps", frame{Title: "Jobs", Nav: "apps", Snap: s, Body: body})
-	return nil
-}
-
-// redirectToJobs serves /drivers and /drivers/{id}, because a cluster-mode driver is shown as its job.
-func redirectToJobs(w http.ResponseWriter, r *http.Request) {
-	to := "/apps"
-	if id := r.PathValue("id"); id != "" {
-		to = jobPath(id)
-	}
-	if r.URL.RawQuery != "" {
-		to += "?" + r.URL.RawQuery
-	}
-	http.Redirect(w, r, to, http.StatusFound)
-}
-
-func jobPath(id string) string { return "/apps/" + url.PathEscape(id) }
+func jobPath(id string) string { return "/jobs/" + url.PathEscape(id) }
 
 // jobBody is a job's page.
 type jobBody struct {
 	App      api.JobView
 	Why      api.Why
 	Killable bool
+	// Searchable is set if the viewer may read the job's logs.
+	Searchable bool
 	// RerunQuestion asks to confirm a rerun. It is empty unless the viewer may start one.
 	RerunQuestion string
 	SchedulePath  string // empty unless the job has a schedule
@@ -80,7 +61,7 @@ func (h *Handler) job(w http.ResponseWriter, r *http.Request, s *Snapshot) error
 }
 
 func (h *Handler) showJob(w http.ResponseWriter, r *http.Request, s *Snapshot, b jobBody) {
-	h.render(w, r, http.StatusOK, "app", frame{Title: b.App.Name, Nav: "apps", Snap: s, Charts: true, Body: b})
+	h.render(w, r, http.StatusOK, "job", frame{Title: b.App.Name, Nav: "jobs", Snap: s, Charts: true, Body: b})
 }
 
 func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, error) {
@@ -96,6 +77,7 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		App: job, Why: why, Killable: !job.Terminal && readerOf(r).MayKill(job.Ownership()), UI: job,
 		Chart: h.jobChart(job, s), Timeline: timelineOf(job, s), States: shownStates(), Fields: fieldsOf(job),
 	}
+	b.Searchable = readerOf(r).Sees(job.Ownership())
 	b.Submission = h.shownSubmission(r, job.Ownership(), api.SubmissionRequest{Job: string(job.ID)})
 	if job.Rerunnable && readerOf(r).MayStart(job.Ownership()) {
 		b.RerunQuestion = b.rerunQuestion(s)
@@ -117,7 +99,7 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 	q.path = jobPath(string(job.ID)) // the request may have used a name, or Spark's path
 	b.Executors = executorPage(executors, q)
 	if job.ClusterDriver != nil {
-		b.addDriver(s, q.values.Has("attempts"))
+		b.addDriver(readerOf(r), s, q.values.Has("attempts"))
 	}
 	return b, nil
 }
@@ -129,14 +111,14 @@ func (b jobBody) rerunQuestion(s *Snapshot) string {
 		replaces = b.Submission.Replace // the view of an evicted job lacks it
 	}
 	question := fmt.Sprintf("Run %s again, as %s?", job.Name, job.User)
-	i := slices.IndexFunc(s.Cluster.Apps, func(a api.JobView) bool { return a.User == job.User && a.Name == job.Name })
+	i := slices.IndexFunc(s.Cluster.Jobs, func(a api.JobView) bool { return a.User == job.User && a.Name == job.Name })
 	switch {
 	case job.Evicted && b.Submission == nil:
 		return question + " If it was submitted with --replace, this replaces any running version."
 	case i >= 0 && replaces:
-		return fmt.Sprintf("%s This kills and replaces the running version, %s.", question, s.Cluster.Apps[i].ID)
+		return fmt.Sprintf("%s This kills and replaces the running version, %s.", question, s.Cluster.Jobs[i].ID)
 	case i >= 0:
-		return fmt.Sprintf("%s %s has the same name and is still active.", question, s.Cluster.Apps[i].ID)
+		return fmt.Sprintf("%s %s has the same name and is still active.", question, s.Cluster.Jobs[i].ID)
 	case replaces: // one may start while the question is open
 		return question + " This replaces any running version."
 	}
@@ -144,7 +126,7 @@ func (b jobBody) rerunQuestion(s *Snapshot) string {
 }
 
 // addDriver adds the attempts and the applications of a cluster-mode driver.
-func (b *jobBody) addDriver(s *Snapshot, allAttempts bool) {
+func (b *jobBody) addDriver(who api.Reader, s *Snapshot, allAttempts bool) {
 	d := *b.App.ClusterDriver
 	attempts, rows := newestFirst(d.Attempts), jobPageRows
 	if len(attempts) > 0 {
@@ -157,6 +139,7 @@ func (b *jobBody) addDriver(s *Snapshot, allAttempts bool) {
 	for _, records := range [][]api.JobView{newestFirst(s.AppRecords), s.EndedAppRecords} {
 		for i := 0; i < len(records) && len(b.Apps) < jobPageRows; i++ {
 			if a := records[i]; a.Kind.MergedInto(a.Driver) == d.ID {
+				a = who.Job(a)
 				a.Reason = unlessRepeated(a.Reason, b.App.Reason)
 				b.Apps = append(b.Apps, a)
 			}
@@ -180,13 +163,13 @@ func (b *jobBody) addDriver(s *Snapshot, allAttempts bool) {
 func originsOf(job api.JobView) map[model.JobID]string {
 	origins := make(map[model.JobID]string)
 	for _, e := range job.Executors {
-		if _, known := origins[e.App]; known {
+		if _, known := origins[e.Job]; known {
 			continue
 		}
-		origins[e.App] = string(e.App)
+		origins[e.Job] = string(e.Job)
 		placedBefore := func(attempt api.ExecutorView) bool { return attempt.PlacedAt <= e.PlacedAt }
 		if attempt, ok := lastWhere(attemptsOf(job), placedBefore); ok && job.ClusterDriver.Attempt > 1 {
-			origins[e.App] = fmt.Sprintf("attempt %d, %s", attempt.ID, e.App)
+			origins[e.Job] = fmt.Sprintf("attempt %d, %s", attempt.ID, e.Job)
 		}
 	}
 	return origins
@@ -198,6 +181,17 @@ func (b jobBody) Kind() string {
 		model.KindBatch: "Batch job", model.KindService: "Service", model.KindTasks: "Task application",
 		model.KindSpark: "Spark application in client mode", model.KindDriver: "Job in cluster mode",
 	}[b.App.Kind]
+}
+
+// Crash describes the failures of a job that keeps crashing. It is nil for any other job.
+func (b jobBody) Crash() *attention.Item {
+	if !b.App.Crashing {
+		return nil
+	}
+	return new(attention.Crash(&b.App, attention.Details{
+		Why: func(model.JobID) api.Why { return b.Why },
+		Job: func(model.JobID) api.JobView { return b.App },
+	}))
 }
 
 // Reason returns the job's reason, or "" if the explanation below it quotes all of it.
@@ -231,7 +225,7 @@ func (b jobBody) Unmeasured() string {
 	note := b.App.Used.Note
 	if b.App.Terminal {
 		note = ""
-		if cpu := totalCPU(b.App.Footprint, b.App.CoreMs); cpu.Used != "" {
+		if cpu := meanCores(b.App); cpu.Used != "" {
 			note = cpu.Note
 		}
 	}

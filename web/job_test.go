@@ -17,23 +17,15 @@ func TestJobsPage_OneRowForEachJob(t *testing.T) {
 	t.Parallel()
 	s := fakeWithDrivers()
 	s.snap.Drivers[0].Used = api.UsedView{Cores: new(0.25), Note: "worker alpha has no procfs"}
-	s.snap.Drivers[1].User = "adam"
 	h := handlerOf(s)
-	page := get(t, h, "/apps")
-	wants(t, page, "1–4 of 4", `href="/apps/`+nightly+`"><strong>nightly</strong></a> <span class="dim">(sorting)`, "attempt 2",
+	page := get(t, h, "/jobs?state=all")
+	wants(t, page, `href="/jobs/`+nightly+`"><strong>nightly</strong></a> <span class="dim">(sorting)`, "attempt 2",
 		`<b>0.25</b>* <span class="dim">of 1<`, `title="worker alpha has no procfs"><span class="dim">–</span> <span class="dim">of 1 GiB<`,
-		"position 1 in the queue", "nothing allocated", "took 1 h 0 min")
+		"nothing allocated", `"Kind">driver<`, `"Kind">service<`,
+		`"Duration" class="num">1 h 0 min<`, `"Duration" class="num">20 min 0 s<`, ">not started<")
 	lacks(t, page, `<tr id="`+someApp, "/drivers")
-	wants(t, get(t, h, "/apps?q="+someApp), "1–1 of 1", `<tr id="`+nightly)
-	wants(t, get(t, h, "/apps?user=ada&rows=2"), "1–2 of 3", `name="user" value="ada"`, "page=2&amp;rows=2&amp;user=ada")
-}
-
-func TestDriversPages_Redirect(t *testing.T) {
-	t.Parallel()
-	for from, want := range map[string]string{"/drivers?q=a": "/apps?q=a", "/drivers/" + nightly: "/apps/" + nightly, "/drivers/a%2Fb": "/apps/a%2Fb"} {
-		if got := request(handlerOf(newFake()), http.MethodGet, from).Header().Get("Location"); got != want {
-			t.Errorf("%s redirects to %q, want %q", from, got, want)
-		}
+	if got := strings.Count(page, "<tr id="); got != 4 {
+		t.Errorf("got %d rows, want 4", got)
 	}
 }
 
@@ -41,17 +33,18 @@ func TestJobPage_ClusterMode(t *testing.T) {
 	t.Parallel()
 	s := fakeWithDrivers()
 	s.snap.Drivers[0].Used = api.UsedView{Cores: new(0.25), DiskMiB: new(int64(7)), Note: "no cgroup"}
-	s.snap.Cluster.Apps[0].UIURL = "http://driver:4040"
+	s.snap.Cluster.Jobs[0].UIURL = "http://driver:4040"
 	h := handlerOf(s, func(c *Config) { c.Proxy = &ProxyConfig{} })
 	for _, id := range []string{nightly, someApp} {
-		page := get(t, h, "/apps/"+id)
+		page := get(t, h, "/jobs/"+id)
 		wants(t, page, "<h1>nightly", `href="/proxy/`+someApp+`/">Spark UI<`, `name="id" value="`+nightly, "supervised, 0 failures", "1 core, 1 GiB, gpu × 1",
-			"0.25<small> used of 1 allocated", "not measured; 1 GiB allocated", "7 MiB<small> used<", "Note on these figures: no cgroup.",
+			"0.25<small> used", `>1 <span class="dim">allocated`, "use not measured", `>1 GiB <span class="dim">allocated`,
+			"7 MiB<small> used", "Note on these figures: no cgroup.",
 			"<strong>sorting</strong>", "<strong>done</strong>", "exit 3", "/logs/"+nightly+"/1/stdout", "/logs/"+someApp+"/1/stdout", ", "+someApp+"</small>")
 		lacks(t, page, "waiting for memory")
 	}
-	page := get(t, h, "/apps/"+patient)
-	wants(t, page, "not supervised", "position 1 in the queue", "Waiting for 1 min 15 s", "NEVER_FITS", "never fits", `data-live="log"></section>`)
+	page := get(t, h, "/jobs/"+patient)
+	wants(t, page, "not supervised", "waiting to start", "Waiting for 1 min 15 s", "NEVER_FITS", "cannot start", `data-live="log"></section>`)
 	lacks(t, page, "Executors", "/logs/")
 	wants(t, get(t, h, endedDriver), "Exit code", "ended 1 h 0 min ago")
 }
@@ -73,7 +66,7 @@ func TestJobPage_DriverInBackoffHasOneCountdown(t *testing.T) {
 	d.BackoffLeftMs, d.Reason = 29_000, "exit code 3"
 	s.waiting[0].Text = "relaunching in 29s: exit code 3"
 	s.waiting[0].Reasons = []api.WhyReason{{Code: api.WhyBackoff, Text: s.waiting[0].Text}}
-	for _, target := range []string{"/apps", "/apps/" + patient} {
+	for _, target := range []string{"/jobs", "/jobs/" + patient} {
 		page := get(t, handlerOf(s), target)
 		wants(t, page, "relaunching in 29s: exit code 3")
 		lacks(t, page, "restart in", "in the queue", `"reason">exit code 3`)
@@ -83,8 +76,8 @@ func TestJobPage_DriverInBackoffHasOneCountdown(t *testing.T) {
 func TestJobPage_SizingIsBelowTheTiles(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.snap.Cluster.Apps[0].Sizing = "executors get 4 cores"
-	wants(t, get(t, handlerOf(s), "/apps/"+someApp), "</section>\n"+`<p class="about" data-live="sizing">Size: executors get 4 cores.<`)
+	s.snap.Cluster.Jobs[0].Sizing = "executors get 4 cores"
+	wants(t, get(t, handlerOf(s), "/jobs/"+someApp), "</section>\n"+`<p class="about" data-live="sizing">Size: executors get 4 cores.<`)
 }
 
 func TestJobPage_ManyAttempts(t *testing.T) {
@@ -94,11 +87,11 @@ func TestJobPage_ManyAttempts(t *testing.T) {
 	d.Attempt = 30
 	for i := range d.Attempt {
 		placed := model.RFC3339(milli("2026-11-30T11:58:00Z") + int64(i)*10_000)
-		d.Attempts = append(d.Attempts, api.ExecutorView{App: nightly, ID: model.ExecutorID(i + 1), PlacedAt: placed})
+		d.Attempts = append(d.Attempts, api.ExecutorView{Job: nightly, ID: model.ExecutorID(i + 1), PlacedAt: placed})
 	}
 	h := handlerOf(s)
 	for query, want := range map[string]int{"": jobPageRows, "?attempts=all": 30} {
-		page := get(t, h, "/apps/"+nightly+query)
+		page := get(t, h, "/jobs/"+nightly+query)
 		if got := strings.Count(page, `<tr id="`+nightly); got != want {
 			t.Errorf("%q: got %d attempts, want %d", query, got, want)
 		}
@@ -110,18 +103,17 @@ func TestJobs_InboundLinks(t *testing.T) {
 	t.Parallel()
 	s := fakeWithDrivers()
 	h := handlerOf(s)
-	wants(t, get(t, h, "/logs/"+nightly+"/2/stdout"), `href="/apps/`+nightly+`"`, ">nightly</a> / driver, attempt 2", `<a href="/apps" aria-current="page">Jobs`)
-	wants(t, get(t, h, "/queue"), `href="/apps/`+patient+`"`)
+	wants(t, get(t, h, "/logs/"+nightly+"/2/stdout"), `href="/jobs/`+nightly+`"`, ">nightly</a> / driver attempt 2", `<a href="/jobs" aria-current="page">Jobs`)
+	wants(t, get(t, h, "/jobs?state=waiting"), `href="/jobs/`+patient+`"`)
 	s.onWorker = append(s.executors(nightly), s.executors(someApp)...)
-	wants(t, get(t, h, "/workers/worker-1111111111"), `title="`+nightly+`">nightly<`, `title="`+someApp+`">nightly<`, ">driver, attempt 1<", ">executor 1<")
+	wants(t, get(t, h, "/workers/worker-1111111111"), `title="`+nightly+`">nightly<`, `title="`+someApp+`">nightly<`, ">driver attempt 1<", ">executor 1<")
 }
 
 func TestKill_EitherIDKillsTheJob(t *testing.T) {
 	t.Parallel()
 	for target, want := range map[string]string{
-		"/v1/apps/" + someApp + "/kill":              " driver " + nightly,
-		"/v1/apps/" + nightly + "/kill":              " driver " + nightly,
-		"/v1/drivers/" + someApp + "/kill":           " driver " + nightly,
+		"/v1/jobs/" + someApp + "/kill":              " driver " + nightly,
+		"/v1/jobs/" + nightly + "/kill":              " driver " + nightly,
 		"/driver/kill/?terminate=true&id=" + someApp: " driver " + nightly,
 		"/app/kill/?terminate=true&id=" + nightly:    " driver " + nightly,
 		"/app/kill/?terminate=true&id=" + someApp:    " app " + someApp, // as in Standalone
@@ -192,8 +184,8 @@ func (s noLogReads) ReadLog(context.Context, api.Reader, api.LogRequest, func(ap
 func TestJobPage_LeavesReadingTheLogToTheBrowser(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.snap.Cluster.Apps[0].Kind = model.KindSpark
+	s.snap.Cluster.Jobs[0].Kind = model.KindSpark
 	h := handlerOf(s, func(c *Config) { c.Source = noLogReads{s, t} })
-	wants(t, get(t, h, "/apps/"+someApp), "of executor 1 on", `data-tail="/v1/logs/`+someApp+`/1/stderr" hidden`, "it is where the driver was started")
+	wants(t, get(t, h, "/jobs/"+someApp), "of executor 1 on", `data-tail="/v1/logs/`+someApp+`/1/stderr" hidden`, "it is where the driver was started")
 	wants(t, get(t, h, endedDriver), `data-tail="/v1/logs/driver-20261130120000-0000/0/stdout" data-exited`)
 }

@@ -14,7 +14,7 @@ import (
 // exitedAt returns a process that ran from the start of 1970 until a second.
 func exitedAt(app model.JobID, id int, second int64, cause model.Cause, reason string) api.ExecutorView {
 	return api.ExecutorView{
-		App: app, ID: model.ExecutorID(id), Worker: "worker-1111111111", WorkerName: "alpha", Terminal: true, State: model.ExecutorFailed,
+		Job: app, ID: model.ExecutorID(id), Worker: "worker-1111111111", WorkerName: "alpha", Terminal: true, State: model.ExecutorFailed,
 		Cause: cause, Reason: reason, ExitCode: 3, PlacedAt: model.RFC3339(1), EndedAt: model.RFC3339(second * 1000),
 	}
 }
@@ -22,18 +22,18 @@ func exitedAt(app model.JobID, id int, second int64, cause model.Cause, reason s
 func TestJobChart_OnThePage(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	job := &s.snap.Cluster.Apps[0]
+	job := &s.snap.Cluster.Jobs[0]
 	job.EndedExecutors = map[model.Cause]int{model.CauseApp: 2, model.CausePreempted: 1, model.CauseKill: 9}
 	points := []api.Point{
 		pointAt(s, time.Minute, api.Gauge{Allocated: 6, Used: model.Unmeasured, Peak: model.Unmeasured}),
 		pointAt(s, 30*time.Second, api.Gauge{Allocated: 6, Used: 1.5, Peak: 2}),
 	}
 	s.jobSeries = map[model.JobID][]api.Point{job.ID: points}
-	page := get(t, handlerOf(s), "/apps/"+string(job.ID))
+	page := get(t, handlerOf(s), "/jobs/"+string(job.ID))
 	wants(t, page, `class="key failure"`, "Not marked: 2 older executors that failed or were preempted.")
 	lacks(t, page, `class="key preemption"`, `class="key borrowing"`)
 	points[1].BorrowedMiB = 550
-	page = get(t, handlerOf(s), "/apps/"+string(job.ID))
+	page = get(t, handlerOf(s), "/jobs/"+string(job.ID))
 	wants(t, page, `class="key borrowing"`)
 	if diff := cmp.Diff(map[string]string{
 		"seconds":      "[1796039940,1796039970,1796040000]",

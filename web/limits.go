@@ -1,6 +1,10 @@
 package web
 
-import "time"
+import (
+	"time"
+
+	"github.com/hearthd/hearth/security/limit"
+)
 
 // Limits of one HTTP server.
 const (
@@ -40,6 +44,21 @@ const (
 	logPage     = 64 << 10
 	maxLogRange = 1 << 20
 	logTimeout  = 10 * time.Second
+
+	// A search of logs ends after logTimeout. It reads the ends of the logs of at most maxSearchProcesses, from the
+	// latest maxSearchApps of a cluster-mode driver. A master does the work, so the bounds are lower than the CLI's.
+	maxSearchBytes     = 64 << 20
+	maxSearchProcesses = 200
+	maxSearchApps      = 20
+	// The logs of a search share maxSearchHits, but each may show minSearchHits.
+	maxSearchHits = 500
+	minSearchHits = 3
+	// searchReads is how many of maxLogReads the search of a job takes.
+	searchReads = 4
+	// searchByteCost estimates the CPU time to receive and search a byte, which is not decoded or replicated.
+	searchByteCost = limit.ByteCost / 4
+	// hitLead is how many bytes a log's page shows before the line that a search has found.
+	hitLead = 2 << 10
 
 	// A snapshot is cached for freshFactor times its build time, clamped to [minFresh, maxFresh].
 	// Building snapshots therefore uses about 1/freshFactor of a core at most.

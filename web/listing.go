@@ -70,6 +70,18 @@ func (q query) with(name, value string) string {
 	return q.path + "?" + v.Encode()
 }
 
+// tokenLinks returns the URLs of the first and the next page of a list that the Source divides into pages. Each is
+// empty if there is no such page.
+func (q query) tokenLinks(token, nextToken string) (first, next string) {
+	if token != "" {
+		first = q.with("page_token", "")
+	}
+	if nextToken != "" {
+		next = q.with("page_token", nextToken)
+	}
+	return first, next
+}
+
 // User returns the parameter user, if the list has it.
 func (q query) User() string { return q.values.Get("user") }
 
@@ -181,60 +193,22 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 	)
 }
 
-// appPage also takes the parameter user, which must match exactly.
-func appPage(list []api.JobView, q query) table[api.JobView] {
-	type A = api.JobView
-	if user := q.User(); user != "" {
-		list = slices.DeleteFunc(slices.Clone(list), func(a A) bool { return a.User != user })
-	}
-	return page(
-		list, q,
-		func(a *A) string { return string(a.State) },
-		func(a *A) []string {
-			found := []string{string(a.ID), a.Name, a.AppName, a.User, a.Queue, a.Reason}
-			if a.ClusterDriver != nil {
-				found = append(found, texts(a.ClusterDriver.Apps)...)
-			}
-			return found
-		},
-		map[string]func(a, b *A) int{
-			"name":  func(a, b *A) int { return cmp.Compare(a.Name, b.Name) },
-			"user":  func(a, b *A) int { return cmp.Compare(a.User, b.User) },
-			"queue": func(a, b *A) int { return cmp.Compare(a.Queue, b.Queue) },
-			"state": func(a, b *A) int { return cmp.Compare(a.State, b.State) },
-			"cores": func(a, b *A) int { return cmp.Compare(a.Cores, b.Cores) },
-			"cpu": func(a, b *A) int {
-				return cmp.Or(compareUsed(a.Used.Cores, b.Used.Cores),
-					cmp.Compare(a.Footprint.CPUMs, b.Footprint.CPUMs))
-			},
-			"memory": func(a, b *A) int {
-				return cmp.Or(compareUsed(a.Used.MemoryMiB, b.Used.MemoryMiB),
-					cmp.Compare(a.Footprint.MaxRSSMiB, b.Footprint.MaxRSSMiB))
-			},
-			"executors": func(a, b *A) int { return cmp.Compare(a.Running, b.Running) },
-			"submitted": func(a, b *A) int { return cmp.Compare(a.SubmittedAt, b.SubmittedAt) },
-		},
-	)
-}
-
 func executorPage(list []api.ExecutorView, q query) table[api.ExecutorView] {
 	type E = api.ExecutorView
 	return page(
 		list, q,
-		func(e *E) string { return shownState(*e) },
+		func(e *E) string { return e.ShownState() },
 		func(e *E) []string {
-			return []string{string(e.App), e.WorkerName, string(e.Worker), e.Reason, string(e.Cause)}
+			return []string{string(e.Job), e.WorkerName, string(e.Worker), e.Reason, string(e.Cause)}
 		},
 		map[string]func(a, b *E) int{
 			"executor": func(a, b *E) int { return cmp.Compare(a.ID, b.ID) },
 			"index":    func(a, b *E) int { return cmp.Compare(a.JobIndex, b.JobIndex) },
-			"state":    func(a, b *E) int { return cmp.Compare(shownState(*a), shownState(*b)) },
+			"state":    func(a, b *E) int { return cmp.Compare(a.ShownState(), b.ShownState()) },
 			"worker": func(a, b *E) int {
 				return cmp.Or(cmp.Compare(a.WorkerName, b.WorkerName), cmp.Compare(a.Worker, b.Worker))
 			},
-			"cpu": func(a, b *E) int {
-				return cmp.Or(compareUsed(a.Used.Cores, b.Used.Cores), cmp.Compare(a.CPUMs, b.CPUMs))
-			},
+			"cores": func(a, b *E) int { return compareUsed(processCoresOf(a), processCoresOf(b)) },
 			"memory": func(a, b *E) int {
 				return cmp.Or(compareUsed(a.Used.MemoryMiB, b.Used.MemoryMiB), cmp.Compare(a.MaxRSSMiB, b.MaxRSSMiB))
 			},

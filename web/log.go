@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -33,7 +34,7 @@ type logPart struct {
 
 // logRequestOf parses the path and ?offset= of a log request.
 func (h *Handler) logRequestOf(r *http.Request) (api.LogRequest, error) {
-	given := r.PathValue("app")
+	given := r.PathValue("job")
 	id, err := h.cfg.Source.Resolve(readerOf(r), given)
 	if _, malformed := model.JobID(given).Number(); malformed == nil && errors.Is(err, model.ErrNotFound) {
 		id, err = model.JobID(given), nil // the archive may have outlived the history
@@ -93,16 +94,17 @@ func (h *Handler) readingLog(f func(http.ResponseWriter, *http.Request) error) h
 
 type logBody struct {
 	logPart
-	Text  string
+	// Text, Marked and After are the output. Marked is the line that a search has found, if any.
+	Text, Marked, After string
+
 	Tail  bool   // the page shows the end of the log
 	Older string // link, "" at the beginning
 	Newer string // link, "" at the end
 	Raw   string
-	Other string // the other stream
 	Link  string
 }
 
-// logPage shows the tail of a log, or the part that starts at ?offset=.
+// logPage shows the tail of a log, the part that starts at ?offset=, or the part around the line at ?line=.
 func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	req, err := h.logRequestOf(r)
 	if err != nil {
@@ -113,21 +115,23 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	given := r.URL.Query().Get("offset") != ""
-	if !given {
+	line, err := strconv.ParseInt(r.URL.Query().Get("line"), 10, 64)
+	marked := err == nil && line >= 0
+	if marked {
+		req.Offset, given = max(0, line-hitLead), true
+	} else if !given {
 		req.Offset = -logPage
 	}
 	part, err := h.readLog(r, req, logPage)
 	if err != nil {
 		return err
 	}
-	other := api.LogStderr
-	if part.Stream == api.LogStderr {
-		other = api.LogStdout
-	}
 	link := LogPath(part.Ref.Job, part.Ref.Executor, string(part.Stream))
 	b := logBody{
 		logPart: part, Text: string(part.Text), Tail: !given, Link: link, Raw: "/v1" + link,
-		Other: LogPath(part.Ref.Job, part.Ref.Executor, string(other)),
+	}
+	if marked && part.From <= line && line < part.To {
+		b.Text, b.Marked, b.After = splitAtLine(part.Text, int(line-part.From))
 	}
 	if part.From > 0 && !part.Truncated {
 		b.Older = fmt.Sprintf("%s?offset=%d", link, max(0, part.From-logPage))
@@ -137,6 +141,15 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 		b.Newer = fmt.Sprintf("%s?offset=%d", link, part.To)
 	}
 	title := part.Ref.String() + " " + string(part.Stream)
-	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: "apps", Snap: snap, Body: b})
+	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: "jobs", Snap: snap, Body: b})
 	return nil
+}
+
+// splitAtLine returns the line of text that contains the byte at, and what comes before and after that line.
+func splitAtLine(text []byte, at int) (before, line, after string) {
+	start, end := bytes.LastIndexAny(text[:at], "\r\n")+1, len(text)
+	if i := bytes.IndexAny(text[at:], "\r\n"); i >= 0 {
+		end = at + i
+	}
+	return string(text[:start]), string(text[start:end]), string(text[end:])
 }

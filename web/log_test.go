@@ -34,7 +34,7 @@ func TestLogPage_Pagination(t *testing.T) {
 	}
 	first := get(t, h, someLog+"?offset=0")
 	wants(t, first, "line 00000")
-	if strings.Contains(first, "older") {
+	if strings.Contains(first, "← older") {
 		t.Error("first page links to an older one")
 	}
 }
@@ -75,7 +75,7 @@ func TestLogs_FollowWaitsForExecutor(t *testing.T) {
 		if synctest.Wait(); len(done) > 0 {
 			t.Fatal("the request returned before its executor was placed")
 		}
-		s.change(func(s *Snapshot) { s.Cluster.Apps[0].Terminal = true })
+		s.change(func(s *Snapshot) { s.Cluster.Jobs[0].Terminal = true })
 		<-done
 	})
 }

@@ -114,9 +114,9 @@ func TestMetrics_BoundedCardinality(t *testing.T) {
 		testtier.Timed(t).Errorf("metrics grew by %d bytes without a scraper; the bound is 20 MiB", grown)
 	}
 	few := gather(t, reg)
-	s.snap.Cluster.Apps = nil
+	s.snap.Cluster.Jobs = nil
 	for i := range 100_000 {
-		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, fmt.Sprint("app ", i), model.JobRunning, "", ""))
+		s.snap.Cluster.Jobs = append(s.snap.Cluster.Jobs, fakeApp(i, fmt.Sprint("app ", i), model.JobRunning, "", ""))
 	}
 	reg2, _, _ := masterRegistry(s, leader)
 	for range 3 {

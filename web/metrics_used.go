@@ -119,8 +119,8 @@ func (j *jobLoad) add(cores int, memoryMiB int64, used api.UsedView) {
 // jobLoads returns the jobs with the most allocated cores, and then the sum of the others, with empty labels.
 func jobLoads(s *Snapshot) []*jobLoad {
 	byLabels := make(map[[3]string]*jobLoad)
-	for i := range s.Cluster.Apps {
-		job := &s.Cluster.Apps[i]
+	for i := range s.Cluster.Jobs {
+		job := &s.Cluster.Jobs[i]
 		if job.Allocated.Cores == 0 {
 			continue
 		}

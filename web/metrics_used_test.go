@@ -29,11 +29,11 @@ func TestMetrics_UsedBesideAllocated(t *testing.T) {
 	batch.Load.Used = measured(2.5, 7)
 	batch.Users = []api.UserView{{Name: "ada", Load: batch.Load}, {Load: batch.Load}}
 	s.snap.Drivers[0].Used = measured(.25, 10)
-	for i := range s.snap.Cluster.Apps {
-		a := &s.snap.Cluster.Apps[i]
+	for i := range s.snap.Cluster.Jobs {
+		a := &s.snap.Cluster.Jobs[i]
 		a.Allocated, a.Used = api.AmountView{Cores: 6, MemoryMiB: 2048}, measured(1, 20)
 	}
-	merged := &s.snap.Cluster.Apps[1] // includes its driver, which must not count twice
+	merged := &s.snap.Cluster.Jobs[1] // includes its driver, which must not count twice
 	merged.Name, merged.ClusterDriver = "nightly", &s.snap.Drivers[0]
 	merged.Allocated.MemoryMiB, merged.Used = 3072, measured(1.25, 30)
 	reg, _, _ := masterRegistry(s, follower)
@@ -73,7 +73,7 @@ func TestMetrics_UnmeasuredIsAbsent(t *testing.T) {
 	batch := &s.snap.Queues.Queues[1]
 	batch.Load.Used = fault
 	batch.Users = []api.UserView{{Name: "ada", Load: batch.Load}}
-	s.snap.Cluster.Apps[0].Allocated.Cores, s.snap.Cluster.Apps[0].Used = 6, fault
+	s.snap.Cluster.Jobs[0].Allocated.Cores, s.snap.Cluster.Jobs[0].Used = 6, fault
 	reg, _, _ := masterRegistry(s, follower)
 	for name, f := range gather(t, reg) {
 		for _, m := range f.GetMetric() {
@@ -91,11 +91,11 @@ func TestMetrics_UnmeasuredIsAbsent(t *testing.T) {
 
 func TestMetrics_OnlyTheLargestJobsHaveSeries(t *testing.T) {
 	s := newFake()
-	s.snap.Cluster.Apps, s.snap.Drivers = nil, nil
+	s.snap.Cluster.Jobs, s.snap.Drivers = nil, nil
 	for i := range 2 * (maxLabelValues + 3) { // two of each name
 		a := fakeApp(i, fmt.Sprint("etl", i/2), model.JobRunning, "", "")
 		a.Allocated, a.Used = api.AmountView{Cores: i/2 + 1}, measured(.5, 1)
-		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, a)
+		s.snap.Cluster.Jobs = append(s.snap.Cluster.Jobs, a)
 	}
 	reg, _, _ := masterRegistry(s, follower)
 	families := gather(t, reg)

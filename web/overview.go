@@ -11,99 +11,101 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// overviewBody is the first page. A user gets Own and Totals. Operators and viewers also get Cluster.
+// overviewBody is the first page: the cluster's health, the viewer's own work, and then the cluster.
 type overviewBody struct {
 	Totals  Totals
-	Own     *ownWork // nil for an operator or viewer who has none
-	Cluster *clusterParts
+	Own     *ownWork      // nil for an operator or viewer who has none
+	Cluster *clusterParts // nil for a submitter
 }
 
 // clusterParts is what those who watch over the cluster see.
 type clusterParts struct {
-	Attention []attention.Item // without what the banner says in full
-	Calm      bool             // nothing needs attention
-	Quorum    string           // the warning of hearth status, or empty
+	Alarms    []attention.Item // they unfold from the line about health
+	Attention []attention.Item // without what that line or the viewer's own jobs already show
 	Usage     clusterChart
 	Jobs      []api.JobView // of other users, newest first
 	MoreJobs  bool          // some of theirs have no row
-	Workers   []api.WorkerView
 }
 
 // ownWork is the viewer's own part of the cluster.
 type ownWork struct {
-	User      string
-	Crashing  []attention.Item
-	Schedules []attention.Item // those that are failing
-	Jobs      []api.JobView    // the newest waiting ones, then the newest running ones
-	Active    int              // also counts those without a row
-	Ended     []api.HistoryRecordView
-	// ActiveURL and EndedURL list all of them.
-	ActiveURL, EndedURL string
-
-	Shares []ownShare
-	Limit  model.Limit
+	User string
 	// Notebook is the user's Spark Connect server, if there is one. ConnectURL is empty if Spark Connect is off.
 	Notebook   *api.JobView
 	ConnectURL string
+
+	Trouble []attention.Item // jobs that keep crashing, and schedules that are failing
+	Jobs    []api.JobView    // the newest waiting ones, the newest running ones, and the last terminated ones
+	// Active counts the active jobs without the notebook, and MoreJobs is set if the page lacks some of them.
+	Active   int
+	MoreJobs bool
+	JobsURL  string // lists them all; it has a query, to which links add a state
+
+	Shares []ownShare // empty unless other users compete
+	Limit  model.Limit
 }
 
 // ownShare is the viewer's load in one queue.
 type ownShare struct {
-	Queue *api.QueueView
+	Queue string
 	Load  api.LoadView
 }
 
-// overview shows a user their own work first, and operators and viewers what needs attention. Hiding reasons in a
-// whole snapshot is slow, so it hides them only in the rows that it shows.
-func (h *Handler) overview(w http.ResponseWriter, r *http.Request) error {
-	s, err := h.cfg.Cache.Snapshot()
-	if err != nil {
-		return err
-	}
+// overview shows the first page.
+func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) (err error) {
 	who := readerOf(r)
 	body := overviewBody{Totals: s.totals()}
 	if who.Principal != "" && !who.Unverified {
-		body.Own, err = h.ownWork(r, s)
+		body.Own, err = h.ownWork(who, s)
 		if err != nil {
 			return err
 		}
 	}
+	f := frame{Title: "Overview", Nav: "overview", Snap: s}
 	if who.Role != model.RoleSubmitter || body.Own == nil {
 		if body.Own != nil && body.Own.Empty() {
 			body.Own = nil
 		}
 		body.Cluster = h.clusterParts(r, s, body.Own)
+		f.Charts, f.Alarms = true, body.Cluster.Alarms
 	}
-	h.render(w, r, http.StatusOK, "overview",
-		frame{Title: "Overview", Nav: "overview", Snap: s, Charts: body.Cluster != nil, Body: body})
+	f.Body = body
+	h.render(w, r, http.StatusOK, "overview", f)
 	return nil
 }
 
 func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clusterParts {
-	who, items := readerOf(r), h.attention(s)
-	parts := &clusterParts{
-		Calm: len(items) == 0, Quorum: attention.QuorumWarning(&s.Cluster), Usage: h.clusterChart(r, s, nil),
-		Workers: s.sortedWorkers[:min(len(s.sortedWorkers), overviewRows)],
-	}
+	who := readerOf(r)
+	parts := &clusterParts{Usage: h.clusterChart(r, s, nil)}
 	details := h.details(who)
-	for _, item := range items {
-		if item.Kind != attention.NoLeader && item.Kind != attention.NoWorkers {
+	for _, item := range h.attention(s) {
+		switch {
+		case item.Kind == attention.NoLeader, item.Kind == attention.NoWorkers, own.shows(item):
+		case item.Kind == attention.Alarm:
+			parts.Alarms = append(parts.Alarms, item)
+		default:
 			item.Reason = reasonFor(who, item, details)
 			parts.Attention = append(parts.Attention, item)
 		}
 	}
-	for i := len(s.Cluster.Apps) - 1; i >= 0 && !parts.MoreJobs; i-- {
-		job := &s.Cluster.Apps[i]
+	for i := len(s.Cluster.Jobs) - 1; i >= 0 && !parts.MoreJobs; i-- {
+		job := &s.Cluster.Jobs[i]
 		switch {
 		case own != nil && job.User == own.User:
 		case len(parts.Jobs) < overviewRows:
-			parts.Jobs = append(parts.Jobs, s.jobFor(who, *job))
+			parts.Jobs = append(parts.Jobs, activeRow(who, s, job, details))
 		default:
 			parts.MoreJobs = true
 		}
 	}
-	parts.Jobs = h.withReasons(r, table[api.JobView]{Rows: parts.Jobs}).Rows
 	return parts
+}
+
+// activeRow returns an active job of the snapshot as who may see it, with the reason why it waits.
+func activeRow(who api.Reader, s *Snapshot, job *api.JobView, details attention.Details) api.JobView {
+	row := s.jobFor(who, *job)
+	row.Wait = details.Why(job.ID).Wait()
+	return row
 }
 
 // reasonFor returns the reason of a shared item as who may see it. details must be those of who. Access to a driver
@@ -121,67 +123,79 @@ func reasonFor(who api.Reader, item attention.Item, details attention.Details) s
 	return details.Why(id).Text
 }
 
-func (h *Handler) ownWork(r *http.Request, s *Snapshot) (*ownWork, error) {
-	who := readerOf(r)
+func (h *Handler) ownWork(who api.Reader, s *Snapshot) (*ownWork, error) {
 	account := h.cfg.Source.Account(who.Principal)
-	filter := url.Values{"user": {who.Principal}}.Encode()
 	own := &ownWork{
-		User: who.Principal, Limit: account.Limit, ConnectURL: h.connectURL(), Shares: sharesOf(s, who.Principal),
-		ActiveURL: "/apps?" + filter, EndedURL: "/history?" + filter,
+		User: who.Principal, Limit: account.Limit, ConnectURL: h.connectURL(),
+		Shares: contestedShares(s, who.Principal), JobsURL: "/jobs?" + url.Values{"user": {who.Principal}}.Encode(),
 	}
-	schedules := h.cfg.Source.AllSchedules(who, who.Principal)
-	own.Schedules = attention.FailingSchedules(withBlocked(troubledSchedules(s, &who), schedules))
-	var waiting, running, notebook []api.JobView
-	details := h.details(who)
-	for i := len(s.Cluster.Apps) - 1; i >= 0; i-- {
-		job := &s.Cluster.Apps[i]
+	var waiting, running []api.JobView
+	details, withNotebook := h.details(who), 0
+	for i := len(s.Cluster.Jobs) - 1; i >= 0; i-- {
+		job := &s.Cluster.Jobs[i]
 		if job.User != own.User {
 			continue
 		}
+		withNotebook++
 		if job.ID == account.ConnectServer {
-			notebook = append(notebook, s.jobFor(who, *job))
+			own.Notebook = new(activeRow(who, s, job, details))
 			continue
 		}
 		own.Active++
 		waits := attention.Waits(job)
 		switch {
-		case job.Crashing && len(own.Crashing) < overviewRows:
-			own.Crashing = append(own.Crashing, attention.Crash(new(s.jobFor(who, *job)), details))
+		case job.Crashing && len(own.Trouble) < overviewRows:
+			own.Trouble = append(own.Trouble, attention.Crash(new(s.jobFor(who, *job)), details))
 		case waits && len(waiting) < overviewFewRows:
-			waiting = append(waiting, s.jobFor(who, *job))
+			waiting = append(waiting, activeRow(who, s, job, details))
 		case !waits && len(running) < overviewRows:
-			running = append(running, s.jobFor(who, *job))
+			running = append(running, activeRow(who, s, job, details))
+		default:
+			own.MoreJobs = true
 		}
 	}
-	own.Jobs = h.withReasons(r, table[api.JobView]{Rows: slices.Concat(notebook, waiting, running)}).Rows
-	if len(notebook) > 0 {
-		own.Notebook, own.Jobs = &own.Jobs[0], own.Jobs[1:]
-	}
-	ended, err := h.ended.of(h.cfg.Source, who, s)
+	schedules := withBlocked(troubledSchedules(s, &who), h.cfg.Source.AllSchedules(who, who.Principal))
+	own.Trouble = append(own.Trouble, attention.FailingSchedules(schedules)...)
+	ended, err := h.ended.of(h.cfg.Source, who, s, withNotebook)
 	if err != nil && !errors.Is(err, model.ErrUnavailable) { // the banner explains a master without a cluster
 		return nil, err
 	}
-	own.Ended = ended
+	own.Jobs = slices.Concat(waiting, running, ended)
 	return own, nil
 }
 
 // Empty reports whether the user has no work, past or present.
-func (o *ownWork) Empty() bool {
-	return o.Active == 0 && len(o.Ended) == 0 && len(o.Schedules) == 0 && o.Notebook == nil
+func (o *ownWork) Empty() bool { return len(o.Jobs) == 0 && len(o.Trouble) == 0 && o.Notebook == nil }
+
+// shows reports whether o, which may be nil, has an item about the same job or schedule.
+func (o *ownWork) shows(item attention.Item) bool {
+	same := func(own attention.Item) bool {
+		return own.Kind == item.Kind && own.Subject == item.Subject && own.Name == item.Name && own.User == item.User
+	}
+	return o != nil && item.Omitted == 0 && slices.ContainsFunc(o.Trouble, same)
 }
 
-// MoreJobs reports whether some of the user's active jobs are not on the page.
-func (o *ownWork) MoreJobs() bool { return o.Active > len(o.Jobs)+len(o.Crashing) }
-
-func sharesOf(s *Snapshot, user string) []ownShare {
-	var out []ownShare
+// contestedShares returns a user's load by queue, but only while fair shares have an effect: another user has work,
+// and somebody waits. At other times the user may take the whole cluster, and a share would read like a quota.
+func contestedShares(s *Snapshot, user string) []ownShare {
+	var shares []ownShare
+	others, waiting := false, false
 	for i := range s.Queues.Queues {
 		q := &s.Queues.Queues[i]
-		if j := slices.IndexFunc(q.Users, func(u api.UserView) bool { return u.Name == user }); j >= 0 {
-			out = append(out, ownShare{Queue: q, Load: q.Users[j].Load})
+		for j := range q.Users {
+			load := &q.Users[j].Load
+			waiting = waiting || load.WaitingJobs > 0 || load.Waiting.Cores > 0 || load.WantsAll
+			if q.Users[j].Name == user {
+				shares = append(shares, ownShare{Queue: q.Name, Load: *load})
+			} else {
+				others = true
+			}
 		}
 	}
-	return out[:min(len(out), overviewRows)]
+	if s.Queues.Policy != model.PolicyFair || !others || !waiting {
+		return nil
+	}
+	return shares[:min(len(shares), overviewRows)]
 }
 
 // connectURL returns the address that a notebook connects to, or "" if Spark Connect is off.
@@ -277,9 +291,9 @@ func attentionLink(item attention.Item) string {
 		return "/workers/" + subject
 	case attention.JobCrashing:
 		if item.Omitted > 0 {
-			return "/apps"
+			return "/jobs"
 		}
-		return "/apps/" + subject
+		return "/jobs/" + subject
 	case attention.ScheduleFailing:
 		if item.Omitted > 0 {
 			return "/schedules"
@@ -287,14 +301,16 @@ func attentionLink(item attention.Item) string {
 		return schedulePath(item.User, item.Name)
 	case attention.JobBlocked, attention.JobWaiting:
 		if item.Omitted > 0 {
-			return "/queue"
+			return "/jobs?state=waiting"
 		}
-		return "/apps/" + subject
+		return "/jobs/" + subject
 	case attention.Alarm:
 		if item.Omitted > 0 {
 			return "/v1/alarms"
 		}
-	case attention.NoLeader, attention.NoWorkers, attention.MasterUnhealthy, attention.TwoMasters:
+	case attention.MasterUnhealthy, attention.TwoMasters:
+		return "/masters"
+	case attention.NoLeader, attention.NoWorkers:
 	}
 	return ""
 }

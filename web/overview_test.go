@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,60 +45,96 @@ func inOrder(t *testing.T, page string, texts ...string) {
 func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 	t.Parallel()
 	s := healthy()
-	apps := &s.snap.Cluster.Apps
+	apps := &s.snap.Cluster.Jobs
 	other, server := fakeApp(7, "bob's job", model.JobRunning, "", ""), fakeApp(8, "connect", model.JobRunning, "", "")
 	other.User, server.ID, server.UIURL = "bob", "driver-20261130120000-0008", "http://driver:4040"
 	*apps = append(*apps, other, server)
 	s.account = Account{Limit: model.Limit{Cores: 40}, ConnectServer: server.ID}
 	s.waiting = []api.Why{fakeWhy("app-20261130120000-0002", "waiting for memory", true)}
-	s.history.Records[0].Reason = "no such table"
-	s.snap.Queues.Queues[1].Users[0].Load = api.LoadView{
-		Share: 0.25, FairShare: 0.5, Allocated: api.AmountView{Cores: 8}, Used: api.UsedView{Cores: new(1.5)},
-	}
+	s.snap.Ended[0].Reason = "no such table"
 	page := pageAs(s, "ada", model.RoleSubmitter, "/")
-	inOrder(t, page, "Your jobs", "waiting for memory", "the largest worker offers", "sorting",
-		"recently ended", `pill bad">FAILED`, "no such table",
-		"Your share", "25%", "fair share is 50%", "<b>1.50</b>", "of 8", "Your limit is 40\u00a0cores",
-		"Your notebook", "/proxy/", "sc://m1:15002", "The cluster", "of 16 allocated")
+	inOrder(t, page, "The cluster is healthy.", "Your notebook", "/proxy/", "sc://m1:15002",
+		"Your jobs", "waiting for memory", "cannot start", "the largest worker offers", "sorting", `pill bad">FAILED`, "no such table",
+		"limited your jobs to 40\u00a0cores", "The cluster<", "of 16 allocated")
 	lacks(t, page, "bob&#39;s job", "10.0.0.1", "attention", "<strong>connect")
-	if s.historyAsked.User != "ada" {
-		t.Errorf("got the history of %q, want ada's", s.historyAsked.User)
+	if got := strings.Count(page, "<section"); got != 3 {
+		t.Errorf("got %d blocks, want the notebook, the jobs and the cluster", got)
+	}
+	inOrder(t, pageAs(s, "ada", model.RoleOperator, "/"), "The cluster is healthy.", "Your notebook", "Your jobs", "Needs attention", "bob&#39;s job")
+}
+
+func TestOverview_FairShareOnlyWhileOthersCompete(t *testing.T) {
+	t.Parallel()
+	ada := api.UserView{Name: "ada", Load: api.LoadView{Share: 0.25, FairShare: 0.5}}
+	hungry := api.UserView{Name: "ada", Load: api.LoadView{Share: 0.25, FairShare: 0.5, WaitingJobs: 1}}
+	running, waiting := api.UserView{Name: "bob"}, api.UserView{Name: "bob", Load: api.LoadView{WaitingJobs: 1}}
+	for name, tc := range map[string]struct {
+		policy model.SchedulingPolicy
+		users  []api.UserView
+		check  func(*testing.T, string, ...string)
+	}{
+		"alone":             {model.PolicyFair, []api.UserView{hungry}, lacks},
+		"room for everyone": {model.PolicyFair, []api.UserView{ada, running}, lacks},
+		"another waits":     {model.PolicyFair, []api.UserView{ada, waiting}, wants},
+		"the user waits":    {model.PolicyFair, []api.UserView{hungry, running}, wants},
+		"no fair shares":    {model.PolicyFIFO, []api.UserView{ada, waiting}, lacks},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := healthy()
+			s.snap.Queues.Policy, s.snap.Queues.Queues[1].Users = tc.policy, tc.users
+			tc.check(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "have 25% of it now", "aims for 50%", "That is not a limit")
+		})
+	}
+}
+
+func TestOverview_ShowsEachProblemOnce(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.snap.Cluster.Jobs[0].Crashing = true
+	for _, role := range []model.Role{model.RoleSubmitter, model.RoleOperator} {
+		page := pageAs(s, "ada", role, "/")
+		for _, text := range []string{"MASTER_STUCK", "The cluster is degraded", "it keeps crashing"} {
+			if got := strings.Count(page, text); got != 1 {
+				t.Errorf("%s: the page has %q %d times, want once", role, text, got)
+			}
+		}
+		inOrder(t, page, `<details class="health warn"><summary>`, "</summary>", "MASTER_STUCK", "</details>", "<main")
 	}
 }
 
 func TestOverview_NewUserIsToldWhatToTry(t *testing.T) {
 	t.Parallel()
 	s := healthy()
-	s.history.Records = nil
-	wants(t, pageAs(s, "eve", model.RoleSubmitter, "/"), "not run anything yet", "hearth submit", "hearth spark connect start", "Nothing is allocated")
+	wants(t, pageAs(s, "eve", model.RoleSubmitter, "/"), "no jobs yet", "hearth submit", "hearth spark connect start")
 	for _, role := range []model.Role{model.RoleOperator, model.RoleViewer} {
 		page := pageAs(s, "eve", role, "/")
-		inOrder(t, page, "Nothing needs attention", "sorting", "alpha", "10.0.0.1:7071")
-		lacks(t, page, "Your jobs")
+		inOrder(t, page, "The cluster is healthy.", "of 16 allocated", "sorting")
+		lacks(t, page, "Your jobs", "Needs attention")
 	}
 }
 
 func TestOverview_WarnsAboutTheQuorumLikeStatus(t *testing.T) {
 	t.Parallel()
-	const warning = "the next failure of a master costs the quorum"
-	page := func(masters int) string {
+	page := func(masters int, target string) string {
 		s := healthy()
 		s.snap.Cluster.Masters = s.snap.Cluster.Masters[:masters]
-		return pageAs(s, "olga", model.RoleOperator, "/")
+		return pageAs(s, "olga", model.RoleOperator, target)
 	}
-	lacks(t, page(3), "costs the quorum")
-	inOrder(t, page(2), "Needs attention", "TWO_MASTERS</span> the failure", warning)
-	lacks(t, page(2), "all good")
-	wants(t, page(1), warning)
+	lacks(t, page(3, "/")+page(3, "/masters"), "costs the quorum")
+	inOrder(t, page(2, "/"), `class="health warn"`, "costs the quorum", "Needs attention", `title="TWO_MASTERS">the failure`)
+	lacks(t, page(2, "/"), "is healthy")
+	for _, masters := range []int{1, 2} {
+		wants(t, page(masters, "/masters"), "the next failure of a master costs the quorum")
+	}
 }
 
 func TestOverview_CrashingJobFollowsReadAccess(t *testing.T) {
 	t.Parallel()
 	s := healthy()
-	s.snap.Cluster.Apps[0].Crashing = true
+	s.snap.Cluster.Jobs[0].Crashing = true
 	const crash, reason = "it keeps crashing: 2 failures", ">exit 3<"
 	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "Your jobs", crash, reason)
-	inOrder(t, pageAs(s, "olga", model.RoleOperator, "/"), "Needs attention", "of ada", crash, reason, "allocated")
+	inOrder(t, pageAs(s, "olga", model.RoleOperator, "/"), "Needs attention", "(user ada)", crash, reason, "allocated")
 	viewer := pageAs(s, "vera", model.RoleViewer, "/")
 	wants(t, viewer, crash, api.Hidden)
 	lacks(t, viewer, reason)
@@ -109,7 +146,7 @@ func TestOverview_IsBounded(t *testing.T) {
 	s := large()
 	for i := range 3000 {
 		s.snap.Cluster.Workers[i].State = model.WorkerDead
-		s.snap.Cluster.Apps[2*i].Crashing, s.snap.Cluster.Apps[2*i+1].State = true, model.JobWaiting
+		s.snap.Cluster.Jobs[2*i].Crashing, s.snap.Cluster.Jobs[2*i+1].State = true, model.JobWaiting
 		s.snap.Cluster.Alarms = append(s.snap.Cluster.Alarms, api.AlarmView{Kind: api.AlarmNameUnresolved, Subject: fmt.Sprint(i)})
 	}
 	for _, role := range []model.Role{model.RoleSubmitter, model.RoleOperator} {
@@ -117,13 +154,14 @@ func TestOverview_IsBounded(t *testing.T) {
 		if len(page) > 64<<10 {
 			t.Errorf("%s: the page has %d bytes, want at most 64 KiB", role, len(page))
 		}
-		wants(t, page, `href="/apps?user=ada">all 10`+"\u202f000 active")
+		wants(t, page, `href="/jobs?user=ada">all 10`+"\u202f000 active")
 		lacks(t, pageAs(newFake(), "ada", role, "/"), " active →")
 	}
 }
 
 func TestBanner_OnEveryPage(t *testing.T) {
 	t.Parallel()
+	const noWorker = "You need not submit them again"
 	every := func(state model.WorkerState) func(*api.ClusterView) {
 		return func(c *api.ClusterView) { c.Workers[0].State = state }
 	}
@@ -132,23 +170,25 @@ func TestBanner_OnEveryPage(t *testing.T) {
 		user, operator string
 	}{
 		"no leader":   {func(c *api.ClusterView) { c.Staleness.Leader = "" }, "An election takes seconds", "voters reachable"},
-		"none ever":   {func(c *api.ClusterView) { c.Workers = nil }, "No live worker", "no worker is registered"},
-		"dead":        {every(model.WorkerDead), "No live worker", "(1 DEAD)"},
-		"unreachable": {every(model.WorkerUnreachable), "No live worker", "(1 UNREACHABLE)"},
-		"drained":     {every(model.WorkerDrained), "No live worker", "hearth undrain"},
+		"none ever":   {func(c *api.ClusterView) { c.Workers = nil }, noWorker, "no worker is registered"},
+		"dead":        {every(model.WorkerDead), noWorker, "(1 DEAD)"},
+		"unreachable": {every(model.WorkerUnreachable), noWorker, "(1 UNREACHABLE)"},
+		"drained":     {every(model.WorkerDrained), noWorker, "hearth worker undrain"},
+		"stale":       {func(c *api.ClusterView) { c.Staleness.CatchingUp = true }, "may be out of date", "is catching up"},
 		"alarm": {
 			func(c *api.ClusterView) { c.Alarms = []api.AlarmView{{Kind: api.AlarmLogArchive}} }, "Only an operator", "Logs may not be archived",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := healthy()
-			lacks(t, pageAs(s, "ada", model.RoleSubmitter, "/"), `class="alarm bad"`)
+			lacks(t, pageAs(s, "ada", model.RoleSubmitter, "/"), `<details class="health`)
+			lacks(t, pageAs(s, "ada", model.RoleSubmitter, "/jobs"), `class="health`)
 			tc.change(&s.snap.Cluster)
-			for _, target := range []string{"/", "/workers", "/queues", "/history", "/banner", "/apps/none", someLog} {
+			for _, target := range []string{"/", "/workers", "/queues", "/jobs", "/usage", "/banner", "/jobs/none", someLog} {
 				inOrder(t, pageAs(s, "ada", model.RoleSubmitter, target), `data-live="banner"`, tc.user, "<main")
 				inOrder(t, pageAs(s, "olga", model.RoleOperator, target), `data-live="banner"`, tc.operator, "<main")
 			}
-			if tc.user == "No live worker" {
+			if tc.user == noWorker {
 				lacks(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "of 16 allocated")
 			}
 		})
@@ -166,10 +206,12 @@ func TestWorkerRows_ShowUseAndWhatIsMissing(t *testing.T) {
 	w.Used = api.UsedView{Cores: new(1.5), MemoryMiB: new(int64(700)), DiskMiB: new(int64(2048))}
 	w.HostUsed.Cores, w.CoresTotal = new(4.0), 16
 	page := get(t, handlerOf(s), "/workers")
-	inOrder(t, page, "zone=east", "of 16 cores", "<b>1.50</b>", "<b>700 MiB</b>", "<b>2 GiB</b>", "CPU\u00a025%", ">no Spark, no Python environments<")
-	lacks(t, page, model.CapabilityPrefix)
+	inOrder(t, page, "zone=east", "<b>1.50</b>", "6 of 16 allocated", "<b>700 MiB</b>", "<b>2 GiB</b>", "CPU\u00a025%", ">no Spark, no uv for --requirements<")
+	_, rows, _ := strings.Cut(page, "<tbody>")
+	rows, _, _ = strings.Cut(rows, "</tbody>") // the footer's link to the documentation also has the prefix
+	lacks(t, rows, model.CapabilityPrefix)
 	wants(t, get(t, handlerOf(s), "/workers?q=hearth/secrets"), "alpha")
-	wants(t, get(t, handlerOf(s), "/workers/"+string(w.ID)), "hearth/secrets=true", "No Python environments", "install uv")
+	wants(t, get(t, handlerOf(s), "/workers/"+string(w.ID)), "hearth/secrets=true", "No uv for --requirements", "install uv")
 
 	w.Used = api.UsedView{Note: "no procfs"}
 	for _, target := range []string{"/", "/workers", "/workers/" + string(w.ID)} {
@@ -183,7 +225,7 @@ func TestLogin_AdviceForUsersComesFirst(t *testing.T) {
 	t.Parallel()
 	page := get(t, guarded(), "/login")
 	inOrder(t, page, "cat ~/.config/hearth/login/token", "hearth login --show", "For operators", "hearth user add")
-	lacks(t, page, "hearth token create")
+	lacks(t, page, "hearth operator token create")
 }
 
 // queueGrant gives everyone read access to one queue.
@@ -213,33 +255,33 @@ func TestOverview_GrantOnTheDriversQueueHidesItsApplication(t *testing.T) {
 	d := api.DriverView{ID: someDriver, User: "ada", Queue: "a", HistoryURL: "link"}
 	job := api.JobView{User: "ada", HistoryURL: "link", ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: "a", UIURL: "link"}}
 	for want, queues := range map[string][]string{"linklinklinklink": nil, "": {"b"}} {
-		s := &Snapshot{Ended: []api.JobView{job}, EndedDrivers: []api.DriverView{d}, OtherQueues: map[model.JobID][]string{d.ID: queues}}
-		s = s.visibleTo(vera)
-		row := s.Ended[0]
-		if got := row.UIURL + row.HistoryURL + row.ClusterDriver.HistoryURL + s.EndedDrivers[0].HistoryURL; got != want {
+		s := &Snapshot{OtherQueues: map[model.JobID][]string{d.ID: queues}}
+		row := s.jobFor(vera, job)
+		if got := row.UIURL + row.HistoryURL + row.ClusterDriver.HistoryURL + s.driverFor(vera, d).HistoryURL; got != want {
 			t.Errorf("applications in %v: got the links %q, want %q", queues, got, want)
 		}
 	}
 }
 
-func TestOverview_ScansTheHistoryOnlyAfterAChange(t *testing.T) {
+func TestOverview_ScansTheHistoryRarely(t *testing.T) {
 	t.Parallel()
 	var cache endedCache
 	source, snap := healthy(), &Snapshot{}
-	want := func(user string, scan bool) {
+	source.snap.Ended, source.evicted = nil, []api.JobView{fakeApp(9, "old", model.JobFailed, "", "")}
+	want := func(user string, scan bool, names ...string) {
 		t.Helper()
-		source.historyAsked = api.HistoryRequest{}
-		records, err := cache.of(source, api.Reader{Principal: user, Role: model.RoleSubmitter}, snap)
-		if got := source.historyAsked.User == user; err != nil || len(records) == 0 || got != scan {
-			t.Errorf("%s: got %d records, %v and scan=%t, want scan=%t", user, len(records), err, got, scan)
+		source.jobsAsked = api.JobsRequest{}
+		jobs, err := cache.of(source, api.Reader{Principal: user, Role: model.RoleSubmitter}, snap, 2)
+		got := mapped(jobs, func(j api.JobView) string { return j.Name })
+		if scanned := source.jobsAsked.User == user; err != nil || !slices.Equal(got, names) || scanned != scan {
+			t.Errorf("%s: got %v, %v and scan=%t, want %v and scan=%t", user, got, err, scanned, names, scan)
 		}
 	}
-	want("ada", true)
-	want("ada", false)
+	want("ada", true, "old")
+	want("ada", false, "old")
 	want("bob", true)
-	snap.Ended = []api.JobView{{ID: model.JobID(source.history.Records[0].ID), User: "ada"}}
-	want("ada", true)
-	want("ada", false)
+	snap.Ended = []api.JobView{fakeApp(10, "new", model.JobFinished, "", ""), source.evicted[0]}
+	want("ada", false, "new", "old")
 	want("bob", false)
 }
 

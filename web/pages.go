@@ -9,20 +9,6 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// withReasons replaces the note of each waiting application with the reason why it waits.
-func (h *Handler) withReasons(r *http.Request, t table[api.JobView]) table[api.JobView] {
-	t.Rows = slices.Clone(t.Rows)
-	why := h.cfg.Source.Explainer(readerOf(r))
-	for i := range t.Rows {
-		if a := &t.Rows[i]; !a.Terminal {
-			if v := why(a.ID); v.Waiting {
-				a.Reason = v.Text
-			}
-		}
-	}
-	return t
-}
-
 // newestFirst returns a reversed copy of a list that is in submission order.
 func newestFirst[T any](list []T) []T {
 	out := slices.Clone(list)
@@ -46,16 +32,13 @@ func degradedFirst(workers []api.WorkerView) []api.WorkerView {
 	return out
 }
 
-type listBody[T any] struct {
-	Totals Totals
-	Table  table[T]
+type workersBody struct {
+	Table  table[api.WorkerView]
 	States []string
 }
 
 func (h *Handler) workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	body := listBody[api.WorkerView]{
-		Totals: s.totals(), Table: workerPage(s.sortedWorkers, readQuery(r)), States: texts(model.WorkerStates()),
-	}
+	body := workersBody{Table: workerPage(s.sortedWorkers, readQuery(r)), States: texts(model.WorkerStates())}
 	h.render(w, r, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: body})
 	return nil
 }
@@ -80,6 +63,13 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 		Lacks: attention.Lacks(&v), Unmeasured: attention.CannotMeasure(&v),
 		Executors: executorPage(h.cfg.Source.OnWorker(readerOf(r), v.ID), readQuery(r)),
 	}})
+	return nil
+}
+
+// masters shows the masters, and the state of Raft on the one that serves the page.
+func (h *Handler) masters(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	warning := attention.QuorumWarning(&s.Cluster)
+	h.render(w, r, http.StatusOK, "masters", frame{Title: "Masters", Nav: "masters", Snap: s, Body: warning})
 	return nil
 }
 

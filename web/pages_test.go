@@ -2,6 +2,7 @@ package web
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/api"
@@ -9,30 +10,53 @@ import (
 	"github.com/hearthd/hearth/spark/driverstate"
 )
 
-const endedDriver = "/apps/driver-20261130120000-0000"
+const endedDriver = "/jobs/driver-20261130120000-0000"
 
 func TestPages_TimesHaveDates(t *testing.T) {
 	t.Parallel()
 	h := handlerOf(newFake())
-	for _, path := range []string{"/", "/apps", "/history", endedApp, endedDriver, "/workers/worker-1111111111"} {
+	for _, path := range []string{"/", "/jobs", "/jobs?state=failed", endedApp, endedDriver, "/workers/worker-1111111111"} {
 		wants(t, get(t, h, path), ">2026-11-30 11:", " UTC<")
 	}
+}
+
+// A browser draws the charts, so this reads their script.
+func TestPages_ScriptsUseUTC(t *testing.T) {
+	t.Parallel()
+	static := loadStatic()
+	charts := string(static["charts.js"].data)
+	wants(t, charts, `timeZone: "UTC"`, `uPlot.tzDate(new Date(seconds * 1000), "UTC")`, `" UTC"`)
+	lacks(t, charts+string(static["hearth.js"].data), "toLocaleTimeString", "toLocaleDateString([]", "getHours")
+}
+
+func TestPages_ShortNavigationAndDocs(t *testing.T) {
+	t.Parallel()
+	h := handlerOf(scheduleFake())
+	for _, target := range everyPage() {
+		page := get(t, h, target)
+		header, _, _ := strings.Cut(page, "</nav>")
+		if got := strings.Count(header, "<a href="); got != 4 {
+			t.Errorf("%s: the navigation has %d links, want the 4 that fit one row of a phone", target, got)
+		}
+		wants(t, page, `/docs">Documentation<`, "Times are in UTC")
+	}
+	wants(t, get(t, h, "/queues"), `href="/workers"`, `href="/queues" aria-current="page"`, `href="/usage"`, `href="/masters"`)
 }
 
 func TestPages_IdleExecutorsExceedTarget(t *testing.T) {
 	t.Parallel()
 	for target, want := range map[int]string{0: "(needs no more)", 1: "(needs 1)", 2: "of 2<"} {
 		s := newFake()
-		s.snap.Cluster.Apps[0].Target = target
-		wants(t, get(t, handlerOf(s), "/apps"), want)
-		wants(t, get(t, handlerOf(s), "/apps/"+someApp), want)
+		s.snap.Cluster.Jobs[0].Target = target
+		wants(t, get(t, handlerOf(s), "/jobs"), want)
+		wants(t, get(t, handlerOf(s), "/jobs/"+someApp), want)
 	}
 }
 
 func TestPages_LinkOnlyWhatTheViewerMayOpen(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.snap.Cluster.Apps[0].UIURL = "http://driver:4040"
+	s.snap.Cluster.Jobs[0].UIURL = "http://driver:4040"
 	s.snap.Ended[0].HistoryURL, s.snap.EndedDrivers[0].HistoryURL = "http://past/", "http://past/"
 	s.snap.EndedDrivers[0].State = driverstate.Failed
 	groups := model.Settings{Groups: []model.Group{{Members: []string{"gina"}, Queues: []model.Grant{{Name: "batch", Kill: true}}}}}
@@ -44,8 +68,8 @@ func TestPages_LinkOnlyWhatTheViewerMayOpen(t *testing.T) {
 			c.Proxy, c.Gate = &ProxyConfig{}, readerGate{who: api.Reader{Principal: user, Role: model.RoleViewer, Groups: groups}}
 		})
 		check(t, get(t, viewer, "/"), "/proxy/") // a submitter's first page has no other user's jobs
-		check(t, get(t, h, "/apps/"+someApp), "/logs/", "/proxy/", "/kill/")
-		check(t, get(t, h, "/apps"), "/proxy/", "http://past/")
+		check(t, get(t, h, "/jobs/"+someApp), "/logs/", "/proxy/", "/kill/")
+		check(t, get(t, h, "/jobs?state=all"), "/proxy/", "http://past/")
 		check(t, get(t, h, endedDriver), "/logs/", "http://past/", "data-tail", "End of the log")
 	}
 }
@@ -54,10 +78,10 @@ func TestPages_BehindLoadBalancer(t *testing.T) {
 	t.Parallel()
 	direct, balanced := handlerOf(newFake()), header("X-Forwarded-For", "192.0.2.1")
 	public := handlerOf(newFake(), func(c *Config) { c.PublicURL, c.Proxy = "https://hearth.example.org", &ProxyConfig{Port: "8090"} })
-	for _, path := range []string{"/", "/workers/worker-1111111111"} {
-		wants(t, get(t, direct, path), `href="http`)
-		lacks(t, get(t, public, path), `href="http`)
-		lacks(t, request(direct, http.MethodGet, path, balanced).Body.String(), `href="http`)
+	for _, path := range []string{"/masters", "/workers/worker-1111111111"} {
+		wants(t, get(t, direct, path), `href="http://`)
+		lacks(t, get(t, public, path), `href="http://`)
+		lacks(t, request(direct, http.MethodGet, path, balanced).Body.String(), `href="http://`)
 	}
 	got := request(public, http.MethodGet, "/proxy/a/jobs/", balanced, fetchSite("same-origin")).Header().Get("Location")
 	if want := "https://hearth.example.org:8090/proxy/a/jobs/"; got != want {

@@ -298,7 +298,7 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 	}
 	if h.cfg.Proxy == nil {
 		return proxyTarget{}, fmt.Errorf("%w: the reverse proxy is disabled: "+
-			"start the masters with --spark-reverse-proxy", model.ErrNotFound)
+			"set spark.reverse_proxy = true in the masters' configuration", model.ErrNotFound)
 	}
 	spec, secret, err := h.cfg.Proxy.Driver(readerOf(r), id)
 	if err != nil {

@@ -45,12 +45,6 @@ func (h *Handler) checkSharedPage(r *http.Request) error {
 	}
 	err = fmt.Errorf("%w: only the owner (%q) and operators may open this page, because it can show secrets: "+
 		"a group can open Jobs, Stages, Storage, Executors, SQL and the streaming tabs", model.ErrRejected, app.User)
-	if h.cfg.Audit != nil {
-		h.cfg.Audit(model.AuditLine{
-			Principal: who.Principal, Credential: who.Credential, From: who.From,
-			Action: "read Spark UI", Object: r.PathValue("id"),
-			Outcome: model.AuditRefused, Reason: err.Error(), Count: 1,
-		})
-	}
+	h.auditRefusal(r, "read Spark UI", r.PathValue("id"), err)
 	return err
 }

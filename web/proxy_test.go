@@ -36,7 +36,7 @@ func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.JobSpec) {
 		UIURL: strings.Replace(driver.URL, "127.0.0.1", "public.invalid", 1), PeerHost: "127.0.0.1",
 	}}
 	s := newFake()
-	s.snap.Cluster.Apps[0].ID = "a"
+	s.snap.Cluster.Jobs[0].ID = "a"
 	return handlerOf(s, func(c *Config) {
 		c.Gate = tokenGate{}
 		c.Proxy = &ProxyConfig{Port: isolatedPort, Driver: func(_ api.Reader, id model.JobID) (model.JobSpec, model.Secret, error) {
@@ -194,7 +194,7 @@ func TestSparkAppPage_LinksToDriverUI(t *testing.T) {
 		{"", &ProxyConfig{}, ""},
 	} {
 		s := newFake()
-		s.snap.Cluster.Apps[0].UIURL, s.snap.Ended[0].UIURL = tc.ui, tc.ui
+		s.snap.Cluster.Jobs[0].UIURL, s.snap.Ended[0].UIURL = tc.ui, tc.ui
 		h := handlerOf(s, func(c *Config) { c.Proxy = tc.proxy })
 		page := get(t, h, "/app/?appId="+someApp)
 		if n := strings.Count(page, "Application Detail UI"); n != min(1, len(tc.want)) {

@@ -10,11 +10,12 @@ import (
 func TestQueuesPage_SharesAndDemand(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	wants(t, get(t, handlerOf(s), "/queues"), ">not measured<")
+	wants(t, get(t, handlerOf(s), "/queues"), "use not measured, 24 of 32 allocated")
 	s.snap.Queues.Queues[1].Load.Used = api.UsedView{Cores: new(2.5), MemoryMiB: new(int64(1024))}
-	wants(t, get(t, handlerOf(s), "/queues"), ">2.5\u00a0cores, 1\u00a0GiB<",
+	wants(t, get(t, handlerOf(s), "/queues"), "<b>2.50</b>", "<b>1 GiB</b>",
 		"of 32\u00a0cores, 64\u00a0GiB", "weight 3, priority 10, never preempted, only for ada, bob", ">75%<", ">50%<", ">1%<",
-		">24\u00a0cores, 6\u00a0GiB<", ">1\u00a0core, gpu\u00a0×\u00a02<small>and whatever is free", "2 running, 1 waiting", ">28\u00a0cores<",
+		">24 of 32 allocated<", ">6 GiB of 64 GiB allocated<",
+		">1\u00a0core, gpu\u00a0×\u00a02<small>and whatever is free", "2 running, 1 waiting", ">28\u00a0cores<",
 		">8\u00a0GiB<small>in all queues", ">4\u00a0cores, 16\u00a0GiB<", "zone=west")
 	s.snap.Queues.Queues[0].Users = append(make([]api.UserView, PageRows+1), api.UserView{Name: "hog", Load: api.LoadView{Share: 1}})
 	wants(t, get(t, handlerOf(s), "/queues"), ">hog<", "and 2 more users")

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,18 +18,21 @@ import (
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // frame is the input of the layout template.
 type frame struct {
 	Title string
-	Nav   string // active navigation entry
+	Nav   string // the page, or the list that it belongs to
 	// Snap is nil on pages that show no cluster state.
 	Snap *Snapshot
 	// Bare omits navigation and live updates. Reload refreshes the page every few seconds.
 	Bare   bool
 	Reload bool
+	// Still keeps a page that is costly to build from refreshing itself. Only its banner stays current.
+	Still bool
+	// Alarms are the details that the banner adds for those who watch over the cluster.
+	Alarms []attention.Item
 	// Charts loads the chart library.
 	Charts bool
 	// Login is the user of the login cookie, or the zero value. render sets it.
@@ -38,6 +42,17 @@ type frame struct {
 	Viewer api.Reader
 	Direct bool
 	Body   any
+}
+
+// Operator reports whether the viewer has that role.
+func (f frame) Operator() bool { return f.Viewer.Role == model.RoleOperator }
+
+// Submitter reports whether the viewer may submit jobs, and so may have secrets.
+func (f frame) Submitter() bool { return f.Viewer.Role.Includes(model.RoleSubmitter) }
+
+// InCluster reports whether the page is in the group Cluster of the navigation.
+func (f frame) InCluster() bool {
+	return slices.Contains([]string{"workers", "queues", "usage", "masters"}, f.Nav)
 }
 
 type errorBody struct {
@@ -71,8 +86,8 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	base = template.Must(base.ParseFS(templateFS, "templates/charts.html"))
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
-		"overview", "workers", "worker", "apps", "app", "queue", "queues",
-		"schedules", "schedule", "history", "log", "error", "banner", "login", "self",
+		"overview", "jobs", "job", "log", "search", "schedules", "schedule", "workers", "worker", "queues", "usage",
+		"masters", "secrets", "users", "error", "banner", "login", "self",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}
@@ -88,55 +103,75 @@ func replaceIDs(text string, names map[string]string) string {
 	return idOrLiteral.ReplaceAllStringFunc(text, func(match string) string { return cmp.Or(names[match], match) })
 }
 
+// nameWorkers is like replaceIDs, but keeps the IDs of jobs, because a job's reason may refer to another run of the
+// same name.
+func nameWorkers(text string, s *Snapshot) string {
+	return idOrLiteral.ReplaceAllStringFunc(text, func(match string) string {
+		if !strings.HasPrefix(match, "worker-") {
+			return match
+		}
+		return cmp.Or(s.names()[match], match)
+	})
+}
+
 func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 	return template.FuncMap{
-		"named":      func(text any, s *Snapshot) string { return replaceIDs(fmt.Sprint(text), s.names()) },
-		"asset":      static.url,
-		"ago":        ago,
-		"date":       date,
-		"lasted":     lasted,
-		"percent":    percent,
-		"memory":     memory,
-		"number":     number,
-		"tone":       func(state any) string { return tone(fmt.Sprint(state)) },
-		"uiurl":      func(addr string) template.URL { return uiURL(addr, secure) },
-		"label":      labelText,
-		"historyui":  historyLink,
-		"sparkui":    func(a api.JobView) string { return sparkUILink(a, proxied) },
-		"short":      func(id any) string { return short(fmt.Sprint(id)) },
-		"share":      sharePercent,
-		"limit":      quotaText,
-		"isdriver":   model.IsDriver,
-		"wanted":     wanted,
-		"counted":    counted,
-		"amount":     amount,
-		"coretime":   coreTime,
-		"exits":      DescribeExits,
-		"indexes":    model.FormatIndexes,
-		"shownstate": shownState,
-		"exitnote":   exitNote,
-		"minus":      func(a, b int) int { return a - b },
-		"exitcode":   model.FormatExitCode,
-		"firstcode":  func(v api.Why) string { return firstCode(&v) },
-		"waited":     func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
-		"seconds": func(ms int64) string {
-			return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
-		},
-		"usedcores":   usedCores,
-		"usedmemory":  usedMemory,
-		"useddisk":    usedDisk,
-		"usedcputime": usedCPUTime,
-		"totalcpu":    totalCPU,
-		"totalmemory": totalMemory,
-		"usedpeak":    usedPeakMemory,
+		"named":     func(text any, s *Snapshot) string { return replaceIDs(fmt.Sprint(text), s.names()) },
+		"phrases":   phrasesOf,
+		"asset":     static.url,
+		"ago":       ago,
+		"date":      date,
+		"lasted":    lasted,
+		"duration":  func(job api.JobView, s *Snapshot) string { return span(durationOf(&job, s.Taken)) },
+		"memory":    memory,
+		"bytes":     byteSize,
+		"number":    number,
+		"uiurl":     func(addr string) template.URL { return uiURL(addr, secure) },
+		"label":     labelText,
+		"historyui": historyLink,
+		"sparkui":   func(a api.JobView) string { return sparkUILink(a, proxied) },
+		"short":     func(id any) string { return short(fmt.Sprint(id)) },
+		"share":     sharePercent,
+		"limit":     quotaText,
+		"isdriver":  model.IsDriver,
+		"process":   processName,
+		"wanted":    wanted,
+		"counted":   counted,
+		"amount":    amount,
+		"coretime":  coreTime,
+		"exits":     DescribeExits,
+		"indexes":   model.FormatIndexes,
+		"jobnote":   jobNote,
+		"exitnote":  exitNote,
+		"minus":     func(a, b int) int { return a - b },
+		"exitcode":  model.FormatExitCode,
+		"waited":    func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
+
+		"tone":         func(state any) string { return tone(fmt.Sprint(state)) },
+		"statebadge":   stateBadge,
+		"jobbadge":     jobBadge,
+		"processbadge": processBadge,
+		"workerbadge":  workerBadge,
+		"masterbadge":  masterBadge,
+
+		"usedcores":    usedCores,
+		"usedmemory":   usedMemory,
+		"useddisk":     usedDisk,
+		"processcores": processCores,
+		"meancores":    meanCores,
+		"meanmemory":   meanMemory,
+		"peakmemory":   peakMemory,
+		"decimal":      func(n float64, digits int) string { return strconv.FormatFloat(n, 'f', digits, 64) },
+		"unmeasured":   api.UsageRow.UnmeasuredPercent,
 
 		"attentionlink": attentionLink,
 		"hostload":      hostLoad,
 		"ownlabels":     func(w api.WorkerView) []string { return attention.OwnLabels(&w) },
 		"workernote":    workerNote,
-		"usedamount":    usedAmount,
+		"namedworkers":  nameWorkers,
 
 		"duedate":    dueDate,
+		"dueinzone":  dueInZone,
 		"duein":      dueIn,
 		"submission": submissionFields,
 		"runmark":    runMark,
@@ -161,7 +196,11 @@ func ago(at string, s *Snapshot) string {
 	if err != nil {
 		return ""
 	}
-	return span(s.Taken.Sub(t)) + " ago"
+	age := s.Taken.Sub(t)
+	if time.Minute <= age && age < time.Hour {
+		return fmt.Sprintf("%d min ago", int(age.Minutes()))
+	}
+	return span(age) + " ago"
 }
 
 // date formats a timestamp with its date, in UTC like the CLI. It returns "" if at is empty.
@@ -201,27 +240,16 @@ func span(d time.Duration) string {
 }
 
 // percent returns part/whole as a percentage clamped to [0, 100].
-func percent(part, whole any) int {
-	p, w := toInt(part), toInt(whole)
-	if w <= 0 {
+func percent(part, whole int64) int {
+	if whole <= 0 {
 		return 0
 	}
-	return int(min(100, max(0, p*100/w)))
-}
-
-func toInt(v any) int64 {
-	switch n := v.(type) {
-	case int:
-		return int64(n)
-	case int64:
-		return n
-	}
-	return 0
+	return int(min(100, max(0, part*100/whole)))
 }
 
 // memory formats a MiB value in the largest suitable unit.
-func memory(v any) string {
-	mib := float64(toInt(v))
+func memory(v int64) string {
+	mib := float64(v)
 	switch {
 	case mib >= 1<<20:
 		return strconv.FormatFloat(mib/(1<<20), 'f', 1, 64) + " TiB"
@@ -231,6 +259,14 @@ func memory(v any) string {
 	return strconv.FormatFloat(mib, 'f', 0, 64) + " MiB"
 }
 
+// byteSize formats the size of a part of a log, rounded down.
+func byteSize(n int64) string {
+	if n < 1<<20 {
+		return fmt.Sprintf("%d KiB", n>>10)
+	}
+	return memory(n >> 20)
+}
+
 // number groups digits by thousands.
 func number(v any) string {
 	s := fmt.Sprint(v)
@@ -238,27 +274,6 @@ func number(v any) string {
 		s = s[:i] + "\u202f" + s[i:]
 	}
 	return s
-}
-
-// tone returns the CSS class for a state.
-func tone(state string) string {
-	switch state {
-	case string(model.WorkerAlive), string(model.JobRunning), string(model.MasterLeader), "ready":
-		return "good"
-	case string(model.JobWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
-		string(model.WorkerRestarting),
-		string(driverstate.Submitted), string(driverstate.Relaunching), string(model.RunActive):
-		return "busy"
-	case string(model.WorkerUnreachable), string(driverstate.Killing), stateStopping, string(model.ExecutorStuck),
-		string(model.WorkerDraining), string(model.WorkerDrained), string(model.ExecutorDecommissioning),
-		string(model.JobUnknown), string(model.RunSkipped), string(model.RunMissed):
-		return "warn"
-	case string(model.WorkerDead), string(model.JobFailed), string(model.ExecutorLost), string(driverstate.Error):
-		return "bad"
-	case string(model.JobFinished), string(model.ExecutorExited):
-		return "done"
-	}
-	return "calm"
 }
 
 // uiURL returns the URL of the web UI at addr.

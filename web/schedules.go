@@ -202,17 +202,23 @@ func runSummary(run api.RunView) string {
 	return text
 }
 
-// dueDate formats a due time in its own offset, so that it reads like the cron expression. It returns "" if at is
-// empty.
+// dueDate formats a due time in UTC, like every other time, but with its day of the week. It returns "" if at is empty.
 func dueDate(at string) string {
 	t, err := time.Parse(time.RFC3339, at)
 	if err != nil {
 		return ""
 	}
-	if _, offset := t.Zone(); offset == 0 {
-		return t.Format("Mon 2006-01-02 15:04 UTC")
+	return t.UTC().Format("Mon 2006-01-02 15:04 UTC")
+}
+
+// dueInZone formats a due time as the cron expression means it, with the name of the schedule's zone or, if that is
+// empty, its offset. It returns "" if that would only repeat dueDate.
+func dueInZone(at, zone string) string {
+	t, err := time.Parse(time.RFC3339, at)
+	if _, offset := t.Zone(); err != nil || offset == 0 {
+		return ""
 	}
-	return t.Format("Mon 2006-01-02 15:04 -07:00")
+	return t.Format("Mon 15:04 ") + cmp.Or(zone, "UTC"+t.Format("-07:00"))
 }
 
 // dueUnix returns a due time in seconds since 1970. A missing one is later than all others.

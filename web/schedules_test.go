@@ -84,8 +84,8 @@ func TestSchedules_List(t *testing.T) {
 	wants(t, get(t, handlerOf(newFake()), "/schedules"), "No schedules yet", "--schedule '0 2 * * *'")
 	h := handlerOf(scheduleFake())
 	page := get(t, h, "/schedules")
-	wants(t, page, `href="/schedules" aria-current`, "1 schedule needs attention", "cannot start", "does not exist", "Europe/Berlin",
-		"Tue 2026-12-01 02:00 &#43;01:00", "in 13 h 0 min", ">paused<", "MISSED, 2 due times")
+	wants(t, page, `href="/schedules" aria-current`, "1 schedule needs attention", `pill warn">cannot start`, "does not exist", "Europe/Berlin",
+		"Tue 2026-12-01 01:00 UTC", "(Tue 02:00 Europe/Berlin)", "in 13 h 0 min", ">paused<", "MISSED, 2 due times")
 	for target, want := range map[string]string{
 		"/schedules": "etl/nightly calm idle", "/schedules?sort=next": "calm etl/nightly idle", "/schedules?user=bob": "idle",
 		"/schedules?state=failed": "etl/nightly", "/schedules?q=berlin": "etl/nightly", "/schedules?q=nothing": "",
@@ -117,15 +117,16 @@ func TestSchedules_FailureIsOnTheFirstPageOfMany(t *testing.T) {
 func TestSchedule_Page(t *testing.T) {
 	s := scheduleFake()
 	page := get(t, handlerOf(s), nightlyPath)
-	wants(t, page, "1 of 2 succeeded", "Thu 2026-12-03 02:00", "does not exist", "no such table", "started by a user",
+	wants(t, page, "1 of 2 succeeded", "Thu 2026-12-03 01:00 UTC", "(Thu 02:00 Europe/Berlin)",
+		"does not exist", "no such table", "started by a user",
 		"2 due times, until Fri 2026-11-27", "no longer in the history", `<tr id="`+expiredApp, "<strong>data</strong>", "--private-flag",
 		nightlyPath+`/run"`, nightlyPath+`/pause"`, nightlyPath+`/delete" data-confirm=`)
-	lacks(t, page, "/apps/"+expiredApp, "/resume", " disabled")
+	lacks(t, page, "/jobs/"+expiredApp, "/resume", " disabled")
 	var bars []string
 	for _, m := range regexp.MustCompile(`<a class="(\w+)" href="([^"]*)".*height="(\d+)".*>(.)</span>`).FindAllStringSubmatch(page, -1) {
 		bars = append(bars, strings.Join(m[1:], " "))
 	}
-	want := []string{"done #" + expiredApp + " 100 ✓", "warn #MISSED-1795654800 0 !", "bad /apps/" + doneApp + " 25 ✕"}
+	want := []string{"done #" + expiredApp + " 100 ✓", "warn #MISSED-1795654800 0 !", "bad /jobs/" + doneApp + " 25 ✕"}
 	if diff := cmp.Diff(want, bars); diff != "" {
 		t.Errorf("bars (-want +got):\n%s", diff)
 	}
@@ -140,13 +141,13 @@ func TestSchedules_OthersSeeNoReasonSubmissionOrButton(t *testing.T) {
 	s := scheduleFake()
 	s.snap.Ended[0].Rerunnable = true
 	h := handlerOf(s, readingAs("bob", model.RoleSubmitter))
-	for _, target := range []string{"/schedules", nightlyPath, "/apps/" + doneApp, "/v1/schedules", "/v1" + nightlyPath} {
+	for _, target := range []string{"/schedules", nightlyPath, "/jobs/" + doneApp, "/v1/schedules", "/v1" + nightlyPath} {
 		lacks(t, get(t, h, target), "no such table", "does not exist", "--private-flag", "Submission", `method="post"`)
 	}
 	lacks(t, get(t, h, "/schedules?q=such+table"), "etl/nightly")
 
 	h = handlerOf(s, readingAs("ada", model.RoleViewer))
-	for _, target := range []string{nightlyPath, "/apps/" + doneApp} {
+	for _, target := range []string{nightlyPath, "/jobs/" + doneApp} {
 		wants(t, get(t, h, target), "--private-flag")
 		lacks(t, get(t, h, target), `method="post"`)
 	}
@@ -154,7 +155,7 @@ func TestSchedules_OthersSeeNoReasonSubmissionOrButton(t *testing.T) {
 
 func TestSubmission_MasksPasswords(t *testing.T) {
 	h := handlerOf(scheduleFake())
-	for _, target := range []string{nightlyPath, "/apps/" + doneApp, "/v1" + nightlyPath + "/submission", "/v1/apps/" + doneApp + "/submission"} {
+	for _, target := range []string{nightlyPath, "/jobs/" + doneApp, "/v1" + nightlyPath + "/submission", "/v1/jobs/" + doneApp + "/submission"} {
 		wants(t, get(t, h, target), "--private-flag", "DAY=7", "etl.py")
 		lacks(t, get(t, h, target), "hunter2")
 	}
@@ -170,17 +171,17 @@ func TestPages_KillGrantGetsNoButtonThatStartsWork(t *testing.T) {
 		h := handlerOf(s, func(c *Config) {
 			c.Gate = readerGate{who: api.Reader{Principal: user, Role: model.RoleSubmitter, Groups: groups}}
 		})
-		check(t, get(t, h, "/apps/"+doneApp), "/rerun")
+		check(t, get(t, h, "/jobs/"+doneApp), "/rerun")
 		check(t, get(t, h, nightlyPath), nightlyPath+"/run", nightlyPath+"/pause", nightlyPath+"/delete")
 	}
 }
 
 func TestJobPage_Rerun(t *testing.T) {
 	s := scheduleFake()
-	job, page := &s.snap.Ended[0], func() string { return get(t, handlerOf(s), "/apps/"+doneApp) }
+	job, page := &s.snap.Ended[0], func() string { return get(t, handlerOf(s), "/jobs/"+doneApp) }
 	lacks(t, page(), "/rerun")
 	job.Rerunnable = true
-	wants(t, page(), `action="/apps/`+doneApp+`/rerun" data-confirm="Run done again, as ada?"`)
+	wants(t, page(), `action="/jobs/`+doneApp+`/rerun" data-confirm="Run done again, as ada?"`)
 	job.Name = "sorting"
 	wants(t, page(), someApp+" has the same name")
 	job.Evicted, s.submission.Replace = true, true
@@ -188,26 +189,26 @@ func TestJobPage_Rerun(t *testing.T) {
 
 	k := &fakeActions{}
 	h := handlerOf(s, func(c *Config) { c.Actions = k })
-	if to := request(h, http.MethodPost, "/apps/"+doneApp+"/rerun").Header().Get("Location"); to != "/apps/"+someApp {
+	if to := request(h, http.MethodPost, "/jobs/"+doneApp+"/rerun").Header().Get("Location"); to != "/jobs/"+someApp {
 		t.Errorf("the button leads to %q, want the new job", to)
 	}
 	k.err = fmt.Errorf("%w: etl.py has expired", model.ErrNotFound)
-	refusal := request(h, http.MethodPost, "/apps/"+doneApp+"/rerun").Body.String()
-	wants(t, refusal, "<h1>The job was not started", "etl.py has expired", `href="/apps/`+doneApp+`">Back`)
+	refusal := request(h, http.MethodPost, "/jobs/"+doneApp+"/rerun").Body.String()
+	wants(t, refusal, "<h1>The job was not started", "etl.py has expired", `href="/jobs/`+doneApp+`">Back`)
 	lacks(t, refusal, "Check the address")
 	k.err = model.ErrOutcomeUnknown
-	lacks(t, request(h, http.MethodPost, "/apps/"+doneApp+"/rerun").Body.String(), "not started", "Reload the page")
+	lacks(t, request(h, http.MethodPost, "/jobs/"+doneApp+"/rerun").Body.String(), "not started", "Reload the page")
 }
 
 func TestJobPage_ScheduleWebhookAndReplacedJobs(t *testing.T) {
 	s := scheduleFake()
-	job, page := &s.snap.Cluster.Apps[0], func() string { return get(t, handlerOf(s), "/apps/"+someApp) }
+	job, page := &s.snap.Cluster.Jobs[0], func() string { return get(t, handlerOf(s), "/jobs/"+someApp) }
 	lacks(t, page(), "/schedules/", "webhook", "It replaces")
 	job.Name, job.Scheduled, job.ScheduledTime, job.Notify = "etl/nightly", true, "2026-11-30T02:00:00Z", "oncall"
 	job.Replaces, job.Replacing = []model.JobID{doneApp, expiredApp}, true
-	wants(t, page(), `href="`+nightlyPath+`"`, "Mon 2026-11-30 02:00 UTC", "webhook <strong>oncall", `href="/apps/`+doneApp,
+	wants(t, page(), `href="`+nightlyPath+`"`, "Mon 2026-11-30 02:00 UTC", "webhook <strong>oncall", `href="/jobs/`+doneApp,
 		expiredApp, "starts when every old process has exited")
-	lacks(t, page(), "/apps/"+expiredApp)
+	lacks(t, page(), "/jobs/"+expiredApp)
 	job.Scheduled = false
 	lacks(t, page(), "/schedules/")
 }
@@ -215,9 +216,9 @@ func TestJobPage_ScheduleWebhookAndReplacedJobs(t *testing.T) {
 func TestSetSchedule_BothKinds(t *testing.T) {
 	k := &fakeActions{}
 	h := handlerOf(newFake(), func(c *Config) { c.Actions = k })
-	for field, kind := range map[string]model.Kind{"app": model.KindBatch, "driver": model.KindDriver} {
+	for field, kind := range map[string]model.Kind{"client": model.KindBatch, "cluster": model.KindDriver} {
 		w := request(h, http.MethodPost, "/v1/schedules", body(`{"cron": "0 2 * * *", "time_zone": "Asia/Tokyo", "request_id": "r",
-			"`+field+`": {"name": "n", "command": ["true"], "notify": "data", "env": {"PGPASSWORD": "x"}}}`))
+			"job": {"deploy_mode": "`+field+`", "name": "n", "command": ["true"], "notify": "data", "env": {"PGPASSWORD": "x"}}}`))
 		if w.Code != http.StatusOK {
 			t.Fatalf("%s: status %d: %s", field, w.Code, w.Body)
 		}
@@ -233,19 +234,19 @@ func TestSetSchedule_BothKinds(t *testing.T) {
 }
 
 func TestSubmit_RetryDelay(t *testing.T) {
-	app, err := specOf(&apiv1.SubmitRequest{Command: []string{"true"}, Retries: new(int32(1)), RetryDelay: "2m"})
+	app, _, err := specOf(&apiv1.SubmitRequest{Command: []string{"true"}, Retries: new(int32(1)), RetryDelay: "2m"}, api.ClusterView{}, nil)
 	if err != nil || app.RetryDelayMs != 120_000 {
 		t.Errorf("a job has the delay %d and the error %v, want 2m", app.RetryDelayMs, err)
 	}
-	in := &apiv1.SubmitDriverRequest{Spark: &apiv1.SparkApplication{Resource: "file:/a.py"}, Supervise: true, RetryDelay: "2m"}
-	driver, _, err := driverSpecOf(in, api.ClusterView{Masters: []api.MasterView{{SparkAddr: "m1:7077"}}}, nil)
+	in := &apiv1.SubmitRequest{Spark: &apiv1.SparkApplication{Resource: "file:/a.py"}, Supervise: true, RetryDelay: "2m"}
+	driver, _, err := specOf(in, api.ClusterView{Masters: []api.MasterView{{SparkAddr: "m1:7077"}}}, nil)
 	if err != nil || driver.RetryDelayMs != 120_000 {
 		t.Errorf("a Spark driver has the delay %d and the error %v, want 2m", driver.RetryDelayMs, err)
 	}
 }
 
 func TestSubmitDriver_SparkReplacesAndNotifies(t *testing.T) {
-	spec, _, err := driverSpecOf(&apiv1.SubmitDriverRequest{
+	spec, _, err := specOf(&apiv1.SubmitRequest{
 		Spark: &apiv1.SparkApplication{Resource: "file:/a.py", Conf: map[string]string{"spark.app.name": "clicks"}}, Replace: true, Notify: "oncall",
 	}, api.ClusterView{Masters: []api.MasterView{{SparkAddr: "m:7077"}}}, nil)
 	if err != nil || !spec.Replace || spec.Notify != "oncall" {
@@ -262,7 +263,7 @@ func TestRuns_RequestIDCoversThePath(t *testing.T) {
 	}
 	seen := map[string]bool{"": true}
 	for _, path := range []string{
-		"/v1/apps/" + doneApp + "/rerun", "/v1/apps/" + someDriver + "/rerun", "/v1/schedules/ada/a/run", "/v1/schedules/ada/b/run", "/v1/schedules/bob/a/run",
+		"/v1/jobs/" + doneApp + "/rerun", "/v1/jobs/" + someDriver + "/rerun", "/v1/schedules/ada/a/run", "/v1/schedules/ada/b/run", "/v1/schedules/bob/a/run",
 	} {
 		const keyed = `{"request_id": "r"}`
 		first, retry, plain := send(path, keyed), send(path, keyed), send(path, "")
@@ -274,8 +275,8 @@ func TestRuns_RequestIDCoversThePath(t *testing.T) {
 }
 
 func TestSubmit_NotifyNeedsAName(t *testing.T) {
-	_, appErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, Notify: "oncall"})
-	_, _, driverErr := driverSpecOf(&apiv1.SubmitDriverRequest{Command: []string{"python"}, Notify: "oncall"}, api.ClusterView{}, nil)
+	_, _, appErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, Notify: "oncall"}, api.ClusterView{}, nil)
+	_, _, driverErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, DeployMode: "cluster", Notify: "oncall"}, api.ClusterView{}, nil)
 	for _, err := range []error{appErr, driverErr} {
 		wants(t, fmt.Sprint(err), "notify:", "set name")
 	}
@@ -284,6 +285,6 @@ func TestSubmit_NotifyNeedsAName(t *testing.T) {
 func TestSetSchedule_WarnsLikeTheCLI(t *testing.T) {
 	h := handlerOf(newFake(), func(c *Config) { c.Actions = &fakeActions{} })
 	w := request(h, http.MethodPost, "/v1/schedules", body(`{"cron": "*/90 * * * *",
-		"app": {"name": "n", "command": ["true"], "max_runtime": "90m"}}`))
+		"job": {"name": "n", "command": ["true"], "max_runtime": "90m"}}`))
 	wants(t, w.Header().Get("Hearth-Warning"), "every 90 minutes", "skip the next one")
 }

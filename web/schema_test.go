@@ -26,26 +26,23 @@ type apiSchema struct {
 func currentSchema() apiSchema {
 	s := apiSchema{Version: api.ViewVersion, Responses: make(map[string]map[string]string)}
 	for path, view := range map[string]any{
-		"/v1/cluster":      api.ClusterView{},
-		"/v1/masters":      MastersView{},
-		"/v1/workers":      WorkersView{},
-		"/v1/workers/{id}": WorkerDetail{},
-		"/v1/apps":         AppsView{},
-		"/v1/apps/{id}":    AppDetail{},
-		"/v1/usage":        api.UsageView{},
-		"/v1/alarms":       AlarmsView{},
-		"/v1/drivers":      DriversView{},
-		"/v1/drivers/{id}": DriverDetail{},
-		"/v1/queue":        api.WaitingView{},
-		"/v1/queues":       api.QueuesView{},
-		"/v1/why/{id}":     api.Why{},
-		"/v1/schema":       apiSchema{},
-		"/json":            sparkMaster{},
+		"/v1/cluster":       api.ClusterView{},
+		"/v1/masters":       MastersView{},
+		"/v1/workers":       WorkersView{},
+		"/v1/workers/{id}":  WorkerDetail{},
+		"/v1/jobs":          api.JobsResponse{},
+		"/v1/jobs/{id}":     JobDetail{},
+		"/v1/usage":         api.UsageView{},
+		"/v1/alarms":        AlarmsView{},
+		"/v1/queues":        api.QueuesView{},
+		"/v1/jobs/{id}/why": api.Why{},
+		"/v1/schema":        apiSchema{},
+		"/json":             sparkMaster{},
 
 		"/v1/schedules":                          api.SchedulesView{},
 		"/v1/schedules/{user}/{name}":            ScheduleDetail{},
 		"/v1/schedules/{user}/{name}/submission": api.SubmissionView{},
-		"/v1/apps/{id}/submission":               api.SubmissionView{},
+		"/v1/jobs/{id}/submission":               api.SubmissionView{},
 		"/v1/webhooks":                           api.WebhooksView{},
 	} {
 		fields := make(map[string]string)
@@ -155,10 +152,9 @@ func TestSchema_MatchesResponses(t *testing.T) {
 	schema := currentSchema()
 	for path, target := range map[string]string{
 		"/v1/cluster": "/v1/cluster", "/v1/masters": "/v1/masters", "/v1/workers": "/v1/workers?q=alpha", "/v1/workers/{id}": "/v1/workers/worker-1111111111",
-		"/v1/apps": "/v1/apps?ended=1", "/v1/apps/{id}": "/v1/apps/app-20261130120000-0001", "/v1/alarms": "/v1/alarms",
-		"/v1/drivers": "/v1/drivers?ended=1", "/v1/drivers/{id}": "/v1/drivers/driver-20261130120000-0001",
+		"/v1/jobs": "/v1/jobs?all", "/v1/jobs/{id}": "/v1/jobs/app-20261130120000-0001", "/v1/alarms": "/v1/alarms",
 		"/v1/schema": "/v1/schema", "/json": "/json", "/v1/usage": "/v1/usage",
-		"/v1/queue": "/v1/queue", "/v1/queues": "/v1/queues", "/v1/why/{id}": "/v1/why/app-20261130120000-0002",
+		"/v1/queues": "/v1/queues", "/v1/jobs/{id}/why": "/v1/jobs/app-20261130120000-0002/why",
 		"/v1/schedules": "/v1/schedules", "/v1/webhooks": "/v1/webhooks",
 	} {
 		var response map[string]any

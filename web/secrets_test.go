@@ -11,12 +11,12 @@ import (
 
 func TestSubmit_SecretsAndPasswordHint(t *testing.T) {
 	k := &fakeActions{}
-	w := request(handlerOf(newFake(), func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/apps",
+	w := request(handlerOf(newFake(), func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/jobs",
 		body(`{"command": ["true"], "secrets": {"DB": "db"}, "env": {"PGPASSWORD": "x"}}`))
 	wants(t, model.FormatSecrets(k.spec.Secrets), "DB=db")
 	wants(t, w.Header().Get("Hearth-Warning"), "PGPASSWORD may hold a password")
 
-	spec, warning, err := driverSpecOf(&apiv1.SubmitDriverRequest{
+	spec, warning, err := specOf(&apiv1.SubmitRequest{
 		Spark:   &apiv1.SparkApplication{Resource: "file:/a.py", Conf: map[string]string{"spark.a.password": "x"}},
 		Secrets: map[string]string{"spark.b.password": "db"},
 	}, api.ClusterView{Masters: []api.MasterView{{SparkAddr: "m:7077"}}}, nil)

@@ -44,27 +44,25 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 		return nil, fmt.Errorf("read cluster state: %w", err)
 	}
 	snap.sums = snap.sumUp()
-	snap.sortWork()
 	snap.sortedWorkers = degradedFirst(snap.Cluster.Workers)
 	snap.noWorkers, snap.findings = attention.WhyNoWorkers(snap.Cluster.Workers), &findings{}
+	snap.health = sync.OnceValue(func() attention.ClusterHealth { return attention.Health(snap.Cluster) })
 	snap.names = sync.OnceValue(snap.namesByID)
 	snap.exportedJobs = sync.OnceValue(func() []*model.NamedJob { return selectExportedJobs(snap.NamedJobs) })
 	c.snap, c.taken, c.cost = &snap, time.Now(), time.Since(began)
 	return c.snap, nil
 }
 
-func (s *Snapshot) sortWork() {
-	s.newest = append(newestFirst(s.Cluster.Apps), s.Ended...)
-}
-
 func (s *Snapshot) namesByID() map[string]string {
 	names := make(map[string]string)
-	for i := range s.newest {
-		job := &s.newest[i]
-		names[string(job.ID)] = job.Name
-		if job.ClusterDriver != nil {
-			for _, app := range job.ClusterDriver.Apps {
-				names[string(app)] = job.Name
+	for _, jobs := range [][]api.JobView{s.Cluster.Jobs, s.Ended} {
+		for i := range jobs {
+			job := &jobs[i]
+			names[string(job.ID)] = job.Name
+			if job.ClusterDriver != nil {
+				for _, app := range job.ClusterDriver.Apps {
+					names[string(app)] = job.Name
+				}
 			}
 		}
 	}
@@ -75,33 +73,17 @@ func (s *Snapshot) namesByID() map[string]string {
 	return names
 }
 
-// visibleTo returns the snapshot without what who may not see. Handlers filter and sort the result,
-// so that a search cannot probe hidden text.
-func (s *Snapshot) visibleTo(who api.Reader) *Snapshot {
-	if who.Role == model.RoleOperator {
-		return s
-	}
-	c := *s
-	job := func(v api.JobView) api.JobView { return s.jobFor(who, v) }
-	driver := func(v api.DriverView) api.DriverView { return s.driverFor(who, v) }
-	c.Cluster.Apps, c.Ended = mapped(s.Cluster.Apps, job), mapped(s.Ended, job)
-	c.AppRecords, c.EndedAppRecords = mapped(s.AppRecords, who.Job), mapped(s.EndedAppRecords, who.Job)
-	c.Drivers, c.EndedDrivers = mapped(s.Drivers, driver), mapped(s.EndedDrivers, driver)
-	c.sortWork()
-	return &c
-}
-
 // status returns the view of the RPC Status. s may have jobs that who may not see.
 func (s *Snapshot) status(who api.Reader) api.ClusterView {
 	status := s.Cluster
-	status.Apps = []api.JobView{}
+	status.Jobs = []api.JobView{}
 	var shortlist attention.Shortlist
-	for i := range s.Cluster.Apps {
-		if shortlist.Add(&s.Cluster.Apps[i]) {
-			status.Apps = append(status.Apps, s.jobFor(who, s.Cluster.Apps[i]))
+	for i := range s.Cluster.Jobs {
+		if shortlist.Add(&s.Cluster.Jobs[i]) {
+			status.Jobs = append(status.Jobs, s.jobFor(who, s.Cluster.Jobs[i]))
 		}
 	}
-	status.ActiveApps, status.CrashingApps = shortlist.Active, shortlist.Crashing
+	status.ActiveJobs, status.CrashingJobs = shortlist.Active, shortlist.Crashing
 	return status
 }
 
@@ -183,9 +165,6 @@ type Totals struct {
 	CoresAllocated  int
 	Memory          int64 // MiB
 	MemoryAllocated int64
-	Masters         int
-	Healthy         int
-	Voters          int
 	Live            int // executors that count against targets
 	Running         int
 	Holding         int // executors that hold resources, including those being killed
@@ -238,15 +217,6 @@ func (s *Snapshot) sumUp() Totals {
 			}
 		}
 	}
-	for _, m := range s.Cluster.Masters {
-		t.Masters++
-		if m.Healthy {
-			t.Healthy++
-		}
-		if m.Voter {
-			t.Voters++
-		}
-	}
 	for state, n := range s.Executors {
 		t.Holding += n
 		if state.Live() {
@@ -257,8 +227,8 @@ func (s *Snapshot) sumUp() Totals {
 	if t.CoresAllocated == 0 {
 		t.Used = api.UsedViewOf(model.Used{})
 	}
-	for i := range s.Cluster.Apps {
-		if attention.Waits(&s.Cluster.Apps[i]) {
+	for i := range s.Cluster.Jobs {
+		if attention.Waits(&s.Cluster.Jobs[i]) {
 			t.JobsWaiting++
 		} else {
 			t.JobsRunning++

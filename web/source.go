@@ -17,31 +17,27 @@ import (
 type Source interface {
 	// Snapshot describes the cluster at a single Raft index. It hides nothing.
 	Snapshot() (Snapshot, error)
-	// App describes one job with its attempts and executors; see api.JobRequest.Merge. id is an ID, a unique prefix
-	// or the name of one of who's jobs. The error wraps model.ErrNotFound or model.ErrInvalid.
+	// App describes one job with its attempts and executors. id is as in api.JobRequest. The error wraps
+	// model.ErrNotFound or model.ErrInvalid.
 	App(who api.Reader, id string) (api.JobView, error)
-	// Driver is like App for a cluster-mode driver and its attempts.
-	Driver(who api.Reader, id string) (api.DriverView, error)
+	// JobToKill returns the ID of the job that id stands for with api.JobRequest.Unique.
+	JobToKill(who api.Reader, id string) (model.JobID, error)
 	// Resolve returns the full ID of the application or driver that id stands for. It is like App, but cheap, and
 	// an application's ID or a prefix of it never becomes its driver's. A name stands for the job's own ID.
 	Resolve(who api.Reader, id string) (model.JobID, error)
-	// AppRecord describes the application with exactly this ID and its executors, without its driver.
+	// AppRecord describes the application or the driver with exactly this ID; see api.JobRequest.RecordOnly.
 	AppRecord(who api.Reader, id model.JobID) (api.JobView, error)
 	// Why explains why a job is waiting or has failed. It resolves id like App.
 	Why(who api.Reader, id string) (api.Why, error)
 	// Explainer returns a function like Why for full IDs that shares its work between calls. It
 	// returns the zero value for an unknown ID and is not safe for concurrent use.
 	Explainer(who api.Reader) func(model.JobID) api.Why
-	// Jobs and Waiting list one page, like the RPCs.
+	// Jobs lists one page of jobs, like the RPC.
 	Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error)
-	Waiting(who api.Reader, page api.Page) (api.WaitingView, error)
-	// AllWaiting and AllSchedules return whole lists, which the web UI searches and sorts. user may be empty.
-	AllWaiting(who api.Reader) []api.Why
+	// AllSchedules returns the whole list, which the web UI searches and sorts. user may be empty.
 	AllSchedules(who api.Reader, user string) []api.ScheduleView
 	// UsageReport sums what past and current processes were allocated and what they used.
 	UsageReport(ctx context.Context, req api.UsageRequest) (api.UsageView, error)
-	// History lists one page of terminated jobs.
-	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
 	// Schedules lists one page of schedules, each with its latest api.MaxListedRuns runs.
 	Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error)
 	// Schedule describes one schedule with all of its recorded runs. The error wraps model.ErrNotFound.
@@ -73,14 +69,15 @@ type Source interface {
 
 // Account is what a user has apart from their jobs.
 type Account struct {
-	Limit model.Limit
+	Limit  model.Limit
+	Groups []string
 	// ConnectServer is the active driver that runs the user's Spark Connect server, or empty.
 	ConnectServer model.JobID
 }
 
 // Snapshot is a consistent, immutable view of the replicated state.
 type Snapshot struct {
-	Cluster api.ClusterView // its Apps are all active jobs; see status
+	Cluster api.ClusterView // its Jobs are all active jobs, without their Wait; see status
 	// Ended holds the retained terminated jobs, newest first.
 	Ended []api.JobView
 	// AppRecords and EndedAppRecords hold the applications without their drivers, in the same orders. With
@@ -119,10 +116,10 @@ type Snapshot struct {
 
 	// Totals and sorted lists, computed once by SnapshotCache.
 	sums          Totals
-	newest        []api.JobView
 	sortedWorkers []api.WorkerView
 	names         func() map[string]string // by ID; built on first use
 	noWorkers     string                   // see attention.WhyNoWorkers
+	health        func() attention.ClusterHealth
 	findings      *findings
 	exportedJobs  func() []*model.NamedJob // those that have metrics; selected on first use
 }

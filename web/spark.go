@@ -341,7 +341,7 @@ func (h *Handler) sparkAppPage(w http.ResponseWriter, r *http.Request, s *Snapsh
 	b.SparkPath = true
 	for _, records := range [][]api.JobView{s.AppRecords, s.EndedAppRecords} {
 		if i := slices.IndexFunc(records, func(a api.JobView) bool { return string(a.ID) == id }); i >= 0 {
-			b.UI = records[i]
+			b.UI = readerOf(r).Job(records[i])
 		}
 	}
 	h.showJob(w, r, s, b)

@@ -163,11 +163,11 @@ func TestSparkJSON_MainClass(t *testing.T) {
 func TestSparkJSON_OmitsWaitingWorkFirst(t *testing.T) {
 	const apps = 2000
 	s := newFake()
-	s.snap.Cluster.Apps = nil
+	s.snap.Cluster.Jobs = nil
 	for i := range apps {
-		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, strings.Repeat("<", model.MaxNameBytes), model.JobWaiting, "", ""))
+		s.snap.Cluster.Jobs = append(s.snap.Cluster.Jobs, fakeApp(i, strings.Repeat("<", model.MaxNameBytes), model.JobWaiting, "", ""))
 	}
-	s.snap.Cluster.Apps[apps-1].State = model.JobRunning
+	s.snap.Cluster.Jobs[apps-1].State = model.JobRunning
 	for _, path := range []string{"/json/", "/json/activeapps"} {
 		body := get(t, handlerOf(s), path)
 		var got sparkMaster
@@ -183,7 +183,7 @@ func TestSparkJSON_OmitsWaitingWorkFirst(t *testing.T) {
 
 func TestSparkJSON_HidesTheWorkOfOthers(t *testing.T) {
 	s := newFake()
-	s.snap.Cluster.Apps[0].User, s.snap.Cluster.Apps[0].Reason = "bob", "hunter2"
+	s.snap.Cluster.Jobs[0].User, s.snap.Cluster.Jobs[0].Reason = "bob", "hunter2"
 	s.snap.Drivers[0].User, s.snap.Drivers[0].MainClass = "bob", "hunter2"
 	h := handlerOf(s, func(c *Config) { c.Gate = tokenGate{} })
 	for _, path := range []string{"/json/", "/v1/cluster"} {

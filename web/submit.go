@@ -6,14 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
-	"github.com/hearthd/hearth/spark/submit"
 )
 
 const (
@@ -23,38 +24,90 @@ const (
 	anonymousUser = "http"
 )
 
-// specOf converts a request to a valid spec, with the defaults of `hearth submit`. The error lists
-// all invalid fields.
-func specOf(in *apiv1.SubmitRequest) (model.JobSpec, error) {
-	if len(in.GetCommand()) == 0 {
-		return model.JobSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
+// specOf converts a request to a valid spec, with the defaults of `hearth submit` or `hearth spark submit`. Only a
+// Spark application depends on cluster and sparkDefaults. warning names the settings that have no effect, or that
+// should be secrets.
+func specOf(
+	in *apiv1.SubmitRequest, cluster api.ClusterView, sparkDefaults map[string]string,
+) (spec model.JobSpec, warning string, err error) {
+	if (len(in.GetCommand()) == 0) == (in.GetSpark() == nil) {
+		return spec, "", invalid(`set either command or spark; `+
+			`send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
 	}
-	if err := checkName(in.GetName(), in); err != nil {
-		return model.JobSpec{}, err
+	kind, err := kindOf(in)
+	if err != nil {
+		return spec, "", err
 	}
-	spec, err := commonSpecOf(in, config.DefaultSubmitMemory)
-	spec.Kind, spec.Command.Dir, spec.Prefer = model.KindService, in.GetChdir(), in.GetPrefer()
-	spec.CoresMax, spec.MinExecutors = int(in.GetMaxCores()), int(in.GetMinExecutors())
-	if spec.CoresMax > 0 && spec.CoresMax < spec.Profile.Cores {
-		err = errors.Join(err, invalid("max_cores %d: must be at least cores (%d)", spec.CoresMax, spec.Profile.Cores))
+	spec, err = commonSpecOf(in, kind)
+	err = errors.Join(checkName(in), checkFields(in, kind), checkCounts(in), err)
+	if kind == model.KindDriver {
+		spec.Supervise = in.GetSupervise()
+	} else {
+		err = errors.Join(err, setExecutors(&spec, in))
 	}
-	err = errors.Join(checkCounts(map[string]*int32{
-		"completions": in.Completions, "executors": in.Executors,
-		"cores": in.Cores, "max_cores": in.MaxCores, "min_executors": in.MinExecutors,
-	}), setTarget(&spec, in), err)
-	if err == nil {
-		err = spec.Validate()
+	if in.Retries != nil {
+		spec.LimitRetries(int(in.GetRetries()))
 	}
-	return spec, err
+	switch {
+	case err != nil:
+		return model.JobSpec{}, "", err
+	case in.GetSpark() != nil:
+		return sparkSpecOf(in, spec.Files, cluster, sparkDefaults)
+	}
+	return spec, model.SecretHint(spec.Command.Env, nil), spec.Validate()
+}
+
+// kindOf returns the kind of job that a request asks for.
+func kindOf(in *apiv1.SubmitRequest) (model.Kind, error) {
+	switch mode := in.GetDeployMode(); {
+	case mode != "" && mode != "client" && mode != "cluster":
+		return "", invalid("deploy_mode %.64q: must be client or cluster", mode)
+	case mode == "client" && in.GetSpark() != nil:
+		return "", invalid("deploy_mode client: the driver of a Spark application that is sent to the masters " +
+			"runs in the cluster; omit deploy_mode, or run spark-submit yourself")
+	case mode == "cluster" || in.GetSpark() != nil:
+		return model.KindDriver, nil
+	case in.GetService():
+		return model.KindService, nil
+	}
+	return model.KindBatch, nil
+}
+
+// checkFields rejects the fields that would have no effect on a job of this kind.
+func checkFields(in *apiv1.SubmitRequest, kind model.Kind) error {
+	what, fields := "a batch job", []protoreflect.Name{"supervise"}
+	if kind == model.KindService {
+		what, fields = "a service", []protoreflect.Name{"supervise", "completions"}
+	} else if kind == model.KindDriver {
+		what = "a job in cluster mode"
+		fields = []protoreflect.Name{
+			"service", "completions", "executors", "max_cores", "min_executors", "chdir", "prefer",
+		}
+	}
+	var errs []error
+	message := in.ProtoReflect()
+	for _, name := range fields {
+		if message.Has(message.Descriptor().Fields().ByName(name)) {
+			errs = append(errs, invalid("%s: does not apply to %s; remove it", name, what))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", model.ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// checkCounts rejects an explicit 0, which would otherwise select the default.
-func checkCounts(counts map[string]*int32) error {
+// checkCounts rejects negative counts, and an explicit 0 where it would select the default.
+func checkCounts(in *apiv1.SubmitRequest) error {
+	counts := map[string]*int32{
+		"completions": in.Completions, "executors": in.Executors,
+		"cores": in.Cores, "max_cores": in.MaxCores, "min_executors": in.MinExecutors,
+	}
 	var errs []error
+	if in.GetRetries() < 0 {
+		errs = append(errs, invalid("retries %d: must not be negative", in.GetRetries()))
+	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		if n := counts[name]; n != nil && *n < 1 {
 			errs = append(errs, invalid("%s %d: must be at least 1; omit it for the default", name, *n))
@@ -63,18 +116,20 @@ func checkCounts(counts map[string]*int32) error {
 	return errors.Join(errs...)
 }
 
-// setTarget sets the number of executors, and makes spec a batch job unless it is a service.
-func setTarget(spec *model.JobSpec, in *apiv1.SubmitRequest) error {
+// setExecutors completes the spec of a batch job or a service.
+func setExecutors(spec *model.JobSpec, in *apiv1.SubmitRequest) error {
+	spec.Command.Dir, spec.Prefer = in.GetChdir(), in.GetPrefer()
+	spec.CoresMax, spec.MinExecutors = int(in.GetMaxCores()), int(in.GetMinExecutors())
+	if spec.CoresMax > 0 && spec.CoresMax < spec.Profile.Cores {
+		return invalid("max_cores %d: must be at least cores (%d)", spec.CoresMax, spec.Profile.Cores)
+	}
 	spec.Executors = int(cmp.Or(in.GetExecutors(), in.GetCompletions(), 1))
 	switch {
-	case !in.GetService():
-		spec.Kind, spec.Completions = model.KindBatch, int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
-		spec.Retries = int(in.GetRetries())
-		if in.Retries == nil && spec.Completions > 1 {
+	case spec.Kind == model.KindBatch:
+		spec.Completions = int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
+		if spec.Completions > 1 {
 			spec.Retries = config.DefaultArrayRetries
 		}
-	case in.Completions != nil || in.Retries != nil:
-		return invalid("completions and retries apply to jobs; remove them or service")
 	case in.Executors == nil && spec.CoresMax > 0:
 		spec.Executors = model.TargetUnlimited
 		return nil
@@ -85,34 +140,15 @@ func setTarget(spec *model.JobSpec, in *apiv1.SubmitRequest) error {
 	return nil
 }
 
-// commonFields are the fields that both bodies of a submission have.
-type commonFields interface {
-	GetName() string
-	GetQueue() string
-	GetCommand() []string
-	GetRequire() map[string]string
-	GetDisconnect() string
-	GetEnforceMemory() bool
-	GetMaxFailures() int32
-	GetRequirements() string
-	GetPython() string
-	GetCores() int32
-	GetMemory() string
-	GetMaxRuntime() string
-	GetKillGrace() string
-	GetRetryDelay() string
-	GetResources() map[string]int32
-	GetEnv() map[string]string
-	GetSecrets() map[string]string
-	GetFiles() map[string]string
-	GetReplace() bool
-	GetNotify() string
+// givenName returns the name that the user has chosen, or "" if the job gets a default one.
+func givenName(in *apiv1.SubmitRequest) string {
+	return cmp.Or(in.GetName(), in.GetSpark().GetConf()["spark.app.name"])
 }
 
 // checkName keeps a default name, such as python, from making one job of unrelated ones.
-func checkName(name string, in commonFields) error {
+func checkName(in *apiv1.SubmitRequest) error {
 	switch {
-	case name != "":
+	case givenName(in) != "":
 	case in.GetReplace():
 		return invalid("replace: kills your other jobs with the same name, so it needs one; set name")
 	case in.GetNotify() != "":
@@ -121,18 +157,22 @@ func checkName(name string, in commonFields) error {
 	return nil
 }
 
-// commonSpecOf returns a spec that lacks its kind. The error lists all invalid fields.
-func commonSpecOf(in commonFields, defaultMemory string) (model.JobSpec, error) {
+// commonSpecOf converts the fields that every kind of job has. The error lists all invalid ones.
+func commonSpecOf(in *apiv1.SubmitRequest, kind model.Kind) (model.JobSpec, error) {
 	var errs []error
+	defaultMemory := config.DefaultSubmitMemory
+	if kind == model.KindDriver {
+		defaultMemory = config.DefaultDriverMemory
+	}
 	memory, err := model.ParseMemory(cmp.Or(in.GetMemory(), defaultMemory))
 	if err != nil || memory < 1 {
 		errs = append(errs, invalid("memory %.64q: must be a size such as 512m or 4g, from 1m to %s",
 			in.GetMemory(), model.FormatMemory(model.MaxMemoryMiB)))
 	}
-	runtime, err := time.ParseDuration(cmp.Or(in.GetMaxRuntime(), "0"))
+	runtime, err := model.ParseDuration(cmp.Or(in.GetMaxRuntime(), "0"))
 	tooShort := runtime != 0 && runtime < time.Millisecond
 	if err != nil || tooShort {
-		errs = append(errs, invalid("max_runtime %.64q: must be a duration of at least 1ms, such as 30s or 2h",
+		errs = append(errs, invalid("max_runtime %.64q: must be a duration of at least 1ms, such as 90m or 2d",
 			in.GetMaxRuntime()))
 	}
 	profile := model.Profile{Cores: int(cmp.Or(in.GetCores(), 1)), MemoryMiB: memory, Resources: make(map[string]int)}
@@ -140,8 +180,9 @@ func commonSpecOf(in commonFields, defaultMemory string) (model.JobSpec, error) 
 		Command: model.Command{Argv: in.GetCommand()}, Require: in.GetRequire(),
 		EnforceMemory: in.GetEnforceMemory(), Secrets: in.GetSecrets(),
 		Disconnect:   model.DisconnectPolicy(in.GetDisconnect()).Effective(),
-		MaxRuntimeMs: runtime.Milliseconds(), MaxFailures: int(in.GetMaxFailures()),
-		Python: model.NewPython(in.GetRequirements(), in.GetPython()), Replace: in.GetReplace(), Notify: in.GetNotify(),
+		MaxRuntimeMs: runtime.Milliseconds(),
+		Python:       model.NewPython(in.GetRequirements(), in.GetPython()),
+		Replace:      in.GetReplace(), Notify: in.GetNotify(),
 	}
 	if in.GetKillGrace() != "" {
 		p.KillGraceMs, err = config.ParseKillGrace(in.GetKillGrace())
@@ -171,39 +212,11 @@ func commonSpecOf(in commonFields, defaultMemory string) (model.JobSpec, error) 
 		p.Files = append(p.Files, model.File{Name: name, Mode: 0o644, Data: []byte(in.GetFiles()[name])})
 	}
 	spec := model.JobSpec{
-		Name: in.GetName(), User: anonymousUser, Queue: in.GetQueue(), ProcessSpec: p, Profile: profile,
+		Kind: kind, Name: in.GetName(), User: anonymousUser, Queue: in.GetQueue(), ProcessSpec: p, Profile: profile,
 	}
 	spec.Named = spec.Name != ""
 	if !spec.Named && len(p.Command.Argv) > 0 {
 		spec.Name = model.ProgramName(p.Command.Argv[0], "command")
 	}
 	return spec, errors.Join(errs...)
-}
-
-// addCommonProperties is the counterpart of commonSpecOf for a Spark driver, whose spec comes from its properties.
-// It adds those of the fields that are set.
-func addCommonProperties(props map[string]string, in commonFields) {
-	for key, value := range map[string]string{
-		"spark.app.name": in.GetName(), "spark.driver.memory": in.GetMemory(), submit.QueueProperty: in.GetQueue(),
-		submit.MaxRuntimeProperty: in.GetMaxRuntime(), submit.KillGraceProperty: in.GetKillGrace(),
-		submit.DisconnectProperty: in.GetDisconnect(), submit.NotifyProperty: in.GetNotify(),
-		model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
-		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()), submit.RetryDelayProperty: in.GetRetryDelay(),
-	} {
-		if value != "" {
-			props[key] = value
-		}
-	}
-	if n := in.GetCores(); n != 0 {
-		props["spark.driver.cores"] = strconv.Itoa(int(n))
-	}
-	if n := in.GetMaxFailures(); n != 0 {
-		props[submit.MaxFailuresProperty] = strconv.Itoa(int(n))
-	}
-	if in.GetReplace() {
-		props[submit.ReplaceProperty] = "true"
-	}
-	for name, amount := range in.GetResources() {
-		props["spark.driver.resource."+name+".amount"] = strconv.Itoa(int(amount))
-	}
 }

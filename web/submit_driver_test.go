@@ -17,7 +17,7 @@ func postDriver(t *testing.T, fields string) (model.JobSpec, http.Header) {
 	t.Helper()
 	k, s := &fakeActions{}, newFake()
 	s.snap.Cluster.Masters[0].SparkAddr = "m1:7077"
-	w := request(handlerOf(s, func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/drivers", body("{"+fields+"}"))
+	w := request(handlerOf(s, func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/jobs", body(`{"deploy_mode": "cluster", `+fields+"}"))
 	if !strings.Contains(w.Body.String(), `"id": "driver-1"`) {
 		t.Fatalf("got %d %s, want the driver's ID", w.Code, w.Body)
 	}

@@ -13,8 +13,8 @@ import (
 
 func TestSubmit_Requirements(t *testing.T) {
 	want, cluster := model.NewPython("pandas\nnumpy", "3.12"), api.ClusterView{Masters: []api.MasterView{{SparkAddr: "master:7077"}}}
-	job, jobErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, Requirements: want.Requirements, Python: want.Version})
-	driver, _, err := driverSpecOf(&apiv1.SubmitDriverRequest{
+	job, _, jobErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, Requirements: want.Requirements, Python: want.Version}, cluster, nil)
+	driver, _, err := specOf(&apiv1.SubmitRequest{
 		Spark: &apiv1.SparkApplication{Resource: "file:/etl.py"}, Requirements: want.Requirements, Python: want.Version,
 	}, cluster, nil)
 	if err := errors.Join(jobErr, err); err != nil {
@@ -29,7 +29,7 @@ func TestSubmit_Requirements(t *testing.T) {
 }
 
 func TestSubmit_SparkDefaults(t *testing.T) {
-	spec, _, err := driverSpecOf(&apiv1.SubmitDriverRequest{Spark: &apiv1.SparkApplication{Resource: "file:/etl.py"}, Memory: "2g"},
+	spec, _, err := specOf(&apiv1.SubmitRequest{Spark: &apiv1.SparkApplication{Resource: "file:/etl.py"}, Memory: "2g"},
 		api.ClusterView{Masters: []api.MasterView{{SparkAddr: "master:7077"}}}, map[string]string{"spark.driver.cores": "3", "spark.driver.memory": "5g"})
 	if err != nil || spec.Profile.Cores != 3 || spec.Profile.HeapMiB() != 2048 {
 		t.Errorf("got %+v, %v; want 3 cores and 2g", spec.Profile, err)

@@ -49,16 +49,14 @@ func processesOf(job api.JobView) []api.ExecutorView {
 // executors, so the names include the application if the job has several.
 func processNamer(job api.JobView) func(api.ExecutorView) string {
 	several := slices.ContainsFunc(job.Executors, func(e api.ExecutorView) bool {
-		return e.App != job.Executors[0].App
+		return e.Job != job.Executors[0].Job
 	})
 	return func(e api.ExecutorView) string {
-		switch {
-		case model.IsDriver(e.App):
-			return fmt.Sprintf("driver attempt %d", e.ID)
-		case several:
-			return fmt.Sprintf("executor %d of %s", e.ID, e.App)
+		name := processName(model.ExecutorRef{Job: e.Job, Executor: e.ID})
+		if several && !model.IsDriver(e.Job) {
+			return name + " of " + string(e.Job)
 		}
-		return fmt.Sprintf("executor %d", e.ID)
+		return name
 	}
 }
 
@@ -124,9 +122,9 @@ func barOf(name string, e api.ExecutorView, now time.Time) timelineBar {
 	if to.Before(from) { // the times come from the clocks of different masters
 		to = from
 	}
-	text := fmt.Sprintf("%s: %s, %s, %s", name, shownState(e), span(to.Sub(from)), exitStatus(e))
+	text := fmt.Sprintf("%s: %s, %s, %s", name, e.ShownState(), span(to.Sub(from)), exitStatus(e))
 	return timelineBar{
-		From: unixSeconds(from), To: unixSeconds(to), Tone: tone(shownState(e)),
+		From: unixSeconds(from), To: unixSeconds(to), Tone: processBadge(e).Tone,
 		Text: strings.TrimSuffix(text, ", "),
 	}
 }

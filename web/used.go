@@ -2,89 +2,114 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 )
 
-// usedFigure is the input of the template "used", which shows what is used of one resource beside what is
-// allocated.
+// usedFigure is the input of the templates "used" and "bar", which show one resource.
+//
+// Every bar means the same. Its light part is what is allocated, and its dark part is what is used. The whole
+// track is the capacity, so a job or a process, which has no capacity of its own, shows no empty track.
 type usedFigure struct {
 	Used      string // empty if it is not measured
-	Allocated string // empty if nothing is allocated
+	Allocated string // empty if nothing is allocated and there is no capacity
+	Capacity  string // empty unless this is a worker, a queue or the cluster
 	Note      string // why Used is empty, or what it leaves out
-	// UsedPercent and AllocatedPercent are the lengths of the two bars. The larger of them is 100.
-	UsedPercent, AllocatedPercent int
+	// The lengths of the parts of the bar. The largest is 100.
+	UsedPercent, AllocatedPercent, CapacityPercent int
 }
 
-// figureOf formats two amounts of the same unit. used is nil if it is not measured.
-func figureOf(used *float64, allocated float64, note string, format func(float64) string) usedFigure {
-	f := usedFigure{Note: note}
-	if allocated > 0 {
-		f.Allocated, f.AllocatedPercent = format(allocated), 100
+// figureOf formats amounts of one unit. used is nil if it is not measured, and capacity is 0 if there is none.
+func figureOf(used *float64, allocated, capacity float64, note string, format func(float64) string) usedFigure {
+	f := usedFigure{Note: cmp.Or(note, "not measured")}
+	var measured float64
+	if used != nil {
+		measured, f.Used, f.Note = *used, format(*used), note
 	}
-	if used == nil {
-		f.Note = cmp.Or(note, "not measured")
+	if allocated == 0 && capacity == 0 {
 		return f
 	}
-	f.Used = format(*used)
-	if allocated > 0 {
-		whole := max(*used, allocated)
-		f.UsedPercent, f.AllocatedPercent = int(100**used/whole), int(100*allocated/whole)
+	f.Allocated = format(allocated)
+	if capacity > 0 {
+		f.Capacity = format(capacity)
 	}
+	whole := max(measured, allocated, capacity)
+	length := func(amount float64) int { return sharePercent(amount / whole) }
+	f.UsedPercent, f.AllocatedPercent, f.CapacityPercent = length(measured), length(allocated), length(capacity)
 	return f
 }
 
-func usedCores(u api.UsedView, allocated int) usedFigure {
-	return figureOf(u.Cores, float64(allocated), u.Note, threeDigits)
+func usedCores(u api.UsedView, allocated, capacity int) usedFigure {
+	return figureOf(u.Cores, float64(allocated), float64(capacity), u.Note, threeDigits)
 }
 
-func usedMemory(u api.UsedView, allocatedMiB int64) usedFigure {
-	return figureOf(floatOf(u.MemoryMiB), float64(allocatedMiB), u.Note, memoryText)
+func usedMemory(u api.UsedView, allocatedMiB, capacityMiB int64) usedFigure {
+	return figureOf(floatOf(u.MemoryMiB), float64(allocatedMiB), float64(capacityMiB), u.Note, memoryText)
 }
 
 // usedDisk has no allocation, because the scheduler does not allocate scratch disk.
-func usedDisk(u api.UsedView) usedFigure { return figureOf(floatOf(u.DiskMiB), 0, u.Note, memoryText) }
-
-// usedCPUTime is for a process that has exited. In its record, zero means that nothing was measured.
-func usedCPUTime(cpuMs, allocatedMs int64) usedFigure {
-	return figureOf(nonZero(cpuMs), float64(allocatedMs), "", func(ms float64) string { return coreTime(int64(ms)) })
+func usedDisk(u api.UsedView) usedFigure {
+	return figureOf(floatOf(u.DiskMiB), 0, 0, u.Note, memoryText)
 }
 
-// usedPeakMemory is like usedCPUTime for the most memory that one process has used.
-func usedPeakMemory(peakMiB, allocatedMiB int64) usedFigure {
-	return figureOf(nonZero(peakMiB), float64(allocatedMiB), "", memoryText)
+// peakMemory shows the most memory that one process has used. In a record, zero means that nothing was measured.
+func peakMemory(peakMiB, allocatedMiB int64) usedFigure {
+	return figureOf(nonZero(peakMiB), float64(allocatedMiB), 0, "", memoryText)
 }
 
-// totalCPU is for a job that has ended. It compares the CPU time with the allocation of the processes that were
-// measured, so that a lost process does not look idle. allocatedMs is that of all processes, or 0 if unknown.
-func totalCPU(f api.FootprintView, allocatedMs int64) usedFigure {
-	return totalFigure(f.CPUMs, f.MeasuredCoreMs, allocatedMs, func(ms float64) string { return coreTime(int64(ms)) })
+// processCores shows the cores that a process uses now or, once it has exited, has used on average.
+func processCores(e api.ExecutorView) usedFigure {
+	return figureOf(processCoresOf(&e), float64(e.Cores), 0, e.Used.Note, threeDigits)
 }
 
-// totalMemory is like totalCPU for memory multiplied by time.
-func totalMemory(f api.FootprintView, allocatedMiBMs int64) usedFigure {
-	const gibSecond = 1024 * 1000
-	unit, name := 1000.0, " MiB·s"
-	switch whole := max(allocatedMiBMs, f.MeasuredMemoryMiBMs); {
-	case whole >= 3600*gibSecond:
-		unit, name = 3600*gibSecond, " GiB·h"
-	case whole >= gibSecond:
-		unit, name = gibSecond, " GiB·s"
+func processCoresOf(e *api.ExecutorView) *float64 {
+	if !e.Terminal {
+		return e.Used.Cores
 	}
-	format := func(mibMs float64) string { return threeDigits(mibMs/unit) + name }
-	return totalFigure(f.UsedMemoryMiBMs, f.MeasuredMemoryMiBMs, allocatedMiBMs, format)
+	ended := timeOr(e.EndedAt, time.Time{})
+	elapsedMs := ended.Sub(timeOr(e.PlacedAt, ended)).Milliseconds()
+	if e.CPUMs == 0 || elapsedMs <= 0 {
+		return nil
+	}
+	return new(float64(e.CPUMs) / float64(elapsedMs))
 }
 
-func totalFigure(used, measured, allocated int64, format func(float64) string) usedFigure {
+// meanCores shows the cores of a terminated job, averaged over its duration.
+func meanCores(job api.JobView) usedFigure {
+	f := job.Footprint
+	return meanFigure(f.CPUMs, f.MeasuredCoreMs, job.CoreMs, int64(f.PeakCores), job.ElapsedMs, threeDigits)
+}
+
+// meanMemory is like meanCores for memory.
+func meanMemory(job api.JobView) usedFigure {
+	f := job.Footprint
+	used, measured := f.UsedMemoryMiBMs, f.MeasuredMemoryMiBMs
+	return meanFigure(used, measured, job.MemoryMiBMs, f.PeakMemoryMiB, job.ElapsedMs, memoryText)
+}
+
+// meanFigure takes amounts that are multiplied by ms. It compares the use with the allocation of the processes that
+// were measured, so that a lost process does not look idle. allocated is that of all processes.
+//
+// peak is the largest allocation, or 0 if it is not known. It limits the mean allocation, because the processes of a
+// killed job hold their resources for a moment after the job has ended.
+func meanFigure(used, measured, allocated, peak, elapsedMs int64, format func(float64) string) usedFigure {
+	if elapsedMs == 0 {
+		return figureOf(nil, 0, 0, "", format)
+	}
+	mean := func(sum int64) float64 { return float64(sum) / float64(elapsedMs) }
+	meanAllocation := func(sum int64) float64 { return mean(min(sum, cmp.Or(peak*elapsedMs, sum))) }
 	if measured == 0 {
-		return figureOf(nil, float64(allocated), "", format)
+		return figureOf(nil, meanAllocation(allocated), 0, "", format)
 	}
 	note := ""
 	if left := allocated - measured; left > allocated/100 {
-		note = "leaves out " + format(float64(left)) + " allocated to processes that were not measured"
+		note = fmt.Sprintf("leaves out %d%% of the allocation, whose processes were not measured", 100*left/allocated)
 	}
-	return figureOf(new(float64(used)), float64(measured), note, format)
+	return figureOf(new(mean(used)), meanAllocation(measured), 0, note, format)
 }
 
 func floatOf(n *int64) *float64 {
@@ -109,10 +134,10 @@ func threeDigits(n float64) string {
 	case n >= 10:
 		return strconv.FormatFloat(n, 'f', 1, 64)
 	}
-	return strconv.FormatFloat(n, 'f', 2, 64)
+	return strings.TrimSuffix(strconv.FormatFloat(n, 'f', 2, 64), ".00")
 }
 
-func memoryText(mib float64) string { return memory(int64(mib)) }
+func memoryText(mib float64) string { return memory(int64(mib + 0.5)) }
 
 // compareUsed orders a value that is not measured before all others.
 func compareUsed[T int64 | float64](a, b *T) int {

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -10,16 +11,48 @@ import (
 
 func TestUsedFigure_BesideAllocation(t *testing.T) {
 	t.Parallel()
+	exited := api.ExecutorView{Terminal: true, Cores: 2, CPUMs: 5000, PlacedAt: "2026-11-30T11:59:00Z", EndedAt: "2026-11-30T11:59:10Z"}
 	for name, tc := range map[string]struct{ got, want usedFigure }{
-		"a part":       {usedCores(api.UsedView{Cores: new(1.5)}, 6), usedFigure{"1.50", "6", "", 25, 100}},
-		"idle":         {usedCores(api.UsedView{Cores: new(0.0)}, 6), usedFigure{"0", "6", "", 0, 100}},
-		"borrowing":    {usedMemory(api.UsedView{MemoryMiB: new(int64(2048))}, 512), usedFigure{"2 GiB", "512 MiB", "", 100, 25}},
-		"not measured": {usedCores(api.UsedView{Note: "no procfs"}, 6), usedFigure{"", "6", "no procfs", 0, 100}},
-		"no record":    {usedCPUTime(0, 1000), usedFigure{"", "1.0 s", "not measured", 0, 100}},
+		"a part":       {usedCores(api.UsedView{Cores: new(1.5)}, 6, 0), usedFigure{"1.50", "6", "", "", 25, 100, 0}},
+		"idle":         {usedCores(api.UsedView{Cores: new(0.0)}, 6, 0), usedFigure{"0", "6", "", "", 0, 100, 0}},
+		"idle cluster": {usedCores(api.UsedView{Cores: new(0.0)}, 2, 8), usedFigure{"0", "2", "8", "", 0, 25, 100}},
+		"borrowing":    {usedMemory(api.UsedView{MemoryMiB: new(int64(2048))}, 512, 0), usedFigure{"2 GiB", "512 MiB", "", "", 100, 25, 0}},
+		"not measured": {usedCores(api.UsedView{Note: "no procfs"}, 6, 0), usedFigure{"", "6", "", "no procfs", 0, 100, 0}},
+		"no record":    {processCores(api.ExecutorView{Terminal: true, Cores: 1}), usedFigure{"", "1", "", "not measured", 0, 100, 0}},
+		"exited":       {processCores(exited), usedFigure{"0.50", "2", "", "", 25, 100, 0}},
 		"disk":         {usedDisk(api.UsedView{DiskMiB: new(int64(3))}), usedFigure{Used: "3 MiB"}},
 	} {
 		if diff := cmp.Diff(tc.want, tc.got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
+	}
+}
+
+func TestBars_MeanTheSameOnEveryPage(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	w := &s.snap.Cluster.Workers[0]
+	w.CoresAllocated, w.Used = 8, api.UsedView{Cores: new(4.0)}
+	s.snap.Queues.Total.Cores = 16
+	s.snap.Queues.Queues[1].Load.Allocated.Cores, s.snap.Queues.Queues[1].Load.Used = 8, w.Used
+	const bar = `aria-label="4 used, 8 of 16 allocated"><rect class="bar-free" width="100" height="8"/>` +
+		`<rect class="bar-allocated" width="50" height="8"/><rect class="bar-used" y="2" width="25" height="4"/>`
+	for _, target := range []string{"/", "/workers", "/workers/" + string(w.ID), "/queues"} {
+		page := get(t, handlerOf(s), target)
+		wants(t, page, bar)
+		if got := strings.Count(page, `class="bar-legend"`); got != 1 {
+			t.Errorf("%s has %d legends, want 1", target, got)
+		}
+	}
+	// The job has completed 1 of 9 indexes. That is no resource, so it gets no bar.
+	s.snap.Cluster.Jobs[0].Executors = []api.ExecutorView{}
+	lacks(t, get(t, handlerOf(s), "/jobs/"+someApp), `<svg class="bar"`)
+}
+
+func TestMeanCores_AllocationIsAtMostThePeak(t *testing.T) {
+	t.Parallel()
+	killed := api.JobView{ElapsedMs: 2000, CoreMs: 2100, Footprint: api.FootprintView{PeakCores: 1, CPUMs: 1, MeasuredCoreMs: 2100}}
+	if got := meanCores(killed); got.Used != "0" || got.Allocated != "1" {
+		t.Errorf("got %s of %s cores, want 0 of 1", got.Used, got.Allocated)
 	}
 }

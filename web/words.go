@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
@@ -12,40 +11,13 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// Hearth kills every executor that is no longer needed, also when an application succeeds. The API calls
-// that KILLED, which reads as a failure, so the pages show these states instead.
-const (
-	stateStopping  = "STOPPING"
-	stateStopped   = "STOPPED"
-	statePreempted = "PREEMPTED"
-)
-
-// shownState returns the state that the pages show for an executor.
-func shownState(e api.ExecutorView) string {
-	switch {
-	case e.State == model.ExecutorKilling:
-		return stateStopping
-	case e.Terminal && e.Cause == model.CausePreempted:
-		return statePreempted
-	case e.Terminal && e.Cause == model.CauseKill, e.State == model.ExecutorKilled:
-		return stateStopped
-	}
-	return string(e.State)
-}
-
-// shownStates lists the results of shownState.
-func shownStates() []string {
-	var out []string
-	for _, s := range model.ExecutorStates() {
-		out = append(out, shownState(api.ExecutorView{State: s}))
-	}
-	return append(out, statePreempted)
-}
+// shownStates lists the results of api.ExecutorView.ShownState.
+func shownStates() []string { return append(texts(model.ExecutorStates()), api.StatePreempted) }
 
 // exitStatus formats an executor's exit code or signal, unless Hearth caused it.
 func exitStatus(e api.ExecutorView) string {
-	switch state := shownState(e); {
-	case !e.Terminal, state == stateStopped, state == statePreempted:
+	switch state := e.ShownState(); {
+	case !e.Terminal, state == string(model.ExecutorKilled), state == api.StatePreempted:
 		return ""
 	case e.Signal > 0:
 		return fmt.Sprintf("signal %d", e.Signal)
@@ -79,7 +51,7 @@ func unlessRepeated(note, reason string) string {
 func DescribeExits(counts map[model.Cause]int) string {
 	words := map[model.Cause]string{
 		model.CauseNone: "unknown", model.CauseClean: "succeeded", model.CauseApp: "failed",
-		model.CauseStart: "failed to start", model.CauseInfra: "lost", model.CauseKill: "stopped",
+		model.CauseStart: "failed to start", model.CauseInfra: "lost", model.CauseKill: "killed",
 		model.CausePreempted: "preempted",
 	}
 	var list []string
@@ -133,18 +105,6 @@ func joinAmounts(list []string) string {
 	return strings.Join(mapped(list, func(s string) string { return strings.ReplaceAll(s, " ", "\u00a0") }), ", ")
 }
 
-// usedAmount formats the cores and memory that are measured. It returns "" if neither is.
-func usedAmount(u api.UsedView) string {
-	var list []string
-	if u.Cores != nil {
-		list = append(list, strconv.FormatFloat(*u.Cores, 'f', 1, 64)+" cores")
-	}
-	if u.MemoryMiB != nil {
-		list = append(list, memory(*u.MemoryMiB))
-	}
-	return joinAmounts(list)
-}
-
 // hostLoad formats how busy a worker's host is, as in "CPU 12%, memory 40%". It omits what is not measured.
 func hostLoad(w api.WorkerView) string {
 	var list []string
@@ -167,7 +127,7 @@ func workerNote(w api.WorkerView) string {
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " · ")
 }
 
-// coreTime formats CPU time, or cores multiplied by time. Unlike span, it does not round to days.
+// coreTime formats CPU time. Unlike span, it does not round to days.
 func coreTime(ms int64) string {
 	switch s := float64(ms) / 1000; {
 	case s < 1:

@@ -7,9 +7,9 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-const endedApp = "/apps/app-20261130120000-0000"
+const endedApp = "/jobs/app-20261130120000-0000"
 
-func TestAppPage_StoppedExecutorsAreNotFailures(t *testing.T) {
+func TestJobPage_KilledExecutorsAreNotFailures(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	a := &s.snap.Ended[0]
@@ -22,9 +22,9 @@ func TestAppPage_StoppedExecutorsAreNotFailures(t *testing.T) {
 	}
 	h := handlerOf(s)
 	page := get(t, h, endedApp)
-	wants(t, page, `"pill calm">STOPPED<`, `"pill calm">PREEMPTED<`, ">released<", "11 succeeded, 2 stopped, 1 preempted")
-	lacks(t, page, "KILLED", "killed", "signal 15", "exit 143", "exit 56", `bad">FAILED`, "&#34;bad&#34;")
-	wants(t, get(t, h, endedApp+"?state=STOPPED"), "1–2 of 2, 3 total", "<option selected>STOPPED<")
+	wants(t, page, `"pill calm">KILLED<`, `"pill calm">PREEMPTED<`, ">released<", "11 succeeded, 2 killed, 1 preempted")
+	lacks(t, page, "STOPPED", "stopped", "signal 15", "exit 143", "exit 56", `bad">FAILED`, "&#34;bad&#34;")
+	wants(t, get(t, h, endedApp+"?state=KILLED"), "1–2 of 2, 3 total", "<option selected>KILLED<")
 }
 
 func TestAppPage_IndexColumn(t *testing.T) {
@@ -35,34 +35,41 @@ func TestAppPage_IndexColumn(t *testing.T) {
 	s.snap.Ended[0].Executors = []api.ExecutorView{{ID: 12, JobIndex: 7}}
 	h := handlerOf(s)
 	wants(t, get(t, h, endedApp), `"Index">7<`, "2 failed. Failed indexes: 7")
-	lacks(t, get(t, h, "/apps/app-20261130120000-0001"), `"Index"`)
+	lacks(t, get(t, h, "/jobs/app-20261130120000-0001"), `"Index"`)
 }
 
 func TestPages_Footprint(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	s.snap.EndedDrivers[0].CoreMs = 180_000
-	wants(t, get(t, handlerOf(s), endedDriver), `CPU time</h2><p class="big">–<small> not measured; 3.0 min allocated`)
+	wants(t, get(t, handlerOf(s), endedDriver), "–<small> use not measured", `>0.05 <span class="dim">allocated`)
 	a := &s.snap.Ended[0]
 	a.StartedAt, a.CoreMs, a.MemoryMiBMs = a.SubmittedAt, 10_800_000, 8*1024*3600_000
+	a.ElapsedMs = 1_800_000
 	a.Footprint = api.FootprintView{
-		PeakExecutors: 3, PeakCores: 6, PeakMemoryMiB: 6144, CPUMs: 90_000, MeasuredCoreMs: 7_200_000, MaxRSSMiB: 700, MaxRSSAllocatedMiB: 2048,
+		PeakExecutors: 3, PeakCores: 6, PeakMemoryMiB: 18432, CPUMs: 90_000, MeasuredCoreMs: 7_200_000, MaxRSSMiB: 700, MaxRSSAllocatedMiB: 2048,
 		UsedMemoryMiBMs: 1536 * 3600_000, MeasuredMemoryMiBMs: a.MemoryMiBMs,
 	}
 	h := handlerOf(s)
-	wants(t, get(t, h, endedApp), "6 cores<small> 6 GiB, 3 executors", "1.5 min<small> used of 2.0 h allocated", "leaves out 1.0 h allocated",
-		"1.50 GiB·h<small> used of 8 GiB·h allocated", "700 MiB<small> used by one process, of 2 GiB allocated")
-	wants(t, get(t, h, "/apps"), `<b>1.5 min</b>* <span class="dim">of 2.0 h<`, `<b>700 MiB</b> <span class="dim">of 2 GiB<`)
+	wants(t, get(t, h, endedApp), "6 cores<small> 18 GiB, 3 executors", ">30 min 0 s<", "1.5 min of CPU time",
+		"0.05<small> used on average", `>4 <span class="dim">allocated`, "leaves out 33% of the allocation",
+		"3 GiB<small> used on average", `>16 GiB <span class="dim">allocated`,
+		"700 MiB<small> used by one process", `>2 GiB <span class="dim">allocated`)
+	lacks(t, get(t, h, endedApp), "GiB·", "MiB·")
+	// The column has cores, like the rows of active jobs, and not CPU time.
+	list := get(t, h, "/jobs?state=all")
+	wants(t, list, `<b>0.05</b>* <span class="dim">of 4<`, `<b>700 MiB</b> <span class="dim">of 2 GiB<`)
+	lacks(t, list, "1.5 min")
 }
 
 func TestLists_QueueColumnAndUnlimitedTarget(t *testing.T) {
 	t.Parallel()
 	s := newFake()
-	s.snap.Cluster.Apps[0].Queue = "etl"
-	s.snap.Cluster.Apps[0].Target = model.TargetUnlimited
+	s.snap.Cluster.Jobs[0].Queue = "etl"
+	s.snap.Cluster.Jobs[0].Target = model.TargetUnlimited
 	h := handlerOf(s)
 	wants(t, get(t, h, "/"), `"Queue">etl<`, "(as many as fit)")
-	wants(t, get(t, h, "/apps?q=etl"), `"Queue">etl<`, "1–1 of 1")
+	wants(t, get(t, h, "/jobs"), `"Queue">etl<`)
 }
 
 func TestLists_NamesInsteadOfIDs(t *testing.T) {
@@ -71,7 +78,7 @@ func TestLists_NamesInsteadOfIDs(t *testing.T) {
 	s.waiting[0].Text = "behind app-20261130120000-0001, " + nightly + " and app-9 on worker-1111111111"
 	s.snap.Drivers[0].Name = "<nightly>" // also the name of its application's job
 	h := handlerOf(s)
-	for _, path := range []string{"/", "/apps", "/queue"} {
+	for _, path := range []string{"/", "/jobs", "/jobs?state=waiting"} {
 		wants(t, get(t, h, path), ">behind &lt;nightly&gt;, &lt;nightly&gt; and app-9 on alpha<", `title="`+s.waiting[0].Text)
 	}
 	wants(t, get(t, h, "/workers/worker-1111111111"), ">&lt;nightly&gt;</a>")
@@ -85,7 +92,7 @@ func TestReplaceIDs_KeepsCommandsAndPaths(t *testing.T) {
 		"see `hearth logs driver-1-3/1` on worker-1-b4":    "see `hearth logs driver-1-3/1` on h3",
 		"run hearth kill driver-1-3 (on worker-1-b4)":      "run hearth kill driver-1-3 (on h3)",
 		"no file /work/driver-1-3/1/a.csv on worker-1-b4":  "no file /work/driver-1-3/1/a.csv on h3",
-		"open https://example.org/apps?id=driver-1-3":      "open https://example.org/apps?id=driver-1-3",
+		"open https://example.org/jobs?id=driver-1-3":      "open https://example.org/jobs?id=driver-1-3",
 	} {
 		if got := replaceIDs(text, names); got != want {
 			t.Errorf("replaceIDs(%q) = %q, want %q", text, got, want)

@@ -9,12 +9,10 @@
   const round = (n) => n.toLocaleString("en", { maximumFractionDigits: n < 1 ? 2 : 1 });
   const known = (values = []) => values.filter((n) => n !== null);
 
-  function clock(seconds, precise) {
-    return new Date(seconds * 1000).toLocaleTimeString([], { hourCycle: "h23", timeStyle: precise ? "medium" : "short" });
-  }
-
-  const date = (seconds) => new Date(seconds * 1000).toLocaleDateString([], { month: "short", day: "numeric" });
-  const moment = (seconds) => `${date(seconds)}, ${clock(seconds, true)}`;
+  // Times are in UTC, like those in the text of the page.
+  const clock = (seconds, precise) => new Date(seconds * 1000).toISOString().slice(11, precise ? 19 : 16);
+  const date = (seconds) => new Date(seconds * 1000).toLocaleDateString("en", { timeZone: "UTC", month: "short", day: "numeric" });
+  const moment = (seconds) => `${date(seconds)}, ${clock(seconds, true)} UTC`;
 
   function axis(more) {
     return { font, stroke: color("dim"), ticks: { show: false }, grid: { stroke: color("line"), width: 1 }, ...more };
@@ -22,8 +20,12 @@
 
   function timeAxis() {
     const day = 86400, steps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, day, 7 * day, 30 * day];
-    // The first tick of each day also has the date.
-    const label = (t, before, step) => step >= day ? date(t) : clock(t, step < 60) + (before && date(before) === date(t) ? "" : "\n" + date(t));
+    // The first tick names the zone, and the first of each day has the date.
+    function label(t, before, step) {
+      const zone = before ? "" : " UTC";
+      if (step >= day) return date(t) + zone;
+      return clock(t, step < 60) + (before && date(before) === date(t) ? "" : "\n" + date(t) + zone);
+    }
     return axis({ size: 44, space: 75, incrs: steps, values: (u, ticks, i, space, step) => ticks.map((t, n) => label(t, ticks[n - 1], step)) });
   }
 
@@ -54,7 +56,7 @@
     const parts = [used[i] === null ? "use not measured" : `used ${unit.text(used[i])}`];
     if (peak[i] > used[i]) parts.push(`peak ${unit.text(peak[i])}`);
     if (allocated?.[i] != null) parts.push(`allocated ${unit.text(allocated[i])}`);
-    if (offered?.[i] != null) parts.push(`offered ${unit.text(offered[i])}`);
+    if (offered?.[i] != null) parts.push(`capacity ${unit.text(offered[i])}`);
     return parts.join(", ");
   }
 
@@ -180,7 +182,7 @@
       const x = (t) => u.valToPos(t, "x", true), y = (lane) => u.valToPos(lane, "y", true);
       lanes.forEach((lane, i) => {
         for (const bar of lane) {
-          u.ctx.fillStyle = color(bar.tone === "done" ? "busy" : bar.tone === "busy" ? "warn" : bar.tone);
+          u.ctx.fillStyle = bar.tone === "done" ? color("good") + "80" : color(bar.tone);
           u.ctx.fillRect(x(bar.from), y(i + 0.15), Math.max(2, x(bar.to) - x(bar.from) - 1), y(0.7) - y(0));
         }
       });
@@ -243,6 +245,7 @@
     plots.set(box, new uPlot({
       ...chart.options,
       width: box.clientWidth,
+      tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), "UTC"), // puts ticks at whole hours and days of UTC
       padding: [8, 32, 0, 0],
       legend: { show: false },
       cursor: { left, top, y: false, drag: { x: false }, points: { show: false } },

@@ -5,17 +5,14 @@
 (function () {
   const minGap = 1000; // minimum ms between refreshes
   const pollInterval = 5000; // also keeps displayed ages current
-  // A log or an error is not fetched again, so only its banner is refreshed.
+  // A log, an error or a costly page is not fetched again, so only its banner is refreshed.
   const still = !!document.querySelector("[data-log], [data-still]") && !document.querySelector("main [data-live]");
-  let refreshing = false, wanted = false, last = 0, source = null, streaming = false;
+  let refreshing = false, wanted = false, last = Date.now(), source = null;
 
-  function status(kind, text) {
-    const dot = document.querySelector("[data-status]");
-    if (!dot) return;
-    dot.className = "live " + kind;
-    dot.title = text;
-    dot.setAttribute("aria-label", text);
-    document.body.classList.toggle("stale", kind === "off");
+  // Say why the page is not current, or with "" that it is again.
+  function status(problem) {
+    document.querySelector("[data-offline]").textContent = problem;
+    document.body.classList.toggle("stale", problem !== "");
   }
 
   // Highlight new and changed rows.
@@ -54,6 +51,8 @@
       flash(part, now);
       const fresh = document.importNode(now, true);
       fresh.dataset.was = was;
+      const unfolded = part.querySelector("details[open]") && fresh.querySelector("details");
+      if (unfolded) unfolded.open = true;
       part.replaceWith(fresh);
     }
     if (!still) document.title = next.title;
@@ -71,10 +70,10 @@
       if (response.status === 401) { location.reload(); return; }
       if (response.ok) {
         adopt(await response.text());
-        status("on", streaming ? "live updates" : "polling");
+        status("");
       }
     } catch (e) {
-      status("off", "master unreachable; last updated " + new Date(last).toLocaleTimeString());
+      status(`The master is unreachable. This page was last updated at ${new Date(last).toISOString().slice(11, 19)} UTC.`);
     }
     if (!document.body.classList.contains("stale")) last = Date.now();
     refreshing = false;
@@ -84,13 +83,11 @@
   function follow() {
     source = new EventSource("/events");
     let first = true;
-    source.addEventListener("open", () => { streaming = true; });
     source.addEventListener("change", () => {
-      if (first) { first = false; if (Date.now() - last < minGap) { status("on", "live updates"); return; } }
+      if (first) { first = false; if (Date.now() - last < minGap) return; }
       refresh();
     });
     source.addEventListener("error", () => {
-      streaming = false;
       refresh();
       if (source.readyState === EventSource.CLOSED) setTimeout(follow, 4 * pollInterval); // rejected at the stream limit
     });
@@ -118,9 +115,9 @@
           if (empty) empty.remove();
           if (following) pre.scrollTop = pre.scrollHeight;
         }
-        status(response.ok ? "on" : "off", response.ok ? "following log" : "log unavailable");
+        document.querySelector("[data-problem]").textContent = response.ok ? "" : "Cannot read new output.";
       } catch (e) {
-        status("off", "master unreachable");
+        document.querySelector("[data-problem]").textContent = "Cannot read new output: the master is unreachable.";
       }
       busy = false;
     }, 1000);
@@ -188,8 +185,6 @@
   if (box) tail(box);
   if (!document.querySelector("[data-live]")) return;
   if (still) { setInterval(refresh, pollInterval); return; }
-  last = Date.now();
-  status("on", "live updates");
   follow();
   if (document.querySelector('[data-live="log"]')) showLogEnds();
   setInterval(refresh, pollInterval);

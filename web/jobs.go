@@ -1,0 +1,176 @@
+package web
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
+	"github.com/hearthd/hearth/model"
+)
+
+// stateAll is the value of the parameter state that selects both active and terminated jobs.
+const stateAll = "ALL"
+
+// jobsBody is the list of jobs.
+type jobsBody struct {
+	api.JobsResponse
+	Request api.JobsRequest
+	Query   query
+	// State and Since are the choices in the filter, among States and Periods. An empty State means active jobs.
+	State, Since    string
+	States, Periods []string
+	// First and Next are the URLs of other pages. They are empty if there is no such page.
+	First, Next string
+	// Sorted is set if the viewer has chosen an order. It has only the matches that fit one response of the Source.
+	Sorted *table[api.JobView]
+}
+
+// jobs lists jobs with the filters and in the order of `hearth job list`.
+func (h *Handler) jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	q := readQuery(r, "user", "name", "queue", "since")
+	req, err := jobsRequestOf(q, s.Taken)
+	if err != nil {
+		return err
+	}
+	orders := jobOrders(s.Taken)
+	sorted := orders[strings.TrimPrefix(q.Sort, "-")] != nil
+	req.Page = api.Page{PageSize: q.Rows, PageToken: r.URL.Query().Get("page_token")}
+	if sorted {
+		req.Page = api.Page{PageSize: api.MaxPageSize}
+	}
+	list, err := h.cfg.Source.Jobs(readerOf(r), req)
+	if err != nil {
+		return err
+	}
+
+	b := jobsBody{
+		JobsResponse: list, Request: req, Query: q, State: q.State, Since: q.values.Get("since"),
+		States: texts(model.JobStates()),
+	}
+	b.Periods = periodsWith(b.Since, "1h", "1d", "7d", "30d")
+	if req.State == "" && req.IncludesTerminated() {
+		b.State = stateAll
+	}
+	if sorted {
+		q.State, q.Text = "", "" // the Source has filtered
+		b.Sorted = new(page(list.Jobs, q, func(*api.JobView) string { return "" }, nil, orders))
+		b.Jobs = b.Sorted.Rows
+	} else {
+		b.First, b.Next = q.tokenLinks(req.PageToken, list.NextPageToken)
+	}
+	h.addCrashReasons(readerOf(r), b.Jobs)
+	h.render(w, r, http.StatusOK, "jobs", frame{Title: "Jobs", Nav: "jobs", Snap: s, Body: b})
+	return nil
+}
+
+// addCrashReasons gives each row of a job that keeps crashing the reason of its last failure.
+func (h *Handler) addCrashReasons(who api.Reader, rows []api.JobView) {
+	details := sync.OnceValue(func() attention.Details { return h.details(who) })
+	for i := range rows {
+		if rows[i].Crashing {
+			rows[i].Reason = attention.Crash(&rows[i], details()).Reason
+		}
+	}
+}
+
+// jobNote returns the text below a job's row.
+func jobNote(job api.JobView) string {
+	switch {
+	case job.State == model.JobFinished: // its reason only repeats its state
+		return ""
+	case job.Crashing && job.Reason != "": // the failure matters more than the wait for the next try
+		return job.Reason
+	case job.Wait != nil:
+		return cmp.Or(job.Wait.Text, job.Reason)
+	}
+	return job.Reason
+}
+
+// jobsRequestOf returns the filters in q, without a page.
+func jobsRequestOf(q query, now time.Time) (api.JobsRequest, error) {
+	req := api.JobsRequest{User: q.User(), Name: q.values.Get("name"), Queue: q.values.Get("queue")}
+	if q.State == stateAll {
+		req.All = true
+	} else {
+		req.State = model.JobState(q.State)
+	}
+	if since := q.values.Get("since"); since != "" {
+		var err error
+		req.SinceMs, err = startOfPeriod(since, now)
+		if err != nil {
+			return req, err
+		}
+	}
+	return req, req.Validate()
+}
+
+// startOfPeriod returns the Unix time in ms that a page's parameter since stands for.
+func startOfPeriod(since string, now time.Time) (int64, error) {
+	length, err := model.ParseDuration(since)
+	if err != nil || length <= 0 {
+		return 0, invalid("since %q: must be a duration such as 12h or 7d", since)
+	}
+	return max(1, now.Add(-length).UnixMilli()), nil
+}
+
+// periodsWith returns the usual choices for the parameter since, and also one that the viewer has put in the URL.
+func periodsWith(chosen string, usual ...string) []string {
+	if chosen == "" || slices.Contains(usual, chosen) {
+		return usual
+	}
+	return append(usual, chosen)
+}
+
+// Filtered reports whether anything but the state restricts the list.
+func (b jobsBody) Filtered() bool {
+	return b.Request.User != "" || b.Request.Name != "" || b.Request.Queue != "" || b.Since != ""
+}
+
+// AllURL returns the URL of the same list in every state.
+func (b jobsBody) AllURL() string { return b.Query.with("state", "all") }
+
+func jobOrders(now time.Time) map[string]func(a, b *api.JobView) int {
+	type J = api.JobView
+	return map[string]func(a, b *J) int{
+		"name":      func(a, b *J) int { return cmp.Compare(a.Name, b.Name) },
+		"user":      func(a, b *J) int { return cmp.Compare(a.User, b.User) },
+		"queue":     func(a, b *J) int { return cmp.Compare(a.Queue, b.Queue) },
+		"state":     func(a, b *J) int { return cmp.Compare(a.State, b.State) },
+		"cores":     func(a, b *J) int { return compareUsed(usedCoresOf(a), usedCoresOf(b)) },
+		"memory":    func(a, b *J) int { return compareUsed(usedMemoryOf(a), usedMemoryOf(b)) },
+		"duration":  func(a, b *J) int { return cmp.Compare(durationOf(a, now), durationOf(b, now)) },
+		"submitted": func(a, b *J) int { return cmp.Compare(a.SubmittedAt, b.SubmittedAt) },
+	}
+}
+
+// usedCoresOf returns the cores that a job uses now or, once it has terminated, has used on average.
+func usedCoresOf(job *api.JobView) *float64 {
+	if !job.Terminal {
+		return job.Used.Cores
+	}
+	if job.Footprint.MeasuredCoreMs == 0 || job.ElapsedMs == 0 {
+		return nil
+	}
+	return new(float64(job.Footprint.CPUMs) / float64(job.ElapsedMs))
+}
+
+// usedMemoryOf returns the MiB that a job uses now or, once it has terminated, the peak of its largest process.
+func usedMemoryOf(job *api.JobView) *float64 {
+	if job.Terminal {
+		return nonZero(job.Footprint.MaxRSSMiB)
+	}
+	return floatOf(job.Used.MemoryMiB)
+}
+
+// durationOf returns the time from a job's first placement to its termination, or until now.
+func durationOf(job *api.JobView, now time.Time) time.Duration {
+	if job.Terminal {
+		return time.Duration(job.ElapsedMs) * time.Millisecond
+	}
+	return now.Sub(timeOr(job.StartedAt, now))
+}

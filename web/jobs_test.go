@@ -1,0 +1,118 @@
+package web
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+func TestJobsPage_HasTheFiltersOfTheCLI(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	h, firstPage := handlerOf(s), api.Page{PageSize: PageRows}
+	for query, want := range map[string]api.JobsRequest{
+		"":              {Page: firstPage},
+		"state=all":     {All: true, Page: firstPage},
+		"state=waiting": {State: model.JobWaiting, Page: firstPage},
+		"user=Ada&name=ETL&queue=batch&state=failed&since=7d&rows=2&page_token=this": {
+			User: "Ada", Name: "ETL", Queue: "batch", State: model.JobFailed, Page: api.Page{PageSize: 2, PageToken: "this"},
+			SinceMs: s.snap.Taken.Add(-7 * 24 * time.Hour).UnixMilli(),
+		},
+	} {
+		if get(t, h, "/jobs?"+query); s.jobsAsked != want {
+			t.Errorf("%q: got the request %+v, want %+v", query, s.jobsAsked, want)
+		}
+	}
+	wants(t, get(t, h, "/jobs?state=failed&since=7d"), "<option selected>FAILED", `"7d" selected`)
+	wants(t, get(t, h, "/jobs?since=90m"), `"all" selected`, `"90m" selected`)
+	for _, query := range []string{"state=asleep", "since=yesterday", "since=-1h"} {
+		if code := request(h, http.MethodGet, "/jobs?"+query).Code; code != http.StatusBadRequest {
+			t.Errorf("%s: status %d, want 400", query, code)
+		}
+	}
+}
+
+func TestJobsPage_ActiveByDefault(t *testing.T) {
+	t.Parallel()
+	h := handlerOf(newFake())
+	page := get(t, h, "/jobs")
+	wants(t, page, "<strong>sorting", `href="/jobs?state=all">Also show`)
+	lacks(t, page, "<strong>done", "first page", "next →")
+	wants(t, get(t, h, "/jobs?user=eve"), "No active jobs match the filter", `href="/jobs?state=all&amp;user=eve"`)
+}
+
+func TestJobsPage_PagesKeepTheFilter(t *testing.T) {
+	t.Parallel()
+	page := get(t, handlerOf(newFake()), "/jobs?user=ada&state=all&rows=2&page_token=this")
+	const filter = "rows=2&amp;state=all&amp;user=ada"
+	wants(t, page, `href="/jobs?`+filter+`">← first page`, `href="/jobs?page_token=next&amp;`+filter+`">next`)
+}
+
+func TestJobsPage_SaysWhyJobsWait(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.waiting = []api.Why{fakeWhy("app-20261130120000-0002", "waiting for memory", true)}
+	inOrder(t, get(t, handlerOf(s), "/jobs?state=waiting"), `href="/jobs/app-20261130120000-0002"`, "cannot start", "batch",
+		"needs 16 GiB per executor; the largest worker offers 8 GiB")
+}
+
+func TestJobsPage_HidesReasonsOfOthers(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.snap.Ended[0].Reason = "stderr of ada"
+	s.evicted = []api.JobView{fakeApp(9, "old", model.JobFailed, "", "")}
+	s.evicted[0].User, s.evicted[0].Reason = "bob", "stderr of bob"
+	page := pageAs(s, "ada", model.RoleViewer, "/jobs?state=all")
+	wants(t, page, "stderr of ada", api.Hidden)
+	lacks(t, page, "stderr of bob")
+}
+
+func TestJobsPage_SortsByUse(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.snap.Cluster.Jobs[0].Used.Cores = new(1.5)
+	done := &s.snap.Ended[0]
+	done.ElapsedMs, done.Footprint = 1000, api.FootprintView{CPUMs: 5000, MeasuredCoreMs: 20_000}
+	inOrder(t, get(t, handlerOf(s), "/jobs?state=all&sort=-cores"), "<strong>done", "<strong>sorting", "<strong>waiting")
+
+	page := get(t, handlerOf(large()), "/jobs?sort=-cores&rows=1")
+	wants(t, page, "page=2", "Only the first 1\u202f000 matches are sorted")
+	if got := strings.Count(page, "<tr id="); got != 1 || strings.Contains(page, "page_token") {
+		t.Errorf("got %d rows, want 1 and only the links of the sorted pages", got)
+	}
+}
+
+func TestJobPage_HidesTheApplicationsOfOthers(t *testing.T) {
+	t.Parallel()
+	s := fakeWithDrivers()
+	s.snap.Ended[0].Reason, s.snap.Cluster.Jobs[0].UIURL = "stderr of ada", "http://driver:4040"
+	for _, target := range []string{"/jobs/" + nightly, "/app/?appId=" + someApp} {
+		wants(t, pageAs(s, "ada", model.RoleViewer, target), "stderr of ada", "/proxy/")
+		lacks(t, pageAs(s, "bob", model.RoleViewer, target), "stderr of ada", "/proxy/")
+	}
+}
+
+func TestJobPages_SayWhyAJobKeepsCrashing(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	s.snap.Cluster.Jobs[0].Crashing = true
+	s.waiting = []api.Why{fakeWhy(someApp, "sorting", false)}
+	wants(t, pageAs(s, "ada", model.RoleSubmitter, "/jobs"), `class="note">exit 3<`)
+	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/jobs/"+someApp), "it keeps crashing: 2 failures", "The last failure: exit 3", "Waiting for")
+	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/jobs"), "exit 3")
+	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/jobs/"+someApp), "failure: exit 3")
+}
+
+func TestJobPages_NameWorkersAndOmitTheReasonOfSuccess(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	job := &s.snap.Ended[0]
+	job.Reason = "replaced by " + someApp + " (on worker worker-1111111111)"
+	wants(t, get(t, handlerOf(s), endedApp), `class="reason">replaced by `+someApp+" (on worker alpha)<")
+	job.State, job.Reason = model.JobFinished, "the command succeeded"
+	lacks(t, get(t, handlerOf(s), "/jobs?state=all"), job.Reason)
+}

@@ -1,0 +1,253 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
+)
+
+// searchBody is the page with the results of a search, in one log or in all logs of a job.
+type searchBody struct {
+	Text string // what was searched for; empty before the first search
+	Job  model.JobID
+	Name string // of the job
+	// Only is set if one log was searched.
+	Only *searchedLog
+	Logs []searchedLog
+	// ShareBytes is how much of the end of each log was searched.
+	ShareBytes int64
+	// OmittedProcesses and OmittedApps count what exceeds the bounds or is closed to the viewer.
+	OmittedProcesses, OmittedApps int
+}
+
+// searchedLog is one stream of one process, and what a search has found in it.
+type searchedLog struct {
+	Ref    model.ExecutorRef
+	Stream api.LogStream
+	Worker string // empty if the process's record is evicted
+
+	Hits  []logHit
+	Lines int // counts all lines that match
+	// Cut is set if the log is longer than its share, and Incomplete if some of that share was deleted or lost.
+	Cut, Incomplete bool
+	// Late is set if the search ran out of time before the end of this log. Err is any other failure to read it.
+	Late bool
+	Err  error
+
+	bytesRead int64
+}
+
+// Path returns the path of the log's page.
+func (l searchedLog) Path() string { return LogPath(l.Ref.Job, l.Ref.Executor, string(l.Stream)) }
+
+// searchSummary counts the results of a search.
+type searchSummary struct {
+	Lines, Matched, Cut, Incomplete, Late int // all but Lines count logs
+	Unreadable                            int
+	FirstError                            string
+}
+
+// Summary sums up b.Logs.
+func (b searchBody) Summary() searchSummary {
+	var sum searchSummary
+	count := func(n *int, condition bool) {
+		if condition {
+			*n++
+		}
+	}
+	for _, log := range b.Logs {
+		sum.Lines += log.Lines
+		count(&sum.Matched, log.Lines > 0)
+		count(&sum.Cut, log.Cut)
+		count(&sum.Incomplete, log.Incomplete)
+		count(&sum.Late, log.Late)
+		count(&sum.Unreadable, log.Err != nil)
+		if log.Err != nil && sum.FirstError == "" {
+			sum.FirstError = log.Err.Error()
+		}
+	}
+	return sum
+}
+
+// Complete reports whether all output was searched.
+func (b searchBody) Complete() bool {
+	sum := b.Summary()
+	return sum.Cut+sum.Incomplete+sum.Late+sum.Unreadable+b.OmittedProcesses+b.OmittedApps == 0
+}
+
+// searchLog searches one log for the parameter q.
+func (h *Handler) searchLog(w http.ResponseWriter, r *http.Request) error {
+	req, err := h.logRequestOf(r)
+	if err != nil {
+		return err
+	}
+	b := searchBody{Job: req.Ref.Job, Logs: []searchedLog{{Ref: req.Ref, Stream: req.Stream}}}
+	b.Only = &b.Logs[0]
+	h.search(r, &b)
+	if b.Only.Err != nil {
+		return b.Only.Err
+	}
+	return h.showSearch(w, r, req.Ref.String()+" "+string(req.Stream), b)
+}
+
+// searchJob searches both streams of a job's processes for the parameter q.
+func (h *Handler) searchJob(w http.ResponseWriter, r *http.Request) error {
+	job, err := h.findJob(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	if err := readerOf(r).Check("the logs of "+string(job.ID), job.Ownership()); err != nil {
+		h.auditRefusal(r, "read logs", string(job.ID), err)
+		return err
+	}
+	b := searchBody{Job: job.ID, Name: job.Name}
+	var processes []api.ExecutorView
+	processes, b.OmittedProcesses, b.OmittedApps = h.processesToSearch(readerOf(r), job)
+	for _, e := range processes {
+		for _, stream := range []api.LogStream{api.LogStdout, api.LogStderr} {
+			ref := model.ExecutorRef{Job: e.Job, Executor: e.ID}
+			b.Logs = append(b.Logs, searchedLog{Ref: ref, Stream: stream, Worker: e.WorkerName})
+		}
+	}
+	h.search(r, &b)
+	return h.showSearch(w, r, job.Name, b)
+}
+
+func (h *Handler) showSearch(w http.ResponseWriter, r *http.Request, subject string, b searchBody) error {
+	s, err := h.cfg.Cache.Snapshot()
+	if err != nil {
+		return err
+	}
+	f := frame{Title: "Search " + subject, Nav: "jobs", Snap: s, Still: true, Body: b}
+	h.render(w, r, http.StatusOK, "search", f)
+	return nil
+}
+
+// processesToSearch returns at most maxSearchProcesses processes, in the order in which `hearth logs --grep` prefers
+// them: the driver's latest attempt, then those that failed, those that run, and the newest.
+func (h *Handler) processesToSearch(
+	who api.Reader, job api.JobView,
+) (list []api.ExecutorView, omitted, omittedApps int) {
+	total := 0
+	add := func(id model.JobID, recorded []api.ExecutorView, first, ever int) {
+		found, count := launchedProcesses(id, recorded, first, ever)
+		list, total = append(list, found...), total+count
+	}
+	if d := job.ClusterDriver; d == nil {
+		add(job.ID, job.Executors, 0, executorsEver(job))
+	} else {
+		add(d.ID, d.Attempts, 1, d.Attempt)
+		omittedApps = len(d.Apps)
+		// The view of the whole job does not say how many executors each application has had.
+		for _, id := range newestFirst(d.Apps[max(0, len(d.Apps)-maxSearchApps):]) {
+			if app, err := h.cfg.Source.AppRecord(who, id); err == nil && who.Sees(app.Ownership()) {
+				add(id, app.Executors, 0, executorsEver(app))
+				omittedApps--
+			}
+		}
+	}
+	rank := func(e api.ExecutorView) int {
+		switch {
+		case model.IsDriver(e.Job) && int(e.ID) == job.ClusterDriver.Attempt:
+			return 0
+		case markKind(e.Cause) == markFailure:
+			return 1
+		case !e.Terminal:
+			return 2
+		}
+		return 3
+	}
+	slices.SortStableFunc(list, func(a, b api.ExecutorView) int { return cmp.Compare(rank(a), rank(b)) })
+	list = list[:min(len(list), maxSearchProcesses)]
+	return list, total - len(list), omittedApps
+}
+
+// launchedProcesses returns the processes of one application or driver that may have output, the newest first. It
+// has had ever processes, which are numbered from first. Those whose records were evicted still have logs, so the
+// list includes the newest maxSearchProcesses of them. count includes them all.
+func launchedProcesses(
+	id model.JobID, recorded []api.ExecutorView, first, ever int,
+) (list []api.ExecutorView, count int) {
+	known := make(map[model.ExecutorID]bool, len(recorded))
+	for _, e := range recorded {
+		known[e.ID] = true
+		if hasLog(e) {
+			list = append(list, e)
+		}
+	}
+	evicted := max(0, ever-len(recorded))
+	count = len(list) + evicted
+	left := min(evicted, maxSearchProcesses)
+	for n := first + ever - 1; n >= first && left > 0; n-- {
+		if !known[model.ExecutorID(n)] {
+			list = append(list, api.ExecutorView{Job: id, ID: model.ExecutorID(n), Terminal: true})
+			left--
+		}
+	}
+	slices.SortFunc(list, func(a, b api.ExecutorView) int { return cmp.Compare(b.ID, a.ID) })
+	return list, count
+}
+
+// search looks for the parameter q in b.Logs, which share maxSearchBytes and maxSearchHits equally. It ends the
+// request's turn, because it mostly waits for workers, and charges the user for the bytes instead.
+func (h *Handler) search(r *http.Request, b *searchBody) {
+	b.Text = trim(r.URL.Query().Get("q"), maxQuery)
+	if b.Text == "" || len(b.Logs) == 0 {
+		return
+	}
+	turn := limit.TurnFrom(r.Context())
+	turn.End()
+	ctx, cancel := context.WithTimeout(r.Context(), logTimeout)
+	defer cancel()
+	b.ShareBytes = maxSearchBytes / int64(len(b.Logs))
+	hits := max(minSearchHits, maxSearchHits/len(b.Logs))
+	var readers errgroup.Group
+	readers.SetLimit(searchReads)
+	for i := range b.Logs {
+		readers.Go(func() error {
+			log := &b.Logs[i]
+			h.searchEnd(ctx, readerOf(r), log, newLogMatcher(b.Text, hits), b.ShareBytes)
+			turn.Charge(time.Duration(log.bytesRead) * searchByteCost)
+			return nil
+		})
+	}
+	_ = readers.Wait() // each log has its own error
+}
+
+// searchEnd passes the last bytes of a log to m, and records the result in log.
+func (h *Handler) searchEnd(ctx context.Context, who api.Reader, log *searchedLog, m *logMatcher, bytes int64) {
+	err := ctx.Err()
+	if err == nil {
+		req := api.LogRequest{Ref: log.Ref, Stream: log.Stream, Offset: -bytes}
+		err = h.cfg.Source.ReadLog(ctx, who, req, func(c api.LogChunk) error {
+			if log.bytesRead == 0 && len(c.Data) > 0 {
+				log.Cut = c.Offset > 0 && !c.Truncated
+			}
+			log.Incomplete = log.Incomplete || c.Truncated || c.Unfinished
+			m.add(c.Offset, c.Data)
+			log.bytesRead += int64(len(c.Data))
+			if log.bytesRead >= bytes { // a process may write faster than this reads
+				return errLimitReached
+			}
+			return nil
+		})
+	}
+	m.flush()
+	log.Hits, log.Lines = m.hits, m.lines
+	switch {
+	case err == nil, errors.Is(err, errLimitReached):
+	case ctx.Err() != nil:
+		log.Late = true
+	default:
+		log.Err = err
+	}
+}
